@@ -1,5 +1,5 @@
-// Package bandwidth limits the rate of a move's connections: each LAN keeps its reserve and
-// what other traffic uses. It also measures what the link takes.
+// Package bandwidth limits the rate of a move's connections, so that each LAN keeps its reserve and the bandwidth
+// that other traffic uses. It also measures the throughput of the link.
 package bandwidth
 
 import (
@@ -16,52 +16,51 @@ import (
 	"bumpless/migrate/link"
 )
 
-// LAN is what a move may use of the LAN that an address is in.
+// LAN describes how much bandwidth a move may use on the LAN of one destination address.
 type LAN struct {
-	// CapacityMbitPerS; 0: the interface's speed. If that is not known, there is no rate
-	// limit in this LAN.
+	// CapacityMbitPerS is the LAN's capacity. 0 means the speed of the interface. If that speed is unknown, the LAN
+	// has no rate limit.
 	CapacityMbitPerS int `json:"capacity_mbit_per_s"`
 	ReserveMbitPerS  int `json:"reserve_mbit_per_s"`
 }
 
 const bytesPerMbit = 1e6 / 8
 
-// paceWindow is how often the service's traffic is measured.
+// paceWindow is the interval at which the other traffic on a LAN is measured.
 const paceWindow = 50 * time.Millisecond
 
-// Pacer limits the rate of a move's connections in each LAN. nil: there is no limit.
+// Pacer limits the rate of a move's connections on each LAN. A nil Pacer sets no limit.
 type Pacer struct {
 	mu   sync.Mutex
 	lans []*pacedLAN
 	at   Stage
-	// unpaced is set when a connection is in no paced LAN: then no rate is known
-	// that the move cannot exceed.
+	// unpaced is true if a connection uses a LAN without a rate limit. The move's total rate then has no known bound.
 	unpaced bool
 
 	once        sync.Once
 	stop, ended chan struct{}
 }
 
-// pacedLAN is one of them, with the move's connections in it.
+// pacedLAN is a rate-limited LAN and the move's connections that use it.
 type pacedLAN struct {
 	share
-	name          string // of the interface
+	name          string // interface name
 	memory, disks []*paced
 	last          traffic
-	disksSent     int64   // at the end of the last window
-	disksRate     float64 // in it, bytes per second
-	looked        time.Time
+	disksSent     int64   // bytes sent for disks up to the end of the last window
+	disksRate     float64 // bytes per second sent for disks during the last window
+	sampledAt     time.Time
 }
 
-// paced is one connection, with what it had sent when it was last looked at: a
-// disk's connection is closed before the move is over.
+// paced is a connection with its last known send counters. The counters are cached because a disk's connection
+// closes before the move ends.
 type paced struct {
 	link.Conn
 	bytes, segments int64
 }
 
-// NewPacer of the connections for memory and for disks. lans describe the LANs of the
-// destination's addresses, in their order; the interfaces are looked up.
+// NewPacer starts pacing the connections for memory and for disks. lans[i] describes the LAN of the destination
+// address addresses[i]. NewPacer finds the local interfaces itself.
 func NewPacer(addresses []string, lans []LAN, memory, disks []link.Conn) *Pacer {
 	p := &Pacer{stop: make(chan struct{}), ended: make(chan struct{})}
 	byAddress := map[string]*pacedLAN{}
@@ -88,21 +87,24 @@ func NewPacer(addresses []string, lans []LAN, memory, disks []link.Conn) *Pacer 
 		}
 	}
 	for _, l := range p.lans {
-		l.look(time.Now())
+		l.sample(time.Now())
 	}
 	p.apply()
 	go p.run()
 	return p
 }
 
-// newPacedLAN is nil when nothing is known that could be kept to.
+// newPacedLAN returns the LAN of address, or nil if its interface or capacity is unknown.
 func newPacedLAN(addresses []string, lans []LAN, address string, local net.IP) *pacedLAN {
 	for i, a := range addresses {
 		if a != address || i >= len(lans) {
 			continue
 		}
 		lan := lans[i]
-		l := &pacedLAN{share: share{capacity: float64(lan.CapacityMbitPerS) * bytesPerMbit, reserve: float64(lan.ReserveMbitPerS) * bytesPerMbit}}
+		l := &pacedLAN{share: share{
+			capacity: float64(lan.CapacityMbitPerS) * bytesPerMbit,
+			reserve:  float64(lan.ReserveMbitPerS) * bytesPerMbit,
+		}}
 		var err error
 		if l.name, err = interfaceOf(local); err != nil {
 			return nil
@@ -117,7 +119,7 @@ func newPacedLAN(addresses []string, lans []LAN, address string, local net.IP) *
 	return nil
 }
 
-// run measures until close. The stop phase is paced as all else is.
+// run measures the LANs and updates the rate limits until Close. The limits also apply while the guest is stopped.
 func (p *Pacer) run() {
 	defer close(p.ended)
 	if len(p.lans) == 0 {
@@ -133,14 +135,14 @@ func (p *Pacer) run() {
 		}
 		p.mu.Lock()
 		for _, l := range p.lans {
-			l.look(time.Now())
+			l.sample(time.Now())
 		}
 		p.apply()
 		p.mu.Unlock()
 	}
 }
 
-// Close ends the measuring; the connections keep their last rate.
+// Close stops the measurements. The connections keep their last rate limit.
 func (p *Pacer) Close() {
 	if p == nil {
 		return
@@ -149,7 +151,7 @@ func (p *Pacer) Close() {
 	<-p.ended
 }
 
-// Enter a stage of the move.
+// Enter switches to the given stage of the move and updates the rate limits.
 func (p *Pacer) Enter(at Stage) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,8 +159,7 @@ func (p *Pacer) Enter(at Stage) {
 	p.apply()
 }
 
-// apply gives each connection its pace. One that is closed cannot take it, and
-// need not.
+// apply sets the rate limit of each connection. It ignores errors, because a closed connection needs no limit.
 func (p *Pacer) apply() {
 	for _, l := range p.lans {
 		memory, disk := l.paces(p.at)
@@ -176,8 +177,8 @@ func (l *pacedLAN) paces(at Stage) (memory, disk float64) {
 	return divide(allowed, disksPart(at, l.disksRate/allowed), len(l.memory), len(l.disks))
 }
 
-// Limit is what memory may use of all LANs, in bytes of payload per second; ok
-// is false when there is no limit. kept is what is left alone, on the wire.
+// Limit returns the payload rate that memory may use on all LANs together, and the rate on the wire that is kept
+// free for other traffic. Both are in bytes per second. ok is false if there is no limit.
 func (p *Pacer) Limit() (bytesPerS, kept float64, ok bool) {
 	if p == nil {
 		return 0, 0, false
@@ -192,9 +193,9 @@ func (p *Pacer) Limit() (bytesPerS, kept float64, ok bool) {
 	return bytesPerS, kept, !p.unpaced && len(p.lans) > 0
 }
 
-// look closes a window. What cannot be read is left as it was: a LAN that has
-// gone carries neither us nor a service.
-func (l *pacedLAN) look(now time.Time) {
+// sample ends a measurement window. If the counters cannot be read, it keeps the old values, because a LAN that has
+// disappeared carries no traffic at all.
+func (l *pacedLAN) sample(now time.Time) {
 	table, err := os.ReadFile("/proc/thread-self/net/dev")
 	if err != nil {
 		return
@@ -206,11 +207,11 @@ func (l *pacedLAN) look(now time.Time) {
 	memory, segments := sentBy(l.memory)
 	disks, more := sentBy(l.disks)
 	seen.ours, seen.segments = memory+disks, segments+more
-	if elapsed := now.Sub(l.looked); !l.looked.IsZero() && elapsed > 0 {
+	if elapsed := now.Sub(l.sampledAt); !l.sampledAt.IsZero() && elapsed > 0 {
 		l.measured(elapsed, seen.since(l.last).service()/elapsed.Seconds())
 		l.disksRate = float64(disks-l.disksSent) / elapsed.Seconds()
 	}
-	l.last, l.disksSent, l.looked = seen, disks, now
+	l.last, l.disksSent, l.sampledAt = seen, disks, now
 }
 
 func sentBy(conns []*paced) (bytes, segments int64) {
@@ -223,8 +224,8 @@ func sentBy(conns []*paced) (bytes, segments int64) {
 	return bytes, segments
 }
 
-// transmitted reads an interface's counters out of /proc/net/dev, which is of
-// the process's own network: /sys is not always.
+// transmitted parses an interface's transmit counters from /proc/net/dev. Unlike /sys, that file always describes
+// the process's own network namespace.
 func transmitted(table []byte, name string) (sent, packets int64, err error) {
 	for line := range bytes.Lines(table) {
 		at, counters, found := strings.Cut(strings.TrimSpace(string(line)), ":")
@@ -232,15 +233,15 @@ func transmitted(table []byte, name string) (sent, packets int64, err error) {
 		if !found || at != name || len(fields) < 10 {
 			continue
 		}
-		// Eight of what was received come first.
+		// The first eight fields are receive counters.
 		sent, err1 := strconv.ParseInt(fields[8], 10, 64)
 		packets, err2 := strconv.ParseInt(fields[9], 10, 64)
 		return sent, packets, errors.Join(err1, err2)
 	}
-	return 0, 0, fmt.Errorf("count what %s sends: it is not in /proc/net/dev", name)
+	return 0, 0, fmt.Errorf("read the transmit counters of %s: it is not in /proc/net/dev", name)
 }
 
-// Sent is what the interface that has the address has sent, in bytes.
+// Sent returns the number of bytes sent by the interface that has the address ip.
 func Sent(ip net.IP) (int64, error) {
 	name, err := interfaceOf(ip)
 	if err != nil {
@@ -254,7 +255,7 @@ func Sent(ip net.IP) (int64, error) {
 	return bytes, err
 }
 
-// interfaceOf is the interface that has the address.
+// interfaceOf returns the name of the interface that has the address ip.
 func interfaceOf(ip net.IP) (string, error) {
 	all, err := net.Interfaces()
 	if err != nil {
@@ -263,7 +264,7 @@ func interfaceOf(ip net.IP) (string, error) {
 	for _, i := range all {
 		addresses, err := i.Addrs()
 		if err != nil {
-			continue // it has just gone
+			continue // the interface has just disappeared
 		}
 		for _, a := range addresses {
 			if n, ok := a.(*net.IPNet); ok && n.IP.Equal(ip) {
@@ -274,8 +275,8 @@ func interfaceOf(ip net.IP) (string, error) {
 	return "", fmt.Errorf("no interface has the address %s", ip)
 }
 
-// speedOf an interface in Mbit/s; 0 when it does not say (-1, or an error, from
-// loopback, a bridge or a cable that is out).
+// speedOf returns the speed of an interface in Mbit/s, or 0 if it is unknown. The kernel gives -1 or an error for
+// loopback, for a bridge and for an unplugged cable.
 func speedOf(name string) float64 {
 	text, err := os.ReadFile("/sys/class/net/" + name + "/speed")
 	if err != nil {

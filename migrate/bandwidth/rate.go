@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Rate estimates what the link takes, by exponential smoothing over windows in
-// which it was saturated: an idle link says nothing of its speed.
+// Rate estimates the throughput of the link. It applies exponential smoothing to the windows in which the link was
+// saturated, because an idle link does not reveal its speed.
 type Rate struct {
 	mu       sync.Mutex
 	estimate float64 // bytes per second
@@ -17,7 +17,7 @@ type Rate struct {
 // smoothing is the weight of the newest window.
 const smoothing = 0.3
 
-// Sample closes a window; wire is what has left the host so far.
+// Sample ends a measurement window. wire is the total number of bytes that have left the host.
 func (r *Rate) Sample(now time.Time, wire int64, saturated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -34,11 +34,11 @@ func (r *Rate) Sample(now time.Time, wire int64, saturated bool) {
 	case saturated:
 		r.estimate += smoothing * (measured - r.estimate)
 	case measured > r.estimate:
-		r.estimate = measured // it took more than was thought, without effort
+		r.estimate = measured // even an unsaturated link exceeded the estimate
 	}
 }
 
-// BytesPerS that the link takes; 0 before it was measured.
+// BytesPerS returns the estimated throughput, or 0 before the first measurement.
 func (r *Rate) BytesPerS() float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,34 +7,31 @@ import (
 
 // # The rate limit of a LAN
 //
-// A LAN between two hosts also carries other traffic, here called the service: GOOSE and
-// Sampled Values, the hosts' log, SCADA. A move uses at most
+// A LAN between two hosts also carries other traffic, here called the service: GOOSE, Sampled Values, Raft and
+// SCADA. A move uses at most
 //
 //	capacity - max(reserve, service + headroom)
 //
-// of each LAN, also while the guest is stopped. The service's traffic is measured: what the
-// interface has sent, less what the move's own connections have, smoothed. A rise counts
-// sooner than a fall, since a move that gets too little takes longer, but a service that gets
-// too little loses frames.
+// of each LAN, even while the guest is stopped. The service's traffic is measured as the bytes that the interface
+// sent minus the bytes that the move's connections sent, and is then smoothed. A rise takes effect sooner than a
+// fall, because a starved move only takes longer, while a starved service loses frames.
 //
-// Another move over the same LAN counts as service. The first one keeps its rate, the second
-// one gets the rest.
+// Another move over the same LAN counts as service. The first move keeps its rate, and the second gets the rest.
 
-// share is how one LAN is shared out. It has no clock and no effects.
+// share divides the capacity of one LAN between a move and other traffic. It has no clock and no side effects.
 type share struct {
 	capacity, reserve float64 // bytes per second on the wire
-	service           float64 // the same, smoothed
+	service           float64 // other traffic, smoothed, in bytes per second on the wire
 	known             bool    // service was measured
 }
 
-// Smoothing of the service's traffic: the time after which a step up or down
-// counts for 63 %.
+// Time constants for smoothing the other traffic. After this time, 63 % of a step up or down has taken effect.
 const (
 	riseTime = 60 * time.Millisecond
 	fallTime = 500 * time.Millisecond
 )
 
-// measured takes in a window.
+// measured adds one window's rate of other traffic, in bytes per second, to the smoothed value.
 func (s *share) measured(elapsed time.Duration, service float64) {
 	if !s.known {
 		s.service, s.known = service, true
@@ -48,20 +45,20 @@ func (s *share) measured(elapsed time.Duration, service float64) {
 }
 
 const (
-	// headroom is for what a service sends beyond its mean: so much of it, and
-	// no more than the reserve, so that two moves do not push each other out.
+	// headroom is the fraction of the other traffic's mean rate that is kept free for its bursts. The amount is
+	// capped at the reserve, so that two moves do not starve each other.
 	headroom = 0.25
-	// trickle of the capacity is a move's in any case: it then ends because its
-	// estimate is too long, not because its link looks dead.
+	// trickle is the fraction of the capacity that a move always gets. A starved move then fails because its
+	// estimated downtime is too long, and not because its link appears dead.
 	trickle = 0.01
-	// unmeasured of the capacity is left alone until the first window has closed.
+	// unmeasured is the fraction of the capacity that is kept free until the first window has ended.
 	unmeasured = 0.5
-	// payloadShare of what is on the wire is TCP's payload: 1448 bytes of each
-	// 1538, with preamble and gap.
+	// payloadShare is the fraction of the bytes on the wire that is TCP payload: 1448 of every 1538 bytes, counting
+	// the preamble and the interframe gap.
 	payloadShare = 1448.0 / 1538
 )
 
-// kept is what is left alone, in bytes per second on the wire.
+// kept returns the bandwidth that is kept free for other traffic, in bytes per second on the wire.
 func (s *share) kept() float64 {
 	if !s.known {
 		return max(s.reserve, unmeasured*s.capacity)
@@ -69,34 +66,33 @@ func (s *share) kept() float64 {
 	return max(s.reserve, s.service+min(headroom*s.service, s.reserve))
 }
 
-// allowed is what all of a move's connections may send, in bytes of payload per
-// second.
+// allowed returns the payload rate, in bytes per second, that all of a move's connections together may send.
 func (s *share) allowed() float64 {
 	return payloadShare * max(trickle*s.capacity, s.capacity-s.kept())
 }
 
-// Stage of a move, as far as its disks and its memory share a LAN.
+// Stage is the stage of a move that determines how its disks and its memory share a LAN.
 type Stage int32
 
-// Stages, in order.
+// The stages of a move, from first to last.
 const (
-	DisksFirst  Stage = iota // the mirrors copy all; memory waits
-	Together                 // memory flows, the mirrors follow the guest's writes
-	HandingOver              // the guest is stopped: the mirrors must end, memory flows
+	DisksFirst  Stage = iota // the mirrors copy the entire disks; memory waits
+	Together                 // memory is sent while the mirrors follow the guest's writes
+	HandingOver              // the guest is stopped; the mirrors finish while memory is sent
 	MemoryOnly               // the mirrors have ended
 )
 
-// Parts of what is allowed that go to the disks' connections.
+// Fractions of the allowed rate that go to the disks' connections.
 const (
-	leastPart = 1.0 / 16 // so that a connection is seen to want more
+	leastPart = 1.0 / 16 // not zero, so that rising demand can be detected
 	mostPart  = 15.0 / 16
 	evenPart  = 0.5
-	// wantMore is how much more than they used they may use next.
+	// wantMore is the factor by which the disks' rate may grow from one window to the next.
 	wantMore = 1.5
 )
 
-// disksPart of what is allowed. used is what the disks sent lately, as a part
-// of it.
+// disksPart returns the fraction of the allowed rate that the disks get. used is the fraction that they used in the
+// last window.
 func disksPart(at Stage, used float64) float64 {
 	switch at {
 	case DisksFirst:
@@ -109,8 +105,8 @@ func disksPart(at Stage, used float64) float64 {
 	return leastPart
 }
 
-// divide gives each connection its pace; what one kind has no connection for,
-// the other one has.
+// divide returns the rate limit of each memory connection and each disk connection. If there are no connections of
+// one kind, the other kind gets the entire rate.
 func divide(allowed, part float64, memory, disks int) (eachMemory, eachDisk float64) {
 	switch {
 	case disks == 0:
@@ -121,31 +117,35 @@ func divide(allowed, part float64, memory, disks int) (eachMemory, eachDisk floa
 	return allowed * (1 - part) / float64(max(1, memory)), allowed * part / float64(max(1, disks))
 }
 
-// traffic over an interface, and of it what this move's connections have sent.
+// traffic holds the transmit counters of an interface and the part of them that this move's connections caused.
 type traffic struct {
-	bytes, packets int64 // of the interface
-	ours, segments int64 // payload and segments
+	bytes, packets int64 // sent by the interface
+	ours, segments int64 // payload bytes and TCP segments sent by this move
 }
 
 // Bytes of a frame that are not payload.
 const (
-	headers  = 14 + 20 + 32 // Ethernet, IPv4, TCP with time stamps
-	betweens = 4 + 8 + 12   // FCS, preamble and gap, which no interface counts
+	headers      = 14 + 20 + 32 // Ethernet, IPv4, TCP with time stamps
+	framingBytes = 4 + 8 + 12   // FCS, preamble and gap, which no interface counts
 )
 
-// service is what the others have sent in a window, in bytes on the wire. An
-// interface that counts fewer packets than TCP has sent segments counts them
-// before they are split; then our headers are too few to matter, and count as
-// the service's.
+// service returns the bytes on the wire that other senders sent during a window. If the interface counts fewer
+// packets than TCP sent segments, it counts them before segmentation. The move's headers are then negligible and
+// count as other traffic.
 func (w traffic) service() float64 {
 	bytes, packets := w.bytes-w.ours, w.packets
 	if w.packets >= w.segments {
 		bytes -= w.segments * headers
 		packets -= w.segments
 	}
-	return float64(max(0, bytes) + packets*betweens)
+	return float64(max(0, bytes) + packets*framingBytes)
 }
 
 func (w traffic) since(before traffic) traffic {
-	return traffic{w.bytes - before.bytes, w.packets - before.packets, w.ours - before.ours, w.segments - before.segments}
+	return traffic{
+		bytes:    w.bytes - before.bytes,
+		packets:  w.packets - before.packets,
+		ours:     w.ours - before.ours,
+		segments: w.segments - before.segments,
+	}
 }

@@ -1,5 +1,5 @@
-// Package digest proves that two hosts hold the same guest memory: a keyed hash of each
-// page, and a sum of them that does not depend on the order in which pages came.
+// Package digest proves that two hosts hold the same guest memory. It computes a keyed hash of each page and a sum
+// of these hashes, which is the same in whatever sequence the pages arrive.
 package digest
 
 import (
@@ -11,41 +11,40 @@ import (
 	"math/bits"
 )
 
-// Tag is the keyed hash of one page at one place. A page of zeros has the tag
-// zero, so that memory that was never touched counts for nothing.
+// Tag is the keyed hash of a page's content and address. A zero page has the zero tag, so untouched memory does not
+// affect the sum.
 type Tag [16]byte
 
-// ContentHash is the keyed hash of a content, wherever it is.
+// ContentHash is the keyed hash of a page's content, independent of the page's address.
 type ContentHash [2]uint64
 
-// Hasher computes tags: AES-GMAC under a key of this move, with the page's
-// place as the nonce. GMAC is a universal hash: two different contents at one
-// place collide with a probability of 2^-120 over the choice of the key, and
-// hardware computes it at several GB/s. That a nonce is used again for a page's
-// next content would matter if tags were shown to an attacker; they are not.
+// Hasher computes tags with AES-GMAC, using the move's key and the page's address as the nonce. GMAC is a universal
+// hash: two different contents at one address collide with a probability of 2^-120 over the choice of the key.
+// Hardware computes it at several GB/s. The nonce is reused for a page's next content, which is safe because an
+// attacker never sees the tags.
 type Hasher struct {
 	aead  cipher.AEAD
 	block cipher.Block
 }
 
-// NewKey makes the key of a move.
+// NewKey returns a random 16-byte key for one move.
 func NewKey() ([]byte, error) {
 	key := make([]byte, 16)
 	if _, err := rand.Read(key); err != nil {
-		return nil, fmt.Errorf("make the digest's key: %w", err)
+		return nil, fmt.Errorf("generate the digest key: %w", err)
 	}
 	return key, nil
 }
 
-// NewHasher of a move's key, of 16 bytes.
+// NewHasher returns a Hasher for a move's 16-byte key.
 func NewHasher(key []byte) (*Hasher, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
-		return nil, fmt.Errorf("make the digest: %w", err)
+		return nil, fmt.Errorf("set up the memory digest: %w", err)
 	}
 	aead, err := cipher.NewGCM(block)
 	if err != nil {
-		return nil, fmt.Errorf("make the digest: %w", err)
+		return nil, fmt.Errorf("set up the memory digest: %w", err)
 	}
 	return &Hasher{aead, block}, nil
 }
@@ -62,24 +61,25 @@ func (h *Hasher) Tag(block int, index uint64, data []byte) (t Tag) {
 	return t
 }
 
-// Content is the hash of a page's content alone, from the page's tag: GMAC
-// masks a hash of the content with the nonce's block in counter mode (NIST SP
-// 800-38D, 7.1), and what was masked is the same for one content at any place. It
-// says which contents are equal, but for the 2^-120 above, and needs neither of them.
+// Content derives the address-independent hash of a page's content from the page's tag. GMAC masks a hash of the
+// content with the encrypted nonce block (NIST SP 800-38D, 7.1), and Content removes that mask. The result identifies
+// equal contents without access to the contents, with an error probability of 2^-120.
 func (h *Hasher) Content(block int, index uint64, t Tag) ContentHash {
 	var mask [aes.BlockSize]byte
 	binary.BigEndian.PutUint32(mask[:], uint32(block))
 	binary.BigEndian.PutUint64(mask[4:], index)
 	mask[15] = 1
 	h.block.Encrypt(mask[:], mask[:])
-	return ContentHash{binary.BigEndian.Uint64(t[:]) ^ binary.BigEndian.Uint64(mask[:]), binary.BigEndian.Uint64(t[8:]) ^ binary.BigEndian.Uint64(mask[8:])}
+	return ContentHash{
+		binary.BigEndian.Uint64(t[:]) ^ binary.BigEndian.Uint64(mask[:]),
+		binary.BigEndian.Uint64(t[8:]) ^ binary.BigEndian.Uint64(mask[8:]),
+	}
 }
 
-// Sum is the sum of all tags modulo 2^128: it does not depend on the order,
-// and a page's new content replaces the old one in it.
+// Sum is the sum of all tags modulo 2^128. Tags can be added in any sequence, and a page's old tag can be replaced.
 type Sum struct{ high, low uint64 }
 
-// Replace a page's tag by that of its new content.
+// Replace subtracts a page's old tag (was) from the sum and adds its new tag (is).
 func (d *Sum) Replace(was, is Tag) {
 	high, low := is.words()
 	var carry uint64
@@ -94,7 +94,7 @@ func (t Tag) words() (high, low uint64) {
 	return binary.BigEndian.Uint64(t[:]), binary.BigEndian.Uint64(t[8:])
 }
 
-// Bytes of the sum, as they are sent.
+// Bytes returns the sum in its 16-byte wire format.
 func (d Sum) Bytes() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, d.high), d.low)
 }

@@ -1,23 +1,20 @@
-// Package disks moves a guest's local disks: images that belong to one host are mirrored to
-// the destination while the guest runs, over NBD within the gateways' connections.
+// Package disks moves a guest's local disks. While the guest runs, the images that belong to the source host are
+// mirrored to the destination by NBD, tunnelled through the gateways' connections.
 //
 //	source QEMU =nbd.sock= source gateway =mutual TLS= destination gateway =nbd.sock= destination QEMU
 //
-// The destination's hypervisor exports its empty image, the source's copies all of its disk
-// there, and then what the guest writes. The memory follows when the mirrors are in step.
+// The destination's hypervisor exports an empty image. The source's hypervisor copies the entire disk there and then
+// forwards the guest's writes. The memory transfer starts when the mirrors are in sync.
 //
-// The mirror runs in the background. In QEMU's other mode (write-blocking) each write of the
-// guest waits for the destination, which would bound what is left to send at STOP. But a link
-// that stalls would stall the guest, and QEMU 10.0.2 crashes when a mirror fails during such
-// a write: the job ends and frees what the write still needs. So package move looks at what
-// is left before STOP, and sends the rest while the guest is stopped, within the deadline.
+// The mirror runs in background mode. In QEMU's other mode, write-blocking, each guest write waits for the
+// destination, which would bound the data left to send at STOP. But a stalled link would stall the guest, and QEMU
+// 10.0.2 crashes when a mirror fails during such a write, because the job frees memory that the write still needs.
+// So package move checks the backlog before STOP and sends it while the guest is stopped, within the deadline.
 //
-// Each disk has a connection of its own between the gateways. QEMU could do TLS itself, but
-// it would then listen on the network, need the host's key in another layout, and check the
-// client's name only with an extra object.
+// Each disk has its own connection between the gateways. QEMU could do TLS itself, but it would then listen on the
+// network, need the host's key in another layout, and need an extra object to check the client's name.
 //
-// Between STOP and COMMIT each side ends what it made, before it lets the move go on: the
-// source its mirrors before it sends the device state, the destination its exports before
-// READY. QEMU itself would migrate with both still there. A move that is rolled back removes
-// its mirrors; the next one makes new ones.
+// Between STOP and COMMIT, each side cleans up before the move continues. The source ends its mirrors before it sends
+// the device state, and the destination ends its exports before READY. QEMU itself would migrate with both still
+// active. A move that is rolled back removes its mirrors, and the next move creates new ones.
 package disks

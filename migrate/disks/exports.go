@@ -9,27 +9,27 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Destination is what mirroring needs of the hypervisor that takes the guest in.
+// Destination is the part of the destination's hypervisor that disk mirroring needs.
 type Destination interface {
-	// Export the disks by NBD, for writing, at a unix socket whose path is returned.
+	// Export makes the disks writable by NBD on a unix socket and returns the socket's path.
 	Export(ctx context.Context, disks []string) (socket string, err error)
-	// StopExport, and take no more connections.
+	// StopExport removes the exports and stops accepting connections.
 	StopExport(ctx context.Context) error
-	// NotExported is an error while a disk can still be written to from outside.
+	// NotExported returns an error if a disk is still writable from outside.
 	NotExported(ctx context.Context) error
 }
 
-// dialWait is for the hypervisor's own NBD server.
-const dialWait = 10 * time.Second
+// dialTimeout is the timeout for connecting to the local hypervisor's NBD server.
+const dialTimeout = 10 * time.Second
 
-// Exports are a guest's local disks at its destination.
+// Exports holds the NBD exports of a guest's local disks at the destination.
 type Exports struct {
 	guest   Destination
-	socket  string    // of the hypervisor's NBD server
-	tunnels []*tunnel // nil: its connection has not come
+	socket  string    // path of the hypervisor's NBD socket
+	tunnels []*tunnel // one for each disk; nil until the source has connected
 }
 
-// Export the disks to this process.
+// Export asks the hypervisor to export the disks to this process.
 func Export(ctx context.Context, guest Destination, disks []string) (*Exports, error) {
 	e := &Exports{guest: guest, tunnels: make([]*tunnel, len(disks))}
 	if len(disks) == 0 {
@@ -40,28 +40,27 @@ func Export(ctx context.Context, guest Destination, disks []string) (*Exports, e
 	return e, err
 }
 
-// Connect gives a disk's connection to the hypervisor's server; disks count from 1.
+// Connect forwards a disk's connection to the hypervisor's NBD server. Disks are numbered from 1.
 func (e *Exports) Connect(disk int, c link.Conn, raw *net.TCPConn) error {
 	i := disk - 1
 	if i >= len(e.tunnels) || e.tunnels[i] != nil {
-		return fmt.Errorf("a connection for disk %d of %d", disk, len(e.tunnels))
+		return fmt.Errorf("unexpected connection for disk %d of %d", disk, len(e.tunnels))
 	}
 	t, err := newTunnel(c, raw)
 	if err != nil {
 		return err
 	}
-	local, err := net.DialTimeout("unix", e.socket, dialWait)
+	local, err := net.DialTimeout("unix", e.socket, dialTimeout)
 	if err != nil {
 		return fmt.Errorf("connect to the hypervisor's NBD server: %w", err)
 	}
 	e.tunnels[i] = t
-	// How it ends does not matter here: it is the source that knows whether its
-	// mirror was complete.
+	// The forwarding error is ignored, because only the source knows whether its mirror was complete.
 	go func() { _ = t.forward(local) }()
 	return nil
 }
 
-// Missing counts the disks whose connection has not come.
+// Missing returns the number of disks for which the source has not connected yet.
 func (e *Exports) Missing() (n int) {
 	for _, t := range e.tunnels {
 		if t == nil {
@@ -71,8 +70,8 @@ func (e *Exports) Missing() (n int) {
 	return n
 }
 
-// End takes the disks back from the source, before READY: once the guest runs here nobody
-// else may write to them.
+// End revokes the source's access to the disks. It must be called before READY, because once the guest runs here,
+// only the guest may write to them.
 func (e *Exports) End(ctx context.Context) error {
 	if len(e.tunnels) == 0 {
 		return nil
@@ -84,7 +83,7 @@ func (e *Exports) End(ctx context.Context) error {
 	return e.guest.NotExported(ctx)
 }
 
-// Cut the connections.
+// Cut closes the disks' connections immediately.
 func (e *Exports) Cut() {
 	if e == nil {
 		return

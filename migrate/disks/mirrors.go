@@ -13,61 +13,59 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// Source is what mirroring needs of the hypervisor that runs the guest. Disks are named as
-// the hypervisor knows them.
+// Source is the part of the source's hypervisor that disk mirroring needs. Disks are identified by the hypervisor's
+// names for them.
 type Source interface {
-	// DiskSocket is the path of a unix socket that the hypervisor can connect to.
+	// DiskSocket returns the path of a unix socket that the hypervisor can connect to.
 	DiskSocket() string
-	// AttachTarget connects to the destination's image of a disk, by NBD over DiskSocket, and
-	// refuses one of another size.
+	// AttachTarget connects to the destination's image of a disk, by NBD over DiskSocket. It rejects an image of a
+	// different size.
 	AttachTarget(ctx context.Context, disk string) error
-	// StartMirror copies a disk to its target, and then what the guest writes.
+	// StartMirror starts copying a disk to its target and then keeps forwarding the guest's writes.
 	StartMirror(ctx context.Context, disk string) error
-	// InStep tells whether every mirror is, and how many bytes are left to send. A mirror
-	// that has ended is an error.
+	// InStep reports whether all mirrors are in sync, and how many bytes are left to send. It returns an error if a
+	// mirror has ended.
 	InStep(ctx context.Context, disks []string) (all bool, left int64, err error)
-	// Running is an error for a guest that somebody has paused.
+	// Running returns an error if the guest has been paused.
 	Running(ctx context.Context) error
-	// FinishMirrors of a stopped guest, and let its migration go on: both images are equal
-	// from then on, and nobody writes to either.
+	// FinishMirrors completes the mirrors of a stopped guest and lets its migration continue. Afterwards both images
+	// are equal and neither is written to.
 	FinishMirrors(ctx context.Context, disks []string) error
-	// RemoveMirrors that any move has left.
+	// RemoveMirrors removes the mirrors left by this move or an earlier one.
 	RemoveMirrors(ctx context.Context) error
 }
 
-// Mirrors of a guest's local disks, at the source. Without disks there is nothing to do, and
-// nothing is done.
+// Mirrors manages the mirrors of a guest's local disks at the source. It does nothing if the guest has no local disks.
 type Mirrors struct {
-	Meter link.Meter // of the disks' connections
+	Meter link.Meter // counts the bytes on the disks' connections
 
 	guest    Source
 	disks    []string
 	fail     func(error)
 	tunnels  []*tunnel
-	finished atomic.Bool // the tunnels may end: the mirrors are over, one way or the other
-	watch    *watch      // nil: nobody checks them
+	finished atomic.Bool // the mirrors have completed or been aborted, so the tunnels may close
+	watch    *watch      // nil while the mirrors are not being watched
 }
 
-// watch is a goroutine that checks the mirrors.
+// watch controls the goroutine that checks the mirrors.
 type watch struct{ enough, ended chan struct{} }
 
 const (
-	// catchUpPoll is how often the mirrors are looked at before the guest is stopped,
-	// mirrorPoll while they copy.
+	// catchUpPoll is the interval for polling the mirrors just before the guest is stopped. mirrorPoll is the interval
+	// while they copy.
 	catchUpPoll = 10 * time.Millisecond
 	mirrorPoll  = 200 * time.Millisecond
-	// checkWait is for one look at the mirrors, removeWait for the removal of what a move has
-	// left.
-	checkWait  = 10 * time.Second
-	removeWait = 5 * time.Second
+	// checkTimeout limits one check of the mirrors. removeTimeout limits their removal after a failed move.
+	checkTimeout  = 10 * time.Second
+	removeTimeout = 5 * time.Second
 )
 
-// NewMirrors of a guest's disks. fail is told why the move cannot go on.
+// NewMirrors returns the Mirrors for a guest's disks. fail is called with the error if the move cannot continue.
 func NewMirrors(guest Source, disks []string, fail func(error)) *Mirrors {
 	return &Mirrors{guest: guest, disks: disks, fail: fail}
 }
 
-// Connect takes a connection for each disk, in their order.
+// Connect creates a tunnel for each disk. conns[i] and raws[i] belong to disk i.
 func (m *Mirrors) Connect(conns []link.Conn, raws []*net.TCPConn) error {
 	for i, c := range conns {
 		t, err := newTunnel(c, raws[i])
@@ -82,7 +80,7 @@ func (m *Mirrors) Connect(conns []link.Conn, raws []*net.TCPConn) error {
 	return nil
 }
 
-// Conns are the connections of the disks.
+// Conns returns the disks' connections.
 func (m *Mirrors) Conns() (list []link.Conn) {
 	for _, t := range m.tunnels {
 		list = append(list, t.conn)
@@ -90,10 +88,10 @@ func (m *Mirrors) Conns() (list []link.Conn) {
 	return list
 }
 
-// Copy begins to mirror every disk and returns when all are in step. It takes as long as the
-// link needs for their content. check is called in between; an error of it ends the copying.
+// Copy starts mirroring every disk and returns when all mirrors are in sync, which takes as long as the link needs to
+// carry the disks' content. Copy calls check periodically and gives up if check returns an error.
 func (m *Mirrors) Copy(ctx context.Context, check func() error) error {
-	if err := m.guest.RemoveMirrors(ctx); err != nil { // of a gateway that was killed
+	if err := m.guest.RemoveMirrors(ctx); err != nil { // left by a gateway that was killed
 		return err
 	}
 	if err := m.attachTargets(ctx); err != nil {
@@ -129,8 +127,8 @@ func (m *Mirrors) attachTargets(ctx context.Context) error {
 	return nil
 }
 
-// serve takes the hypervisor's connection for one disk and forwards it. If it ends before the
-// mirrors are finished, the link is the cause.
+// serve accepts the hypervisor's connection for one disk and forwards it. If forwarding ends before the mirrors are
+// finished, serve reports a broken link.
 func (m *Mirrors) serve(l net.Listener, disk string, t *tunnel) {
 	local, err := l.Accept()
 	if err == nil {
@@ -142,9 +140,9 @@ func (m *Mirrors) serve(l net.Listener, disk string, t *tunnel) {
 	m.fail(fmt.Errorf("the mirror of disk %s broke: %w", disk, err))
 }
 
-// Watch checks the mirrors, and that the guest runs, while memory is being sent. QEMU waits
-// for the mirrors' end before its switchover, so that the end of its stream does not show a
-// guest that somebody else has paused.
+// Watch starts checking that the mirrors work and that the guest runs while memory is being sent. The second check is
+// needed because QEMU waits for the mirrors to end before its switchover. Its stream therefore does not end when
+// another client pauses the guest.
 func (m *Mirrors) Watch() {
 	if len(m.disks) > 0 {
 		m.watch = &watch{make(chan struct{}), make(chan struct{})}
@@ -172,8 +170,8 @@ func (m *Mirrors) keepWatching(w watch) {
 }
 
 func (m *Mirrors) check() error {
-	// Not the move's context: one that ends would close the monitor connection.
-	ctx, cancel := context.WithTimeout(context.Background(), checkWait)
+	// Do not use the move's context, because cancelling it would close the monitor connection.
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	if _, _, err := m.guest.InStep(ctx, m.disks); err != nil {
 		return err
@@ -181,7 +179,7 @@ func (m *Mirrors) check() error {
 	return m.guest.Running(ctx)
 }
 
-// StopWatching returns when nobody checks the mirrors any more.
+// StopWatching stops the checks that Watch started and waits for them to end.
 func (m *Mirrors) StopWatching() {
 	if w := m.watch; w != nil {
 		close(w.enough)
@@ -190,9 +188,8 @@ func (m *Mirrors) StopWatching() {
 	}
 }
 
-// CatchUp waits until the mirrors have at most so many bytes left to send: the guest can be
-// stopped then, as far as its disks go. The mirrors are not watched any more: the watch would
-// take our own stop for somebody else's.
+// CatchUp waits until the mirrors have at most allowed bytes left to send, so that the guest can be stopped. It also
+// ends the checks of Watch, which would mistake the move's own stop of the guest for an outside pause.
 func (m *Mirrors) CatchUp(ctx context.Context, wait time.Duration, allowed int64) error {
 	if len(m.disks) == 0 {
 		return nil
@@ -203,7 +200,8 @@ func (m *Mirrors) CatchUp(ctx context.Context, wait time.Duration, allowed int64
 		all, left, err := m.guest.InStep(ctx, m.disks)
 		near := all && left <= allowed
 		if err == nil && !near && time.Now().After(end) {
-			err = fmt.Errorf("the guest writes to its disks faster than the link takes: %d KiB are left, %d KiB fit the budget", left>>10, allowed>>10)
+			err = fmt.Errorf("the guest writes to its disks faster than the link can carry: "+
+				"%d KiB are left, %d KiB fit the budget", left>>10, allowed>>10)
 		}
 		return near, err
 	})
@@ -219,14 +217,14 @@ func (m *Mirrors) Finish(ctx context.Context) error {
 		return err
 	}
 	if !all {
-		return errors.New("the mirror of a disk is not in step any more")
+		return errors.New("the mirror of a disk is no longer in sync")
 	}
 	m.finished.Store(true)
 	return m.guest.FinishMirrors(ctx, m.disks)
 }
 
-// Cut closes the connections to the destination's disks at once: the hypervisor may wait for
-// one of them, and would not take a command.
+// Cut closes the connections to the destination's disks immediately. A hypervisor that is blocked on one of these
+// connections would not accept commands.
 func (m *Mirrors) Cut() {
 	m.finished.Store(true)
 	for _, t := range m.tunnels {
@@ -234,14 +232,14 @@ func (m *Mirrors) Cut() {
 	}
 }
 
-// Remove takes away what a move that did not succeed has left in the hypervisor. The guest
-// runs on meanwhile; what cannot be removed now the next move removes.
+// Remove deletes the mirrors that a failed move left in the hypervisor. The guest keeps running. If the removal fails,
+// the next move removes them.
 func (m *Mirrors) Remove() {
 	if len(m.disks) == 0 {
 		return
 	}
 	m.Cut()
-	ctx, cancel := context.WithTimeout(context.Background(), removeWait)
+	ctx, cancel := context.WithTimeout(context.Background(), removeTimeout)
 	defer cancel()
 	_ = m.guest.RemoveMirrors(ctx)
 }

@@ -13,15 +13,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stallWait is how long a mirror waits for an answer before the move is given up. QEMU's
-// block layer may wait for it too, as on a reset of the disk.
-const stallWait = 5 * time.Second
+// stallTimeout is how long a mirror waits for an NBD reply before the move is aborted. QEMU's block layer may be
+// waiting for the same reply, for example during a disk reset.
+const stallTimeout = 5 * time.Second
 
-// tunnel forwards one disk's NBD between the hypervisor here and the peer's gateway.
+// tunnel forwards one disk's NBD traffic between the local hypervisor and the peer's gateway.
 type tunnel struct {
 	conn link.Conn
-	// sent and received are when a byte last came from the hypervisor and from the peer, in
-	// ns since the tunnel was made.
+	// sent and received are the times of the last byte from the hypervisor and from the peer, in ns after made.
 	made           time.Time
 	sent, received atomic.Int64
 }
@@ -30,23 +29,23 @@ func newTunnel(conn link.Conn, raw *net.TCPConn) (*tunnel, error) {
 	t := &tunnel{conn: conn, made: time.Now()}
 	c, err := raw.SyscallConn()
 	if err == nil {
-		// What a host that is gone does not acknowledge must end too.
+		// Also time out if the peer host is dead and does not acknowledge data.
 		var opt error
 		err = c.Control(func(fd uintptr) {
-			opt = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(stallWait.Milliseconds()))
+			opt = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(stallTimeout.Milliseconds()))
 		})
 		err = errors.Join(err, opt)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("tune a disk's connection: %w", err)
+		return nil, fmt.Errorf("set the timeout of a disk's connection: %w", err)
 	}
 	return t, nil
 }
 
-// cut ends the tunnel at once, and with it the hypervisor's connection.
+// cut closes the tunnel immediately, which also closes the hypervisor's connection.
 func (t *tunnel) cut() { t.conn.Cut() }
 
-var errStalled = fmt.Errorf("no answer for %v", stallWait)
+var errStalled = fmt.Errorf("no answer for %v", stallTimeout)
 
 // forward copies bytes both ways until one side ends.
 func (t *tunnel) forward(local net.Conn) error {
@@ -60,8 +59,8 @@ func (t *tunnel) forward(local net.Conn) error {
 	return err
 }
 
-// forwardRequests is forward where the hypervisor is the client: it also ends when a request
-// has got no answer for stallWait. The server's greeting counts as an answer.
+// forwardRequests is like forward, for the side where the hypervisor is the NBD client. It also ends when a request
+// gets no reply within stallTimeout. The server's greeting counts as a reply.
 func (t *tunnel) forwardRequests(local net.Conn) error {
 	t.sent.Store(int64(time.Since(t.made)))
 	stalled, done := make(chan error, 1), make(chan struct{})
@@ -80,10 +79,9 @@ func (t *tunnel) forwardRequests(local net.Conn) error {
 	return err
 }
 
-// watch looks for requests without an answer: something that was sent later
-// than anything came back.
+// watch returns errStalled if data was sent and nothing has been received for stallTimeout afterwards.
 func (t *tunnel) watch(done <-chan struct{}) error {
-	ticker := time.NewTicker(stallWait / 10)
+	ticker := time.NewTicker(stallTimeout / 10)
 	defer ticker.Stop()
 	for {
 		select {
@@ -91,14 +89,14 @@ func (t *tunnel) watch(done <-chan struct{}) error {
 			return nil
 		case <-ticker.C:
 			sent, now := time.Duration(t.sent.Load()), time.Since(t.made)
-			if int64(sent) > t.received.Load() && now-sent > stallWait {
+			if int64(sent) > t.received.Load() && now-sent > stallTimeout {
 				return errStalled
 			}
 		}
 	}
 }
 
-// pass copies from one to the other, and notes when something came.
+// pass copies bytes until an error occurs, and stores the time of each read in came.
 func pass(to io.Writer, from io.Reader, since time.Time, came *atomic.Int64) error {
 	buffer := make([]byte, 64<<10)
 	for {

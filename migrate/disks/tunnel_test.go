@@ -86,7 +86,7 @@ func TestARequestWithoutAnAnswerEndsTheTunnelAndAnIdleOneDoesNot(t *testing.T) {
 				if !c.stalls || !errors.Is(err, errStalled) {
 					t.Errorf("it ended with %v", err)
 				}
-			case <-time.After(stallWait + 2*time.Second):
+			case <-time.After(stallTimeout + 2*time.Second):
 				if c.stalls {
 					t.Error("it does not end")
 				}

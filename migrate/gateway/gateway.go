@@ -1,6 +1,5 @@
-// Package gateway is the gateway process, `bumpless gateway ROLE`: it connects one side of a
-// move (package move) to the guest's QEMU, and speaks with
-// the daemon that has started it.
+// Package gateway implements the migration process, `bumpless gateway ROLE`. The process connects one side of a move
+// (package move) to the guest's hypervisor and communicates with the daemon that started it.
 package gateway
 
 import (
@@ -21,25 +20,24 @@ import (
 	"bumpless/migrate/xen"
 )
 
-// maxLine bounds a line on standard input.
+// maxLine is the maximum length of a line on standard input, in bytes.
 const maxLine = 1 << 20
 
-// Main runs a gateway: source or destination. The first line of in is its
-// configuration, before which a source may get a gatewayapi.Prestart; gatewayapi.Commands follow.
-// Every line of out is a gatewayapi.Event; the last one bears the Result. The end of in is
-// "abort": a gateway must not outlive the daemon that answers for it, until it has committed.
-// The exit status is 0 for Moved.
+// Main runs a gateway in the role "source" or "destination" and returns its exit status, which is 0 for Moved.
 //
-// The role xen-pipe is xl's: in and out are its pipes (package xen).
+// The first line of in is the configuration; a source may get a gatewayapi.Prestart before it. Each further line is a
+// gatewayapi.Command. Each line of out is a gatewayapi.Event, and the last one contains the Result. The end of in
+// aborts the move, because a gateway that has not committed must not outlive the daemon that supervises it.
+//
+// The role xen-pipe is started by xl, and in and out are then xl's pipes (see package xen).
 func Main(role string, in io.Reader, out io.Writer) int {
 	if role == xen.PipeRole {
 		return xenPipe(in, out)
 	}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
-	// The daemon may be gone when a line is written: its pipe is broken then,
-	// and Go ends a program that writes to a broken standard output unless the
-	// signal is ignored (os/signal). A guest that is stopped would stay so.
+	// If the daemon has exited, standard output is a broken pipe. Go terminates a program that writes to it unless
+	// SIGPIPE is ignored (see os/signal), and that would leave a stopped guest stopped.
 	signal.Ignore(syscall.SIGPIPE)
 	slackTimers(timerSlack)
 	p := newProcess(out)
@@ -57,7 +55,7 @@ func Main(role string, in io.Reader, out io.Writer) int {
 	return p.end(result)
 }
 
-// run the role with its configuration.
+// run decodes the configuration and runs the source or destination side of the move.
 func (p *process) run(ctx context.Context, role string, config []byte, scanner *memory.Scanner) (gatewayapi.Result, error) {
 	daemon := move.Daemon{Report: p.report, Runs: p.runs, GoOn: p.on}
 	switch role {
@@ -80,9 +78,9 @@ func (p *process) run(ctx context.Context, role string, config []byte, scanner *
 	return gatewayapi.Result{}, fmt.Errorf("gateway %q: want source or destination", role)
 }
 
-// configuration is the line with it, nil if none comes; and a scanner of the guest's memory
-// where the line before was a gatewayapi.Prestart. That the memory cannot be read is told when
-// the move needs it.
+// configuration reads the configuration line, and returns nil if there is none. If a gatewayapi.Prestart precedes that
+// line, it also starts a scanner of the guest's memory. An error from the scanner is ignored here and reported later,
+// when the move needs the memory.
 func configuration(role string, lines *bufio.Scanner) (config []byte, scanner *memory.Scanner) {
 	if !lines.Scan() {
 		return nil, nil
@@ -104,13 +102,12 @@ func decode(line []byte, into any) error {
 	return nil
 }
 
-// lineBacklog bounds the lines that the daemon has not read: progress that
-// does not fit is dropped. A guest may be stopped when a line is written, so
-// that no line may wait for its reader.
+// lineBacklog is the maximum number of events that the daemon has not read yet. Further progress events are dropped.
+// Reporting must never block, because the guest may be stopped at that moment.
 const lineBacklog = 1024
 
-// lastLineWait is for the daemon to read the result.
-const lastLineWait = 5 * time.Second
+// lastLineTimeout is how long the gateway waits for the daemon to read the result.
+const lastLineTimeout = 5 * time.Second
 
 type process struct {
 	lines   chan gatewayapi.Event
@@ -118,17 +115,24 @@ type process struct {
 	written chan struct{} // closed when the last line was written
 	answers chan gatewayapi.Command
 	on      chan struct{} // ends a pause, for tests
-	runs    chan struct{} // the guest runs at the destination
-	asked   atomic.Bool   // an answer is waited for
+	runs    chan struct{} // signals that the guest runs at the destination
+	asked   atomic.Bool   // the gateway is waiting for permission to stop the guest
 }
 
 func newProcess(out io.Writer) *process {
-	p := &process{lines: make(chan gatewayapi.Event, lineBacklog), last: make(chan gatewayapi.Event, 1), written: make(chan struct{}), answers: make(chan gatewayapi.Command, 1), on: make(chan struct{}, 1), runs: make(chan struct{}, 1)}
+	p := &process{
+		lines:   make(chan gatewayapi.Event, lineBacklog),
+		last:    make(chan gatewayapi.Event, 1),
+		written: make(chan struct{}),
+		answers: make(chan gatewayapi.Command, 1),
+		on:      make(chan struct{}, 1),
+		runs:    make(chan struct{}, 1),
+	}
 	go p.write(json.NewEncoder(out))
 	return p
 }
 
-// write writes the lines; a reader that went away does not stop a move.
+// write sends the events to the daemon. It ignores write errors, so that they do not interrupt the move.
 func (p *process) write(out *json.Encoder) {
 	defer close(p.written)
 	for {
@@ -157,7 +161,7 @@ func (p *process) report(e gatewayapi.Event) {
 
 func (p *process) end(r gatewayapi.Result) int {
 	p.last <- gatewayapi.Event{Result: &r}
-	timer := time.NewTimer(lastLineWait)
+	timer := time.NewTimer(lastLineTimeout)
 	defer timer.Stop()
 	select {
 	case <-p.written:
@@ -182,21 +186,21 @@ func (p *process) listen(lines *bufio.Scanner, cancel context.CancelCauseFunc) {
 		if to, ok := map[string]chan struct{}{"on": p.on, "runs": p.runs}[c.Command]; ok {
 			select {
 			case to <- struct{}{}:
-			default: // once is enough
+			default: // a signal is already pending
 			}
 			continue
 		}
 		if p.asked.Swap(false) { // an early "go" must not count later
 			select {
 			case p.answers <- c:
-			default: // the last one was not taken: the move is over
+			default: // the previous answer was never read, so the move has ended
 			}
 		}
 	}
 	cancel(errors.New("the daemon is gone"))
 }
 
-// ask waits for the daemon's answer to the phase about-to-stop.
+// ask waits for the daemon's answer to the about-to-stop event. It returns nil if the guest may be stopped.
 func (p *process) ask(ctx context.Context) error {
 	select {
 	case c := <-p.answers:

@@ -28,7 +28,7 @@ func destinationOf(c gatewayapi.DestinationConfig) move.Destination {
 	return qemu.NewDestination(c.QMP)
 }
 
-// xenPipe between xl, whose pipes are standard input and output, and a gateway.
+// xenPipe relays data between a gateway and xl, whose pipes are this process's standard input and output.
 func xenPipe(in io.Reader, out io.Writer) int {
 	signal.Ignore(syscall.SIGPIPE)
 	xlIn, isFile := in.(*os.File)

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// threads of this process, by their numbers in /proc.
+// threads returns the IDs of this process's threads, as listed in /proc.
 func threads() (list []string) {
 	tasks, err := os.ReadDir("/proc/self/task")
 	if err != nil {
@@ -19,17 +19,17 @@ func threads() (list []string) {
 	return list
 }
 
-// dom0Nice is the priority of a gateway in dom0, and of the xl that it starts. Its domains leave dom0
-// a part of the CPUs, and a move takes all of it for a minute: the daemon, which renews the leases
-// and pets the watchdog, comes first.
+// dom0Nice is the nice value of a gateway in dom0 and of the xl that it starts. Dom0 has only some of the CPUs, and a
+// move uses all of them for a minute. The daemon must take precedence, because it renews the leases and pets the
+// watchdog.
 const dom0Nice = 10
 
-// lowerPriority of all threads of this process. New threads and processes have that of the thread that
-// makes them (setpriority(2)).
+// lowerPriority sets the nice value of all threads of this process. New threads and processes inherit it
+// (setpriority(2)).
 func lowerPriority(nice int) {
 	for _, thread := range threads() {
 		if id, err := strconv.Atoi(thread); err == nil {
-			_ = unix.Setpriority(unix.PRIO_PROCESS, id, nice) // the thread has ended: else it is always allowed
+			_ = unix.Setpriority(unix.PRIO_PROCESS, id, nice) // fails only if the thread has exited
 		}
 	}
 }

@@ -6,22 +6,20 @@ import (
 	"time"
 )
 
-// timerSlack of a gateway's threads. Go's runtime looks after its threads from one of
-// its own (sysmon), which sleeps for 20 µs at a time while there is work, and Linux has
-// it wake some 50 µs later: 14,000 times a second, of which each is an interrupt and two
-// switches. On two cores of a virtual machine that was a fifth of the CPU time of an idle
-// guest's move. With slack it wakes a thousand times. What a gateway waits for itself
-// is as late, at most: Go's own timers wait for whole milliseconds (epoll_wait), and the
-// margin of a budget is 20 of them and more.
+// timerSlack is the timer slack of a gateway's threads. While there is work, the Go runtime's sysmon thread sleeps for
+// 20 µs at a time, and Linux wakes it about 50 µs late. That makes 14,000 wakeups per second, each with an interrupt
+// and two context switches. On two cores of a virtual machine, they took a fifth of the CPU time of an idle guest's
+// move. With this slack, there are 1,000 wakeups per second. The gateway's own timers fire at most 1 ms later, which
+// is harmless: Go's timers have millisecond resolution (epoll_wait), and a budget's margin is at least 20 ms.
 const timerSlack = time.Millisecond
 
-// slackTimers of all threads of this process; new ones have what those have that make
-// them (prctl(2), PR_SET_TIMERSLACK). Where the kernel refuses it costs CPU time only.
+// slackTimers sets the timer slack of all threads of this process. New threads inherit it (prctl(2),
+// PR_SET_TIMERSLACK). Errors are ignored, because they only cost CPU time.
 func slackTimers(slack time.Duration) {
 	for _, thread := range threads() {
 		_ = os.WriteFile(timerSlackPath(thread), fmt.Append(nil, slack.Nanoseconds()), 0)
 	}
 }
 
-// timerSlackPath is for processes (proc(5)), but takes the number of any thread.
+// timerSlackPath returns a thread's timerslack_ns file. proc(5) documents it for processes, but any thread ID works.
 func timerSlackPath(thread string) string { return "/proc/" + thread + "/timerslack_ns" }

@@ -11,71 +11,73 @@ import (
 const CommittedMarker = "committed"
 
 const (
-	// DefaultRAMBytes bounds a guest's RAM where the configuration does not.
+	// DefaultRAMBytes is the limit on a guest's RAM if the configuration sets none.
 	DefaultRAMBytes = 64 << 30
-	// MaxConnections between two gateways, for memory.
+	// MaxConnections is the maximum number of connections for memory between two gateways.
 	MaxConnections = 16
-	// MaxLocalDisks of a guest.
+	// MaxLocalDisks is the maximum number of local disks of a guest.
 	MaxLocalDisks = 8
 )
 
-// SourceConfig is what the source's gateway needs. Zero values of the tuning
-// fields take the defaults that are named.
+// SourceConfig configures the source's gateway. A tuning field that is zero gets the default given in its comment.
 type SourceConfig struct {
 	Move      string     `json:"move"`
 	Guest     string     `json:"guest"`
-	QMP       string     `json:"qmp"`              // path of the monitor socket set aside for gateways
-	Domain    string     `json:"domain,omitempty"` // name of a guest under Xen, in place of QMP
-	RunDir    string     `json:"run_dir"`          // of this move; the marker is made here
+	QMP       string     `json:"qmp"`              // path of the monitor socket reserved for gateways
+	Domain    string     `json:"domain,omitempty"` // name of a Xen guest; replaces QMP
+	RunDir    string     `json:"run_dir"`          // the move's directory, where the commit marker is created
 	Policy    string     `json:"policy"`
 	TLS       link.Files `json:"tls"`
 	Peer      string     `json:"peer"`      // name in the destination's certificate
-	Addresses []string   `json:"addresses"` // of the destination's gateway, one for each LAN
-	// LANs of the addresses, in their order. An address without one has no rate limit.
+	Addresses []string   `json:"addresses"` // addresses of the destination's gateway, one for each LAN
+	// LANs[i] describes the LAN of Addresses[i]. An address without an entry has no rate limit.
 	LANs []bandwidth.LAN `json:"lans,omitempty"`
 
 	BudgetMs int `json:"budget_ms"`
-	// MarginMs of BudgetMs are kept for a roll-back; 20 when 0. A daemon gives the site's
-	// move.margin_ms.
+	// MarginMs is the part of BudgetMs that is reserved for a rollback; the default is 20. The daemon passes the
+	// site's move.margin_ms.
 	MarginMs int `json:"margin_ms"`
-	// ResumeLatencyMs of BudgetMs are kept for the time from the guest's resume at the
-	// destination to its first frame, if the destination does not say how long that is.
+	// ResumeLatencyMs is the part of BudgetMs that is reserved for the time from the guest's resume at the destination
+	// to its first frame. It applies only if the destination reports no value.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
 
-	Connections    int `json:"connections"`      // 2 when 0
-	PassIntervalMs int `json:"pass_interval_ms"` // 200 when 0: how often dirty pages are looked for, at least; more often while that takes little
-	FixedMs        int `json:"fixed_ms"`         // pause without pages and round trips, which are measured; 25 when 0
-	// DevicesMs is what FixedMs would be on the machine on which devices were measured; FixedMs
-	// when 0. It goes into the result.
+	Connections int `json:"connections"` // default 2
+	// PassIntervalMs is the longest interval between scans for dirty pages; the default is 200. Scans are more
+	// frequent while they are quick.
+	PassIntervalMs int `json:"pass_interval_ms"`
+	// FixedMs is the downtime apart from pages and round trips, which are measured; the default is 25.
+	FixedMs int `json:"fixed_ms"`
+	// DevicesMs is the value that FixedMs would have on the machine on which the devices were measured; the default
+	// is FixedMs. It is copied to the result.
 	DevicesMs int `json:"devices_ms,omitempty"`
-	TimeoutS  int `json:"timeout_s"` // of the whole move; 600 when 0
-	HeldMiB   int `json:"held_mib"`  // 512 when 0: contents that a policy may hold; with what the stop brings it may be twice that
-	// DeltaCacheMiB of contents that were sent are kept here, and as many at the
-	// destination, so that what changed of a page can be sent alone. 0: half of
-	// the guest's RAM; -1: none. A small one costs bytes, nothing else.
+	TimeoutS  int `json:"timeout_s"` // for the entire move; default 600
+	// HeldMiB limits the page contents that a policy may hold back; the default is 512. While the guest is stopped,
+	// twice as much may be buffered.
+	HeldMiB int `json:"held_mib"`
+	// DeltaCacheMiB is the size of the cache of sent pages at each end, which allows sending only a page's changes.
+	// 0 means half of the guest's RAM, and -1 disables the cache. A small cache only costs bandwidth.
 	DeltaCacheMiB int `json:"delta_cache_mib"`
-	// RAMBytes bounds the guest's RAM, and so this process's memory: about 3 %
-	// of it, beside HeldMiB. 64 GiB when 0.
+	// RAMBytes limits the guest's RAM; the default is 64 GiB. It thereby limits the gateway's own memory, which is
+	// about 3 % of the guest's RAM plus HeldMiB.
 	RAMBytes uint64 `json:"ram_bytes"`
-	// LocalDisks are QEMU's block nodes whose content goes along, at most MaxLocalDisks; the
-	// destination has the same. Disks that both hosts reach are not among them.
+	// LocalDisks lists the QEMU block nodes whose content moves with the guest, at most MaxLocalDisks. The destination
+	// must have the same list. Shared disks are not included.
 	LocalDisks []string `json:"local_disks,omitempty"`
-	// WrittenDisks are the paths of all disks that the guest writes to. Under Xen its writes to them
-	// are waited for before COMMIT; QEMU sees to that itself.
+	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the gateway waits for pending
+	// writes to them before COMMIT. QEMU does that itself.
 	WrittenDisks []string `json:"written_disks,omitempty"`
 
-	// PauseAt is for tests: having reported that phase, the gateway waits in it
-	// until it is told "on", the deadline passes, the move is aborted or it is
-	// killed.
+	// PauseAt is for tests. After reporting this phase, the gateway waits until it receives the command "on", the
+	// deadline passes, the move is aborted or the process is killed.
 	PauseAt Phase `json:"pause_at,omitempty"`
 	// AskToStop makes the gateway wait for the command "go" before STOP.
 	AskToStop bool `json:"ask_to_stop"`
-	// CommitAgain: the daemon repeats a COMMIT that is not answered, and says "runs" when
-	// the guest does, or ends this process (migrate/DESIGN.md, "COMMIT is sent twice").
+	// CommitAgain is true if the daemon repeats an unanswered COMMIT. The daemon then sends "runs" once the guest runs,
+	// or kills this process (migrate/DESIGN.md, "COMMIT is sent twice").
 	CommitAgain bool `json:"commit_again"`
 }
 
-// Defaults fills in what is not set, and checks the rest.
+// Defaults fills in the unset fields and returns an error if a field is out of range.
 func (c *SourceConfig) Defaults() error {
 	fill := func(n *int, standard int) {
 		if *n == 0 {
@@ -109,33 +111,33 @@ func (c *SourceConfig) Defaults() error {
 	return nil
 }
 
-// DestinationConfig is what the destination's gateway needs. Its QEMU waits
-// with -S -incoming defer.
+// DestinationConfig configures the destination's gateway. The destination's QEMU must have been started with
+// -S -incoming defer.
 type DestinationConfig struct {
 	Move   string `json:"move"`
 	Guest  string `json:"guest"`
 	QMP    string `json:"qmp"`
-	Domain string `json:"domain,omitempty"` // name that a guest under Xen gets here, in place of QMP
-	// Interfaces are the names that its network interfaces get on this host, in their order.
+	Domain string `json:"domain,omitempty"` // name that a Xen guest gets on this host; replaces QMP
+	// Interfaces[i] is the name that the guest's network interface i gets on this host.
 	Interfaces []string   `json:"interfaces,omitempty"`
 	TLS        link.Files `json:"tls"`
 	Peer       string     `json:"peer"`   // name in the source's certificate
 	Listen     []string   `json:"listen"` // addresses, port 0 for any
-	// RAMBytes bounds what the source may announce; 64 GiB when 0.
+	// RAMBytes limits the RAM size that the source may announce; the default is 64 GiB.
 	RAMBytes uint64 `json:"ram_bytes"`
-	TimeoutS int    `json:"timeout_s"` // of the whole move; 660 when 0
-	// ResumeLatencyMs is the time from the guest's resume here to its first frame, in earlier
-	// moves; 0: not known.
+	TimeoutS int    `json:"timeout_s"` // for the entire move; default 660
+	// ResumeLatencyMs is the time from the guest's resume on this host to its first frame, as measured in earlier
+	// moves. 0 means unknown.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
-	// LocalDisks as the source's; their images are empty, and of the same size.
+	// LocalDisks must equal the source's list. The images must be empty and have the same sizes as the source's.
 	LocalDisks []string `json:"local_disks,omitempty"`
-	// DeltaCacheMiB bounds what the source may ask to be kept; 0: half of
-	// RAMBytes; -1: none.
+	// DeltaCacheMiB limits the cache of sent pages that the source may request. 0 means half of RAMBytes, and -1
+	// disables the cache.
 	DeltaCacheMiB int   `json:"delta_cache_mib"`
 	PauseAt       Phase `json:"pause_at,omitempty"`
 }
 
-// Defaults fills in what is not set.
+// Defaults fills in the unset fields.
 func (c *DestinationConfig) Defaults() {
 	if c.TimeoutS == 0 {
 		c.TimeoutS = 660
@@ -145,9 +147,9 @@ func (c *DestinationConfig) Defaults() {
 	}
 }
 
-// Prestart is the line before a source's configuration where the move is known before
-// its destination listens: the gateway looks for the pages that the guest keeps writing
-// meanwhile. It does nothing else, and can be ended at any time.
+// Prestart is an optional line that the daemon sends before a source's configuration, while the destination is not
+// listening yet. The gateway uses the time to find the pages that the guest keeps writing. It does nothing else and
+// can be killed at any time.
 type Prestart struct {
-	PID int `json:"expected_pid"` // of the guest's QEMU
+	PID int `json:"expected_pid"` // process ID of the guest's QEMU
 }

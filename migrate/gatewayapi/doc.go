@@ -1,5 +1,4 @@
-// Package gatewayapi is what a daemon and the gateway process that it starts say to each
-// other, in lines of JSON: the configuration of a move or of a recording, commands,
-// progress and the result. Package process is the gateway, package supervise the
-// daemon's side of it.
+// Package gatewayapi defines the JSON lines that a daemon exchanges with the gateway process that it starts: the
+// configuration of a move, commands, progress events and the result. Package gateway implements the gateway's side,
+// and package supervise the daemon's side.
 package gatewayapi

@@ -5,12 +5,11 @@ import (
 	"slices"
 )
 
-// How long a hypervisor takes to load a guest's devices depends on the host, and on what else it
-// does. So the estimate of a stop learns from the last moves.
+// The time that a hypervisor needs to load a guest's devices depends on the host and its load. The downtime estimate
+// is therefore corrected with the results of recent moves.
 
-// StopFactor is how many times as long as DevicesMs the stop took, beside the guest's pages. Of a
-// move that was rolled back while the destination loaded the devices it is at least that. 0: the
-// move does not tell.
+// StopFactor returns the downtime without the page transfer, as a multiple of DevicesMs. If the move was rolled back
+// while the destination loaded the devices, the result is a lower bound. It returns 0 if the move gives no information.
 func (r Result) StopFactor() float64 {
 	p := r.Parts
 	if r.DevicesMs == 0 || r.Outcome != Moved && !r.Loading {
@@ -21,11 +20,11 @@ func (r Result) StopFactor() float64 {
 	return (r.StopMs - min(taken, foreseen)) / float64(r.DevicesMs)
 }
 
-// Bounds of what is believed of a factor.
+// The expected stop factor is clamped to this range.
 const leastFactor, mostFactor = 0.3, 20
 
-// ExpectedStopFactor by a guest's last moves: the median of those that moved it. Roll-backs count
-// where none did, and more than one was rolled back: the first may have been a moment's trouble.
+// ExpectedStopFactor returns the median StopFactor of a guest's recent successful moves. If there are none, it uses
+// the rollbacks, provided that there are at least two, because a single rollback may have had a transient cause.
 func ExpectedStopFactor(last []Result) (factor float64, known bool) {
 	var moved, back []float64
 	for _, r := range last {
@@ -47,11 +46,14 @@ func ExpectedStopFactor(last []Result) (factor float64, known bool) {
 	return min(max(moved[len(moved)/2], leastFactor), mostFactor), true
 }
 
-// CheckFixed refuses a move whose stop would exceed the budget without a single page. All are in ms.
+// CheckFixed returns a refusal if the downtime would exceed the budget even with no page to send. All values are in ms.
 func CheckFixed(budget, margin, latency, fixed int) error {
 	if budget-margin-latency >= fixed {
 		return nil
 	}
-	return Refuse(fmt.Errorf("beside its memory the guest's stop takes %d ms, by its last moves, its devices and its hypervisor: with a margin of %d ms and %d ms resume latency that exceeds the budget of %d ms; needs a budget of %d ms, or fewer devices",
+	return Refuse(fmt.Errorf("even without memory to send, the guest's stop takes %d ms "+
+		"(estimated from its last moves, its devices and its hypervisor); "+
+		"with a margin of %d ms and %d ms resume latency that exceeds the budget of %d ms; "+
+		"needs a budget of %d ms, or fewer devices",
 		fixed, margin, latency, budget, fixed+margin+latency))
 }

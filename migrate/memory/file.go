@@ -1,5 +1,5 @@
-// Package memory reads and writes a guest's RAM where its QEMU shares it as a file
-// (memory-backend-memfd), and finds the pages that the guest keeps writing.
+// Package memory reads and writes the RAM of a guest whose QEMU shares it as a file (memory-backend-memfd). It also
+// finds the pages that the guest keeps writing.
 package memory
 
 import (
@@ -17,11 +17,10 @@ import (
 // File is a guest's RAM as a file that its QEMU shares (memory-backend-memfd, share=on).
 type File struct {
 	file  *os.File
-	block int // -1: not known yet, or none
+	block int // index of the RAM block in the file; -1 if unknown or none
 }
 
-// open finds the memory file among those of the process. nil: there is none,
-// or more than one.
+// open opens the memory file of a process. It returns nil if the process has no such file or more than one.
 func open(pid, flags int) (*File, error) {
 	path := sharedFile(pid)
 	if path == "" {
@@ -34,21 +33,21 @@ func open(pid, flags int) (*File, error) {
 	return NewFile(file, -1), nil
 }
 
-// NewFile of a file that has the pages of that block of the guest; -1: not known yet.
+// NewFile returns a File that holds the pages of the given RAM block. block is -1 if it is not known yet.
 func NewFile(file *os.File, block int) *File {
 	return &File{file: file, block: block}
 }
 
-// sharedName is what QEMU calls the file (TYPE_MEMORY_BACKEND_MEMFD).
+// sharedName is the name that QEMU gives the memory file (TYPE_MEMORY_BACKEND_MEMFD).
 const sharedName = "/memfd:memory-backend-memfd"
 
-// sharedFile is the path of the process's one memory file; "" for none, or many.
+// sharedFile returns the path of the process's memory file, or "" unless there is exactly one.
 func sharedFile(pid int) string {
 	found := ""
 	dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
 	list, err := os.ReadDir(dir)
 	if err != nil {
-		return "" // not our process's to read
+		return "" // this process may not read the directory
 	}
 	for _, e := range list {
 		path := filepath.Join(dir, e.Name())
@@ -63,7 +62,7 @@ func sharedFile(pid int) string {
 	return found
 }
 
-// Find the block that the file is: the only one of its size.
+// Find determines which RAM block the file holds. The block must be the only one with the file's size.
 func (m *File) Find(blocks []stream.Block) error {
 	size, err := m.size()
 	if err != nil {
@@ -90,7 +89,7 @@ func (m *File) size() (int64, error) {
 	return info.Size(), nil
 }
 
-// Read a page as it is now.
+// Read reads the current content of the page at offset.
 func (m *File) Read(offset uint64, page []byte) error {
 	if n, err := m.file.ReadAt(page, int64(offset)); err != nil {
 		return fmt.Errorf("read the guest's memory at 0x%x: %d bytes, %w", offset, n, err)
@@ -98,12 +97,12 @@ func (m *File) Read(offset uint64, page []byte) error {
 	return nil
 }
 
-// ReadPages reads consecutive pages as they are now, each into a buffer of its own.
+// ReadPages reads the current contents of consecutive pages, one into each buffer.
 func (m *File) ReadPages(offset uint64, buffers [][]byte) error {
 	for len(buffers) > 0 {
 		n, err := unix.Preadv(int(m.file.Fd()), buffers, int64(offset))
 		if err == nil && (n == 0 || n%stream.PageSize != 0) {
-			err = fmt.Errorf("%d bytes of %d pages came", n, len(buffers))
+			err = fmt.Errorf("short read: %d bytes for %d pages", n, len(buffers))
 		}
 		if err != nil {
 			return fmt.Errorf("read the guest's memory at 0x%x: %w", offset, err)
@@ -113,11 +112,11 @@ func (m *File) ReadPages(offset uint64, buffers [][]byte) error {
 	return nil
 }
 
-// Block is the number of the block whose pages are in the file; -1: not known yet, or none.
+// Block returns the index of the RAM block that the file holds, or -1 if it is unknown or there is none.
 func (m *File) Block() int { return m.block }
 
-// Has tells whether a block's pages are in the file.
+// Has reports whether the file holds the pages of the given RAM block.
 func (m *File) Has(block int) bool { return m != nil && m.block == block }
 
-// Close the file.
+// Close closes the file.
 func (m *File) Close() { m.file.Close() }

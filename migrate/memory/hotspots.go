@@ -7,13 +7,13 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Hotspots of a guest whose memory can be read, by hashes of its pages.
+// Hotspots finds the regions that a guest keeps writing by comparing hashes of pages from its memory file.
 type Hotspots struct {
 	*pages.Hotspots[uint64]
 	seed maphash.Seed
 }
 
-// FindHotspots hashes pages of the guest's memory.
+// FindHotspots hashes a sample of the guest's pages for later comparison by IsHot.
 func FindHotspots(memory *File) (*Hotspots, error) {
 	size, err := memory.size()
 	if err != nil {
@@ -28,8 +28,7 @@ func FindHotspots(memory *File) (*Hotspots, error) {
 	return h, err
 }
 
-// IsHot tells whether the guest is writing around a page that the first pass has
-// brought; data is nil for a page of zeros.
+// IsHot reports whether the guest is writing near a page that arrived in the first pass. data is nil for a zero page.
 func (h *Hotspots) IsHot(page uint64, data []byte) bool {
 	if h == nil {
 		return false

@@ -11,23 +11,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mapping of a guest's memory file into this process: pages are written and read without a
-// system call. A page took 0.41 µs with its page fault, and 0.64 µs with pwritev(2); pages in
-// random order took 0.78 and 1.9 µs. The kernel fills the page tables when a page is used
-// first. They take 0.2 % of the guest's RAM; to fill them beforehand would take 60 ms for
-// each GiB.
+// mapping is a guest's memory file mapped into this process, so that pages are read and written without system calls.
+// Writing a page took 0.41 µs including its page fault, compared with 0.64 µs for pwritev(2). In random order, the
+// times were 0.78 and 1.9 µs. The kernel fills the page tables on first access. They take 0.2 % of the guest's RAM,
+// and filling them in advance would take 60 ms per GiB.
 //
-// Under a hypervisor with shadow page tables the first use of a page takes 6 µs: see firstUse.
+// Under a hypervisor with shadow page tables, the first access to a page takes 6 µs; see firstUse.
 //
-// If the file became shorter, an access would be a SIGBUS and not an error: see mapMemory.
+// If the file shrank, an access would raise SIGBUS instead of returning an error; see mapMemory.
 type mapping struct {
 	bytes []byte
 	seen  byte
 }
 
-// mapMemory maps a memory file if nobody can make it shorter (QEMU seals it) and all of it is
-// there, so that every page fault finds its page. nil: the file has to be read and written by
-// system calls.
+// mapMemory maps a memory file if it cannot shrink (QEMU seals it) and is fully allocated, so that no page fault can
+// fail. Otherwise it returns nil, and the caller must use system calls.
 func mapMemory(file *os.File) *mapping {
 	fd := file.Fd()
 	seals, err := unix.FcntlInt(fd, unix.F_GET_SEALS, 0)
@@ -48,7 +46,7 @@ func mapMemory(file *os.File) *mapping {
 // statBlock is the unit of stat(2)'s st_blocks.
 const statBlock = 512
 
-// page of the guest.
+// page returns the mapped bytes of the guest page at offset.
 func (m *mapping) page(offset uint64) ([]byte, error) {
 	if size := uint64(len(m.bytes)); size < stream.PageSize || offset > size-stream.PageSize {
 		return nil, fmt.Errorf("the page at 0x%x is outside the guest's memory of %d bytes", offset, size)
@@ -56,8 +54,8 @@ func (m *mapping) page(offset uint64) ([]byte, error) {
 	return m.bytes[offset : offset+stream.PageSize], nil
 }
 
-// write a page, and read from it before: a page fault for reading maps the 16 pages around it,
-// one for writing maps a single page and takes as long.
+// write writes a page. It reads from the page first, because a read fault maps the 16 surrounding pages, while a write
+// fault takes as long and maps only one.
 func (m *mapping) write(offset uint64, data []byte) error {
 	into, err := m.page(offset)
 	if err != nil {
@@ -77,10 +75,10 @@ func (m *mapping) read(offset uint64, into []byte) error {
 	return nil
 }
 
-// DearUse is how long the first use of a page may take for a mapping to be worth it.
-const DearUse = time.Microsecond
+// MaxFirstUse is the longest time that the first access to a page may take for a mapping to be worthwhile.
+const MaxFirstUse = time.Microsecond
 
-// firstUse measures how long the first use of a page takes: the least of four, since the
+// firstUse measures how long the first access to a page takes. It returns the minimum of four samples, because the
 // process may be interrupted.
 func (m *mapping) firstUse() time.Duration {
 	const around = 16 // pages that a fault maps
@@ -97,4 +95,4 @@ func (m *mapping) firstUse() time.Duration {
 	return least
 }
 
-func (m *mapping) close() { _ = unix.Munmap(m.bytes) } // it is a mapping: that cannot fail
+func (m *mapping) close() { _ = unix.Munmap(m.bytes) } // cannot fail for a valid mapping

@@ -10,26 +10,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RAM is a guest's RAM at its destination, as a memory file that QEMU shares
-// (memory-backend-memfd, share=on). Pages are written to the file, and not to QEMU's stream.
-// QEMU leaves pages as they are that its stream does not mention.
+// RAM is a guest's RAM at the destination, accessed through the memory file that QEMU shares (memory-backend-memfd,
+// share=on). Pages are written to the file instead of QEMU's stream. QEMU does not touch pages that its stream omits.
 //
-// QEMU has not run the guest yet, and reads its memory only when the device state comes, after
-// all pages. The file is written through a mapping if that is safe and fast, and with
-// pwritev(2) otherwise.
+// QEMU has not run the guest yet and reads the memory only when the device state arrives, after all pages. The file is
+// written through a mapping if that is safe and fast, and with pwritev(2) otherwise.
 //
-// The caller's lock guards all of it. After Close every use is an error.
+// The caller must serialize all calls. After Close, every read and write fails.
 type RAM struct {
 	File
-	mapped *mapping // nil: it is not
+	mapped *mapping // nil if the file is not mapped
 
-	at      uint64 // offset of what waits
+	at      uint64 // file offset of the first page in waiting
 	waiting [][]byte
-	bytes   int64 // written
+	bytes   int64 // bytes written so far
 }
 
-// OpenRAM finds the memory file of a QEMU process, and empties it: QEMU has written firmware there
-// that is not the guest's. nil: the process has no such file.
+// OpenRAM opens the memory file of a QEMU process and zeroes it, because QEMU has written its own firmware there. It
+// returns nil if the process has no such file.
 func OpenRAM(pid int) (*RAM, error) {
 	file, err := open(pid, os.O_RDWR)
 	if file == nil || err != nil {
@@ -55,24 +53,24 @@ func (r *RAM) empty() error {
 	return nil
 }
 
-// MapIfCheap maps the memory if the first use of a page takes no longer than dear: only then is
-// a mapping faster than system calls.
-func (r *RAM) MapIfCheap(dear time.Duration) {
+// MapIfCheap maps the memory if the first access to a page takes no longer than limit. Otherwise system calls are
+// faster than a mapping.
+func (r *RAM) MapIfCheap(limit time.Duration) {
 	m := mapMemory(r.file)
-	if m != nil && !onHugePages(r.file) && m.firstUse() > dear {
+	if m != nil && !onHugePages(r.file) && m.firstUse() > limit {
 		m.close()
 		m = nil
 	}
 	r.mapped = m
 }
 
-// onHugePages: the file cannot be written by system calls (hugetlbfs).
+// onHugePages reports whether the file is on hugetlbfs, where it can only be written through a mapping.
 func onHugePages(file *os.File) bool {
 	var about unix.Statfs_t
 	return unix.Fstatfs(int(file.Fd()), &about) == nil && about.Type == unix.HUGETLBFS_MAGIC
 }
 
-// Written bytes, so far.
+// Written returns the number of bytes written so far.
 func (r *RAM) Written() int64 {
 	if r == nil {
 		return 0
@@ -80,10 +78,10 @@ func (r *RAM) Written() int64 {
 	return r.bytes
 }
 
-// Has tells whether a block's pages are written here.
+// Has reports whether the pages of the given RAM block are written to this file.
 func (r *RAM) Has(block int) bool { return r != nil && r.File.Has(block) }
 
-// Find the block that the file is.
+// Find determines which RAM block the file holds.
 func (r *RAM) Find(blocks []stream.Block) error {
 	if r == nil {
 		return nil
@@ -91,12 +89,12 @@ func (r *RAM) Find(blocks []stream.Block) error {
 	return r.File.Find(blocks)
 }
 
-// Write a page; nil is a page of zeros. held: the page is not zero now. Without a mapping,
-// consecutive pages are collected until Flush, and data must not change before.
+// Write writes the page at offset. data is nil for a zero page. held is true if the page currently has non-zero
+// content. Without a mapping, Write collects consecutive pages until Flush, and data must not change until then.
 func (r *RAM) Write(offset uint64, data []byte, held bool) error {
 	if data == nil {
 		if !held {
-			return nil // it was never written
+			return nil // the page is still zero
 		}
 		data = zeros[:]
 	}
@@ -119,7 +117,7 @@ func (r *RAM) Write(offset uint64, data []byte, held bool) error {
 	return nil
 }
 
-// Read a page as it is now, if it has been flushed.
+// Read reads the page at offset. It does not see writes that have not been flushed.
 func (r *RAM) Read(offset uint64, page []byte) error {
 	if r.mapped != nil {
 		return r.mapped.read(offset, page)
@@ -127,10 +125,10 @@ func (r *RAM) Read(offset uint64, page []byte) error {
 	return r.File.Read(offset, page)
 }
 
-// zeros of a page.
+// zeros is a zero page.
 var zeros [stream.PageSize]byte
 
-// maxPieces that the kernel writes at once (writev(2), IOV_MAX).
+// maxPieces is the maximum number of buffers in one pwritev call (writev(2), IOV_MAX).
 const maxPieces = 1024
 
 // Flush writes the pages that were collected.
@@ -143,7 +141,7 @@ func (r *RAM) Flush() error {
 	for len(left) > 0 {
 		n, err := unix.Pwritev(int(r.file.Fd()), left[:min(len(left), maxPieces)], int64(r.at))
 		if err == nil && n%stream.PageSize != 0 {
-			err = fmt.Errorf("%d bytes of %d pages were taken", n, len(left))
+			err = fmt.Errorf("short write: %d bytes for %d pages", n, len(left))
 		}
 		if err != nil {
 			return fmt.Errorf("write the guest's memory at 0x%x: %w (is this host out of memory?)", r.at, err)
@@ -153,7 +151,7 @@ func (r *RAM) Flush() error {
 	return nil
 }
 
-// Close the file. To write or read afterwards is an error.
+// Close unmaps and closes the file. Later reads and writes fail.
 func (r *RAM) Close() {
 	if r == nil {
 		return

@@ -17,7 +17,7 @@ type Scanner struct {
 	pid    int
 	memory *File
 	stop   chan struct{}
-	looked chan scanned
+	result chan scanned
 }
 
 // scanned is the result of one scan.
@@ -26,7 +26,7 @@ type scanned struct {
 	err   error
 }
 
-// StartScanner of the memory file of a QEMU process; nil: the process shares none.
+// StartScanner starts scanning the memory file of a QEMU process. It returns nil if the process shares no such file.
 func StartScanner(pid int) (*Scanner, error) { return startScanner(pid, scanInterval) }
 
 func startScanner(pid int, every time.Duration) (*Scanner, error) {
@@ -34,14 +34,13 @@ func startScanner(pid int, every time.Duration) (*Scanner, error) {
 	if memory == nil || err != nil {
 		return nil, err
 	}
-	l := &Scanner{pid: pid, memory: memory, stop: make(chan struct{}), looked: make(chan scanned, 1)}
-	go func() { l.looked <- l.watch(every) }()
+	l := &Scanner{pid: pid, memory: memory, stop: make(chan struct{}), result: make(chan scanned, 1)}
+	go func() { l.result <- l.watch(every) }()
 	return l, nil
 }
 
-// watch scans until stop, and returns the last scan but one. The last one can be too young to
-// show pages that are written only now and then; in an old one nearly every page has changed
-// since.
+// watch scans the memory until stop is closed, and returns the second-to-last scan. The last scan may be too recent to
+// reveal pages that are written only occasionally. In a much older scan, nearly every page would appear changed.
 func (l *Scanner) watch(every time.Duration) scanned {
 	var before, last scanned
 	for {
@@ -60,15 +59,15 @@ func (l *Scanner) watch(every time.Duration) scanned {
 	}
 }
 
-// end the scanning.
+// end stops the scanning and returns its result.
 func (l *Scanner) end() (*Hotspots, error) {
 	close(l.stop)
-	found := <-l.looked
+	found := <-l.result
 	return found.spots, found.err
 }
 
-// Find which of the guest's blocks the memory file is, and return it with its hot spots. The
-// Scanner ends. nil: there is no file, or it is none of the blocks.
+// Find stops the Scanner, determines which of the guest's RAM blocks the memory file holds, and returns the file and
+// its hot spots. It returns nil if there is no file or the file matches no block.
 func (l *Scanner) Find(blocks []stream.Block) (*File, *Hotspots, error) {
 	if l == nil {
 		return nil, nil, nil
@@ -84,17 +83,16 @@ func (l *Scanner) Find(blocks []stream.Block) (*File, *Hotspots, error) {
 	return l.memory, spots, nil
 }
 
-// Discard a Scanner that is not needed; nil is allowed.
+// Discard stops the Scanner and closes its file. It does nothing for a nil Scanner.
 func (l *Scanner) Discard() {
 	if l != nil {
 		close(l.stop)
-		<-l.looked
+		<-l.result
 		l.memory.Close()
 	}
 }
 
-// ScannerOf the memory of a process: the one that was started before, if it is of that process,
-// or a new one.
+// ScannerOf returns expected if it scans the process pid. Otherwise it discards expected and starts a new Scanner.
 func ScannerOf(pid int, expected *Scanner) (*Scanner, error) {
 	if expected != nil && expected.pid == pid {
 		return expected, nil

@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// peer is a connection that has introduced itself, or failed to.
+// peer is an incoming connection with the result of its TLS handshake and HELLO.
 type peer struct {
 	slot
 	raw   *net.TCPConn
@@ -23,11 +23,11 @@ type peer struct {
 	err   error
 }
 
-// maxHandshakes at a time. Each may take dialTimeout to say nothing: a stranger must not keep
-// the right peer waiting.
+// maxHandshakes is the number of concurrent handshakes. An idle client occupies one for up to dialTimeout, so there
+// must be enough that unknown clients cannot delay the real source.
 const maxHandshakes = 64
 
-// accept waits until all connections of the source are there.
+// accept listens until the source has opened all its connections, and then answers its HELLO.
 func (d *destination) accept(ctx context.Context) error {
 	config, err := d.cfg.TLS.Load()
 	if err != nil {
@@ -36,7 +36,7 @@ func (d *destination) accept(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	peers, handshakes := make(chan peer), make(chan struct{}, maxHandshakes)
-	listeners, err := listenWhere(d.cfg.Listen)
+	listeners, err := listenAvailable(d.cfg.Listen)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,11 @@ func (d *destination) accept(ctx context.Context) error {
 		addresses = append(addresses, l.Addr().String())
 		go d.acceptOn(ctx, l, config, peers, handshakes)
 	}
-	d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(d.began)), Addresses: addresses})
+	d.daemon.Report(gatewayapi.Event{
+		Phase:     gatewayapi.Connecting,
+		AtMs:      gatewayapi.Ms(time.Since(d.began)),
+		Addresses: addresses,
+	})
 	for left := -1; left != 0; {
 		select {
 		case c := <-peers:
@@ -54,10 +58,13 @@ func (d *destination) accept(ctx context.Context) error {
 				c.err = d.admit(c)
 			}
 			if c.err != nil {
-				// A stranger, or a source of another move: refused, and said;
-				// the right one may still come.
-				d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(d.began)),
-					Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: fmt.Sprintf("connection from %s refused: %v", c.raw.RemoteAddr(), c.err)}})
+				// Reject and report an unknown client or the source of another move. The real source may still connect.
+				reason := fmt.Sprintf("connection from %s refused: %v", c.raw.RemoteAddr(), c.err)
+				d.daemon.Report(gatewayapi.Event{
+					Phase:  gatewayapi.Connecting,
+					AtMs:   gatewayapi.Ms(time.Since(d.began)),
+					Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: reason},
+				})
 				c.raw.Close()
 				continue
 			}
@@ -66,13 +73,20 @@ func (d *destination) accept(ctx context.Context) error {
 			return timeout.Error(ctx, "waiting for the source's gateway")
 		}
 	}
-	return writeHello(d.source.slots[0].conn, hello{Move: d.cfg.Move, Guest: d.cfg.Guest, Total: len(d.source.slots), Slots: d.source.kept, Kinds: int(link.LastKind), Pings: true,
-		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gatewayapi.MaxResumeLatencyMs)})
+	return writeHello(d.source.slots[0].conn, hello{
+		Move:            d.cfg.Move,
+		Guest:           d.cfg.Guest,
+		Total:           len(d.source.slots),
+		Slots:           d.source.kept,
+		Kinds:           int(link.LastKind),
+		Pings:           true,
+		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gatewayapi.MaxResumeLatencyMs),
+	})
 }
 
-// listenWhere listens at each address that this machine has just now: a LAN may be away,
-// and a move goes over the other one. It fails when there is none.
-func listenWhere(addresses []string) (listeners []net.Listener, err error) {
+// listenAvailable listens on each address that this machine currently has, so that a move can use one LAN while the
+// other is down. It fails only if no address is available.
+func listenAvailable(addresses []string) (listeners []net.Listener, err error) {
 	var errs []error
 	for _, a := range addresses {
 		l, err := net.Listen("tcp", a)
@@ -88,7 +102,9 @@ func listenWhere(addresses []string) (listeners []net.Listener, err error) {
 	return listeners, nil
 }
 
-func (d *destination) acceptOn(ctx context.Context, l net.Listener, config *tls.Config, peers chan<- peer, handshakes chan struct{}) {
+func (d *destination) acceptOn(
+	ctx context.Context, l net.Listener, config *tls.Config, peers chan<- peer, handshakes chan struct{},
+) {
 	for {
 		select {
 		case handshakes <- struct{}{}:
@@ -125,7 +141,7 @@ func (d *destination) handshake(ctx context.Context, raw *net.TCPConn, config *t
 	if c.err = c.conn.SetReadDeadline(time.Now().Add(dialTimeout)); c.err != nil {
 		return c
 	}
-	// A small buffer, for headers: a batch goes past it, and is not copied twice.
+	// The small buffer is for frame headers. Large batches bypass it and are not copied twice.
 	c.reader = link.NewReader(bufio.NewReader(c.conn))
 	if c.hello, c.err = readHello(c.reader, d.cfg.Move, d.cfg.Guest); c.err != nil {
 		return c
@@ -134,7 +150,7 @@ func (d *destination) handshake(ctx context.Context, raw *net.TCPConn, config *t
 	return c
 }
 
-// admit gives a connection its place; the first one says how many there are.
+// admit stores a connection in its slot. The HELLO of the first connection sets the number of slots.
 func (d *destination) admit(c peer) error {
 	if err := d.sameDisks(c.hello); err != nil {
 		return err
@@ -146,9 +162,10 @@ func (d *destination) admit(c peer) error {
 	case d.source.slots == nil:
 		d.source.slots = make([]slot, c.hello.Total)
 	case len(d.source.slots) != c.hello.Total:
-		return fmt.Errorf("connection %d of %d, the first one said %d in all", c.hello.Connection, c.hello.Total, len(d.source.slots))
+		return fmt.Errorf("connection %d of %d, but the first connection announced %d in all",
+			c.hello.Connection, c.hello.Total, len(d.source.slots))
 	case d.source.slots[c.hello.Connection].taken():
-		return fmt.Errorf("a second connection %d", c.hello.Connection)
+		return fmt.Errorf("received a second connection %d", c.hello.Connection)
 	}
 	if c.hello.Connection == 0 {
 		h, err := digest.NewHasher(c.hello.Key)
@@ -158,16 +175,17 @@ func (d *destination) admit(c peer) error {
 		d.memory.Hasher = h
 		d.source.kept = min(c.hello.Slots, slotsFor(d.cfg.DeltaCacheMiB, d.cfg.RAMBytes, len(d.source.slots)))
 	} else if len(c.hello.Key) != 0 {
-		return errors.New("a key outside connection 0")
+		return errors.New("received a key outside connection 0")
 	}
 	d.source.slots[c.hello.Connection] = c.slot
 	return nil
 }
 
-// sameDisks refuses a source with other disks: one of the two would wait in vain.
+// sameDisks rejects a source with a different number of local disks, because one side would wait for a missing disk.
 func (d *destination) sameDisks(h hello) error {
 	if h.Disks != len(d.cfg.LocalDisks) {
-		return fmt.Errorf("the source has %d local disks, here are %d: the hosts' site files differ", h.Disks, len(d.cfg.LocalDisks))
+		return fmt.Errorf("the source has %d local disks and the destination has %d; the hosts' configurations differ",
+			h.Disks, len(d.cfg.LocalDisks))
 	}
 	return nil
 }

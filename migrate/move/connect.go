@@ -16,8 +16,8 @@ import (
 	"bumpless/migrate/send"
 )
 
-// connect to the destination's gateway: connections for memory and for disks, HELLO over
-// each, and the destination's answer.
+// connect opens the memory and disk connections to the destination's gateway, sends HELLO on each, and reads the
+// destination's answer.
 func (s *source) connect(ctx context.Context) error {
 	config, err := s.cfg.TLS.Load()
 	if err != nil {
@@ -35,9 +35,15 @@ func (s *source) connect(ctx context.Context) error {
 		return err
 	}
 	if len(to.unreached) > 0 {
-		s.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Connecting, AtMs: gatewayapi.Ms(time.Since(s.began)), Unreachable: errors.Join(to.unreached...).Error()})
+		s.daemon.Report(gatewayapi.Event{
+			Phase:       gatewayapi.Connecting,
+			AtMs:        gatewayapi.Ms(time.Since(s.began)),
+			Unreachable: errors.Join(to.unreached...).Error(),
+		})
 	}
-	conns, err := introduceAll(ctx, to.conns, identity{config, s.cfg.Peer, &s.remote.meter}, func(i int) hello { return s.introduction(key, i, len(to.conns)) })
+	conns, err := introduceAll(ctx, to.conns, identity{config, s.cfg.Peer, &s.remote.meter}, func(i int) hello {
+		return s.introduction(key, i, len(to.conns))
+	})
 	if err != nil {
 		return err
 	}
@@ -49,7 +55,7 @@ func (s *source) connect(ctx context.Context) error {
 	return s.readAnswer(conns[0])
 }
 
-// readAnswer to HELLO, and then all else that the destination says.
+// readAnswer reads the destination's answer to HELLO and starts a goroutine that reads its later frames.
 func (s *source) readAnswer(c link.Conn) error {
 	reader := link.NewReader(bufio.NewReader(c))
 	if err := c.SetReadDeadline(time.Now().Add(dialTimeout)); err != nil {
@@ -62,7 +68,7 @@ func (s *source) readAnswer(c link.Conn) error {
 	if err := c.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
-	if err := s.keepResumeLatency(answer.ResumeLatencyMs); err != nil {
+	if err := s.reserveResumeLatency(answer.ResumeLatencyMs); err != nil {
 		return err
 	}
 	s.remote.slots, s.remote.kinds, s.remote.pings = answer.Slots, answer.kinds(), answer.Pings
@@ -73,7 +79,7 @@ func (s *source) readAnswer(c link.Conn) error {
 	return nil
 }
 
-// introduction of one of so many connections.
+// introduction returns the HELLO for connection number, out of total connections.
 func (s *source) introduction(key []byte, number, total int) hello {
 	h := hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Connection: number, Total: total, Disks: len(s.cfg.LocalDisks)}
 	if number == 0 {
@@ -82,8 +88,8 @@ func (s *source) introduction(key []byte, number, total int) hello {
 	return h
 }
 
-// slots that each connection keeps, of a guest with so much RAM. What is never
-// compressed is not shortened either: precopy is the baseline.
+// slots returns the number of delta cache slots per connection for a guest with ram bytes of RAM. A policy without
+// compression gets no deltas either, because precopy serves as the baseline.
 func slots(p policy.Policy, deltaCacheMiB int, ram uint64, connections int) int {
 	if !p.Traits().Compress {
 		return 0
@@ -91,8 +97,8 @@ func slots(p policy.Policy, deltaCacheMiB int, ram uint64, connections int) int 
 	return slotsFor(deltaCacheMiB, ram, connections)
 }
 
-// connectDisks makes a connection for each disk, before the destination answers
-// HELLO. They go over the addresses that the memory's have reached.
+// connectDisks opens one connection for each disk, to the addresses that the memory connections reached. The
+// destination answers HELLO only after these connections are open.
 func (s *source) connectDisks(ctx context.Context, config *tls.Config, addresses []string) error {
 	n := len(s.cfg.LocalDisks)
 	if n == 0 {

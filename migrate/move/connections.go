@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// slot is the place of one of the source's connections.
+// slot holds one of the source's connections, once it has been accepted.
 type slot struct {
 	conn   link.Conn
 	reader *link.Reader
@@ -19,7 +19,7 @@ type slot struct {
 
 func (s slot) taken() bool { return s.reader != nil }
 
-// missing counts the connections that have not come; 1 when nobody knows yet.
+// missing returns the number of connections that the source has not opened yet, or 1 if the total is still unknown.
 func (c *connections) missing() (n int) {
 	if c.slots == nil {
 		return 1
@@ -46,28 +46,28 @@ func (c *connections) send(f link.Frame, wait time.Duration) error {
 	return nil
 }
 
-// lastFrameWait is for the source to read why the destination has given up: the daemon waits
-// for this process's end meanwhile.
-const lastFrameWait = 300 * time.Millisecond
+// lastFrameTimeout is how long the source gets to read the destination's ABORT frame. It is short because the daemon
+// is waiting for this process to exit.
+const lastFrameTimeout = 300 * time.Millisecond
 
-// abort tells the source why the destination has given up, if the link still takes anything.
-func (c *connections) abort(why error) {
+// abort sends the source an ABORT frame with the reason, if the link still works.
+func (c *connections) abort(reason error) {
 	if len(c.slots) == 0 || !c.slots[0].taken() {
 		return
 	}
-	text, f := why.Error(), link.Frame{Type: link.Abort}
+	text, f := reason.Error(), link.Frame{Type: link.Abort}
 	f.Body = []byte(text[:min(len(text), 1024)])
-	if link.IsBroken(why) {
+	if link.IsBroken(reason) {
 		f.Count = link.LinkBroke
-	} else if gatewayapi.IsRefusal(why) {
+	} else if gatewayapi.IsRefusal(reason) {
 		f.Count = link.Refusal
 	}
-	if c.send(f, lastFrameWait) == nil {
-		c.slots[0].conn.Linger(lastFrameWait)
+	if c.send(f, lastFrameTimeout) == nil {
+		c.slots[0].conn.Linger(lastFrameTimeout)
 	}
 }
 
-// barrier counts the connections on which everything has arrived.
+// barrier records that one more connection has delivered all its pages.
 func (c *connections) barrier() error {
 	c.arriving.Lock()
 	defer c.arriving.Unlock()
@@ -76,18 +76,18 @@ func (c *connections) barrier() error {
 	case c.barriers == len(c.slots):
 		close(c.all)
 	case c.barriers > len(c.slots):
-		return errors.New("a second BARRIER frame")
+		return errors.New("received a second BARRIER frame")
 	}
 	return nil
 }
 
-// awaitAll waits until everything has arrived on all connections.
+// awaitAll waits until every connection has delivered its BARRIER frame.
 func (c *connections) awaitAll(ctx context.Context) error {
 	select {
 	case <-c.all:
 	case err := <-c.failed:
 		select {
-		case <-c.all: // all had arrived before the link broke; the break will count, as in expect
+		case <-c.all: // all pages arrived before the link broke; requeue the error for the next step
 			c.failed <- err
 		default:
 			return err
@@ -98,14 +98,14 @@ func (c *connections) awaitAll(ctx context.Context) error {
 	return nil
 }
 
-// expect waits for one kind of frame of connection 0.
+// expect waits for the next control frame on connection 0 and checks that it has the type want.
 func (c *connections) expect(ctx context.Context, want link.Type) (f link.Frame, err error) {
 	select {
 	case f = <-c.control:
 		return f, fromSource(f, want)
 	case err := <-c.failed:
-		// What came before the connection broke still counts, and so will the
-		// break: there is room, since each connection fails once.
+		// Deliver a frame that arrived before the connection broke, and requeue the error for the next call. The
+		// channel has room, because each connection fails only once.
 		select {
 		case f = <-c.control:
 			c.failed <- err
@@ -118,7 +118,7 @@ func (c *connections) expect(ctx context.Context, want link.Type) (f link.Frame,
 	}
 }
 
-// fromSource checks a frame that the source has sent.
+// fromSource returns an error unless the source's frame has the type want.
 func fromSource(f link.Frame, want link.Type) error {
 	switch f.Type {
 	case link.Abort:

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// destination is one move at its destination.
+// destination is the state of one move at the destination host.
 type destination struct {
 	cfg    gatewayapi.DestinationConfig
 	guest  Destination
@@ -29,41 +29,55 @@ type destination struct {
 	exports *disks.Exports
 	source  connections
 	started chan struct{} // closed when the guest's blocks of memory are known
-	over    chan struct{} // closed when the move is
+	over    chan struct{} // closed when the move ends
 }
 
-// connections of the source.
+// connections holds the source's connections at the destination.
 type connections struct {
 	meter link.Meter
-	slots []slot // by number
-	kept  int    // contents that are kept of each connection
+	slots []slot // indexed by connection number
+	kept  int    // delta cache slots per connection
 
-	sending sync.Mutex // keeps frames to the source whole
+	sending sync.Mutex // keeps frames to the source from interleaving
 
 	arriving sync.Mutex    // guards barriers
 	barriers int           // connections that have reached the barrier
-	all      chan struct{} // closed when all have
+	all      chan struct{} // closed when all connections have reached the barrier
 
 	control chan link.Frame // TAIL, DIGEST, COMMIT, ABORT of connection 0
-	failed  chan error      // of each connection, and of the hypervisor
+	failed  chan error      // errors from the connections and the hypervisor
 }
 
 func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon) *destination {
-	return &destination{cfg: cfg, guest: guest, daemon: daemon, began: time.Now(), started: make(chan struct{}), over: make(chan struct{}),
-		source: connections{all: make(chan struct{}), control: make(chan link.Frame, 4), failed: make(chan error, gatewayapi.MaxConnections+2)}}
+	return &destination{
+		cfg:     cfg,
+		guest:   guest,
+		daemon:  daemon,
+		began:   time.Now(),
+		started: make(chan struct{}),
+		over:    make(chan struct{}),
+		source: connections{
+			all:     make(chan struct{}),
+			control: make(chan link.Frame, 4),
+			failed:  make(chan error, gatewayapi.MaxConnections+2),
+		},
+	}
 }
 
-// RunDestination takes a guest in. It runs here only after COMMIT; with any outcome but
-// Moved the caller must kill its hypervisor's process.
-func RunDestination(ctx context.Context, cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon) (gatewayapi.Result, error) {
+// RunDestination receives a guest. The guest runs here only after COMMIT. If the outcome is not Moved, the caller must
+// kill the hypervisor's process.
+func RunDestination(
+	ctx context.Context, cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon,
+) (gatewayapi.Result, error) {
 	cfg.Defaults()
-	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the destination's time of %d s", cfg.TimeoutS)
+	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second,
+		"the destination's time of %d s", cfg.TimeoutS)
 	defer cancel()
 	d := newDestination(cfg, guest, daemon)
 	defer d.close()
 	result := gatewayapi.Result{Outcome: gatewayapi.Failed}
 	err := d.run(ctx)
-	cancel() // a receiver that waits for QEMU holds what the rest of this needs
+	cancel() // unblock a receiver that waits for QEMU while it holds a lock needed below
 	if err == nil {
 		result.Outcome = gatewayapi.Moved
 	} else {
@@ -77,7 +91,7 @@ func RunDestination(ctx context.Context, cfg gatewayapi.DestinationConfig, guest
 	return result, nil
 }
 
-// run takes the guest in, from its hypervisor's preparation to RUNNING.
+// run performs the destination's side of the move, from preparing the hypervisor to sending RUNNING.
 func (d *destination) run(ctx context.Context) error {
 	if err := d.prepare(ctx); err != nil {
 		return err
@@ -118,8 +132,8 @@ func (d *destination) prepare(ctx context.Context) (err error) {
 
 var errGone = errors.New("the destination's QEMU is gone")
 
-// watchGuest tells of the hypervisor's end: what is written to the guest's memory does not
-// need its process.
+// watchGuest fails the move if the hypervisor exits. Writes to the guest's memory file would succeed even without the
+// hypervisor, so they do not reveal its exit.
 func (d *destination) watchGuest() {
 	select {
 	case <-d.guest.Gone():
@@ -128,7 +142,7 @@ func (d *destination) watchGuest() {
 	}
 }
 
-// load returns when the hypervisor has loaded the guest, with the digest of its memory.
+// load waits until the hypervisor has loaded the guest, and returns the digest of the guest's memory.
 func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 	tail, err := d.source.expect(ctx, link.Tail)
 	if err != nil {
@@ -171,25 +185,25 @@ func (d *destination) awaitLoaded(ctx context.Context) error {
 	}
 }
 
-// awaitCommit waits for COMMIT while the hypervisor lives: a source that has not committed
-// yet can still roll back, and should not wait for its deadline to do so.
+// awaitCommit waits for COMMIT. It fails as soon as the hypervisor exits, so that the source can roll back without
+// waiting for its deadline.
 func (d *destination) awaitCommit(ctx context.Context) error {
 	_, err := d.source.expect(ctx, link.Commit)
 	return err
 }
 
-// commit lets the guest run. The source will not run it again: from here on only this host's
-// daemon may end it, so that the context of the move does not count any more.
+// commit starts the guest. The source will never resume it, so from now on only this host's daemon may stop it. That
+// is why commit ignores the move's context.
 func (d *destination) commit() error {
-	ctx, cancel := context.WithTimeout(context.Background(), runningWait)
+	ctx, cancel := context.WithTimeout(context.Background(), runningTimeout)
 	defer cancel()
 	if err := d.guest.Run(ctx); err != nil {
 		return err
 	}
 	d.phase(gatewayapi.Running)
 	d.pause(ctx, gatewayapi.Running)
-	// RUNNING may not arrive; the guest runs all the same.
-	_ = d.source.send(link.Frame{Type: link.Running}, runningWait)
+	// The guest keeps running even if RUNNING cannot be sent.
+	_ = d.source.send(link.Frame{Type: link.Running}, runningTimeout)
 	if err := d.guest.Announce(ctx); err != nil {
 		d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Running, AtMs: gatewayapi.Ms(time.Since(d.began)),
 			Result: &gatewayapi.Result{Outcome: gatewayapi.Moved, Reason: "announce the guest: " + err.Error()}})
@@ -197,11 +211,11 @@ func (d *destination) commit() error {
 	return nil
 }
 
-// goneWait is for the monitor of a QEMU that has died, whose pipe broke first.
-const goneWait = 100 * time.Millisecond
+// goneTimeout is how long to wait for QEMU's monitor to close after its stream has broken.
+const goneTimeout = 100 * time.Millisecond
 
-// rootCause says that the hypervisor is gone where that has broken its stream: a receiver may
-// notice the one before the other.
+// rootCause returns errGone instead of err if the hypervisor's exit broke its stream. A receiver may notice the broken
+// stream before the exit is detected.
 func (d *destination) rootCause(err error) error {
 	if link.IsBroken(err) || !errors.Is(err, unix.EPIPE) && !errors.Is(err, unix.ECONNRESET) {
 		return err
@@ -209,7 +223,7 @@ func (d *destination) rootCause(err error) error {
 	select {
 	case <-d.guest.Gone():
 		return errGone
-	case <-time.After(goneWait):
+	case <-time.After(goneTimeout):
 		return err
 	}
 }
@@ -218,7 +232,7 @@ func (d *destination) phase(p gatewayapi.Phase) {
 	d.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(d.began))})
 }
 
-// pause waits in a phase, for tests.
+// pause blocks if p is the configured PauseAt phase. Only tests use it.
 func (d *destination) pause(ctx context.Context, p gatewayapi.Phase) {
 	d.daemon.pause(ctx, p, d.cfg.PauseAt)
 }

@@ -100,7 +100,7 @@ func TestHostsWithDifferentDisksAreToldSo(t *testing.T) {
 	for _, c := range []struct{ source, destination []string }{{[]string{"d0"}, nil}, {nil, []string{"d0"}}, {[]string{"d0", "d1"}, []string{"d0"}}} {
 		d := &destination{cfg: gatewayapi.DestinationConfig{LocalDisks: c.destination}}
 		err := d.sameDisks(hello{Disks: len(c.source)})
-		if err == nil || !strings.Contains(err.Error(), "site files differ") {
+		if err == nil || !strings.Contains(err.Error(), "configurations differ") {
 			t.Errorf("sameDisks(%d), here %d = %v; want a refusal", len(c.source), len(c.destination), err)
 		}
 	}

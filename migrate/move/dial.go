@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// reachTimeout is for an address to be reached: SYN goes out at 0, 1 and 3 s.
+	// reachTimeout is the timeout for connecting to one address. TCP sends SYN at 0, 1 and 3 s.
 	reachTimeout = 4 * time.Second
-	// besideWait is for the others when one has been: every move would wait for a
-	// LAN that is dead.
-	besideWait = 1500 * time.Millisecond
+	// otherLANTimeout is how long the other addresses get once one has answered. Without it, a dead LAN would delay
+	// every move by reachTimeout.
+	otherLANTimeout = 1500 * time.Millisecond
 )
 
-// dialed are the connections to a destination.
+// dialed is the result of connecting to a destination.
 type dialed struct {
 	conns     []*net.TCPConn
-	reached   []string // addresses that they go to
-	unreached []error  // why none goes to the others
+	reached   []string // addresses with at least one connection
+	unreached []error  // errors for the other addresses
 }
 
-// dialAll makes n connections over every address in turn, so that both LANs
-// are used, at a time. An address that fails is not tried again: all go over the others.
+// dialAll opens n connections concurrently and spreads them round-robin over the addresses, so that both LANs are
+// used. If an address fails, its connections go to the remaining addresses.
 func dialAll(addresses []string, n int) (d dialed, err error) {
 	if len(addresses) == 0 {
 		return d, errors.New("connect to the destination: no address")
@@ -64,9 +64,9 @@ func dialAll(addresses []string, n int) (d dialed, err error) {
 	return d, nil
 }
 
-var errBeside = fmt.Errorf("not reached within %v of another address", besideWait)
+var errOtherLANFaster = fmt.Errorf("not reached within %v of another address", otherLANTimeout)
 
-// dialEach of the addresses, at a time.
+// dialEach connects to all addresses concurrently and returns a connection or an error for each.
 func dialEach(addresses []string) ([]*net.TCPConn, []error) {
 	conns, errs := make([]*net.TCPConn, len(addresses)), make([]error, len(addresses))
 	ctx, cancel := context.WithTimeout(context.Background(), reachTimeout)
@@ -81,9 +81,9 @@ func dialEach(addresses []string) ([]*net.TCPConn, []error) {
 			c, err := dialer.DialContext(ctx, "tcp", address)
 			if err == nil {
 				conns[i] = c.(*net.TCPConn)
-				one.Do(func() { time.AfterFunc(besideWait, func() { beside(errBeside) }) })
-			} else if context.Cause(ctx) == errBeside {
-				err = fmt.Errorf("dial %s: %w", address, errBeside)
+				one.Do(func() { time.AfterFunc(otherLANTimeout, func() { beside(errOtherLANFaster) }) })
+			} else if context.Cause(ctx) == errOtherLANFaster {
+				err = fmt.Errorf("dial %s: %w", address, errOtherLANFaster)
 			}
 			errs[i] = err
 		})
@@ -92,17 +92,18 @@ func dialEach(addresses []string) ([]*net.TCPConn, []error) {
 	return conns, errs
 }
 
-// identity is what this end of connections is, and who the other one must be.
+// identity holds this end's TLS configuration, the name that the peer must have, and the meter for the connections.
 type identity struct {
 	config *tls.Config
 	peer   string
 	meter  *link.Meter
 }
 
-// introduceAll shakes hands over all connections at a time, and says HELLO over each:
-// over a long way one after the other takes as long as a pass. The first failure ends
-// all of them.
-func introduceAll(ctx context.Context, raws []*net.TCPConn, as identity, say func(i int) hello) ([]link.Conn, error) {
+// introduceAll performs the TLS handshake and sends HELLO on all connections concurrently. On a high-latency link,
+// sequential handshakes would take as long as a pass. The first failure closes all connections.
+func introduceAll(
+	ctx context.Context, raws []*net.TCPConn, as identity, helloFor func(i int) hello,
+) ([]link.Conn, error) {
 	conns, failed := make([]link.Conn, len(raws)), make(chan error, len(raws))
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -110,7 +111,7 @@ func introduceAll(ctx context.Context, raws []*net.TCPConn, as identity, say fun
 	for i, raw := range raws {
 		all.Go(func() {
 			var err error
-			if conns[i], err = introduce(ctx, raw, as, say(i)); err != nil {
+			if conns[i], err = introduce(ctx, raw, as, helloFor(i)); err != nil {
 				failed <- fmt.Errorf("connect to %s: %w", raw.RemoteAddr(), err)
 				cancel()
 			}

@@ -8,8 +8,7 @@ import (
 	"bumpless/migrate/link"
 )
 
-// hello opens every connection, from the source; the destination answers on
-// connection 0.
+// hello is the first frame that the source sends on every connection. The destination answers on connection 0.
 type hello struct {
 	Version    int    `json:"version"`
 	Move       string `json:"move"`
@@ -17,30 +16,29 @@ type hello struct {
 	Connection int    `json:"connection"`  // 0 to Connections-1
 	Total      int    `json:"connections"` // 1 to gatewayapi.MaxConnections
 	Key        []byte `json:"key,omitempty"`
-	// Disks is the number of local disks. Disk, from 1, makes this the connection
-	// for one of them, beside those that are counted: NBD follows the answer.
+	// Disks is the number of local disks. A Disk of 1 or more marks this as the connection for that disk. Such a
+	// connection does not count towards Total and carries NBD after the answer.
 	Disks int `json:"disks,omitempty"`
 	Disk  int `json:"disk,omitempty"`
-	// Slots of each connection that the sender would keep contents in, for
-	// deltas; the smaller number counts. A peer that does not know of them says
-	// nothing: 0.
+	// Slots is the number of delta cache slots per connection that the sender offers. The smaller offer applies. A peer
+	// without delta support omits the field.
 	Slots int `json:"slots,omitempty"`
-	// Kinds is the last kind of page that the sender knows; the smaller one
-	// counts. A peer that says nothing knows those up to link.Delta.
+	// Kinds is the highest page kind that the sender supports. The smaller value applies. A peer that omits the field
+	// supports the kinds up to link.Delta.
 	Kinds int `json:"kinds,omitempty"`
-	// Pings: the destination answers PING. A peer that says nothing gets none.
+	// Pings is true if the destination answers PING. Otherwise the source sends no PING.
 	Pings bool `json:"pings,omitempty"`
-	// ResumeLatencyMs is the time from the guest's resume at the destination to its first
-	// frame. The destination says it; 0: it does not know.
+	// ResumeLatencyMs is the time from the guest's resume at the destination to its first frame. Only the destination
+	// sets it; 0 means unknown.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
 }
 
-// kinds that both ends know, up to the one that is returned.
+// kinds returns the highest page kind that both ends support.
 func (h hello) kinds() link.Kind {
 	return link.Kind(max(int(link.Delta), min(h.Kinds, int(link.LastKind))))
 }
 
-// slotsFor is how many contents each of so many connections keeps.
+// slotsFor returns the number of pages that each connection keeps in its delta cache.
 func slotsFor(deltaCacheMiB int, ram uint64, connections int) int {
 	bytes := uint64(deltaCacheMiB) << 20
 	switch {
@@ -52,8 +50,8 @@ func slotsFor(deltaCacheMiB int, ram uint64, connections int) int {
 	return int(bytes / link.PageSize / uint64(connections))
 }
 
-// deltaShare: a fresh Debian guest has content in 21 % of its RAM, a busy one in
-// half of it or more.
+// deltaShare is the ratio of the guest's RAM to the default size of the delta cache. A freshly booted Debian guest uses
+// 21 % of its RAM, and a busy guest half or more.
 const deltaShare = 2
 
 func writeHello(c link.Conn, h hello) error {
@@ -76,25 +74,29 @@ func readHello(r *link.Reader, move, guest string) (hello, error) {
 	}
 	var h hello
 	if f.Type != link.Hello {
-		return h, fmt.Errorf("read HELLO: a %s frame came", f.Type)
+		return h, fmt.Errorf("read HELLO: received a %s frame instead", f.Type)
 	}
 	if err := json.Unmarshal(f.Body, &h); err != nil {
 		return h, fmt.Errorf("read HELLO: %w", err)
 	}
 	if h.Version != link.Version {
-		return h, fmt.Errorf("read HELLO: the peer speaks version %d of the link, this host %d: bring both hosts to neighbouring releases", h.Version, link.Version)
+		return h, fmt.Errorf("read HELLO: the peer speaks version %d of the link, this host %d: "+
+			"bring both hosts to neighbouring releases", h.Version, link.Version)
 	}
 	if h.Move != move || h.Guest != guest {
-		return h, fmt.Errorf("read HELLO: the peer means move %q of guest %q, this is move %q of guest %q", h.Move, h.Guest, move, guest)
+		return h, fmt.Errorf("read HELLO: the peer expects move %q of guest %q, but this is move %q of guest %q",
+			h.Move, h.Guest, move, guest)
 	}
 	if h.Total < 1 || h.Total > gatewayapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total || h.Slots < 0 {
-		return h, fmt.Errorf("read HELLO: connection %d of %d with %d slots, want at most %d", h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
+		return h, fmt.Errorf("read HELLO: connection %d of %d with %d slots, want at most %d",
+			h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
 	}
 	if h.Disks < 0 || h.Disks > gatewayapi.MaxLocalDisks || h.Disk < 0 || h.Disk > h.Disks {
 		return h, fmt.Errorf("read HELLO: disk %d of %d, want at most %d", h.Disk, h.Disks, gatewayapi.MaxLocalDisks)
 	}
 	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > gatewayapi.MaxResumeLatencyMs {
-		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d", h.ResumeLatencyMs, gatewayapi.MaxResumeLatencyMs)
+		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d",
+			h.ResumeLatencyMs, gatewayapi.MaxResumeLatencyMs)
 	}
 	return h, nil
 }

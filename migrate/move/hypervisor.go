@@ -9,77 +9,73 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Source is what a move needs of the hypervisor that runs the guest. Its methods are called
-// in this order.
+// Source is the interface to the hypervisor that runs the guest. A move calls the methods from top to bottom.
 type Source interface {
-	// Check connects to the hypervisor. It refuses a guest that does not run, or whose
-	// migration is on already.
+	// Check connects to the hypervisor. It returns an error if the guest is not running or is already migrating.
 	Check(ctx context.Context) error
-	// Memory is the guest's RAM as a file, and a scanner of it; nil: contents come with the
-	// stream only. started is a scanner that began before the move, or nil.
+	// Memory returns a scanner of the guest's memory file, or nil if page contents are available only from the stream.
+	// started is a scanner that was started before the move, or nil.
 	Memory(started *memory.Scanner) (*memory.Scanner, error)
-	// Configure the migration. withDisks: it has to wait between the guest's stop and its
-	// device state until FinishMirrors.
+	// Configure sets the migration parameters. If withDisks is true, the migration must wait for FinishMirrors between
+	// stopping the guest and sending its device state.
 	Configure(ctx context.Context, withDisks bool) error
 	disks.Source
-	// Begin the migration: dirty pages, pass after pass, then the device state.
+	// Begin starts the migration. The stream carries passes of dirty pages, followed by the device state.
 	Begin(ctx context.Context) (Stream, error)
 
-	// Pause stops the guest at T0. Nothing but Resume runs it again, unless this process ends
-	// before Yield. Where the stream ends with the guest's stop (stream.Record.Last), reading on
-	// is what stops it, and Pause does nothing.
+	// Pause stops the guest at T0. Only Resume restarts the guest, unless this process exits before Yield. If the
+	// hypervisor stops the guest itself when the stream is read past its last pass (stream.Record.Last), Pause does
+	// nothing.
 	Pause(ctx context.Context) error
-	// Yield the guest, after READY and before COMMIT: from now on nothing but Resume runs it
-	// again, even if this process ends.
+	// Yield gives up the guest, between READY and COMMIT. Afterwards only Resume restarts the guest, even if this
+	// process exits.
 	Yield(ctx context.Context) error
 	// Release ends the migration when the guest runs at the destination.
 	Release()
-	// Resume ends the migration and runs the guest, again and again until it runs. An error
-	// means that it does not run.
+	// Resume ends the migration and restarts the guest, with retries. An error means that the guest is not running.
 	Resume() error
 	// Cancel ends the migration of a guest that was never paused.
 	Cancel() error
-	// Close the connection to the hypervisor, and the stream. The guest is not touched.
+	// Close closes the stream and the connection to the hypervisor. It does not change the guest's state.
 	Close()
 }
 
-// Stream is what a hypervisor sends of a guest that is being migrated.
+// Stream is the migration stream that the source's hypervisor produces.
 type Stream interface {
-	// Next record, or the end of a pass (stream.PassEnd).
+	// Next returns the next record, which may be the end of a pass (stream.PassEnd).
 	Next() (stream.Record, error)
-	// Paused: nothing was read for a while.
+	// Paused notifies the stream that the caller has not read from it for a while.
 	Paused()
-	// Tail is the device state, behind the last SectionEnd.
+	// Tail returns the device state, which follows the last SectionEnd.
 	Tail() ([]byte, error)
-	// Close the stream: the migration fails, and the guest's state is not changed.
+	// Close closes the stream. The migration fails, and the guest's state does not change.
 	Close()
 }
 
-// Destination is what a move needs of the hypervisor that takes the guest in. Its methods
-// are called in this order.
+// Destination is the interface to the hypervisor that receives the guest. A move calls the methods from top to bottom.
 type Destination interface {
-	// Prepare takes the guest's memory, and opens the stream that the guest is loaded from.
-	// A nil RAM: all pages go through the stream. The stream takes nothing more when ctx ends.
+	// Prepare allocates the guest's memory and opens the stream from which the guest is loaded. If the returned RAM is
+	// nil, all pages go through the stream. Writes to the stream fail once ctx is done.
 	Prepare(ctx context.Context) (Sink, *memory.RAM, error)
-	// Gone is closed when the hypervisor's process, or the connection to it, has ended.
+	// Gone returns a channel that is closed when the hypervisor exits or the connection to it ends.
 	Gone() <-chan struct{}
 	disks.Destination
-	// Admit refuses blocks of memory that do not fit those of the guest that waits here.
+	// Admit returns an error if the source's RAM blocks do not match the blocks of the guest that waits here.
 	Admit(blocks []stream.Block) error
 
-	// Loaded returns when the stream has ended, and the guest could run.
+	// Loaded waits until the stream has ended and the guest is ready to run.
 	Loaded(ctx context.Context) error
-	// Run the guest, after COMMIT; it returns when the guest runs.
+	// Run starts the guest after COMMIT and returns once it is running.
 	Run(ctx context.Context) error
-	// Announce the guest to the switches.
+	// Announce sends frames that teach the network switches the guest's new location.
 	Announce(ctx context.Context) error
-	// Close the connection to the hypervisor, and the stream. The guest is not touched.
+	// Close closes the stream and the connection to the hypervisor. It does not change the guest's state.
 	Close()
 }
 
-// Sink takes the stream of a guest at its destination.
+// Sink passes the migration stream to the destination's hypervisor.
 type Sink interface {
 	receive.Writer
-	// Untaken bytes: written, and not read by the hypervisor.
+	// Untaken returns the number of bytes that were written but that the hypervisor has not read yet.
 	Untaken() int64
 }

@@ -25,11 +25,11 @@ func TestAnAddressThatDoesNotAnswerIsNotWaitedForLongBesideOneThatDoes(t *testin
 	for _, c := range d.conns {
 		c.Close()
 	}
-	if len(d.conns) != 2 || !slices.Equal(d.reached, []string{live}) || len(d.unreached) != 1 || !errors.Is(d.unreached[0], errBeside) {
+	if len(d.conns) != 2 || !slices.Equal(d.reached, []string{live}) || len(d.unreached) != 1 || !errors.Is(d.unreached[0], errOtherLANFaster) {
 		t.Errorf("%d connections over %v, without %v; want 2 over %s, without %s", len(d.conns), d.reached, d.unreached, live, dead)
 	}
-	if took < besideWait || took > reachTimeout-500*time.Millisecond {
-		t.Errorf("it took %v; want %v, time for two SYNs", took, besideWait)
+	if took < otherLANTimeout || took > reachTimeout-500*time.Millisecond {
+		t.Errorf("it took %v; want %v, time for two SYNs", took, otherLANTimeout)
 	}
 }
 

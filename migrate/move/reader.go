@@ -13,52 +13,63 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// reader takes the guest's stream into the table of pages, and asks the policy at the end of
-// each pass whether the guest can be stopped.
+// reader reads the guest's migration stream into the page table. At the end of each pass, it asks the policy whether
+// the guest can be stopped.
 type reader struct {
 	cfg    *gatewayapi.SourceConfig
 	policy policy.Policy
 	remote *remote
-	began  time.Time // the move
+	began  time.Time // start of the move
 	report func(gatewayapi.Event)
 
 	stream  Stream
-	scanner *memory.Scanner // until RAM START; nil: the guest's memory cannot be read, or need not
-	table   *send.Table     // from RAM START on
+	scanner *memory.Scanner // used until RAM START; nil if the guest's memory is not read directly
+	table   *send.Table     // set at RAM START
 	ram     uint64
-	passes  atomic.Uint32 // from 1 on others may look at the table
+	passes  atomic.Uint32 // once this is at least 1, other goroutines may use table
 	dirty   policy.DirtyRate
 	clock   passClock
 
-	decided chan policy.Decision // not Wait; answered by another, or by hurry
-	another chan struct{}        // another pass: the guest must not be stopped yet
-	hurry   chan struct{}        // closed when the guest is being stopped: all is read without a pause
+	decided chan policy.Decision // decisions other than Wait; answered through another or hurry
+	another chan struct{}        // requests another pass, because the guest may not be stopped yet
+	hurry   chan struct{}        // closed when the guest is being stopped; reading no longer pauses
 	once    sync.Once
-	ended   chan ending // the stream was read to its end
+	ended   chan ending // receives a value when the stream has ended
 }
 
-// passClock keeps the times of passes.
+// passClock records when the passes started and ended.
 type passClock struct {
-	first   time.Time    // when the first one began
-	bulk    time.Time    // when every page had been sent, or held; zero before
-	started time.Time    // when this one did
-	looked  time.Time    // when QEMU last looked for dirty pages, as far as we know
-	found   [2]time.Time // the looks that found what this pass brought, and the one before
+	first     time.Time    // start of the first pass
+	bulk      time.Time    // when every page had been sent or held back; zero until then
+	started   time.Time    // start of the current pass
+	scannedAt time.Time    // QEMU's last known scan for dirty pages
+	found     [2]time.Time // the scan that found this pass's pages, and the scan before it
 }
 
-// ending is the end of the source's stream.
+// ending is the result of reading the source's stream to its end.
 type ending struct {
 	tail             []byte
 	ramEnd, tailDone time.Time
 	err              error
 }
 
-func newReader(cfg *gatewayapi.SourceConfig, p policy.Policy, to *remote, began time.Time, report func(gatewayapi.Event)) *reader {
-	return &reader{cfg: cfg, policy: p, remote: to, began: began, report: report,
-		decided: make(chan policy.Decision), another: make(chan struct{}), hurry: make(chan struct{}), ended: make(chan ending, 1)}
+func newReader(
+	cfg *gatewayapi.SourceConfig, p policy.Policy, to *remote, began time.Time, report func(gatewayapi.Event),
+) *reader {
+	return &reader{
+		cfg:     cfg,
+		policy:  p,
+		remote:  to,
+		began:   began,
+		report:  report,
+		decided: make(chan policy.Decision),
+		another: make(chan struct{}),
+		hurry:   make(chan struct{}),
+		ended:   make(chan ending, 1),
+	}
 }
 
-// findMemory of the guest, for a policy that reads ahead.
+// findMemory gets a scanner of the guest's memory file if the policy reads ahead, and discards any scanner otherwise.
 func (r *reader) findMemory(guest Source) (err error) {
 	if !r.policy.Traits().ReadAhead {
 		r.scanner.Discard()
@@ -69,8 +80,8 @@ func (r *reader) findMemory(guest Source) (err error) {
 	return err
 }
 
-// readOn lets the reader go on to the end of the stream without a pause.
-func (r *reader) readOn() { r.once.Do(func() { close(r.hurry) }) }
+// readToEnd makes the reader read the rest of the stream without pausing between passes.
+func (r *reader) readToEnd() { r.once.Do(func() { close(r.hurry) }) }
 
 func (r *reader) hurries() bool {
 	select {
@@ -142,26 +153,27 @@ func (r *reader) startTable(record stream.Record) error {
 	r.table.Hotspots = spots
 	r.ram = ram
 	r.passes.Store(1)
-	r.remote.Start(r.table, min(r.remote.slots, slots(r.policy, r.cfg.DeltaCacheMiB, ram, r.remote.Connections())), r.remote.kinds)
+	perConnection := slots(r.policy, r.cfg.DeltaCacheMiB, ram, r.remote.Connections())
+	r.remote.Start(r.table, min(r.remote.slots, perConnection), r.remote.kinds)
 	return nil
 }
 
-// saturates tells whether the table has kept the link busy.
+// saturates reports whether the page table has had enough pages to keep the link busy.
 func (r *reader) saturates() bool { return r.passes.Load() > 0 && !r.table.RanDry() }
 
 func (c *passClock) start(now time.Time) {
-	*c = passClock{first: now, started: now, looked: now, found: [2]time.Time{now, now}}
+	*c = passClock{first: now, started: now, scannedAt: now, found: [2]time.Time{now, now}}
 }
 
-// endPass closes a pass, lets the policy decide, and waits for the next pass to be
-// due: reading on at once would make QEMU look for dirty pages all the time. One that is
-// stale brought what had been found before the last wait: it belongs to the next one.
+// endPass ends a pass, asks the policy for a decision, and waits until the next pass is due. Without the wait, QEMU
+// would scan for dirty pages continuously. A stale pass contains pages that were found before the last wait, so it is
+// merged into the next pass.
 //
-// A hypervisor may give so many passes, and then stop the guest: what has not been sent then
-// would be sent with the guest stopped, and there is nothing to wait for afterwards.
+// Some hypervisors stop the guest after a fixed number of passes. Before the last pass ends, endPass waits for the
+// queued pages, which would otherwise be sent while the guest is stopped. After that pass, it does not wait.
 func (r *reader) endPass(end stream.Record) {
-	found := r.clock.looked
-	r.clock.looked = time.Now()
+	found := r.clock.scannedAt
+	r.clock.scannedAt = time.Now()
 	if end.Kind == stream.StalePassEnd {
 		return
 	}
@@ -173,10 +185,13 @@ func (r *reader) endPass(end stream.Record) {
 	}
 	longest := time.Duration(r.cfg.PassIntervalMs) * time.Millisecond
 	if end.Last {
-		r.wait(took+lastPassWait, func() bool { return r.table.Idle() && r.remote.AnsweredSince(r.clock.bulk) })
+		r.wait(took+lastPassTimeout, func() bool { return r.table.Idle() && r.remote.AnsweredSince(r.clock.bulk) })
 	}
 	brought := r.table.EndPass(policy.LinkState{
-		Now: r.clock.looked.Sub(r.clock.first), Ratio: r.remote.Ratio(), LinkBytesPerS: r.remote.bytesPerS(), Interval: policy.PassInterval(longest, 0),
+		Now:           r.clock.scannedAt.Sub(r.clock.first),
+		Ratio:         r.remote.Ratio(),
+		LinkBytesPerS: r.remote.bytesPerS(),
+		Interval:      policy.PassInterval(longest, 0),
 	})
 	bulk := r.clock.bulk
 	arrived := !bulk.IsZero() && r.remote.AnsweredSince(bulk)
@@ -190,21 +205,22 @@ func (r *reader) endPass(end stream.Record) {
 		}
 	}
 	switch {
-	case end.More && d.Verdict == policy.Switch: // as soon as it can be
+	case end.More && d.Verdict == policy.Switch: // continue at once, to stop the guest as early as possible
 	case bulk.IsZero():
-		// Until it is through, passes tell what is written again, and no more.
+		// Until every page has been sent once, passes only reveal which pages are rewritten.
 		r.wait(longest, r.table.BulkSent)
 	case !arrived && took < policy.QuietPass:
-		// The first that counts comes when all is there: the link has nothing to do.
-		r.wait(policy.PassInterval(longest, took), func() bool { return r.table.Idle() && r.remote.AnsweredSince(bulk) })
+		// Start the first pass that counts as soon as all pages have arrived, because the link is idle then.
+		allArrived := func() bool { return r.table.Idle() && r.remote.AnsweredSince(bulk) }
+		r.wait(policy.PassInterval(longest, took), allArrived)
 	default:
 		r.wait(policy.PassInterval(longest, took), nil)
 	}
 	r.clock.started = time.Now()
 }
 
-// stops hands a decision on; false: another pass is due, since the stop has not
-// been allowed yet.
+// stops passes a decision to the source and reports whether the guest is being stopped. It returns false if another
+// pass is needed because the stop has not been allowed yet.
 func (r *reader) stops(d policy.Decision) bool {
 	select {
 	case r.decided <- d:
@@ -219,14 +235,14 @@ func (r *reader) stops(d policy.Decision) bool {
 	}
 }
 
-// lastPassWait is for the link to send what is queued, before a hypervisor's last pass ends. The
-// guest goes on writing meanwhile.
-const lastPassWait = 2 * time.Second
+// lastPassTimeout is how long the link gets to send the queued pages before a hypervisor's last pass ends. The guest
+// keeps writing during that time.
+const lastPassTimeout = 2 * time.Second
 
-// enoughPoll is how often a wait looks whether it is.
+// enoughPoll is the interval at which wait checks whether it can return early.
 const enoughPoll = time.Millisecond
 
-// wait until the next pass is due, or enough says that it need not be waited for.
+// wait sleeps until the next pass is due. It returns early if enough is not nil and returns true.
 func (r *reader) wait(interval time.Duration, enough func() bool) {
 	due := r.clock.started.Add(interval)
 	if time.Until(due) <= 0 {
@@ -246,14 +262,13 @@ func (r *reader) wait(interval time.Duration, enough func() bool) {
 	r.stream.Paused()
 }
 
-// decide reports the pass and asks the policy. The policy's clock began with the stream:
-// what came before, as the mirroring of disks, tells nothing about the guest's memory.
-// arrived: every page has been sent once, or is held, and the destination has answered since.
-// last: there is no other pass.
+// decide reports the pass to the daemon and returns the policy's decision. The policy's clock starts with the stream,
+// because earlier steps such as disk mirroring reveal nothing about the guest's memory. arrived is true if every page
+// has been sent once or is held back, and the destination has answered since. last is true for the final pass.
 func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Decision {
 	c := &r.clock
-	before := c.found[0].Sub(c.found[1]) // what the pass brought was written during that time
-	elapsed := c.looked.Sub(c.found[0])  // since QEMU looked for it
+	before := c.found[0].Sub(c.found[1])   // the period in which this pass's pages were written
+	elapsed := c.scannedAt.Sub(c.found[0]) // time since QEMU's scan that found them
 	l := r.table.Load(brought.Fresh)
 	r.dirty = r.dirty.Add(brought, before)
 	brought.SentSteady, brought.Rate = l.SentSteady, r.dirty
@@ -264,7 +279,7 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 		PendingBytes:  l.ContentBytes + l.LeavingBytes,
 		ArrivedBytes:  int64(brought.Arrived) * stream.PageSize,
 		Dirtying:      before,
-		FreshBytes:    brought.LastLook(before, elapsed+policy.StopAllowance) * stream.PageSize,
+		FreshBytes:    brought.FinalScan(before, elapsed+policy.StopAllowance) * stream.PageSize,
 		InFlightBytes: r.remote.Unsent(), Lag: r.remote.Lag(time.Now()),
 		Ratio: l.Ratio, LinkBytesPerS: r.remote.bytesPerS(),
 		Fixed: ms(r.cfg.FixedMs) + r.remote.Waits(), Regions: l.Regions,
@@ -282,10 +297,19 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 		d = situation.Final(d)
 	}
 	_, kept, _ := r.remote.pace.Limit()
-	r.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(r.began)), Pass: &gatewayapi.Pass{
-		Number: n, AllSentOnce: arrived, FirstPassMs: firstPassMs, Pages: brought.Arrived, HeldBytes: l.HeldBytes, QueuedBytes: l.QueuedBytes(),
-		LinkBytes: r.remote.meter.Sent.Load(), LinkBytesPerS: situation.LinkBytesPerS, Ratio: r.remote.Ratio(), EstimateMs: gatewayapi.Ms(d.Estimate),
+	pass := &gatewayapi.Pass{
+		Number:        n,
+		AllSentOnce:   arrived,
+		FirstPassMs:   firstPassMs,
+		Pages:         brought.Arrived,
+		HeldBytes:     l.HeldBytes,
+		QueuedBytes:   l.QueuedBytes(),
+		LinkBytes:     r.remote.meter.Sent.Load(),
+		LinkBytesPerS: situation.LinkBytesPerS,
+		Ratio:         r.remote.Ratio(),
+		EstimateMs:    gatewayapi.Ms(d.Estimate),
 		KeptBytesPerS: kept,
-	}})
+	}
+	r.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(r.began)), Pass: pass})
 	return d
 }

@@ -13,12 +13,12 @@ import (
 
 var errOver = errors.New("the move is over")
 
-// receive takes the frames of one connection.
+// receive processes the frames of one connection and reports the error that ends it.
 func (d *destination) receive(r *link.Reader, number int) {
 	d.source.failed <- fmt.Errorf("connection %d: %w", number, d.receiveAll(r, number))
 }
 
-// receiveAll ends with the connection, or with the first frame that is wrong.
+// receiveAll processes frames until the connection ends or a frame is invalid.
 func (d *destination) receiveAll(r *link.Reader, number int) error {
 	decompressor, err := link.NewDecompressor()
 	if err != nil {
@@ -26,7 +26,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 	}
 	var pages []link.Page
 	taker := d.memory.NewConnection(d.source.kept)
-	answering := make(chan struct{}, 1) // a PING of this connection
+	answering := make(chan struct{}, 1) // holds a token while a PING is being answered
 	for {
 		f, err := r.Read()
 		if err != nil {
@@ -35,7 +35,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 		switch f.Type {
 		case link.Pages:
 			select {
-			case <-d.started: // the blocks come over connection 0
+			case <-d.started: // wait for the list of RAM blocks, which arrives on connection 0
 			case <-d.over:
 				return errOver
 			}
@@ -57,7 +57,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 			err = d.start(f)
 		case link.Tail, link.Digest, link.Commit, link.Abort:
 			if number != 0 {
-				return fmt.Errorf("a %s frame outside connection 0", f.Type)
+				return fmt.Errorf("received a %s frame outside connection 0", f.Type)
 			}
 			var body []byte
 			if body, err = decompressor.Open(f); err != nil {
@@ -67,10 +67,10 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 			select {
 			case d.source.control <- f:
 			default:
-				return fmt.Errorf("a %s frame: more frames than the protocol has", f.Type)
+				return fmt.Errorf("received a %s frame: more frames than the protocol allows", f.Type)
 			}
 		default:
-			return fmt.Errorf("an unexpected %s frame", f.Type)
+			return fmt.Errorf("received an unexpected %s frame", f.Type)
 		}
 		if err != nil {
 			return err
@@ -78,7 +78,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 	}
 }
 
-// start takes the names and sizes of the guest's blocks of memory.
+// start handles the RAM START frame, which lists the names and sizes of the guest's RAM blocks.
 func (d *destination) start(f link.Frame) error {
 	err := d.memory.Start(f.Body, func(blocks []stream.Block) error {
 		var ram uint64
@@ -96,11 +96,11 @@ func (d *destination) start(f link.Frame) error {
 	return err
 }
 
-// pong answers a PING when QEMU has taken all before it. One is answered at a time:
-// a peer that sends more waits, and costs no memory.
+// pong answers a PING once QEMU has read all data that preceded it. Only one PING is handled at a time, so a peer that
+// floods the connection is blocked and consumes no memory.
 func (d *destination) pong(f link.Frame, answering chan struct{}) error {
 	if len(f.Body) != 8 {
-		return fmt.Errorf("a PING frame of %d bytes, want 8", len(f.Body))
+		return fmt.Errorf("received a PING frame of %d bytes, want 8", len(f.Body))
 	}
 	select {
 	case answering <- struct{}{}:
@@ -122,11 +122,11 @@ func (d *destination) pong(f link.Frame, answering chan struct{}) error {
 	return nil
 }
 
-// untakenPoll is how often a QEMU is looked at that is behind.
+// untakenPoll is the interval for checking whether QEMU has caught up with its stream.
 const untakenPoll = time.Millisecond
 
-// pongLater answers when QEMU has taken what is in the pipe: the connection is read
-// on meanwhile.
+// pongLater answers a PING once QEMU has emptied its pipe. It runs in its own goroutine, so that the connection is
+// still read in the meantime.
 func (d *destination) pongLater(f link.Frame) {
 	ticker := time.NewTicker(untakenPoll)
 	defer ticker.Stop()
@@ -137,5 +137,6 @@ func (d *destination) pongLater(f link.Frame) {
 			return
 		}
 	}
-	_ = d.source.send(link.Frame{Type: link.Pong, Body: f.Body}, link.WriteWait) // a link that broke its receiver tells
+	// If the link is broken, the connection's receiver reports the error.
+	_ = d.source.send(link.Frame{Type: link.Pong, Body: f.Body}, link.WriteWait)
 }

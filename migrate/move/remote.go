@@ -14,34 +14,34 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// remote is the destination's gateway, as its source sees it.
+// remote is the source's view of the destination's gateway.
 type remote struct {
 	*send.Sender // nil until it is connected
 	meter        link.Meter
 	rate         bandwidth.Rate
-	content      bandwidth.Rate // of pages, before they are made shorter
+	content      bandwidth.Rate // rate of page bytes before compression and deltas
 	pace         *bandwidth.Pacer
-	hasher       *digest.Hasher // under the move's key
+	hasher       *digest.Hasher // uses the move's key
 
-	// What the destination said in its HELLO: the slots that it keeps of each connection, the
-	// last kind of page that it knows, and whether it answers PING.
+	// Values from the destination's HELLO: its delta cache slots per connection, the highest page kind that it
+	// supports, and whether it answers PING.
 	slots int
 	kinds link.Kind
 	pings bool
 
-	frames chan link.Frame // what it says
-	early  *link.Frame     // READY, when it came before the end of DRAIN
-	broken chan error      // why the move cannot go on; the first one counts
+	frames chan link.Frame // frames received from the destination
+	early  *link.Frame     // a READY that arrived before the end of DRAIN
+	broken chan error      // the first error that ends the move
 }
 
 const (
-	// deadPoll is how often the connections are looked at for a dead LAN.
+	// deadPoll is the interval for checking the connections for a dead LAN.
 	deadPoll = 200 * time.Millisecond
-	// sampleWindow is how long the link's rate is measured for.
+	// sampleWindow is the length of one measurement of the link's rate.
 	sampleWindow = 100 * time.Millisecond
 )
 
-// listen reads what the destination says.
+// listen reads the destination's frames until the link breaks.
 func (r *remote) listen(from *link.Reader) {
 	for {
 		f, err := from.Read()
@@ -60,13 +60,13 @@ func (r *remote) listen(from *link.Reader) {
 		select {
 		case r.frames <- f:
 		default:
-			r.fail(errors.New("the destination sent more frames than the protocol has"))
+			r.fail(errors.New("the destination sent more frames than the protocol allows"))
 			return
 		}
 	}
 }
 
-// fail reports why the move cannot go on; the first one counts.
+// fail records an error that ends the move. Only the first error is kept.
 func (r *remote) fail(err error) {
 	select {
 	case r.broken <- err:
@@ -74,7 +74,7 @@ func (r *remote) fail(err error) {
 	}
 }
 
-// expect waits for one kind of frame.
+// expect waits for the destination's next frame and checks that it has the type want.
 func (r *remote) expect(ctx context.Context, want link.Type) (link.Frame, error) {
 	if f := r.early; f != nil {
 		r.early = nil
@@ -84,7 +84,7 @@ func (r *remote) expect(ctx context.Context, want link.Type) (link.Frame, error)
 	case f := <-r.frames:
 		return f, check(f, want)
 	case err := <-r.broken:
-		// What came before the link broke still counts, and so will the break.
+		// Deliver a frame that arrived before the link broke, and requeue the error for the next call.
 		select {
 		case f := <-r.frames:
 			r.fail(err)
@@ -104,7 +104,7 @@ func check(f link.Frame, want link.Type) error {
 	return nil
 }
 
-// unexpected says what a frame means that was not waited for.
+// unexpected returns the error for an ABORT frame or any other frame that the source did not expect.
 func unexpected(f link.Frame) error {
 	if f.Type != link.Abort {
 		return fmt.Errorf("the destination sent an unexpected %s frame", f.Type)
@@ -119,8 +119,7 @@ func unexpected(f link.Frame) error {
 	return err
 }
 
-// pendingError tells, without waiting, whether the destination has given up or the link has
-// broken.
+// pendingError returns an error if the destination has aborted or the link has broken. It does not block.
 func (r *remote) pendingError() error {
 	select {
 	case f := <-r.frames:
@@ -134,8 +133,8 @@ func (r *remote) pendingError() error {
 	}
 }
 
-// linkError is why a link broke: the destination's last frame if there is one, since it says
-// more than a connection that was reset.
+// linkError returns the reason for a broken link. It prefers the destination's last frame to err, because that frame
+// is more informative than a connection reset.
 func (r *remote) linkError(err error) error {
 	select {
 	case f := <-r.frames:
@@ -145,8 +144,8 @@ func (r *remote) linkError(err error) error {
 	}
 }
 
-// rootCause is the link's or the destination's error if there is one: err is only its
-// consequence then.
+// rootCause returns the pending error of the link or the destination, of which err is only a consequence. If there is
+// none, it returns err.
 func (r *remote) rootCause(err error) error {
 	if first := r.pendingError(); first != nil {
 		return first
@@ -154,8 +153,8 @@ func (r *remote) rootCause(err error) error {
 	return err
 }
 
-// watchLANs ends a move one of whose LANs is dead, until the guest is to be stopped: the
-// move would wait for it, and could go over the other one.
+// watchLANs fails the move if one of its LANs is dead, so that the move can be retried on the other LAN instead of
+// waiting. It runs until stop is closed, which happens when the guest is being stopped.
 func (r *remote) watchLANs(stop <-chan struct{}) {
 	ticker := time.NewTicker(deadPoll)
 	defer ticker.Stop()
@@ -166,13 +165,14 @@ func (r *remote) watchLANs(stop <-chan struct{}) {
 		case <-ticker.C:
 		}
 		if dead := r.DeadLAN(); dead.IsValid() {
-			r.fail(link.Broken(fmt.Errorf("the connection to %s does not get through, another one does: look at that LAN", dead)))
+			r.fail(link.Broken(fmt.Errorf(
+				"the connection to %s does not get through while another one does; check that LAN", dead)))
 			return
 		}
 	}
 }
 
-// measureRate of the link until stop; saturated tells whether it was.
+// measureRate samples the link's rate until stop is closed. saturated reports whether the link was busy in a window.
 func (r *remote) measureRate(ctx context.Context, stop <-chan struct{}, saturated func() bool) {
 	ticker := time.NewTicker(sampleWindow)
 	defer ticker.Stop()
@@ -191,7 +191,7 @@ func (r *remote) measureRate(ctx context.Context, stop <-chan struct{}, saturate
 	}
 }
 
-// bytesPerS is what memory can count on: what was measured, but no more than it may use now.
+// bytesPerS returns the rate available for memory, which is the measured rate capped by the current rate limit.
 func (r *remote) bytesPerS() float64 {
 	measured := r.rate.BytesPerS()
 	if limit, _, ok := r.pace.Limit(); ok {
@@ -200,16 +200,15 @@ func (r *remote) bytesPerS() float64 {
 	return measured
 }
 
-// responds waits until the destination has acknowledged what was sent over each connection
-// that has had more time-outs than are allowed. Of two LANs one may be dead, and the other
-// one has carried nearly all: the drain would wait for the dead one with the guest stopped,
-// and end in a roll-back.
+// responds waits until no connection has more than allowed TCP timeouts for unacknowledged data. One of two LANs may
+// be dead while the other has carried nearly all pages. The drain would then wait for the dead LAN with the guest
+// stopped, and end in a rollback.
 func (r *remote) responds(ctx context.Context, wait time.Duration, allowed int) error {
 	end := time.Now().Add(wait)
 	err := timeout.Poll(ctx, stallPoll, "the link was not answering", func() (bool, error) {
 		stalled := r.Stalled(allowed)
 		if stalled != "" && time.Now().After(end) {
-			return false, link.Broken(fmt.Errorf("the connection to %s does not get through: look at that LAN", stalled))
+			return false, link.Broken(fmt.Errorf("the connection to %s does not get through; check that LAN", stalled))
 		}
 		return stalled == "", nil
 	})
@@ -219,5 +218,5 @@ func (r *remote) responds(ctx context.Context, wait time.Duration, allowed int) 
 	return nil
 }
 
-// stallPoll is how often stalled connections are looked at before the guest is stopped.
+// stallPoll is the interval for checking stalled connections before the guest is stopped.
 const stallPoll = 10 * time.Millisecond

@@ -17,7 +17,7 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// source is one move at its source.
+// source is the state of one move at the source host.
 type source struct {
 	cfg    gatewayapi.SourceConfig
 	guest  Source
@@ -33,17 +33,19 @@ type source struct {
 	result  gatewayapi.Result
 }
 
-// Bounds on single steps, each far above what was seen.
+// Timeouts for single steps. Each is far above the longest time observed.
 const (
-	prepareWait = 60 * time.Second // for everything before the first page
-	dialTimeout = 10 * time.Second // for the first word of a peer that is connected
-	runningWait = 5 * time.Second  // for RUNNING, after COMMIT
+	prepareTimeout = 60 * time.Second // for everything before the first page
+	dialTimeout    = 10 * time.Second // for the first frame from a connected peer
+	runningTimeout = 5 * time.Second  // for RUNNING, after COMMIT
 )
 
-// RunSource moves the guest away. It returns when the guest's place is decided;
-// the error is nil whenever Result.Outcome says how it ended. scanner has looked at the
-// guest's memory since before the move; nil: none has.
-func RunSource(ctx context.Context, cfg gatewayapi.SourceConfig, guest Source, scanner *memory.Scanner, daemon Daemon) (gatewayapi.Result, error) {
+// RunSource moves the guest to the destination and returns once the outcome is known. It returns an error only for an
+// invalid configuration; all other failures are in Result.Outcome. scanner is a scanner of the guest's memory that was
+// started before the move, or nil.
+func RunSource(
+	ctx context.Context, cfg gatewayapi.SourceConfig, guest Source, scanner *memory.Scanner, daemon Daemon,
+) (gatewayapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
 		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
@@ -51,7 +53,8 @@ func RunSource(ctx context.Context, cfg gatewayapi.SourceConfig, guest Source, s
 	if err != nil {
 		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
-	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the move's time of %d s (move.timeout_s)", cfg.TimeoutS)
+	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second,
+		"the move's time of %d s (move.timeout_s)", cfg.TimeoutS)
 	defer cancel()
 	s := newSource(cfg, guest, daemon, p)
 	s.reader.scanner = scanner
@@ -67,9 +70,21 @@ func RunSource(ctx context.Context, cfg gatewayapi.SourceConfig, guest Source, s
 }
 
 func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p policy.Policy) *source {
-	s := &source{cfg: cfg, guest: guest, daemon: daemon, policy: p, began: time.Now(), grant: stopGrant{answer: make(chan error, 1)},
+	s := &source{
+		cfg:    cfg,
+		guest:  guest,
+		daemon: daemon,
+		policy: p,
+		began:  time.Now(),
+		grant:  stopGrant{answer: make(chan error, 1)},
 		remote: remote{frames: make(chan link.Frame, 16), broken: make(chan error, 1)},
-		result: gatewayapi.Result{Policy: cfg.Policy, BudgetMs: cfg.BudgetMs, FixedMs: cfg.FixedMs, DevicesMs: cfg.DevicesMs}}
+		result: gatewayapi.Result{
+			Policy:    cfg.Policy,
+			BudgetMs:  cfg.BudgetMs,
+			FixedMs:   cfg.FixedMs,
+			DevicesMs: cfg.DevicesMs,
+		},
+	}
 	s.disks = disks.NewMirrors(guest, cfg.LocalDisks, s.remote.fail)
 	s.reader = newReader(&s.cfg, p, &s.remote, s.began, daemon.Report)
 	return s
@@ -79,7 +94,7 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 // guest is not touched before the destination has accepted.
 func (s *source) prepare(ctx context.Context) error {
 	s.phase(gatewayapi.Connecting)
-	within, cancel := timeout.After(ctx, prepareWait, "the %s to prepare a move", prepareWait)
+	within, cancel := timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
 	defer cancel()
 	if err := s.guest.Check(within); err != nil {
 		return err
@@ -90,18 +105,18 @@ func (s *source) prepare(ctx context.Context) error {
 	if err := s.connectAndConfigure(within); err != nil {
 		return err
 	}
-	if err := s.mirrorDisks(ctx); err != nil { // it may take long
+	if err := s.mirrorDisks(ctx); err != nil { // may take longer than prepareTimeout
 		return err
 	}
-	within, cancel = timeout.After(ctx, prepareWait, "the %s to prepare a move", prepareWait)
+	within, cancel = timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
 	defer cancel()
 	var err error
 	s.reader.stream, err = s.guest.Begin(within)
 	return err
 }
 
-// connectAndConfigure at a time: QEMU takes as long for its settings as two hosts for a
-// handshake.
+// connectAndConfigure connects to the destination and configures the hypervisor concurrently, because QEMU needs as
+// long for its settings as the hosts need for a handshake.
 func (s *source) connectAndConfigure(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -109,7 +124,7 @@ func (s *source) connectAndConfigure(ctx context.Context) error {
 	go func() { configured <- s.guest.Configure(ctx, len(s.cfg.LocalDisks) > 0) }()
 	if err := s.connect(ctx); err != nil {
 		cancel()
-		<-configured // nobody else may use the hypervisor meanwhile
+		<-configured // the hypervisor must not be used until Configure has returned
 		return err
 	}
 	return <-configured
@@ -124,16 +139,14 @@ func (s *source) mirrorDisks(ctx context.Context) error {
 	if err := s.disks.Copy(ctx, s.remote.pendingError); err != nil {
 		return s.remote.rootCause(err)
 	}
-	return s.guest.Check(ctx) // it took long: somebody may have paused the guest
+	return s.guest.Check(ctx) // the guest may have been paused during the long copy
 }
 
-// stream sends the guest's memory, pass after pass, until the guest may be stopped. stop is
-// false when the move has been given up.
+// stream sends the guest's memory in passes until the guest may be stopped. It returns false if the move was aborted.
 func (s *source) stream(ctx context.Context) (stop bool) {
 	s.phase(gatewayapi.Streaming)
 	s.remote.pace.Enter(bandwidth.Together)
-	// The first window begins with the stream: a small guest over a fast link
-	// is through before a second one ends.
+	// Start the first measurement window now, because a small guest on a fast link is sent before a second window ends.
 	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load(), false)
 	s.reading.Go(s.reader.run)
 	go s.remote.measureRate(ctx, s.reader.hurry, s.reader.saturates)
@@ -156,9 +169,10 @@ func (s *source) stream(ctx context.Context) (stop bool) {
 				return false
 			}
 		case e := <-s.reader.ended:
-			// The stream ended without our stopping the guest: the hypervisor failed, or
-			// somebody else paused the guest.
-			s.abandonOn(cmp.Or(e.err, errors.New("the source's migration ended before the switchover (was the guest paused?)")))
+			// The stream ended although the move did not stop the guest. Either the hypervisor failed or another client
+			// paused the guest.
+			early := errors.New("the source's migration ended before the switchover (was the guest paused?)")
+			s.abandonOn(cmp.Or(e.err, early))
 			return false
 		case f := <-s.remote.frames:
 			s.abandonOn(unexpected(f))
@@ -176,20 +190,20 @@ func (s *source) stream(ctx context.Context) (stop bool) {
 	}
 }
 
-// abandonOn an error ends a move whose guest was never stopped by us.
-func (s *source) abandonOn(why error) {
-	if why == nil {
+// abandonOn aborts a move that has not stopped the guest. It does nothing if reason is nil.
+func (s *source) abandonOn(reason error) {
+	if reason == nil {
 		return
 	}
 	s.remote.Abort()
 	s.disks.Cut()
 	if err := s.guest.Cancel(); err != nil {
-		why = fmt.Errorf("%w; %w", why, err)
+		reason = fmt.Errorf("%w; %w", reason, err)
 	}
-	s.finish(gatewayapi.Failed, why)
+	s.finish(gatewayapi.Failed, reason)
 }
 
-// finish says how the move ended; err is why it did not go as it should.
+// finish fills in the move's result. err is the reason for a failure, or nil.
 func (s *source) finish(o gatewayapi.Outcome, err error) {
 	if o == gatewayapi.Failed && gatewayapi.IsRefusal(err) {
 		o = gatewayapi.Refused
@@ -211,9 +225,9 @@ func (s *source) phase(p gatewayapi.Phase) {
 	s.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(s.began))})
 }
 
-// close ends all that works for the move. The guest's place is decided.
+// close stops the move's goroutines and releases its resources. The outcome must already be decided.
 func (s *source) close() {
-	s.reader.readOn()
+	s.reader.readToEnd()
 	if s.reader.passes.Load() > 0 {
 		s.reader.table.Close()
 	}
@@ -225,7 +239,7 @@ func (s *source) close() {
 		s.reader.stream.Close()
 	}
 	s.reading.Wait()
-	s.reader.scanner.Discard() // the reader has not taken it
+	s.reader.scanner.Discard() // in case the reader never used it
 	if s.result.Outcome != gatewayapi.Moved && s.result.Outcome != gatewayapi.InDoubt {
 		s.disks.Remove()
 	}

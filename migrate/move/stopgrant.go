@@ -10,9 +10,8 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// stopGrant is the daemon's permission to stop the guest. Passes go on while the daemon is
-// asked, since what the guest writes until a late answer would be sent with the guest
-// stopped.
+// stopGrant tracks the daemon's permission to stop the guest. Passes continue while the request is pending. Otherwise
+// the pages that the guest writes until a late answer would have to be sent while the guest is stopped.
 type stopGrant struct {
 	answer  chan error
 	asking  bool
@@ -20,25 +19,26 @@ type stopGrant struct {
 }
 
 const (
-	askWait = 2 * time.Minute // for the answer: it may run a program of the site's
-	// LeaseCovers is how long after a grant the host's lease still covers a stop of the
-	// whole budget (core: StopWithin). A host whose lease ends kills its guests.
+	// askTimeout limits the wait for the daemon's answer. The daemon may run a site-specific program to decide.
+	askTimeout = 2 * time.Minute
+	// LeaseCovers is how long after a grant the host's lease still covers a stop that lasts the entire budget (see
+	// StopWithin). A host kills its guests when its lease expires.
 	LeaseCovers = 500 * time.Millisecond
-	// grantLasts is how long a grant can be used: the last checks come after it.
-	grantLasts = LeaseCovers - 2*lastCheckWait
+	// grantLasts is how long a grant can be used. It leaves time for the last checks before the stop.
+	grantLasts = LeaseCovers - 2*lastCheckTimeout
 
-	// catchUpWait is for the mirrors and the link to be ready for the stop, before the daemon
-	// is asked; lastCheckWait after it, within the time of its grant.
-	catchUpWait   = 2 * time.Second
-	lastCheckWait = 100 * time.Millisecond
-	// What the mirrors have still to send when the guest is stopped may take this
-	// part of the budget, or is this little where the link was not measured.
+	// catchUpTimeout is how long the mirrors and the link get to become ready before the daemon is asked for the stop.
+	// lastCheckTimeout is how long they get afterwards, while the grant is valid.
+	catchUpTimeout   = 2 * time.Second
+	lastCheckTimeout = 100 * time.Millisecond
+	// When the guest is stopped, the mirrors' backlog may take 1/mirrorShare of the budget to send. A backlog of
+	// mirrorLeft bytes is always allowed, even if the link has not been measured.
 	mirrorShare = 8
 	mirrorLeft  = 256 << 10
 )
 
-// mayStop takes the policy's decision, asks the daemon, and checks disks and link. false
-// without an error: another pass is due first. An error ends the move.
+// mayStop acts on the policy's decision. It asks the daemon for permission and checks the disks and the link. It
+// returns false and no error if another pass is needed first. An error ends the move.
 func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err error) {
 	s.result.EstimateMs = gatewayapi.Ms(d.Estimate)
 	if d.Verdict == policy.Refuse {
@@ -50,17 +50,17 @@ func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err
 	return s.checkBeforeStop(ctx)
 }
 
-// requestStop tells whether the daemon has allowed the stop, and asks if nobody has.
+// requestStop reports whether the daemon has allowed the stop. It sends a request unless one is pending or granted.
 func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 	if !s.grant.asking && time.Since(s.grant.granted) > grantLasts {
 		s.remote.Shrink()
-		if err := s.remote.responds(ctx, catchUpWait, 0); err != nil {
+		if err := s.remote.responds(ctx, catchUpTimeout, 0); err != nil {
 			return false, err
 		}
-		if err := s.mirrorsCatchUp(ctx, catchUpWait); err != nil {
+		if err := s.mirrorsCatchUp(ctx, catchUpTimeout); err != nil {
 			return false, err
 		}
-		s.disks.Watch() // the answer may take long
+		s.disks.Watch() // resume the checks, because the daemon may take long to answer
 		s.ask(ctx)
 	}
 	if !s.grant.asking {
@@ -77,16 +77,16 @@ func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 	}
 }
 
-// checkBeforeStop checks the destination, the disks and the link once more, and then that the
-// grant has not expired meanwhile: the hypervisor may have been slow.
+// checkBeforeStop checks the destination, the disks and the link once more. It then checks that the grant is still
+// valid, because the hypervisor may have answered slowly.
 func (s *source) checkBeforeStop(ctx context.Context) (stop bool, err error) {
 	if err := s.remote.pendingError(); err != nil {
 		return false, err
 	}
-	if err := s.mirrorsCatchUp(ctx, lastCheckWait); err != nil {
+	if err := s.mirrorsCatchUp(ctx, lastCheckTimeout); err != nil {
 		return false, err
 	}
-	if err := s.remote.responds(ctx, lastCheckWait, 1); err != nil {
+	if err := s.remote.responds(ctx, lastCheckTimeout, 1); err != nil {
 		return false, err
 	}
 	return time.Since(s.grant.granted) <= LeaseCovers, nil
@@ -109,16 +109,16 @@ func (s *source) ask(ctx context.Context) {
 		return
 	}
 	go func() {
-		within, cancel := context.WithTimeout(ctx, askWait)
+		within, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		err := s.daemon.AllowStop(within)
-		if ctx.Err() == nil { // else the move is over, and says why
+		if ctx.Err() == nil { // otherwise the move has already ended with its own reason
 			s.grant.answer <- err
 		}
 	}()
 }
 
-// take the daemon's answer; a no ends the move before the guest is touched.
+// take records the daemon's answer. A denial ends the move before the guest is stopped.
 func (g *stopGrant) take(answer error) error {
 	g.asking = false
 	if answer != nil {

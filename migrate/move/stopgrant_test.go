@@ -25,7 +25,7 @@ func TestAGrantThatIsOldAfterTheLastChecksIsAskedForAgain(t *testing.T) {
 // passes: nobody else would notice.
 func TestAGuestThatIsPausedWhileTheDaemonIsAskedEndsItsMove(t *testing.T) {
 	asked := make(chan struct{})
-	paused := errors.New("somebody else has paused it")
+	paused := errors.New("it was paused from outside the move")
 	s := moving(&fakeGuest{running: func() error {
 		select {
 		case <-asked:

@@ -7,25 +7,26 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// keepResumeLatency of the budget: what the destination says, or the source's own where the
-// destination says nothing (as an earlier release does).
-func (s *source) keepResumeLatency(said int) error {
-	if said > 0 {
-		s.cfg.ResumeLatencyMs = said
+// reserveResumeLatency reserves the resume latency from the budget and refuses the move if too little remains. It uses
+// the value that the destination reported, or the source's own if there is none, as with an earlier release.
+func (s *source) reserveResumeLatency(reportedMs int) error {
+	if reportedMs > 0 {
+		s.cfg.ResumeLatencyMs = reportedMs
 	}
 	s.result.ResumeLatencyMs = s.cfg.ResumeLatencyMs
-	if err := gatewayapi.CheckResumeLatency(s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs); err != nil {
+	err := gatewayapi.CheckResumeLatency(s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs)
+	if err != nil {
 		return err
 	}
 	return gatewayapi.CheckFixed(s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs, s.cfg.FixedMs)
 }
 
-// stopLimit is how long the guest may be stopped until COMMIT; switchover.go enforces it.
+// stopLimit returns how long the guest may be stopped before COMMIT. switchover.go enforces the limit.
 func (s *source) stopLimit() time.Duration {
 	return time.Duration(s.cfg.BudgetMs-s.cfg.MarginMs-s.cfg.ResumeLatencyMs) * time.Millisecond
 }
 
-// stopLimitText says it, for whoever missed it.
+// stopLimitText describes the stop limit for the error message of a missed deadline.
 func (s *source) stopLimitText() string {
 	text := fmt.Sprintf("the budget of %d ms less the margin of %d ms", s.cfg.BudgetMs, s.cfg.MarginMs)
 	if s.cfg.ResumeLatencyMs > 0 {

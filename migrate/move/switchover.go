@@ -15,18 +15,22 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// stopAlone is for the hypervisor to stop the guest, before the stream is read beside it: it
-// takes 1 to 3 ms.
+// stopAlone is how long the hypervisor gets to stop the guest before the stream is read concurrently. A stop takes
+// 1 to 3 ms.
 const stopAlone = 10 * time.Millisecond
 
-// switchover is the commit with a deadline: it stops the guest at T0, sends what is left, and
-// commits or rolls back. One context bounds all between STOP and COMMIT; its end is ROLLBACK.
+// switchover stops the guest at T0, sends the remaining data, and then commits or rolls back. One context with the
+// deadline covers every step from STOP to COMMIT. If it expires, the move is rolled back.
 func (s *source) switchover(ctx context.Context) {
 	t0 := time.Now()
 	limit := t0.Add(s.stopLimit())
 	stopped, cancel := timeout.At(ctx, limit, s.stopLimitText())
 	defer cancel()
-	s.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Stopped, AtMs: gatewayapi.Ms(time.Since(s.began)), ResumeLatencyMs: s.cfg.ResumeLatencyMs})
+	s.daemon.Report(gatewayapi.Event{
+		Phase:           gatewayapi.Stopped,
+		AtMs:            gatewayapi.Ms(time.Since(s.began)),
+		ResumeLatencyMs: s.cfg.ResumeLatencyMs,
+	})
 	err := s.stopAndSend(stopped, t0)
 	if err == nil {
 		err = s.guest.Yield(stopped)
@@ -35,8 +39,7 @@ func (s *source) switchover(ctx context.Context) {
 		err = errors.New("READY came after the deadline")
 	}
 	if err == nil {
-		// What broke since READY: a COMMIT that cannot arrive would leave the guest
-		// in doubt.
+		// Check for failures since READY, because a COMMIT that cannot arrive would leave the guest in doubt.
 		err = s.remote.pendingError()
 	}
 	if err == nil {
@@ -57,7 +60,7 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	}
 	parts.StoppedMs = gatewayapi.Ms(time.Since(t0))
 	s.pause(ctx, gatewayapi.Stopped)
-	s.reader.readOn()
+	s.reader.readToEnd()
 	s.reader.table.ReleaseAll()
 	if err := s.disks.Finish(ctx); err != nil {
 		return err
@@ -84,7 +87,7 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	parts.ReadyMs = gatewayapi.Ms(time.Since(t0))
 	s.result.DigestEqual = bytes.Equal(ready.Body, s.reader.table.Digest().Bytes())
 	if !s.result.DigestEqual {
-		return errors.New("the digests differ: the destination's memory is not the source's")
+		return errors.New("the digests differ: the destination's memory does not match the source's")
 	}
 	s.phase(gatewayapi.AtReady)
 	s.pause(ctx, gatewayapi.AtReady)
@@ -94,13 +97,13 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	return nil
 }
 
-// stop the guest. QEMU's migration thread can see that the guest is stopped before `stop` is
-// answered, and write under the lock that the answer needs: the stream must be read then. Not
-// at once, or QEMU looks for dirty pages under that lock again and again while `stop` wants
-// it.
+// stop pauses the guest. QEMU's migration thread may see the stopped guest before `stop` is answered, and then write to
+// the stream while it holds the lock that the answer needs. The stream must therefore be read during the command.
+// Reading starts only after stopAlone, because otherwise QEMU's repeated dirty-page scans compete with `stop` for that
+// lock.
 func (s *source) stop(ctx context.Context) error {
 	s.remote.pace.Enter(bandwidth.HandingOver)
-	reading := time.AfterFunc(stopAlone, s.reader.readOn)
+	reading := time.AfterFunc(stopAlone, s.reader.readToEnd)
 	err := s.guest.Pause(ctx)
 	reading.Stop()
 	if err != nil && ctx.Err() != nil {
@@ -134,8 +137,7 @@ func (s *source) drain(ctx context.Context, tail []byte) error {
 		case err := <-done:
 			return err
 		case f := <-s.remote.frames:
-			// The answer can be here before the goroutine above has said that
-			// the question was sent.
+			// READY can arrive before the goroutine above has reported that it sent everything.
 			if f.Type != link.Ready || s.remote.early != nil {
 				return unexpected(f)
 			}
@@ -168,9 +170,9 @@ func (s *source) sendRest(tail []byte) error {
 	return s.remote.Control(link.Frame{Type: link.Digest, Body: s.reader.table.Digest().Bytes()})
 }
 
-// mark makes the marker file: from here on the source never runs again by the
-// gateway's doing. A file system may take its time for that: past the deadline the
-// marker goes again, and COMMIT is not sent. One that cannot be taken back stands.
+// mark creates the commit marker file. Once it exists, the gateway never resumes the guest at the source. If a slow
+// file system makes the deadline pass, mark removes the marker and returns an error, so COMMIT is not sent. If the
+// marker cannot be removed, the move counts as committed.
 func (s *source) mark(limit time.Time) error {
 	path := filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -178,7 +180,7 @@ func (s *source) mark(limit time.Time) error {
 		return fmt.Errorf("mark the move as committed: %w", err)
 	}
 	if err = f.Close(); err == nil && !time.Now().Before(limit) {
-		err = errors.New("it was made after the deadline: is the file system under it slow?")
+		err = errors.New("the marker was made after the deadline; check whether its file system is slow")
 	}
 	if err != nil && os.Remove(path) == nil {
 		return fmt.Errorf("mark the move as committed: %s: %w", path, err)
@@ -188,7 +190,7 @@ func (s *source) mark(limit time.Time) error {
 
 // commit sends COMMIT and waits for RUNNING. There is no way back.
 func (s *source) commit(t0 time.Time) {
-	ctx, cancel := timeout.After(context.Background(), runningWait, "the %s for RUNNING", runningWait)
+	ctx, cancel := timeout.After(context.Background(), runningTimeout, "the %s for RUNNING", runningTimeout)
 	defer cancel()
 	s.phase(gatewayapi.Committed)
 	s.pause(ctx, gatewayapi.Committed)
@@ -205,11 +207,11 @@ func (s *source) commit(t0 time.Time) {
 	s.result.Reason = reason
 }
 
-// awaitRunning sends COMMIT and returns when the guest runs: by RUNNING, or with a reason
-// when the daemon says so.
+// awaitRunning sends COMMIT and waits until the guest runs at the destination. If the confirmation comes from the
+// daemon instead of a RUNNING frame, it returns a reason that explains this.
 func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string, err error) {
 	sent := make(chan error, 1)
-	go func() { sent <- s.remote.ControlWithin(link.Frame{Type: link.Commit}, runningWait) }()
+	go func() { sent <- s.remote.ControlWithin(link.Frame{Type: link.Commit}, runningTimeout) }()
 	for err == nil {
 		select {
 		case err = <-sent:
@@ -219,21 +221,21 @@ func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string,
 			}
 			s.result.Parts.CommitMs = gatewayapi.Ms(time.Since(t0))
 		case f := <-s.remote.frames:
-			if err = saidRunning(f); err == nil {
+			if err = checkRunning(f); err == nil {
 				return "", nil
 			}
 		case err = <-s.remote.broken:
-			// What came before the link broke still counts.
+			// A frame that arrived before the link broke is still valid.
 			select {
 			case f := <-s.remote.frames:
-				if err = saidRunning(f); err == nil {
+				if err = checkRunning(f); err == nil {
 					return "", nil
 				}
 			default:
 				err = fmt.Errorf("COMMIT was sent, RUNNING did not come: %w", err)
 			}
 		case <-s.daemon.Runs:
-			return "RUNNING did not come, the daemons say that the guest runs", nil
+			return "RUNNING did not come, but the daemons confirmed that the guest runs", nil
 		case <-ctx.Done():
 			return "", fmt.Errorf("COMMIT was sent, RUNNING did not come: %w", timeout.Error(ctx, "waiting for RUNNING"))
 		}
@@ -241,17 +243,16 @@ func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string,
 	return s.awaitDaemon(ctx, err)
 }
 
-func saidRunning(f link.Frame) error {
+func checkRunning(f link.Frame) error {
 	if err := check(f, link.Running); err != nil {
 		return fmt.Errorf("COMMIT was sent, RUNNING did not come: %w", err)
 	}
 	return nil
 }
 
-// awaitDaemon waits for the daemon, which repeats COMMIT past the gateways, also where the
-// destination's gateway has given up: the guest is loaded. The stream of the guest
-// stays open: QEMU takes the disks' locks back when it breaks, and the destination
-// could not run.
+// awaitDaemon waits while the daemon repeats COMMIT directly to the destination's daemon. That works even if the
+// destination's gateway has given up, because the guest is already loaded. The migration stream stays open meanwhile.
+// If it broke, the source's QEMU would retake the disk locks and the destination could not start the guest.
 func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, err error) {
 	if !s.cfg.CommitAgain {
 		return "", cause
@@ -259,13 +260,13 @@ func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, e
 	s.phase(gatewayapi.Unanswered)
 	select {
 	case <-s.daemon.Runs:
-		return cause.Error() + "; the daemons say that the guest runs", nil
+		return cause.Error() + "; the daemons confirmed that the guest runs", nil
 	case <-ctx.Done():
 		return "", cause
 	}
 }
 
-// pause waits in a phase, for tests.
+// pause blocks if p is the configured PauseAt phase. Only tests use it.
 func (s *source) pause(ctx context.Context, p gatewayapi.Phase) {
 	s.daemon.pause(ctx, p, s.cfg.PauseAt)
 }

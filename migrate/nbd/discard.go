@@ -1,9 +1,9 @@
-// Package nbd answers the writes of an NBD client without keeping them. A mirror whose other end
-// is lost goes on with it until it is ended: QEMU 10.0.2 crashes when a mirror fails while the
-// guest writes.
+// Package nbd implements an NBD server that acknowledges writes and discards them. A disk mirror that has lost its
+// target uses this server until the mirror is cancelled, because QEMU 10.0.2 crashes if a mirror fails while the guest
+// writes.
 //
-// The protocol is that of github.com/NetworkBlockDevice/nbd, doc/proto.md: fixed newstyle
-// negotiation, and simple replies only.
+// The protocol is specified in doc/proto.md of github.com/NetworkBlockDevice/nbd. The server supports only fixed
+// newstyle negotiation and simple replies.
 package nbd
 
 import (
@@ -14,7 +14,7 @@ import (
 	"io"
 )
 
-// Numbers of the protocol.
+// Constants of the NBD protocol.
 const (
 	greeting     = "NBDMAGICIHAVEOPT"
 	optionMagic  = 0x49484156454F5054 // IHAVEOPT
@@ -32,7 +32,7 @@ const (
 	repInfo        = 3
 	repUnsupported = 1<<31 | 1
 
-	// What the export can do: it has these flags, flush, FUA, trim and writing zeroes.
+	// exportFlags announces the export's features: has-flags, flush, FUA, trim and write-zeroes.
 	exportFlags = 1 | 1<<2 | 1<<3 | 1<<5 | 1<<6
 
 	cmdRead       = 0
@@ -42,17 +42,17 @@ const (
 	notPermitted = 1 // EPERM
 )
 
-// Bounds of what a client may send.
+// Size limits, in bytes, for a client's options and writes.
 const (
 	maxOption = 8 << 10
 	maxWrite  = 64 << 20 // QEMU sends 32 MiB at most
 )
 
-// errEnded: the client has taken its leave.
-var errEnded = errors.New("the client has ended")
+// errEnded means that the client disconnected normally.
+var errEnded = errors.New("the client has disconnected")
 
-// Discard serves an export of that many bytes until the client ends. What is written is
-// answered and dropped; reads are refused.
+// Discard serves an export of size bytes until the client disconnects. It acknowledges and drops writes, and rejects
+// reads.
 func Discard(conn io.ReadWriter, size uint64) error {
 	in := bufio.NewReaderSize(conn, 64<<10)
 	err := negotiate(conn, in, size)
@@ -82,7 +82,8 @@ func negotiate(out io.Writer, in io.Reader, size uint64) error {
 			return err
 		}
 		if o.Magic != optionMagic || o.Length > maxOption {
-			return fmt.Errorf("option %d has the magic number %#x and %d bytes, want at most %d", o.Option, o.Magic, o.Length, maxOption)
+			return fmt.Errorf("option %d has the magic number %#x and %d bytes, want at most %d",
+				o.Option, o.Magic, o.Length, maxOption)
 		}
 		if _, err := io.CopyN(io.Discard, in, int64(o.Length)); err != nil {
 			return err
@@ -91,7 +92,7 @@ func negotiate(out io.Writer, in io.Reader, size uint64) error {
 		case optAbort:
 			return errors.Join(errEnded, reply(out, o.Option, repAck, nil))
 		case optGo:
-			// Information 0, the export: its size and flags.
+			// Information type 0 (NBD_INFO_EXPORT) carries the export's size and flags.
 			info := binary.BigEndian.AppendUint64([]byte{0, 0}, size)
 			info = binary.BigEndian.AppendUint16(info, exportFlags)
 			return errors.Join(reply(out, o.Option, repInfo, info), reply(out, o.Option, repAck, nil))
@@ -112,7 +113,7 @@ func reply(out io.Writer, option, kind uint32, data []byte) error {
 	return err
 }
 
-// answer one request.
+// answer reads one request and sends its reply.
 func answer(out io.Writer, in io.Reader) error {
 	var r struct {
 		Magic          uint32

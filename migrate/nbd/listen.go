@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// Listen at a unix socket for a guest's QEMU. That is not root, and reaches the socket as one of
-// the group that the folder belongs to. What an earlier process left there is removed.
+// Listen listens on a unix socket for a guest's QEMU. QEMU does not run as root, so the socket is made accessible to
+// the group that owns its directory. Listen first removes any socket that an earlier process left at path.
 func Listen(path string) (*net.UnixListener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("listen for a disk's mirror: %w", err)
@@ -28,7 +28,7 @@ func Listen(path string) (*net.UnixListener, error) {
 	}
 	if err != nil {
 		l.Close()
-		return nil, fmt.Errorf("let QEMU reach a disk's mirror: %w", err)
+		return nil, fmt.Errorf("give QEMU access to the socket of a disk's mirror: %w", err)
 	}
 	return l, nil
 }

@@ -1,19 +1,17 @@
-// Package pages is the table of a guest's pages at the source of a move: which
-// wait, which are on their way, and what a policy is asked about each. It is pure,
-// and knows no contents and no threads: the gateway runs it under a lock, beside
-// the contents themselves, and the replay runs it against a modelled link.
+// Package pages tracks a guest's pages at the source of a move. It records which pages are held back, queued or sent,
+// and consults the policy about each. The package holds no page contents and starts no goroutines. The gateway uses it
+// under a lock and stores the contents itself, and package replay uses it with a simulated link.
 //
 //	        Arrive                      Pop
 //	idle ------------> queued ------------------------> idle
-//	  |                  ^   Arrive, as it was sent --> idle (it stays in the queue, as nothing)
+//	  |                  ^   Arrive, unchanged since sent --> idle (its queue entry is skipped)
 //	  |  Arrive, Hold    |
-//	  +--------------> held   PassEnd, Release (see idleQueue); LetGo
+//	  +--------------> held   PassEnd, Release (see idleQueue); ReleaseAll
 //
-// A page that waits and arrives again keeps its place: only its newest content is
-// ever sent. With ReadAhead it may leave its place, to be held:
+// A waiting page that arrives again keeps its position, and only its newest content is sent. With ReadAhead, the page
+// may leave the queue to be held back:
 //
 //	queued   Arrive, Hold --> held
 //
-// What a page's content is, a Tag says: two contents of one page are
-// the same if their tags are.
+// A Tag identifies a page's content. Two contents of one page are equal if their tags are equal.
 package pages

@@ -1,32 +1,33 @@
 package pages
 
-// Hotspots tell where a guest keeps writing, before its first pass is over. Some of its pages
-// are sampled before QEMU's stream begins. If the stream brings one of them with another
-// content, the guest writes there, and pages around it will come again.
+// Hotspots detects the regions that a guest keeps writing, before the first pass has ended. It samples some pages
+// before QEMU's stream begins. If the stream then delivers a sampled page with different content, the guest is writing
+// there, and the nearby pages will probably arrive again.
 //
-// Over a fast link the first pass is sent in order, since to read ahead takes CPU time. Without
-// Hotspots, pages that the guest keeps writing would be sent once too often.
+// On a fast link, the first pass is sent in stream order, because reading ahead costs CPU time. Without Hotspots, the
+// pages that the guest keeps writing would be sent one extra time.
 //
-// A page that is taken for a hot one by mistake is sent later, nothing else. So a Look may be a
-// weak hash.
-type Hotspots[Look comparable] struct {
-	stride  int    // pages from one that is looked at to the next
-	before  []Look // of those
-	writing bool   // around the last one that came
+// A page that is wrongly classified as hot is only sent later, so a Fingerprint may be a weak hash.
+type Hotspots[Fingerprint comparable] struct {
+	stride  int           // distance between sampled pages
+	before  []Fingerprint // fingerprints of the sampled pages
+	writing bool          // the most recent sampled page had changed
 }
 
 const (
-	// hotspotStride is one page of 64 KiB; of guests with much memory it is more.
+	// hotspotStride is the minimum distance between sampled pages, which is 64 KiB. Large guests use a larger stride.
 	hotspotStride = 16
-	// maxHotspots are looked at: where that is a hash, some 15 ms of CPU time.
+	// maxHotspots is the maximum number of sampled pages. Hashing them takes about 15 ms of CPU time.
 	maxHotspots = 16384
 )
 
-// FindHotspots of a guest with so many pages.
-func FindHotspots[Look comparable](pages int, look func(page int) (Look, error)) (*Hotspots[Look], error) {
-	h := &Hotspots[Look]{stride: max(hotspotStride, (pages+maxHotspots-1)/maxHotspots)}
+// FindHotspots samples a guest with the given number of pages. It calls fingerprint for each sampled page.
+func FindHotspots[Fingerprint comparable](
+	pages int, fingerprint func(page int) (Fingerprint, error),
+) (*Hotspots[Fingerprint], error) {
+	h := &Hotspots[Fingerprint]{stride: max(hotspotStride, (pages+maxHotspots-1)/maxHotspots)}
 	for page := 0; page < pages; page += h.stride {
-		is, err := look(page)
+		is, err := fingerprint(page)
 		if err != nil {
 			return nil, err
 		}
@@ -35,9 +36,9 @@ func FindHotspots[Look comparable](pages int, look func(page int) (Look, error))
 	return h, nil
 }
 
-// Around tells whether the guest writes around a page that the first pass has brought; now is
-// its Look. false for nil Hotspots.
-func (h *Hotspots[Look]) Around(page int, now func() Look) bool {
+// Around reports whether the guest is writing near a page that arrived in the first pass. now returns the page's
+// current fingerprint. Around returns false if h is nil.
+func (h *Hotspots[Fingerprint]) Around(page int, now func() Fingerprint) bool {
 	if h == nil {
 		return false
 	}

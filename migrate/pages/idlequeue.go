@@ -7,16 +7,16 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// idleQueue has held pages that the policy has released to a link that has nothing else to
-// do (policy.Traits.QuietestFirst), by the lines that they will wait in.
+// idleQueue holds the pages that the policy has released for sending when the link is otherwise idle
+// (policy.Traits.QuietestFirst). It has one line for each line of the main queue.
 type idleQueue struct {
 	anyone idleLine
-	own    []idleLine // of each connection
+	own    []idleLine // one for each connection
 }
 
-// idleLine of pages: first those that are expected to stay as they are for longest.
+// idleLine is a list of released pages. The pages that are expected to stay unchanged for longest come first.
 type idleLine struct {
-	sorted   []idlePage // from next on they have not left
+	sorted   []idlePage // sorted[next:] has not been queued yet
 	next     int
 	unsorted []idlePage
 }
@@ -26,14 +26,14 @@ type idlePage struct {
 	rank rank
 }
 
-// rank of a time until a page's next write: 0 is the longest. There are 16 to each
-// doubling of it, from 1 ms to 65 s: to sort a large guest's pages exactly would take
-// as long as a pass.
+// rank is a logarithmic bucket for the expected time until a page's next write; 0 is the longest time. There are 16
+// ranks per doubling, from 1 ms to 65 s. Buckets are used because an exact sort of a large guest's pages would take as
+// long as a pass.
 type rank uint8
 
 const (
 	ranks         = 256
-	rankBits      = 4 // of a doubling
+	rankBits      = 4 // 2^rankBits ranks per doubling
 	mostDoublings = ranks>>rankBits - 1
 )
 
@@ -47,14 +47,14 @@ func rankOf(quiet time.Duration) rank {
 	return rank(ranks - 1 - (uint64(doublings)<<rankBits | within))
 }
 
-// clear the line: nothing is released.
+// clear removes all pages from the line.
 func (l *idleLine) clear() { l.unsorted, l.sorted, l.next = l.unsorted[:0], l.sorted[:0], 0 }
 
 func (l *idleLine) add(at int, quiet time.Duration) {
 	l.unsorted = append(l.unsorted, idlePage{uint32(at), rankOf(quiet)})
 }
 
-// sort what was added, by rank, and within one in the order of adding.
+// sort sorts the added pages by rank with a stable counting sort.
 func (l *idleLine) sort() {
 	var place [ranks + 1]int
 	for _, p := range l.unsorted {
@@ -75,7 +75,7 @@ func (l *idleLine) sort() {
 
 func (l *idleLine) len() int { return len(l.sorted) - l.next }
 
-// before tells whether its first page is to leave before the other line's.
+// before reports whether the first page of l should be sent before the first page of other.
 func (l *idleLine) before(other *idleLine) bool {
 	return l.len() > 0 && (other.len() == 0 || l.sorted[l.next].rank < other.sorted[other.next].rank)
 }
@@ -100,7 +100,7 @@ func (s *idleQueue) sort() {
 	}
 }
 
-// some tells whether there are any.
+// some reports whether any line contains a page.
 func (s *idleQueue) some() bool {
 	for i := range s.own {
 		if s.own[i].len() > 0 {
@@ -110,7 +110,7 @@ func (s *idleQueue) some() bool {
 	return s.anyone.len() > 0
 }
 
-// of a connection: the line whose first page leaves next.
+// of returns the line from which the connection should take its next page.
 func (s *idleQueue) of(connection int) *idleLine {
 	if connection < len(s.own) && s.own[connection].before(&s.anyone) {
 		return &s.own[connection]
@@ -118,7 +118,7 @@ func (s *idleQueue) of(connection int) *idleLine {
 	return &s.anyone
 }
 
-// release a held page: at once, or when the link has nothing else to do.
+// release queues a held page. With QuietestFirst, it puts the page in the idle queue instead.
 func (t *Table[Tag]) release(at int, now time.Duration) {
 	if !t.traits.QuietestFirst {
 		t.enqueue(at)
@@ -131,8 +131,8 @@ func (t *Table[Tag]) release(at int, now time.Duration) {
 	l.add(at, policy.UntilWrite(t.entries[at].history, now))
 }
 
-// refill the queue with released pages where a connection has nothing else: its own or anyone's,
-// or another connection's where there are many of those.
+// refill moves released pages to the main queue if the connection has nothing else to send. It prefers the
+// connection's own pages and shared pages. It takes another connection's pages only if that connection has many.
 func (t *Table[Tag]) refill(connection int) {
 	if t.queue.of(connection) > 0 {
 		return
@@ -149,8 +149,8 @@ func (t *Table[Tag]) refill(connection int) {
 	}
 }
 
-// refillOne of a line, if it still waits and has not been written since; false: there is
-// none left.
+// refillOne removes the first page from l and queues it if it is still held and has not been written in this pass. It
+// returns false if l is empty.
 func (t *Table[Tag]) refillOne(l *idleLine) bool {
 	if l.len() == 0 {
 		return false
@@ -163,6 +163,5 @@ func (t *Table[Tag]) refillOne(l *idleLine) bool {
 	return true
 }
 
-// Waits tells whether there is anything for a sender: something is queued, or was
-// released to a link that has nothing else to do.
+// Waits reports whether a sender has work, which means that a page is in the main queue or in the idle queue.
 func (t *Table[Tag]) Waits() bool { return t.queue.length > 0 || t.idle.some() }

@@ -75,7 +75,7 @@ func TestAStoppedGuestsSparePagesLeaveOnce(t *testing.T) {
 	b := tableOf(idleRule)
 	b.written(1, 100*ms, 200*ms)
 	b.PassEnd(policy.LinkState{Now: 200 * ms})
-	b.LetGo()
+	b.ReleaseAll()
 	if got := order(takeAll(b)); len(got) != 2 || b.Waits() {
 		t.Errorf("pages %v left, Waits() = %v; want each of both once", got, b.Waits())
 	}

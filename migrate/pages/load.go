@@ -6,7 +6,7 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// countSteady notes that a page is being sent that came in two passes in a row.
+// countSteady counts a page that is being sent if it was dirty in two consecutive passes.
 func (t *Table[Tag]) countSteady(p policy.Page) {
 	switch {
 	case p.Streak < 2:
@@ -17,37 +17,37 @@ func (t *Table[Tag]) countSteady(p policy.Page) {
 	}
 }
 
-// SentSteady of the pages that the last pass and the one before brought: see
+// SentSteady returns how many of the pages that were dirty in both of the last two passes have been sent. See
 // policy.PassStats.
 func (t *Table[Tag]) SentSteady() int { return t.lastSentSteady }
 
-// Pass that is going on, from 1.
+// Pass returns the number of the current pass, starting at 1.
 func (t *Table[Tag]) Pass() uint32 { return t.pass }
 
-// Pages of the guest.
+// Pages returns the guest's total number of pages.
 func (t *Table[Tag]) Pages() int { return len(t.entries) }
 
-// Seen pages: those that have arrived.
+// Seen returns the number of pages that have arrived at least once.
 func (t *Table[Tag]) Seen() int { return t.seen }
 
-// Pending contents: a page of zeros, and one that was dropped while it was
-// queued, count for nothing.
+// Pending returns the number of waiting pages whose content must be sent. It excludes zero pages and pages that were
+// dropped while queued.
 func (t *Table[Tag]) Pending() int { return t.pending }
 
-// Held pages, whatever they hold.
+// Held returns the number of pages that are held back, including zero pages.
 func (t *Table[Tag]) Held() int { return t.held }
 
-// Queued pages, those that were dropped meanwhile counted.
+// Queued returns the length of the queue, including pages that were dropped while queued.
 func (t *Table[Tag]) Queued() int { return t.queue.length }
 
-// Stopped tells whether everything was let go.
+// Stopped reports whether all pages have been released because the guest is stopped.
 func (t *Table[Tag]) Stopped() bool { return t.stopped }
 
-// Sixteenths of a page are the unit in which shares of it are counted.
+// Sixteenths is the size of a full page in the unit of size estimates, which is 1/16 of a page.
 const Sixteenths = 16
 
-// Learn what a page's content took on the link, in sixteenths of a page: it is
-// expected to take that again. 0: not known. The page may be pending again.
+// Learn records the size that a page had on the link, in sixteenths of a page, as the estimate for its next transfer.
+// A share of 0 means unknown. The page may already be pending again.
 func (t *Table[Tag]) Learn(at int, share uint8) {
 	if share == 0 {
 		return
@@ -67,8 +67,8 @@ func (e *entry[Tag]) expected() int {
 	return int(e.share)
 }
 
-// Ratio that what is pending, and the pages that the last pass brought anew, are
-// expected to be compressed to.
+// Ratio returns the expected compression ratio (compressed size / original size) of the pending pages and the fresh
+// pages of the last pass.
 func (t *Table[Tag]) Ratio(fresh int) float64 {
 	if t.pending+fresh == 0 {
 		return 1
@@ -76,8 +76,8 @@ func (t *Table[Tag]) Ratio(fresh int) float64 {
 	return t.size.shares() / float64(Sixteenths*(t.pending+fresh))
 }
 
-// Waiting are the pages that are held or queued, in no order; some more than once.
-// None before the bulk has been sent: it may be all of the guest's.
+// Waiting returns the held and queued pages, unsorted and possibly with duplicates. It returns nil until every page has
+// been sent once, because the list could then contain the guest's entire memory.
 func (t *Table[Tag]) Waiting() []int {
 	if !t.BulkSent() {
 		return nil
@@ -91,10 +91,10 @@ func (t *Table[Tag]) Waiting() []int {
 	return list
 }
 
-// regionGap: pages with no more than so many between them are one region.
+// regionGap is the largest distance between two neighbouring pages of the same region.
 const regionGap = 16
 
-// Regions that pages lie in; it sorts them.
+// Regions returns the number of regions that the pages form. It sorts pages in place.
 func Regions(pages []int) (n int) {
 	slices.Sort(pages)
 	for i, at := range pages {

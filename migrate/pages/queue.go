@@ -1,18 +1,17 @@
 package pages
 
-// queue of pages that wait for the senders: first in, first out. A page whose
-// last content some connection has carried, and keeps, waits for that one, so
-// that it can go as a delta; one that was not sent before for the one where its
-// like went, so that it can go as the same.
+// queue is the FIFO of pages that wait for the senders. If a connection has cached a page's previous content, the page
+// waits for that connection, so that it can be sent as a delta. A page that has not been sent before waits for the
+// connection that carries equal contents, so that it can be sent as a reference.
 type queue struct {
 	anyone []int
-	own    [][]int // of each connection; none when there are no deltas
+	own    [][]int // one line for each connection; empty if deltas are disabled
 	length int
 }
 
-// stealFrom pages in another one's queue on, a sender that has nothing to do
-// takes of them: a LAN that is slow must not keep them. What the other one has
-// carried goes whole.
+// stealFrom is the length of a connection's line at which an idle sender starts taking pages from it, so that a slow
+// LAN does not delay them. A stolen page is sent in full, because its previous content is in the other connection's
+// cache.
 const stealFrom = 64
 
 func (q *queue) add(at int) {
@@ -20,13 +19,13 @@ func (q *queue) add(at int) {
 	q.length++
 }
 
-// addFor waits for one connection.
+// addFor appends a page to the line of one connection.
 func (q *queue) addFor(connection, at int) {
 	q.own[connection] = append(q.own[connection], at)
 	q.length++
 }
 
-// of a connection: how many pages it may take, its own and anyone's.
+// of returns the number of pages in the connection's own line and the shared line.
 func (q *queue) of(connection int) int {
 	n := len(q.anyone)
 	if connection < len(q.own) {
@@ -35,7 +34,7 @@ func (q *queue) of(connection int) int {
 	return n
 }
 
-// all pages that wait.
+// all returns the pages of all lines.
 func (q *queue) all() (list []int) {
 	list = append(list, q.anyone...)
 	for _, own := range q.own {
@@ -44,25 +43,23 @@ func (q *queue) all() (list []int) {
 	return list
 }
 
-// Line of pages that wait, for one connection.
+// Line is a list of queued pages from which one connection's sender takes pages.
 type Line struct {
 	list       *[]int
 	connection int
-	Stolen     bool // another connection's own
+	Stolen     bool // the line belongs to another connection
 	Anyones    bool
 }
 
-// Carry says that there are so many connections that keep the contents that they
-// carry: then a page waits for the one that keeps its own. likes, if there is one,
-// is the same for pages whose newest contents are the same: a page that no
-// connection has carried waits for the one that it names.
+// Carry sets the number of connections that cache the contents that they send. From then on, a page waits for the
+// connection that has its previous content. likes is optional and returns the same value for pages with equal newest
+// contents. It selects the connection for a page that has not been sent yet.
 func (t *Table[Tag]) Carry(connections int, likes func(at int) uint64) {
 	t.queue.own, t.likes = make([][]int, connections), likes
 	t.idle.own = make([]idleLine, connections)
 }
 
-// Line that a connection's sender takes from next; false when there is nothing
-// for it.
+// Line returns the line from which the connection's sender should take pages next, or false if there is no work.
 func (t *Table[Tag]) Line(connection int) (l Line, some bool) {
 	q := &t.queue
 	t.refill(connection)
@@ -80,21 +77,20 @@ func (t *Table[Tag]) Line(connection int) (l Line, some bool) {
 	return Line{}, false
 }
 
-// Anyone is the line of those that any connection may take.
+// Anyone returns the shared line, whose pages any connection may take.
 func (t *Table[Tag]) Anyone(connection int) Line {
 	return Line{list: &t.queue.anyone, connection: connection, Anyones: true}
 }
 
-// Out is a page that leaves.
+// Out describes a page that has been taken from the queue to be sent.
 type Out struct {
 	At      int
-	Version uint32 // counts what was sent of this page, from 1
-	Content bool   // false: it is zero
-	Keep    bool   // the connection keeps the content from now on
+	Version uint32 // how many times the page has been sent, including this time
+	Content bool   // false for a zero page
+	Keep    bool   // the connection must cache the content
 }
 
-// Pop takes the next page out of a line: one with a content only if there is room
-// for that. ok is false when there is none.
+// Pop takes the next page from a line. If room is false, it takes only a zero page. ok is false if no page was taken.
 func (t *Table[Tag]) Pop(l Line, room bool) (out Out, ok bool) {
 	for len(*l.list) > 0 {
 		at := (*l.list)[0]
@@ -106,17 +102,17 @@ func (t *Table[Tag]) Pop(l Line, room bool) (out Out, ok bool) {
 		t.queue.length--
 		if e.state == queued {
 			return t.leave(at, l), true
-		} // else it was dropped while it waited
+		} // otherwise the page was dropped while queued
 	}
 	return Out{}, false
 }
 
-// leave: a page is being sent.
+// leave marks a page as sent and returns its description.
 func (t *Table[Tag]) leave(at int, l Line) Out {
 	e := &t.entries[at]
 	e.state = idle
 	t.countSteady(e.history)
-	t.notBulk(e)
+	t.clearBulk(e)
 	e.version++
 	e.sent, e.reading = e.newest, t.ahead && e.content
 	out := Out{At: at, Version: e.version, Content: e.content}

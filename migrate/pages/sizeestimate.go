@@ -2,35 +2,33 @@ package pages
 
 import "math"
 
-// # What a page takes that is sent again
+// sizeEstimate predicts how many bytes the waiting pages will take on the link.
 //
-// A page that was sent once, and waits to be sent again, mostly goes as what has
-// changed of it: what it took the first time says too much. At 200 Mbit/s an estimate
-// of 1.5 s stood for 0.1 s of work, and the guest was stopped 0.2 s later than it
-// could have been. So a sample of those pages is measured in each pass (Sample,
-// Sampled), and the mean of the last pass's sample stands for all of them. Pages that
-// are modified all the time are not among them: they come whole more often, and are
-// let go last, so that they would be what is left while the mean is of the others.
-// Of a page that was sent more than once, what it took last stands.
+// A page that is sent a second time usually goes as a delta, so the size of its first transfer is an overestimate. At
+// 200 Mbit/s, such an estimate gave 1.5 s for 0.1 s of work, and the guest was stopped 0.2 s later than necessary.
+// Each pass therefore measures a sample of these pages (Sample, Sampled), and the mean of the last pass's sample is
+// used for all of them. Constantly modified pages are excluded, because they are sent in full more often and are
+// released last. They would be the pages that remain, while the mean would describe the others. For a page that has
+// been sent more than once, the size of its last transfer is used.
 //
 // All sizes are in sixteenths of a page.
 type sizeEstimate struct {
-	known int // of the contents that wait and are not estimated
-	pages int // contents that wait and are estimated
-	own   int // what those took the first time
+	known int // total size of the waiting pages that do not use the sample's mean
+	pages int // number of waiting pages that use the sample's mean
+	own   int // total size of those pages in their first transfer
 
-	now, last sample // of this pass, and of the last
+	now, last sample // samples of the current and the last pass
 
-	fresh, lastFresh int // what the fresh pages would take: of this pass, and of the last
+	fresh, lastFresh int // expected size of the fresh pages of the current and the last pass
 }
 
-// sample of pages that were measured.
+// sample is the number and the total size of the pages that were measured in one pass.
 type sample struct{ pages, bytes int }
 
-// leastSample says something of the rest.
+// leastSample is the smallest number of measured pages that counts as representative.
 const leastSample = 32
 
-// ratio of what is estimated.
+// ratio returns the mean compression ratio of the last pass's sample. known is false if the sample is too small.
 func (g *sizeEstimate) ratio() (r float64, known bool) {
 	if g.last.pages < leastSample {
 		return 0, false
@@ -38,16 +36,16 @@ func (g *sizeEstimate) ratio() (r float64, known bool) {
 	return float64(g.last.bytes) / float64(g.last.pages*Size), true
 }
 
-// shares that all which waits, and the last pass's fresh pages, are expected to take on the
-// link.
+// shares returns the expected size on the link of all waiting pages and the last pass's fresh pages.
 func (g *sizeEstimate) shares() float64 {
 	if r, known := g.ratio(); known {
-		return float64(g.known+g.lastFresh) + float64(r*float64(g.pages*Sixteenths)) // no fused multiply-add: the same figures everywhere
+		// The conversion prevents a fused multiply-add, so that all architectures compute the same result.
+		return float64(g.known+g.lastFresh) + float64(r*float64(g.pages*Sixteenths))
 	}
 	return float64(g.known+g.lastFresh) + float64(g.own)
 }
 
-// expects what an entry's content will take, now that it waits, or does so no more.
+// expects adds the entry's expected size to the estimate if waits is true, and subtracts it otherwise.
 func (t *Table[Tag]) expects(e *entry[Tag], waits bool) {
 	sign := -1
 	if waits {
@@ -61,7 +59,7 @@ func (t *Table[Tag]) expects(e *entry[Tag], waits bool) {
 	}
 }
 
-// willTake is what an entry's content would take if it waited, in sixteenths.
+// willTake returns the entry's expected size on the link, in sixteenths of a page.
 func (t *Table[Tag]) willTake(e *entry[Tag]) int {
 	if r, known := t.size.ratio(); known && t.estimates(e) {
 		return max(1, int(math.Ceil(r*Sixteenths)))
@@ -73,9 +71,8 @@ func (t *Table[Tag]) estimates(e *entry[Tag]) bool {
 	return e.carried && !e.again && !e.history.Hot(t.pass)
 }
 
-// Sample of up to n pages that are held, whose content is estimated: each by number,
-// and with the connection that keeps what was sent of it. random gives numbers from 0
-// to below its argument.
+// Sample picks up to n random held pages whose size is estimated from the sample. It calls measure with each page's
+// index and the connection that caches its previous content. random(below) must return a number in [0, below).
 func (t *Table[Tag]) Sample(n int, random func(below int) int, measure func(at, connection int)) {
 	if len(t.waiting) == 0 {
 		return
@@ -88,7 +85,7 @@ func (t *Table[Tag]) Sample(n int, random func(below int) int, measure func(at, 
 	}
 }
 
-// Sampled says that so many pages of a Sample would take so many bytes.
+// Sampled records the result of a Sample: the number of pages measured and the bytes that they would take.
 func (t *Table[Tag]) Sampled(pages, bytes int) {
 	t.size.now.pages += pages
 	t.size.now.bytes += bytes

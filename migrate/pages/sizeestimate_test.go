@@ -75,7 +75,7 @@ func TestOfAHotPageAndOneThatWasSentTwiceWhatTheyTookStands(t *testing.T) {
 	if got, want := b.Ratio(0), 1.0/40; got != want {
 		t.Errorf("ratio %v with one hot page of 40; want %v", got, want)
 	}
-	b.LetGo()
+	b.ReleaseAll()
 	for _, s := range takeAll(b) {
 		b.Learn(s.at, 4)
 	}

@@ -6,94 +6,94 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// Size of a page, in bytes.
+// Size is the size of a page in bytes.
 const Size = 4096
 
-// What leaves together is compressed together, and written at once.
+// Limits for a batch, which is a group of pages that are compressed together and written at once.
 const (
-	BatchContents = 16 // at most: 64 KiB, beyond which compression gains nothing
-	BulkContents  = 32 // the same in bulk: fewer and longer writes take less CPU time
-	BatchPages    = 64 // at most, short ones and zeros included
+	BatchContents = 16 // full pages: 64 KiB, beyond which compression gains nothing
+	BulkContents  = 32 // full pages during the first transfer, where fewer and longer writes save CPU time
+	BatchPages    = 64 // all pages, including deltas, references and zero pages
 )
 
-// Where a page stands.
+// state is the transfer state of a page.
 type state uint8
 
 const (
 	idle   state = iota // nothing to send
-	held                // waits until the policy lets it go
+	held                // waits until the policy releases it
 	queued              // waits for a sender
 )
 
-// entry is what is known of one page.
+// entry is the table's record of one page.
 type entry[Tag comparable] struct {
 	history   policy.Page
-	newest    Tag    // of the content that arrived last
-	sent      Tag    // of what was sent last
-	version   uint32 // of what was sent last; 0: never sent
+	newest    Tag    // tag of the content that arrived last
+	sent      Tag    // tag of the content that was sent last
+	version   uint32 // version that was sent last; 0 if never sent
 	state     state
-	content   bool  // a content is kept for it: it waits, and is not zero
-	listed    bool  // in waiting
-	carrier   uint8 // connection that sent it last and keeps its content
-	carried   bool  // there is one
+	content   bool  // the page is waiting and is not zero
+	listed    bool  // the page is in Table.waiting
+	carrier   uint8 // connection that sent the page last and caches its content
+	carried   bool  // carrier is valid
 	share     uint8 // see Learn
-	again     bool  // that is what it took when it was sent for the second time, or later
+	again     bool  // share was measured on the second or a later transfer
 	estimated bool  // see sizeEstimate
-	bulk      bool  // it is in the queue for the first time
-	reading   bool  // it was sent, and nobody has said yet what: see Sent
+	bulk      bool  // the page is queued for its first transfer
+	reading   bool  // the page was taken for sending, but Sent has not reported its content yet
 }
 
-// Table of all pages of a guest, which are numbered from 0.
+// Table tracks the transfer state of all pages of a guest. Pages are numbered from 0.
 type Table[Tag comparable] struct {
 	policy  policy.Policy
 	traits  policy.Traits
 	entries []entry[Tag]
 	queue   queue
 	likes   func(at int) uint64 // see Carry
-	waiting []int               // holds every held page once, and some that were let go since
-	idle    idleQueue           // of those: released, for when the link has nothing else to do
-	held    int                 // pages
+	waiting []int               // each held page once, plus some pages that were released since
+	idle    idleQueue           // held pages that may be sent when the link is idle
+	held    int                 // number of held pages
 	maxHeld int
 	ahead   bool // see ReadAhead
-	seen    int  // pages that have arrived
-	unsent  int  // pages with a content that wait in the queue for the first time
+	seen    int  // number of pages that have arrived
+	unsent  int  // number of non-zero pages that are queued for their first transfer
 	stopped bool
 	pass    uint32
-	link    policy.LinkState // what the last pass's end said of the link
+	link    policy.LinkState // state of the link at the end of the last pass
 
-	pending int              // contents that are kept: held or queued, not zero
-	size    sizeEstimate     // that they, and the fresh pages, are expected to take on the link
-	brought policy.PassStats // by this pass
-	// sentSteady of the pages that came in two passes in a row: of this pass, and
-	// of the last.
+	pending int              // number of non-zero pages that are held or queued
+	size    sizeEstimate     // expected size of the pending and fresh pages on the link
+	brought policy.PassStats // statistics of the current pass
+	// sentSteady and lastSentSteady count the sent pages that were dirty in two consecutive passes, for the current
+	// and the last pass.
 	sentSteady, lastSentSteady int
 }
 
-// New table of a guest with so many pages, of which at most maxHeld are held at a
-// time. Passes count from 1.
+// New returns a table for a guest with the given number of pages. At most maxHeld pages are held back at a time.
+// Passes are numbered from 1.
 func New[Tag comparable](p policy.Policy, pages, maxHeld int) *Table[Tag] {
 	t := &Table[Tag]{policy: p, traits: p.Traits(), entries: make([]entry[Tag], pages), maxHeld: maxHeld, pass: 1}
 	for i := range t.entries {
-		// Memory that is read first, as Arrive does, costs two page faults.
+		// Write each entry now. Memory that is read before it is written, as in Arrive, costs two page faults.
 		t.entries[i].state = idle
 	}
 	return t
 }
 
-// Kept says what becomes of the room that a page's content is kept in.
+// Kept describes what the caller of Arrive must do with its buffer for the page's content.
 type Kept uint8
 
-// What becomes of it.
+// The actions for a page's buffer.
 const (
-	None        Kept = iota // no content is kept, and none was
-	Taken                   // the content is the page's only one that is kept
-	Overwritten             // the content takes the place of an older one
-	Freed                   // an older content is not needed any more, and this one neither
+	None        Kept = iota // the page has no buffer and needs none
+	Taken                   // allocate a buffer and store the content
+	Overwritten             // overwrite the older content in the existing buffer
+	Freed                   // free the existing buffer; neither content is needed
 )
 
-// Arrive takes in that a page came from the guest, with the content that tag
-// stands for, or as a page of zeros. written: the guest is known to have written it just
-// now, so that it counts as one that comes again. was is the tag of what it had before.
+// Arrive records that page at arrived from the guest with the tag is. zero marks a zero page. written is true if the
+// guest is known to have just written the page, which then counts as rewritten. Arrive returns the page's previous tag
+// and what to do with the page's buffer.
 func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duration) (was Tag, kept Kept) {
 	e := &t.entries[at]
 	was, e.newest = e.newest, is
@@ -126,7 +126,7 @@ func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duratio
 	return was, kept
 }
 
-// keep a content for a page, or none.
+// keep records whether the page has content to send, and returns the action for its buffer.
 func (t *Table[Tag]) keep(e *entry[Tag], content bool) Kept {
 	was := e.content
 	e.content = content
@@ -147,8 +147,8 @@ func (t *Table[Tag]) keep(e *entry[Tag], content bool) Kept {
 	return None
 }
 
-// forget what waits for a page: the destination has it already. A queued page
-// stays in the queue, as one with nothing to send.
+// forget cancels a page's pending transfer, because the destination already has that content. A queued page stays in
+// the queue and is skipped.
 func (t *Table[Tag]) forget(e *entry[Tag]) Kept {
 	if e.state == held {
 		t.held--
@@ -157,11 +157,11 @@ func (t *Table[Tag]) forget(e *entry[Tag]) Kept {
 	return t.keep(e, false)
 }
 
-// hold a page. One that was queued leaves its place in the queue behind: should it
-// be queued again before that is reached, it leaves from there.
+// hold holds a page back. A queued page leaves its entry in the queue. If the page is queued again before that entry
+// is reached, it is sent from the old position.
 func (t *Table[Tag]) hold(at int) {
 	e := &t.entries[at]
-	t.notBulk(e)
+	t.clearBulk(e)
 	if e.state != held {
 		e.state = held
 		t.held++
@@ -185,40 +185,39 @@ func (t *Table[Tag]) enqueue(at int) {
 	}
 }
 
-// connectionOf is the one that a page that is going to be sent waits for; false: for
-// anyone.
+// connectionOf returns the connection that should send a page, or false if any connection may send it.
 func (t *Table[Tag]) connectionOf(at int) (connection int, is bool) {
 	switch e, connections := &t.entries[at], uint64(len(t.queue.own)); {
 	case e.carried:
 		return int(e.carrier), true
 	case e.content && connections > 0 && t.likes != nil:
-		return int(t.likes(at) % connections), true // where its like go
+		return int(t.likes(at) % connections), true // the connection that carries equal contents
 	}
 	return 0, false
 }
 
-// notBulk: the page does not wait in the queue for the first time any more.
-func (t *Table[Tag]) notBulk(e *entry[Tag]) {
+// clearBulk removes the page from the count of pages that await their first transfer.
+func (t *Table[Tag]) clearBulk(e *entry[Tag]) {
 	if e.bulk {
 		e.bulk = false
 		t.unsent--
 	}
 }
 
-// ReadAhead says that contents are read when pages leave, and that all of the
-// guest's pages may be queued, or held: one that is written again while it is queued
-// may be held then, and every one that leaves with a content must be said to be Sent.
+// ReadAhead switches to the mode in which contents are read from guest memory when pages are sent. Any number of pages
+// may then be queued or held, and a queued page that is written again may be held. The caller must call Sent for every
+// non-zero page that it sends.
 func (t *Table[Tag]) ReadAhead() { t.ahead, t.maxHeld = true, len(t.entries) }
 
-// QueuePages is what may be queued without ReadAhead, in pages: 8 MiB.
+// QueuePages is the maximum length of the queue without ReadAhead, in pages (8 MiB).
 const QueuePages = 2048
 
-// BulkSent tells, at the end of a pass, whether every page has been sent once, is
-// held, or is among the last in the queue.
+// BulkSent reports whether the first transfer is nearly complete, which means that every page has been sent once, is
+// held, or is among the last QueuePages in the queue. The result is valid only at the end of a pass.
 func (t *Table[Tag]) BulkSent() bool { return !t.ahead || t.unsent <= QueuePages }
 
-// BatchContents is how many contents may leave together now. What is left when the bulk
-// is through is what the guest writes: the later a page leaves, the less often it must.
+// BatchContents returns the current limit of full pages per batch. Batches are smaller after the first transfer,
+// because the remaining pages are those that the guest writes, and sending them later avoids repeats.
 func (t *Table[Tag]) BatchContents() int {
 	if t.pass == 1 || t.unsent > QueuePages {
 		return BulkContents
@@ -226,19 +225,18 @@ func (t *Table[Tag]) BatchContents() int {
 	return BatchContents
 }
 
-// linkState is what the policy may know now.
+// linkState returns the current LinkState for the policy.
 func (t *Table[Tag]) linkState(now time.Duration) policy.LinkState {
 	m := t.link
 	m.Now, m.Pass, m.QueuedBytes = now, t.pass, int64(t.queue.length)*Size
-	if t.ahead { // most of the queue may be zeros, and places that were left
+	if t.ahead { // most queue entries may be zero pages or stale entries
 		m.QueuedBytes = int64(max(0, t.pending-t.held)) * Size
 	}
 	return m
 }
 
-// PassEnd closes a pass: it lets go what the policy releases, at once or when the link
-// has nothing else to do (policy.Traits.QuietestFirst), and says what the pass brought.
-// Of link, the time and what is known of the link count, until the next pass ends.
+// PassEnd ends a pass and returns its statistics. It queues the pages that the policy releases, either at once or when
+// the link is idle (policy.Traits.QuietestFirst). The link measurements in link apply until the next pass ends.
 func (t *Table[Tag]) PassEnd(link policy.LinkState) policy.PassStats {
 	t.link = link
 	brought := t.brought
@@ -263,11 +261,10 @@ func (t *Table[Tag]) PassEnd(link policy.LinkState) policy.PassStats {
 	return brought
 }
 
-// LetGo queues everything that is held: the guest is stopped, and nothing is held
-// from now on. What was dirtied longest ago goes first, since it is the least
-// likely to come once more. It looks at held pages only: walking over all of a
-// large guest's pages would take as long as a budget.
-func (t *Table[Tag]) LetGo() {
+// ReleaseAll queues all held pages when the guest is stopped. No page is held afterwards. Pages that were not dirtied
+// recently go first, because they are the least likely to arrive again. ReleaseAll visits only the held pages, because
+// a walk over all pages of a large guest would take as long as the budget.
+func (t *Table[Tag]) ReleaseAll() {
 	t.stopped = true
 	t.idle.clear()
 	for _, recent := range []bool{false, true} {
@@ -279,17 +276,17 @@ func (t *Table[Tag]) LetGo() {
 	}
 }
 
-// Sent says what a page was sent with, in that version: with ReadAhead, it need not
-// be what had arrived.
+// Sent records the tag of the content that was sent as the given version of a page. With ReadAhead, that content may
+// differ from the content that arrived.
 func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {
 	e := &t.entries[at]
-	if e.version == version { // or it has left once more since
+	if e.version == version { // otherwise the page has been sent again since
 		e.sent, e.reading = is, false
 	}
 }
 
-// Holds tells whether a page is held.
+// Holds reports whether a page is held back.
 func (t *Table[Tag]) Holds(at int) bool { return t.entries[at].state == held }
 
-// Newest is the tag of a page's content that arrived last.
+// Newest returns the tag of the page's most recently arrived content.
 func (t *Table[Tag]) Newest(at int) Tag { return t.entries[at].newest }

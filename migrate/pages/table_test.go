@@ -92,7 +92,7 @@ func TestAStoppedGuestsOldestPagesGoFirst(t *testing.T) {
 		}
 		b.page(index, byte(index))
 	}
-	b.LetGo()
+	b.ReleaseAll()
 	if got, want := takeAll(b), []sent{{5, 1, 5}, {6, 1, 6}, {1, 1, 1}, {2, 1, 2}}; !slices.Equal(got, want) {
 		t.Errorf("taken %v; want %v", got, want)
 	}
@@ -140,7 +140,7 @@ func TestAHeldPageThatReturnsToWhatWasSentIsForgotten(t *testing.T) {
 	if len(b.waiting) > 1 || b.held != 0 || b.pending != 0 {
 		t.Errorf("%d pages are listed, %d held, %d contents; want at most one listed", len(b.waiting), b.held, b.pending)
 	}
-	b.LetGo()
+	b.ReleaseAll()
 	if got := takeAll(b); got != nil {
 		t.Errorf("taken %v; want nothing", got)
 	}
@@ -174,7 +174,7 @@ func TestTheExpectedRatioIsThatOfThePagesThatWait(t *testing.T) {
 		}
 	}
 	b.page(4, 0)
-	b.LetGo()
+	b.ReleaseAll()
 	takeAll(b)
 	if b.size.known != 0 || b.Ratio(0) != 1 {
 		t.Errorf("%d shares, ratio %v of nothing; want 0 and 1", b.size.known, b.Ratio(0))
@@ -296,7 +296,7 @@ func BenchmarkLetGoOfALargeGuest(b *testing.B) {
 			large.Arrive(i*1000, 1, false, false, 0)
 		}
 		b.StartTimer()
-		large.LetGo()
+		large.ReleaseAll()
 		large.waiting = nil
 	}
 }

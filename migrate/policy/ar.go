@@ -1,20 +1,16 @@
 package policy
 
-// ar predicts each page's next write by an autoregressive model of the
-// intervals between its modifications (Zhang P., Xen; the model: Gaps, AR(3) in
-// 12 bytes for each page), and sends the page only if that write is further off
-// than the time until it would matter.
+// ar predicts each page's next write with an autoregressive model of the intervals between its modifications
+// (Zhang P., Xen). The model is Gaps, an AR(3) in 12 bytes per page. A page is sent only if its predicted write is
+// further away than a threshold.
 //
-// It matters when the guest may have been stopped before: no sooner than the
-// link has sent what is queued and one more pass has been read. So the threshold
-// is LinkState.Backlog plus LinkState.Interval: it grows as the link falls behind and
-// more is held, and shrinks as the link catches up. A page whose predicted write
-// did not come is expected to stay quiet for as long as it is overdue; one that
-// was modified once, of which nothing is known yet, waits for one threshold.
+// The threshold is the earliest time at which the guest could be stopped, which is after the link has sent the queue
+// and one more pass has been read: LinkState.Backlog plus LinkState.Interval. It grows as the link falls behind, so
+// that more pages are held, and shrinks as the link catches up. A page whose predicted write is overdue is expected to
+// stay unchanged for as long as it has been overdue. A page that was modified only once waits for one threshold.
 //
-// Ours differs in that the weights follow each page as the move goes on
-// (the published models are fitted to a recorded series), and in that the
-// threshold follows the link (the published one is a constant).
+// This implementation differs from the published one in two ways. The weights adapt to each page during the move
+// instead of being fitted to a recorded series, and the threshold follows the link instead of being constant.
 type ar struct{ trend trend }
 
 func (*ar) Name() string   { return "ar" }
@@ -26,7 +22,7 @@ func (*ar) Release(p Page, m LinkState) bool { return !writtenSoon(p, m) }
 
 func (a *ar) Decide(s Situation) Decision { return firstChance(&a.trend, s) }
 
-// writtenSoon: the predicted write comes before it would stop to matter.
+// writtenSoon reports whether the page's predicted write comes before the guest could be stopped.
 func writtenSoon(p Page, m LinkState) bool {
 	return untilWrite(p, m.Now) <= m.Backlog()+m.Interval
 }

@@ -2,37 +2,35 @@ package policy
 
 import "time"
 
-// bumpless is the default. It looks through the guest's memory while it sends it
-// (Traits.ReadAhead, InOrder). Whatever the guest writes again waits while the link has other
-// work, also what was not sent yet, with its newest content. Then the pages leave first
-// that are expected to stay as they are for longest (UntilWrite, which is ar's
-// prediction), and none that will be written before the next pass. It drops what has not
-// changed, compresses, and stops the guest when waiting has stopped paying.
+// bumpless is the default policy. It keeps scanning the guest's memory while the first pass is being sent
+// (Traits.ReadAhead, InOrder). A page that the guest writes again is held while the link has other work, even if it has
+// not been sent yet. The pages that are expected to stay unchanged for longest are then sent first (UntilWrite, the
+// prediction of ar). Pages that will be written before the next pass are not sent. The policy drops unchanged pages,
+// compresses, and stops the guest when further waiting no longer lowers the estimate enough.
 //
-// Why sending a hot set pays: of N bytes that are rewritten every T, over a link
-// of R bytes/s, N stay unsent if all are held, but only N - R T if the link sends
-// of them while they are written anew, and none if it is faster than the guest. Of a
-// buffer that is written round and round this holds for what was written last; of what
-// is sent in the order of addresses about half is written again before the stop.
-// Whether the estimate comes down that way shows in its history.
+// Sending a hot set is worthwhile. Suppose that N bytes are rewritten every T seconds and the link carries R bytes/s.
+// If all are held, N bytes remain unsent. If the link sends them while they are rewritten, only N - R*T remain, or none
+// if the link is faster than the guest. For a ring buffer, this holds if the most recently written pages are sent. If
+// pages are sent by address, about half are rewritten before the stop. The history of the estimate shows whether it
+// falls in this way.
 //
-// Parameters: within the limit, waiting pays while the estimate falls by 0.4 of
-// the time that passes (over the last 100 ms), is 10 ms or more above the
-// fixed cost, and is above a third of the limit or above what a pass like the last one
-// would leave; a burst that lifts it into the last fifth of the limit is waited out.
-// Above the limit it is hopeless when the estimate has not fallen by
-// a fifth of the time that passed since it was best, and by a twentieth, for 500
-// ms and 3 passes; or when 1.9 times the first pass's time is over, or will be
-// with the next pass, and it would take half of that time more, but not where it is only the
-// destination that is behind; and neither while it was within the limit lately (in one of
-// 8 passes).
+// While the estimate is within the limit, the policy keeps waiting if all of these hold:
+//   - The estimate has fallen by at least 0.4 of the elapsed time over the last 100 ms.
+//   - It is at least 10 ms above the fixed cost.
+//   - It is above a third of the limit, or above what a pass like the last one would leave.
 //
-// A page that the first pass brings from where the guest is known to be writing counts as
-// written again, and waits with the rest; unless the link idles, in that pass, since it
-// is CPU time that is short then.
+// The policy also waits out a burst that lifts the estimate into the last fifth of the limit.
 //
-// What another rule for holding would make of it stands beside its figures in
-// migrate/replay/testdata/figures.txt.
+// While the estimate is above the limit, and was not within it in the last 8 passes, the policy refuses if either holds:
+//   - For 500 ms and 3 passes, the estimate has not fallen below its best value both by a twentieth and by a fifth of
+//     the elapsed time.
+//   - By the next pass, 1.9 times the duration of the first pass will have elapsed, and reaching the limit would take
+//     more than another half of that duration. This does not apply if only the destination is lagging.
+//
+// A page that the first pass delivers from a region that the guest is known to write counts as rewritten and is held.
+// The exception is an idle link during that pass, because CPU time is then the bottleneck.
+//
+// migrate/replay/testdata/figures.txt compares this policy with variants that hold pages by other rules.
 type bumpless struct{ history estimateHistory }
 
 func (*bumpless) Name() string { return "bumpless" }
@@ -44,23 +42,23 @@ func (*bumpless) Hold(p Page, m LinkState) bool { return p.Dirtied > 1 && (m.Pas
 
 func (*bumpless) Release(p Page, m LinkState) bool { return UntilWrite(p, m.Now) >= m.Interval }
 
-// burst: the estimate has just risen to near the limit, and may go on. There is a
-// better moment, unless there has been none for long.
+// burst reports whether the estimate has just risen close to the limit and may rise further. A better moment to stop
+// is then likely, unless the estimate has not improved for a long time.
 func (b *bumpless) burst(e, limit time.Duration) bool {
 	return e > limit-limit/nearLimit && b.history.rises() && !b.history.hopeless()
 }
 
-// waits: the estimate falls quickly, and has been brought lower lately. One that goes up
-// and down does the first every other time.
+// waits reports whether the estimate is falling quickly and has recently reached a new low. The second condition is
+// needed because an oscillating estimate falls quickly in every other pass.
 func (b *bumpless) waits() bool { return b.history.pays() && !b.history.hopeless() }
 
-// nearLimit: the last one of so many parts.
+// nearLimit defines "close to the limit" as the last 1/nearLimit of the limit.
 const nearLimit = 5
 
-// worthLooking above the fixed cost; less is not worth another look.
-const worthLooking = 10 * time.Millisecond
+// minGain is how far the estimate must exceed the fixed cost for another pass to be worthwhile.
+const minGain = 10 * time.Millisecond
 
-// short: one part of so many of the limit is, where waiting brings no more.
+// short defines a short downtime as 1/short of the limit. It is accepted if another pass would not lower it.
 const short = 3
 
 func (b *bumpless) Decide(s Situation) Decision {
@@ -72,7 +70,7 @@ func (b *bumpless) Decide(s Situation) Decision {
 	b.history.add(s.Now, e)
 	switch {
 	case e <= s.Limit():
-		if e < s.Fixed+worthLooking || e <= min(s.floor(), s.Limit()/short) || !b.waits() && !b.burst(e, s.Limit()) {
+		if e < s.Fixed+minGain || e <= min(s.floor(), s.Limit()/short) || !b.waits() && !b.burst(e, s.Limit()) {
 			d.Verdict = Switch
 		}
 	case b.history.was(s.Limit()):

@@ -1,20 +1,18 @@
 package policy
 
-// delayed holds pages that are dirtied in consecutive passes until they go
-// quiet or the guest stops (Zhang B. 2016, "delayed copy"). A held page's newest
-// content overwrites the older one in place.
+// delayed holds pages that are dirtied in consecutive passes until they stop changing or the guest stops (Zhang B.
+// 2016, "delayed copy"). A held page's newest content overwrites the older content in place.
 //
-// Parameters, in passes: held from a streak of 2, let go after 2 quiet ones.
+// A page is held after 2 consecutive dirty passes and released after 2 clean passes.
 //
-// Ours differs in that the moment is chosen from the pages held, not from a
-// count of passes.
+// Unlike the published algorithm, it chooses the moment to stop from the held pages instead of a pass count.
 type delayed struct{ trend trend }
 
-// heldFrom is how many consecutive passes make a page one to hold. The first
-// pass brings every page, so a streak of 2 there says only "dirtied once".
+// heldFrom is the number of consecutive dirty passes after which a page is held. The first pass delivers every page,
+// so a streak of 2 that includes it means that the page was modified only once.
 const heldFrom = 2
 
-// quietFor is how many passes without a write let a held page go.
+// quietFor is the number of passes without a write after which a held page is released.
 const quietFor = 2
 
 func heldByStreak(p Page) bool { return p.Streak >= heldFrom && p.Dirtied >= heldFrom }

@@ -2,12 +2,12 @@ package policy
 
 import "time"
 
-// estimateHistory is how an estimate has come along: what waiting brings.
+// estimateHistory records the recent downtime estimates, to show whether waiting improves them.
 type estimateHistory struct {
 	points    [historyLength]point // newest first
 	n         int
-	best      point // the last that was well below the one before it
-	sinceBest int   // passes
+	best      point // the last point that was clearly below the previous best
+	sinceBest int   // passes since best
 }
 
 type point struct{ at, estimate time.Duration }
@@ -16,11 +16,11 @@ const (
 	historyLength = 8
 	historyWindow = 100 * time.Millisecond
 
-	// Slopes by which an estimate falls: 1 when it falls as fast as time passes.
+	// Thresholds for the slope at which the estimate falls. A slope of 1 means that it falls as fast as time passes.
 	payingSlope  = 0.4
 	hopefulSlope = 0.2
 
-	// noise: a fall of less than one part of so many says nothing.
+	// A change of less than 1/noise of the estimate is ignored.
 	noise = 20
 
 	hopelessAfter  = 500 * time.Millisecond
@@ -38,13 +38,13 @@ func (c *estimateHistory) add(at, estimate time.Duration) {
 	}
 }
 
-// fallenBy is the slope from a point to the newest one.
+// fallenBy returns the slope at which the estimate has fallen from the given point to the newest point.
 func (c *estimateHistory) fallenBy(from point) float64 {
 	return float64(from.estimate-c.points[0].estimate) / float64(max(c.points[0].at-from.at, 1))
 }
 
-// pays: the estimate falls quickly, or nobody knows yet. It looks back over the
-// window, or at one pass if that took longer.
+// pays reports whether the estimate is falling quickly, measured over historyWindow or over one pass if that is
+// longer. It also returns true while the history is too short.
 func (c *estimateHistory) pays() bool {
 	for i := 1; i < c.n; i++ {
 		if c.points[0].at-c.points[i].at >= historyWindow || i == historyLength-1 {
@@ -54,7 +54,7 @@ func (c *estimateHistory) pays() bool {
 	return true
 }
 
-// was within the limit lately: it will be again.
+// was reports whether a recent estimate was within the limit, in which case a later one probably will be too.
 func (c *estimateHistory) was(limit time.Duration) bool {
 	for _, p := range c.points[:c.n] {
 		if p.estimate <= limit {
@@ -64,15 +64,15 @@ func (c *estimateHistory) was(limit time.Duration) bool {
 	return false
 }
 
-// rises: the newest estimate is well above the one before.
+// rises reports whether the newest estimate is clearly above the previous one.
 func (c *estimateHistory) rises() bool {
 	return c.n > 1 && c.points[0].estimate > c.points[1].estimate+c.points[1].estimate/noise
 }
 
-// tooLate: nearly twice the time that the first pass took is over, or will be at the next
-// look, and at the pace of the last passes half of that time more would not bring
-// the estimate to limit. A pass takes long where a hot set waits for the link: 0.7 s
-// of a first pass of 1.9 s.
+// tooLate reports whether the move has taken too long to keep waiting. That is the case if nearly twice the duration
+// of the first pass will have elapsed by the next pass, and another half of that duration would not bring the estimate
+// down to limit at its recent slope. The next pass is included because a pass is long when a hot set waits for the
+// link: 0.7 s was measured after a first pass of 1.9 s.
 func (c *estimateHistory) tooLate(limit, firstPass time.Duration) bool {
 	now, oldest := c.points[0], c.points[c.n-1]
 	if now.at == oldest.at {
@@ -85,7 +85,7 @@ func (c *estimateHistory) tooLate(limit, firstPass time.Duration) bool {
 	return c.fallenBy(oldest)*float64(firstPass/2) < float64(now.estimate-limit)
 }
 
-// hopeless: it has not fallen for long.
+// hopeless reports whether the estimate has not improved for a long time.
 func (c *estimateHistory) hopeless() bool {
 	return c.sinceBest >= hopelessPasses && c.points[0].at-c.best.at >= hopelessAfter
 }

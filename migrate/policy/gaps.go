@@ -2,33 +2,32 @@ package policy
 
 import "time"
 
-// order p of the autoregressive model: how many intervals it looks back.
+// order is p in AR(p): the number of past intervals that the autoregressive model uses.
 const order = 3
 
 // Gaps models the intervals x between a page's modifications as AR(p), p = 3:
 //
 //	x[n] = w1 x[n-1] + w2 x[n-2] + w3 x[n-3]
 //
-// in 12 bytes for each page and in whole numbers: three intervals in
-// milliseconds, from 1 to 65535 (65.5 s, saturating), and three weights in units
-// of 2^-14. The weights start at a third each, which is a moving average, and
-// follow the page by normalised least mean squares (Widrow and Hoff; Haykin,
-// Adaptive Filter Theory), a fitting that needs no more memory than the weights.
+// It needs 12 bytes per page and uses only integers: three intervals in milliseconds, from 1 to 65535 (saturating),
+// and three weights in units of 2^-14. Each weight starts at one third, which gives a moving average. The weights adapt
+// to the page by normalised least mean squares (Widrow and Hoff; Haykin, Adaptive Filter Theory), which needs no
+// additional memory.
 //
-// Intervals are seen through passes: two writes between two looks are one.
+// Writes are observed only once per pass, so two writes between two scans count as one.
 type Gaps struct {
-	ms    [order]uint16 // newest first; 0: not seen yet
-	drift [order]int16  // of each weight from a third, 2^-14
+	ms    [order]uint16 // intervals, newest first; 0 if not seen yet
+	drift [order]int16  // each weight's difference from one third, in units of 2^-14
 }
 
 const (
 	weightBits = 14
 	third      = (1<<weightBits + order/2) / order
 	maxDrift   = 1 << weightBits // keeps a weight within -2/3 and 4/3
-	stepBits   = 2               // step of the fitting: a quarter
+	stepBits   = 2               // the fitting's step size is 2^-stepBits
 )
 
-// Add notes an interval: the model learns from it, then looks back on it.
+// Add returns the model updated with a new interval. It first adapts the weights and then stores the interval.
 func (g Gaps) Add(gap time.Duration) Gaps {
 	x := uint16(min(max(gap.Milliseconds(), 1), 1<<16-1))
 	if g.ms[order-1] != 0 {
@@ -50,7 +49,7 @@ func (g *Gaps) fit(x int64) {
 	}
 }
 
-// predict the next interval in ms; all of ms are known.
+// predict returns the next interval in ms. All entries of g.ms must be set.
 func (g *Gaps) predict() int64 {
 	var sum int64
 	for i, v := range g.ms {
@@ -59,8 +58,8 @@ func (g *Gaps) predict() int64 {
 	return min(max((sum+1<<(weightBits-1))>>weightBits, 1), 1<<16-1)
 }
 
-// Next is the predicted interval between the last modification and the next
-// one; 0: nothing is known. Until there are p intervals it is their mean.
+// Next returns the predicted interval between the last modification and the next one, or 0 if no interval is known.
+// With fewer than three intervals, it returns their mean.
 func (g Gaps) Next() time.Duration {
 	if g.ms[order-1] != 0 {
 		return time.Duration(g.predict()) * time.Millisecond

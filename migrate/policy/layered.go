@@ -2,21 +2,20 @@ package policy
 
 import "math/bits"
 
-// layered sorts pages into levels by how often they are dirtied, and treats
-// each level in its own way (Zhang B. 2016, Xen, substation servers):
+// layered sorts pages into levels by how often they are dirtied, and treats each level differently (Zhang B. 2016,
+// Xen, substation servers):
 //
 //	cold   sent at once
 //	warm   sent when quiet for 2 passes, or when the link idles
 //	hot    held until it cools down, or the switchover
 //
-// A page's level follows from the share of the last 16 passes (fewer, early in
-// the move) in which it was modified: hot from a half, and at least twice; warm
-// from an eighth; cold below. A page that stays quiet sinks through the levels
-// by itself, since the share is taken anew in each pass.
+// A page's level depends on the fraction of the last 16 passes (fewer early in the move) in which it was modified. It
+// is hot from one half, with at least two modifications, warm from one eighth, and cold below that. The fraction is
+// recomputed in each pass, so a page that stops changing cools down.
 //
-// Ours differs in that the share is of passes in a window and not of the whole
-// move, so that a page may change its level; in that the middle level yields to
-// an idle link; and in that the moment is chosen from the pages held.
+// This implementation differs from the published one in three ways. It uses a sliding window instead of the entire
+// move, so that a page can change its level. It sends warm pages when the link is idle. It chooses the moment to stop
+// from the held pages.
 type layered struct{ trend trend }
 
 type level int
@@ -27,7 +26,7 @@ const (
 	hot
 )
 
-// Shares of the passes in the window from which a page is of that level.
+// The window, and the fractions of its passes in which a page must be modified to be hot or warm.
 const (
 	window    = 16 // passes: the bits of Page.Recent
 	hotShare  = 2  // every second pass
@@ -36,7 +35,7 @@ const (
 
 func levelOf(p Page, pass uint32) level {
 	if pass <= 1 || p.Dirtied <= 1 {
-		return cold // the bulk is not a modification
+		return cold // the first arrival is not a modification
 	}
 	known := int(min(pass-1, window))
 	n := bits.OnesCount16(p.RecentAt(pass))

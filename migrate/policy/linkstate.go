@@ -2,18 +2,17 @@ package policy
 
 import "time"
 
-// LinkState is what Hold and Release know of the move beside the page.
+// LinkState is the state of the move and its link that Hold and Release can use.
 type LinkState struct {
 	Pass          uint32
 	Now           time.Duration // since the move began
 	QueuedBytes   int64         // content that waits for the link, uncompressed
-	Ratio         float64       // of what is sent to the content it stands for
+	Ratio         float64       // bytes sent / bytes of content
 	LinkBytesPerS float64       // 0: not measured yet
-	Interval      time.Duration // from pass to pass, at least
+	Interval      time.Duration // minimum time from one pass to the next
 }
 
-// Backlog is how long the link needs for what is queued. Of a link that was not
-// measured it is one interval.
+// Backlog returns the time that the link needs to send the queue, or one Interval if the link has not been measured.
 func (m LinkState) Backlog() time.Duration {
 	if m.LinkBytesPerS <= 0 {
 		return m.Interval
@@ -21,6 +20,6 @@ func (m LinkState) Backlog() time.Duration {
 	return time.Duration(float64(m.QueuedBytes) * m.Ratio / m.LinkBytesPerS * float64(time.Second))
 }
 
-// Idle: the link will have nothing to do before half of the time to the next
-// pass is over. What is sent now delays nothing.
+// Idle reports whether the link will run out of work within half of the time to the next pass. Sending another page
+// then delays nothing.
 func (m LinkState) Idle() bool { return m.Backlog() < m.Interval/2 }

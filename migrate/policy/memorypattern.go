@@ -1,25 +1,22 @@
 package policy
 
-// memoryPattern recognises a guest that dirties memory faster than passes can
-// catch up with (Chao W. 2018, KVM: "memory pattern"), and goes to stop-and-copy
-// early where the default algorithm would never converge.
+// memoryPattern detects a guest that dirties memory faster than passes can send it (Chao W. 2018, KVM: "memory
+// pattern"). It switches to stop-and-copy early in cases where the default algorithm would never converge.
 //
-//	bulk      pass 1: everything is sent
-//	watching  passes 2 and 3 are held, so that they are read at memory speed:
-//	          pass 2 brings what the bulk's time dirtied, pass 3 what a short
-//	          time dirties
-//	calm      pass 3 and later dirtied less than half of what the link carries:
-//	          passes shrink; from here on as precopy
-//	intensive otherwise: what is dirtied in consecutive passes is held, the
-//	          rest is sent once; the guest is stopped as soon as the estimate
-//	          is within the limit. If what one pass dirties would alone take
-//	          longer than the limit, the move is refused at once.
+//	bulk      Pass 1 sends everything.
+//	watching  Passes 2 and 3 are held, so that they are read at memory speed. Pass 2 delivers the pages
+//	          dirtied during pass 1, and pass 3 the pages dirtied in a short interval.
+//	calm      From pass 3 on, the guest dirties less than half of what the link carries. Passes shrink,
+//	          and the policy behaves like precopy.
+//	intensive Otherwise, pages dirtied in consecutive passes are held and the rest are sent once. The
+//	          guest is stopped as soon as the estimate is within the limit. If the pages of a single
+//	          pass would already exceed the limit, the move is refused at once.
 //
-// The pattern is looked for after every pass: a calm guest may become intensive.
+// The pattern is checked after every pass, because a calm guest may become intensive.
 //
-// Ours differs in that stop-and-copy is bound to the budget (the published rule
-// accepts whatever pause follows), and in that the two passes watched are held,
-// which makes the verdict come a few intervals after the bulk.
+// This implementation differs from the published one in two ways. Stop-and-copy must fit the budget, whereas the
+// published rule accepts any downtime. The two watched passes are held, so the decision comes a few intervals after
+// pass 1.
 type memoryPattern struct {
 	trend trend
 	phase patternPhase
@@ -28,15 +25,15 @@ type memoryPattern struct {
 type patternPhase int
 
 const (
-	watching patternPhase = iota // the bulk is told by the pass's number
+	watching patternPhase = iota // includes pass 1, which is recognised by its number
 	calm
 	intensive
 )
 
 const (
-	watchedPass = 3 // the first whose count says what one interval dirties
-	// intensiveShare of the link's rate, in percent: above it the next pass
-	// would not be half as long as this one.
+	watchedPass = 3 // the first pass that shows how much is dirtied in one interval
+	// intensiveShare is the percentage of the link's rate above which a guest is intensive. The next pass would then
+	// take more than half as long as this one.
 	intensiveShare = 50
 )
 
@@ -77,7 +74,7 @@ func (mp *memoryPattern) Decide(s Situation) Decision {
 	return firstChance(&mp.trend, s)
 }
 
-// intensive: the last pass dirtied a large share of what the link carries.
+// intensive reports whether the guest dirtied more than intensiveShare of what the link could carry in the last pass.
 func (s Situation) intensive() bool {
 	carried := s.LinkBytesPerS * s.Dirtying.Seconds()
 	return float64(s.ArrivedBytes)*s.Ratio*100 > carried*intensiveShare

@@ -2,19 +2,17 @@ package policy
 
 import "time"
 
-// The times between passes, and before a stop. A move keeps them, and package replay models
-// them.
+// Timing of passes and of the stop. Package move follows these values, and package replay models them.
 const (
 	// AskPatience is how long the next pass waits for the daemon's answer, which usually takes
 	// milliseconds.
 	AskPatience = 20 * time.Millisecond
-	// StopAllowance is the time from a decision to the stop, in which the guest
-	// writes on: the daemon's usual answer and QEMU's.
+	// StopAllowance is the expected time from a decision to the stop, during which the guest keeps writing. It covers
+	// the usual response times of the daemon and QEMU.
 	StopAllowance = 10 * time.Millisecond
 
-	// QuietPass is the longest pass of a quiet guest, about 1000 pages. The next pass of a quiet
-	// guest begins as soon as the destination has everything. If a busy guest's did, its pages
-	// would be sent once more than needed.
+	// QuietPass is the longest pass of a guest that counts as quiet, about 1000 pages. A quiet guest's next pass starts
+	// as soon as the destination has all pages. For a busy guest, that would send its pages one extra time.
 	QuietPass = 4 * time.Millisecond
 
 	// See InOrder.
@@ -22,28 +20,27 @@ const (
 	inOrderAtMost  = time.Second
 
 	shortestPass = 50 * time.Millisecond
-	passShare    = 2 // of the time may go into passes: one part of so many
+	passShare    = 2 // passes may take 1/passShare of the time
 )
 
-// PassInterval is the time from the start of a pass that took so long to the start of the next
-// one. Passes of an idle guest take 2 ms: frequent ones cost little, and the move ends sooner.
-// Passes that wait for the link have the longest interval.
+// PassInterval returns the time from the start of a pass that lasted took to the start of the next pass. An idle
+// guest's passes take 2 ms, so frequent passes are cheap and end the move sooner. Passes that wait for the link get the
+// interval longest.
 //
-// If a guest writes all the time, a pass takes longer the longer the one before is ago. So
-// fewer passes save nothing, and all that was written since the last one is still unsent when
-// the guest is stopped. A guest that rewrites 48 MiB every half second was stopped for 158 ms
-// if passes took a fifth of the time, and for 61 ms if they took half of it.
+// If a guest writes constantly, a pass grows with the time since the previous pass. Fewer passes therefore save
+// nothing, and leave more pages unsent when the guest is stopped. A guest that rewrites 48 MiB every half second was
+// stopped for 158 ms when passes took a fifth of the time, and for 61 ms when they took half.
 func PassInterval(longest, took time.Duration) time.Duration {
 	return min(longest, max(shortestPass, passShare*took))
 }
 
-// InOrder tells whether the first pass is still read in order, at the rate of the link, or read
-// ahead. To read ahead saves the link pages that are written again in the meantime, but takes
-// CPU time: a short pass, or one that lacks CPU time, would become longer.
+// InOrder reports whether the first pass should still be read sequentially at the link's rate, instead of being read
+// ahead. Reading ahead avoids sending pages that are rewritten in the meantime, but costs CPU time. It would lengthen a
+// pass that is short or CPU-bound.
 //
-// It is read in order until the link has been the bottleneck for inOrderAtLeast (linkBusy; at
-// 1 Gbit/s bursts take a tenth of a second), and after that only if the pages that it has
-// brought so far promise its end within inOrderAtMost. A move that reads ahead does not go back.
+// The pass stays sequential until the link has been the bottleneck (linkBusy) for inOrderAtLeast; at 1 Gbit/s, mere
+// bursts last 0.1 s. After that, it stays sequential only if its progress (brought of all pages) predicts that it ends
+// within inOrderAtMost. A move never switches back from reading ahead.
 func InOrder(since time.Duration, brought, all int, linkBusy time.Duration) bool {
 	if linkBusy < inOrderAtLeast || brought >= all {
 		return true

@@ -2,25 +2,25 @@ package policy
 
 import "time"
 
-// Page is the history of one guest page during a move: 32 bytes for each page
-// of the guest, 0.8 % of its RAM. The first arrival is QEMU's bulk, which brings
-// every page; each later one is a modification.
+// Page is the write history of one guest page during a move. It takes 32 bytes per page, or 0.8 % of the guest's RAM.
+// A page first arrives in QEMU's initial pass (the bulk), which delivers every page. Each later arrival is a
+// modification.
 type Page struct {
-	LastPass uint32        // in which it was last dirtied; passes count from 1
+	LastPass uint32        // last pass in which the page was dirty; passes count from 1
 	Streak   uint16        // consecutive passes in which it was dirtied, up to LastPass
-	Dirtied  uint16        // times it was dirtied, the bulk counted, saturating
+	Dirtied  uint16        // number of arrivals, including the first; saturates
 	LastAt   time.Duration // when it last arrived
-	Recent   uint16        // bit i: modified in pass LastPass-i; the bulk is not counted
-	Gaps     Gaps          // between its modifications
+	Recent   uint16        // bit i is set if modified in pass LastPass-i; excludes the first arrival
+	Gaps     Gaps          // intervals between modifications
 }
 
-// Touch notes that the page arrived (again) in pass at now.
+// Touch returns the history updated with an arrival in the given pass at time now.
 func (p Page) Touch(pass uint32, now time.Duration) Page {
 	switch {
-	case p.Dirtied == 0: // the bulk
+	case p.Dirtied == 0: // first arrival
 		p.Streak = 1
 	case p.LastPass == pass:
-		// twice in one pass: nothing new about passes
+		// A second arrival in the same pass does not change the per-pass history.
 	default:
 		if p.LastPass+1 != pass {
 			p.Streak = 0
@@ -36,10 +36,10 @@ func (p Page) Touch(pass uint32, now time.Duration) Page {
 	return p
 }
 
-// RecentAt is Recent as it looks in pass: bit i stands for pass-i.
+// RecentAt returns Recent shifted so that bit i refers to pass-i.
 func (p Page) RecentAt(pass uint32) uint16 { return p.Recent << min(pass-p.LastPass, 16) }
 
-// Hot: it is modified in every second pass, or more often.
+// Hot reports whether the page is modified in at least every second pass.
 func (p Page) Hot(pass uint32) bool { return levelOf(p, pass) == hot }
 
 func saturate(n uint16) uint16 {

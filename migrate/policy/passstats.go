@@ -2,26 +2,26 @@ package policy
 
 import "time"
 
-// PassStats is what one pass over the guest's memory brought, in pages.
+// PassStats counts the pages that one pass over the guest's memory delivered.
 type PassStats struct {
 	Arrived int
-	Fresh   int // of them: those that were not pending
-	Steady  int // of these: those that the pass before brought, too
-	// SentSteady of the pages that two passes in a row have brought have been sent
-	// since: only they can come anew, beside what is pending.
+	Fresh   int // arrived pages that were not already pending
+	Steady  int // fresh pages that the previous pass also delivered
+	// SentSteady is the number of pages that arrived in two consecutive passes and have been sent since. Of the steady
+	// pages, only these can add to the pending pages.
 	SentSteady int
-	// Rate at which the guest dirties pages that are not steady, smoothed; one quiet
-	// pass is no reason to expect a quiet stop.
+	// Rate is the smoothed rate at which the guest dirties pages that are not steady. It is smoothed because one quiet
+	// pass does not predict a quiet stop.
 	Rate DirtyRate
 }
 
-// DirtyRate is in pages per second, by exponential smoothing over the passes.
+// DirtyRate is a rate in pages per second, exponentially smoothed over the passes.
 type DirtyRate float64
 
 // dirtySmoothing is the weight of the newest pass.
 const dirtySmoothing = 0.3
 
-// Add a pass that brought what was dirtied during before; the bulk has none.
+// Add returns the rate updated with a pass whose pages were dirtied during before. before is 0 for the first pass.
 func (r DirtyRate) Add(b PassStats, before time.Duration) DirtyRate {
 	if before <= 0 {
 		return r
@@ -30,11 +30,11 @@ func (r DirtyRate) Add(b PassStats, before time.Duration) DirtyRate {
 	if r == 0 {
 		return measured
 	}
-	// The conversion forbids a fused multiply-add: the same figures everywhere.
+	// The conversion prevents a fused multiply-add, so that all architectures compute the same result.
 	return r + DirtyRate(dirtySmoothing*(measured-r))
 }
 
-// Add counts a page that arrived; pending is whether it was, before.
+// Add counts a page that arrived. pending is true if the page was already waiting to be sent.
 func (b *PassStats) Add(p Page, pending bool) {
 	b.Arrived++
 	if pending {
@@ -46,14 +46,14 @@ func (b *PassStats) Add(p Page, pending bool) {
 	}
 }
 
-// LastLook estimates, in pages, what a stop would bring beside what is pending.
-// The pass brought what was dirtied during before; the stop brings what is
-// dirtied during elapsed, from the pass's start to the stop. Pages that come
-// pass after pass are counted in full if they have been sent, since a hot set is
-// as large after a short time as after a long one; the others by the time and by
-// the larger of the last pass's rate and the smoothed one. Where elapsed is the longer, any page that arrived may come anew in the
-// rest of it.
-func (b PassStats) LastLook(before, elapsed time.Duration) int64 {
+// FinalScan estimates how many pages QEMU's final scan at the stop would add to the pending pages. This pass delivered
+// the pages dirtied during before. The final scan delivers those dirtied during elapsed, from the pass's start to the
+// stop.
+//
+// Steady pages count in full if they have been sent, because the size of a hot set does not depend on time. The other
+// pages are extrapolated with the larger of the last pass's rate and the smoothed rate. If elapsed exceeds before, any
+// page of this pass may be dirtied again in the extra time.
+func (b PassStats) FinalScan(before, elapsed time.Duration) int64 {
 	if before <= 0 {
 		return int64(b.Fresh)
 	}

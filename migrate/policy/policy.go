@@ -1,15 +1,14 @@
-// Package policy decides, during a move, which pages cross the link and when
-// the guest is stopped. It is pure: pages, rates and times come in as values.
+// Package policy decides which pages cross the link during a move and when the guest is stopped. It has no clock and
+// no side effects; pages, rates and times are passed in as values.
 //
-// For each page that the source sends (again), Hold says whether it waits; a
-// held page's newest content overwrites the older one in place. At the start of
-// each pass Release lets go what has been quiet. After each pass Decide weighs
-// the pause that a switchover would cost now, from the pages that are actually
-// held, against the guest's budget:
+// For each page that the hypervisor delivers, Hold decides whether the page is held back. A held page's newest content
+// overwrites the older content in place. At the start of each pass, Release decides which held pages are sent. After
+// each pass, Decide estimates the downtime of an immediate switchover from the pages that are actually pending, and
+// compares it with the guest's budget:
 //
-//	Wait    the estimate is still falling, or pages have not been sent once
-//	Switch  the estimate is within the budget: stop the guest
-//	Refuse  it will not come within the budget; Reason says what would help
+//	Wait    the estimate is still falling, or some pages have never been sent
+//	Switch  the estimate is within the budget, so stop the guest
+//	Refuse  the estimate will not come within the budget; Reason explains what would help
 package policy
 
 import (
@@ -19,94 +18,89 @@ import (
 	"time"
 )
 
-// Traits are what the mechanism does for a policy.
+// Traits selects the optional features that the gateway enables for a policy.
 type Traits struct {
 	Compress      bool // pages and device state are compressed in batches
 	DropUnchanged bool // a page whose content equals what was last sent is not sent
-	// ReadAhead: where contents can be read when they are sent, and the first pass is
-	// not InOrder, the guest's memory is looked through while that is being sent, and
-	// what is written again meanwhile is held or not as after it.
+	// ReadAhead keeps scanning the guest's memory while the first pass is being sent. Pages that are rewritten in that
+	// time are held by the same rules as in later passes. It applies only if contents can be read when they are sent
+	// and the first pass is not InOrder.
 	ReadAhead bool
-	// QuietestFirst: what is released waits until the link has nothing else to do, and
-	// leaves by UntilWrite, the longest first; what is written meanwhile does not.
+	// QuietestFirst delays released pages until the link has no other work. They are then sent by descending
+	// UntilWrite. A page that is written in the meantime stays held.
 	QuietestFirst bool
 }
 
-// Situation is what Decide weighs, after a pass.
+// Situation is the input to Decide after a pass.
 type Situation struct {
 	Now         time.Duration // since the move began
-	Pass        uint32        // that just ended
+	Pass        uint32        // the pass that just ended
 	AllSentOnce bool          // every page has been sent, or is zero, and the destination has answered since
 
-	// FirstPass is how long it took until every page was sent once, or held; 0 before.
+	// FirstPass is how long it took until every page was sent once or held back; 0 until then.
 	FirstPass time.Duration
 
 	PendingBytes  int64         // content of held and queued pages, uncompressed
-	ArrivedBytes  int64         // pages that the last pass brought
-	Dirtying      time.Duration // in which the guest had dirtied those
-	FreshBytes    int64         // pages that a last look would bring, beside those pending: see PassStats
+	ArrivedBytes  int64         // size of the pages that the last pass delivered
+	Dirtying      time.Duration // period in which the guest dirtied those pages
+	FreshBytes    int64         // what the final scan would add to the pending pages; see PassStats
 	InFlightBytes int64         // written to sockets, not yet acknowledged
-	// Ratio that the pending and fresh pages are expected to compress to. A
-	// ratio of all that was sent would be too good: what a guest keeps writing
-	// compresses less than what it has lying about.
+	// Ratio is the expected compression ratio of the pending and fresh pages. The ratio of all pages sent so far would
+	// be too optimistic, because pages that a guest keeps writing compress worse than its static pages.
 	Ratio         float64
 	LinkBytesPerS float64 // 0: not measured yet
-	// ContentBytesPerS is how much content the source gets through where it is short of CPU time
-	// and the link waits for it; 0 where the link is the limit.
+	// ContentBytesPerS is the rate at which a CPU-bound source processes page content. It is 0 if the link is the
+	// bottleneck.
 	ContentBytesPerS float64
-	Lag              time.Duration // until the destination has what is sent now; what is in flight is a part of it
+	Lag              time.Duration // time until data sent now reaches the destination, including data in flight
 	Fixed            time.Duration // cost of a switchover without pages
 	Regions          int           // contiguous runs of pending pages
 
-	// Of the budget, Margin is kept for a roll-back, and ResumeLatency for the time from the
-	// guest's resume at the destination to its first frame.
+	// Margin is the part of Budget that is reserved for a rollback. ResumeLatency is the part reserved for the time
+	// from the guest's resume at the destination to its first frame.
 	Budget, Margin, ResumeLatency time.Duration
 }
 
-// Estimate is the pause that a switchover would cost now: what is pending, what
-// a last look will bring, what is in flight, what the destination is behind, and
-// the fixed cost.
+// Estimate returns the downtime of an immediate switchover. It covers the pending pages, the pages of the final scan,
+// the data in flight, the destination's lag and the fixed cost.
 func (s Situation) Estimate() time.Duration {
 	if s.LinkBytesPerS <= 0 {
-		return time.Hour // nothing was measured: as good as never
+		return time.Hour // the link has not been measured, so no budget must fit
 	}
-	// The conversion forbids a fused multiply-add: the same figures everywhere.
+	// The conversion prevents a fused multiply-add, so that all architectures compute the same result.
 	bytes := float64(float64(s.PendingBytes+s.FreshBytes)*s.Ratio) + float64(s.InFlightBytes)
 	inFlight := time.Duration(float64(s.InFlightBytes) / s.LinkBytesPerS * float64(time.Second))
 	moving := time.Duration(bytes / s.LinkBytesPerS * float64(time.Second))
 	if s.ContentBytesPerS > 0 {
-		// Bytes on the link tell little of a source that is short of CPU time: it brings few of
-		// them where the content compresses well.
+		// The link's rate is misleading for a CPU-bound source, which sends few bytes when the content compresses well.
 		content := time.Duration(float64(s.PendingBytes+s.FreshBytes) / s.ContentBytesPerS * float64(time.Second))
 		moving = min(moving, content+inFlight)
 	}
 	return s.Fixed + moving + max(0, s.Lag-inFlight)
 }
 
-// floor is the pause if nothing were pending but what one pass dirties, and the
-// destination had all that was sent.
+// floor returns the downtime if only one pass's dirty pages were pending and the destination had no lag.
 func (s Situation) floor() time.Duration {
 	s.PendingBytes, s.FreshBytes, s.InFlightBytes, s.Lag = s.ArrivedBytes, 0, 0, 0
 	return s.Estimate()
 }
 
-// behind is the part of the estimate that the destination takes to have what is at its
-// host. It is known by the last answer, which is as old as that.
+// behind returns the part of the estimate that the destination needs to process data that has already reached its
+// host. The value comes from the last PONG, so it is out of date by that same amount.
 func (s Situation) behind() time.Duration {
 	caughtUp := s
 	caughtUp.Lag = 0
 	return s.Estimate() - caughtUp.Estimate()
 }
 
-// ready: there is something to decide on. A link that nobody has measured yet
-// is no reason to refuse.
+// ready reports whether there is enough information to decide. A move must not be refused before its link is measured.
 func (s Situation) ready() bool { return s.AllSentOnce && s.LinkBytesPerS > 0 }
 
-// Limit is the longest estimate that may be tried.
+// Limit returns the largest estimate with which a switchover may be attempted.
 func (s Situation) Limit() time.Duration { return s.Budget - s.Margin - s.ResumeLatency }
 
-// Final decides after the last pass that a hypervisor gives, where a policy would wait for
-// another one. A link that was not measured is no reason to refuse.
+// Final turns a Wait into Switch or Refuse after the hypervisor's last pass. If the link has not been measured, the
+// result is Switch.
 func (s Situation) Final(d Decision) Decision {
 	if d.Verdict != Wait {
 		return d
@@ -119,32 +113,31 @@ func (s Situation) Final(d Decision) Decision {
 	return d
 }
 
-// Verdict of Decide.
+// Verdict is the action that Decide chooses.
 type Verdict int
 
-// Verdicts.
+// The verdicts; see the package comment.
 const (
 	Wait Verdict = iota
 	Switch
 	Refuse
 )
 
-// Decision after a pass.
+// Decision is the result of Decide.
 type Decision struct {
 	Verdict  Verdict
 	Estimate time.Duration
-	Reason   string // of a refusal: what would help
+	Reason   string // with Refuse: what would make the move fit the budget
 }
 
-// Policy is one algorithm. A value serves one move and is not safe for
-// concurrent use.
+// Policy is a migration algorithm. A Policy value serves one move and is not safe for concurrent use.
 type Policy interface {
 	Name() string
 	Traits() Traits
-	// Hold says whether a page that arrived waits; p knows of the arrival.
+	// Hold reports whether a page that arrived is held back. p already includes the arrival.
 	Hold(p Page, m LinkState) bool
-	// Release says, at the start of a pass, whether a held page is sent now, or, with
-	// Traits.QuietestFirst, may be in this pass.
+	// Release reports, at the start of a pass, whether a held page is sent now. With Traits.QuietestFirst, it reports
+	// whether the page may be sent during this pass.
 	Release(p Page, m LinkState) bool
 	Decide(s Situation) Decision
 }
@@ -158,7 +151,7 @@ var makers = map[string]func() Policy{
 	"bumpless":       func() Policy { return &bumpless{} },
 }
 
-// New returns a policy by its name.
+// New returns a new instance of the named policy.
 func New(name string) (Policy, error) {
 	make, ok := makers[name]
 	if !ok {
@@ -167,7 +160,7 @@ func New(name string) (Policy, error) {
 	return make(), nil
 }
 
-// Names of all policies, sorted.
+// Names returns the sorted names of all policies.
 func Names() []string {
 	var names []string
 	for n := range makers {
@@ -177,16 +170,18 @@ func Names() []string {
 	return names
 }
 
-// refusal says what would bring the estimate within the budget.
+// refusal returns the reason for a refused move, including what would bring the estimate within the budget.
 func refusal(s Situation, estimate time.Duration) string {
 	moving := estimate - s.Fixed
 	room := s.Limit() - s.Fixed
-	need := fmt.Sprintf("a budget of %d ms", (estimate+s.Margin+s.ResumeLatency+time.Millisecond-1)/time.Millisecond)
+	neededMs := (estimate + s.Margin + s.ResumeLatency + time.Millisecond - 1) / time.Millisecond
+	need := fmt.Sprintf("a budget of %d ms", neededMs)
 	switch behind := s.behind(); {
 	case behind > 0 && estimate-behind <= s.Limit():
-		need = fmt.Sprintf("a destination that keeps up (it is %d ms behind: is its host busy, or a LAN down?), or %s", behind.Milliseconds(), need)
+		need = fmt.Sprintf("a destination that keeps up (it is %d ms behind: is its host busy, or a LAN down?), or %s",
+			behind.Milliseconds(), need)
 	case room > 0:
-		// Rounded up: what is asked for must be enough.
+		// Round up, so that the suggested link speed is sufficient.
 		need = fmt.Sprintf("%.1fx the link, or %s", math.Ceil(10*float64(moving)/float64(room))/10, need)
 	}
 	kept := fmt.Sprintf("%d ms margin", s.Margin.Milliseconds())

@@ -280,7 +280,7 @@ func TestWhatAStopBrings(t *testing.T) {
 		{"in which what is pending may be sent and come anew", PassStats{Arrived: 100, Fresh: 10}, 200 * ms, 800 * ms, 310},
 		{"the first pass", PassStats{Arrived: 900, Fresh: 100}, 0, 200 * ms, 100},
 	} {
-		if got := c.brought.LastLook(c.before, c.elapsed); got != c.want {
+		if got := c.brought.FinalScan(c.before, c.elapsed); got != c.want {
 			t.Errorf("%s: %+v.LastLook(%v, %v) = %d; want %d", c.name, c.brought, c.before, c.elapsed, got, c.want)
 		}
 	}

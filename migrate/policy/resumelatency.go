@@ -2,25 +2,24 @@ package policy
 
 import "slices"
 
-// ResumeLatencies are the times from a guest's resume at its destination to its first frame,
-// in its last moves to one host, in ms, oldest first. For its listeners the guest is stopped
-// for that long more, and there is no roll-back any more. So it is kept of the budget. Under
-// emulation it is 50 to 100 ms, since QEMU translates the guest's code again.
+// ResumeLatencies holds the resume latencies of a guest's last moves to one host, in ms, oldest first. The resume
+// latency is the time from the guest's resume at the destination to its first frame. It lengthens the blackout when a
+// rollback is no longer possible, so it is reserved from the budget. Under emulation it is 50 to 100 ms, because QEMU
+// translates the guest's code again.
 type ResumeLatencies []int
 
-// ResumeLatencyCount is how many of them count.
+// ResumeLatencyCount is the number of measurements that ResumeLatencies keeps.
 const ResumeLatencyCount = 5
 
-// Add one. The oldest gives way.
+// Add returns the list with a new measurement appended. It drops the oldest measurement if the list is full.
 func (w ResumeLatencies) Add(ms int) ResumeLatencies {
 	w = append(slices.Clone(w), max(1, ms))
 	return w[max(0, len(w)-ResumeLatencyCount):]
 }
 
-// Keep so much of a budget, in ms: the second largest of the last five. The largest
-// may be one moment in which a host had other work, and would refuse every move until
-// it is forgotten. standard counts for what has not
-// been measured yet.
+// Keep returns how much of the budget to reserve, in ms, which is the second largest of the last five measurements.
+// The largest may be an outlier from a busy host, and would cause every move to be refused until it left the list.
+// Missing measurements count as standard.
 func (w ResumeLatencies) Keep(standard int) int {
 	all := slices.Clone(w[max(0, len(w)-ResumeLatencyCount):])
 	for len(all) < ResumeLatencyCount {

@@ -2,7 +2,7 @@ package policy
 
 import "time"
 
-// trend watches an estimate from pass to pass.
+// trend tracks whether the downtime estimate improves from pass to pass.
 type trend struct {
 	best       time.Duration
 	sinceBest  int // passes since best was last improved by a tenth
@@ -12,8 +12,8 @@ type trend struct {
 	passesOver int // passes with an estimate over the limit
 }
 
-// How many passes must bring nothing, and for how long, before a move counts as hopeless.
-// Of a guest that writes little, six passes are 0.3 s.
+// A move is hopeless if its estimate has not improved for both this many passes and this long. For a guest that writes
+// little, six passes take only 0.3 s.
 const (
 	refusalPasses   = 6
 	refusalPatience = 1200 * time.Millisecond
@@ -31,7 +31,7 @@ func (t *trend) add(now, e, limit time.Duration) {
 	}
 }
 
-// hopeless: over the limit again and again, and no better for long.
+// hopeless reports whether the estimate has repeatedly exceeded the limit and has not improved for a long time.
 func (t *trend) hopeless() bool {
 	return t.passesOver >= refusalPasses && t.sinceBest >= refusalPasses && t.now-t.bestAt >= refusalPatience
 }

@@ -16,23 +16,23 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// errGone: the process has ended, or has closed the monitor.
+// errGone means that QEMU has exited or closed the monitor connection.
 var errGone = errors.New("the destination's QEMU is gone")
 
-// Destination is a QEMU that waits for a guest, with -S -incoming defer.
+// Destination is a QEMU that was started with -S -incoming defer and waits for a guest.
 type Destination struct {
-	socket  string // of the monitor set aside for gateways
+	socket  string // path of the monitor socket reserved for gateways
 	monitor *qmp.Client
 	pipe    *net.UnixConn
-	blocks  map[string]ramBlock // empty: not known
+	blocks  map[string]ramBlock // QEMU's RAM blocks by name; empty if unknown
 }
 
 var _ move.Destination = (*Destination)(nil)
 
-// NewDestination is the QEMU behind the monitor's socket; Prepare connects to it.
+// NewDestination returns the Destination for the QEMU with the given monitor socket. Prepare connects to it.
 func NewDestination(socket string) *Destination { return &Destination{socket: socket} }
 
-// Prepare takes the guest's memory, and makes QEMU wait for its stream on a socket pair.
+// Prepare allocates the guest's memory and makes QEMU wait for its migration stream on a socket pair.
 func (d *Destination) Prepare(ctx context.Context) (move.Sink, *memory.RAM, error) {
 	var err error
 	if d.monitor, err = qmp.Dial(ctx, d.socket); err != nil {
@@ -60,12 +60,12 @@ func (d *Destination) takeRAM(ctx context.Context) (*memory.RAM, error) {
 	if err := populate(ctx, d.monitor); err != nil {
 		return ram, err
 	}
-	ram.MapIfCheap(memory.DearUse)
+	ram.MapIfCheap(memory.MaxFirstUse)
 	return ram, nil
 }
 
-// startIncoming: QEMU does not announce the guest when it has loaded it, since the guest
-// does not run yet.
+// startIncoming starts the incoming migration. It disables QEMU's automatic network announcement after loading,
+// because the guest is not running at that point.
 func (d *Destination) startIncoming(ctx context.Context) error {
 	if err := configureMigration(ctx, d.monitor, map[string]bool{"return-path": true, "events": true}); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (d *Destination) startIncoming(ctx context.Context) error {
 	}
 	d.pipe = ours
 	// A QEMU that does not read must not keep an abandoned move waiting.
-	context.AfterFunc(ctx, func() { _ = ours.SetWriteDeadline(time.Now()) }) // closed is as good
+	context.AfterFunc(ctx, func() { _ = ours.SetWriteDeadline(time.Now()) }) // fails only if already closed
 	err = d.monitor.SendFD(ctx, "bumpless", int(theirs.Fd()))
 	theirs.Close()
 	if err != nil {
@@ -88,8 +88,7 @@ func (d *Destination) startIncoming(ctx context.Context) error {
 	if err := d.monitor.Execute(ctx, "migrate-incoming", map[string]string{"uri": "fd:bumpless"}, nil); err != nil {
 		return err
 	}
-	// Its messages on the return path say nothing that the monitor does not
-	// say; but they must be read.
+	// QEMU's messages on the return path must be read, but the monitor provides the same information.
 	go func() { _, _ = io.Copy(io.Discard, ours) }()
 	return nil
 }
@@ -100,10 +99,10 @@ type sink struct {
 	pipe *net.UnixConn
 }
 
-// Untaken bytes that QEMU has not read.
+// Untaken returns the number of written bytes that QEMU has not read yet.
 func (s sink) Untaken() int64 { return untaken(s.pipe) }
 
-// Gone is closed with the connection to the monitor.
+// Gone returns a channel that is closed when the monitor connection ends.
 func (d *Destination) Gone() <-chan struct{} {
 	if d.monitor == nil {
 		return nil
@@ -111,7 +110,7 @@ func (d *Destination) Gone() <-chan struct{} {
 	return d.monitor.Gone()
 }
 
-// Admit refuses a guest whose blocks of memory this QEMU has not, or not in their size.
+// Admit refuses the move if one of the source's RAM blocks is missing from this QEMU or has an incompatible size.
 func (d *Destination) Admit(blocks []stream.Block) error { return fits(d.blocks, blocks) }
 
 // Loaded waits for QEMU's event that the incoming migration has completed.
@@ -143,22 +142,22 @@ func (d *Destination) event(ctx context.Context, step string, match func(qmp.Eve
 	}
 }
 
-// Run the guest, and wait for the event RESUME: the reply to `cont` can lag it by 5 ms.
+// Run starts the guest and waits for QEMU's RESUME event. The reply to `cont` can come 5 ms after that event.
 func (d *Destination) Run(ctx context.Context) error {
 	if err := d.monitor.Execute(ctx, "cont", nil, nil); err != nil {
 		return err
 	}
-	return d.event(ctx, "the guest was to run", func(e qmp.Event) (bool, error) { return e.Name == "RESUME", nil })
+	return d.event(ctx, "the guest was being started", func(e qmp.Event) (bool, error) { return e.Name == "RESUME", nil })
 }
 
-// Announce lets the switches know where the guest is now.
+// Announce sends frames that teach the network switches the guest's new location.
 func (d *Destination) Announce(ctx context.Context) error { return announce(ctx, d.monitor) }
 
 func announce(ctx context.Context, q *qmp.Client) error {
 	return q.Execute(ctx, "announce-self", map[string]any{"initial": 50, "max": 550, "rounds": 5, "step": 50}, nil)
 }
 
-// Close the stream and the connection to the monitor.
+// Close closes the stream and the monitor connection.
 func (d *Destination) Close() {
 	if d.pipe != nil {
 		d.pipe.Close()
@@ -168,11 +167,10 @@ func (d *Destination) Close() {
 	}
 }
 
-// RunLoaded lets a guest run that was loaded and waits for COMMIT, in place of a
-// destination's gateway whose process is gone. The caller knows that the source
-// has committed, and that nothing which was decided without this copy can happen
-// before it is dead. A guest that runs already is none the worse for it. An error
-// means that the guest does not run, as far as QEMU said.
+// RunLoaded starts a guest that is loaded and waits for COMMIT, after the destination's gateway has exited. The caller
+// must know that the source has committed, and that no decision made without regard to this instance can take effect
+// while the instance is alive. RunLoaded succeeds if the guest is already running. An error means that the guest is not
+// running, according to QEMU.
 func RunLoaded(ctx context.Context, socket string) error {
 	q, err := qmp.Dial(ctx, socket)
 	if err != nil {
@@ -187,8 +185,8 @@ func RunLoaded(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
-	// A guest that is still being loaded would run as soon as it is: QEMU
-	// remembers a `cont` that comes in the state inmigrate (qmp_cont).
+	// Do not send `cont` while the guest is still loading. QEMU remembers a `cont` in the state inmigrate (qmp_cont)
+	// and would start the guest as soon as it is loaded.
 	if status != "paused" || loaded != "completed" {
 		return fmt.Errorf("the guest is %q, its migration %q: want paused, and completed", status, loaded)
 	}
@@ -198,11 +196,11 @@ func RunLoaded(ctx context.Context, socket string) error {
 	if status, err = statusOf(ctx, q, "query-status"); err != nil || status != "running" {
 		return errors.Join(err, fmt.Errorf("the guest is %q after it was continued", status))
 	}
-	_ = announce(ctx, q) // it runs; its own first frames say the same
+	_ = announce(ctx, q) // best effort; the guest's own first frames have the same effect
 	return nil
 }
 
-// statusOf is what a query answers under "status".
+// statusOf runs a QMP query and returns the "status" field of the reply.
 func statusOf(ctx context.Context, q *qmp.Client, query string) (string, error) {
 	var answer struct {
 		Status string `json:"status"`

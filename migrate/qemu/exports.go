@@ -10,7 +10,7 @@ import (
 
 func exportID(node string) string { return "export-" + node }
 
-// Export block nodes by QEMU's NBD server.
+// Export exports the block nodes for writing through QEMU's NBD server, and returns the path of the server's socket.
 func (d *Destination) Export(ctx context.Context, nodes []string) (socket string, err error) {
 	socket = nbdSocket(d.socket)
 	if err := d.giveListener(ctx, socket); err != nil {
@@ -31,7 +31,7 @@ func (d *Destination) Export(ctx context.Context, nodes []string) (socket string
 
 const nbdListener = "bumpless-nbd"
 
-// giveListener gives QEMU a socket that listens at the path: its user may not make one there.
+// giveListener passes QEMU a socket that listens at path, because QEMU's user may not create a socket there.
 func (d *Destination) giveListener(ctx context.Context, path string) error {
 	l, err := nbd.Listen(path)
 	if err != nil {
@@ -52,7 +52,7 @@ func (d *Destination) StopExport(ctx context.Context) error {
 	return d.monitor.Execute(ctx, "nbd-server-stop", nil, nil)
 }
 
-// NotExported is an error while QEMU has an export.
+// NotExported returns an error if QEMU still exports a disk.
 func (d *Destination) NotExported(ctx context.Context) error {
 	var left []struct {
 		ID string `json:"id"`

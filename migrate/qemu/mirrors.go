@@ -14,29 +14,29 @@ import (
 )
 
 const (
-	// mirrorBytes in flight: `stop` waits for them. 1 MiB is 40 ms at 200 Mbit/s,
-	// QEMU's own 16 MiB would be 0.7 s.
+	// mirrorBytes limits a mirror's data in flight, which QEMU's `stop` command waits for. At 200 Mbit/s, 1 MiB takes
+	// 40 ms, while QEMU's default of 16 MiB would take 0.7 s.
 	mirrorBytes = 1 << 20
-	// mirrorGrain is what one written byte costs on the link.
+	// mirrorGrain is the mirror's granularity in bytes. Writing a single byte causes this much to be sent.
 	mirrorGrain = 16 << 10
-	// finishPoll is how often mirrors are looked at while the guest is stopped, removePoll
-	// while they are removed: one look takes 0.1 ms.
+	// finishPoll is the interval for polling the mirrors while the guest is stopped. removePoll is the interval while
+	// they are being removed. One query takes 0.1 ms.
 	finishPoll = 300 * time.Microsecond
 	removePoll = 20 * time.Millisecond
 )
 
-// Names that a move gives to what it makes in QEMU for a block node.
+// mirrorJob and mirrorTarget return the names of the QEMU job and target node that a move creates for a block node.
 func mirrorJob(node string) string    { return "mirror-" + node }
 func mirrorTarget(node string) string { return "target-" + node }
 
-// DiskSocket is beside the monitor's.
+// DiskSocket returns the path of the NBD socket, which is in the same directory as the monitor socket.
 func (s *Source) DiskSocket() string { return nbdSocket(s.socket) }
 
 func nbdSocket(monitor string) string { return filepath.Join(filepath.Dir(monitor), "nbd.sock") }
 
-// seenBy is the path by which a guest's QEMU reaches a socket in the folder of its monitor. Its user
-// may enter no folder above that one; but QEMU was started with it open.
-func seenBy(pid int, socket string) string {
+// pathForQEMU returns a path by which the guest's QEMU can reach a socket in its monitor's directory. QEMU's user may
+// not traverse the parent directories, so the path goes through the directory descriptor that QEMU was started with.
+func pathForQEMU(pid int, socket string) string {
 	folder, err := os.Stat(filepath.Dir(socket))
 	if err != nil {
 		return socket
@@ -47,21 +47,26 @@ func seenBy(pid int, socket string) string {
 			return filepath.Join("/proc/self/fd", filepath.Base(f), filepath.Base(socket))
 		}
 	}
-	return socket // a QEMU of an earlier release, which is root
+	return socket // a QEMU started by an earlier release, which runs as root
 }
 
-// AttachTarget makes a block node of the destination's image.
+// AttachTarget creates a block node for the destination's image and checks its size.
 func (s *Source) AttachTarget(ctx context.Context, node string) error {
-	target := map[string]any{"driver": "nbd", "node-name": mirrorTarget(node), "export": node,
-		"server": map[string]string{"type": "unix", "path": seenBy(s.monitor.PeerPID(), s.DiskSocket())}, "cache": map[string]bool{"direct": true}, "discard": "unmap"}
+	target := map[string]any{
+		"driver":    "nbd",
+		"node-name": mirrorTarget(node),
+		"export":    node,
+		"server":    map[string]string{"type": "unix", "path": pathForQEMU(s.monitor.PeerPID(), s.DiskSocket())},
+		"cache":     map[string]bool{"direct": true},
+		"discard":   "unmap",
+	}
 	if err := s.monitor.Execute(ctx, "blockdev-add", target, nil); err != nil {
 		return err
 	}
 	return s.sameSize(ctx, node)
 }
 
-// sameSize refuses a target of another size: QEMU takes a larger one, and the
-// guest's disk would have grown by a move.
+// sameSize rejects a target of a different size. QEMU accepts a larger target, so a move could enlarge the disk.
 func (s *Source) sameSize(ctx context.Context, node string) error {
 	nodes, err := s.blockNodes(ctx)
 	if err != nil {
@@ -69,12 +74,13 @@ func (s *Source) sameSize(ctx context.Context, node string) error {
 	}
 	here, there := nodes[node], nodes[mirrorTarget(node)]
 	if here != there {
-		return fmt.Errorf("disk %s has %d bytes, the destination's image %d: correct size_mib in the site file", node, here, there)
+		return fmt.Errorf("disk %s has %d bytes, the destination's image %d: correct size_mib in the guest's definition",
+			node, here, there)
 	}
 	return nil
 }
 
-// blockNodes are the sizes of QEMU's block nodes by name.
+// blockNodes returns the sizes of QEMU's block nodes in bytes, keyed by name.
 func (s *Source) blockNodes(ctx context.Context) (map[string]int64, error) {
 	var list []struct {
 		Name  string `json:"node-name"`
@@ -92,14 +98,24 @@ func (s *Source) blockNodes(ctx context.Context) (map[string]int64, error) {
 	return sizes, nil
 }
 
-// StartMirror begins a job, which stays when it has ended, so that nobody can miss how.
+// StartMirror starts a mirror job. The job is not dismissed automatically, so that its result can always be read.
 func (s *Source) StartMirror(ctx context.Context, node string) error {
-	mirror := map[string]any{"job-id": mirrorJob(node), "device": node, "target": mirrorTarget(node), "sync": "full", "copy-mode": "background",
-		"buf-size": mirrorBytes, "granularity": mirrorGrain, "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false}
+	mirror := map[string]any{
+		"job-id":          mirrorJob(node),
+		"device":          node,
+		"target":          mirrorTarget(node),
+		"sync":            "full",
+		"copy-mode":       "background",
+		"buf-size":        mirrorBytes,
+		"granularity":     mirrorGrain,
+		"on-source-error": "report",
+		"on-target-error": "report",
+		"auto-dismiss":    false,
+	}
 	return s.monitor.Execute(ctx, "blockdev-mirror", mirror, nil)
 }
 
-// job is what QEMU says of one.
+// job is an entry in the reply to query-jobs.
 type job struct {
 	ID     string `json:"id"`
 	Status string `json:"status"`
@@ -120,8 +136,8 @@ func (s *Source) jobs(ctx context.Context) (map[string]job, error) {
 	return jobs, nil
 }
 
-// InStep tells whether every mirror is, and how many bytes are left to send; one that has
-// ended is an error.
+// InStep reports whether all mirrors are in sync, and how many bytes are left to send. It returns an error if a mirror
+// has ended.
 func (s *Source) InStep(ctx context.Context, nodes []string) (all bool, left int64, err error) {
 	jobs, err := s.jobs(ctx)
 	if err != nil {
@@ -142,11 +158,11 @@ func (s *Source) InStep(ctx context.Context, nodes []string) (all bool, left int
 	return all, left, nil
 }
 
-// FinishMirrors ends those of a stopped guest and lets QEMU, which waits for that, go on.
+// FinishMirrors completes the mirrors of a stopped guest and then continues QEMU's migration, which waits for them.
 func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
 	for _, node := range nodes {
-		// Of a mirror that is in step this is the regular end: it sends what is
-		// left, flushes the target and leaves the source's disk in use.
+		// For a mirror that is in sync, cancelling is the normal way to finish. QEMU sends the remaining data, flushes
+		// the target and keeps using the source's disk.
 		if err := s.monitor.Execute(ctx, "block-job-cancel", map[string]any{"device": mirrorJob(node)}, nil); err != nil {
 			return err
 		}
@@ -169,7 +185,7 @@ func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
 	return s.monitor.Execute(ctx, "migrate-continue", map[string]string{"state": "pre-switchover"}, nil)
 }
 
-// endMirror waits for the end of one mirror, which must be a good one.
+// endMirror waits for one mirror to end and removes it. It returns an error if the mirror failed.
 func (s *Source) endMirror(ctx context.Context, node string) error {
 	err := timeout.Poll(ctx, finishPoll, "the mirror of disk "+node+" was being ended", func() (bool, error) {
 		jobs, err := s.jobs(ctx)
@@ -178,7 +194,7 @@ func (s *Source) endMirror(ctx context.Context, node string) error {
 		}
 		j, there := jobs[mirrorJob(node)]
 		if !there || j.Error != "" {
-			return false, fmt.Errorf("the mirror of disk %s did not end well: %s", node, j.Error)
+			return false, fmt.Errorf("the mirror of disk %s did not complete: %s", node, j.Error)
 		}
 		return j.Status == "concluded", nil
 	})
@@ -191,14 +207,14 @@ func (s *Source) endMirror(ctx context.Context, node string) error {
 	return s.monitor.Execute(ctx, "blockdev-del", map[string]string{"node-name": mirrorTarget(node)}, nil)
 }
 
-// RemoveMirrors and their targets, whichever move made them.
+// RemoveMirrors removes the mirror jobs and target nodes of this move and of earlier moves.
 func (s *Source) RemoveMirrors(ctx context.Context) error {
 	err := s.removeMirrors(ctx)
 	var refused *qmp.Error
 	if err == nil || errors.As(err, &refused) || ctx.Err() != nil {
 		return err
 	}
-	// The connection may have been closed by a command that was not answered.
+	// A command that timed out may have closed the monitor connection, so reconnect and retry.
 	if s.redial(ctx) != nil {
 		return err
 	}
@@ -209,7 +225,7 @@ func (s *Source) removeMirrors(ctx context.Context) error {
 	return s.remove(ctx, mirrorJob(""), mirrorTarget(""))
 }
 
-// remove the jobs, and then their targets, whose names begin so.
+// remove deletes the jobs whose names start with job, and then the block nodes whose names start with target.
 func (s *Source) remove(ctx context.Context, job, target string) error {
 	err := timeout.Poll(ctx, removePoll, "old mirrors were being removed", func() (bool, error) {
 		jobs, err := s.jobs(ctx)
@@ -228,7 +244,8 @@ func (s *Source) remove(ctx context.Context, job, target string) error {
 				err = s.monitor.Execute(ctx, "block-job-cancel", map[string]any{"device": id, "force": true}, nil)
 			}
 			var refused *qmp.Error
-			if err != nil && !errors.As(err, &refused) { // it may have changed since; the next look tells
+			// QEMU rejects the command if the job's status has changed. The next poll handles that.
+			if err != nil && !errors.As(err, &refused) {
 				return false, err
 			}
 		}

@@ -115,8 +115,8 @@ func TestADiskIsHandedOverOnlyWhenItsMirrorEndedWell(t *testing.T) {
 		want      string // in the error
 	}{
 		{"well", `[{"id": "mirror-d0", "status": "concluded"}]`, "pre-switchover", ""},
-		{"with an error", `[{"id": "mirror-d0", "status": "concluded", "error": "Input/output error"}]`, "pre-switchover", "did not end well: Input/output error"},
-		{"without a trace", `[]`, "pre-switchover", "did not end well"},
+		{"with an error", `[{"id": "mirror-d0", "status": "concluded", "error": "Input/output error"}]`, "pre-switchover", "did not complete: Input/output error"},
+		{"without a trace", `[]`, "pre-switchover", "did not complete"},
 		{"late", `[{"id": "mirror-d0", "status": "ready"}]`, "pre-switchover", "the deadline passed"},
 		{"QEMU's migration failed", `[{"id": "mirror-d0", "status": "concluded"}]`, "failed", "QEMU's migration has failed"},
 		{"QEMU does not get there", `[{"id": "mirror-d0", "status": "concluded"}]`, "active", "the deadline passed"},
@@ -195,13 +195,13 @@ func TestAGuestThatSomebodyElsePausesIsNoticed(t *testing.T) {
 func TestASocketIsReachedThroughTheFolderThatQEMUHasOpen(t *testing.T) {
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "nbd.sock")
-	if got := seenBy(os.Getpid(), socket); got != socket {
-		t.Errorf("seenBy() of a process without the folder = %s; want %s", got, socket)
+	if got := pathForQEMU(os.Getpid(), socket); got != socket {
+		t.Errorf("pathForQEMU() of a process without the folder = %s; want %s", got, socket)
 	}
 	folder, err := os.Open(dir)
 	must(t, err)
 	defer folder.Close()
-	if got, want := seenBy(os.Getpid(), socket), fmt.Sprintf("/proc/self/fd/%d/nbd.sock", folder.Fd()); got != want {
-		t.Errorf("seenBy() = %s; want %s", got, want)
+	if got, want := pathForQEMU(os.Getpid(), socket), fmt.Sprintf("/proc/self/fd/%d/nbd.sock", folder.Fd()); got != want {
+		t.Errorf("pathForQEMU() = %s; want %s", got, want)
 	}
 }

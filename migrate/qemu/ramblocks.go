@@ -11,10 +11,9 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// populate lets QEMU take all of the guest's memory and map it, before the move
-// begins: what is not there is missed here, and a page that is written here, or
-// touched for the first time by a guest that has just been stopped for its move, is
-// no page fault. Of 160 MiB it takes 16 ms, of 1 GiB 90 ms.
+// populate makes QEMU allocate and map all of the guest's memory before the move begins. A memory shortage is then
+// detected early, and neither the gateway's writes nor the resumed guest's first accesses cause page faults. It takes
+// 16 ms for 160 MiB and 90 ms for 1 GiB.
 func populate(ctx context.Context, q *qmp.Client) error {
 	var backends []struct {
 		ID       string `json:"id"`
@@ -30,17 +29,17 @@ func populate(ctx context.Context, q *qmp.Client) error {
 		}
 		property := map[string]any{"path": "/objects/" + b.ID, "property": "prealloc", "value": true}
 		if err := q.Execute(ctx, "qom-set", property, nil); err != nil {
-			return fmt.Errorf("take the guest's memory (is this host out of memory?): %w", err)
+			return fmt.Errorf("allocate the guest's memory (is this host out of memory?): %w", err)
 		}
 	}
 	return nil
 }
 
-// ramBlock is what the destination's QEMU has under a name: RAM, firmware, ROM or video
-// memory. It can take a content of another size only if most is more than size.
+// ramBlock is the current and the maximum size of one of QEMU's memory blocks: RAM, firmware, ROM or video memory. The
+// block accepts content of a different size only if most exceeds size.
 type ramBlock struct{ size, most uint64 }
 
-// queryBlocks asks QEMU for its blocks; none where it does not say them as expected.
+// queryBlocks returns QEMU's memory blocks by name, or nil if the reply has an unexpected format.
 func queryBlocks(ctx context.Context, q *qmp.Client) (map[string]ramBlock, error) {
 	var answer struct {
 		Text string `json:"human-readable-text"`
@@ -51,12 +50,12 @@ func queryBlocks(ctx context.Context, q *qmp.Client) (map[string]ramBlock, error
 	return parseBlocks(answer.Text), nil
 }
 
-// parseBlocks reads QEMU's table (ram_block_format), a block a line behind the head:
+// parseBlocks parses QEMU's table of blocks (ram_block_format), which has a header and one line for each block:
 //
 //	Block Name    PSize              Offset               Used              Total                HVA  RO
 //	   pc.bios    4 KiB  0x000000000a000000 0x0000000000040000 0x0000000000040000 0x00007f9074200000  ro
 //
-// nil for another format, or more blocks than a stream may have.
+// It returns nil if the format differs or there are more than stream.MaxBlocks blocks.
 func parseBlocks(text string) map[string]ramBlock {
 	blocks := map[string]ramBlock{}
 	_, rest, _ := strings.Cut(text, "\n")
@@ -78,8 +77,8 @@ func parseBlocks(text string) map[string]ramBlock {
 	return blocks
 }
 
-// fits refuses a guest whose blocks this QEMU has not, or not in their size: it would end
-// when they are loaded, and say why in its log only.
+// fits refuses the move if one of the source's blocks is missing here or has an incompatible size. QEMU would otherwise
+// exit while loading the block, and give the reason only in its own log.
 func fits(here map[string]ramBlock, source []stream.Block) error {
 	if len(here) == 0 {
 		return nil // not known
@@ -88,9 +87,12 @@ func fits(here map[string]ramBlock, source []stream.Block) error {
 		have, is := here[b.Name]
 		switch {
 		case !is:
-			return gatewayapi.Refuse(fmt.Errorf("the guest has memory %s at its source, and none of that name here: give it the same devices on both hosts", b.Name))
+			return gatewayapi.Refuse(fmt.Errorf("the guest has memory %s at its source, and none of that name here: "+
+				"give it the same devices on both hosts", b.Name))
 		case b.Size != have.size && (have.size == have.most || b.Size > have.most):
-			return gatewayapi.Refuse(fmt.Errorf("the guest's memory %s has %d KiB at its source and %d KiB here: for firmware and ROMs install the same packages on both hosts (seabios, ovmf, ipxe-qemu), then start the guest anew where it is older",
+			return gatewayapi.Refuse(fmt.Errorf("the guest's memory %s has %d KiB at its source and %d KiB here: "+
+				"for firmware and ROMs install the same packages on both hosts (seabios, ovmf, ipxe-qemu), "+
+				"then restart the guest if it still uses the older version",
 				b.Name, b.Size>>10, have.size>>10))
 		}
 	}

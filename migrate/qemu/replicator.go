@@ -8,14 +8,14 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// Replicator mirrors the disks of a guest for as long as it runs. Its jobs and nodes have names
-// of their own, so that a move's are not taken for them.
+// Replicator mirrors a guest's disks to their replicas for as long as the guest runs. Its jobs and nodes are named
+// differently from those of a move, so that they cannot be confused.
 //
-// The target must never fail: see package nbd. Where it is lost, QEMU keeps the guest's writes
-// until somebody answers at the target's socket again.
+// The target must never fail (see package nbd). If the target is lost, QEMU holds the guest's writes until a server
+// answers on the target's socket again.
 type Replicator struct{ source Source }
 
-// NewReplicator talks to the guest's QEMU over a monitor that nobody else uses until Close.
+// NewReplicator connects to the guest's QEMU. No other client may use the monitor socket until Close.
 func NewReplicator(ctx context.Context, socket string) (*Replicator, error) {
 	monitor, err := qmp.Dial(ctx, socket)
 	if err != nil {
@@ -24,21 +24,28 @@ func NewReplicator(ctx context.Context, socket string) (*Replicator, error) {
 	return &Replicator{Source{socket: socket, monitor: monitor}}, nil
 }
 
-// Close the monitor. The mirrors go on.
-func (r *Replicator) Close() { _ = r.source.monitor.Close() } // nothing is lost with it
+// Close closes the monitor connection. The mirrors keep running.
+func (r *Replicator) Close() { _ = r.source.monitor.Close() } // no data can be lost
 
 func replicaJob(node string) string    { return "replica-job-" + node }
 func replicaTarget(node string) string { return "replica-" + node }
 
-// reconnectS is how long QEMU keeps writes for a lost target, in seconds: longer than any
-// daemon is away whose host is not reset.
+// reconnectS is how long QEMU holds writes for a lost target, in seconds. It exceeds any daemon outage that does not
+// reset the host.
 const reconnectS = 24 * 3600
 
-// Begin to copy a disk to the NBD export at the socket, and then what the guest writes. The
-// guest does not wait for it yet.
+// Begin starts copying a disk, and then the guest's writes, to the NBD export at socket. The guest's writes do not wait
+// for the replica until Bind is called.
 func (r *Replicator) Begin(ctx context.Context, node, socket string) error {
-	target := map[string]any{"driver": "nbd", "node-name": replicaTarget(node), "export": node, "reconnect-delay": reconnectS,
-		"server": map[string]string{"type": "unix", "path": seenBy(r.source.monitor.PeerPID(), socket)}, "cache": map[string]bool{"direct": true}, "discard": "unmap"}
+	target := map[string]any{
+		"driver":          "nbd",
+		"node-name":       replicaTarget(node),
+		"export":          node,
+		"reconnect-delay": reconnectS,
+		"server":          map[string]string{"type": "unix", "path": pathForQEMU(r.source.monitor.PeerPID(), socket)},
+		"cache":           map[string]bool{"direct": true},
+		"discard":         "unmap",
+	}
 	if err := r.source.monitor.Execute(ctx, "blockdev-add", target, nil); err != nil {
 		return err
 	}
@@ -47,15 +54,26 @@ func (r *Replicator) Begin(ctx context.Context, node, socket string) error {
 		return err
 	}
 	if here, there := sizes[node], sizes[replicaTarget(node)]; here != there {
-		return fmt.Errorf("disk %s has %d bytes, its copy %d: correct size_mib in the guest's definition", node, here, there)
+		return fmt.Errorf("disk %s has %d bytes, its replica %d: correct size_mib in the guest's definition",
+			node, here, there)
 	}
-	mirror := map[string]any{"job-id": replicaJob(node), "device": node, "target": replicaTarget(node), "sync": "full", "copy-mode": "background",
-		"buf-size": mirrorBytes, "granularity": mirrorGrain, "on-source-error": "report", "on-target-error": "report", "auto-dismiss": false}
+	mirror := map[string]any{
+		"job-id":          replicaJob(node),
+		"device":          node,
+		"target":          replicaTarget(node),
+		"sync":            "full",
+		"copy-mode":       "background",
+		"buf-size":        mirrorBytes,
+		"granularity":     mirrorGrain,
+		"on-source-error": "report",
+		"on-target-error": "report",
+		"auto-dismiss":    false,
+	}
 	return r.source.monitor.Execute(ctx, "blockdev-mirror", mirror, nil)
 }
 
-// Copied tells whether every disk is, and which part of all bytes, from 0 to 1. A mirror that
-// has ended is an error.
+// Copied reports whether all disks have been copied, and the fraction of bytes copied, from 0 to 1. It returns an error
+// if a mirror has ended.
 func (r *Replicator) Copied(ctx context.Context, nodes []string) (all bool, part float64, err error) {
 	jobs, err := r.source.jobs(ctx)
 	if err != nil {
@@ -77,7 +95,8 @@ func (r *Replicator) Copied(ctx context.Context, nodes []string) (all bool, part
 	return all, float64(done) / float64(max(1, total)), nil
 }
 
-// Bind the guest's writes to the copied disks: from now on each is answered when both have it.
+// Bind makes the replication of the copied disks synchronous. Each guest write then completes only when both the disk
+// and its replica have it.
 func (r *Replicator) Bind(ctx context.Context, nodes []string) error {
 	for _, node := range nodes {
 		change := map[string]any{"id": replicaJob(node), "type": "mirror", "copy-mode": "write-blocking"}
@@ -88,7 +107,7 @@ func (r *Replicator) Bind(ctx context.Context, nodes []string) error {
 	return nil
 }
 
-// Bound tells whether nothing is left that only this host has.
+// Bound reports whether the replication of all disks is synchronous and no write exists on this host only.
 func (r *Replicator) Bound(ctx context.Context, nodes []string) (bool, error) {
 	var list []struct {
 		ID     string `json:"device"`
@@ -106,7 +125,7 @@ func (r *Replicator) Bound(ctx context.Context, nodes []string) (bool, error) {
 	return synced == len(nodes), nil
 }
 
-// Size of a disk in bytes.
+// Size returns the size of a disk in bytes.
 func (r *Replicator) Size(ctx context.Context, node string) (int64, error) {
 	sizes, err := r.source.blockNodes(ctx)
 	if err == nil && sizes[node] == 0 {
@@ -115,7 +134,8 @@ func (r *Replicator) Size(ctx context.Context, node string) (int64, error) {
 	return sizes[node], err
 }
 
-// End all mirrors, whoever began them. Their targets must answer until then.
+// End removes all replication mirrors, including those of an earlier Replicator. Their targets must keep answering
+// until End returns.
 func (r *Replicator) End(ctx context.Context) error {
 	return r.source.remove(ctx, replicaJob(""), replicaTarget("d"))
 }

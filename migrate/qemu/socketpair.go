@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pipeBuffer is the buffer between QEMU and us. Larger is faster; what is in it
-// is read in the stop phase, at memory speed.
+// pipeBuffer is the size of the socket buffer between QEMU and the gateway, in bytes. A larger buffer is faster, but
+// its content has to be read while the guest is stopped, at memory speed.
 const pipeBuffer = 208 << 10
 
 func newSocketPair() (ours, theirs *os.File, err error) {
@@ -18,15 +18,14 @@ func newSocketPair() (ours, theirs *os.File, err error) {
 		return nil, nil, err
 	}
 	for _, fd := range fds {
-		// The kernel may grant less; that costs speed only.
+		// The kernel may grant a smaller buffer, which only reduces throughput.
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUF, pipeBuffer)
 	}
 	return os.NewFile(uintptr(fds[0]), "migration"), os.NewFile(uintptr(fds[1]), "migration-qemu"), nil
 }
 
-// inPipe is how many bytes QEMU has written that we have not read, and untaken how
-// many we have that it has not (unix(7); with what the kernel takes to keep them). An
-// error makes it none: then less is taken for old, or for under way.
+// inPipe returns the bytes that QEMU has written and the gateway has not read. untaken returns the same for the other
+// direction, including kernel overhead (unix(7)). Both return 0 on error, so less data counts as stale or in flight.
 func inPipe(pipe *net.UnixConn) int64  { return queued(pipe, unix.TIOCINQ) }
 func untaken(pipe *net.UnixConn) int64 { return queued(pipe, unix.TIOCOUTQ) }
 
@@ -45,17 +44,17 @@ func queued(pipe *net.UnixConn, request uint) int64 {
 	return int64(n)
 }
 
-// socketPair returns our end, and the file to give to QEMU.
+// socketPair returns the gateway's end of a new socket pair and the file to pass to QEMU.
 func socketPair() (*net.UnixConn, *os.File, error) {
 	ours, theirs, err := newSocketPair()
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a socket pair for QEMU: %w", err)
+		return nil, nil, fmt.Errorf("create a socket pair for QEMU: %w", err)
 	}
 	defer ours.Close()
 	c, err := net.FileConn(ours)
 	if err != nil {
 		theirs.Close()
-		return nil, nil, fmt.Errorf("make a socket pair for QEMU: %w", err)
+		return nil, nil, fmt.Errorf("create a socket pair for QEMU: %w", err)
 	}
 	return c.(*net.UnixConn), theirs, nil
 }

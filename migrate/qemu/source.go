@@ -19,27 +19,27 @@ import (
 )
 
 const (
-	// endWait is for QEMU to cancel a migration, and to run the guest again.
-	endWait = 10 * time.Second
-	// releaseWait is for the source's QEMU to finish, after RUNNING.
-	releaseWait = 2 * time.Second
+	// endTimeout is how long QEMU gets to cancel a migration and to resume the guest.
+	endTimeout = 10 * time.Second
+	// releaseTimeout is how long the source's QEMU gets to complete its migration after RUNNING.
+	releaseTimeout = 2 * time.Second
 )
 
 // Source is the QEMU that runs the guest.
 type Source struct {
-	socket  string // of the monitor set aside for gateways
+	socket  string // path of the monitor socket reserved for gateways
 	monitor *qmp.Client
 	stream  *Stream
-	// unplugWait is for the guest's system to let its cards go.
-	unplugWait time.Duration
+	// unplugTimeout is how long the guest's operating system gets to release its passed-through network cards.
+	unplugTimeout time.Duration
 }
 
 var _ move.Source = (*Source)(nil)
 
-// NewSource is the QEMU behind the monitor's socket; Check connects to it.
-func NewSource(socket string) *Source { return &Source{socket: socket, unplugWait: unplugWait} }
+// NewSource returns the Source for the QEMU with the given monitor socket. Check connects to it.
+func NewSource(socket string) *Source { return &Source{socket: socket, unplugTimeout: unplugTimeout} }
 
-// Check connects to QEMU, and refuses a guest that does not run or is migrated already.
+// Check connects to QEMU. It returns an error if the guest is not running or is already migrating.
 func (s *Source) Check(ctx context.Context) (err error) {
 	if s.monitor == nil {
 		if s.monitor, err = qmp.Dial(ctx, s.socket); err != nil {
@@ -61,18 +61,19 @@ func (s *Source) Check(ctx context.Context) (err error) {
 	case "", "none", "completed", "failed", "cancelled":
 		return s.checkDirtyLog(ctx)
 	case "cancelling":
-		return fmt.Errorf("an earlier migration is %q still, for up to 30 s if the guest did not let its network card go: try again then", migration)
+		return fmt.Errorf("an earlier migration is still %q; this can take 30 s "+
+			"if the guest did not release its network card, so try again later", migration)
 	}
 	return fmt.Errorf("a migration is %q already: cancel it first", migration)
 }
 
-// checkDirtyLog refuses an emulated guest whose RAM is made of several memory backends,
-// as that of NUMA nodes may be. Under TCG, QEMU (9.0 to 10.0 at least) tells which pages
-// were written of the first one only: cpu_physical_memory_sync_dirty_bitmap hands
-// tlb_reset_dirty_range_all an offset within the block where it wants one within all of
-// RAM, and so goes on missing writes to the others. Of two backends of 80 MiB, 6 pages of
-// the second one differed at READY, and the guest panicked when it ran on. The digests
-// cannot show that: they are of what the stream brought. Under KVM the kernel keeps that log.
+// checkDirtyLog refuses to move an emulated guest whose RAM consists of several memory backends, as with NUMA nodes.
+//
+// Under TCG, QEMU (at least 9.0 to 10.0) tracks dirty pages only in the first backend. The cause is that
+// cpu_physical_memory_sync_dirty_bitmap passes tlb_reset_dirty_range_all an offset within the block instead of an
+// offset within all RAM. With two backends of 80 MiB, 6 pages of the second differed at READY, and the guest panicked
+// after it resumed. The digests cannot detect this, because they cover only what the stream delivered. Under KVM, the
+// kernel tracks the dirty pages.
 func (s *Source) checkDirtyLog(ctx context.Context) error {
 	var kvm struct {
 		Enabled bool `json:"enabled"`
@@ -85,16 +86,18 @@ func (s *Source) checkDirtyLog(ctx context.Context) error {
 		return err
 	}
 	if len(backends) > 1 {
-		return gatewayapi.Refuse(fmt.Errorf("the guest's RAM has %d memory backends, and without KVM QEMU misses what is written to all but the first: start the guest with one memory backend, or with KVM", len(backends)))
+		return gatewayapi.Refuse(fmt.Errorf("the guest's RAM has %d memory backends, "+
+			"and without KVM QEMU misses what is written to all but the first: "+
+			"start the guest with one memory backend, or with KVM", len(backends)))
 	}
 	return nil
 }
 
-// Running is an error for a guest that somebody has paused.
+// Running returns an error if the guest has been paused.
 func (s *Source) Running(ctx context.Context) error {
 	status, err := statusOf(ctx, s.monitor, "query-status")
 	if err == nil && status != "running" {
-		err = fmt.Errorf("the guest is %q: somebody else has paused it", status)
+		err = fmt.Errorf("the guest is %q: it was paused from outside the move", status)
 	}
 	return err
 }
@@ -104,8 +107,8 @@ func (s *Source) Memory(started *memory.Scanner) (*memory.Scanner, error) {
 	return memory.ScannerOf(s.monitor.PeerPID(), started)
 }
 
-// Configure QEMU's migration. What QEMU's own switchover would decide is set out of reach
-// (package stream): the guest is stopped by Pause.
+// Configure sets QEMU's migration parameters so that QEMU never starts its own switchover (see package stream). Only
+// Pause stops the guest.
 func (s *Source) Configure(ctx context.Context, withDisks bool) error {
 	if err := configureMigration(ctx, s.monitor, map[string]bool{
 		"return-path": true, "events": true, "switchover-ack": true,
@@ -129,7 +132,7 @@ func configureMigration(ctx context.Context, q *qmp.Client, capabilities map[str
 	return q.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": list}, nil)
 }
 
-// Begin makes QEMU migrate into our end of a socket pair.
+// Begin starts QEMU's migration into a socket pair and returns the stream from the other end.
 func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	ours, theirs, err := socketPair()
 	if err != nil {
@@ -146,22 +149,22 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	}
 	s.stream = newStream(ours)
 	if err := s.unplugged(ctx); err != nil {
-		// QEMU takes the order at once, and ends the migration when the guest has let its card go,
-		// or after 30 s. The guest runs meanwhile, and nothing has been sent.
+		// QEMU accepts the cancellation at once, but ends the migration only when the guest has released its card, or
+		// after 30 s. The guest keeps running, and nothing has been sent.
 		s.closeStream()
 		return nil, errors.Join(err, s.monitor.Execute(context.WithoutCancel(ctx), "migrate_cancel", nil, nil))
 	}
 	return s.stream, nil
 }
 
-// Unplugged begins the names of the slots whose devices QEMU unplugs before a migration: cards of
-// the host that a virtio port stands in for (docs/system/virtio-net-failover.rst).
+// Unplugged is the name prefix of the slots whose devices QEMU unplugs before a migration. They hold passed-through
+// network cards that have a virtio standby port (docs/system/virtio-net-failover.rst).
 const Unplugged = "unplugged"
 
-// unplugWait: Linux takes a second. QEMU itself would wait for ever.
-const unplugWait = 15 * time.Second
+// unplugTimeout limits the wait for the guest to release its cards. Linux needs a second. QEMU would wait forever.
+const unplugTimeout = 15 * time.Second
 
-// unplugged waits until the guest has let its cards go, if it has any. It runs on by their stand-ins.
+// unplugged waits until the guest has released its passed-through cards, if any. It then uses their standby ports.
 func (s *Source) unplugged(ctx context.Context) error {
 	var devices []struct {
 		Name string `json:"name"`
@@ -173,13 +176,15 @@ func (s *Source) unplugged(ctx context.Context) error {
 	for _, d := range devices {
 		cards = cards || strings.HasPrefix(d.Name, Unplugged)
 	}
-	for end := time.Now().Add(s.unplugWait); cards; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(s.unplugTimeout); cards; time.Sleep(5 * time.Millisecond) {
 		status, err := statusOf(ctx, s.monitor, "query-migrate")
 		if err != nil || status != "setup" && status != "wait-unplug" {
 			return err
 		}
 		if time.Now().After(end) {
-			return gatewayapi.Refuse(fmt.Errorf("the guest has not let its network card go within %v: does its system join the card with the port that stands in for it (net_failover)? It runs on with its card", s.unplugWait))
+			return gatewayapi.Refuse(fmt.Errorf("the guest did not release its network card within %v "+
+				"and keeps running with it; check that its operating system pairs the card "+
+				"with its standby port (net_failover)", s.unplugTimeout))
 		}
 	}
 	return nil
@@ -188,16 +193,17 @@ func (s *Source) unplugged(ctx context.Context) error {
 // Pause stops the guest.
 func (s *Source) Pause(ctx context.Context) error { return s.monitor.Execute(ctx, "stop", nil, nil) }
 
-// Yield has nothing to do: a QEMU that was stopped is never continued by itself.
+// Yield does nothing, because QEMU never resumes a stopped guest by itself.
 func (s *Source) Yield(context.Context) error { return nil }
 
-// Release lets QEMU finish, by the SHUT of a destination that runs well. What goes wrong
-// here does not matter: the copy is to be killed.
+// Release completes QEMU's migration by sending the SHUT message of a successful destination. It ignores errors,
+// because this instance is about to be killed.
 func (s *Source) Release() {
-	if err := stream.WriteReturn(s.stream.pipe, stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)}); err != nil {
+	shut := stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)}
+	if err := stream.WriteReturn(s.stream.pipe, shut); err != nil {
 		return
 	}
-	timer := time.NewTimer(releaseWait)
+	timer := time.NewTimer(releaseTimeout)
 	defer timer.Stop()
 	for {
 		select {
@@ -211,12 +217,12 @@ func (s *Source) Release() {
 	}
 }
 
-// Resume cancels the migration and continues the guest, again and again: QEMU refuses `cont`
-// until it has finished failing. The pipe is closed first: QEMU may wait in a write under its
-// big lock, and would not take a command.
+// Resume cancels the migration and resumes the guest. It retries, because QEMU rejects `cont` until the migration has
+// fully failed. It closes the stream first, because a QEMU that is blocked in a write while holding its big lock does
+// not accept commands.
 func (s *Source) Resume() error {
 	s.closeStream()
-	ctx, cancel := context.WithTimeout(context.Background(), endWait)
+	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
 	defer cancel()
 	for {
 		err := s.tryResume(ctx)
@@ -231,14 +237,14 @@ func (s *Source) Resume() error {
 			// The connection is gone, perhaps because a command ran into the deadline.
 			err := s.redial(ctx)
 			if errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("the source's QEMU is gone: %w", err) // nobody listens: it is dead
+				return fmt.Errorf("the source's QEMU is gone: %w", err) // the socket has no listener
 			}
 		}
 		time.Sleep(500 * time.Microsecond)
 	}
 }
 
-// redial makes a new connection in place of one that is gone.
+// redial replaces a broken monitor connection.
 func (s *Source) redial(ctx context.Context) error {
 	fresh, err := qmp.Dial(ctx, s.socket)
 	if err == nil {
@@ -262,10 +268,10 @@ func (s *Source) tryResume(ctx context.Context) error {
 	return err
 }
 
-// Cancel the migration; the guest's state is not changed.
+// Cancel cancels the migration without changing the guest's state.
 func (s *Source) Cancel() error {
 	s.closeStream()
-	ctx, cancel := context.WithTimeout(context.Background(), endWait)
+	ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
 	defer cancel()
 	if err := s.monitor.Execute(ctx, "migrate_cancel", nil, nil); err != nil {
 		return fmt.Errorf("cancel the migration: %w", err)
@@ -279,7 +285,7 @@ func (s *Source) Cancel() error {
 		case "cancelled", "failed", "", "none":
 			return nil
 		case "completed":
-			return errors.New("cancel the migration: QEMU says that it completed")
+			return errors.New("cancel the migration: QEMU reports that it has already completed")
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -291,7 +297,7 @@ func (s *Source) closeStream() {
 	}
 }
 
-// Close the stream and the connection to the monitor.
+// Close closes the stream and the monitor connection.
 func (s *Source) Close() {
 	s.closeStream()
 	if s.monitor != nil {

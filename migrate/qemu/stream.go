@@ -7,21 +7,21 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// streamBuffer of a migration stream, in bytes.
+// streamBuffer is the buffer size for reading or writing a migration stream, in bytes.
 const streamBuffer = 256 << 10
 
-// Stream is what QEMU writes of a guest that it migrates into our end of a socket pair.
+// Stream reads the migration stream that QEMU writes to a socket pair.
 type Stream struct {
 	*stream.PassReader
 	pipe *net.UnixConn
 }
 
 func newStream(pipe *net.UnixConn) *Stream {
-	return &Stream{stream.NewPassReader(stream.NewReader(pipe, streamBuffer), func() int64 { return inPipe(pipe) }), pipe}
+	unread := func() int64 { return inPipe(pipe) }
+	return &Stream{stream.NewPassReader(stream.NewReader(pipe, streamBuffer), unread), pipe}
 }
 
-// Next record. A PING is answered as a destination would: the real one's answer is not
-// waited for.
+// Next returns the next record. It answers QEMU's PING itself instead of waiting for the real destination.
 func (s *Stream) Next() (stream.Record, error) {
 	r, err := s.PassReader.Next()
 	if err == nil && r.Kind == stream.Command && r.Number == stream.CommandPing {
@@ -37,5 +37,5 @@ func (s *Stream) answerPing(raw []byte) error {
 	return stream.WriteReturn(s.pipe, stream.ReturnMessage{Type: stream.ReturnPong, Data: raw[5:9]})
 }
 
-// Close our end: QEMU lets the migration fail, and whoever reads the stream gets an error.
+// Close closes the gateway's end of the socket pair. QEMU's migration fails, and pending reads return an error.
 func (s *Stream) Close() { s.pipe.Close() }

@@ -37,7 +37,7 @@ func withCard(t *testing.T, letsGo int) (*Source, *script) {
 
 func TestAMoveWaitsUntilTheGuestHasLetItsCardGo(t *testing.T) {
 	s, qemu := withCard(t, 5)
-	s.unplugWait = time.Minute
+	s.unplugTimeout = time.Minute
 	stream, err := s.Begin(within(t, time.Minute))
 	must(t, err)
 	stream.Close()
@@ -48,13 +48,13 @@ func TestAMoveWaitsUntilTheGuestHasLetItsCardGo(t *testing.T) {
 
 func TestAGuestThatKeepsItsCardIsNotMovedAndRunsOn(t *testing.T) {
 	s, qemu := withCard(t, 0)
-	s.unplugWait = 50 * time.Millisecond
+	s.unplugTimeout = 50 * time.Millisecond
 	began := time.Now()
 	_, err := s.Begin(within(t, time.Minute))
 	if !gatewayapi.IsRefusal(err) || !strings.Contains(err.Error(), "net_failover") || strings.Contains(err.Error(), "cancel") {
 		t.Errorf("Begin() = %v; want a refusal that names net_failover, and nothing else", err)
 	}
-	if took := time.Since(began); took > endWait/2 {
+	if took := time.Since(began); took > endTimeout/2 {
 		t.Errorf("Begin() took %v; QEMU's own patience is not waited for", took)
 	}
 	if heard := qemu.heard(); heard[len(heard)-1] != "migrate_cancel" || slices.Contains(heard, "stop") {

@@ -1,5 +1,5 @@
-// Package qmp is a client of QEMU's Machine Protocol (docs/interop/qmp-spec.rst)
-// over a unix socket, with the passing of file descriptors that `getfd` needs.
+// Package qmp is a client for the QEMU Machine Protocol (docs/interop/qmp-spec.rst) over a unix socket. It can pass
+// file descriptors for the `getfd` command.
 package qmp
 
 import (
@@ -17,13 +17,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxMessage bounds one message from QEMU.
+// maxMessage is the maximum size of a message from QEMU, in bytes.
 const maxMessage = 4 << 20
 
-// eventBacklog bounds events nobody reads; then the oldest are dropped.
+// eventBacklog is the maximum number of unread events. Beyond it, the oldest events are dropped.
 const eventBacklog = 1024
 
-// Error is QEMU's answer that it will not do something.
+// Error is QEMU's error reply to a command.
 type Error struct {
 	Command string
 	Class   string `json:"class"`
@@ -32,27 +32,26 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("QMP %s: %s", e.Command, e.Desc) }
 
-// ErrClosed: the connection to QEMU is gone.
+// ErrClosed means that the connection to QEMU has ended.
 var ErrClosed = errors.New("the monitor connection is closed")
 
-// Event is an asynchronous message.
+// Event is an asynchronous message from QEMU.
 type Event struct {
 	Name string          `json:"event"`
 	Data json.RawMessage `json:"data"`
 	At   time.Time       `json:"-"` // when it was read here
 }
 
-// Client is one connection. It is safe for concurrent use; commands are
-// carried out one after the other.
+// Client is a connection to QEMU's monitor. It is safe for concurrent use and runs one command at a time.
 type Client struct {
 	conn *net.UnixConn
 	// Events carries QEMU's events in order. It is closed with the connection.
 	Events chan Event
 
 	command sync.Mutex             // one command at a time
-	name    string                 // of this connection, in the ids of its commands
-	count   uint64                 // of commands; command is held
-	awaited atomic.Pointer[string] // id of the command whose answer is due
+	name    string                 // random prefix for this connection's command IDs
+	count   uint64                 // number of commands sent; guarded by command
+	awaited atomic.Pointer[string] // ID of the command that awaits its reply
 	replies chan reply
 	done    chan struct{}
 	err     error // why the connection ended, once done is closed
@@ -73,7 +72,13 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to QEMU's monitor: %w", err)
 	}
-	c := &Client{name: rand.Text(), conn: raw.(*net.UnixConn), Events: make(chan Event, eventBacklog), replies: make(chan reply, 1), done: make(chan struct{})}
+	c := &Client{
+		name:    rand.Text(),
+		conn:    raw.(*net.UnixConn),
+		Events:  make(chan Event, eventBacklog),
+		replies: make(chan reply, 1),
+		done:    make(chan struct{}),
+	}
 	go c.read()
 	select {
 	case r := <-c.replies:
@@ -94,8 +99,7 @@ func Dial(ctx context.Context, path string) (*Client, error) {
 	return c, nil
 }
 
-// PeerPID is the process at the other end, which made the socket (SO_PEERCRED,
-// unix(7)); 0 when the kernel does not say.
+// PeerPID returns the ID of the process that created the monitor socket (SO_PEERCRED, unix(7)), or 0 if it is unknown.
 func (c *Client) PeerPID() (pid int) {
 	raw, err := c.conn.SyscallConn()
 	if err != nil {
@@ -111,13 +115,13 @@ func (c *Client) PeerPID() (pid int) {
 	return pid
 }
 
-// Gone is closed when the connection has ended.
+// Gone returns a channel that is closed when the connection has ended.
 func (c *Client) Gone() <-chan struct{} { return c.done }
 
 func (c *Client) read() {
 	defer close(c.Events)
 	defer close(c.done)
-	defer c.conn.Close() // QEMU must not block in a write that nobody reads
+	defer c.conn.Close() // so that QEMU does not block writing to an unread socket
 	lines := bufio.NewScanner(c.conn)
 	lines.Buffer(make([]byte, 0, 64<<10), maxMessage)
 	for lines.Scan() {
@@ -132,7 +136,7 @@ func (c *Client) read() {
 			}
 			select {
 			case c.replies <- r:
-			default: // a second one
+			default: // drop a duplicate reply
 			}
 			continue
 		}
@@ -145,10 +149,9 @@ func (c *Client) read() {
 	}
 }
 
-// isDue tells whether the reply is to the command that was sent last. A monitor
-// may still answer what was asked over an earlier connection: QEMU does after a
-// command that kept it from noticing that the client had gone. A reply without
-// an id is to something that QEMU could not read.
+// isDue reports whether r is the greeting or the reply to the pending command. QEMU may still send the reply to a
+// command of an earlier connection, if that command kept it from noticing the disconnect. A reply without an ID refers
+// to a command that QEMU could not parse.
 func (c *Client) isDue(r reply) bool {
 	due := c.awaited.Load()
 	return r.Greeting != nil || due != nil && (r.ID == "" || r.ID == *due)
@@ -168,14 +171,13 @@ func (c *Client) keep(e Event) {
 	}
 }
 
-// Execute runs a command; a non-nil result gets its return value. A command
-// that ctx ends closes the connection: its answer could not be told from the
-// next one's.
+// Execute runs a command and decodes its return value into result, unless result is nil. If ctx ends first, Execute
+// closes the connection, because the late reply could be mistaken for the reply to the next command.
 func (c *Client) Execute(ctx context.Context, command string, arguments, result any) error {
 	return c.execute(ctx, command, arguments, result, -1)
 }
 
-// SendFD gives QEMU the file descriptor under the name.
+// SendFD passes a file descriptor to QEMU, which stores it under the given name.
 func (c *Client) SendFD(ctx context.Context, name string, fd int) error {
 	return c.execute(ctx, "getfd", map[string]string{"fdname": name}, nil, fd)
 }
@@ -200,13 +202,13 @@ func (c *Client) execute(ctx context.Context, command string, arguments, result 
 	if fd >= 0 {
 		rights = unix.UnixRights(fd)
 	}
-	deadline, _ := ctx.Deadline() // none: the zero time, which is no deadline either
+	deadline, _ := ctx.Deadline() // without a deadline this is the zero time, which sets none
 	if err := c.conn.SetWriteDeadline(deadline); err != nil {
 		return fmt.Errorf("QMP %s: %w", command, c.gone(err))
 	}
 	b = append(b, '\n')
 	n, _, err := c.conn.WriteMsgUnix(b, rights, nil)
-	if err == nil && n < len(b) { // a full socket takes a part
+	if err == nil && n < len(b) { // a full socket buffer causes a short write
 		_, err = c.conn.Write(b[n:])
 	}
 	if err != nil {
@@ -218,7 +220,7 @@ func (c *Client) execute(ctx context.Context, command string, arguments, result 
 		return r.into(command, result)
 	case <-c.done:
 		select {
-		case r := <-c.replies: // QEMU answered, and then went
+		case r := <-c.replies: // QEMU replied before it closed the connection
 			return r.into(command, result)
 		default:
 		}
@@ -229,7 +231,7 @@ func (c *Client) execute(ctx context.Context, command string, arguments, result 
 	}
 }
 
-// gone is ErrClosed for an error that says only that.
+// gone returns ErrClosed if err only means that the connection is closed, and err otherwise.
 func (c *Client) gone(err error) error {
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, unix.EPIPE) || errors.Is(err, unix.ECONNRESET) {
 		return ErrClosed

@@ -9,33 +9,31 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Connection takes the pages that come over one connection. It keeps contents in numbered
-// slots, since later pages refer to them: as a delta, or as the same content. The sender
-// chooses the slot.
+// Connection receives the pages of one connection. It caches page contents in numbered slots that the sender chooses,
+// because later pages refer to them as the base of a delta or as identical content.
 //
-// Most slots hold what the guest's memory holds, too. If that can be read, such a slot is lent
-// to the page: it has no copy of the content until the page is about to be overwritten.
-// Copies of all slots would take up to half of the guest's RAM, while the move waits for the
-// memory.
+// Most slots have the same content as a page of the guest's memory. If that memory is readable, such a slot is "lent"
+// to the page: it only points to the page, and copies the content just before the page is overwritten. Copying every
+// slot would take up to half as much memory as the guest's RAM, and the move would wait for the allocation.
 type Connection struct {
 	limit int
-	count int               // slots that were used
-	fresh map[uint32][]byte // slots that the last batch has changed, before they are written
+	count int               // number of slots in use
+	fresh map[uint32][]byte // new contents of the slots that the current batch changes
 	whole [link.MaxShortPages]memory.Page
 
-	r     *Receiver // its mu guards the rest, which other connections look at
+	r     *Receiver // r.mu guards the fields below, which other connections also access
 	slots []kept
-	lent  []uint32 // of each page of RAM, the slot that is lent to it plus 1; 0: none
+	lent  []uint32 // for each RAM page, 1 + the slot that points to it; 0 if none
 	pool  memory.Pool
 }
 
-// kept is what a slot holds.
+// kept is the content of a slot, stored either in its own buffer or in a page of the guest's RAM.
 type kept struct {
-	own *memory.Page // nil: the slot is lent
-	to  uint64       // the page of RAM that it is lent to
+	own *memory.Page // nil if the content is in the guest's RAM
+	to  uint64       // index of the RAM page that has the content
 }
 
-// NewConnection that keeps so many contents, at most.
+// NewConnection returns a Connection with a cache of the given number of slots.
 func (r *Receiver) NewConnection(slots int) *Connection {
 	c := &Connection{limit: slots, fresh: map[uint32][]byte{}, r: r}
 	r.mu.Lock()
@@ -44,8 +42,8 @@ func (r *Receiver) NewConnection(slots int) *Connection {
 	return c
 }
 
-// Write the pages of a batch to the guest's memory, if they are newer than what is there.
-// It changes pages and their contents; the caller may use their memory again.
+// Write writes each page of a batch to the guest's memory if it is newer than the version there. Write modifies pages
+// and their contents. The caller may reuse them afterwards.
 func (c *Connection) Write(pages []link.Page) error {
 	if err := c.restore(pages); err != nil {
 		return err
@@ -53,8 +51,7 @@ func (c *Connection) Write(pages []link.Page) error {
 	return c.r.apply(c, pages)
 }
 
-// restore replaces deltas and references by whole contents. These are valid until the next
-// call.
+// restore expands deltas and references to full page contents, which stay valid until the next call.
 func (c *Connection) restore(pages []link.Page) error {
 	clear(c.fresh)
 	short := 0
@@ -68,7 +65,8 @@ func (c *Connection) restore(pages []link.Page) error {
 			c.fresh[p.Slot] = p.Data
 		case link.Delta, link.Same:
 			if int64(p.Slot) >= int64(c.count) || short == len(c.whole) {
-				return fmt.Errorf("page %d of block %d: it is made of slot %d, which is empty, or too many are in one batch", p.Index, p.Block, p.Slot)
+				return fmt.Errorf("page %d of block %d: it refers to slot %d, which is empty, "+
+					"or too many are in one batch", p.Index, p.Block, p.Slot)
 			}
 			whole := c.whole[short][:]
 			if err := c.read(p.Slot, whole); err != nil {
@@ -87,8 +85,8 @@ func (c *Connection) restore(pages []link.Page) error {
 	return nil
 }
 
-// use checks a slot that the source writes to. New slots have to come in order, so that memory
-// grows with what has arrived and not with what a frame claims.
+// use validates a slot that the source writes to. New slots must be used consecutively, so that memory use grows with
+// the data received and not with a slot number that a frame claims.
 func (c *Connection) use(p *link.Page) error {
 	switch at := int64(p.Slot); {
 	case at >= int64(c.limit):
@@ -101,7 +99,7 @@ func (c *Connection) use(p *link.Page) error {
 	return nil
 }
 
-// read what a slot holds.
+// read copies a slot's content to into.
 func (c *Connection) read(slot uint32, into []byte) error {
 	if fresh, ok := c.fresh[slot]; ok {
 		copy(into, fresh)
@@ -117,8 +115,8 @@ func (c *Connection) read(slot uint32, into []byte) error {
 	return nil
 }
 
-// put a page's content into its slot. lend: the guest's RAM has the same content, so that the
-// slot can be lent to the page. The Receiver's mu is held.
+// put stores a page's content in its slot. If lend is true, the guest's RAM has the same content, so the slot may point
+// to it instead of copying it. The caller must hold the Receiver's mu.
 func (c *Connection) put(p link.Page, lend bool) {
 	if int(p.Slot) == len(c.slots) {
 		c.slots = append(c.slots, kept{own: c.pool.Get()})
@@ -141,7 +139,7 @@ func (c *Connection) put(p link.Page, lend bool) {
 	copy(s.own[:], p.Data)
 }
 
-// lends is the slot that is lent to a page of RAM plus 1; 0: none.
+// lends returns 1 + the number of the slot that points to a RAM page, or 0 if there is none.
 func (c *Connection) lends(page uint64) uint32 {
 	if c.lent == nil {
 		c.lent = make([]uint32, c.r.blocks[c.r.RAM.Block()].Pages())
@@ -149,8 +147,8 @@ func (c *Connection) lends(page uint64) uint32 {
 	return c.lent[page]
 }
 
-// preserve copies a page of RAM that is about to be overwritten into the slots that are lent to
-// it, except for one slot of one connection, which gets the new content. mu is held.
+// preserve copies a RAM page that is about to be overwritten into the slots that point to it. It skips the given slot
+// of the connection but, which is about to get the new content. The caller must hold mu.
 func (r *Receiver) preserve(page uint64, but *Connection, slot uint32) error {
 	for _, c := range r.connections {
 		lent := c.lends(page)

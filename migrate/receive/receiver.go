@@ -1,6 +1,5 @@
-// Package receive takes in a migrating guest's memory at its destination: pages of several
-// connections, of which the newest version of each is written to the guest's RAM or
-// handed to its hypervisor.
+// Package receive receives a migrating guest's memory at the destination. Pages arrive over several connections, and
+// the newest version of each is written to the guest's RAM or passed to its hypervisor.
 package receive
 
 import (
@@ -14,42 +13,42 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Writer makes the stream that the hypervisor loads the guest from (stream.Writer, for QEMU).
+// Writer produces the stream from which the hypervisor loads the guest. For QEMU, it is a stream.Writer.
 type Writer interface {
 	// Raw passes on a record of the source's stream.
 	Raw(record []byte) error
-	// Start passes on the record that names the guest's blocks of memory, and returns them.
+	// Start forwards the record that lists the guest's RAM blocks, and returns the blocks.
 	Start(record []byte) ([]stream.Block, error)
-	// Page of a block, at an offset in bytes; nil is a page of zeros. The last content counts.
+	// Page writes the page at a byte offset in a block. data is nil for a zero page. The last write of a page wins.
 	Page(block int, offset uint64, data []byte) error
-	// End of the guest's memory. Only Tail follows: its device state.
+	// End marks the end of the guest's memory. Only Tail, which writes the device state, may follow.
 	End() error
 	Tail(deviceState []byte) error
-	// Flush hands everything to the hypervisor.
+	// Flush passes all buffered data to the hypervisor.
 	Flush() error
 }
 
-// Receiver of one guest. Its exported fields are set before the first connection begins.
+// Receiver receives the memory of one guest. Set its exported fields before the first connection starts.
 type Receiver struct {
-	Out    Writer      // to the hypervisor
+	Out    Writer      // stream to the hypervisor
 	RAM    *memory.RAM // nil: all pages go through Out
 	Hasher *digest.Hasher
 
 	mu          sync.Mutex // guards what the connections share, Out and RAM included
 	blocks      []stream.Block
-	first       []int // page of each block, among all
+	first       []int // index in pages of each block's first page
 	pages       []received
 	connections []*Connection
 	sum         digest.Sum
 }
 
-// received is what is known of one page.
+// received is the version and tag of the newest content received for a page.
 type received struct {
 	version uint32
 	newest  digest.Tag
 }
 
-// Forward hands a record of the source's stream to QEMU as it is.
+// PassOn forwards a record of the source's stream to QEMU unchanged.
 func (r *Receiver) PassOn(record []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,13 +58,13 @@ func (r *Receiver) PassOn(record []byte) error {
 	return r.Out.Flush()
 }
 
-// Start takes the record that names the guest's blocks of memory. Their pages may come
-// from then on. admit may refuse them.
+// Start processes the record that lists the guest's RAM blocks. It fails if admit rejects the blocks. Pages may be
+// written only after Start.
 func (r *Receiver) Start(record []byte, admit func(blocks []stream.Block) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.blocks != nil {
-		return errors.New("a second RAM-START frame")
+		return errors.New("received a second RAM-START frame")
 	}
 	blocks, err := r.Out.Start(record)
 	if err != nil {
@@ -86,11 +85,10 @@ func (r *Receiver) Start(record []byte, admit func(blocks []stream.Block) error)
 	return nil
 }
 
-// apply writes the pages that are newer than what came before, and puts what the
-// connection keeps of them into its slots.
+// apply writes the pages that are newer than the versions received before, and updates the connection's slots.
 func (r *Receiver) apply(c *Connection, pages []link.Page) error {
 	tags := make([]digest.Tag, len(pages))
-	for i, p := range pages { // outside the lock: this is the work
+	for i, p := range pages { // hash outside the lock, because it is the expensive part
 		tags[i] = r.Hasher.Tag(int(p.Block), uint64(p.Index), p.Data)
 	}
 	r.mu.Lock()
@@ -109,10 +107,10 @@ func (r *Receiver) apply(c *Connection, pages []link.Page) error {
 			}
 		}
 	}
-	return r.RAM.Flush() // the pages' memory is used again
+	return r.RAM.Flush() // the caller reuses the pages' buffers
 }
 
-// page writes one page, if it is newer; mu is held.
+// page writes one page if it is newer than the version received before. The caller must hold mu.
 func (r *Receiver) page(c *Connection, p link.Page, index uint64, t digest.Tag) (newer bool, err error) {
 	was := &r.pages[r.first[p.Block]+int(index)]
 	if p.Version <= was.version {
@@ -131,8 +129,8 @@ func (r *Receiver) page(c *Connection, p link.Page, index uint64, t digest.Tag) 
 	return true, nil
 }
 
-// writeRAM writes a page to the guest's memory file. held: the page is not zero now, and slots
-// may be lent to it.
+// writeRAM writes a page to the guest's memory file. held is true if the page currently has non-zero content, in which
+// case slots may point to it.
 func (r *Receiver) writeRAM(c *Connection, p link.Page, index uint64, held bool) error {
 	if held {
 		slotted := c
@@ -156,14 +154,14 @@ func (r *Receiver) Flush() error {
 	return nil
 }
 
-// Sum of the digest, of all pages as they are here.
+// Sum returns the digest of the newest received version of all pages.
 func (r *Receiver) Sum() digest.Sum {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.sum
 }
 
-// End the guest's memory, and hand its device state to QEMU.
+// End marks the end of the guest's memory and passes the device state to QEMU.
 func (r *Receiver) End(deviceState []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -176,14 +174,14 @@ func (r *Receiver) End(deviceState []byte) error {
 	return r.Out.Flush()
 }
 
-// Written bytes of guest RAM that did not go through QEMU.
+// Written returns the bytes of guest RAM that were written directly instead of through QEMU.
 func (r *Receiver) Written() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.RAM.Written()
 }
 
-// Close the guest's memory. A connection that still writes gets an error.
+// Close closes the guest's memory file. Later writes by a connection fail.
 func (r *Receiver) Close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,15 +7,13 @@ import (
 	"time"
 )
 
-// A trace file, all numbers after the version as unsigned LEB128 varints in
-// their shortest form:
+// A trace file has this format. All numbers after the version are unsigned LEB128 varints in their shortest form.
 //
 //	"BTRC" | u8 version | pages | passes | passes times:
 //	    µs since the pass before | spans | spans times:
 //	        pages skipped since the end of the span before | count | u8 class
 //
-// Every span takes 3 bytes or more, so that what is allocated is bounded by the
-// length of the file: 4 times as much, and 1.2 MB for the passes.
+// Every span takes at least 3 bytes, so decoding allocates at most 4 times the file's size plus 1.2 MB for the passes.
 const (
 	magic   = "BTRC"
 	version = 1
@@ -23,13 +21,13 @@ const (
 	minPass = 2
 )
 
-// MaxFile bounds a trace file, in bytes.
+// MaxFile is the maximum size of a trace file, in bytes.
 const MaxFile = 64 << 20
 
-// ErrTruncated: the file ends before the trace does.
+// ErrTruncated means that the file ends in the middle of the trace.
 var ErrTruncated = errors.New("truncated")
 
-// Encode writes a trace that passes Check.
+// Encode returns the trace in its file format. It fails if Check fails or the result exceeds MaxFile.
 func (t Trace) Encode() ([]byte, error) {
 	if err := t.Check(); err != nil {
 		return nil, err
@@ -72,7 +70,7 @@ func Decode(file []byte) (Trace, error) {
 	return t, t.Check()
 }
 
-// decoder keeps its first error; after it everything is zero.
+// decoder parses a trace file. It keeps the first error, after which all reads return zero.
 type decoder struct {
 	b   []byte
 	at  int
@@ -132,7 +130,7 @@ func (d *decoder) spans(pages uint32) []Span {
 	return spans
 }
 
-// count of things that take at least size bytes each.
+// count reads a number of items and checks that the rest of the file can hold them at size bytes each.
 func (d *decoder) count(what string, most uint64, size int) uint64 {
 	n := d.number(what, most)
 	if n > uint64(len(d.b)-d.at)/uint64(size) {

@@ -1,40 +1,35 @@
-// Package replay runs a recorded dirty trace of a guest through a policy
-// against a modelled link: the same figures on every run, without a guest, a
-// network or a clock. It is pure.
+// Package replay simulates a move. It runs a trace of a guest's memory writes through a policy and a modelled link. It
+// needs no guest, network or clock, and gives the same figures on every run.
 //
-// A Trace says which pages a guest dirtied and when, and how well their contents
-// compress. It is recorded by appliance/testbed/cmd/trace (package trace), or made
-// from a Load. Run moves the traced guest:
+// A Trace records which pages a guest dirtied, when, and how well their contents compress. It is either recorded by
+// appliance/testbed/cmd/trace (package trace) or generated from a Load. Run moves the traced guest:
 //
 //	trace -> guest's memory -> passes -> pages.Table -> policy -> link -> Figures
 //
-// The table is the very one that the gateway runs.
+// The pages.Table is the same code that the gateway uses.
 //
-// # What is modelled, and how
+// # The model
 //
-// QEMU: its dirty bitmap is read as soon as what it found before has been taken
-// from it, not when it is asked for more; a page is sent with the
-// content that it has when its turn comes, and is dirty again if it was written
-// after the bitmap was read. The gateway: passes are read at ReadPage for each
-// page and not more often than PassInterval; a pass after a wait takes what QEMU
-// had found before the wait, and what it finds then. The reader waits while QueuePages
-// wait for the link; contents that wait are overwritten in place; what a policy
-// holds is bounded. With a policy that reads ahead, as soon as a pass is not
-// policy.InOrder, a page is sent with the content that it has then, and the reader does
-// not wait; and what lies where the guest has written since the move began counts as
-// written again when the first pass brings it. The link carries LinkBits less the reserve, in batches, and its rate is
-// known after 100 ms.
+// QEMU scans its dirty bitmap as soon as the pages of the previous scan have been read, not when more are requested. It
+// delivers a page with its current content. The page is dirty again if it was written after the scan.
 //
-// The pause is STOP to the guest's running at the destination: the larger of
-// sending and reading what was pending, the device state, Costs.Fixed, and one
-// and a half round trips (the last byte, READY, COMMIT). A READY that would come
-// after budget less margin and ResumeLatency is a roll-back at that moment.
+// The gateway takes ReadPage to read each page and starts passes no more often than PassInterval. A pass after a wait
+// includes both the pages that QEMU found before the wait and those that it finds afterwards. The reader blocks while
+// QueuePages pages are queued. Waiting contents are overwritten in place, and the number of held pages is limited.
 //
-// Not modelled: loss, other traffic than the reserve, CPU time of compression,
-// deltas, pages that hold what another one holds, contents that return to an older value, and that 16 pages together compress
-// better than one by one.
+// If the policy reads ahead and the pass is no longer policy.InOrder, a page is sent with the content that it has when
+// it is sent, and the reader does not block. With such a policy, a page that the first pass delivers from a region
+// written since the start of the move counts as rewritten.
 //
-// A trace is independent of the link that it was recorded over: what the guest
-// did is what counts, not how fast it was read. When it ends, all but its bulk
-// begins again.
+// The link carries batches at Link.BitsPerS minus the reserve. Its rate becomes known after 100 ms.
+//
+// The downtime lasts from STOP until the guest runs at the destination. It consists of sending or reading the pending
+// pages, whichever takes longer, the device state, the fixed Costs, and 1.5 round trips (the last byte, READY, COMMIT).
+// If READY would arrive later than the budget minus the margin and ResumeLatency, the move rolls back at that deadline.
+//
+// The model omits packet loss, other traffic beyond the reserve, the CPU time of compression, deltas, pages with equal
+// contents, contents that return to an older value, and the gain from compressing 16 pages together.
+//
+// A trace does not depend on the link over which it was recorded, because it describes what the guest did and not how
+// fast that was read. When a trace ends, it repeats from its second pass.
 package replay

@@ -5,24 +5,23 @@ import (
 	"time"
 )
 
-// memory is the traced guest: its contents and its dirty bitmap.
+// memory simulates the traced guest's page contents and dirty bitmap.
 type memory struct {
 	trace   Trace
 	content []content
 	dirty   []uint64
-	written uint32        // numbers contents
+	written uint32        // counter that gives each new content a unique number
 	next    int           // pass of the trace that comes next
-	offset  time.Duration // of its times: the trace has begun again
+	offset  time.Duration // added to the trace's times once the trace repeats
 }
 
-// content of a page: a page has the same content as before if the number is the
-// same; 0 is zero.
+// content identifies a page's content. Equal numbers mean equal contents, and 0 is the zero page.
 type content struct {
 	number uint32
 	packed uint16 // bytes when compressed
 }
 
-// newMemory has the bulk in it, all dirty.
+// newMemory returns a memory that holds the trace's first pass and has all pages dirty.
 func newMemory(t Trace) *memory {
 	m := &memory{trace: t, content: make([]content, t.Pages), dirty: make([]uint64, (t.Pages+63)/64)}
 	m.write(t.Passes[0])
@@ -49,8 +48,7 @@ func (m *memory) write(p Pass) {
 	}
 }
 
-// runTo lets the guest run until now. Behind the end of the trace the first
-// pass after the bulk comes one step after the last.
+// runTo applies the trace's writes up to the time now. When the trace ends, it repeats from its second pass.
 func (m *memory) runTo(now time.Duration) {
 	last := len(m.trace.Passes) - 1
 	for last > 0 && m.offset+m.trace.Passes[m.next].At <= now {
@@ -62,7 +60,7 @@ func (m *memory) runTo(now time.Duration) {
 	}
 }
 
-// take is QEMU's look at the bitmap: what is dirty, and clears it.
+// take models QEMU's scan of the dirty bitmap. It returns the dirty pages and clears the bitmap.
 func (m *memory) take(pages []uint32) []uint32 {
 	pages = pages[:0]
 	for i, word := range m.dirty {

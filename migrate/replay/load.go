@@ -5,28 +5,27 @@ import (
 	"time"
 )
 
-// Load describes a guest, for a trace that is made and not recorded.
+// Load describes a guest's workload, from which a synthetic trace is generated.
 type Load struct {
 	Name    string
 	MiB     uint32 // RAM
-	UsedMiB uint32 // of it not zero, beside the regions; from the first page on
+	UsedMiB uint32 // non-zero memory at the start of RAM, not counting Regions
 	Regions []Region
 }
 
-// Region of a guest's memory that it keeps writing to. It follows on what is
-// used, region by region.
+// Region is a part of a guest's memory that the guest keeps writing. The regions lie one after another, behind the used
+// memory.
 type Region struct {
 	MiB       uint32
-	PagesPerS int   // writes
-	Class     Class // of its content; Zero: as the rest of the memory
+	PagesPerS int   // page writes per second
+	Class     Class // class of the contents; Zero means the same mix as the rest of the memory
 	Unchanged int   // percent of the writes that change nothing
-	Ring      bool  // written in order, round and round; else at random
+	Ring      bool  // written sequentially like a ring buffer; otherwise at random
 }
 
-// Loads are those of the measurements in facts on QEMU: an idle Debian guest of
-// 384 MiB, and the same with a hot set, or with hot, warm and cold memory. Beside
-// them, "hot8" writes each page of a small set many times in a pass, and "ring" is
-// a buffer written round and round, each page every two seconds.
+// Loads returns the workloads of the QEMU measurements: an idle Debian guest of 384 MiB, the same guest with a hot set,
+// and the same guest with hot, warm and cold memory. In addition, "hot8" writes each page of a small set many times per
+// pass, and "ring" is a ring buffer in which each page is written every two seconds.
 func Loads() []Load {
 	incompressible := Packed(PageSize)
 	idle := Region{MiB: 6, PagesPerS: 300, Unchanged: 58}
@@ -39,19 +38,21 @@ func Loads() []Load {
 		guest("hot16", Region{MiB: 16, PagesPerS: 8000, Class: incompressible}),
 		guest("ring16", Region{MiB: 16, PagesPerS: 8000, Class: incompressible, Ring: true}),
 		guest("hot48", Region{MiB: 48, PagesPerS: 24_000, Class: incompressible}),
-		guest("mix", Region{MiB: 4, PagesPerS: 6000, Class: incompressible},
-			Region{MiB: 32, PagesPerS: 1500, Class: incompressible}, Region{MiB: 96, PagesPerS: 50, Class: incompressible}),
+		guest("mix",
+			Region{MiB: 4, PagesPerS: 6000, Class: incompressible},
+			Region{MiB: 32, PagesPerS: 1500, Class: incompressible},
+			Region{MiB: 96, PagesPerS: 50, Class: incompressible}),
 		guest("ring", Region{MiB: 32, PagesPerS: 4096, Class: incompressible, Ring: true}),
 	}
 }
 
 const (
 	pagesPerMiB = 1 << 20 / PageSize
-	tick        = 25 * time.Millisecond // of a trace that is made
+	tick        = 25 * time.Millisecond // interval between the passes of a synthetic trace
 	unusedGap   = 64                    // pages between regions
 )
 
-// Trace of the load for a time. The same seed makes the same trace.
+// Trace generates a trace of the given length for the load. The same seed gives the same trace.
 func (l Load) Trace(seed uint64, length time.Duration) Trace {
 	r := random(seed)
 	t := Trace{Pages: l.MiB * pagesPerMiB}
@@ -76,7 +77,7 @@ func (l Load) bulk(r *random) (p Pass) {
 	return p
 }
 
-// pass has the writes of one tick.
+// pass generates the writes of the tick that ends at the given time.
 func (l Load) pass(r *random, at time.Duration) Pass {
 	written := map[uint32]Class{}
 	first := l.UsedMiB*pagesPerMiB + unusedGap
@@ -106,7 +107,7 @@ func (l Load) pass(r *random, at time.Duration) Pass {
 	return p
 }
 
-// page of the n-th write.
+// page returns the page within the region that the n-th write touches.
 func (g Region) page(r *random, n int64) uint32 {
 	if g.Ring {
 		return uint32(n % int64(g.MiB*pagesPerMiB))
@@ -134,8 +135,8 @@ func (r *random) next() uint64 {
 
 func (r *random) below(n uint64) uint64 { return r.next() % n }
 
-// class of a page of a fresh Debian guest: 22 % are incompressible, all together
-// compress to about half.
+// class returns a random page class, distributed as in a freshly booted Debian guest. 22 % of the pages are
+// incompressible, and all pages together compress to about half.
 func (r *random) class() Class {
 	if r.below(100) < 22 {
 		return Packed(PageSize)

@@ -9,27 +9,27 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// move is one replay. Time is now; the link has its own, which runs ahead by
+// move is the state of one simulated move. The field now is its clock. The link has its own clock, which is ahead by
 // the batch that is being written.
 type move struct {
 	Settings
-	policy  policy.Policy
-	guest   *memory
-	table   *pages.Table[content]
-	wire    *wire
-	spots   *pages.Hotspots[content] // nil: nothing is read ahead
-	ahead   bool                     // contents are read when they are sent, and the reader does not wait
-	now     time.Duration
-	dirty   []uint32
-	looked  time.Duration    // when QEMU last looked at its bitmap
-	found   [2]time.Duration // the looks that found what this pass brought, and the one before
-	waited  bool             // before this pass
-	asked   time.Duration    // whoever has a say; 0: not yet
-	dirtied policy.DirtyRate
-	out     Figures
+	policy    policy.Policy
+	guest     *memory
+	table     *pages.Table[content]
+	wire      *wire
+	spots     *pages.Hotspots[content] // nil if the policy does not read ahead
+	ahead     bool                     // contents are read when they are sent, and the reader does not wait
+	now       time.Duration
+	dirty     []uint32
+	scannedAt time.Duration    // time of QEMU's last scan of its dirty bitmap
+	found     [2]time.Duration // the scan that found this pass's pages, and the scan before it
+	waited    bool             // the reader waited before this pass
+	asked     time.Duration    // when permission to stop was requested; 0 if not yet
+	dirtied   policy.DirtyRate
+	out       Figures
 }
 
-// Run moves the traced guest by the policy of that name.
+// Run simulates a move of the traced guest with the named policy.
 func Run(t Trace, name string, s Settings) (Figures, error) {
 	p, err := policy.New(name)
 	if err != nil {
@@ -38,24 +38,31 @@ func Run(t Trace, name string, s Settings) (Figures, error) {
 	return RunPolicy(t, p, s)
 }
 
-// RunPolicy moves the traced guest by a policy that has not been used yet.
+// RunPolicy simulates a move of the traced guest with p, which must not have been used before.
 func RunPolicy(t Trace, p policy.Policy, s Settings) (Figures, error) {
 	if err := errors.Join(t.Check(), s.check()); err != nil {
 		return Figures{}, err
 	}
-	m := &move{Settings: s, policy: p, guest: newMemory(t), table: pages.New[content](p, int(t.Pages), s.HeldPages),
-		wire: &wire{bytesPerS: s.Link.bytesPerS(), compress: p.Traits().Compress}}
+	m := &move{
+		Settings: s,
+		policy:   p,
+		guest:    newMemory(t),
+		table:    pages.New[content](p, int(t.Pages), s.HeldPages),
+		wire:     &wire{bytesPerS: s.Link.bytesPerS(), compress: p.Traits().Compress},
+	}
 	if p.Traits().ReadAhead {
 		m.table.ReadAhead()
-		m.spots, _ = pages.FindHotspots(int(t.Pages), func(page int) (content, error) { return m.guest.content[page], nil })
+		m.spots, _ = pages.FindHotspots(int(t.Pages), func(page int) (content, error) {
+			return m.guest.content[page], nil
+		})
 	}
-	m.look()
+	m.scan()
 	for m.out.Outcome == "" {
 		m.step()
 	}
 	m.out.LinkBytes, m.out.Passes, m.out.Total = m.wire.sent, m.table.Pass()-1, m.now
 	if m.table.Stopped() {
-		m.out.Passes++ // the last look
+		m.out.Passes++ // count the final scan
 	}
 	return m.out, nil
 }
@@ -63,28 +70,30 @@ func RunPolicy(t Trace, p policy.Policy, s Settings) (Figures, error) {
 func (s Settings) check() error {
 	switch {
 	case s.Link.ReservePercent < 0 || s.Link.ReservePercent > 99 || s.Link.bytesPerS() < 1000 || s.Link.BitsPerS > 1e12:
-		return fmt.Errorf("replay: a link of %d bits/s with a reserve of %d %%: want 8 kbit/s to 1 Tbit/s, and 0 to 99 %%", s.Link.BitsPerS, s.Link.ReservePercent)
+		return fmt.Errorf("replay: a link of %d bits/s with a reserve of %d %%: "+
+			"want 8 kbit/s to 1 Tbit/s, and 0 to 99 %%", s.Link.BitsPerS, s.Link.ReservePercent)
 	case s.Margin < 0 || s.ResumeLatency < 0 || s.Budget <= s.Margin+s.ResumeLatency:
-		return fmt.Errorf("replay: the budget, %v, must be more than the margin, %v, and the resume latency, %v", s.Budget, s.Margin, s.ResumeLatency)
+		return fmt.Errorf("replay: the budget, %v, must be more than the margin, %v, and the resume latency, %v",
+			s.Budget, s.Margin, s.ResumeLatency)
 	case s.PassInterval < time.Millisecond || s.ReadPage < 0 || s.QueuePages < 1 || s.HeldPages < 0 || s.Timeout <= 0:
-		return errors.New("replay: a pass interval of 1 ms, a queue of one page and a timeout are the least")
+		return errors.New("replay: want a pass interval of at least 1 ms, a queue of at least one page and a timeout")
 	}
 	return nil
 }
 
-// step is one pass, and what is decided after it.
+// step simulates one pass and acts on the policy's decision.
 func (m *move) step() {
 	started := m.now
 	m.read(false)
-	if m.waited { // that was what QEMU had found before the wait
-		m.look()
+	if m.waited { // the pages just read were found before the wait
+		m.scan()
 		m.read(false)
 	}
-	m.found = [2]time.Duration{m.looked, m.found[0]}
-	m.look()
+	m.found = [2]time.Duration{m.scannedAt, m.found[0]}
+	m.scan()
 	if m.out.FirstPass == 0 && m.table.BulkSent() {
 		m.out.FirstPass = m.now
-		m.wire.raw, m.wire.packed = 0, 0 // what comes from now on shrinks otherwise
+		m.wire.raw, m.wire.packed = 0, 0 // later pages compress differently
 	}
 	pass := m.table.Pass()
 	brought := m.table.PassEnd(m.linkState())
@@ -103,8 +112,8 @@ func (m *move) step() {
 	}
 }
 
-// wait until the next pass is due, after one from started to ended; or until the
-// bulk has been sent.
+// wait advances the clock until the next pass is due or every page has been sent once. The previous pass ran from
+// started to ended.
 func (m *move) wait(started, ended time.Duration) {
 	if m.out.FirstPass > 0 {
 		m.now = max(m.now, started+policy.PassInterval(m.PassInterval, ended-started))
@@ -116,8 +125,8 @@ func (m *move) wait(started, ended time.Duration) {
 	m.send()
 }
 
-// allowed: who has a say has said yes. Passes go on meanwhile, unless the answer
-// comes at once.
+// allowed reports whether the daemon's permission to stop has arrived. It waits for a quick answer. Otherwise passes
+// continue until the answer arrives.
 func (m *move) allowed() bool {
 	if m.asked == 0 {
 		m.asked = m.now
@@ -129,20 +138,20 @@ func (m *move) allowed() bool {
 	return m.now >= m.asked+m.Ask
 }
 
-// look is QEMU's look at its bitmap, for the pass to come.
-func (m *move) look() {
+// scan models QEMU's scan of its dirty bitmap for the next pass.
+func (m *move) scan() {
 	m.guest.runTo(m.now)
 	m.dirty = m.guest.take(m.dirty)
-	m.looked = m.now
+	m.scannedAt = m.now
 }
 
-// read takes one pass from QEMU.
+// read reads the pages of the last scan from QEMU into the table.
 func (m *move) read(stopped bool) {
 	m.guest.runTo(m.now)
 	for _, page := range m.dirty {
 		m.now += m.ReadPage
 		m.send()
-		for !stopped && m.table.Queued() >= m.QueuePages && !m.looksAhead() {
+		for !stopped && m.table.Queued() >= m.QueuePages && !m.readsAhead() {
 			m.now = max(m.now, m.wire.free)
 			m.send()
 		}
@@ -158,13 +167,13 @@ func (m *move) read(stopped bool) {
 	}
 }
 
-// looksAhead tells whether contents are read when they are sent.
-func (m *move) looksAhead() bool {
+// readsAhead reports whether contents are read when they are sent.
+func (m *move) readsAhead() bool {
 	m.ahead = m.ahead || m.policy.Traits().ReadAhead && !policy.InOrder(m.now, m.table.Seen(), m.table.Pages(), m.now)
 	return m.ahead
 }
 
-// send lets the link catch up with now.
+// send writes batches until the link's clock reaches now or no page is waiting.
 func (m *move) send() {
 	for m.table.Waits() && m.wire.free <= m.now {
 		if b := m.fill(); b.pages > 0 {
@@ -196,9 +205,14 @@ func (m *move) fill() (b batch) {
 	return b
 }
 
-// linkState is what the pages' table is told at the end of a pass.
+// linkState returns the LinkState for the page table at the end of a pass.
 func (m *move) linkState() policy.LinkState {
-	return policy.LinkState{Now: m.now, Ratio: m.wire.ratio(), LinkBytesPerS: m.wire.rate(m.now), Interval: policy.PassInterval(m.PassInterval, 0)}
+	return policy.LinkState{
+		Now:           m.now,
+		Ratio:         m.wire.ratio(),
+		LinkBytesPerS: m.wire.rate(m.now),
+		Interval:      policy.PassInterval(m.PassInterval, 0),
+	}
 }
 
 func (m *move) situation(pass uint32, b policy.PassStats) policy.Situation {
@@ -208,19 +222,20 @@ func (m *move) situation(pass uint32, b policy.PassStats) policy.Situation {
 		Now: m.now, Pass: pass, AllSentOnce: m.table.BulkSent(), FirstPass: m.out.FirstPass,
 		PendingBytes: int64(m.table.Pending()) * PageSize, ArrivedBytes: int64(b.Arrived) * PageSize,
 		Dirtying:      m.found[0] - m.found[1],
-		FreshBytes:    b.LastLook(m.found[0]-m.found[1], m.now+policy.StopAllowance-m.found[0]) * PageSize,
+		FreshBytes:    b.FinalScan(m.found[0]-m.found[1], m.now+policy.StopAllowance-m.found[0]) * PageSize,
 		InFlightBytes: m.wire.inFlight(m.now), Ratio: m.table.Ratio(b.Fresh), LinkBytesPerS: m.wire.rate(m.now),
-		Fixed: m.FixedEstimate + 2*m.Link.RTT, Regions: pages.Regions(m.table.Waiting()), Budget: m.Budget, Margin: m.Margin, ResumeLatency: m.ResumeLatency,
+		Fixed: m.FixedEstimate + 2*m.Link.RTT, Regions: pages.Regions(m.table.Waiting()),
+		Budget: m.Budget, Margin: m.Margin, ResumeLatency: m.ResumeLatency,
 	}
 }
 
-// switchover stops the guest, sends all there is, and commits or rolls back.
+// switchover stops the guest, sends all remaining data, and commits or rolls back.
 func (m *move) switchover() {
 	t0 := m.now
-	m.table.LetGo()
+	m.table.ReleaseAll()
 	m.idleUntilNow()
 	m.now += m.Costs.StopToRAMEnd
-	m.read(true) // what it had found before
+	m.read(true) // the pages that QEMU found before the stop
 	m.dirty = m.guest.take(m.dirty)
 	m.read(true)
 	for m.table.Queued() > 0 {
@@ -233,7 +248,7 @@ func (m *move) switchover() {
 	}
 	m.idleUntilNow()
 	m.wire.put(frameBytes + tail)
-	ready := m.wire.free + m.Costs.Load + m.Link.RTT // to the last byte's arrival, and READY's
+	ready := m.wire.free + m.Costs.Load + m.Link.RTT // half a round trip for the last byte, and half for READY
 	if deadline := t0 + m.Budget - m.Margin - m.ResumeLatency; ready > deadline {
 		m.now = deadline + m.Costs.Resume
 		m.out.Outcome, m.out.Reason, m.out.Pause = RolledBack, "the deadline passed", m.now-t0
@@ -243,5 +258,5 @@ func (m *move) switchover() {
 	m.out.Outcome, m.out.Pause = Moved, m.now-t0
 }
 
-// idleUntilNow: a link without work does not work in the past.
+// idleUntilNow advances an idle link's clock to now, so that it cannot use time that has already passed.
 func (m *move) idleUntilNow() { m.wire.free = max(m.wire.free, m.now) }

@@ -10,54 +10,53 @@ import (
 type Link struct {
 	BitsPerS       int64
 	RTT            time.Duration
-	ReservePercent int64 // left to the service
+	ReservePercent int64 // share of the capacity that is reserved for other traffic
 }
 
-// Costs of a switchover beside the guest's pages. The defaults are what QEMU 10
-// was measured to take.
+// Costs are the costs of a switchover apart from the guest's pages. The defaults were measured with QEMU 10.
 type Costs struct {
-	StopToRAMEnd time.Duration // before the last look's pages can be read
-	Load         time.Duration // tail read, loaded and started
-	Resume       time.Duration // of the source, in a roll-back
+	StopToRAMEnd time.Duration // until the pages of the final scan can be read
+	Load         time.Duration // to read and load the device state and start the guest
+	Resume       time.Duration // to resume the guest at the source in a rollback
 	TailBytes    int64         // device state
 	TailPacked   int64         // the same, compressed
 }
 
-// Settings of a replay; their meaning is that of the gateway's.
+// Settings configures a replay. The fields correspond to the gateway's settings.
 type Settings struct {
 	Link           Link
 	Costs          Costs
 	Budget, Margin time.Duration
-	ResumeLatency  time.Duration // of the guest, kept of the budget
-	FixedEstimate  time.Duration // what the gateway assumes a switchover to cost without pages and round trips
-	Ask            time.Duration // that others take who have a say
+	ResumeLatency  time.Duration // reserved from the budget for the time until the guest's first frame
+	FixedEstimate  time.Duration // the gateway's estimate of the downtime without pages and round trips
+	Ask            time.Duration // time until the daemon allows the stop
 	PassInterval   time.Duration
 	ReadPage       time.Duration // to read one page from QEMU
-	QueuePages     int           // beyond it the reader waits
-	HeldPages      int           // that a policy may hold
+	QueuePages     int           // queue length at which the reader blocks
+	HeldPages      int           // maximum number of pages that a policy may hold
 	Timeout        time.Duration
 }
 
-// Defaults are those of the gateway, with a link of 1 Gbit/s, a margin of 50 ms, and
-// no resume latency.
+// Defaults returns the gateway's default settings, with a link of 1 Gbit/s, a margin of 50 ms and no resume latency.
 func Defaults() Settings {
 	return Settings{
 		Link: Link{BitsPerS: 1_000_000_000, RTT: 200 * time.Microsecond, ReservePercent: 5},
 		Costs: Costs{StopToRAMEnd: 3 * time.Millisecond, Load: 8 * time.Millisecond, Resume: 2 * time.Millisecond,
 			TailBytes: 171_000, TailPacked: 7500},
-		Budget: 300 * time.Millisecond, Margin: 50 * time.Millisecond, FixedEstimate: 25 * time.Millisecond, Ask: 5 * time.Millisecond,
+		Budget: 300 * time.Millisecond, Margin: 50 * time.Millisecond,
+		FixedEstimate: 25 * time.Millisecond, Ask: 5 * time.Millisecond,
 		PassInterval: 200 * time.Millisecond, ReadPage: 5 * time.Microsecond,
 		QueuePages: pages.QueuePages, HeldPages: 512 << 20 / PageSize, Timeout: 600 * time.Second,
 	}
 }
 
-// bytesPerS of the link that a move may use.
+// bytesPerS returns the rate that a move may use on the link.
 func (l Link) bytesPerS() int64 { return l.BitsPerS / 8 * (100 - l.ReservePercent) / 100 }
 
-// Outcome of a replayed move.
+// Outcome describes how a replayed move ended.
 type Outcome string
 
-// Outcomes: the gateway's, as far as a model has them.
+// The outcomes of a replayed move. They correspond to the gateway's outcomes that the model can produce.
 const (
 	Moved      Outcome = "moved"
 	RolledBack Outcome = "rolled-back"
@@ -65,14 +64,14 @@ const (
 	TimedOut   Outcome = "timed-out" // neither stopped nor refused in time
 )
 
-// Figures of a replayed move.
+// Figures holds the results of a replayed move.
 type Figures struct {
 	Outcome   Outcome
 	Reason    string
 	LinkBytes int64 // on the link, frames included
 	Passes    uint32
-	FirstPass time.Duration // until the bulk had been read
-	Total     time.Duration // until the guest's place was decided
-	Pause     time.Duration // STOP to running, here or there; 0: never stopped
-	Estimate  time.Duration // of the last decision
+	FirstPass time.Duration // until every page had been read once
+	Total     time.Duration // until the outcome was decided
+	Pause     time.Duration // from STOP until the guest runs on either host; 0 if never stopped
+	Estimate  time.Duration // estimated downtime in the last decision
 }

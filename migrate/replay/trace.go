@@ -7,14 +7,13 @@ import (
 	"bumpless/migrate/pages"
 )
 
-// PageSize in bytes.
+// PageSize is the size of a page in bytes.
 const PageSize = pages.Size
 
-// Class is what is known of a page's content.
+// Class describes a page's content: zero, unchanged, or its compressed size.
 type Class uint8
 
-// Classes. Packed says in sixteenths of a page, rounded up, how long the content
-// is when it is compressed.
+// The classes. Those from packed upwards give the compressed size in sixteenths of a page, rounded up.
 const (
 	Zero      Class = 0
 	Unchanged Class = 1 // written, but equal to what it was
@@ -22,13 +21,13 @@ const (
 	maxClass  Class = packed + pages.Sixteenths - 1
 )
 
-// Packed is the class of a content that compresses to n bytes.
+// Packed returns the class of a content that compresses to n bytes.
 func Packed(n int) Class {
 	s := (n + PageSize/pages.Sixteenths - 1) / (PageSize / pages.Sixteenths)
 	return packed + Class(min(max(s, 1), pages.Sixteenths)-1)
 }
 
-// Bytes of the content when it is compressed; 0 for Zero and Unchanged.
+// Bytes returns the compressed size of a content of this class, or 0 for Zero and Unchanged.
 func (c Class) Bytes() int64 {
 	if c < packed {
 		return 0
@@ -36,21 +35,20 @@ func (c Class) Bytes() int64 {
 	return int64(c-packed+1) * PageSize / pages.Sixteenths
 }
 
-// Span is a number of pages in a row of one class.
+// Span is a run of consecutive pages of the same class.
 type Span struct {
-	First uint32 // page
+	First uint32 // number of the first page
 	Count uint32
 	Class Class
 }
 
-// Pass is what the guest dirtied between the pass before and At, in the order
-// of pages.
+// Pass lists the pages that the guest dirtied between the previous pass and At, sorted by page number.
 type Pass struct {
-	At    time.Duration // since the bulk began; whole microseconds
+	At    time.Duration // since the start of the first pass, in whole microseconds
 	Spans []Span
 }
 
-// Bytes of the pages that were dirtied, whatever they hold.
+// Bytes returns the uncompressed size of all pages in the pass.
 func (p Pass) Bytes() (sum int64) {
 	for _, s := range p.Spans {
 		sum += int64(s.Count) * PageSize
@@ -58,22 +56,22 @@ func (p Pass) Bytes() (sum int64) {
 	return sum
 }
 
-// Trace of a guest. The first pass is the bulk: all pages that are not zero.
+// Trace is a record of a guest's memory writes. Its first pass (the bulk) lists all non-zero pages.
 type Trace struct {
-	Pages  uint32 // of the guest, all blocks in a row
+	Pages  uint32 // total number of pages in all RAM blocks
 	Passes []Pass
 }
 
-// Bounds of a trace: a guest of 64 GiB, an hour at ten passes a second.
+// Limits of a trace. They allow a guest of 64 GiB and an hour at ten passes per second.
 const (
 	MaxPages  = 1 << 24
 	MaxPasses = 36_000
 	maxPassAt = 24 * time.Hour
-	// minLength of a trace that has more than its bulk, since it begins again.
+	// minLength is the minimum duration of a trace with more than one pass. It is needed because the trace repeats.
 	minLength = 100 * time.Millisecond
 )
 
-// Check says what is wrong with a trace, by pass and span.
+// Check validates the trace. The error names the invalid pass and span.
 func (t Trace) Check() error {
 	if t.Pages == 0 || t.Pages > MaxPages {
 		return fmt.Errorf("trace: %d pages, want 1 to %d", t.Pages, MaxPages)
@@ -106,7 +104,8 @@ func (p Pass) check(pages uint32) error {
 		case uint64(r.First) < next:
 			return fmt.Errorf("span %d begins at page %d: want %d or more", i, r.First, next)
 		case uint64(r.First)+uint64(r.Count) > uint64(pages):
-			return fmt.Errorf("span %d: pages %d to %d: the guest has %d", i, r.First, uint64(r.First)+uint64(r.Count)-1, pages)
+			return fmt.Errorf("span %d: pages %d to %d: the guest has %d",
+				i, r.First, uint64(r.First)+uint64(r.Count)-1, pages)
 		case r.Class > maxClass:
 			return fmt.Errorf("span %d has the unknown class %d", i, r.Class)
 		}
@@ -115,8 +114,7 @@ func (p Pass) check(pages uint32) error {
 	return nil
 }
 
-// Add notes page, in the order of pages, and joins it to the span before it where
-// it can.
+// Add appends a page to the pass, extending the last span if possible. Pages must be added by ascending number.
 func (p *Pass) Add(page uint32, c Class) {
 	if n := len(p.Spans); n > 0 {
 		if r := &p.Spans[n-1]; r.Class == c && r.First+r.Count == page {

@@ -6,29 +6,28 @@ import (
 	"bumpless/migrate/pages"
 )
 
-// What the link's format adds: to each batch a frame's head and a TLS record,
-// to each page its head.
+// Overhead of the link's format, in bytes: a frame header and a TLS record for each batch, and a header for each page.
 const (
 	frameBytes = 64
 	headBytes  = 10
 )
 
-// wire is the link: one batch at a time.
+// wire models the link, which sends one batch at a time.
 type wire struct {
 	bytesPerS int64
 	compress  bool
-	free      time.Duration // when the batch that is being written is through
+	free      time.Duration // when the current batch has been sent
 	sent      int64         // bytes
-	raw       int64         // content that sent stands for, frames of zeros not counted
-	packed    int64         // what was written of it
+	raw       int64         // uncompressed bytes of the non-zero pages that were sent
+	packed    int64         // bytes that were written for those pages
 }
 
-// batch to write: contents, and pages of zeros that go with them.
+// batch is a group of pages, both zero and non-zero, that are written together.
 type batch struct {
 	pages  int
-	at     []int // of each content
-	packed int64 // what they are compressed to
-	share  uint8 // that each took on the link, in sixteenths of a page: known when it has been written
+	at     []int // numbers of the non-zero pages
+	packed int64 // their total compressed size
+	share  uint8 // mean size per page on the link, in sixteenths of a page; set by write
 }
 
 func (b *batch) add(out pages.Out, c content) {
@@ -64,7 +63,7 @@ func (w *wire) takes(bytes int64) time.Duration {
 	return time.Duration(bytes * int64(time.Second) / w.bytesPerS)
 }
 
-// ratio of what was written to the content it stood for.
+// ratio returns the bytes written divided by the uncompressed bytes that they represent.
 func (w *wire) ratio() float64 {
 	if w.raw == 0 {
 		return 1
@@ -72,7 +71,7 @@ func (w *wire) ratio() float64 {
 	return float64(w.packed) / float64(w.raw)
 }
 
-// rate as it would be measured: known after 100 ms.
+// rate returns the link's rate in bytes per second as the gateway would measure it, which is 0 for the first 100 ms.
 func (w *wire) rate(now time.Duration) float64 {
 	if now < 100*time.Millisecond {
 		return 0
@@ -80,7 +79,7 @@ func (w *wire) rate(now time.Duration) float64 {
 	return float64(w.bytesPerS)
 }
 
-// inFlight is what is left of the batch that is being written, in bytes.
+// inFlight returns the bytes of the current batch that have not been sent yet.
 func (w *wire) inFlight(now time.Duration) int64 {
 	return max(0, int64(w.free-now)) * w.bytesPerS / int64(time.Second)
 }

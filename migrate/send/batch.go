@@ -9,28 +9,28 @@ import (
 	"bumpless/migrate/pages"
 )
 
-// A batch may be of short pages alone, and a receiver takes no more of them.
+// Check at compile time that a receiver accepts a batch that consists only of deltas and references.
 const _ = uint(link.MaxShortPages - pages.BatchPages)
 
-// batch of pages on their way to the link.
+// batch is a group of pages that are compressed and written to the link together.
 type batch struct {
 	pages        []link.Page
-	at           []int          // of each content that was taken, its page in the table
-	contents     []leaving      // of the pages from shortened on
-	unread       []unread       // those that are to be read
-	shortened    int            // pages that slots have seen
-	long         int            // of them, with their whole content
-	room         int            // for so many of those
-	spare        []*memory.Page // that are not needed once it is written
-	behind       bool           // the link had not sent the one before it
-	body, packed int            // bytes of it, and those that were written for them; 0: not known
+	at           []int          // table index of each non-zero page
+	contents     []leaving      // contents of the pages that have not been shortened yet
+	unread       []unread       // contents that must still be read from guest memory
+	shortened    int            // number of pages that rememberAndShorten has processed
+	long         int            // number of those pages that are sent in full
+	room         int            // maximum number of pages that are sent in full
+	spare        []*memory.Page // buffers to free once the batch is written
+	behind       bool           // the link was still sending the previous batch
+	body, packed int            // size in bytes before and after compression; 0 if unknown
 }
 
-// leaving is a content that leaves the table with a batch.
+// leaving is a page content that has been moved from the table into a batch.
 type leaving struct {
 	*memory.Page
 	hash digest.ContentHash
-	bare bool // if it is sent for the first time it need not be kept
+	bare bool // on the page's first transfer, cache only the hash
 }
 
 func (b *batch) reset() {
@@ -43,8 +43,8 @@ func (b *batch) add(p link.Page, at int, c leaving) {
 	b.pages, b.at, b.contents = append(b.pages, p), append(b.at, at), append(b.contents, c)
 }
 
-// shares of a page that the contents took on the link, in sixteenths: of what was
-// written, each has the part that it has of the body.
+// shares calls learn with each non-zero page's size on the link, in sixteenths of a page. It divides the compressed
+// size among the pages in proportion to their parts of the body.
 func (b *batch) shares(learn func(at int, share uint8)) {
 	if b.body == 0 {
 		return
@@ -60,13 +60,14 @@ func (b *batch) shares(learn func(at int, share uint8)) {
 	}
 }
 
-// addZero adds a page of zeros to the run that it continues, if the destination
-// knows of runs. Most of a guest's memory is in long ones.
+// addZero adds a zero page to the batch. It extends the preceding run of zero pages if the destination supports runs.
+// Most of a guest's memory consists of long runs.
 func (b *batch) addZero(p link.Page, last link.Kind) {
 	if n := len(b.pages); n > 0 && last >= link.Zeros {
 		run := &b.pages[n-1]
 		zero := run.Kind == link.Zero || run.Kind == link.Zeros
-		if zero && run.Block == p.Block && run.Version == p.Version && run.More < math.MaxUint16 && run.Index+uint32(run.More)+1 == p.Index {
+		if zero && run.Block == p.Block && run.Version == p.Version &&
+			run.More < math.MaxUint16 && run.Index+uint32(run.More)+1 == p.Index {
 			run.Kind, run.More = link.Zeros, run.More+1
 			return
 		}

@@ -6,44 +6,40 @@ import (
 	"bumpless/migrate/memory"
 )
 
-// contentCache has the contents that one connection has carried and that both its
-// ends keep, in numbered slots, so that what a page has become can be said as a difference.
+// contentCache holds the page contents that one connection has carried. Both ends keep them in numbered slots, so that
+// a changed page can be sent as a delta.
 //
-// Both ends do the same to their slots in the order of the connection, which
-// TCP and TLS keep. So a delta finds in its slot exactly the content it was made
-// from, whatever other connections carry meanwhile, and leads to the whole
-// content of its version: the newest version wins as before, the tag is computed
-// of that content, and the digest stays a proof of what QEMU was handed. Slots
-// are filled and evicted by the source alone. A fault here, in whatever end,
-// makes another content, another digest, and so a roll-back.
+// Both ends update their slots in the same sequence, which TCP and TLS preserve. A delta therefore always finds its
+// base content in its slot, whatever the other connections carry, and yields the full content of its version. The
+// destination computes the tag from that content, so the digest still proves what QEMU received. Only the source fills
+// and evicts slots. A cache bug at either end produces a different content, a different digest and thus a rollback.
 //
-// Of a page that is sent once over a fast link the source keeps the hash alone, the
-// destination the content: it can be shared as below, and no delta is made from it.
+// For a page that is sent once over a fast link, the source keeps only the hash and the destination keeps the content.
+// Such a slot can serve as a reference, but not as the base of a delta.
 //
-// What a slot holds also stands for any other page with the same content: a page
-// goes as nothing but the slot's number then. It gets no slot of its own by that,
-// and what becomes of the slot later does not matter to it: whatever it is
-// written to next goes whole, or as a delta against the slot that it has.
+// Any page whose content equals a slot's content is sent as a reference, which is just the slot's number. That page
+// gets no slot of its own, so later changes to the slot do not affect it. Its next content is sent in full, or as a
+// delta against its own slot if it has one.
 type contentCache struct {
 	limit    int
-	same     bool // the other end knows link.Same
+	same     bool // the destination supports link.Same
 	kept     slotList
-	at       map[uint64]uint32 // slot of a page
-	holding  map[uint64]uint32 // slot that holds a content, by the first word of its hash; of two contents the later one
+	at       map[uint64]uint32 // slot of each page, by slotKey
+	holding  map[uint64]uint32 // slot of each content, by the first word of its hash; the later content wins
 	hand     int
 	scratch  []byte // the batch's deltas
-	measured []byte // the last delta that was made to see how long it is
+	measured []byte // buffer for the deltas that measure computes
 }
 
-// slot is a content that was carried.
+// slot is a cached page content.
 type slot struct {
-	content *memory.Page       // nil: it is not kept here, and known by its hash alone
-	hash    digest.ContentHash // of the content
-	owner   uint64             // the page that it was carried for
-	used    bool               // since the hand last came by
+	content *memory.Page       // nil if only the hash is cached
+	hash    digest.ContentHash // hash of the content
+	owner   uint64             // slotKey of the page that the slot belongs to
+	used    bool               // used since the clock hand last passed; see place
 }
 
-// slotList has its slots in chunks: one that grows is not copied.
+// slotList is a list of slots. It is stored in chunks, so that growing it does not copy the slots.
 type slotList struct {
 	chunks []*[slotChunk]slot
 	n      int
@@ -65,9 +61,8 @@ func newContentCache(limit int, same bool) *contentCache {
 	return &contentCache{limit: limit, same: same, at: map[uint64]uint32{}, holding: map[uint64]uint32{}}
 }
 
-// rememberAndShorten makes the pages short that were added to a batch: to what a
-// slot holds already, or to deltas of the content that is kept of them. It keeps
-// the new contents. What is not needed any more becomes spare.
+// rememberAndShorten replaces the pages newly added to a batch by references or deltas where possible, and caches their
+// new contents. It adds the buffers that are no longer needed to b.spare.
 func (s *contentCache) rememberAndShorten(b *batch) {
 	if b.shortened == 0 {
 		s.scratch = s.scratch[:0]
@@ -89,13 +84,11 @@ func (s *contentCache) rememberAndShorten(b *batch) {
 	b.contents, b.shortened = b.contents[:0], len(b.pages)
 }
 
-// page takes the content of a page, and returns one that is not needed once the batch
-// is written; nil is none. A bare content that is sent for the first time is known by
-// its hash from then on.
+// page shortens one page and caches its content. It returns a buffer that can be freed once the batch is written, or
+// nil. If c.bare is set and the page is sent for the first time, only its hash is cached.
 //
-// Most pages of a guest are sent once. To keep their contents took a sixth of a
-// source's CPU time, which is what a fast link waits for; a page that is sent again
-// over such a link goes whole that time, and as deltas from then on.
+// Most pages of a guest are sent only once. Caching their contents took a sixth of the source's CPU time, which is the
+// bottleneck on a fast link. On such a link, a page's second transfer is therefore in full, and later ones are deltas.
 func (s *contentCache) page(p *link.Page, c leaving) (spare *memory.Page) {
 	if s.limit == 0 {
 		p.Kind = link.Whole
@@ -134,30 +127,30 @@ func (s *contentCache) page(p *link.Page, c leaving) (spare *memory.Page) {
 	return spare
 }
 
-// slotKey names a page in slots.
+// slotKey returns the key that identifies a page in the cache.
 func slotKey(block uint8, index uint32) uint64 { return uint64(block)<<32 | uint64(index) }
 
-// slotOf a page.
+// slotOf returns the slot that belongs to the page with the given key.
 func (s *contentCache) slotOf(key uint64) (at int, known bool) {
 	n, known := s.at[key]
 	return int(n), known
 }
 
-// holds finds the slot that holds the content with a hash.
+// holds returns the slot that holds the content with the given hash.
 func (s *contentCache) holds(hash digest.ContentHash) (at int, ok bool) {
 	n, ok := s.holding[hash[0]]
 	return int(n), ok && s.kept.at(int(n)).hash == hash
 }
 
-// forget what a slot holds.
+// forget removes a slot's content from the index by hash.
 func (s *contentCache) forget(at int) {
 	if other, ok := s.holds(s.kept.at(at).hash); ok && other == at {
 		delete(s.holding, s.kept.at(at).hash[0])
 	}
 }
 
-// place returns a slot for a page that has none. A page that was sent again since
-// the hand came by last stays, and so does what stood for another one.
+// place returns a slot for a page that has none. If the cache is full, it evicts a slot with the clock algorithm, which
+// spares the slots that were updated or referenced since the hand last passed them.
 func (s *contentCache) place() int {
 	if s.kept.n < s.limit {
 		return s.kept.add()

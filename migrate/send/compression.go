@@ -7,36 +7,36 @@ import (
 	"bumpless/migrate/link"
 )
 
-// levelController chooses the compression level of a move from what is slow: one level better
-// while batches wait for the link; one level faster when they have waited for the compressor
-// for long, and only if that raises the rate, since bytes are dear, and a small guest is soon
-// sent. Only windows count in which more was waiting to be sent: an idle link looks fast. And
-// the link is slow only where a batch finds the kernel still sending the one before: where
-// guests take all of the CPU time, writing takes long, too. At 200 Mbit/s it ends at
-// libzstd 3, at 1 Gbit/s at libzstd 1, at 10 Gbit/s at no compression.
+// levelController adapts a move's compression level to the bottleneck. It compresses harder while batches wait for the
+// link. It tries a faster level only after batches have waited for the compressor for a long time, and keeps that level
+// only if the rate rises, because bandwidth is valuable and a small guest is sent quickly anyway.
+//
+// Only windows in which more pages were waiting count, because an idle link appears fast. The link counts as slow only
+// if a batch finds the kernel still sending the previous batch, because writes also take long when guests use all CPU
+// time. The level settles at libzstd 3 at 200 Mbit/s, at libzstd 1 at 1 Gbit/s, and at no compression at 10 Gbit/s.
 type levelController struct {
-	turn sync.Mutex // one batch at a time: a move takes no more than one core from the guests
+	turn sync.Mutex // compress one batch at a time, so that a move takes at most one core from the guests
 
 	mu     sync.Mutex
 	effort link.Effort
 	window window
 	rate   float64 // content bytes per second with this level, smoothed
-	hasty  float64 // content bytes per second of compressing with link.Hasty, when last seen
+	hasty  float64 // last measured speed of link.Hasty, in content bytes per second
 
-	patience int     // windows that must wait for the compressor before a faster level is tried
-	waited   int     // windows that did
-	trial    int     // windows until a faster level must have shown its worth
-	before   float64 // rate with the level before
+	patience int     // compressor-bound windows needed before a faster level is tried
+	waited   int     // compressor-bound windows so far
+	trial    int     // windows left until the faster level is evaluated
+	before   float64 // rate with the previous level
 }
 
-// window of at least levelWindow bytes of content.
+// window accumulates measurements until it covers at least levelWindow bytes of content.
 type window struct {
 	batches     int
-	behind      int // of them: those that found the link busy with the one before
+	behind      int // batches that found the link still sending the previous batch
 	content     int64
-	packed      int64 // that it was written as
+	packed      int64 // bytes after compression
 	compressing time.Duration
-	busy        time.Duration // of all senders: compressing, waiting for a turn, writing
+	busy        time.Duration // total time that all senders spent compressing, waiting for a turn and writing
 }
 
 func newLevelController() *levelController {
@@ -49,8 +49,10 @@ func (l *levelController) now() link.Effort {
 	return l.effort
 }
 
-// compress also says how long it took, without the wait for its turn.
-func (l *levelController) compress(c *link.Compressor, body []byte) (out []byte, codec link.Codec, took time.Duration) {
+// compress compresses body at the current level. took excludes the time spent waiting for the compressor.
+func (l *levelController) compress(
+	c *link.Compressor, body []byte,
+) (out []byte, codec link.Codec, took time.Duration) {
 	effort := l.now()
 	if effort == link.None {
 		return body, link.Plain, 0
@@ -66,27 +68,25 @@ const (
 	levelWindow   = 1 << 20 // bytes
 	levelPatience = 32      // windows
 	levelTrial    = 8       // windows
-	worthwhile    = 1.1     // times the rate
-	newestWindow  = 0.3     // its weight in the rate
-	// The shares of the time that compression takes. Between them all stays as
-	// it is.
+	worthwhile    = 1.1     // factor by which a faster level must raise the rate
+	newestWindow  = 0.3     // weight of the newest window in the smoothed rate
+	// Thresholds for the fraction of time spent compressing. Between them, the level stays unchanged.
 	compressorIsSlow = 0.85
-	linkIsSlow       = 0.6 // with the next better level
-	// Of the batches that were behind: what is less says that the link waits for us.
-	// It is 0.9 to 1 at 200 Mbit/s, 0.1 at 1 Gbit/s beside a guest that takes a core of
-	// two.
+	linkIsSlow       = 0.6 // predicted for the next stronger level
+	// linkWaits is the fraction of batches finding the link busy below which the link is not the bottleneck. It was
+	// 0.9 to 1 at 200 Mbit/s, and 0.1 at 1 Gbit/s with a guest that used one of two cores.
 	linkWaits = 0.5
-	// link.Thorough takes more than twice the CPU time for 2 % of the bytes.
+	// link.Thorough has a stricter threshold, because it takes more than twice the CPU time to save 2 % of the bytes.
 	linkIsVerySlow = 0.35 // with link.Thorough
-	// And link.Thorough pays on slow links only: per byte of content it takes 3.5 ns
-	// more of a core than link.Usual, and saves the link 0.018 bytes: 0.7 ns at 200
-	// Mbit/s, 0.14 ns at 1 Gbit/s. What does not compress at all looks cheap with any.
+	// thoroughBytesPerS is the link rate below which link.Thorough is worthwhile. Per content byte, it takes 3.5 ns
+	// more CPU time than link.Usual and saves 0.018 bytes, which is 0.7 ns at 200 Mbit/s and 0.14 ns at 1 Gbit/s. The
+	// time thresholds alone do not suffice, because incompressible data is quick at every level.
 	thoroughBytesPerS = 40e6
 )
 
-// sent notes a batch that one of so many senders has written while more was
-// waiting: content bytes as packed bytes, of which the compression took
-// compressing, and all of it busy; behind: the link had not sent the one before.
+// sent records a batch that one of senders connections wrote while more pages were waiting. The batch had content bytes
+// before compression and packed bytes after it. busy is its total time, of which compressing was spent in compression.
+// behind is true if the link was still sending the previous batch.
 func (l *levelController) sent(senders, content, packed int, compressing, busy time.Duration, behind bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,12 +103,13 @@ func (l *levelController) sent(senders, content, packed int, compressing, busy t
 		return
 	}
 	wall := w.busy.Seconds() / float64(senders)
-	l.weigh(float64(w.content)/wall, float64(w.packed)/wall, w.compressing.Seconds()/wall, float64(w.behind)/float64(w.batches))
+	l.weigh(float64(w.content)/wall, float64(w.packed)/wall,
+		w.compressing.Seconds()/wall, float64(w.behind)/float64(w.batches))
 	l.window = window{}
 }
 
-// weigh a window: the rates of content and on the link, the share of the time that
-// compression took, and that of the batches that were behind.
+// weigh adjusts the level after a window. rate and onLink are in bytes per second before and after compression. share
+// is the fraction of time spent compressing, and behind the fraction of batches that found the link busy.
 func (l *levelController) weigh(rate, onLink, share, behind float64) {
 	if l.rate == 0 {
 		l.rate = rate
@@ -118,7 +119,7 @@ func (l *levelController) weigh(rate, onLink, share, behind float64) {
 	case l.effort == link.Hasty && share > 0:
 		l.hasty = rate / share
 	case l.effort == link.None:
-		share = rate / l.hasty // of link.Hasty, if it carried the same
+		share = rate / l.hasty // the share that link.Hasty would take at this rate
 	}
 	switch {
 	case l.trial > 0:

@@ -2,19 +2,19 @@ package send
 
 import "net/netip"
 
-// deadTimeouts of TCP in a row make a LAN a dead one while another LAN answers. On a short path
-// they come 0.2, 0.6, 1.4 and 3.0 s after the first byte that is lost. If there is no other
-// LAN, link.WriteWait is the limit.
+// deadTimeouts is the number of consecutive TCP timeouts after which a LAN counts as dead, provided that another LAN
+// answers. On a short path, they occur 0.2, 0.6, 1.4 and 3.0 s after the first lost byte. Without another LAN, only the
+// link's write timeout applies.
 const deadTimeouts = 4
 
-// path of a connection.
+// path is the peer address and the health of one connection.
 type path struct {
 	to         netip.AddrPort
-	unanswered int // time-outs in a row
+	unanswered int // consecutive TCP timeouts
 }
 
-// DeadLAN is the peer's address in a LAN that does not answer while another one does; invalid if
-// there is none.
+// DeadLAN returns the peer's address on a LAN that does not answer while another LAN does. If there is no such LAN, it
+// returns the zero AddrPort.
 func (s *Sender) DeadLAN() netip.AddrPort { return deadLAN(s.paths()) }
 
 func (s *Sender) paths() (list []path) {
@@ -24,7 +24,7 @@ func (s *Sender) paths() (list []path) {
 	return list
 }
 
-// deadLAN is the address of a path that does not answer while one to another address does.
+// deadLAN returns the address of a path that does not answer while a path to another address does.
 func deadLAN(paths []path) netip.AddrPort {
 	for _, dead := range paths {
 		for _, p := range paths {

@@ -8,15 +8,15 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// probesPerPass of the pages that are held: some 5 us of CPU time each. Where one in
-// eight is whole and the rest next to nothing, their mean is a fifth off or less.
+// probesPerPass is the number of held pages whose delta size is measured in each pass, at about 5 µs of CPU time each.
+// If one page in eight needs a full transfer and the other deltas are tiny, the mean is off by at most a fifth.
 const probesPerPass = 256
 
-// askProbes has the connections measure what a sample of the pages that are held
-// would take: each knows what it has sent of its own. mu is held.
+// askProbes picks a sample of the held pages and assigns each to the connection that caches its previous content, which
+// then measures the delta. The caller must hold mu.
 func (t *Table) askProbes() {
 	if !t.ahead {
-		return // contents are not in the memory file, or are not kept once they are sent
+		return // contents are not in the memory file, or are not cached after sending
 	}
 	for c := range t.probes {
 		t.probes[c] = t.probes[c][:0]
@@ -28,7 +28,7 @@ func (t *Table) askProbes() {
 	})
 }
 
-// takeProbes that a connection is asked for: none any more when the guest is stopped.
+// takeProbes returns and clears the pages that a connection should measure. It returns nil once the guest is stopped.
 func (t *Table) takeProbes(connection int) []int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,8 +40,7 @@ func (t *Table) takeProbes(connection int) []int {
 	return list
 }
 
-// probe measures the pages that a connection is asked for, against what its slots
-// hold of them.
+// probe measures the delta sizes of the connection's sample pages against its cache, and records the result.
 func (t *Table) probe(connection int, s *contentCache) error {
 	list := t.takeProbes(connection)
 	if len(list) == 0 {
@@ -68,8 +67,8 @@ func (t *Table) probe(connection int, s *contentCache) error {
 	return nil
 }
 
-// measure how many bytes a page's new content would take as a delta; all of it where
-// that is no shorter. Not known where no content is kept of it.
+// measure returns the size in bytes of a page's new content as a delta, or the page size if the delta is not shorter.
+// known is false if the page's previous content is not cached.
 func (s *contentCache) measure(block int, index uint64, c *memory.Page) (n int, known bool) {
 	at, known := s.slotOf(slotKey(uint8(block), uint32(index)))
 	if !known || s.kept.at(at).content == nil {

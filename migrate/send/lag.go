@@ -9,28 +9,26 @@ import (
 	"bumpless/migrate/link"
 )
 
-// lag measures how long it takes until a page that is sent now has reached the destination's
-// QEMU. A part of that is in the link's queues. The rest cannot be seen at a socket: a slow
-// destination has acknowledged pages that its QEMU has not taken. A guest that was stopped
-// then would wait for all of them.
+// lag measures how long a page that is sent now takes to reach the destination's QEMU. Part of that time is spent in
+// the link's queues. The rest is invisible at the socket, because a slow destination acknowledges pages before its QEMU
+// reads them. A guest that is stopped at that moment would have to wait for all those pages.
 //
-// Each connection carries a PING behind the pages. The PONG comes when they have been written
-// to QEMU.
+// Each connection sends a PING after its pages. The destination sends the PONG once it has written them to QEMU.
 type lag struct {
 	mu      sync.Mutex
-	waiting []time.Time     // since when a PING is without its PONG; zero: none is
-	last    []time.Duration // from the last PING to its PONG
-	asked   []time.Time     // when the last PING was sent that has its PONG
+	waiting []time.Time     // when the unanswered PING was sent; zero if there is none
+	last    []time.Duration // time from the last answered PING to its PONG
+	asked   []time.Time     // when the last answered PING was sent
 	answers []chan struct{}
 }
 
-// pingInterval from a PONG to the next PING.
+// pingInterval is the time from a PONG to the next PING.
 const pingInterval = 10 * time.Millisecond
 
-// MeasureLag of a destination that answers PING.
+// MeasureLag enables lag measurement. Call it only if the destination answers PING.
 func (s *Sender) MeasureLag() { s.lag = newLag(len(s.conns)) }
 
-// Ping over each connection until stop, after MeasureLag.
+// Ping starts sending PINGs on each connection until stop is closed. It does nothing unless MeasureLag was called.
 func (s *Sender) Ping(stop <-chan struct{}) {
 	if s.lag != nil {
 		for i, o := range s.conns {
@@ -39,26 +37,30 @@ func (s *Sender) Ping(stop <-chan struct{}) {
 	}
 }
 
-// Pong takes in an answer to a PING.
+// Pong processes the body of a PONG frame that was received at the time now.
 func (s *Sender) Pong(body []byte, now time.Time) error { return s.lag.pong(body, now) }
 
-// AnsweredSince tells whether the destination has all that was sent before at, on every
-// connection; true if it does not answer PING.
+// AnsweredSince reports whether the destination has confirmed, on every connection, all data sent before at. It returns
+// true if the destination does not support PING.
 func (s *Sender) AnsweredSince(at time.Time) bool { return s.lag.answeredSince(at) }
 
-// Lag is how long it takes until a page that is sent now has reached the destination's QEMU; 0
-// if the destination does not answer PING.
+// Lag returns how long a page that is sent now takes to reach the destination's QEMU. It returns 0 if the destination
+// does not support PING.
 func (s *Sender) Lag(now time.Time) time.Duration { return s.lag.now(now) }
 
 func newLag(connections int) *lag {
-	l := &lag{waiting: make([]time.Time, connections), last: make([]time.Duration, connections), asked: make([]time.Time, connections)}
+	l := &lag{
+		waiting: make([]time.Time, connections),
+		last:    make([]time.Duration, connections),
+		asked:   make([]time.Time, connections),
+	}
 	for range connections {
 		l.answers = append(l.answers, make(chan struct{}, 1))
 	}
 	return l
 }
 
-// run pings over one connection until stop. The connection's sender reports its errors.
+// run sends PINGs on one connection until stop is closed. It leaves error reporting to the connection's sender.
 func (l *lag) run(connection int, o *outlet, stop <-chan struct{}) {
 	body := binary.BigEndian.AppendUint64(nil, uint64(connection))
 	for {
@@ -81,7 +83,7 @@ func (l *lag) run(connection int, o *outlet, stop <-chan struct{}) {
 	}
 }
 
-// pong takes in an answer.
+// pong records the answer to a connection's pending PING.
 func (l *lag) pong(body []byte, now time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,12 +96,11 @@ func (l *lag) pong(body []byte, now time.Time) error {
 	}
 	l.asked[connection] = l.waiting[connection]
 	l.last[connection], l.waiting[connection] = now.Sub(l.waiting[connection]), time.Time{}
-	l.answers[connection] <- struct{}{} // it has room: one PING at a time
+	l.answers[connection] <- struct{}{} // never blocks, because only one PING is pending at a time
 	return nil
 }
 
-// answeredSince tells whether every connection has had a PONG to what was sent
-// after at.
+// answeredSince reports whether every connection has received the PONG for a PING that was sent after at.
 func (l *lag) answeredSince(at time.Time) bool {
 	if l == nil {
 		return true
@@ -114,8 +115,8 @@ func (l *lag) answeredSince(at time.Time) bool {
 	return true
 }
 
-// now is the largest lag of all connections: the last one that was measured, or the time since
-// the last PING if that is longer.
+// now returns the largest lag of all connections. A connection's lag is its last measurement, or the age of its
+// unanswered PING if that is longer.
 func (l *lag) now(at time.Time) (d time.Duration) {
 	if l == nil {
 		return 0

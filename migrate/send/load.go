@@ -5,27 +5,32 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Load is a snapshot for estimates.
+// Load is a snapshot of the table's backlog, used to estimate the downtime.
 type Load struct {
-	// ContentBytes of all pages that are held or queued: a page of zeros, and
-	// one that was dropped while it was queued, count for nothing.
+	// ContentBytes is the size of all held and queued pages, excluding zero pages and pages dropped while queued.
 	ContentBytes int64
-	HeldBytes    int64   // of held pages, whatever they hold
-	Ratio        float64 // that it, and what the last pass brought, is expected to compress to
-	LeavingBytes int64   // of contents that are being written, at most
-	SentSteady   int     // of what the last pass brought: see policy.PassStats
-	Regions      int     // 0 while the bulk is being sent
-	LinkWaits    bool    // for the senders, which are short of CPU time
+	HeldBytes    int64   // size of the held pages, including zero pages
+	Ratio        float64 // expected compression ratio of the pending and fresh pages
+	LeavingBytes int64   // upper bound on the contents that are being written
+	SentSteady   int     // see policy.PassStats
+	Regions      int     // contiguous runs of waiting pages; 0 during the first transfer
+	LinkWaits    bool    // the senders are CPU-bound and the link waits for them
 }
 
-// QueuedBytes of contents that wait for the link, and are not held.
+// QueuedBytes returns the size of the contents that wait for the link and are not held back.
 func (l Load) QueuedBytes() int64 { return max(0, l.ContentBytes-l.HeldBytes) }
 
-// Load after a pass that brought fresh pages.
+// Load returns the current backlog. fresh is the number of fresh pages in the last pass (policy.PassStats.Fresh).
 func (t *Table) Load(fresh int) Load {
 	t.mu.Lock()
-	l := Load{ContentBytes: int64(t.pages.Pending()) * stream.PageSize, HeldBytes: int64(t.pages.Held()) * stream.PageSize, LeavingBytes: int64(t.leaving) * stream.PageSize,
-		Ratio: t.pages.Ratio(fresh), SentSteady: t.pages.SentSteady(), LinkWaits: t.linkWaits()}
+	l := Load{
+		ContentBytes: int64(t.pages.Pending()) * stream.PageSize,
+		HeldBytes:    int64(t.pages.Held()) * stream.PageSize,
+		LeavingBytes: int64(t.leaving) * stream.PageSize,
+		Ratio:        t.pages.Ratio(fresh),
+		SentSteady:   t.pages.SentSteady(),
+		LinkWaits:    t.linkWaits(),
+	}
 	waiting := t.pages.Waiting()
 	t.mu.Unlock()
 	l.Regions = pages.Regions(waiting)

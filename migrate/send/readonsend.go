@@ -5,20 +5,18 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// unread is a content of a batch that is not kept, but read when it is sent.
+// unread identifies a page in a batch whose content must be read from guest memory before the batch is sent.
 type unread struct {
-	page    int // its place among the batch's pages
-	content int // and among its contents
+	page    int // index in batch.pages
+	content int // index in batch.contents
 	at      int // the page's number in the table
 }
 
-// readOnSend reads those contents of a batch, as they are now, and takes note of what
-// is being sent.
+// readOnSend reads the batch's unread pages from guest memory and records the tags of the contents that are sent.
 //
-// The guest runs meanwhile, and a page may be torn. What it writes behind QEMU's
-// look at a page makes that come again: what is sent of it last, in its highest
-// version, was read behind the last write, and is what QEMU's stream brought of it
-// last. The digest is of the latter.
+// The guest is running, so a page may be torn. That is safe, because any write after QEMU's scan makes the page arrive
+// again. The highest version of a page is therefore read after the last write, and equals the content that QEMU's
+// stream delivered last. The digest covers the stream's contents.
 func (t *Table) readOnSend(b *batch) error {
 	if len(b.unread) == 0 {
 		return nil
@@ -61,13 +59,13 @@ func (t *Table) noteSent(b *batch, tags []digest.Tag) {
 	b.unread = b.unread[:0]
 }
 
-// follows tells whether one page lies behind the other.
+// follows reports whether the page other directly follows the page one in guest memory.
 func (b *batch) follows(one, other unread) bool {
 	p, q := b.pages[one.page], b.pages[other.page]
 	return p.Block == q.Block && p.Index+1 == q.Index
 }
 
-// readRun reads pages that lie behind one another.
+// readRun reads a run of consecutive pages from guest memory.
 func (t *Table) readRun(b *batch, run []unread) error {
 	buffers := make([][]byte, len(run))
 	for i, u := range run {
@@ -76,7 +74,7 @@ func (t *Table) readRun(b *batch, run []unread) error {
 	return t.memory.ReadPages(uint64(b.pages[run[0].page].Index)*stream.PageSize, buffers)
 }
 
-// ReadBytes of contents that were not kept.
+// ReadBytes returns the number of bytes that were read directly from guest memory.
 func (t *Table) ReadBytes() int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

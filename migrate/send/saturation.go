@@ -2,23 +2,23 @@ package send
 
 import "time"
 
-// saturation tells whether the senders wait for the link, from whether a batch finds the
-// kernel still busy with the one before: all of them do at 200 Mbit/s. At 1 Gbit/s,
-// where what they mostly wait for is CPU time, bursts of a tenth of a second do.
+// saturation detects whether the link is the bottleneck, from the fraction of batches that find the kernel still sending
+// the previous batch. At 200 Mbit/s, all batches do. At 1 Gbit/s, where the senders are mostly CPU-bound, they do so
+// only in bursts of a tenth of a second.
 type saturation struct {
-	since time.Time // the begin of the first of the windows in which it was; zero: it is not
-	known bool      // a window is over
+	since time.Time // start of the current run of saturated windows; zero if not saturated
+	known bool      // at least one window has ended
 
-	began           time.Time // of this window
+	began           time.Time // start of the current window
 	batches, behind int
 }
 
 const (
 	saturationWindow = 32  // batches
-	saturationShare  = 0.8 // of them, that are behind
+	saturationShare  = 0.8 // fraction of the batches that must find the link busy
 )
 
-// add a batch that was written at now.
+// add records a batch that was written at the time now. behind is true if it found the link busy.
 func (b *saturation) add(behind bool, now time.Time) {
 	if b.batches == 0 {
 		b.began = now

@@ -1,6 +1,5 @@
-// Package send sends a migrating guest's memory: which page goes next, whole, as a delta of
-// what was sent before or as the same as another one, compressed, over several
-// connections at a time.
+// Package send sends a migrating guest's memory over several connections concurrently. It picks the next pages, encodes
+// each in full, as a delta or as a reference to an equal content, and compresses them in batches.
 package send
 
 import (
@@ -12,21 +11,21 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Sender writes to all connections of a move: one goroutine for each takes
-// batches from the table. Frames of other kinds go over connection 0.
+// Sender writes to all connections of a move. One goroutine per connection takes batches of pages from the table. All
+// other frames go over connection 0.
 type Sender struct {
 	conns []*outlet
 	meter *link.Meter
-	level *levelController // nil: pages go as they are
-	kept  []*contentCache  // of each connection, from start on
+	level *levelController // nil if pages are not compressed
+	kept  []*contentCache  // one for each connection; set by Start
 
-	lag    *lag // nil: the destination does not tell
+	lag    *lag // nil if the destination does not answer PING
 	shrunk shrinkage
 	failed chan error // the first failure
 	wait   sync.WaitGroup
 }
 
-// outlet is one connection; mu keeps frames whole.
+// outlet is the sending side of one connection. mu keeps frames from interleaving.
 type outlet struct {
 	mu   sync.Mutex
 	conn link.Conn
@@ -35,7 +34,7 @@ type outlet struct {
 
 func newOutlet(c link.Conn) *outlet { return &outlet{conn: c, out: link.NewWriter(c)} }
 
-// New Sender over the connections; with compress pages are compressed, and sent as deltas.
+// New returns a Sender for the connections. If compress is true, pages are compressed and may be sent as deltas.
 func New(conns []link.Conn, meter *link.Meter, compress bool) *Sender {
 	s := &Sender{meter: meter, failed: make(chan error, 1)}
 	if compress {
@@ -50,15 +49,15 @@ func New(conns []link.Conn, meter *link.Meter, compress bool) *Sender {
 // Control writes one frame over connection 0.
 func (s *Sender) Control(f link.Frame) error { return s.ControlWithin(f, link.WriteWait) }
 
-// ControlWithin is Control of a frame that is not worth waiting for any longer.
+// ControlWithin is like Control, but with the given write timeout.
 func (s *Sender) ControlWithin(f link.Frame, wait time.Duration) error {
 	return s.conns[0].write(f, wait)
 }
 
-// Connections that there are.
+// Connections returns the number of connections.
 func (s *Sender) Connections() int { return len(s.conns) }
 
-// Failure is where the first failure of a connection is told.
+// Failure returns a channel that receives the first error of any connection.
 func (s *Sender) Failure() <-chan error { return s.failed }
 
 func (o *outlet) write(f link.Frame, wait time.Duration) error {
@@ -70,11 +69,11 @@ func (o *outlet) write(f link.Frame, wait time.Duration) error {
 	return o.out.Write(f)
 }
 
-// Start lets every connection take batches from the table, and keep so many
-// contents; the destination knows the kinds of pages up to last.
+// Start starts one goroutine per connection that sends batches from the table. slots is the size of each connection's
+// delta cache, and last is the highest page kind that the destination supports.
 func (s *Sender) Start(t *Table, slots int, last link.Kind) {
 	if s.level == nil {
-		last = link.Whole // nothing is made shorter: precopy is the baseline
+		last = link.Whole // send only full pages, because precopy serves as the baseline
 	}
 	t.carry(len(s.conns), slots > 0, last)
 	for range s.conns {
@@ -95,7 +94,7 @@ func (s *Sender) Start(t *Table, slots int, last link.Kind) {
 func (s *Sender) fail(err error) {
 	select {
 	case s.failed <- err:
-	default: // the first failure counts
+	default: // only the first error is kept
 	}
 }
 
@@ -143,7 +142,7 @@ func (s *Sender) run(connection int, o *outlet, t *Table) error {
 	}
 }
 
-// collect makes a batch's pages short, and takes more while there is room for it.
+// collect shortens the batch's pages and adds more pages for as long as that frees room.
 func (s *Sender) collect(connection int, t *Table, b *batch) error {
 	for {
 		s.kept[connection].rememberAndShorten(b)
@@ -153,26 +152,26 @@ func (s *Sender) collect(connection int, t *Table, b *batch) error {
 	}
 }
 
-// Barrier marks on every connection that all of a round has been written.
+// Barrier sends a BARRIER frame on every connection to mark that all pages of a round have been written.
 func (s *Sender) Barrier(round uint32) error {
 	for _, o := range s.conns {
-		if err := o.write(link.Frame{Type: link.Barrier, Body: binary.BigEndian.AppendUint32(nil, round)}, link.WriteWait); err != nil {
+		f := link.Frame{Type: link.Barrier, Body: binary.BigEndian.AppendUint32(nil, round)}
+		if err := o.write(f, link.WriteWait); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// shrinkage is the ratio of what was written lately to the content that it
-// stood for: what is sent again goes as deltas, and shrinks more than what was
-// sent first.
+// shrinkage tracks the recent ratio of bytes written to content bytes. Only recent data counts, because pages that are
+// sent again go as deltas and shrink more than in their first transfer.
 type shrinkage struct {
 	mu              sync.Mutex
-	content, packed float64 // bytes; older ones count less and less
+	content, packed float64 // in bytes; older data has exponentially less weight
 	total           int64   // bytes of content since the move began
 }
 
-// shrinkageMemory is how much content counts, in bytes.
+// shrinkageMemory is the amount of content, in bytes, after which the older data's weight is halved.
 const shrinkageMemory = 8 << 20
 
 func (s *shrinkage) add(content, packed int) {
@@ -200,20 +199,20 @@ func (s *shrinkage) ratio() float64 {
 	return s.packed / s.content
 }
 
-// Ratio of what was written lately to the content that it stands for.
+// Ratio returns the recent ratio of bytes written to content bytes.
 func (s *Sender) Ratio() float64 { return s.shrunk.ratio() }
 
-// ForgetRatio of what was sent: what comes from now on is of another kind.
+// ForgetRatio resets Ratio. Call it when the following pages will compress differently from those already sent.
 func (s *Sender) ForgetRatio() { s.shrunk.forget() }
 
-// ContentSent is how many bytes of pages were written, before they were made shorter.
+// ContentSent returns the total size in bytes of the pages sent, before deltas and compression.
 func (s *Sender) ContentSent() int64 {
 	s.shrunk.mu.Lock()
 	defer s.shrunk.mu.Unlock()
 	return s.shrunk.total
 }
 
-// Unsent bytes in the kernel, of all connections.
+// Unsent returns the number of bytes in the kernel's send queues of all connections.
 func (s *Sender) Unsent() (n int64) {
 	for _, o := range s.conns {
 		n += o.conn.Unsent()
@@ -221,8 +220,7 @@ func (s *Sender) Unsent() (n int64) {
 	return n
 }
 
-// Stalled is the peer's address of a connection that has had more time-outs in a
-// row than are allowed; "" when none has.
+// Stalled returns the peer address of a connection with more than allowed consecutive TCP timeouts, or "" if none.
 func (s *Sender) Stalled(allowed int) string {
 	for _, p := range s.paths() {
 		if p.unanswered > allowed {
@@ -232,10 +230,10 @@ func (s *Sender) Stalled(allowed int) string {
 	return ""
 }
 
-// roundTrips that a switchover waits for: DIGEST to READY, COMMIT to RUNNING.
+// roundTrips is the number of round trips in a switchover: DIGEST to READY, and COMMIT to RUNNING.
 const roundTrips = 2
 
-// Waits is what the length of the path adds to every switchover.
+// Waits returns the time that network round trips add to every switchover.
 func (s *Sender) Waits() (d time.Duration) {
 	for _, o := range s.conns[:min(1, len(s.conns))] { // control frames go over connection 0
 		d = roundTrips * o.conn.RoundTrip()
@@ -243,15 +241,14 @@ func (s *Sender) Waits() (d time.Duration) {
 	return d
 }
 
-// Shrink keeps what is written from now on from waiting in the kernel.
+// Shrink reduces the connections' send buffers, so that data written from now on does not queue in the kernel.
 func (s *Sender) Shrink() {
 	for _, o := range s.conns {
-		_ = o.conn.Shrink() // it costs milliseconds, no more
+		_ = o.conn.Shrink() // a failure only adds a few milliseconds of downtime
 	}
 }
 
-// Abort cuts all connections: a writer that is blocked returns at once. TLS is
-// not closed in an orderly way, since that would write.
+// Abort closes all connections immediately, which unblocks any writer. It skips the TLS shutdown, which would write.
 func (s *Sender) Abort() {
 	for _, o := range s.conns {
 		o.conn.Cut()

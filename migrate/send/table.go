@@ -13,48 +13,52 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Table holds all pages of a guest at the source: what package pages says of them,
-// and their contents, for the reader and the senders at the same time.
+// Table holds a guest's pages at the source. It combines their state (package pages) with their contents, and is safe
+// for concurrent use by the reader and the senders.
 type Table struct {
 	mu      sync.Mutex
-	changed sync.Cond // the queue changed, or stopped did
+	changed sync.Cond // signalled when the queue changes or the guest is stopped
 	pages   *pages.Table[digest.Tag]
-	data    []*memory.Page // of each page, the newest that was not sent; nil: zero, or none
+	data    []*memory.Page // each page's newest unsent content; nil if zero or not stored
 	pool    memory.Pool
 	hasher  *digest.Hasher
 	sum     digest.Sum
 	blocks  []stream.Block
 	first   []int // index of each block's first page
 
-	kinds   link.Kind // that the destination knows, up to this one
+	kinds   link.Kind // highest page kind that the destination supports
 	sending int       // batches taken and not yet written
-	leaving int       // contents that those have, at most
+	leaving int       // upper bound on the contents in those batches
 	link    saturation
 	closed  bool
-	dry     bool // the senders had nothing to do since somebody looked last
+	dry     bool // the senders have been idle since the last call of RanDry
 
-	probes [][]int // pages whose next content a connection is to measure, of each: see deltasample.go
+	probes [][]int // for each connection, the pages whose delta it should measure; see deltasample.go
 
-	stored    int // contents that are kept
-	maxStored int // that may be
+	stored    int // number of contents in data
+	maxStored int // limit for stored
 
 	readAhead
-	Hotspots *memory.Hotspots // of the memory file's block, in the first pass; the reader's alone
+	Hotspots *memory.Hotspots // for the memory file's block during the first pass; used only by the reader
 }
 
-// readAhead is the guest's memory file, and whether contents are read there when they are sent.
+// readAhead holds the guest's memory file and whether contents are read from it when they are sent.
 type readAhead struct {
-	memory *memory.File // nil: all contents are kept
+	memory *memory.File // nil if there is none; all contents are then stored in the table
 	began  time.Time
-	ahead  bool  // contents of its block are read when they are sent, and any number of them waits; false: in order, so far
-	read   int64 // bytes of those
+	ahead  bool  // contents of the file's block are read when sent, and the queue is unlimited
+	read   int64 // bytes read from the file
 }
 
-// NewTable makes the table of a guest of which at most maxHeld pages are held, and
-// their contents kept. With its memory, which is its own from now on, any number of
-// pages waits, once that is read ahead.
+// NewTable returns the table for a guest with the given RAM blocks. It holds back and stores at most maxHeld pages. If
+// file is not nil, the table takes ownership of it, and any number of pages may wait once the table reads ahead.
 func NewTable(p policy.Policy, h *digest.Hasher, blocks []stream.Block, maxHeld int, file *memory.File) *Table {
-	t := &Table{hasher: h, blocks: blocks, maxStored: 2 * (maxHeld + maxQueued), readAhead: readAhead{memory: file, began: time.Now()}}
+	t := &Table{
+		hasher:    h,
+		blocks:    blocks,
+		maxStored: 2 * (maxHeld + maxQueued),
+		readAhead: readAhead{memory: file, began: time.Now()},
+	}
 	t.changed.L = &t.mu
 	total := 0
 	for _, b := range blocks {
@@ -68,20 +72,20 @@ func NewTable(p policy.Policy, h *digest.Hasher, blocks []stream.Block, maxHeld 
 	return t
 }
 
-// maxQueued bounds what waits for the senders and is kept for them, in pages. Beyond
-// it the reader waits, and so does the source's QEMU.
+// maxQueued is the maximum number of queued pages with stored contents. At that limit the reader blocks, and so does
+// the source's QEMU.
 const maxQueued = pages.QueuePages
 
-// looksAhead tells whether all contents of the memory file are read when they are sent:
-// from when on that is the better way. Those of pages that are held are in any case.
-func (t *Table) looksAhead() bool {
+// readsAhead reports whether all contents of the memory file are read when they are sent, and switches to that mode
+// once it is the better one. The contents of held pages are always read from the file.
+func (t *Table) readsAhead() bool {
 	if t.memory != nil && !t.ahead {
 		t.ahead = !policy.InOrder(time.Since(t.began), t.pages.Seen(), t.pages.Pages(), t.linkBusy())
 	}
 	return t.ahead
 }
 
-// linkBusy is for how long the link has been what the senders wait for; 0: it is not.
+// linkBusy returns how long the link has been the bottleneck, or 0 if it currently is not.
 func (t *Table) linkBusy() time.Duration {
 	if t.link.since.IsZero() {
 		return 0
@@ -89,10 +93,10 @@ func (t *Table) linkBusy() time.Duration {
 	return time.Since(t.link.since)
 }
 
-// linkWaits for the senders; false as long as nobody knows.
+// linkWaits reports whether the senders rather than the link are the bottleneck. It is false until that is measured.
 func (t *Table) linkWaits() bool { return t.link.known && t.link.since.IsZero() }
 
-// full tells whether a page of the block must wait before it can be taken in.
+// full reports whether Arrive must block before it accepts a page of the given block.
 func (t *Table) full(block int) bool {
 	switch {
 	case t.pages.Stopped() || t.closed:
@@ -100,16 +104,15 @@ func (t *Table) full(block int) bool {
 	case t.ahead && t.memory.Has(block):
 		return false
 	case t.ahead:
-		// Of many pages that are queued contents are not kept; where none is, what
-		// is kept is held, and waits for the pass's end.
+		// Many queued pages have no stored content. If nothing is queued, the stored contents belong to held pages,
+		// which wait for the end of the pass, so blocking would deadlock.
 		return t.stored >= maxQueued && (t.pages.Queued() > 0 || t.sending > 0)
 	}
 	return t.pages.Queued() >= maxQueued
 }
 
-// Arrive takes a page from the source. It blocks while the queue is full,
-// unless the guest is stopped: then QEMU must be read at full speed. What is
-// kept is bounded even then: the error ends the move.
+// Arrive adds a page from the source's stream. It blocks while the queue is full, unless the guest is stopped and QEMU
+// must be read at full speed. It returns an error, which ends the move, if the stored contents exceed their limit.
 func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration) error {
 	at := t.Place(block, offset)
 	tagged := t.hasher.Tag(block, offset/stream.PageSize, data)
@@ -117,7 +120,7 @@ func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for t.full(block) {
-		if t.looksAhead() && t.memory.Has(block) {
+		if t.readsAhead() && t.memory.Has(block) {
 			break
 		}
 		t.changed.Wait()
@@ -126,7 +129,7 @@ func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration)
 	was, kept := t.pages.Arrive(at, tagged, data == nil, written, now)
 	t.sum.Replace(was, tagged)
 	if t.memory.Has(block) && (t.ahead || t.pages.Holds(at)) {
-		t.drop(at) // it is read when it is sent
+		t.drop(at) // the content will be read from the file when the page is sent
 	} else {
 		t.keep(at, data, kept)
 	}
@@ -134,17 +137,18 @@ func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration)
 		t.changed.Broadcast()
 	}
 	if t.stored > t.maxStored {
-		return fmt.Errorf("%d MiB of memory wait to be sent: more than is kept of one guest", t.stored*stream.PageSize>>20)
+		return fmt.Errorf("%d MiB of memory wait to be sent, more than the migration process buffers for one guest",
+			t.stored*stream.PageSize>>20)
 	}
 	return nil
 }
 
-// Place of a page among all of the guest's.
+// Place returns the table index of the page at a byte offset in a block.
 func (t *Table) Place(block int, offset uint64) int {
 	return t.first[block] + int(offset/stream.PageSize)
 }
 
-// Pages that the guest has.
+// Pages returns the guest's total number of pages.
 func (t *Table) Pages() int { return len(t.data) }
 
 func (t *Table) blockOf(at int) int {
@@ -155,7 +159,7 @@ func (t *Table) blockOf(at int) int {
 	return block
 }
 
-// keep does with a page's newest content what the pages' table says.
+// keep stores, overwrites or frees a page's content, as pages.Table.Arrive requested.
 func (t *Table) keep(at int, data []byte, kept pages.Kept) {
 	switch kept {
 	case pages.Taken:
@@ -163,7 +167,7 @@ func (t *Table) keep(at int, data []byte, kept pages.Kept) {
 		t.data[at] = t.pool.Get()
 		copy(t.data[at][:], data)
 	case pages.Overwritten:
-		if c := t.data[at]; c != nil { // else it is read when it is sent
+		if c := t.data[at]; c != nil { // otherwise the content is read when the page is sent
 			copy(c[:], data)
 		}
 	case pages.Freed:
@@ -171,7 +175,7 @@ func (t *Table) keep(at int, data []byte, kept pages.Kept) {
 	}
 }
 
-// drop a content that is kept, if there is one.
+// drop frees a page's stored content, if there is any.
 func (t *Table) drop(at int) {
 	if c := t.data[at]; c != nil {
 		t.stored--
@@ -180,13 +184,13 @@ func (t *Table) drop(at int) {
 	}
 }
 
-// contentOf is the hash of what waits to be sent of a page.
+// contentOf returns the content hash of a page's newest content.
 func (t *Table) contentOf(at int) digest.ContentHash {
 	block := t.blockOf(at)
 	return t.hasher.Content(block, uint64(at-t.first[block]), t.pages.Newest(at))
 }
 
-// EndPass closes a pass: see pages.Table.
+// EndPass ends a pass and returns its statistics; see pages.Table.PassEnd.
 func (t *Table) EndPass(link policy.LinkState) policy.PassStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -197,31 +201,30 @@ func (t *Table) EndPass(link policy.LinkState) policy.PassStats {
 	return brought
 }
 
-// BulkSent: see pages.Table.
+// BulkSent reports whether nearly every page has been sent once or is held back; see pages.Table.BulkSent.
 func (t *Table) BulkSent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.pages.BulkSent()
 }
 
-// Idle tells whether nothing is queued or being written.
+// Idle reports whether no page is queued or being written.
 func (t *Table) Idle() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return !t.pages.Waits() && t.sending == 0
 }
 
-// ReleaseAll queues everything that is held: the guest is stopped.
+// ReleaseAll queues all held pages. Call it when the guest is stopped.
 func (t *Table) ReleaseAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pages.LetGo()
+	t.pages.ReleaseAll()
 	t.changed.Broadcast()
 }
 
-// carry says that there are so many connections, and whether they keep contents:
-// then a page waits for the one that keeps its own, or would keep its like. The
-// destination knows the kinds of pages up to last.
+// carry sets the number of connections and the highest page kind that the destination supports. If keep is true, the
+// connections cache contents, and each page waits for the connection that caches its previous or an equal content.
 func (t *Table) carry(connections int, keep bool, last link.Kind) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -234,8 +237,8 @@ func (t *Table) carry(connections int, keep bool, last link.Kind) {
 	}
 }
 
-// take waits for work for a connection and fills a batch. ok is false when the table
-// was closed. Every batch taken must be put back.
+// take waits until a connection has work and fills the batch. ok is false if the table was closed. The caller must
+// return every batch with put.
 func (t *Table) take(connection int, batch *batch) (ok bool, err error) {
 	if !t.takePages(connection, batch) {
 		return false, nil
@@ -257,7 +260,7 @@ func (t *Table) takePages(connection int, batch *batch) (ok bool) {
 	return false
 }
 
-// takeSome is takePages without waiting; mu is held.
+// takeSome is like takePages, but does not wait. The caller must hold mu.
 func (t *Table) takeSome(connection int, batch *batch) (ok bool) {
 	batch.room = t.pages.BatchContents()
 	for line, some := t.pages.Line(connection); some; line, some = t.pages.Line(connection) {
@@ -266,13 +269,12 @@ func (t *Table) takeSome(connection int, batch *batch) (ok bool) {
 			t.sending++
 			t.leaving += batch.room
 			return true
-		} // else all in the line had been dropped
+		} // otherwise all pages in the line had been dropped
 	}
 	return false
 }
 
-// more adds to a batch what there is room for now that its pages are short. It
-// waits for nothing; false when nothing was added.
+// more fills the room that shortening has freed in a batch, and reports whether it added a page. It does not wait.
 func (t *Table) more(connection int, batch *batch) (added bool, err error) {
 	if batch.full() {
 		return false, nil
@@ -290,15 +292,14 @@ func (t *Table) morePages(connection int, batch *batch) {
 	}
 }
 
-// fill moves pages of a line into a batch, and pages that are zero of those that
-// are anyone's: many fit into a few bytes.
+// fill moves pages from a line into a batch. It also takes from the shared line, whose zero pages need almost no room.
 func (t *Table) fill(batch *batch, line pages.Line, connection int) {
 	bare := t.memory != nil && !t.ahead && t.linkWaits()
 	t.fillFrom(batch, line, bare)
 	if !line.Anyones {
 		t.fillFrom(batch, t.pages.Anyone(connection), bare)
 	}
-	t.changed.Broadcast() // there is room in the queue, and an empty one may be what somebody waits for
+	t.changed.Broadcast() // wake the reader, which waits for room, and Drain, which waits for an empty queue
 }
 
 func (t *Table) fillFrom(batch *batch, line pages.Line, bare bool) {
@@ -308,7 +309,12 @@ func (t *Table) fillFrom(batch *batch, line pages.Line, bare bool) {
 			return
 		}
 		block := t.blockOf(out.At)
-		p := link.Page{Block: uint8(block), Kind: link.Zero, Index: uint32(out.At - t.first[block]), Version: out.Version}
+		p := link.Page{
+			Block:   uint8(block),
+			Kind:    link.Zero,
+			Index:   uint32(out.At - t.first[block]),
+			Version: out.Version,
+		}
 		if !out.Content {
 			batch.addZero(p, t.kinds)
 			continue
@@ -326,7 +332,7 @@ func (t *Table) fillFrom(batch *batch, line pages.Line, bare bool) {
 	}
 }
 
-// leave is the room of the content that a page leaves with, and whether it is there.
+// leave returns the buffer for a page that is being sent. kept is false if the content must still be read into it.
 func (t *Table) leave(out pages.Out) (c *memory.Page, kept bool) {
 	c = t.data[out.At]
 	if c == nil {
@@ -340,7 +346,7 @@ func (t *Table) leave(out pages.Out) (c *memory.Page, kept bool) {
 	return c, true
 }
 
-// put gives a written batch's contents back, and says whether more waits.
+// put frees the buffers of a batch that has been written, and reports whether more pages are waiting.
 func (t *Table) put(batch *batch) (more bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -358,7 +364,7 @@ func (t *Table) put(batch *batch) (more bool) {
 	return t.pages.Waits()
 }
 
-// Drain waits until nothing is queued or being written; false when closed.
+// Drain waits until no page is queued or being written. It returns false if the table was closed.
 func (t *Table) Drain() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -368,7 +374,7 @@ func (t *Table) Drain() bool {
 	return !t.closed
 }
 
-// Close wakes everybody who waits.
+// Close closes the table and wakes all goroutines that wait on it.
 func (t *Table) Close() {
 	t.mu.Lock()
 	t.closed = true
@@ -376,8 +382,7 @@ func (t *Table) Close() {
 	t.changed.Broadcast()
 }
 
-// RanDry tells whether the senders have had nothing to do since it was called
-// last: then the link was not saturated.
+// RanDry reports whether the senders have been idle since the last call, in which case the link was not saturated.
 func (t *Table) RanDry() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -386,7 +391,7 @@ func (t *Table) RanDry() bool {
 	return dry
 }
 
-// Digest of all pages, as the source's stream brought them last.
+// Digest returns the digest of the content that the source's stream delivered last for each page.
 func (t *Table) Digest() digest.Sum {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -169,7 +169,7 @@ func TestWhatIsKeptOfAStoppedGuestIsBounded(t *testing.T) {
 			break
 		}
 	}
-	if err == nil || b.pages.Pending() > b.maxStored+1 || !strings.Contains(err.Error(), "more than is kept") {
+	if err == nil || b.pages.Pending() > b.maxStored+1 || !strings.Contains(err.Error(), "more than the migration process buffers") {
 		t.Errorf("Arrive() = %v with %d contents kept; want an error at %d", err, b.pages.Pending(), b.maxStored)
 	}
 }

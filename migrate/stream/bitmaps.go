@@ -7,10 +7,9 @@ import (
 	"slices"
 )
 
-// Disks' dirty bitmaps, by which backups know what has changed since the last one, go with the
-// guest when QEMU's capability dirty-bitmaps is set, as Proxmox sets it. Before the pages they
-// are announced only (migration/block-dirty-bitmap.c); their contents are part of what follows
-// RAM END.
+// A disk's dirty bitmaps record what has changed since the last backup. They migrate with the guest if QEMU's
+// capability dirty-bitmaps is set, as Proxmox does. A section before the pages only announces them
+// (migration/block-dirty-bitmap.c). Their contents follow RAM END.
 //
 //	01 section id, "dirty-bitmap", versions | flags [node] [bitmap] granularity flags | … | 01 | footer
 const (
@@ -19,14 +18,14 @@ const (
 	bitmapName    = 0x04
 	bitmapNode    = 0x08
 	bitmapStart   = 0x10
-	maxBitmaps    = 4096 // that are announced
+	maxBitmaps    = 4096 // limit on announced bitmaps
 )
 
-// TakeBitmaps has bitmaps' announcements read as records, not refused, and with them the command
-// that QEMU sends because of the capability.
+// TakeBitmaps makes Next return announcements of dirty bitmaps as records instead of an error. It also allows the
+// POSTCOPY_ADVISE command that QEMU sends when the capability is set.
 func (r *Reader) TakeBitmaps() { r.bitmaps = true }
 
-// announced reads the rest of a section of bitmaps, whose head is in raw.
+// announced reads the rest of a section that announces bitmaps. raw holds the section's header.
 func (r *Reader) announced(raw []byte, id uint32) (Record, error) {
 	for range maxBitmaps {
 		flags, err := r.u8("bitmap")
@@ -39,7 +38,7 @@ func (r *Reader) announced(raw []byte, id uint32) (Record, error) {
 			return Record{Kind: Bitmaps, Raw: append(raw, footer...)}, err
 		}
 		if flags&^(bitmapName|bitmapNode) != bitmapStart {
-			return Record{}, r.fail("bitmap", fmt.Errorf("flags 0x%02x, want the beginning of one", flags))
+			return Record{}, r.fail("bitmap", fmt.Errorf("flags 0x%02x, want the start of a bitmap", flags))
 		}
 		for _, named := range []byte{bitmapNode, bitmapName} {
 			if flags&named == 0 {
@@ -60,8 +59,8 @@ func (r *Reader) announced(raw []byte, id uint32) (Record, error) {
 	return Record{}, r.fail("bitmap", fmt.Errorf("more than %d", maxBitmaps))
 }
 
-// advice is the command POSTCOPY_ADVISE. Without data it is about bitmaps; with data QEMU could
-// send pages after the guest runs at the destination, which no one here can follow.
+// advice validates a POSTCOPY_ADVISE command with data bytes of payload. Without a payload, it concerns only bitmaps.
+// With a payload, QEMU could send pages after the guest has started at the destination, which is not supported.
 func (r *Reader) advice(data int) error {
 	if !r.bitmaps || data > 0 {
 		return r.fail("command", errors.New("number 3 is not supported (post-copy?)"))
@@ -69,7 +68,7 @@ func (r *Reader) advice(data int) error {
 	return nil
 }
 
-// startHead is how a START section begins.
+// startHead returns the encoded header of a START section.
 func startHead(id uint32, name string, versions []byte) []byte {
 	raw := binary.BigEndian.AppendUint32([]byte{openStart}, id)
 	return slices.Concat(raw, []byte{byte(len(name))}, []byte(name), versions)

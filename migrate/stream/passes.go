@@ -1,36 +1,35 @@
 package stream
 
-// Kinds of a PassReader's records, beside those of a Reader.
+// Record kinds that a PassReader returns in addition to those of a Reader.
 const (
-	// PassEnd: QEMU has looked for dirty pages again. What came since the PassEnd before is
-	// what it had found then.
+	// PassEnd means that QEMU has scanned for dirty pages again. The pages since the previous PassEnd are the result
+	// of the previous scan.
 	PassEnd Kind = -1 - iota
-	// StalePassEnd is a PassEnd behind pages that QEMU had found before its reader paused.
+	// StalePassEnd is a PassEnd that follows pages which QEMU found before the reader paused.
 	StalePassEnd
 )
 
-// staleLooks: of what QEMU found before a pause, the last bytes in the pipe may belong to
-// one look's findings, and QEMU may be waiting to write those of the next.
-const staleLooks = 2
+// staleScans is the number of scans from before a pause that may end after the data that was in the pipe. The last bytes
+// in the pipe may belong to one scan, and QEMU may be blocked writing the result of the next.
+const staleScans = 2
 
 // PassReader is a Reader that also finds the ends of QEMU's passes over the guest's memory.
 //
-// QEMU looks for dirty pages as soon as its reader has taken what it found before, and not
-// when the reader wants more. After a pause the pipe holds pages that were found before it,
-// and after a few small passes it holds those of many looks: their ends are
-// StalePassEnds. The next PassEnd closes a pass that was found after the pause, so that a
-// guest which is stopped then has written next to nothing since.
+// QEMU scans for dirty pages as soon as the previous scan's pages have been written, not when the reader asks for more.
+// After a pause, the pipe therefore holds pages that were found before the pause, possibly from many small scans. Those
+// passes end with StalePassEnd. The next PassEnd ends a pass that was scanned after the pause, so a guest that is
+// stopped at that point has written almost nothing since.
 type PassReader struct {
 	*Reader
-	unread func() int64 // bytes that QEMU has written and the Reader has not taken
+	unread func() int64 // bytes that QEMU has written and the Reader has not read
 	walk   walk
-	next   Record // a page that came behind the end of a pass
+	next   Record // a page that is returned after the pass end that it revealed
 
-	stale      int   // looks that may be
-	staleUntil int64 // offset in the stream: what comes before was found before the pause
+	stale      int   // number of scans that may still be stale
+	staleUntil int64 // stream offset up to which all pages were found before the pause
 }
 
-// NewPassReader of a Reader; unread tells how many bytes are in the pipe to it.
+// NewPassReader returns a PassReader that wraps r. unread must return the number of bytes waiting in r's input pipe.
 func NewPassReader(r *Reader, unread func() int64) *PassReader {
 	return &PassReader{Reader: r, unread: unread}
 }
@@ -46,7 +45,7 @@ func (p *PassReader) Next() (Record, error) {
 		return r, err
 	}
 	if r.Kind == Page {
-		p.next = r // its content stays where it is until the Reader is called again
+		p.next = r // r.Data stays valid until the next call of the Reader
 	}
 	if p.stale == 0 {
 		return Record{Kind: PassEnd}, nil
@@ -57,20 +56,19 @@ func (p *PassReader) Next() (Record, error) {
 	return Record{Kind: StalePassEnd}, nil
 }
 
-// Paused tells the PassReader that nothing was read for a while.
-func (p *PassReader) Paused() { p.stale, p.staleUntil = staleLooks, p.Taken()+p.unread() }
+// Paused notifies the PassReader that the caller has not read for a while.
+func (p *PassReader) Paused() { p.stale, p.staleUntil = staleScans, p.Taken()+p.unread() }
 
-// walk follows QEMU through the guest's memory. It goes upwards, so that a page at or below
-// the last one means that QEMU has looked for dirty pages again. So does a section without
-// pages: nothing was dirty.
+// walk detects QEMU's scans for dirty pages. QEMU sends pages by ascending address, so a page at or below the previous
+// one means that a new scan has happened. So does a section without pages, which means that nothing was dirty.
 type walk struct {
 	block     int
 	offset    uint64
-	any       bool // pages came since QEMU looked
-	inSection bool // pages came in this section
+	any       bool // pages have arrived since the last scan
+	inSection bool // pages have arrived in this section
 }
 
-// ends tells whether QEMU has looked again before it wrote the record.
+// ends reports whether QEMU scanned for dirty pages again before it wrote the record.
 func (w *walk) ends(r Record) (ended bool) {
 	switch {
 	case r.Kind == Page:

@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// Reader takes a source's stream apart.
+// Reader parses a QEMU migration stream into records.
 type Reader struct {
 	in     *bufio.Reader
 	offset int64
@@ -17,40 +17,40 @@ type Reader struct {
 	blocks  []Block
 	byName  map[string]int
 	section uint32 // id of the RAM section
-	block   int    // of the last page; CONTINUE carries across sections
+	block   int    // block of the last page; the CONTINUE flag refers to it, even across sections
 	inPages bool
 	last    bool
 	started bool
 	page    [PageSize]byte
 	deltas  bool
 	bitmaps bool
-	taken   []byte // of the record that Next reads, but for a page's content
-	before  place  // of that record
+	taken   []byte // bytes consumed for the current record, except page content
+	before  place  // parser state at the start of the current record
 }
 
-// place in the structure of a stream.
+// place is the parser's position in the structure of a stream.
 type place struct {
 	inPages, last bool
 	block         int
 }
 
-// NewReader reads from in. size bounds how far it reads ahead, in bytes.
+// NewReader returns a Reader for in with a read buffer of size bytes.
 func NewReader(in io.Reader, size int) *Reader {
 	return &Reader{in: bufio.NewReaderSize(in, size), block: -1}
 }
 
-// TakeDeltas has pages that QEMU's capability xbzrle made smaller read as such, not refused.
+// TakeDeltas makes Next return XBZRLE-encoded pages instead of an error.
 func (r *Reader) TakeDeltas() { r.deltas = true }
 
-// Rest is the stream from where it could not be taken apart: the bytes of the record that
-// Next did not return, and all that follow. Next must not be called again.
+// Rest returns the unparsed remainder of the stream, starting with the record at which Next failed. Next must not be
+// called afterwards.
 func (r *Reader) Rest() io.Reader {
 	return io.MultiReader(bytes.NewReader(r.taken), r.in)
 }
 
-// Place says where in the structure of the stream the next record, or Rest, begins: within a section of pages or
-// not, the last one or not, and behind a page of which block (-1: none), which a page there
-// may rely on.
+// Place returns the parser's state at the start of the next record or of Rest. inPages is true within a section of
+// pages, and last is true for the last such section. block is the block of the previous page, which the next page may
+// refer to, or -1 if there is none.
 func (r *Reader) Place() (inPages, last bool, block int) {
 	return r.before.inPages, r.before.last, r.before.block
 }
@@ -105,15 +105,13 @@ func (r *Reader) u64(field string) (uint64, error) {
 	return n, err
 }
 
-// Offset of what Next looks at next; Taken is how far the input has been taken,
-// read ahead included. Both in bytes since the start.
+// Offset returns the stream offset, in bytes, at which Next continues parsing.
 func (r *Reader) Offset() int64 { return r.offset }
 
-// Taken is described at Offset.
+// Taken returns the number of bytes read from the input, including buffered bytes that are not parsed yet.
 func (r *Reader) Taken() int64 { return r.offset + int64(r.in.Buffered()) }
 
-// Next returns the next record. After the SectionEnd that is Last, only Tail
-// may follow.
+// Next returns the next record. After a SectionEnd with Last set, the caller must call Tail instead.
 func (r *Reader) Next() (Record, error) {
 	r.before = place{r.inPages, r.last, r.block}
 	record, err := r.next()
@@ -145,7 +143,8 @@ func (r *Reader) next() (Record, error) {
 	case openPart, openLast:
 		return r.ramSection(open == openLast)
 	case openFull:
-		return Record{}, r.fail("section", errors.New("device state before the end of RAM (virtio-mem?): such a guest cannot be moved"))
+		return Record{}, r.fail("section",
+			errors.New("device state before the end of RAM (virtio-mem?): such a guest cannot be moved"))
 	}
 	return Record{}, r.fail("section", fmt.Errorf("unknown opening byte 0x%02x", open))
 }
@@ -163,14 +162,16 @@ func (r *Reader) config() (Record, error) {
 	}
 	n := binary.BigEndian.Uint32(head[9:])
 	if head[8] != openConfig || n > maxMachine {
-		return Record{}, &Error{Offset: 8, Field: "configuration", Err: fmt.Errorf("opening byte 0x%02x and length %d, want 0x07 and at most %d", head[8], n, maxMachine)}
+		err := fmt.Errorf("opening byte 0x%02x and length %d, want 0x07 and at most %d", head[8], n, maxMachine)
+		return Record{}, &Error{Offset: 8, Field: "configuration", Err: err}
 	}
 	name, err := r.bytes("machine name", int(n))
 	if err != nil {
 		return Record{}, err
 	}
 	if next, err := r.in.Peek(1); err == nil && next[0] == subsectionTag {
-		return Record{}, r.fail("configuration", errors.New("subsections are not supported: start the guest with QEMU's default global settings"))
+		return Record{}, r.fail("configuration",
+			errors.New("subsections are not supported: start the guest with QEMU's default global settings"))
 	}
 	return Record{Kind: Config, Raw: append(head, name...), Machine: string(name)}, nil
 }
@@ -191,7 +192,8 @@ func (r *Reader) command() (Record, error) {
 		return Record{}, r.fail("command", fmt.Errorf("number %d is not supported (post-copy?)", number))
 	}
 	if n > maxCommand {
-		return Record{}, r.fail("command", fmt.Errorf("number %d with %d bytes of data, at most %d are allowed", number, n, maxCommand))
+		return Record{}, r.fail("command",
+			fmt.Errorf("number %d with %d bytes of data, at most %d are allowed", number, n, maxCommand))
 	}
 	data, err := r.bytes("command data", n)
 	if err != nil {
@@ -243,7 +245,8 @@ func (r *Reader) readBlocks(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	if size := total &^ flagMask; total&flagMask != flagMemSize || size == 0 || size > MaxRAMBytes {
-		return nil, r.fail("RAM size", fmt.Errorf("0x%x, want flag 0x%x and 1 to %d bytes", total, flagMemSize, uint64(MaxRAMBytes)))
+		return nil, r.fail("RAM size",
+			fmt.Errorf("0x%x, want flag 0x%x and 1 to %d bytes", total, flagMemSize, uint64(MaxRAMBytes)))
 	}
 	raw = binary.BigEndian.AppendUint64(raw, total)
 	r.byName = map[string]int{}
@@ -257,7 +260,9 @@ func (r *Reader) readBlocks(raw []byte) ([]byte, error) {
 			return nil, err
 		}
 		if size == 0 || size%PageSize != 0 || size > left || len(r.blocks) == MaxBlocks {
-			return nil, r.fail("block size", fmt.Errorf("block %q of %d bytes does not fit (%d bytes and %d blocks are left)", name, size, left, MaxBlocks-len(r.blocks)))
+			return nil, r.fail("block size", fmt.Errorf(
+				"block %q of %d bytes does not fit (%d bytes and %d blocks are left)",
+				name, size, left, MaxBlocks-len(r.blocks)))
 		}
 		if _, twice := r.byName[name]; twice {
 			return nil, r.fail("block name", fmt.Errorf("%q comes twice", name))
@@ -290,7 +295,8 @@ func (r *Reader) footerOf(section uint32) ([]byte, error) {
 		return nil, err
 	}
 	if id := binary.BigEndian.Uint32(b[1:]); b[0] != openFooter || id != section {
-		return nil, r.fail("section footer", fmt.Errorf("0x%02x of section %d, want 0x%02x of section %d", b[0], id, openFooter, section))
+		return nil, r.fail("section footer",
+			fmt.Errorf("0x%02x of section %d, want 0x%02x of section %d", b[0], id, openFooter, section))
 	}
 	return b, nil
 }
@@ -301,7 +307,7 @@ func (r *Reader) ramSection(last bool) (Record, error) {
 		return Record{}, err
 	}
 	if r.blocks == nil || id != r.section {
-		return Record{}, r.fail("section id", fmt.Errorf("%d, want %d, that of RAM", id, r.section))
+		return Record{}, r.fail("section id", fmt.Errorf("%d, want %d (the RAM section)", id, r.section))
 	}
 	r.inPages, r.last = true, last
 	return r.nextPage()
@@ -333,7 +339,8 @@ func (r *Reader) nextPage() (Record, error) {
 		return Record{}, r.fail("page header", errors.New("CONTINUE before the first block"))
 	}
 	if offset >= r.blocks[r.block].Size {
-		return Record{}, r.fail("page header", fmt.Errorf("offset 0x%x is outside block %q of 0x%x bytes", offset, r.blocks[r.block].Name, r.blocks[r.block].Size))
+		return Record{}, r.fail("page header", fmt.Errorf("offset 0x%x is outside block %q of 0x%x bytes",
+			offset, r.blocks[r.block].Name, r.blocks[r.block].Size))
 	}
 	page := Record{Kind: Page, Block: r.block, Offset: offset}
 	switch flags &^ flagContinue {
@@ -353,11 +360,11 @@ func (r *Reader) nextPage() (Record, error) {
 			return page, err
 		}
 	}
-	return Record{}, r.fail("page header", fmt.Errorf("flags 0x%x are not supported (xbzrle, multifd or compression must be off at the source)", flags))
+	return Record{}, r.fail("page header",
+		fmt.Errorf("flags 0x%x are not supported (xbzrle, multifd or compression must be off at the source)", flags))
 }
 
-// delta of a page (migration/ram.c, load_xbzrle): the encoding, which is 1, a length and the
-// changes.
+// delta reads an XBZRLE-encoded page (migration/ram.c, load_xbzrle): the encoding byte 1, a length, and the changes.
 func (r *Reader) delta() ([]byte, error) {
 	head, err := r.bytes("delta", 3)
 	if err != nil {
@@ -365,13 +372,13 @@ func (r *Reader) delta() ([]byte, error) {
 	}
 	n := int(binary.BigEndian.Uint16(head[1:]))
 	if head[0] != deltaEncoding || n > PageSize {
-		return nil, r.fail("delta", fmt.Errorf("encoding %d and %d bytes, want %d and at most %d", head[0], n, deltaEncoding, PageSize))
+		return nil, r.fail("delta",
+			fmt.Errorf("encoding %d and %d bytes, want %d and at most %d", head[0], n, deltaEncoding, PageSize))
 	}
 	return r.bytes("delta", n)
 }
 
-// content of a page, where it lies in the buffer: at a gigabyte per second one
-// copy less is seen.
+// content returns a page's content as a slice of the read buffer. Avoiding the copy is measurable at 1 GB/s.
 func (r *Reader) content() ([]byte, error) {
 	if r.in.Size() < PageSize {
 		return r.page[:], r.full("page", r.page[:])

@@ -5,26 +5,24 @@
 //	01 RAM START: blocks | 02 RAM PART: pages … | … | 03 RAM END: pages
 //	device state, opaque here, up to 00 06 length {JSON}
 //
-// A Reader takes it apart into Records without holding more than one page; a
-// Writer makes a stream that QEMU accepts, with the pages in any order. Sizes
-// are bounded, and what this package does not know it refuses by name: a
-// guest's memory must not be guessed at.
+// A Reader parses the stream into Records and holds at most one page at a time. A Writer produces a stream that QEMU
+// accepts, with the pages in any order. All sizes are limited. Unknown features cause an error that names them, because
+// a guess could corrupt the guest's memory.
 //
-// Source: QEMU's docs/devel/migration/main.rst and migration/{savevm,ram}.c,
-// and what QEMU 10.0.2 was seen to send.
+// The format is taken from QEMU's docs/devel/migration/main.rst, migration/{savevm,ram}.c, and streams of QEMU 10.0.2.
 package stream
 
 import "fmt"
 
-// PageSize of a target page, in bytes.
+// PageSize is the size of a guest page in bytes.
 const PageSize = 4096
 
-// Bounds of what a stream may claim.
+// Limits on the sizes that a stream may declare.
 const (
 	MaxBlocks     = 64
 	MaxRAMBytes   = 1 << 44
 	MaxTailBytes  = 64 << 20 // device state; 171 KB was seen
-	maxCommand    = 64       // bytes of data; PING's 4 are the most that is known
+	maxCommand    = 64       // payload bytes; the largest known payload is PING's 4 bytes
 	maxMachine    = 256
 	streamVersion = 3
 	ramVersion    = 4
@@ -57,7 +55,7 @@ const (
 	flagMask     = PageSize - 1
 )
 
-// deltaEncoding is the only one there is (migration/ram.c, ENCODING_FLAG_XBZRLE).
+// deltaEncoding is the only delta encoding that QEMU defines (migration/ram.c, ENCODING_FLAG_XBZRLE).
 const deltaEncoding = 1
 
 // Commands (migration/savevm.c, enum qemu_vm_cmd).
@@ -68,7 +66,7 @@ const (
 	CommandSwitchoverStart = 11
 )
 
-// Error says which field is wrong, and where.
+// Error describes an invalid field in a stream and its position.
 type Error struct {
 	Offset int64 // bytes from the start of the stream
 	Field  string
@@ -81,10 +79,10 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// Kind of a Record.
+// Kind is the type of a Record.
 type Kind int
 
-// Kinds, in the order in which they first come.
+// The record kinds. The comments name the Record fields that each kind sets.
 const (
 	Config     Kind = iota + 1 // header and machine; Raw holds the bytes
 	Command                    // Number and Raw
@@ -94,20 +92,20 @@ const (
 	Bitmaps                    // Raw, after TakeBitmaps
 )
 
-// Record is one piece of the stream. Data is valid until the next call.
+// Record is one parsed element of the stream. Data is valid until the next call of the Reader.
 type Record struct {
 	Kind    Kind
 	Raw     []byte
-	Number  uint16 // of a Command
+	Number  uint16 // command number, for a Command
 	Machine string
 	Blocks  []Block
 	Block   int    // index into Blocks
-	Offset  uint64 // of the page in its block, in bytes
+	Offset  uint64 // byte offset of the page in its block
 	Zero    bool
 	Data    []byte // PageSize bytes, nil when Zero
-	Delta   []byte // to the page's content before, as link.ApplyDelta takes it
-	Last    bool   // of a SectionEnd, and of a PassEnd behind which the hypervisor stops the guest
-	More    bool   // of a PassEnd: the guest cannot be stopped here, another pass comes first
+	Delta   []byte // changes to the page's previous content, in the format of link.ApplyDelta
+	Last    bool   // marks the last SectionEnd, or a PassEnd after which the hypervisor stops the guest
+	More    bool   // marks a PassEnd at which the guest cannot be stopped; another pass follows
 }
 
 // Block is one block of guest RAM.
@@ -116,5 +114,5 @@ type Block struct {
 	Size uint64 `json:"size"`
 }
 
-// Pages in the block.
+// Pages returns the number of pages in the block.
 func (b Block) Pages() uint64 { return b.Size / PageSize }

@@ -9,12 +9,12 @@ import (
 // Messages on the return path, from destination to source
 // (migration/migration.h, enum mig_rp_message_type).
 const (
-	ReturnShut          = 1 // u32: 0 when the destination runs well
+	ReturnShut          = 1 // u32: 0 if the destination succeeded
 	ReturnPong          = 2 // u32
 	ReturnSwitchoverAck = 7
 )
 
-// maxReturn bounds a message; the longest one has 255 bytes and a header.
+// maxReturn is the size limit for a message, in bytes. QEMU's longest message has 255 bytes and a header.
 const maxReturn = 512
 
 // ReturnMessage is one message on the return path.
@@ -23,7 +23,7 @@ type ReturnMessage struct {
 	Data []byte
 }
 
-// ReadReturn reads the next message.
+// ReadReturn reads the next message from QEMU's return path.
 func ReadReturn(r io.Reader) (ReturnMessage, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -31,7 +31,8 @@ func ReadReturn(r io.Reader) (ReturnMessage, error) {
 	}
 	n := binary.BigEndian.Uint16(head[2:])
 	if n > maxReturn {
-		return ReturnMessage{}, fmt.Errorf("QEMU return path: a message of %d bytes, at most %d are allowed", n, maxReturn)
+		return ReturnMessage{}, fmt.Errorf("QEMU return path: a message of %d bytes, at most %d are allowed",
+			n, maxReturn)
 	}
 	m := ReturnMessage{Type: binary.BigEndian.Uint16(head[:]), Data: make([]byte, n)}
 	if _, err := io.ReadFull(r, m.Data); err != nil {
@@ -40,10 +41,11 @@ func ReadReturn(r io.Reader) (ReturnMessage, error) {
 	return m, nil
 }
 
-// WriteReturn writes a message.
+// WriteReturn writes a message to QEMU's return path.
 func WriteReturn(w io.Writer, m ReturnMessage) error {
 	if len(m.Data) > maxReturn {
-		return fmt.Errorf("QEMU return path: message %d of %d bytes, at most %d are allowed", m.Type, len(m.Data), maxReturn)
+		return fmt.Errorf("QEMU return path: message %d of %d bytes, at most %d are allowed",
+			m.Type, len(m.Data), maxReturn)
 	}
 	b := binary.BigEndian.AppendUint16(nil, m.Type)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(m.Data)))

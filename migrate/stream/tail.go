@@ -6,12 +6,11 @@ import (
 	"fmt"
 )
 
-// Tail reads the device state that follows RAM END, up to its exact end: the
-// source keeps the connection open, and waits for the destination.
+// Tail reads the device state that follows RAM END. It cannot read until EOF, because the source keeps the connection
+// open while it waits for the destination.
 //
-// Device sections do not say how long they are; but the stream ends with
-// 00 06 <u32 length> {JSON}, and QEMU sends nothing more. So the end is where
-// all that has come ends with such a description.
+// Device sections have no length field, but the stream always ends with 00 06 <u32 length> {JSON}. Tail therefore stops
+// when the data received so far ends with such a description.
 func (r *Reader) Tail() ([]byte, error) {
 	var tail []byte
 	chunk := make([]byte, 64<<10)

@@ -9,9 +9,8 @@ import (
 	"io"
 )
 
-// Writer makes a stream for a destination. Configuration, commands and RAM
-// START are passed on as they were read; pages may come in any order, and the
-// last version of a page is the one that counts.
+// Writer produces a migration stream for the destination's QEMU. It forwards the configuration, commands and RAM START
+// unchanged. Pages may be written in any order, and the last version of a page wins.
 type Writer struct {
 	out     *bufio.Writer
 	blocks  []Block
@@ -27,7 +26,7 @@ func NewWriter(out io.Writer, size int) *Writer {
 	return &Writer{out: bufio.NewWriterSize(out, size), block: -1}
 }
 
-// Raw passes bytes of a Config or Command record on.
+// Raw forwards the bytes of a Config or Command record.
 func (w *Writer) Raw(b []byte) error {
 	if err := w.closeSection(); err != nil {
 		return err
@@ -36,8 +35,7 @@ func (w *Writer) Raw(b []byte) error {
 	return err
 }
 
-// Start passes a RAMStart record on and returns its blocks; raw must be a whole
-// RAM START section.
+// Start forwards a RAMStart record and returns its blocks. raw must be exactly one complete RAM START section.
 func (w *Writer) Start(raw []byte) ([]Block, error) {
 	r := NewReader(bytes.NewReader(raw), 16)
 	r.started = true
@@ -57,7 +55,8 @@ func (w *Writer) Start(raw []byte) ([]Block, error) {
 
 // Page writes a page: PageSize bytes, or a zero page when data is nil.
 func (w *Writer) Page(block int, offset uint64, data []byte) error {
-	if block < 0 || block >= len(w.blocks) || offset%PageSize != 0 || offset >= w.blocks[block].Size || (data != nil && len(data) != PageSize) {
+	if block < 0 || block >= len(w.blocks) || offset%PageSize != 0 || offset >= w.blocks[block].Size ||
+		(data != nil && len(data) != PageSize) {
 		return fmt.Errorf("QEMU stream: page 0x%x of block %d with %d bytes is outside RAM", offset, block, len(data))
 	}
 	if w.ended {
@@ -88,7 +87,7 @@ func (w *Writer) Page(block int, offset uint64, data []byte) error {
 	return err
 }
 
-// End writes RAM END: no pages may follow.
+// End writes RAM END, after which no page may be written.
 func (w *Writer) End() error {
 	if err := w.closeSection(); err != nil {
 		return err
@@ -107,7 +106,7 @@ func (w *Writer) Tail(b []byte) error {
 	return err
 }
 
-// Flush hands everything to the destination.
+// Flush closes the current section and writes all buffered data.
 func (w *Writer) Flush() error {
 	if err := w.closeSection(); err != nil {
 		return err
@@ -120,7 +119,7 @@ func (w *Writer) openSection(kind byte) {
 		return
 	}
 	w.open = true
-	// A failed write is kept by bufio and returned by the next one.
+	// bufio keeps a write error and returns it from the next write.
 	_ = w.out.WriteByte(kind)
 	_, _ = w.out.Write(binary.BigEndian.AppendUint32(nil, w.section))
 }

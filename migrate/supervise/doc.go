@@ -1,4 +1,3 @@
-// Package supervise is a daemon's side of a gateway process: it starts the process and talks
-// to it, kills one that keeps its guest stopped for too long, and brings a move to its end
-// when a gateway has died or hangs.
+// Package supervise is the daemon's side of a gateway process. It starts the process and communicates with it, kills a
+// gateway that keeps its guest stopped for too long, and finishes a move whose gateway has died or hangs.
 package supervise

@@ -17,27 +17,26 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// maxLine bounds one line of a gateway's output, in bytes. One that says more is killed.
+// maxLine is the maximum length of a line of a gateway's output, in bytes. A gateway that exceeds it is killed.
 const maxLine = 1 << 20
 
-// Gateway is a process of `bumpless gateway ROLE`: so its memory, its garbage collection
-// and its end are not the parent's. Once started it waits for Begin.
+// Gateway is a running `bumpless gateway ROLE` process. A separate process isolates the daemon from the gateway's memory
+// use, garbage collection and crashes. After it has started, the gateway waits for Begin.
 type Gateway struct {
 	Cmd  *exec.Cmd
-	Done chan struct{} // closed when it has ended, and its last line was handed on
+	Done chan struct{} // closed when the process has exited and its last line has been handled
 
-	// Once Done is closed.
-	Result  *gatewayapi.Result // what its last line said; nil: it ended without a word
-	Garbled error              // of its first line that was not understood; nil: all were
+	// These fields are valid once Done is closed.
+	Result  *gatewayapi.Result // from the last line; nil if the process exited without a result
+	Garbled error              // error for the first line that could not be parsed, or nil
 
-	role  string
-	stdin io.WriteCloser
-	saw   atomic.Pointer[func(gatewayapi.Event)] // from Begin on
+	role    string
+	stdin   io.WriteCloser
+	onEvent atomic.Pointer[func(gatewayapi.Event)] // event callback; set by Begin
 }
 
-// Start a gateway: source or destination. What it logs is appended to ROLE.log
-// in dir. start starts the command, in the network that the gateway is to be in, for
-// instance; nil: here.
+// Start starts a gateway in the role "source" or "destination". Its standard error is appended to ROLE.log in dir. If
+// start is not nil, it is used to start the command, for example in another network namespace.
 func Start(binary, role, dir string, start func(*exec.Cmd) error) (*Gateway, error) {
 	g := &Gateway{Cmd: exec.Command(binary, "gateway", role), Done: make(chan struct{}), role: role}
 	if start == nil {
@@ -56,8 +55,8 @@ func (g *Gateway) start(log string, start func(*exec.Cmd) error) error {
 	}
 	defer stderr.Close()
 	g.Cmd.Stderr = stderr
-	// A signal from a terminal goes to the whole process group; this one is for the parent,
-	// which ends its gateways by LetGo.
+	// Use a separate process group, so that a terminal's signal reaches only the parent. The parent then ends its
+	// gateways with LetGo.
 	g.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if g.stdin, err = g.Cmd.StdinPipe(); err != nil {
 		return err
@@ -78,18 +77,18 @@ func (g *Gateway) follow(stdout io.Reader) {
 	lines := bufio.NewScanner(stdout)
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
 	for lines.Scan() {
-		if saw := g.saw.Load(); saw != nil { // else it has not begun
-			g.read(lines.Bytes(), *saw)
+		if onEvent := g.onEvent.Load(); onEvent != nil { // ignore output before Begin
+			g.read(lines.Bytes(), *onEvent)
 		}
 	}
 	if errors.Is(lines.Err(), bufio.ErrTooLong) {
 		g.Kill()
 	}
-	_ = g.Cmd.Wait() // its last line says how it ended
+	_ = g.Cmd.Wait() // the outcome is in the last line, not in the exit status
 }
 
-// read a line.
-func (g *Gateway) read(line []byte, saw func(gatewayapi.Event)) {
+// read parses one line of the gateway's output and passes the event to onEvent.
+func (g *Gateway) read(line []byte, onEvent func(gatewayapi.Event)) {
 	var e gatewayapi.Event
 	if err := json.Unmarshal(line, &e); err != nil {
 		if g.Garbled == nil {
@@ -100,20 +99,20 @@ func (g *Gateway) read(line []byte, saw func(gatewayapi.Event)) {
 	if e.Result != nil && e.Phase == "" {
 		g.Result = e.Result
 	}
-	saw(e)
+	onEvent(e)
 }
 
-// Prestart tells a source's gateway of a move whose destination is being prepared.
+// Prestart informs a source's gateway of a move whose destination is still being prepared.
 func (g *Gateway) Prestart(p gatewayapi.Prestart) error { return g.hand(p) }
 
-// Begin hands it its configuration. saw is called with each event that it tells from now
-// on, in order, from one goroutine, which has returned before Done is closed.
-func (g *Gateway) Begin(config any, saw func(gatewayapi.Event)) error {
-	g.saw.Store(&saw)
+// Begin sends the gateway its configuration. onEvent is called with each later event, in sequence and from one
+// goroutine. The last call returns before Done is closed.
+func (g *Gateway) Begin(config any, onEvent func(gatewayapi.Event)) error {
+	g.onEvent.Store(&onEvent)
 	return g.hand(config)
 }
 
-// hand a line to it, or end it.
+// hand sends a value to the gateway as a line of JSON. It kills the gateway if that fails.
 func (g *Gateway) hand(what any) error {
 	line, err := json.Marshal(what)
 	if err == nil {
@@ -121,28 +120,28 @@ func (g *Gateway) hand(what any) error {
 	}
 	if err != nil {
 		g.End()
-		return fmt.Errorf("start the %s gateway: hand it its configuration: %w", g.role, err)
+		return fmt.Errorf("start the %s gateway: send its configuration: %w", g.role, err)
 	}
 	return nil
 }
 
-// Say a command of one word. It is lost if the gateway has ended.
+// Send sends the gateway a command without a reason, such as "go". The command is lost if the gateway has exited.
 func (g *Gateway) Say(word string) { g.command(word, "") }
 
-// Refuse answers that the guest may not be stopped.
-func (g *Gateway) Refuse(why string) { g.command("no", why) }
+// Refuse answers the gateway's request to stop the guest with a denial.
+func (g *Gateway) Refuse(reason string) { g.command("no", reason) }
 
 func (g *Gateway) command(word, reason string) {
-	if line, err := json.Marshal(gatewayapi.Command{Command: word, Reason: reason}); err == nil { // strings always can
+	if line, err := json.Marshal(gatewayapi.Command{Command: word, Reason: reason}); err == nil { // encoding strings cannot fail
 		_, _ = g.stdin.Write(append(line, '\n'))
 	}
 }
 
-// LetGo closes the gateway's standard input, as the parent's end does: a gateway that has not
-// committed gives up. To call it twice is harmless.
+// LetGo closes the gateway's standard input, as the parent's exit would. A gateway that has not committed then aborts
+// its move. LetGo may be called more than once.
 func (g *Gateway) LetGo() { _ = g.stdin.Close() }
 
-// Lives tells whether it has not ended.
+// Lives reports whether the gateway process is still running.
 func (g *Gateway) Lives() bool {
 	select {
 	case <-g.Done:
@@ -152,19 +151,18 @@ func (g *Gateway) Lives() bool {
 	}
 }
 
-// Kill it, and do not wait for its end.
-func (g *Gateway) Kill() { _ = g.Cmd.Process.Kill() } // it may have ended
+// Kill kills the gateway process without waiting for it to exit.
+func (g *Gateway) Kill() { _ = g.Cmd.Process.Kill() } // it may have exited already
 
-// End kills it, and returns when it is gone.
+// End kills the gateway process and waits for it to exit.
 func (g *Gateway) End() {
 	g.Kill()
 	<-g.Done
 }
 
-// Abort asks it to give up, kills it after grace or when ctx ends, and returns when it
-// is gone.
-func (g *Gateway) Abort(ctx context.Context, grace time.Duration, why string) {
-	g.command("abort", why) // one that does not read is killed below
+// Abort asks the gateway to abort its move and waits for it to exit. It kills the process after grace or when ctx ends.
+func (g *Gateway) Abort(ctx context.Context, grace time.Duration, reason string) {
+	g.command("abort", reason) // a gateway that ignores this is killed below
 	timer := time.NewTimer(grace)
 	defer timer.Stop()
 	select {
@@ -175,7 +173,7 @@ func (g *Gateway) Abort(ctx context.Context, grace time.Duration, why string) {
 	g.End()
 }
 
-// CPUSeconds of one that has ended.
+// CPUSeconds returns the CPU time that the gateway used. The process must have exited.
 func (g *Gateway) CPUSeconds() float64 {
 	return (g.Cmd.ProcessState.UserTime() + g.Cmd.ProcessState.SystemTime()).Seconds()
 }

@@ -31,19 +31,19 @@ func started(t *testing.T, script string) (g *Gateway, dir string) {
 	return g, dir
 }
 
-// heard is what a gateway tells.
-type heard struct {
+// recorder is what a gateway tells.
+type recorder struct {
 	mu     sync.Mutex
 	phases []string
 }
 
-func (h *heard) saw(e gatewayapi.Event) {
+func (h *recorder) record(e gatewayapi.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.phases = append(h.phases, string(e.Phase))
 }
 
-func (h *heard) all() string {
+func (h *recorder) all() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Join(h.phases, "|")
@@ -75,11 +75,11 @@ func TestAGatewayIsGivenLinesAndTellsEvents(t *testing.T) {
 	g, dir := started(t, notes+`echo "$@" >&2
 while read line; do echo "$line" >>"$given"; echo '{"phase":"stream"}'; done
 echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
-	var h heard
+	var h recorder
 	if err := g.Prestart(gatewayapi.Prestart{PID: 7}); err != nil {
 		t.Fatal(err)
 	}
-	if err := g.Begin(map[string]int{"budget_ms": 300}, h.saw); err != nil {
+	if err := g.Begin(map[string]int{"budget_ms": 300}, h.record); err != nil {
 		t.Fatal(err)
 	}
 	g.Say("go")
@@ -113,8 +113,8 @@ echo '{"phase":"stream"}'
 echo 'panic: out of memory'
 echo '{"phase":7}'
 echo '{"phase":"stop"}'`)
-	var h heard
-	if err := g.Begin(struct{}{}, h.saw); err != nil {
+	var h recorder
+	if err := g.Begin(struct{}{}, h.record); err != nil {
 		t.Fatal(err)
 	}
 	ends(t, g)
@@ -166,7 +166,7 @@ func TestAGatewayThatCannotBeStartedIsAnError(t *testing.T) {
 func TestAGatewayThatDiedBeforeItBeganIsAnError(t *testing.T) {
 	g, _ := started(t, `exit 0`)
 	ends(t, g)
-	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err == nil || !strings.Contains(err.Error(), "hand it its configuration") {
+	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err == nil || !strings.Contains(err.Error(), "send its configuration") {
 		t.Errorf("Begin() = %v; want an error", err)
 	}
 	g.Say("go") // harmless

@@ -7,57 +7,62 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// StopTimer is the daemon's own limit on the time that a guest is stopped for its move. The
-// source's gateway has one, too, but a gateway process that the kernel does not run (it was
-// sent SIGSTOP, it waits for memory, its CPU is taken) cannot keep it. The daemon kills such
-// a gateway, and then does what it does whenever a gateway dies: without the marker it
-// continues the guest, with the marker the log decides.
+// StopTimer is the daemon's own limit on how long a guest is stopped for a move. The source's gateway also enforces a
+// limit, but cannot do so while it is not scheduled, for example after SIGSTOP or under memory or CPU pressure. The
+// daemon kills such a gateway and then handles it like any gateway that died. Without the commit marker, the daemon
+// resumes the guest. With the marker, the cluster decides through the Raft log.
 //
-// Times since STOP; the budget here is less the time that the guest needs until it sends
-// its first frame at the destination (gateway/resumelatency.go):
+// The gateway is killed at these times after STOP. The budget here excludes the guest's resume latency
+// (gatewayapi/resumelatency.go).
 //
-//	in STOP         budget - 9/10 margin: the gateway should have begun to roll back at
-//	                budget - margin. The death of a process and what follows took 10 to
-//	                25 ms on a machine with 2 busy cores
-//	in ROLLBACK     budget - margin/2: the gateway's own roll-back is the faster one
-//	after COMMIT    budget: there is nothing to gain from waiting longer for RUNNING
-//	after RUNNING or RESUMED, and after the result
-//	                12 s later: the guest runs, but the move is over only when the gateway has
-//	                ended; to remove its disks' mirrors takes longer than half a margin
+//	in STOP         budget - 9/10 margin. The gateway should have started its rollback at budget - margin.
+//	                Killing the process and resuming the guest took 10 to 25 ms with 2 busy cores.
+//	in ROLLBACK     budget - margin/2, because the gateway's own rollback is faster than the daemon's.
+//	after COMMIT    budget, because waiting longer for RUNNING gains nothing.
+//	after RUNNING, RESUMED or the result
+//	                12 s later. The guest runs, but the move ends only when the gateway exits, and
+//	                removing the disk mirrors takes longer than half a margin.
 //
-// RUNNING follows COMMIT within a few milliseconds. If it does not within the margin, or if
-// the link breaks, the destination's gateway hangs or the link does: the daemon then repeats
-// COMMIT to the destination's daemon (migrate/DESIGN.md, "COMMIT is sent twice").
+// RUNNING normally follows COMMIT within a few milliseconds. If it does not arrive within the margin, or the link
+// breaks, the daemon repeats COMMIT to the destination's daemon (migrate/DESIGN.md, "COMMIT is sent twice").
 type StopTimer struct {
 	toRollBack, toResume, toRun time.Duration // since STOP was reported
 	margin                      time.Duration
-	toEnd                       time.Duration // since the guest runs, here or there
+	toEnd                       time.Duration // since the guest started running on either host
 	kill, retry                 func()
 
 	mu         sync.Mutex
 	stopped    time.Time
-	latency    time.Duration // not of the budget as it counts here; 0 before STOP
+	latency    time.Duration // resume latency, subtracted from the limits; 0 before STOP
 	timer      *time.Timer   // nil before STOP
 	unanswered *time.Timer   // nil before COMMIT
 	ending     *time.Timer   // nil before RUNNING, RESUMED or the result
 }
 
-// endWait is for a gateway to end when its guest runs: releaseWait or sweepWait, and
-// lastLineWait, and some more.
-const endWait = 12 * time.Second
+// exitTimeout is how long a gateway gets to exit once its guest runs. It covers the gateway's timeouts for releasing
+// QEMU or removing the mirrors and for writing its result, with some slack.
+const exitTimeout = 12 * time.Second
 
-// NewStopTimer for one move; kill ends the gateway's process, retry repeats COMMIT. Neither
-// waits; both may be called at the same moment.
+// NewStopTimer returns the StopTimer for one move. kill kills the gateway process, and retry repeats COMMIT. Neither may
+// block, and they may be called concurrently.
 func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	budget, margin := time.Duration(budgetMs)*time.Millisecond, time.Duration(marginMs)*time.Millisecond
-	return &StopTimer{toRollBack: budget - margin*9/10, toResume: budget - margin/2, toRun: budget, margin: margin, toEnd: endWait, kill: kill, retry: retry}
+	return &StopTimer{
+		toRollBack: budget - margin*9/10,
+		toResume:   budget - margin/2,
+		toRun:      budget,
+		margin:     margin,
+		toEnd:      exitTimeout,
+		kill:       kill,
+		retry:      retry,
+	}
 }
 
-// LetRollBack gives the gateway more time in ROLLBACK, beyond the budget. Under Xen only xl resumes the
-// guest, which goes on without its gateway: to kill that gains nothing, and loses its result.
+// LetRollBack extends the limit in ROLLBACK to the budget plus more. Under Xen, only xl can resume the guest, and it does
+// so even without its gateway. Killing the gateway would gain nothing and lose its result.
 func (t *StopTimer) LetRollBack(more time.Duration) { t.toResume = t.toRun + more }
 
-// Saw takes in the gateway's events, in order.
+// Saw updates the timers for an event from the gateway. Events must be passed in sequence.
 func (t *StopTimer) Saw(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,7 +83,7 @@ func (t *StopTimer) Saw(e gatewayapi.Event) {
 	}
 }
 
-// extend the time since STOP, unless it is over already.
+// extend moves the kill deadline to the given time after STOP, unless the timer has already fired.
 func (t *StopTimer) extend(to time.Duration) {
 	if t.timer != nil && t.timer.Stop() {
 		t.timer = time.AfterFunc(time.Until(t.stopped.Add(to)), t.kill)
@@ -93,7 +98,7 @@ func stopTimers(timers ...*time.Timer) {
 	}
 }
 
-// Ended is told when the gateway's process has ended, with a word or without.
+// Ended stops all timers. Call it when the gateway process has exited, with or without a result.
 func (t *StopTimer) Ended() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package timeout bounds the steps of a move in time, and says which limit a step has
-// reached: Go's "context deadline exceeded" does not.
+// Package timeout puts time limits on the steps of a move. Unlike Go's "context deadline exceeded", its errors name the
+// limit that was reached.
 package timeout
 
 import (
@@ -10,26 +10,26 @@ import (
 	"time"
 )
 
-// limit is a time that a step had, and that is over.
+// limit is the error for a named time limit that has expired.
 type limit struct{ what string }
 
 func (l limit) Error() string { return l.what + " is over" }
 
-// Is makes a limit count as what it stands for.
+// Is makes errors.Is treat a limit as context.DeadlineExceeded.
 func (limit) Is(target error) bool { return target == context.DeadlineExceeded }
 
-// After is a context that ends after d at the latest; what names the limit.
+// After returns a context that expires after d. The format string what and its args name the limit in error messages.
 func After(ctx context.Context, d time.Duration, what string, args ...any) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, d, limit{fmt.Sprintf(what, args...)})
 }
 
-// At is After for a point in time.
+// At is like After, but takes an absolute deadline.
 func At(ctx context.Context, end time.Time, what string) (context.Context, context.CancelFunc) {
 	return context.WithDeadlineCause(ctx, end, limit{what})
 }
 
-// Error says why ctx ended during a step: which limit was reached, or who cancelled it.
-// step is what went on, as in "the disks were being mirrored".
+// Error returns an error that explains why ctx ended, naming the expired limit or the cause of the cancellation. step
+// describes what was in progress, as in "the disks were being mirrored".
 func Error(ctx context.Context, step string) error {
 	cause := context.Cause(ctx)
 	if reached, ok := cause.(limit); ok {
@@ -41,12 +41,12 @@ func Error(ctx context.Context, step string) error {
 	return fmt.Errorf("%w, while %s", cause, step)
 }
 
-// Poll calls f until it says that it is done, with a pause in between.
+// Poll calls f repeatedly, sleeping for pause between calls, until f returns true or an error, or ctx ends.
 func Poll(ctx context.Context, pause time.Duration, step string, f func() (done bool, err error)) error {
 	for {
 		done, err := f()
 		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
-			<-ctx.Done() // a command that ran into the deadline is that deadline's
+			<-ctx.Done() // f ran into ctx's deadline, so report that limit
 			return Error(ctx, step)
 		}
 		if done || err != nil {

@@ -6,26 +6,26 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// Config is what a recording of a guest's writes needs. Zero values of the tuning
-// fields take the defaults that are named.
+// Config configures a recording of a guest's memory writes. A tuning field that is zero gets the default given in its
+// comment.
 type Config struct {
 	Guest string
-	QMP   string // path of the monitor socket set aside for gateways
-	Path  string // of the trace, which is written at the end
-	// Ms from the end of the first pass over the guest's memory.
+	QMP   string // path of the monitor socket reserved for gateways
+	Path  string // file to which the trace is written at the end
+	// Ms is the length of the recording, counted from the end of the first pass over the guest's memory.
 	Ms         int
-	IntervalMs int    // 100 when 0: how often dirty pages are looked for
-	RAMBytes   uint64 // bounds the guest's RAM; 64 GiB when 0
-	TimeoutS   int    // of it all; 60 and twice the length when 0
+	IntervalMs int    // interval between scans for dirty pages; default 100
+	RAMBytes   uint64 // limit on the guest's RAM; default 64 GiB
+	TimeoutS   int    // for the entire run; default 60 s plus twice the length
 }
 
 // Recorded is the outcome of a complete recording.
 const Recorded gatewayapi.Outcome = "recorded"
 
-// MaxMs bounds a recording's length.
+// MaxMs is the maximum length of a recording, in ms.
 const MaxMs = 600_000
 
-// Defaults fills in what is not set, and checks the rest.
+// Defaults fills in the unset fields and returns an error if a field is out of range.
 func (c *Config) Defaults() error {
 	if c.IntervalMs == 0 {
 		c.IntervalMs = 100

@@ -11,37 +11,45 @@ import (
 	"bumpless/migrate/replay"
 )
 
-// recorder notes what the guest dirties, as a trace for package replay. Each
-// page is compressed by itself, which costs a core 20 µs and says a little less
-// than a batch would: it is for measurements, not for moves in service.
+// recorder builds a trace for package replay from the pages that the guest dirties. It compresses each page separately,
+// which takes 20 µs of CPU time and compresses slightly worse than a batch. It is meant for measurements, not for moves
+// in production.
 type recorder struct {
 	path       string
-	until      time.Duration // since the move began
+	until      time.Duration // length of the recording
 	hasher     *digest.Hasher
 	compressor *link.Compressor
-	tags       []digest.Tag // of each page's newest content
+	tags       []digest.Tag // tag of each page's newest content
 	trace      replay.Trace
 	pass       replay.Pass
 	spans      int
 }
 
-// maxTraceSpans bounds what is kept of a trace: 48 MB.
+// maxTraceSpans is the maximum number of spans in a trace, which then takes 48 MB of memory.
 const maxTraceSpans = 4 << 20
 
 var errLongTrace = errors.New("record the trace: the guest dirties too much for a trace of that length")
 
 func newRecorder(path string, length time.Duration, h *digest.Hasher, pages int) (*recorder, error) {
 	if pages > replay.MaxPages {
-		return nil, fmt.Errorf("record the trace: a guest of %d pages, at most %d can be recorded", pages, replay.MaxPages)
+		return nil, fmt.Errorf("record the trace: a guest of %d pages, at most %d can be recorded",
+			pages, replay.MaxPages)
 	}
 	c, err := link.NewCompressor()
 	if err != nil {
 		return nil, err
 	}
-	return &recorder{path: path, until: length, hasher: h, compressor: c, tags: make([]digest.Tag, pages), trace: replay.Trace{Pages: uint32(pages)}}, nil
+	return &recorder{
+		path:       path,
+		until:      length,
+		hasher:     h,
+		compressor: c,
+		tags:       make([]digest.Tag, pages),
+		trace:      replay.Trace{Pages: uint32(pages)},
+	}, nil
 }
 
-// page at its place among all of the guest's; nil is a page of zeros.
+// page records the arrival of page number at. data is nil for a zero page.
 func (r *recorder) page(at int, data []byte) error {
 	is := r.hasher.Tag(0, uint64(at), data)
 	was := r.tags[at]
@@ -54,7 +62,7 @@ func (r *recorder) page(at int, data []byte) error {
 		packed, _ := r.compressor.Compress(data, link.Usual)
 		class = replay.Packed(len(packed))
 	case len(r.trace.Passes) == 0:
-		return nil // the bulk has what is not zero
+		return nil // the first pass lists only non-zero pages
 	}
 	before := len(r.pass.Spans)
 	r.pass.Add(uint32(at), class)
@@ -64,8 +72,8 @@ func (r *recorder) page(at int, data []byte) error {
 	return nil
 }
 
-// end closes a pass that brought what had been dirtied until found. It tells
-// whether the trace is complete; it has been written then.
+// end finishes a pass whose pages were dirtied before the time found. If the recording is long enough, it writes the
+// trace file and returns true.
 func (r *recorder) end(found, now time.Duration) (complete bool, err error) {
 	r.pass.At = found.Truncate(time.Microsecond)
 	r.trace.Passes = append(r.trace.Passes, r.pass)

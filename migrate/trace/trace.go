@@ -13,12 +13,11 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// connectWait is for all before the guest's first page.
-const connectWait = 60 * time.Second
+// connectTimeout limits all steps before the guest's first page arrives.
+const connectTimeout = 60 * time.Second
 
-// tracer records by a migration that leads nowhere: the stream is read and dropped, the
-// hypervisor's switchover is never released, and at the end the migration is cancelled. The
-// guest is not stopped, and nothing is committed.
+// tracer records a trace by means of a migration that has no destination. It reads and discards the stream, never allows
+// the hypervisor's switchover, and finally cancels the migration. The guest is never stopped.
 type tracer struct {
 	cfg      Config
 	guest    move.Source
@@ -27,28 +26,36 @@ type tracer struct {
 	stream   move.Stream
 	hasher   *digest.Hasher
 	recorder *recorder
-	first    []int // page of each block, among all
+	first    []int // number of each block's first page
 	ram      uint64
 
-	bulk   time.Time // when QEMU began to look
-	filled time.Time // when the bulk had been read
-	looked time.Time // when QEMU last looked for dirty pages, as far as we know
-	looks  uint32
-	pages  int // since the last look
+	bulk      time.Time // start of the first pass
+	filled    time.Time // end of the first pass
+	scannedAt time.Time // QEMU's last known scan for dirty pages
+	scans     uint32
+	pages     int // pages since the last scan
 }
 
-// Run records a running guest. However it ends the guest runs on; if this
-// process is killed the stream closes, and the hypervisor lets the migration fail.
-func Run(ctx context.Context, cfg Config, guest move.Source, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
+// Run records a trace of a running guest. The guest keeps running whatever the outcome. If this process is killed, the
+// stream closes and the hypervisor's migration fails.
+func Run(
+	ctx context.Context, cfg Config, guest move.Source, report func(gatewayapi.Event),
+) (gatewayapi.Result, error) {
 	if err := cfg.Defaults(); err != nil {
 		return gatewayapi.Result{}, err
 	}
-	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second, "the recording's time of %d s", cfg.TimeoutS)
+	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second,
+		"the recording's time of %d s", cfg.TimeoutS)
 	defer cancel()
 	t := &tracer{cfg: cfg, guest: guest, report: report, began: time.Now()}
 	err := t.run(ctx)
 	guest.Close()
-	result := gatewayapi.Result{Outcome: Recorded, TotalS: time.Since(t.began).Seconds(), Passes: t.looks, RAMBytes: t.ram}
+	result := gatewayapi.Result{
+		Outcome:  Recorded,
+		TotalS:   time.Since(t.began).Seconds(),
+		Passes:   t.scans,
+		RAMBytes: t.ram,
+	}
 	if err != nil {
 		result.Outcome, result.Reason = gatewayapi.Failed, err.Error()
 	}
@@ -61,7 +68,7 @@ func (t *tracer) run(ctx context.Context) error {
 		return err
 	}
 	t.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(t.began))})
-	ended := context.AfterFunc(ctx, t.stream.Close) // ends the reading, too
+	ended := context.AfterFunc(ctx, t.stream.Close) // closing the stream also interrupts read
 	err := t.read(ctx)
 	if ctx.Err() != nil && err != nil {
 		err = timeout.Error(ctx, "the guest was being traced")
@@ -71,7 +78,7 @@ func (t *tracer) run(ctx context.Context) error {
 }
 
 func (t *tracer) begin(ctx context.Context) error {
-	within, cancel := context.WithTimeout(ctx, connectWait)
+	within, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	if err := t.guest.Check(within); err != nil {
 		return err
@@ -90,10 +97,10 @@ func (t *tracer) begin(ctx context.Context) error {
 	return err
 }
 
-// read takes the stream until the trace is complete.
+// read reads the stream until the trace is complete.
 func (t *tracer) read(ctx context.Context) error {
 	t.bulk = time.Now()
-	t.looked = t.bulk
+	t.scannedAt = t.bulk
 	for {
 		record, err := t.stream.Next()
 		if err != nil {
@@ -133,19 +140,23 @@ func (t *tracer) start(blocks []stream.Block) (err error) {
 	return err
 }
 
-// endPass notes that QEMU has looked for dirty pages, at the latest now. A pause follows,
-// unless what comes next was found before the last one.
+// endPass records the end of a pass and then sleeps for the interval. It does not sleep after a stale pass, whose pages
+// were found before the previous sleep.
 func (t *tracer) endPass(ctx context.Context, stale bool) (complete bool, err error) {
-	found := t.looked
-	t.looked = time.Now()
-	if t.looks == 0 {
-		t.filled = t.looked
+	found := t.scannedAt
+	t.scannedAt = time.Now()
+	if t.scans == 0 {
+		t.filled = t.scannedAt
 	}
-	if complete, err = t.recorder.end(found.Sub(t.bulk), t.looked.Sub(t.filled)); complete || err != nil {
+	if complete, err = t.recorder.end(found.Sub(t.bulk), t.scannedAt.Sub(t.filled)); complete || err != nil {
 		return complete, err
 	}
-	t.looks++
-	t.report(gatewayapi.Event{Phase: gatewayapi.Streaming, AtMs: gatewayapi.Ms(time.Since(t.began)), Pass: &gatewayapi.Pass{Number: t.looks, Pages: t.pages}})
+	t.scans++
+	t.report(gatewayapi.Event{
+		Phase: gatewayapi.Streaming,
+		AtMs:  gatewayapi.Ms(time.Since(t.began)),
+		Pass:  &gatewayapi.Pass{Number: t.scans, Pages: t.pages},
+	})
 	t.pages = 0
 	if stale {
 		return false, nil

@@ -1,4 +1,4 @@
-// Package memorytest makes memory files for tests, as QEMU makes them for a guest's RAM.
+// Package memorytest creates memory files for tests, like those that QEMU creates for a guest's RAM.
 package memorytest
 
 import (
@@ -13,18 +13,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Shared is a memory file of size bytes with something in it, sealed as QEMU does. The
-// test's own process takes the part of QEMU.
+// Shared returns a memory file of size bytes that has some content and QEMU's seals. The test process plays the role
+// of QEMU.
 func Shared(t testing.TB, size int) *os.File {
 	t.Helper()
 	file := Unsealed(t, size)
-	if _, err := unix.FcntlInt(file.Fd(), unix.F_ADD_SEALS, unix.F_SEAL_GROW|unix.F_SEAL_SHRINK|unix.F_SEAL_SEAL); err != nil {
+	const seals = unix.F_SEAL_GROW | unix.F_SEAL_SHRINK | unix.F_SEAL_SEAL
+	if _, err := unix.FcntlInt(file.Fd(), unix.F_ADD_SEALS, seals); err != nil {
 		t.Fatal(err)
 	}
 	return file
 }
 
-// Unsealed is a memory file that may become shorter.
+// Unsealed is like Shared, but the file has no seals and can shrink.
 func Unsealed(t testing.TB, size int) *os.File {
 	t.Helper()
 	fd, err := unix.MemfdCreate("memory-backend-memfd", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
@@ -42,7 +43,7 @@ func Unsealed(t testing.TB, size int) *os.File {
 	return file
 }
 
-// Populate puts memory behind all of a file, as QEMU's property prealloc does.
+// Populate allocates memory for the entire file, as QEMU's prealloc property does.
 func Populate(file *os.File) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -52,11 +53,11 @@ func Populate(file *os.File) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = unix.Munmap(b) }() // it is a mapping
+	defer func() { _ = unix.Munmap(b) }() // cannot fail for a valid mapping
 	return unix.Madvise(b, unix.MADV_POPULATE_WRITE)
 }
 
-// Pages of a file by their offset; "" for a page of zeros.
+// Pages returns the file's pages, keyed by offset. A zero page is "".
 func Pages(t testing.TB, file *os.File) map[uint64]string {
 	t.Helper()
 	info, err := file.Stat()
@@ -78,8 +79,7 @@ func Pages(t testing.TB, file *os.File) map[uint64]string {
 	return memory
 }
 
-// Streamed are the pages by their offset that a migration stream brings, up to its last
-// section; "" for a page of zeros.
+// Streamed reads a migration stream up to its last section and returns its pages, keyed by offset. A zero page is "".
 func Streamed(t testing.TB, in io.Reader) map[uint64]string {
 	t.Helper()
 	r, memory := stream.NewReader(in, 8192), map[uint64]string{}
@@ -97,10 +97,10 @@ func Streamed(t testing.TB, in io.Reader) map[uint64]string {
 	}
 }
 
-// ConfigRecord is the first of a migration stream.
+// ConfigRecord is the first record of a migration stream.
 const ConfigRecord = "QEVM\x00\x00\x00\x03\x07\x00\x00\x00\x04fake"
 
-// StartRecord of a migration stream whose guest has one block of memory, of size bytes.
+// StartRecord returns the RAM START record for a guest with one RAM block of size bytes.
 func StartRecord(size uint64) []byte {
 	b := []byte("\x01\x00\x00\x00\x02\x03ram\x00\x00\x00\x00\x00\x00\x00\x04")
 	b = append(binary.BigEndian.AppendUint64(b, size|4), "\x06pc.ram"...)

@@ -1,15 +1,15 @@
-// Package policytest has a policy for tests of what asks policies.
+// Package policytest provides a configurable policy for testing code that consults policies.
 package policytest
 
 import "bumpless/migrate/policy"
 
-// Rule is a policy whose answers a test sets; nil holds and releases nothing.
+// Rule is a policy whose answers come from functions that a test sets. A nil function answers false.
 type Rule struct {
 	Holds, Releases func(p policy.Page, pass uint32) bool
 	Has             policy.Traits
 }
 
-// Always holds, or releases.
+// Always returns true. Use it as Rule.Holds or Rule.Releases to hold or release every page.
 func Always(policy.Page, uint32) bool { return true }
 
 func (r Rule) Name() string                            { return "rule" }

@@ -1,4 +1,4 @@
-// Package qmptest answers a QMP client in tests in place of QEMU.
+// Package qmptest provides a fake QEMU monitor for tests.
 package qmptest
 
 import (
@@ -11,16 +11,15 @@ import (
 	"testing"
 )
 
-// Command is what a client asks for.
+// Command is a QMP command received from a client.
 type Command struct {
 	Execute   string
 	Arguments map[string]any
 }
 
-// Serve is a monitor at the socket path, whose directory it makes, until the test ends
-// or stop is called. answer returns the JSON that a command returns, "" for {}, or an
-// error, whose text becomes the description of a GenericError; it may be called by
-// several connections at a time. The capabilities are negotiated without it.
+// Serve runs a fake monitor on the socket at path until the test ends or stop is called. It creates the socket's
+// directory and negotiates the capabilities itself. For every other command, it calls answer, possibly concurrently.
+// answer returns the command's result as JSON ("" means {}), or an error that is sent as a GenericError.
 func Serve(t testing.TB, path string, answer func(Command) (string, error)) (stop func()) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -74,7 +74,7 @@ func TestE2EMoveIsRefusedIfGuestKeepsItsCard(t *testing.T) {
 	c.ignoresUnplugging(hostA)
 	from := time.Now()
 	last := c.move(hostB)
-	if last.Outcome != "refused" || !strings.Contains(last.Reason, "has not let its network card go") {
+	if last.Outcome != "refused" || !strings.Contains(last.Reason, "did not release its network card") {
 		t.Fatalf("the move ended %q (%s) after %v; want it refused for the card", last.Outcome, last.Reason, time.Since(from))
 	}
 	t.Logf("refused after %v: %s", time.Since(from).Round(time.Second), last.Reason)

@@ -20,7 +20,7 @@ func TestAGuestRunsInPlaceOfAGatewayThatHadCOMMIT(t *testing.T) {
 			}
 			began := time.Now()
 			runs, why := a.End(context.Background(), false, func() error { return nil })
-			if want := name == "committed"; runs != want || want == (time.Since(began) >= commitWait) {
+			if want := name == "committed"; runs != want || want == (time.Since(began) >= commitTimeout) {
 				t.Errorf("%s: End() = %v, %q after %v; want %v, at once if it runs", name, runs, why, time.Since(began), want)
 			}
 		}

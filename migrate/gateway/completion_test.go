@@ -104,7 +104,7 @@ func holdsItsStream(t *testing.T, then func(h *host)) {
 		h.until(link.Commit)
 		then(h)
 	})
-	if r.Outcome != gatewayapi.Moved || r.StopMs < 50 || !strings.Contains(r.Reason, "the daemons say") {
+	if r.Outcome != gatewayapi.Moved || r.StopMs < 50 || !strings.Contains(r.Reason, "the daemons confirmed") {
 		t.Errorf("%s after %.0f ms: %q; want moved, by the daemons' word", r.Outcome, r.StopMs, r.Reason)
 	}
 	if s, _ := b.src.is(); s != "paused" {

@@ -14,7 +14,7 @@ const netDev = `Inter-|   Receive                                               
  short: 7 1
 `
 
-func TestWhatAnInterfaceHasSentIsReadFromProc(t *testing.T) {
+func TestParseProcNetDev(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		bytes, packets int64
@@ -29,7 +29,8 @@ func TestWhatAnInterfaceHasSentIsReadFromProc(t *testing.T) {
 	} {
 		bytes, packets, err := transmitted([]byte(netDev), c.name)
 		if bytes != c.bytes || packets != c.packets || (err == nil) != c.found {
-			t.Errorf("transmitted(%q) = %d, %d, %v; want %d, %d, found %v", c.name, bytes, packets, err, c.bytes, c.packets, c.found)
+			t.Errorf("transmitted(%q) = %d, %d, %v; want %d, %d, found %v", c.name, bytes, packets, err, c.bytes,
+				c.packets, c.found)
 		}
 	}
 	table, err := os.ReadFile("/proc/thread-self/net/dev")
@@ -37,18 +38,18 @@ func TestWhatAnInterfaceHasSentIsReadFromProc(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := transmitted(table, "lo"); err != nil {
-		t.Error("this machine's own table:", err)
+		t.Error("parse this machine's /proc/net/dev:", err)
 	}
 }
 
-func TestALANOfUnknownCapacityIsNotPaced(t *testing.T) {
+func TestUnknownCapacityIsNotPaced(t *testing.T) {
 	loopback := net.IPv4(127, 0, 0, 1)
 	name, err := interfaceOf(loopback)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if n := speedOf(name); n != 0 {
-		t.Fatalf("speedOf(%s) = %.0f; loopback has none", name, n)
+		t.Fatalf("speedOf(%s) = %.0f; want 0 for loopback", name, n)
 	}
 	for _, c := range []struct {
 		name    string
@@ -57,11 +58,11 @@ func TestALANOfUnknownCapacityIsNotPaced(t *testing.T) {
 		want    float64 // capacity in bytes per second; 0: not paced
 	}{
 		{"no LAN is described", "a:1", nil, 0},
-		{"the interface does not say", "a:1", []LAN{{ReserveMbitPerS: 10}}, 0},
-		{"it is written", "a:1", []LAN{{CapacityMbitPerS: 200, ReserveMbitPerS: 10}}, 25e6},
-		{"the second one's", "b:1", []LAN{{CapacityMbitPerS: 200}, {CapacityMbitPerS: 400}}, 50e6},
-		{"only the first one's", "b:1", []LAN{{CapacityMbitPerS: 200}}, 0},
-		{"another address", "c:1", []LAN{{CapacityMbitPerS: 200}, {CapacityMbitPerS: 400}}, 0},
+		{"the interface reports no speed", "a:1", []LAN{{ReserveMbitPerS: 10}}, 0},
+		{"the capacity is configured", "a:1", []LAN{{CapacityMbitPerS: 200, ReserveMbitPerS: 10}}, 25e6},
+		{"the second LAN's address", "b:1", []LAN{{CapacityMbitPerS: 200}, {CapacityMbitPerS: 400}}, 50e6},
+		{"only the first LAN is described", "b:1", []LAN{{CapacityMbitPerS: 200}}, 0},
+		{"an unknown address", "c:1", []LAN{{CapacityMbitPerS: 200}, {CapacityMbitPerS: 400}}, 0},
 	} {
 		got := 0.0
 		if l := newPacedLAN([]string{"a:1", "b:1"}, c.lans, c.address, loopback); l != nil {
@@ -72,6 +73,6 @@ func TestALANOfUnknownCapacityIsNotPaced(t *testing.T) {
 		}
 	}
 	if l := newPacedLAN([]string{"a:1"}, []LAN{{CapacityMbitPerS: 1}}, "a:1", net.IPv4(203, 0, 113, 1)); l != nil {
-		t.Error("an address of no interface is paced")
+		t.Error("newPacedLAN() returned a LAN for a local address that no interface has; want nil")
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestTheRateIsLearntWhileTheLinkIsBusy(t *testing.T) {
+func TestRateUsesSaturatedWindows(t *testing.T) {
 	type window struct {
 		ms        int
 		bytes     int64
@@ -19,10 +19,10 @@ func TestTheRateIsLearntWhileTheLinkIsBusy(t *testing.T) {
 	}{
 		{"nothing yet", nil, 0},
 		{"a first window", []window{{100, 1e6, true}}, 10e6},
-		{"idle windows say nothing", []window{{100, 1e6, true}, {100, 0, false}, {100, 10, false}}, 10e6},
+		{"idle windows are ignored", []window{{100, 1e6, true}, {100, 0, false}, {100, 10, false}}, 10e6},
 		{"a busy link that became slower", []window{{100, 1e6, true}, {100, 5e5, true}}, 8.5e6},
-		{"a late window is as long as it was", []window{{100, 1e6, true}, {300, 3e6, true}}, 10e6},
-		{"more than was thought", []window{{100, 1e6, false}, {100, 2e6, false}}, 20e6},
+		{"a late sample uses its real duration", []window{{100, 1e6, true}, {300, 3e6, true}}, 10e6},
+		{"an idle link exceeds the estimate", []window{{100, 1e6, false}, {100, 2e6, false}}, 20e6},
 	} {
 		var r Rate
 		now, wire := time.Now(), int64(0)

@@ -10,7 +10,7 @@ const mbit = 1e6 / 8 // bytes per second
 
 func near(a, b float64) bool { return math.Abs(a-b) <= 1e-6*max(1, math.Abs(a), math.Abs(b)) }
 
-func TestAMoveLeavesTheReserveOrWhatTheServiceTakes(t *testing.T) {
+func TestMoveLeavesRoomForOtherTraffic(t *testing.T) {
 	for _, c := range []struct {
 		name                       string
 		capacity, reserve, service float64 // Mbit/s
@@ -36,11 +36,11 @@ func TestAMoveLeavesTheReserveOrWhatTheServiceTakes(t *testing.T) {
 	}
 }
 
-func TestARiseOfTheServiceCountsSoonerThanAFall(t *testing.T) {
+func TestRiseCountsSoonerThanFall(t *testing.T) {
 	s := share{capacity: 200 * mbit, reserve: 10 * mbit}
 	window := func(mbits float64) { s.measured(50*time.Millisecond, mbits*mbit) }
 	if window(20); !near(s.service, 20*mbit) {
-		t.Errorf("after the first window: %.1f Mbit/s; want it taken as it is, 20", s.service/mbit)
+		t.Errorf("after the first window: %.1f Mbit/s; want the unsmoothed value, 20", s.service/mbit)
 	}
 	for range 4 {
 		window(60)
@@ -56,9 +56,8 @@ func TestARiseOfTheServiceCountsSoonerThanAFall(t *testing.T) {
 	}
 }
 
-// One window of 100 ms moves the estimate as two of 50 ms do: a late look is no
-// other look.
-func TestSmoothingGoesByTimeNotByWindows(t *testing.T) {
+// One window of 100 ms changes the estimate as much as two windows of 50 ms, so a late sample does not distort it.
+func TestSmoothingDependsOnTime(t *testing.T) {
 	once, twice := share{service: 10, known: true}, share{service: 10, known: true}
 	once.measured(100*time.Millisecond, 50)
 	twice.measured(50*time.Millisecond, 50)
@@ -68,7 +67,7 @@ func TestSmoothingGoesByTimeNotByWindows(t *testing.T) {
 	}
 }
 
-func TestWhatIsAllowedIsSharedOutAndNeverExceeded(t *testing.T) {
+func TestDivideStaysWithinAllowedRate(t *testing.T) {
 	for _, c := range []struct {
 		name                string
 		at                  Stage
@@ -82,20 +81,20 @@ func TestWhatIsAllowedIsSharedOutAndNeverExceeded(t *testing.T) {
 		{"idle disks keep a little", Together, 0, 2, 1, 46.875, 6.25},
 		{"busy disks may grow", Together, 0.2, 2, 1, 35, 30},
 		{"disks get no more than half", Together, 0.5, 2, 1, 25, 50},
-		{"the mirrors' end", HandingOver, 0, 2, 1, 25, 50},
-		{"after it", MemoryOnly, 0.5, 2, 1, 46.875, 6.25},
+		{"the mirrors are finishing", HandingOver, 0, 2, 1, 25, 50},
+		{"the mirrors have finished", MemoryOnly, 0.5, 2, 1, 46.875, 6.25},
 	} {
 		m, d := divide(100, disksPart(c.at, c.used), c.memory, c.disks)
 		if !near(m, c.eachMemory) || !near(d, c.eachDsk) {
 			t.Errorf("%s: divide() = %.3f, %.3f; want %.3f, %.3f", c.name, m, d, c.eachMemory, c.eachDsk)
 		}
 		if sum := m*float64(c.memory) + d*float64(c.disks); sum > 100*(1+1e-9) {
-			t.Errorf("%s: the connections have %.3f of 100", c.name, sum)
+			t.Errorf("%s: the connections' limits add up to %.3f; want at most 100", c.name, sum)
 		}
 	}
 }
 
-func TestTheServicesTrafficIsWhatIsNotOurs(t *testing.T) {
+func TestServiceExcludesOwnTraffic(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		w    traffic
@@ -103,9 +102,12 @@ func TestTheServicesTrafficIsWhatIsNotOurs(t *testing.T) {
 	}{
 		{"nothing", traffic{}, 0},
 		{"no move: 100 frames of 120 bytes", traffic{bytes: 12_000, packets: 100}, 100 * (120 + 24)},
-		{"ours, as it is on the wire", traffic{bytes: 1514 * 1000, packets: 1000, ours: 1448 * 1000, segments: 1000}, 0},
-		{"both", traffic{bytes: 1514*1000 + 12_000, packets: 1100, ours: 1448 * 1000, segments: 1000}, 100 * (120 + 24)},
-		{"ours, counted before it is split", traffic{bytes: 14_546 * 100, packets: 100, ours: 1448 * 1000, segments: 1000}, 100 * (66 + 24)},
+		{"ours, as it is on the wire", traffic{bytes: 1514 * 1000, packets: 1000, ours: 1448 * 1000, segments: 1000},
+			0},
+		{"both", traffic{bytes: 1514*1000 + 12_000, packets: 1100, ours: 1448 * 1000, segments: 1000},
+			100 * (120 + 24)},
+		{"ours, counted before it is split",
+			traffic{bytes: 14_546 * 100, packets: 100, ours: 1448 * 1000, segments: 1000}, 100 * (66 + 24)},
 		{"what TCP has sent is counted later", traffic{bytes: 0, packets: 0, ours: 1448, segments: 1}, 0},
 	} {
 		if got := c.w.service(); !near(got, c.want) {

@@ -15,9 +15,9 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// The digest depends on the newest content of every page, not on the order in
-// which contents came, nor on what was there before.
-func TestTheDigestDependsOnTheNewestContentsOnly(t *testing.T) {
+// The digest depends only on the newest content of every page. Older contents and the sequence of arrival do not
+// matter.
+func TestDigestUsesNewestContents(t *testing.T) {
 	key, err := NewKey()
 	must(t, err)
 	h, err := NewHasher(key)
@@ -52,12 +52,12 @@ func TestTheDigestDependsOnTheNewestContentsOnly(t *testing.T) {
 		other := short
 		other.Replace(tags[changed], h.Tag(0, uint64(changed), contents[(last[changed]+1)%len(contents)]))
 		if other == short {
-			t.Fatalf("seed %d: another content of page %d gives the same digest", seed, changed)
+			t.Fatalf("seed %d: changing page %d did not change the digest", seed, changed)
 		}
 	}
 }
 
-func TestATagTellsContentPlaceAndKey(t *testing.T) {
+func TestTagCoversContentAddressAndKey(t *testing.T) {
 	one, err := NewHasher(make([]byte, 16))
 	must(t, err)
 	two, err := NewHasher(append(make([]byte, 15), 1))
@@ -80,14 +80,14 @@ func TestATagTellsContentPlaceAndKey(t *testing.T) {
 		t.Error("the same page has two tags")
 	}
 	if one.Tag(3, 9, nil) != (Tag{}) {
-		t.Error("a page of zeros has a tag; want zero, as memory that was never touched")
+		t.Error("a zero page has a non-zero tag; want the zero tag, like untouched memory")
 	}
 	if _, err := NewHasher(make([]byte, 5)); err == nil {
 		t.Error("NewHasher() of 5 bytes = nil; want an error")
 	}
 }
 
-func TestAContentIsKnownByItsHashAtAnyPlace(t *testing.T) {
+func TestContentHashIgnoresAddress(t *testing.T) {
 	h, err := NewHasher(bytes.Repeat([]byte{3}, 16))
 	must(t, err)
 	a, b := bytes.Repeat([]byte{1}, stream.PageSize), bytes.Repeat([]byte{2}, stream.PageSize)

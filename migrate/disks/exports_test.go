@@ -6,11 +6,11 @@ import (
 	"bumpless/migrate/link"
 )
 
-func TestADiskHasOneConnection(t *testing.T) {
+func TestDiskHasOneConnection(t *testing.T) {
 	e := &Exports{tunnels: []*tunnel{{}, nil}}
 	for _, disk := range []int{1, 3} {
 		if err := e.Connect(disk, link.Conn{}, nil); err == nil {
-			t.Errorf("Connect() takes a connection for disk %d, which is there or does not exist", disk)
+			t.Errorf("Connect() accepted disk %d, which is already connected or does not exist", disk)
 		}
 	}
 	if n := e.Missing(); n != 1 {

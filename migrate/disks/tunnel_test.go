@@ -18,8 +18,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// tunnelled is a tunnel over loopback: qemu is its QEMU's end, peer the other
-// gateway's end.
+// tunnelled returns a tunnel over loopback. local and qemu are the two ends of its connection to QEMU, and peer is the
+// other gateway's end.
 func tunnelled(t *testing.T) (tun *tunnel, local, qemu net.Conn, peer link.Conn) {
 	t.Helper()
 	c, peer, raw := pairtest.Connect(t)
@@ -32,14 +32,14 @@ func tunnelled(t *testing.T) (tun *tunnel, local, qemu net.Conn, peer link.Conn)
 
 func swap(t *testing.T, from io.Writer, to io.Reader, text string) {
 	t.Helper()
-	go func() { _, _ = io.WriteString(from, text) }() // what does not arrive is seen below
+	go func() { _, _ = io.WriteString(from, text) }() // the read below detects a failed write
 	got := make([]byte, len(text))
 	if _, err := io.ReadFull(to, got); err != nil || string(got) != text {
 		t.Fatalf("%q arrived (%v); want %q", got, err, text)
 	}
 }
 
-func TestATunnelForwardsBothWaysUntilOneSideEnds(t *testing.T) {
+func TestTunnelForwardsBothWays(t *testing.T) {
 	tun, local, qemu, peer := tunnelled(t)
 	ended := make(chan error, 1)
 	go func() { ended <- tun.forwardRequests(local) }()
@@ -50,17 +50,17 @@ func TestATunnelForwardsBothWaysUntilOneSideEnds(t *testing.T) {
 	select {
 	case err := <-ended:
 		if errors.Is(err, errStalled) {
-			t.Errorf("it ended with %v; want the end of QEMU's side", err)
+			t.Errorf("forwardRequests() = %v; want the error of QEMU's closed connection", err)
 		}
 	case <-time.After(5 * time.Second):
-		t.Fatal("it does not end with QEMU's side")
+		t.Fatal("the tunnel did not end when QEMU closed its connection")
 	}
 	if _, err := peer.Read(make([]byte, 1)); err == nil {
 		t.Error("the peer's side is still open")
 	}
 }
 
-func TestARequestWithoutAnAnswerEndsTheTunnelAndAnIdleOneDoesNot(t *testing.T) {
+func TestTunnelDetectsStalledRequest(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		greet, asked bool
@@ -84,11 +84,11 @@ func TestARequestWithoutAnAnswerEndsTheTunnelAndAnIdleOneDoesNot(t *testing.T) {
 			select {
 			case err := <-ended:
 				if !c.stalls || !errors.Is(err, errStalled) {
-					t.Errorf("it ended with %v", err)
+					t.Errorf("forwardRequests() ended unexpectedly with %v", err)
 				}
 			case <-time.After(stallTimeout + 2*time.Second):
 				if c.stalls {
-					t.Error("it does not end")
+					t.Error("the stalled tunnel did not end")
 				}
 			}
 		})

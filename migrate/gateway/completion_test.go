@@ -12,12 +12,12 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// The destination's gateway dies with the guest loaded: whoever knows that the
-// source has committed lets the guest run in its place.
-func TestALoadedGuestRunsWithoutItsGateway(t *testing.T) {
+// If the destination's gateway dies with the guest loaded, a daemon that knows of the source's commit starts the guest.
+func TestRunLoadedStartsGuest(t *testing.T) {
 	b := newBench(t)
 	ready := make(chan struct{})
-	b.source.BudgetMs, b.destination.PauseAt = 20_000, gatewayapi.AtReady // READY is not sent: nothing resolves it but this test
+	// The gateway pauses before it sends READY, so only this test can start the guest.
+	b.source.BudgetMs, b.destination.PauseAt = 20_000, gatewayapi.AtReady
 	b.onEvent = func(side string, e gatewayapi.Event) {
 		if side == "destination" && e.Phase == gatewayapi.AtReady {
 			close(ready)
@@ -35,14 +35,15 @@ func TestALoadedGuestRunsWithoutItsGateway(t *testing.T) {
 	if s, _ := b.dst.is(); s != "running" {
 		t.Errorf("the guest is %s; want running", s)
 	}
-	must(t, qemu.RunLoaded(ctx, b.dst.Path)) // once more is harmless
+	must(t, qemu.RunLoaded(ctx, b.dst.Path)) // a second call is harmless
 	b.stopDestination(errors.New("the test is over"))
 	b.result(0)
 }
 
-func TestAGuestThatIsNotLoadedIsNotLetRun(t *testing.T) {
+func TestRunLoadedRejectsUnloadedGuest(t *testing.T) {
 	for _, c := range []struct{ status, migration string }{
-		{"inmigrate", "active"}, {"inmigrate", ""}, {"paused", "active"}, {"paused", "failed"}, {"paused", ""}, {"shutdown", "completed"}, {"internal-error", "completed"},
+		{"inmigrate", "active"}, {"inmigrate", ""}, {"paused", "active"}, {"paused", "failed"}, {"paused", ""},
+		{"shutdown", "completed"}, {"internal-error", "completed"},
 	} {
 		q := newFake(t, c.status)
 		q.migration = c.migration
@@ -57,18 +58,18 @@ func TestAGuestThatIsNotLoadedIsNotLetRun(t *testing.T) {
 	}
 }
 
-func TestAGuestWhoseContIsRefusedIsNotReportedAsRunning(t *testing.T) {
+func TestRunLoadedReportsFailedCont(t *testing.T) {
 	q := newFake(t, "paused")
-	q.migration, q.refuseGo = "completed", 1
+	q.migration, q.refuseCont = "completed", 1
 	q.run()
 	if err := qemu.RunLoaded(context.Background(), q.Path); err == nil {
 		t.Error("qemu.RunLoaded() = nil although QEMU refused; want its refusal")
 	}
 }
 
-// A source's QEMU takes its disks' locks back when its stream breaks; the guest
-// could not run at the destination then.
-func TestASourceThatIsNotAnsweredHoldsItsStreamUntilItIsToldThatTheGuestRuns(t *testing.T) {
+// The source's QEMU retakes its disk locks when its stream breaks, which would keep the destination from running the
+// guest.
+func TestUnansweredCommitKeepsStream(t *testing.T) {
 	for why, then := range map[string]func(h *host){
 		"the link breaks": func(h *host) {},
 		"the gateway gives up": func(h *host) {
@@ -80,7 +81,8 @@ func TestASourceThatIsNotAnsweredHoldsItsStreamUntilItIsToldThatTheGuestRuns(t *
 	}
 }
 
-// holdsItsStream checks what a source does whose destination does that after COMMIT.
+// holdsItsStream checks that the source keeps its stream open if the destination calls then instead of answering
+// COMMIT.
 func holdsItsStream(t *testing.T, then func(h *host)) {
 	b := newBench(t)
 	runs := make(chan struct{})
@@ -105,7 +107,7 @@ func holdsItsStream(t *testing.T, then func(h *host)) {
 		then(h)
 	})
 	if r.Outcome != gatewayapi.Moved || r.StopMs < 50 || !strings.Contains(r.Reason, "the daemons confirmed") {
-		t.Errorf("%s after %.0f ms: %q; want moved, by the daemons' word", r.Outcome, r.StopMs, r.Reason)
+		t.Errorf("%s after %.0f ms: %q; want moved, as confirmed by the daemons", r.Outcome, r.StopMs, r.Reason)
 	}
 	if s, _ := b.src.is(); s != "paused" {
 		t.Errorf("the source's guest is %s; want paused", s)

@@ -21,22 +21,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeQEMU does what QEMU 10 was seen to do in a move, with a guest of a few
-// pages: no emulation, so that a test of the protocol takes milliseconds.
+// fakeQEMU imitates the observed behaviour of QEMU 10 during a move, with a guest of a few pages. It emulates no
+// machine, so a protocol test takes milliseconds.
 type fakeQEMU struct {
 	t    testing.TB
 	Path string
 
 	listener net.Listener
-	// big is QEMU's lock: it writes the last section under it, and commands
-	// wait for it.
+	// big models QEMU's big lock. The last section is written while it is held, and commands wait for it.
 	big sync.Mutex
 
 	mu     sync.Mutex
-	memory map[uint64]uint32 // what fills each page, by offset; 0 is not in it
+	memory map[uint64]uint32 // fill value of each non-zero page, by offset
 	dirty  map[uint64]bool
-	status string // of the guest
-	// configured: its own switchover was put out of reach for the next migration.
+	status string // the guest's run state
+	// configured is true if QEMU's own switchover has been disabled for the next migration.
 	configured bool
 	migration  string
 	stops      int
@@ -44,25 +43,25 @@ type fakeQEMU struct {
 	clients    map[net.Conn]bool
 	hot        uint64 // pages that are dirtied before every section
 	failLoad   bool
-	garbled    bool          // the last section is long and not understood
-	refuseGo   int           // times that `cont` is refused
-	stopTakes  time.Duration // until `stop` is answered
-	// stopLate: the migration thread sees that the guest is stopped before `stop`
-	// is answered, and writes the last section under the lock that the answer needs.
+	garbled    bool          // the last section is long and invalid
+	refuseCont int           // number of `cont` commands to reject
+	stopTakes  time.Duration // delay before `stop` is answered
+	// stopLate makes the migration thread see the stopped guest before `stop` is answered. The thread then writes the
+	// last section while it holds the lock that the answer needs.
 	stopLate  bool
-	lastSent  chan struct{} // closed behind the last section
-	slow      time.Duration // that it takes to read a page, if it is not zero
-	shared    *os.File      // the memory, that of an incoming guest
-	noMemory  bool          // for all of it
-	backends  string        // JSON list of its memory backends, where shared is not set; "": none
-	table     string        // of its RAM blocks, as QEMU prints it; "": none
-	kvm       bool          // runs the guest, and not TCG
-	populated bool          // all of it is there
-	clock     bool          // page 1 bears the time in ms at which it was found dirty
+	lastSent  chan struct{} // closed after the last section
+	slow      time.Duration // time to read each non-zero page
+	shared    *os.File      // memory file of an incoming guest
+	noMemory  bool          // preallocating the guest's memory fails
+	backends  string        // JSON list of memory backends, used if shared is nil; "" for none
+	table     string        // table of RAM blocks as QEMU prints it; "" for none
+	kvm       bool          // the guest runs under KVM instead of TCG
+	populated bool          // the guest's memory has been preallocated
+	clock     bool          // page 1 contains the time in ms at which it was found dirty
 
-	// In place of the guest of a few pages: what writes and reads the streams.
+	// write and read produce and consume the migration stream. Tests replace them to simulate another guest.
 	write, read func(q *fakeQEMU, pipe *os.File)
-	// What takes the memory: page by page, as QEMU does.
+	// take preallocates the memory file page by page, as QEMU does.
 	take func(memory *os.File) error
 }
 
@@ -73,9 +72,10 @@ const (
 
 func newFake(t testing.TB, status string) *fakeQEMU {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "fake") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "fake") // a short path, because socket paths are limited to 108 bytes
 	must(t, err)
-	q := &fakeQEMU{t: t, Path: dir + "/qmp", memory: map[uint64]uint32{}, dirty: map[uint64]bool{}, status: status, clients: map[net.Conn]bool{},
+	q := &fakeQEMU{t: t, Path: dir + "/qmp", memory: map[uint64]uint32{}, dirty: map[uint64]bool{}, status: status,
+		clients:  map[net.Conn]bool{},
 		lastSent: make(chan struct{}),
 		write:    (*fakeQEMU).send, read: (*fakeQEMU).load, take: memorytest.Populate}
 	for i := range uint64(fakePages) {
@@ -93,7 +93,7 @@ func newFake(t testing.TB, status string) *fakeQEMU {
 	return q
 }
 
-// run begins to answer: what is set in the fake must be set before.
+// run starts serving the monitor socket. Set the fake's fields before calling it.
 func (q *fakeQEMU) run() {
 	go func() {
 		for {
@@ -106,7 +106,7 @@ func (q *fakeQEMU) run() {
 	}()
 }
 
-// die ends the process: its connections, and its end of the pipe.
+// die simulates QEMU's exit by closing its monitor connections and its end of the stream.
 func (q *fakeQEMU) die() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -148,7 +148,7 @@ func (q *fakeQEMU) serve(c *net.UnixConn) {
 				got = os.NewFile(uintptr(fds[0]), "pipe")
 			}
 		}
-		if answer, err := q.carryOut(command.Execute, got); err != nil {
+		if answer, err := q.execute(command.Execute, got); err != nil {
 			fmt.Fprintf(c, `{"error": {"class": "GenericError", "desc": %q}}`+"\n", err)
 		} else {
 			fmt.Fprintf(c, `{"return": %s}`+"\n", answer)
@@ -156,7 +156,7 @@ func (q *fakeQEMU) serve(c *net.UnixConn) {
 	}
 }
 
-func (q *fakeQEMU) carryOut(command string, got *os.File) (answer string, err error) {
+func (q *fakeQEMU) execute(command string, got *os.File) (answer string, err error) {
 	if command == "stop" && q.stopTakes > 0 {
 		time.Sleep(q.stopTakes)
 	}
@@ -200,7 +200,7 @@ func (q *fakeQEMU) carryOut(command string, got *os.File) (answer string, err er
 		q.configured = true
 	case "migrate":
 		if !q.configured {
-			return "", errors.New("with its own downtime-limit QEMU stops the guest when it likes")
+			return "", errors.New("downtime-limit was not set, so QEMU could stop the guest by itself")
 		}
 		q.migration, q.configured = "active", false
 		for offset := range uint64(fakePages) {
@@ -217,19 +217,19 @@ func (q *fakeQEMU) carryOut(command string, got *os.File) (answer string, err er
 	case "stop":
 		q.status, q.stops = "paused", q.stops+1
 	case "cont":
-		if q.refuseGo--; q.refuseGo >= 0 || q.migration == "active" {
+		if q.refuseCont--; q.refuseCont >= 0 || q.migration == "active" {
 			return "", fmt.Errorf("Migration is not finalized yet")
 		}
 		q.status = "running"
-		q.tell(`{"event": "RESUME"}`)
+		q.emit(`{"event": "RESUME"}`)
 	}
 	return answer, nil
 }
 
-// tell sends an event; mu is held.
-func (q *fakeQEMU) tell(event string) {
+// emit sends an event to all clients. The caller must hold mu.
+func (q *fakeQEMU) emit(event string) {
 	for c := range q.clients {
-		fmt.Fprintln(c, event) // a client may have gone
+		fmt.Fprintln(c, event) // the client may have disconnected
 	}
 }
 
@@ -238,7 +238,7 @@ func (q *fakeQEMU) ended(status string) {
 	defer q.mu.Unlock()
 	if q.migration == "active" || q.migration == "" {
 		q.migration = status
-		q.tell(fmt.Sprintf(`{"event": "MIGRATION", "data": {"status": %q}}`, status))
+		q.emit(fmt.Sprintf(`{"event": "MIGRATION", "data": {"status": %q}}`, status))
 	}
 }
 
@@ -294,7 +294,7 @@ func (q *fakeQEMU) send(pipe *os.File) {
 	q.ended("failed")
 }
 
-// collect takes what is dirty; last when the guest does not run any more.
+// collect returns the dirty pages and marks them clean. last is true if the guest is no longer running.
 func (q *fakeQEMU) collect() (pages map[uint64]uint32, last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -316,7 +316,7 @@ func (q *fakeQEMU) collect() (pages map[uint64]uint32, last bool) {
 	return pages, q.status != "running"
 }
 
-// epoch of the clock.
+// epoch is the zero point of the time that fakeQEMU.clock writes into page 1.
 var epoch = time.Now()
 
 func pageOf(fill uint32) []byte {
@@ -327,7 +327,7 @@ func pageOf(fill uint32) []byte {
 	return b
 }
 
-// loaded: the guest could run.
+// loaded marks an incoming guest as loaded and ready to run.
 func (q *fakeQEMU) loaded() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -336,7 +336,7 @@ func (q *fakeQEMU) loaded() {
 	}
 }
 
-// readShared adds what was written to the memory file.
+// readShared copies the pages that the gateway wrote to the memory file into q.memory.
 func (q *fakeQEMU) readShared() {
 	if q.shared == nil {
 		return
@@ -374,7 +374,8 @@ func (q *fakeQEMU) load(pipe *os.File) {
 				q.readShared()
 				q.loaded()
 				q.ended("completed")
-				_ = stream.WriteReturn(pipe, stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)}) // nobody may listen
+				// The gateway may have closed its end already.
+				_ = stream.WriteReturn(pipe, stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)})
 				_, _ = io.Copy(io.Discard, pipe)
 				return
 			}

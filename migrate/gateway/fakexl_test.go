@@ -18,23 +18,24 @@ import (
 	"bumpless/migrate/libxc/libxctest"
 )
 
-// fakeXL is a program that does what Xen's xl was seen to do in a move, with a guest of a few
-// pages. Its folder holds the domains' states and memories, for the test and for all runs of it.
+// fakeXL imitates the observed behaviour of Xen's xl during a move, with a guest of a few pages. Its value is a
+// directory that holds the domains' states and memories, shared by the test and all fake xl processes.
 type fakeXL string
 
-// useFakeXL for `xl`, with a guest that runs at the source.
+// useFakeXL puts a fake xl on the PATH, with a guest that runs at the source.
 func useFakeXL(t *testing.T) fakeXL {
 	t.Helper()
 	self, err := os.Executable()
 	must(t, err)
 	x := fakeXL(t.TempDir())
-	must(t, os.WriteFile(filepath.Join(string(x), "xl"), []byte("#!/bin/sh\nexec '"+self+"' fakexl '"+string(x)+"' \"$@\"\n"), 0o755))
+	must(t, os.WriteFile(filepath.Join(string(x), "xl"),
+		[]byte("#!/bin/sh\nexec '"+self+"' fakexl '"+string(x)+"' \"$@\"\n"), 0o755))
 	t.Setenv("PATH", string(x)+":"+os.Getenv("PATH"))
 	x.set("source", "running")
 	return x
 }
 
-// set and get a file: source and destination are states; what they hold ends in .memory.
+// set writes a state file. "source" and "destination" hold the domains' states, and NAME.memory holds their memory.
 func (x fakeXL) set(name, text string) {
 	to := filepath.Join(string(x), name)
 	if err := errors.Join(os.WriteFile(to+".new", []byte(text), 0o644), os.Rename(to+".new", to)); err != nil {
@@ -60,12 +61,12 @@ func expect(from io.Reader, want string) error {
 		return err
 	}
 	if string(b) != want {
-		return fmt.Errorf("%q came, want %q", b, want)
+		return fmt.Errorf("read %q, want %q", b, want)
 	}
 	return nil
 }
 
-// main of the program; the status is xl's.
+// main runs the fake xl with the given arguments and returns its exit status.
 func (x fakeXL) main(args []string) int {
 	err := fmt.Errorf("xl %s is not known", args)
 	switch args[0] {
@@ -88,7 +89,7 @@ func (x fakeXL) main(args []string) int {
 	return 0
 }
 
-// migrate the guest into a command.
+// migrate implements `xl migrate`. It sends the guest through the given shell command.
 func (x fakeXL) migrate(command string) error {
 	c := exec.Command("sh", "-c", command)
 	c.Stderr = os.Stderr
@@ -117,7 +118,7 @@ func (x fakeXL) migrate(command string) error {
 		return fmt.Errorf("Migration failed, resuming at sender: %w", err)
 	}
 	if x.get("slow") != "" {
-		time.Sleep(time.Second) // renames the guest
+		time.Sleep(time.Second) // simulates a slow rename of the domain
 	}
 	if _, err := io.WriteString(to, xlGo); err != nil {
 		return err
@@ -140,10 +141,10 @@ func (x fakeXL) migrate(command string) error {
 	return errors.New("Migration failed due to problems at target.")
 }
 
-// guestFrames of the guest: the second one is above its RAM.
+// guestFrames is the number of page frames in the guest's RAM. The guest has one more page at a high address.
 const guestFrames = 300
 
-// send the guest: five passes, and what it has written since, suspended.
+// send writes five passes of the running guest, and then suspends it and writes a final pass.
 func (x fakeXL) send(to io.Writer) error {
 	if _, err := to.Write(libxctest.Head(libxctest.Config("g", guestFrames*4))); err != nil {
 		return err
@@ -185,7 +186,7 @@ func (x fakeXL) keep(name string, memory map[uint64]uint32) {
 	x.set(name, string(b))
 }
 
-// receive a guest from standard input.
+// receive implements `xl migrate-receive`. It reads a guest from standard input.
 func (x fakeXL) receive() error {
 	if _, err := os.Stdout.WriteString(xlBanner); err != nil {
 		return err
@@ -229,7 +230,7 @@ func (x fakeXL) receive() error {
 	return err
 }
 
-// runs checks where the guest does, once all has settled.
+// runs waits until the guest runs at the expected place: "source", "destination" or "nowhere".
 func (x fakeXL) runs(t *testing.T, where string) {
 	t.Helper()
 	want := map[string][2]bool{"source": {true, false}, "destination": {false, true}, "nowhere": {false, false}}[where]
@@ -242,10 +243,11 @@ func (x fakeXL) runs(t *testing.T, where string) {
 	t.Errorf("source %q, destination %q; want the guest to run at: %s", x.get("source"), x.get("destination"), where)
 }
 
-// sameMemory at both ends, as it was when the guest was suspended.
+// sameMemory checks that the destination's memory equals the source's memory at the time of the suspend.
 func (x fakeXL) sameMemory(t *testing.T) {
 	t.Helper()
-	if source, destination := x.get("source.memory"), x.get("destination.memory"); source != destination || !strings.Contains(source, "5295") {
+	if source, destination := x.get("source.memory"), x.get("destination.memory"); source != destination ||
+		!strings.Contains(source, "5295") {
 		t.Errorf("the memory was\n%s\nat the source, and is\n%s\nat the destination", source, destination)
 	}
 }

@@ -41,7 +41,7 @@ func (b *bench) sourceProcess() (cmd *exec.Cmd, stdin io.WriteCloser, lines *buf
 func (b *bench) destinationOnly() {
 	b.t.Helper()
 	source := b.source
-	b.source.BudgetMs = -1 // begin's own source ends at once
+	b.source.BudgetMs = -1 // an invalid budget makes the source that begin starts exit at once
 	b.begin()
 	b.result(0)
 	source.Addresses = b.source.Addresses
@@ -68,8 +68,7 @@ func waitUntil(t *testing.T, what string, limit time.Duration, ok func() bool) {
 	}
 }
 
-// drainingProcess is a move whose source's gateway is a process of its own, and
-// waits while it drains.
+// drainingProcess starts a move whose source gateway is a separate process, and pauses it in the drain phase.
 func drainingProcess(t *testing.T) (b *bench, stdin io.WriteCloser, lines *bufio.Scanner, stdout io.Closer) {
 	t.Helper()
 	b = newBench(t)
@@ -83,18 +82,17 @@ func drainingProcess(t *testing.T) (b *bench, stdin io.WriteCloser, lines *bufio
 	return b, stdin, lines, stdout
 }
 
-// A daemon that is killed takes both ends of the gateway's pipes with it: the
-// gateway must roll back although it cannot write a line about it.
-func TestAKilledDaemonsGatewayGivesTheGuestBack(t *testing.T) {
+// Killing the daemon closes both of the gateway's pipes. The gateway must roll back even though it cannot report that.
+func TestRollbackWhenDaemonIsKilled(t *testing.T) {
 	b, stdin, _, stdout := drainingProcess(t)
 	stdout.Close()
 	stdin.Close()
 	waitUntil(t, "the guest to run on", 2*time.Second, func() bool { s, _ := b.src.is(); return s == "running" })
 }
 
-// A daemon that hangs reads nothing: progress must not wait for it.
-func TestADaemonThatDoesNotReadDoesNotHoldTheMoveUp(t *testing.T) {
-	out, in := io.Pipe() // takes nothing that is not read
+// A hung daemon reads no events, so reporting progress must not block.
+func TestReportDoesNotBlock(t *testing.T) {
+	out, in := io.Pipe() // unbuffered, so writes block until they are read
 	defer out.Close()
 	p := newProcess(in)
 	begun := time.Now()
@@ -110,7 +108,7 @@ func TestADaemonThatDoesNotReadDoesNotHoldTheMoveUp(t *testing.T) {
 	}
 }
 
-func TestTheLastLineBearsTheResult(t *testing.T) {
+func TestLastLineHasResult(t *testing.T) {
 	for name, c := range map[string]struct{ role, in, why string }{
 		"no configuration":               {"source", "", "no configuration"},
 		"none after a move was expected": {"source", `{"expected_pid":1}` + "\n", "no configuration"},
@@ -127,22 +125,23 @@ func TestTheLastLineBearsTheResult(t *testing.T) {
 		all := strings.Split(strings.TrimSpace(out.String()), "\n")
 		var e gatewayapi.Event
 		err := json.Unmarshal([]byte(all[len(all)-1]), &e)
-		if err != nil || e.Result == nil || e.Result.Outcome != gatewayapi.Failed || !strings.Contains(e.Result.Reason, c.why) {
+		if err != nil || e.Result == nil || e.Result.Outcome != gatewayapi.Failed ||
+			!strings.Contains(e.Result.Reason, c.why) {
 			t.Errorf("%s: the last line is %q; want failed because of %q", name, all[len(all)-1], c.why)
 		}
 	}
 }
 
-func TestTheDaemonsAnswerDecides(t *testing.T) {
+func TestDaemonAnswerDecidesStop(t *testing.T) {
 	for _, c := range []struct {
-		early, say string // before it is asked, and then
-		outcome    gatewayapi.Outcome
-		why        string
+		early, answer string // commands sent before and after the gateway asks to stop
+		outcome       gatewayapi.Outcome
+		why           string
 	}{
 		{"", `{"command":"go"}`, gatewayapi.Moved, ""},
 		{"", `{"command":"no","reason":"the partner is ill"}`, gatewayapi.Refused, "the partner is ill"},
 		{"", `{"command":"abort","reason":"enough"}`, gatewayapi.Failed, "aborted by the daemon: enough"},
-		// What was allowed earlier is not allowed now.
+		// A "go" that was sent before the request does not count.
 		{`{"command":"go"}`, `{"command":"no","reason":"the lease ran out"}`, gatewayapi.Refused, "the lease ran out"},
 	} {
 		b := newBench(t)
@@ -152,7 +151,7 @@ func TestTheDaemonsAnswerDecides(t *testing.T) {
 		_, err := io.WriteString(stdin, c.early+"\n")
 		must(t, err)
 		phaseIn(t, lines, gatewayapi.AskingStop)
-		_, err = io.WriteString(stdin, "not a command\n"+c.say+"\n")
+		_, err = io.WriteString(stdin, "not a command\n"+c.answer+"\n")
 		must(t, err)
 		var last gatewayapi.Event
 		for lines.Scan() {
@@ -160,12 +159,12 @@ func TestTheDaemonsAnswerDecides(t *testing.T) {
 			must(t, json.Unmarshal(lines.Bytes(), &last))
 		}
 		if last.Result == nil || last.Result.Outcome != c.outcome || !strings.Contains(last.Result.Reason, c.why) {
-			t.Errorf("%s: %+v; want %s because of %q", c.say, last.Result, c.outcome, c.why)
+			t.Errorf("%s: %+v; want %s because of %q", c.answer, last.Result, c.outcome, c.why)
 		}
 	}
 }
 
-func TestAGatewayThatWaitsInAPhaseGoesOnWhenItIsTold(t *testing.T) {
+func TestPausedGatewayContinues(t *testing.T) {
 	b, stdin, lines, _ := drainingProcess(t)
 	time.Sleep(50 * time.Millisecond)
 	if status, _ := b.src.is(); status != "paused" {

@@ -18,7 +18,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// peer is a source that a test plays frame by frame.
+// peer is a fake source whose frames the test writes one by one.
 type peer struct {
 	t      *testing.T
 	dst    *fakeQEMU
@@ -33,7 +33,7 @@ func newPeer(t *testing.T) *peer {
 	return p
 }
 
-// hello as it crosses the link.
+// hello is the wire format of a HELLO frame.
 type hello struct {
 	Version    int    `json:"version"`
 	Move       string `json:"move"`
@@ -43,7 +43,7 @@ type hello struct {
 	Key        []byte `json:"key,omitempty"`
 }
 
-func say(c link.Conn, h hello) error {
+func sendHello(c link.Conn, h hello) error {
 	body, err := json.Marshal(h)
 	if err != nil {
 		return err
@@ -51,12 +51,12 @@ func say(c link.Conn, h hello) error {
 	return link.Write(c, link.Frame{Type: link.Hello, Body: body})
 }
 
-// greet as the destination of the move; the source says what it thinks of it.
+// greet answers the source's HELLO as the destination of the given move. Errors show up in the source's result.
 func (h *host) greet(move string) {
-	_ = say(h.conn, hello{Version: link.Version, Move: move, Guest: "g", Total: 1})
+	_ = sendHello(h.conn, hello{Version: link.Version, Move: move, Guest: "g", Total: 1})
 }
 
-// newPeers is a source with so many connections: the first one, and all of them.
+// newPeers connects a fake source with the given number of connections. The returned peer uses the first connection.
 func newPeers(t *testing.T, b *bench, connections int) (*peer, []link.Conn) {
 	t.Helper()
 	p := &peer{t: t, dst: b.dst, result: make(chan gatewayapi.Result, 1)}
@@ -89,7 +89,7 @@ func newPeers(t *testing.T, b *bench, connections int) (*peer, []link.Conn) {
 		if i == 0 {
 			h.Key = make([]byte, 16)
 		}
-		must(t, say(c, h))
+		must(t, sendHello(c, h))
 		conns = append(conns, c)
 	}
 	p.conn, p.reader = conns[0], link.NewReader(conns[0])
@@ -110,7 +110,7 @@ func pagesFrame(pages ...link.Page) link.Frame {
 	return link.Frame{Type: link.Pages, Count: uint16(len(pages)), Body: link.AppendPages(nil, pages)}
 }
 
-// digestOf pages that are each the newest of their place.
+// digestOf returns the DIGEST frame for the given pages, each of which must be the final content at its address.
 func digestOf(t *testing.T, pages ...link.Page) link.Frame {
 	t.Helper()
 	h, err := digest.NewHasher(make([]byte, 16))
@@ -122,7 +122,7 @@ func digestOf(t *testing.T, pages ...link.Page) link.Frame {
 	return link.Frame{Type: link.Digest, Body: d.Bytes()}
 }
 
-func TestADestinationStartsNoGuestOnWrongFrames(t *testing.T) {
+func TestDestinationRejectsBadFrames(t *testing.T) {
 	const size = 64 * stream.PageSize
 	page := link.Page{Index: 3, Version: 1, Data: pageOf(7)}
 	older := link.Page{Index: 3, Version: 1, Data: pageOf(6)}
@@ -140,27 +140,35 @@ func TestADestinationStartsNoGuestOnWrongFrames(t *testing.T) {
 		want   string // why it failed; "" for a guest that runs
 	}{
 		{"all is well", []link.Frame{configFrame, startFrame(size), pagesFrame(page), barrier, tail, good, commit}, ""},
-		{"the newest version counts", []link.Frame{configFrame, startFrame(size), pagesFrame(newer), pagesFrame(older), barrier, tail, good, commit}, ""},
-		{"another digest", []link.Frame{configFrame, startFrame(size), pagesFrame(page), barrier, tail, wrong, commit}, "the digests differ"},
-		{"a page is missing", []link.Frame{configFrame, startFrame(size), barrier, tail, good, commit}, "the digests differ"},
-		{"a page outside RAM", []link.Frame{configFrame, startFrame(size), pagesFrame(link.Page{Kind: link.Zero, Index: 64, Version: 1})}, "outside the guest's RAM"},
-		{"a block that is not there", []link.Frame{configFrame, startFrame(size), pagesFrame(link.Page{Kind: link.Zero, Block: 1, Version: 1})}, "outside the guest's RAM"},
+		{"the newest version counts", []link.Frame{configFrame, startFrame(size), pagesFrame(newer), pagesFrame(older),
+			barrier, tail, good, commit}, ""},
+		{"another digest", []link.Frame{configFrame, startFrame(size), pagesFrame(page), barrier, tail, wrong, commit},
+			"the digests differ"},
+		{"a page is missing", []link.Frame{configFrame, startFrame(size), barrier, tail, good, commit},
+			"the digests differ"},
+		{"a page outside RAM", []link.Frame{configFrame, startFrame(size),
+			pagesFrame(link.Page{Kind: link.Zero, Index: 64, Version: 1})}, "outside the guest's RAM"},
+		{"a block that is not there", []link.Frame{configFrame, startFrame(size),
+			pagesFrame(link.Page{Kind: link.Zero, Block: 1, Version: 1})}, "outside the guest's RAM"},
 		{"a damaged batch", []link.Frame{configFrame, startFrame(size), damaged}, "truncated"},
 		{"more RAM than the guest has", []link.Frame{configFrame, startFrame(2 << 30)}, "1024 MiB are allowed"},
 		{"16 TiB", []link.Frame{configFrame, startFrame(1 << 44)}, "1024 MiB are allowed"},
 		{"RAM-START twice", []link.Frame{configFrame, startFrame(size), startFrame(size)}, "second RAM-START"},
-		{"RAM-START that is none", []link.Frame{configFrame, {Type: link.RAMStart, Body: []byte{8, 0, 1, 0, 0}}}, "not a RAM START"},
+		{"RAM-START that is none", []link.Frame{configFrame, {Type: link.RAMStart, Body: []byte{8, 0, 1, 0, 0}}},
+			"not a RAM START"},
 		{"BARRIER twice", []link.Frame{configFrame, startFrame(size), barrier, barrier}, "second BARRIER"},
 		{"COMMIT first", []link.Frame{configFrame, startFrame(size), commit}, "sent COMMIT, not TAIL"},
-		{"COMMIT instead of a digest", []link.Frame{configFrame, startFrame(size), barrier, tail, commit}, "sent COMMIT, not DIGEST"},
+		{"COMMIT instead of a digest", []link.Frame{configFrame, startFrame(size), barrier, tail, commit},
+			"sent COMMIT, not DIGEST"},
 		{"a frame of the destination", []link.Frame{configFrame, {Type: link.Ready}}, "unexpected READY"},
-		{"the source gives up", []link.Frame{configFrame, startFrame(size), {Type: link.Abort, Body: []byte("tired")}}, "gave up: tired"},
+		{"the source gives up", []link.Frame{configFrame, startFrame(size), {Type: link.Abort, Body: []byte("tired")}},
+			"gave up: tired"},
 		{"too many frames", []link.Frame{configFrame, startFrame(size), tail, tail, tail, tail, tail, tail, tail}, ""},
 	} {
 		p := newPeer(t)
 		for _, f := range c.frames {
 			if err := link.Write(p.conn, f); err != nil {
-				break // it has had enough: the result says why
+				break // the destination has closed the connection; its result has the reason
 			}
 			if f.Type == link.Digest && c.want == "" {
 				if f, err := p.reader.Read(); err != nil || f.Type != link.Ready || !bytes.Equal(f.Body, good.Body) {
@@ -173,19 +181,20 @@ func TestADestinationStartsNoGuestOnWrongFrames(t *testing.T) {
 		p.conn.Cut()
 		r := <-p.result
 		runs := c.want == "" && c.name != "too many frames"
-		if status, _ := p.dst.is(); (status == "running") != runs || (r.Outcome == gatewayapi.Moved) != runs || !strings.Contains(r.Reason, c.want) {
+		if status, _ := p.dst.is(); (status == "running") != runs || (r.Outcome == gatewayapi.Moved) != runs ||
+			!strings.Contains(r.Reason, c.want) {
 			t.Errorf("%s: %s %q, QEMU %s; want runs=%v %q", c.name, r.Outcome, r.Reason, status, runs, c.want)
 		}
 	}
 }
 
-// host is a destination that a test plays frame by frame.
+// host is a fake destination whose frames the test writes one by one.
 type host struct {
 	conn   link.Conn
 	reader *link.Reader
 }
 
-// until reads up to a frame of the source; false when the source hung up.
+// until reads frames until one has the type want. It returns false if the source closes the connection first.
 func (h *host) until(want link.Type) (link.Frame, bool) {
 	for {
 		f, err := h.reader.Read()
@@ -195,7 +204,7 @@ func (h *host) until(want link.Type) (link.Frame, bool) {
 	}
 }
 
-// playDestination lets a source move its guest to a destination that a test plays.
+// playDestination runs a real source against a fake destination that play controls.
 func playDestination(t *testing.T, play func(h *host)) (*bench, gatewayapi.Result) {
 	t.Helper()
 	b := newBench(t)
@@ -236,7 +245,7 @@ func (b *bench) playDestination(play func(h *host)) gatewayapi.Result {
 	return r
 }
 
-func TestASourceKeepsItsGuestFromAWrongDestination(t *testing.T) {
+func TestSourceSurvivesBadDestination(t *testing.T) {
 	greet := func(h *host) { h.greet("m") }
 	send := func(h *host, f link.Frame) { _ = link.Write(h.conn, f) }
 	for _, c := range []struct {
@@ -247,8 +256,10 @@ func TestASourceKeepsItsGuestFromAWrongDestination(t *testing.T) {
 	}{
 		{"hangs up", func(h *host) {}, gatewayapi.Failed, "HELLO"},
 		{"another move", func(h *host) { h.greet("x") }, gatewayapi.Failed, `move "x"`},
-		{"refuses", func(h *host) { send(h, link.Frame{Type: link.Abort, Body: []byte("full")}) }, gatewayapi.Failed, "refuses: full"},
-		{"READY before anything", func(h *host) { greet(h); send(h, link.Frame{Type: link.Ready}); h.until(0) }, gatewayapi.Failed, "unexpected READY"},
+		{"refuses", func(h *host) { send(h, link.Frame{Type: link.Abort, Body: []byte("full")}) }, gatewayapi.Failed,
+			"refuses: full"},
+		{"READY before anything", func(h *host) { greet(h); send(h, link.Frame{Type: link.Ready}); h.until(0) },
+			gatewayapi.Failed, "unexpected READY"},
 		{"floods", func(h *host) {
 			greet(h)
 			for range 1000 {
@@ -262,9 +273,22 @@ func TestASourceKeepsItsGuestFromAWrongDestination(t *testing.T) {
 			send(h, link.Frame{Type: link.Ready, Body: make([]byte, 16)})
 			h.until(0)
 		}, gatewayapi.RolledBack, "the digests differ"},
-		{"no digest", func(h *host) { greet(h); h.until(link.Digest); send(h, link.Frame{Type: link.Ready}); h.until(0) }, gatewayapi.RolledBack, "the digests differ"},
-		{"RUNNING instead of READY", func(h *host) { greet(h); h.until(link.Digest); send(h, link.Frame{Type: link.Running}); h.until(0) }, gatewayapi.RolledBack, "unexpected RUNNING"},
-		{"silence", func(h *host) { greet(h); h.until(0) }, gatewayapi.RolledBack, "the deadline passed while waiting for READY: the budget of 1000 ms less the margin of 50 ms is over"},
+		{"no digest", func(h *host) {
+			greet(h)
+			h.until(link.Digest)
+			send(h,
+				link.Frame{Type: link.Ready})
+			h.until(0)
+		}, gatewayapi.RolledBack, "the digests differ"},
+		{"RUNNING instead of READY", func(h *host) {
+			greet(h)
+			h.until(link.Digest)
+			send(h,
+				link.Frame{Type: link.Running})
+			h.until(0)
+		}, gatewayapi.RolledBack, "unexpected RUNNING"},
+		{"silence", func(h *host) { greet(h); h.until(0) }, gatewayapi.RolledBack,
+			"the deadline passed while waiting for READY: the budget of 1000 ms less the margin of 50 ms is over"},
 		{"hangs up in the stop", func(h *host) { greet(h); h.until(link.Tail) }, gatewayapi.RolledBack, ""},
 		{"no answer to COMMIT", func(h *host) {
 			greet(h)
@@ -281,8 +305,10 @@ func TestASourceKeepsItsGuestFromAWrongDestination(t *testing.T) {
 		}, gatewayapi.InDoubt, "gave up: locked"},
 	} {
 		b, r := playDestination(t, c.play)
-		if r.Outcome != c.outcome || !strings.Contains(r.Reason, c.why) || b.committed() != (c.outcome == gatewayapi.InDoubt) {
-			t.Errorf("%s: %s %q, committed %v; want %s because of %q", c.name, r.Outcome, r.Reason, b.committed(), c.outcome, c.why)
+		if r.Outcome != c.outcome || !strings.Contains(r.Reason, c.why) ||
+			b.committed() != (c.outcome == gatewayapi.InDoubt) {
+			t.Errorf("%s: %s %q, committed %v; want %s because of %q", c.name, r.Outcome, r.Reason, b.committed(),
+				c.outcome, c.why)
 		}
 		if strings.Contains(r.Reason, "context deadline exceeded") {
 			t.Errorf("%s: because of %q; want the limit that was reached", c.name, r.Reason)
@@ -293,8 +319,8 @@ func TestASourceKeepsItsGuestFromAWrongDestination(t *testing.T) {
 	}
 }
 
-// The receiver of one connection waits for QEMU then, with what all of them share.
-func TestADestinationWhoseQEMUDoesNotReadEndsWithTheMove(t *testing.T) {
+// If QEMU does not read, one connection's receiver blocks while it holds the lock that all connections share.
+func TestAbortWithBlockedDestination(t *testing.T) {
 	b := newBench(t)
 	over := make(chan struct{})
 	t.Cleanup(func() { close(over) })
@@ -305,7 +331,7 @@ func TestADestinationWhoseQEMUDoesNotReadEndsWithTheMove(t *testing.T) {
 	go func() {
 		for at := range uint32(1024) { // 4 MiB do not fit into a pipe
 			if link.Write(conns[1], pagesFrame(link.Page{Index: at, Version: 1, Data: pageOf(7)})) != nil {
-				return // it has had enough
+				return // the destination has closed the connection
 			}
 		}
 	}()
@@ -317,6 +343,6 @@ func TestADestinationWhoseQEMUDoesNotReadEndsWithTheMove(t *testing.T) {
 			t.Errorf("%+v; want failed, since the source gave up", r)
 		}
 	case <-time.After(5 * time.Second):
-		t.Error("it has not ended after 5 s")
+		t.Error("the destination has not exited after 5 s")
 	}
 }

@@ -11,13 +11,12 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// A LAN may be lost to the destination before the source notices: the move is tried
-// once more all the same.
-func TestALANThatIsLostAtTheDestinationIsTheLink(t *testing.T) {
+// The destination may notice a lost LAN before the source does. The result must still allow a retry on the other LAN.
+func TestLANLossAtDestination(t *testing.T) {
 	b := newBench(t)
 	lost := &halfLAN{t: t}
 	b.lans = func(a string) []string { return []string{a, lost.to(a)} }
-	b.ask = func(ctx context.Context) error { // the source has sent all, and writes nothing
+	b.ask = func(ctx context.Context) error { // the source has sent all pages and is idle
 		lost.cutFar()
 		<-ctx.Done()
 		return ctx.Err()
@@ -25,13 +24,14 @@ func TestALANThatIsLostAtTheDestinationIsTheLink(t *testing.T) {
 	b.begin()
 
 	r := b.result(0)
-	if r.Outcome != gatewayapi.Failed || !r.LinkBroke || !strings.Contains(r.Reason, "the destination gave up: connection 1") {
-		t.Errorf("%+v; want failed, by a LAN, as the destination said", r)
+	if r.Outcome != gatewayapi.Failed || !r.LinkBroke ||
+		!strings.Contains(r.Reason, "the destination gave up: connection 1") {
+		t.Errorf("%+v; want failed with LinkBroke and the destination's reason", r)
 	}
 	b.guest("src")
 }
 
-// halfLAN is a path whose far end can be cut; its near end stays, and takes nothing.
+// halfLAN is a TCP proxy whose far end can be cut. Its near end stays open but is no longer read.
 type halfLAN struct {
 	t   *testing.T
 	mu  sync.Mutex
@@ -56,7 +56,7 @@ func (h *halfLAN) to(address string) string {
 		h.mu.Lock()
 		h.far = append(h.far, far)
 		h.mu.Unlock()
-		go func() { _, _ = io.Copy(far, near) }() // they end with the cut, and close nothing
+		go func() { _, _ = io.Copy(far, near) }() // the copies end at the cut without closing near
 		go func() { _, _ = io.Copy(near, far) }()
 	}()
 	return l.Addr().String()

@@ -11,11 +11,12 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// atWork is the stacks of goroutines that still work for a move.
-func atWork() (list []string) {
+// moveGoroutines returns the stacks of the goroutines that still belong to a move.
+func moveGoroutines() (list []string) {
 	b := make([]byte, 4<<20)
 	for _, stack := range strings.Split(string(b[:runtime.Stack(b, true)]), "\n\n") {
-		for _, worker := range []string{"move.(*source)", "move.(*reader)", "move.(*remote)", "move.(*destination)", "send.(*Sender)", "send.(*Table)"} {
+		for _, worker := range []string{"move.(*source)", "move.(*reader)", "move.(*remote)", "move.(*destination)",
+			"send.(*Sender)", "send.(*Table)"} {
 			if strings.Contains(stack, worker) {
 				list = append(list, stack)
 				break
@@ -25,7 +26,7 @@ func atWork() (list []string) {
 	return list
 }
 
-func TestAMoveLeavesNothingBehind(t *testing.T) {
+func TestMoveLeaksNoGoroutines(t *testing.T) {
 	for name, change := range map[string]func(b *bench){
 		"moved":       func(b *bench) {},
 		"rolled back": func(b *bench) { b.source.BudgetMs, b.source.PauseAt = 150, gatewayapi.Draining },
@@ -43,9 +44,9 @@ func TestAMoveLeavesNothingBehind(t *testing.T) {
 		b.result(0)
 		b.valve.Open()
 		b.result(1)
-		for end := time.Now().Add(5 * time.Second); len(atWork()) > 0; time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(5 * time.Second); len(moveGoroutines()) > 0; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("%s: goroutines are left:\n%s", name, strings.Join(atWork(), "\n\n"))
+				t.Fatalf("%s: goroutines are left:\n%s", name, strings.Join(moveGoroutines(), "\n\n"))
 			}
 		}
 	}

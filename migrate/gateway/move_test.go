@@ -36,32 +36,37 @@ type bench struct {
 	source      gatewayapi.SourceConfig
 	destination gatewayapi.DestinationConfig
 	ask         func(context.Context) error
-	on, runs    <-chan struct{} // the daemon says so
+	on, runs    <-chan struct{} // signals from the daemon; see move.Daemon
 	valve       *pairtest.Valve
-	lans        func(address string) []string // in place of the valve
+	lans        func(address string) []string // returns the addresses to use instead of the valve's
 	onEvent     func(side string, e gatewayapi.Event)
-	strangers   func(address string) // come before the source
+	strangers   func(address string) // connects unknown clients before the source
 
 	stopSource, stopDestination context.CancelCauseFunc
 	results                     [2]chan gatewayapi.Result
 	refused                     chan string // connections that the destination refused
 }
 
-// runSource as Main does.
+// runSource runs the source's side of a move as Main does.
 func runSource(ctx context.Context, c gatewayapi.SourceConfig, d move.Daemon) (gatewayapi.Result, error) {
 	return move.RunSource(ctx, c, sourceOf(c), nil, d)
 }
 
-func runDestination(ctx context.Context, c gatewayapi.DestinationConfig, report func(gatewayapi.Event)) (gatewayapi.Result, error) {
+func runDestination(
+	ctx context.Context, c gatewayapi.DestinationConfig, report func(gatewayapi.Event),
+) (gatewayapi.Result, error) {
 	return move.RunDestination(ctx, c, destinationOf(c), move.Daemon{Report: report})
 }
 
 func newBench(t testing.TB) *bench {
 	t.Helper()
-	b := &bench{t: t, src: newFake(t, "running"), dst: newFake(t, "inmigrate"), site: linktest.NewSite(t), valve: pairtest.NewValve(t), refused: make(chan string, 100)}
-	b.source = gatewayapi.SourceConfig{Move: "m", Guest: "g", QMP: b.src.Path, RunDir: t.TempDir(), Policy: "precopy", TLS: pairtest.Files(b.site, "src"), Peer: "dst",
+	b := &bench{t: t, src: newFake(t, "running"), dst: newFake(t, "inmigrate"), site: linktest.NewSite(t),
+		valve: pairtest.NewValve(t), refused: make(chan string, 100)}
+	b.source = gatewayapi.SourceConfig{Move: "m", Guest: "g", QMP: b.src.Path, RunDir: t.TempDir(), Policy: "precopy",
+		TLS: pairtest.Files(b.site, "src"), Peer: "dst",
 		BudgetMs: 2000, MarginMs: 50, PassIntervalMs: 20}
-	b.destination = gatewayapi.DestinationConfig{Move: "m", Guest: "g", QMP: b.dst.Path, TLS: pairtest.Files(b.site, "dst"), Peer: "src", Listen: []string{"127.0.0.1:0"}}
+	b.destination = gatewayapi.DestinationConfig{Move: "m", Guest: "g", QMP: b.dst.Path,
+		TLS: pairtest.Files(b.site, "dst"), Peer: "src", Listen: []string{"127.0.0.1:0"}}
 	return b
 }
 
@@ -73,7 +78,7 @@ func (b *bench) begin() {
 	var ctx [2]context.Context
 	ctx[0], b.stopSource = context.WithCancelCause(context.Background())
 	ctx[1], b.stopDestination = context.WithCancelCause(context.Background())
-	var running sync.WaitGroup // they hold the memory file, and the next test's must be the only one
+	var running sync.WaitGroup // the gateways must close the memory file before the next test opens one
 	b.t.Cleanup(func() { b.stopSource(nil); b.stopDestination(nil); running.Wait() })
 	b.results = [2]chan gatewayapi.Result{make(chan gatewayapi.Result, 1), make(chan gatewayapi.Result, 1)}
 	addresses := make(chan []string, 1)
@@ -85,7 +90,7 @@ func (b *bench) begin() {
 			if e.Phase == gatewayapi.Connecting && e.Result != nil {
 				b.refused <- e.Result.Reason
 			}
-			b.tell("destination", e)
+			b.notify("destination", e)
 		})
 		b.results[1] <- ended(r, err)
 	})
@@ -107,9 +112,10 @@ func (b *bench) begin() {
 	})
 }
 
-// daemon of the source.
+// daemon returns the fake daemon for the source.
 func (b *bench) daemon() move.Daemon {
-	return move.Daemon{Report: func(e gatewayapi.Event) { b.tell("source", e) }, AllowStop: b.ask, GoOn: b.on, Runs: b.runs}
+	return move.Daemon{Report: func(e gatewayapi.Event) { b.notify("source", e) }, AllowStop: b.ask, GoOn: b.on,
+		Runs: b.runs}
 }
 
 func ended(r gatewayapi.Result, err error) gatewayapi.Result {
@@ -119,7 +125,7 @@ func ended(r gatewayapi.Result, err error) gatewayapi.Result {
 	return r
 }
 
-func (b *bench) tell(side string, e gatewayapi.Event) {
+func (b *bench) notify(side string, e gatewayapi.Event) {
 	if b.onEvent != nil {
 		b.onEvent(side, e)
 	}
@@ -131,7 +137,7 @@ func (b *bench) result(side int) gatewayapi.Result {
 	case r := <-b.results[side]:
 		return r
 	case <-time.After(30 * time.Second):
-		b.t.Fatalf("a gateway does not end; at work are:\n%s", strings.Join(atWork(), "\n\n"))
+		b.t.Fatalf("a gateway did not exit; remaining goroutines:\n%s", strings.Join(moveGoroutines(), "\n\n"))
 		return gatewayapi.Result{}
 	}
 }
@@ -141,8 +147,7 @@ func (b *bench) committed() bool {
 	return err == nil
 }
 
-// guest checks where the guest runs: "src", "dst", or "" for a source that is
-// paused for good.
+// guest checks where the guest runs: "src", "dst", or "" for neither host.
 func (b *bench) guest(where string) {
 	b.t.Helper()
 	src, _ := b.src.is()
@@ -153,8 +158,8 @@ func (b *bench) guest(where string) {
 	}
 }
 
-// Over a long way a handshake takes as long as a pass.
-func TestAllConnectionsShakeHandsAtATime(t *testing.T) {
+// On a high-latency link, one handshake takes as long as a pass, so the handshakes must be concurrent.
+func TestHandshakesAreConcurrent(t *testing.T) {
 	const delay, connections = 150 * time.Millisecond, 8
 	b := newBench(t)
 	b.source.Connections = connections
@@ -170,11 +175,12 @@ func TestAllConnectionsShakeHandsAtATime(t *testing.T) {
 		t.Fatalf("%+v; want moved", r)
 	}
 	if took := <-streams; took > 0.75*connections*gatewayapi.Ms(2*delay) {
-		t.Errorf("%d connections over %v there and as much back took %.0f ms; want about 2 times that, not %d", connections, delay, took, connections)
+		t.Errorf("%d connections with a one-way delay of %v took %.0f ms; want about 2 round trips, not %d",
+			connections, delay, took, connections)
 	}
 }
 
-func TestAGuestMovesWithAllItsMemory(t *testing.T) {
+func TestMoveCopiesAllMemory(t *testing.T) {
 	for _, policy := range []string{"precopy", "delayed", "bumpless"} {
 		for _, connections := range []int{1, 2, 5} {
 			b := newBench(t)
@@ -185,7 +191,8 @@ func TestAGuestMovesWithAllItsMemory(t *testing.T) {
 				t.Fatalf("%s, %d connections: %+v, %+v; want moved", policy, connections, s, d)
 			}
 			b.guest("dst")
-			if s.RAMBytes != fakePages*4096 || s.LinkBytes == 0 || s.Passes < 2 || s.StopMs <= 0 || s.Parts.ReadyMs > s.Parts.RunningMs {
+			if s.RAMBytes != fakePages*4096 || s.LinkBytes == 0 || s.Passes < 2 || s.StopMs <= 0 ||
+				s.Parts.ReadyMs > s.Parts.RunningMs {
 				t.Errorf("%s: figures %+v", policy, s)
 			}
 			if !maps.Equal(b.src.image(), b.dst.image()) {
@@ -195,7 +202,7 @@ func TestAGuestMovesWithAllItsMemory(t *testing.T) {
 	}
 }
 
-// image is a copy of the pages that are not zero.
+// image returns a copy of the guest's non-zero pages.
 func (q *fakeQEMU) image() map[uint64]uint32 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -204,24 +211,25 @@ func (q *fakeQEMU) image() map[uint64]uint32 {
 	return m
 }
 
-// READY can be here before the end of DRAIN is known, and RUNNING together with
-// the end of the link: neither may look like a failure.
-func TestAnswersThatOvertakeAreNotFailures(t *testing.T) {
+// READY can arrive before the source knows that DRAIN has ended, and RUNNING can arrive together with the link's close.
+// Neither may count as a failure.
+func TestEarlyAnswersAreNotFailures(t *testing.T) {
 	for i := range 15 {
 		b := newBench(t)
 		b.source.PassIntervalMs, b.source.Connections = 1, 1
 		b.begin()
 		if s, d := b.result(0), b.result(1); s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved {
-			t.Fatalf("move %d: source %s %q, destination %s %q; want moved", i, s.Outcome, s.Reason, d.Outcome, d.Reason)
+			t.Fatalf("move %d: source %s %q, destination %s %q; want moved", i, s.Outcome, s.Reason, d.Outcome,
+				d.Reason)
 		}
 	}
 }
 
-func TestALinkThatStallsInTheStopPhaseIsRolledBackWithinTheBudget(t *testing.T) {
+func TestStalledLinkRollsBackInBudget(t *testing.T) {
 	stallInTheStopPhase(t, 2000)
 }
 
-func TestSpeedARollBackNeedsAMarginOfOnly50ms(t *testing.T) { stallInTheStopPhase(t, 50) }
+func TestSpeedRollbackWithin50ms(t *testing.T) { stallInTheStopPhase(t, 50) }
 
 // stallInTheStopPhase checks that a stop whose deadline passes after 250 ms is rolled back within the margin.
 func stallInTheStopPhase(t *testing.T, marginMs int) {
@@ -232,8 +240,10 @@ func stallInTheStopPhase(t *testing.T, marginMs int) {
 	b.ask = func(context.Context) error { b.valve.Shut(); return nil }
 	b.begin()
 	r := b.result(0)
-	if r.Outcome != gatewayapi.RolledBack || r.StopMs > float64(budgetMs) || r.StopMs < 200 || !strings.Contains(r.Reason, "the deadline passed") {
-		t.Errorf("%s after %.1f ms: %q; want rolled back between 200 and %d ms", r.Outcome, r.StopMs, r.Reason, budgetMs)
+	if r.Outcome != gatewayapi.RolledBack || r.StopMs > float64(budgetMs) || r.StopMs < 200 ||
+		!strings.Contains(r.Reason, "the deadline passed") {
+		t.Errorf("%s after %.1f ms: %q; want rolled back between 200 and %d ms", r.Outcome, r.StopMs, r.Reason,
+			budgetMs)
 	}
 	b.guest("src")
 	if b.committed() {
@@ -241,13 +251,15 @@ func stallInTheStopPhase(t *testing.T, marginMs int) {
 	}
 	b.valve.Open()
 	if d := b.result(1); d.Outcome != gatewayapi.Failed {
-		t.Errorf("the destination says %s; want failed", d.Outcome)
+		t.Errorf("the destination's outcome is %s; want failed", d.Outcome)
 	}
 	b.guest("src")
 }
 
-func TestADaemonThatGoesAwayBeforeCommitGetsItsGuestBackAtOnce(t *testing.T) {
-	for phase, want := range map[gatewayapi.Phase]gatewayapi.Outcome{gatewayapi.Streaming: gatewayapi.Failed, gatewayapi.AskingStop: gatewayapi.Failed, gatewayapi.Stopped: gatewayapi.RolledBack, gatewayapi.Draining: gatewayapi.RolledBack, gatewayapi.AtReady: gatewayapi.RolledBack} {
+func TestDaemonExitBeforeCommit(t *testing.T) {
+	for phase, want := range map[gatewayapi.Phase]gatewayapi.Outcome{gatewayapi.Streaming: gatewayapi.Failed,
+		gatewayapi.AskingStop: gatewayapi.Failed, gatewayapi.Stopped: gatewayapi.RolledBack,
+		gatewayapi.Draining: gatewayapi.RolledBack, gatewayapi.AtReady: gatewayapi.RolledBack} {
 		b := newBench(t)
 		b.source.BudgetMs, b.source.PauseAt = 20_000, phase
 		b.source.PassIntervalMs = 100
@@ -256,7 +268,7 @@ func TestADaemonThatGoesAwayBeforeCommitGetsItsGuestBackAtOnce(t *testing.T) {
 			if side == "source" && e.Phase == phase {
 				once.Do(func() {
 					go func() {
-						time.Sleep(30 * time.Millisecond) // into the phase
+						time.Sleep(30 * time.Millisecond) // let the gateway enter the phase
 						b.stopSource(errors.New("the daemon is gone"))
 					}()
 				})
@@ -268,7 +280,8 @@ func TestADaemonThatGoesAwayBeforeCommitGetsItsGuestBackAtOnce(t *testing.T) {
 		b.begin()
 		r := b.result(0)
 		if r.Outcome != want || r.StopMs > 10_000 || !strings.Contains(r.Reason, "the daemon is gone") {
-			t.Errorf("%s: %s after %.1f ms: %q; want %s at once, and why", phase, r.Outcome, r.StopMs, r.Reason, want)
+			t.Errorf("%s: %s after %.1f ms: %q; want %s at once, with the reason", phase, r.Outcome, r.StopMs, r.Reason,
+				want)
 		}
 		b.guest("src")
 		if d := b.result(1); d.Outcome != gatewayapi.Failed || b.committed() {
@@ -277,7 +290,7 @@ func TestADaemonThatGoesAwayBeforeCommitGetsItsGuestBackAtOnce(t *testing.T) {
 	}
 }
 
-func TestADaemonThatGoesAwayAfterCommitChangesNothing(t *testing.T) {
+func TestDaemonExitAfterCommit(t *testing.T) {
 	b := newBench(t)
 	b.onEvent = func(side string, e gatewayapi.Event) {
 		if e.Phase == gatewayapi.Committed && side == "source" {
@@ -294,7 +307,7 @@ func TestADaemonThatGoesAwayAfterCommitChangesNothing(t *testing.T) {
 	b.guest("dst")
 }
 
-func TestCommitWithoutAnAnswerLeavesTheSourcePaused(t *testing.T) {
+func TestUnansweredCommitIsInDoubt(t *testing.T) {
 	b := newBench(t)
 	b.onEvent = func(side string, e gatewayapi.Event) {
 		if side == "destination" && e.Phase == gatewayapi.Committed {
@@ -308,33 +321,37 @@ func TestCommitWithoutAnAnswerLeavesTheSourcePaused(t *testing.T) {
 	b.guest("dst")
 }
 
-func TestADestinationThatCannotRunTheGuestIsInDoubtForTheSource(t *testing.T) {
+func TestFailedResumeIsInDoubt(t *testing.T) {
 	b := newBench(t)
-	b.dst.refuseGo = 1
+	b.dst.refuseCont = 1
 	b.begin()
 	s, d := b.result(0), b.result(1)
-	if s.Outcome != gatewayapi.InDoubt || d.Outcome != gatewayapi.Failed || !strings.Contains(s.Reason, "not finalized") {
-		t.Errorf("source %s %q, destination %s; want in doubt with QEMU's words, failed", s.Outcome, s.Reason, d.Outcome)
+	if s.Outcome != gatewayapi.InDoubt || d.Outcome != gatewayapi.Failed ||
+		!strings.Contains(s.Reason, "not finalized") {
+		t.Errorf("source %s %q, destination %s; want in doubt with QEMU's error, and failed", s.Outcome, s.Reason,
+			d.Outcome)
 	}
 	b.guest("")
 }
 
-func TestFailuresAtTheDestinationAreRolledBack(t *testing.T) {
+func TestDestinationFailureKeepsGuest(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		change  func(b *bench)
 		outcome gatewayapi.Outcome
 		why     string
 	}{
-		{"QEMU cannot load the guest", func(b *bench) { b.dst.failLoad = true }, gatewayapi.RolledBack, "could not load"},
+		{"QEMU cannot load the guest", func(b *bench) { b.dst.failLoad = true }, gatewayapi.RolledBack,
+			"could not load"},
 		{"QEMU dies while it streams", func(b *bench) {
 			b.onEvent = func(side string, e gatewayapi.Event) {
 				if side == "source" && e.Pass != nil {
 					b.dst.die()
 				}
 			}
-			b.source.Policy, b.source.BudgetMs, b.source.FixedMs, b.src.hot = "bumpless", 51, 1, 400 // it streams until it is refused
-			b.source.PassIntervalMs = 500                                                            // which takes long enough for the death to be noticed
+			// The move streams until it is refused, which takes long enough for QEMU's exit to be noticed.
+			b.source.Policy, b.source.BudgetMs, b.source.FixedMs, b.src.hot = "bumpless", 51, 1, 400
+			b.source.PassIntervalMs = 500
 		}, gatewayapi.Failed, ""},
 		{"QEMU dies at READY", func(b *bench) {
 			b.source.PauseAt = gatewayapi.AtReady
@@ -354,7 +371,7 @@ func TestFailuresAtTheDestinationAreRolledBack(t *testing.T) {
 			}
 		}, gatewayapi.RolledBack, ""},
 		{"less RAM than the guest has", func(b *bench) {
-			b.destination.RAMBytes, b.source.PassIntervalMs = 1<<20, 1000 // it is refused well before the second look
+			b.destination.RAMBytes, b.source.PassIntervalMs = 1<<20, 1000 // refused well before the second pass
 		}, gatewayapi.Refused, "1 MiB are allowed"},
 		{"another move", func(b *bench) { b.destination.Move = "x" }, gatewayapi.Failed, ""},
 	} {
@@ -363,16 +380,17 @@ func TestFailuresAtTheDestinationAreRolledBack(t *testing.T) {
 		b.begin()
 		r := b.result(0)
 		if r.Outcome != c.outcome || !strings.Contains(r.Reason, c.why) || b.committed() {
-			t.Errorf("%s: %s %q, committed %v; want %s because of %q", c.name, r.Outcome, r.Reason, b.committed(), c.outcome, c.why)
+			t.Errorf("%s: %s %q, committed %v; want %s because of %q", c.name, r.Outcome, r.Reason, b.committed(),
+				c.outcome, c.why)
 		}
 		b.guest("src")
 	}
 }
 
-// QEMU refuses `cont` until it has finished failing.
-func TestARollBackInsists(t *testing.T) {
+// QEMU rejects `cont` until its migration has fully failed, so the rollback must retry.
+func TestRollbackRetriesCont(t *testing.T) {
 	b := newBench(t)
-	b.source.BudgetMs, b.source.PauseAt, b.src.refuseGo = 200, gatewayapi.Draining, 20
+	b.source.BudgetMs, b.source.PauseAt, b.src.refuseCont = 200, gatewayapi.Draining, 20
 	b.begin()
 	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 2000 {
 		t.Errorf("%s after %.1f ms: %q; want rolled back, twenty refusals later", r.Outcome, r.StopMs, r.Reason)
@@ -380,26 +398,29 @@ func TestARollBackInsists(t *testing.T) {
 	b.guest("src")
 }
 
-// When the gateway does not read on, QEMU sits in a write under its big lock
-// and hears no command until somebody closes the pipe.
-func TestARollBackReleasesAQEMUThatIsBlockedInAWrite(t *testing.T) {
+// If the gateway stops reading, QEMU blocks in a write while it holds its big lock. It then accepts no command until
+// the pipe is closed.
+func TestRollbackUnblocksQEMU(t *testing.T) {
 	b := newBench(t)
 	b.src.garbled = true
 	b.begin()
-	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 2000 || !strings.Contains(r.Reason, "page header at offset") {
-		t.Errorf("%s after %.1f ms: %q; want rolled back at once because of the page header", r.Outcome, r.StopMs, r.Reason)
+	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 2000 ||
+		!strings.Contains(r.Reason, "page header at offset") {
+		t.Errorf("%s after %.1f ms: %q; want rolled back at once because of the page header", r.Outcome, r.StopMs,
+			r.Reason)
 	}
 	b.guest("src")
 }
 
-// A paused guest opens QEMU's gate: the stream ends without our stopping it.
-func TestAGuestThatAnOperatorPausesIsNotMovedAndStaysPaused(t *testing.T) {
+// When the guest is paused from outside, QEMU performs its own switchover and ends the stream.
+func TestPausedGuestStaysPaused(t *testing.T) {
 	b := newBench(t)
-	b.source.BudgetMs, b.source.FixedMs, b.src.hot, b.source.Policy = 51, 1, 400, "bumpless" // it streams until it is refused
+	// With these settings, the move streams until it is refused.
+	b.source.BudgetMs, b.source.FixedMs, b.src.hot, b.source.Policy = 51, 1, 400, "bumpless"
 	var once sync.Once
 	b.onEvent = func(side string, e gatewayapi.Event) {
 		if e.Pass != nil {
-			once.Do(func() { _, _ = b.src.carryOut("stop", nil) }) // the fake never refuses it
+			once.Do(func() { _, _ = b.src.execute("stop", nil) }) // the fake QEMU never rejects stop
 		}
 	}
 	b.begin()
@@ -409,7 +430,7 @@ func TestAGuestThatAnOperatorPausesIsNotMovedAndStaysPaused(t *testing.T) {
 	b.guest("")
 }
 
-func TestASourceQEMUThatDiesStartsNoSecondCopy(t *testing.T) {
+func TestSourceCrashStartsNoInstance(t *testing.T) {
 	for _, phase := range []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.Draining} {
 		b := newBench(t)
 		b.source.PauseAt, b.source.BudgetMs = phase, 300
@@ -427,7 +448,7 @@ func TestASourceQEMUThatDiesStartsNoSecondCopy(t *testing.T) {
 	}
 }
 
-func TestASourceThatAnnouncedLessRAMIsNotRead(t *testing.T) {
+func TestSourceRefusesExcessRAM(t *testing.T) {
 	b := newBench(t)
 	b.source.RAMBytes = 1 << 20
 	b.begin()
@@ -437,7 +458,7 @@ func TestASourceThatAnnouncedLessRAMIsNotRead(t *testing.T) {
 	b.guest("src")
 }
 
-func TestAnEmulatedGuestOfSeveralMemoryBackendsIsRefusedAndNeverStopped(t *testing.T) {
+func TestTCGWithTwoBackendsIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		kvm      bool
 		backends string
@@ -460,7 +481,7 @@ func TestAnEmulatedGuestOfSeveralMemoryBackendsIsRefusedAndNeverStopped(t *testi
 	}
 }
 
-func TestAStopThatTakesTooLongIsRolledBack(t *testing.T) {
+func TestSlowStopRollsBack(t *testing.T) {
 	b := newBench(t)
 	b.source.BudgetMs, b.src.stopTakes = 200, 400*time.Millisecond
 	b.begin()
@@ -470,9 +491,9 @@ func TestAStopThatTakesTooLongIsRolledBack(t *testing.T) {
 	b.guest("src")
 }
 
-// QEMU's migration thread looks at the guest's state without the lock that `stop`
-// holds and lends to the guest's processors while they halt.
-func TestAStopThatIsAnsweredBehindTheLastSectionIsNotWaitedForWithoutReading(t *testing.T) {
+// QEMU's migration thread checks the guest's state without the lock that `stop` holds and releases while the vCPUs
+// halt. It can therefore write the last section before `stop` is answered.
+func TestStreamIsReadDuringStop(t *testing.T) {
 	b := newBench(t)
 	b.source.BudgetMs, b.src.hot, b.src.stopLate = 10_000, fakePages, true
 	b.begin()
@@ -482,7 +503,7 @@ func TestAStopThatIsAnsweredBehindTheLastSectionIsNotWaitedForWithoutReading(t *
 	b.guest("dst")
 }
 
-func TestAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
+func TestLargeHotSetIsRefused(t *testing.T) {
 	b := newBench(t)
 	b.source.Policy, b.source.BudgetMs, b.src.hot = "bumpless", 80, 300
 	b.source.FixedMs = 60
@@ -495,7 +516,7 @@ func TestAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
 	b.guest("src")
 }
 
-func TestANoOfTheDaemonIsARefusal(t *testing.T) {
+func TestDeniedStopIsRefusal(t *testing.T) {
 	b := newBench(t)
 	b.ask = func(context.Context) error { return errors.New("its partner is not healthy") }
 	b.begin()
@@ -506,7 +527,7 @@ func TestANoOfTheDaemonIsARefusal(t *testing.T) {
 	b.guest("src")
 }
 
-func TestALinkThatBreaksWhileTheDaemonIsAskedNeverStopsTheGuest(t *testing.T) {
+func TestLinkBreakBeforeGrant(t *testing.T) {
 	b := newBench(t)
 	b.ask = func(context.Context) error {
 		b.stopDestination(errors.New("no more"))
@@ -520,10 +541,10 @@ func TestALinkThatBreaksWhileTheDaemonIsAskedNeverStopsTheGuest(t *testing.T) {
 	}
 }
 
-func TestStrangersAreRefusedAndTheRightPeerIsServed(t *testing.T) {
+func TestUnknownClientsAreRejected(t *testing.T) {
 	b := newBench(t)
 	b.strangers = func(address string) {
-		for range 8 { // they say nothing
+		for range 8 { // idle clients that send nothing
 			c, err := net.Dial("tcp", address)
 			must(t, err)
 			t.Cleanup(func() { c.Close() })
@@ -556,7 +577,7 @@ func TestStrangersAreRefusedAndTheRightPeerIsServed(t *testing.T) {
 	}
 }
 
-func TestConfigurationsAreChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for name, change := range map[string]func(*gatewayapi.SourceConfig){
 		"an unknown policy":          func(c *gatewayapi.SourceConfig) { c.Policy = "fastest" },
 		"no budget":                  func(c *gatewayapi.SourceConfig) { c.BudgetMs = 0 },
@@ -574,58 +595,60 @@ func TestConfigurationsAreChecked(t *testing.T) {
 	}
 }
 
-func TestAGuestThatDoesNotRunIsNotMoved(t *testing.T) {
-	for _, c := range []struct{ status, migration string }{{"paused", ""}, {"running", "active"}, {"running", "cancelling"}} {
+func TestOnlyRunningGuestIsMoved(t *testing.T) {
+	for _, c := range []struct{ status, migration string }{{"paused", ""}, {"running", "active"},
+		{"running", "cancelling"}} {
 		b := newBench(t)
 		b.src.mu.Lock()
 		b.src.status, b.src.migration = c.status, c.migration
 		b.src.mu.Unlock()
 		b.begin()
-		if r := b.result(0); r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason, fmt.Sprintf("%q", map[bool]string{true: c.migration, false: c.status}[c.status == "running"])) {
+		if r := b.result(0); r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason,
+			fmt.Sprintf("%q", map[bool]string{true: c.migration, false: c.status}[c.status == "running"])) {
 			t.Errorf("%+v: %s %q; want failed with the state's name", c, r.Outcome, r.Reason)
 		}
 	}
 }
 
-// A release without deltas says nothing of slots in its HELLO.
-func TestADestinationThatKeepsNothingGetsTheGuestAllTheSame(t *testing.T) {
+// A release without delta support omits the slots from its HELLO.
+func TestMoveWithoutDeltaCache(t *testing.T) {
 	for _, c := range [][2]int{{-1, 0}, {0, -1}, {1, 1}} {
 		b := newBench(t)
 		b.source.Policy, b.src.hot = "bumpless", 40
 		b.source.DeltaCacheMiB, b.destination.DeltaCacheMiB = c[0], c[1]
 		b.begin()
-		if s, d := b.result(0), b.result(1); s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved || !s.DigestEqual {
+		if s, d := b.result(0), b.result(1); s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved ||
+			!s.DigestEqual {
 			t.Errorf("caches of %v MiB: %s %q, %s %q; want moved", c, s.Outcome, s.Reason, d.Outcome, d.Reason)
 		}
 		b.guest("dst")
 	}
 }
 
-// Between READY and COMMIT the link can break, and the destination give up. A
-// COMMIT that is sent nevertheless cannot be taken back: the guest would stay
-// paused until the log has decided.
-func TestADestinationThatIsLostBehindREADYIsNotCommittedTo(t *testing.T) {
+// Between READY and COMMIT, the link can break or the destination can abort. The source must not send COMMIT then,
+// because COMMIT is irrevocable and the guest would stay paused until the cluster has decided.
+func TestNoCommitAfterDestinationLoss(t *testing.T) {
 	b := newBench(t)
 	on := make(chan struct{})
 	b.source.PauseAt, b.on, b.source.BudgetMs = gatewayapi.AtReady, on, 20_000
 	b.onEvent = func(side string, e gatewayapi.Event) {
 		if side == "source" && e.Phase == gatewayapi.AtReady {
 			b.stopDestination(errors.New("its host goes down"))
-			time.AfterFunc(500*time.Millisecond, func() { close(on) }) // it has ended by then
+			time.AfterFunc(500*time.Millisecond, func() { close(on) }) // the destination has exited by then
 		}
 	}
 	b.begin()
 	if r := b.result(0); r.Outcome != gatewayapi.RolledBack || r.StopMs > 5000 || b.committed() {
-		t.Errorf("%s after %.1f ms: %q, committed %v; want rolled back, not committed", r.Outcome, r.StopMs, r.Reason, b.committed())
+		t.Errorf("%s after %.1f ms: %q, committed %v; want rolled back, not committed", r.Outcome, r.StopMs, r.Reason,
+			b.committed())
 	}
 	b.guest("src")
 }
 
-// A destination whose QEMU takes pages slowly has acknowledged them long before:
-// the guest must not wait for that while it is stopped. Of a guest as small as this one
-// all may still be queued when the PING leaves that counts (pages.Table.BulkSent), on a
-// busy machine, and then it is rolled back. So this test needs an idle machine.
-func TestSpeedASlowDestinationIsWaitedForBeforeTheStop(t *testing.T) {
+// A destination acknowledges pages long before a slow QEMU reads them. The guest must not wait for that backlog while
+// it is stopped. This test needs an idle machine. On a busy one, all pages of this small guest may still be queued when
+// the decisive PING is sent (pages.Table.BulkSent), and the move is then rolled back.
+func TestSpeedSlowDestinationDelaysStop(t *testing.T) {
 	b := newBench(t)
 	b.source.Policy, b.source.BudgetMs, b.source.MarginMs = "bumpless", 1000, 300
 	b.dst.slow = 4 * time.Millisecond // for each page: 1.4 s in all
@@ -635,13 +658,14 @@ func TestSpeedASlowDestinationIsWaitedForBeforeTheStop(t *testing.T) {
 	}
 }
 
-func TestADestinationWithOtherFirmwareRefusesTheGuest(t *testing.T) {
+func TestFirmwareMismatchIsRefused(t *testing.T) {
 	b := newBench(t)
 	b.dst.table = "Block Name    PSize              Offset               Used              Total                HVA  RO\n" +
 		"pc.old    4 KiB  0x0000000000000000 0x000000000a000000 0x000000000a000000 0x00007f9025fff000  rw\n"
 	b.begin()
 	r := b.result(0)
-	if r.Outcome != gatewayapi.Refused || !strings.Contains(r.Reason, "memory pc.ram at its source, and none of that name here") {
+	if r.Outcome != gatewayapi.Refused ||
+		!strings.Contains(r.Reason, "memory pc.ram at its source, and none of that name here") {
 		t.Errorf("%s %q; want it refused by the destination", r.Outcome, r.Reason)
 	}
 	if _, stops := b.src.is(); stops != 0 {

@@ -10,8 +10,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// ages reads a guest's stream with pauses, and returns how old the clock was that each pass
-// but the first two brought.
+// ages reads a guest's stream with pauses. For each pass except the first two, it returns the age of the timestamp that
+// the pass delivered.
 func ages(t *testing.T, pause time.Duration, passes int) (list []time.Duration) {
 	t.Helper()
 	q := newFake(t, "running")
@@ -23,7 +23,7 @@ func ages(t *testing.T, pause time.Duration, passes int) (list []time.Duration) 
 	must(t, guest.Configure(t.Context(), false))
 	pages, err := guest.Begin(t.Context())
 	must(t, err)
-	var clock uint32 // as the guest wrote it into the page that came last
+	var clock uint32 // timestamp in the most recently delivered clock page
 	for n := 0; len(list) < passes; {
 		record, err := pages.Next()
 		must(t, err)
@@ -43,14 +43,14 @@ func ages(t *testing.T, pause time.Duration, passes int) (list []time.Duration) 
 	return list
 }
 
-// QEMU looks for dirty pages long before it is asked for more, and the pipe holds
-// the findings of many looks. What a pass brings must be what the guest wrote
-// just before it ends: whatever is older comes once more with the stop.
-func TestAPassBringsWhatTheGuestWroteJustNow(t *testing.T) {
+// QEMU scans for dirty pages long before the reader asks for more, so the pipe holds the results of many scans. A pass
+// must still deliver what the guest wrote just before the pass ended. Otherwise those pages would be sent again while
+// the guest is stopped.
+func TestPassDeliversRecentWrites(t *testing.T) {
 	const interval = 100 * time.Millisecond
 	list := ages(t, interval, 7)
 	slices.Sort(list)
 	if median := list[len(list)/2]; median > interval/2 {
-		t.Errorf("what passes brought was %v old; want well below the %v between two of them", list, interval)
+		t.Errorf("the passes delivered data that was %v old; want well below the pass interval of %v", list, interval)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A daemon starts its gateway before the destination listens.
-func TestAnExpectedMoveBeginsWithItsConfiguration(t *testing.T) {
+func TestConfigFollowsPrestart(t *testing.T) {
 	memorytest.Shared(t, stream.PageSize)
 	in, daemon := io.Pipe()
 	done := make(chan int)

@@ -11,8 +11,9 @@ import (
 	"bumpless/migrate/stream"
 )
 
-func TestAGuestsPagesAreWrittenToTheMemoryThatItsQEMUShares(t *testing.T) {
-	for how, memory := range map[string]func(testing.TB, int) *os.File{"mapped": memorytest.Shared, "not mapped": memorytest.Unsealed} {
+func TestPagesGoToSharedMemory(t *testing.T) {
+	for how, memory := range map[string]func(testing.TB, int) *os.File{"mapped": memorytest.Shared,
+		"not mapped": memorytest.Unsealed} {
 		b := newBench(t)
 		b.dst.shared = memory(t, fakePages*stream.PageSize)
 		b.src.hot = 64
@@ -22,35 +23,36 @@ func TestAGuestsPagesAreWrittenToTheMemoryThatItsQEMUShares(t *testing.T) {
 			t.Fatalf("%s: %+v, %+v; want moved", how, r, d)
 		}
 		if want := int64(fakePages) * 2 / 3 * stream.PageSize; d.WrittenBytes < want {
-			t.Errorf("%s: %d bytes were written past QEMU; want at least %d", how, d.WrittenBytes, want)
+			t.Errorf("%s: %d bytes were written directly to the memory file; want at least %d", how, d.WrittenBytes,
+				want)
 		}
 		if !maps.Equal(b.src.memory, b.dst.memory) {
 			t.Errorf("%s: the memories differ", how)
 		}
 		if !b.dst.populated {
-			t.Errorf("%s: the memory was not taken beforehand", how)
+			t.Errorf("%s: the memory was not preallocated", how)
 		}
-		must(t, b.dst.shared.Close()) // two files could not be told apart
+		must(t, b.dst.shared.Close()) // the gateway ignores memory files if it finds two
 	}
 }
 
-// The source is not asked for anything then.
-func TestAHostWithoutTheMemoryOfAGuestDoesNotWaitForIt(t *testing.T) {
+// A destination without enough memory fails before it listens, so the source never starts.
+func TestOutOfMemoryFailsEarly(t *testing.T) {
 	b := newBench(t)
 	b.dst.shared, b.dst.noMemory = memorytest.Shared(t, fakePages*stream.PageSize), true
 	b.dst.run()
 	r, err := runDestination(t.Context(), b.destination, func(e gatewayapi.Event) {
 		if len(e.Addresses) > 0 {
-			t.Error("it listens")
+			t.Error("the destination listens; want it to fail first")
 		}
 	})
 	if err != nil || r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason, "out of memory") {
-		t.Errorf("%+v, %v; want failed for want of memory", r, err)
+		t.Errorf("%+v, %v; want failed because the host is out of memory", r, err)
 	}
 }
 
-// Its memory can be written all the same.
-func TestAQEMUThatDiesWhileItsMemoryIsWrittenEndsTheMoveBeforeTheStop(t *testing.T) {
+// Writes to the memory file still succeed after QEMU has died, so the gateway must detect the exit separately.
+func TestQEMUExitFailsBeforeStop(t *testing.T) {
 	b := newBench(t)
 	b.dst.shared = memorytest.Shared(t, fakePages*stream.PageSize)
 	b.onEvent = func(side string, e gatewayapi.Event) {
@@ -61,7 +63,8 @@ func TestAQEMUThatDiesWhileItsMemoryIsWrittenEndsTheMoveBeforeTheStop(t *testing
 	b.src.hot = fakePages
 	b.begin()
 	r := b.result(0)
-	if _, stops := b.src.is(); r.Outcome != gatewayapi.Failed || stops != 0 || !strings.Contains(r.Reason, "QEMU is gone") {
-		t.Errorf("%+v after %d stops; want failed without one, since the destination's QEMU is gone", r, stops)
+	if _, stops := b.src.is(); r.Outcome != gatewayapi.Failed || stops != 0 ||
+		!strings.Contains(r.Reason, "QEMU is gone") {
+		t.Errorf("%+v after %d stops; want failed without a stop, because the destination's QEMU is gone", r, stops)
 	}
 }

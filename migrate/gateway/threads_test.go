@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestAGatewayInDom0AndItsXlComeAfterTheDaemon(t *testing.T) {
+func TestDom0PriorityIsLowered(t *testing.T) {
 	defer lowerPriority(0)
 	lowerPriority(dom0Nice)
 	for _, thread := range threads() {
 		id, err := strconv.Atoi(thread)
 		must(t, err)
-		// The system call returns 20 less the priority.
+		// The system call returns 20 minus the nice value.
 		if got, err := unix.Getpriority(unix.PRIO_PROCESS, id); err != nil || 20-got != dom0Nice {
 			t.Errorf("thread %s has the priority %d, %v; want %d", thread, 20-got, err, dom0Nice)
 		}

@@ -19,9 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guestRAM makes memory as a fresh Debian guest was seen to have it: nonZero of
-// its pages hold something; of those 22 % do not compress, and the others are
-// code and data: this program's own.
+// guestRAM generates memory like that of a freshly booted Debian guest. The fraction nonZero of the pages has content.
+// 22 % of those are incompressible, and the rest contain code and data from this test binary.
 func guestRAM(tb testing.TB, pages int, nonZero float64) [][]byte {
 	tb.Helper()
 	program, err := os.ReadFile("/proc/self/exe")
@@ -29,7 +28,7 @@ func guestRAM(tb testing.TB, pages int, nonZero float64) [][]byte {
 	random := rand.New(rand.NewPCG(1, 2))
 	noise := rand.NewChaCha8([32]byte{1})
 	ram := make([][]byte, pages)
-	for run := 0; run < pages; run += 16 { // what is used comes in runs
+	for run := 0; run < pages; run += 16 { // used pages come in runs
 		if random.Float64() >= nonZero {
 			continue
 		}
@@ -45,21 +44,20 @@ func guestRAM(tb testing.TB, pages int, nonZero float64) [][]byte {
 	return ram
 }
 
-// largeGuest writes its memory once, as fast as it is read and the way QEMU
-// does, by gathering writes of pages where they lie; then it waits to be
-// stopped. What it takes itself is counted apart.
+// largeGuest streams its memory once, as fast as it is read, with vectored writes as QEMU does. It then waits to be
+// stopped. Its own CPU time is counted separately.
 type largeGuest struct {
 	ram       [][]byte
 	began     time.Time
-	took      atomic.Int64 // ns, until the last page had come out at the other end
-	cpu       atomic.Int64 // ns of both fakes
+	took      atomic.Int64 // ns until the last page reached the destination
+	cpu       atomic.Int64 // CPU time of both fake QEMUs, in ns
 	tail      []byte
 	pagesSeen atomic.Int64
 	shared    *os.File // memory of the destination; nil: pages come through its stream
 }
 
-// watch waits until the last page with something in it is in the memory file: those
-// before it are there too, but for a batch of the other connection.
+// watch waits until the last non-zero page is in the memory file. All earlier pages have then arrived too, except
+// perhaps one batch on the other connection.
 func (g *largeGuest) watch() {
 	last := len(g.ram) - 1
 	for g.ram[last] == nil {
@@ -68,7 +66,7 @@ func (g *largeGuest) watch() {
 	for page := make([]byte, stream.PageSize); !bytes.Equal(page, g.ram[last]); {
 		time.Sleep(time.Millisecond)
 		if _, err := g.shared.ReadAt(page, int64(last)*stream.PageSize); err != nil {
-			return // the move's result says why
+			return // the move's result has the reason
 		}
 	}
 	g.took.Store(int64(time.Since(g.began)))
@@ -107,7 +105,7 @@ func (g *largeGuest) write(q *fakeQEMU, pipe *os.File) {
 	vectors[last] = append(vectors[last], end...)
 	writeAll(fd, vectors)
 	empty := append(u32([]byte{2}, fakeSection), end...)
-	for q.running() { // as QEMU does: it looks again and again, and is held by the reader
+	for q.running() { // like QEMU, keep scanning until the reader applies backpressure
 		writeAll(fd, [][]byte{empty})
 		time.Sleep(time.Millisecond)
 	}
@@ -125,7 +123,7 @@ func (q *fakeQEMU) running() bool {
 	return status == "running"
 }
 
-// take the destination's memory; counted apart, since QEMU does it.
+// take preallocates the destination's memory. Its CPU time is counted separately, because QEMU does this work.
 func (g *largeGuest) take(memory *os.File) error {
 	defer g.clock()()
 	return memorytest.Populate(memory)
@@ -135,7 +133,7 @@ func writeAll(fd int, vectors [][]byte) {
 	for len(vectors) > 0 {
 		n, err := unix.Writev(fd, vectors)
 		if err != nil {
-			return // the gateway gave up: its result says why
+			return // the gateway aborted; its result has the reason
 		}
 		for len(vectors) > 0 && n >= len(vectors[0]) {
 			n -= len(vectors[0])
@@ -174,8 +172,7 @@ func (g *largeGuest) read(q *fakeQEMU, pipe *os.File) {
 	_, _ = io.Copy(io.Discard, pipe)
 }
 
-// clock counts what the calling thread takes, until the function that is
-// returned is called.
+// clock adds the calling thread's CPU time to g.cpu until the returned function is called.
 func (g *largeGuest) clock() func() {
 	runtime.LockOSThread()
 	before := cpu(unix.RUSAGE_THREAD)
@@ -187,25 +184,24 @@ func (g *largeGuest) clock() func() {
 
 func cpu(who int) time.Duration {
 	var u unix.Rusage
-	_ = unix.Getrusage(who, &u) // it knows both constants
+	_ = unix.Getrusage(who, &u) // cannot fail for the two constants used
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkGateway moves a guest of 512 MiB that writes nothing, over loopback:
-// two gateways with all they do, in one process. MB/s are of guest RAM, from
-// the source's stream to the destination's; CPU is of both gateways, without
-// the fakes. The destination's memory is shared, as that of our guests is, but for
-// "stream".
+// BenchmarkGateway moves an idle guest of 512 MiB over loopback, with both gateways in one process. MB/s refers to
+// guest RAM, from the source's stream to the destination's. CPU time covers both gateways but not the fake QEMUs. The
+// destination's memory is a shared file, as in production, except in the "stream" case.
 func BenchmarkGateway(b *testing.B) {
 	const pages = 512 << 20 / stream.PageSize
-	// The fakes sit in system calls as other processes would: they must not keep
-	// a core from the gateways until the scheduler notices.
+	// The fake QEMUs block in system calls. Extra Ps keep them from taking a core from the gateways until the scheduler
+	// notices.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 2))
 	for _, c := range []struct {
 		policy  string
 		nonZero float64
 		how     string
-	}{{"precopy", 0.21, "shared"}, {"bumpless", 0.21, "shared"}, {"precopy", 1, "shared"}, {"bumpless", 1, "shared"}, {"precopy", 1, "stream"}} {
+	}{{"precopy", 0.21, "shared"}, {"bumpless", 0.21, "shared"}, {"precopy", 1, "shared"}, {"bumpless", 1, "shared"},
+		{"precopy", 1, "stream"}} {
 		ram := guestRAM(b, pages, c.nonZero)
 		ram[0] = nil
 		b.Run(fmt.Sprintf("%s/%.0f%%used/%s", c.policy, 100*c.nonZero, c.how), func(b *testing.B) {
@@ -221,7 +217,8 @@ func BenchmarkGateway(b *testing.B) {
 				}
 				m := newBench(b)
 				m.src.write, m.dst.read, m.dst.take, m.dst.shared = g.write, g.read, g.take, g.shared
-				m.lans, m.source.Policy, m.source.RAMBytes, m.destination.RAMBytes = func(a string) []string { return []string{a} }, c.policy, 1<<30, 1<<30
+				m.lans = func(a string) []string { return []string{a} }
+				m.source.Policy, m.source.RAMBytes, m.destination.RAMBytes = c.policy, 1<<30, 1<<30
 				before := cpu(unix.RUSAGE_SELF)
 				m.begin()
 				r, d := m.result(0), m.result(1)

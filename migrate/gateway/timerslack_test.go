@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestAllThreadsOfAGatewayHaveTheirTimersSlack(t *testing.T) {
+func TestTimerSlackOnAllThreads(t *testing.T) {
 	const usual = 50 * time.Microsecond
 	defer slackTimers(usual)
 	for _, want := range []time.Duration{timerSlack, usual} {
@@ -18,7 +18,8 @@ func TestAllThreadsOfAGatewayHaveTheirTimersSlack(t *testing.T) {
 		for _, task := range tasks {
 			b, err := os.ReadFile(timerSlackPath(task.Name()))
 			must(t, err)
-			if ns, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err != nil || time.Duration(ns) != want {
+			if ns, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err != nil ||
+				time.Duration(ns) != want {
 				t.Errorf("thread %s has a slack of %q, %v; want %v", task.Name(), b, err, want)
 			}
 		}

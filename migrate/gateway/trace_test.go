@@ -18,7 +18,7 @@ import (
 	"bumpless/migrate/trace"
 )
 
-// tracing is a guest and the recording of it.
+// tracing returns a running fake QEMU and the configuration for recording it.
 func tracing(t *testing.T, hot uint64, ms int) (*fakeQEMU, trace.Config) {
 	q := newFake(t, "running")
 	q.hot = hot
@@ -30,17 +30,18 @@ func runTrace(ctx context.Context, c trace.Config, report func(gatewayapi.Event)
 	return trace.Run(ctx, c, qemu.NewSource(c.QMP), report)
 }
 
-// runsOn checks that the guest was left as it was.
+// runsOn checks that the guest is running, was never stopped and is not migrating.
 func (q *fakeQEMU) runsOn(t *testing.T) {
 	t.Helper()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.status != "running" || q.stops != 0 || q.migration == "active" {
-		t.Errorf("the guest is %s after %d stops, its migration %s; want running, none, over", q.status, q.stops, q.migration)
+		t.Errorf("the guest is %s after %d stops, its migration %s; want running, none, over", q.status, q.stops,
+			q.migration)
 	}
 }
 
-func TestATraceIsRecordedWithoutADestination(t *testing.T) {
+func TestTraceNeedsNoDestination(t *testing.T) {
 	q, cfg := tracing(t, 40, 400)
 	r, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {})
 	must(t, err)
@@ -53,7 +54,8 @@ func TestATraceIsRecordedWithoutADestination(t *testing.T) {
 	recorded, err := replay.Decode(file)
 	must(t, err)
 	if n := len(recorded.Passes); recorded.Pages != fakePages || n < 10 || uint32(n) != r.Passes+1 {
-		t.Errorf("%d pages, %d passes, %d told; want all %d pages, a pass each 20 ms or more", recorded.Pages, n, r.Passes, fakePages)
+		t.Errorf("%d pages, %d passes, %d passes reported; want all %d pages and a pass about every 20 ms",
+			recorded.Pages, n, r.Passes, fakePages)
 	}
 	for _, p := range recorded.Passes[1:] {
 		for _, s := range p.Spans {
@@ -69,7 +71,7 @@ func TestATraceIsRecordedWithoutADestination(t *testing.T) {
 	}
 }
 
-func TestATraceOfAQuietGuestHasPassesWithoutPages(t *testing.T) {
+func TestTraceOfIdleGuest(t *testing.T) {
 	q, cfg := tracing(t, 0, 200)
 	r, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {})
 	if err != nil || r.Outcome != trace.Recorded {
@@ -78,7 +80,7 @@ func TestATraceOfAQuietGuestHasPassesWithoutPages(t *testing.T) {
 	q.runsOn(t)
 }
 
-func TestAnInterruptedTraceLeavesTheGuestRunningAndNoFile(t *testing.T) {
+func TestInterruptedTraceWritesNoFile(t *testing.T) {
 	q, cfg := tracing(t, 40, 60_000)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	passes := 0
@@ -95,15 +97,15 @@ func TestAnInterruptedTraceLeavesTheGuestRunningAndNoFile(t *testing.T) {
 	}
 	q.runsOn(t)
 	if _, err := os.Stat(cfg.Path); err == nil {
-		t.Error("half a trace was written")
+		t.Error("an incomplete trace file was written")
 	}
 }
 
-func TestATraceOfAGuestThatIsStoppedMeanwhileEndsAndLeavesItStopped(t *testing.T) {
+func TestTraceFailsIfGuestIsPaused(t *testing.T) {
 	q, cfg := tracing(t, 40, 60_000)
 	stop := func(e gatewayapi.Event) {
 		if e.Pass != nil && e.Pass.Number == 3 {
-			if _, err := q.carryOut("stop", nil); err != nil {
+			if _, err := q.execute("stop", nil); err != nil {
 				t.Error(err)
 			}
 		}
@@ -114,23 +116,25 @@ func TestATraceOfAGuestThatIsStoppedMeanwhileEndsAndLeavesItStopped(t *testing.T
 		t.Errorf("%s %q; want failed, because it was stopped", r.Outcome, r.Reason)
 	}
 	if status, stops := q.is(); status != "paused" || stops != 1 {
-		t.Errorf("the guest is %s after %d stops; want paused, as somebody wanted it", status, stops)
+		t.Errorf("the guest is %s after %d stops; want it to stay paused after one stop", status, stops)
 	}
 }
 
-func TestOnlyARunningGuestThatDoesNotMoveIsTraced(t *testing.T) {
-	for _, c := range []struct{ status, migration, want string }{{"paused", "", "only a running guest"}, {"running", "active", `"active" already`}} {
+func TestTraceNeedsRunningGuest(t *testing.T) {
+	for _, c := range []struct{ status, migration, want string }{{"paused", "", "only a running guest"},
+		{"running", "active", `"active" already`}} {
 		q := newFake(t, c.status)
 		q.migration = c.migration
 		q.run()
-		r, err := runTrace(context.Background(), trace.Config{Guest: "g", QMP: q.Path, Path: filepath.Join(t.TempDir(), "trace"), Ms: 100}, func(gatewayapi.Event) {})
+		r, err := runTrace(context.Background(), trace.Config{Guest: "g", QMP: q.Path,
+			Path: filepath.Join(t.TempDir(), "trace"), Ms: 100}, func(gatewayapi.Event) {})
 		if err != nil || r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason, c.want) {
 			t.Errorf("a guest that is %s, migration %q: %+v, %v; want %q", c.status, c.migration, r, err, c.want)
 		}
 	}
 }
 
-func TestATraceHasALengthWithinBounds(t *testing.T) {
+func TestTraceLengthIsValidated(t *testing.T) {
 	for _, cfg := range []trace.Config{{Ms: 0}, {Ms: trace.MaxMs + 1}, {Ms: 1000, IntervalMs: -1}} {
 		if _, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {}); err == nil {
 			t.Errorf("runTrace(%+v) = nil; want an error", cfg)
@@ -138,8 +142,8 @@ func TestATraceHasALengthWithinBounds(t *testing.T) {
 	}
 }
 
-// A process that is killed can cancel nothing: its pipe closes.
-func TestAGuestOutlivesTheProcessThatTracesIt(t *testing.T) {
+// A killed process cannot cancel the migration, but its pipe closes and the migration fails.
+func TestGuestSurvivesKilledTracer(t *testing.T) {
 	const child = "BUMPLESS_TEST_TRACE"
 	if encoded := os.Getenv(child); encoded != "" {
 		var cfg trace.Config
@@ -165,7 +169,7 @@ func TestAGuestOutlivesTheProcessThatTracesIt(t *testing.T) {
 	q.runsOn(t)
 }
 
-func TestATraceThatCannotBeWrittenFails(t *testing.T) {
+func TestUnwritableTraceFails(t *testing.T) {
 	q, cfg := tracing(t, 40, 100)
 	cfg.Path = filepath.Join(t.TempDir(), "none", "trace")
 	r, err := runTrace(context.Background(), cfg, func(gatewayapi.Event) {})

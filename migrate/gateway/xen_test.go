@@ -23,7 +23,7 @@ func newXenBench(t *testing.T) (*bench, fakeXL) {
 	return b, x
 }
 
-func TestAGuestUnderXenMoves(t *testing.T) {
+func TestXenMove(t *testing.T) {
 	for _, policy := range []string{"precopy", "bumpless", "layered"} {
 		b, x := newXenBench(t)
 		b.source.Policy = policy
@@ -34,15 +34,16 @@ func TestAGuestUnderXenMoves(t *testing.T) {
 		x.runs(t, "destination")
 		x.sameMemory(t)
 		if x.get("source") != "destroyed" {
-			t.Errorf("%s: the source's copy is %s; want it destroyed", policy, x.get("source"))
+			t.Errorf("%s: the source's instance is %s; want it destroyed", policy, x.get("source"))
 		}
 	}
 }
 
-func TestAGuestUnderXenIsRolledBack(t *testing.T) {
-	for phase, want := range map[gatewayapi.Phase]string{gatewayapi.Stopped: "deadline", gatewayapi.Draining: "deadline", gatewayapi.AtReady: "deadline"} {
+func TestXenRollback(t *testing.T) {
+	for phase, want := range map[gatewayapi.Phase]string{gatewayapi.Stopped: "deadline",
+		gatewayapi.Draining: "deadline", gatewayapi.AtReady: "deadline"} {
 		b, x := newXenBench(t)
-		b.source.BudgetMs, b.source.PauseAt = 700, phase // until the deadline
+		b.source.BudgetMs, b.source.PauseAt = 700, phase // pause until the deadline
 		b.begin()
 		if r := b.result(0); r.Outcome != gatewayapi.RolledBack || !strings.Contains(r.Reason, want) {
 			t.Errorf("late in %s: %+v; want rolled back because of the %s", phase, r, want)
@@ -51,8 +52,8 @@ func TestAGuestUnderXenIsRolledBack(t *testing.T) {
 	}
 }
 
-// xl gives the guest away only after the deadline: COMMIT is not sent, and xl takes it back.
-func TestAnXLThatYieldsTooLateKeepsTheGuest(t *testing.T) {
+// If xl yields the guest only after the deadline, COMMIT is not sent and xl resumes the guest.
+func TestXenLateYieldRollsBack(t *testing.T) {
 	b, x := newXenBench(t)
 	x.set("slow", "yes")
 	b.source.BudgetMs = 600
@@ -63,8 +64,8 @@ func TestAnXLThatYieldsTooLateKeepsTheGuest(t *testing.T) {
 	x.runs(t, "source")
 }
 
-// Whenever the source's gateway dies, the guest runs on, or waits for the daemon's word.
-func TestAGuestUnderXenOutlivesItsGateway(t *testing.T) {
+// If the source's gateway dies before COMMIT, the guest keeps running at the source.
+func TestXenSourceGatewayDies(t *testing.T) {
 	for _, phase := range []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.Stopped, gatewayapi.AtReady} {
 		b, x := newXenBench(t)
 		b.source.PauseAt = phase
@@ -77,7 +78,7 @@ func TestAGuestUnderXenOutlivesItsGateway(t *testing.T) {
 	}
 }
 
-func TestAGuestUnderXenThatWasCommittedWaitsForTheDaemon(t *testing.T) {
+func TestXenWaitsForDaemonAfterCommit(t *testing.T) {
 	for word, where := range map[xen.Word]string{xen.Resume: "source", xen.Runs: "nowhere"} {
 		b, x := newXenBench(t)
 		b.source.PauseAt = gatewayapi.Committed
@@ -88,7 +89,7 @@ func TestAGuestUnderXenThatWasCommittedWaitsForTheDaemon(t *testing.T) {
 		b.result(1) // COMMIT was not sent
 		time.Sleep(100 * time.Millisecond)
 		if got := x.get("source"); got != "suspended" {
-			t.Fatalf("behind COMMIT the source's copy is %s; want it suspended until somebody knows", got)
+			t.Fatalf("after COMMIT the source's instance is %s; want it suspended until the daemon decides", got)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -97,13 +98,13 @@ func TestAGuestUnderXenThatWasCommittedWaitsForTheDaemon(t *testing.T) {
 	}
 }
 
-// Whenever the destination's gateway dies, its xl destroys a copy that was not to run, and one that
-// runs is left alone.
-func TestTheDestinationsGatewayDiesUnderXen(t *testing.T) {
+// If the destination's gateway dies, its xl destroys an instance that was not allowed to run yet, and leaves a running
+// instance alone.
+func TestXenDestinationGatewayDies(t *testing.T) {
 	for _, c := range []struct {
 		phase gatewayapi.Phase
 		want  gatewayapi.Outcome
-		word  xen.Word // of the daemon, behind COMMIT
+		word  xen.Word // the daemon's decision after COMMIT
 		runs  string
 	}{
 		{gatewayapi.Draining, gatewayapi.RolledBack, "", "source"},
@@ -124,7 +125,7 @@ func TestTheDestinationsGatewayDiesUnderXen(t *testing.T) {
 		}
 		if c.word != "" {
 			if x.get("source") == "running" {
-				t.Errorf("killed in %s: the source runs the guest before anybody knows", c.phase)
+				t.Errorf("killed in %s: the source resumed the guest before the daemon decided", c.phase)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			must(t, xen.Tell(ctx, b.source.RunDir, c.word))

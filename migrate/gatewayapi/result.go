@@ -48,7 +48,8 @@ type Result struct {
 	Parts StopParts `json:"parts"`
 }
 
-// StopParts breaks the downtime into steps. Each field is in milliseconds since T0, when the guest's stop was requested.
+// StopParts breaks the downtime into steps. Each field is in milliseconds since T0, when the guest's stop was
+// requested.
 type StopParts struct {
 	StoppedMs float64 `json:"stopped_ms"` // QEMU confirmed the stop
 	// MirrorMs is when the local disks were handed over, or 0 if there are none.

@@ -10,7 +10,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-func TestMemoryThatMayBecomeShorterOrIsNotAllThereIsNotMapped(t *testing.T) {
+func TestOnlySafeMemoryIsMapped(t *testing.T) {
 	const size = 16 * stream.PageSize
 	for _, c := range []struct {
 		why    string
@@ -32,21 +32,21 @@ func TestMemoryThatMayBecomeShorterOrIsNotAllThereIsNotMapped(t *testing.T) {
 			t.Errorf("%s: mapped: %v; want %v", c.why, r.mapped != nil, c.want)
 		}
 		r.Close()
-		must(t, file.Close()) // two files could not be told apart
+		must(t, file.Close()) // OpenRAM ignores memory files if it finds two
 	}
 }
 
-// What a page's first use costs is the machine's: 0.1 µs, or 6 where its hypervisor keeps
-// page tables in shadow.
-func TestMemoryIsMappedWhereAPageIsCheapToUse(t *testing.T) {
+// The cost of the first access to a page depends on the machine. It is 0.1 µs normally, and 6 µs under a hypervisor
+// with shadow page tables.
+func TestMapIfCheap(t *testing.T) {
 	file := memorytest.Shared(t, 1024*stream.PageSize)
 	r, err := OpenRAM(os.Getpid())
 	must(t, err)
 	defer r.Close()
 	must(t, memorytest.Populate(file))
-	for dear, want := range map[time.Duration]bool{time.Hour: true, 0: false} {
-		if r.MapIfCheap(dear); (r.mapped != nil) != want {
-			t.Errorf("where more than %v is dear: mapped: %v; want %v", dear, r.mapped != nil, want)
+	for limit, want := range map[time.Duration]bool{time.Hour: true, 0: false} {
+		if r.MapIfCheap(limit); (r.mapped != nil) != want {
+			t.Errorf("with a limit of %v: mapped = %v; want %v", limit, r.mapped != nil, want)
 		}
 		if r.mapped != nil {
 			t.Logf("a page's first use takes %v here", r.mapped.firstUse())
@@ -54,15 +54,15 @@ func TestMemoryIsMappedWhereAPageIsCheapToUse(t *testing.T) {
 	}
 }
 
-// A page that was used is there: nothing is found dear because of what came in between.
-func TestThePagesOfAMappingThatWereUsedAreCheap(t *testing.T) {
+// Pages that have been accessed are mapped, so a second measurement must be fast even if the process is interrupted.
+func TestMappedPagesAreCheap(t *testing.T) {
 	for _, pages := range []int{1, 15, 64, 1000} {
 		file := memorytest.Shared(t, pages*stream.PageSize)
 		must(t, memorytest.Populate(file))
 		m := mapMemory(file)
 		first := m.firstUse()
 		if again := m.firstUse(); again > 20*time.Microsecond || first <= 0 {
-			t.Errorf("%d pages: %v a page, and again: %v", pages, first, again)
+			t.Errorf("%d pages: first access took %v per page, second access %v", pages, first, again)
 		}
 		m.close()
 		must(t, file.Close())
@@ -82,13 +82,14 @@ func mappedRAM(t *testing.T, size int) (*RAM, *os.File) {
 	return r, file
 }
 
-func TestAPageOutsideTheMappingIsAnErrorAndNotASignal(t *testing.T) {
+func TestPageOutsideMappingIsError(t *testing.T) {
 	const size = 16 * stream.PageSize
 	r, _ := mappedRAM(t, size)
 	page := bytes.Repeat([]byte{7}, stream.PageSize)
 	for offset, inside := range map[uint64]bool{
 		0: true, size - stream.PageSize: true,
-		size - stream.PageSize + 1: false, size: false, 1 << 40: false, 1<<64 - stream.PageSize: false, 1<<64 - 1: false,
+		size - stream.PageSize + 1: false, size: false, 1 << 40: false, 1<<64 - stream.PageSize: false,
+		1<<64 - 1: false,
 	} {
 		if err := r.Write(offset, page, true); (err == nil) != inside {
 			t.Errorf("Write(0x%x) = %v; inside: %v", offset, err, inside)
@@ -99,8 +100,8 @@ func TestAPageOutsideTheMappingIsAnErrorAndNotASignal(t *testing.T) {
 	}
 }
 
-// A receiver may come too late for the move's end.
-func TestNothingIsWrittenWhenTheMappingIsGone(t *testing.T) {
+// A receiver may still write after the move has ended and closed the memory.
+func TestAccessAfterCloseFails(t *testing.T) {
 	r, file := mappedRAM(t, 16*stream.PageSize)
 	r.Close()
 	err := r.Write(0, bytes.Repeat([]byte{7}, stream.PageSize), true)
@@ -108,9 +109,9 @@ func TestNothingIsWrittenWhenTheMappingIsGone(t *testing.T) {
 		err = r.Flush()
 	}
 	if err == nil || memorytest.Pages(t, file)[0] != "" {
-		t.Errorf("a page that came too late: %v; want an error, and nothing written", err)
+		t.Errorf("writing after Close: %v; want an error, and nothing written", err)
 	}
 	if err := r.Read(0, make([]byte, stream.PageSize)); err == nil {
-		t.Error("a page could be read; want an error")
+		t.Error("Read() after Close = nil; want an error")
 	}
 }

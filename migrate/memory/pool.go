@@ -45,8 +45,8 @@ func (p *Pool) Get() *Page {
 // Put returns a page buffer to the pool.
 func (p *Pool) Put(c *Page) { p.free = append(p.free, c) }
 
-// prefault asks the kernel to prefault the next buffers with memory, and returns their number. A gateway fills 100 MiB in
-// half a second, and these buffers caused 80 % of its page faults: two each, because Go reads before it writes. Huge
+// prefault asks the kernel to prefault the next buffers with memory, and returns their number. A gateway fills 100 MiB
+// in half a second, and these buffers caused 80 % of its page faults: two each, because Go reads before it writes. Huge
 // pages are not used, because a kernel that has none free makes the move wait while it assembles them. In a virtual
 // machine whose host reclaims free memory, 200 MiB took 460 ms with huge pages and 70 ms with small pages.
 func prefault(contents []Page) int {

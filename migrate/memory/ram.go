@@ -47,7 +47,8 @@ func (r *RAM) empty() error {
 	if err != nil {
 		return err
 	}
-	if err := unix.Fallocate(int(r.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil {
+	if err := unix.Fallocate(int(r.file.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, 0,
+		size); err != nil {
 		return fmt.Errorf("empty the guest's memory: %w", err)
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestMemoryThatCannotBeToldApartIsFilledThroughTheStream(t *testing.T) {
+func TestAmbiguousMemoryFileIsIgnored(t *testing.T) {
 	const size = 256 * stream.PageSize
 	file := memorytest.Shared(t, size)
 	ours, other := stream.Block{Name: "pc.ram", Size: size}, stream.Block{Name: "vga", Size: 2 * size}
@@ -27,7 +27,7 @@ func TestMemoryThatCannotBeToldApartIsFilledThroughTheStream(t *testing.T) {
 		{"one block of the file's size", []stream.Block{other, ours}, os.Getpid(), true},
 		{"two of them", []stream.Block{ours, ours}, os.Getpid(), false},
 		{"none", []stream.Block{other}, os.Getpid(), false},
-		{"the kernel does not say whose process it is", []stream.Block{other, ours}, 0, false},
+		{"the process ID is unknown", []stream.Block{other, ours}, 0, false},
 	} {
 		r, err := OpenRAM(c.pid)
 		must(t, err)
@@ -45,17 +45,18 @@ func TestMemoryThatCannotBeToldApartIsFilledThroughTheStream(t *testing.T) {
 	}
 }
 
-func TestWhatQEMUHasPutIntoTheMemoryIsNotTheGuests(t *testing.T) {
+func TestOpenRAMZeroesMemory(t *testing.T) {
 	file := memorytest.Shared(t, 256*stream.PageSize)
 	r, err := OpenRAM(os.Getpid())
 	must(t, err)
 	defer r.Close()
-	if slices.ContainsFunc(slices.Collect(maps.Values(memorytest.Pages(t, file))), func(page string) bool { return page != "" }) {
-		t.Error("it is not empty")
+	if slices.ContainsFunc(slices.Collect(maps.Values(memorytest.Pages(t, file))),
+		func(page string) bool { return page != "" }) {
+		t.Error("the memory file is not zero after OpenRAM")
 	}
 }
 
-func TestMemoryThatCannotGrowIsAnErrorAndNotASignal(t *testing.T) {
+func TestFailedWriteIsError(t *testing.T) {
 	const size = 16 * stream.PageSize
 	memorytest.Unsealed(t, size)
 	r, err := OpenRAM(os.Getpid())
@@ -68,13 +69,13 @@ func TestMemoryThatCannotGrowIsAnErrorAndNotASignal(t *testing.T) {
 	must(t, r.Flush())
 	must(t, r.Write(stream.PageSize, make([]byte, stream.PageSize), false))
 	if err := r.Flush(); err == nil || !strings.Contains(err.Error(), "0x1000") {
-		t.Errorf("Flush() = %v; want an error that names the place", err)
+		t.Errorf("Flush() = %v; want an error that names the offset", err)
 	}
 }
 
-// A guest that clears what it has written sends a long run of zeros, and the kernel
-// takes 1024 pieces at a time (writev(2), IOV_MAX).
-func TestALongRunOfZerosIsWrittenToMemoryThatIsNotMapped(t *testing.T) {
+// A guest that clears its memory sends a long run of zero pages, but the kernel accepts only 1024 buffers per call
+// (writev(2), IOV_MAX).
+func TestLongZeroRunWithoutMapping(t *testing.T) {
 	const pages = 3000
 	file := memorytest.Unsealed(t, pages*stream.PageSize)
 	r, err := OpenRAM(os.Getpid())
@@ -86,7 +87,8 @@ func TestALongRunOfZerosIsWrittenToMemoryThatIsNotMapped(t *testing.T) {
 		}
 		must(t, r.Flush())
 	}
-	if slices.ContainsFunc(slices.Collect(maps.Values(memorytest.Pages(t, file))), func(page string) bool { return page != "" }) {
-		t.Error("it is not all zeros")
+	if slices.ContainsFunc(slices.Collect(maps.Values(memorytest.Pages(t, file))),
+		func(page string) bool { return page != "" }) {
+		t.Error("the memory file is not zero after zero pages were written")
 	}
 }

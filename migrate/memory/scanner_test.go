@@ -17,12 +17,12 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// hotspotStride of a small guest, in pages.
+// hotspotStride is the distance between the sampled pages of a small guest.
 const hotspotStride = 16
 
-// A Scanner that waits, as for local disks that are mirrored, must not take what was
-// written long ago for a hot spot, nor miss what is written seldom.
-func TestAScannerKnowsWhatWasWrittenBetweenOneAndTwoLooksAgo(t *testing.T) {
+// A Scanner may run for a long time, for example while local disks are mirrored. It must neither report old writes as
+// hot spots nor miss infrequent writes.
+func TestScannerFindsRecentWrites(t *testing.T) {
 	const pages, every = 4 * hotspotStride, 200 * time.Millisecond
 	file := memorytest.Shared(t, pages*stream.PageSize)
 	write := func(page int) {
@@ -34,7 +34,7 @@ func TestAScannerKnowsWhatWasWrittenBetweenOneAndTwoLooksAgo(t *testing.T) {
 	defer l.memory.Close()
 	time.Sleep(every / 4)
 	write(0)
-	time.Sleep(3 * every) // it has looked at least twice since
+	time.Sleep(3 * every) // long enough for at least two more scans
 	write(2 * hotspotStride)
 	spots, err := l.end()
 	must(t, err)
@@ -44,14 +44,14 @@ func TestAScannerKnowsWhatWasWrittenBetweenOneAndTwoLooksAgo(t *testing.T) {
 		return spots.IsHot(uint64(page), c[:])
 	}
 	if around(0) {
-		t.Error("what was written long ago counts as being written")
+		t.Error("a page that was written long ago counts as hot")
 	}
 	if !around(2 * hotspotStride) {
-		t.Error("what was written just now does not count as being written")
+		t.Error("a page that was just written does not count as hot")
 	}
 }
 
-func TestAnExpectedScannerIsTakenOfItsOwnGuestOnly(t *testing.T) {
+func TestScannerOfChecksProcess(t *testing.T) {
 	memorytest.Shared(t, stream.PageSize)
 	expected := func(pid int) *Scanner {
 		l, err := startScanner(os.Getpid(), time.Second)
@@ -62,12 +62,12 @@ func TestAnExpectedScannerIsTakenOfItsOwnGuestOnly(t *testing.T) {
 	for name, c := range map[string]struct {
 		pid  int
 		same bool
-	}{"its guest's": {os.Getpid(), true}, "another one's": {os.Getpid() + 1, false}} {
+	}{"same process": {os.Getpid(), true}, "another process": {os.Getpid() + 1, false}} {
 		was := expected(c.pid)
 		l, err := ScannerOf(os.Getpid(), was)
 		must(t, err)
 		if (l == was) != c.same {
-			t.Errorf("%s: the expected Scanner is taken: %v", name, !c.same)
+			t.Errorf("%s: ScannerOf() reused the expected Scanner: %v", name, !c.same)
 		}
 		l.Discard()
 		if err := was.memory.file.Close(); err == nil {

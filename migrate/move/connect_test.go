@@ -12,8 +12,8 @@ import (
 	"bumpless/migrate/policy/policytest"
 )
 
-// A destination that has eight local disks is 150 ms away.
-func TestTheDisksConnectionsShakeHandsAtATime(t *testing.T) {
+// The guest has eight local disks, and the link has a one-way delay of 150 ms.
+func TestDiskHandshakesAreConcurrent(t *testing.T) {
 	const delay, disks = 150 * time.Millisecond, gatewayapi.MaxLocalDisks
 	site := linktest.NewSite(t)
 	here, err := pairtest.Files(site, "src").Load()
@@ -32,7 +32,8 @@ func TestTheDisksConnectionsShakeHandsAtATime(t *testing.T) {
 	}()
 	v := pairtest.NewValve(t)
 	v.Delay.Store(int64(delay))
-	s := newSource(gatewayapi.SourceConfig{Move: "m", Guest: "g", Peer: "dst", Connections: 2, LocalDisks: make([]string, disks), Addresses: []string{v.To(l.Addr().String())}},
+	s := newSource(gatewayapi.SourceConfig{Move: "m", Guest: "g", Peer: "dst", Connections: 2,
+		LocalDisks: make([]string, disks), Addresses: []string{v.To(l.Addr().String())}},
 		nil, Daemon{}, policytest.Rule{})
 	begun := time.Now()
 	must(t, s.connectDisks(within(t, 20*time.Second), here, s.cfg.Addresses))
@@ -44,7 +45,7 @@ func TestTheDisksConnectionsShakeHandsAtATime(t *testing.T) {
 		defer c.conn.Cut()
 	}
 	if took := time.Since(begun); took > disks*delay {
-		t.Errorf("it took %v; want the time of one handshake over %v each way", took, delay)
+		t.Errorf("connecting took %v; want the time of one handshake with a one-way delay of %v", took, delay)
 	}
 	if len(seen) != disks || len(s.disks.Conns()) != disks {
 		t.Errorf("disks %v were introduced, %d tunnels; want all %d", seen, len(s.disks.Conns()), disks)

@@ -17,7 +17,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// waiting is a destination that takes in what is sent over one connection.
+// waiting returns a destination that receives over the single connection c.
 func waiting(c link.Conn, guest Destination, sink Sink) *destination {
 	d := newDestination(gatewayapi.DestinationConfig{}, guest, Daemon{Report: func(gatewayapi.Event) {}})
 	d.source.slots, d.exports, d.sink = []slot{{conn: c}}, &disks.Exports{}, sink
@@ -25,11 +25,10 @@ func waiting(c link.Conn, guest Destination, sink Sink) *destination {
 	return d
 }
 
-// A source that rolls back cuts its connections right behind what it sent. What
-// it sent counts, and so does the cut: a destination that forgot it waited for
-// COMMIT until the move's time was over.
-func TestACutBehindTheLastFrameIsNotForgotten(t *testing.T) {
-	for range 100 { // a select of two that are ready picks either
+// A source that rolls back closes its connections right after its last frame. The destination must process both the
+// frames and the close. When it lost the close, it waited for COMMIT until the move timed out.
+func TestCloseAfterLastFrameIsKept(t *testing.T) {
+	for range 100 { // select picks randomly between two ready channels
 		d := waiting(link.Conn{}, nil, nil)
 		cut := errors.New("cut")
 		d.source.control <- link.Frame{Type: link.Tail}
@@ -47,14 +46,14 @@ func TestACutBehindTheLastFrameIsNotForgotten(t *testing.T) {
 	}
 }
 
-// loadedGuest is a hypervisor that has loaded its guest at once.
+// loadedGuest is a fake hypervisor that loads its guest instantly.
 type loadedGuest struct{ Destination }
 
 func (loadedGuest) Loaded(context.Context) error { return nil }
 
-// The same where it is seen while the destination looks whether all has arrived.
-func TestACutBehindTheLastBarrierIsNotForgotten(t *testing.T) {
-	for range 20 { // a select of two that are ready picks either
+// The destination must not lose a connection's close that it sees while it waits for the barriers.
+func TestCloseAfterBarrierIsKept(t *testing.T) {
+	for range 20 { // select picks randomly between two ready channels
 		cut := errors.New("cut")
 		d := waiting(link.Conn{}, loadedGuest{}, nil)
 		d.source.control <- link.Frame{Type: link.Tail}
@@ -67,18 +66,18 @@ func TestACutBehindTheLastBarrierIsNotForgotten(t *testing.T) {
 			err = d.awaitCommit(ctx)
 		}
 		if !errors.Is(err, cut) {
-			t.Fatalf("the destination waits for COMMIT, and ends because of %v; want %v", err, cut)
+			t.Fatalf("waiting for COMMIT ended with %v; want %v", err, cut)
 		}
 	}
 }
 
-// slowSink takes what is written, and is never through with it.
+// slowSink accepts writes but always reports unread data.
 type slowSink struct{ *stream.Writer }
 
 func (slowSink) Untaken() int64 { return 1 }
 
-// A PING waits for the hypervisor beside its connection; a second one waits for the first.
-func TestADestinationAnswersOnePINGAtATimeOfAConnection(t *testing.T) {
+// The first PING waits for the hypervisor in its own goroutine. A second PING blocks until the first is answered.
+func TestOnePingAtATime(t *testing.T) {
 	d := waiting(link.Conn{}, nil, slowSink{stream.NewWriter(io.Discard, 16)})
 	var flood bytes.Buffer
 	for range 1000 {
@@ -96,8 +95,9 @@ func TestADestinationAnswersOnePINGAtATimeOfAConnection(t *testing.T) {
 	<-ended
 }
 
-func TestHostsWithDifferentDisksAreToldSo(t *testing.T) {
-	for _, c := range []struct{ source, destination []string }{{[]string{"d0"}, nil}, {nil, []string{"d0"}}, {[]string{"d0", "d1"}, []string{"d0"}}} {
+func TestDifferentDisksAreRejected(t *testing.T) {
+	for _, c := range []struct{ source, destination []string }{{[]string{"d0"}, nil}, {nil, []string{"d0"}},
+		{[]string{"d0", "d1"}, []string{"d0"}}} {
 		d := &destination{cfg: gatewayapi.DestinationConfig{LocalDisks: c.destination}}
 		err := d.sameDisks(hello{Disks: len(c.source)})
 		if err == nil || !strings.Contains(err.Error(), "configurations differ") {

@@ -23,13 +23,12 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// fakeGuest is a hypervisor with one mirrored disk in step. What a test does not expect
-// is not there, and panics.
+// fakeGuest is a fake hypervisor with one mirrored disk that is in sync. Calling an unimplemented method panics.
 type fakeGuest struct {
 	Source
-	look    func()       // at the mirrors
-	running func() error // nil: it runs
-	remove  func()       // what a move has left
+	look    func()       // called when the mirrors are polled
+	running func() error // result of Running; nil means that the guest runs
+	remove  func()       // called when the mirrors are removed
 }
 
 func (g *fakeGuest) InStep(context.Context, []string) (all bool, left int64, err error) {
@@ -57,12 +56,13 @@ func (g *fakeGuest) Cancel() error { return nil }
 func (g *fakeGuest) Resume() error { return nil }
 func (g *fakeGuest) Close()        {}
 
-// moving is a source with that guest, which is connected to nobody.
+// moving returns a source for the guest that has no connection to a destination.
 func moving(guest *fakeGuest, daemon Daemon) *source {
 	if daemon.Report == nil {
 		daemon.Report = func(gatewayapi.Event) {}
 	}
-	s := newSource(gatewayapi.SourceConfig{LocalDisks: []string{"d0"}, Addresses: []string{"LAN A", "LAN B"}}, guest, daemon, policytest.Rule{})
+	s := newSource(gatewayapi.SourceConfig{LocalDisks: []string{"d0"}, Addresses: []string{"LAN A", "LAN B"}}, guest,
+		daemon, policytest.Rule{})
 	s.remote.Sender = &send.Sender{}
 	return s
 }

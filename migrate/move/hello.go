@@ -87,7 +87,8 @@ func readHello(r *link.Reader, move, guest string) (hello, error) {
 		return h, fmt.Errorf("read HELLO: the peer expects move %q of guest %q, but this is move %q of guest %q",
 			h.Move, h.Guest, move, guest)
 	}
-	if h.Total < 1 || h.Total > gatewayapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total || h.Slots < 0 {
+	if h.Total < 1 || h.Total > gatewayapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total ||
+		h.Slots < 0 {
 		return h, fmt.Errorf("read HELLO: connection %d of %d with %d slots, want at most %d",
 			h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
 	}

@@ -8,7 +8,7 @@ import (
 	"bumpless/migrate/link"
 )
 
-func TestHelloIsChecked(t *testing.T) {
+func TestHelloIsValidated(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kind link.Type
@@ -24,19 +24,27 @@ func TestHelloIsChecked(t *testing.T) {
 		{"another guest", link.Hello, `{"version":1,"move":"m","guest":"x","connections":1}`, `guest "x"`},
 		{"no connections", link.Hello, `{"version":1,"move":"m","guest":"g"}`, "connection 0 of 0"},
 		{"too many connections", link.Hello, `{"version":1,"move":"m","guest":"g","connections":17}`, "of 17"},
-		{"beyond the last", link.Hello, `{"version":1,"move":"m","guest":"g","connection":2,"connections":2}`, "connection 2 of 2"},
-		{"a disk", link.Hello, `{"version":1,"move":"m","guest":"g","connection":1,"connections":2,"disks":8,"disk":8}`, ""},
-		{"beyond the last disk", link.Hello, `{"version":1,"move":"m","guest":"g","connections":2,"disks":2,"disk":3}`, "disk 3 of 2"},
+		{"beyond the last", link.Hello, `{"version":1,"move":"m","guest":"g","connection":2,"connections":2}`,
+			"connection 2 of 2"},
+		{"a disk", link.Hello, `{"version":1,"move":"m","guest":"g","connection":1,"connections":2,"disks":8,"disk":8}`,
+			""},
+		{"beyond the last disk", link.Hello, `{"version":1,"move":"m","guest":"g","connections":2,"disks":2,"disk":3}`,
+			"disk 3 of 2"},
 		{"too many disks", link.Hello, `{"version":1,"move":"m","guest":"g","connections":2,"disks":9}`, "disk 0 of 9"},
-		{"before the first disk", link.Hello, `{"version":1,"move":"m","guest":"g","connections":2,"disks":2,"disk":-1}`, "disk -1"},
-		{"a negative resume latency", link.Hello, `{"version":1,"move":"m","guest":"g","connections":1,"resume_latency_ms":-1}`, "resume latency of -1 ms"},
-		{"a resume latency beyond any budget", link.Hello, `{"version":1,"move":"m","guest":"g","connections":1,"resume_latency_ms":600001}`, "want 0 to 600000"},
-		{"before the first", link.Hello, `{"version":1,"move":"m","guest":"g","connection":-1,"connections":2}`, "connection -1"},
+		{"before the first disk", link.Hello,
+			`{"version":1,"move":"m","guest":"g","connections":2,"disks":2,"disk":-1}`, "disk -1"},
+		{"a negative resume latency", link.Hello,
+			`{"version":1,"move":"m","guest":"g","connections":1,"resume_latency_ms":-1}`, "resume latency of -1 ms"},
+		{"a resume latency beyond any budget", link.Hello,
+			`{"version":1,"move":"m","guest":"g","connections":1,"resume_latency_ms":600001}`, "want 0 to 600000"},
+		{"before the first", link.Hello, `{"version":1,"move":"m","guest":"g","connection":-1,"connections":2}`,
+			"connection -1"},
 	} {
 		var b bytes.Buffer
 		must(t, link.Write(&b, link.Frame{Type: c.kind, Body: []byte(c.body)}))
 		h, err := readHello(link.NewReader(&b), "m", "g")
-		if (c.want == "" && (err != nil || h.Connection != 1 || h.Total != 2)) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
+		if (c.want == "" && (err != nil || h.Connection != 1 || h.Total != 2)) ||
+			(c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%s: %+v, %v; want %q", c.name, h, err, c.want)
 		}
 	}
@@ -45,16 +53,17 @@ func TestHelloIsChecked(t *testing.T) {
 	}
 }
 
-func TestOnlyKindsThatBothKnowAreSent(t *testing.T) {
-	for said, want := range map[int]link.Kind{-1: link.Delta, 0: link.Delta, int(link.Same): link.Same, int(link.LastKind): link.LastKind, 1 << 30: link.LastKind} {
-		if got := (hello{Kinds: said}).kinds(); got != want {
-			t.Errorf("kinds() of %d = %d; want %d", said, got, want)
+func TestKindsAreNegotiated(t *testing.T) {
+	for offered, want := range map[int]link.Kind{-1: link.Delta, 0: link.Delta, int(link.Same): link.Same,
+		int(link.LastKind): link.LastKind, 1 << 30: link.LastKind} {
+		if got := (hello{Kinds: offered}).kinds(); got != want {
+			t.Errorf("kinds() of %d = %d; want %d", offered, got, want)
 		}
 	}
 }
 
-func TestADestinationThatDoesNotKnowPingGetsNone(t *testing.T) {
+func TestPingIsOffByDefault(t *testing.T) {
 	if (hello{Version: link.Version}).Pings {
-		t.Error("a peer that says nothing is taken to answer PING")
+		t.Error("a HELLO without the pings field counts as supporting PING")
 	}
 }

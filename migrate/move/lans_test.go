@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Every move over a site with a dead LAN would wait for it, a drain once for each guest.
-func TestAnAddressThatDoesNotAnswerIsNotWaitedForLongBesideOneThatDoes(t *testing.T) {
+// Without a short timeout, a dead LAN would delay every move, and a drain once for each guest.
+func TestDeadLANDelaysDialBriefly(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer l.Close()
-	live, dead := l.Addr().String(), silent(t)
+	live, dead := l.Addr().String(), unresponsive(t)
 	began := time.Now()
 	d, err := dialAll([]string{dead, live}, 2)
 	took := time.Since(began)
@@ -25,18 +25,20 @@ func TestAnAddressThatDoesNotAnswerIsNotWaitedForLongBesideOneThatDoes(t *testin
 	for _, c := range d.conns {
 		c.Close()
 	}
-	if len(d.conns) != 2 || !slices.Equal(d.reached, []string{live}) || len(d.unreached) != 1 || !errors.Is(d.unreached[0], errOtherLANFaster) {
-		t.Errorf("%d connections over %v, without %v; want 2 over %s, without %s", len(d.conns), d.reached, d.unreached, live, dead)
+	if len(d.conns) != 2 || !slices.Equal(d.reached, []string{live}) || len(d.unreached) != 1 ||
+		!errors.Is(d.unreached[0], errOtherLANFaster) {
+		t.Errorf("%d connections over %v, without %v; want 2 over %s, without %s", len(d.conns), d.reached, d.unreached,
+			live, dead)
 	}
 	if took < otherLANTimeout || took > reachTimeout-500*time.Millisecond {
-		t.Errorf("it took %v; want %v, time for two SYNs", took, otherLANTimeout)
+		t.Errorf("dialAll() took %v; want %v, the time for two SYNs", took, otherLANTimeout)
 	}
 }
 
-// A connection may fail where another one to the same address does not: that address is
-// reached, and the disks' connections need one.
-func TestAnAddressThatTakesOneConnectionOfTwoIsReached(t *testing.T) {
-	address := nearlySilent(t)
+// An address counts as reached even if only one of its connections succeeds, because the disks' connections need a
+// reached address.
+func TestOneConnectionReachesAddress(t *testing.T) {
+	address := acceptsOnce(t)
 	d, err := dialAll([]string{address}, 2)
 	must(t, err)
 	for _, c := range d.conns {
@@ -47,19 +49,19 @@ func TestAnAddressThatTakesOneConnectionOfTwoIsReached(t *testing.T) {
 	}
 }
 
-// silent is an address that takes no connection and refuses none: its backlog is full.
-func silent(t *testing.T) string {
+// unresponsive returns an address that neither accepts nor refuses connections, because its backlog is full.
+func unresponsive(t *testing.T) string {
 	t.Helper()
-	address := nearlySilent(t)
+	address := acceptsOnce(t)
 	c, err := net.Dial("tcp", address)
 	must(t, err)
 	t.Cleanup(func() { c.Close() })
 	return address
 }
 
-// nearlySilent is an address that takes one connection, as Linux does with a backlog of
-// 0, and then none; it refuses none.
-func nearlySilent(t *testing.T) string {
+// acceptsOnce returns an address that completes one connection, as Linux does with a backlog of 0, and ignores the
+// rest.
+func acceptsOnce(t *testing.T) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	must(t, err)
@@ -71,7 +73,7 @@ func nearlySilent(t *testing.T) string {
 	return fmt.Sprintf("127.0.0.1:%d", is.(*unix.SockaddrInet4).Port)
 }
 
-func TestConnectionsAreSpreadOverTheAddressesThatAnswer(t *testing.T) {
+func TestConnectionsUseLiveAddresses(t *testing.T) {
 	listen := func() string {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		must(t, err)

@@ -9,11 +9,12 @@ import (
 	"bumpless/migrate/send"
 )
 
-// READY and the link's end can be there together: what READY says counts, and so does
-// the break. A source that forgot it sent a COMMIT that nobody could hear.
-func TestABreakBehindREADYIsNotForgotten(t *testing.T) {
-	for range 100 { // a select of two that are ready picks either
-		r := remote{Sender: send.New(nil, new(link.Meter), false), frames: make(chan link.Frame, 16), broken: make(chan error, 1)}
+// READY and a link failure can be pending at the same time, and the source must process both. When it lost the failure,
+// it sent a COMMIT that could not arrive.
+func TestBreakAfterReadyIsKept(t *testing.T) {
+	for range 100 { // select picks randomly between two ready channels
+		r := remote{Sender: send.New(nil, new(link.Meter), false), frames: make(chan link.Frame, 16),
+			broken: make(chan error, 1)}
 		cut := errors.New("cut")
 		r.frames <- link.Frame{Type: link.Ready}
 		r.broken <- cut

@@ -9,21 +9,21 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// What a yes allows is covered by the host's lease for a while; a host whose lease ends
-// kills its guests, also one that is stopped for its move.
-func TestAGrantThatIsOldAfterTheLastChecksIsAskedForAgain(t *testing.T) {
+// The host's lease covers a granted stop only for a limited time. A host whose lease expires kills its guests,
+// including a guest that is stopped for a move.
+func TestExpiredGrantIsNotUsed(t *testing.T) {
 	for look, want := range map[time.Duration]bool{0: true, 2 * LeaseCovers: false} {
 		s := moving(&fakeGuest{look: func() { time.Sleep(look) }}, Daemon{})
 		s.grant.granted = time.Now()
 		if stop, err := s.checkBeforeStop(within(t, 10*time.Second)); stop != want || err != nil {
-			t.Errorf("after a look of %v: checkBeforeStop() = %v, %v; want %v", look, stop, err, want)
+			t.Errorf("after a mirror check of %v: checkBeforeStop() = %v, %v; want %v", look, stop, err, want)
 		}
 	}
 }
 
-// The answer may take minutes, and a guest that somebody pauses in them sends no more
-// passes: nobody else would notice.
-func TestAGuestThatIsPausedWhileTheDaemonIsAskedEndsItsMove(t *testing.T) {
+// The daemon's answer may take minutes. A guest that is paused during that time produces no more passes, so only the
+// mirror watch can notice the pause.
+func TestPauseDuringRequestEndsMove(t *testing.T) {
 	asked := make(chan struct{})
 	paused := errors.New("it was paused from outside the move")
 	s := moving(&fakeGuest{running: func() error {
@@ -40,7 +40,7 @@ func TestAGuestThatIsPausedWhileTheDaemonIsAskedEndsItsMove(t *testing.T) {
 	}})
 	ctx := within(t, 10*time.Second)
 	if stop, err := s.mayStop(ctx, policy.Decision{}); stop || err != nil {
-		t.Fatalf("mayStop() = %v, %v; want neither, before there is an answer", stop, err)
+		t.Fatalf("mayStop() = %v, %v; want false, nil before the daemon answers", stop, err)
 	}
 	defer s.disks.StopWatching()
 	select {
@@ -49,6 +49,6 @@ func TestAGuestThatIsPausedWhileTheDaemonIsAskedEndsItsMove(t *testing.T) {
 			t.Errorf("the move ends because of %v; want the pause", err)
 		}
 	case <-ctx.Done():
-		t.Error("nobody has noticed it after 10 s")
+		t.Error("the move did not notice the paused guest within 10 s")
 	}
 }

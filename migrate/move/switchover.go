@@ -237,7 +237,8 @@ func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string,
 		case <-s.daemon.Runs:
 			return "RUNNING did not come, but the daemons confirmed that the guest runs", nil
 		case <-ctx.Done():
-			return "", fmt.Errorf("COMMIT was sent, RUNNING did not come: %w", timeout.Error(ctx, "waiting for RUNNING"))
+			return "", fmt.Errorf("COMMIT was sent, RUNNING did not come: %w",
+				timeout.Error(ctx, "waiting for RUNNING"))
 		}
 	}
 	return s.awaitDaemon(ctx, err)

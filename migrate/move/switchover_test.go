@@ -14,36 +14,38 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-func TestAMarkerThatIsMadeAfterTheDeadlineGoesAgain(t *testing.T) {
+func TestLateMarkerIsRemoved(t *testing.T) {
 	for late, wrong := range map[time.Duration]bool{-time.Hour: false, time.Hour: true} {
 		s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
 		err := s.mark(time.Now().Add(-late))
 		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker))
 		if (err != nil) != wrong || errors.Is(missing, os.ErrNotExist) != wrong {
-			t.Errorf("mark(), late by %v, = %v, and the marker: %v; want it away: %v", late, err, missing, wrong)
+			t.Errorf("mark(), late by %v, = %v, Lstat(marker) = %v; want the marker removed: %v", late, err, missing,
+				wrong)
 		}
 	}
 }
 
-// The marker of another move, or one's own that was made before, is nobody's to remove.
-func TestAMarkerThatIsThereStays(t *testing.T) {
+// mark must not remove a marker that already exists, whether this move or another one created it.
+func TestExistingMarkerIsKept(t *testing.T) {
 	s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
 	for _, deadline := range []time.Time{time.Now().Add(time.Hour), {}} {
 		err := s.mark(deadline)
 		if _, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)); missing != nil {
-			t.Errorf("mark() = %v, and the marker: %v; want it there", err, missing)
+			t.Errorf("mark() = %v, Lstat(marker) = %v; want the marker to exist", err, missing)
 		}
 	}
 }
 
-// The guest runs on: its disks' mirrors may be removed for as long as that takes.
-func TestAStopTimerLeavesAGatewayAloneThatHasRolledBackAndRemovesItsMirrors(t *testing.T) {
+// After a rollback the guest is running, so removing its disk mirrors may take longer than the budget.
+func TestMirrorCleanupIsNotKilled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budgetMs, marginMs = 1000, 300
 		killed := make(chan time.Duration, 1)
 		began := time.Now()
 		timer := supervise.NewStopTimer(budgetMs, marginMs, func() { killed <- time.Since(began) }, func() {})
-		s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }}, Daemon{Report: timer.Saw})
+		s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }},
+			Daemon{Report: timer.Saw})
 
 		s.phase(gatewayapi.Stopped)
 		time.Sleep((budgetMs - marginMs) * time.Millisecond)
@@ -53,7 +55,8 @@ func TestAStopTimerLeavesAGatewayAloneThatHasRolledBackAndRemovesItsMirrors(t *t
 
 		select {
 		case after := <-killed:
-			t.Errorf("it was killed %v after STOP, the guest ran on %.0f ms after it; want its result", after, s.result.StopMs)
+			t.Errorf("the gateway was killed %v after STOP, although the guest resumed after %.0f ms", after,
+				s.result.StopMs)
 		default:
 		}
 		if s.result.Outcome != gatewayapi.RolledBack || s.result.StopMs > budgetMs {
@@ -62,33 +65,35 @@ func TestAStopTimerLeavesAGatewayAloneThatHasRolledBackAndRemovesItsMirrors(t *t
 	})
 }
 
-// Where it was a LAN the daemon orders the move once more: of anything else it would
-// fail again, or be what nobody wants any more.
-func TestAMoveIsTriedAgainForALANOnly(t *testing.T) {
+// The daemon retries a move only if a LAN failed. After any other failure, a retry would fail again or be unwanted.
+func TestOnlyLANFailureAllowsRetry(t *testing.T) {
 	reset := link.Broken(errors.New("connection reset"))
 	other := errors.New("the mirror of disk d0 has ended")
 	for name, c := range map[string]struct {
-		said   link.Frame // by the destination, before that
-		broken error      // the link has, before that
+		frame  link.Frame // frame that the destination sent before the failure
+		broken error      // link error before the failure
 		why    error
 		want   bool
 	}{
-		"a connection breaks":                      {link.Frame{}, nil, reset, true},
-		"a connection breaks at the destination":   {link.Frame{Type: link.Abort, Count: link.LinkBroke, Body: []byte("EOF")}, nil, reset, true},
-		"the destination gave up":                  {link.Frame{Type: link.Abort, Body: []byte("out of memory")}, nil, reset, false},
-		"the destination says what nobody asked":   {link.Frame{Type: link.Ready}, nil, reset, false},
-		"a mirror ends":                            {link.Frame{}, nil, other, false},
+		"a connection breaks": {link.Frame{}, nil, reset, true},
+		"a connection breaks at the destination": {link.Frame{Type: link.Abort, Count: link.LinkBroke,
+			Body: []byte("EOF")}, nil, reset, true},
+		"the destination gave up": {link.Frame{Type: link.Abort, Body: []byte("out of memory")}, nil,
+			reset, false},
+		"the destination sends an unexpected frame": {link.Frame{Type: link.Ready}, nil, reset, false},
+		"a mirror ends": {link.Frame{}, nil, other, false},
 		"a mirror ends since its connection broke": {link.Frame{}, reset, other, true},
 	} {
 		s := moving(&fakeGuest{}, Daemon{})
-		if c.said.Type > 0 {
-			s.remote.frames <- c.said
+		if c.frame.Type > 0 {
+			s.remote.frames <- c.frame
 		}
 		if c.broken != nil {
 			s.remote.fail(c.broken)
 		}
-		if s.abandonOn(s.remote.rootCause(c.why)); s.result.LinkBroke != c.want || s.result.Outcome != gatewayapi.Failed {
-			t.Errorf("%s: %+v; want failed, by a LAN: %v", name, s.result, c.want)
+		if s.abandonOn(s.remote.rootCause(c.why)); s.result.LinkBroke != c.want ||
+			s.result.Outcome != gatewayapi.Failed {
+			t.Errorf("%s: %+v; want failed with LinkBroke = %v", name, s.result, c.want)
 		}
 	}
 }

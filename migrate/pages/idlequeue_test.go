@@ -14,7 +14,7 @@ const ms = time.Millisecond
 
 var idleRule = rule{Holds: policytest.Always, Releases: policytest.Always, Has: policy.Traits{QuietestFirst: true}}
 
-// written once each, at those times: the later, the longer it is expected to stay.
+// written makes page i arrive at the time at[i]. A later write predicts a longer time until the next write.
 func (t *Table[Tag]) written(content Tag, at ...time.Duration) {
 	var zero Tag
 	for page, when := range at {
@@ -29,35 +29,36 @@ func order(all []sent) (pages []int) {
 	return pages
 }
 
-func TestWhatIsExpectedToStayForLongestLeavesFirst(t *testing.T) {
+func TestQuietestPageIsSentFirst(t *testing.T) {
 	b := tableOf(idleRule)
 	b.written(1, 300*ms, 100*ms, 400*ms, 200*ms)
 	if b.Waits() {
-		t.Error("something waits for the link before the pass has ended")
+		t.Error("Waits() = true before the pass has ended; want false")
 	}
 	b.PassEnd(policy.LinkState{Now: 400 * ms})
 	if !b.Waits() || b.Queued() != 0 {
-		t.Errorf("Waits() = %v, %d queued; want pages that wait for a link with nothing else to do", b.Waits(), b.Queued())
+		t.Errorf("Waits() = %v, %d queued; want pages in the idle queue only", b.Waits(), b.Queued())
 	}
 	if got, want := order(takeAll(b)), []int{2, 0, 3, 1}; !slices.Equal(got, want) {
-		t.Errorf("pages left in the order %v; want %v", got, want)
+		t.Errorf("sent pages %v; want %v", got, want)
 	}
 	if b.Waits() || b.Held() != 0 {
 		t.Errorf("Waits() = %v, %d held; want nothing left", b.Waits(), b.Held())
 	}
 }
 
-func TestWhatIsQueuedLeavesBeforeWhatIsSpare(t *testing.T) {
-	b := tableOf(rule{Holds: func(p policy.Page, _ uint32) bool { return p.LastAt < 500*ms }, Releases: policytest.Always, Has: policy.Traits{QuietestFirst: true}})
+func TestQueueGoesBeforeIdleQueue(t *testing.T) {
+	b := tableOf(rule{Holds: func(p policy.Page, _ uint32) bool { return p.LastAt < 500*ms },
+		Releases: policytest.Always, Has: policy.Traits{QuietestFirst: true}})
 	b.written(1, 100*ms, 200*ms)
 	b.PassEnd(policy.LinkState{Now: 400 * ms})
 	b.Arrive(7, 1, false, false, 500*ms)
 	if got, want := order(takeAll(b)), []int{7, 1, 0}; !slices.Equal(got, want) {
-		t.Errorf("pages left in the order %v; want %v", got, want)
+		t.Errorf("sent pages %v; want %v", got, want)
 	}
 }
 
-func TestAPageThatIsWrittenWhileItIsSpareWaitsForTheNextPass(t *testing.T) {
+func TestRewrittenIdlePageWaits(t *testing.T) {
 	b := tableOf(idleRule)
 	b.written(1, 100*ms, 200*ms)
 	b.PassEnd(policy.LinkState{Now: 200 * ms})
@@ -71,18 +72,18 @@ func TestAPageThatIsWrittenWhileItIsSpareWaitsForTheNextPass(t *testing.T) {
 	}
 }
 
-func TestAStoppedGuestsSparePagesLeaveOnce(t *testing.T) {
+func TestIdlePagesAreSentOnceAtStop(t *testing.T) {
 	b := tableOf(idleRule)
 	b.written(1, 100*ms, 200*ms)
 	b.PassEnd(policy.LinkState{Now: 200 * ms})
 	b.ReleaseAll()
 	if got := order(takeAll(b)); len(got) != 2 || b.Waits() {
-		t.Errorf("pages %v left, Waits() = %v; want each of both once", got, b.Waits())
+		t.Errorf("sent pages %v, Waits() = %v; want both pages once", got, b.Waits())
 	}
 }
 
-// What a connection has carried goes as a delta over that one only.
-func TestASparePageWaitsForTheConnectionThatKeepsItsContent(t *testing.T) {
+// A page can be sent as a delta only over the connection that carried its previous content.
+func TestIdlePageUsesItsConnection(t *testing.T) {
 	b := tableOf(idleRule)
 	b.Carry(2, nil)
 	b.written(1, 100*ms, 200*ms, 300*ms, 400*ms)
@@ -103,13 +104,13 @@ func TestASparePageWaitsForTheConnectionThatKeepsItsContent(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("connection %d: pages left in the order %v; want %v", connection, got, want)
+			t.Errorf("connection %d: sent pages %v; want %v", connection, got, want)
 		}
 	}
 }
 
-// A LAN that is slow must not keep what the other one has time for.
-func TestAConnectionWithNothingToDoTakesOfTheManySparePagesOfAnother(t *testing.T) {
+// A slow LAN must not hold up pages that the other LAN has time to send.
+func TestIdleConnectionStealsPages(t *testing.T) {
 	b := New[byte](idleRule, 200, 200)
 	b.Carry(2, nil)
 	for _, now := range []time.Duration{100 * ms, 300 * ms} {
@@ -128,7 +129,7 @@ func TestAConnectionWithNothingToDoTakesOfTheManySparePagesOfAnother(t *testing.
 	for line, some := b.Line(1); some; line, some = b.Line(1) {
 		out, _ := b.Pop(line, true)
 		if n++; !line.Stolen || out.Keep {
-			t.Fatalf("page %d left as the connection's own", out.At)
+			t.Fatalf("page %d was sent as the connection's own; want it stolen and not cached", out.At)
 		}
 	}
 	if n < 100-stealFrom || n == 100 {
@@ -136,12 +137,12 @@ func TestAConnectionWithNothingToDoTakesOfTheManySparePagesOfAnother(t *testing.
 	}
 }
 
-func TestRanksFollowTheTimeToTheNearestSixteenth(t *testing.T) {
+func TestRankResolution(t *testing.T) {
 	last := rank(ranks - 1)
 	for quiet := time.Duration(0); quiet < 200*time.Second; quiet += max(ms, quiet/100) {
 		r := rankOf(quiet)
 		if r > last {
-			t.Fatalf("rank of %v is %d, behind that of less, %d", quiet, r, last)
+			t.Fatalf("rankOf(%v) = %d; want at most %d, the rank of a shorter time", quiet, r, last)
 		}
 		if longer := rankOf(quiet + quiet/8); quiet > 20*ms && quiet < 55*time.Second && longer >= r {
 			t.Errorf("ranks of %v and of an eighth more: %d and %d; want a difference", quiet, r, longer)
@@ -150,8 +151,8 @@ func TestRanksFollowTheTimeToTheNearestSixteenth(t *testing.T) {
 	}
 }
 
-// Of a guest's 4 GiB that wait, some 45 ms on one core, of a pass of 200 ms.
-func BenchmarkAPassThatReleasesAMillionPages(b *testing.B) {
+// With 4 GiB of waiting pages, this takes about 45 ms on one core, out of a pass of 200 ms.
+func BenchmarkPassEnd(b *testing.B) {
 	const n = 1 << 20
 	t := New[byte](idleRule, n, n)
 	for page, when := range rand.New(rand.NewPCG(1, 2)).Perm(n) {

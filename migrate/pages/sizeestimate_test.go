@@ -6,8 +6,7 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// once is a table of 64 pages that were all sent once, of which those to below n
-// are held again. Each took all of a page.
+// once returns a table of 64 pages that have all been sent once at full size. The first n pages are held again.
 func once(t *testing.T, n int) *Table[byte] {
 	t.Helper()
 	hold := false
@@ -25,12 +24,12 @@ func once(t *testing.T, n int) *Table[byte] {
 	for at := range n {
 		b.page(at, 2)
 	}
-	b.PassEnd(policy.LinkState{}) // the last pass brought nothing anew
+	b.PassEnd(policy.LinkState{}) // so that the last pass has no fresh pages
 	b.PassEnd(policy.LinkState{})
 	return b
 }
 
-// measure a pass's sample, every page of which would take so many bytes.
+// measure samples the held pages, reports the given size for each, and ends the pass. It returns the sample's size.
 func measure(b *Table[byte], bytes int) (pages int) {
 	next := -1
 	b.Sample(64, func(below int) int { next++; return next % below }, func(int, int) {
@@ -41,20 +40,20 @@ func measure(b *Table[byte], bytes int) (pages int) {
 	return pages
 }
 
-func TestASampleStandsForThePagesThatWereSentOnce(t *testing.T) {
+func TestSampleEstimatesResentPages(t *testing.T) {
 	b := once(t, 64)
 	if got := b.Ratio(0); got != 1 {
-		t.Errorf("ratio %v before anything was measured; want what they took the first time, 1", got)
+		t.Errorf("ratio %v before any sample; want 1, the ratio of the first transfer", got)
 	}
 	if n := measure(b, Size/32); n != 64 || b.Ratio(0) != 1.0/32 {
-		t.Errorf("ratio %v, %d measured; want that of the sample, 1/32 of 64", b.Ratio(0), n)
+		t.Errorf("ratio %v with %d pages measured; want 1/32 with 64", b.Ratio(0), n)
 	}
 	if b.PassEnd(policy.LinkState{}); b.Ratio(0) != 1 {
-		t.Errorf("ratio %v a pass without a sample later; want 1 again", b.Ratio(0))
+		t.Errorf("ratio %v after a pass without a sample; want 1 again", b.Ratio(0))
 	}
 }
 
-func TestAFewPagesSayNothingOfTheRest(t *testing.T) {
+func TestSmallSampleIsIgnored(t *testing.T) {
 	b := once(t, leastSample)
 	b.Sampled(leastSample-1, 0)
 	if b.PassEnd(policy.LinkState{}); b.Ratio(0) != 1 {
@@ -62,11 +61,11 @@ func TestAFewPagesSayNothingOfTheRest(t *testing.T) {
 	}
 }
 
-// Pages that are written all the time are not estimated: they would be what is left
-// when the mean is of others.
-func TestOfAHotPageAndOneThatWasSentTwiceWhatTheyTookStands(t *testing.T) {
+// Constantly written pages do not use the sample's mean, because they are the pages that remain at the stop, and the
+// mean describes other pages.
+func TestHotAndResentPagesUseOwnSize(t *testing.T) {
 	b := once(t, 40)
-	measure(b, 0) // leaves nothing of those that are estimated
+	measure(b, 0) // the sampled pages now count as size 0
 	for range 3 {
 		b.page(0, 3)
 		measure(b, 0)
@@ -80,7 +79,7 @@ func TestOfAHotPageAndOneThatWasSentTwiceWhatTheyTookStands(t *testing.T) {
 		b.Learn(s.at, 4)
 	}
 	if b.size.known != 0 || b.size.pages != 0 || b.size.own != 0 || b.Ratio(0) != 1 {
-		t.Errorf("%d shares, %+v of nothing; want none", b.size.known, b.size)
+		t.Errorf("known size %d, estimate %+v with no page waiting; want zero", b.size.known, b.size)
 	}
 	b.Sampled(leastSample, 0)
 	b.PassEnd(policy.LinkState{})
@@ -88,6 +87,6 @@ func TestOfAHotPageAndOneThatWasSentTwiceWhatTheyTookStands(t *testing.T) {
 	b.PassEnd(policy.LinkState{})
 	b.PassEnd(policy.LinkState{})
 	if got := b.Ratio(0); got != 0.25 {
-		t.Errorf("ratio %v of a page that took a quarter when it was sent again; want that", got)
+		t.Errorf("ratio %v for a page whose second transfer took a quarter of its size; want 0.25", got)
 	}
 }

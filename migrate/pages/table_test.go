@@ -10,24 +10,24 @@ import (
 
 type rule = policytest.Rule
 
-// tableOf twelve pages, of which ten may be held. A page's tag is its content.
+// tableOf returns a table of twelve pages, of which ten may be held. A page's tag is its one-byte content.
 func tableOf(r rule) *Table[byte] { return New[byte](r, 12, 10) }
 
-// page arrives with a content; 0 is a page of zeros.
+// page makes a page arrive with the given content. 0 is a zero page.
 func (t *Table[Tag]) page(at int, is Tag) Kept {
 	var zero Tag
 	_, kept := t.Arrive(at, is, is == zero, false, 0)
 	return kept
 }
 
-// sent is a page as it left the table.
+// sent describes a page that was taken from the table.
 type sent struct {
 	at      int
 	version uint32
 	content byte
 }
 
-// takeAll is all that is queued for connection 0, in order.
+// takeAll takes all pages that are queued for connection 0 and returns them in sequence.
 func takeAll(t *Table[byte]) (all []sent) {
 	for line, some := t.Line(0); some; line, some = t.Line(0) {
 		out, ok := t.Pop(line, true)
@@ -43,7 +43,7 @@ func takeAll(t *Table[byte]) (all []sent) {
 	return all
 }
 
-func TestOnlyTheNewestContentIsKept(t *testing.T) {
+func TestOnlyNewestContentIsKept(t *testing.T) {
 	b := tableOf(rule{})
 	for i, c := range []struct {
 		content byte
@@ -61,8 +61,9 @@ func TestOnlyTheNewestContentIsKept(t *testing.T) {
 	}
 }
 
-func TestAPassEndLetsGoWhatThePolicyReleases(t *testing.T) {
-	b := tableOf(rule{Holds: policytest.Always, Releases: func(p policy.Page, pass uint32) bool { return pass > p.LastPass+1 }})
+func TestPassEndReleasesPages(t *testing.T) {
+	b := tableOf(rule{Holds: policytest.Always,
+		Releases: func(p policy.Page, pass uint32) bool { return pass > p.LastPass+1 }})
 	b.page(1, 1)
 	b.PassEnd(policy.LinkState{}) // pass 2 begins
 	b.page(2, 2)
@@ -73,7 +74,7 @@ func TestAPassEndLetsGoWhatThePolicyReleases(t *testing.T) {
 	if got, want := takeAll(b), []sent{{1, 1, 1}}; !slices.Equal(got, want) {
 		t.Errorf("taken %v in pass 3; want %v", got, want)
 	}
-	b.page(1, 3) // held again, after it was let go
+	b.page(1, 3) // held again after its release
 	b.PassEnd(policy.LinkState{})
 	b.PassEnd(policy.LinkState{})
 	if got, want := takeAll(b), []sent{{2, 1, 2}, {1, 2, 3}}; !slices.Equal(got, want) {
@@ -84,7 +85,7 @@ func TestAPassEndLetsGoWhatThePolicyReleases(t *testing.T) {
 	}
 }
 
-func TestAStoppedGuestsOldestPagesGoFirst(t *testing.T) {
+func TestOldestPagesGoFirstAtStop(t *testing.T) {
 	b := tableOf(rule{Holds: policytest.Always})
 	for pass, index := range []int{5, 6, 1, 2} { // one page in each of the passes 1 to 4
 		if pass > 0 {
@@ -102,7 +103,7 @@ func TestAStoppedGuestsOldestPagesGoFirst(t *testing.T) {
 	}
 }
 
-func TestWhatTheDestinationHasIsNotSentAgain(t *testing.T) {
+func TestUnchangedPageIsNotResent(t *testing.T) {
 	b := tableOf(rule{Has: policy.Traits{DropUnchanged: true}})
 	b.page(1, 1)
 	takeAll(b)
@@ -112,7 +113,7 @@ func TestWhatTheDestinationHasIsNotSentAgain(t *testing.T) {
 	}
 	b.page(1, 2) // queued
 	b.page(1, 1) // and back to what was sent
-	b.page(2, 0) // zeros, never sent: the destination must hear of it
+	b.page(2, 0) // a zero page that was never sent must be sent
 	if got, want := takeAll(b), []sent{{2, 1, 0}}; !slices.Equal(got, want) {
 		t.Errorf("taken %v; want %v", got, want)
 	}
@@ -127,7 +128,7 @@ func TestWhatTheDestinationHasIsNotSentAgain(t *testing.T) {
 	}
 }
 
-func TestAHeldPageThatReturnsToWhatWasSentIsForgotten(t *testing.T) {
+func TestRevertedHeldPageIsDropped(t *testing.T) {
 	hold := false
 	b := tableOf(rule{Has: policy.Traits{DropUnchanged: true}, Holds: func(policy.Page, uint32) bool { return hold }})
 	b.page(1, 1)
@@ -138,7 +139,8 @@ func TestAHeldPageThatReturnsToWhatWasSentIsForgotten(t *testing.T) {
 		b.page(1, 1)
 	}
 	if len(b.waiting) > 1 || b.held != 0 || b.pending != 0 {
-		t.Errorf("%d pages are listed, %d held, %d contents; want at most one listed", len(b.waiting), b.held, b.pending)
+		t.Errorf("%d pages are listed, %d held, %d contents; want at most one listed", len(b.waiting), b.held,
+			b.pending)
 	}
 	b.ReleaseAll()
 	if got := takeAll(b); got != nil {
@@ -146,9 +148,9 @@ func TestAHeldPageThatReturnsToWhatWasSentIsForgotten(t *testing.T) {
 	}
 }
 
-// A guest's RAM may compress well and its hot set not at all: what counts for
-// the pause is what the pages that wait took on the link before.
-func TestTheExpectedRatioIsThatOfThePagesThatWait(t *testing.T) {
+// A guest's RAM may compress well while its hot set does not. The downtime estimate must therefore use the sizes that
+// the waiting pages had on the link before.
+func TestRatioUsesWaitingPages(t *testing.T) {
 	hold := false
 	b := tableOf(rule{Holds: func(policy.Page, uint32) bool { return hold }})
 	send := func(share uint8, pages ...int) {
@@ -177,9 +179,9 @@ func TestTheExpectedRatioIsThatOfThePagesThatWait(t *testing.T) {
 	b.ReleaseAll()
 	takeAll(b)
 	if b.size.known != 0 || b.Ratio(0) != 1 {
-		t.Errorf("%d shares, ratio %v of nothing; want 0 and 1", b.size.known, b.Ratio(0))
+		t.Errorf("known size %d, ratio %v with no page waiting; want 0 and 1", b.size.known, b.Ratio(0))
 	}
-	// What a page took may be known only when the page is pending again.
+	// Learn may be called for a page that is already pending again.
 	b.page(0, 3)
 	takeAll(b)
 	b.page(0, 4)
@@ -189,15 +191,16 @@ func TestTheExpectedRatioIsThatOfThePagesThatWait(t *testing.T) {
 	}
 }
 
-// A page that the guest is known to write counts as one that came before: it may be
-// held in the first pass, and is no part of the bulk.
-func TestAPageThatIsKnownToBeWrittenMayBeHeldWhenItFirstComes(t *testing.T) {
+// A page that the guest is known to write counts as rewritten. It may be held in the first pass, and does not count as
+// awaiting its first transfer.
+func TestHotPageIsHeldInFirstPass(t *testing.T) {
 	b := aheadOf(rule{Holds: func(p policy.Page, _ uint32) bool { return p.Dirtied > 1 }})
 	b.Arrive(1, 1, false, true, 0)
 	b.Arrive(2, 2, false, false, 0)
 	b.Arrive(3, 0, true, true, 0)
 	if !b.Holds(1) || b.Holds(2) || !b.Holds(3) || b.Seen() != 3 || b.unsent != 1 {
-		t.Errorf("held: %v %v %v, %d seen, %d of the bulk not sent; want 1 and 3 held, 3 seen, 1", b.Holds(1), b.Holds(2), b.Holds(3), b.Seen(), b.unsent)
+		t.Errorf("held: %v %v %v, %d seen, %d of the bulk not sent; want 1 and 3 held, 3 seen, 1", b.Holds(1),
+			b.Holds(2), b.Holds(3), b.Seen(), b.unsent)
 	}
 }
 
@@ -215,7 +218,7 @@ func TestHoldingIsBounded(t *testing.T) {
 	}
 }
 
-func TestAPageWaitsForTheConnectionThatKeepsItsContentOrItsLike(t *testing.T) {
+func TestPageWaitsForItsConnection(t *testing.T) {
 	b := New[byte](rule{}, 1000, 0)
 	b.Carry(2, func(at int) uint64 { return uint64(b.Newest(at)) })
 	pop := func(connection int) (out Out, stolen, ok bool) {
@@ -226,16 +229,16 @@ func TestAPageWaitsForTheConnectionThatKeepsItsContentOrItsLike(t *testing.T) {
 		out, ok = b.Pop(line, true)
 		return out, line.Stolen, ok
 	}
-	b.page(5, 3) // its like go with connection 1
+	b.page(5, 3) // this content maps to connection 1
 	if _, _, ok := pop(0); ok {
-		t.Error("connection 0 has it; want 1")
+		t.Error("connection 0 got the page; want connection 1")
 	}
 	if out, _, _ := pop(1); out != (Out{At: 5, Version: 1, Content: true, Keep: true}) {
 		t.Errorf("out = %+v; want page 5, to be kept", out)
 	}
-	b.page(5, 4) // whose like go with connection 0, but 1 has carried it
+	b.page(5, 4) // this content maps to connection 0, but connection 1 caches the page
 	if _, _, ok := pop(0); ok {
-		t.Error("connection 0 has it; want the one that has carried it")
+		t.Error("connection 0 got the page; want connection 1, which caches it")
 	}
 	for at := range stealFrom { // now connection 1 is behind
 		b.page(100+at, 3)
@@ -245,18 +248,18 @@ func TestAPageWaitsForTheConnectionThatKeepsItsContentOrItsLike(t *testing.T) {
 		t.Errorf("out = %+v, stolen %v; want page 5, stolen, and not kept: connection 1 keeps it", out, stolen)
 	}
 	if out, stolen, _ = pop(0); out != (Out{At: 100, Version: 1, Content: true, Keep: true}) || !stolen {
-		t.Errorf("out = %+v, stolen %v; want page 100, stolen and kept: nobody has carried it", out, stolen)
+		t.Errorf("out = %+v, stolen %v; want page 100, stolen and cached, because it was never sent", out, stolen)
 	}
 	if _, _, ok := pop(0); ok {
-		t.Errorf("connection 0 takes of %d pages of another one's", stealFrom-1)
+		t.Errorf("connection 0 stole from a line of only %d pages", stealFrom-1)
 	}
 	b.page(7, 0)
 	if out, stolen, _ = pop(0); out != (Out{At: 7, Version: 1}) || stolen {
-		t.Errorf("out = %+v, stolen %v; want the page of zeros, which is anyone's", out, stolen)
+		t.Errorf("out = %+v, stolen %v; want the zero page from the shared line", out, stolen)
 	}
 }
 
-func TestAContentWaitsForRoomAndZerosDoNot(t *testing.T) {
+func TestZeroPagesNeedNoRoom(t *testing.T) {
 	b := tableOf(rule{})
 	b.page(1, 0)
 	b.page(2, 9)
@@ -272,7 +275,7 @@ func TestAContentWaitsForRoomAndZerosDoNot(t *testing.T) {
 	}
 }
 
-func TestPagesNearEachOtherAreOneRegion(t *testing.T) {
+func TestNearbyPagesFormOneRegion(t *testing.T) {
 	for _, c := range []struct {
 		pages []int
 		want  int
@@ -283,9 +286,9 @@ func TestPagesNearEachOtherAreOneRegion(t *testing.T) {
 	}
 }
 
-// A stopped guest's budget must not be spent on looking for what is held: this
-// is a guest of 8 GiB of which 2000 pages are held.
-func BenchmarkLetGoOfALargeGuest(b *testing.B) {
+// ReleaseAll runs while the guest is stopped, so it must find the held pages quickly. The guest has 8 GiB, of which
+// 2000 pages are held.
+func BenchmarkReleaseAll(b *testing.B) {
 	large := New[byte](rule{Holds: policytest.Always}, 8<<30/Size, 1<<20)
 	for b.Loop() {
 		b.StopTimer()
@@ -301,7 +304,7 @@ func BenchmarkLetGoOfALargeGuest(b *testing.B) {
 	}
 }
 
-// aheadOf is a table whose contents are read when pages leave.
+// aheadOf returns a table in ReadAhead mode, in which contents are read when pages are sent.
 func aheadOf(r rule) *Table[byte] {
 	r.Has = policy.Traits{DropUnchanged: true, ReadAhead: true}
 	b := tableOf(r)
@@ -309,27 +312,27 @@ func aheadOf(r rule) *Table[byte] {
 	return b
 }
 
-func TestWhatIsBeingReadIsNotTakenForSentBeforeItIsKnown(t *testing.T) {
+func TestUnreadPageIsNotDropped(t *testing.T) {
 	b := aheadOf(rule{})
 	b.page(1, 5)
 	takeAll(b)
 	if kept := b.page(1, 5); kept != Taken {
-		t.Errorf("the content that had arrived, and may not be what is sent: kept %d; want %d", kept, Taken)
+		t.Errorf("same content again before Sent was called: kept %d; want %d", kept, Taken)
 	}
 	takeAll(b)
 	b.Sent(1, 2, 6)
 	b.Sent(1, 1, 5) // the connection that took it first was slower
 	if kept := b.page(1, 5); kept != Taken {
-		t.Errorf("what was sent before: kept %d; want %d", kept, Taken)
+		t.Errorf("content of an older version: kept %d; want %d", kept, Taken)
 	}
 	takeAll(b)
 	b.Sent(1, 3, 7)
 	if kept := b.page(1, 7); kept != None || b.Pending() != 0 {
-		t.Errorf("what was sent last: kept %d, %d pending; want it dropped", kept, b.Pending())
+		t.Errorf("content of the last version sent: kept %d, %d pending; want it dropped", kept, b.Pending())
 	}
 }
 
-func TestAPageThatIsWrittenWhileItWaitsForTheFirstTimeMayBeHeld(t *testing.T) {
+func TestQueuedPageCanBeHeld(t *testing.T) {
 	b := aheadOf(rule{Holds: func(p policy.Page, _ uint32) bool { return p.Dirtied > 1 }, Releases: policytest.Always})
 	for at := 1; at <= 4; at++ {
 		b.page(at, byte(at))
@@ -348,11 +351,11 @@ func TestAPageThatIsWrittenWhileItWaitsForTheFirstTimeMayBeHeld(t *testing.T) {
 	}
 }
 
-func TestTheBulkIsSentWhenLittleOfItIsLeftInTheQueue(t *testing.T) {
+func TestBulkSent(t *testing.T) {
 	const more = 5
 	b := New[byte](rule{Holds: func(p policy.Page, _ uint32) bool { return p.Dirtied > 1 }}, QueuePages+more+1, 10)
 	if !b.BulkSent() {
-		t.Error("without ReadAhead the queue is short: BulkSent() = false")
+		t.Error("BulkSent() = false without ReadAhead; want true")
 	}
 	b.ReadAhead()
 	for at := range QueuePages + more {
@@ -375,13 +378,13 @@ func TestTheBulkIsSentWhenLittleOfItIsLeftInTheQueue(t *testing.T) {
 	}
 }
 
-func TestWhatIsSentInBulkLeavesInLargerBatches(t *testing.T) {
+func TestFirstTransferUsesLargeBatches(t *testing.T) {
 	b := New[byte](rule{Has: policy.Traits{ReadAhead: true}}, 2*QueuePages, 0)
 	b.ReadAhead()
 	bulk := func(when string, want int) {
 		t.Helper()
 		if got := b.BatchContents(); got != want {
-			t.Errorf("%s: %d contents leave together; want %d", when, got, want)
+			t.Errorf("%s: BatchContents() = %d; want %d", when, got, want)
 		}
 	}
 	bulk("first pass", BulkContents)
@@ -394,5 +397,5 @@ func TestWhatIsSentInBulkLeavesInLargerBatches(t *testing.T) {
 	b.Pop(line, true)
 	bulk("a queue is left", BatchContents)
 	b.page(0, 2)
-	bulk("what was sent comes again", BatchContents)
+	bulk("a sent page arrives again", BatchContents)
 }

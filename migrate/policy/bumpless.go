@@ -21,7 +21,8 @@ import "time"
 //
 // The policy also waits out a burst that lifts the estimate into the last fifth of the limit.
 //
-// While the estimate is above the limit, and was not within it in the last 8 passes, the policy refuses if either holds:
+// While the estimate is above the limit, and was not within it in the last 8 passes, the policy refuses if either
+// holds:
 //   - For 500 ms and 3 passes, the estimate has not fallen below its best value both by a twentieth and by a fifth of
 //     the elapsed time.
 //   - By the next pass, 1.9 times the duration of the first pass will have elapsed, and reaching the limit would take

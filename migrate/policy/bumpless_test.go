@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// backlogged is a link that has work for so long.
+// backlogged returns the state of a link whose queue takes backlog to send.
 func backlogged(pass uint32, backlog time.Duration) LinkState {
-	return LinkState{Pass: pass, Now: time.Duration(pass) * 200 * ms, QueuedBytes: int64(backlog / ms * 10_000), Ratio: 1, LinkBytesPerS: 10e6, Interval: 200 * ms}
+	return LinkState{Pass: pass, Now: time.Duration(pass) * 200 * ms, QueuedBytes: int64(backlog / ms * 10_000),
+		Ratio: 1, LinkBytesPerS: 10e6, Interval: 200 * ms}
 }
 
-// holdCase is a page that arrives while the link has work for so long.
+// holdCase is a page that arrives while the link has the given backlog, and whether the page should be held.
 type holdCase struct {
 	name    string
 	page    Page
@@ -29,7 +30,7 @@ func checkHolds(t *testing.T, name string, cases []holdCase) {
 	}
 }
 
-func TestBumplessHoldsWhatIsWrittenAgain(t *testing.T) {
+func TestBumplessHoldsRewrittenPages(t *testing.T) {
 	writing := Page{}.Touch(1, 0).Touch(1, 0) // the guest is known to be writing there
 	checkHolds(t, "bumpless", []holdCase{
 		{"the bulk", dirtied(), time.Second, false},
@@ -41,7 +42,7 @@ func TestBumplessHoldsWhatIsWrittenAgain(t *testing.T) {
 	})
 }
 
-func TestBumplessReleasesWhatIsNotWrittenBeforeTheNextPass(t *testing.T) {
+func TestBumplessReleasesQuietPages(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		page    Page // passes come every 200 ms, and the last was 200 ms ago
@@ -58,9 +59,8 @@ func TestBumplessReleasesWhatIsNotWrittenBeforeTheNextPass(t *testing.T) {
 	}
 }
 
-// A move must not be given up because an estimate is noisy, nor go on because
-// it is.
-func TestBumplessSeesThroughTheNoiseOfItsEstimate(t *testing.T) {
+// Noise in the estimate must neither cause a refusal nor keep a hopeless move going.
+func TestBumplessIgnoresNoise(t *testing.T) {
 	noisy := func(fallPerS int) (list []int) {
 		for i := range 60 {
 			list = append(list, 1500-i*fallPerS/10+30*(i*7%5-2)) // within 60 ms
@@ -71,13 +71,14 @@ func TestBumplessSeesThroughTheNoiseOfItsEstimate(t *testing.T) {
 		t.Errorf("an estimate that falls by 0.3 of the time: verdict %d in pass %d; want Switch", d.Verdict, pass)
 	}
 	if d, pass := after(t, "bumpless", noisy(0), nil); d.Verdict != Refuse || pass > 12 {
-		t.Errorf("an estimate that does not fall: verdict %d in pass %d; want Refuse in the 12th at the latest", d.Verdict, pass)
+		t.Errorf("an estimate that does not fall: verdict %d in pass %d; want Refuse in the 12th at the latest",
+			d.Verdict, pass)
 	}
 }
 
-// A move that was refused only after 3.3 s, since its estimate came down by an
-// eighth of the time, with dips: at that pace it would not have been moved soon.
-func TestBumplessRefusesWhatComesDownTooSlowly(t *testing.T) {
+// Regression test: a move was refused only after 3.3 s, because its estimate fell by an eighth of the elapsed time,
+// with dips. At that slope it would not have finished soon.
+func TestBumplessRefusesSlowProgress(t *testing.T) {
 	var slow []int
 	for i := range 60 {
 		slow = append(slow, 680-12*i-15*(i%4))
@@ -87,9 +88,8 @@ func TestBumplessRefusesWhatComesDownTooSlowly(t *testing.T) {
 	}
 }
 
-// A hot set that waits for the link makes passes of 0.7 s: what is not refused in one
-// of them is only in the next.
-func TestBumplessRefusesBeforeAPassThatWouldTakeItBeyondTwoFirstPasses(t *testing.T) {
+// A hot set that waits for the link makes each pass take 0.7 s, so a refusal that is postponed comes that much later.
+func TestBumplessRefusesBeforeLongPass(t *testing.T) {
 	const first = 1900 * ms
 	var list []int
 	var at time.Duration
@@ -105,7 +105,7 @@ func TestBumplessRefusesBeforeAPassThatWouldTakeItBeyondTwoFirstPasses(t *testin
 	}
 }
 
-func TestBumplessRefusesWithinTwoFirstPassesWhatWillNotFitSoon(t *testing.T) {
+func TestBumplessRefusesInTime(t *testing.T) {
 	const first = 2 * time.Second
 	begun := func(s *Situation) {
 		s.Now += first - bulkTime
@@ -125,14 +125,15 @@ func TestBumplessRefusesWithinTwoFirstPassesWhatWillNotFitSoon(t *testing.T) {
 		}
 		d, pass := after(t, "bumpless", list, begun)
 		if d.Verdict != c.verdict || c.verdict == Refuse && pass > 20 {
-			t.Errorf("an estimate of 1300 ms that falls %s: verdict %d in pass %d, of 100 ms each; want %d", c.name, d.Verdict, pass, c.verdict)
+			t.Errorf("an estimate of 1300 ms that falls %s: verdict %d in pass %d, of 100 ms each; want %d", c.name,
+				d.Verdict, pass, c.verdict)
 		}
 	}
 }
 
-// A destination that was behind while the bulk was sent says how far by its last answer
-// to a PING, which is as old as that: such a move was refused in the pass after it.
-func TestBumplessWaitsForADestinationThatWasBehind(t *testing.T) {
+// The destination's lag is known only from its last PONG, which is out of date by that same lag. Regression test: a
+// move whose destination had lagged during the first transfer was refused in the next pass.
+func TestBumplessWaitsOutLag(t *testing.T) {
 	behind := func(passes int) func(*Situation) {
 		return func(s *Situation) {
 			s.FirstPass = 10 * ms // all had been sent by then
@@ -142,21 +143,24 @@ func TestBumplessWaitsForADestinationThatWasBehind(t *testing.T) {
 		}
 	}
 	if d, pass := after(t, "bumpless", repeat(20, 30), behind(4)); d.Verdict != Switch || pass != 5 {
-		t.Errorf("one that catches up after four passes: verdict %d in pass %d (%s); want Switch in the fifth", d.Verdict, pass, d.Reason)
+		t.Errorf("destination catches up after four passes: verdict %d in pass %d (%s); want Switch in the fifth",
+			d.Verdict, pass, d.Reason)
 	}
 	d, _ := after(t, "bumpless", repeat(20, 30), behind(20))
-	if want := "a destination that keeps up (it is 1500 ms behind: is its host busy, or a LAN down?), or a budget of 1580 ms"; d.Verdict != Refuse || !strings.Contains(d.Reason, want) {
-		t.Errorf("one that does not: verdict %d (%s); want Refuse, and %q", d.Verdict, d.Reason, want)
+	want := "a destination that keeps up (it is 1500 ms behind: is its host busy, or a LAN down?), " +
+		"or a budget of 1580 ms"
+	if d.Verdict != Refuse || !strings.Contains(d.Reason, want) {
+		t.Errorf("destination never catches up: verdict %d (%s); want Refuse, and %q", d.Verdict, d.Reason, want)
 	}
 }
 
-// A burst that had lifted the estimate to just below the limit went on while the guest
-// was stopped: the move was rolled back.
-func TestBumplessWaitsOutABurstNearTheLimit(t *testing.T) {
+// Regression test: a burst had lifted the estimate to just below the limit and continued up to the stop, so the move
+// was rolled back.
+func TestBumplessWaitsOutBurst(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		list []int
-		pass int // in which it switches
+		pass int // pass in which the policy decides Switch
 	}{
 		{"falls, leaps to near the limit, and falls", []int{450, 350, 260, 160, 240, 190, 150, 150, 150}, 8},
 		{"falls, and leaps to what is far below it", []int{450, 350, 260, 100, 150, 100}, 5},
@@ -169,21 +173,21 @@ func TestBumplessWaitsOutABurstNearTheLimit(t *testing.T) {
 	}
 }
 
-// A guest whose estimate goes up and down around the limit was refused in a burst,
-// although it had been within the limit 50 ms before.
-func TestBumplessDoesNotRefuseWhatWasWithinTheLimitLately(t *testing.T) {
+// Regression test: a move whose estimate oscillated around the limit was refused during a burst, although the estimate
+// had been within the limit 50 ms earlier.
+func TestBumplessRemembersRecentFit(t *testing.T) {
 	list := append([]int{450, 330, 240}, repeat(20, 330)...)
 	if d, pass := after(t, "bumpless", list, nil); d.Verdict != Refuse || pass != 3+historyLength {
 		t.Errorf("verdict %d in pass %d; want Refuse %d passes after the third", d.Verdict, pass, historyLength)
 	}
 	if d, pass := after(t, "bumpless", append(list[:6:6], 240, 240), nil); d.Verdict != Switch {
-		t.Errorf("verdict %d in pass %d; want Switch when it is again", d.Verdict, pass)
+		t.Errorf("verdict %d in pass %d; want Switch once the estimate is within the limit again", d.Verdict, pass)
 	}
 }
 
-// An estimate that goes up and down falls every other time, and one that is within the
-// limit now and then was never refused: such a guest was looked at until its time was over.
-func TestBumplessDoesNotWaitForEverForAGuestThatGoesUpAndDown(t *testing.T) {
+// An oscillating estimate falls in every other pass, and an estimate that is sometimes within the limit is never
+// refused. Regression test: such a move kept making passes until it timed out.
+func TestBumplessEndsOscillation(t *testing.T) {
 	for name, list := range map[string][]int{
 		"within the limit every other time": slices.Repeat([]int{400, 240}, 30),
 		"within it every third time":        slices.Repeat([]int{305, 255, 205}, 30),
@@ -194,13 +198,13 @@ func TestBumplessDoesNotWaitForEverForAGuestThatGoesUpAndDown(t *testing.T) {
 	}
 }
 
-// A hot set whose pages come again with every pass has an estimate that falls to what a
-// pass brings, and no further: each pass more is sent for nothing.
-func TestBumplessStopsWhereEveryPassBringsAsMuchAsWaits(t *testing.T) {
+// If a hot set is dirty in every pass, the estimate falls to the cost of one pass and no further. More passes are
+// useless.
+func TestBumplessStopsAtFloor(t *testing.T) {
 	list := []int{240, 200, 160, 115, 75, 30}
 	for _, c := range []struct {
 		name      string
-		arrivedMs int // of the link, that every pass brings
+		arrivedMs int // link time for the pages that each pass delivers
 		verdict   Verdict
 		pass      int
 	}{

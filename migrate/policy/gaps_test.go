@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// gapsOf is the model after a series of intervals, in ms.
+// gapsOf returns the model after a series of intervals, given in ms.
 func gapsOf(series ...int) (g Gaps) {
 	for _, x := range series {
 		g = g.Add(time.Duration(x) * ms)
@@ -14,16 +14,16 @@ func gapsOf(series ...int) (g Gaps) {
 	return g
 }
 
-func TestAPageCosts32Bytes(t *testing.T) {
+func TestPageTakes32Bytes(t *testing.T) {
 	if got := unsafe.Sizeof(Page{}); got != 32 {
-		t.Errorf("a page's history has %d bytes; the documentation says 32", got)
+		t.Errorf("Page has %d bytes; want 32, as documented", got)
 	}
 	if got := unsafe.Sizeof(Gaps{}); got != 12 {
-		t.Errorf("a page's model has %d bytes; the documentation says 12", got)
+		t.Errorf("Gaps has %d bytes; want 12, as documented", got)
 	}
 }
 
-func TestFewIntervalsArePredictedByTheirMean(t *testing.T) {
+func TestFewIntervalsUseMean(t *testing.T) {
 	for _, c := range []struct {
 		series []int
 		want   time.Duration
@@ -42,9 +42,8 @@ func TestFewIntervalsArePredictedByTheirMean(t *testing.T) {
 	}
 }
 
-// A series that repeats is learnt: the prediction comes closer than the mean of
-// the last three can.
-func TestTheModelLearnsARhythm(t *testing.T) {
+// The model learns a periodic series and predicts it better than the mean of the last three intervals would.
+func TestGapsLearnsPeriodicSeries(t *testing.T) {
 	for _, rhythm := range [][]int{{200}, {200, 1000}, {200, 200, 1400}} {
 		var g Gaps
 		for i := range 400 {
@@ -60,7 +59,7 @@ func TestTheModelLearnsARhythm(t *testing.T) {
 	}
 }
 
-func TestTheModelStaysWithinItsBounds(t *testing.T) {
+func TestGapsStaysInRange(t *testing.T) {
 	r := uint32(1)
 	var g Gaps
 	for range 100_000 {
@@ -73,7 +72,7 @@ func TestTheModelStaysWithinItsBounds(t *testing.T) {
 	}
 }
 
-func TestIntervalsAreBetweenModifications(t *testing.T) {
+func TestGapsCountModifications(t *testing.T) {
 	at := func(p Page, passes ...uint32) Page {
 		for _, pass := range passes {
 			p = p.Touch(pass, time.Duration(pass)*200*ms)
@@ -85,10 +84,10 @@ func TestIntervalsAreBetweenModifications(t *testing.T) {
 		page Page
 		want time.Duration
 	}{
-		{"the bulk is none", at(Page{}, 1), 0},
+		{"the first arrival is no modification", at(Page{}, 1), 0},
 		{"one modification has no interval", at(Page{}, 1, 2), 0},
-		{"two have one", at(Page{}, 1, 2, 7), 1000 * ms},
-		{"twice in one pass is once", at(Page{}, 1, 2, 7, 7), 1000 * ms},
+		{"two modifications have one interval", at(Page{}, 1, 2, 7), 1000 * ms},
+		{"two arrivals in one pass count once", at(Page{}, 1, 2, 7, 7), 1000 * ms},
 	} {
 		if got := c.page.Gaps.Next(); got != c.want {
 			t.Errorf("%s: Next() = %v; want %v", c.name, got, c.want)
@@ -96,9 +95,10 @@ func TestIntervalsAreBetweenModifications(t *testing.T) {
 	}
 }
 
-func TestRecentPassesAreRemembered(t *testing.T) {
+func TestRecentAt(t *testing.T) {
 	p := Page{}.Touch(1, 0).Touch(2, 0).Touch(4, 0).Touch(5, 0)
-	for pass, want := range map[uint32]uint16{5: 0b1011, 6: 0b10110, 17: 0b1011 << 12, 20: 1 << 15, 21: 0, 4_000_000_000: 0} {
+	for pass, want := range map[uint32]uint16{5: 0b1011, 6: 0b10110, 17: 0b1011 << 12, 20: 1 << 15, 21: 0,
+		4_000_000_000: 0} {
 		if got := p.RecentAt(pass); got != want {
 			t.Errorf("RecentAt(%d) = %016b; want %016b", pass, got, want)
 		}

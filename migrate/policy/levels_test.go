@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// dirtied in those passes, 200 ms each, after the bulk.
+// dirtied returns a page that arrived in pass 1 and was modified in the given passes, which take 200 ms each.
 func dirtied(passes ...uint32) Page {
 	p := Page{}.Touch(1, 200*ms)
 	for _, pass := range passes {
@@ -14,9 +14,10 @@ func dirtied(passes ...uint32) Page {
 	return p
 }
 
-// moments of a link of 10 MB/s: busy with 1 s of backlog, and idle.
+// busy returns the state of a 10 MB/s link with a backlog of 1 s.
 func busy(pass uint32) LinkState {
-	return LinkState{Pass: pass, Now: time.Duration(pass) * 200 * ms, QueuedBytes: 10e6, Ratio: 1, LinkBytesPerS: 10e6, Interval: 200 * ms}
+	return LinkState{Pass: pass, Now: time.Duration(pass) * 200 * ms, QueuedBytes: 10e6, Ratio: 1, LinkBytesPerS: 10e6,
+		Interval: 200 * ms}
 }
 
 func idling(pass uint32) LinkState {
@@ -25,7 +26,7 @@ func idling(pass uint32) LinkState {
 	return m
 }
 
-func TestALinkIdlesWithLessThanHalfAnIntervalToSend(t *testing.T) {
+func TestLinkBacklogAndIdle(t *testing.T) {
 	for _, c := range []struct {
 		queued  int64
 		rate    float64
@@ -40,18 +41,19 @@ func TestALinkIdlesWithLessThanHalfAnIntervalToSend(t *testing.T) {
 	} {
 		m := LinkState{QueuedBytes: c.queued, Ratio: 1, LinkBytesPerS: c.rate, Interval: 200 * ms}
 		if m.Backlog() != c.backlog || m.Idle() != c.idle {
-			t.Errorf("%d bytes at %.0f: Backlog() = %v, Idle() = %v; want %v, %v", c.queued, c.rate, m.Backlog(), m.Idle(), c.backlog, c.idle)
+			t.Errorf("%d bytes at %.0f: Backlog() = %v, Idle() = %v; want %v, %v", c.queued, c.rate, m.Backlog(),
+				m.Idle(), c.backlog, c.idle)
 		}
 	}
 }
 
-func TestEachLevelHasItsOwnTreatment(t *testing.T) {
+func TestLayeredHoldsByLevel(t *testing.T) {
 	for _, c := range []struct {
 		name              string
 		page              Page
 		pass              uint32
 		level             level
-		holdBusy, holdIdl bool // when it arrived in that pass
+		holdBusy, holdIdl bool // expected Hold on a busy and on an idle link
 	}{
 		{"the bulk", dirtied(), 1, cold, false, false},
 		{"once, early", dirtied(2), 2, warm, true, false},
@@ -74,7 +76,7 @@ func TestEachLevelHasItsOwnTreatment(t *testing.T) {
 	}
 }
 
-// released is how many quiet passes a page waits.
+// released returns the number of passes without a write after which the policy releases the page.
 func released(t *testing.T, policy string, p Page, moment func(uint32) LinkState) uint32 {
 	t.Helper()
 	for quiet := range uint32(40) {
@@ -96,8 +98,8 @@ func TestPagesAreReleased(t *testing.T) {
 		{"a warm page when quiet or the link idles", "layered", dirtied(5), 2, 0},
 		{"a hot page when it has cooled down to cold", "layered", dirtied(2, 3), 2, 2},
 		{"a page that was always written when half of the passes were quiet", "layered", hotPage, 8, 8},
-		{"delayed looks at the quiet alone", "delayed", hotPage, 2, 2},
-		{"ar holds what was written once for the time that matters", "ar", dirtied(2), 6, 1},
+		{"delayed considers only the quiet passes", "delayed", hotPage, 2, 2},
+		{"ar holds a page that was written once for one threshold", "ar", dirtied(2), 6, 1},
 		{"ar sends at once what is due late", "ar", dirtied(2, 12, 22, 32), 0, 0},
 	} {
 		if got := released(t, c.policy, c.page, busy); got != c.busy {
@@ -109,7 +111,7 @@ func TestPagesAreReleased(t *testing.T) {
 	}
 }
 
-func TestARSendsOnlyWhatIsWrittenLaterThanItMatters(t *testing.T) {
+func TestARHoldsPagesWrittenSoon(t *testing.T) {
 	every := func(passes uint32) Page { return dirtied(2, 2+passes, 2+2*passes, 2+3*passes) }
 	checkHolds(t, "ar", []holdCase{
 		{"the bulk is sent", dirtied(), time.Second, false},

@@ -6,10 +6,9 @@ import (
 	"time"
 )
 
-// passesOf feeds memory-pattern with what each pass dirtied, in MB, of which all
-// is pending; the bulk comes first. The link carries 12.5 MB/s, a pass takes
-// 200 ms, so that 1.25 MB a pass make a guest memory-intensive; 250 ms less the
-// fixed 25 are 2.8 MB.
+// passesOf runs the policy on passes that dirtied the given MB, all of which is pending, starting with pass 1. The link
+// carries 12.5 MB/s and a pass takes 200 ms, so 1.25 MB per pass makes a guest intensive. The limit of 250 ms minus the
+// fixed 25 ms allows 2.8 MB.
 func passesOf(mp *memoryPattern, dirtied ...float64) (d Decision, pass int) {
 	for i, mb := range dirtied {
 		s := base()
@@ -23,7 +22,7 @@ func passesOf(mp *memoryPattern, dirtied ...float64) (d Decision, pass int) {
 	return d, len(dirtied)
 }
 
-func TestAMemoryIntensiveGuestIsDecidedOnAtOnce(t *testing.T) {
+func TestMemoryPatternDecidesEarly(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		dirtied []float64 // MB, by pass
@@ -39,16 +38,18 @@ func TestAMemoryIntensiveGuestIsDecidedOnAtOnce(t *testing.T) {
 		mp := &memoryPattern{}
 		d, pass := passesOf(mp, c.dirtied...)
 		if d.Verdict != c.verdict || pass != c.pass || mp.phase != c.phase {
-			t.Errorf("%s: verdict %d in pass %d, phase %d; want %d, %d, %d", c.name, d.Verdict, pass, mp.phase, c.verdict, c.pass, c.phase)
+			t.Errorf("%s: verdict %d in pass %d, phase %d; want %d, %d, %d", c.name, d.Verdict, pass, mp.phase,
+				c.verdict, c.pass, c.phase)
 		}
 		if c.verdict == Refuse && !strings.Contains(d.Reason, "needs ") {
-			t.Errorf("%s: %q; want what would help", c.name, d.Reason)
+			t.Errorf("%s: reason %q; want advice on what would help", c.name, d.Reason)
 		}
 	}
 }
 
-// Much is pending from the bulk's time, little is dirtied anew: that is sent.
-func TestAGuestWithMuchPendingIsNotHopeless(t *testing.T) {
+// If many pages are pending from the first pass but few are newly dirtied, the policy keeps sending instead of
+// refusing.
+func TestLargeBacklogIsNotRefused(t *testing.T) {
 	mp := &memoryPattern{}
 	for pass := range uint32(5) {
 		s := base()
@@ -59,7 +60,7 @@ func TestAGuestWithMuchPendingIsNotHopeless(t *testing.T) {
 	}
 }
 
-func TestMemoryPatternHoldsByItsPhase(t *testing.T) {
+func TestMemoryPatternHoldsByPhase(t *testing.T) {
 	streak, once := dirtied(4, 5), dirtied(5)
 	for _, c := range []struct {
 		phase                patternPhase
@@ -86,10 +87,11 @@ func TestMemoryPatternHoldsByItsPhase(t *testing.T) {
 	}
 }
 
-func TestAnUnmeasuredLinkIsNoReasonToRefuse(t *testing.T) {
+func TestUnmeasuredLinkIsNotRefused(t *testing.T) {
 	mp := &memoryPattern{}
 	for pass := range uint32(10) {
-		s := Situation{Pass: pass + 1, AllSentOnce: true, Dirtying: 200 * ms, ArrivedBytes: 1 << 30, Ratio: 1, Budget: time.Second}
+		s := Situation{Pass: pass + 1, AllSentOnce: true, Dirtying: 200 * ms, ArrivedBytes: 1 << 30, Ratio: 1,
+			Budget: time.Second}
 		if d := mp.Decide(s); d.Verdict != Wait {
 			t.Fatalf("pass %d: verdict %d; want Wait", pass+1, d.Verdict)
 		}

@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-func TestPassesComeOftenWhileTheyTakeLittle(t *testing.T) {
+func TestPassInterval(t *testing.T) {
 	for _, c := range []struct {
 		setMs      int
 		took, want time.Duration
 	}{
-		{200, 0, 50 * ms}, {200, 2 * ms, 50 * ms}, {200, 20 * ms, 50 * ms}, {200, 50 * ms, 100 * ms}, {200, time.Second, 200 * ms}, {20, 0, 20 * ms},
+		{200, 0, 50 * ms}, {200, 2 * ms, 50 * ms}, {200, 20 * ms, 50 * ms}, {200, 50 * ms, 100 * ms},
+		{200, time.Second, 200 * ms}, {20, 0, 20 * ms},
 	} {
 		if got := PassInterval(time.Duration(c.setMs)*ms, c.took); got != c.want {
 			t.Errorf("PassInterval(%d ms, %v) = %v; want %v", c.setMs, c.took, got, c.want)
@@ -18,7 +19,7 @@ func TestPassesComeOftenWhileTheyTakeLittle(t *testing.T) {
 	}
 }
 
-func TestAShortFirstPassIsReadInOrder(t *testing.T) {
+func TestShortFirstPassIsReadInOrder(t *testing.T) {
 	for _, c := range []struct {
 		sinceMs, brought, all int
 		want                  bool
@@ -33,7 +34,8 @@ func TestAShortFirstPassIsReadInOrder(t *testing.T) {
 		}
 		for _, busy := range []time.Duration{0, 149 * ms} {
 			if !InOrder(since, c.brought, c.all, busy) {
-				t.Errorf("InOrder(%d ms, %d of %d) = false where the link has been busy for %v", c.sinceMs, c.brought, c.all, busy)
+				t.Errorf("InOrder(%d ms, %d of %d) = false where the link has been busy for %v", c.sinceMs, c.brought,
+					c.all, busy)
 			}
 		}
 	}

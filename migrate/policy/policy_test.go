@@ -21,7 +21,8 @@ func newPolicy(t *testing.T, name string) Policy {
 }
 
 func TestPoliciesAreFoundByName(t *testing.T) {
-	if want := []string{"ar", "bumpless", "delayed", "layered", "memory-pattern", "precopy"}; !slices.Equal(Names(), want) {
+	if want := []string{"ar", "bumpless", "delayed", "layered", "memory-pattern", "precopy"}; !slices.Equal(Names(),
+		want) {
 		t.Errorf("Names() = %v; want %v", Names(), want)
 	}
 	for _, name := range Names() {
@@ -30,11 +31,11 @@ func TestPoliciesAreFoundByName(t *testing.T) {
 		}
 	}
 	if _, err := New("fastest"); err == nil {
-		t.Error(`New("fastest") = nil; want an error that names what there is`)
+		t.Error(`New("fastest") = nil; want an error that lists the policies`)
 	}
 }
 
-func TestATouchedPageKnowsItsStreak(t *testing.T) {
+func TestTouchCountsStreak(t *testing.T) {
 	for _, c := range []struct {
 		name            string
 		passes          []uint32
@@ -72,7 +73,7 @@ func TestHoldAndRelease(t *testing.T) {
 	for _, c := range []struct {
 		policy  string
 		page    Page
-		pass    uint32 // of Hold
+		pass    uint32 // pass in which Hold is called
 		hold    bool
 		quiet   uint32 // passes since it was last dirtied
 		release bool
@@ -96,12 +97,13 @@ func TestHoldAndRelease(t *testing.T) {
 	}
 }
 
-// base is a situation whose estimate is its fixed cost, 25 ms.
+// base returns a situation whose estimate is only its fixed cost, 25 ms.
 func base() Situation {
-	return Situation{AllSentOnce: true, Ratio: 1, LinkBytesPerS: 12.5e6, Fixed: 25 * ms, Budget: 300 * ms, Margin: 50 * ms}
+	return Situation{AllSentOnce: true, Ratio: 1, LinkBytesPerS: 12.5e6, Fixed: 25 * ms, Budget: 300 * ms,
+		Margin: 50 * ms}
 }
 
-func TestTheEstimateCountsAllThatMustCross(t *testing.T) {
+func TestEstimate(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*Situation)
@@ -109,21 +111,22 @@ func TestTheEstimateCountsAllThatMustCross(t *testing.T) {
 	}{
 		{"nothing but the fixed cost", func(s *Situation) {}, 25 * ms},
 		{"held and queued", func(s *Situation) { s.PendingBytes = 1_250_000 }, 125 * ms},
-		{"what a last look brings", func(s *Situation) { s.FreshBytes = 1_250_000 }, 125 * ms},
+		{"pages of the final scan", func(s *Situation) { s.FreshBytes = 1_250_000 }, 125 * ms},
 		{"in flight", func(s *Situation) { s.InFlightBytes = 1_250_000 }, 125 * ms},
 		{"compressed, but for what is in flight", func(s *Situation) {
 			s.PendingBytes, s.FreshBytes, s.InFlightBytes, s.Ratio = 1_250_000, 1_250_000, 1_250_000, 0.5
 		}, 225 * ms},
-		{"what the destination is behind", func(s *Situation) { s.Lag = 100 * ms }, 125 * ms},
-		{"of which what is in flight is a part", func(s *Situation) { s.InFlightBytes, s.Lag = 625_000, 100*ms }, 125 * ms},
+		{"the destination's lag", func(s *Situation) { s.Lag = 100 * ms }, 125 * ms},
+		{"the lag includes the data in flight", func(s *Situation) { s.InFlightBytes, s.Lag = 625_000, 100*ms },
+			125 * ms},
 		{"half the link", func(s *Situation) { s.PendingBytes, s.LinkBytesPerS = 1_250_000, 6.25e6 }, 225 * ms},
 		{"a source that is short of CPU time", func(s *Situation) {
 			s.PendingBytes, s.LinkBytesPerS, s.ContentBytesPerS = 1_250_000, 1.25e6, 12.5e6
 		}, 125 * ms},
-		{"one whose content compresses better than what it sent", func(s *Situation) {
+		{"a CPU-bound source with compressible content", func(s *Situation) {
 			s.PendingBytes, s.Ratio, s.ContentBytesPerS = 1_250_000, 0.5, 12.5e6
 		}, 75 * ms},
-		{"a link that nobody measured", func(s *Situation) { s.LinkBytesPerS = 0 }, time.Hour},
+		{"an unmeasured link", func(s *Situation) { s.LinkBytesPerS = 0 }, time.Hour},
 	} {
 		s := base()
 		c.change(&s)
@@ -133,19 +136,19 @@ func TestTheEstimateCountsAllThatMustCross(t *testing.T) {
 	}
 }
 
-func TestTheFloorIsWhatOnePassBringsAndNothingElse(t *testing.T) {
+func TestFloorCountsOnePass(t *testing.T) {
 	s := base()
-	s.PendingBytes, s.FreshBytes, s.InFlightBytes, s.Lag, s.ArrivedBytes = 9_000_000, 9_000_000, 1_250_000, 100*ms, 625_000
+	s.PendingBytes, s.FreshBytes, s.InFlightBytes, s.Lag, s.ArrivedBytes = 9_000_000, 9_000_000, 1_250_000, 100*ms,
+		625_000
 	if got, want := s.floor(), 75*ms; got != want {
 		t.Errorf("floor() = %v; want %v", got, want)
 	}
 }
 
-// bulkTime is when the first pass of after has ended.
+// bulkTime is the time at which the first pass ends in the function after.
 const bulkTime = 5 * time.Second
 
-// after lets a policy see the estimates, in ms, one for each pass, and returns
-// the first verdict that is not Wait, with its pass.
+// after feeds a policy one estimate per pass, in ms, and returns its first decision other than Wait and that pass.
 func after(t *testing.T, policy string, estimates []int, change func(*Situation)) (Decision, int) {
 	t.Helper()
 	p := newPolicy(t, policy)
@@ -179,7 +182,8 @@ func TestDecide(t *testing.T) {
 		{"bumpless waits as long as it falls", "bumpless", []int{240, 200, 160, 120, 80}, Wait, 5},
 		{"bumpless needs to know whether it pays", "bumpless", []int{200, 200}, Switch, 2},
 		{"bumpless stops a quiet guest at once", "bumpless", []int{30}, Switch, 1},
-		{"bumpless waits for what comes down slowly", "bumpless", []int{500, 480, 460, 440, 420, 400, 380, 360, 340, 320, 300, 280, 260, 240, 220}, Switch, 14},
+		{"bumpless waits for what comes down slowly", "bumpless",
+			[]int{500, 480, 460, 440, 420, 400, 380, 360, 340, 320, 300, 280, 260, 240, 220}, Switch, 14},
 		{"precopy refuses what does not converge", "precopy", repeat(20, 900), Refuse, 13},
 		{"delayed too", "delayed", repeat(20, 900), Refuse, 13},
 		{"bumpless too", "bumpless", repeat(20, 900), Refuse, 6},
@@ -214,14 +218,15 @@ func TestNothingIsDecidedTooEarly(t *testing.T) {
 
 var helps = regexp.MustCompile(`needs (?:([0-9.]+)x the link, or )?a budget of (\d+) ms; hot set [0-9.]+ MB in (\d+) regions$`)
 
-// What a refusal asks for must be enough, and not wasteful.
-func TestARefusalSaysWhatWouldHelp(t *testing.T) {
+// The link speed and the budget that a refusal suggests must be sufficient but not excessive.
+func TestRefusalSuggestsEnough(t *testing.T) {
 	for _, estimate := range []int{251, 252, 275, 299, 300, 301, 900, 12_345} {
 		for _, policy := range Names() {
 			d, _ := after(t, policy, repeat(20, estimate), func(s *Situation) { s.Regions = 3 })
 			m := helps.FindStringSubmatch(d.Reason)
 			if d.Verdict != Refuse || m == nil || m[3] != "3" {
-				t.Fatalf("%s at %d ms: %d %q; want a refusal that says what would help", policy, estimate, d.Verdict, d.Reason)
+				t.Fatalf("%s at %d ms: %d %q; want a refusal that explains what would help", policy, estimate,
+					d.Verdict, d.Reason)
 			}
 			factor, _ := strconv.ParseFloat(m[1], 64)
 			budget, _ := strconv.Atoi(m[2])
@@ -241,7 +246,7 @@ func TestARefusalSaysWhatWouldHelp(t *testing.T) {
 	}
 }
 
-func TestARefusalAsksForNoLinkWhereNoLinkHelps(t *testing.T) {
+func TestRefusalOmitsUselessLinkAdvice(t *testing.T) {
 	d, _ := after(t, "bumpless", repeat(20, 400), func(s *Situation) { s.Budget = 60 * ms })
 	if m := helps.FindStringSubmatch(d.Reason); m == nil || m[1] != "" || m[2] != "450" {
 		t.Errorf("%q; want a budget of 450 ms and no faster link: the fixed cost alone is above the limit", d.Reason)
@@ -261,9 +266,9 @@ func Example() {
 	// Output: estimate 921 ms, budget 300 ms less 50 ms margin: needs 4.0x the link, or a budget of 971 ms; hot set 11.2 MB in 3 regions
 }
 
-// A stop brings what was dirtied since the last pass began; the pass itself
-// brought what was dirtied during the one before.
-func TestWhatAStopBrings(t *testing.T) {
+// The final scan at the stop delivers the pages dirtied since the last pass began. The last pass itself delivered the
+// pages dirtied during the pass before it.
+func TestFinalScan(t *testing.T) {
 	for _, c := range []struct {
 		name            string
 		brought         PassStats
@@ -273,20 +278,24 @@ func TestWhatAStopBrings(t *testing.T) {
 		{"nothing", PassStats{}, 200 * ms, 800 * ms, 0},
 		{"as much in as long a time", PassStats{Arrived: 100, Fresh: 100}, 200 * ms, 200 * ms, 100},
 		{"less in a shorter time", PassStats{Arrived: 100, Fresh: 100}, 200 * ms, 50 * ms, 25},
-		{"a hot set however short the time", PassStats{Arrived: 100, Fresh: 100, Steady: 80, SentSteady: 80}, 200 * ms, 50 * ms, 85},
-		{"but for what of it is pending", PassStats{Arrived: 100, Fresh: 100, Steady: 80, SentSteady: 30}, 200 * ms, 50 * ms, 35},
-		{"by the smoothed rate if the last pass was quiet", PassStats{Arrived: 10, Fresh: 10, Rate: 1000}, 200 * ms, 50 * ms, 50},
-		{"more in a longer time", PassStats{Arrived: 100, Fresh: 100, Steady: 80, SentSteady: 80}, 200 * ms, 800 * ms, 400},
-		{"in which what is pending may be sent and come anew", PassStats{Arrived: 100, Fresh: 10}, 200 * ms, 800 * ms, 310},
+		{"a hot set however short the time", PassStats{Arrived: 100, Fresh: 100, Steady: 80, SentSteady: 80}, 200 * ms,
+			50 * ms, 85},
+		{"except its pending pages", PassStats{Arrived: 100, Fresh: 100, Steady: 80, SentSteady: 30}, 200 * ms, 50 * ms,
+			35},
+		{"by the smoothed rate if the last pass was quiet", PassStats{Arrived: 10, Fresh: 10, Rate: 1000}, 200 * ms,
+			50 * ms, 50},
+		{"more in a longer time", PassStats{Arrived: 100, Fresh: 100, Steady: 80, SentSteady: 80}, 200 * ms, 800 * ms,
+			400},
+		{"pending pages may be sent and dirtied again", PassStats{Arrived: 100, Fresh: 10}, 200 * ms, 800 * ms, 310},
 		{"the first pass", PassStats{Arrived: 900, Fresh: 100}, 0, 200 * ms, 100},
 	} {
 		if got := c.brought.FinalScan(c.before, c.elapsed); got != c.want {
-			t.Errorf("%s: %+v.LastLook(%v, %v) = %d; want %d", c.name, c.brought, c.before, c.elapsed, got, c.want)
+			t.Errorf("%s: %+v.FinalScan(%v, %v) = %d; want %d", c.name, c.brought, c.before, c.elapsed, got, c.want)
 		}
 	}
 }
 
-func TestWhatAPassBroughtIsCounted(t *testing.T) {
+func TestPassStatsAdd(t *testing.T) {
 	var b PassStats
 	once := Page{}.Touch(1, 0).Touch(3, 0)
 	for _, c := range []struct {
@@ -300,9 +309,9 @@ func TestWhatAPassBroughtIsCounted(t *testing.T) {
 	}
 }
 
-func TestTheDirtyRateIsSmoothed(t *testing.T) {
+func TestDirtyRateIsSmoothed(t *testing.T) {
 	var r DirtyRate
-	r = r.Add(PassStats{Fresh: 90_000}, 0) // the bulk
+	r = r.Add(PassStats{Fresh: 90_000}, 0) // the first pass is ignored
 	r = r.Add(PassStats{Fresh: 120, Steady: 20}, 100*ms)
 	if r != 1000 {
 		t.Errorf("after 100 pages in 100 ms: %v pages/s; want 1000", r)

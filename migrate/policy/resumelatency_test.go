@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestWhatIsKeptUntilAGuestIsHeardIsTheSecondLargestOfFive(t *testing.T) {
+func TestKeepIsSecondLargestOfFive(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		measured []int
@@ -13,14 +13,14 @@ func TestWhatIsKeptUntilAGuestIsHeardIsTheSecondLargestOfFive(t *testing.T) {
 		want     int
 	}{
 		{"nothing was measured", nil, 20, 20},
-		{"once: it may have been a moment", []int{900}, 20, 20},
+		{"a single outlier", []int{900}, 20, 20},
 		{"twice", []int{90, 110}, 20, 90},
-		{"less than the site says, but not often enough", []int{3, 4, 3}, 20, 20},
-		{"less than the site says", []int{3, 4, 3, 5}, 20, 5},
+		{"below the default, but too few measurements", []int{3, 4, 3}, 20, 20},
+		{"below the default", []int{3, 4, 3, 5}, 20, 5},
 		{"one of five", []int{100, 110, 900, 105, 90}, 0, 110},
 		{"two of five", []int{100, 800, 900, 105, 90}, 0, 800},
 		{"long ago", []int{900, 900, 900, 10, 20, 30, 40, 50}, 0, 40},
-		{"sent before it was said to run", []int{0, 0, 0, 0, 0}, 20, 1},
+		{"first frame before the resume was reported", []int{0, 0, 0, 0, 0}, 20, 1},
 	} {
 		var w ResumeLatencies
 		for _, ms := range c.measured {
@@ -32,8 +32,9 @@ func TestWhatIsKeptUntilAGuestIsHeardIsTheSecondLargestOfFive(t *testing.T) {
 	}
 }
 
-func TestWhatIsKeptUntilAGuestIsHeardIsNotForItsStop(t *testing.T) {
-	s := Situation{Pass: 3, AllSentOnce: true, LinkBytesPerS: 1e6, Ratio: 1, PendingBytes: 200_000, Budget: 300 * time.Millisecond, Margin: 30 * time.Millisecond}
+func TestResumeLatencyLowersLimit(t *testing.T) {
+	s := Situation{Pass: 3, AllSentOnce: true, LinkBytesPerS: 1e6, Ratio: 1, PendingBytes: 200_000,
+		Budget: 300 * time.Millisecond, Margin: 30 * time.Millisecond}
 	if d := (&precopy{}).Decide(s); d.Verdict != Switch {
 		t.Fatalf("an estimate of %v with %v allowed: %v", s.Estimate(), s.Limit(), d)
 	}
@@ -41,8 +42,9 @@ func TestWhatIsKeptUntilAGuestIsHeardIsNotForItsStop(t *testing.T) {
 	if d := (&precopy{}).Decide(s); d.Verdict == Switch || s.Limit() != 170e6 {
 		t.Fatalf("an estimate of %v with %v allowed: %v", s.Estimate(), s.Limit(), d)
 	}
-	const want = "estimate 200 ms, budget 300 ms less 30 ms margin and 100 ms resume latency: needs 1.2x the link, or a budget of 330 ms; hot set 0.2 MB in 0 regions"
+	const want = "estimate 200 ms, budget 300 ms less 30 ms margin and 100 ms resume latency: " +
+		"needs 1.2x the link, or a budget of 330 ms; hot set 0.2 MB in 0 regions"
 	if got := refusal(s, s.Estimate()); got != want {
-		t.Errorf("the refusal says %q; want %q", got, want)
+		t.Errorf("refusal() = %q; want %q", got, want)
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-func TestThePredictedTimeUntilAPagesNextWrite(t *testing.T) {
+func TestUntilWrite(t *testing.T) {
 	at := func(writes ...time.Duration) (p Page) {
-		p = p.Touch(1, 0) // the bulk
+		p = p.Touch(1, 0) // the first arrival
 		for i, w := range writes {
 			p = p.Touch(uint32(i+2), w)
 		}

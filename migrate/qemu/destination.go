@@ -147,7 +147,8 @@ func (d *Destination) Run(ctx context.Context) error {
 	if err := d.monitor.Execute(ctx, "cont", nil, nil); err != nil {
 		return err
 	}
-	return d.event(ctx, "the guest was being started", func(e qmp.Event) (bool, error) { return e.Name == "RESUME", nil })
+	return d.event(ctx, "the guest was being started",
+		func(e qmp.Event) (bool, error) { return e.Name == "RESUME", nil })
 }
 
 // Announce sends frames that teach the network switches the guest's new location.

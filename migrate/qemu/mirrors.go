@@ -163,7 +163,8 @@ func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
 	for _, node := range nodes {
 		// For a mirror that is in sync, cancelling is the normal way to finish. QEMU sends the remaining data, flushes
 		// the target and keeps using the source's disk.
-		if err := s.monitor.Execute(ctx, "block-job-cancel", map[string]any{"device": mirrorJob(node)}, nil); err != nil {
+		if err := s.monitor.Execute(ctx, "block-job-cancel", map[string]any{"device": mirrorJob(node)},
+			nil); err != nil {
 			return err
 		}
 	}

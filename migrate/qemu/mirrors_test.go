@@ -17,13 +17,13 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-// script answers a monitor's commands and keeps them, each as "name" or
-// "name argument", of the arguments that name a job, node or id.
+// script is a fake monitor that answers commands and records them as "name" or "name argument". It records only the
+// arguments that identify a job or node, and state and force.
 type script struct {
-	mu   sync.Mutex
-	said []string
-	// answer to a command that was the nth of its name, from 1; "" for {}. One
-	// that begins with ! is an error.
+	mu       sync.Mutex
+	commands []string
+	// answer returns the reply to the nth call of a command, counted from 1. "" means {}, and a reply that starts with
+	// "!" is an error.
 	answer func(command string, nth int) string
 	count  map[string]int
 }
@@ -40,7 +40,7 @@ func (s *script) take(c qmptest.Command) (string, error) {
 	}
 	answer := s.answer(c.Execute, s.count[c.Execute])
 	if !strings.HasPrefix(c.Execute, "query-") {
-		s.said = append(s.said, text)
+		s.commands = append(s.commands, text)
 	}
 	if refused, is := strings.CutPrefix(answer, "!"); is {
 		return "", errors.New(refused)
@@ -48,11 +48,11 @@ func (s *script) take(c qmptest.Command) (string, error) {
 	return answer, nil
 }
 
-// heard are the commands so far, but for queries.
-func (s *script) heard() []string {
+// received returns the commands received so far, except queries.
+func (s *script) received() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.said)
+	return slices.Clone(s.commands)
 }
 
 func must(t testing.TB, err error) {
@@ -62,10 +62,10 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// mirrored is the disk d0 of a guest.
+// mirrored returns the Mirrors for a guest with the single disk d0.
 func mirrored(s *Source) *disks.Mirrors { return disks.NewMirrors(s, []string{"d0"}, func(error) {}) }
 
-// scripted is a QEMU that answers by a script.
+// scripted returns a Source connected to a fake QEMU that replies with answer.
 func scripted(t *testing.T, answer func(command string, nth int) string) (*Source, *script) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "q")
@@ -85,7 +85,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 const inStepJob = `[{"id": "mirror-d0", "status": "ready", "current-progress": 90, "total-progress": 100}]`
 
-func TestAMirrorThatHasEndedIsNotInStep(t *testing.T) {
+func TestInStep(t *testing.T) {
 	for _, c := range []struct {
 		jobs string
 		all  bool
@@ -94,20 +94,22 @@ func TestAMirrorThatHasEndedIsNotInStep(t *testing.T) {
 	}{
 		{inStepJob, true, 10, ""},
 		{`[{"id": "mirror-d0", "status": "running", "current-progress": 1, "total-progress": 100}]`, false, 99, ""},
-		{`[{"id": "mirror-d0", "status": "concluded", "error": "no space"}]`, false, 0, "disk d0 has ended (concluded): no space"},
+		{`[{"id": "mirror-d0", "status": "concluded", "error": "no space"}]`, false, 0,
+			"disk d0 has ended (concluded): no space"},
 		{`[{"id": "mirror-d0", "status": "aborting"}]`, false, 0, "has ended (aborting)"},
 		{`[{"id": "mirror-d1", "status": "ready"}]`, false, 0, "has ended"},
 		{`[]`, false, 0, "has ended"},
 	} {
 		s, _ := scripted(t, func(string, int) string { return c.jobs })
 		all, left, err := s.InStep(within(t, time.Second), []string{"d0"})
-		if (c.want == "" && (all != c.all || left != c.left || err != nil)) || (c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
+		if (c.want == "" && (all != c.all || left != c.left || err != nil)) ||
+			(c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%s: InStep() = %v, %d, %v; want %v, %d, %q", c.jobs, all, left, err, c.all, c.left, c.want)
 		}
 	}
 }
 
-func TestADiskIsHandedOverOnlyWhenItsMirrorEndedWell(t *testing.T) {
+func TestFinishNeedsCompletedMirror(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		concluded string // the jobs, once the mirror was cancelled
@@ -115,10 +117,12 @@ func TestADiskIsHandedOverOnlyWhenItsMirrorEndedWell(t *testing.T) {
 		want      string // in the error
 	}{
 		{"well", `[{"id": "mirror-d0", "status": "concluded"}]`, "pre-switchover", ""},
-		{"with an error", `[{"id": "mirror-d0", "status": "concluded", "error": "Input/output error"}]`, "pre-switchover", "did not complete: Input/output error"},
+		{"with an error", `[{"id": "mirror-d0", "status": "concluded", "error": "Input/output error"}]`,
+			"pre-switchover", "did not complete: Input/output error"},
 		{"without a trace", `[]`, "pre-switchover", "did not complete"},
 		{"late", `[{"id": "mirror-d0", "status": "ready"}]`, "pre-switchover", "the deadline passed"},
-		{"QEMU's migration failed", `[{"id": "mirror-d0", "status": "concluded"}]`, "failed", "QEMU's migration has failed"},
+		{"QEMU's migration failed", `[{"id": "mirror-d0", "status": "concluded"}]`, "failed",
+			"QEMU's migration has failed"},
 		{"QEMU does not get there", `[{"id": "mirror-d0", "status": "concluded"}]`, "active", "the deadline passed"},
 	} {
 		s, script := scripted(t, func(command string, nth int) string {
@@ -133,30 +137,33 @@ func TestADiskIsHandedOverOnlyWhenItsMirrorEndedWell(t *testing.T) {
 			return ""
 		})
 		err := mirrored(s).Finish(within(t, 200*time.Millisecond))
-		goesOn := slices.Contains(script.heard(), "migrate-continue pre-switchover")
-		if (c.want == "") != (err == nil) || (err != nil && !strings.Contains(err.Error(), c.want)) || goesOn != (c.want == "") {
+		goesOn := slices.Contains(script.received(), "migrate-continue pre-switchover")
+		if (c.want == "") != (err == nil) || (err != nil && !strings.Contains(err.Error(), c.want)) ||
+			goesOn != (c.want == "") {
 			t.Errorf("%s: Finish() = %v, QEMU goes on: %v; want %q", c.name, err, goesOn, c.want)
 		}
-		if want := []string{"block-job-cancel mirror-d0", "job-dismiss mirror-d0", "blockdev-del target-d0", "migrate-continue pre-switchover"}; c.want == "" && !slices.Equal(script.heard(), want) {
-			t.Errorf("%s: Finish() says %q; want %q", c.name, script.heard(), want)
+		if want := []string{"block-job-cancel mirror-d0", "job-dismiss mirror-d0", "blockdev-del target-d0",
+			"migrate-continue pre-switchover"}; c.want == "" && !slices.Equal(script.received(), want) {
+			t.Errorf("%s: Finish() sent %q; want %q", c.name, script.received(), want)
 		}
 	}
 }
 
-func TestAMirrorThatIsNotInStepAtTheStopIsNotEnded(t *testing.T) {
+func TestFinishRejectsUnsyncedMirror(t *testing.T) {
 	s, script := scripted(t, func(string, int) string { return `[{"id": "mirror-d0", "status": "running"}]` })
-	if err := mirrored(s).Finish(within(t, time.Second)); err == nil || len(script.heard()) != 0 {
-		t.Errorf("Finish() = %v, and says %q; want a refusal and nothing said", err, script.heard())
+	if err := mirrored(s).Finish(within(t, time.Second)); err == nil || len(script.received()) != 0 {
+		t.Errorf("Finish() = %v and sent %q; want an error and no command", err, script.received())
 	}
 }
 
-func TestWhatAnEarlierMoveLeftIsRemoved(t *testing.T) {
+func TestRemoveLeftoverMirrors(t *testing.T) {
 	s, script := scripted(t, func(command string, nth int) string {
 		switch {
 		case command == "query-jobs" && nth == 1:
 			return `[{"id": "mirror-d0", "status": "running"}, {"id": "backup", "status": "running"}]`
 		case command == "query-jobs" && nth == 2:
-			return `[{"id": "mirror-d0", "status": "concluded", "error": "Operation canceled"}, {"id": "backup", "status": "running"}]`
+			return `[{"id": "mirror-d0", "status": "concluded", "error": "Operation canceled"}, ` +
+				`{"id": "backup", "status": "running"}]`
 		case command == "query-jobs":
 			return `[{"id": "backup", "status": "running"}]`
 		case command == "query-named-block-nodes":
@@ -167,23 +174,26 @@ func TestWhatAnEarlierMoveLeftIsRemoved(t *testing.T) {
 		return ""
 	})
 	must(t, s.RemoveMirrors(within(t, 5*time.Second)))
-	if want := []string{"block-job-cancel mirror-d0 true", "job-dismiss mirror-d0", "blockdev-del target-d0"}; !slices.Equal(script.heard(), want) {
-		t.Errorf("RemoveMirrors() says %q; want %q: what is somebody else's stays", script.heard(), want)
+	if want := []string{"block-job-cancel mirror-d0 true", "job-dismiss mirror-d0",
+		"blockdev-del target-d0"}; !slices.Equal(script.received(), want) {
+		t.Errorf("RemoveMirrors() sent %q; want %q, which leaves other jobs alone", script.received(), want)
 	}
 }
 
-func TestATargetOfAnotherSizeIsRefused(t *testing.T) {
+func TestTargetSizeMustMatch(t *testing.T) {
 	for size, ok := range map[int]bool{1024: true, 512: false, 2048: false} {
 		s, _ := scripted(t, func(string, int) string {
-			return fmt.Sprintf(`[{"node-name": "d0", "image": {"virtual-size": 1024}}, {"node-name": "target-d0", "image": {"virtual-size": %d}}]`, size)
+			return fmt.Sprintf(`[{"node-name": "d0", "image": {"virtual-size": 1024}}, `+
+				`{"node-name": "target-d0", "image": {"virtual-size": %d}}]`, size)
 		})
-		if err := s.sameSize(within(t, time.Second), "d0"); (err == nil) != ok || (!ok && !strings.Contains(err.Error(), "size_mib")) {
+		if err := s.sameSize(within(t, time.Second), "d0"); (err == nil) != ok ||
+			(!ok && !strings.Contains(err.Error(), "size_mib")) {
 			t.Errorf("sameSize() of 1024 and %d bytes = %v; want good: %v", size, err, ok)
 		}
 	}
 }
 
-func TestAGuestThatSomebodyElsePausesIsNoticed(t *testing.T) {
+func TestRunningDetectsPause(t *testing.T) {
 	for status, ok := range map[string]bool{"running": true, "paused": false, "io-error": false} {
 		s, _ := scripted(t, func(string, int) string { return fmt.Sprintf(`{"status": %q}`, status) })
 		if err := s.Running(within(t, time.Second)); (err == nil) != ok {
@@ -192,7 +202,7 @@ func TestAGuestThatSomebodyElsePausesIsNoticed(t *testing.T) {
 	}
 }
 
-func TestASocketIsReachedThroughTheFolderThatQEMUHasOpen(t *testing.T) {
+func TestPathForQEMU(t *testing.T) {
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "nbd.sock")
 	if got := pathForQEMU(os.Getpid(), socket); got != socket {
@@ -201,7 +211,8 @@ func TestASocketIsReachedThroughTheFolderThatQEMUHasOpen(t *testing.T) {
 	folder, err := os.Open(dir)
 	must(t, err)
 	defer folder.Close()
-	if got, want := pathForQEMU(os.Getpid(), socket), fmt.Sprintf("/proc/self/fd/%d/nbd.sock", folder.Fd()); got != want {
+	if got, want := pathForQEMU(os.Getpid(), socket),
+		fmt.Sprintf("/proc/self/fd/%d/nbd.sock", folder.Fd()); got != want {
 		t.Errorf("pathForQEMU() = %s; want %s", got, want)
 	}
 }

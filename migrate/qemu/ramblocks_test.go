@@ -7,14 +7,14 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// QEMU 10.0.2, with less of the padding.
+// blockTable is the output of x-query-ramblock in QEMU 10.0.2, with less padding.
 const blockTable = `   Block Name    PSize              Offset               Used              Total                HVA  RO
        pc.ram    4 KiB  0x0000000000000000 0x000000000a000000 0x000000000a000000 0x00007f9025fff000  rw
  /rom@etc/acpi/tables    4 KiB  0x000000000b100000 0x0000000000020000 0x0000000000200000 0x00007f9024200000  ro
       pc.bios    4 KiB  0x000000000a000000 0x0000000000040000 0x0000000000040000 0x00007f9074200000  ro
 `
 
-func TestMemoryOfAnotherSizeIsRefused(t *testing.T) {
+func TestRAMBlockSizesMustFit(t *testing.T) {
 	here := parseBlocks(blockTable)
 	if len(here) != 3 {
 		t.Fatalf("parseBlocks() = %v; want 3 blocks", here)
@@ -36,7 +36,8 @@ func TestMemoryOfAnotherSizeIsRefused(t *testing.T) {
 	}
 	for _, other := range []string{"", "head\nname 4 KiB\n", "head\nname 4 KiB 0x0 many 0x1 0x0 rw\n"} {
 		if err := fits(parseBlocks(other), []stream.Block{{Name: "pc.ram", Size: 1}}); err != nil {
-			t.Errorf("fits() of a table in another format (%q) = %v; want nil: QEMU itself will tell", other, err)
+			t.Errorf("fits() of a table in another format (%q) = %v; want nil, which leaves the check to QEMU", other,
+				err)
 		}
 	}
 }

@@ -169,7 +169,8 @@ func (s *Source) unplugged(ctx context.Context) error {
 	var devices []struct {
 		Name string `json:"name"`
 	}
-	if err := s.monitor.Execute(ctx, "qom-list", map[string]string{"path": "/machine/peripheral"}, &devices); err != nil {
+	if err := s.monitor.Execute(ctx, "qom-list", map[string]string{"path": "/machine/peripheral"},
+		&devices); err != nil {
 		return err
 	}
 	cards := false

@@ -9,9 +9,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// withCard is the transcript of a QEMU whose guest has a card that it must let go before a
-// migration. It does after so many questions; never, if letsGo is 0. QEMU then does not end the
-// migration that was cancelled, either.
+// withCard returns a fake QEMU whose guest must release a network card before a migration. The guest does so at the
+// letsGo-th query. If letsGo is 0, it never does, and a cancelled migration stays in the state "cancelling".
 func withCard(t *testing.T, letsGo int) (*Source, *script) {
 	cancelled := false
 	return scripted(t, func(command string, nth int) string {
@@ -35,30 +34,32 @@ func withCard(t *testing.T, letsGo int) (*Source, *script) {
 	})
 }
 
-func TestAMoveWaitsUntilTheGuestHasLetItsCardGo(t *testing.T) {
+func TestMoveWaitsForCardUnplug(t *testing.T) {
 	s, qemu := withCard(t, 5)
 	s.unplugTimeout = time.Minute
 	stream, err := s.Begin(within(t, time.Minute))
 	must(t, err)
 	stream.Close()
-	if got, want := qemu.heard(), []string{"getfd", "migrate"}; !slices.Equal(slices.DeleteFunc(got, func(c string) bool { return c == "qom-list" }), want) {
-		t.Errorf("QEMU was told %q; want %q", got, want)
+	if got, want := qemu.received(), []string{"getfd",
+		"migrate"}; !slices.Equal(slices.DeleteFunc(got, func(c string) bool { return c == "qom-list" }), want) {
+		t.Errorf("QEMU received %q; want %q", got, want)
 	}
 }
 
-func TestAGuestThatKeepsItsCardIsNotMovedAndRunsOn(t *testing.T) {
+func TestUnplugTimeoutRefusesMove(t *testing.T) {
 	s, qemu := withCard(t, 0)
 	s.unplugTimeout = 50 * time.Millisecond
 	began := time.Now()
 	_, err := s.Begin(within(t, time.Minute))
-	if !gatewayapi.IsRefusal(err) || !strings.Contains(err.Error(), "net_failover") || strings.Contains(err.Error(), "cancel") {
+	if !gatewayapi.IsRefusal(err) || !strings.Contains(err.Error(), "net_failover") ||
+		strings.Contains(err.Error(), "cancel") {
 		t.Errorf("Begin() = %v; want a refusal that names net_failover, and nothing else", err)
 	}
 	if took := time.Since(began); took > endTimeout/2 {
-		t.Errorf("Begin() took %v; QEMU's own patience is not waited for", took)
+		t.Errorf("Begin() took %v; want it not to wait for QEMU's own timeout", took)
 	}
-	if heard := qemu.heard(); heard[len(heard)-1] != "migrate_cancel" || slices.Contains(heard, "stop") {
-		t.Errorf("QEMU was told %q; want the migration cancelled, and the guest never stopped", heard)
+	if received := qemu.received(); received[len(received)-1] != "migrate_cancel" || slices.Contains(received, "stop") {
+		t.Errorf("QEMU received %q; want the migration cancelled, and the guest never stopped", received)
 	}
 	if err := s.Check(within(t, time.Minute)); err == nil || !strings.Contains(err.Error(), "try again") {
 		t.Errorf("Check() of the next move = %v; want an error while QEMU ends this one", err)

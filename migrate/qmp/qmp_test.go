@@ -17,7 +17,7 @@ import (
 
 const greeting = `{"QMP": {"version": {"qemu": {"micro": 2, "minor": 0, "major": 10}}, "capabilities": ["oob"]}}`
 
-// hello is how every session begins.
+// hello is the transcript with which every session starts.
 const hello = `
 <- ` + greeting + `
 -> {"execute":"qmp_capabilities"}
@@ -30,7 +30,7 @@ const hello = `
 //	.. nothing: wait for the end of the test      x close the connection
 func monitor(t *testing.T, transcript string) (path string) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "qmp") // short: a socket's path has 108 bytes
+	dir, err := os.MkdirTemp("", "qmp") // a short path, because socket paths are limited to 108 bytes
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	l, err := net.Listen("unix", dir+"/s")
@@ -50,7 +50,7 @@ func monitor(t *testing.T, transcript string) (path string) {
 func play(l net.Listener, transcript string, over chan struct{}) error {
 	c, err := l.Accept()
 	if err != nil {
-		return nil // the client never came: its test says so
+		return nil // the client never connected; its test reports that
 	}
 	defer c.Close()
 	in, id := bufio.NewReader(c), ""
@@ -58,11 +58,12 @@ func play(l net.Listener, transcript string, over chan struct{}) error {
 		verb, rest, _ := strings.Cut(line, " ")
 		switch verb {
 		case "<-":
-			if body, reply := strings.CutPrefix(rest, "{"); reply && id != "" && !strings.Contains(rest, `"id"`) && !strings.Contains(rest, `"event"`) {
+			if body, reply := strings.CutPrefix(rest, "{"); reply && id != "" && !strings.Contains(rest, `"id"`) &&
+				!strings.Contains(rest, `"event"`) {
 				rest = fmt.Sprintf(`{"id": %q, %s`, id, body)
 			}
 			if _, err := fmt.Fprintln(c, rest); err != nil {
-				return nil // the client had enough
+				return nil // the client has disconnected
 			}
 		case "->":
 			got, err := in.ReadString('\n')
@@ -80,7 +81,7 @@ func play(l net.Listener, transcript string, over chan struct{}) error {
 	return nil
 }
 
-// withoutID takes the id out of a command; one that is not whole has none.
+// withoutID removes the ID from a command and returns it. For a line without a valid ID, it returns the previous ID.
 func withoutID(line, before string) (rest, id string) {
 	var c map[string]any
 	if json.Unmarshal([]byte(line), &c) != nil || c["id"] == nil {
@@ -116,11 +117,10 @@ func dial(t *testing.T, transcript string) *Client {
 	return c
 }
 
-// Seen on QEMU 10.0.2: a `stop` that ran into its deadline while the disk was
-// drained was answered over the next connection, and every answer there was
-// then taken for that of the command before: a guest that had long gone on was
-// thought to be paused, for seconds.
-func TestAnAnswerToAnEarlierConnectionsCommandIsNoAnswer(t *testing.T) {
+// Seen with QEMU 10.0.2: a `stop` timed out while the disk was being drained, and was answered on the next connection.
+// Every reply on that connection was then attributed to the wrong command, so a running guest appeared to be paused for
+// seconds.
+func TestStaleRepliesAreIgnored(t *testing.T) {
 	c := dial(t, `
 <- `+greeting+`
 <- {"return": {}, "id": "EARLIER-7"}
@@ -134,7 +134,8 @@ func TestAnAnswerToAnEarlierConnectionsCommandIsNoAnswer(t *testing.T) {
 <- {"return": {}}
 `)
 	var answer struct{ Status string }
-	if err := c.Execute(within(t, 10*time.Second), "query-status", nil, &answer); err != nil || answer.Status != "running" {
+	if err := c.Execute(within(t, 10*time.Second), "query-status", nil, &answer); err != nil ||
+		answer.Status != "running" {
 		t.Errorf("query-status = %+v, %v; want running", answer, err)
 	}
 	must(t, c.Execute(within(t, 10*time.Second), "stop", nil, nil))
@@ -159,7 +160,8 @@ func TestCommandsEventsAndRefusals(t *testing.T) {
 	}
 	err := c.Execute(ctx, "migrate", map[string]string{"uri": "fd:x"}, nil)
 	var refused *Error
-	if !errors.As(err, &refused) || refused.Command != "migrate" || err.Error() != "QMP migrate: No file descriptor named x" {
+	if !errors.As(err, &refused) || refused.Command != "migrate" ||
+		err.Error() != "QMP migrate: No file descriptor named x" {
 		t.Errorf("migrate = %v; want QEMU's refusal", err)
 	}
 	if err := c.Execute(ctx, "stop", nil, nil); err != nil {
@@ -172,12 +174,13 @@ func TestCommandsEventsAndRefusals(t *testing.T) {
 	}
 }
 
-func TestDialRefusesWhatIsNoMonitor(t *testing.T) {
+func TestDialRejectsNonMonitor(t *testing.T) {
 	for name, transcript := range map[string]string{
-		"another protocol":   "<- 220 mail.example ESMTP",
-		"no greeting":        `<- {"return": {}}`,
-		"closed at once":     "x",
-		"no capabilities":    "<- " + greeting + "\n" + `-> {"execute":"qmp_capabilities"}` + "\n" + `<- {"error": {"class": "GenericError", "desc": "no"}}`,
+		"another protocol": "<- 220 mail.example ESMTP",
+		"no greeting":      `<- {"return": {}}`,
+		"closed at once":   "x",
+		"no capabilities": "<- " + greeting + "\n" + `-> {"execute":"qmp_capabilities"}` + "\n" +
+			`<- {"error": {"class": "GenericError", "desc": "no"}}`,
 		"closed after hello": "<- " + greeting + "\nx",
 	} {
 		if c, err := Dial(within(t, 2*time.Second), monitor(t, transcript)); err == nil {
@@ -190,28 +193,28 @@ func TestDialRefusesWhatIsNoMonitor(t *testing.T) {
 	}
 }
 
-// QEMU serves one client of a monitor: the next one gets no greeting.
-func TestDialGivesUpOnAMonitorThatIsTaken(t *testing.T) {
+// QEMU serves only one client per monitor. A second client gets no greeting.
+func TestDialTimesOutOnBusyMonitor(t *testing.T) {
 	_, err := Dial(within(t, 50*time.Millisecond), monitor(t, ".."))
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "another client") {
-		t.Errorf("Dial() = %v; want the deadline, and what may be wrong", err)
+		t.Errorf("Dial() = %v; want a deadline error that mentions another client", err)
 	}
 }
 
-func TestACommandWithoutAnAnswerEndsWithItsContext(t *testing.T) {
+func TestUnansweredCommandTimesOut(t *testing.T) {
 	c := dial(t, hello+`-> {"execute":"stop"}`)
 	begun := time.Now()
 	err := c.Execute(within(t, 50*time.Millisecond), "stop", nil, nil)
 	if !errors.Is(err, context.DeadlineExceeded) || time.Since(begun) > 5*time.Second {
 		t.Errorf("stop = %v after %v; want the deadline", err, time.Since(begun))
 	}
-	// Its late answer could be taken for the next command's.
+	// The connection must be closed, because a late reply could be mistaken for the reply to the next command.
 	if err := c.Execute(within(t, time.Second), "cont", nil, nil); !errors.Is(err, ErrClosed) {
 		t.Errorf("the next command = %v; want ErrClosed", err)
 	}
 }
 
-func TestAMonitorThatDoesNotReadIsNotWaitedFor(t *testing.T) {
+func TestBlockedWriteTimesOut(t *testing.T) {
 	c := dial(t, hello+"..")
 	ctx := within(t, 200*time.Millisecond)
 	huge := strings.Repeat("x", 8<<20) // more than the socket's buffer
@@ -222,8 +225,8 @@ func TestAMonitorThatDoesNotReadIsNotWaitedFor(t *testing.T) {
 	}
 }
 
-func TestAnAnswerCountsAlthoughQEMUIsGoneThen(t *testing.T) {
-	for range 50 { // the answer and the end are seen at about the same time
+func TestReplyBeforeCloseCounts(t *testing.T) {
+	for range 50 { // the reply and the close race with each other
 		c := dial(t, hello+"-> {\"execute\":\"quit\"}\n<- {\"return\": {}}\nx")
 		if err := c.Execute(within(t, 10*time.Second), "quit", nil, nil); err != nil {
 			t.Fatalf("quit = %v; want nil", err)
@@ -231,7 +234,7 @@ func TestAnAnswerCountsAlthoughQEMUIsGoneThen(t *testing.T) {
 	}
 }
 
-func TestTheEndOfQEMUIsSeen(t *testing.T) {
+func TestQEMUExitIsDetected(t *testing.T) {
 	c := dial(t, hello+"-> {\"execute\":\"stop\"}\nx")
 	if err := c.Execute(within(t, 10*time.Second), "stop", nil, nil); !errors.Is(err, ErrClosed) {
 		t.Errorf("stop = %v; want ErrClosed", err)
@@ -241,12 +244,12 @@ func TestTheEndOfQEMUIsSeen(t *testing.T) {
 	}
 }
 
-func TestOversizedAndGarbledMessagesEndTheSession(t *testing.T) {
+func TestBadMessageEndsSession(t *testing.T) {
 	long := `{"return": "` + strings.Repeat("x", maxMessage) + `"}`
 	for name, line := range map[string]string{"oversized": long, "garbled": "{nonsense"} {
 		c := dial(t, hello+"-> {\"execute\":\"stop\"}\n<- "+line)
 		if err := c.Execute(within(t, 10*time.Second), "stop", nil, nil); err == nil || errors.Is(err, ErrClosed) {
-			t.Errorf("%s: stop = %v; want an error that says what came", name, err)
+			t.Errorf("%s: stop = %v; want an error that describes the bad message", name, err)
 		}
 		if err := c.Execute(within(t, 10*time.Second), "cont", nil, nil); err == nil {
 			t.Errorf("%s: the next command = nil; want an error", name)
@@ -254,7 +257,7 @@ func TestOversizedAndGarbledMessagesEndTheSession(t *testing.T) {
 	}
 }
 
-func TestEventsThatNobodyReadsPushOutTheOldest(t *testing.T) {
+func TestOldestEventsAreDropped(t *testing.T) {
 	var b strings.Builder
 	for i := range eventBacklog + 10 {
 		fmt.Fprintf(&b, "<- {\"event\": \"E%d\"}\n", i)
@@ -266,7 +269,7 @@ func TestEventsThatNobodyReadsPushOutTheOldest(t *testing.T) {
 	}
 }
 
-func TestAFileDescriptorGoesWithItsCommand(t *testing.T) {
+func TestSendFD(t *testing.T) {
 	dir, err := os.MkdirTemp("", "qmp")
 	must(t, err)
 	defer os.RemoveAll(dir)

@@ -17,7 +17,7 @@ import (
 
 const guestPages = 160
 
-// guest whose QEMU shares its memory with this process.
+// guest is a Receiver whose memory file belongs to the test process.
 type guest struct {
 	*Receiver
 	t      *testing.T
@@ -28,7 +28,8 @@ func newGuest(t *testing.T, mapped bool) guest {
 	t.Helper()
 	h, err := digest.NewHasher(make([]byte, 16))
 	must(t, err)
-	g := guest{&Receiver{Hasher: h, Out: stream.NewWriter(io.Discard, 4096)}, t, memorytest.Shared(t, guestPages*stream.PageSize)}
+	g := guest{&Receiver{Hasher: h, Out: stream.NewWriter(io.Discard, 4096)}, t,
+		memorytest.Shared(t, guestPages*stream.PageSize)}
 	g.RAM, err = memory.OpenRAM(os.Getpid())
 	must(t, err)
 	if mapped {
@@ -40,7 +41,7 @@ func newGuest(t *testing.T, mapped bool) guest {
 	return g
 }
 
-// close also the file: two could not be told apart.
+// close closes the Receiver and the memory file, because OpenRAM ignores memory files if it finds two.
 func (g guest) close() {
 	g.Close()
 	must(g.t, g.shared.Close())
@@ -53,7 +54,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestADestinationKeepsNoMoreThanItGranted(t *testing.T) {
+func TestSlotsAreValidated(t *testing.T) {
 	data := make([]byte, link.PageSize)
 	keep := func(slot uint32) link.Page { return link.Page{Kind: link.Keep, Slot: slot, Data: data} }
 	delta := func(slot uint32) link.Page { return link.Page{Kind: link.Delta, Slot: slot, Data: []byte{0, 1, 7}} }
@@ -69,14 +70,15 @@ func TestADestinationKeepsNoMoreThanItGranted(t *testing.T) {
 		pages []link.Page
 		want  string
 	}{
-		"all is well":           {2, []link.Page{keep(0), keep(1), delta(0), keep(0)}, ""},
-		"past the limit":        {2, []link.Page{keep(0), keep(1), keep(2)}, "slot 2, there are 2"},
-		"nothing was granted":   {0, []link.Page{keep(0)}, "slot 0, there are 0"},
-		"not in order":          {9, []link.Page{keep(1)}, "not used in order"},
-		"4 billion":             {9, []link.Page{keep(1<<32 - 1)}, "there are 9"},
-		"a delta to nothing":    {9, []link.Page{delta(0)}, "page 0 of block 0: it refers to slot 0, which is empty"},
-		"the same as a slot":    {9, []link.Page{keep(0), same(7, 0), keep(0)}, ""},
-		"the same as nothing":   {9, []link.Page{keep(0), same(7, 1)}, "page 7 of block 3: it refers to slot 1, which is empty"},
+		"all is well":         {2, []link.Page{keep(0), keep(1), delta(0), keep(0)}, ""},
+		"past the limit":      {2, []link.Page{keep(0), keep(1), keep(2)}, "slot 2, there are 2"},
+		"nothing was granted": {0, []link.Page{keep(0)}, "slot 0, there are 0"},
+		"not in order":        {9, []link.Page{keep(1)}, "not used in order"},
+		"4 billion":           {9, []link.Page{keep(1<<32 - 1)}, "there are 9"},
+		"a delta to nothing":  {9, []link.Page{delta(0)}, "page 0 of block 0: it refers to slot 0, which is empty"},
+		"the same as a slot":  {9, []link.Page{keep(0), same(7, 0), keep(0)}, ""},
+		"the same as nothing": {9, []link.Page{keep(0), same(7, 1)},
+			"page 7 of block 3: it refers to slot 1, which is empty"},
 		"a malformed delta":     {9, []link.Page{keep(0), {Kind: link.Delta, Data: []byte{0x80}}}, "malformed"},
 		"too many in one batch": {9, many, "too many"},
 	} {
@@ -88,18 +90,18 @@ func TestADestinationKeepsNoMoreThanItGranted(t *testing.T) {
 	}
 }
 
-// What a slot holds is not the page's any more when that is written again.
-func TestASlotKeepsWhatItHoldsWhateverBecomesOfThePage(t *testing.T) {
+// A slot must keep its content when the page that it points to is overwritten.
+func TestSlotSurvivesPageOverwrite(t *testing.T) {
 	one, other := bytes.Repeat([]byte{1}, link.PageSize), bytes.Repeat([]byte{2}, link.PageSize)
 	keep := func(page, slot, version uint32, data []byte) link.Page {
 		return link.Page{Kind: link.Keep, Index: page, Slot: slot, Version: version, Data: data}
 	}
 	for name, again := range map[string][]link.Page{
-		"by zeros":               {{Kind: link.Zero, Index: 5, Version: 2}},
-		"by a whole page":        {{Kind: link.Whole, Index: 5, Version: 2, Data: other}},
-		"for a second slot":      {keep(5, 1, 2, other)},
-		"as another slot's like": {keep(6, 1, 1, other), {Kind: link.Same, Index: 5, Slot: 1, Version: 2}},
-		"by what is too old":     {keep(5, 1, 1, other), {Kind: link.Whole, Index: 5, Version: 2, Data: other}},
+		"by zeros":                       {{Kind: link.Zero, Index: 5, Version: 2}},
+		"by a whole page":                {{Kind: link.Whole, Index: 5, Version: 2, Data: other}},
+		"for a second slot":              {keep(5, 1, 2, other)},
+		"by a reference to another slot": {keep(6, 1, 1, other), {Kind: link.Same, Index: 5, Slot: 1, Version: 2}},
+		"by what is too old":             {keep(5, 1, 1, other), {Kind: link.Whole, Index: 5, Version: 2, Data: other}},
 	} {
 		for i := range 4 {
 			together := i%2 == 0
@@ -113,15 +115,16 @@ func TestASlotKeepsWhatItHoldsWhateverBecomesOfThePage(t *testing.T) {
 				must(t, c.Write(pages))
 			}
 			if got := memorytest.Pages(t, g.shared)[7*link.PageSize]; got != string(one) {
-				t.Errorf("page 5 written again %s, in one batch: %v: the slot holds %x; want ones", name, together, got[:min(2, len(got))])
+				t.Errorf("page 5 written again %s, in one batch: %v: the slot holds %x; want ones", name, together,
+					got[:min(2, len(got))])
 			}
 			g.close()
 		}
 	}
 }
 
-// As long as nothing else is written there, the guest's memory is the copy.
-func TestASlotThatIsLentTakesNoMemory(t *testing.T) {
+// Until a page is overwritten, its slot points to the guest's memory and needs no buffer.
+func TestLentSlotNeedsNoBuffer(t *testing.T) {
 	g := newGuest(t, true)
 	defer g.close()
 	c := g.NewConnection(guestPages)
@@ -139,7 +142,7 @@ func TestASlotThatIsLentTakesNoMemory(t *testing.T) {
 	}
 }
 
-func TestARunOfZerosEndsWithTheGuestsRAM(t *testing.T) {
+func TestZeroRunStaysWithinRAM(t *testing.T) {
 	for more, want := range map[uint16]bool{guestPages - 2: true, guestPages - 1: false, 1<<16 - 1: false} {
 		g := newGuest(t, true)
 		err := g.NewConnection(8).Write([]link.Page{{Kind: link.Zeros, Index: 1, Version: 1, More: more}})

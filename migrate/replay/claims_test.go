@@ -7,8 +7,8 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// What the published algorithms save over precopy, each on a load that suits it.
-func TestEachPublishedPolicySavesOverPrecopyOnALoadThatSuitsIt(t *testing.T) {
+// Each published algorithm must send fewer bytes than precopy on a workload that suits it.
+func TestPublishedPoliciesBeatPrecopy(t *testing.T) {
 	for _, c := range []struct {
 		policy, trace string
 		mbits         int64
@@ -23,15 +23,16 @@ func TestEachPublishedPolicySavesOverPrecopyOnALoadThatSuitsIt(t *testing.T) {
 		s := settings(c.mbits*1e6, c.budget)
 		precopy, ours := figuresOf(t, c.trace, "precopy", s), figuresOf(t, c.trace, c.policy, s)
 		if precopy.Outcome != Moved || ours.Outcome != Moved {
-			t.Errorf("%s on %s: %s, precopy %s; what was not moved saves nothing", c.policy, c.trace, ours.Outcome, precopy.Outcome)
+			t.Errorf("%s on %s: %s, precopy %s; want both moved", c.policy, c.trace, ours.Outcome, precopy.Outcome)
 		}
 		if saved := 100 - 100*ours.LinkBytes/precopy.LinkBytes; saved < c.saves {
-			t.Errorf("%s saves %d %% of precopy's %d bytes on %s; want %d %%: %s", c.policy, saved, precopy.LinkBytes, c.trace, c.saves, c.why)
+			t.Errorf("%s saves %d %% of precopy's %d bytes on %s; want %d %%: %s", c.policy, saved, precopy.LinkBytes,
+				c.trace, c.saves, c.why)
 		}
 	}
 }
 
-func TestMemoryPatternRefusesWhatIsHopelessWithinTwiceTheFirstPass(t *testing.T) {
+func TestMemoryPatternRefusesInTime(t *testing.T) {
 	for _, trace := range []string{"hot16", "hot48"} {
 		f := figuresOf(t, trace, "memory-pattern", settings(200e6, 300*time.Millisecond))
 		if f.Outcome != Refused || f.Total > 2*f.FirstPass {
@@ -40,20 +41,22 @@ func TestMemoryPatternRefusesWhatIsHopelessWithinTwiceTheFirstPass(t *testing.T)
 	}
 }
 
-// The default is the best of all on each trace and link: it moves whatever any
-// other one moves, with fewer bytes than precopy, and refuses as early as it is
-// promised.
-func TestTheDefaultMovesWhatAnyOtherMoves(t *testing.T) {
+// On every trace and link, the default policy moves each guest that any other policy moves. It sends fewer bytes than
+// precopy, and refuses within twice the duration of the first pass.
+func TestDefaultPolicyMovesMostGuests(t *testing.T) {
 	for _, name := range traces {
-		for _, s := range []Settings{settings(200e6, 300*time.Millisecond), settings(200e6, time.Second), settings(1e9, 300*time.Millisecond)} {
+		for _, s := range []Settings{settings(200e6, 300*time.Millisecond), settings(200e6, time.Second),
+			settings(1e9, 300*time.Millisecond)} {
 			ours := figuresOf(t, name, "bumpless", s)
 			precopy := figuresOf(t, name, "precopy", s)
-			// What is rolled back has saved bytes by doing half of the work.
+			// A precopy that was rolled back did only part of the work, so its bytes are not comparable.
 			if precopy.Outcome != RolledBack && 5*ours.LinkBytes > 4*precopy.LinkBytes {
-				t.Errorf("%s at %d bits/s: %d bytes; want at most four fifths of precopy's %d", name, s.Link.BitsPerS, ours.LinkBytes, precopy.LinkBytes)
+				t.Errorf("%s at %d bits/s: %d bytes; want at most four fifths of precopy's %d", name, s.Link.BitsPerS,
+					ours.LinkBytes, precopy.LinkBytes)
 			}
 			if ours.Outcome == Refused && ours.Total > 2*ours.FirstPass {
-				t.Errorf("%s at %d bits/s: refused after %v; want within twice %v", name, s.Link.BitsPerS, ours.Total, ours.FirstPass)
+				t.Errorf("%s at %d bits/s: refused after %v; want within twice %v", name, s.Link.BitsPerS, ours.Total,
+					ours.FirstPass)
 			}
 			for _, other := range policy.Names() {
 				if f := figuresOf(t, name, other, s); f.Outcome == Moved && ours.Outcome != Moved {
@@ -64,27 +67,27 @@ func TestTheDefaultMovesWhatAnyOtherMoves(t *testing.T) {
 	}
 }
 
-// What bumpless adds to holding: a hot set of which the link, while it idles, is sent what
-// will stay as it is for longest is mostly there when the guest stops. The budgets are such
-// that neither has to stop at the first moment that it allows.
-func TestSendingAHotSetWhileTheLinkIdlesShortensThePause(t *testing.T) {
+// While the link is idle, bumpless sends the hot pages that will stay unchanged for longest, so most of a hot set has
+// arrived when the guest stops. The budgets are large enough that neither variant must stop at its first chance.
+func TestIdleSendingShortensDowntime(t *testing.T) {
 	for _, c := range []struct {
 		trace  string
 		budget time.Duration
-		pause  time.Duration // percent of that of a hot set that is held until it is quiet
+		pause  time.Duration // limit, in percent of the downtime when the hot set is only held
 		bytes  int64         // percent
 	}{{"ring16", time.Second, 60, 101}, {"bench-mix", time.Second, 50, 100}, {"bench-hot16", time.Second, 90, 90}} {
 		s := settings(200e6, c.budget)
 		sent, held := figuresOf(t, c.trace, "bumpless", s), figuresOf(t, c.trace, "bumpless/delayed", s)
 		if sent.Outcome != Moved || 100*sent.Pause > c.pause*held.Pause || 100*sent.LinkBytes > c.bytes*held.LinkBytes {
-			t.Errorf("%s: %s with %v and %d bytes, held %v and %d; want at most %d %% of the pause and %d %% of the bytes", c.trace,
+			t.Errorf("%s: %s with %v and %d bytes, held %v and %d; "+
+				"want at most %d %% of the pause and %d %% of the bytes", c.trace,
 				sent.Outcome, sent.Pause, sent.LinkBytes, held.Pause, held.LinkBytes, c.pause, c.bytes)
 		}
 	}
 }
 
-// What is written again before it has been sent once is not sent twice.
-func TestReadingAheadSavesWhatIsWrittenDuringTheFirstPass(t *testing.T) {
+// With read-ahead, a page that is rewritten before its first transfer is sent only once.
+func TestReadAheadSavesBytes(t *testing.T) {
 	for _, c := range []struct {
 		trace string
 		mbits int64
@@ -93,13 +96,14 @@ func TestReadingAheadSavesWhatIsWrittenDuringTheFirstPass(t *testing.T) {
 		s := settings(c.mbits*1e6, time.Second)
 		ahead, behind := figuresOf(t, c.trace, "bumpless", s), figuresOf(t, c.trace, "bumpless/"+inOrderName, s)
 		if saved := 100 - 100*ahead.LinkBytes/behind.LinkBytes; saved < c.saves || ahead.Total > behind.Total {
-			t.Errorf("%s at %d Mbit/s: %d %% of the bytes, %v for %v; want %d %%, and no more time", c.trace, c.mbits, saved, ahead.Total, behind.Total, c.saves)
+			t.Errorf("%s at %d Mbit/s: %d %% of the bytes, %v for %v; want %d %%, and no more time", c.trace, c.mbits,
+				saved, ahead.Total, behind.Total, c.saves)
 		}
 	}
 }
 
-// An estimate that is too small stops the guest for nothing.
-func TestNoPolicyStopsAGuestOnlyToRollBack(t *testing.T) {
+// An estimate that is too low would stop the guest and then roll back.
+func TestNoPolicyRollsBack(t *testing.T) {
 	for _, l := range Loads() {
 		trace := l.Trace(2, 20*time.Second)
 		for _, name := range policy.Names() {
@@ -107,7 +111,8 @@ func TestNoPolicyStopsAGuestOnlyToRollBack(t *testing.T) {
 				for _, budget := range []time.Duration{300 * time.Millisecond, time.Second} {
 					f := figures(t, trace, name, settings(mbits*1e6, budget))
 					if f.Outcome == RolledBack {
-						t.Errorf("%s at %d Mbit/s, budget %v, by %s: estimate %v, rolled back", l.Name, mbits, budget, name, f.Estimate)
+						t.Errorf("%s at %d Mbit/s, budget %v, by %s: estimate %v, rolled back", l.Name, mbits, budget,
+							name, f.Estimate)
 					}
 				}
 			}

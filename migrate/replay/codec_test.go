@@ -15,14 +15,16 @@ func small() Trace {
 	return Trace{Pages: 1000, Passes: []Pass{
 		{At: 0, Spans: []Span{{0, 3, Packed(100)}, {3, 1, Packed(PageSize)}, {900, 100, Packed(2000)}}},
 		{At: 200 * time.Millisecond},
-		{At: 400*time.Millisecond + time.Microsecond, Spans: []Span{{0, 1, Zero}, {1, 1, Unchanged}, {999, 1, Packed(PageSize)}}},
+		{At: 400*time.Millisecond + time.Microsecond,
+			Spans: []Span{{0, 1, Zero}, {1, 1, Unchanged}, {999, 1, Packed(PageSize)}}},
 	}}
 }
 
-// The file is what version 1 has always been.
-const smallFile = "BTRC\x01\xe8\x07\x03" + "\x00\x03\x00\x03\x02\x00\x01\x11\x80\x07\x64\x09" + "\xc0\x9a\x0c\x00" + "\xc1\x9a\x0c\x03\x00\x01\x00\x00\x01\x01\xe5\x07\x01\x11"
+// smallFile is small() in format version 1. It must never change.
+const smallFile = "BTRC\x01\xe8\x07\x03" + "\x00\x03\x00\x03\x02\x00\x01\x11\x80\x07\x64\x09" +
+	"\xc0\x9a\x0c\x00" + "\xc1\x9a\x0c\x03\x00\x01\x00\x00\x01\x01\xe5\x07\x01\x11"
 
-func TestATraceIsEncodedAsVersion1(t *testing.T) {
+func TestEncodeVersion1(t *testing.T) {
 	file, err := small().Encode()
 	if err != nil || string(file) != smallFile {
 		t.Fatalf("Encode() = %q, %v; want %q", file, err, smallFile)
@@ -33,7 +35,7 @@ func TestATraceIsEncodedAsVersion1(t *testing.T) {
 	}
 }
 
-func TestTheRecordedTraceComesBackByteForByte(t *testing.T) {
+func TestRecordedTraceRoundTrips(t *testing.T) {
 	file, err := os.ReadFile("testdata/prot.trace")
 	if err != nil {
 		t.Fatal(err)
@@ -43,11 +45,11 @@ func TestTheRecordedTraceComesBackByteForByte(t *testing.T) {
 		t.Errorf("%d bytes, %v; want the %d bytes of the file", len(again), err, len(file))
 	}
 	if len(file) > 200_000 {
-		t.Errorf("the recorded trace has %d bytes; at most 200000 belong here", len(file))
+		t.Errorf("the recorded trace has %d bytes; want at most 200000 in the repository", len(file))
 	}
 }
 
-func TestBadFilesAreRefusedWithTheOffset(t *testing.T) {
+func TestDecodeErrorsNameOffset(t *testing.T) {
 	huge := binary.AppendUvarint(nil, 1<<40)
 	for _, c := range []struct{ name, file, want string }{
 		{"empty", "", "offset 0: not a trace"},
@@ -81,7 +83,7 @@ func TestBadFilesAreRefusedWithTheOffset(t *testing.T) {
 	}
 }
 
-func TestATraceThatIsWrongIsNotWritten(t *testing.T) {
+func TestInvalidTraceIsRejected(t *testing.T) {
 	for name, change := range map[string]func(*Trace){
 		"no pages":         func(t *Trace) { t.Pages = 0 },
 		"no passes":        func(t *Trace) { t.Passes = nil },
@@ -106,7 +108,7 @@ func TestATraceThatIsWrongIsNotWritten(t *testing.T) {
 	}
 }
 
-func TestClassesOfContents(t *testing.T) {
+func TestClassSizes(t *testing.T) {
 	for _, c := range []struct {
 		packed int
 		bytes  int64
@@ -116,11 +118,12 @@ func TestClassesOfContents(t *testing.T) {
 		}
 	}
 	if Zero.Bytes() != 0 || Unchanged.Bytes() != 0 || Packed(PageSize) != maxClass {
-		t.Errorf("Zero %d, Unchanged %d, the last class %d; want 0, 0, %d", Zero.Bytes(), Unchanged.Bytes(), Packed(PageSize), maxClass)
+		t.Errorf("Zero %d, Unchanged %d, the last class %d; want 0, 0, %d", Zero.Bytes(), Unchanged.Bytes(),
+			Packed(PageSize), maxClass)
 	}
 }
 
-func TestPagesInARowAreOneSpan(t *testing.T) {
+func TestConsecutivePagesFormOneSpan(t *testing.T) {
 	var p Pass
 	for _, page := range []uint32{1, 2, 3, 5, 6} {
 		p.Add(page, Zero)
@@ -131,7 +134,7 @@ func TestPagesInARowAreOneSpan(t *testing.T) {
 	}
 }
 
-// What is decoded is written back as the same bytes, and can be replayed.
+// Every trace that decodes must encode to the same bytes and be replayable.
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(smallFile))
 	f.Add([]byte("BTRC\x01\x05\x01\x00\x01\x00\x05\x02"))

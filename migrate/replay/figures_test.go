@@ -14,19 +14,20 @@ import (
 	"bumpless/migrate/policy"
 )
 
-var update = flag.Bool("update", false, "write testdata/figures.txt anew")
+var update = flag.Bool("update", false, "regenerate testdata/figures.txt")
 
 const figuresFile = "testdata/figures.txt"
 
-// recordings of real guests on QEMU 10 under emulation: the protection guest as
-// appliance/testbed's TestE2EARecordedTrace… recorded it, and the bench's loads
-// (migrate-bench -record DIR), 4 s of each.
+// recordings maps names to traces of real guests on emulated QEMU 10, 4 s each. The protection guest was recorded by an
+// end-to-end test in appliance/testbed, and the benchmark's workloads by bench-migrate -record DIR.
 var recordings = map[string]string{
-	"prot": "prot.trace", "bench-idle": "bench-idle.trace.gz", "bench-hot16": "bench-hot16.trace.gz", "bench-hot48": "bench-hot48.trace.gz",
-	"bench-mix": "bench-mix.trace.gz", "bench-redis": "bench-redis.trace.gz", "bench-postgresql": "bench-postgresql.trace.gz", "bench-compile": "bench-compile.trace.gz",
+	"prot": "prot.trace", "bench-idle": "bench-idle.trace.gz", "bench-hot16": "bench-hot16.trace.gz",
+	"bench-hot48": "bench-hot48.trace.gz",
+	"bench-mix":   "bench-mix.trace.gz", "bench-redis": "bench-redis.trace.gz",
+	"bench-postgresql": "bench-postgresql.trace.gz", "bench-compile": "bench-compile.trace.gz",
 }
 
-// traces in the order of the table: those that are made, and the recordings.
+// traces lists the rows of the table: first the synthetic traces, then the recordings.
 var traces = []string{"idle", "hot8", "hot16", "ring16", "hot48", "mix", "ring", "prot",
 	"bench-idle", "bench-hot16", "bench-hot48", "bench-mix", "bench-redis", "bench-postgresql", "bench-compile"}
 
@@ -52,7 +53,7 @@ func recording(t testing.TB, path string) Trace {
 	return trace
 }
 
-// traceOf one of the loads, 20 s long, or a recording.
+// traceOf returns the named recording, or a 20 s trace of the named load.
 func traceOf(t testing.TB, name string) Trace {
 	t.Helper()
 	if trace, ok := made[name]; ok {
@@ -80,7 +81,7 @@ func settings(bitsPerS int64, budget time.Duration) Settings {
 	return s
 }
 
-// holding is bumpless with the rule of another policy for what it holds.
+// holding is the bumpless policy with another policy's Hold and Release.
 type holding struct {
 	policy.Policy
 	rule policy.Policy
@@ -89,7 +90,7 @@ type holding struct {
 func (h holding) Hold(p policy.Page, m policy.LinkState) bool    { return h.rule.Hold(p, m) }
 func (h holding) Release(p policy.Page, m policy.LinkState) bool { return h.rule.Release(p, m) }
 
-// inOrder is a policy where contents cannot be read when they are sent.
+// inOrder wraps a policy and disables ReadAhead, as for a guest whose memory cannot be read directly.
 type inOrder struct{ policy.Policy }
 
 const inOrderName = "in-order"
@@ -100,7 +101,7 @@ func (o inOrder) Traits() policy.Traits {
 	return t
 }
 
-// named is a policy, "bumpless/RULE" or "bumpless/in-order".
+// named returns the policy with the given name, which may also be "bumpless/RULE" or "bumpless/in-order".
 func named(t testing.TB, name string) policy.Policy {
 	t.Helper()
 	name, rule, mixed := strings.Cut(name, "/")
@@ -130,7 +131,7 @@ func figures(t testing.TB, trace Trace, name string, s Settings) Figures {
 	return f
 }
 
-// known figures of named traces: the tests ask for many of them again.
+// known caches the figures of named traces, because the tests need many of them repeatedly.
 var known = map[string]Figures{}
 
 func figuresOf(t testing.TB, trace, name string, s Settings) Figures {
@@ -152,9 +153,11 @@ func figuresTable(t *testing.T) string {
 	row("trace", "Mbit/s", "budget", "policy", "outcome", "bytes", "passes", "total_ms", "stop_ms", "estimate")
 	for _, name := range traces {
 		for _, c := range []struct{ mbits, budgetMs int64 }{{200, 300}, {200, 1000}, {1000, 300}} {
-			for _, p := range []string{"precopy", "layered", "delayed", "ar", "memory-pattern", "bumpless", "bumpless/delayed", "bumpless/ar", "bumpless/layered", "bumpless/" + inOrderName} {
+			for _, p := range []string{"precopy", "layered", "delayed", "ar", "memory-pattern", "bumpless",
+				"bumpless/delayed", "bumpless/ar", "bumpless/layered", "bumpless/" + inOrderName} {
 				f := figuresOf(t, name, p, settings(c.mbits*1e6, time.Duration(c.budgetMs)*time.Millisecond))
-				row(name, fmt.Sprint(c.mbits), fmt.Sprint(c.budgetMs), p, f.Outcome, fmt.Sprint(f.LinkBytes), fmt.Sprint(f.Passes), millis(f.Total), millis(f.Pause), millis(f.Estimate))
+				row(name, fmt.Sprint(c.mbits), fmt.Sprint(c.budgetMs), p, f.Outcome, fmt.Sprint(f.LinkBytes),
+					fmt.Sprint(f.Passes), millis(f.Total), millis(f.Pause), millis(f.Estimate))
 			}
 		}
 	}
@@ -163,8 +166,8 @@ func figuresTable(t *testing.T) string {
 
 func millis(d time.Duration) string { return fmt.Sprintf("%.1f", float64(d.Microseconds())/1000) }
 
-// A change of a policy shows here, in figures.
-func TestTheFiguresAreThoseOfTheTable(t *testing.T) {
+// Any change in a policy's behaviour shows up as a difference in testdata/figures.txt.
+func TestFiguresMatchGoldenFile(t *testing.T) {
 	got := figuresTable(t)
 	if *update {
 		if err := os.WriteFile(figuresFile, []byte(got), 0o644); err != nil {
@@ -186,6 +189,6 @@ func TestTheFiguresAreThoseOfTheTable(t *testing.T) {
 		}
 	}
 	if len(got) < len(file) {
-		t.Errorf("the table has %d bytes, there are %d now", len(file), len(got))
+		t.Errorf("figures.txt has %d bytes, but the computed table has only %d", len(file), len(got))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"bumpless/migrate/policy"
 )
 
-func TestALoadIsTheSameForTheSameSeed(t *testing.T) {
+func TestLoadIsDeterministic(t *testing.T) {
 	for _, l := range Loads() {
 		a, b, other := l.Trace(7, time.Second), l.Trace(7, time.Second), l.Trace(8, time.Second)
 		if err := a.Check(); err != nil {
@@ -24,8 +24,9 @@ func TestALoadIsTheSameForTheSameSeed(t *testing.T) {
 	}
 }
 
-func TestALoadWritesAsFastAsItSays(t *testing.T) {
-	l := Load{Name: "ring", MiB: 64, UsedMiB: 1, Regions: []Region{{MiB: 32, PagesPerS: 1000, Class: Packed(PageSize), Ring: true}}}
+func TestLoadWritesAtItsRate(t *testing.T) {
+	l := Load{Name: "ring", MiB: 64, UsedMiB: 1,
+		Regions: []Region{{MiB: 32, PagesPerS: 1000, Class: Packed(PageSize), Ring: true}}}
 	writes := 0
 	for _, p := range l.Trace(1, 2*time.Second).Passes[1:] {
 		for _, s := range p.Spans {
@@ -40,7 +41,7 @@ func TestALoadWritesAsFastAsItSays(t *testing.T) {
 	}
 }
 
-func TestTheFiguresAreTheSameOnEveryRun(t *testing.T) {
+func TestReplayIsDeterministic(t *testing.T) {
 	trace := traceOf(t, "mix")
 	for _, name := range policy.Names() {
 		s := settings(200e6, 300*time.Millisecond)
@@ -50,31 +51,32 @@ func TestTheFiguresAreTheSameOnEveryRun(t *testing.T) {
 	}
 }
 
-// quiet is a guest of 64 MiB, half of it incompressible, that writes nothing.
+// quiet returns the trace of a guest of 64 MiB that writes nothing. Half of its memory is incompressible.
 func quiet() Trace {
 	return Trace{Pages: 16384, Passes: []Pass{{Spans: []Span{{0, 8192, Packed(PageSize)}}}}}
 }
 
-// The figures of a quiet guest can be had with a pencil.
-func TestAQuietGuestsFiguresCanBeCalculated(t *testing.T) {
+// The figures for a guest that writes nothing can be calculated by hand.
+func TestIdleGuestFigures(t *testing.T) {
 	s := Defaults()
 	s.Link = Link{BitsPerS: 100_000_000, RTT: 10 * time.Millisecond, ReservePercent: 20} // 10 MB/s for the move
 	s.Ask = 0
 	f := figures(t, quiet(), "precopy", s)
 	content := int64(8192 * PageSize)
-	if f.Outcome != Moved || f.LinkBytes < content+s.Costs.TailBytes || f.LinkBytes > (content+s.Costs.TailBytes)*103/100 {
-		t.Errorf("%+v; want moved, with %d bytes of content and 1 or 2 %% of heads", f, content+s.Costs.TailBytes)
+	if f.Outcome != Moved || f.LinkBytes < content+s.Costs.TailBytes ||
+		f.LinkBytes > (content+s.Costs.TailBytes)*103/100 {
+		t.Errorf("%+v; want moved, with %d bytes of content plus 1 or 2 %% for headers", f, content+s.Costs.TailBytes)
 	}
 	if got, want := f.Total.Seconds(), float64(f.LinkBytes)/10e6; got < want || got > want+0.5 {
 		t.Errorf("%.2f s; want %.2f s for the bytes and little more", got, want)
 	}
-	// stop 3, tail 171064 bytes 17.1, load 8, one and a half round trips 15
+	// In ms: 3 for the stop, 17.1 for 171064 bytes of device state, 8 for loading, and 15 for 1.5 round trips.
 	if want := 43100 * time.Microsecond; (f.Pause - want).Abs() > 100*time.Microsecond {
 		t.Errorf("pause %v; want %v", f.Pause, want)
 	}
 }
 
-func TestALargerReserveTakesLonger(t *testing.T) {
+func TestLargerReserveTakesLonger(t *testing.T) {
 	s := Defaults()
 	s.Link.ReservePercent, s.Ask, s.Costs = 0, 0, Costs{}
 	whole := figures(t, quiet(), "precopy", s).Total
@@ -84,9 +86,8 @@ func TestALargerReserveTakesLonger(t *testing.T) {
 	}
 }
 
-// A guest that begins to write much between the decision and the stop: at the end
-// of its bulk it has written nothing.
-func TestAStopThatTakesTooLongIsRolledBackWithinTheBudget(t *testing.T) {
+// The guest writes nothing during the first pass, and starts writing heavily between the decision and the stop.
+func TestSlowStopRollsBackInBudget(t *testing.T) {
 	s := Defaults()
 	s.Link = Link{BitsPerS: 800_000_000}
 	s.Ask = policy.AskPatience
@@ -100,7 +101,7 @@ func TestAStopThatTakesTooLongIsRolledBackWithinTheBudget(t *testing.T) {
 	}
 }
 
-func TestAMoveEndsInTime(t *testing.T) {
+func TestHopelessMoveEnds(t *testing.T) {
 	s := Defaults()
 	s.Timeout = time.Second
 	f := figures(t, traceOf(t, "hot48"), "precopy", settings(200e6, 300*time.Millisecond))
@@ -134,8 +135,8 @@ func TestSettingsAreChecked(t *testing.T) {
 	}
 }
 
-// A page that was sent, became zero and then something else is not what was sent.
-func TestAContentThatComesAfterZeroIsNew(t *testing.T) {
+// A page that was sent, then zeroed and then written again must not compare equal to the content that was sent.
+func TestContentAfterZeroIsNew(t *testing.T) {
 	m := newMemory(Trace{Pages: 1, Passes: []Pass{{Spans: []Span{{0, 1, Packed(1)}}}}})
 	sent := m.content[0]
 	for _, c := range []struct {
@@ -149,8 +150,9 @@ func TestAContentThatComesAfterZeroIsNew(t *testing.T) {
 	}
 }
 
-func TestATraceBeginsAgainBehindItsEnd(t *testing.T) {
-	m := newMemory(Trace{Pages: 64, Passes: []Pass{{}, {At: time.Second, Spans: []Span{{1, 1, Packed(1)}}}, {At: 2 * time.Second, Spans: []Span{{2, 1, Packed(1)}}}}})
+func TestTraceRepeats(t *testing.T) {
+	m := newMemory(Trace{Pages: 64, Passes: []Pass{{}, {At: time.Second, Spans: []Span{{1, 1, Packed(1)}}},
+		{At: 2 * time.Second, Spans: []Span{{2, 1, Packed(1)}}}}})
 	m.take(nil)
 	for second, want := range []uint32{0, 1, 2, 1, 2, 1} {
 		m.runTo(time.Duration(second) * time.Second)
@@ -160,11 +162,13 @@ func TestATraceBeginsAgainBehindItsEnd(t *testing.T) {
 	}
 }
 
-func TestNoMorePagesAreHeldThanAllowed(t *testing.T) {
+func TestHeldPagesAreLimited(t *testing.T) {
 	s := settings(200e6, 300*time.Millisecond)
 	free := figures(t, traceOf(t, "hot16"), "layered", s)
 	s.HeldPages = 0
-	if got, precopy := figures(t, traceOf(t, "hot16"), "layered", s), figures(t, traceOf(t, "hot16"), "precopy", s); got.LinkBytes != precopy.LinkBytes || got.LinkBytes <= free.LinkBytes {
-		t.Errorf("%d bytes without a page held, %d with, %d by precopy; want as many as by precopy, and more than with", got.LinkBytes, free.LinkBytes, precopy.LinkBytes)
+	if got, precopy := figures(t, traceOf(t, "hot16"), "layered", s), figures(t, traceOf(t, "hot16"), "precopy",
+		s); got.LinkBytes != precopy.LinkBytes || got.LinkBytes <= free.LinkBytes {
+		t.Errorf("%d bytes without a page held, %d with, %d by precopy; want as many as by precopy, and more than with",
+			got.LinkBytes, free.LinkBytes, precopy.LinkBytes)
 	}
 }

@@ -15,20 +15,20 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// moving is a guest's memory between a table and a destination, over
-// connections that a test delays against each other.
+// moving simulates the transfer of a guest's memory from a table to a receiver. The test decides when each connection
+// delivers its frames.
 type moving struct {
 	t      *testing.T
 	random *rand.Rand
 	table  *Table
 	slots  []*contentCache
 	keep   []*receive.Connection
-	wires  [][]link.Frame // under way on each connection
+	wires  [][]link.Frame // frames in flight on each connection
 	dst    receive.Receiver
-	out    bytes.Buffer // what the destination's QEMU is handed
-	shared *os.File     // its memory, of every other seed, of every fourth one mapped; nil: all pages go through out
+	out    bytes.Buffer // stream to the destination's QEMU
+	shared *os.File     // memory file for odd seeds, mapped for every fourth seed; if nil, all pages go to out
 	kinds  map[link.Kind]int
-	bare   bool // some contents are sent for the first time without being kept
+	bare   bool // for some first transfers, only the hash is cached
 }
 
 const movingPages = 160
@@ -38,7 +38,8 @@ var movingBlocks = []stream.Block{{Name: "pc.ram", Size: movingPages * stream.Pa
 func newMoving(t *testing.T, seed uint64, connections, slotsEach int, last link.Kind) *moving {
 	h, err := digest.NewHasher(make([]byte, 16))
 	must(t, err)
-	m := &moving{t: t, random: rand.New(rand.NewPCG(seed, 1)), wires: make([][]link.Frame, connections), kinds: map[link.Kind]int{}}
+	m := &moving{t: t, random: rand.New(rand.NewPCG(seed, 1)), wires: make([][]link.Frame, connections),
+		kinds: map[link.Kind]int{}}
 	m.table = NewTable(rule{}, h, movingBlocks, 1000, nil)
 	m.table.carry(connections, slotsEach > 0, last)
 	for range connections {
@@ -78,7 +79,7 @@ func (m *moving) send(connection int) {
 	m.put(connection, &b)
 }
 
-// pack is the rest of send, for a batch that was taken.
+// pack shortens a batch that has already been taken and puts it on the connection.
 func (m *moving) pack(connection int, b *batch) {
 	m.shorten(connection, b)
 	m.put(connection, b)
@@ -95,11 +96,12 @@ func (m *moving) put(connection int, b *batch) {
 	for _, p := range b.pages {
 		m.kinds[p.Kind]++
 	}
-	m.wires[connection] = append(m.wires[connection], link.Frame{Count: uint16(len(b.pages)), Body: link.AppendPages(nil, b.pages)})
+	m.wires[connection] = append(m.wires[connection],
+		link.Frame{Count: uint16(len(b.pages)), Body: link.AppendPages(nil, b.pages)})
 	m.table.put(b)
 }
 
-// deliver the oldest batch of a connection.
+// deliver passes the oldest batch in flight on a connection to the receiver.
 func (m *moving) deliver(connection int) {
 	if len(m.wires[connection]) == 0 {
 		return
@@ -111,7 +113,7 @@ func (m *moving) deliver(connection int) {
 	must(m.t, m.keep[connection].Write(pages))
 }
 
-// finish sends and delivers the rest, and compares.
+// finish sends and delivers the remaining pages, and compares the digests and the memories.
 func (m *moving) finish(seed uint64, guest map[uint64][]byte) {
 	for c := 0; m.table.pages.Queued() > 0; c = (c + 1) % len(m.wires) {
 		m.send(c)
@@ -127,16 +129,17 @@ func (m *moving) finish(seed uint64, guest map[uint64][]byte) {
 	memory := m.memory()
 	for offset, want := range guest {
 		if memory[offset] != string(want) {
-			m.t.Fatalf("seed %d: page 0x%x differs: %d bytes of %x, want %d of %x", seed, offset, len(memory[offset]), []byte(memory[offset])[:min(2, len(memory[offset]))], len(want), want[:min(2, len(want))])
+			m.t.Fatalf("seed %d: page 0x%x differs: %d bytes of %x, want %d of %x", seed, offset, len(memory[offset]),
+				[]byte(memory[offset])[:min(2, len(memory[offset]))], len(want), want[:min(2, len(want))])
 		}
 	}
 	if m.shared != nil {
 		m.dst.Close()
-		must(m.t, m.shared.Close()) // two files could not be told apart
+		must(m.t, m.shared.Close()) // OpenRAM ignores memory files if it finds two
 	}
 }
 
-// memory as the destination's QEMU has it.
+// memory returns the guest's pages as the destination's QEMU sees them.
 func (m *moving) memory() map[uint64]string {
 	must(m.t, m.dst.Out.End())
 	must(m.t, m.dst.Out.Flush())
@@ -150,9 +153,9 @@ func (m *moving) memory() map[uint64]string {
 	return memorytest.Pages(m.t, m.shared)
 }
 
-// Whatever the connections do to the order, and however little is kept, what
-// the destination is handed is the guest's memory, and the digests agree.
-func TestDeltasLeadToTheGuestsMemoryInAnyOrder(t *testing.T) {
+// The destination gets the guest's exact memory and the digests agree, however the connections reorder batches and
+// however small the cache is.
+func TestDeltasSurviveReordering(t *testing.T) {
 	deltas := 0
 	for seed := range uint64(60) {
 		connections, slotsEach := 1+int(seed%3), []int{0, 1, 5, movingPages}[seed/3%4]
@@ -180,7 +183,7 @@ func TestDeltasLeadToTheGuestsMemoryInAnyOrder(t *testing.T) {
 		}
 	}
 	if deltas < 1000 {
-		t.Errorf("%d deltas in all; want at least 1000, or nothing was shown", deltas)
+		t.Errorf("%d deltas in all; want at least 1000 for the test to be meaningful", deltas)
 	}
 }
 
@@ -205,12 +208,13 @@ func (m *moving) write(guest map[uint64][]byte, offset uint64) []byte {
 	return page
 }
 
-func TestPagesThatAreSentAgainAreKeptLongest(t *testing.T) {
+func TestResentPagesStayCached(t *testing.T) {
 	s := newContentCache(3, true)
 	send := func(index int, fill byte) link.Kind {
 		c := new(memory.Page)
 		c[0] = fill
-		b := batch{pages: []link.Page{{Kind: link.Keep, Index: uint32(index), Data: c[:]}}, contents: []leaving{{Page: c, hash: digest.ContentHash{uint64(index), uint64(fill)}}}}
+		b := batch{pages: []link.Page{{Kind: link.Keep, Index: uint32(index), Data: c[:]}},
+			contents: []leaving{{Page: c, hash: digest.ContentHash{uint64(index), uint64(fill)}}}}
 		s.rememberAndShorten(&b)
 		return b.pages[0].Kind
 	}
@@ -227,14 +231,16 @@ func TestPagesThatAreSentAgainAreKeptLongest(t *testing.T) {
 	}
 }
 
-func TestContentsAreTheSameOnlyIfTheirWholeHashesAre(t *testing.T) {
+func TestReferenceNeedsFullHashMatch(t *testing.T) {
 	s := newContentCache(3, true)
 	for i, c := range []struct {
 		hash digest.ContentHash
 		want link.Kind
-	}{{digest.ContentHash{1, 1}, link.Keep}, {digest.ContentHash{1, 2}, link.Keep}, {digest.ContentHash{1, 2}, link.Same}, {digest.ContentHash{1, 1}, link.Keep}} {
+	}{{digest.ContentHash{1, 1}, link.Keep}, {digest.ContentHash{1, 2}, link.Keep},
+		{digest.ContentHash{1, 2}, link.Same}, {digest.ContentHash{1, 1}, link.Keep}} {
 		data := new(memory.Page)
-		b := batch{pages: []link.Page{{Kind: link.Keep, Index: uint32(i), Data: data[:]}}, contents: []leaving{{Page: data, hash: c.hash}}}
+		b := batch{pages: []link.Page{{Kind: link.Keep, Index: uint32(i), Data: data[:]}},
+			contents: []leaving{{Page: data, hash: c.hash}}}
 		s.rememberAndShorten(&b)
 		if got := b.pages[0].Kind; got != c.want {
 			t.Errorf("content %d with hash %v goes as kind %d; want %d", i, c.hash, got, c.want)
@@ -242,9 +248,9 @@ func TestContentsAreTheSameOnlyIfTheirWholeHashesAre(t *testing.T) {
 	}
 }
 
-// A page that is sent once over a fast link costs no memory of the source, and those
-// with the same content share it all the same.
-func TestABarePageGoesWholeASecondTimeAndAsDeltasFromThenOn(t *testing.T) {
+// A page that is sent once over a fast link needs no buffer at the source. Pages with equal content can still be sent
+// as references to it.
+func TestHashOnlyPageIsResentInFull(t *testing.T) {
 	s := newContentCache(3, true)
 	for i, c := range []struct {
 		index uint32
@@ -254,10 +260,12 @@ func TestABarePageGoesWholeASecondTimeAndAsDeltasFromThenOn(t *testing.T) {
 	}{{1, 1, link.Keep, 1}, {2, 1, link.Same, 1}, {1, 2, link.Keep, 0}, {1, 3, link.Delta, 1}, {3, 3, link.Same, 1}} {
 		data := new(memory.Page)
 		data[0] = c.fill
-		b := batch{pages: []link.Page{{Kind: link.Keep, Index: c.index, Data: data[:]}}, at: []int{0}, contents: []leaving{{data, digest.ContentHash{uint64(c.fill)}, true}}}
+		b := batch{pages: []link.Page{{Kind: link.Keep, Index: c.index, Data: data[:]}}, at: []int{0},
+			contents: []leaving{{data, digest.ContentHash{uint64(c.fill)}, true}}}
 		s.rememberAndShorten(&b)
 		if got := b.pages[0].Kind; got != c.want || len(b.spare) != c.spare {
-			t.Errorf("sending %d: page %d goes as kind %d and %d contents are spare; want %d and %d", i, c.index, got, len(b.spare), c.want, c.spare)
+			t.Errorf("sending %d: page %d goes as kind %d and %d contents are spare; want %d and %d", i, c.index, got,
+				len(b.spare), c.want, c.spare)
 		}
 	}
 }

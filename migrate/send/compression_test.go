@@ -7,12 +7,13 @@ import (
 	"bumpless/migrate/link"
 )
 
-// compressor speeds in MB/s and ratios of this test, from the table in link.
+// levels holds each compression level's speed in MB/s and ratio, from the table in package link.
 var levels = map[link.Effort]struct{ mbPerS, ratio float64 }{
-	link.Thorough: {160, .577}, link.Usual: {360, .595}, link.Quick: {490, .626}, link.Hasty: {700, .714}, link.None: {1e9, 1},
+	link.Thorough: {160, .577}, link.Usual: {360, .595}, link.Quick: {490, .626}, link.Hasty: {700, .714},
+	link.None: {1e9, 1},
 }
 
-func TestTheEffortFollowsTheLink(t *testing.T) {
+func TestEffortFollowsLinkSpeed(t *testing.T) {
 	for _, c := range []struct {
 		mbitPerS float64
 		cpu      float64 // speed of the core, 1: as measured
@@ -30,23 +31,25 @@ func TestTheEffortFollowsTheLink(t *testing.T) {
 				const content = 64 << 10
 				compressing := content / (r.mbPerS * c.cpu) / 1e6
 				writing := content * r.ratio / (c.mbitPerS / 8) / 1e6
-				// Compressing one batch and writing another go on at once.
+				// One batch is compressed while another is written.
 				busy := max(compressing, writing) * float64(senders)
 				seconds := func(s float64) time.Duration { return time.Duration(s * 1e9) }
-				if l.sent(senders, content, int(content*r.ratio), seconds(compressing), seconds(busy), writing > compressing); batch > 8000 && l.now() != was {
+				if l.sent(senders, content, int(content*r.ratio), seconds(compressing), seconds(busy),
+					writing > compressing); batch > 8000 && l.now() != was {
 					changes++
 				}
 			}
 			if got := l.now(); got != c.want || changes > 2 {
-				t.Errorf("%.0f Mbit/s, core %.2f, %d senders: effort %d, %d late changes; want %d, at most one vain trial", c.mbitPerS, c.cpu, senders, got, changes, c.want)
+				t.Errorf("%.0f Mbit/s, core %.2f, %d senders: effort %d, %d late changes; "+
+					"want %d, at most one failed trial", c.mbitPerS, c.cpu, senders, got, changes, c.want)
 			}
 		}
 	}
 }
 
-// Memory that does not compress is soon through a compressor, however slow the level
-// would be for what does: that says nothing of the link.
-func TestTheSlowestLevelIsForSlowLinksOnly(t *testing.T) {
+// Incompressible memory passes through every compression level quickly, so a short compression time does not prove that
+// the link is slow.
+func TestThoroughOnlyOnSlowLinks(t *testing.T) {
 	for _, c := range []struct {
 		mbitPerS float64
 		want     link.Effort
@@ -58,12 +61,12 @@ func TestTheSlowestLevelIsForSlowLinksOnly(t *testing.T) {
 			l.sent(1, content, content, writing/10, writing, true)
 		}
 		if got := l.now(); got != c.want {
-			t.Errorf("%.0f Mbit/s of what does not compress: effort %d; want %d", c.mbitPerS, got, c.want)
+			t.Errorf("incompressible data at %.0f Mbit/s: effort %d; want %d", c.mbitPerS, got, c.want)
 		}
 	}
 }
 
-func TestASmallGuestOverAFastLinkIsCompressedAllTheSame(t *testing.T) {
+func TestSmallGuestStaysCompressed(t *testing.T) {
 	l := newLevelController()
 	for range 30 << 4 { // 30 MiB, all the time in the compressor
 		l.sent(1, 64<<10, 40<<10, time.Millisecond, time.Millisecond, false)
@@ -73,7 +76,7 @@ func TestASmallGuestOverAFastLinkIsCompressedAllTheSame(t *testing.T) {
 	}
 }
 
-func TestALittleSaysNothingAboutTheLink(t *testing.T) {
+func TestPartialWindowIsIgnored(t *testing.T) {
 	l := newLevelController()
 	for range 15 {
 		l.sent(1, 64<<10, 40<<10, time.Microsecond, time.Millisecond, true)
@@ -83,8 +86,8 @@ func TestALittleSaysNothingAboutTheLink(t *testing.T) {
 	}
 }
 
-// Where guests take the CPU time, all takes long, and the link waits for the gateway.
-func TestAGatewayThatIsShortOfCPUDoesNotCompressHarder(t *testing.T) {
+// If guests use all CPU time, every step is slow although the link waits for the gateway.
+func TestCPUBoundKeepsUsualEffort(t *testing.T) {
 	l := newLevelController()
 	sent := func(batches int, behind bool) link.Effort {
 		for range batches {
@@ -102,8 +105,8 @@ func TestAGatewayThatIsShortOfCPUDoesNotCompressHarder(t *testing.T) {
 	}
 }
 
-// A faster level is for a compressor that is slow all the time.
-func TestWindowsInBetweenThatAreNotSlowCountForNothing(t *testing.T) {
+// A faster level is tried only if the compressor is the bottleneck in consecutive windows.
+func TestIntermittentSlownessIsIgnored(t *testing.T) {
 	l := newLevelController()
 	for batch := range 200 << 4 {
 		busy := time.Millisecond

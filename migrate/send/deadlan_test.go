@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestALANIsDeadWhereAnotherOneAnswers(t *testing.T) {
+func TestDeadLAN(t *testing.T) {
 	a, b := netip.MustParseAddrPort("10.0.1.2:7000"), netip.MustParseAddrPort("10.0.2.2:7000")
 	for _, c := range []struct {
 		what  string
@@ -18,7 +18,7 @@ func TestALANIsDeadWhereAnotherOneAnswers(t *testing.T) {
 		{"one is dead", []path{{a, 0}, {b, deadTimeouts}}, b},
 		{"the first one is dead", []path{{a, deadTimeouts}, {b, 0}}, a},
 		{"a connection of one is closed", []path{{a, math.MaxInt}, {b, 0}}, a},
-		{"neither answers: it is the host", []path{{a, deadTimeouts}, {b, 1}}, netip.AddrPort{}},
+		{"neither answers, so the host is at fault", []path{{a, deadTimeouts}, {b, 1}}, netip.AddrPort{}},
 		{"two connections over one LAN", []path{{a, deadTimeouts}, {a, 0}}, netip.AddrPort{}},
 		{"no other LAN", []path{{a, deadTimeouts}}, netip.AddrPort{}},
 		{"no connection", nil, netip.AddrPort{}},

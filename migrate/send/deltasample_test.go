@@ -13,13 +13,14 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Pages of random bytes were sent once, and have changed by one word each: what they
-// will take is measured, not what they took.
-func TestWhatHeldPagesWillTakeIsMeasured(t *testing.T) {
+// Incompressible pages were sent once and then changed by one word each. The estimate must use their measured delta
+// size, not the size of their first transfer.
+func TestHeldPageDeltasAreMeasured(t *testing.T) {
 	m := newMoving(t, 2, 1, movingPages, link.Zeros)
 	file := memorytest.Shared(t, movingPages*stream.PageSize)
 	hold := false
-	r := rule{Has: policy.Traits{DropUnchanged: true, ReadAhead: true}, Holds: func(p policy.Page, pass uint32) bool { return hold && policytest.Always(p, pass) }}
+	r := rule{Has: policy.Traits{DropUnchanged: true, ReadAhead: true},
+		Holds: func(p policy.Page, pass uint32) bool { return hold && policytest.Always(p, pass) }}
 	m.table = NewTable(r, m.table.hasher, movingBlocks, 1000, memory.NewFile(file, 0))
 	m.table.carry(1, true, link.Zeros)
 	m.table.ahead = true
@@ -54,7 +55,7 @@ func TestWhatHeldPagesWillTakeIsMeasured(t *testing.T) {
 	must(t, m.table.probe(0, m.slots[0]))
 	m.table.EndPass(policy.LinkState{})
 	if got := m.table.pages.Ratio(0); got > 0.01 {
-		t.Errorf("ratio %v; want that of deltas of one word", got)
+		t.Errorf("ratio %v; want at most 0.01 for one-word deltas", got)
 	}
 	m.table.ReleaseAll()
 	if left := m.table.takeProbes(0); left != nil {
@@ -62,9 +63,10 @@ func TestWhatHeldPagesWillTakeIsMeasured(t *testing.T) {
 	}
 }
 
-func TestABatchsContentsTakeTheirPartOfWhatWasWritten(t *testing.T) {
+func TestBatchShares(t *testing.T) {
 	whole := bytes.Repeat([]byte{1}, link.PageSize)
-	b := batch{pages: []link.Page{{Kind: link.Zeros, More: 9}, {Kind: link.Keep, Data: whole}, {Kind: link.Delta, Data: whole[:256]}, {Kind: link.Zero}, {Kind: link.Same}, {Kind: link.Whole, Data: whole}},
+	b := batch{pages: []link.Page{{Kind: link.Zeros, More: 9}, {Kind: link.Keep, Data: whole},
+		{Kind: link.Delta, Data: whole[:256]}, {Kind: link.Zero}, {Kind: link.Same}, {Kind: link.Whole, Data: whole}},
 		at: []int{5, 6, 7, 8}, body: 10_000, packed: 5_000}
 	got := map[int]uint8{}
 	b.shares(func(at int, share uint8) { got[at] = share })
@@ -74,5 +76,5 @@ func TestABatchsContentsTakeTheirPartOfWhatWasWritten(t *testing.T) {
 		}
 	}
 	b.body = 0
-	b.shares(func(at int, share uint8) { t.Errorf("page %d took %d sixteenths of what was not written", at, share) })
+	b.shares(func(at int, share uint8) { t.Errorf("page %d of an unwritten batch got a size of %d", at, share) })
 }

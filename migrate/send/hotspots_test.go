@@ -12,10 +12,10 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// hotspotStride of a small guest, in pages.
+// hotspotStride is the distance between the sampled pages of a small guest.
 const hotspotStride = 16
 
-// spotted is a guest of so many pages that are in a memory file, and were looked at.
+// spotted returns a table for a guest whose memory file has been sampled for hot spots, and a function to write a page.
 func spotted(t *testing.T, pages int) (*Table, func(page int, fill byte)) {
 	t.Helper()
 	h, err := digest.NewHasher(make([]byte, 16))
@@ -29,14 +29,15 @@ func spotted(t *testing.T, pages int) (*Table, func(page int, fill byte)) {
 		write(page, byte(page)|1)
 	}
 	again := func(p policy.Page, _ uint32) bool { return p.Dirtied > 1 }
-	blocks := []stream.Block{{Name: "pc.ram", Size: uint64(pages) * stream.PageSize}, {Name: "vram", Size: stream.PageSize}}
+	blocks := []stream.Block{{Name: "pc.ram", Size: uint64(pages) * stream.PageSize},
+		{Name: "vram", Size: stream.PageSize}}
 	b := NewTable(rule{Has: policy.Traits{ReadAhead: true}, Holds: again}, h, blocks, 1000, memory.NewFile(file, 0))
 	b.Hotspots, err = memory.FindHotspots(b.memory)
 	must(t, err)
 	return b, write
 }
 
-// bring pages of the first block as the memory file has them.
+// bring makes the first pages of block 0 arrive with their contents from the memory file.
 func (b *Table) bring(t *testing.T, pages int) {
 	t.Helper()
 	for at := range pages {
@@ -46,13 +47,13 @@ func (b *Table) bring(t *testing.T, pages int) {
 	}
 }
 
-func TestWhereTheGuestWritesIsSentLastInTheFirstPass(t *testing.T) {
+func TestHotspotsAreSentLast(t *testing.T) {
 	const pages = 6 * hotspotStride
 	b, write := spotted(t, pages)
-	write(2*hotspotStride, 200)   // seen
-	write(4*hotspotStride+1, 201) // between two pages that are looked at
+	write(2*hotspotStride, 200)   // a sampled page
+	write(4*hotspotStride+1, 201) // between two sampled pages
 	b.bring(t, pages)
-	b.page(t, 1, 0, 7) // another block than the memory file
+	b.page(t, 1, 0, 7) // a block that is not in the memory file
 	if held := b.pages.Held(); held != hotspotStride {
 		t.Errorf("%d pages are held; want the %d around the one that was written", held, hotspotStride)
 	}
@@ -68,6 +69,6 @@ func TestWhereTheGuestWritesIsSentLastInTheFirstPass(t *testing.T) {
 	b.ReleaseAll()
 	last := b.takeAll(t)
 	if len(last) != hotspotStride || last[0].fill != 200 || last[3].fill != 202 {
-		t.Errorf("let go: %v; want the %d pages as they are now", last, hotspotStride)
+		t.Errorf("sent after ReleaseAll: %v; want the %d held pages with their current contents", last, hotspotStride)
 	}
 }

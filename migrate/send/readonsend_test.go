@@ -19,16 +19,17 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// running is a move of a guest that runs while its pages are read.
+// running simulates a move whose guest keeps writing while its pages are read from the memory file.
 type running struct {
 	*moving
 	file  *os.File
 	guest map[uint64][]byte
-	dirty map[uint64]bool // since QEMU looked last
+	dirty map[uint64]bool // pages written since QEMU last delivered them
 }
 
 func newRunning(t *testing.T, seed uint64, connections, slotsEach int) *running {
-	r := &running{moving: newMoving(t, seed, connections, slotsEach, link.Zeros), guest: map[uint64][]byte{}, dirty: map[uint64]bool{}}
+	r := &running{moving: newMoving(t, seed, connections, slotsEach, link.Zeros), guest: map[uint64][]byte{},
+		dirty: map[uint64]bool{}}
 	var err error
 	r.file, err = os.Create(filepath.Join(t.TempDir(), "memory"))
 	must(t, err)
@@ -36,17 +37,18 @@ func newRunning(t *testing.T, seed uint64, connections, slotsEach int) *running 
 	must(t, r.file.Truncate(movingPages*stream.PageSize))
 	// Every third page that is written again is held.
 	again := func(p policy.Page, _ uint32) bool { return p.Dirtied%3 == 2 }
-	r.table = NewTable(rule{Has: policy.Traits{DropUnchanged: true, ReadAhead: true}, Holds: again}, r.table.hasher, movingBlocks, 1000, memory.NewFile(r.file, 0))
+	r.table = NewTable(rule{Has: policy.Traits{DropUnchanged: true, ReadAhead: true}, Holds: again}, r.table.hasher,
+		movingBlocks, 1000, memory.NewFile(r.file, 0))
 	r.table.carry(connections, slotsEach > 0, link.Zeros)
 	r.table.ahead = true
 	return r
 }
 
-// run lets the guest write, and QEMU look.
+// run performs one random step: either the guest writes a page, or QEMU delivers a dirty page.
 func (r *running) run() {
 	offset := r.random.Uint64N(movingPages/4) * stream.PageSize
 	if r.random.IntN(2) == 0 {
-		// One of few contents: what it had before comes again.
+		// Use few distinct contents, so that pages often return to an earlier content.
 		page := bytes.Repeat([]byte{byte(r.random.IntN(3))}, stream.PageSize)
 		if r.guest[offset] = page; page[0] == 0 {
 			r.guest[offset] = nil
@@ -64,8 +66,8 @@ func (r *running) look(offset uint64) {
 	must(r.t, r.table.Arrive(0, offset, r.guest[offset], 0))
 }
 
-// take fills a batch; the guest, and another connection, go on before it is read, and
-// before that is noted.
+// take sends one batch. The guest and another connection may act before the batch is read, and again before the read
+// is recorded.
 func (r *running) take(connection, depth int) {
 	var b batch
 	if !r.table.takeSome(connection, &b) {
@@ -90,13 +92,13 @@ func (r *running) meanwhile(connection, depth int) {
 	}
 }
 
-// A guest's memory is read while it writes, and after QEMU has looked: what counts
-// is that it is the guest's when it has stopped.
-func TestContentsThatAreReadWhenTheyAreSentLeadToTheGuestsMemory(t *testing.T) {
+// Pages are read after QEMU's scan, while the guest keeps writing. The destination's memory must still equal the
+// guest's once the guest has stopped.
+func TestReadOnSendCopiesMemory(t *testing.T) {
 	for seed := range uint64(80) {
 		connections := 1 + int(seed%3)
 		r := newRunning(t, seed, connections, []int{0, 5, movingPages}[seed/3%3])
-		// What is kept while pages are read in order may still wait afterwards.
+		// Contents that were stored before the switch to reading ahead may still be waiting afterwards.
 		r.table.ahead = seed%2 == 0
 		if seed%4 < 2 {
 			var err error
@@ -131,7 +133,7 @@ func TestContentsThatAreReadWhenTheyAreSentLeadToTheGuestsMemory(t *testing.T) {
 	}
 }
 
-func TestPagesOutsideTheMemoryFileAreKept(t *testing.T) {
+func TestPagesOutsideFileAreStored(t *testing.T) {
 	r := newRunning(t, 0, 1, 0)
 	r.table.memory = memory.NewFile(r.file, 7)
 	r.guest[0] = []byte(strings.Repeat("x", stream.PageSize))
@@ -142,24 +144,26 @@ func TestPagesOutsideTheMemoryFileAreKept(t *testing.T) {
 	r.finish(0, r.guest)
 }
 
-func TestMemoryThatCannotBeReadEndsTheMove(t *testing.T) {
+func TestReadErrorEndsMove(t *testing.T) {
 	r := newRunning(t, 0, 1, 0)
 	must(t, r.table.Arrive(0, 3*stream.PageSize, []byte(strings.Repeat("x", stream.PageSize)), 0))
 	must(t, r.file.Truncate(stream.PageSize))
 	var b batch
 	if _, err := r.table.take(0, &b); err == nil || !strings.Contains(err.Error(), "0x3000") {
-		t.Errorf("take() = %v; want an error that names the place", err)
+		t.Errorf("take() = %v; want an error that names the offset", err)
 	}
 }
 
-// A page that is held waits for the end of the pass, which waits for the page behind it.
-func TestPagesThatAreHeldDoNotHoldUpThoseOfAnotherBlock(t *testing.T) {
+// Held pages wait for the end of the pass, so a later page of that pass must not wait for them. That would deadlock.
+func TestHeldPagesDoNotBlockArrive(t *testing.T) {
 	for _, ahead := range []bool{false, true} {
 		shared := memorytest.Shared(t, (maxQueued+1)*stream.PageSize)
 		h, err := digest.NewHasher(make([]byte, 16))
 		must(t, err)
-		blocks := []stream.Block{{Name: "pc.ram", Size: (maxQueued + 1) * stream.PageSize}, {Name: "vga.vram", Size: 2 * stream.PageSize}}
-		table := NewTable(rule{Has: policy.Traits{ReadAhead: true}, Holds: policytest.Always}, h, blocks, 4*maxQueued, memory.NewFile(shared, 0))
+		blocks := []stream.Block{{Name: "pc.ram", Size: (maxQueued + 1) * stream.PageSize},
+			{Name: "vga.vram", Size: 2 * stream.PageSize}}
+		table := NewTable(rule{Has: policy.Traits{ReadAhead: true}, Holds: policytest.Always}, h, blocks, 4*maxQueued,
+			memory.NewFile(shared, 0))
 		there := make(chan error, 1)
 		go func() {
 			page := bytes.Repeat([]byte{1}, stream.PageSize)
@@ -178,21 +182,21 @@ func TestPagesThatAreHeldDoNotHoldUpThoseOfAnotherBlock(t *testing.T) {
 		case err := <-there:
 			must(t, err)
 		case <-time.After(20 * time.Second):
-			t.Errorf("read ahead %v: a page waits for those that are held", ahead)
+			t.Errorf("read ahead %v: Arrive() is blocked by held pages", ahead)
 		}
 		table.Close()
 	}
 }
 
-// Reading in order ends where the link holds up a long first pass.
-func TestMemoryIsReadAheadWhenThatIsTheBetterWay(t *testing.T) {
+// The table switches to reading ahead if the link is the bottleneck of a long first pass.
+func TestSwitchToReadAhead(t *testing.T) {
 	for _, c := range []struct {
-		busySince time.Duration // 0: the link is not
+		busySince time.Duration // how long the link has been the bottleneck; 0 if it is not
 		ahead     bool
 	}{
 		{time.Hour, true},
 		{0, false},
-		{-time.Hour, false}, // a burst so far, however long this takes
+		{-time.Hour, false}, // only a burst so far, however long the test takes
 	} {
 		h, err := digest.NewHasher(make([]byte, 16))
 		must(t, err)

@@ -9,10 +9,9 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Few contents in many pages that are written all the time, little memory for
-// them, connections that are ahead of each other and take of each other's pages:
-// what the destination is handed is the guest's memory, and the digests agree.
-func TestPagesWithTheSameContentLeadToTheGuestsMemory(t *testing.T) {
+// Many constantly written pages share a few contents, the cache is small, and the connections overtake and steal from
+// each other. The destination must still get the guest's exact memory, and the digests must agree.
+func TestReferencesCopyMemory(t *testing.T) {
 	kinds, stolen := map[link.Kind]int{}, 0
 	for seed := range uint64(60) {
 		connections, slotsEach := 1+int(seed%3), []int{0, 1, 3, 8, movingPages}[seed/3%5]
@@ -23,7 +22,7 @@ func TestPagesWithTheSameContentLeadToTheGuestsMemory(t *testing.T) {
 		slow := 0
 		for round := range 40 {
 			if round%4 == 0 {
-				slow = m.random.IntN(connections + 1) // it sends nothing for a while
+				slow = m.random.IntN(connections + 1) // this connection sends nothing for a while
 			}
 			for range m.random.IntN(2 * movingPages) {
 				offset := m.random.Uint64N(movingPages) * stream.PageSize
@@ -49,15 +48,16 @@ func TestPagesWithTheSameContentLeadToTheGuestsMemory(t *testing.T) {
 			kinds[kind] += n
 		}
 		if slotsEach == 0 && m.kinds[link.Same] > 0 {
-			t.Errorf("seed %d: %v; want none that are the same without slots", seed, m.kinds)
+			t.Errorf("seed %d: %v; want no references without slots", seed, m.kinds)
 		}
 	}
-	if kinds[link.Same] < 1000 || kinds[link.Delta] < 1000 || kinds[link.Keep] < 1000 || kinds[link.Zeros] < 100 || stolen < 50 {
-		t.Errorf("kinds %v, %d batches stolen; want more, or nothing was shown", kinds, stolen)
+	if kinds[link.Same] < 1000 || kinds[link.Delta] < 1000 || kinds[link.Keep] < 1000 || kinds[link.Zeros] < 100 ||
+		stolen < 50 {
+		t.Errorf("kinds %v, %d batches stolen; want more for the test to be meaningful", kinds, stolen)
 	}
 }
 
-// fewContents differ from each other a little or altogether.
+// fewContents returns six page contents, some nearly equal and some entirely different.
 func fewContents(random *rand.Rand) (list [][]byte) {
 	for i := range 6 {
 		page := make([]byte, stream.PageSize)
@@ -73,7 +73,7 @@ func fewContents(random *rand.Rand) (list [][]byte) {
 	return list
 }
 
-// rewrite makes a page one of a few contents, one of them with a change, or zero.
+// rewrite sets a page to one of the contents, to a slightly changed content, or to zero.
 func (m *moving) rewrite(guest map[uint64][]byte, contents [][]byte, offset uint64) []byte {
 	page := bytes.Clone(contents[m.random.IntN(1+m.random.IntN(len(contents)))])
 	switch m.random.IntN(8) {
@@ -86,7 +86,7 @@ func (m *moving) rewrite(guest map[uint64][]byte, contents [][]byte, offset uint
 	return page
 }
 
-func TestAContentGoesOnceHoweverManyPagesHoldIt(t *testing.T) {
+func TestEqualContentIsSentOnce(t *testing.T) {
 	m := newMoving(t, 1, 1, movingPages, link.LastKind)
 	for i := range uint64(movingPages) {
 		must(t, m.table.Arrive(0, i*stream.PageSize, fewContents(m.random)[i%2], 0))
@@ -98,7 +98,7 @@ func TestAContentGoesOnceHoweverManyPagesHoldIt(t *testing.T) {
 }
 
 // A run of zeros costs a few bytes.
-func TestPagesOfZerosGoInRuns(t *testing.T) {
+func TestZeroPagesAreSentAsRuns(t *testing.T) {
 	m := newMoving(t, 1, 1, 8, link.LastKind)
 	for i := range uint64(movingPages) {
 		must(t, m.table.Arrive(0, i*stream.PageSize, nil, 0))

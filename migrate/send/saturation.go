@@ -2,9 +2,9 @@ package send
 
 import "time"
 
-// saturation detects whether the link is the bottleneck, from the fraction of batches that find the kernel still sending
-// the previous batch. At 200 Mbit/s, all batches do. At 1 Gbit/s, where the senders are mostly CPU-bound, they do so
-// only in bursts of a tenth of a second.
+// saturation detects whether the link is the bottleneck, from the fraction of batches that find the kernel still
+// sending the previous batch. At 200 Mbit/s, all batches do. At 1 Gbit/s, where the senders are mostly CPU-bound, they
+// do so only in bursts of a tenth of a second.
 type saturation struct {
 	since time.Time // start of the current run of saturated windows; zero if not saturated
 	known bool      // at least one window has ended

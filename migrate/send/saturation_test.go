@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// A link is busy from the first on of the windows in which most batches waited for it.
-func TestALinkIsBusyWhileMostBatchesWaitForIt(t *testing.T) {
+// A link counts as saturated from the start of the current run of windows in which most batches waited for it.
+func TestSaturation(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		behind  []int // in so many windows
-		windows int   // for which it has been busy; 0: it is not
+		behind  []int // for each window, the batches that found the link busy
+		windows int   // expected length of the saturated run; 0 if not saturated
 	}{
 		{"no window is over", nil, 0},
 		{"never", []int{0, 0}, 0},

@@ -10,7 +10,7 @@ import (
 	"bumpless/migrate/link/pairtest"
 )
 
-func TestAWriteToALinkThatTakesNothingEnds(t *testing.T) {
+func TestStalledWriteTimesOut(t *testing.T) {
 	c, peer, raw := pairtest.Connect(t)
 	defer raw.Close()
 	defer peer.Cut()

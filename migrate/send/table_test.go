@@ -23,15 +23,16 @@ func must(t testing.TB, err error) {
 
 type rule = policytest.Rule
 
-// tableOf two blocks, of 8 and 4 pages.
+// tableOf returns a table with two blocks, of 8 and 4 pages.
 func tableOf(t *testing.T, r rule) *Table {
 	t.Helper()
 	h, err := digest.NewHasher(make([]byte, 16))
 	must(t, err)
-	return NewTable(r, h, []stream.Block{{Name: "pc.ram", Size: 8 * stream.PageSize}, {Name: "vram", Size: 4 * stream.PageSize}}, 1000, nil)
+	return NewTable(r, h, []stream.Block{{Name: "pc.ram", Size: 8 * stream.PageSize},
+		{Name: "vram", Size: 4 * stream.PageSize}}, 1000, nil)
 }
 
-// page brings a page that is filled with one byte; 0 is a page of zeros.
+// page makes a page arrive that is filled with one byte value. 0 is a zero page.
 func (t *Table) page(tt *testing.T, block, index int, fill byte) {
 	tt.Helper()
 	var data []byte
@@ -41,7 +42,7 @@ func (t *Table) page(tt *testing.T, block, index int, fill byte) {
 	must(tt, t.Arrive(block, uint64(index)*stream.PageSize, data, 0))
 }
 
-// sent is a page as it left the table.
+// sent describes a page that was taken from the table.
 type sent struct {
 	block   uint8
 	index   uint32
@@ -49,7 +50,7 @@ type sent struct {
 	fill    byte
 }
 
-// takeAll returns all that is queued, in order.
+// takeAll takes all queued pages and returns them in sequence.
 func (t *Table) takeAll(tt *testing.T) (all []sent) {
 	tt.Helper()
 	for t.pages.Queued() > 0 {
@@ -84,7 +85,7 @@ func (t *Table) takeAll(tt *testing.T) (all []sent) {
 	return all
 }
 
-func TestPagesLeaveInOrderWithTheirPlace(t *testing.T) {
+func TestPagesAreSentInOrder(t *testing.T) {
 	b := tableOf(t, rule{})
 	b.page(t, 0, 3, 1)
 	b.page(t, 1, 0, 2)
@@ -95,11 +96,11 @@ func TestPagesLeaveInOrderWithTheirPlace(t *testing.T) {
 	}
 }
 
-func TestOnlyTheNewestContentIsSent(t *testing.T) {
+func TestOnlyNewestContentIsSent(t *testing.T) {
 	b := tableOf(t, rule{})
 	b.page(t, 0, 1, 1)
 	b.page(t, 0, 2, 9)
-	b.page(t, 0, 1, 2) // queued: overwritten in place, its turn is kept
+	b.page(t, 0, 1, 2) // overwritten in place, keeping its queue position
 	b.page(t, 0, 2, 0) // nothing but zeros now
 	if got, want := b.takeAll(t), []sent{{0, 1, 1, 2}, {0, 2, 1, 0}}; !slices.Equal(got, want) {
 		t.Errorf("taken %v; want %v", got, want)
@@ -113,7 +114,7 @@ func TestOnlyTheNewestContentIsSent(t *testing.T) {
 	}
 }
 
-func TestAHeldPageIsOverwrittenInPlaceAndSentOnce(t *testing.T) {
+func TestHeldPageIsSentOnce(t *testing.T) {
 	b := tableOf(t, rule{Holds: policytest.Always})
 	for fill := range byte(5) {
 		b.page(t, 0, 1, fill+1)
@@ -131,7 +132,7 @@ func TestAHeldPageIsOverwrittenInPlaceAndSentOnce(t *testing.T) {
 	}
 }
 
-func TestTheLoadIsWhatIsActuallyKept(t *testing.T) {
+func TestLoadCountsStoredPages(t *testing.T) {
 	b := tableOf(t, rule{Holds: func(p policy.Page, _ uint32) bool { return p.Dirtied > 1 }})
 	b.page(t, 0, 0, 0) // zeros cost nothing
 	b.page(t, 0, 1, 1)
@@ -159,22 +160,23 @@ func TestTheLoadIsWhatIsActuallyKept(t *testing.T) {
 	}
 }
 
-func TestWhatIsKeptOfAStoppedGuestIsBounded(t *testing.T) {
+func TestMemoryIsBoundedAfterStop(t *testing.T) {
 	h, err := digest.NewHasher(make([]byte, 16))
 	must(t, err)
 	b := NewTable(rule{}, h, []stream.Block{{Name: "pc.ram", Size: 1 << 30}}, 3, nil)
-	b.ReleaseAll() // the guest is stopped: nothing blocks, but memory ends
+	b.ReleaseAll() // with the guest stopped, Arrive never blocks, so only the memory limit applies
 	for i := range 10_000 {
 		if err = b.Arrive(0, uint64(100+i)*stream.PageSize, make([]byte, stream.PageSize), 0); err != nil {
 			break
 		}
 	}
-	if err == nil || b.pages.Pending() > b.maxStored+1 || !strings.Contains(err.Error(), "more than the migration process buffers") {
+	if err == nil || b.pages.Pending() > b.maxStored+1 ||
+		!strings.Contains(err.Error(), "more than the migration process buffers") {
 		t.Errorf("Arrive() = %v with %d contents kept; want an error at %d", err, b.pages.Pending(), b.maxStored)
 	}
 }
 
-func TestAFullQueueHoldsTheReaderUntilTheGuestIsStopped(t *testing.T) {
+func TestFullQueueBlocksUntilStop(t *testing.T) {
 	h, err := digest.NewHasher(make([]byte, 16))
 	must(t, err)
 	b := NewTable(rule{}, h, []stream.Block{{Name: "pc.ram", Size: 1 << 30}}, 1000, nil)
@@ -197,7 +199,7 @@ func TestAFullQueueHoldsTheReaderUntilTheGuestIsStopped(t *testing.T) {
 	}
 }
 
-func TestDrainedWaitsForWhatIsBeingWritten(t *testing.T) {
+func TestDrainWaitsForBatches(t *testing.T) {
 	b := tableOf(t, rule{})
 	b.page(t, 0, 1, 1)
 	var work batch
@@ -226,9 +228,9 @@ func TestDrainedWaitsForWhatIsBeingWritten(t *testing.T) {
 	}
 }
 
-// Of a batch of the bulk 32 contents may be under way, of a later one 16: a pause that was
-// estimated with too few of them is too short.
-func TestWhatIsBeingWrittenCountsUntilItIs(t *testing.T) {
+// A batch in flight holds up to 32 contents during the first transfer and 16 later. Counting too few would
+// underestimate the downtime.
+func TestLoadCountsBatchesInFlight(t *testing.T) {
 	b := tableOf(t, rule{})
 	for pass, want := range []int64{pages.BulkContents * stream.PageSize, pages.BatchContents * stream.PageSize} {
 		b.page(t, 0, pass, 1)

@@ -6,8 +6,7 @@ import (
 	"fmt"
 )
 
-// build makes streams byte by byte, apart from the Writer: what it makes is
-// what facts of QEMU 10.0.2 say.
+// build assembles streams byte by byte, independently of the Writer, in the format observed from QEMU 10.0.2.
 type build struct{ bytes.Buffer }
 
 func (b *build) u8(n ...byte) *build { b.Write(n); return b }
@@ -48,7 +47,7 @@ func (b *build) footer() *build           { return b.u8(0x7e).u32(testSection) }
 func (b *build) section(open byte) *build { return b.u8(open).u32(testSection) }
 func (b *build) endSection() *build       { return b.u64(0x10).footer() }
 
-// page with its block's name; more is the same block's next page.
+// page appends a page with its block's name. more appends a further page of the same block.
 func (b *build) page(block string, offset uint64, fill byte) *build {
 	b.u64(offset | 0x08).name(block)
 	b.Write(bytes.Repeat([]byte{fill}, PageSize))
@@ -65,7 +64,7 @@ func (b *build) zero(block string, offset uint64) *build {
 	return b.u64(offset | 0x02).name(block).u8(0)
 }
 
-// tail is device state with a description, and a '}' in the middle.
+// tail returns a device state followed by its JSON description.
 func tail(state string, json string) []byte {
 	var b build
 	b.WriteString(state)
@@ -76,15 +75,16 @@ func tail(state string, json string) []byte {
 
 var testBlocks = []Block{{"pc.ram", 64 * PageSize}, {"vga.vram", 16 * PageSize}, {"/rom@etc/acpi/tables", 2 * PageSize}}
 
-// begun is a stream up to RAM START.
+// begun returns a stream up to and including RAM START.
 func begun() *build {
 	return new(build).header().command(CommandOpenReturnPath).command(CommandPing, 0, 0, 0, 1).ramStart(testBlocks...)
 }
 
-// whole is a stream with everything that may be in one.
+// whole returns a complete stream with every kind of section and page.
 func whole() *build {
 	b := begun()
-	b.section(0x02).page("pc.ram", 0, 1).more(PageSize, 2).zero("vga.vram", 0).page("/rom@etc/acpi/tables", PageSize, 3).endSection()
+	b.section(0x02).page("pc.ram", 0, 1).more(PageSize, 2).zero("vga.vram", 0).page("/rom@etc/acpi/tables", PageSize,
+		3).endSection()
 	b.section(0x02).more(0, 4).endSection() // CONTINUE carries across sections
 	b.section(0x02).endSection()
 	b.command(CommandSwitchoverStart)
@@ -93,7 +93,7 @@ func whole() *build {
 	return b
 }
 
-// describe puts a record in one line.
+// describe formats a record as one line.
 func describe(r Record) string {
 	switch r.Kind {
 	case Config:
@@ -115,7 +115,7 @@ func describe(r Record) string {
 	return "?"
 }
 
-// readAll returns what a stream holds, and its device state.
+// readAll returns a description of each record in a stream, and the device state.
 func readAll(r *Reader) (lines []string, state []byte, err error) {
 	for {
 		record, err := r.Next()

@@ -9,8 +9,8 @@ const (
 	StalePassEnd
 )
 
-// staleScans is the number of scans from before a pause that may end after the data that was in the pipe. The last bytes
-// in the pipe may belong to one scan, and QEMU may be blocked writing the result of the next.
+// staleScans is the number of scans from before a pause that may end after the data that was in the pipe. The last
+// bytes in the pipe may belong to one scan, and QEMU may be blocked writing the result of the next.
 const staleScans = 2
 
 // PassReader is a Reader that also finds the ends of QEMU's passes over the guest's memory.

@@ -2,7 +2,7 @@ package stream
 
 import "testing"
 
-func TestAPassEndsWhereMemoryBeginsAnew(t *testing.T) {
+func TestPassEndsWhenAddressWraps(t *testing.T) {
 	page := func(block int, offset uint64) Record {
 		return Record{Kind: Page, Block: block, Offset: offset * PageSize}
 	}

@@ -17,7 +17,7 @@ var wholeLines = []string{
 	"page 2:0 4", "end last=false", "end last=false", "command 11, 5 bytes", "page 0:0 5", "end last=true",
 }
 
-func TestReaderTakesAWholeStreamApart(t *testing.T) {
+func TestReaderParsesCompleteStream(t *testing.T) {
 	for _, way := range []struct {
 		name string
 		in   func(io.Reader) io.Reader
@@ -37,7 +37,7 @@ func TestReaderTakesAWholeStreamApart(t *testing.T) {
 	}
 }
 
-func TestReaderRefusesWhatIsWrongByFieldAndOffset(t *testing.T) {
+func TestErrorsNameFieldAndOffset(t *testing.T) {
 	start := int64(begun().Len())
 	huge := strings.Repeat("x", 255)
 	var many []Block
@@ -66,14 +66,20 @@ func TestReaderRefusesWhatIsWrongByFieldAndOffset(t *testing.T) {
 		{"old RAM", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(3), "section", 41},
 		{"no RAM", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4), "RAM size", 49},
 		{"no flag of RAM size", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096), "RAM size", 49},
-		{"16 EiB of RAM", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(^uint64(0xfff) | 4), "RAM size", 49},
-		{"block beyond the total", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(8192), "block size", 59},
-		{"block of no bytes", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(0), "block size", 59},
-		{"crooked block", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(100), "block size", 59},
+		{"16 EiB of RAM", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(^uint64(0xfff) | 4),
+			"RAM size", 49},
+		{"block beyond the total", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").
+			u64(8192), "block size", 59},
+		{"block of no bytes", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(0),
+			"block size", 59},
+		{"crooked block", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(100),
+			"block size", 59},
 		{"a block twice", new(build).header().ramStart(Block{"a", 4096}, Block{"a", 4096}), "block name", 69},
 		{"too many blocks", new(build).header().ramStart(many...), "block size", 49 + 9*65 + 65*66/2},
-		{"mapped-ram", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(4096).u64(1), "end of RAM START", 67},
-		{"wrong footer", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(4096).u64(16).u8(0x7e).u32(9), "section footer", 72},
+		{"mapped-ram", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(4096).
+			u64(1), "end of RAM START", 67},
+		{"wrong footer", new(build).header().u8(1).u32(2).name("ram").u32(0).u32(4).u64(4096 | 4).name("a").u64(4096).
+			u64(16).u8(0x7e).u32(9), "section footer", 72},
 		{"a second START", begun().ramStart(testBlocks...), "section", start + 1},
 		{"pages before START", new(build).header().section(2), "section id", 29},
 		{"another section's pages", begun().u8(2).u32(7), "section id", start + 5},
@@ -98,17 +104,19 @@ func TestReaderRefusesWhatIsWrongByFieldAndOffset(t *testing.T) {
 	}
 }
 
-// Proxmox has QEMU send disks' dirty bitmaps along.
-func TestBitmapsAreAnnouncedBeforeThePages(t *testing.T) {
+// Proxmox configures QEMU to migrate the disks' dirty bitmaps too.
+func TestBitmapAnnouncements(t *testing.T) {
 	bitmaps := func(b *build, id uint32) *build {
 		b.u8(0x01).u32(id).name("dirty-bitmap").u32(0).u32(1)
-		return b.u8(0x10 | 0x08 | 0x04).name("drive-scsi0").name("pbs").u32(65536).u8(1).u8(0x10 | 0x04).name("other").u32(65536).u8(0)
+		return b.u8(0x10 | 0x08 | 0x04).name("drive-scsi0").name("pbs").u32(65536).u8(1).u8(0x10 | 0x04).name("other").
+			u32(65536).u8(0)
 	}
 	whole := bitmaps(begun().command(3), 5).u8(0x01).u8(0x7e).u32(5).section(3).page("pc.ram", 0, 7).endSection()
 	whole.Write(tail("state", "{}"))
 	r := NewReader(bytes.NewReader(whole.Bytes()), 4096)
 	r.TakeBitmaps()
-	want := []string{"config pc-q35-10.0", "command 1, 5 bytes", "command 2, 9 bytes", "start 3 blocks", "command 3, 5 bytes", "bitmaps, 66 bytes", "page 0:0 7", "end last=true"}
+	want := []string{"config pc-q35-10.0", "command 1, 5 bytes", "command 2, 9 bytes", "start 3 blocks",
+		"command 3, 5 bytes", "bitmaps, 66 bytes", "page 0:0 7", "end last=true"}
 	if lines, _, err := readAll(r); err != nil || !slices.Equal(lines, want) {
 		t.Errorf("%q, %v; want %q", lines, err, want)
 	}
@@ -116,11 +124,12 @@ func TestBitmapsAreAnnouncedBeforeThePages(t *testing.T) {
 		in    *build
 		field string
 	}{
-		"post-copy of pages":  {begun().command(3, make([]byte, 16)...), "command"},
-		"contents so early":   {bitmaps(begun(), 5).u8(0x40), "bitmap"},
-		"another one's end":   {bitmaps(begun(), 5).u8(0x01).u8(0x7e).u32(2), "section footer"},
-		"block migration":     {begun().u8(1).u32(3).name("block").u32(0).u32(1), "section"},
-		"bitmaps without end": {bitmaps(begun(), 5).u8(bytes.Repeat([]byte{0x10, 0, 1, 0, 0, 0}, maxBitmaps)...), "bitmap"},
+		"post-copy of pages": {begun().command(3, make([]byte, 16)...), "command"},
+		"contents so early":  {bitmaps(begun(), 5).u8(0x40), "bitmap"},
+		"another one's end":  {bitmaps(begun(), 5).u8(0x01).u8(0x7e).u32(2), "section footer"},
+		"block migration":    {begun().u8(1).u32(3).name("block").u32(0).u32(1), "section"},
+		"bitmaps without end": {bitmaps(begun(), 5).u8(bytes.Repeat([]byte{0x10, 0, 1, 0, 0, 0}, maxBitmaps)...),
+			"bitmap"},
 	} {
 		r := NewReader(bytes.NewReader(c.in.Bytes()), 4096)
 		r.TakeBitmaps()
@@ -132,11 +141,11 @@ func TestBitmapsAreAnnouncedBeforeThePages(t *testing.T) {
 	}
 }
 
-func TestEveryTruncationIsAnErrorAndSaysSo(t *testing.T) {
+func TestTruncationIsUnexpectedEOF(t *testing.T) {
 	full := whole().Bytes()
 	for n := range full {
 		if n > 600 && n%97 != 0 && n < len(full)-64 {
-			continue // within a page's content one cut is like another
+			continue // all cuts within a page's content behave alike
 		}
 		_, _, err := readAll(NewReader(bytes.NewReader(full[:n]), 4096))
 		var e *Error
@@ -146,8 +155,8 @@ func TestEveryTruncationIsAnErrorAndSaysSo(t *testing.T) {
 	}
 }
 
-// What a stream claims must not cost memory before it is checked.
-func TestClaimsCostNoMemory(t *testing.T) {
+// A size that a stream declares must be validated before memory is allocated for it.
+func TestDeclaredSizesAllocateNothing(t *testing.T) {
 	claims := map[string]*build{
 		"machine name of 4 GiB": new(build).u32(magic).u32(3).u8(7).u32(1<<32 - 1),
 		"16 TiB of RAM":         new(build).header().ramStart(Block{"a", MaxRAMBytes}),
@@ -167,7 +176,7 @@ func TestClaimsCostNoMemory(t *testing.T) {
 	}
 }
 
-func TestNothingIsReadAsPagesAfterRAMEnd(t *testing.T) {
+func TestNextFailsAfterRAMEnd(t *testing.T) {
 	r := NewReader(bytes.NewReader(whole().Bytes()), 4096)
 	for {
 		record, err := r.Next()
@@ -187,10 +196,11 @@ func FuzzReader(f *testing.F) {
 	f.Add(whole().Bytes())
 	f.Add(begun().section(2).zero("pc.ram", 0).endSection().Bytes())
 	f.Add(new(build).header().ramStart(Block{"a", MaxRAMBytes}).Bytes())
-	f.Add(begun().command(3).u8(0x01).u32(5).name("dirty-bitmap").u32(0).u32(1).u8(0x1c).name("a").name("b").u32(65536).u8(1, 1, 0x7e).u32(5).Bytes())
+	f.Add(begun().command(3).u8(0x01).u32(5).name("dirty-bitmap").u32(0).u32(1).u8(0x1c).name("a").name("b").u32(65536).
+		u8(1, 1, 0x7e).u32(5).Bytes())
 	f.Fuzz(func(t *testing.T, in []byte) {
 		r := NewReader(bytes.NewReader(in), 64)
-		if len(in)%2 == 0 { // as relays read
+		if len(in)%2 == 0 { // the options that package relay uses
 			r.TakeDeltas()
 			r.TakeBitmaps()
 		}
@@ -203,11 +213,12 @@ func FuzzReader(f *testing.F) {
 				}
 				return
 			}
-			if record.Kind == Page && (record.Offset%PageSize != 0 || record.Offset >= r.blocks[record.Block].Size || (record.Data == nil) != (record.Zero || record.Delta != nil)) {
+			if record.Kind == Page && (record.Offset%PageSize != 0 || record.Offset >= r.blocks[record.Block].Size ||
+				(record.Data == nil) != (record.Zero || record.Delta != nil)) {
 				t.Fatalf("page %+v is outside its block", record)
 			}
 			if record.Last {
-				_, _ = r.Tail() // must end
+				_, _ = r.Tail() // only checks that Tail returns
 				return
 			}
 		}

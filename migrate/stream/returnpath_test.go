@@ -8,7 +8,8 @@ import (
 
 func TestReturnMessagesRoundTrip(t *testing.T) {
 	for _, m := range []ReturnMessage{
-		{ReturnSwitchoverAck, []byte{}}, {ReturnShut, make([]byte, 4)}, {ReturnPong, []byte{0, 0, 0, 1}}, {3, make([]byte, maxReturn)},
+		{ReturnSwitchoverAck, []byte{}}, {ReturnShut, make([]byte, 4)}, {ReturnPong, []byte{0, 0, 0, 1}},
+		{3, make([]byte, maxReturn)},
 	} {
 		var b bytes.Buffer
 		mustDo(t, WriteReturn(&b, m))
@@ -26,7 +27,8 @@ func TestReturnMessagesRoundTrip(t *testing.T) {
 
 func TestReturnMessagesAreBounded(t *testing.T) {
 	for name, in := range map[string][]byte{
-		"nothing": nil, "half a header": {0, 1}, "too long": {0, 1, 2, 1}, "64 KiB": {0, 1, 0xff, 0xff}, "truncated": {0, 1, 0, 4, 1},
+		"nothing": nil, "half a header": {0, 1}, "too long": {0, 1, 2, 1}, "64 KiB": {0, 1, 0xff, 0xff},
+		"truncated": {0, 1, 0, 4, 1},
 	} {
 		if m, err := ReadReturn(bytes.NewReader(in)); err == nil {
 			t.Errorf("%s: ReadReturn() = %v; want an error", name, m)

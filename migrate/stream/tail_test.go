@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// chunks gives one chunk for each Read, then blocks like a source that keeps
-// its connection open.
+// chunks returns one chunk per Read and then blocks, like a source that keeps its connection open.
 type chunks struct {
 	list [][]byte
 	open chan struct{}
@@ -26,13 +25,12 @@ func (c *chunks) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func TestTailEndsExactlyWhereTheDescriptionDoes(t *testing.T) {
+func TestTailEndsAtDescription(t *testing.T) {
 	json := `{"page_size":4096,"devices":[{"name":"timer"}]}`
 	plain := tail("\x04state", json)
-	// Looks like a description, and its length reaches into the real one.
+	// The state contains bytes that resemble a description, with a length that reaches into the real description.
 	decoy := tail("\x00\x06\x00\x00\x00\x05{a}", json)
-	// A complete description of its own in the middle of the state, as a
-	// device could hold one: more comes after it.
+	// The state contains a complete description followed by more data, as a device's state could.
 	nested := tail(string(tail("x", "{}"))+"y}", json)
 	for _, c := range []struct {
 		name string
@@ -62,13 +60,13 @@ func TestTailEndsExactlyWhereTheDescriptionDoes(t *testing.T) {
 				t.Errorf("%s: Tail() = %q; want %q", c.name, b, want)
 			}
 		case <-time.After(10 * time.Second):
-			t.Errorf("%s: Tail() waits for more than there is", c.name)
+			t.Errorf("%s: Tail() did not return at the end of the device state", c.name)
 		}
 		close(in.open)
 	}
 }
 
-func TestDeviceStateWithoutAnEndIsRefused(t *testing.T) {
+func TestEndlessDeviceStateIsRejected(t *testing.T) {
 	_, err := NewReader(io.LimitReader(endless{}, 1<<30), 4096).Tail()
 	if e, ok := err.(*Error); !ok || e.Field != "device state" || e.Offset > MaxTailBytes+1<<20 {
 		t.Errorf("Tail() = %v; want an error about device state soon after %d bytes", err, MaxTailBytes)

@@ -43,7 +43,7 @@ func copyStream(t *testing.T, in []byte) []byte {
 	}
 }
 
-func TestWriterMakesWhatReaderReads(t *testing.T) {
+func TestWriterRoundTrip(t *testing.T) {
 	lines, state, err := readAll(NewReader(bytes.NewReader(copyStream(t, whole().Bytes())), 4096))
 	pages := func(lines []string) []string {
 		return slices.DeleteFunc(slices.Clone(lines), func(l string) bool { return strings.HasPrefix(l, "end") })
@@ -56,8 +56,8 @@ func TestWriterMakesWhatReaderReads(t *testing.T) {
 	}
 }
 
-// The same pages in any order, over any cut into sections, give the same memory.
-func TestPagesInAnyOrderGiveTheSameMemory(t *testing.T) {
+// The same pages give the same memory, however they are sorted and divided into sections.
+func TestPageOrderDoesNotMatter(t *testing.T) {
 	type page struct {
 		block int
 		index uint64
@@ -111,7 +111,7 @@ func TestPagesInAnyOrderGiveTheSameMemory(t *testing.T) {
 	}
 }
 
-func TestWriterRefusesWhatIsNotRAM(t *testing.T) {
+func TestWriterRejectsInvalidInput(t *testing.T) {
 	w := NewWriter(new(bytes.Buffer), 4096)
 	if err := w.Page(0, 0, nil); err == nil {
 		t.Error("Page() before Start() = nil; want an error")
@@ -122,7 +122,8 @@ func TestWriterRefusesWhatIsNotRAM(t *testing.T) {
 	start := new(build).ramStart(testBlocks...).Bytes()
 	for name, raw := range map[string][]byte{
 		"nothing": nil, "a command": new(build).command(CommandPing, 0, 0, 0, 1).Bytes(), "half of it": start[:20],
-		"more than it": append(slices.Clone(start), 0x08), "another section": new(build).u8(1).u32(1).name("slirp").u32(0).u32(4).Bytes(),
+		"more than it":    append(slices.Clone(start), 0x08),
+		"another section": new(build).u8(1).u32(1).name("slirp").u32(0).u32(4).Bytes(),
 	} {
 		if _, err := w.Start(raw); err == nil {
 			t.Errorf("Start(%s) = nil; want an error", name)
@@ -132,8 +133,10 @@ func TestWriterRefusesWhatIsNotRAM(t *testing.T) {
 	mustDo(t, err)
 	page := make([]byte, PageSize)
 	for name, err := range map[string]error{
-		"negative block": w.Page(-1, 0, page), "unknown block": w.Page(3, 0, page), "behind the block": w.Page(0, 64*PageSize, page),
-		"crooked offset": w.Page(0, 8, page), "short page": w.Page(0, 0, page[:9]), "empty page that is not nil": w.Page(0, 0, page[:0]),
+		"negative block": w.Page(-1, 0, page), "unknown block": w.Page(3, 0, page),
+		"behind the block": w.Page(0, 64*PageSize, page),
+		"crooked offset":   w.Page(0, 8, page), "short page": w.Page(0, 0, page[:9]),
+		"empty page that is not nil": w.Page(0, 0, page[:0]),
 	} {
 		if err == nil {
 			t.Errorf("Page(%s) = nil; want an error", name)

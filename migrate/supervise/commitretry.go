@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// joinTimeout is how long the daemon waits for the answer to a repeated COMMIT before it reports to the cluster that the
-// source's gateway has exited.
+// joinTimeout is how long the daemon waits for the answer to a repeated COMMIT before it reports to the cluster that
+// the source's gateway has exited.
 const joinTimeout = 100 * time.Millisecond
 
 // CommitRetry repeats a move's COMMIT once, from the source's daemon to the destination's daemon. It starts when
@@ -19,8 +19,8 @@ type CommitRetry struct {
 	runs bool // valid once done is closed
 }
 
-// NewCommitRetry returns the CommitRetry for one move. send sends COMMIT to the destination's daemon and reports whether
-// the guest runs there. It must apply its own timeout.
+// NewCommitRetry returns the CommitRetry for one move. send sends COMMIT to the destination's daemon and reports
+// whether the guest runs there. It must apply its own timeout.
 func NewCommitRetry(send func() bool) *CommitRetry {
 	return &CommitRetry{send: send, done: make(chan struct{})}
 }

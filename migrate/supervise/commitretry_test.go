@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-func TestCommitIsSentAgainOnceWhoeverAsks(t *testing.T) {
+func TestCommitIsRepeatedOnce(t *testing.T) {
 	var sent atomic.Int32
 	r := NewCommitRetry(func() bool { sent.Add(1); return true })
 	for i, ask := range []func() bool{r.Answered, r.Soon, r.Answered} {
 		if !ask() {
-			t.Errorf("asked %d times before, it does not run; want the answer", i)
+			t.Errorf("call %d = false; want true", i)
 		}
 	}
 	if sent.Load() != 1 {
@@ -18,14 +18,14 @@ func TestCommitIsSentAgainOnceWhoeverAsks(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatOthersWaitForIsNotWaitedForLong(t *testing.T) {
+func TestSoonDoesNotWaitLong(t *testing.T) {
 	answer := make(chan bool)
 	r := NewCommitRetry(func() bool { return <-answer })
 	if r.Soon() {
-		t.Error("Soon() = true; want false, nothing was answered")
+		t.Error("Soon() = true before any answer; want false")
 	}
 	answer <- true
 	if !r.Answered() {
-		t.Error("Answered() = false; want the answer, late as it is")
+		t.Error("Answered() = false; want the late answer, true")
 	}
 }

@@ -9,19 +9,21 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// A gateway that has COMMIT, and ends before the guest runs, has said that the source
-// has given it up: nobody else need be heard.
-func TestAGuestRunsInPlaceOfAGatewayThatHadCOMMIT(t *testing.T) {
+// If a gateway reports COMMIT and exits before it starts the guest, the source is known to have committed. The daemon
+// then starts the guest without waiting for further confirmation.
+func TestDaemonStartsCommittedGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, said := range map[string][]gatewayapi.Phase{"loaded": {gatewayapi.AtReady}, "committed": {gatewayapi.AtReady, gatewayapi.Committed}} {
+		for name, events := range map[string][]gatewayapi.Phase{"loaded": {gatewayapi.AtReady},
+			"committed": {gatewayapi.AtReady, gatewayapi.Committed}} {
 			a := NewTakeover()
-			for _, p := range said {
+			for _, p := range events {
 				a.Saw(gatewayapi.Event{Phase: p})
 			}
 			began := time.Now()
 			runs, why := a.End(context.Background(), false, func() error { return nil })
 			if want := name == "committed"; runs != want || want == (time.Since(began) >= commitTimeout) {
-				t.Errorf("%s: End() = %v, %q after %v; want %v, at once if it runs", name, runs, why, time.Since(began), want)
+				t.Errorf("%s: End() = %v, %q after %v; want %v, at once if it runs", name, runs, why, time.Since(began),
+					want)
 			}
 		}
 	})

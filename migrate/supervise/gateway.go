@@ -20,8 +20,8 @@ import (
 // maxLine is the maximum length of a line of a gateway's output, in bytes. A gateway that exceeds it is killed.
 const maxLine = 1 << 20
 
-// Gateway is a running `bumpless gateway ROLE` process. A separate process isolates the daemon from the gateway's memory
-// use, garbage collection and crashes. After it has started, the gateway waits for Begin.
+// Gateway is a running `bumpless gateway ROLE` process. A separate process isolates the daemon from the gateway's
+// memory use, garbage collection and crashes. After it has started, the gateway waits for Begin.
 type Gateway struct {
 	Cmd  *exec.Cmd
 	Done chan struct{} // closed when the process has exited and its last line has been handled

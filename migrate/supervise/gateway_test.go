@@ -15,7 +15,7 @@ import (
 
 const patience = 20 * time.Second
 
-// started is a gateway played by a shell script, in dir.
+// started starts a fake gateway that runs the given shell script, and returns it with its directory.
 func started(t *testing.T, script string) (g *Gateway, dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -31,7 +31,7 @@ func started(t *testing.T, script string) (g *Gateway, dir string) {
 	return g, dir
 }
 
-// recorder is what a gateway tells.
+// recorder records the phases that a gateway reports.
 type recorder struct {
 	mu     sync.Mutex
 	phases []string
@@ -49,10 +49,10 @@ func (h *recorder) all() string {
 	return strings.Join(h.phases, "|")
 }
 
-// notes makes a script write what it is given to a file beside the binary.
+// notes is a script prefix that sets $given to a file next to the binary, in which the script records its input.
 const notes = `given="${0%/*}/given"; `
 
-// given to a gateway whose script begins with notes.
+// given returns the input that a script starting with notes has recorded.
 func given(t *testing.T, dir string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, "given"))
@@ -67,11 +67,11 @@ func ends(t *testing.T, g *Gateway) {
 	select {
 	case <-g.Done:
 	case <-time.After(patience):
-		t.Fatal("the gateway lives")
+		t.Fatal("the gateway did not exit")
 	}
 }
 
-func TestAGatewayIsGivenLinesAndTellsEvents(t *testing.T) {
+func TestGatewayCommandsAndEvents(t *testing.T) {
 	g, dir := started(t, notes+`echo "$@" >&2
 while read line; do echo "$line" >>"$given"; echo '{"phase":"stream"}'; done
 echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
@@ -90,24 +90,24 @@ echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
 {"command":"go","reason":""}
 {"command":"no","reason":"no lease"}
 `
-	if got := given(t, dir); !strings.HasSuffix(got, want) { // what was expected comes first
-		t.Errorf("it was given %s; want %s at the end", got, want)
+	if got := given(t, dir); !strings.HasSuffix(got, want) { // the Prestart line comes first
+		t.Errorf("the gateway received %s; want %s at the end", got, want)
 	}
 	if got := h.all(); !strings.HasSuffix(got, "stream|stream|stream|") {
-		t.Errorf("it told %q; want three phases and its result", got)
+		t.Errorf("the gateway reported %q; want three phases and its result", got)
 	}
 	if g.Result == nil || g.Result.Outcome != gatewayapi.Moved || g.Result.StopMs != 7 || g.Garbled != nil {
-		t.Errorf("it ended with %+v, %v; want its result", g.Result, g.Garbled)
+		t.Errorf("Result = %+v, Garbled = %v; want the gateway's result", g.Result, g.Garbled)
 	}
 	if log, err := os.ReadFile(filepath.Join(dir, "source.log")); err != nil || string(log) != "gateway source\n" {
-		t.Errorf("its log has %q, %v; want its arguments", log, err)
+		t.Errorf("the gateway's log has %q, %v; want its arguments", log, err)
 	}
 	if g.Lives() || g.CPUSeconds() < 0 {
-		t.Error("it lives")
+		t.Error("the gateway is still running, or its CPU time is negative")
 	}
 }
 
-func TestALineThatIsNotUnderstoodIsKeptAsAnError(t *testing.T) {
+func TestGarbledLineIsRecorded(t *testing.T) {
 	g, _ := started(t, `read line
 echo '{"phase":"stream"}'
 echo 'panic: out of memory'
@@ -119,14 +119,15 @@ echo '{"phase":"stop"}'`)
 	}
 	ends(t, g)
 	if got := h.all(); got != "stream|stop" || g.Result != nil {
-		t.Errorf("it told %q and ended with %+v; want two phases and no result", got, g.Result)
+		t.Errorf("the gateway reported %q with the result %+v; want two phases and no result", got, g.Result)
 	}
-	if g.Garbled == nil || !strings.Contains(g.Garbled.Error(), "a line of the source gateway is not understood") || !strings.Contains(g.Garbled.Error(), "'p'") {
+	if g.Garbled == nil || !strings.Contains(g.Garbled.Error(), "a line of the source gateway is not understood") ||
+		!strings.Contains(g.Garbled.Error(), "'p'") {
 		t.Errorf("Garbled = %v; want the first of the two lines", g.Garbled)
 	}
 }
 
-func TestAGatewayThatSaysNoEndOfALineIsKilled(t *testing.T) {
+func TestOverlongLineKillsGateway(t *testing.T) {
 	g, _ := started(t, `read line; head -c 2000000 /dev/zero; sleep 600`)
 	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err != nil {
 		t.Fatal(err)
@@ -134,21 +135,21 @@ func TestAGatewayThatSaysNoEndOfALineIsKilled(t *testing.T) {
 	ends(t, g)
 }
 
-func TestAGatewayThatDoesNotGiveUpIsKilled(t *testing.T) {
+func TestAbortKillsHungGateway(t *testing.T) {
 	g, _ := started(t, `exec sleep 600`)
 	g.Abort(context.Background(), 10*time.Millisecond, "the move is over")
 	ends(t, g)
 }
 
-func TestAGatewayThatGivesUpIsLeftTime(t *testing.T) {
+func TestAbortGivesGracePeriod(t *testing.T) {
 	g, dir := started(t, notes+`read line; sleep 0.1; echo "$line" >"$given"`)
 	g.Abort(context.Background(), patience, "the move is over")
 	if got, want := given(t, dir), `{"command":"abort","reason":"the move is over"}`+"\n"; got != want {
-		t.Errorf("it was given %s; want %s", got, want)
+		t.Errorf("the gateway received %s; want %s", got, want)
 	}
 }
 
-func TestAGatewayThatCannotBeStartedIsAnError(t *testing.T) {
+func TestStartFailureIsError(t *testing.T) {
 	for _, c := range []struct{ binary, dir, want string }{
 		{"/nowhere/bumpless", t.TempDir(), "start the source gateway: "},
 		{"/bin/true", "/nowhere", "source.log"},
@@ -163,10 +164,11 @@ func TestAGatewayThatCannotBeStartedIsAnError(t *testing.T) {
 	}
 }
 
-func TestAGatewayThatDiedBeforeItBeganIsAnError(t *testing.T) {
+func TestBeginAfterExitIsError(t *testing.T) {
 	g, _ := started(t, `exit 0`)
 	ends(t, g)
-	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err == nil || !strings.Contains(err.Error(), "send its configuration") {
+	if err := g.Begin(struct{}{}, func(gatewayapi.Event) {}); err == nil ||
+		!strings.Contains(err.Error(), "send its configuration") {
 		t.Errorf("Begin() = %v; want an error", err)
 	}
 	g.Say("go") // harmless

@@ -43,8 +43,8 @@ type StopTimer struct {
 // QEMU or removing the mirrors and for writing its result, with some slack.
 const exitTimeout = 12 * time.Second
 
-// NewStopTimer returns the StopTimer for one move. kill kills the gateway process, and retry repeats COMMIT. Neither may
-// block, and they may be called concurrently.
+// NewStopTimer returns the StopTimer for one move. kill kills the gateway process, and retry repeats COMMIT. Neither
+// may block, and they may be called concurrently.
 func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	budget, margin := time.Duration(budgetMs)*time.Millisecond, time.Duration(marginMs)*time.Millisecond
 	return &StopTimer{
@@ -58,8 +58,8 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	}
 }
 
-// LetRollBack extends the limit in ROLLBACK to the budget plus more. Under Xen, only xl can resume the guest, and it does
-// so even without its gateway. Killing the gateway would gain nothing and lose its result.
+// LetRollBack extends the limit in ROLLBACK to the budget plus more. Under Xen, only xl can resume the guest, and it
+// does so even without its gateway. Killing the gateway would gain nothing and lose its result.
 func (t *StopTimer) LetRollBack(more time.Duration) { t.toResume = t.toRun + more }
 
 // Saw updates the timers for an event from the gateway. Events must be passed in sequence.

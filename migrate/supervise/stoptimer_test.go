@@ -9,24 +9,33 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-func TestAStopTimerKillsAGatewayThatKeepsItsGuestStopped(t *testing.T) {
+func TestStopTimerKillsStalledGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const budgetMs, marginMs = 240, 120 // 132 ms after STOP, 180 after ROLLBACK, 240 after COMMIT
+		const budgetMs, marginMs = 240, 120 // kill 132 ms after STOP, 180 ms in ROLLBACK, 240 ms after COMMIT
 		for _, c := range []struct {
 			name   string
 			events []gatewayapi.Event // one after the other
 			least  time.Duration
 			killed bool
 		}{
-			{"it never stopped the guest", []gatewayapi.Event{{Phase: gatewayapi.Streaming}, {Phase: gatewayapi.AskingStop}}, 0, false},
+			{"it never stopped the guest",
+				[]gatewayapi.Event{{Phase: gatewayapi.Streaming}, {Phase: gatewayapi.AskingStop}}, 0, false},
 			{"silent after STOP", []gatewayapi.Event{{Phase: gatewayapi.Stopped}}, 132 * time.Millisecond, true},
-			{"silent in its roll-back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}}, 180 * time.Millisecond, true},
-			{"silent after STOP, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}}, 92 * time.Millisecond, true},
-			{"silent in its roll-back, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}, {Phase: gatewayapi.Rollback}}, 140 * time.Millisecond, true},
-			{"silent after COMMIT", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.AtReady}, {Phase: gatewayapi.Committed}}, 240 * time.Millisecond, true},
-			{"silent after COMMIT, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}, {Phase: gatewayapi.AtReady}, {Phase: gatewayapi.Committed}}, 200 * time.Millisecond, true},
-			{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}, {Phase: gatewayapi.Running}}, 0, false},
-			{"rolled back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}, {Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}}, 0, false},
+			{"silent in its roll-back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}},
+				180 * time.Millisecond, true},
+			{"silent after STOP, with a resume latency of 40 ms",
+				[]gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}}, 92 * time.Millisecond, true},
+			{"silent in its roll-back, with a resume latency of 40 ms", []gatewayapi.Event{{Phase: gatewayapi.Stopped,
+				ResumeLatencyMs: 40}, {Phase: gatewayapi.Rollback}}, 140 * time.Millisecond, true},
+			{"silent after COMMIT", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.AtReady},
+				{Phase: gatewayapi.Committed}}, 240 * time.Millisecond, true},
+			{"silent after COMMIT, with a resume latency of 40 ms",
+				[]gatewayapi.Event{{Phase: gatewayapi.Stopped, ResumeLatencyMs: 40}, {Phase: gatewayapi.AtReady},
+					{Phase: gatewayapi.Committed}}, 200 * time.Millisecond, true},
+			{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed},
+				{Phase: gatewayapi.Running}}, 0, false},
+			{"rolled back", []gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback},
+				{Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}}, 0, false},
 			{"refused", []gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}}, 0, false},
 		} {
 			var after atomic.Int64
@@ -44,7 +53,7 @@ func TestAStopTimerKillsAGatewayThatKeepsItsGuestStopped(t *testing.T) {
 	})
 }
 
-func TestAStopTimerLetsXLResumeTheGuest(t *testing.T) {
+func TestStopTimerLetsXLResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		killed := make(chan time.Time, 1)
 		g := NewStopTimer(100, 50, func() { killed <- time.Now() }, func() {})
@@ -58,38 +67,42 @@ func TestAStopTimerLetsXLResumeTheGuest(t *testing.T) {
 	})
 }
 
-// The guest is not held up any more, but the move is over only when its gateway has
-// ended; what freezes that may come behind its last word.
-func TestAStopTimerKillsAGatewayThatDoesNotEnd(t *testing.T) {
+// The guest is running again, but the move ends only when its gateway exits. A gateway can hang even after its last
+// event.
+func TestStopTimerKillsLingeringGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		moved := gatewayapi.Event{Result: &gatewayapi.Result{Outcome: gatewayapi.Moved}}
-		for name, said := range map[string][]gatewayapi.Event{
-			"after RUNNING":        {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}, {Phase: gatewayapi.Running}},
-			"after its result":     {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}, {Phase: gatewayapi.Running}, moved},
-			"after it was refused": {{Phase: gatewayapi.Streaming}, {Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}},
-			"after it rolled back": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback}, {Phase: gatewayapi.Resumed}, {Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}},
+		for name, events := range map[string][]gatewayapi.Event{
+			"after RUNNING": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed},
+				{Phase: gatewayapi.Running}},
+			"after its result": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed},
+				{Phase: gatewayapi.Running}, moved},
+			"after it was refused": {{Phase: gatewayapi.Streaming},
+				{Result: &gatewayapi.Result{Outcome: gatewayapi.Refused}}},
+			"after it rolled back": {{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Rollback},
+				{Phase: gatewayapi.Resumed}, {Result: &gatewayapi.Result{Outcome: gatewayapi.RolledBack}}},
 		} {
 			killed := make(chan time.Time, 10)
 			g := NewStopTimer(240, 120, func() { killed <- time.Now() }, func() {})
 			g.toEnd = 100 * time.Millisecond
-			for _, e := range said {
+			for _, e := range events {
 				g.Saw(e)
 			}
 			last := time.Now()
 			select {
 			case at := <-killed:
 				if took := at.Sub(last); took < g.toEnd-20*time.Millisecond {
-					t.Errorf("%s: it was killed %v later; want not before %v", name, took, g.toEnd)
+					t.Errorf("%s: the gateway was killed %v later; want not before %v", name, took, g.toEnd)
 				}
 			case <-time.After(5 * time.Second):
-				t.Errorf("%s: it was not killed", name)
+				t.Errorf("%s: the gateway was not killed", name)
 			}
 			g.Ended()
 		}
 	})
 }
 
-func TestAStopTimerLeavesAGatewayThatHasEndedAlone(t *testing.T) {
+func TestStopTimerSparesExitedGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var kills atomic.Int64
 		g := NewStopTimer(100, 20, func() { kills.Add(1) }, func() {})
@@ -99,12 +112,12 @@ func TestAStopTimerLeavesAGatewayThatHasEndedAlone(t *testing.T) {
 		g.Ended()
 		time.Sleep(200 * time.Millisecond)
 		if n := kills.Load(); n != 0 {
-			t.Errorf("it was killed %d times; want never: its process id may be another's", n)
+			t.Errorf("the exited gateway was killed %d times; want never, because its PID may have been reused", n)
 		}
 	})
 }
 
-func TestAStopTimerHasCOMMITSentAgainWhereRUNNINGDoesNotFollowIt(t *testing.T) {
+func TestStopTimerRepeatsCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			name  string
@@ -115,7 +128,8 @@ func TestAStopTimerHasCOMMITSentAgainWhereRUNNINGDoesNotFollowIt(t *testing.T) {
 			{"the phase is reported twice", []gatewayapi.Event{{Phase: gatewayapi.Committed}}, 1},
 			{"the guest runs", []gatewayapi.Event{{Phase: gatewayapi.Running}}, 0},
 			{"the link broke later", []gatewayapi.Event{{Phase: "none yet"}, {Phase: gatewayapi.Unanswered}}, 1},
-			{"in doubt, and the gateway has ended", []gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.InDoubt}}}, 0},
+			{"in doubt, and the gateway has ended",
+				[]gatewayapi.Event{{Result: &gatewayapi.Result{Outcome: gatewayapi.InDoubt}}}, 0},
 		} {
 			var asked, early atomic.Int64
 			began := time.Now()
@@ -125,13 +139,15 @@ func TestAStopTimerHasCOMMITSentAgainWhereRUNNINGDoesNotFollowIt(t *testing.T) {
 					early.Add(1)
 				}
 			})
-			for _, e := range append([]gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}}, c.then...) {
+			for _, e := range append([]gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}},
+				c.then...) {
 				g.Saw(e)
 			}
 			time.Sleep(250 * time.Millisecond)
 			g.Ended()
 			if asked.Load() != c.again || early.Load() != 0 {
-				t.Errorf("%s: COMMIT was sent again %d times, %d of them within the margin; want %d, and 0", c.name, asked.Load(), early.Load(), c.again)
+				t.Errorf("%s: COMMIT was sent again %d times, %d of them within the margin; want %d, and 0", c.name,
+					asked.Load(), early.Load(), c.again)
 			}
 		}
 	})

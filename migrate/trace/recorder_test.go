@@ -18,7 +18,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestContentsAreClassed(t *testing.T) {
+func TestRecorderClassifiesPages(t *testing.T) {
 	h, err := digest.NewHasher(make([]byte, 16))
 	must(t, err)
 	path := filepath.Join(t.TempDir(), "trace")
@@ -53,7 +53,8 @@ func TestContentsAreClassed(t *testing.T) {
 	small, whole := replay.Packed(1), replay.Packed(stream.PageSize)
 	want := [][]replay.Span{
 		{{First: 1, Count: 1, Class: small}, {First: 2, Count: 2, Class: whole}},
-		{{First: 0, Count: 2, Class: replay.Unchanged}, {First: 2, Count: 1, Class: replay.Zero}, {First: 3, Count: 3, Class: small}},
+		{{First: 0, Count: 2, Class: replay.Unchanged}, {First: 2, Count: 1, Class: replay.Zero},
+			{First: 3, Count: 3, Class: small}},
 	}
 	for i, spans := range want {
 		for k, s := range spans {

@@ -16,8 +16,8 @@ import (
 // connectTimeout limits all steps before the guest's first page arrives.
 const connectTimeout = 60 * time.Second
 
-// tracer records a trace by means of a migration that has no destination. It reads and discards the stream, never allows
-// the hypervisor's switchover, and finally cancels the migration. The guest is never stopped.
+// tracer records a trace by means of a migration that has no destination. It reads and discards the stream, never
+// allows the hypervisor's switchover, and finally cancels the migration. The guest is never stopped.
 type tracer struct {
 	cfg      Config
 	guest    move.Source

@@ -15,9 +15,15 @@ import (
 )
 
 func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Log, error) {
-	cfg := raftlog.Config{ID: d.self.Name, Dir: filepath.Join(d.site.StateDir, "raft"), Hardware: d.machine.hardware(),
-		Guests: func() ([]string, error) { return instances.Alive(hypervisor) },
-		TLS:    tls, Logger: d.log.With("part", "raft"), Election: config.Ms(d.site.Timing.ElectionMs)}
+	cfg := raftlog.Config{
+		ID:       d.self.Name,
+		Dir:      filepath.Join(d.site.StateDir, "raft"),
+		Hardware: d.machine.hardware(),
+		Guests:   func() ([]string, error) { return instances.Alive(hypervisor) },
+		TLS:      tls,
+		Logger:   d.log.With("part", "raft"),
+		Election: config.Ms(d.site.Timing.ElectionMs),
+	}
 	for _, h := range d.site.Hosts {
 		cfg.Peers = append(cfg.Peers, raftlog.Peer{
 			ID:        h.Name,

@@ -52,10 +52,13 @@ func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyCon
 	if err != nil {
 		return api.ConfigResult{}, refuse(replicated.Malformed, "%v", err)
 	}
-	return b.changeConfig(ctx, by, configEdit{comment: r.Comment, dryRun: r.DryRun,
+	return b.changeConfig(ctx, by, configEdit{
+		comment: r.Comment,
+		dryRun:  r.DryRun,
 		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
 			return next, mayReplace(old, next, r.ConfigOptions)
-		}})
+		},
+	})
 }
 
 func (b *Backend) rollbackConfig(
@@ -79,10 +82,13 @@ func (b *Backend) rollbackConfig(
 	}
 	comment := strings.TrimSuffix(fmt.Sprintf("rollback to revision %d: %s", r.Revision, r.Comment), ": ")
 	next.Revision = 0
-	return b.changeConfig(ctx, by, configEdit{comment: comment, dryRun: r.DryRun,
+	return b.changeConfig(ctx, by, configEdit{
+		comment: comment,
+		dryRun:  r.DryRun,
 		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
 			return next, mayReplace(old, next, r.ConfigOptions)
-		}})
+		},
+	})
 }
 
 // mayReplace refuses to replace old by next if that would undo a change that the user has not seen, or

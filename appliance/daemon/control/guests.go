@@ -105,8 +105,8 @@ func (b *Backend) admitGuest(
 func definitionMessage(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
 	switch running := len(s.Guests[g.Name].MayRun) > 0; {
 	case r.Guest != "" && running && !keepsHardware(s, next, g.Name):
-		return fmt.Sprintf("guest %s is changed; changes of its hardware wait for its next start: "+
-			"`bumpless restart %s`", g.Name, g.Name)
+		return fmt.Sprintf("guest %s is changed; hardware changes take effect at its next start: "+
+			"run `bumpless restart %s`", g.Name, g.Name)
 	case r.Guest != "":
 		return fmt.Sprintf("guest %s is changed", g.Name)
 	case starts:
@@ -138,18 +138,18 @@ func (b *Backend) checkServers(
 		}
 		if other := otherDisks(devices, check); other != "" {
 			return plan, refuse("missing-prerequisite",
-				"%s on %s: a disk of the kind shared must be the same on every server", other, host)
+				"%s on %s: a shared disk must be the same device on every server", other, host)
 		}
 		devices[host] = check
 		able = append(able, host)
 		if check.HasDisks {
 			withDisks = append(withDisks, host)
 			written = append(written,
-				fmt.Sprintf("%s (written to last %s)", host,
+				fmt.Sprintf("%s (last modified %s)", host,
 					time.UnixMilli(check.DisksModifiedMs).Format("2006-01-02 15:04:05 MST")))
 		}
 		if lacks := lacksMemory(state, host, g.Name, g.MemoryMiB); lacks != "" {
-			plan = append(plan, lacks+": it is neither started nor moved there until there is room")
+			plan = append(plan, lacks+": the guest cannot start or move there until enough memory is free")
 		} else {
 			plan = append(plan, host+" can run it")
 		}
@@ -169,7 +169,7 @@ func (b *Backend) checkServers(
 		return plan, nil
 	case len(withDisks) == 0 && ask.DisksPending &&
 		slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
-		return append(plan, "its disks are made first"), nil
+		return append(plan, "its disks will be created from their images first"), nil
 	case len(withDisks) == 0:
 		return plan, refuse(replicated.DiskElsewhere,
 			"no server has the images of guest %s's local disks: copy them to one", g.Name)
@@ -187,7 +187,7 @@ func (b *Backend) checkServers(
 	default:
 		define.DiskHost = withDisks[0]
 	}
-	return append(plan, "it begins on "+define.DiskHost+", which has its disks"), nil
+	return append(plan, "the guest will start on "+define.DiskHost+", which has its disks"), nil
 }
 
 // newerDisks returns the host whose images of a guest's local disks were written last, if host has older
@@ -212,7 +212,7 @@ func otherDisks(devices map[string]api.GuestCheck, here api.GuestCheck) string {
 		for _, path := range slices.Sorted(maps.Keys(here.SharedDevices)) {
 			there, is := devices[host].SharedDevices[path]
 			if differ := instances.OtherDisk(there, here.SharedDevices[path]); is && differ != "" {
-				return fmt.Sprintf("%s is one disk on %s, and another one (%s)", path, host, differ)
+				return fmt.Sprintf("%s is one disk on %s, but a different disk (%s)", path, host, differ)
 			}
 		}
 	}
@@ -287,7 +287,7 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActi
 	}
 	replica := state.Guests[r.Guest].Replica
 	a := api.Accepted{
-		Text: fmt.Sprintf("guest %s goes on with its disks as they were on %s, on host %s", r.Guest,
+		Text: fmt.Sprintf("guest %s continues with its disks as they were at %s, from the replica on host %s", r.Guest,
 			time.UnixMilli(replica.AtMs).Format("2006-01-02 15:04:05 MST"), replica.Host),
 	}
 	if r.DryRun {

@@ -27,7 +27,7 @@ func forward[In, Out any](mux *api.Mux, e api.Endpoint[In, Out], socket string) 
 		if _, err := os.Stat(socket); errors.Is(err, os.ErrNotExist) {
 			return out, &api.Refusal{
 				Code: "not-appliance",
-				Text: "this host was installed by hand: update its program in the same way",
+				Text: "this host is not an appliance: it was installed by hand, so update its program in the same way",
 			}
 		}
 		return e.Call(ctx, machine, in)

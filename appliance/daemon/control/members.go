@@ -86,7 +86,7 @@ func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberReq
 			return "", &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
 		}
 		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+
-			" has no vote and gets no lease, until `bumpless host add "+r.Host+"`"
+			" has no vote and gets no lease until you run `bumpless host add "+r.Host+"`"
 		return text, nil
 	})
 }
@@ -134,7 +134,8 @@ func (b *Backend) switchedOff(ctx context.Context, host string) error {
 	if _, err := api.GetStatus.Call(ctx, b.Cluster.Peer(host), api.Nothing{}); err == nil || host == b.Self {
 		return &api.Refusal{
 			Code: "membership",
-			Text: fmt.Sprintf("the machine of host %s answers: `bumpless drain %s`, then switch it off", host, host),
+			Text: fmt.Sprintf("the machine of host %s answers: run `bumpless drain %s`, then switch it off", host,
+				host),
 		}
 	}
 	return nil

@@ -40,8 +40,15 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	c := replicated.Command{
 		Version: replicated.CommandVersion,
 		By:      requester(by),
-		BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1),
-			Guest: g.Name, To: r.To, Epoch: g.Epoch, Cause: cause, Reason: r.Reason, Force: r.Force},
+		BeginMove: &replicated.BeginMove{
+			ID:     replicated.MoveID(g.Name, g.Epoch+1),
+			Guest:  g.Name,
+			To:     r.To,
+			Epoch:  g.Epoch,
+			Cause:  cause,
+			Reason: r.Reason,
+			Force:  r.Force,
+		},
 	}
 	if refused := replicated.Check(state, c); !refused.OK() {
 		return api.Accepted{}, &api.Refusal{
@@ -94,7 +101,7 @@ func (b *Backend) alsoBlocked(ctx context.Context, r api.MoveRequest, refusedCod
 	}
 	for _, reason := range list[0].Against(r.To) {
 		if reason.Name != string(refusedCode) && !reason.Overridable {
-			text += "; besides, " + reason.String()
+			text += "; in addition, " + reason.String()
 		}
 	}
 	return text

@@ -38,7 +38,7 @@ func TestSharedPathMustBeSameDiskOnAllServers(t *testing.T) {
 		t.Errorf("otherDisks() of one volume = %q; want none", got)
 	}
 	if got := otherDisks(asked, check("b2")); !strings.Contains(got,
-		"/dev/vg0/scada is one disk on host-a, and another one (two logical volumes") {
+		"/dev/vg0/scada is one disk on host-a, but a different disk (two logical volumes") {
 		t.Errorf("otherDisks() of two volumes = %q; want the path and both hosts", got)
 	}
 }

@@ -105,7 +105,7 @@ func powerMessage(g replicated.Guest, r replicated.SetPower) string {
 	case r.To == replicated.PowerOn:
 		return "guest " + g.Name + " is started"
 	case r.To == replicated.PowerOff && !runs:
-		return "guest " + g.Name + " does not run, and is not started any more"
+		return "guest " + g.Name + " is not running and will stay stopped"
 	case r.To == replicated.PowerOff:
 		return fmt.Sprintf("guest %s %s", g.Name, how)
 	}
@@ -121,7 +121,7 @@ func pauseMessage(g replicated.Guest, on bool) string {
 		return fmt.Sprintf("guest %s is halted: it sends nothing, trips nothing and is not moved until "+
 			"`bumpless unpause %s`", g.Name, g.Name)
 	case g.Paused():
-		return "guest " + g.Name + " continues; its clock is late until it has synchronised"
+		return "guest " + g.Name + " continues; its clock is behind until it has synchronised"
 	}
 	return "guest " + g.Name + " is not paused"
 }

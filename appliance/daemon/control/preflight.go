@@ -143,5 +143,5 @@ func budgetText(budgetMs, resumeLatencyMs int) string {
 	if resumeLatencyMs == 0 {
 		return fmt.Sprintf("%d ms", budgetMs)
 	}
-	return fmt.Sprintf("%d ms, %d of them kept for its resume latency", budgetMs, resumeLatencyMs)
+	return fmt.Sprintf("%d ms, %d of them reserved for its resume latency", budgetMs, resumeLatencyMs)
 }

@@ -131,7 +131,7 @@ func TestPreflightReservesMemoryAcrossMoves(t *testing.T) {
 }
 
 func TestDryRunShowsResumeLatency(t *testing.T) {
-	if got, want := budgetText(300, 90)+"; "+budgetText(300, 0), "300 ms, 90 of them kept for its resume "+
+	if got, want := budgetText(300, 90)+"; "+budgetText(300, 0), "300 ms, 90 of them reserved for its resume "+
 		"latency; 300 ms"; got != want {
 		t.Errorf("budgetText() = %q; want %q", got, want)
 	}

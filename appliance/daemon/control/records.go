@@ -53,10 +53,14 @@ func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (a
 			Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID),
 		}
 	}
-	written, err := b.Recorder.Write(ctx, audit.Draft{Record: audit.Record{Kind: audit.Note, About: r.ID, Text: text,
-		RequestedBy: audit.User{Name: by.Name, Role: by.Role}}})
+	written, err := b.Recorder.Write(ctx, audit.Draft{Record: audit.Record{
+		Kind:        audit.Note,
+		About:       r.ID,
+		Text:        text,
+		RequestedBy: audit.User{Name: by.Name, Role: by.Role},
+	}})
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: fmt.Sprintf("noted as %s about %s", written.ID, r.ID)}, nil
+	return api.Accepted{Text: fmt.Sprintf("note %s was added to record %s", written.ID, r.ID)}, nil
 }

@@ -50,8 +50,13 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRe
 			return api.Accepted{}, err
 		}
 	}
-	a, err := b.defineGuest(ctx, by, api.GuestRequest{Guest: g.Name, Definition: string(text),
-		File: g.Name, PrevIndex: state.Guests[g.Name].Defined, DryRun: r.DryRun})
+	a, err := b.defineGuest(ctx, by, api.GuestRequest{
+		Guest:      g.Name,
+		Definition: string(text),
+		File:       g.Name,
+		PrevIndex:  state.Guests[g.Name].Defined,
+		DryRun:     r.DryRun,
+	})
 	a.Plan = append(changes, a.Plan...)
 	return a, err
 }
@@ -124,7 +129,7 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 // lacksMemory returns a message if the host has less than memoryMiB free for the guest, and "" otherwise.
 func lacksMemory(s replicated.State, host, guest string, memoryMiB int) string {
 	if free := s.FreeMiB(host, guest); s.Hosts[host].MemoryMiB > 0 && free < memoryMiB {
-		return fmt.Sprintf("host %s has %d MiB free for guest %s, not %d", host, free, guest, memoryMiB)
+		return fmt.Sprintf("host %s has %d MiB free for guest %s, which needs %d MiB", host, free, guest, memoryMiB)
 	}
 	return ""
 }

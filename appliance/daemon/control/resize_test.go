@@ -11,11 +11,15 @@ import (
 )
 
 func TestResizeChangesNamedSizesAndNeverShrinksDisks(t *testing.T) {
-	was := config.Guest{Name: "scada", MemoryMiB: 512, VCPUs: 1,
+	was := config.Guest{
+		Name:      "scada",
+		MemoryMiB: 512,
+		VCPUs:     1,
 		Disks: []config.Disk{
 			{Path: "/local", Kind: config.DiskLocal, SizeMiB: 100},
 			{Path: "/shared", Kind: config.DiskShared},
-		}}
+		},
+	}
 	for want, size := range map[string]api.GuestSize{
 		"[memory_mib: from 512 to 256]":         {MemoryMiB: 256, VCPUs: 1},
 		"[vcpus: from 1 to 2]":                  {VCPUs: 2},

@@ -219,7 +219,7 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 			return err
 		}
 		if clock.Now() > end || !clock.Pause(ctx, pollInterval) {
-			return refuse("not-redundant", "no drill while the site is not fully redundant: %s",
+			return refuse("not-redundant", "cannot run a drill while the site is not fully redundant: %s",
 				d.status.Redundancy.Missing())
 		}
 	}
@@ -234,7 +234,7 @@ func (d *drill) allowed(ctx context.Context, p plan) error {
 	}
 	for _, name := range p.guests {
 		if reason := d.PartnerProblem(ctx, name); reason != "" {
-			return refuse("partner-down", "no drill with guest %s: %s", name, reason)
+			return refuse("partner-down", "cannot run a drill with guest %s: %s", name, reason)
 		}
 	}
 	for _, name := range p.down {

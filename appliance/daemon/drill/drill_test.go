@@ -39,13 +39,17 @@ func newFakeSite() *fakeSite {
 	server := func(name string) api.HostStatus {
 		return api.HostStatus{Name: name, Role: "server", Service: "in-service", Votes: true, LastContactS: fresh()}
 	}
-	return &fakeSite{blackoutMs: 90, outcome: "moved", Status: api.Status{Host: "w", Leader: "w", FailoverDelayS: 10,
+	return &fakeSite{blackoutMs: 90, outcome: "moved", Status: api.Status{
+		Host:           "w",
+		Leader:         "w",
+		FailoverDelayS: 10,
 		Hosts: []api.HostStatus{
 			server("a"),
 			server("b"),
 			{Name: "w", Role: "witness", Service: "in-service", Votes: true},
 		},
-		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}}}}
+		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}, BudgetMs: 300}},
+	}}
 }
 
 // site implements Site on top of a fakeSite.

@@ -118,7 +118,7 @@ func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api
 			}
 		}
 		if !clock.Pause(ctx, pollInterval) {
-			return fmt.Errorf("after %v %s", limit, last)
+			return fmt.Errorf("timed out after %v: %s", limit, last)
 		}
 	}
 }

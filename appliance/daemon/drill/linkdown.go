@@ -30,7 +30,7 @@ func HoldLinkDown(name, seconds string, out io.WriteCloser) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	n, err := strconv.Atoi(seconds)
 	if err == nil && (n < 1 || n > maxLinkDown) {
-		err = fmt.Errorf("%d seconds, want 1 to %d", n, maxLinkDown)
+		err = fmt.Errorf("the duration of %d seconds is out of range: it must be 1 to %d", n, maxLinkDown)
 	}
 	if err == nil {
 		err = setLink(name, false)

@@ -19,11 +19,14 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	return plan{text: fmt.Sprintf("guest %s moves from %s to %s and back", g.Name, g.Owner, to),
+	return plan{
+		text: fmt.Sprintf("guest %s moves from %s to %s and back", g.Name, g.Owner, to),
 		claim: fmt.Sprintf("a planned move never interrupts guest %s for longer than its budget, "+
 			"and only one instance runs", g.Name),
-		hosts: []string{g.Owner, to}, guests: []string{g.Name}, limits: audit.OnBus(g.Name, g.BudgetMs),
-		steps: []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
+		hosts:  []string{g.Owner, to},
+		guests: []string{g.Name},
+		limits: audit.OnBus(g.Name, g.BudgetMs),
+		steps:  []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
 		run: func(ctx context.Context, d *drill) error {
 			if err := d.move(ctx, g, to); err != nil {
 				return err
@@ -32,7 +35,8 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 		},
 		// If the guest exceeded its budget or failed to move back, do not interrupt it again. An operator should
 		// investigate first.
-		restore: func(ctx context.Context, d *drill) error { return d.checkOwner(ctx, g.Name, g.Owner) }}, nil
+		restore: func(ctx context.Context, d *drill) error { return d.checkOwner(ctx, g.Name, g.Owner) },
+	}, nil
 }
 
 // destination returns the first server to which a dry run of the move succeeds.

@@ -298,7 +298,8 @@ func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevi
 		return nil
 	}
 	if err := os.WriteFile(fs.fencedMark(a.Host), nil, 0o600); err != nil {
-		fs.Log.Warn("the host stays off if this daemon ends before it is switched on again", "host", a.Host, "error",
+		fs.Log.Warn("cannot write the fence marker file; the fenced host will stay off if this daemon restarts first",
+			"host", a.Host, "error",
 			err)
 	}
 	return nil
@@ -347,7 +348,7 @@ func (fs *Fences) List(ctx context.Context) []api.Fence {
 				Host:   h.Name,
 				Kind:   h.Fence.Kind,
 				Power:  string(fence.Unknown),
-				Reason: "the configuration names no device that can be used",
+				Reason: "the configuration has no usable fence device for this host",
 			}
 			if d, ok := fs.devices()[h.Name]; ok {
 				f = d.read(ctx)

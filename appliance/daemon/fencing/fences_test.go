@@ -66,7 +66,10 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 	}
 	return &Fences{
 		opened: map[string]*fenceDevice{"host-b": d},
-		FencesDeps: FencesDeps{Log: log, Self: "host-a", Alarms: alarm.NewRegistry("host-a", log),
+		FencesDeps: FencesDeps{
+			Log:    log,
+			Self:   "host-a",
+			Alarms: alarm.NewRegistry("host-a", log),
 			Loop: loop.New(agent.New(agent.Config{
 				Self:   "host-a",
 				Role:   replicated.Server,
@@ -80,7 +83,8 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 					{Name: "witness", Role: config.Witness},
 				},
 			}),
-			Reachable: func(context.Context, string) bool { return true }},
+			Reachable: func(context.Context, string) bool { return true },
+		},
 	}, d
 }
 

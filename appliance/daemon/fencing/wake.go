@@ -125,7 +125,7 @@ func (fs *Fences) maySleep() error {
 	case h.Sleep != replicated.Emptying && h.Sleep != replicated.Asleep: // the local state may lag behind the leader's
 		return errors.New("the leader has not selected it for power saving")
 	case view.Leader:
-		return errors.New("it leads the site")
+		return errors.New("it is the leader")
 	case len(view.Instances) > 0:
 		return fmt.Errorf("guest %s runs here", view.Instances[0].Guest)
 	}

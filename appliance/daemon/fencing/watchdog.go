@@ -106,7 +106,8 @@ func (p *Watchdog) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if configured := p.configuredTimeout(); p.broken == nil && p.kept > max(p.allowed, configured) {
-		return fmt.Errorf("the watchdog keeps a timeout of %v, and the failover delay covers %v", p.kept, configured)
+		return fmt.Errorf("the watchdog keeps a timeout of %v, but the failover delay covers only %v", p.kept,
+			configured)
 	}
 	return p.broken
 }
@@ -192,7 +193,8 @@ func (p *Watchdog) pet(d watchdog.Decision, o watchdog.Order) watchdog.Decision 
 	}
 	if err == nil && d.Pet && o.MaxTimeout != 0 && p.longestTimeout() > o.MaxTimeout {
 		d = watchdog.Decision{
-			Why: fmt.Sprintf("it runs with a timeout of %v, and the lease allows %v", p.longestTimeout(), o.MaxTimeout),
+			Why: fmt.Sprintf("the watchdog's timeout is %v, but the lease allows only %v", p.longestTimeout(),
+				o.MaxTimeout),
 		}
 	}
 	if err == nil && d.Pet {

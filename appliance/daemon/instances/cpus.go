@@ -47,7 +47,7 @@ const restartAdvice = "the guest gets that model when it is shut down and starte
 func CommonCPU(servers []vm.CPUs) string {
 	model := vm.CommonModel(servers)
 	if model == "" {
-		return "these servers have no CPU model of QEMU in common"
+		return "these servers have no QEMU CPU model in common"
 	}
 	return fmt.Sprintf("set guests[].cpu to %s, which all servers have; %s", model, restartAdvice)
 }

@@ -50,7 +50,7 @@ const maxReasonBytes = 300
 // and the cause last.
 func reasonOf(err error) string {
 	if errors.Is(err, vm.ErrDiskInUse) {
-		return vm.ErrDiskInUse.Error() + ": shut that down (`virsh list` shows those of libvirt)"
+		return vm.ErrDiskInUse.Error() + ": stop the program that uses the disk (`virsh list` shows libvirt's guests)"
 	}
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	if len(text) > maxReasonBytes {

@@ -71,7 +71,8 @@ func (h *Host) start(
 	}
 	for _, c := range existing {
 		if c.Guest == guest {
-			return fmt.Errorf("process %d of epoch %d still exists here", c.PID, c.Epoch)
+			return fmt.Errorf("an instance of the guest still exists on this host (process %d, epoch %d)", c.PID,
+				c.Epoch)
 		}
 	}
 	if output, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only cleans up after dead instances
@@ -106,7 +107,8 @@ func (h *Host) growDisks(ctx context.Context, name string) {
 	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no disks
 	for _, d := range spec.Disks {
 		if err := vm.Grow(ctx, d, vm.ImageTool(h.Config.Current().QEMU.Binary)); err != nil {
-			h.Log.Error("a disk is smaller than its size_mib, and its guest cannot be moved", "guest", name, "disk",
+			h.Log.Error("cannot grow a disk to its size_mib; its guest cannot be moved until that is fixed", "guest",
+				name, "disk",
 				d.Path, "error", err)
 		}
 	}

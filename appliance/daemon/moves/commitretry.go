@@ -46,7 +46,8 @@ func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 	if err != nil {
 		answer.Reason = err.Error()
 	}
-	h.Log.Warn("COMMIT was not answered, and sent again through the daemons", "move", m.ID, "running", answer.Running,
+	h.Log.Warn("the destination did not confirm COMMIT in time, so it was sent again through the daemons", "move", m.ID,
+		"running", answer.Running,
 		"reason", answer.Reason)
 	return answer.Running
 }

@@ -82,7 +82,10 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 	h := newTestHost(t)
 	h.Config.Current().Move.MarginMs = 20
 	h.runs(t, "read config\n"+script)
-	a := &arriving{Host: h, instance: &fakeInstance{status: "paused"}, results: make(chan agent.MoveResult, 1),
+	a := &arriving{
+		Host:     h,
+		instance: &fakeInstance{status: "paused"},
+		results:  make(chan agent.MoveResult, 1),
 		move: replicated.Move{
 			ID:       "g-2",
 			Guest:    "g",
@@ -91,7 +94,8 @@ func newArrivingWithoutLease(t *testing.T, phase replicated.Phase, script string
 			Epoch:    2,
 			BudgetMs: 300,
 			Phase:    phase,
-		}}
+		},
+	}
 	h.setMove(a.move)
 	qmptest.Serve(t, h.Instances.Hypervisor.MoveSocket("g", 2), a.instance.answer)
 	if err := h.runGateway(t.Context(), a.move, destination, gatewayapi.DestinationConfig{}); err != nil {

@@ -28,7 +28,7 @@ func spawnGateway(binary, role, moveDir string) (*gatewayProcess, error) {
 	}
 	if err := writePID(filepath.Join(moveDir, role+".pid"), g.Cmd.Process.Pid); err != nil {
 		g.End()
-		return nil, fmt.Errorf("start the %s gateway: %w", role, err)
+		return nil, fmt.Errorf("start the %s migration process: %w", role, err)
 	}
 	return &gatewayProcess{Gateway: g}, nil
 }

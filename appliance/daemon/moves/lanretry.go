@@ -28,8 +28,15 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 	c := replicated.Command{
 		Version: replicated.CommandVersion,
 		By:      m.By,
-		BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
-			To: m.To, Epoch: g.Epoch, Cause: m.Cause, Retry: true, Reason: m.Reason},
+		BeginMove: &replicated.BeginMove{
+			ID:     replicated.MoveID(g.Name, g.Epoch+1),
+			Guest:  g.Name,
+			To:     m.To,
+			Epoch:  g.Epoch,
+			Cause:  m.Cause,
+			Retry:  true,
+			Reason: m.Reason,
+		},
 	}
 	// Do not override a request that was made for the guest in the meantime.
 	return c, ended && g.LastMove == m.ID && g.Owner == m.From && g.WantRunning

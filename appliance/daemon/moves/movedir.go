@@ -81,7 +81,7 @@ func endGateway(ctx context.Context, pid int) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("end gateway %d: %w", pid, err)
+		return fmt.Errorf("stop migration process %d: %w", pid, err)
 	}
 	defer unix.Close(fd)
 	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
@@ -89,12 +89,12 @@ func endGateway(ctx context.Context, pid int) error {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH):
 		return nil
 	case err != nil: // the process may be a gateway that could still commit
-		return fmt.Errorf("end gateway %d: %w", pid, err)
+		return fmt.Errorf("stop migration process %d: %w", pid, err)
 	case !strings.Contains(string(command), "\x00gateway\x00"):
 		return nil
 	}
 	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("end gateway %d: %w", pid, err)
+		return fmt.Errorf("stop migration process %d: %w", pid, err)
 	}
 	poll := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 	for ctx.Err() == nil {
@@ -102,5 +102,5 @@ func endGateway(ctx context.Context, pid int) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("end gateway %d: the process is still running after SIGKILL: %w", pid, ctx.Err())
+	return fmt.Errorf("stop migration process %d: the process is still running after SIGKILL: %w", pid, ctx.Err())
 }

@@ -84,7 +84,10 @@ func (h *hosts) start(name string) {
 		h.t.Fatal(err)
 	}
 	log, site := slog.New(slog.NewTextHandler(io.Discard, nil)), config.Site{Site: "north"}
-	r := &Recorder{Deps: Deps{Log: log, Config: config.NewLive(site), Self: name,
+	r := &Recorder{Deps: Deps{
+		Log:    log,
+		Config: config.NewLive(site),
+		Self:   name,
 		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()},
 			clock.Now())),
 		Peer: func(host string) *rpc.Client { return rpc.NewClient(host, []string{"127.0.0.1"}, h.port[host], tls) },
@@ -97,7 +100,8 @@ func (h *hosts) start(name string) {
 			return list
 		},
 		Facts:    func() audit.Host { return audit.Host{Name: name, Release: "1", Program: strings.Repeat("0", 64)} },
-		Presence: stationbus.NewPresence(config.NewLive(site), name, log)}}
+		Presence: stationbus.NewPresence(config.NewLive(site), name, log),
+	}}
 	if r.Store, err = audit.Open(filepath.Join(h.dir, "records-"+name)); err == nil {
 		r.Signer, err = audit.LoadSigner(files.Cert, files.Key)
 	}
@@ -124,13 +128,16 @@ func (h *hosts) start(name string) {
 
 func (h *hosts) write(by string) audit.Record {
 	h.t.Helper()
-	r, err := h.all[by].Write(h.t.Context(), audit.Draft{Guests: []string{"g"}, UnderTest: []string{"host-a", "host-b"},
+	r, err := h.all[by].Write(h.t.Context(), audit.Draft{
+		Guests:    []string{"g"},
+		UnderTest: []string{"host-a", "host-b"},
 		Record: audit.Record{
 			Kind:    audit.Move,
 			Text:    "guest g moves",
 			EndedMs: time.Now().UnixMilli(),
 			Limits:  audit.OnBus("g", 300),
-		}})
+		},
+	})
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -90,8 +90,13 @@ func (m *mirror) listen(ctx context.Context, inSync bool) error {
 			m.close()
 			return err
 		}
-		t := &target{listener: l, size: uint64(size), stage: api.DiskBegin, broken: m.broken,
-			open: func(ctx context.Context, stage string) (rpc.ByteStream, error) { return m.open(ctx, i, stage) }}
+		t := &target{
+			listener: l,
+			size:     uint64(size),
+			stage:    api.DiskBegin,
+			broken:   m.broken,
+			open:     func(ctx context.Context, stage string) (rpc.ByteStream, error) { return m.open(ctx, i, stage) },
+		}
 		if t.bound.Store(inSync); inSync {
 			t.stage = api.DiskComplete
 		}

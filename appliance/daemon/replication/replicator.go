@@ -178,7 +178,8 @@ func (k *Keeper) clearAlarm(guest string) { k.Alarms.Set("replica/" + guest) }
 func (k *Keeper) progress(m *mirror, part float64) {
 	if part < 1 {
 		k.raiseAlarm(api.AlarmReplicaSyncing, m.guest,
-			fmt.Sprintf("guest %s: its disks are being copied to host %s, and are on this host only until then",
+			fmt.Sprintf("guest %s: its disks are being copied to host %s; it cannot fail over until the replica is "+
+				"in sync",
 				m.guest, m.to))
 	} else if statusCommitted(k.State().Guests[m.guest], m.to, true, m.claimed) {
 		k.clearAlarm(m.guest)

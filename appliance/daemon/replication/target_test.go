@@ -75,7 +75,11 @@ func TestWritesWaitForLostHostThenContinue(t *testing.T) {
 	var lost atomic.Bool
 	broken := make(chan error, 1000)
 	servers := make(chan *server, 100)
-	target := &target{listener: l, size: diskBytes, stage: api.DiskBegin, broken: func(err error) { broken <- err },
+	target := &target{
+		listener: l,
+		size:     diskBytes,
+		stage:    api.DiskBegin,
+		broken:   func(err error) { broken <- err },
 		open: func(ctx context.Context, _ string) (rpc.ByteStream, error) {
 			if lost.Load() {
 				return rpc.ByteStream{}, errors.New("its power is off")
@@ -86,7 +90,8 @@ func TestWritesWaitForLostHostThenContinue(t *testing.T) {
 			}
 			servers <- s
 			return rpc.ByteStream{ReadWriteCloser: s.conn}, nil
-		}}
+		},
+	}
 	go target.serve()
 	defer target.end()
 

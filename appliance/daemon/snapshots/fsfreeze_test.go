@@ -104,10 +104,14 @@ func (g *fakeGuest) isFrozen() bool {
 
 func newTestService(t *testing.T, h Hypervisor) *Service {
 	return &Service{
-		Deps: Deps{Log: slog.New(slog.DiscardHandler), Hypervisor: h, ClockIsRight: func() bool { return true },
+		Deps: Deps{
+			Log:          slog.New(slog.DiscardHandler),
+			Hypervisor:   h,
+			ClockIsRight: func() bool { return true },
 			Instances: func() []agent.Observed {
 				return []agent.Observed{{Guest: "scada", Epoch: 2, Status: agent.Running}}
-			}},
+			},
+		},
 	}
 }
 

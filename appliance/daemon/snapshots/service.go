@@ -63,7 +63,8 @@ func (s *Service) change(
 ) (done api.SnapshotDone, err error) {
 	if !validName.MatchString(r.Name) {
 		return done, refuse(replicated.Malformed,
-			"snapshot %.80q: want a letter, and then up to 63 letters, digits, dots, dashes or underscores", r.Name)
+			"snapshot %.80q: the name must be a letter followed by up to 63 letters, digits, dots, "+
+				"dashes or underscores", r.Name)
 	}
 	state, err := s.Cluster.StateForRequest(ctx)
 	if err != nil {
@@ -205,7 +206,8 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 		err = at.remove(ctx, having(disks, tables, r.Name), r.Name)
 	case restore:
 		if epoch != 0 {
-			return done, refuse(replicated.MayStillRun, "guest %s runs: `bumpless stop %s` first", r.Guest, r.Guest)
+			return done, refuse(replicated.MayStillRun, "guest %s is running: run `bumpless stop %s` first", r.Guest,
+				r.Guest)
 		}
 		err = closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary)).restore(ctx, disks, r.Name)
 	}
@@ -269,7 +271,7 @@ func checkRequest(r api.PeerSnapshotRequest, all []api.Snapshot) error {
 func resultMessage(r api.PeerSnapshotRequest) string {
 	switch r.Change {
 	case restore:
-		return fmt.Sprintf("guest %s's disks are as in snapshot %s; what was written since is gone", r.Guest, r.Name)
+		return fmt.Sprintf("guest %s's disks are restored to snapshot %s; all later writes are lost", r.Guest, r.Name)
 	case remove:
 		return fmt.Sprintf("snapshot %s of guest %s is removed", r.Name, r.Guest)
 	}

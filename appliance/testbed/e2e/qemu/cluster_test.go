@@ -349,7 +349,7 @@ func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	}
 	k := c.Client(hostA)
 	would, err := api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB, DryRun: true})
-	if want := fmt.Sprintf("within %d ms, %d of them kept for its resume latency", testBudget.Milliseconds(), ResumeLatencyMs); err != nil || !strings.Contains(would.Text, want) {
+	if want := fmt.Sprintf("within %d ms, %d of them reserved for its resume latency", testBudget.Milliseconds(), ResumeLatencyMs); err != nil || !strings.Contains(would.Text, want) {
 		t.Errorf("a dry run returns %q, %v; want %q", would.Text, err, want)
 	}
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostA})

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// Order is the latest decision of the daemon's main loop on whether the watchdog may be petted.
-type Order struct {
+// Permit is the latest decision of the daemon's main loop on whether the watchdog may be petted.
+type Permit struct {
 	Pet bool
 	// NotAfter is when the host's right to run guests expires, on the same clock as At. 0 means no limit.
 	NotAfter time.Duration
@@ -30,8 +30,8 @@ type Order struct {
 
 // Policy sets how recent a permit and the components' heartbeats must be for the watchdog to be petted.
 type Policy struct {
-	// OrderAge is the maximum age of a permit. An older permit means that the main loop hangs.
-	OrderAge time.Duration
+	// PermitAge is the maximum age of a permit. An older permit means that the main loop hangs.
+	PermitAge time.Duration
 	// BeatAge is the maximum time since the last heartbeat, for each component of the daemon.
 	BeatAge map[string]time.Duration
 }
@@ -43,13 +43,13 @@ type Decision struct {
 }
 
 // Decide returns whether to pet at time now, given the latest permit and each component's last heartbeat.
-func (p Policy) Decide(now time.Duration, o Order, beats map[string]time.Duration) Decision {
+func (p Policy) Decide(now time.Duration, o Permit, beats map[string]time.Duration) Decision {
 	switch {
 	case !o.Pet:
 		return Decision{Why: o.Why}
 	case o.NotAfter != 0 && now > o.NotAfter:
 		return Decision{Why: "this host's right to run guests has ended"}
-	case now-o.At > p.OrderAge:
+	case now-o.At > p.PermitAge:
 		return Decision{Why: fmt.Sprintf("the daemon's main loop hangs: it has made no decision for %v", now-o.At)}
 	}
 	var parts []string

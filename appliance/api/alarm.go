@@ -79,7 +79,7 @@ var (
 	AlarmBridgeSilences = defineAlarm("bridge.silences", PriorityUrgent,
 		"The bridge does not connect guests to their network, so their frames are lost. "+
 			"Run `bumpless doctor` on the host for the remedy.")
-	AlarmGuestNotHeard = defineAlarm("guest.not-heard", PriorityUrgent, // vocabulary:allow (stable alarm ID)
+	AlarmGuestNotOnBus = defineAlarm("guest.not-heard", PriorityUrgent, // vocabulary:allow (stable alarm ID)
 		"The guest sends frames, but they do not reach the station bus. "+
 			"Check the host's bridge, its cable and the switch.")
 

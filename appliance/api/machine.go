@@ -6,7 +6,7 @@ var (
 		Name: "machine/versions", Effect: EffectRead, Roles: everyone,
 		Summary: "show the installed versions of an appliance",
 	})
-	MarkUpdating = endpoint[TurnRequest, Nothing](Route{
+	MarkUpdating = endpoint[MarkUpdatingRequest, Nothing](Route{
 		Name: "machine/mark-updating", Effect: EffectConfigure, Roles: maintainers,
 		Summary: "record which update has taken this host out of service",
 	})
@@ -51,8 +51,8 @@ type Versions struct {
 	Boot string `json:"boot"`
 }
 
-// TurnRequest records that the update to Version is working on this host. An empty Version clears the record.
-type TurnRequest struct {
+// MarkUpdatingRequest records that the update to Version is working on this host. An empty Version clears the record.
+type MarkUpdatingRequest struct {
 	Version string `json:"version"`
 }
 

@@ -57,12 +57,12 @@ func paths(c *cobra.Command) (list []string) {
 }
 
 func commandLineTree() *cobra.Command {
-	v := &localCommands{&commands.Verbs{Machine: true}}
+	v := &localCommands{&commands.Runner{Machine: true}}
 	return v.Root("test", Program{}.commands(v, &target{})...)
 }
 
 func TestConsoleLacksOnlyLocalCommands(t *testing.T) {
-	atConsole := paths(new(commands.Verbs).Root("test"))
+	atConsole := paths(new(commands.Runner).Root("test"))
 	missing := slices.DeleteFunc(paths(commandLineTree()), func(p string) bool { return slices.Contains(atConsole, p) })
 	slices.Sort(missing)
 	if want := slices.Sorted(maps.Keys(localOnly)); !slices.Equal(missing, want) {

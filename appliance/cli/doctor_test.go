@@ -33,7 +33,7 @@ ok             memory: enough
 `
 	for i, status := range []int{commands.Failed, commands.Warned, commands.Done} {
 		var out bytes.Buffer
-		err := (&localCommands{&commands.Verbs{Screen: &output.Screen{Out: &out}}}).showReport(doctor.Report{
+		err := (&localCommands{&commands.Runner{Screen: &output.Screen{Out: &out}}}).showReport(doctor.Report{
 			Site:     "north",
 			Host:     "host-a",
 			Findings: found[i:],

@@ -101,7 +101,7 @@ func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
 }
 
 func (v *localCommands) addGuest(ctx context.Context, r api.GuestRequest) error {
-	return commands.Submit(ctx, v.Verbs, "guest", api.AddGuest, r)
+	return commands.Submit(ctx, v.Runner, "guest", api.AddGuest, r)
 }
 
 // printNotes prints the notes of an import, if there are any.
@@ -296,7 +296,7 @@ func (v *localCommands) editGuestCommand() *cobra.Command {
 			if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
 				return err
 			}
-			if err := commands.Submit(c.Context(), v.Verbs, "guest", api.EditGuest, r); err != nil {
+			if err := commands.Submit(c.Context(), v.Runner, "guest", api.EditGuest, r); err != nil {
 				return err
 			}
 			if len(args) == 1 {

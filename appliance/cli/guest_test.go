@@ -26,7 +26,7 @@ func guestLine(t *testing.T, f *apitest.Daemon, in string, words ...string) (out
 	var o bytes.Buffer
 	screen := &output.Screen{Out: &o, Now: time.Now}
 	at := &target{ctx: context.Background(), site: site, program: Program{In: strings.NewReader(in)}}
-	v := &localCommands{&commands.Verbs{
+	v := &localCommands{&commands.Runner{
 		Screen: screen,
 		Prefix: "bumpless ",
 		In:     at.program.In,

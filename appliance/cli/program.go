@@ -44,13 +44,13 @@ type Program struct {
 }
 
 // localCommands extends the shared commands with those that exist only on the command line.
-type localCommands struct{ *commands.Verbs }
+type localCommands struct{ *commands.Runner }
 
 // Main runs one command line, without the program's name, and returns the exit
 // status. ctx ends when the user or the system wants the program to end.
 func (p Program) Main(ctx context.Context, args []string) int {
 	t := &target{program: p, ctx: ctx}
-	v := &localCommands{&commands.Verbs{
+	v := &localCommands{&commands.Runner{
 		Screen:  screenOn(p.Out),
 		Prefix:  "bumpless ",
 		Open:    t.open,

@@ -380,9 +380,9 @@ func (s *Site) defaults(has func(field string) bool) {
 // Agent returns t in the form of package agent.
 func (t Timing) Agent() agent.Timing { return agent.DefaultTiming().With(replicated.Timing(t)) }
 
-// Patience returns the timeout for a call to another host that normally completes within usual. The result is at
+// PeerTimeout returns the timeout for a call to another host that normally completes within usual. The result is at
 // least twice ElectionMs, which indicates how slow the site's hosts can be.
-func (t Timing) Patience(usual time.Duration) time.Duration {
+func (t Timing) PeerTimeout(usual time.Duration) time.Duration {
 	return max(usual, 2*Ms(t.ElectionMs))
 }
 

@@ -49,7 +49,7 @@ func (d *Daemon) do(a agent.Action) {
 	case agent.PetWatchdog:
 		d.pet(a)
 	case agent.WithholdWatchdog:
-		d.watchdog.Submit(watchdog.Order{Why: a.Why, At: clock.Now()})
+		d.watchdog.Submit(watchdog.Permit{Why: a.Why, At: clock.Now()})
 	case agent.AskLease:
 		run(func(ctx context.Context) { d.cluster.AskLease(ctx, a) })
 	case agent.GrantLease:
@@ -95,7 +95,7 @@ func (d *Daemon) do(a agent.Action) {
 
 // pet carries out agent.PetWatchdog.
 func (d *Daemon) pet(a agent.PetWatchdog) {
-	o := watchdog.Order{Pet: true, NotAfter: a.NotAfter, At: clock.Now(), Timeout: a.Timeout, MaxTimeout: a.MaxTimeout}
+	o := watchdog.Permit{Pet: true, NotAfter: a.NotAfter, At: clock.Now(), Timeout: a.Timeout, MaxTimeout: a.MaxTimeout}
 	if a.Confirm {
 		// The watchdog must not wait for the loop. If this confirmation is dropped, the next pet asks for another.
 		o.Done = func(timeout time.Duration) {

@@ -25,7 +25,7 @@ type apiServer struct {
 func (d *Daemon) listen(mux *api.Mux) (s *apiServer, err error) {
 	log := d.log.With("part", "api")
 	s = &apiServer{server: rpc.NewServer(d.self.Name, mux, log)}
-	s.server.Revoking(d.certs.isRevoked)
+	s.server.SetRevocationCheck(d.certs.isRevoked)
 	if s.tls, err = d.certs.files.LoadRevoking(d.certs.isRevoked); err != nil {
 		return nil, err
 	}

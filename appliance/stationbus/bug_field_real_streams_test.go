@@ -26,7 +26,7 @@ func TestSampledValuesOfBadQualityProveNothing(t *testing.T) {
 				SeqData:  sv.EncodePhsMeas(channels),
 			})
 		}
-		if got := f.Judge(time.Second).State; got == deadline.OnTime {
+		if got := f.Evaluate(time.Second).State; got == deadline.OnTime {
 			t.Errorf("all 8 channels have quality %s, but the stream is %s", name, got)
 		}
 	}

@@ -23,10 +23,10 @@ type FrameListener struct {
 }
 
 const (
-	FirstFrameWait = 5 * time.Second        // how long to wait for the first frame after COMMIT
-	streamWindow   = 500 * time.Millisecond // how long to sample frames to learn the guest's sending period
-	streamFrames   = 8                      // with fewer frames, the period is too uncertain to measure a latency
-	enoughFrames   = 64                     // stop after this many frames, to leave the CPU to the guest
+	FirstFrameTimeout = 5 * time.Second        // how long to wait for the first frame after COMMIT
+	streamWindow      = 500 * time.Millisecond // how long to sample frames to learn the guest's sending period
+	streamFrames      = 8                      // with fewer frames, the period is too uncertain to measure a latency
+	enoughFrames      = 64                     // stop after this many frames, to leave the CPU to the guest
 )
 
 // ListenFor starts a FrameListener for an incoming instance with the given MAC address, on the bridge bus. After
@@ -65,8 +65,8 @@ func ListenFor(
 	return l, nil
 }
 
-// Saw passes an event of the destination's gateway to the listener. Only COMMIT has an effect. l may be nil.
-func (l *FrameListener) Saw(event gatewayapi.Event) {
+// OnEvent passes an event of the destination's gateway to the listener. Only COMMIT has an effect. l may be nil.
+func (l *FrameListener) OnEvent(event gatewayapi.Event) {
 	if l == nil || event.Phase != gatewayapi.Committed {
 		return
 	}
@@ -98,7 +98,7 @@ func (l *FrameListener) listen(ctx context.Context) (ms int, ok bool) {
 		return 0, false
 	}
 	var frames frameTimes
-	for until := since.Add(FirstFrameWait); ctx.Err() == nil && frames.n < enoughFrames; {
+	for until := since.Add(FirstFrameTimeout); ctx.Err() == nil && frames.n < enoughFrames; {
 		sent, err := l.guest.Receive(until)
 		if err != nil {
 			break // the deadline has passed, or the bridge lost its uplink

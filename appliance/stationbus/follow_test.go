@@ -63,7 +63,7 @@ func (p *device) send(n int) deadline.State {
 		p.SqNum++
 		p.f.receiveGOOSE(p.at, goose.Frame{PDU: p.PDU})
 	}
-	return p.f.Judge(p.at).State
+	return p.f.Evaluate(p.at).State
 }
 
 func TestRealPublisherOverridesTestSet(t *testing.T) {
@@ -108,7 +108,7 @@ func TestARestartedPublisherIsOnTimeAtOnce(t *testing.T) {
 	if got := p.send(1); got != deadline.OnTime {
 		t.Errorf("restarted: %s", got)
 	}
-	if r := p.f.Judge(p.at); r.Restarts != 1 {
+	if r := p.f.Evaluate(p.at); r.Restarts != 1 {
 		t.Errorf("%d restarts are counted; want 1", r.Restarts)
 	}
 }
@@ -120,7 +120,7 @@ func TestMissingSamplesAreCounted(t *testing.T) {
 			f.receiveSV(time.Duration(i)*250*time.Microsecond, false, sv.ASDU{SvID: "MU01", SmpCnt: uint16(i)})
 		}
 	}
-	if r := f.Judge(time.Second); r.State != deadline.Late || r.Missed != 10 {
+	if r := f.Evaluate(time.Second); r.State != deadline.Late || r.Missed != 10 {
 		t.Errorf("Evaluate() = %s, %d missing; want late, 10", r.State, r.Missed)
 	}
 }

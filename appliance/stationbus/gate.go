@@ -25,7 +25,7 @@ func (m *Monitor) published(publisher string) []deadline.Result {
 	list := []deadline.Result{}
 	blind := m.unknownReason()
 	for _, f := range m.guests[publisher] {
-		r := f.Judge(m.processed)
+		r := f.Evaluate(m.processed)
 		if blind != "" {
 			r.State, r.Why = deadline.Unknown, blind
 		}

@@ -10,8 +10,8 @@ import (
 
 // Internal subcommands. The appliance runs them itself; users do not.
 const (
-	InitVerb    = "boot"
-	MachineVerb = "machine"
+	InitCommand    = "boot"
+	MachineCommand = "machine"
 )
 
 // program is this program's path in the root file system.
@@ -28,7 +28,7 @@ func Init() {
 		fmt.Println("bumpless: cannot disable Ctrl-Alt-Del, so it will reboot this host:", err)
 	}
 	for {
-		child, err := os.StartProcess(program, []string{"bumpless", MachineVerb}, &os.ProcAttr{
+		child, err := os.StartProcess(program, []string{"bumpless", MachineCommand}, &os.ProcAttr{
 			Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 			Env:   os.Environ(),
 		})

@@ -89,7 +89,7 @@ func (s *service) Versions(context.Context) (api.Versions, error) {
 	}, nil
 }
 
-func (s *service) MarkUpdating(_ context.Context, r api.TurnRequest) (none api.Nothing, err error) {
+func (s *service) MarkUpdating(_ context.Context, r api.MarkUpdatingRequest) (none api.Nothing, err error) {
 	if r.Version != "" {
 		return none, atomicfile.Write(updatingFile, []byte(r.Version), 0o600)
 	}

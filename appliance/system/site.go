@@ -68,7 +68,7 @@ func setSite(mayForce bool) func(io.Writer, []string) error {
 // applyConfig returns a console command that submits a pasted site file, as `bumpless config apply` does.
 func applyConfig(conn api.Conn) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
-		v := &commands.Verbs{
+		v := &commands.Runner{
 			Screen: &output.Screen{Out: out, Now: time.Now},
 			Open:   func() (api.Conn, error) { return conn, nil },
 		}

@@ -29,12 +29,12 @@ func (b *Bed) Stall(host, lan string) error {
 
 // DropOneWay silently drops all packets that host from sends to host to over the LAN, by directing them to an
 // unused MAC address. The opposite direction is unaffected.
-func (b *Bed) Deafen(from, to, lan string) error {
+func (b *Bed) DropOneWay(from, to, lan string) error {
 	return b.neighbour("replace", from, to, lan, "lladdr 02:00:00:00:00:fe nud permanent")
 }
 
 // HealOneWay undoes DropOneWay.
-func (b *Bed) Hear(from, to, lan string) error { return b.neighbour("del", from, to, lan, "") }
+func (b *Bed) HealOneWay(from, to, lan string) error { return b.neighbour("del", from, to, lan, "") }
 
 func (b *Bed) neighbour(change, from, to, lan, entry string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)

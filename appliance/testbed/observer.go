@@ -158,7 +158,7 @@ const presence = time.Second
 // MaxInstances returns the largest number of hosts that ran the guest at the same time. A host counts from its first
 // frame to its last, as long as no gap exceeds presence. The instances before and after a move never overlap,
 // however fast the move is. Two instances that really run together overlap within one GOOSE period.
-func (s Sightings) CopiesMax() int {
+func (s Sightings) MaxInstances() int {
 	type edge struct {
 		at    time.Time
 		delta int

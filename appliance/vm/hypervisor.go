@@ -8,8 +8,8 @@ import (
 type Hypervisor interface {
 	// Find returns the live instances. It fails if it cannot inspect a process or domain that might be an instance.
 	Find() ([]Instance, error)
-	// Look returns the current state of an instance.
-	Look(context.Context, Instance) State
+	// State returns the current state of an instance.
+	State(context.Context, Instance) State
 	// Start creates an instance. If it returns an error, the instance is not running and never will.
 	Start(ctx context.Context, guest string, epoch uint64, incoming bool) error
 	// Kill stops the guest's instances with epochs up to upTo and waits until they are gone. It returns the

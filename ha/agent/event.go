@@ -78,8 +78,8 @@ type Observed struct {
 // not from its own records. Asked is the time at which the scan started. The daemon sends the event at startup and
 // then at least once per Timing.Lease/4.
 type GuestsObserved struct {
-	Asked  time.Duration
-	Copies []Observed
+	Asked     time.Duration
+	Instances []Observed
 }
 
 // GuestStarted is the response to StartGuest and PrepareIncoming. If Err is "", the process exists. Otherwise no

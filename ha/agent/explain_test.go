@@ -84,7 +84,7 @@ func TestViewShowsLeaseAndWatchdog(t *testing.T) {
 	if v := b.agent.View(0); v.Leased || v.Withheld == "" || v.Leader || v.LastLeaseAge != nil {
 		t.Errorf("View() = %+v at the start; want no lease, and the watchdog withheld", v)
 	}
-	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.lease(1 * s)
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
 	b.step(1500*time.Millisecond, LeaseRequested{Host: "b", AskedAt: 9, Verified: true})

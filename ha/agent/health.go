@@ -22,7 +22,7 @@ func (s *step) healthObserved(e HealthObserved) {
 	if e.State == "" {
 		e.State = plan.Unknown
 	}
-	s.local.health = plan.Health{State: e.State, Findings: e.Health.Gravest(replicated.MaxFindings)}
+	s.local.health = plan.Health{State: e.State, Findings: e.Health.MostSevere(replicated.MaxFindings)}
 	for i := range s.local.health.Findings {
 		f := &s.local.health.Findings[i]
 		for _, name := range []*string{&f.Source, &f.Cause, &f.Rule, &f.Component} {
@@ -43,7 +43,7 @@ func (s *step) reportHealth() {
 	if h.Health.State == mine.State && slices.Equal(h.Health.Findings, mine.Findings) {
 		return
 	}
-	if !mine.State.Graver(h.Health.State) && s.now-s.local.healthReportedAt < healthReportInterval {
+	if !mine.State.WorseThan(h.Health.State) && s.now-s.local.healthReportedAt < healthReportInterval {
 		return
 	}
 	report := replicated.ReportHealth{Host: s.cfg.Self, Health: mine}

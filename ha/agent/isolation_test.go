@@ -20,7 +20,7 @@ func TestAcceptIsolationNeedsLease(t *testing.T) {
 	b := newBench(t, l, "a")
 	b.lease(1 * s)
 	instances := []Observed{{Guest: "scada", Epoch: 1, Status: Running, RunsIsolated: true}}
-	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: instances})
+	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: instances})
 	register(replicated.StopIsolated)
 	b.step(60*s, StateChanged{State: l.state})
 	b.step(60*s, IsolationMarked{Guest: "scada"})
@@ -33,12 +33,12 @@ func TestAcceptIsolationNeedsLease(t *testing.T) {
 		}
 		return n
 	}
-	if n := accepts(b.step(61*s, GuestsObserved{Asked: 61 * s, Copies: instances})); n != 0 {
+	if n := accepts(b.step(61*s, GuestsObserved{Asked: 61 * s, Instances: instances})); n != 0 {
 		t.Errorf("without a lease the host accepts %d times; want none", n)
 	}
 	b.step(62*s, GuestsObserved{Asked: 62 * s}) // killed
 	b.lease(63 * s)
-	if n := accepts(b.step(64*s, GuestsObserved{Asked: 64 * s, Copies: instances})); n != 1 {
+	if n := accepts(b.step(64*s, GuestsObserved{Asked: 64 * s, Instances: instances})); n != 1 {
 		t.Errorf("with a lease it accepts %d times; want once", n)
 	}
 }

@@ -36,7 +36,7 @@ func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timin
 	spec.BudgetMs = budgetMs
 	l.setSpec(spec)
 	b := newBench(t, l.place("scada", "a").setTiming(change), "a")
-	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.lease(1 * s)
 	l.move("scada", "b").ready("scada")
 	b.step(1*s, StateChanged{State: l.state})
@@ -105,7 +105,7 @@ func TestUnleasedLeaderReleasesGuests(t *testing.T) {
 	l := site(t).place("scada", "a").place("main1", "b").place("main2", "c")
 	b := newBench(t, l, "a")
 	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
-	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: running})
+	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: running})
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 2})
 	b.lease(1 * s) // until 4 s
 	renewLeases := func(at time.Duration) {
@@ -114,7 +114,7 @@ func TestUnleasedLeaderReleasesGuests(t *testing.T) {
 		}
 	}
 	renewLeases(4 * s)
-	b.step(5*s, GuestsObserved{Asked: 5 * s, Copies: running})
+	b.step(5*s, GuestsObserved{Asked: 5 * s, Instances: running})
 	if gone := find[Propose](b.step(7*s+1, Tick{})); len(gone) != 0 {
 		t.Fatalf("the leader proposes %+v while its instance is alive", gone)
 	}
@@ -169,8 +169,8 @@ func TestLostLeaseCausesNoBackOff(t *testing.T) {
 		b.step(at+1*s, StateChanged{State: b.state})
 		b.step(at+1*s, GuestStarted{Guest: "scada", Epoch: epoch})
 		b.step(at+2*s, GuestsObserved{
-			Asked:  at + 2*s,
-			Copies: []Observed{{Guest: "scada", Epoch: epoch, Status: Running}},
+			Asked:     at + 2*s,
+			Instances: []Observed{{Guest: "scada", Epoch: epoch, Status: Running}},
 		})
 		if kills := find[KillGuest](b.step(at+6*s, Tick{})); len(kills) != 1 {
 			t.Fatalf("round %d: %d instances are killed without a lease; want one", round, len(kills))

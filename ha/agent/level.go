@@ -26,9 +26,9 @@ func (s *step) raiseLevel() {
 		s.leader.levelSince = s.now
 		return
 	}
-	rests := replicated.LevelRests
+	rests := replicated.LevelRaiseDelay
 	if s.state.Index-s.state.Site.Index < newSiteEntries {
-		rests = replicated.YoungRests
+		rests = replicated.NewSiteLevelRaiseDelay
 	}
 	if s.now-s.leader.levelSince >= rests {
 		s.propose(fmt.Sprintf("level/%d", least), replicated.Command{SetLevel: &replicated.SetLevel{Level: least}})

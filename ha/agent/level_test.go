@@ -16,7 +16,7 @@ func TestLevelIsRaisedAfterDelay(t *testing.T) {
 	b := &bench{log: l, agent: New(Config{Self: "w", Role: replicated.Witness, Timing: DefaultTiming(), Level: 2}, 0)}
 	b.step(1*s, StateChanged{State: l.state})
 	b.step(2*s, LeadershipChanged{Leader: true, Term: 1})
-	for at, want := range map[time.Duration]int{replicated.LevelRests: 0, 2*s + replicated.LevelRests: 1} {
+	for at, want := range map[time.Duration]int{replicated.LevelRaiseDelay: 0, 2*s + replicated.LevelRaiseDelay: 1} {
 		_, actions := Step(b.agent, at, Tick{})
 		raised := 0
 		for _, p := range find[Propose](actions) {

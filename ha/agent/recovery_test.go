@@ -92,7 +92,7 @@ func TestHostFollowsRecoveredCluster(t *testing.T) {
 	b := newBench(t, old, "b")
 	b.lease(1 * s)
 	instances := []Observed{{Guest: "main1", Epoch: 1, Status: Running, RunsIsolated: true}}
-	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: instances})
+	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: instances})
 
 	renewed.do(asHost("a"), replicated.Command{BeginSite: &replicated.BeginSite{ID: "6f", Replaces: "5e"}})
 	renewed.do(asHost("a"), replicated.Command{
@@ -102,7 +102,7 @@ func TestHostFollowsRecoveredCluster(t *testing.T) {
 	renewed.place("main1", "a")
 	b.log = renewed
 	b.lease(60 * s)
-	if n := len(find[KillGuest](b.step(61*s, GuestsObserved{Asked: 61 * s, Copies: instances}))); n != 1 {
+	if n := len(find[KillGuest](b.step(61*s, GuestsObserved{Asked: 61 * s, Instances: instances}))); n != 1 {
 		t.Errorf("%d kills of the instance that the recovered state does not allow; want one", n)
 	}
 	b.step(62*s, StateChanged{State: old.state}) // a late state from before the recovery

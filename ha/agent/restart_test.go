@@ -40,8 +40,8 @@ func (b *restartBench) replaceInstance() time.Duration {
 			b.step(b.now, GuestStarted{Guest: start.Guest, Epoch: start.Epoch})
 			b.now += s
 			b.step(b.now, GuestsObserved{
-				Asked:  b.now,
-				Copies: []Observed{{Guest: start.Guest, Epoch: start.Epoch, Status: Running}},
+				Asked:     b.now,
+				Instances: []Observed{{Guest: start.Guest, Epoch: start.Epoch, Status: Running}},
 			})
 			b.lease(b.now)
 			return took

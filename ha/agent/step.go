@@ -168,13 +168,13 @@ func (s *step) guestsObserved(e GuestsObserved) {
 		return
 	}
 	s.local.seen, s.local.seenAt = true, e.Asked
-	s.local.instances = slices.Clone(e.Copies)
+	s.local.instances = slices.Clone(e.Instances)
 	for guest, st := range s.local.starting {
 		if st.answered && st.at <= e.Asked {
 			delete(s.local.starting, guest)
 		}
 	}
-	for _, c := range e.Copies {
+	for _, c := range e.Instances {
 		s.markEpochUsed(c.Guest, c.Epoch)
 		if c.Status == Running {
 			s.local.ran[c.Guest] = max(s.local.ran[c.Guest], c.Epoch)

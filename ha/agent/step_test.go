@@ -55,7 +55,7 @@ func TestStepDoesNotModifyOldAgent(t *testing.T) {
 	old := b.agent
 	before := old.View(1 * s)
 	sent := len(old.sent)
-	b.step(2*s, GuestsObserved{Asked: 2 * s, Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.step(2*s, LeadershipChanged{Leader: true, Term: 2})
 	b.step(2*s, LeaseRequested{Host: "b", AskedAt: 7, Verified: true})
 	b.step(5*s, Tick{})
@@ -81,8 +81,8 @@ func TestGatewayMessagesAreClipped(t *testing.T) {
 				if side != "destination" {
 					l.ready("scada")
 					b.step(1*s, GuestsObserved{
-						Asked:  1 * s,
-						Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}},
+						Asked:     1 * s,
+						Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}},
 					})
 				}
 				b.step(1*s, StateChanged{State: l.state})
@@ -161,7 +161,7 @@ func TestNoMoveDuringPendingResume(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
 	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
-	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: running})
+	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: running})
 	b.lease(1 * s)
 	l.move("scada", "b").ready("scada")
 	b.step(1*s, StateChanged{State: l.state})
@@ -171,7 +171,7 @@ func TestNoMoveDuringPendingResume(t *testing.T) {
 	}
 	l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Failed}})
 	l.move("scada", "b").ready("scada")
-	b.step(2100*time.Millisecond, GuestsObserved{Asked: 2100 * time.Millisecond, Copies: running})
+	b.step(2100*time.Millisecond, GuestsObserved{Asked: 2100 * time.Millisecond, Instances: running})
 	if run := find[RunMove](b.step(2100*time.Millisecond, StateChanged{State: l.state})); len(run) != 0 {
 		t.Errorf("the next move begins while the first resume attempt may still be pending")
 	}
@@ -188,13 +188,13 @@ func TestAbandonedMoveNeverStarts(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
 	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
-	b.step(1*s, GuestsObserved{Asked: 1 * s, Copies: running})
+	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: running})
 	b.lease(1 * s)
 	l.move("scada", "b")
 	b.step(1*s, StateChanged{State: l.state})
 	b.agent.cfg.Timing.PrepareTimeout = s
 	late := 2*s + 1
-	if ends := find[Propose](b.step(late, GuestsObserved{Asked: late, Copies: running})); len(ends) != 1 ||
+	if ends := find[Propose](b.step(late, GuestsObserved{Asked: late, Instances: running})); len(ends) != 1 ||
 		ends[0].Command.FinishMove == nil {
 		t.Fatalf("proposals = %+v; want FinishMove", ends)
 	}

@@ -8,7 +8,7 @@ import (
 
 // Neighbour is the latest status that another host's daemon reported.
 type Neighbour struct {
-	HeardAt time.Duration // when the status was received, on this host's clock
+	LastSeen time.Duration // when the status was received, on this host's clock
 	// Asks is true if the host is a server that requests leases.
 	Asks bool
 	// Unanswered is how long the host's lease requests have had no response, beyond the normal request interval.
@@ -60,18 +60,18 @@ func (s Succession) WithTiming(t Timing) Succession {
 	return s
 }
 
-// Judge decides whether this host should transfer its leadership now, and returns the updated Succession. term is the
+// Evaluate decides whether this host should transfer its leadership now, and returns the updated Succession. term is the
 // Raft term in which this host leads, or 0 on a follower. Call it at least once per Timing.PetInterval.
-func (s Succession) Judge(now time.Duration, term uint64, others map[string]Neighbour) (Succession, Handover) {
+func (s Succession) Evaluate(now time.Duration, term uint64, others map[string]Neighbour) (Succession, Handover) {
 	if term == 0 || term != s.term {
 		s.term, s.since, s.lastSeen, s.bestAt = term, now, now, now
 		return s, Handover{}
 	}
 	near := map[string]Neighbour{}
 	for name, o := range others {
-		if now-o.HeardAt <= s.lease/2 {
+		if now-o.LastSeen <= s.lease/2 {
 			near[name] = o
-			s.lastSeen = max(s.lastSeen, o.HeardAt)
+			s.lastSeen = max(s.lastSeen, o.LastSeen)
 		}
 	}
 	heir, missing := s.better(near)

@@ -48,7 +48,7 @@ func TestHandoverOnlyIfItHelps(t *testing.T) {
 				}
 			}
 			var h Handover
-			if s, h = s.Judge(seconds(at), 7, others); h != (Handover{}) {
+			if s, h = s.Evaluate(seconds(at), 7, others); h != (Handover{}) {
 				times = append(times, at)
 				if h.To != tt.to || h.Why == "" {
 					t.Errorf("%s: at %v s %+v; want it to go to %q, with a reason", tt.what, at, h, tt.to)
@@ -77,7 +77,7 @@ func lastStatus(list []peerStatus, at float64) (n Neighbour, ok bool) {
 		if i+1 < len(list) {
 			until = min(at, list[i+1].from)
 		}
-		n, ok = Neighbour{HeardAt: seconds(until), Asks: s.asks}, true
+		n, ok = Neighbour{LastSeen: seconds(until), Asks: s.asks}, true
 		for _, r := range s.reaches {
 			n.Reaches = append(n.Reaches, string(r))
 		}
@@ -91,13 +91,13 @@ func lastStatus(list []peerStatus, at float64) (n Neighbour, ok bool) {
 func TestNoHandoverJustAfterElection(t *testing.T) {
 	s := NewSuccession("a", Timing{Lease: 3 * time.Second})
 	others := func(at time.Duration) map[string]Neighbour {
-		return map[string]Neighbour{"b": {HeardAt: at, Asks: true, Unanswered: time.Hour, Reaches: []string{"a"}}}
+		return map[string]Neighbour{"b": {LastSeen: at, Asks: true, Unanswered: time.Hour, Reaches: []string{"a"}}}
 	}
 	for term := uint64(1); term < 20; term++ {
 		for at := time.Duration(0); at <= 500*time.Millisecond; at += 250 * time.Millisecond {
 			now := time.Duration(term)*time.Second + at
 			var h Handover
-			if s, h = s.Judge(now, term, others(now)); h != (Handover{}) {
+			if s, h = s.Evaluate(now, term, others(now)); h != (Handover{}) {
 				t.Fatalf("handover %v after the election: %+v", at, h)
 			}
 		}

@@ -81,7 +81,7 @@ func TestNoStartBeforeLeasedPet(t *testing.T) {
 	a.Advance(1*s, GuestsObserved{Asked: 1 * s})
 	a.Advance(1*s, Tick{})
 	a.Advance(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: l.terms()})
-	running := GuestsObserved{Asked: 2 * s, Copies: []Observed{{Guest: "main1", Epoch: 1, Status: Running}}}
+	running := GuestsObserved{Asked: 2 * s, Instances: []Observed{{Guest: "main1", Epoch: 1, Status: Running}}}
 	for _, tt := range []struct {
 		event Event
 		want  int
@@ -135,7 +135,7 @@ func TestRestartWaitsForLongerLease(t *testing.T) {
 	}{"saved is shorter": {DefaultTiming(), longTiming}, "applied is shorter": {long, defaultTiming}} {
 		a := New(Config{Self: "a", Role: replicated.Server, Timing: tt.saved}, 0)
 		a.Advance(0, StateChanged{State: site(t).place("scada", "a").setTiming(tt.applied).state})
-		a.Advance(0, GuestsObserved{Copies: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
+		a.Advance(0, GuestsObserved{Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 		for want, at := range []time.Duration{long.Lease - 1, long.Lease} {
 			if got := len(find[KillGuest](a.Advance(at, Tick{}))); got != want {
 				t.Errorf("%s: %d kills at %v; want %d", name, got, at, want)

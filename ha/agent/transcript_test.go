@@ -158,7 +158,7 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 	case "marked":
 		return IsolationMarked{Guest: args[0]}
 	case "observed":
-		return GuestsObserved{Asked: now, Copies: p.instances(args)}
+		return GuestsObserved{Asked: now, Instances: p.instances(args)}
 	case "started":
 		guest, epoch := p.instance(args[0])
 		return GuestStarted{Guest: guest, Epoch: epoch, Err: rest(1)}

@@ -44,8 +44,8 @@ func (s HealthState) Bad() bool { return s == Degraded || s == Failing }
 // severity ranks the states by severity. The empty state, which means never reported, ranks lowest.
 var severity = map[HealthState]int{Unknown: 1, OK: 2, Degraded: 3, Failing: 4}
 
-// Graver reports whether s is more severe than o.
-func (s HealthState) Graver(o HealthState) bool { return severity[s] > severity[o] }
+// WorseThan reports whether s is more severe than o.
+func (s HealthState) WorseThan(o HealthState) bool { return severity[s] > severity[o] }
 
 // String returns the state, followed by the findings that caused it.
 func (h Health) String() string {
@@ -64,8 +64,8 @@ func (h Health) String() string {
 	return string(h.State) + ": " + strings.Join(found, ", ")
 }
 
-// Gravest returns the n most severe findings, sorted deterministically.
-func (h Health) Gravest(n int) []Finding {
+// MostSevere returns the n most severe findings, sorted deterministically.
+func (h Health) MostSevere(n int) []Finding {
 	list := slices.SortedFunc(slices.Values(h.Findings), func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(severity[b.State], severity[a.State]), cmp.Compare(a.Source, b.Source),
 			cmp.Compare(a.Text, b.Text))

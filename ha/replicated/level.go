@@ -66,18 +66,18 @@ func (s *State) levelAllows(c Command) *Refusal {
 		return refuse(UpdateRequired,
 			"the site's feature level is %d, but the command needs %d; all hosts support it, "+
 				"so try again when the level has been raised, within %v (%v in a new site)",
-			s.Level, c.Level(), LevelRests, YoungRests)
+			s.Level, c.Level(), LevelRaiseDelay, NewSiteLevelRaiseDelay)
 	}
 	return refuse(UpdateRequired, "the site's feature level is %d, but the command needs %d: update every host first",
 		s.Level, c.Level())
 }
 
-// LevelRests is how long all hosts must have supported a feature level before the leader raises the site to it.
+// LevelRaiseDelay is how long all hosts must have supported a feature level before the leader raises the site to it.
 // Until then a host can roll back to the previous release.
-const LevelRests = 10 * time.Minute
+const LevelRaiseDelay = 10 * time.Minute
 
-// YoungRests is the shorter delay for a new site. It is just long enough to register all configured hosts.
-const YoungRests = 3 * time.Second
+// NewSiteLevelRaiseDelay is the shorter delay for a new site. It is just long enough to register all configured hosts.
+const NewSiteLevelRaiseDelay = 3 * time.Second
 
 // ReportLevel is a host's report of the highest feature level that its release supports.
 type ReportLevel struct {

@@ -178,7 +178,7 @@ func (d *daemon) learn(e agent.Event) {
 		d.h.w.check.learned(d, d.timing)
 	}
 	if o, ok := e.(agent.GuestsObserved); ok {
-		for _, c := range o.Copies {
+		for _, c := range o.Instances {
 			if c.Status == agent.Running {
 				d.saw[instanceID{c.Guest, c.Epoch}] = true
 			}
@@ -221,7 +221,7 @@ func (d *daemon) observe(then func()) {
 					RunsIsolated: p.marked,
 				})
 			}
-			d.post(agent.GuestsObserved{Asked: asked, Copies: instances})
+			d.post(agent.GuestsObserved{Asked: asked, Instances: instances})
 			d.scanning = false
 			next := d.again
 			d.again = nil

@@ -5,27 +5,27 @@ import (
 	"time"
 )
 
-// Happening is the kind of event that a Subscriber reports.
-type Happening string
+// Event is the kind of event that a Subscriber reports.
+type Event string
 
 // The events that a Subscriber reports.
 const (
-	NewState         Happening = "new-state"          // stNum changed
-	Repeated         Happening = "repeated"           // the same state again
-	Missed           Happening = "missed"             // frames are missing before this one
-	OutOfOrder       Happening = "out-of-order"       // an old frame; ignored
-	Expired          Happening = "expired"            // timeAllowedToLive ran out
-	Revived          Happening = "revived"            // a frame arrived after Expired
-	Restarted        Happening = "restarted"          // the publisher's counters started over
-	Deviating        Happening = "deviating"          // a new state's frame violates the standard; see Frame.Deviations
-	WrongConfRev     Happening = "wrong-conf-rev"     // unexpected confRev; the frame is ignored
-	NeedsCommission  Happening = "needs-commission"   // ndsCom is set
-	SimulatedIgnored Happening = "simulation-ignored" // simulated frame, or real one while simulating
+	NewState         Event = "new-state"          // stNum changed
+	Repeated         Event = "repeated"           // the same state again
+	Missed           Event = "missed"             // frames are missing before this one
+	OutOfOrder       Event = "out-of-order"       // an old frame; ignored
+	Expired          Event = "expired"            // timeAllowedToLive ran out
+	Revived          Event = "revived"            // a frame arrived after Expired
+	Restarted        Event = "restarted"          // the publisher's counters started over
+	Deviating        Event = "deviating"          // a new state's frame violates the standard; see Frame.Deviations
+	WrongConfRev     Event = "wrong-conf-rev"     // unexpected confRev; the frame is ignored
+	NeedsCommission  Event = "needs-commission"   // ndsCom is set
+	SimulatedIgnored Event = "simulation-ignored" // simulated frame, or real one while simulating
 )
 
 // Notice is one event of a Subscriber. For Missed, Count is the number of missing frames.
 type Notice struct {
-	What  Happening
+	What  Event
 	Count uint32
 }
 

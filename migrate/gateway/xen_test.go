@@ -79,7 +79,7 @@ func TestXenSourceGatewayDies(t *testing.T) {
 }
 
 func TestXenWaitsForDaemonAfterCommit(t *testing.T) {
-	for word, where := range map[xen.Word]string{xen.Resume: "source", xen.Runs: "nowhere"} {
+	for word, where := range map[xen.Command]string{xen.Resume: "source", xen.Runs: "nowhere"} {
 		b, x := newXenBench(t)
 		b.source.PauseAt = gatewayapi.Committed
 		b.destinationOnly()
@@ -93,7 +93,7 @@ func TestXenWaitsForDaemonAfterCommit(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		must(t, xen.Tell(ctx, b.source.RunDir, word))
+		must(t, xen.Notify(ctx, b.source.RunDir, word))
 		x.runs(t, where)
 	}
 }
@@ -104,7 +104,7 @@ func TestXenDestinationGatewayDies(t *testing.T) {
 	for _, c := range []struct {
 		phase gatewayapi.Phase
 		want  gatewayapi.Outcome
-		word  xen.Word // the daemon's decision after COMMIT
+		word  xen.Command // the daemon's decision after COMMIT
 		runs  string
 	}{
 		{gatewayapi.Draining, gatewayapi.RolledBack, "", "source"},
@@ -128,7 +128,7 @@ func TestXenDestinationGatewayDies(t *testing.T) {
 				t.Errorf("killed in %s: the source resumed the guest before the daemon decided", c.phase)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			must(t, xen.Tell(ctx, b.source.RunDir, c.word))
+			must(t, xen.Notify(ctx, b.source.RunDir, c.word))
 			cancel()
 		}
 		x.runs(t, c.runs)

@@ -20,5 +20,5 @@ func IsBroken(err error) bool {
 	return errors.As(err, &b)
 }
 
-// WriteWait is the timeout for writing one frame. A link that cannot take 64 KiB in this time counts as broken.
-const WriteWait = 20 * time.Second
+// WriteTimeout is the timeout for writing one frame. A link that cannot take 64 KiB in this time counts as broken.
+const WriteTimeout = 20 * time.Second

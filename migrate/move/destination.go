@@ -109,7 +109,7 @@ func (d *destination) run(ctx context.Context) error {
 	}
 	d.phase(gatewayapi.AtReady)
 	d.pause(ctx, gatewayapi.AtReady)
-	if err := d.source.send(link.Frame{Type: link.Ready, Body: sum}, link.WriteWait); err != nil {
+	if err := d.source.send(link.Frame{Type: link.Ready, Body: sum}, link.WriteTimeout); err != nil {
 		return err
 	}
 	if err := d.awaitCommit(ctx); err != nil {

@@ -112,7 +112,7 @@ func (d *destination) pong(f link.Frame, answering chan struct{}) error {
 	}
 	if d.sink.Untaken() == 0 {
 		defer func() { <-answering }()
-		return d.source.send(link.Frame{Type: link.Pong, Body: f.Body}, link.WriteWait)
+		return d.source.send(link.Frame{Type: link.Pong, Body: f.Body}, link.WriteTimeout)
 	}
 	f.Body = bytes.Clone(f.Body)
 	go func() {
@@ -138,5 +138,5 @@ func (d *destination) pongLater(f link.Frame) {
 		}
 	}
 	// If the link is broken, the connection's receiver reports the error.
-	_ = d.source.send(link.Frame{Type: link.Pong, Body: f.Body}, link.WriteWait)
+	_ = d.source.send(link.Frame{Type: link.Pong, Body: f.Body}, link.WriteTimeout)
 }

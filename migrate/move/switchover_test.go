@@ -45,13 +45,13 @@ func TestMirrorCleanupIsNotKilled(t *testing.T) {
 		began := time.Now()
 		timer := supervise.NewStopTimer(budgetMs, marginMs, func() { killed <- time.Since(began) }, func() {})
 		s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }},
-			Daemon{Report: timer.Saw})
+			Daemon{Report: timer.Observe})
 
 		s.phase(gatewayapi.Stopped)
 		time.Sleep((budgetMs - marginMs) * time.Millisecond)
 		s.rollback(began, context.DeadlineExceeded)
 		s.close()
-		timer.Saw(gatewayapi.Event{Result: &s.result})
+		timer.Observe(gatewayapi.Event{Result: &s.result})
 
 		select {
 		case after := <-killed:

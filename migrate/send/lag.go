@@ -67,7 +67,7 @@ func (l *lag) run(connection int, o *outlet, stop <-chan struct{}) {
 		l.mu.Lock()
 		l.waiting[connection] = time.Now()
 		l.mu.Unlock()
-		if o.write(link.Frame{Type: link.Ping, Body: body}, link.WriteWait) != nil {
+		if o.write(link.Frame{Type: link.Ping, Body: body}, link.WriteTimeout) != nil {
 			return
 		}
 		select {

@@ -47,7 +47,7 @@ func New(conns []link.Conn, meter *link.Meter, compress bool) *Sender {
 }
 
 // Control writes one frame over connection 0.
-func (s *Sender) Control(f link.Frame) error { return s.ControlWithin(f, link.WriteWait) }
+func (s *Sender) Control(f link.Frame) error { return s.ControlWithin(f, link.WriteTimeout) }
 
 // ControlWithin is like Control, but with the given write timeout.
 func (s *Sender) ControlWithin(f link.Frame, wait time.Duration) error {
@@ -128,7 +128,7 @@ func (s *Sender) run(connection int, o *outlet, t *Table) error {
 			f.Body, f.Codec, compressing = s.level.compress(compressor, body)
 		}
 		b.behind = o.conn.NotSent() > 0
-		err = o.write(f, link.WriteWait)
+		err = o.write(f, link.WriteTimeout)
 		b.body, b.packed = len(body), len(f.Body)
 		if content > 0 {
 			s.shrunk.add(content, len(f.Body))
@@ -156,7 +156,7 @@ func (s *Sender) collect(connection int, t *Table, b *batch) error {
 func (s *Sender) Barrier(round uint32) error {
 	for _, o := range s.conns {
 		f := link.Frame{Type: link.Barrier, Body: binary.BigEndian.AppendUint32(nil, round)}
-		if err := o.write(f, link.WriteWait); err != nil {
+		if err := o.write(f, link.WriteTimeout); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // Completion is the destination daemon's part in finishing a move. It ensures that after COMMIT either the gateway
 // starts the guest or, once the gateway has exited, the daemon does.
-type Takeover struct {
+type Completion struct {
 	committed chan struct{} // closed when the source is known to have committed
 	running   chan struct{} // closed when the guest is known to run
 	decided   chan struct{} // closed when it is final whether this instance runs
@@ -30,12 +30,12 @@ const (
 )
 
 // NewCompletion returns the Completion for one move.
-func NewTakeover() *Takeover {
-	return &Takeover{committed: make(chan struct{}), running: make(chan struct{}), decided: make(chan struct{})}
+func NewCompletion() *Completion {
+	return &Completion{committed: make(chan struct{}), running: make(chan struct{}), decided: make(chan struct{})}
 }
 
-// Saw records an event from the destination's gateway. Events must be passed in sequence.
-func (t *Takeover) Saw(e gatewayapi.Event) {
+// Observe records an event from the destination's gateway. Events must be passed in sequence.
+func (t *Completion) Observe(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.loaded = t.loaded || e.Phase == gatewayapi.AtReady
@@ -48,7 +48,7 @@ func (t *Takeover) Saw(e gatewayapi.Event) {
 }
 
 // commits records that the source has committed. The caller must hold mu.
-func (t *Takeover) commits() {
+func (t *Completion) commits() {
 	if !t.sourceCommitted {
 		t.sourceCommitted = true
 		close(t.committed)
@@ -56,7 +56,7 @@ func (t *Takeover) commits() {
 }
 
 // runs records that the guest is running. The caller must hold mu.
-func (t *Takeover) runs() {
+func (t *Completion) runs() {
 	if !t.ran {
 		t.ran = true
 		close(t.running)
@@ -64,7 +64,7 @@ func (t *Takeover) runs() {
 }
 
 // Loaded reports whether the gateway has loaded the guest.
-func (t *Takeover) Loaded() bool {
+func (t *Completion) Loaded() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.loaded
@@ -72,7 +72,7 @@ func (t *Takeover) Loaded() bool {
 
 // Commit records that the source has committed, as reported by its daemon or the Raft log. It returns false if the
 // COMMIT is too late and the guest does not run here.
-func (t *Takeover) Commit() bool {
+func (t *Completion) Commit() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.over {
@@ -84,7 +84,7 @@ func (t *Takeover) Commit() bool {
 
 // Settle waits, after Commit, until it is final whether the guest runs here. If the gateway does not start the guest
 // promptly, Settle calls kill, which must not block, so that End starts it. If runs is false, reason explains why.
-func (t *Takeover) Settle(ctx context.Context, kill func()) (runs bool, reason string) {
+func (t *Completion) Settle(ctx context.Context, kill func()) (runs bool, reason string) {
 	timer := time.NewTimer(contTimeout)
 	defer timer.Stop()
 	select {
@@ -108,7 +108,7 @@ func (t *Takeover) Settle(ctx context.Context, kill func()) (runs bool, reason s
 // Otherwise, if the source has committed, End calls run to start the guest (qemu.RunLoaded). Call End before any other
 // component learns of the gateway's exit, because an instance that is not running by then is killed and the source
 // resumes its own.
-func (t *Takeover) End(ctx context.Context, moved bool, run func() error) (runs bool, reason string) {
+func (t *Completion) End(ctx context.Context, moved bool, run func() error) (runs bool, reason string) {
 	reason = "COMMIT did not come"
 	if !moved && !t.isRunning() && t.due(ctx) {
 		if err := run(); err != nil {
@@ -129,14 +129,14 @@ func (t *Takeover) End(ctx context.Context, moved bool, run func() error) (runs 
 	return t.ran, t.reason
 }
 
-func (t *Takeover) isRunning() bool {
+func (t *Completion) isRunning() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.ran
 }
 
 // due waits briefly for COMMIT and reports whether it has arrived. Any COMMIT after due returns is too late.
-func (t *Takeover) due(ctx context.Context) bool {
+func (t *Completion) due(ctx context.Context) bool {
 	wait := commitTimeout
 	if !t.Loaded() {
 		wait = 0

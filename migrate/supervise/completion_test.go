@@ -15,9 +15,9 @@ func TestDaemonStartsCommittedGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, events := range map[string][]gatewayapi.Phase{"loaded": {gatewayapi.AtReady},
 			"committed": {gatewayapi.AtReady, gatewayapi.Committed}} {
-			a := NewTakeover()
+			a := NewCompletion()
 			for _, p := range events {
-				a.Saw(gatewayapi.Event{Phase: p})
+				a.Observe(gatewayapi.Event{Phase: p})
 			}
 			began := time.Now()
 			runs, why := a.End(context.Background(), false, func() error { return nil })

@@ -126,7 +126,7 @@ func (g *Gateway) hand(what any) error {
 }
 
 // Send sends the gateway a command without a reason, such as "go". The command is lost if the gateway has exited.
-func (g *Gateway) Say(word string) { g.command(word, "") }
+func (g *Gateway) Send(word string) { g.command(word, "") }
 
 // Refuse answers the gateway's request to stop the guest with a denial.
 func (g *Gateway) Refuse(reason string) { g.command("no", reason) }
@@ -141,8 +141,8 @@ func (g *Gateway) command(word, reason string) {
 // its move. LetGo may be called more than once.
 func (g *Gateway) LetGo() { _ = g.stdin.Close() }
 
-// Lives reports whether the gateway process is still running.
-func (g *Gateway) Lives() bool {
+// Alive reports whether the gateway process is still running.
+func (g *Gateway) Alive() bool {
 	select {
 	case <-g.Done:
 		return false

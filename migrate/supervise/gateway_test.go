@@ -82,7 +82,7 @@ echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
 	if err := g.Begin(map[string]int{"budget_ms": 300}, h.record); err != nil {
 		t.Fatal(err)
 	}
-	g.Say("go")
+	g.Send("go")
 	g.Refuse("no lease")
 	g.LetGo()
 	ends(t, g)
@@ -102,7 +102,7 @@ echo '{"result":{"outcome":"moved","stop_ms":7}}'`)
 	if log, err := os.ReadFile(filepath.Join(dir, "source.log")); err != nil || string(log) != "gateway source\n" {
 		t.Errorf("the gateway's log has %q, %v; want its arguments", log, err)
 	}
-	if g.Lives() || g.CPUSeconds() < 0 {
+	if g.Alive() || g.CPUSeconds() < 0 {
 		t.Error("the gateway is still running, or its CPU time is negative")
 	}
 }
@@ -171,6 +171,6 @@ func TestBeginAfterExitIsError(t *testing.T) {
 		!strings.Contains(err.Error(), "send its configuration") {
 		t.Errorf("Begin() = %v; want an error", err)
 	}
-	g.Say("go") // harmless
+	g.Send("go") // harmless
 	g.End()
 }

@@ -62,8 +62,8 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 // does so even without its gateway. Killing the gateway would gain nothing and lose its result.
 func (t *StopTimer) LetRollBack(more time.Duration) { t.toResume = t.toRun + more }
 
-// Saw updates the timers for an event from the gateway. Events must be passed in sequence.
-func (t *StopTimer) Saw(e gatewayapi.Event) {
+// Observe updates the timers for an event from the gateway. Events must be passed in sequence.
+func (t *StopTimer) Observe(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {

@@ -42,7 +42,7 @@ func TestStopTimerKillsStalledGateway(t *testing.T) {
 			began := time.Now()
 			g := NewStopTimer(budgetMs, marginMs, func() { after.Store(int64(time.Since(began))) }, func() {})
 			for _, e := range c.events {
-				g.Saw(e)
+				g.Observe(e)
 			}
 			time.Sleep(400 * time.Millisecond)
 			took := time.Duration(after.Load())
@@ -59,8 +59,8 @@ func TestStopTimerLetsXLResume(t *testing.T) {
 		g := NewStopTimer(100, 50, func() { killed <- time.Now() }, func() {})
 		g.LetRollBack(100 * time.Millisecond)
 		began := time.Now()
-		g.Saw(gatewayapi.Event{Phase: gatewayapi.Stopped})
-		g.Saw(gatewayapi.Event{Phase: gatewayapi.Rollback})
+		g.Observe(gatewayapi.Event{Phase: gatewayapi.Stopped})
+		g.Observe(gatewayapi.Event{Phase: gatewayapi.Rollback})
 		if took := (<-killed).Sub(began); took < 200*time.Millisecond {
 			t.Errorf("killed %v after STOP; want not before 200 ms", took)
 		}
@@ -86,7 +86,7 @@ func TestStopTimerKillsLingeringGateway(t *testing.T) {
 			g := NewStopTimer(240, 120, func() { killed <- time.Now() }, func() {})
 			g.toEnd = 100 * time.Millisecond
 			for _, e := range events {
-				g.Saw(e)
+				g.Observe(e)
 			}
 			last := time.Now()
 			select {
@@ -107,8 +107,8 @@ func TestStopTimerSparesExitedGateway(t *testing.T) {
 		var kills atomic.Int64
 		g := NewStopTimer(100, 20, func() { kills.Add(1) }, func() {})
 		g.toEnd = 50 * time.Millisecond
-		g.Saw(gatewayapi.Event{Phase: gatewayapi.Stopped})
-		g.Saw(gatewayapi.Event{Phase: gatewayapi.Running})
+		g.Observe(gatewayapi.Event{Phase: gatewayapi.Stopped})
+		g.Observe(gatewayapi.Event{Phase: gatewayapi.Running})
 		g.Ended()
 		time.Sleep(200 * time.Millisecond)
 		if n := kills.Load(); n != 0 {
@@ -141,7 +141,7 @@ func TestStopTimerRepeatsCommit(t *testing.T) {
 			})
 			for _, e := range append([]gatewayapi.Event{{Phase: gatewayapi.Stopped}, {Phase: gatewayapi.Committed}},
 				c.then...) {
-				g.Saw(e)
+				g.Observe(e)
 			}
 			time.Sleep(250 * time.Millisecond)
 			g.Ended()

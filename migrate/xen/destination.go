@@ -101,7 +101,7 @@ func (d *Destination) Loaded(ctx context.Context) error {
 
 // Run makes xl start the guest, and waits for its confirmation.
 func (d *Destination) Run(ctx context.Context) error {
-	if err := d.in.SetWriteDeadline(time.Now().Add(EndWait)); err != nil { // replace any deadline from cancelling the move
+	if err := d.in.SetWriteDeadline(time.Now().Add(EndTimeout)); err != nil { // replace any deadline from cancelling the move
 		return err
 	}
 	d.ran = true // from here on, xl may start the guest
@@ -126,6 +126,6 @@ func (d *Destination) Close() {
 	}
 	select {
 	case <-d.xl.gone:
-	case <-time.After(EndWait):
+	case <-time.After(EndTimeout):
 	}
 }

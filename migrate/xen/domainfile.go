@@ -28,8 +28,8 @@ func lockDomainFile(moveDir, domain string) (*os.File, error) {
 	return f, nil
 }
 
-// XLLives reports whether the source's xl of a move is still running. It returns true if that cannot be determined.
-func XLLives(moveDir string) bool {
+// XLRunning reports whether the source's xl of a move is still running. It returns true if that cannot be determined.
+func XLRunning(moveDir string) bool {
 	f, err := os.Open(filepath.Join(moveDir, DomainFile))
 	if err != nil {
 		return true

@@ -1,14 +1,14 @@
 package xen
 
-// Word is a command to the holder process of xl's pipes. The gateway sends it, or the daemon if the gateway has died.
-type Word string
+// Command is a command to the holder process of xl's pipes. The gateway sends it, or the daemon if the gateway has died.
+type Command string
 
 // The commands to the holder process. Each is sent as one line.
 const (
-	Begin  Word = "begin"  // xl may send the guest
-	Ready  Word = "ready"  // the destination has loaded the guest, so xl gives it up and waits
-	Runs   Word = "runs"   // the guest runs at the destination, so xl destroys the source's instance
-	Resume Word = "resume" // the guest does not run at the destination, so xl resumes the source's instance
+	Begin  Command = "begin"  // xl may send the guest
+	Ready  Command = "ready"  // the destination has loaded the guest, so xl gives it up and waits
+	Runs   Command = "runs"   // the guest runs at the destination, so xl destroys the source's instance
+	Resume Command = "resume" // the guest does not run at the destination, so xl resumes the source's instance
 )
 
 // state is the handshake state of the source's xl.
@@ -38,7 +38,7 @@ const (
 )
 
 // commandEvents maps each command to its event.
-var commandEvents = map[Word]event{Begin: gotBegin, Ready: gotReady, Runs: gotRuns, Resume: gotResume}
+var commandEvents = map[Command]event{Begin: gotBegin, Ready: gotReady, Runs: gotRuns, Resume: gotResume}
 
 // action is the holder process's response to an event.
 type action struct {

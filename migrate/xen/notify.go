@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Tell sends Runs or Resume to the holder process of a move. The daemon calls it if the gateway has died after writing
+// Notify sends Runs or Resume to the holder process of a move. The daemon calls it if the gateway has died after writing
 // the commit marker. Until then the source's instance stays suspended.
-func Tell(ctx context.Context, moveDir string, w Word) error {
+func Notify(ctx context.Context, moveDir string, w Command) error {
 	c, err := net.Dial("unix", filepath.Join(moveDir, socketName))
 	if err != nil {
 		return fmt.Errorf("notify xl of the move's outcome: %w", err)
@@ -32,7 +32,7 @@ func IsOver(err error) bool {
 }
 
 // sendCommand sends a command to the holder process, and waits for its reply.
-func sendCommand(ctx context.Context, c net.Conn, w Word) error {
+func sendCommand(ctx context.Context, c net.Conn, w Command) error {
 	err := c.SetReadDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) }) // fails only if c is closed
 	defer stop()

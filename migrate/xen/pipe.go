@@ -131,7 +131,7 @@ func (h *holder) listen(c *client) {
 	defer c.conn.Close()
 	lines := bufio.NewScanner(io.LimitReader(c.conn, 1<<10))
 	for lines.Scan() {
-		e, known := commandEvents[Word(strings.TrimSpace(lines.Text()))]
+		e, known := commandEvents[Command(strings.TrimSpace(lines.Text()))]
 		if !known {
 			break
 		}

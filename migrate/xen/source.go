@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// EndWait is the timeout for xl to resume or destroy an instance at the end of a move.
-	EndWait = 15 * time.Second
+	// EndTimeout is the timeout for xl to resume or destroy an instance at the end of a move.
+	EndTimeout = 15 * time.Second
 	// holderPoll is the interval between attempts to connect to the holder process.
 	holderPoll = 20 * time.Millisecond
 )
@@ -149,7 +149,7 @@ func (s *Source) Yield(ctx context.Context) error {
 // Release makes xl destroy the source's instance. Errors are ignored, because the instance is suspended and is going to
 // be destroyed anyway.
 func (s *Source) Release() {
-	ctx, cancel := context.WithTimeout(context.Background(), EndWait)
+	ctx, cancel := context.WithTimeout(context.Background(), EndTimeout)
 	defer cancel()
 	if sendCommand(ctx, s.holder, Runs) == nil {
 		s.awaitEnd(ctx)
@@ -158,7 +158,7 @@ func (s *Source) Release() {
 
 // Resume makes xl resume the guest, and returns when it runs.
 func (s *Source) Resume() error {
-	ctx, cancel := context.WithTimeout(context.Background(), EndWait)
+	ctx, cancel := context.WithTimeout(context.Background(), EndTimeout)
 	defer cancel()
 	if s.yielded {
 		if err := sendCommand(ctx, s.holder, Resume); err != nil {
@@ -170,7 +170,7 @@ func (s *Source) Resume() error {
 
 // Cancel aborts the migration of a guest that has not been suspended.
 func (s *Source) Cancel() error {
-	ctx, cancel := context.WithTimeout(context.Background(), EndWait)
+	ctx, cancel := context.WithTimeout(context.Background(), EndTimeout)
 	defer cancel()
 	return s.end(ctx)
 }

@@ -44,7 +44,7 @@ func TestShorterDeadlineApplies(t *testing.T) {
 			Lost},
 	} {
 		s := streamWithFrames(gooseEvery(c.maxTime), 10*ms, time.Second, c.frame)
-		if r := s.Judge(time.Second + c.silence); r.State != c.want || (r.Why == "") != (c.want == OnTime) {
+		if r := s.Evaluate(time.Second + c.silence); r.State != c.want || (r.Why == "") != (c.want == OnTime) {
 			t.Errorf("%s: Evaluate() = %s (%s); want %s", c.what, r.State, r.Why, c.want)
 		}
 	}
@@ -52,10 +52,10 @@ func TestShorterDeadlineApplies(t *testing.T) {
 
 func TestNoFramesUnknownThenLost(t *testing.T) {
 	s := Watch(gooseEvery(time.Second), 10*time.Second)
-	if r := s.Judge(11 * time.Second); r.State != Unknown {
+	if r := s.Evaluate(11 * time.Second); r.State != Unknown {
 		t.Errorf("after 1 s: %s; want %s", r.State, Unknown)
 	}
-	if r := s.Judge(12 * time.Second); r.State != Lost {
+	if r := s.Evaluate(12 * time.Second); r.State != Lost {
 		t.Errorf("after 2 s: %s; want %s", r.State, Lost)
 	}
 }
@@ -69,15 +69,15 @@ func TestStarvedReceiverIsUnknown(t *testing.T) {
 		5 * time.Second: Late,
 		7 * time.Second: Lost,
 	} {
-		if r := s.Judge(10*time.Second + silence); r.State != want {
+		if r := s.Evaluate(10*time.Second + silence); r.State != want {
 			t.Errorf("gap of %v, receiver starved for 3 s: %s (%s); want %s", silence, r.State, r.Why, want)
 		}
 	}
 	s.Receive(14*time.Second, Frame{Lives: 3 * time.Second})
-	if r := s.Judge(14 * time.Second); r.State != OnTime || r.Lates != 0 {
+	if r := s.Evaluate(14 * time.Second); r.State != OnTime || r.Lates != 0 {
 		t.Errorf("after the next frame: %s, %d times late; want on time, and never late", r.State, r.Lates)
 	}
-	if r := s.Judge(16 * time.Second); r.State != Late {
+	if r := s.Evaluate(16 * time.Second); r.State != Late {
 		t.Errorf("2 s later: %s; want late, because starvation before the last frame does not count", r.State)
 	}
 }
@@ -86,7 +86,7 @@ func TestCounters(t *testing.T) {
 	s := streamWithFrames(gooseEvery(time.Second), time.Second, 3*time.Second, Frame{Lives: 3 * time.Second})
 	s.Receive(5*time.Second, Frame{Lives: 3 * time.Second, Missed: 1})
 	s.Receive(6*time.Second, Frame{Lives: 3 * time.Second, Restarted: true, NewState: true})
-	r := s.Judge(6500 * ms)
+	r := s.Evaluate(6500 * ms)
 	if r.Frames != 6 || r.Missed != 1 || r.Lates != 1 || r.Restarts != 1 || r.Between != time.Second ||
 		r.Silence != 500*ms || r.Deadline != 1500*ms {
 		t.Errorf("Evaluate() = %+v", r)
@@ -101,16 +101,16 @@ func TestMissingSamplesAreLate(t *testing.T) {
 	}{{0, OnTime}, {4, OnTime}, {5, Late}} {
 		s := streamWithFrames(expected, 250*time.Microsecond, time.Second, Frame{})
 		s.Receive(time.Second+ms, Frame{Missed: c.missed})
-		if r := s.Judge(time.Second + 2*ms); r.State != c.want {
+		if r := s.Evaluate(time.Second + 2*ms); r.State != c.want {
 			t.Errorf("%d samples missing: %s (%s); want %s", c.missed, r.State, r.Why, c.want)
 		}
 		for at := time.Second + 2*ms; at < 4*time.Second; at += ms {
 			s.Receive(at, Frame{})
 		}
-		if r := s.Judge(4 * time.Second); r.State != OnTime || r.Missed != uint64(c.missed) {
+		if r := s.Evaluate(4 * time.Second); r.State != OnTime || r.Missed != uint64(c.missed) {
 			t.Errorf("%d samples missing, 3 s ago: %s (%s), %d counted", c.missed, r.State, r.Why, r.Missed)
 		}
-		if r := s.Judge(4*time.Second + 101*ms); r.State != Lost {
+		if r := s.Evaluate(4*time.Second + 101*ms); r.State != Lost {
 			t.Errorf("silent for 101 ms: %s; want %s", r.State, Lost)
 		}
 	}

@@ -166,8 +166,8 @@ type Result struct {
 	Frames, Missed, Lates, Restarts uint64
 }
 
-// Judge returns the stream's state at time now. All earlier frames must have been passed to Receive.
-func (s *Stream) Judge(now time.Duration) Result {
+// Evaluate returns the stream's state at time now. All earlier frames must have been passed to Receive.
+func (s *Stream) Evaluate(now time.Duration) Result {
 	r := Result{
 		Expected: s.Expected,
 		Silence:  max(0, now-s.at),

@@ -8,7 +8,7 @@ import (
 func TestAnAcceptedFindingCountsAgainWhenItGetsWorse(t *testing.T) {
 	poll := func(list ...Observation) Report {
 		list = append(list, Observation{Rule: "fan", Component: "fan1"})
-		return NewTracker(AtOnce(Rules), 0).Judge([]Reading{{Source: "s", Observations: list}}, time.Unix(1, 0))
+		return NewTracker(AtOnce(Rules), 0).Evaluate([]Reading{{Source: "s", Observations: list}}, time.Unix(1, 0))
 	}
 	sectors := func(disk string, n float64) Observation {
 		return Observation{Rule: "sata_unreadable", Component: disk, Value: n}

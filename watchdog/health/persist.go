@@ -10,9 +10,9 @@ import (
 // The tracker's state survives a restart or update of the daemon. A disk that failed a minute ago is still faulty, and
 // the errors of the last 24 hours still count. A reboot clears the state, because a cold start repairs memory.
 
-// MaxMemory is the size limit of a saved tracker state in bytes. A component takes about 500 bytes, or 5 KB with
+// MaxSavedBytes is the size limit of a saved tracker state in bytes. A component takes about 500 bytes, or 5 KB with
 // counter samples.
-const MaxMemory = 4 << 20
+const MaxSavedBytes = 4 << 20
 
 const savedStateVersion = 1
 
@@ -33,8 +33,8 @@ type savedTrack struct {
 	Before   float64   `json:"before,omitempty"`
 }
 
-// Remember encodes the state that the next daemon of this boot needs. It omits healthy components without history.
-func (t *Tracker) Remember(boot string, now time.Time) ([]byte, error) {
+// Save encodes the state that the next daemon of this boot needs. It omits healthy components without history.
+func (t *Tracker) Save(boot string, now time.Time) ([]byte, error) {
 	m := savedState{Version: savedStateVersion, Boot: boot, At: now, Tracks: []savedTrack{}}
 	for k, s := range t.tracks {
 		before := 0.0
@@ -51,10 +51,10 @@ func (t *Tracker) Remember(boot string, now time.Time) ([]byte, error) {
 	return json.Marshal(m)
 }
 
-// Recall restores the state that Remember encoded. It ignores a state from another boot or from a later time than now.
-func (t *Tracker) Recall(b []byte, boot string, now time.Time) error {
-	if len(b) > MaxMemory {
-		return fmt.Errorf("restore the hardware health state: %d bytes exceed the limit of %d", len(b), MaxMemory)
+// Restore restores the state that Remember encoded. It ignores a state from another boot or from a later time than now.
+func (t *Tracker) Restore(b []byte, boot string, now time.Time) error {
+	if len(b) > MaxSavedBytes {
+		return fmt.Errorf("restore the hardware health state: %d bytes exceed the limit of %d", len(b), MaxSavedBytes)
 	}
 	var m savedState
 	if err := json.Unmarshal(b, &m); err != nil {

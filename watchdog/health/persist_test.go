@@ -17,11 +17,11 @@ func TestStateSurvivesRestart(t *testing.T) {
 		}}
 	}
 	old := NewTracker(Rules, 0)
-	old.Judge(read(0, 100), start)
-	if r := old.Judge(read(1, 130), start.Add(time.Minute)); r.State != Failing {
+	old.Evaluate(read(0, 100), start)
+	if r := old.Evaluate(read(1, 130), start.Add(time.Minute)); r.State != Failing {
 		t.Fatalf("an uncorrected machine check makes the host %s; want failing", r.State)
 	}
-	b, err := old.Remember("boot-1", start.Add(time.Minute))
+	b, err := old.Save("boot-1", start.Add(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,14 +35,14 @@ func TestStateSurvivesRestart(t *testing.T) {
 		{"the clock was set back", "boot-1", time.Hour, OK},
 	} {
 		next, now := NewTracker(Rules, 0), start.Add(2*time.Minute-c.back)
-		if err := next.Recall(b, c.boot, now); err != nil {
+		if err := next.Restore(b, c.boot, now); err != nil {
 			t.Fatal(err)
 		}
-		next.Judge(read(0, 0), now) // both counters restart at 0
-		if r := next.Judge(read(0, 10), now.Add(time.Hour)); r.State != c.want {
+		next.Evaluate(read(0, 0), now) // both counters restart at 0
+		if r := next.Evaluate(read(0, 10), now.Add(time.Hour)); r.State != c.want {
 			t.Errorf("%s: an hour after the restart the host is %s; want %s", c.name, r.State, c.want)
 		}
-		if r := next.Judge(read(0, 25), now.Add(2*time.Hour)); c.want == Failing && (len(r.Findings) != 2 ||
+		if r := next.Evaluate(read(0, 25), now.Add(2*time.Hour)); c.want == Failing && (len(r.Findings) != 2 ||
 			r.Findings[1].Value != 55) {
 			t.Errorf("%s: findings %+v; want 30 and 25 corrected errors added up, too", c.name, r.Findings)
 		}
@@ -51,9 +51,9 @@ func TestStateSurvivesRestart(t *testing.T) {
 
 func FuzzRecall(f *testing.F) {
 	t := NewTracker(Rules, 0)
-	t.Judge([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu", Value: 1}}}},
+	t.Evaluate([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu", Value: 1}}}},
 		time.Unix(0, 0))
-	b, err := t.Remember("boot", time.Unix(0, 0))
+	b, err := t.Save("boot", time.Unix(0, 0))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -61,8 +61,8 @@ func FuzzRecall(f *testing.F) {
 	f.Add([]byte(`{"version":1,"boot":"boot","tracks":[{"finding":{"rule":"temperature","state":"?"}}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		next := NewTracker(Rules, 0)
-		if next.Recall(b, "boot", time.Unix(9, 0)) == nil {
-			next.Judge([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu"}}}},
+		if next.Restore(b, "boot", time.Unix(9, 0)) == nil {
+			next.Evaluate([]Reading{{Source: "s", Observations: []Observation{{Rule: "machine_check", Component: "cpu"}}}},
 				time.Unix(10, 0))
 		}
 	})

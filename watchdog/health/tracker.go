@@ -76,8 +76,8 @@ func (l *level) step(crossed bool, after, wellAfter time.Duration, now time.Time
 	l.Active = l.Active || now.Sub(l.From) >= after
 }
 
-// Judge records the readings of one poll and returns the host's health. now must not decrease between calls.
-func (t *Tracker) Judge(readings []Reading, now time.Time) Report {
+// Evaluate records the readings of one poll and returns the host's health. now must not decrease between calls.
+func (t *Tracker) Evaluate(readings []Reading, now time.Time) Report {
 	sources, silent := []SourceStatus{}, map[string]bool{}
 	for _, r := range readings {
 		silent[r.Source] = r.Failed != ""

@@ -35,7 +35,7 @@ func play(t *testing.T, path string) {
 		if err != nil {
 			t.Fatalf("%s:%d: %v", path, n, err)
 		}
-		r := tracker.Judge([]Reading{transcribed(t, fields[1:])}, start.Add(at))
+		r := tracker.Evaluate([]Reading{transcribed(t, fields[1:])}, start.Add(at))
 		got := string(r.State)
 		for _, f := range r.Findings {
 			got += fmt.Sprintf(" %s:%s", f.Component, f.State)
@@ -76,15 +76,15 @@ func TestOverrideBeatsDeviceLimit(t *testing.T) {
 		Source:       "hwmon",
 		Observations: []Observation{{Rule: "temperature", Component: "cpu", Value: 99, Degraded: 80, Failing: 95}},
 	}}
-	tracker.Judge(hot, now)
-	r := tracker.Judge(hot, now.Add(time.Hour))
+	tracker.Evaluate(hot, now)
+	r := tracker.Evaluate(hot, now.Add(time.Hour))
 	if r.State != Degraded || r.Findings[0].Threshold != 60 {
 		t.Errorf("Evaluate() = %s by %g; want degraded by 60, and failing never", r.State, r.Findings[0].Threshold)
 	}
 }
 
 func TestNoReadingsIsUnknown(t *testing.T) {
-	if r := NewTracker(Rules, 0).Judge(nil, time.Unix(0, 0)); r.State != Unknown {
+	if r := NewTracker(Rules, 0).Evaluate(nil, time.Unix(0, 0)); r.State != Unknown {
 		t.Errorf("Evaluate() of nothing = %s; want unknown", r.State)
 	}
 }
@@ -110,9 +110,9 @@ func TestSummaryIsStable(t *testing.T) {
 			Observations: []Observation{{Rule: "temperature", Component: "cpu", Value: value, Failing: 95}},
 		}
 	}
-	tracker.Judge([]Reading{hot(96), {Source: "bmc", Failed: "no answer for 5 s"}}, now)
-	first := tracker.Judge([]Reading{hot(96), {Source: "bmc", Failed: "no answer for 65 s"}}, now.Add(time.Minute))
-	second := tracker.Judge([]Reading{hot(97.5), {Source: "bmc", Failed: "no answer for 125 s"}},
+	tracker.Evaluate([]Reading{hot(96), {Source: "bmc", Failed: "no answer for 5 s"}}, now)
+	first := tracker.Evaluate([]Reading{hot(96), {Source: "bmc", Failed: "no answer for 65 s"}}, now.Add(time.Minute))
+	second := tracker.Evaluate([]Reading{hot(97.5), {Source: "bmc", Failed: "no answer for 125 s"}},
 		now.Add(2*time.Minute))
 	if len(first.Findings) != 2 || len(second.Findings) != 2 {
 		t.Fatalf("findings %+v, then %+v; want the CPU and the BMC", first.Findings, second.Findings)

@@ -157,10 +157,10 @@ func read(ctx context.Context, s Source) (r health.Reading) {
 // checkTimeout limits a one-time check of all sensors. A BMC's first response takes several seconds.
 const checkTimeout = 15 * time.Second
 
-// Look reads all sensors once and returns the machine's health. It applies thresholds without their delays, and cannot
+// CheckOnce reads all sensors once and returns the machine's health. It applies thresholds without their delays, and cannot
 // detect the growth of counters.
-func Look(ctx context.Context, o Options) health.Report {
+func CheckOnce(ctx context.Context, o Options) health.Report {
 	o.Watch = false
-	return health.NewTracker(health.AtOnce(health.Rules), 0).Judge(NewPoller(All(o), checkTimeout).Poll(ctx),
+	return health.NewTracker(health.AtOnce(health.Rules), 0).Evaluate(NewPoller(All(o), checkTimeout).Poll(ctx),
 		time.Now())
 }

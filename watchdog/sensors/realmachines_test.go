@@ -25,7 +25,7 @@ func afterTenMinutes(t *testing.T, files map[string]string) health.State {
 	tracker, now := health.NewTracker(health.Rules, 0), time.Now()
 	var r health.Report
 	for i := range 60 {
-		r = tracker.Judge(readings, now.Add(time.Duration(i)*10*time.Second))
+		r = tracker.Evaluate(readings, now.Add(time.Duration(i)*10*time.Second))
 	}
 	return r.State
 }

@@ -55,9 +55,9 @@ func (c httpErrorLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Revoking makes the server reject every certificate for which revoked returns true, even on existing connections. Call
+// SetRevocationCheck makes the server reject every certificate for which revoked returns true, even on existing connections. Call
 // it before Serve.
-func (s *Server) Revoking(revoked func(serial string) bool) { s.revoked = revoked }
+func (s *Server) SetRevocationCheck(revoked func(serial string) bool) { s.revoked = revoked }
 
 type callerKey struct{}
 

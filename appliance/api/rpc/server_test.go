@@ -149,7 +149,7 @@ func newSite(t *testing.T) *site {
 		}
 		return time.Now()
 	}
-	server.Revoking(func(serial string) bool {
+	server.SetRevocationCheck(func(serial string) bool {
 		revoked := s.revoked.Load()
 		return revoked != nil && *revoked == serial
 	})

@@ -19,7 +19,7 @@ func enterLine(f *apitest.Daemon, words ...string) (out, errs string, status int
 	var o, e bytes.Buffer
 	clock := time.Unix(0, 0)
 	now := func() time.Time { clock = clock.Add(100 * time.Millisecond); return clock }
-	v := &Verbs{
+	v := &Runner{
 		Screen: &output.Screen{Out: &o, Now: now},
 		Prefix: "bumpless ",
 		Open:   func() (api.Conn, error) { return f.Conn(), nil },

@@ -16,7 +16,7 @@ const completeTimeout = 2 * time.Second
 
 // Complete returns a completion function that offers names from the daemon's status. each has one function for each
 // positional argument.
-func (v *Verbs) Complete(each ...func(api.Status) []string) cobra.CompletionFunc {
+func (v *Runner) Complete(each ...func(api.Status) []string) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= len(each) {
 			return nil, cobra.ShellCompDirectiveNoFileComp

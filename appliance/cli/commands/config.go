@@ -13,7 +13,7 @@ import (
 )
 
 // configCommand returns `config` with the subcommands that need no file. Package cli adds `apply` and `edit`.
-func (v *Verbs) configCommand() *cobra.Command {
+func (v *Runner) configCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config",
 		Short: "show or change the site's settings, hosts, users and guests",
@@ -25,7 +25,7 @@ func (v *Verbs) configCommand() *cobra.Command {
 }
 
 // Config returns the site's configuration.
-func (v *Verbs) Config(ctx context.Context) (c api.Config, err error) {
+func (v *Runner) Config(ctx context.Context) (c api.Config, err error) {
 	err = v.Call(ctx, func(ctx context.Context, conn api.Conn) error {
 		c, err = api.GetConfig.Call(ctx, conn, api.Nothing{})
 		return err
@@ -33,7 +33,7 @@ func (v *Verbs) Config(ctx context.Context) (c api.Config, err error) {
 	return c, err
 }
 
-func (v *Verbs) showConfigCommand() *cobra.Command {
+func (v *Runner) showConfigCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show",
 		Short: "print the configuration as a site file",
@@ -48,7 +48,7 @@ func (v *Verbs) showConfigCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) configHistoryCommand() *cobra.Command {
+func (v *Runner) configHistoryCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "history",
 		Short: "list who changed the configuration, and when",
@@ -75,7 +75,7 @@ func (v *Verbs) configHistoryCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) rollbackConfigCommand() *cobra.Command {
+func (v *Runner) rollbackConfigCommand() *cobra.Command {
 	var f ConfigFlags
 	c := &cobra.Command{
 		Use:   "rollback [REVISION]",
@@ -118,7 +118,7 @@ func (f *ConfigFlags) Add(c *cobra.Command) {
 
 // ChangeConfig shows what a change would do, asks for confirmation at a terminal, and commits exactly the
 // change that it has shown. send submits the request. prepare, if not nil, runs before the commit.
-func (v *Verbs) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(context.Context) error,
+func (v *Runner) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(context.Context) error,
 	send func(context.Context, api.Conn, api.ConfigOptions) (api.ConfigResult, error)) error {
 	var result api.ConfigResult
 	submit := func(o api.ConfigOptions) error {

@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-func (v *Verbs) drillCommand() *cobra.Command {
+func (v *Runner) drillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drill",
 		Short: "test the running site by injecting a fault, and keep a signed record",
@@ -38,7 +38,7 @@ func (v *Verbs) drillCommand() *cobra.Command {
 }
 
 // approveCommand returns `drill approve`, for sites that require a second user to approve each drill.
-func (v *Verbs) approveCommand() *cobra.Command {
+func (v *Runner) approveCommand() *cobra.Command {
 	var o RequestFlags
 	var r api.ApproveRequest
 	c := &cobra.Command{
@@ -62,7 +62,7 @@ func (v *Verbs) approveCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) drillKind(use, about string, names func(api.Status) []string) *cobra.Command {
+func (v *Runner) drillKind(use, about string, names func(api.Status) []string) *cobra.Command {
 	var r api.DrillRequest
 	var target string
 	c := &cobra.Command{Use: use, Short: about, ValidArgsFunction: v.Complete(names)}
@@ -84,7 +84,7 @@ func (v *Verbs) drillKind(use, about string, names func(api.Status) []string) *c
 }
 
 // drill starts a drill and prints its progress. The drill continues if the command is interrupted.
-func (v *Verbs) drill(ctx context.Context, r api.DrillRequest) error {
+func (v *Runner) drill(ctx context.Context, r api.DrillRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err

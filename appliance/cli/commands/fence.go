@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-func (v *Verbs) fenceCommand() *cobra.Command {
+func (v *Runner) fenceCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fence",
 		Short: "read each host's fence device: its power state, and whether it is usable",
@@ -31,7 +31,7 @@ func (v *Verbs) fenceCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) confirmOffCommand() *cobra.Command {
+func (v *Runner) confirmOffCommand() *cobra.Command {
 	var o RequestFlags
 	var yes bool
 	c := &cobra.Command{
@@ -65,7 +65,7 @@ func (v *Verbs) confirmOffCommand() *cobra.Command {
 }
 
 // confirm shows what confirm-off would do and asks the user to confirm. It fails if the session is not interactive.
-func (v *Verbs) confirm(ctx context.Context, r api.HostRequest) error {
+func (v *Runner) confirm(ctx context.Context, r api.HostRequest) error {
 	if v.Ask == nil || v.JSON {
 		return Misuse("confirm-off needs confirmation: pass --yes once you have seen that host %s is off", r.Host)
 	}

@@ -23,7 +23,7 @@ func TestFenceShowsUnusableDevice(t *testing.T) {
 // confirmOffWith runs `confirm-off` and replies to its prompt with answer.
 func confirmOffWith(f *apitest.Daemon, answer string, words ...string) (out string, status int) {
 	var o bytes.Buffer
-	v := &Verbs{
+	v := &Runner{
 		Screen: &output.Screen{Out: &o, Now: time.Now},
 		Prefix: "bumpless ",
 		Open:   func() (api.Conn, error) { return f.Conn(), nil },

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func (v *Verbs) guestCommand() *cobra.Command {
+func (v *Runner) guestCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "guest",
 		Short: "show, resize or remove a guest, and manage snapshots of its disks",
@@ -22,7 +22,7 @@ func (v *Verbs) guestCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) exportGuestCommand() *cobra.Command {
+func (v *Runner) exportGuestCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "export GUEST",
 		Short:             "print a guest's definition",
@@ -43,7 +43,7 @@ func (v *Verbs) exportGuestCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) removeGuestCommand() *cobra.Command {
+func (v *Runner) removeGuestCommand() *cobra.Command {
 	var o RequestFlags
 	c := &cobra.Command{
 		Use:               "remove GUEST",
@@ -64,7 +64,7 @@ func (v *Verbs) removeGuestCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) useReplicaCommand() *cobra.Command {
+func (v *Runner) useReplicaCommand() *cobra.Command {
 	var o RequestFlags
 	c := &cobra.Command{
 		Use:               "use-replica GUEST",
@@ -87,7 +87,7 @@ func (v *Verbs) useReplicaCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) resizeGuestCommand() *cobra.Command {
+func (v *Runner) resizeGuestCommand() *cobra.Command {
 	var o RequestFlags
 	var size api.GuestSize
 	c := &cobra.Command{

@@ -24,7 +24,7 @@ const leaveKey = 0x1d
 // goes to a file or a pipe.
 var terminalControls = regexp.MustCompile(`\r|\x1b\[[0-?]*[ -/]*[@-~]`)
 
-func (v *Verbs) consoleCommand() *cobra.Command {
+func (v *Runner) consoleCommand() *cobra.Command {
 	last := false
 	c := &cobra.Command{
 		Use:               "console GUEST",
@@ -55,7 +55,7 @@ func (v *Verbs) consoleCommand() *cobra.Command {
 }
 
 // attachConsole connects in and the screen to the guest's console until the user disconnects or the input ends.
-func (v *Verbs) attachConsole(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
+func (v *Runner) attachConsole(ctx context.Context, b api.Conn, in io.Reader, r api.ConsoleRequest) error {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	typed, restore := terminal.Raw(in)
@@ -97,7 +97,7 @@ func (v *Verbs) attachConsole(ctx context.Context, b api.Conn, in io.Reader, r a
 }
 
 // forwardInput sends in to the guest's console until it reads leaveKey or the end of the input.
-func (v *Verbs) forwardInput(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
+func (v *Runner) forwardInput(ctx context.Context, b api.Conn, in io.Reader, guest string) error {
 	buffer := make([]byte, 1024)
 	for ctx.Err() == nil {
 		n, err := in.Read(buffer)

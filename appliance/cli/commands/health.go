@@ -25,7 +25,7 @@ var healthStatus = map[health.State]int{
 	health.Failing:  Failed,
 }
 
-func (v *Verbs) healthCommand() *cobra.Command {
+func (v *Runner) healthCommand() *cobra.Command {
 	var all, local bool
 	root := ""
 	c := &cobra.Command{
@@ -79,7 +79,7 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 	return c
 }
 
-func (v *Verbs) acceptFindingCommand() *cobra.Command {
+func (v *Runner) acceptFindingCommand() *cobra.Command {
 	var r api.AcceptRequest
 	c := &cobra.Command{
 		Use:   "accept HOST COMPONENT",
@@ -109,10 +109,10 @@ func localHealth(ctx context.Context, root string) api.HostHealth {
 	if root != "" || err != nil {
 		name = cmp.Or(root, "this machine")
 	}
-	return api.HostHealth{Host: name, Report: sensors.Look(ctx, sensors.Options{Root: root})}
+	return api.HostHealth{Host: name, Report: sensors.CheckOnce(ctx, sensors.Options{Root: root})}
 }
 
-func (v *Verbs) showHealth(list []api.HostHealth, all, details bool) error {
+func (v *Runner) showHealth(list []api.HostHealth, all, details bool) error {
 	if err := v.Answer("health", "health", list, func() {
 		for i, h := range list {
 			if i > 0 {

@@ -19,7 +19,7 @@ func topicNames() (list []string) {
 	return list
 }
 
-func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
+func (v *Runner) helpCommand(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [TOPIC]",
 		Short: "show help for a command or a topic",
@@ -52,12 +52,12 @@ func (v *Verbs) helpCommand(root *cobra.Command) *cobra.Command {
 }
 
 // page prints a help text.
-func (v *Verbs) page(text string) error {
+func (v *Runner) page(text string) error {
 	return v.Answer("help", "help", text, func() { v.Screen.Print(text) })
 }
 
 // help returns the help text of c. For the root command, that is the overview of all commands.
-func (v *Verbs) help(c *cobra.Command) string {
+func (v *Runner) help(c *cobra.Command) string {
 	text := c.Short + "\n\n"
 	if c.Long != "" {
 		text += c.Long + "\n\n"
@@ -84,7 +84,7 @@ func usage(c *cobra.Command) string {
 	return strings.TrimPrefix(c.CommandPath()+strings.TrimPrefix(c.Use, c.Name()), "bumpless ")
 }
 
-func (v *Verbs) overview(root *cobra.Command) string {
+func (v *Runner) overview(root *cobra.Command) string {
 	var text strings.Builder
 	for _, g := range groups {
 		var lines string

@@ -14,7 +14,7 @@ import (
 
 type imageEndpoint = api.Watch[api.ImageRequest, api.ImageLine]
 
-func (v *Verbs) imageCommand() *cobra.Command {
+func (v *Runner) imageCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "image",
 		Short: "manage the disk images from which guests' disks are created",
@@ -30,7 +30,7 @@ func (v *Verbs) imageCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) listImagesCommand() *cobra.Command {
+func (v *Runner) listImagesCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "list the images and the servers that have them",
@@ -51,7 +51,7 @@ func (v *Verbs) listImagesCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) changeImageCommand(use string, change imageEndpoint, short string) *cobra.Command {
+func (v *Runner) changeImageCommand(use string, change imageEndpoint, short string) *cobra.Command {
 	dryRun := false
 	c := &cobra.Command{
 		Use:   use + " IMAGE",
@@ -69,7 +69,7 @@ func (v *Verbs) changeImageCommand(use string, change imageEndpoint, short strin
 }
 
 // FollowImage sends a request about an image and shows its progress.
-func (v *Verbs) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
+func (v *Runner) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (v *Verbs) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageReq
 }
 
 // ShowTransfer updates the progress line of a file transfer.
-func (v *Verbs) ShowTransfer(what, host string, bytes, total int64) {
+func (v *Runner) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
 		v.Screen.Live(what+host,
 			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))

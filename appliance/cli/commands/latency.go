@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/host/latency"
 )
 
-func (v *Verbs) latencyCommand() *cobra.Command {
+func (v *Runner) latencyCommand() *cobra.Command {
 	seconds, local := 10, false
 	var cpus []int
 	c := &cobra.Command{
@@ -60,7 +60,7 @@ func (v *Verbs) latencyCommand() *cobra.Command {
 }
 
 // localLatency measures the given CPUs of this machine, or all of them if cpus is empty.
-func (v *Verbs) localLatency(ctx context.Context, cpus []int, long time.Duration) error {
+func (v *Runner) localLatency(ctx context.Context, cpus []int, long time.Duration) error {
 	if len(cpus) == 0 {
 		var usable unix.CPUSet
 		if err := unix.SchedGetaffinity(0, &usable); err != nil {
@@ -75,7 +75,7 @@ func (v *Verbs) localLatency(ctx context.Context, cpus []int, long time.Duration
 	return v.showLatency(latency.Measure(ctx, cpus, long))
 }
 
-func (v *Verbs) showLatency(list []latency.CPU) error {
+func (v *Runner) showLatency(list []latency.CPU) error {
 	if err := v.Answer("latency", "latency", list, func() { output.PrintLatency(v.Screen, list) }); err != nil {
 		return err
 	}

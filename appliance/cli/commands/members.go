@@ -9,7 +9,7 @@ import (
 )
 
 // initCommand returns `init`, which bootstraps or recovers the cluster.
-func (v *Verbs) initCommand() *cobra.Command {
+func (v *Runner) initCommand() *cobra.Command {
 	var o RequestFlags
 	var r api.InitRequest
 	recovery := false
@@ -42,7 +42,7 @@ or does not answer.`,
 }
 
 // hostCommand returns `host`, which changes the membership of the cluster.
-func (v *Verbs) hostCommand() *cobra.Command {
+func (v *Runner) hostCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "host",
 		Short: "add, remove or replace a host of the site",
@@ -61,7 +61,7 @@ func (v *Verbs) hostCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) memberCommand(
+func (v *Runner) memberCommand(
 	name string, e api.Endpoint[api.MemberRequest, api.Accepted], short, long string,
 ) *cobra.Command {
 	var o RequestFlags

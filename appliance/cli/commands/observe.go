@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-func (v *Verbs) statusCommand() *cobra.Command {
+func (v *Runner) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
 		Short: "show the state of the site: redundancy, alarms, hosts and guests",
@@ -27,7 +27,7 @@ func (v *Verbs) statusCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) guestsCommand() *cobra.Command {
+func (v *Runner) guestsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "guests",
 		Short: "list the guests with their state, host and downtime budget",
@@ -47,7 +47,7 @@ func (v *Verbs) guestsCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) explainCommand() *cobra.Command {
+func (v *Runner) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "explain [GUEST]",
 		Short: "explain why a guest is on its host, and what would move it",
@@ -89,7 +89,7 @@ func (v *Verbs) explainCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) adviseCommand() *cobra.Command {
+func (v *Runner) adviseCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "advise",
 		Short: "recommend which guests to move now, and why",
@@ -113,7 +113,7 @@ func (v *Verbs) adviseCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) streamsCommand() *cobra.Command {
+func (v *Runner) streamsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "streams [GUEST]",
 		Short: "show whether the guests' GOOSE and Sampled Values reach this host on time",
@@ -139,7 +139,7 @@ func (v *Verbs) streamsCommand() *cobra.Command {
 	}
 }
 
-func (v *Verbs) eventsCommand() *cobra.Command {
+func (v *Runner) eventsCommand() *cobra.Command {
 	var after uint64
 	var follow bool
 	c := &cobra.Command{
@@ -170,7 +170,7 @@ func (v *Verbs) eventsCommand() *cobra.Command {
 }
 
 // followEvents polls for new events and prints them until ctx ends.
-func (v *Verbs) followEvents(ctx context.Context, after uint64) error {
+func (v *Runner) followEvents(ctx context.Context, after uint64) error {
 	b, err := v.Open()
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func (v *Verbs) pkiCommand() *cobra.Command {
+func (v *Runner) pkiCommand() *cobra.Command {
 	c := &cobra.Command{Use: "pki", Short: "revoke a certificate", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(v.RevokeCommand("SERIAL", func(serial string) (api.RevokeRequest, error) {
 		return api.RevokeRequest{Serial: serial}, nil
@@ -15,7 +15,7 @@ func (v *Verbs) pkiCommand() *cobra.Command {
 }
 
 // RevokeCommand returns `pki revoke ARGUMENT`. identify converts the argument to a request with a serial number.
-func (v *Verbs) RevokeCommand(argument string, identify func(string) (api.RevokeRequest, error)) *cobra.Command {
+func (v *Runner) RevokeCommand(argument string, identify func(string) (api.RevokeRequest, error)) *cobra.Command {
 	var o RequestFlags
 	var force bool
 	c := &cobra.Command{

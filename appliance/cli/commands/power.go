@@ -18,28 +18,28 @@ const defaultShutdownTimeout = 3 * time.Minute
 
 type powerEndpoint = api.Endpoint[api.PowerRequest, api.Accepted]
 
-func (v *Verbs) startCommand() *cobra.Command {
+func (v *Runner) startCommand() *cobra.Command {
 	return v.powerCommand("start GUEST", "start a guest on a host that has room for it", api.StartGuest)
 }
 
-func (v *Verbs) stopCommand() *cobra.Command {
+func (v *Runner) stopCommand() *cobra.Command {
 	return v.powerCommand("stop GUEST", "shut a guest down and keep it off until it is started", api.StopGuest)
 }
 
-func (v *Verbs) restartCommand() *cobra.Command {
+func (v *Runner) restartCommand() *cobra.Command {
 	return v.powerCommand("restart GUEST", "shut a guest down and start it again on its host", api.RestartGuest)
 }
 
-func (v *Verbs) pauseCommand() *cobra.Command {
+func (v *Runner) pauseCommand() *cobra.Command {
 	return v.powerCommand("pause GUEST", "pause a guest, which keeps its memory; asks for confirmation", api.PauseGuest)
 }
 
-func (v *Verbs) unpauseCommand() *cobra.Command {
+func (v *Runner) unpauseCommand() *cobra.Command {
 	return v.powerCommand("unpause GUEST", "let a paused guest continue", api.UnpauseGuest)
 }
 
 // confirmPause asks the user to confirm a pause, because a paused protection seems present but cannot trip.
-func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
+func (v *Runner) confirmPause(ctx context.Context, r api.PowerRequest) error {
 	if v.Ask == nil || v.JSON {
 		return Misuse("pause needs confirmation: pass --yes to stop guest %s from working until `%sunpause %s`",
 			r.Guest, v.Prefix, r.Guest)
@@ -51,7 +51,7 @@ func (v *Verbs) confirmPause(ctx context.Context, r api.PowerRequest) error {
 		})
 }
 
-func (v *Verbs) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
+func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
 	var o RequestFlags
 	within, now, yes := defaultShutdownTimeout, false, false
 	ends := to == api.StopGuest || to == api.RestartGuest
@@ -85,7 +85,7 @@ func (v *Verbs) powerCommand(use, short string, to powerEndpoint) *cobra.Command
 }
 
 // power sends a power request and waits until the guest has reached the requested state.
-func (v *Verbs) power(ctx context.Context, command string, o RequestFlags, to powerEndpoint, r api.PowerRequest) error {
+func (v *Runner) power(ctx context.Context, command string, o RequestFlags, to powerEndpoint, r api.PowerRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (v *Verbs) power(ctx context.Context, command string, o RequestFlags, to po
 const powerSlack = 30 * time.Second
 
 // guest returns the status of the named guest and the name of the answering host.
-func (v *Verbs) guest(ctx context.Context, b api.Conn, name string) (g api.Guest, host string, known bool, err error) {
+func (v *Runner) guest(ctx context.Context, b api.Conn, name string) (g api.Guest, host string, known bool, err error) {
 	s, err := v.Status(ctx, b)
 	i := slices.IndexFunc(s.Guests, func(g api.Guest) bool { return g.Name == name })
 	if err != nil || i < 0 {

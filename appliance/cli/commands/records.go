@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-func (v *Verbs) recordsCommand() *cobra.Command {
+func (v *Runner) recordsCommand() *cobra.Command {
 	newest := 20
 	list := func(c *cobra.Command, _ []string) error {
 		return v.withRecords(c.Context(), api.RecordsRequest{Limit: newest},
@@ -75,7 +75,7 @@ func oneRecord(args []string) api.RecordsRequest {
 	return api.RecordsRequest{Limit: 1}
 }
 
-func (v *Verbs) withRecords(
+func (v *Runner) withRecords(
 	ctx context.Context, r api.RecordsRequest, do func([]audit.Envelope, []audit.Record) error,
 ) error {
 	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
@@ -96,7 +96,7 @@ func (v *Verbs) withRecords(
 }
 
 // noteCommand returns `drill note`, which appends a note to an audit record.
-func (v *Verbs) noteCommand() *cobra.Command {
+func (v *Runner) noteCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "note ID TEXT",
 		Short: "append a note to a record; the record itself stays unchanged",

@@ -30,7 +30,7 @@ func (o *RequestFlags) Add(c *cobra.Command, follows bool) {
 	}
 }
 
-func (v *Verbs) moveCommand() *cobra.Command {
+func (v *Runner) moveCommand() *cobra.Command {
 	var o RequestFlags
 	var force bool
 	c := &cobra.Command{
@@ -56,7 +56,7 @@ func (v *Verbs) moveCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) drainCommand() *cobra.Command {
+func (v *Runner) drainCommand() *cobra.Command {
 	var o RequestFlags
 	var force bool
 	c := &cobra.Command{
@@ -81,7 +81,7 @@ func (v *Verbs) drainCommand() *cobra.Command {
 	return c
 }
 
-func (v *Verbs) resumeCommand() *cobra.Command {
+func (v *Runner) resumeCommand() *cobra.Command {
 	var o RequestFlags
 	c := &cobra.Command{
 		Use:               "resume HOST",
@@ -106,7 +106,7 @@ func (v *Verbs) resumeCommand() *cobra.Command {
 
 // Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Order
 // then prints the progress until the operation ends.
-func (v *Verbs) Send(
+func (v *Runner) Send(
 	ctx context.Context, command string, o RequestFlags,
 	send func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error),
 ) error {
@@ -136,7 +136,7 @@ func (v *Verbs) Send(
 }
 
 // Submit sends a request that has no progress to follow, and shows the response.
-func Submit[In any](ctx context.Context, v *Verbs, command string, e api.Endpoint[In, api.Accepted], r In) error {
+func Submit[In any](ctx context.Context, v *Runner, command string, e api.Endpoint[In, api.Accepted], r In) error {
 	return v.Send(ctx, command, RequestFlags{},
 		func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
 			a, err := e.Call(ctx, b, r)
@@ -155,7 +155,7 @@ var AGuest, AServer = Argument{"GUEST", GuestNames}, Argument{"HOST", ServerName
 
 // RequireArgs returns a usage error if a required argument is missing. The error lists the possible values if the
 // daemon is reachable.
-func (v *Verbs) RequireArgs(c *cobra.Command, args []string, all ...Argument) error {
+func (v *Runner) RequireArgs(c *cobra.Command, args []string, all ...Argument) error {
 	for i, w := range all {
 		if i < len(args) && args[i] != "" {
 			continue
@@ -198,7 +198,7 @@ func ServerNames(s api.Status) (list []string) {
 }
 
 // follow prints the progress of a move or drain until it ends. The operation continues if the command is interrupted.
-func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.ProgressRequest) error {
+func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.ProgressRequest) error {
 	budgets := map[string]int{}
 	f := output.NewFollower(v.Screen, v.JSON, command, budgets)
 	if s, err := v.Status(ctx, b); err == nil {
@@ -229,7 +229,7 @@ func (v *Verbs) follow(ctx context.Context, b api.Conn, command string, r api.Pr
 }
 
 // interruptedText returns the message for a user who interrupts the command: the operation itself continues.
-func (v *Verbs) interruptedText(r api.ProgressRequest) string {
+func (v *Runner) interruptedText(r api.ProgressRequest) string {
 	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%sevents`", v.Prefix)
 	if r.Host != "" {
 		text += fmt.Sprintf("; `%sresume %s` cancels the drain", v.Prefix, r.Host)
@@ -239,7 +239,7 @@ func (v *Verbs) interruptedText(r api.ProgressRequest) string {
 
 // confirmByName prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user
 // does.
-func (v *Verbs) confirmByName(
+func (v *Runner) confirmByName(
 	ctx context.Context, command, question, name string, dryRun func(context.Context, api.Conn) (api.Accepted, error),
 ) error {
 	err := v.Call(ctx, func(ctx context.Context, b api.Conn) error {

@@ -18,7 +18,7 @@ import (
 )
 
 // Root returns the tree of commands. more adds commands, also to families that exist: see merge.
-func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
+func (v *Runner) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "bumpless",
 		Short:             about,
@@ -49,7 +49,7 @@ func (v *Verbs) Root(about string, more ...*cobra.Command) *cobra.Command {
 }
 
 // Family is the RunE function of a command that only groups subcommands.
-func (v *Verbs) Family(c *cobra.Command, args []string) error {
+func (v *Runner) Family(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return unknownCommand(c, args[0], v.Prefix)
 	}
@@ -93,7 +93,7 @@ func unknownCommand(root *cobra.Command, name, prefix string) error {
 
 // Execute runs one command and returns its exit status. Errors go to errs, with
 // --json to the screen.
-func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string, errs *output.Screen) int {
+func (v *Runner) Execute(ctx context.Context, root *cobra.Command, args []string, errs *output.Screen) int {
 	guard(root)
 	root.SetArgs(args)
 	c, err := root.ExecuteContextC(ctx)
@@ -113,14 +113,14 @@ func (v *Verbs) Execute(ctx context.Context, root *cobra.Command, args []string,
 // has ended.
 func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) int {
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
-	v := &Verbs{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
+	v := &Runner{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
 	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words,
 		&output.Screen{Out: out, Now: time.Now})
 }
 
 // Exists reports whether the serial console has a top-level command with that name.
 func Exists(name string) bool {
-	return slices.ContainsFunc(new(Verbs).commands(), func(c *cobra.Command) bool { return c.Name() == name })
+	return slices.ContainsFunc(new(Runner).commands(), func(c *cobra.Command) bool { return c.Name() == name })
 }
 
 // untilCancelled is a writer that discards everything once ctx has ended.

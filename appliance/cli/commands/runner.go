@@ -18,8 +18,8 @@ const (
 	pollInterval = time.Second
 )
 
-// Verbs holds the connection, the output and the options that the commands share during one invocation.
-type Verbs struct {
+// Runner holds the connection, the output and the options that the commands share during one invocation.
+type Runner struct {
 	// Open connects to the daemon. It is called only after the command line has been parsed.
 	Open   func() (api.Conn, error)
 	Screen *output.Screen
@@ -35,7 +35,7 @@ type Verbs struct {
 }
 
 // Call connects to the daemon and runs do with a timeout of CallTimeout.
-func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Conn) error) error {
+func (v *Runner) Call(ctx context.Context, do func(context.Context, api.Conn) error) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (v *Verbs) Call(ctx context.Context, do func(context.Context, api.Conn) err
 }
 
 // Status returns the daemon's status. Nil lists are replaced by empty ones, so that JSON output has no null.
-func (v *Verbs) Status(ctx context.Context, b api.Conn) (api.Status, error) {
+func (v *Runner) Status(ctx context.Context, b api.Conn) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
 	s, err := api.GetStatus.Call(ctx, b, api.Nothing{})
@@ -63,7 +63,7 @@ func (v *Verbs) Status(ctx context.Context, b api.Conn) (api.Status, error) {
 }
 
 // Answer prints value as JSON if --json is set, and calls print otherwise.
-func (v *Verbs) Answer(command, kind string, value any, print func()) error {
+func (v *Runner) Answer(command, kind string, value any, print func()) error {
 	if v.JSON {
 		return v.Screen.Emit(command, kind, value)
 	}
@@ -73,7 +73,7 @@ func (v *Verbs) Answer(command, kind string, value any, print func()) error {
 
 // answerAsOf is like Answer, but first warns if the host's state may be stale. It does not call print if the host has
 // no cluster state yet.
-func (v *Verbs) answerAsOf(command string, s api.Status, kind string, value any, print func()) error {
+func (v *Runner) answerAsOf(command string, s api.Status, kind string, value any, print func()) error {
 	if v.JSON {
 		return v.Screen.EmitAsOf(command, s, kind, value)
 	}
@@ -105,7 +105,7 @@ func AtMost(names ...string) cobra.PositionalArgs {
 }
 
 // Report prints err and returns the exit status for it.
-func (v *Verbs) Report(command string, err error, errs *output.Screen) int {
+func (v *Runner) Report(command string, err error, errs *output.Screen) int {
 	var e *Ended
 	if errors.As(err, &e) {
 		return e.Status

@@ -11,7 +11,7 @@ import (
 )
 
 // snapshotCommands returns the commands that take, list, restore and remove snapshots of a guest's disks.
-func (v *Verbs) snapshotCommands() []*cobra.Command {
+func (v *Runner) snapshotCommands() []*cobra.Command {
 	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]",
 		"take a snapshot of a guest's disks, even while it runs")
 	take.Long = "The disks must be `shared` and `qcow2`. If the guest has `agent: " +
@@ -27,7 +27,7 @@ func (v *Verbs) snapshotCommands() []*cobra.Command {
 	return []*cobra.Command{take, v.listSnapshotsCommand(), restore, remove}
 }
 
-func (v *Verbs) snapshotCommand(
+func (v *Runner) snapshotCommand(
 	change api.Endpoint[api.SnapshotRequest, api.SnapshotDone], use, short string,
 ) *cobra.Command {
 	dryRun := false
@@ -66,7 +66,7 @@ func (v *Verbs) snapshotCommand(
 	return c
 }
 
-func (v *Verbs) listSnapshotsCommand() *cobra.Command {
+func (v *Runner) listSnapshotsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "snapshots GUEST",
 		Short:             "list the snapshots of a guest's disks",

@@ -32,7 +32,7 @@ func (g Group) Of(list ...*cobra.Command) []*cobra.Command {
 }
 
 // commands returns the commands that need only a connection to a daemon.
-func (v *Verbs) commands() []*cobra.Command {
+func (v *Runner) commands() []*cobra.Command {
 	return slices.Concat(
 		Observe.Of(v.statusCommand(), v.guestsCommand(), v.eventsCommand(), v.explainCommand(), v.adviseCommand(),
 			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),

@@ -69,7 +69,7 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 				continue // filesOf includes CD images
 			}
 			if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
-				found = append(found, evaluateCeph(g.Name, image, image.Look(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
+				found = append(found, evaluateCeph(g.Name, image, image.Check(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
 				continue
 			}
 			i := image{

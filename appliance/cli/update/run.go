@@ -155,7 +155,7 @@ func (r *Run) do(ctx context.Context, s Step) error {
 	defer cancel()
 	switch s.Action {
 	case Drain:
-		if _, err := api.MarkUpdating.Call(ctx, c, api.TurnRequest{Version: r.Version}); err != nil {
+		if _, err := api.MarkUpdating.Call(ctx, c, api.MarkUpdatingRequest{Version: r.Version}); err != nil {
 			return err
 		}
 		_, err := api.Drain.Call(ctx, c, request)
@@ -164,7 +164,7 @@ func (r *Run) do(ctx context.Context, s Step) error {
 		if _, err := api.Resume.Call(ctx, c, request); err != nil {
 			return err
 		}
-		_, err := api.MarkUpdating.Call(ctx, c, api.TurnRequest{})
+		_, err := api.MarkUpdating.Call(ctx, c, api.MarkUpdatingRequest{})
 		return err
 	case Restart:
 		_, err := api.Reboot.Call(ctx, c, api.Nothing{})

@@ -95,7 +95,7 @@ func (c at) Versions(context.Context) (api.Versions, error) {
 	return call(c, "", func(h *appliance) api.Versions { return h.Versions })
 }
 
-func (c at) Turn(_ context.Context, r api.TurnRequest) (api.Nothing, error) {
+func (c at) Turn(_ context.Context, r api.MarkUpdatingRequest) (api.Nothing, error) {
 	return call(c, "", func(h *appliance) (none api.Nothing) {
 		h.Versions.UpdatingTo = r.Version
 		return none

@@ -13,7 +13,7 @@ func (m *Member) WatchLeadership(ctx context.Context) {
 	succession := agent.NewSuccession(m.Self, m.timing())
 	for clock.Pause(ctx, m.timing().PetInterval/2) {
 		var h agent.Handover
-		if succession, h = succession.WithTiming(m.timing()).Judge(clock.Now(), m.Raft.Term(),
+		if succession, h = succession.WithTiming(m.timing()).Evaluate(clock.Now(), m.Raft.Term(),
 			m.neighbours.all()); h == (agent.Handover{}) {
 			continue
 		}

@@ -40,7 +40,7 @@ func (n *neighbours) recordPong(host string, at time.Duration, p api.Pong) {
 		n.latest = map[string]agent.Neighbour{}
 	}
 	n.latest[host] = agent.Neighbour{
-		HeardAt:    at,
+		LastSeen:   at,
 		Asks:       p.RequestsLeases,
 		Unanswered: p.Unanswered,
 		Reaches:    p.Reachable,

@@ -22,7 +22,7 @@ var errNotAppended = errors.New("the command was not appended to the Raft log")
 // SubmitProposal proposes a Raft command for the agent. It reports a failure to the agent only if the failure is
 // certain, which means that the command was rejected or never appended.
 func (m *Member) SubmitProposal(ctx context.Context, a agent.Propose) {
-	bounded, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
+	bounded, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.PeerTimeout(ProposeTimeout))
 	defer cancel()
 	a.Command.By.AtMs = time.Now().UnixMilli()
 	result, err := m.submit(bounded, a.Command, a.LocalOnly)

@@ -15,7 +15,7 @@ import (
 // Submit proposes a user's Raft command and waits until this host has applied it. If the command is rejected, the
 // error is an *api.Refusal with the reason.
 func (m *Member) Submit(ctx context.Context, c replicated.Command) error {
-	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.PeerTimeout(ProposeTimeout))
 	defer cancel()
 	r, err := acrossElection(ctx, func() (replicated.Result, error) { return m.submit(ctx, c, false) })
 	if errors.Is(err, errNotAppended) {
@@ -61,7 +61,7 @@ func (m *Member) StateForRequest(ctx context.Context) (replicated.State, error) 
 // therefore sees the effect of an earlier request that went through another host. If the leader is unreachable,
 // NewestState returns the local state. That is safe because every command is validated again when it is applied.
 func (m *Member) NewestState(ctx context.Context) replicated.State {
-	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.Patience(ProposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.PeerTimeout(ProposeTimeout))
 	defer cancel()
 	if leader := m.AwaitLeader(ctx); leader != "" && leader != m.Self {
 		if s, err := api.GetStatus.Call(ctx, m.Peer(leader), api.Nothing{}); err == nil {

@@ -28,7 +28,7 @@ func (m *Member) newCommandGate() *commandGate {
 		state:       m.Raft.State,
 		propose:     m.Raft.Propose,
 		mayLeave:    m.Raft.MayLeave,
-		timeout:     m.Config.Current().Timing.Patience(ProposeTimeout),
+		timeout:     m.Config.Current().Timing.PeerTimeout(ProposeTimeout),
 		unreachable: func() []string { return m.UnreachableServers(context.Background(), m.Self) },
 	}
 }

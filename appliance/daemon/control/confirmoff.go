@@ -72,7 +72,7 @@ const gonePollInterval = 5 * time.Millisecond
 
 // awaitGone waits until the cluster state lists no guest instance on the host.
 func (b *Backend) awaitGone(ctx context.Context, host string) error {
-	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(cluster.ProposeTimeout))
 	defer cancel()
 	for {
 		if !mayRunOn(b.Loop.State(), host) {

@@ -247,7 +247,7 @@ func (b *Backend) checkPrerequisites(ctx context.Context, host string, g replica
 }
 
 func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestRequest) (api.GuestCheck, error) {
-	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(instances.CapabilitiesTimeout))
 	defer cancel()
 	if host == b.Self {
 		return b.Instances.CheckGuest(ctx, r)

@@ -56,7 +56,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 			b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
 	}
 	// A script's next command needs the first revision of the configuration, which the leader commits.
-	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(cluster.ProposeTimeout))
+	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(cluster.ProposeTimeout))
 	defer cancel()
 	for !r.DryRun && b.Loop.State().Config.Revision == 0 && clock.Pause(wait, 10*time.Millisecond) {
 	}

@@ -78,7 +78,7 @@ func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replic
 
 // runsOn reports whether the host confirms that it is running the guest.
 func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
+	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(instances.CapabilitiesTimeout))
 	defer cancel()
 	status := b.Status
 	if host != b.Self {

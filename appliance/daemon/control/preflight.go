@@ -39,7 +39,7 @@ func (b *Backend) newPreflight(ctx context.Context) *preflight {
 		timing:   b.Config.Current().Timing.Agent(),
 		answers:  map[string]answer{},
 		ask: func(host string) (instances.Capabilities, error) {
-			ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.Patience(instances.CapabilitiesTimeout))
+			ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(instances.CapabilitiesTimeout))
 			defer cancel()
 			return b.Instances.CapabilitiesOf(ctx, host)
 		},

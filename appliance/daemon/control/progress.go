@@ -118,7 +118,7 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, send func(a
 
 // firstFrame returns the destination's report of the guest's first frame after a move, or nil if there is no report.
 func (b *Backend) firstFrame(ctx context.Context, m replicated.Move) (first *api.FirstFrame) {
-	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameWait+resultTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stationbus.FirstFrameTimeout+resultTimeout)
 	defer cancel()
 	// The stream always ends with a context error, so the error is ignored.
 	_ = b.linesOf(m.To)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {

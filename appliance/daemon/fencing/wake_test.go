@@ -20,7 +20,7 @@ func TestHostSleepsOnlyIfEmptyAndWakeable(t *testing.T) {
 			Sleep:   sleep,
 		}
 		fs.Loop.Step(agent.StateChanged{State: s})
-		fs.Loop.Step(agent.GuestsObserved{Copies: found})
+		fs.Loop.Step(agent.GuestsObserved{Instances: found})
 	}
 	refuses := func(want string) {
 		t.Helper()

@@ -44,7 +44,7 @@ type Watchdog struct {
 	unanswered time.Duration
 
 	mu     sync.Mutex
-	newest watchdog.Order
+	newest watchdog.Permit
 	beats  map[string]time.Duration
 	// kept is the device's actual timeout if it differs from the requested one, and otherwise 0. allowed is the
 	// most recent non-zero MaxTimeout of a command.
@@ -122,7 +122,7 @@ func (p *Watchdog) Beat(part string) func() {
 }
 
 // Submit submits a watchdog command without blocking. It replaces any command that has not been executed yet.
-func (p *Watchdog) Submit(o watchdog.Order) {
+func (p *Watchdog) Submit(o watchdog.Permit) {
 	p.mu.Lock()
 	p.newest = o
 	if o.MaxTimeout != 0 {
@@ -163,7 +163,7 @@ func (p *Watchdog) executeNewest() {
 }
 
 // decide returns whether to pet now. It reads the clock afresh, because the command may have waited for the device.
-func (p *Watchdog) decide() (watchdog.Decision, watchdog.Order) {
+func (p *Watchdog) decide() (watchdog.Decision, watchdog.Permit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hangReason != "" {
@@ -171,7 +171,7 @@ func (p *Watchdog) decide() (watchdog.Decision, watchdog.Order) {
 	}
 	// The agent loop sends a command on every tick. On a healthy host, the gap never reaches half the timeout.
 	age := p.newest.Timeout / 2
-	policy := watchdog.Policy{OrderAge: age, BeatAge: map[string]time.Duration{"loop": age}}
+	policy := watchdog.Policy{PermitAge: age, BeatAge: map[string]time.Duration{"loop": age}}
 	return policy.Decide(clock.Now(), p.newest, p.beats), p.newest
 }
 
@@ -183,7 +183,7 @@ func (p *Watchdog) Hang(reason string) {
 }
 
 // pet pets the device. It opens the device first if it is not open, or needs another timeout.
-func (p *Watchdog) pet(d watchdog.Decision, o watchdog.Order) watchdog.Decision {
+func (p *Watchdog) pet(d watchdog.Decision, o watchdog.Permit) watchdog.Decision {
 	var err error
 	if p.needsOpening(o.Timeout) {
 		if err = p.reopen(o.Timeout, o.NotAfter, false); p.device != nil {

@@ -70,7 +70,7 @@ func newTestWatchdog(d *fakeDevice, log *bytes.Buffer) *Watchdog {
 }
 
 // give submits a watchdog command and executes it synchronously.
-func give(p *Watchdog, o watchdog.Order) {
+func give(p *Watchdog, o watchdog.Permit) {
 	o.At, o.Timeout = clock.Now(), cmp.Or(o.Timeout, testTimeout)
 	p.Submit(o)
 	p.executeNewest()
@@ -79,13 +79,13 @@ func give(p *Watchdog, o watchdog.Order) {
 func TestDeviceIsOpenedByFirstPet(t *testing.T) {
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
-	give(p, watchdog.Order{Why: "guests are alive and no lease has been granted yet"})
+	give(p, watchdog.Permit{Why: "guests are alive and no lease has been granted yet"})
 	if d.opened != 0 {
 		t.Fatalf("opened = %d by a daemon without the right to run guests; want 0, because opening also pets", d.opened)
 	}
 	limit := clock.Now() + time.Minute
-	give(p, watchdog.Order{Pet: true, NotAfter: limit})
-	give(p, watchdog.Order{Pet: true, NotAfter: limit})
+	give(p, watchdog.Permit{Pet: true, NotAfter: limit})
+	give(p, watchdog.Permit{Pet: true, NotAfter: limit})
 	if d.opened != 1 || d.pets != 2 || d.limit != limit || d.idle {
 		t.Errorf("opened %d, pets %d, limit %v, idle %v; want opened once until %v and petted twice", d.opened, d.pets,
 			d.limit, d.idle, limit)
@@ -95,7 +95,7 @@ func TestDeviceIsOpenedByFirstPet(t *testing.T) {
 func TestPetThatExpiresDuringOpenIsSkipped(t *testing.T) {
 	d := fakeDevice{opening: func() { time.Sleep(30 * time.Millisecond) }}
 	p := newTestWatchdog(&d, new(bytes.Buffer))
-	give(p, watchdog.Order{Pet: true, NotAfter: clock.Now() + 10*time.Millisecond})
+	give(p, watchdog.Permit{Pet: true, NotAfter: clock.Now() + 10*time.Millisecond})
 	if d.opened != 1 || d.pets != 0 {
 		t.Errorf("opened %d, pets %d; want opened and not petted", d.opened, d.pets)
 	}
@@ -105,7 +105,7 @@ func TestHungLoopStopsPetting(t *testing.T) {
 	var d fakeDevice
 	p := newTestWatchdog(&d, new(bytes.Buffer))
 	p.beats["loop"] = clock.Now() - testTimeout/2 - time.Second
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	if d.pets != 0 {
 		t.Errorf("pets = %d with a loop that gives no sign of life; want 0", d.pets)
 	}
@@ -114,12 +114,12 @@ func TestHungLoopStopsPetting(t *testing.T) {
 func TestFailedDeviceIsReopened(t *testing.T) {
 	d := fakeDevice{petErr: errors.New("input/output error")}
 	p := newTestWatchdog(&d, new(bytes.Buffer))
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	if d.closed != 1 || p.Err() == nil {
 		t.Fatalf("closed %d, error %v; want the device closed and the error kept", d.closed, p.Err())
 	}
 	d.petErr = nil
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	if d.opened != 2 || d.pets != 1 || p.Err() != nil {
 		t.Errorf("opened %d, pets %d, error %v; want it opened again and petted", d.opened, d.pets, p.Err())
 	}
@@ -135,12 +135,12 @@ func TestNoGuestStartsBeforeFirstPet(t *testing.T) {
 	}
 	waiting := make(chan error, 1)
 	go func() { waiting <- p.MayStart(context.Background()) }()
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	if err := <-waiting; err != nil {
 		t.Errorf("MayStart() that waited for the first pet = %v; want nil", err)
 	}
 	d.petErr = errors.New("input/output error")
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	if p.MayStart(context.Background()) == nil {
 		t.Error("MayStart() after a pet that failed = nil; want an error")
 	}
@@ -151,7 +151,7 @@ func TestHostWithoutWatchdogReportsNoError(t *testing.T) {
 		alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.DiscardHandler))
 	p.Beat("loop")()
 	var confirmed time.Duration
-	give(p, watchdog.Order{Pet: true, Done: func(timeout time.Duration) { confirmed = timeout }})
+	give(p, watchdog.Permit{Pet: true, Done: func(timeout time.Duration) { confirmed = timeout }})
 	if confirmed != testTimeout {
 		t.Errorf("confirmed timeout = %v; want %v", confirmed, testTimeout)
 	}
@@ -173,11 +173,11 @@ func TestWithheldPetIsLoggedOnce(t *testing.T) {
 	d := fakeDevice{openErr: errors.New("no such device")}
 	p := newTestWatchdog(&d, &log)
 	for range 3 {
-		give(p, watchdog.Order{Pet: true})
+		give(p, watchdog.Permit{Pet: true})
 	}
 	d.openErr = nil
 	for range 3 {
-		give(p, watchdog.Order{Pet: true})
+		give(p, watchdog.Permit{Pet: true})
 	}
 	lines := strings.Split(strings.TrimSpace(log.String()), "\n")
 	if len(lines) != 2 || !strings.Contains(lines[0], "no such device") || !strings.Contains(lines[1], "is petted") {
@@ -188,9 +188,9 @@ func TestWithheldPetIsLoggedOnce(t *testing.T) {
 func TestHangStopsPetting(t *testing.T) {
 	var log bytes.Buffer
 	p := newTestWatchdog(&fakeDevice{}, &log)
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	p.Hang("a drill by eva")
-	give(p, watchdog.Order{Pet: true})
+	give(p, watchdog.Permit{Pet: true})
 	if lines := strings.Split(strings.TrimSpace(log.String()), "\n"); len(lines) != 2 ||
 		!strings.Contains(lines[1], "a drill by eva") {
 		t.Errorf("log = %q; want one pet, and then none for the drill", lines)
@@ -222,7 +222,7 @@ func TestDeviceFollowsRequestedTimeout(t *testing.T) {
 	} {
 		d.fixed, d.openErr, d.pets = tt.fixed, tt.openErr, 0
 		var got time.Duration
-		give(p, watchdog.Order{
+		give(p, watchdog.Permit{
 			Pet:        true,
 			Timeout:    tt.timeout,
 			MaxTimeout: tt.most,

@@ -206,7 +206,7 @@ func (h *Host) Observe(ctx context.Context) {
 		return
 	}
 	h.releaseSettings(asked, existing)
-	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Copies: existing})
+	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Instances: existing})
 }
 
 // ObserveRegularly calls Observe eight times per lease until ctx ends.
@@ -247,7 +247,7 @@ func (h *Host) listInstances(ctx context.Context) ([]agent.Observed, error) {
 				Guest:        c.Guest,
 				Epoch:        c.Epoch,
 				PID:          c.PID,
-				Status:       statuses[h.Hypervisor.Look(ctx, c)],
+				Status:       statuses[h.Hypervisor.State(ctx, c)],
 				RunsIsolated: c.RunsIsolated,
 			}
 		})

@@ -82,7 +82,7 @@ func (b *Bridges) reportBridge(name string, problems []bridge.Problem) {
 func (b *Bridges) reportMissingFrames(byGuest map[string]bridge.Problem) {
 	var alarms []api.Alarm
 	for guest, p := range byGuest {
-		alarms = append(alarms, api.NewAlarm(api.AlarmGuestNotHeard, api.Subject{Guest: guest}, p.String()))
+		alarms = append(alarms, api.NewAlarm(api.AlarmGuestNotOnBus, api.Subject{Guest: guest}, p.String()))
 	}
 	b.alarms.Set("guests on the station bus", alarms...)
 }

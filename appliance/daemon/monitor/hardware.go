@@ -103,7 +103,7 @@ func (h *Hardware) poll(ctx context.Context) health.Report {
 	h.configure()
 	readings := h.poller.Poll(ctx)
 	now := time.Now()
-	r := h.tracker.Judge(readings, now).Tolerating(h.config.Current().Health.Acceptances(h.host))
+	r := h.tracker.Evaluate(readings, now).Tolerating(h.config.Current().Health.Acceptances(h.host))
 	h.memory.save(h.tracker, r.State, now)
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -25,7 +25,7 @@ func (m *healthMemory) save(t *health.Tracker, state health.State, now time.Time
 		return
 	}
 	m.state, m.at = state, now
-	if b, err := t.Remember(m.boot, now); err == nil {
+	if b, err := t.Save(m.boot, now); err == nil {
 		_ = atomicfile.Write(m.path, b, 0o600) // a separate sensor reports faults of the state directory
 	}
 }
@@ -36,7 +36,7 @@ func (m *healthMemory) restore(t *health.Tracker) {
 		return
 	}
 	defer f.Close()
-	if b, err := io.ReadAll(io.LimitReader(f, health.MaxMemory+1)); err == nil {
-		_ = t.Recall(b, m.boot, time.Now()) // if the file is invalid, start without history
+	if b, err := io.ReadAll(io.LimitReader(f, health.MaxSavedBytes+1)); err == nil {
+		_ = t.Restore(b, m.boot, time.Now()) // if the file is invalid, start without history
 	}
 }

@@ -149,5 +149,5 @@ func (h *Heartbeats) Of(guest string) (deadline.Result, bool) {
 	if b == nil {
 		return deadline.Result{}, false
 	}
-	return b.stream.Judge(b.checkedAt), true
+	return b.stream.Evaluate(b.checkedAt), true
 }

@@ -15,7 +15,7 @@ import (
 type gatewayProcess struct {
 	*supervise.Gateway
 	// arrival tracks whether the incoming guest has resumed. It is nil on the source.
-	arrival *supervise.Takeover
+	arrival *supervise.Completion
 	// blocked is true if stopping the guest was refused for a temporary reason.
 	blocked atomic.Bool
 }

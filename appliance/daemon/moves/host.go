@@ -63,6 +63,6 @@ func (h *Host) Abandon() { h.gateways.abandon() }
 // AllowStop carries out agent.AllowStop.
 func (h *Host) AllowStop(a agent.AllowStop) {
 	if g := h.gateways.get(a.Move); g != nil {
-		g.Say("go") // if the gateway has died, followGateway reports that
+		g.Send("go") // if the gateway has died, followGateway reports that
 	}
 }

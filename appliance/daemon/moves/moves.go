@@ -82,11 +82,11 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.killHungGateway(m) },
 		onTimeout)
 	if h.underXen(m) {
-		f.guard.LetRollBack(xen.EndWait + time.Second)
+		f.guard.LetRollBack(xen.EndTimeout + time.Second)
 	}
-	var arrives *supervise.Takeover
+	var arrives *supervise.Completion
 	if role == destination {
-		arrives = supervise.NewTakeover()
+		arrives = supervise.NewCompletion()
 		f.listener = h.listenFor(m)
 	}
 	g, err := h.gatewayOf(m, role)
@@ -96,10 +96,10 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	}
 	err = g.Begin(cfg, func(e gatewayapi.Event) {
 		if role == source {
-			f.guard.Saw(e)
+			f.guard.Observe(e)
 		} else {
-			arrives.Saw(e)
-			f.listener.Saw(e)
+			arrives.Observe(e)
+			f.listener.OnEvent(e)
 		}
 		h.onGatewayEvent(ctx, m, role, e)
 	})
@@ -121,7 +121,7 @@ func (h *Host) underXen(m replicated.Move) bool {
 // gatewayOf returns an idle gateway for the move. It reuses the prestarted gateway if there is one.
 func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error) {
 	if role == source {
-		if g := h.expected.begin(m.ID); g != nil && g.Lives() {
+		if g := h.expected.begin(m.ID); g != nil && g.Alive() {
 			return g, nil
 		}
 	}
@@ -144,7 +144,7 @@ func (h *Host) onCommitTimeout(m replicated.Move, again *supervise.CommitRetry) 
 	switch {
 	case g == nil:
 	case runs:
-		g.Say("runs") // if the gateway has died, followGateway reports that
+		g.Send("runs") // if the gateway has died, followGateway reports that
 	default:
 		g.Kill()
 	}
@@ -216,7 +216,7 @@ func (h *Host) sourceEnded(f supervision, r *agent.MoveResult) {
 	}
 }
 
-func (h *Host) destinationEnded(ctx context.Context, a *supervise.Takeover, m replicated.Move, r *agent.MoveResult) {
+func (h *Host) destinationEnded(ctx context.Context, a *supervise.Completion, m replicated.Move, r *agent.MoveResult) {
 	runs, reason := a.End(ctx, r.Outcome == replicated.Moved, func() error { return h.runIncoming(ctx, m) })
 	if !runs {
 		r.Why += "; " + reason

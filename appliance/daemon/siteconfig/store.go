@@ -305,7 +305,7 @@ func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
 			By:        replicated.Requester{Name: s.o.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()},
 			SetConfig: firstRevision(s.Applied()),
 		}
-		proposal, cancel := context.WithTimeout(ctx, s.started.Timing.Patience(5*time.Second))
+		proposal, cancel := context.WithTimeout(ctx, s.started.Timing.PeerTimeout(5*time.Second))
 		r, err := raft.Propose(proposal, c)
 		cancel()
 		if err != nil || !r.OK() && r.Code != replicated.Stale { // Stale: the log had not been replayed yet

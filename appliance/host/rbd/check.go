@@ -15,9 +15,9 @@ import (
 // host's answer (instances.CapabilitiesTimeout).
 const cephTimeout = 3 * time.Second
 
-// Look checks that this host can open the image. It runs the qemu-img at tool, which has the same drivers as QEMU and
+// Check checks that this host can open the image. It runs the qemu-img at tool, which has the same drivers as QEMU and
 // opens the image read-only. The error explains what the host lacks and how to fix it.
-func (i Image) Look(ctx context.Context, tool string) error {
+func (i Image) Check(ctx context.Context, tool string) error {
 	ctx, cancel := context.WithTimeout(ctx, cephTimeout+time.Second)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, tool, "info", "-f", "raw", i.fileName()).CombinedOutput()

@@ -66,12 +66,12 @@ func TestOpenErrorsGiveAdvice(t *testing.T) {
 		if err := os.WriteFile(tool, []byte(script), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		err := image.Look(t.Context(), tool)
+		err := image.Check(t.Context(), tool)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("Look() when qemu-img prints %q = %v; want %q", c.output, err, c.want)
 		}
 	}
-	if err := image.Look(t.Context(), filepath.Join(t.TempDir(), "qemu-img")); err == nil ||
+	if err := image.Check(t.Context(), filepath.Join(t.TempDir(), "qemu-img")); err == nil ||
 		!strings.Contains(err.Error(), "apt install qemu-utils") {
 		t.Errorf("Look() without qemu-img = %v; want the package named", err)
 	}

@@ -34,7 +34,7 @@ type Site struct {
 	Direct     string // see Options
 	// Accel is the QEMU accelerator for the guests, "kvm" or "tcg".
 	Accel string
-	Say   func(format string, args ...any)
+	Logf  func(format string, args ...any)
 
 	Machines map[string]*Machine
 	mu       sync.Mutex // guards Machines and the certificate folder
@@ -163,14 +163,14 @@ func (s *Site) startOne(i int) error {
 	if err != nil {
 		return err
 	}
-	s.Say("%s is ready, %.0f s after power-on", name, time.Since(began).Seconds())
+	s.Logf("%s is ready, %.0f s after power-on", name, time.Since(began).Seconds())
 	if !strings.HasSuffix(output+"> ", Prompt) {
 		return nil // already set up
 	}
 	if err := s.setUp(m, i+1); err != nil {
 		return fmt.Errorf("set up %s: %w", name, err)
 	}
-	s.Say("%s is set up", name)
+	s.Logf("%s is set up", name)
 	return nil
 }
 

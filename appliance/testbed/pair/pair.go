@@ -215,7 +215,7 @@ func (p *Pair) State(ctx context.Context, host string, epoch uint64) (vm.State, 
 	if err != nil || !found {
 		return "", err
 	}
-	return p.Runners[host].Look(ctx, c), nil
+	return p.Runners[host].State(ctx, c), nil
 }
 
 func (p *Pair) instance(host string, epoch uint64) (vm.Instance, bool, error) {

@@ -13,8 +13,8 @@ import (
 // monitorTimeout is the timeout for one query of QEMU's monitor, which does not answer while a migration completes.
 const monitorTimeout = time.Second
 
-// Look queries the instance's monitor for its run state. It returns vm.Unclear if the monitor does not answer.
-func (r *Runner) Look(ctx context.Context, c vm.Instance) vm.State {
+// State queries the instance's monitor for its run state. It returns vm.Unclear if the monitor does not answer.
+func (r *Runner) State(ctx context.Context, c vm.Instance) vm.State {
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	status, err := r.status(ctx, c)

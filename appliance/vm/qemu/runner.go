@@ -69,7 +69,7 @@ func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	var looks sync.WaitGroup
 	for i, d := range s.Disks {
 		if d.Ceph != nil {
-			looks.Go(func() { lacks[i] = d.Ceph.Look(context.Background(), vm.ImageTool(r.binary())) })
+			looks.Go(func() { lacks[i] = d.Ceph.Check(context.Background(), vm.ImageTool(r.binary())) })
 		}
 	}
 	looks.Wait()

@@ -54,8 +54,8 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 	return append(instances, others...), nil
 }
 
-// Look returns the state that Find recorded in c.
-func (r *Runner) Look(_ context.Context, c vm.Instance) vm.State { return c.State }
+// State returns the state that Find recorded in c.
+func (r *Runner) State(_ context.Context, c vm.Instance) vm.State { return c.State }
 
 // clear destroys the domain of a guest that has ended. No xl process monitors it, so it would keep its memory.
 func (r *Runner) clear(ctx context.Context, d domain, c vm.Instance) {

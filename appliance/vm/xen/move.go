@@ -83,7 +83,7 @@ func hasInstance(list []vm.Instance, name string, epoch uint64) bool {
 // process can resume the domain.
 func (r *Runner) resume(ctx context.Context, domain string) (bool, error) {
 	for _, dir := range r.movesOf(func(d string) bool { return d == domain }) {
-		if err := xen.Tell(ctx, dir, xen.Resume); !xen.IsOver(err) {
+		if err := xen.Notify(ctx, dir, xen.Resume); !xen.IsOver(err) {
 			return true, err
 		}
 	}
@@ -93,7 +93,7 @@ func (r *Runner) resume(ctx context.Context, domain string) (bool, error) {
 // endMoves releases the xl processes of moves whose domains were destroyed. They would otherwise wait forever.
 func (r *Runner) endMoves(ctx context.Context, condemned func(domain string) bool) {
 	for _, dir := range r.movesOf(condemned) {
-		_ = xen.Tell(ctx, dir, xen.Runs) // most of these moves have already ended
+		_ = xen.Notify(ctx, dir, xen.Runs) // most of these moves have already ended
 	}
 }
 
@@ -101,7 +101,7 @@ func (r *Runner) endMoves(ctx context.Context, condemned func(domain string) boo
 func (r *Runner) isAbandoned(ctx context.Context, d domain) bool {
 	moves := r.movesOf(func(name string) bool { return name == d.name || name+leaving == d.name })
 	// with no known move, another program is migrating the domain
-	if len(moves) == 0 || slices.ContainsFunc(moves, xen.XLLives) {
+	if len(moves) == 0 || slices.ContainsFunc(moves, xen.XLRunning) {
 		return false
 	}
 	list, err := r.domains(ctx) // list again, because xl may have resumed the domain just before it exited

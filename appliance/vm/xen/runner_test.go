@@ -81,7 +81,7 @@ func TestStartFindAndKill(t *testing.T) {
 	}
 	instances := find(t, r)
 	if len(instances) != 1 || instances[0].Guest != "g" || instances[0].Epoch != 3 ||
-		r.Look(t.Context(), instances[0]) != vm.Running {
+		r.State(t.Context(), instances[0]) != vm.Running {
 		t.Errorf("Find() = %+v; want g of epoch 3, running", instances)
 	}
 	if _, err := r.Kill(t.Context(), "g", 2); err != nil || len(find(t, r)) != 1 {

@@ -96,7 +96,7 @@ func (s *story) measure(id string) (Move, error) {
 	now := time.Now()
 	gap, _ := s.cluster.Observer.Between(s.settings.GocbRef, began, now).LargestGapUntil(until, now)
 	m.BlackoutMs = max(0, (gap-s.settings.GoosePeriod).Seconds()*1000)
-	if n := seen.CopiesMax(); n != 1 {
+	if n := seen.MaxInstances(); n != 1 {
 		return m, fmt.Errorf("%d copies of the guest ran at the same moment during move %s", n, id)
 	}
 	return m, nil

@@ -52,7 +52,7 @@ type Failover struct {
 	BoundS float64 `json:"bound_s"`
 	// RestoredS is from the power cut to the guest's first frame.
 	RestoredS float64 `json:"restored_s"`
-	// CopiesMax is the largest number of hosts from which the guest sent frames
+	// MaxInstances is the largest number of hosts from which the guest sent frames
 	// at the same moment.
 	CopiesMax int `json:"copies_max"`
 }

@@ -221,7 +221,7 @@ func (s *story) powerCut() error {
 	if _, err := s.verified(hostA); err != nil {
 		return err
 	}
-	f.CopiesMax = s.cluster.Observer.Between(s.settings.GocbRef, cut.Add(-5*time.Second), time.Now()).CopiesMax()
+	f.CopiesMax = s.cluster.Observer.Between(s.settings.GocbRef, cut.Add(-5*time.Second), time.Now()).MaxInstances()
 	s.result.Failovers = append(s.result.Failovers, f)
 	return s.notBefore(f, st.FailoverDelayS)
 }

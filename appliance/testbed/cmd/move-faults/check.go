@@ -18,7 +18,7 @@ func (s *switchover) check() error {
 	last, _ := h.Observer.Last(h.Settings.GocbRef) // Verify has already received a frame
 	s.row.CorruptBlocks = uint64(last.Report.DiskCorrupt) - h.corruptBlocks
 	h.corruptBlocks += s.row.CorruptBlocks
-	s.row.Instances = max(s.row.Instances, h.Observer.Between(h.Settings.GocbRef, s.began, time.Now()).CopiesMax())
+	s.row.Instances = max(s.row.Instances, h.Observer.Between(h.Settings.GocbRef, s.began, time.Now()).MaxInstances())
 	s.row.BlackoutMs = milliseconds(h.Blackout(s.from, s.began, settled))
 	s.row.LockedAt, err = s.lockedAt()
 	return err

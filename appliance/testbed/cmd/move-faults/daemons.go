@@ -135,7 +135,7 @@ func (s *switchover) sendCommitAgain() (runs bool) {
 // onCommitTimeout is called by the source's stop timer if RUNNING does not arrive after COMMIT.
 func (s *switchover) onCommitTimeout() {
 	if s.again.Answered() {
-		s.source.Say("runs")
+		s.source.Send("runs")
 	} else {
 		s.source.Kill() // the cluster state decides where the guest runs
 	}

@@ -33,7 +33,7 @@ type switchover struct {
 
 	source, destination *pair.Gateway
 	daemons             daemons
-	arrival             *supervise.Takeover
+	arrival             *supervise.Completion
 	// closed once the destination gateway has exited and its result is handled
 	arrived    chan struct{}
 	again      *supervise.CommitRetry         // repeats COMMIT through the daemons
@@ -69,7 +69,7 @@ func (h *harness) switchOver(ctx context.Context, t trial, n int, seed uint64) (
 		dir:     filepath.Join(h.Dir, fmt.Sprint("move", n)),
 		events:  make(chan gatewayEvent, 10_000),
 		watches: map[string]*watcher{},
-		arrival: supervise.NewTakeover(),
+		arrival: supervise.NewCompletion(),
 		arrived: make(chan struct{}),
 		row: Row{
 			N:        n,
@@ -125,7 +125,7 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 	}
 	sc, dc := s.configs()
 	if s.destination, err = h.StartGateway(s.to, destination, s.dir, dc, func(e gatewayapi.Event) {
-		s.arrival.Saw(e)
+		s.arrival.Observe(e)
 		s.events <- gatewayEvent{destination, e}
 	}); err != nil {
 		return err
@@ -145,7 +145,7 @@ func (s *switchover) begin(ctx context.Context) (err error) {
 	}, func() { <-started; go s.onCommitTimeout() })
 	s.began = time.Now()
 	err = s.source.Begin(sc, func(e gatewayapi.Event) {
-		guard.Saw(e)
+		guard.Observe(e)
 		s.events <- gatewayEvent{source, e}
 	})
 	if err != nil {
@@ -248,11 +248,11 @@ func (s *switchover) handleEvent(e gatewayEvent) error {
 		s.loaded()
 	}
 	if e.side == source && e.Phase == gatewayapi.AskingStop {
-		s.source.Say("go")
+		s.source.Send("go")
 	}
 	if s.row.Injected && s.waitsIn(e) {
 		s.row.HeldMs = milliseconds(time.Since(received))
-		s.gateway(e.side).Say("on")
+		s.gateway(e.side).Send("on")
 	}
 	return nil
 }
@@ -449,7 +449,7 @@ func (s *switchover) running(ctx context.Context) (n int, there bool, err error)
 			return 0, false, err
 		}
 		for _, c := range instances {
-			if runner.Look(ctx, c) == vm.Running {
+			if runner.State(ctx, c) == vm.Running {
 				n++
 				there = there || (host == s.to && c.Epoch == s.incoming)
 			}

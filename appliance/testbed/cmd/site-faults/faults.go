@@ -203,11 +203,11 @@ type link struct{ from, to, lan string }
 func (s *site) dropOneWay(d time.Duration, links ...link) error {
 	var errs []error
 	for _, l := range links {
-		errs = append(errs, s.Bed.Deafen(l.from, l.to, l.lan))
+		errs = append(errs, s.Bed.DropOneWay(l.from, l.to, l.lan))
 	}
 	time.Sleep(d)
 	for _, l := range links {
-		errs = append(errs, s.Bed.Hear(l.from, l.to, l.lan))
+		errs = append(errs, s.Bed.HealOneWay(l.from, l.to, l.lan))
 	}
 	return errors.Join(errs...)
 }

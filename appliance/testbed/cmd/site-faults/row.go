@@ -31,7 +31,7 @@ type Effect struct {
 
 func (r *Row) evaluate(g guest, c impact, before testbed.Sighting, seen testbed.Sightings, s *site) {
 	gap, _ := seen.LargestGap()
-	e := Effect{Guest: g.name, From: before.Source, BlackoutS: gap.Seconds(), CopiesMax: seen.CopiesMax()}
+	e := Effect{Guest: g.name, From: before.Source, BlackoutS: gap.Seconds(), CopiesMax: seen.MaxInstances()}
 	for _, x := range seen {
 		e.To = x.Source
 		e.Restarted = e.Restarted || x.Report.BootID != before.Report.BootID

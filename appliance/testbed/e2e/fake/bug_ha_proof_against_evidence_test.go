@@ -49,7 +49,7 @@ func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	}
 	c.awaitFrame(hostA, 1)
 	time.Sleep(3 * time.Second)
-	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 		t.Errorf("%d instances ran at the same moment", n)
 	}
 }

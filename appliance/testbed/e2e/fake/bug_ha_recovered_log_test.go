@@ -33,10 +33,10 @@ func TestE2EHostsThatReturnWithAReplacedLogLeaveOneCopy(t *testing.T) {
 	must(t, e2e.BothLANs(hostA, c.Bed.Heal))
 	time.Sleep(25 * time.Second)
 	now := time.Now()
-	if n := c.Observer.Between(FakeRef(1), from, now).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), from, now).MaxInstances(); n != 1 {
 		t.Logf("%d instances ran while the hosts were apart", n)
 	}
-	if n := c.Observer.Between(FakeRef(1), now.Add(-2*time.Second), now).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), now.Add(-2*time.Second), now).MaxInstances(); n != 1 {
 		t.Errorf("%d instances run 25 s after all hosts reconnected; want 1, as in the recovered Raft log", n)
 	}
 }

@@ -85,7 +85,7 @@ func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 			must(t, c.Bed.Stall(hostA, LANA))
 			must(t, c.Bed.Stall(hostA, LANB))
 			time.Sleep(15 * time.Second)
-			if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+			if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 				events, _ := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
 				t.Errorf("%d instances ran at the same moment; host-a has power: %v; %+v", n, c.Bed.Host(hostA).On(), events[max(0, len(events)-2):])
 			}

@@ -51,7 +51,7 @@ func (c *fakeCluster) undisturbed(number int, from time.Time) {
 		boots[s.Report.BootID] = true
 	}
 	gap, at := seen.LargestGapUntil(time.Now(), time.Now())
-	if n := seen.CopiesMax(); n != 1 || len(boots) != 1 || gap > e2e.Limit(time.Second) {
+	if n := seen.MaxInstances(); n != 1 || len(boots) != 1 || gap > e2e.Limit(time.Second) {
 		c.t.Errorf("guest %d: %d instances at once, %d boots, blackout of %v at %v; want one uninterrupted instance", number, n, len(boots), gap, at.Sub(from))
 	}
 }
@@ -68,7 +68,7 @@ func TestE2EDefaultTimingFailsOverWithinBound(t *testing.T) {
 	if bound := time.Duration(st.FailoverDelayS*float64(time.Second)) + e2e.Limit(5*time.Second); took > bound {
 		t.Errorf("the guest was back after %v; the bound is %v", took, bound)
 	}
-	if n := c.Observer.Between(FakeRef(1), cut.Add(-5*time.Second), time.Now()).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), cut.Add(-5*time.Second), time.Now()).MaxInstances(); n != 1 {
 		t.Errorf("%d instances ran at the same moment", n)
 	}
 }

@@ -84,7 +84,7 @@ func TestE2EWithAFenceFailoverBeginsWithinTwoSeconds(t *testing.T) {
 		if took := begun.Sub(cut); took > e2e.Limit(2*time.Second) || !strings.Contains(proof, string(replicated.FencedOff)) {
 			t.Errorf("the failover began after %v by %s; want a fence's proof within %v", took, proof, e2e.Limit(2*time.Second))
 		}
-		if n := c.Observer.Between(FakeRef(1), cut.Add(-time.Second), time.Now()).CopiesMax(); n != 1 {
+		if n := c.Observer.Between(FakeRef(1), cut.Add(-time.Second), time.Now()).MaxInstances(); n != 1 {
 			t.Errorf("%d instances ran at the same moment", n)
 		}
 		must(t, c.PowerOn(host))
@@ -122,7 +122,7 @@ func TestE2EAnIsolatedHostIsFencedAndComesBack(t *testing.T) {
 	if limit := e2e.Limit(9 * time.Second); back.Sub(from) > limit {
 		t.Errorf("the guest was back after %v; want %v at most", back.Sub(from), limit)
 	}
-	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 		t.Errorf("%d instances ran at the same moment", n)
 	}
 	_, err := c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool { return s.Host == hostA && s.LeaseLeftS > 0 })

@@ -40,8 +40,8 @@ func newPathCluster(t *testing.T, more ...func(*ClusterOptions)) *pathCluster {
 // partition drops all traffic between two hosts on one LAN, in both directions.
 func (c *pathCluster) partition(a, b, lan string) {
 	c.t.Helper()
-	must(c.t, c.Bed.Deafen(a, b, lan))
-	must(c.t, c.Bed.Deafen(b, a, lan))
+	must(c.t, c.Bed.DropOneWay(a, b, lan))
+	must(c.t, c.Bed.DropOneWay(b, a, lan))
 }
 
 // flap repeatedly stalls a host's link for the time out and restores it for the time in, until total has passed.
@@ -87,8 +87,8 @@ func TestE2ENoGuestIsStoppedByCrossedCuts(t *testing.T) {
 
 func TestE2ENoGuestIsStoppedByOneWayLinks(t *testing.T) {
 	noGuestStops(t, func(c *pathCluster) {
-		must(t, c.Bed.Deafen(c.leader, c.server, LANA))
-		must(t, c.Bed.Deafen(c.server, c.leader, LANB))
+		must(t, c.Bed.DropOneWay(c.leader, c.server, LANA))
+		must(t, c.Bed.DropOneWay(c.server, c.leader, LANB))
 		time.Sleep(faultDuration)
 	})
 }

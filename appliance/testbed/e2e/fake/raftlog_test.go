@@ -86,7 +86,7 @@ func TestE2ELostRaftLogsCauseNoSecondInstance(t *testing.T) {
 	must(t, err)
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.awaitFrame(hostA, 1)
-	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 		t.Errorf("%d instances ran at the same moment; want 1", n)
 	}
 }

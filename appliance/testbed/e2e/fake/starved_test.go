@@ -69,7 +69,7 @@ func (c *fakeCluster) bothRanOn(from time.Time) {
 		}
 		gap, _ := seen.LargestGap()
 		t.Logf("longest blackout of guest %d: %v", number, gap)
-		if n := seen.CopiesMax(); n != 1 || len(boots) != 1 {
+		if n := seen.MaxInstances(); n != 1 || len(boots) != 1 {
 			t.Errorf("guest %d: %d instances at once, %d boots; want one uninterrupted instance", number, n, len(boots))
 		}
 	}

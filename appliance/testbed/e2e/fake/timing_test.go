@@ -46,7 +46,7 @@ func TestE2ETheTimingChangesWithoutDisturbingAGuest(t *testing.T) {
 
 	must(t, c.Bed.PowerCut(hostA))
 	c.awaitFrame(hostB, 1)
-	if n := c.Observer.Between(FakeRef(1), from, time.Now()).CopiesMax(); n != 1 {
+	if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 		t.Errorf("%d instances ran at the same moment; want 1", n)
 	}
 }

@@ -101,7 +101,7 @@ func (c *testCluster) verified(host string) Sighting {
 func (c *testCluster) since(from time.Time) Sightings {
 	c.t.Helper()
 	seen := c.Observer.Between(c.settings.GocbRef, from, time.Now())
-	if n := seen.CopiesMax(); n != 1 {
+	if n := seen.MaxInstances(); n != 1 {
 		c.t.Fatalf("%d instances of the guest ran at the same moment", n)
 	}
 	return seen

@@ -314,7 +314,7 @@ func (r *rig) state(host string, epoch uint64) vm.State {
 	must(r.t, err)
 	for _, c := range instances {
 		if c.Epoch == epoch {
-			return r.runners[host].Look(r.within(10*time.Second), c)
+			return r.runners[host].State(r.within(10*time.Second), c)
 		}
 	}
 	return ""
@@ -346,7 +346,7 @@ func (m *move) runsOnlyOn(host string) {
 			m.t.Fatalf("%d corrupt pages, boot %08x; want none, boot %08x", s.Report.CorruptPages, s.Report.BootID, m.bootID)
 		}
 	}
-	if n := m.seen().CopiesMax(); n != 1 {
+	if n := m.seen().MaxInstances(); n != 1 {
 		m.t.Fatalf("%d instances ran at the same moment", n)
 	}
 }

@@ -57,7 +57,7 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	}
 	must(t, err)
 	for i := range 3 {
-		if n := c.Observer.Between(FakeRef(i+1), began, time.Now()).CopiesMax(); n != 1 {
+		if n := c.Observer.Between(FakeRef(i+1), began, time.Now()).MaxInstances(); n != 1 {
 			t.Errorf("guest %d: %d instances at one moment; want one", i+1, n)
 		}
 	}

@@ -131,7 +131,7 @@ func spec(o Options, initrd string) vm.Spec {
 		Accel:     o.Accel,
 		Kernel:    o.Kernel.Image,
 		Initrd:    initrd,
-		Cmdline:   "console=ttyS0 quiet panic=-1 -- " + GuestVerb,
+		Cmdline:   "console=ttyS0 quiet panic=-1 -- " + GuestCommand,
 		Ports: []vm.Port{
 			{MAC: "52:54:00:00:00:01", Bridge: nowhere},
 			{MAC: "52:54:00:00:00:02", Bridge: nowhere, Model: vm.E1000e},

@@ -15,8 +15,8 @@ import (
 	"bumpless/image/drivers"
 )
 
-// GuestVerb is the subcommand that runs this program as the test guest's init process.
-const GuestVerb = "qemu-test-guest"
+// GuestCommand is the subcommand that runs this program as the test guest's init process.
+const GuestCommand = "qemu-test-guest"
 
 // state holds the results of the test guest's checks.
 type state struct {

@@ -34,6 +34,8 @@ func (l *Log) joinLoop() {
 		pause := l.stream.timeouts.joinInterval()
 		if r.isActiveMember() {
 			lastActive = time.Now()
+			// Clear the status of the last join request now, so that a successful join is not shown as an alarm.
+			l.setHealth(func(h *Health) { h.Waiting = "" })
 		} else if time.Since(lastActive) < fastRejoinPeriod {
 			pause = l.stream.timeouts.fastJoinInterval()
 		}

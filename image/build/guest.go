@@ -11,9 +11,11 @@ import (
 	"strings"
 )
 
-// guestModules are the drivers of a test guest, in load sequence: the virtio drivers, and vmxnet3 for a network card
-// that is passed through from the host.
-var guestModules = []string{"virtio_pci", "virtio_net", "virtio_blk", "virtio_rng", "virtio_console", "vmxnet3"}
+// guestModules are the drivers of a test guest, in load sequence: the virtio drivers, vmxnet3 for a network card
+// that is passed through from the host, and the drivers that report a kernel panic to QEMU.
+var guestModules = []string{
+	"virtio_pci", "virtio_net", "virtio_blk", "virtio_rng", "virtio_console", "vmxnet3", "pvpanic_mmio", "pvpanic_pci",
+}
 
 // ModulesList is the file in an initramfs that lists the modules for init to load, one path per line, in sequence.
 const ModulesList = "lib/modules.list"

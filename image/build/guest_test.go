@@ -73,7 +73,8 @@ func checkInitrd(t *testing.T, path string) {
 	}
 	want := "/lib/modules/virtio_ring.ko\n/lib/modules/virtio_pci.ko\n/lib/modules/virtio_net.ko\n" +
 		"/lib/modules/virtio_blk.ko\n/lib/modules/virtio_rng.ko\n" +
-		"/lib/modules/virtio_console.ko\n/lib/modules/vmxnet3.ko\n"
+		"/lib/modules/virtio_console.ko\n/lib/modules/vmxnet3.ko\n" +
+		"/lib/modules/pvpanic_mmio.ko\n/lib/modules/pvpanic_pci.ko\n"
 	if got := files[ModulesList].data; got != want {
 		t.Errorf("%s = %q; want %q", ModulesList, got, want)
 	}

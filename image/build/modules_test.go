@@ -80,6 +80,8 @@ func tree(t *testing.T, dir string) string {
 		"char/virtio-rng.ko":     "",
 		"char/virtio_console.ko": "virtio_ring",
 		"net/vmxnet3.ko":         "",
+		"misc/pvpanic-mmio.ko":   "",
+		"misc/pvpanic-pci.ko":    "",
 		"other.ko":               "virtio_net",
 	} {
 		put(t, filepath.Join(dir, "kernel", file), depends(needs))

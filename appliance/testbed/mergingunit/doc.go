@@ -1,3 +1,3 @@
-// Package mergingunit simulates a merging unit. It sends Sampled Values with sine waves of nominal current and
-// voltage, which do not trip a relay.
+// Package mergingunit simulates a merging unit. It sends Sampled Values with sine waves of load current and nominal
+// voltage, which do not trip a protection. On request it sends the current of a short circuit.
 package mergingunit

@@ -3,6 +3,7 @@ package mergingunit
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"bumpless/iec61850/ether"
@@ -14,6 +15,8 @@ type Unit struct {
 	conn *ether.Conn
 	stop chan struct{}
 	done sync.WaitGroup
+
+	fault atomic.Bool
 }
 
 // samplesPerFrame batches samples, because an emulated guest takes an interrupt for each frame.
@@ -35,6 +38,9 @@ func New(port, svID string, rate uint16) (*Unit, error) {
 	return m, nil
 }
 
+// SetFault starts or ends a short circuit with the current FaultA.
+func (m *Unit) SetFault(on bool) { m.fault.Store(on) }
+
 // Close ends the stream.
 func (m *Unit) Close() error {
 	close(m.stop)
@@ -53,7 +59,7 @@ func (m *Unit) play(svID string, rate uint16) {
 			return
 		case <-time.After(wait):
 		}
-		if payload, err := sv.Marshal(samples(svID, rate, sent*samplesPerFrame)); err == nil {
+		if payload, err := sv.Marshal(samples(svID, rate, sent*samplesPerFrame, m.fault.Load())); err == nil {
 			// A full queue drops the frame, as a real bus does. The guest counts the loss.
 			_ = m.conn.Send(ether.Frame{
 				Dst:       Destination,
@@ -66,7 +72,7 @@ func (m *Unit) play(svID string, rate uint16) {
 	}
 }
 
-func samples(svID string, rate uint16, first int) sv.Frame {
+func samples(svID string, rate uint16, first int, fault bool) sv.Frame {
 	f := sv.Frame{APPID: 0x4001}
 	for i := range samplesPerFrame {
 		n := (first + i) % int(rate)
@@ -75,7 +81,7 @@ func samples(svID string, rate uint16, first int) sv.Frame {
 			SmpCnt:   uint16(n),
 			ConfRev:  1,
 			SmpSynch: 2,
-			SeqData:  sv.EncodePhsMeas(waves(float64(n) / float64(rate))),
+			SeqData:  sv.EncodePhsMeas(waves(float64(n)/float64(rate), fault)),
 		})
 	}
 	return f

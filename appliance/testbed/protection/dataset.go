@@ -16,7 +16,7 @@ type Report struct {
 	CorruptPages uint64 // pages found lost, stale or damaged
 	SVReceived   uint64 // samples
 	SVLost       uint64 // samples
-	Trip         bool   // the last sample was above the pick-up value
+	Trip         bool   // the overcurrent element trips
 	DiskWritten  uint64 // blocks written and flushed in the disk's lifetime; 0 without a disk
 	DiskPasses   uint64 // passes over all of the disk's blocks
 	DiskCorrupt  uint64 // blocks found lost, stale or damaged, and I/O errors

@@ -1,8 +1,10 @@
 package protection
 
 import (
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"bumpless/iec61850/goose"
 )
@@ -41,12 +43,14 @@ func TestAWrongReportIsRefused(t *testing.T) {
 func TestCommandLineRoundTrip(t *testing.T) {
 	s := Defaults()
 	s.DiskMiB, s.DiskWritesPerS = 3, 77
+	s.Disk, s.TripRef, s.TripMaxTime = "vda2", "MAIN1LD0/LLN0$GO$gcbTrip", 500*time.Millisecond
+	s.BootDelay, s.Mode, s.SvID = 20*time.Second, Silent, ""
 	got, err := ParseCommandLine("quiet " + s.CommandLine())
-	if err != nil || got.CommandLine() != s.CommandLine() || got.DiskMiB != 3 || got.DiskWritesPerS != 77 {
+	if err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("ParseCommandLine() = %+v, %v; want %+v", got, err, s)
 	}
-	if _, err := ParseCommandLine("bumpless.disk_mib=0"); err == nil {
-		t.Error("ParseCommandLine() accepts a disk of 0 MiB")
+	if _, err := ParseCommandLine("bumpless.disk_mib=-1"); err == nil {
+		t.Error("ParseCommandLine() accepts a disk of -1 MiB")
 	}
 }
 

@@ -10,6 +10,7 @@ type Reset string
 // The resets that the guest supports.
 const (
 	Reboot       Reset = "reboot"        // as reboot(8) does
+	Panic        Reset = "panic"         // crash the kernel, which reports that to a pvpanic device
 	WatchdogEnds Reset = "watchdog-ends" // start the i6300esb watchdog and let it expire
 	DriverReload Reset = "driver-reload" // unbind and rebind the network device's driver
 )

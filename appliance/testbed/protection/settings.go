@@ -17,15 +17,37 @@ type Settings struct {
 	GooseDst     ether.Addr
 	GooseVLAN    uint16
 	GocbRef      string
-	SvID         string
+	SvID         string // "" means that the guest subscribes to no Sampled Values
 	SvRatePerS   uint16
 	VerifyPassMs int // one pass over all memory takes at least this long
 	Dirty        []Region
-	// DiskMiB is how much of its disk the guest uses, if it has one. DiskWritesPerS is the rate of block writes.
+	// TripRef is the control block of the trip stream, or "" for no such stream. The stream goes to GooseDst.
+	// TripMaxTime is the interval between its frames while nothing changes.
+	TripRef     string
+	TripMaxTime time.Duration
+	// BootDelay delays the start of the application, as the long boot of a real relay does.
+	BootDelay time.Duration
+	// Mode is the publishing mode after a boot. With Silent, the guest never publishes.
+	Mode Mode
+	// DiskMiB is how much of its disk the guest overwrites, if it has one. DiskWritesPerS is the rate of block writes.
 	DiskMiB, DiskWritesPerS int
+	// Disk names that disk or partition, such as vda2. "" selects the first disk that holds no userland.
+	Disk string
 	// Load is a workload from Loads that runs from the userland on the first disk.
 	// "" means no workload and no userland.
 	Load string
+}
+
+// TripMinTime is the interval between a change of the trip and its first repetition.
+const TripMinTime = 4 * time.Millisecond
+
+// TripAPPID returns the APPID of the trip stream.
+func (s Settings) TripAPPID() uint16 { return s.GooseAPPID + 0x100 }
+
+// TripDataSetRef returns the reference of the trip stream's data set.
+func (s Settings) TripDataSetRef() string {
+	node, _, _ := strings.Cut(s.TripRef, "$")
+	return node + "$dsTrip"
 }
 
 // Loads lists the workloads that the guest can run.
@@ -63,7 +85,7 @@ func Defaults() Settings {
 		GooseDst: ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x01}, GooseVLAN: 0,
 		GocbRef: "PROT1LD0/LLN0$GO$gcbTrip", SvID: "MU01", SvRatePerS: 4000, VerifyPassMs: 2000,
 		Dirty:   []Region{{"hot", 2, 500, PageSize}, {"warm", 16, 500, 64}},
-		DiskMiB: 8, DiskWritesPerS: 50,
+		DiskMiB: 8, DiskWritesPerS: 50, TripMaxTime: time.Second, Mode: Publishes,
 	}
 }
 
@@ -88,6 +110,18 @@ func (s Settings) CommandLine() string {
 	}
 	if s.Load != "" {
 		words = append(words, "load="+s.Load)
+	}
+	if s.Disk != "" {
+		words = append(words, "disk="+s.Disk)
+	}
+	if s.TripRef != "" {
+		words = append(words, "trip_ref="+s.TripRef, fmt.Sprintf("trip_max_ms=%d", s.TripMaxTime.Milliseconds()))
+	}
+	if s.BootDelay > 0 {
+		words = append(words, fmt.Sprintf("boot_delay_ms=%d", s.BootDelay.Milliseconds()))
+	}
+	if s.Mode != "" && s.Mode != Publishes {
+		words = append(words, "mode="+string(s.Mode))
 	}
 	return "bumpless." + strings.Join(words, " bumpless.")
 }
@@ -135,7 +169,19 @@ func (s *Settings) set(name, value string) (err error) {
 	case "verify_pass_ms":
 		s.VerifyPassMs, err = number(value, 10, 3_600_000)
 	case "disk_mib":
-		s.DiskMiB, err = number(value, 1, maxRegionMiB)
+		s.DiskMiB, err = number(value, 0, maxRegionMiB)
+	case "disk":
+		s.Disk = value
+	case "trip_ref":
+		s.TripRef = value
+	case "trip_max_ms":
+		s.TripMaxTime, err = milliseconds(value, 10)
+	case "boot_delay_ms":
+		s.BootDelay, err = milliseconds(value, 0)
+	case "mode":
+		if s.Mode = Mode(value); !slices.Contains(Modes, s.Mode) {
+			err = fmt.Errorf("unknown mode %q, want one of %v", value, Modes)
+		}
 	case "disk_writes_per_s":
 		s.DiskWritesPerS, err = number(value, 0, 100_000)
 	case "load":
@@ -175,6 +221,12 @@ func parseRegions(value string) ([]Region, error) {
 		regions = append(regions, Region{f[0], mib, rate, size})
 	}
 	return regions, nil
+}
+
+// milliseconds parses a number of milliseconds from low up to one hour.
+func milliseconds(s string, low int) (time.Duration, error) {
+	n, err := number(s, low, 3_600_000)
+	return time.Duration(n) * time.Millisecond, err
 }
 
 func number(s string, low, high int) (int, error) {

@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -30,6 +32,19 @@ func (c *counters) report() protection.Report {
 		Trip:        c.trip.Load() != 0,
 		DiskWritten: c.diskWritten.Load(), DiskPasses: c.diskPasses.Load(), DiskCorrupt: c.diskCorrupt.Load(),
 		LoadRounds: c.loadRounds.Load(), LoadFailures: c.loadFailures.Load()}
+}
+
+// currentMode returns the publishing mode. It never returns once the guest hangs.
+func (c *counters) currentMode() protection.Mode {
+	mode := protection.Modes[c.mode.Load()]
+	for mode == protection.Hung {
+		time.Sleep(time.Hour)
+	}
+	return mode
+}
+
+func (c *counters) setMode(m protection.Mode) {
+	c.mode.Store(uint32(slices.Index(protection.Modes, m)))
 }
 
 func (c *counters) setTrip(on bool) {

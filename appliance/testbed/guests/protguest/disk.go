@@ -13,8 +13,12 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// diskDevice returns the path of the test disk: the first virtio disk, or the second if the first holds the userland.
+// diskDevice returns the path of the test disk. The default is the first virtio disk, or the second if the first
+// holds the userland.
 func diskDevice(s protection.Settings) string {
+	if s.Disk != "" {
+		return "/dev/" + s.Disk
+	}
 	if s.Load != "" {
 		return "/dev/vdb"
 	}
@@ -31,6 +35,9 @@ func (d disk) Sync() error { return unix.Fdatasync(int(d.Fd())) }
 
 // startDisk begins to write and verify blocks, if there is a disk.
 func startDisk(s protection.Settings, c *counters) error {
+	if s.DiskMiB == 0 {
+		return nil
+	}
 	f, err := os.OpenFile(diskDevice(s), os.O_RDWR|unix.O_DIRECT, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -59,10 +66,10 @@ func useDisk(blocks *protection.Blocks, s protection.Settings, c *counters) {
 	c.diskWritten.Store(blocks.Writes())
 	c.diskFound(corrupt, err)
 	length := time.Duration(s.VerifyPassMs) * time.Millisecond
-	perSlice := max(1, blocks.Len()*int(slice)/int(length))
+	perSlice := max(1, blocks.Len()*int(sliceOf(s))/int(length))
 	next, at, owed, last := 0, 0, 0.0, time.Now()
 	for {
-		time.Sleep(slice)
+		time.Sleep(sliceOf(s))
 		now := time.Now()
 		owed = min(owed+now.Sub(last).Seconds()*float64(s.DiskWritesPerS), float64(s.DiskWritesPerS)/10+1)
 		for last = now; owed >= 1; owed-- {

@@ -12,10 +12,10 @@ import (
 const heartbeatPort = "org.bumpless.heartbeat"
 
 // startHeartbeat writes a line to the heartbeat port in each cycle, if the machine has that port.
-func startHeartbeat(cycle time.Duration) error {
+func startHeartbeat(cycle time.Duration, c *counters) error {
 	port, err := openPort(heartbeatPort)
 	if port != nil {
-		go beat(port, cycle)
+		go beat(port, cycle, c)
 	}
 	return err
 }
@@ -35,8 +35,9 @@ func openPort(wanted string) (*os.File, error) {
 }
 
 // beat writes the heartbeats. A write blocks while the host is not reading.
-func beat(port *os.File, cycle time.Duration) {
+func beat(port *os.File, cycle time.Duration, c *counters) {
 	for range time.Tick(cycle) {
+		c.currentMode() // blocks if the guest hangs
 		if _, err := port.WriteString("\n"); err != nil {
 			fmt.Println("protguest: heartbeat:", err)
 			return

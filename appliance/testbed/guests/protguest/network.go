@@ -16,7 +16,7 @@ type network struct {
 	publisher *exec.Cmd
 }
 
-// start brings eth0 up and starts the control listener, the subscriber and the publisher.
+// start brings eth0 up and starts the control listener, the protection and the publisher.
 func (n *network) start() error {
 	if err := ether.Up("eth0"); err != nil {
 		return err
@@ -26,7 +26,7 @@ func (n *network) start() error {
 		return err
 	}
 	go n.serveControl(control)
-	if err := startSubscriber(n.settings, n.state); err != nil {
+	if err := startProtection(n.settings, n.state); err != nil {
 		return err
 	}
 	n.publisher, err = startPublisher(n.shared)

@@ -79,22 +79,24 @@ func publish(conn *ether.Conn, s protection.Settings, c *counters) {
 		}
 		now := time.Since(start)
 		data := c.report().DataSet()
-		switch protection.Modes[c.mode.Load()] {
+		switch c.currentMode() {
 		case protection.Silent:
 			continue
 		case protection.InTest:
 			data = append(data, protection.TestQuality)
 		}
-		publisher.Set(data, now, goose.At(time.Now(), goose.ClockNotSynchronised|goose.AccuracyUnspecified))
-		send(conn, s, publisher, now)
+		publisher.Set(data, now, timestamp())
+		if frame, due := publisher.Poll(now); due {
+			send(conn, s, frame)
+		}
 	}
 }
 
-func send(conn *ether.Conn, s protection.Settings, p *goose.Publisher, now time.Duration) {
-	frame, due := p.Poll(now)
-	if !due {
-		return
-	}
+func timestamp() goose.Timestamp {
+	return goose.At(time.Now(), goose.ClockNotSynchronised|goose.AccuracyUnspecified)
+}
+
+func send(conn *ether.Conn, s protection.Settings, frame goose.Frame) {
 	payload, err := goose.Marshal(frame)
 	if err != nil {
 		fmt.Println("protguest:", err)

@@ -23,9 +23,12 @@ func (n *network) serveControl(conn *ether.Conn) {
 			fmt.Println("protguest:", err)
 			return
 		}
+		if f.Dst != conn.Address() && f.Dst[0]&1 == 0 {
+			continue // a bridge has flooded a frame for another guest
+		}
 		word, _, _ := bytes.Cut(f.Payload, []byte{0}) // the rest is padding
-		if i := slices.Index(protection.Modes, protection.Mode(word)); i >= 0 {
-			n.state.mode.Store(uint32(i))
+		if mode := protection.Mode(word); slices.Contains(protection.Modes, mode) {
+			n.state.setMode(mode)
 			continue
 		}
 		reset := protection.Reset(word)
@@ -33,6 +36,8 @@ func (n *network) serveControl(conn *ether.Conn) {
 		switch reset {
 		case protection.Reboot:
 			err = unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART)
+		case protection.Panic:
+			err = os.WriteFile("/proc/sysrq-trigger", []byte("c"), 0)
 		case protection.WatchdogEnds:
 			err = startWatchdog()
 		case protection.DriverReload:

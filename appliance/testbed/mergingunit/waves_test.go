@@ -1,0 +1,27 @@
+package mergingunit
+
+import (
+	"testing"
+
+	"bumpless/appliance/testbed/protection"
+)
+
+// The fault begins at each possible point of the wave.
+func TestTheProtectionTripsWithinOneCycleOfAFaultAndResetsAfterIt(t *testing.T) {
+	for _, rate := range []int{200, 1600, 4000} {
+		cycle := rate / frequencyHz
+		for offset := range cycle {
+			element := protection.NewOvercurrent(uint16(rate))
+			begin := 3*cycle + offset
+			end := begin + 3*cycle
+			for n := range end + 3*cycle {
+				trip := element.Sample(waves(float64(n)/float64(rate), n >= begin && n < end))
+				mustTrip, mustNot := n >= begin+cycle && n < end, n < begin || n >= end+cycle
+				if mustTrip && !trip || mustNot && trip {
+					t.Fatalf("%d samples/s, fault from sample %d to %d: Sample(%d) = %v; want %v",
+						rate, begin, end, n, trip, !trip)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package protection
+
+import (
+	"errors"
+
+	"bumpless/iec61850/goose"
+	"bumpless/iec61850/sv"
+)
+
+// Settings of the overcurrent element, in amperes RMS.
+const (
+	PickUpA  = 2000
+	DropOffA = 1900
+)
+
+const (
+	frequencyHz = 50
+	phases      = 3
+)
+
+// Overcurrent is an instantaneous phase overcurrent element (ANSI 50, IEC 61850 PIOC). It computes each phase's RMS
+// current over the last cycle. It trips when one phase exceeds PickUpA, and resets when all are below DropOffA.
+type Overcurrent struct {
+	squares [][phases]int64 // ring buffer of one cycle, in A²
+	next    int
+	sums    [phases]int64
+	trip    bool
+}
+
+// NewOvercurrent returns an element for a 50 Hz stream with the given number of samples per second.
+func NewOvercurrent(ratePerS uint16) *Overcurrent {
+	return &Overcurrent{squares: make([][phases]int64, max(1, ratePerS/frequencyHz))}
+}
+
+// Sample processes the next sample and reports whether the element trips.
+func (o *Overcurrent) Sample(m [sv.Channels]sv.Measurement) bool {
+	var highest int64
+	for phase := range phases {
+		amperes := int64(m[phase].Value) / 1000
+		o.sums[phase] += amperes*amperes - o.squares[o.next][phase]
+		o.squares[o.next][phase] = amperes * amperes
+		highest = max(highest, o.sums[phase])
+	}
+	o.next = (o.next + 1) % len(o.squares)
+	limit := int64(PickUpA)
+	if o.trip {
+		limit = DropOffA
+	}
+	o.trip = highest > limit*limit*int64(len(o.squares))
+	return o.trip
+}
+
+// TripConfRev is the configuration revision of the trip stream.
+const TripConfRev = 1
+
+// TripDataSet returns the data set of the trip stream: PTRC.Tr.general and its quality.
+func TripDataSet(trip, inTest bool) []goose.Data {
+	quality := goose.Data{Kind: goose.BitString, Bytes: []byte{0, 0}, Padding: 3}
+	if inTest {
+		quality = TestQuality
+	}
+	return []goose.Data{{Kind: goose.Boolean, Bool: trip}, quality}
+}
+
+// ParseTrip decodes the data set of the trip stream and reports whether the protection trips.
+func ParseTrip(data []goose.Data) (bool, error) {
+	if len(data) != 2 || data[0].Kind != goose.Boolean || data[1].Kind != goose.BitString {
+		return false, errors.New("parse the guest's trip: want a boolean and a quality")
+	}
+	return data[0].Bool, nil
+}

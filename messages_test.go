@@ -14,7 +14,7 @@ import (
 
 // mayMatchText lists the functions that may match on a message, each with the source of that message.
 var mayMatchText = map[string]string{
-	"appliance/api/rpc.mistrust":         "crypto/tls",
+	"appliance/api/rpc.certificateError": "crypto/tls",
 	"appliance/cli/commands.flagProblem": "strconv, through pflag",
 	"appliance/config.located":           "the YAML parser",
 	"appliance/config.missing":           "the checker's own message, which it only rewords",

@@ -114,7 +114,11 @@ func constants(t *testing.T, dir, typeName string) (rows [][]string) {
 		}
 		if literal, ok := spec.Values[0].(*ast.BasicLit); ok && literal.Value != `""` {
 			value, _ := strconv.Unquote(literal.Value)
-			rows = append(rows, []string{code(value), spec.Doc.Text() + spec.Comment.Text()})
+			comment := spec.Doc.Text() + spec.Comment.Text()
+			if comment == "" {
+				t.Errorf("%s: %s has no comment", dir, spec.Names[0])
+			}
+			rows = append(rows, []string{code(value), strings.Replace(comment, spec.Names[0].Name, code(value), 1)})
 		}
 	})
 	if len(rows) == 0 {

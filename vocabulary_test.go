@@ -47,11 +47,8 @@ func TestVocabulary(t *testing.T) {
 		if path == "vocabulary_test.go" {
 			continue
 		}
-		// Line 0 is the file's name. "vocabulary:allow" marks a line with a name that we do not control.
+		// Line 0 is the file's name.
 		for n, line := range strings.Split(path+"\n"+read(t, path), "\n") {
-			if strings.Contains(line, "vocabulary:allow") {
-				continue
-			}
 			words := strings.ToLower(strings.ReplaceAll(camel.ReplaceAllString(line, "$1 $2"), "_", " "))
 			for _, found := range avoided.FindAllString(words, -1) {
 				for i, p := range patterns {

@@ -489,7 +489,7 @@ func TestListsAreChecked(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ list, item, want string }{
-		{"hosts:", "  - {name: h%d, role: witness, lan_a: 10.9.0.%d}\n", "26:1: $.hosts: 19 hosts, want 1 to 16"},
+		{"hosts:", "  - {name: h%d, role: witness, lan_a: 10.9.0.%d}\n", "26:1: $.hosts: 19 hosts, want 1 to 15"},
 		{"guests:", "  - {name: g%d, memory_mib: 16, kernel: /k, initrd: /i, mac: \"52:54:00:00:05:%02x\", budget_ms: " +
 			"300}\n", "61:1: $.guests: 66 guests, at most 64"},
 	} {

@@ -13,7 +13,7 @@ import (
 
 // Size limits of a configuration.
 const (
-	maxHosts  = 16
+	maxHosts  = 15
 	maxGuests = 64
 	maxPath   = 255
 	maxSocket = 107 // sun_path has 108 bytes, including the terminating NUL

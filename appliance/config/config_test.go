@@ -91,7 +91,7 @@ func TestOneMistakeGivesOneError(t *testing.T) {
 	text := string(Example)
 	hosts, guests := strings.Index(text, "hosts:\n"), strings.Index(text, "guests:\n")
 	for _, c := range []struct{ what, text, want string }{
-		{"no hosts", text[:hosts] + text[guests:], "$.hosts: 0 hosts, want 1 to 16"},
+		{"no hosts", text[:hosts] + text[guests:], "$.hosts: 0 hosts, want 1 to 15"},
 		{"unknown role", strings.Replace(text, "role: witness", "role: arbiter", 1),
 			`"arbiter", want server or witness`},
 		{"unknown role of a server", strings.Replace(text, "role: server", "role: sever", 1),

@@ -25,7 +25,7 @@ type Local struct {
 	RunDir string `yaml:"run_dir"`
 	// PKIDir is this host's directory for certificates and its private key. Default /etc/bumpless/pki.
 	PKIDir string `yaml:"pki_dir"`
-	// Peers lists 1 to 16 hosts from which the daemon fetches the configuration if it has none saved. Required.
+	// Peers lists 1 to 15 hosts from which the daemon fetches the configuration if it has none saved. Required.
 	Peers []Peer `yaml:"peers"`
 }
 

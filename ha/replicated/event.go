@@ -31,52 +31,52 @@ type EventKind string
 
 // The kinds of events.
 const (
-	EventConfigChanged      EventKind = "config-changed"
-	EventTimingSettled      EventKind = "timing-settled"
-	EventLevelRaised        EventKind = "level-raised"
-	EventSiteBootstrapped   EventKind = "site-bootstrapped"
-	EventSiteRecovered      EventKind = "site-recovered"
-	EventCertificateRevoked EventKind = "certificate-revoked"
+	EventConfigChanged      EventKind = "config-changed"      // a new revision of the configuration was committed
+	EventTimingSettled      EventKind = "timing-settled"      // a shorter timing has taken effect
+	EventLevelRaised        EventKind = "level-raised"        // the cluster's feature level was raised
+	EventSiteBootstrapped   EventKind = "site-bootstrapped"   // `init` created the cluster
+	EventSiteRecovered      EventKind = "site-recovered"      // `init --recover` restored the quorum
+	EventCertificateRevoked EventKind = "certificate-revoked" // a certificate was revoked
 
-	EventHostConfigured EventKind = "host-configured"
-	EventHostAdded      EventKind = "host-added"
-	EventHostRemoved    EventKind = "host-removed"
-	EventHostReplaced   EventKind = "host-replaced"
-	EventHostBooted     EventKind = "host-booted"
-	EventHostDraining   EventKind = "host-draining"
-	EventHostDrained    EventKind = "host-drained"
-	EventHostResumed    EventKind = "host-resumed"
-	EventHostAsleep     EventKind = "host-asleep"
-	EventHostWaking     EventKind = "host-waking"
-	EventHostHealth     EventKind = "host-health"
-	EventHostGone       EventKind = "host-gone"
+	EventHostConfigured EventKind = "host-configured" // a host's settings were entered or changed
+	EventHostAdded      EventKind = "host-added"      // a host became a member
+	EventHostRemoved    EventKind = "host-removed"    // a host was removed
+	EventHostReplaced   EventKind = "host-replaced"   // a host's machine was retired
+	EventHostBooted     EventKind = "host-booted"     // a host reported a new boot
+	EventHostDraining   EventKind = "host-draining"   // a drain began
+	EventHostDrained    EventKind = "host-drained"    // a draining host runs no more guests
+	EventHostResumed    EventKind = "host-resumed"    // a host returned to service
+	EventHostAsleep     EventKind = "host-asleep"     // a host was switched off to save power
+	EventHostWaking     EventKind = "host-waking"     // a sleeping host is being switched on
+	EventHostHealth     EventKind = "host-health"     // a host's hardware health changed
+	EventHostGone       EventKind = "host-gone"       // a host's guests were proved to have stopped
 
-	EventGuestDefined     EventKind = "guest-defined"
-	EventGuestRemoved     EventKind = "guest-removed"
-	EventStartRequested   EventKind = "start-requested"
-	EventStopRequested    EventKind = "stop-requested"
-	EventRestartRequested EventKind = "restart-requested"
-	EventPauseRequested   EventKind = "pause-requested"
-	EventUnpauseRequested EventKind = "unpause-requested"
-	EventGuestAssigned    EventKind = "guest-assigned"
-	EventGuestStopped     EventKind = "guest-stopped"
-	EventIsolationChanged EventKind = "isolation-changed"
+	EventGuestDefined     EventKind = "guest-defined"     // a guest was added or changed
+	EventGuestRemoved     EventKind = "guest-removed"     // a guest was removed
+	EventStartRequested   EventKind = "start-requested"   // a user requested a start
+	EventStopRequested    EventKind = "stop-requested"    // a user requested a stop
+	EventRestartRequested EventKind = "restart-requested" // a user requested a restart
+	EventPauseRequested   EventKind = "pause-requested"   // a user requested a pause
+	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
+	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
+	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
+	EventIsolationChanged EventKind = "isolation-changed" // a guest's failover policy changed
 
-	EventMoveBegun    EventKind = "move-begun"
-	EventMoveReady    EventKind = "move-ready"
-	EventMoveInDoubt  EventKind = "move-in-doubt"
-	EventMoveFinished EventKind = "move-finished"
+	EventMoveBegun    EventKind = "move-begun"    // a move began
+	EventMoveReady    EventKind = "move-ready"    // the destination is ready to receive
+	EventMoveInDoubt  EventKind = "move-in-doubt" // a move's commit got no answer
+	EventMoveFinished EventKind = "move-finished" // a move ended; see its outcome
 
-	EventReplicaInSync            EventKind = "replica-in-sync"
-	EventReplicaOutOfSync         EventKind = "replica-out-of-sync"
-	EventReplicaPromoted          EventKind = "replica-promoted"
-	EventSnapshotRequested        EventKind = "snapshot-requested"
-	EventSnapshotRestoreRequested EventKind = "snapshot-restore-requested"
-	EventSnapshotRemovalRequested EventKind = "snapshot-removal-requested"
+	EventReplicaInSync            EventKind = "replica-in-sync"            // a replica is in sync
+	EventReplicaOutOfSync         EventKind = "replica-out-of-sync"        // a replica fell behind
+	EventReplicaPromoted          EventKind = "replica-promoted"           // a replica became the guest's disk
+	EventSnapshotRequested        EventKind = "snapshot-requested"         // a user requested a snapshot
+	EventSnapshotRestoreRequested EventKind = "snapshot-restore-requested" // a user requested a restore
+	EventSnapshotRemovalRequested EventKind = "snapshot-removal-requested" // a user requested a snapshot's removal
 
-	EventDrillBegun    EventKind = "drill-begun"
-	EventDrillOrphaned EventKind = "drill-orphaned"
-	EventDrillEnded    EventKind = "drill-ended"
+	EventDrillBegun    EventKind = "drill-begun"    // a drill began
+	EventDrillOrphaned EventKind = "drill-orphaned" // a drill's runner was lost
+	EventDrillEnded    EventKind = "drill-ended"    // a drill ended
 )
 
 // note appends e to the ring of events.

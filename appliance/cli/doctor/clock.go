@@ -60,7 +60,7 @@ func evaluateClocks(c clocks) (found []Finding) {
 		slices.Sort(apart)
 		found = append(found, Finding{
 			Severity: Warning,
-			Summary:  "other hosts' clocks are ahead of this one: " + strings.Join(apart, ", "),
+			Summary:  "other hosts' clocks differ from this one: " + strings.Join(apart, ", "),
 			Impact:   why,
 			Remedy:   "find the host whose date is wrong: `date` on each",
 		})

@@ -47,6 +47,7 @@ const (
 
 // mainPaths are the tests on real QEMU that `make test` runs. Each one boots a guest.
 var mainPaths = []string{
+	"TestE2ETheTutorialWorks",
 	"TestE2EADrainedHostsGuestMovesWithinItsBudget",
 	"TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget",
 	"TestE2EFailoverWaitsForTheFailoverDelay",

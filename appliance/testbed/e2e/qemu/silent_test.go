@@ -13,7 +13,7 @@ import (
 //
 // This guest is silent, but keeps writing to its memory. An idle guest would make the test flaky: QEMU's emulator can
 // lose the writes of a guest that changes only a few pages, and the digest then rolls the move back. See
-// MEASUREMENTS.md.
+// docs/explanation/measurements.md.
 func TestE2EASilentGuestMovesWithoutAnAlarm(t *testing.T) {
 	c := newTestCluster(t, func(o *testbed.ClusterOptions) {
 		// With IPv6, the guest's kernel sends router solicitations.

@@ -134,7 +134,7 @@ func alarmReference(t *testing.T, p *page) {
 		"Each host lists the alarms that it detects itself, so check every host.")
 	var rows [][]string
 	for _, a := range api.AlarmCatalogue {
-		rows = append(rows, []string{code(a.ID), string(a.Priority), a.Meaning})
+		rows = append(rows, []string{code(a.ID), string(a.Priority), a.Title + " " + a.Consequence + " " + a.Remedy})
 	}
 	rows = append(rows, []string{"`hardware.RULE`", "high or low",
 		"A [health rule](health-rules.md) is violated. The priority is high if the component is failing, or if the rule is one of `" +

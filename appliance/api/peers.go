@@ -16,7 +16,7 @@ var (
 	})
 	PeerPing = endpoint[Nothing, Pong](Route{
 		Name: "peer/ping", Effect: EffectInternal, Roles: hosts, Urgent: true,
-		Summary: "check a network path, and report this host's load and connectivity",
+		Summary: "check a network path, and report this host's load, connectivity and alarms",
 	})
 	PeerPropose = endpoint[ProposeRequest, ProposeAnswer](Route{
 		Name: "peer/propose", Effect: EffectInternal, Roles: hosts,
@@ -63,6 +63,8 @@ type Pong struct {
 	// the host's clock.
 	Load     *plan.HostLoad `json:"load"`
 	LoadAtMs int64          `json:"load_at_ms"`
+	// Reports has the host's own report, and those of the hosts that the caller cannot reach, by host.
+	Reports map[string]AgedReport `json:"reports"`
 }
 
 // LeaseAnswer is the response to a LeaseRequest.

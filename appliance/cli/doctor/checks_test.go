@@ -321,9 +321,9 @@ func TestEvaluateBridge(t *testing.T) {
 
 func TestAlarmDoesNotRepeatFinding(t *testing.T) {
 	found := evaluateStatus(config.Witness, api.Status{Leader: "a", Alarms: []api.Alarm{
-		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-bus"}, "repeated"),
-		api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br-other"}, "another bridge"),
-		api.NewAlarm(api.AlarmLogSetAside, api.Subject{}, "another topic"),
+		api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{Component: "br-bus"}, "repeated"),
+		api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{Component: "br-other"}, "another bridge"),
+		api.NewAlarm(api.AlarmRaftSetAside, api.Subject{}, "another topic"),
 	}})
 	for i := range found {
 		found[i].Check = daemonCheck

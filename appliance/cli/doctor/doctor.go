@@ -109,9 +109,9 @@ func bridgeTopic(name string) string { return "bridge " + name }
 // alarmTopic returns the topic of a, or "" if no check examines the same condition.
 func alarmTopic(a api.Alarm) string {
 	switch a.ID {
-	case api.AlarmBridgeSilences, api.AlarmBridgeDelays, api.AlarmBridgeLosesFrames:
+	case api.AlarmBridgeDisconnected, api.AlarmBridgeDelays, api.AlarmBridgeLosesFrames:
 		return bridgeTopic(a.Subject.Component)
-	case api.AlarmCertificateEnds, api.AlarmCertificateEnded, api.AlarmClockOutside:
+	case api.AlarmCertificateExpires, api.AlarmCertificateExpired, api.AlarmClockOutside:
 		return certificateTopic
 	}
 	return ""

@@ -19,7 +19,7 @@ func TestStatusShowsEachAlarm(t *testing.T) {
 	since := time.Date(2026, 3, 1, 14, 5, 0, 0, time.Local).UnixMilli()
 	got := shown(api.Status{Site: "north", Host: "host-a", Alarms: []api.Alarm{
 		{
-			ID:       "bridge.silences",
+			ID:       "bridge.disconnected",
 			Subject:  api.Subject{Host: "host-a", Component: "br0"},
 			Priority: "urgent",
 			SinceMs:  since,
@@ -28,7 +28,7 @@ func TestStatusShowsEachAlarm(t *testing.T) {
 		{ID: "guest.paused", Subject: api.Subject{Guest: "main1"}, Priority: "high", SinceMs: since, Text: "by anna"},
 	}})
 	want := `
-ALARM urgent bridge.silences host-a/br0, since 2026-03-01 14:05:00: it is down
+ALARM urgent bridge.disconnected host-a/br0, since 2026-03-01 14:05:00: it is down
 ALARM high guest.paused main1, since 2026-03-01 14:05:00: by anna
 `
 	if !strings.Contains(got, want) {

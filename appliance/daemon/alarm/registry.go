@@ -20,9 +20,11 @@ type Registry struct {
 	host string
 	log  *slog.Logger
 
-	mu       sync.Mutex
-	bySource map[string][]api.Alarm
-	active   map[key]api.Alarm // bySource, merged
+	mu           sync.Mutex
+	bySource     map[string][]api.Alarm
+	active       map[key]api.Alarm   // bySource, merged
+	received     map[string]received // by host
+	contributors []func(*api.HostReport)
 }
 
 // key identifies an alarm for as long as its condition lasts.
@@ -33,12 +35,12 @@ type key struct {
 
 // NewRegistry returns an empty registry for the named host.
 func NewRegistry(host string, log *slog.Logger) *Registry {
-	return &Registry{host: host, log: log, bySource: map[string][]api.Alarm{}}
+	return &Registry{host: host, log: log, bySource: map[string][]api.Alarm{}, received: map[string]received{}}
 }
 
 // Set replaces all alarms of a source, which is any name that only the caller uses. Without alarms, it clears them.
 //
-// An alarm whose subject names neither a host nor a guest is about this host. An alarm that was already active keeps
+// An alarm whose subject names no host, group or guest is about this host. An alarm that was already active keeps
 // its start time; a new one starts now, unless its SinceMs is set. Alarms with the same id and subject become one.
 func (r *Registry) Set(source string, alarms ...api.Alarm) {
 	r.mu.Lock()
@@ -72,7 +74,7 @@ func (r *Registry) merge() map[key]api.Alarm {
 	merged := map[key]api.Alarm{}
 	for _, source := range slices.Sorted(maps.Keys(r.bySource)) {
 		for _, a := range r.bySource[source] {
-			if a.Subject.Host == "" && a.Subject.Guest == "" {
+			if a.Subject.Host == "" && a.Subject.Group == "" && a.Subject.Guest == "" {
 				a.Subject.Host = r.host
 			}
 			k := key{a.ID, a.Subject}

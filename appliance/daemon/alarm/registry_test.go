@@ -28,7 +28,7 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 	if got := r.List(); got == nil || len(got) != 0 {
 		t.Errorf("List() = %v; want an empty list", got)
 	}
-	down := api.NewAlarm(api.AlarmBridgeSilences, api.Subject{Component: "br0"}, "it is down")
+	down := api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{Component: "br0"}, "it is down")
 	fence := api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: "host-b"}, "no answer")
 	paused := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: "main1"}, "paused")
 	for _, step := range []struct {
@@ -37,9 +37,9 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 		want   string
 	}{
 		{"a", []api.Alarm{fence, paused}, "guest.paused main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.silences host-a/br0, guest.paused main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.silences host-a/br0, guest.paused main1, fence.unusable host-b"},
-		{"a", []api.Alarm{fence}, "bridge.silences host-a/br0, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.disconnected host-a/br0, guest.paused main1, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.disconnected host-a/br0, guest.paused main1, fence.unusable host-b"},
+		{"a", []api.Alarm{fence}, "bridge.disconnected host-a/br0, fence.unusable host-b"},
 		{"b", nil, "fence.unusable host-b"},
 	} {
 		r.Set(step.source, step.alarms...)
@@ -57,7 +57,7 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 func TestAlarmKeepsStartTimeWhileActive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
-		a := api.NewAlarm(api.AlarmLogDisk, api.Subject{}, "a write took 2 s")
+		a := api.NewAlarm(api.AlarmRaftDisk, api.Subject{}, "a write took 2 s")
 		r.Set("log", a)
 		want := r.List()
 		if want[0].SinceMs != time.Now().UnixMilli() {

@@ -32,7 +32,7 @@ func TestWatchKeepsAlarmsOfHungSource(t *testing.T) {
 		defer close(s)
 		r := NewRegistry("a", slog.New(slog.DiscardHandler))
 		go r.Watch(t.Context(), s, Schedule{Interval: time.Second, Timeout: time.Minute})
-		slow := []api.Alarm{api.NewAlarm(api.AlarmLogDisk, api.Subject{}, "slow")}
+		slow := []api.Alarm{api.NewAlarm(api.AlarmRaftDisk, api.Subject{}, "slow")}
 		check := func(when, want string) {
 			t.Helper()
 			synctest.Wait()
@@ -41,16 +41,16 @@ func TestWatchKeepsAlarmsOfHungSource(t *testing.T) {
 			}
 		}
 		s <- reading{alarms: slow}
-		check("after a finding", "log.disk a")
+		check("after a finding", "raft.disk a")
 		s <- reading{}
 		check("after a clean reading", "")
 		s <- reading{slow, errors.New("no permission")}
-		check("after an error", "log.disk a, source.unreadable a/disks")
+		check("after an error", "raft.disk a, source.unreadable a/disks")
 		s <- reading{alarms: slow}
-		check("after the error has gone", "log.disk a")
+		check("after the error has gone", "raft.disk a")
 
 		time.Sleep(time.Hour)
-		check("while the source hangs", "log.disk a, source.unreadable a/disks")
+		check("while the source hangs", "raft.disk a, source.unreadable a/disks")
 		s <- reading{}
 		check("after its late answer", "")
 		select {

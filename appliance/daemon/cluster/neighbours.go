@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -61,8 +62,10 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
 	began, loadAt := clock.Now(), int64(0)
 	for {
+		askedAt := time.Now()
 		if pong, err := m.ping(ctx, host); err == nil {
 			m.neighbours.recordPong(host, clock.Now(), pong)
+			m.Alarms.Receive(askedAt, pong.Reports)
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
@@ -95,7 +98,7 @@ func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Dur
 	case len(alarms) < len(paths):
 		return alarms
 	case votes && len(paths) > 0:
-		return []api.Alarm{api.NewAlarm(api.AlarmHostSilent, api.Subject{Host: host},
+		return []api.Alarm{api.NewAlarm(api.AlarmHostUnreachable, api.Subject{Host: host},
 			"no answer from host "+host+" over any LAN. The site tolerates one failure fewer until it is back. "+
 				"Check that the host is switched on and that its daemon is running")}
 	}
@@ -120,8 +123,12 @@ func (m *Member) Reachable(ctx context.Context, host string) bool {
 }
 
 // Ping handles api.PeerPing.
-func (m *Member) Ping(context.Context, string) (api.Pong, error) {
-	pong := api.Pong{Reachable: []string{}}
+func (m *Member) Ping(_ context.Context, caller string) (api.Pong, error) {
+	pong := api.Pong{Reachable: []string{}, Reports: m.Alarms.Reports()}
+	reaches := m.neighbours.all()[caller].Reaches
+	maps.DeleteFunc(pong.Reports, func(host string, r api.AgedReport) bool {
+		return host != m.Self && (host == caller || slices.Contains(reaches, host))
+	})
 	if l := m.load.Load(); l != nil {
 		pong.Load, pong.LoadAtMs = &l.HostLoad, l.atMs
 	}

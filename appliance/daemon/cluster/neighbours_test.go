@@ -23,7 +23,7 @@ func TestDeadPathsRaiseLANOrHostAlarm(t *testing.T) {
 		{"LAN B is down", &soon, &long, time.Minute, "lan.path-lost w/lan-b"},
 		{"LAN B has never answered", &soon, nil, time.Minute, "lan.path-lost w/lan-b"},
 		{"LAN B has not answered yet", &soon, nil, time.Second, ""},
-		{"the host is off", &long, &long, time.Minute, "host.silent w"},
+		{"the host is off", &long, &long, time.Minute, "host.unreachable w"},
 		{"the host has not answered yet", nil, nil, time.Second, ""},
 	} {
 		got := ""

@@ -52,16 +52,16 @@ func leaseAlarms(view agent.View) []api.Alarm {
 }
 
 func raftAlarms(h raftlog.Health, leader string) []api.Alarm {
-	waiting := api.AlarmLogWaiting
+	waiting := api.AlarmRaftWaiting
 	if leader == "" {
 		waiting = api.AlarmNoLeader
 	}
 	return slices.Concat(
 		hostAlarm(waiting, "", h.Waiting),
-		hostAlarm(api.AlarmLogDisk, "", h.Disk),
-		hostAlarm(api.AlarmLogSetAside, "", h.SetAside),
-		hostAlarm(api.AlarmLogOtherSite, "", h.OtherSite),
-		hostAlarm(api.AlarmLogRelease, "", h.Release),
+		hostAlarm(api.AlarmRaftDisk, "", h.Disk),
+		hostAlarm(api.AlarmRaftSetAside, "", h.SetAside),
+		hostAlarm(api.AlarmRaftOtherSite, "", h.OtherSite),
+		hostAlarm(api.AlarmRaftRelease, "", h.Release),
 	)
 }
 

@@ -28,7 +28,7 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		{"healthy log", raftAlarms(raftlog.Health{}, "a"), nil},
 		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""), []string{"urgent site.no-leader "}},
 		{"joining", raftAlarms(raftlog.Health{Waiting: "x", Disk: "x"}, "a"),
-			[]string{"high log.waiting ", "high log.disk "}},
+			[]string{"high raft.waiting ", "high raft.disk "}},
 		{"own hardware", stateAlarms(sick("a", "fan", plan.Degraded), "a"), nil},
 		{"degraded", stateAlarms(sick("b", "fan", plan.Degraded), "a"), []string{"low hardware.fan b/x"}},
 		{"degraded LAN", stateAlarms(sick("b", "lan_link", plan.Degraded), "a"),

@@ -66,7 +66,7 @@ func (b *Bridges) Listen(ctx context.Context) error {
 var bridgeAlarms = map[bridge.Severity]api.AlarmID{
 	bridge.Warning:  api.AlarmBridgeLosesFrames,
 	bridge.Delays:   api.AlarmBridgeDelays,
-	bridge.Silences: api.AlarmBridgeSilences,
+	bridge.Silences: api.AlarmBridgeDisconnected,
 }
 
 func (b *Bridges) reportBridge(name string, problems []bridge.Problem) {

@@ -23,8 +23,8 @@ type Certificates struct {
 const remindInterval = 24 * time.Hour
 
 var certificateAlarms = map[pki.Validity]api.AlarmID{
-	pki.ExpiresSoon: api.AlarmCertificateEnds,
-	pki.Expired:     api.AlarmCertificateEnded,
+	pki.ExpiresSoon: api.AlarmCertificateExpires,
+	pki.Expired:     api.AlarmCertificateExpired,
 	pki.NotYetValid: api.AlarmClockOutside,
 	pki.Unreadable:  api.AlarmCertificateUnreadable,
 }

@@ -1,0 +1,260 @@
+package api
+
+import "time"
+
+// The urgent alarms.
+var (
+	AlarmNoLeader = defineAlarm(AlarmType{
+		ID:          "site.no-leader",
+		Priority:    PriorityUrgent,
+		On:          5 * time.Second,
+		SiteWide:    true,
+		Title:       "A host knows no Raft leader.",
+		Consequence: "No guest is started, moved or taken over.",
+		Remedy: "Check that more than half of the hosts are running and can reach each other. On a new site, " +
+			"run `bumpless init`.",
+	})
+	AlarmWatchdogWithheld = defineAlarm(AlarmType{
+		ID:          "host.watchdog-withheld",
+		Priority:    PriorityUrgent,
+		Title:       "The daemon has stopped petting the watchdog.",
+		Consequence: "The host will be reset.",
+		Remedy:      "Check that the host's guests start again.",
+	})
+	AlarmNoLease = defineAlarm(AlarmType{
+		ID:          "host.no-lease",
+		Priority:    PriorityUrgent,
+		Title:       "The leader refuses to grant the host a lease.",
+		Consequence: "The host starts no guest.",
+		Remedy:      "Remove the cause that the alarm's text gives.",
+	})
+	AlarmBridgeDisconnected = defineAlarm(AlarmType{
+		ID:          "bridge.disconnected",
+		Priority:    PriorityUrgent,
+		Title:       "The bridge does not connect guests to their network.",
+		Consequence: "Their frames are lost, including trips.",
+		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
+	})
+	AlarmGuestNotOnBus = defineAlarm(AlarmType{
+		ID:          "guest.not-on-bus",
+		Priority:    PriorityUrgent,
+		HiddenBy:    []AlarmID{AlarmBridgeDisconnected, AlarmHostUnreachable},
+		Title:       "The guest sends frames, but they do not reach the station bus.",
+		Consequence: "Its trips are lost.",
+		Remedy:      "Check the host's bridge, its cable and the switch.",
+	})
+)
+
+// The alarms of high priority.
+var (
+	AlarmWatchdogTimeout = defineAlarm(AlarmType{
+		ID:          "host.watchdog-timeout",
+		Priority:    PriorityHigh,
+		Title:       "The watchdog does not run with the configured timeout.",
+		Consequence: "A failover may take longer than configured.",
+		Remedy:      "Run `bumpless doctor` on the host to see which timeouts the device supports.",
+	})
+	AlarmHostUnreachable = defineAlarm(AlarmType{
+		ID:          "host.unreachable",
+		Priority:    PriorityHigh,
+		Title:       "A host has not answered on any LAN for 10 s.",
+		Consequence: "The site may not survive another failure. The host's own alarms are unknown.",
+		Remedy:      "Check the host's power, its daemon and its cables.",
+	})
+	AlarmLANPathLost = defineAlarm(AlarmType{
+		ID:          "lan.path-lost",
+		Priority:    PriorityHigh,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable},
+		Title:       "A host has not answered on one LAN for 10 s.",
+		Consequence: "The hosts depend on the other LAN.",
+		Remedy:      "Check the cables and the switch.",
+	})
+	AlarmBridgeDelays = defineAlarm(AlarmType{
+		ID:          "bridge.delays",
+		Priority:    PriorityHigh,
+		Title:       "The bridge blocks a guest's frames for some seconds after each start or move.",
+		Consequence: "A trip in that time is lost.",
+		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
+	})
+	AlarmBridgeLosesFrames = defineAlarm(AlarmType{
+		ID:          "bridge.loses-frames",
+		Priority:    PriorityHigh,
+		Title:       "The bridge drops some kinds of frames.",
+		Consequence: "Guests may miss samples or time synchronisation.",
+		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
+	})
+	AlarmGuestPaused = defineAlarm(AlarmType{
+		ID:          "guest.paused",
+		Priority:    PriorityHigh,
+		Title:       "A user has paused the guest.",
+		Consequence: "The guest provides no protection.",
+		Remedy:      "Run `bumpless unpause GUEST` to continue it.",
+	})
+	AlarmNoReplica = defineAlarm(AlarmType{
+		ID:          "replica.none",
+		Priority:    PriorityHigh,
+		Title:       "No other server can hold a replica of the guest's disks.",
+		Consequence: "The guest cannot fail over.",
+		Remedy:      "Remove the cause that the alarm's text gives.",
+	})
+	AlarmReplicaBehind = defineAlarm(AlarmType{
+		ID:          "replica.behind",
+		Priority:    PriorityHigh,
+		Title:       "The replica of the guest's disks is out of sync.",
+		Consequence: "The guest does not fail over automatically.",
+		Remedy:      "Check the replica's host and the LANs.",
+	})
+	AlarmRaftWaiting = defineAlarm(AlarmType{
+		ID:          "raft.waiting",
+		Priority:    PriorityHigh,
+		Title:       "The host is not yet a member of the Raft cluster.",
+		Consequence: "It does not vote and runs no guest.",
+		Remedy:      "On a new site, run `bumpless init`. Otherwise, follow the alarm's text.",
+	})
+	AlarmRaftDisk = defineAlarm(AlarmType{
+		ID:          "raft.disk",
+		Priority:    PriorityHigh,
+		Title:       "The disk that holds the Raft log has failed or is too slow.",
+		Consequence: "The host's vote may be missing.",
+		Remedy:      "Check the disk under `state_dir`.",
+	})
+	AlarmRaftOtherSite = defineAlarm(AlarmType{
+		ID:          "raft.other-site",
+		Priority:    PriorityHigh,
+		Title:       "Another host has the Raft log of a different site.",
+		Consequence: "The two hosts cannot form a cluster.",
+		Remedy:      "Check which host was set up wrongly.",
+	})
+	AlarmRaftRelease = defineAlarm(AlarmType{
+		ID:          "raft.release",
+		Priority:    PriorityHigh,
+		Title:       "The host's release is too old for the site's Raft log.",
+		Consequence: "The host does not follow changes of the site.",
+		Remedy:      "Update the host.",
+	})
+	AlarmConfigLocalFile = defineAlarm(AlarmType{
+		ID:          "config.local-file",
+		Priority:    PriorityHigh,
+		Title:       "The host file is invalid.",
+		Consequence: "The last valid version is in use.",
+		Remedy:      "Correct the file.",
+	})
+	AlarmConfigNotApplied = defineAlarm(AlarmType{
+		ID:          "config.not-applied",
+		Priority:    PriorityHigh,
+		Title:       "The host cannot read or save the cluster's configuration.",
+		Consequence: "It may use an older configuration.",
+		Remedy:      "Remove the cause that the alarm's text gives.",
+	})
+	AlarmServiceFailed = defineAlarm(AlarmType{
+		ID:          "service.failed",
+		Priority:    PriorityHigh,
+		Title:       "A component of the daemon has failed.",
+		Consequence: "Its function is missing until its restart succeeds.",
+		Remedy:      "See the daemon's log for the cause.",
+	})
+	AlarmCertificateExpired = defineAlarm(AlarmType{
+		ID:          "certificate.expired",
+		Priority:    PriorityHigh,
+		Title:       "A certificate has expired.",
+		Consequence: "Users and other hosts may refuse it.",
+		Remedy:      "Issue a new one with `bumpless pki`.",
+	})
+	AlarmCertificateUnreadable = defineAlarm(AlarmType{
+		ID:          "certificate.unreadable",
+		Priority:    PriorityHigh,
+		Title:       "A certificate file cannot be read.",
+		Consequence: "The daemon would fail at its next start.",
+		Remedy:      "Restore the file in `pki_dir`.",
+	})
+	AlarmClockOutside = defineAlarm(AlarmType{
+		ID:          "clock.outside",
+		Priority:    PriorityHigh,
+		Title:       "The host's clock is before the start of a certificate's validity.",
+		Consequence: "Events and records get wrong times.",
+		Remedy:      "Correct the clock.",
+	})
+)
+
+// The alarms of low priority.
+var (
+	AlarmConfigRestartPending = defineAlarm(AlarmType{
+		ID:          "config.restart-pending",
+		Priority:    PriorityLow,
+		Title:       "An address, role, hypervisor or watchdog has changed.",
+		Consequence: "The old setting is still in use.",
+		Remedy:      "Restart the host's daemon to apply the change.",
+	})
+	AlarmReplicaSyncing = defineAlarm(AlarmType{
+		ID:          "replica.syncing",
+		Priority:    PriorityLow,
+		Title:       "The replica of the guest's disks is being synchronised.",
+		Consequence: "The guest cannot fail over until that has finished.",
+		Remedy:      "If it makes no progress, check the LANs and the disks of both servers.",
+	})
+	AlarmDrillNotDone = defineAlarm(AlarmType{
+		ID:          "drill.not-done",
+		Priority:    PriorityLow,
+		Title:       "A scheduled drill was refused or has failed.",
+		Consequence: "The site's redundancy is not proved.",
+		Remedy:      "Remove the cause that the alarm's text gives.",
+	})
+	AlarmDrillAwaitsApproval = defineAlarm(AlarmType{
+		ID:          "drill.awaits-approval",
+		Priority:    PriorityLow,
+		Title:       "A drill is waiting for a second user's approval.",
+		Consequence: "The drill does not start.",
+		Remedy:      "Run `bumpless drill approve ID` as that user.",
+	})
+	AlarmFenceUnusable = defineAlarm(AlarmType{
+		ID:          "fence.unusable",
+		Priority:    PriorityLow,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable},
+		Title:       "The host's fence device cannot be used.",
+		Consequence: "A failover waits for the full failover delay.",
+		Remedy:      "Run `bumpless fence` for the reason.",
+	})
+	AlarmFenceDisagrees = defineAlarm(AlarmType{
+		ID:          "fence.disagrees",
+		Priority:    PriorityLow,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable},
+		Title:       "The fence device reports that a running host is off.",
+		Consequence: "The device is not trusted, so a failover waits for the full failover delay.",
+		Remedy:      "Check that the configuration names the right device for the host.",
+	})
+	AlarmCertificateExpires = defineAlarm(AlarmType{
+		ID:          "certificate.expires",
+		Priority:    PriorityLow,
+		Title:       "A certificate expires within 180 days.",
+		Consequence: "Users and other hosts may then refuse it.",
+		Remedy:      "Issue a new one with `bumpless pki`.",
+	})
+	AlarmRaftSetAside = defineAlarm(AlarmType{
+		ID:          "raft.set-aside",
+		Priority:    PriorityLow,
+		Title:       "The host's Raft log was damaged and has been replaced.",
+		Consequence: "The disk may be failing.",
+		Remedy:      "Check the disk under `state_dir`.",
+	})
+	AlarmGuestCPUDiffers = defineAlarm(AlarmType{
+		ID:          "guest.cpu-differs",
+		Priority:    PriorityLow,
+		Title:       "The servers give the guest different CPUs.",
+		Consequence: "The guest cannot move between them.",
+		Remedy:      "Configure a CPU model that all servers support.",
+	})
+	AlarmGuestOldSettings = defineAlarm(AlarmType{
+		ID:          "guest.old-settings",
+		Priority:    PriorityLow,
+		Title:       "A site or host setting has changed the guest's virtual hardware.",
+		Consequence: "The guest still runs with the old hardware.",
+		Remedy:      "Restart the guest to apply the change.",
+	})
+	AlarmSourceUnreadable = defineAlarm(AlarmType{
+		ID:          "source.unreadable",
+		Priority:    PriorityLow,
+		Title:       "The daemon cannot read something that it monitors.",
+		Consequence: "A fault there would go unnoticed.",
+		Remedy:      "Check the source that the alarm's text names.",
+	})
+)

@@ -1,0 +1,65 @@
+package alarm
+
+import (
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+)
+
+// received is the newest report of another host.
+type received struct {
+	report api.HostReport
+	madeAt time.Time // by this host's monotonic clock
+}
+
+// Contribute registers a function that adds its observations to each report of this host. The function runs for every
+// ping, so it must not block, and it must bound what it adds.
+func (r *Registry) Contribute(add func(*api.HostReport)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.contributors = append(r.contributors, add)
+}
+
+// Receive stores the reports of other hosts, unless newer ones are known. askedAt is when the request for them
+// was sent. Ages count from then, so a report that hosts pass back and forth never becomes younger.
+func (r *Registry) Receive(askedAt time.Time, reports map[string]api.AgedReport) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for host, aged := range reports {
+		madeAt := askedAt.Add(-max(0, aged.Age))
+		if host != r.host && madeAt.After(r.received[host].madeAt) {
+			r.received[host] = received{bounded(aged.HostReport), madeAt}
+		}
+	}
+}
+
+// Reports returns the current report of this host and the newest report of each other host, by host. A host that has
+// not answered since this daemon started has none. The caller must not modify the reports.
+func (r *Registry) Reports() map[string]api.AgedReport {
+	r.mu.Lock()
+	own, contributors := api.HostReport{Alarms: sorted(r.active)}, r.contributors
+	reports := map[string]api.AgedReport{}
+	for host, got := range r.received {
+		reports[host] = api.AgedReport{HostReport: got.report, Age: time.Since(got.madeAt)}
+	}
+	r.mu.Unlock()
+	for _, add := range contributors {
+		add(&own)
+	}
+	reports[r.host] = api.AgedReport{HostReport: bounded(own)}
+	return reports
+}
+
+// bounded returns the report with its alarms cut to the bounds of api.HostReport.
+func bounded(r api.HostReport) api.HostReport {
+	n := min(len(r.Alarms), api.MaxReportedAlarms)
+	r.Omitted += len(r.Alarms) - n
+	r.Alarms = append([]api.Alarm(nil), r.Alarms[:n]...)
+	for i, a := range r.Alarms {
+		if len(a.Text) > api.MaxAlarmText {
+			r.Alarms[i].Text = strings.ToValidUTF8(a.Text[:api.MaxAlarmText-3], "") + "..."
+		}
+	}
+	return r
+}

@@ -260,7 +260,8 @@ func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) boo
 			}
 		}
 	}
-	return last, fmt.Errorf("waited %v for %s; last status: %+v; last error: %v%s", limit, what, last, lastErr, c.Logs())
+	return last, fmt.Errorf("waited %v for %s; last status: %+v; last error: %v%s",
+		limit, what, last, lastErr, c.Logs())
 }
 
 // Logs returns the last 4000 bytes of each daemon's log, for use in error messages.

@@ -18,7 +18,8 @@ func (c *Cluster) hardwareDir(host string) string {
 // makeHardware gives each host a healthy fake NVMe disk.
 func (c *Cluster) makeHardware() error {
 	for _, host := range c.options.Hosts {
-		if err := errors.Join(os.MkdirAll(filepath.Join(c.hardwareDir(host), "dev"), 0o755), c.WarnOfDisk(host, 0)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Join(c.hardwareDir(host), "dev"), 0o755),
+			c.WarnOfDisk(host, 0)); err != nil {
 			return fmt.Errorf("create the hardware fixture of %s: %w", host, err)
 		}
 	}

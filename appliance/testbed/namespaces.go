@@ -79,9 +79,13 @@ func reexec(role string, userNamespace bool) *exec.Cmd {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: fabricFlags, Pdeathsig: syscall.SIGKILL}
 	if userNamespace {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: mappedIDs("uid")}}
+		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{
+			{ContainerID: 0, HostID: os.Getuid(), Size: mappedIDs("uid")},
+		}
 		cmd.SysProcAttr.GidMappingsEnableSetgroups = os.Getuid() == 0 // libvirt sets its groups
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: mappedIDs("gid")}}
+		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{
+			{ContainerID: 0, HostID: os.Getgid(), Size: mappedIDs("gid")},
+		}
 	}
 	return cmd
 }

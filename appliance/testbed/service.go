@@ -35,7 +35,8 @@ const (
 )
 
 // gooseGaps is the repeating sequence of intervals between GOOSE frames.
-var gooseGaps = []time.Duration{4 * time.Millisecond, 8 * time.Millisecond, 16 * time.Millisecond, 20 * time.Millisecond}
+var gooseGaps = []time.Duration{4 * time.Millisecond, 8 * time.Millisecond, 16 * time.Millisecond,
+	20 * time.Millisecond}
 
 // crossings records when each frame of one stream entered and left the LAN. The slices are indexed by frame number
 // and hold Unix times in nanoseconds, or 0 for a frame that was not seen.

@@ -154,7 +154,13 @@ func FakeGuest(n int, preferred string) GuestOptions {
 	s := protection.Defaults()
 	s.GocbRef, s.GooseAPPID = FakeRef(n), uint16(0x1000+n)
 	s.GoosePeriod = 50 * time.Millisecond // many sites share a machine, and each frame costs CPU time
-	return GuestOptions{Name: fmt.Sprintf("prot%d", n), MemoryMiB: 160, BudgetMs: 1200, Preferred: preferred, Settings: s}
+	return GuestOptions{
+		Name:      fmt.Sprintf("prot%d", n),
+		MemoryMiB: 160,
+		BudgetMs:  1200,
+		Preferred: preferred,
+		Settings:  s,
+	}
 }
 
 // FakeRef returns the GOOSE control block reference of guest number n.

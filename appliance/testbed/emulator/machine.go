@@ -180,7 +180,8 @@ func (m *Machine) arguments() []string {
 		"-chardev", "socket,id=s,server=on,wait=off,path=" + m.Path("serial"), "-serial", "chardev:s",
 		"-qmp", "unix:" + m.Path("qmp") + ",server=on,wait=off"}
 	if m.Direct != "" {
-		a = append(a, "-kernel", m.Path("vmlinuz"), "-initrd", m.Path("initrd"), "-append", m.cmdline+" "+m.KernelOptions)
+		a = append(a, "-kernel", m.Path("vmlinuz"), "-initrd", m.Path("initrd"),
+			"-append", m.cmdline+" "+m.KernelOptions)
 	} else {
 		a = append(a, "-drive", "if=pflash,format=raw,readonly=on,file="+firmwareCode,
 			"-drive", "if=pflash,"+m.drive("vars.fd"))

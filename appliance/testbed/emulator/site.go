@@ -249,7 +249,8 @@ func (s *Site) setUp(m *Machine, number int) error {
 		if err != nil {
 			return err
 		}
-		if output, err := m.Paste(Prompt, text[0], string(pem), wait); err != nil || strings.Contains(output, "not done") {
+		if output, err := m.Paste(Prompt, text[0], string(pem), wait); err != nil ||
+			strings.Contains(output, "not done") {
 			return errors.Join(err, fmt.Errorf("%s: %s", text[0], output))
 		}
 	}

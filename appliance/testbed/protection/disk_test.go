@@ -41,11 +41,13 @@ func verifyAll(t *testing.T, b *Blocks) (corrupt int) {
 
 func TestVerifyFindsCorruptBlocks(t *testing.T) {
 	for name, harm := range map[string]func(d *memoryDisk, old []byte){
-		"nothing":           nil,
-		"a bit flips":       func(d *memoryDisk, _ []byte) { d.data[5*BlockSize+100] ^= 1 },
-		"an old version":    func(d *memoryDisk, old []byte) { copy(d.data[5*BlockSize:], old) },
-		"a misplaced block": func(d *memoryDisk, _ []byte) { copy(d.data[5*BlockSize:6*BlockSize], d.data[6*BlockSize:]) },
-		"blank":             func(d *memoryDisk, _ []byte) { clear(d.data[5*BlockSize : 6*BlockSize]) },
+		"nothing":        nil,
+		"a bit flips":    func(d *memoryDisk, _ []byte) { d.data[5*BlockSize+100] ^= 1 },
+		"an old version": func(d *memoryDisk, old []byte) { copy(d.data[5*BlockSize:], old) },
+		"a misplaced block": func(d *memoryDisk, _ []byte) {
+			copy(d.data[5*BlockSize:6*BlockSize], d.data[6*BlockSize:])
+		},
+		"blank": func(d *memoryDisk, _ []byte) { clear(d.data[5*BlockSize : 6*BlockSize]) },
 	} {
 		d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
 		b := newBlocks(t, d)

@@ -150,7 +150,8 @@ func (c collection) addFile(name, from string) error {
 }
 
 // libraryFolders is the search path for shared libraries in the unpacked packages.
-var libraryFolders = []string{"lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu", "usr/lib/xen-4.17/lib/x86_64-linux-gnu"}
+var libraryFolders = []string{"lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu",
+	"usr/lib/xen-4.17/lib/x86_64-linux-gnu"}
 
 // addLibraries adds the shared libraries that an ELF file needs. It puts them all in one folder.
 func (c collection) addLibraries(program string) error {

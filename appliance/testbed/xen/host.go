@@ -79,7 +79,8 @@ func Start(ctx context.Context, p Parts, o Options) (*Host, error) {
 	}
 	if err := h.await(ctx); err != nil {
 		h.Kill()
-		return nil, fmt.Errorf("start host %s: %w; its log is %s; QEMU's output: %s", o.Name, err, o.Log, output.String())
+		return nil, fmt.Errorf("start host %s: %w; its log is %s; QEMU's output: %s",
+			o.Name, err, o.Log, output.String())
 	}
 	return h, nil
 }

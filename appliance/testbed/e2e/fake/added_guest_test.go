@@ -68,7 +68,8 @@ func TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	xml := c.file("prot2.xml", libvirtXMLOf(2, "br-old"))
-	c.expect("part of the site", hostA, "guest", "add", xml, "--network", "br-old=station", "--budget-ms", "1200", "--preferred-host", hostB)
+	c.expect("part of the site", hostA, "guest", "add", xml, "--network", "br-old=station", "--budget-ms", "1200",
+		"--preferred-host", hostB)
 	from := c.awaitFrame(hostB, 2).At
 
 	// libvirt's XML has no streams, so they are added to the running guest's definition.
@@ -88,7 +89,8 @@ func TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart(t *testing.T) {
 	if !slices.ContainsFunc(r.Measured, func(m audit.Measurement) bool {
 		return m.Host == hostA && m.Guest == "prot2" && m.BlackoutMs != nil && *m.BlackoutMs > 1000
 	}) {
-		t.Errorf("the record of the failover has the measurements %+v; want a blackout of prot2 of more than 1000 ms", r.Measured)
+		t.Errorf("the record of the failover has the measurements %+v; want a blackout of prot2 of more than 1000 ms",
+			r.Measured)
 	}
 	c.noDaemonRestarted()
 }
@@ -96,7 +98,8 @@ func TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart(t *testing.T) {
 func TestE2EAddedGuestsFailoverIsRecordedAsRestored(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
-	more := fmt.Sprintf("preferred_host: host-b\nheartbeat_ms: 100\nstreams: [{goose: %s, max_time_ms: 1000}]\n", FakeRef(2))
+	more := fmt.Sprintf("preferred_host: host-b\nheartbeat_ms: 100\nstreams: [{goose: %s, max_time_ms: 1000}]\n",
+		FakeRef(2))
 	c.expect("part of the site", hostA, "guest", "add", c.file("prot2.yaml", definitionOf(2)+more))
 	c.awaitFrame(hostB, 2)
 	e2e.AwaitStream(t, c.Cluster, hostA, "prot2", "on-time")

@@ -16,7 +16,8 @@ func TestE2EConsoleOperatorLacksEngineerRights(t *testing.T) {
 	port := rpc.NewLocalClientAs(c.Socket(hostA), api.Caller{Name: "olga@host-a", Role: api.Operator})
 	var out strings.Builder
 	status := commands.Run(within(t), port, &out, []string{"drill", "failover", "prot3", "--force"})
-	if want := "olga@host-a has the role OPERATOR"; status != commands.Refused || !strings.Contains(out.String(), want) {
+	if want := "olga@host-a has the role OPERATOR"; status != commands.Refused ||
+		!strings.Contains(out.String(), want) {
 		t.Errorf("drill failover --force = status %d, %q; want it refused with %q", status, &out, want)
 	}
 }

@@ -31,7 +31,9 @@ func (c *fakeCluster) warns(host, text string, not bool) {
 		if err != nil {
 			continue
 		}
-		if got = AlarmTexts(s); slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, text) }) != not {
+		if got = AlarmTexts(s); slices.ContainsFunc(got, func(w string) bool {
+			return strings.Contains(w, text)
+		}) != not {
 			return
 		}
 	}
@@ -80,7 +82,8 @@ func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
 	// Use the kernel's minimum forward delay of 2 s, which delays a guest's first frame by 4 s.
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
-			_, err := c.Bed.Host(host).Exec(within(t), "ip", "link", "set", BusBridge, "type", "bridge", "stp_state", "1", "forward_delay", "200")
+			_, err := c.Bed.Host(host).Exec(within(t), "ip", "link", "set", BusBridge, "type", "bridge", "stp_state",
+				"1", "forward_delay", "200")
 			return err
 		}
 	})
@@ -105,7 +108,8 @@ func TestE2EFirewallAndPTPFilterRaiseAlarms(t *testing.T) {
 	c.network(hostA, "link set br-bus type bridge group_fwd_mask 0")
 	c.warns(hostA, "bridge br-bus blocks PTP's peer delay messages", false)
 	must(t, c.Bed.Host(hostA).InNetwork(dropForwarded))
-	c.warns(hostA, "a firewall drops IP packets that cross bridge br-bus (chain FORWARD of nftables' table filter)", false)
+	c.warns(hostA, "a firewall drops IP packets that cross bridge br-bus (chain FORWARD of nftables' table filter)",
+		false)
 }
 
 // dropForwarded installs a firewall rule that drops forwarded packets, as Docker does.
@@ -115,7 +119,13 @@ func dropForwarded() error {
 		return err
 	}
 	drop := nftables.ChainPolicyDrop
-	conn.AddChain(&nftables.Chain{Name: "FORWARD", Table: conn.AddTable(&nftables.Table{Name: "filter", Family: nftables.TableFamilyIPv4}),
-		Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookForward, Priority: nftables.ChainPriorityFilter, Policy: &drop})
+	conn.AddChain(&nftables.Chain{
+		Name:     "FORWARD",
+		Table:    conn.AddTable(&nftables.Table{Name: "filter", Family: nftables.TableFamilyIPv4}),
+		Type:     nftables.ChainTypeFilter,
+		Hooknum:  nftables.ChainHookForward,
+		Priority: nftables.ChainPriorityFilter,
+		Policy:   &drop,
+	})
 	return conn.Flush()
 }

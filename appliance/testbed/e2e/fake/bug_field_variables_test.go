@@ -21,7 +21,14 @@ func withoutSwtpm(t *testing.T) *fakeCluster {
 	must(t, os.WriteFile(filepath.Join(dir, "swtpm"), []byte("#!/bin/sh\n"), 0o755))
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	return newFakeCluster(t, func(o *ClusterOptions) { // long timeouts, for a busy machine
-		o.Timing = Timing{Lease: 12 * time.Second, LeaderLease: time.Second, Watchdog: 12 * time.Second, Reset: time.Second, Pet: time.Second, Election: 3 * time.Second}
+		o.Timing = Timing{
+			Lease:       12 * time.Second,
+			LeaderLease: time.Second,
+			Watchdog:    12 * time.Second,
+			Reset:       time.Second,
+			Pet:         time.Second,
+			Election:    3 * time.Second,
+		}
 	})
 }
 
@@ -38,7 +45,10 @@ func (c *fakeCluster) tpmHolds(host string) string {
 // withSealedKey runs prot2 on host-a, and waits until its TPM state is in the Raft log.
 func (c *fakeCluster) withSealedKey(more string) {
 	c.awaitFrame(hostA, 1)
-	c.addGuest(api.GuestRequest{Definition: definitionOf(2) + "tpm: true\npreferred_host: host-a\n" + more, File: "prot2.yaml"})
+	c.addGuest(api.GuestRequest{
+		Definition: definitionOf(2) + "tpm: true\npreferred_host: host-a\n" + more,
+		File:       "prot2.yaml",
+	})
 	c.awaitFrame(hostA, 2)
 	must(c.t, os.WriteFile(c.tpmFile(hostA), []byte("the disk's key"), 0o600))
 	time.Sleep(13 * time.Second)
@@ -81,7 +91,8 @@ func (c *fakeCluster) startOnHostB() {
 	c.power("prot2", api.StopGuest)
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	time.Sleep(12 * time.Second)
-	c.shell(hostA, strings.Join([]string{c.Options().Binary, "--site", c.SiteFile(), "drain", hostA, "--no-wait"}, " ")+" || true")
+	c.shell(hostA, strings.Join([]string{c.Options().Binary, "--site", c.SiteFile(), "drain", hostA, "--no-wait"}, " ")+
+		" || true")
 	c.power("prot2", api.StartGuest)
 	c.awaitFrame(hostB, 2)
 }

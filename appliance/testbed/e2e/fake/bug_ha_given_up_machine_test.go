@@ -29,7 +29,10 @@ func TestE2EAMachineThatWasGivenUpGetsNoLeaseAndNoGuest(t *testing.T) {
 	c.waitFor("is off", "prot1", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	c.power("prot1", api.StartGuest)
 	from := time.Now()
-	if _, err := c.Observer.Wait(FakeRef(1), 25*time.Second, func(s Sighting) bool { return s.At.After(from) }); err != nil {
-		t.Errorf("25 s after `start` the guest does not run; its owner is %q", c.waitFor("is known", "prot1", func(api.Guest) bool { return true }).Owner)
+	if _, err := c.Observer.Wait(FakeRef(1), 25*time.Second, func(s Sighting) bool {
+		return s.At.After(from)
+	}); err != nil {
+		t.Errorf("25 s after `start` the guest does not run; its owner is %q",
+			c.waitFor("is known", "prot1", func(api.Guest) bool { return true }).Owner)
 	}
 }

@@ -32,7 +32,9 @@ func TestE2EBothLANsLoseThirtyOfAHundredFramesAndCostNoGuest(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	for _, host := range c.Options().Hosts {
-		c.shell(host, "nft 'add table ip t; add chain ip t in { type filter hook input priority 0; }; add rule ip t in ip saddr 10.77.0.0/16 numgen random mod 100 < 30 drop'")
+		c.shell(host,
+			"nft 'add table ip t; add chain ip t in { type filter hook input priority 0; }; "+
+				"add rule ip t in ip saddr 10.77.0.0/16 numgen random mod 100 < 30 drop'")
 	}
 	time.Sleep(40 * time.Second)
 	c.undisturbed(1, from)

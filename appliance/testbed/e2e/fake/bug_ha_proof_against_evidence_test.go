@@ -63,7 +63,8 @@ func TestE2EAHostThatAnswersIsNotProvedOffByItsDevice(t *testing.T) {
 		must(t, os.WriteFile(device, []byte("#!/bin/sh\nif [ -e "+lies+" ]; then echo off; else echo on; fi\n"), 0o700))
 		o.Guests = []GuestOptions{FakeGuest(1, hostB)}
 		o.EditSite = func(site string) string {
-			return strings.Replace(site, "  - name: host-b\n", "  - name: host-b\n    fence: {kind: exec, program: "+device+"}\n", 1)
+			return strings.Replace(site, "  - name: host-b\n",
+				"  - name: host-b\n    fence: {kind: exec, program: "+device+"}\n", 1)
 		}
 	})
 	c.awaitFrame(hostB, 1)

@@ -54,7 +54,9 @@ func TestE2EAfterABlackoutOneServerStartsItsOwnProtection(t *testing.T) {
 	}
 	must(t, c.PowerOn(hostA))
 	from := time.Now()
-	if _, err := c.Observer.Wait(FakeRef(1), 30*time.Second, func(s Sighting) bool { return s.At.After(from) }); err != nil {
+	if _, err := c.Observer.Wait(FakeRef(1), 30*time.Second, func(s Sighting) bool {
+		return s.At.After(from)
+	}); err != nil {
 		t.Error("30 s after its server came back main 1 does not run")
 	}
 }

@@ -29,6 +29,7 @@ func TestE2EAnOperatorCannotWipeOutWhoStoppedAGuest(t *testing.T) {
 		must(t, err)
 	}
 	if len(c.trail("olga OPERATOR: guest prot1"))+len(c.trail("stop of guest prot1 requested")) == 0 {
-		t.Errorf("after %v of no-op requests, no log or event names the user who stopped the guest", time.Since(from).Round(time.Second))
+		t.Errorf("after %v of no-op requests, no log or event names the user who stopped the guest",
+			time.Since(from).Round(time.Second))
 	}
 }

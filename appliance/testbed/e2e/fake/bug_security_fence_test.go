@@ -73,7 +73,10 @@ func behindALiar(t *testing.T, isolated string, answers [][]byte) (*fakeCluster,
 func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 	var off [][]byte // without session, encryption or integrity code
 	for sequence := range byte(64) {
-		for _, message := range [][]byte{{0x81, 4, 0, 0x20, sequence << 2, 1, 0, 0, 0, 0, 0}, {0x81, 4, 0, 0x20, sequence << 2, 2, 0, 0}} {
+		for _, message := range [][]byte{
+			{0x81, 4, 0, 0x20, sequence << 2, 1, 0, 0, 0, 0, 0},
+			{0x81, 4, 0, 0x20, sequence << 2, 2, 0, 0},
+		} {
 			off = append(off, append([]byte{6, 0, 0xff, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, byte(len(message))}, message...))
 		}
 	}
@@ -87,7 +90,8 @@ func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 				events, _ := api.ListEvents.Call(within(t), c.Client(hostB), api.EventsRequest{})
-				t.Errorf("%d instances ran at the same moment; host-a has power: %v; %+v", n, c.Bed.Host(hostA).On(), events[max(0, len(events)-2):])
+				t.Errorf("%d instances ran at the same moment; host-a has power: %v; %+v",
+					n, c.Bed.Host(hostA).On(), events[max(0, len(events)-2):])
 			}
 		})
 	}
@@ -95,7 +99,8 @@ func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 
 // Each daemon tries each fence device once a minute.
 func TestE2EADamagedAnswerOfABMCEndsNoDaemon(t *testing.T) {
-	c, lies := behindALiar(t, "stop", [][]byte{append([]byte{6, 0, 0xff, 7, 6, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 17, 0}, make([]byte, 17)...)})
+	c, lies := behindALiar(t, "stop",
+		[][]byte{append([]byte{6, 0, 0xff, 7, 6, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 17, 0}, make([]byte, 17)...)})
 	lies.Store(true)
 	time.Sleep(55 * time.Second)
 	for _, host := range c.Options().Hosts {

@@ -41,20 +41,28 @@ func TestE2ERemovedWitnessCertificateIsUseless(t *testing.T) {
 	if to, err := rpc.OpenOverLAN(within(t), thief, api.UploadImage, image, 1); err == nil {
 		must(t, diskimage.Send(to, image, file, func(int64) {}))
 		to.Close()
-		err = api.CreateDisks.Call(within(t), thief, api.ImageRequest{Local: true,
-			Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + target + ", kind: shared, image: x}]\n"}, func(api.ImageLine) {})
+		err = api.CreateDisks.Call(within(t), thief, api.ImageRequest{
+			Local: true,
+			Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + target +
+				", kind: shared, image: x}]\n",
+		}, func(api.ImageLine) {})
 		if err == nil {
-			t.Errorf("the attacker wrote a file on host-a: %s; log lines that name the file: %d", c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))
+			t.Errorf("the attacker wrote a file on host-a: %s; log lines that name the file: %d",
+				c.shell(hostA, "ls -l "+target+"; head -1 "+target), len(c.trail(target)))
 		}
 	}
 
 	// The attacker proposes a Raft command in the name of a user who does not exist.
-	command, err := replicated.Command{By: replicated.Requester{Name: "alice", Role: api.Engineer, AtMs: time.Now().UnixMilli()},
-		SetPower: &replicated.SetPower{Guest: "prot1", To: replicated.PowerOff}}.Encode()
+	command, err := replicated.Command{
+		By:       replicated.Requester{Name: "alice", Role: api.Engineer, AtMs: time.Now().UnixMilli()},
+		SetPower: &replicated.SetPower{Guest: "prot1", To: replicated.PowerOff},
+	}.Encode()
 	must(t, err)
-	if a, err := api.PeerPropose.Call(within(t), c.as(WitnessHost, leader), api.ProposeRequest{Command: command}); err == nil && !a.NotAppended {
+	if a, err := api.PeerPropose.Call(within(t), c.as(WitnessHost, leader),
+		api.ProposeRequest{Command: command}); err == nil && !a.NotAppended {
 		time.Sleep(3 * time.Second)
 		last, _ := c.Observer.Last(FakeRef(1))
-		t.Errorf("the attacker stopped the guest (no frame for %v), and no log names the host used: %q", time.Since(last.At).Round(time.Millisecond), c.trail("alice"))
+		t.Errorf("the attacker stopped the guest (no frame for %v), and no log names the host used: %q",
+			time.Since(last.At).Round(time.Millisecond), c.trail("alice"))
 	}
 }

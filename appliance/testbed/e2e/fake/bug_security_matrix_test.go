@@ -26,7 +26,16 @@ func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 	c.plugInLaptop(LANA)
 	a, err := pki.Open(c.PKIDir())
 	must(t, err)
-	want := map[string]string{hostB: api.HostRole, WitnessHost: api.HostRole, "no-member": "", "relay1": "", "revoked": "", "ended": "", "not-begun": "", "foreign": ""}
+	want := map[string]string{
+		hostB:       api.HostRole,
+		WitnessHost: api.HostRole,
+		"no-member": "",
+		"relay1":    "",
+		"revoked":   "",
+		"ended":     "",
+		"not-begun": "",
+		"foreign":   "",
+	}
 	for _, role := range pki.Roles {
 		must(t, a.Operator(strings.ToLower(role), role))
 		want[strings.ToLower(role)] = role
@@ -52,7 +61,8 @@ func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 		for _, route := range api.Routes() {
 			endpoint := route.Name
 			let := false
-			if r, err := client.Post(fmt.Sprintf("https://%s:%d/v1/%s", Address(1, LANA), apiPort, endpoint), "", strings.NewReader(`{"no_such_field":1}`)); err == nil {
+			if r, err := client.Post(fmt.Sprintf("https://%s:%d/v1/%s", Address(1, LANA), apiPort, endpoint), "",
+				strings.NewReader(`{"no_such_field":1}`)); err == nil {
 				var refusal api.Refusal
 				_ = json.NewDecoder(r.Body).Decode(&refusal)
 				r.Body.Close()

@@ -30,7 +30,8 @@ func TestE2EARevokedCertificateStaysRevokedWhenAHostStartsAlone(t *testing.T) {
 		return
 	}
 	t.Error("host-b answers a revoked certificate")
-	if err := api.RemoveImage.Call(within(t), eva, api.ImageRequest{Image: "x", Local: true, DryRun: true}, func(api.ImageLine) {}); err == nil {
+	if err := api.RemoveImage.Call(within(t), eva, api.ImageRequest{Image: "x", Local: true, DryRun: true},
+		func(api.ImageLine) {}); err == nil {
 		t.Error("host-b accepts an image request from the revoked certificate, which lets an ENGINEER create any file")
 	}
 	if a, err := api.Recover.Call(within(t), eva, api.InitRequest{Absent: []string{hostA, WitnessHost}}); err == nil {

@@ -57,7 +57,8 @@ func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 		{"AFewInLANB", LANB, LANB, false, 24},
 		{"InLANB", LANB, LANB, false, 40},
 		{"OnTheStationBus", Bus, Bus, true, 40},
-		{"OnTheStationBusWithoutBusAddress", Bus, LANA, false, 40}, // the bridge has an address that the configuration omits
+		// The bridge has an address that the configuration omits.
+		{"OnTheStationBusWithoutBusAddress", Bus, LANA, false, 40},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.BusAddresses = tt.busAddresses })
@@ -85,7 +86,8 @@ func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 }
 
 func daemonPID(c *fakeCluster, host string) string {
-	return c.shell(host, `for p in /proc/[0-9]*; do if [ "$(tr '\0' '\n' < $p/cmdline | sed -n 2p)" = run ]; then basename $p; fi; done 2>/dev/null`)
+	return c.shell(host,
+		`for p in /proc/[0-9]*; do if [ "$(tr '\0' '\n' < $p/cmdline | sed -n 2p)" = run ]; then basename $p; fi; done 2>/dev/null`)
 }
 
 // SECURITY.md: "bounds on unfinished handshakes".
@@ -115,7 +117,8 @@ func TestE2EUnfinishedHandshakesAtTheControlAPIAreBounded(t *testing.T) {
 	filesNow, kibNow := look()
 	t.Logf("open files %d -> %d, resident memory %d -> %d MiB", files, filesNow, kib>>10, kibNow>>10)
 	if filesNow-files > 1000 {
-		t.Errorf("%d unfinished handshakes hold %d of the daemon's files and %d MiB of its memory; want a limit", strangers, filesNow-files, (kibNow-kib)>>10)
+		t.Errorf("%d unfinished handshakes hold %d of the daemon's files and %d MiB of its memory; want a limit",
+			strangers, filesNow-files, (kibNow-kib)>>10)
 	}
 }
 
@@ -141,7 +144,8 @@ func TestE2EAStrangerDoesNotFillTheLog(t *testing.T) {
 	after, err := os.Stat(path)
 	must(t, err)
 	grown := after.Size() - before.Size()
-	t.Logf("%d connections in %v: %d lines, %d bytes; 32 MiB take %v", tries, took, strings.Count(c.logOf(hostA), "TLS handshake error"), grown, (took * time.Duration(32<<20) / time.Duration(max(grown, 1))).Round(time.Second))
+	t.Logf("%d connections in %v: %d lines, %d bytes; 32 MiB take %v", tries, took, strings.Count(c.logOf(hostA),
+		"TLS handshake error"), grown, (took * time.Duration(32<<20) / time.Duration(max(grown, 1))).Round(time.Second))
 	if grown > 50<<10 {
 		t.Errorf("the log has grown by %d bytes; want repeated lines summarized, as the migration relay does", grown)
 	}

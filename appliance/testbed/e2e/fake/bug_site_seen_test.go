@@ -52,11 +52,14 @@ func TestE2EAProtectionGuestThatNeverPublishesIsAnAlarm(t *testing.T) {
 				return nil
 			}
 			site, err := os.ReadFile(c.SiteFile())
-			return errors.Join(err, os.WriteFile(c.SiteFile(), bytes.ReplaceAll(site, []byte("_ms: 60000"), []byte("_ms: 100")), 0o600))
+			return errors.Join(err,
+				os.WriteFile(c.SiteFile(), bytes.ReplaceAll(site, []byte("_ms: 60000"), []byte("_ms: 100")), 0o600))
 		}
 	})
 	e2e.AwaitStream(t, c.Cluster, hostA, guest1, "on-time")
-	_, err := c.Wait(time.Minute, "main 2 to run", func(s api.Status) bool { return len(s.Guests) == 2 && s.Guests[1].LocalState == "running" })
+	_, err := c.Wait(time.Minute, "main 2 to run", func(s api.Status) bool {
+		return len(s.Guests) == 2 && s.Guests[1].LocalState == "running"
+	})
 	must(t, err)
 	t.Logf("`streams` reports: %+v", e2e.AwaitStream(t, c.Cluster, hostA, guest2, "lost"))
 	c.allWarn(guest2, 20*time.Second, hostA, hostB, WitnessHost)

@@ -21,7 +21,8 @@ func twoPartners(o *ClusterOptions) {
 }
 
 func (c *fakeCluster) runAt(host string, words ...string) (string, error) {
-	out, err := c.Bed.Host(host).Exec(within(c.t), append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
+	out, err := c.Bed.Host(host).Exec(within(c.t),
+		append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
 	return string(out), err
 }
 
@@ -34,7 +35,8 @@ func TestE2EADrainOnTwoServersKeepsBothPartnersRunning(t *testing.T) {
 	c.changeSiteFile(func(text string) string {
 		return strings.Replace(text, "automation: {", "automation: {partners_may_share: true, ", 1)
 	})
-	if output, _ := c.runAt(hostA, "drain", hostA, "--dry-run"); strings.Contains(output, "runs on the only other server") {
+	if output, _ := c.runAt(hostA, "drain", hostA, "--dry-run"); strings.Contains(output,
+		"runs on the only other server") {
 		t.Error(output)
 	}
 }
@@ -89,7 +91,8 @@ func TestE2EAProtectionThatFellSilentIsAWarningAndAnEvent(t *testing.T) {
 		output, _ := c.runAt(hostA, command)
 		reported := false
 		for line := range strings.Lines(output) {
-			reported = reported || strings.Contains(line, "prot2") && (strings.Contains(line, FakeRef(2)) || strings.Contains(line, "silent") || strings.Contains(line, "not heard"))
+			reported = reported || strings.Contains(line, "prot2") && (strings.Contains(line, FakeRef(2)) ||
+				strings.Contains(line, "silent") || strings.Contains(line, "not heard"))
 		}
 		if !reported {
 			t.Errorf("`bumpless %s` does not report that the GOOSE stream of prot2 is lost:\n%s", command, output)

@@ -24,8 +24,13 @@ func tpmGuest(t *testing.T) *fakeCluster {
 	tools := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(tools, "swtpm"), []byte("#!/bin/sh\n"), 0o700))
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
-	c := newFakeCluster(t, func(o *ClusterOptions) { o.Timing, o.Guests[0].Settings.GoosePeriod = DefaultTiming(), time.Second })
-	c.addGuest(api.GuestRequest{File: "prot2.yaml", Definition: definitionOf(2) + "preferred_host: host-a\ntpm: true\n"})
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Timing, o.Guests[0].Settings.GoosePeriod = DefaultTiming(), time.Second
+	})
+	c.addGuest(api.GuestRequest{
+		File:       "prot2.yaml",
+		Definition: definitionOf(2) + "preferred_host: host-a\ntpm: true\n",
+	})
 	c.awaitFrame(hostA, 2)
 	must(t, os.WriteFile(tpmFile(c, hostA), []byte("before the key"), 0o600))
 	time.Sleep(12 * time.Second) // until the TPM state is in the Raft log
@@ -38,7 +43,8 @@ func stopAndStartOnB(c *fakeCluster) {
 	c.shell(hostA, bumpless+"stop prot2 --now")
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	time.Sleep(12 * time.Second)
-	c.shell(hostA, bumpless+"guest export prot2 | sed s/host-a/host-b/ >/run/g.yaml; "+bumpless+"guest edit prot2 /run/g.yaml; "+bumpless+"start prot2")
+	c.shell(hostA, bumpless+"guest export prot2 | sed s/host-a/host-b/ >/run/g.yaml; "+bumpless+
+		"guest edit prot2 /run/g.yaml; "+bumpless+"start prot2")
 	c.awaitFrame(hostB, 2)
 }
 
@@ -62,6 +68,7 @@ func TestE2EOversizedFirmwareStateRaisesAnAlarm(t *testing.T) {
 	reported := strings.Contains(strings.Join(AlarmTexts(s), " "), "TPM")
 	stopAndStartOnB(c)
 	if got, _ := os.ReadFile(tpmFile(c, hostB)); !bytes.Equal(got, large) && !reported {
-		t.Errorf("the guest was started with outdated TPM state (%.20q), and status had no alarm: %q", got, AlarmTexts(s))
+		t.Errorf("the guest was started with outdated TPM state (%.20q), and status had no alarm: %q",
+			got, AlarmTexts(s))
 	}
 }

@@ -71,7 +71,8 @@ func TestE2EARevokedCertificateIsRefusedEverywhere(t *testing.T) {
 
 // askAs requests a host's status over the LANs, using the given user's certificate.
 func (c *fakeCluster) askAs(user, host string) error {
-	_, err := c.Bed.Host(hostA).Exec(c.t.Context(), c.Options().Binary, "status", "--site", c.SiteFile(), "--host", host, "--cert", filepath.Join(c.PKIDir(), user+".crt"))
+	_, err := c.Bed.Host(hostA).Exec(c.t.Context(), c.Options().Binary, "status", "--site", c.SiteFile(),
+		"--host", host, "--cert", filepath.Join(c.PKIDir(), user+".crt"))
 	return err
 }
 

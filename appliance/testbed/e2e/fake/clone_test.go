@@ -24,11 +24,13 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", shared, "8M").CombinedOutput(); err != nil {
 		t.Fatalf("make the shared disk: %v: %s", err, out)
 	}
-	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir + "/prot2.img, kind: local, size_mib: 2}, {path: " + shared + ", kind: shared, format: qcow2}]\n"
+	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir +
+		"/prot2.img, kind: local, size_mib: 2}, {path: " + shared + ", kind: shared, format: qcow2}]\n"
 	c.addGuest(api.GuestRequest{Definition: definition, File: "prot2.yaml"})
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA && g.LocalState == "running" })
 	bumpless := c.Options().Binary + " --site " + c.SiteFile() + " "
-	if output := c.shell(hostA, bumpless+"guest clone prot2 prot3 2>&1 || true"); !strings.Contains(output, "bumpless stop prot2") {
+	if output := c.shell(hostA, bumpless+"guest clone prot2 prot3 2>&1 || true"); !strings.Contains(output,
+		"bumpless stop prot2") {
 		t.Errorf("guest clone of a running guest prints %s; want a hint how to stop it", output)
 	}
 
@@ -37,7 +39,8 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	c.waitFor("is off", "prot2", off)
 	c.shell(hostA, bumpless+"guest clone prot2 prot3")
 	edited := DiskDir + "/prot2.yaml"
-	c.shell(hostA, bumpless+"guest export prot2 | sed s/host-a/host-b/ >"+edited+"; "+bumpless+"guest edit prot2 "+edited)
+	c.shell(hostA, bumpless+"guest export prot2 | sed s/host-a/host-b/ >"+edited+"; "+bumpless+"guest edit prot2 "+
+		edited)
 	c.shell(hostA, bumpless+"guest clone prot2 prot4 --start")
 
 	c.waitFor("is off", "prot3", off)

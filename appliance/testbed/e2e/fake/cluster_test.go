@@ -20,9 +20,17 @@ type fakeCluster struct {
 // newFakeCluster starts a cluster whose guest prot1 prefers host-a. It does not wait for the guest.
 func newFakeCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 	t.Helper()
-	o := ClusterOptions{QEMU: e2e.Program(e2e.FakeQEMU), Kernel: "/dev/null", Initrd: "/dev/null",
-		Hosts: []string{hostA, hostB, WitnessHost}, Timing: ShippedTiming(), Policy: "bumpless", MarginMs: 30, NoSampledValues: true,
-		Guests: []GuestOptions{FakeGuest(1, hostA)}}
+	o := ClusterOptions{
+		QEMU:            e2e.Program(e2e.FakeQEMU),
+		Kernel:          "/dev/null",
+		Initrd:          "/dev/null",
+		Hosts:           []string{hostA, hostB, WitnessHost},
+		Timing:          ShippedTiming(),
+		Policy:          "bumpless",
+		MarginMs:        30,
+		NoSampledValues: true,
+		Guests:          []GuestOptions{FakeGuest(1, hostA)},
+	}
 	c := startCluster(t, o, more...)
 	return &fakeCluster{c, t}
 }
@@ -31,7 +39,9 @@ func newFakeCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 func (c *fakeCluster) awaitFrame(host string, number int) Sighting {
 	c.t.Helper()
 	from := time.Now()
-	s, err := c.Observer.Wait(FakeRef(number), time.Minute, func(s Sighting) bool { return s.At.After(from) && s.Source == host })
+	s, err := c.Observer.Wait(FakeRef(number), time.Minute, func(s Sighting) bool {
+		return s.At.After(from) && s.Source == host
+	})
 	if err != nil {
 		c.t.Fatalf("no frame of guest %d from %s: %v%s", number, host, err, c.Logs())
 	}
@@ -42,7 +52,9 @@ func (c *fakeCluster) awaitFrame(host string, number int) Sighting {
 func (c *fakeCluster) undisturbed(number int, from time.Time) {
 	c.t.Helper()
 	now := time.Now()
-	if _, err := c.Observer.Wait(FakeRef(number), e2e.Limit(time.Second), func(s Sighting) bool { return s.At.After(now) }); err != nil {
+	if _, err := c.Observer.Wait(FakeRef(number), e2e.Limit(time.Second), func(s Sighting) bool {
+		return s.At.After(now)
+	}); err != nil {
 		c.t.Errorf("guest %d no longer runs: %v", number, err)
 	}
 	seen := c.Observer.Between(FakeRef(number), from, time.Now())
@@ -52,7 +64,8 @@ func (c *fakeCluster) undisturbed(number int, from time.Time) {
 	}
 	gap, at := seen.LargestGapUntil(time.Now(), time.Now())
 	if n := seen.MaxInstances(); n != 1 || len(boots) != 1 || gap > e2e.Limit(time.Second) {
-		c.t.Errorf("guest %d: %d instances at once, %d boots, blackout of %v at %v; want one uninterrupted instance", number, n, len(boots), gap, at.Sub(from))
+		c.t.Errorf("guest %d: %d instances at once, %d boots, blackout of %v at %v; want one uninterrupted instance",
+			number, n, len(boots), gap, at.Sub(from))
 	}
 }
 
@@ -80,7 +93,9 @@ func TestE2EDefaultTimingToleratesDaemonRestart(t *testing.T) {
 	for _, host := range []string{hostA, hostB, WitnessHost} {
 		must(t, c.Bed.Host(host).KillDaemon(within(t)))
 		must(t, c.StartDaemon(host))
-		_, err := c.Wait(time.Minute, fmt.Sprintf("%s to know a leader", host), func(s api.Status) bool { return s.Host == host && s.Leader != "" })
+		_, err := c.Wait(time.Minute, fmt.Sprintf("%s to know a leader", host), func(s api.Status) bool {
+			return s.Host == host && s.Leader != ""
+		})
 		must(t, err)
 		time.Sleep(ShippedTiming().Lease)
 	}

@@ -18,7 +18,8 @@ import (
 
 // cli runs a bumpless command as root on a host, passing only the host file. An error includes the output.
 func (c *fakeCluster) cli(host string, args ...string) (string, error) {
-	out, err := c.Bed.Host(host).Exec(within(c.t), append([]string{c.Options().Binary, "--host-file", HostFile}, args...)...)
+	out, err := c.Bed.Host(host).Exec(within(c.t),
+		append([]string{c.Options().Binary, "--host-file", HostFile}, args...)...)
 	return string(out), err
 }
 
@@ -82,7 +83,8 @@ func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 	c.expect("no change; revision 1", hostA, "config", "apply", c.file("shown.yaml", shown))
 
 	c.expectRefusal("nothing to roll back", hostA, "config", "rollback")
-	c.expectRefusal("bad.yaml:2:10: $.version", hostA, "config", "apply", c.file("bad.yaml", strings.Replace(shown, "version: 1", "version: 7", 1)))
+	c.expectRefusal("bad.yaml:2:10: $.version", hostA, "config", "apply",
+		c.file("bad.yaml", strings.Replace(shown, "version: 1", "version: 7", 1)))
 
 	// One revision changes a setting and a guest, and adds a user and a guest whose stream is in an SCL file.
 	c.file("station.scd", `<SCL><IED name="PROT2"><AccessPoint name="P"><Server><LDevice inst="LD0"><LN0>
@@ -90,7 +92,8 @@ func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 	hash, err := config.HashPassword("correct horse")
 	must(t, err)
 	next := strings.NewReplacer("margin_ms: 30", "margin_ms: 40", "budget_ms: 1200", "budget_ms: 1100").Replace(shown) +
-		"  - " + strings.ReplaceAll(definitionOf(2), "\n", "\n    ") + "streams: [{scd: station.scd, ied: PROT2, max_time_ms: 5000}]\n" +
+		"  - " + strings.ReplaceAll(definitionOf(2), "\n", "\n    ") +
+		"streams: [{scd: station.scd, ied: PROT2, max_time_ms: 5000}]\n" +
 		fmt.Sprintf("users: [{name: ann, role: VIEWER, password: %q}]\n", hash)
 	path := c.file("next.yaml", next)
 	c.expect("~ move.margin_ms: 30 -> 40", hostB, "config", "apply", path, "--dry-run")
@@ -115,7 +118,8 @@ func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 	c.power("prot2", api.StopGuest)
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	c.expect("revision 3 is in force", hostA, "config", "rollback", "1", "--prune")
-	for _, want := range []string{"initial configuration", "root@host-b (ENGINEER)", "settings changed, guest prot1 changed, guest prot2 added", "rollback to revision 1"} {
+	for _, want := range []string{"initial configuration", "root@host-b (ENGINEER)",
+		"settings changed, guest prot1 changed, guest prot2 added", "rollback to revision 1"} {
 		c.expect(want, WitnessHost, "config", "history")
 	}
 	c.expect("no change; revision 3", hostA, "config", "apply", c.SiteFile())
@@ -128,9 +132,12 @@ func TestE2EConcurrentEditsDoNotOverwriteEachOther(t *testing.T) {
 
 	// While one user's editor is open, another user commits a change.
 	other := c.file("other.yaml", strings.Replace(c.SiteText(), "margin_ms: 30", "margin_ms: 40", 1))
-	editor := c.file("editor", fmt.Sprintf("#!/bin/sh\nset -e\n%s --host-file %s config apply %s\nsed -i 's/timeout_s: 600/timeout_s: 500/' \"$1\"\n",
-		c.Options().Binary, HostFile, other))
-	out := c.shell(hostB, fmt.Sprintf("TMPDIR=/run EDITOR=%s %s --host-file %s config edit 2>&1 || true", editor, c.Options().Binary, HostFile))
+	editor := c.file("editor",
+		fmt.Sprintf(
+			"#!/bin/sh\nset -e\n%s --host-file %s config apply %s\nsed -i 's/timeout_s: 600/timeout_s: 500/' \"$1\"\n",
+			c.Options().Binary, HostFile, other))
+	out := c.shell(hostB, fmt.Sprintf("TMPDIR=/run EDITOR=%s %s --host-file %s config edit 2>&1 || true",
+		editor, c.Options().Binary, HostFile))
 	if !strings.Contains(out, "based on revision 1, but revision 2") || !strings.Contains(out, "your text is in") {
 		t.Errorf("config edit = %q; want a conflict, and the path of the text", out)
 	}
@@ -205,7 +212,11 @@ func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
 		must(t, err)
 		return d
 	}
-	_, err := api.EditGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Guest: "prot2", Definition: diskless, PrevIndex: definition().Index})
+	_, err := api.EditGuest.Call(within(t), c.Client(hostA), api.GuestRequest{
+		Guest:      "prot2",
+		Definition: diskless,
+		PrevIndex:  definition().Index,
+	})
 	must(t, err)
 
 	c.expectRefusal("those of its preferred host are older", hostA, "config", "rollback", "2")

@@ -29,7 +29,8 @@ func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
 		c.t.Fatalf("doctor on %s: %v: %s", host, err, out)
 	}
 	for _, f := range answer.Report.Findings {
-		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" || strings.HasPrefix(f.Summary, "the private key of the site's CA") ||
+		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" ||
+			strings.HasPrefix(f.Summary, "the private key of the site's CA") ||
 			strings.HasPrefix(f.Summary, "the kernel has no control groups")
 		if f.Severity != doctor.OK && !usual {
 			list = append(list, string(f.Severity)+" "+f.Summary)
@@ -55,9 +56,11 @@ func TestE2EDoctorReportsExactlyTheRealProblems(t *testing.T) {
 		if host != WitnessHost {
 			on(host, "ip link set "+BusBridge+" type bridge group_fwd_mask 0x4000")
 		}
-		_, err := c.Wait(time.Minute, host+" to have a leader and a lease, and nothing to warn of", func(s api.Status) bool {
-			return s.Host == host && s.Leader != "" && (s.LeaseLeftS > 0 || host == WitnessHost) && len(s.Alarms) == 0
-		})
+		_, err := c.Wait(time.Minute, host+" to have a leader and a lease, and nothing to warn of",
+			func(s api.Status) bool {
+				return s.Host == host && s.Leader != "" && (s.LeaseLeftS > 0 || host == WitnessHost) &&
+					len(s.Alarms) == 0
+			})
 		must(t, err)
 		if found := c.findings(host); len(found) > 0 {
 			t.Errorf("findings on the healthy host %s = %q; want none", host, found)

@@ -31,7 +31,9 @@ func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 	ended := make(chan error, 2)
 	begin := func(host string, r api.DrillRequest) {
 		go func() {
-			ended <- r.Endpoint().Call(ctx, c.Client(host), r, func(l api.DrillLine) { t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text) })
+			ended <- r.Endpoint().Call(ctx, c.Client(host), r, func(l api.DrillLine) {
+				t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text)
+			})
 		}()
 	}
 	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
@@ -41,20 +43,24 @@ func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 		t.Fatalf("the first answer to two drills is %v; want one refused, as busy", err)
 	}
 	if strings.Contains(refused.Text, "power") {
-		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() &&
+			time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		}
 		must(t, c.Bed.PowerCut(WitnessHost))
 	} else { // the link drill won the race
 		must(t, <-ended)
 		begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
-		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() &&
+			time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		}
 		must(t, c.Bed.PowerCut(WitnessHost))
 	}
 	lost := time.Now()
-	t.Logf("%5.1f s  the drill's runner has no power; host-a is on: %v", time.Since(from).Seconds(), c.Bed.Host(hostA).On())
+	t.Logf("%5.1f s  the drill's runner has no power; host-a is on: %v",
+		time.Since(from).Seconds(), c.Bed.Host(hostA).On())
 	c.awaitFrame(hostA, 1)
-	t.Logf("%5.1f s  host-a runs its guest, %v after the loss", time.Since(from).Seconds(), time.Since(lost).Round(time.Second))
+	t.Logf("%5.1f s  host-a runs its guest, %v after the loss",
+		time.Since(from).Seconds(), time.Since(lost).Round(time.Second))
 	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(time.Second) {
 		list, err := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{})
 		must(t, err)
@@ -64,7 +70,8 @@ func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 		})
 		if i >= 0 {
 			r, _ := list[i].Record()
-			t.Logf("%5.1f s  record %s: %s: %s; steps %v", time.Since(from).Seconds(), r.ID, r.Outcome, r.OutcomeReason, r.Steps)
+			t.Logf("%5.1f s  record %s: %s: %s; steps %v",
+				time.Since(from).Seconds(), r.ID, r.Outcome, r.OutcomeReason, r.Steps)
 			break
 		}
 		if time.Now().After(end) {

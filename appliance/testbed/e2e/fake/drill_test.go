@@ -55,7 +55,8 @@ func TestE2EDrillWaitsForApprovalBySecondUser(t *testing.T) {
 			return
 		}
 		var refused *api.Refusal
-		if _, err := api.ApproveDrill.Call(within(t), c.Client(hostA), api.ApproveRequest{ID: l.Approve}); !errors.As(err, &refused) || refused.Code != "not-approved" {
+		if _, err := api.ApproveDrill.Call(within(t), c.Client(hostA),
+			api.ApproveRequest{ID: l.Approve}); !errors.As(err, &refused) || refused.Code != "not-approved" {
 			t.Errorf("approval by the user who requested the drill = %v; want it refused", err)
 		}
 		a, err := api.ApproveDrill.Call(within(t), c.Client(hostB), api.ApproveRequest{ID: l.Approve})

@@ -80,9 +80,12 @@ func TestE2EWithAFenceFailoverBeginsWithinTwoSeconds(t *testing.T) {
 		begun, proof := c.proved(partnerOf(host), host, st.Index)
 		back := c.awaitFrame(partnerOf(host), 1).At
 		t.Logf("%s lost its power (leader: %v): the failover began after %v, the first frame came after %v; %s",
-			host, st.Leader == host, begun.Sub(cut).Round(time.Millisecond), back.Sub(cut).Round(time.Millisecond), proof)
-		if took := begun.Sub(cut); took > e2e.Limit(2*time.Second) || !strings.Contains(proof, string(replicated.FencedOff)) {
-			t.Errorf("the failover began after %v by %s; want a fence's proof within %v", took, proof, e2e.Limit(2*time.Second))
+			host, st.Leader == host, begun.Sub(cut).Round(time.Millisecond), back.Sub(cut).Round(time.Millisecond),
+			proof)
+		if took := begun.Sub(cut); took > e2e.Limit(2*time.Second) ||
+			!strings.Contains(proof, string(replicated.FencedOff)) {
+			t.Errorf("the failover began after %v by %s; want a fence's proof within %v",
+				took, proof, e2e.Limit(2*time.Second))
 		}
 		if n := c.Observer.Between(FakeRef(1), cut.Add(-time.Second), time.Now()).MaxInstances(); n != 1 {
 			t.Errorf("%d instances ran at the same moment", n)
@@ -102,10 +105,13 @@ func TestE2EStuckBMCFallsBackToFailoverDelay(t *testing.T) {
 	cut := time.Now()
 	must(t, c.Bed.PowerCut(hostA))
 	begun, proof := c.proved(hostB, hostA, st.Index)
-	t.Logf("the failover began after %v, %d requests to the BMC; %s", begun.Sub(cut).Round(time.Millisecond), c.BMC(hostA).PowerRequests(), proof)
+	t.Logf("the failover began after %v, %d requests to the BMC; %s",
+		begun.Sub(cut).Round(time.Millisecond), c.BMC(hostA).PowerRequests(), proof)
 	// The last lease may have been granted up to a third of a lease before the cut.
-	if least := time.Duration(st.FailoverDelayS*1e9) - 2*ShippedTiming().Lease/3; begun.Sub(cut) < least || !strings.Contains(proof, string(replicated.DelayElapsed)) {
-		t.Errorf("the failover began after %v by %s; want the failover delay, at least %v", begun.Sub(cut), proof, least)
+	if least := time.Duration(st.FailoverDelayS*1e9) - 2*ShippedTiming().Lease/3; begun.Sub(cut) < least ||
+		!strings.Contains(proof, string(replicated.DelayElapsed)) {
+		t.Errorf("the failover began after %v by %s; want the failover delay, at least %v",
+			begun.Sub(cut), proof, least)
 	}
 	c.awaitFrame(hostB, 1)
 }
@@ -125,7 +131,9 @@ func TestE2EAnIsolatedHostIsFencedAndComesBack(t *testing.T) {
 	if n := c.Observer.Between(FakeRef(1), from, time.Now()).MaxInstances(); n != 1 {
 		t.Errorf("%d instances ran at the same moment", n)
 	}
-	_, err := c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool { return s.Host == hostA && s.LeaseLeftS > 0 })
+	_, err := c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool {
+		return s.Host == hostA && s.LeaseLeftS > 0
+	})
 	must(t, err)
 }
 
@@ -140,7 +148,8 @@ func TestE2EConfirmOffAllowsFailover(t *testing.T) {
 	confirm := func(host string, dryRun bool) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		_, err := api.ConfirmOff.Call(ctx, c.Client(host), api.HostRequest{Host: hostA, Reason: "unplugged", DryRun: dryRun})
+		_, err := api.ConfirmOff.Call(ctx, c.Client(host),
+			api.HostRequest{Host: hostA, Reason: "unplugged", DryRun: dryRun})
 		return err
 	}
 	time.Sleep(ShippedTiming().Lease)

@@ -17,7 +17,9 @@ import (
 // definitionOf returns the definition of fake guest number n.
 func definitionOf(n int) string {
 	g := FakeGuest(n, "")
-	return fmt.Sprintf("name: %s\nmemory_mib: %d\nbudget_ms: %d\nkernel: /dev/null\ninitrd: /dev/null\ncmdline: %q\nmac: 52:54:00:00:02:%02x\n",
+	return fmt.Sprintf(
+		"name: %s\nmemory_mib: %d\nbudget_ms: %d\nkernel: /dev/null\ninitrd: /dev/null\ncmdline: %q\n"+
+			"mac: 52:54:00:00:02:%02x\n",
 		g.Name, g.MemoryMiB, g.BudgetMs, g.Settings.CommandLine(), n)
 }
 
@@ -102,7 +104,8 @@ func TestE2EGuestLifecycleThroughTheAPI(t *testing.T) {
 	}
 	c.awaitFrame(hostA, 2)
 
-	if _, err := api.AddGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Definition: definitionOf(1), File: "f"}); err == nil || !strings.Contains(err.Error(), "already exists") {
+	if _, err := api.AddGuest.Call(within(t), c.Client(hostA), api.GuestRequest{Definition: definitionOf(1),
+		File: "f"}); err == nil || !strings.Contains(err.Error(), "already exists") {
 		t.Errorf("add a guest of the site file = %v; want it refused", err)
 	}
 }
@@ -112,14 +115,17 @@ func TestE2EGuestLifecycleThroughTheAPI(t *testing.T) {
 func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 	const kernel = DiskDir + "/vmlinuz"
 	complete := func(c *Cluster, host string) error {
-		_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c", "touch "+kernel+" && ip link add br-proc type bridge stp_state 0 forward_delay 0 && ip link set br-proc up")
+		_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c",
+			"touch "+kernel+" && ip link add br-proc type bridge stp_state 0 forward_delay 0 && ip link set br-proc up")
 		return err
 	}
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Kernel = kernel
 		o.EditSite = func(site string) string {
-			site = strings.ReplaceAll(site, "    role: server\n", "    role: server\n    networks: {process: br-proc}\n")
-			return strings.Replace(site, "    budget_ms:", "    ports: [{mac: \"52:54:00:00:02:01\", network: process}]\n    budget_ms:", 1)
+			site = strings.ReplaceAll(site, "    role: server\n",
+				"    role: server\n    networks: {process: br-proc}\n")
+			return strings.Replace(site, "    budget_ms:",
+				"    ports: [{mac: \"52:54:00:00:02:01\", network: process}]\n    budget_ms:", 1)
 		}
 		o.BeforeStart = func(c *Cluster, host string) error {
 			if host != hostA {
@@ -137,7 +143,8 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 			t.Fatalf("a move to host-b, requested on %s = %v; want missing-prerequisite", asked, err)
 		}
 		t.Log(refused.Text)
-		for _, want := range []string{"host host-b cannot run guest prot1", kernel + ": no such file or directory (copy it there)", "bridge br-proc does not exist (create it there"} {
+		for _, want := range []string{"host host-b cannot run guest prot1",
+			kernel + ": no such file or directory (copy it there)", "bridge br-proc does not exist (create it there"} {
 			if !strings.Contains(refused.Text, want) {
 				t.Errorf("the refusal is %q; want it to contain %q", refused.Text, want)
 			}

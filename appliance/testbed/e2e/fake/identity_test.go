@@ -32,17 +32,20 @@ func TestE2EClonedHostRunsNoSecondInstance(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	from := time.Now()
 	image := filepath.Join(c.Options().Dir, spare, "state")
-	if out, err := exec.Command("cp", "-aT", filepath.Join(c.Options().Dir, hostA, "state"), image).CombinedOutput(); err != nil {
+	if out, err := exec.Command("cp", "-aT", filepath.Join(c.Options().Dir, hostA, "state"),
+		image).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
-	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile, "--host", hostA)
+	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile,
+		"--host", hostA)
 	must(t, err)
 	time.Sleep(30 * time.Second)
 	c.undisturbed(1, from)
 	s, err := api.GetStatus.Call(within(t), c.Client(spare), api.Nothing{})
 	must(t, err)
 	if !warned("another machine")(s) || s.LeaseLeftS > 0 {
-		t.Errorf("the spare has the alarms %q and a lease for %.1f s; want no lease, and an alarm with the reason", AlarmTexts(s), s.LeaseLeftS)
+		t.Errorf("the spare has the alarms %q and a lease for %.1f s; want no lease, and an alarm with the reason",
+			AlarmTexts(s), s.LeaseLeftS)
 	}
 }
 

@@ -20,19 +20,22 @@ func TestE2EGuestDiskIsCreatedFromImage(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(folder, "small.img"), image, 0o600))
 	run := func(host string, words ...string) string {
 		t.Helper()
-		out, err := c.Bed.Host(host).Exec(within(t), append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
+		out, err := c.Bed.Host(host).Exec(within(t),
+			append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
 		if err != nil {
 			t.Fatalf("%v%s", err, c.Logs())
 		}
 		return string(out)
 	}
 	run(hostA, "image", "add", DiskDir+"/small.img")
-	if list := run(hostB, "image", "list"); !strings.Contains(list, "small") || !strings.Contains(list, "host-b, host-a") {
+	if list := run(hostB, "image", "list"); !strings.Contains(list, "small") ||
+		!strings.Contains(list, "host-b, host-a") {
 		t.Errorf("image list = %s; want the image on both servers", list)
 	}
 	run(hostB, "image", "verify", "small")
 
-	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir + "/prot2.img, kind: local, size_mib: 4, image: small}]\n"
+	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir +
+		"/prot2.img, kind: local, size_mib: 4, image: small}]\n"
 	must(t, os.WriteFile(filepath.Join(folder, "prot2.yaml"), []byte(definition), 0o600))
 	run(hostA, "guest", "add", DiskDir+"/prot2.yaml")
 	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner == hostA })

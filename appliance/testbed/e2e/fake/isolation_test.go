@@ -78,7 +78,8 @@ func TestE2EWhenBothSwitchesAreDownTheStationBusCarriesLeases(t *testing.T) {
 	const outage = 20 * time.Second
 	c.stallAll()
 	time.Sleep(outage)
-	t.Logf("host-a sent %.0f kbit/s over the station bus, its guests' GOOSE included", 8*float64(c.busBytes(hostA)-before)/outage.Seconds()/1000)
+	t.Logf("host-a sent %.0f kbit/s over the station bus, its guests' GOOSE included",
+		8*float64(c.busBytes(hostA)-before)/outage.Seconds()/1000)
 	c.healAll()
 	for number := range 3 {
 		c.undisturbed(number+1, from)

@@ -18,7 +18,8 @@ func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 		o.Guests[0].Group, o.Guests[1].Group = "bay", "bay"
 	})
 	_, err := c.Wait(time.Minute, "the partner to run", func(s api.Status) bool {
-		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA && s.Guests[1].LocalState == "running"
+		return s.Host == hostB && len(s.Guests) == 2 && s.Guests[0].Owner == hostA &&
+			s.Guests[1].LocalState == "running"
 	})
 	must(t, err)
 	pause := func(ctx context.Context, to *rpc.Client) (api.Accepted, error) {

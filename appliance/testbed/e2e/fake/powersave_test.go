@@ -18,7 +18,8 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 		o.WakeOnLAN = true
 		o.Timing = DefaultTiming() // five daemons share the CPU time of one test
 		o.EditSite = func(site string) string {
-			return strings.Replace(site, "{restore: off}", "{restore: off, relieve: off, spread: off, consolidate: act, sustained_load_s: 10}", 1)
+			return strings.Replace(site, "{restore: off}",
+				"{restore: off, relieve: off, spread: off, consolidate: act, sustained_load_s: 10}", 1)
 		}
 	})
 	defer c.ShowOwnLoads(16)()
@@ -46,9 +47,12 @@ func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 	_, err = api.Resume.Call(within(t), c.Client(other), api.HostRequest{Host: sleeper})
 	must(t, err)
 	_, err = c.Wait(time.Minute, "the server to be back", func(s api.Status) bool {
-		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == sleeper && h.Service == "in-service" && h.Votes })
+		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
+			return h.Name == sleeper && h.Service == "in-service" && h.Votes
+		})
 	})
 	must(t, err)
-	t.Logf("%5.1f s  it was woken, and votes again after %.1f s", time.Since(began).Seconds(), time.Since(woken).Seconds())
+	t.Logf("%5.1f s  it was woken, and votes again after %.1f s",
+		time.Since(began).Seconds(), time.Since(woken).Seconds())
 	c.undisturbed(1, began)
 }

@@ -78,7 +78,8 @@ func TestE2ELostRaftLogsCauseNoSecondInstance(t *testing.T) {
 	}
 	c.status(hostB, "to wait for a leader", warned("the site's Raft log is on"))
 	var refused *api.Refusal
-	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) || !strings.Contains(refused.Text, "host-a has a Raft log") {
+	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) ||
+		!strings.Contains(refused.Text, "host-a has a Raft log") {
 		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
 	}
 	time.Sleep(15 * time.Second) // longer than the failover delay
@@ -95,14 +96,16 @@ func TestE2ELostRaftLogsCauseNoSecondInstance(t *testing.T) {
 // It uses a file size limit, because a test bed without root cannot make a real disk read-only.
 func (c *fakeCluster) takesWrites(host string, yes bool) {
 	c.t.Helper()
-	c.shell(host, "prlimit --fsize="+map[bool]string{true: "unlimited", false: "0"}[yes]+": --pid $(pgrep -f 'run --host-fil[e]')")
+	c.shell(host, "prlimit --fsize="+map[bool]string{true: "unlimited", false: "0"}[yes]+
+		": --pid $(pgrep -f 'run --host-fil[e]')")
 }
 
 func TestE2ERaftDiskFailureStopsNoGuest(t *testing.T) {
 	const state = DiskDir + "/state"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
-			_, err := c.Bed.Host(host).Exec(within(t), "sh", "-ec", fmt.Sprintf("mkdir -p %[1]s; mount -t tmpfs -o size=16m tmpfs %[1]s", state))
+			_, err := c.Bed.Host(host).Exec(within(t), "sh",
+				"-ec", fmt.Sprintf("mkdir -p %[1]s; mount -t tmpfs -o size=16m tmpfs %[1]s", state))
 			return err
 		}
 	})
@@ -173,7 +176,8 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 		t.Errorf("host replace of a server that runs = %v; want it refused", err)
 	}
 	must(t, c.Bed.PowerCut(hostB))
-	if err := member(WitnessHost, api.RemoveHost); err == nil || !strings.Contains(err.Error(), "bring another host back") {
+	if err := member(WitnessHost, api.RemoveHost); err == nil ||
+		!strings.Contains(err.Error(), "bring another host back") {
 		t.Errorf("host remove of the witness while host-b is off = %v; want it refused", err)
 	}
 	must(t, member(hostB, api.ReplaceHost))

@@ -32,7 +32,8 @@ func TestE2ETheLogNamesTheUserOfEachRequestWithAnEffect(t *testing.T) {
 			return err
 		}},
 		{"reads-a-guests-console", func(to *rpc.Client) error {
-			return api.WatchConsole.Call(within(t), to, api.ConsoleRequest{Guest: "prot1", Local: true, NoFollow: true}, func(api.ConsoleLine) {})
+			return api.WatchConsole.Call(within(t), to, api.ConsoleRequest{Guest: "prot1", Local: true, NoFollow: true},
+				func(api.ConsoleLine) {})
 		}},
 		{"adds-an-image", func(to *rpc.Client) error {
 			s, err := rpc.OpenOverLAN(within(t), to, api.UploadImage, image, 1)
@@ -44,7 +45,8 @@ func TestE2ETheLogNamesTheUserOfEachRequestWithAnEffect(t *testing.T) {
 		}},
 		{"writes-a-file-of-the-host", func(to *rpc.Client) error {
 			return api.CreateDisks.Call(within(t), to, api.ImageRequest{
-				Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " + DiskDir + "/x, kind: shared, image: x}]\n"}, func(api.ImageLine) {})
+				Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " +
+					DiskDir + "/x, kind: shared, image: x}]\n"}, func(api.ImageLine) {})
 		}},
 		{"removes-an-image", func(to *rpc.Client) error {
 			return api.RemoveImage.Call(within(t), to, api.ImageRequest{Image: "x"}, func(api.ImageLine) {})

@@ -14,12 +14,19 @@ import (
 // changeTiming applies another timing, and waits until the watchdogs and the failover delay follow it.
 func (c *fakeCluster) changeTiming(t Timing) {
 	c.t.Helper()
-	line := fmt.Sprintf("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, pet_interval_ms: %d, election_ms: %d}",
-		t.Lease.Milliseconds(), t.LeaderLease.Milliseconds(), t.Watchdog.Milliseconds(), t.Reset.Milliseconds(), t.Pet.Milliseconds(), t.Election.Milliseconds())
-	c.changeSiteFile(func(text string) string { return regexp.MustCompile(`(?m)^timing: .*$`).ReplaceAllString(text, line) })
+	line := fmt.Sprintf(
+		"timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, "+
+			"pet_interval_ms: %d, election_ms: %d}",
+		t.Lease.Milliseconds(), t.LeaderLease.Milliseconds(), t.Watchdog.Milliseconds(), t.Reset.Milliseconds(),
+		t.Pet.Milliseconds(), t.Election.Milliseconds())
+	c.changeSiteFile(func(text string) string {
+		return regexp.MustCompile(`(?m)^timing: .*$`).ReplaceAllString(text, line)
+	})
 	delay := (t.Lease + t.LeaderLease + t.Watchdog + t.Reset).Seconds()
-	_, err := c.Wait(2*time.Minute, fmt.Sprintf("a failover delay of %.0f s and watchdog timeouts of %v", delay, t.Watchdog), func(s api.Status) bool {
-		return math.Abs(s.FailoverDelayS-delay) < 0.1 && c.Bed.WatchdogTimeout(hostA) == t.Watchdog && c.Bed.WatchdogTimeout(hostB) == t.Watchdog
+	_, err := c.Wait(2*time.Minute, fmt.Sprintf("a failover delay of %.0f s and watchdog timeouts of %v",
+		delay, t.Watchdog), func(s api.Status) bool {
+		return math.Abs(s.FailoverDelayS-delay) < 0.1 && c.Bed.WatchdogTimeout(hostA) == t.Watchdog &&
+			c.Bed.WatchdogTimeout(hostB) == t.Watchdog
 	})
 	must(c.t, err)
 }
@@ -29,7 +36,8 @@ func TestE2ETheTimingChangesWithoutDisturbingAGuest(t *testing.T) {
 	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	long := ShippedTiming()
-	long.Lease, long.Watchdog, long.Pet, long.Election = 6*time.Second, 7*time.Second, 1500*time.Millisecond, time.Second
+	long.Lease, long.Watchdog, long.Pet, long.Election = 6*time.Second, 7*time.Second, 1500*time.Millisecond,
+		time.Second
 	c.changeTiming(long)
 
 	shortened := time.Now()

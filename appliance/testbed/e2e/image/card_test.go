@@ -53,7 +53,8 @@ func TestE2EStandbyPortReplacesVirtualFunction(t *testing.T) {
 	host.expect("DONE take")
 	host.send("give")
 	byCard := b.awaitFrame(host, cardCable)
-	t.Logf("the card was returned after %v on the standby port: largest gap %v", byCard.Sub(byPort).Round(time.Millisecond), b.gap())
+	t.Logf("the card was returned after %v on the standby port: largest gap %v",
+		byCard.Sub(byPort).Round(time.Millisecond), b.gap())
 	b.checkOneBoot()
 }
 
@@ -71,7 +72,9 @@ func TestE2ERealtimeGuestSendsThroughVhostInItsVLAN(t *testing.T) {
 	time.Sleep(3 * time.Second) // 150 frames
 	host.send("threads")
 	host.expect("DONE threads")
-	for _, want := range []string{`CPU 0/KVM: policy 1 on CPUs 1,`, `vhost-\d+: policy 0 on CPUs 0, woken \d\d+ times`} { // 1 is SCHED_FIFO
+	// 1 is SCHED_FIFO.
+	for _, want := range []string{`CPU 0/KVM: policy 1 on CPUs 1,`,
+		`vhost-\d+: policy 0 on CPUs 0, woken \d\d+ times`} {
 		if !regexp.MustCompile(want).Match(host.consoleTail()) {
 			t.Errorf("no thread of QEMU matches %q: %s", want, host.consoleTail())
 		}
@@ -162,10 +165,12 @@ func (b *cardBed) boot(name string) *cardHost {
 	// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 	const options = "console=ttyS0 quiet mitigations=off panic=1 tsc=reliable no_timer_check setcpuid=constant_tsc"
 	// The second CPU runs everything except the guest. Without it the guest takes too long to release its card.
-	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max,+svm,+npt", "-smp", "2", "-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
+	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max,+svm,+npt", "-smp", "2",
+		"-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
 		"-device", "intel-iommu,intremap=on", "-device", "pcie-root-port,id=port0", "-netdev", b.lan.Port("bus", name),
 		"-device", "igb,bus=port0,netdev=bus",
-		"-netdev", b.lan.Port("bridge", name+portCable), "-device", "virtio-net-pci,netdev=bridge,romfile=,mac=52:54:00:00:03:01",
+		"-netdev", b.lan.Port("bridge", name+portCable),
+		"-device", "virtio-net-pci,netdev=bridge,romfile=,mac=52:54:00:00:03:01",
 		"-kernel", filepath.Join(imageKernel(t), "vmlinuz"), "-initrd", b.initrd, "-append", options,
 		"-chardev", "socket,id=line,server=on,wait=off,path="+socket+",logfile="+h.console, "-serial", "chardev:line")
 	machine.Stderr = t.Output()
@@ -227,16 +232,20 @@ func (h *cardHost) consoleTail() []byte {
 // The guest needs virtio_net, because QEMU hides the card from a guest that has no driver for the standby port.
 func cardHostFiles(t *testing.T, dir, modules string) []byte {
 	t.Helper()
-	guest, err := build.Initramfs(modules, []string{"igbvf", "virtio_pci", "virtio_net", "virtio_rng"}, initOf(t, dir, "protguest"))
+	guest, err := build.Initramfs(modules, []string{"igbvf", "virtio_pci", "virtio_net", "virtio_rng"},
+		initOf(t, dir, "protguest"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := []build.File{initOf(t, dir, "cardhost"), {Path: "guest/initrd", Mode: 0o644, Data: guest}, fileAt(t, "guest/vmlinuz", filepath.Join(modules, "vmlinuz")), {Path: "run", Mode: 0o040755}}
+	files := []build.File{initOf(t, dir, "cardhost"), {Path: "guest/initrd", Mode: 0o644, Data: guest},
+		fileAt(t, "guest/vmlinuz", filepath.Join(modules, "vmlinuz")), {Path: "run", Mode: 0o040755}}
 	files = append(files, withLibraries(t, "qemu-system-x86_64", "ip")...)
-	for _, path := range []string{"/usr/share/seabios/bios-256k.bin", "/usr/share/qemu/linuxboot_dma.bin", "/usr/share/qemu/kvmvapic.bin"} {
+	for _, path := range []string{"/usr/share/seabios/bios-256k.bin", "/usr/share/qemu/linuxboot_dma.bin",
+		"/usr/share/qemu/kvmvapic.bin"} {
 		files = append(files, fileAt(t, path[1:], path))
 	}
-	packed, err := build.Initramfs(modules, []string{"igb", "virtio_pci", "virtio_net", "bridge", "tun", "vhost_net", "vfio_pci", "vfio_iommu_type1", "kvm_amd"}, files...)
+	packed, err := build.Initramfs(modules, []string{"igb", "virtio_pci", "virtio_net", "bridge", "tun", "vhost_net",
+		"vfio_pci", "vfio_iommu_type1", "kvm_amd"}, files...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -66,8 +66,10 @@ func fillData(t *testing.T, o Options, files string) {
 	t.Helper()
 	image := o.Path("data.img")
 	for _, c := range [][]string{
-		{"/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-data", "-d", files, image, fmt.Sprintf("%dk", dataSize>>10)},
-		{"dd", "if=" + image, "of=" + o.Path("disk.img"), "bs=1M", fmt.Sprintf("seek=%d", disk.Start(disk.Data)>>20), "conv=notrunc,sparse"},
+		{"/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-data", "-d", files, image, fmt.Sprintf("%dk",
+			dataSize>>10)},
+		{"dd", "if=" + image, "of=" + o.Path("disk.img"), "bs=1M", fmt.Sprintf("seek=%d", disk.Start(disk.Data)>>20),
+			"conv=notrunc,sparse"},
 		{"rm", image},
 	} {
 		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {

@@ -73,7 +73,10 @@ func TestE2EDeadPRPLegIsDetected(t *testing.T) {
 func bootPRPMachine(t *testing.T, dir string) (console string) {
 	t.Helper()
 	kernel, console := imageKernel(t), filepath.Join(dir, "console")
-	files := append([]build.File{{Path: "network", Mode: 0o644, Data: []byte(prpNetwork)}, initOf(t, dir, "sensorguest")}, withLibraries(t, "ip")...)
+	files := append([]build.File{
+		{Path: "network", Mode: 0o644, Data: []byte(prpNetwork)},
+		initOf(t, dir, "sensorguest"),
+	}, withLibraries(t, "ip")...)
 	packed, err := build.Initramfs(kernel, []string{"bridge", "veth", "hsr"}, files...)
 	if err != nil {
 		t.Fatal(err)
@@ -82,8 +85,10 @@ func bootPRPMachine(t *testing.T, dir string) (console string) {
 	if err := os.WriteFile(initrd, packed, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "512", "-nodefaults", "-display", "none", "-no-reboot",
-		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd, "-append", "console=ttyS0 quiet mitigations=off panic=1", "-serial", "file:"+console)
+	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "512",
+		"-nodefaults", "-display", "none", "-no-reboot",
+		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd,
+		"-append", "console=ttyS0 quiet mitigations=off panic=1", "-serial", "file:"+console)
 	var output strings.Builder
 	machine.Stderr = &output
 	if err := machine.Start(); err != nil {
@@ -113,7 +118,8 @@ func imageKernel(t *testing.T) string {
 func initOf(t *testing.T, dir, name string) build.File {
 	t.Helper()
 	program := filepath.Join(dir, name)
-	compile := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", program, "bumpless/appliance/testbed/guests/"+name)
+	compile := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", program,
+		"bumpless/appliance/testbed/guests/"+name)
 	compile.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("compile %s: %v: %s", name, err, out)

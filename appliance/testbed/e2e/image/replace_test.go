@@ -26,8 +26,16 @@ hosts:
 func startHost(t *testing.T, pki, name string, number int, lans []*LAN) *Machine {
 	t.Helper()
 	dir := t.TempDir()
-	o := Options{Name: name, Dir: dir, Image: imageFile(t, "bumpless.img"), Direct: imageFile(t, "bumpless.efi"), DiskSize: preparedSize, MemoryMiB: 512, LANs: lans,
-		MAC: fmt.Sprintf("52:54:00:77:%02x:00", number)}
+	o := Options{
+		Name:      name,
+		Dir:       dir,
+		Image:     imageFile(t, "bumpless.img"),
+		Direct:    imageFile(t, "bumpless.efi"),
+		DiskSize:  preparedSize,
+		MemoryMiB: 512,
+		LANs:      lans,
+		MAC:       fmt.Sprintf("52:54:00:77:%02x:00", number),
+	}
 	if err := o.Prepare(); err != nil {
 		t.Fatal(err)
 	}
@@ -70,8 +78,16 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	program(t, "pki", "init", pki, "lost")
 	partner, witness := startHost(t, pki, "host-b", 2, lans), startHost(t, pki, "witness", 3, lans)
 	// The new machine's ports are cabled in a different sequence than those of the other hosts.
-	newcomer := run(t, Options{Name: "new", Dir: t.TempDir(), Image: imageFile(t, "bumpless.img"), Direct: imageFile(t, "bumpless.efi"), DiskSize: preparedSize, MemoryMiB: 512,
-		LANs: []*LAN{lans[StationBus], lans[LANB], lans[LANA]}, MAC: "52:54:00:77:09:00"})
+	newcomer := run(t, Options{
+		Name:      "new",
+		Dir:       t.TempDir(),
+		Image:     imageFile(t, "bumpless.img"),
+		Direct:    imageFile(t, "bumpless.efi"),
+		DiskSize:  preparedSize,
+		MemoryMiB: 512,
+		LANs:      []*LAN{lans[StationBus], lans[LANB], lans[LANA]},
+		MAC:       "52:54:00:77:09:00",
+	})
 	const prompt = "host-b> "
 	awaitConsole(t, partner, prompt)
 	awaitConsole(t, witness, "witness> ")
@@ -91,7 +107,8 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 		"replace host-a " + code[:14]:        "16 characters",
 		"replace host-a AAAA-BBBB-CCCC-DDDD": "another code",
 	} {
-		if output, err := partner.Command(prompt, line, patience); !strings.Contains(output, "not done") || !strings.Contains(output, want) {
+		if output, err := partner.Command(prompt, line, patience); !strings.Contains(output, "not done") ||
+			!strings.Contains(output, want) {
 			t.Errorf("%s: %s, %v; want it refused: %s", line, output, err, want)
 		}
 	}
@@ -110,7 +127,8 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if output, err := partner.Paste(prompt, "certificate", string(certificate), patience); !strings.Contains(output, "host-a of site lost starts") {
+	if output, err := partner.Paste(prompt, "certificate", string(certificate), patience); !strings.Contains(output,
+		"host-a of site lost starts") {
 		t.Fatalf("certificate: %s, %v", output, err)
 	}
 	awaitConsole(t, newcomer, "host-a> ")
@@ -118,7 +136,8 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	eventuallyAt(t, newcomer, "host-a> ", "status", "s left")
 	eventuallyAt(t, partner, prompt, "status", "host-a   server   in-service  yes")
 	passed("it has a lease, and votes")
-	if output, err := partner.Command(prompt, "events", patience); !strings.Contains(output, "the machine of host host-a is retired") {
+	if output, err := partner.Command(prompt, "events", patience); !strings.Contains(output,
+		"the machine of host host-a is retired") {
 		t.Errorf("events: %s, %v; want the replacement", output, err)
 	}
 }

@@ -28,7 +28,8 @@ func TestE2ERootsShellNeedsThePowerButton(t *testing.T) {
 	m := start(t, Options{Dir: t.TempDir(), Direct: imageFile(t, "bumpless.efi")})
 	awaitConsole(t, m, Prompt)
 	passed("a new host is ready")
-	if output, err := m.Command(Prompt, "rescue", 4*time.Minute); !strings.Contains(output, "not done: the power button was not pressed") {
+	if output, err := m.Command(Prompt, "rescue", 4*time.Minute); !strings.Contains(output,
+		"not done: the power button was not pressed") {
 		t.Fatalf("rescue without a button press = %s, %v; want it refused", output, err)
 	}
 	passed("without the button there is no shell")
@@ -53,7 +54,8 @@ func TestE2ERootsShellNeedsThePowerButton(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitConsole(t, m, Prompt)
-	if output, err := m.Command(Prompt, "log 50", patience); !strings.Contains(output, "rescue shell: the power button was pressed") {
+	if output, err := m.Command(Prompt, "log 50", patience); !strings.Contains(output,
+		"rescue shell: the power button was pressed") {
 		t.Errorf("the log does not mention the rescue shell: %s, %v", output, err)
 	}
 	passed("`exit` returns to the console, and the log records the session")

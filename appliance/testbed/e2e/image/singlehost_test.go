@@ -34,7 +34,8 @@ const alonePrompt = "host-a> "
 // setUpAlone sets up a new machine through its serial port and bootstraps its cluster.
 func setUpAlone(t *testing.T, m *Machine) {
 	t.Helper()
-	for _, line := range []string{"name host-a", "lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24", "bus eth2 br-bus"} {
+	for _, line := range []string{"name host-a", "lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24",
+		"bus eth2 br-bus"} {
 		if got, err := m.Command(Prompt, line, patience); err != nil || strings.Contains(got, "not done") {
 			t.Fatalf("%s: %s, %v", line, got, err)
 		}

@@ -22,7 +22,8 @@ func TestE2EDataPartitionUnlocksOnlyWithItsTPM(t *testing.T) {
 	passed("the new host has encrypted its data partition")
 	key := recoveryKey(t, m)
 	m.Kill()
-	if out, err := exec.Command("grep", "-c", "site: alone", m.Path("disk.img")).CombinedOutput(); strings.TrimSpace(string(out)) != "0" {
+	if out, err := exec.Command("grep", "-c", "site: alone", m.Path("disk.img")).CombinedOutput(); strings.TrimSpace(
+		string(out)) != "0" {
 		t.Errorf("the configuration is on the disk unencrypted: %s, %v", out, err)
 	}
 
@@ -50,7 +51,8 @@ func TestE2EDataPartitionUnlocksOnlyWithItsTPM(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitConsole(t, m, Prompt)
-	if got, err := m.Command(Prompt, "unlock "+strings.Repeat("ABCD-", 8), patience); !strings.Contains(got, "does not open the partition") {
+	if got, err := m.Command(Prompt, "unlock "+strings.Repeat("ABCD-", 8), patience); !strings.Contains(got,
+		"does not open the partition") {
 		t.Errorf("unlock with a wrong key: %s, %v", got, err)
 	}
 	if err := m.Type("unlock " + strings.ToLower(key)); err != nil {

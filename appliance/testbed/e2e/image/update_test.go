@@ -47,13 +47,15 @@ func bundleDisk(t *testing.T, dir string) string {
 	}
 	var foreign bytes.Buffer
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	if err := bundle.Write(&foreign, bundle.Manifest{Version: "9.9", Hardware: bundle.Hardware, Security: 9}, []byte("kernel"), []byte("root"), key); err != nil {
+	if err := bundle.Write(&foreign, bundle.Manifest{Version: "9.9", Hardware: bundle.Hardware, Security: 9},
+		[]byte("kernel"), []byte("root"), key); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(files, "foreign"), foreign.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-guests", "-d", files, image, "256M").CombinedOutput(); err != nil {
+	if out, err := exec.Command("/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-guests", "-d", files, image,
+		"256M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return image
@@ -180,7 +182,8 @@ func TestE2EUnhealthyVersionIsRolledBack(t *testing.T) {
 	eventually(t, m, "versions", "running "+next+", good "+next)
 	install(t, m, "unwell")
 	passed("a version whose daemon ends at once is installed")
-	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, rejected %s, the last run ended by unhealthy", next, next, unwell))
+	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, rejected %s, the last run ended by unhealthy",
+		next, next, unwell))
 	eventually(t, m, "install unwell", "failed on this host before and was rejected")
 	passed("the host has fallen back to the previous version, and refuses the failed one")
 }
@@ -208,7 +211,8 @@ func copyMachine(t *testing.T, from, to string) {
 		t.Fatal(err)
 	}
 	for _, file := range []string{"disk.img", "vars.fd"} {
-		if out, err := exec.Command("cp", "--sparse=always", filepath.Join(from, file), to).CombinedOutput(); err != nil {
+		if out, err := exec.Command("cp", "--sparse=always", filepath.Join(from, file),
+			to).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}

@@ -17,7 +17,12 @@ func busyGuests(n int) (list []GuestOptions) {
 	for i := range n {
 		s := protection.Defaults()
 		s.GocbRef, s.GooseAPPID, s.VerifyPassMs = FakeRef(i+1), uint16(0x1001+i), 200
-		list = append(list, GuestOptions{Name: fmt.Sprintf("prot%d", i+1), MemoryMiB: 160, BudgetMs: int(testBudget.Milliseconds()), Settings: s})
+		list = append(list, GuestOptions{
+			Name:      fmt.Sprintf("prot%d", i+1),
+			MemoryMiB: 160,
+			BudgetMs:  int(testBudget.Milliseconds()),
+			Settings:  s,
+		})
 	}
 	return list
 }
@@ -32,14 +37,24 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 		guests, cpus int
 	}{"relieve": {"relieve: act, spread: off", 3, 1}, "spread": {"relieve: off, spread: act", 5, 2}} {
 		t.Run(situation, func(t *testing.T) {
-			site := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
-				Hosts: []string{hostA, hostB, WitnessHost}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,
-				Guests: busyGuests(c.guests), EditSite: func(site string) string {
+			site := startCluster(t, ClusterOptions{
+				Kernel:          guestFile(t, "guest-vmlinuz"),
+				Initrd:          guestFile(t, "guest-initrd"),
+				Hosts:           []string{hostA, hostB, WitnessHost},
+				Timing:          DefaultTiming(),
+				LinkBitsPerS:    1_000_000_000,
+				Policy:          "bumpless",
+				MarginMs:        100,
+				ResumeLatencyMs: ResumeLatencyMs,
+				Guests:          busyGuests(c.guests),
+				EditSite: func(site string) string {
 					if situation == "relieve" {
 						site = strings.ReplaceAll(site, "    budget_ms:", "    preferred_host: host-a\n    budget_ms:")
 					}
-					return strings.Replace(site, "{restore: off}", "{restore: off, consolidate: off, sustained_load_s: 10, "+c.modes+"}", 1)
-				}})
+					return strings.Replace(site, "{restore: off}",
+						"{restore: off, consolidate: off, sustained_load_s: 10, "+c.modes+"}", 1)
+				},
+			})
 			defer site.ShowOwnLoads(c.cpus)()
 			if situation == "spread" { // spreading never moves a guest away from its preferred host
 				emptyHost(t, site, hostB)
@@ -52,14 +67,18 @@ func TestE2ELongLoadsAreBalancedAndStaySo(t *testing.T) {
 // emptyHost drains and resumes a host, so that all guests end up on the other server.
 func emptyHost(t *testing.T, c *Cluster, host string) {
 	_, err := c.Wait(time.Minute, "all guests to run", func(s api.Status) bool {
-		return len(s.Guests) == 5 && !slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return len(g.MayRun) != 1 })
+		return len(s.Guests) == 5 && !slices.ContainsFunc(s.Guests, func(g api.Guest) bool {
+			return len(g.MayRun) != 1
+		})
 	})
 	must(t, err)
 	time.Sleep(5 * time.Second) // let the guests boot
 	_, err = api.Drain.Call(within(t), c.Client(host), api.HostRequest{Host: host})
 	must(t, err)
 	_, err = c.Wait(2*time.Minute, "an empty host", func(s api.Status) bool {
-		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Service == "maintenance" })
+		return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
+			return h.Name == host && h.Service == "maintenance"
+		})
 	})
 	must(t, err)
 	_, err = api.Resume.Call(within(t), c.Client(host), api.HostRequest{Host: host})
@@ -113,7 +132,8 @@ func checkBalanced(t *testing.T, c *Cluster, situation string) {
 			t.Errorf("guest %s was moved %d times; want once at most", g.Name, moved[g.Name])
 		}
 	}
-	t.Logf("in the end %v; %d guests were moved, the last one %v after the beginning", on, len(moved), still.Sub(began).Round(time.Second))
+	t.Logf("in the end %v; %d guests were moved, the last one %v after the beginning",
+		on, len(moved), still.Sub(began).Round(time.Second))
 	if len(moved) == 0 || on[hostB] == 0 || on[hostA] == 0 {
 		t.Errorf("%d guests were moved, and there are %v; want guests on both servers", len(moved), on)
 	}

@@ -19,16 +19,20 @@ func TestE2EMoveReportsFirstFrameOnStationBus(t *testing.T) {
 	lose("replace")
 	last := c.move(hostB)
 	if last.Outcome != "moved" || last.FirstFrame == nil || last.FirstFrame.Received {
-		t.Errorf("a move to a host that loses frames = %+v, first frame %+v; want moved, and no frame received", last, last.FirstFrame)
+		t.Errorf("a move to a host that loses frames = %+v, first frame %+v; want moved, and no frame received",
+			last, last.FirstFrame)
 	}
 	_, err := c.Wait(20*time.Second, "a warning", func(s api.Status) bool {
-		return s.Host == hostB && strings.Contains(strings.Join(testbed.AlarmTexts(s), "\n"), "guest prot1 runs, but its frames do not reach the station bus")
+		return s.Host == hostB && strings.Contains(strings.Join(testbed.AlarmTexts(s), "\n"),
+			"guest prot1 runs, but its frames do not reach the station bus")
 	})
 	must(t, err)
 	lose("del")
 	c.verified(hostB)
 	last = c.move(hostA)
-	if last.Outcome != "moved" || last.FirstFrame == nil || !last.FirstFrame.Received || last.FirstFrame.AfterMs > int(testBudget.Milliseconds()) {
-		t.Errorf("the move back = %+v, first frame %+v; want moved, and a frame within the budget", last, last.FirstFrame)
+	if last.Outcome != "moved" || last.FirstFrame == nil || !last.FirstFrame.Received ||
+		last.FirstFrame.AfterMs > int(testBudget.Milliseconds()) {
+		t.Errorf("the move back = %+v, first frame %+v; want moved, and a frame within the budget",
+			last, last.FirstFrame)
 	}
 }

@@ -35,7 +35,9 @@ func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	if !l.reads(hostA, "vm", 0, 0x22) {
 		t.Error("a write is lost")
 	}
-	l.await(hostA, "vm", "is being copied", func(api.Guest) bool { return l.holds(hostB, labDisk+".copy", 4<<20) == 0x11 })
+	l.await(hostA, "vm", "is being copied", func(api.Guest) bool {
+		return l.holds(hostB, labDisk+".copy", 4<<20) == 0x11
+	})
 	must(t, l.Bed.PowerCut(hostA))
 	l.await(hostB, "vm", "is proved stopped", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	l.do(hostB, "guest", "use-replica", "vm")
@@ -55,7 +57,9 @@ func TestE2EAHalfCopyIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
 	}
 	l.image(hostA, labDisk, 64, 64, 0x11)
 	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(64, true))))
-	l.await(hostA, "vm", "is being copied", func(api.Guest) bool { return l.holds(hostB, labDisk+".copy", 4<<20) == 0x11 })
+	l.await(hostA, "vm", "is being copied", func(api.Guest) bool {
+		return l.holds(hostB, labDisk+".copy", 4<<20) == 0x11
+	})
 	must(t, l.Bed.PowerCut(hostA))
 	l.await(hostB, "vm", "is proved stopped", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	if _, err := l.try(hostB, "guest", "use-replica", "vm"); err == nil {

@@ -14,7 +14,8 @@ func TestE2EAGuestIsNotTakenOverOnAnotherFileOfItsSharedDisksName(t *testing.T) 
 	l := newDiskLab(t, nil)
 	l.image(hostA, labDisk, 16, 16, 0x11)
 	l.image(hostB, labDisk, 16, 16, 0x11)
-	if _, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", "{path: "+labDisk+", kind: shared}", "preferred_host: host-a"))); err != nil {
+	if _, err := l.try(hostA, "guest", "add",
+		l.file(labGuest("vm", "{path: "+labDisk+", kind: shared}", "preferred_host: host-a"))); err != nil {
 		return
 	}
 	l.await(hostA, "vm", "runs", labRuns)
@@ -30,7 +31,8 @@ func TestE2EAFailedMoveDoesNotDestroyALocalDiskThatBothServersReach(t *testing.T
 	l := newDiskLab(t, nil)
 	path := filepath.Join(l.Options().Dir, "nfs.img") // the test bed's hosts see the same folders
 	l.image(hostA, path, 16, 16, 0x11)
-	if _, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", "{path: "+path+", kind: local, size_mib: 16}", "preferred_host: host-a"))); err != nil {
+	if _, err := l.try(hostA, "guest", "add",
+		l.file(labGuest("vm", "{path: "+path+", kind: local, size_mib: 16}", "preferred_host: host-a"))); err != nil {
 		return
 	}
 	l.await(hostA, "vm", "runs", labRuns)
@@ -59,7 +61,8 @@ func TestE2EACopyDestroysNoFileThatItHasNotMade(t *testing.T) {
 		l.image(hostB, path, 1, 1, 0x77)
 	}
 	l.image(hostA, labDisk, 16, 16, 0x11)
-	if _, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, true), "preferred_host: host-a"))); err != nil {
+	if _, err := l.try(hostA, "guest", "add",
+		l.file(labGuest("vm", labLocal(16, true), "preferred_host: host-a"))); err != nil {
 		return
 	}
 	l.becomes(hostA, "vm", 20*time.Second, labInSync)

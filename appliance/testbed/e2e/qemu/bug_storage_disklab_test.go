@@ -46,7 +46,8 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 	folders := func(o *ClusterOptions) {
 		for _, host := range []string{hostA, hostB} {
 			own := filepath.Join(o.Dir, "fs-"+host)
-			if base := os.Getenv("DISKLAB_" + strings.ToUpper(host[5:])); base != "" { // DISKLAB_A, DISKLAB_B: a folder on another disk
+			// DISKLAB_A, DISKLAB_B: a folder on another disk.
+			if base := os.Getenv("DISKLAB_" + strings.ToUpper(host[5:])); base != "" {
 				var err error
 				own, err = os.MkdirTemp(base, "fs-")
 				must(t, err)
@@ -61,7 +62,14 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 			}
 		}
 	}
-	o := ClusterOptions{Hosts: []string{hostA, hostB, WitnessHost}, Timing: DefaultTiming(), LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs}
+	o := ClusterOptions{
+		Hosts:           []string{hostA, hostB, WitnessHost},
+		Timing:          DefaultTiming(),
+		LinkBitsPerS:    1_000_000_000,
+		Policy:          "bumpless",
+		MarginMs:        100,
+		ResumeLatencyMs: ResumeLatencyMs,
+	}
 	o.QEMU = os.Getenv("DISKLAB_QEMU") // for example the fake QEMU with disks; qemu-img must be in the same folder
 	o.EditSite = func(site string) string { return strings.TrimSuffix(site, "guests:\n") }
 	return &diskLab{startCluster(t, o, append([]func(*ClusterOptions){folders}, more...)...), t, began}
@@ -109,7 +117,9 @@ func (l *diskLab) holds(host, path string, offset int64) int {
 }
 
 func labGuest(name, disks string, more ...string) string {
-	return fmt.Sprintf("name: %s\nmemory_mib: 64\nbudget_ms: 1200\nfirmware: bios\nmac: 52:54:00:00:03:%02x\ndisks: [%s]\n%s\n", name, len(name), disks, strings.Join(more, "\n"))
+	return fmt.Sprintf(
+		"name: %s\nmemory_mib: 64\nbudget_ms: 1200\nfirmware: bios\nmac: 52:54:00:00:03:%02x\ndisks: [%s]\n%s\n",
+		name, len(name), disks, strings.Join(more, "\n"))
 }
 
 func labLocal(sizeMiB int, replicate bool) string {
@@ -121,7 +131,8 @@ func (l *diskLab) try(host string, words ...string) (string, error) {
 	l.t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(300 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-		out, err := l.Bed.Host(host).Exec(ctx, append([]string{l.Options().Binary, "--site", l.SiteFile()}, words...)...)
+		out, err := l.Bed.Host(host).Exec(ctx,
+			append([]string{l.Options().Binary, "--site", l.SiteFile()}, words...)...)
 		cancel()
 		if err != nil && time.Now().Before(end) && regexp.MustCompile(`no leader|is being elected`).Match(out) {
 			continue // a new site is not ready for it yet
@@ -200,7 +211,8 @@ func (l *diskLab) instanceDir(host, name string) string {
 func (l *diskLab) monitor(host, name, command string, arguments, result any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	q, err := qmp.Dial(ctx, filepath.Join(l.instanceDir(host, name), "move.sock")) // this monitor is unused except during a move
+	// This monitor is unused except during a move.
+	q, err := qmp.Dial(ctx, filepath.Join(l.instanceDir(host, name), "move.sock"))
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,8 @@ func TestE2EACopyThatCouldNotBeWrittenIsNotInSync(t *testing.T) {
 	err := l.monitor(hostA, "vm", "query-jobs", nil, &jobs)
 	l.logf("QEMU's jobs: %v %v", jobs, err)
 	if g := l.await(hostA, "vm", "runs", labRuns); g.Epoch != before.Epoch {
-		t.Errorf("the guest was restarted (epoch %d, then %d) because another server's disk was full", before.Epoch, g.Epoch)
+		t.Errorf("the guest was restarted (epoch %d, then %d) because another server's disk was full",
+			before.Epoch, g.Epoch)
 	}
 	time.Sleep(7 * time.Second)
 	l.await(hostA, "vm", "has a replica in sync", labInSync)

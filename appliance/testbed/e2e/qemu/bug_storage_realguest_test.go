@@ -24,8 +24,11 @@ func realQEMU(o *ClusterOptions) { o.QEMU = "" }
 func (l *diskLab) addWriter(usedMiB int, more string) (ref string) {
 	s := protection.Defaults()
 	s.DiskMiB, s.Dirty, s.VerifyPassMs = usedMiB, nil, 20_000
-	l.do(hostA, "guest", "add", l.file(fmt.Sprintf("name: vm\nmemory_mib: 160\nbudget_ms: 1200\nkernel: %s\ninitrd: %s\ncmdline: %q\nmac: 52:54:00:00:03:01\npreferred_host: host-a\n%s\n",
-		guestFile(l.t, "guest-vmlinuz"), guestFile(l.t, "guest-initrd"), BootLine+" "+s.CommandLine(), more)))
+	l.do(hostA, "guest", "add",
+		l.file(fmt.Sprintf(
+			"name: vm\nmemory_mib: 160\nbudget_ms: 1200\nkernel: %s\ninitrd: %s\ncmdline: %q\n"+
+				"mac: 52:54:00:00:03:01\npreferred_host: host-a\n%s\n",
+			guestFile(l.t, "guest-vmlinuz"), guestFile(l.t, "guest-initrd"), BootLine+" "+s.CommandLine(), more)))
 	return s.GocbRef
 }
 
@@ -43,7 +46,9 @@ func (l *diskLab) writersImage(path string, sizeMiB, usedMiB int) {
 func (l *diskLab) writing(ref string) Sighting {
 	l.t.Helper()
 	from := time.Now()
-	s, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool { return s.At.After(from) && s.Report.DiskWritten > 0 })
+	s, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {
+		return s.At.After(from) && s.Report.DiskWritten > 0
+	})
 	must(l.t, err)
 	l.logf("boot %x on %s: %d writes, %d errors", s.Report.BootID, s.Source, s.Report.DiskWritten, s.Report.DiskCorrupt)
 	return s
@@ -56,7 +61,8 @@ func (l *diskLab) keptItsWrites(ref string, before Sighting) {
 		return s.At.After(before.At) && s.Report.BootID != before.Report.BootID && s.Report.DiskWritten > 0
 	})
 	must(l.t, err)
-	l.logf("%d writes were acknowledged on %s; the next boot, on %s, counts %d", before.Report.DiskWritten, before.Source, back.Source, back.Report.DiskWritten)
+	l.logf("%d writes were acknowledged on %s; the next boot, on %s, counts %d",
+		before.Report.DiskWritten, before.Source, back.Source, back.Report.DiskWritten)
 	if back.Report.DiskWritten < before.Report.DiskWritten {
 		l.t.Errorf("at least %d acknowledged writes are lost", before.Report.DiskWritten-back.Report.DiskWritten)
 	}
@@ -83,7 +89,8 @@ func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 	l.do(hostA, "status")
 	l.do(hostA, "events")
 	if g := l.await(l.writing(ref).Source, "vm", "has a replica in sync", labInSync); g.Epoch != before.Epoch {
-		t.Errorf("the guest was restarted (epoch %d, then %d) because another server's disk was full", before.Epoch, g.Epoch)
+		t.Errorf("the guest was restarted (epoch %d, then %d) because another server's disk was full",
+			before.Epoch, g.Epoch)
 	}
 	last := l.writing(ref)
 	must(t, l.Bed.PowerCut(last.Source))
@@ -115,7 +122,8 @@ func TestE2EABootedGuestIsTakenOverWhenItsServerDiesInAMoveToItsCopy(t *testing.
 	last := l.writing(ref)
 	g, _ := l.becomes(hostA, "vm", 0, labRuns)
 	must(t, l.Bed.PowerCut(hostA))
-	l.logf("the power is cut in phase %q of move %q; host-b's image ends with %#x", g.MovePhase, g.Move, l.holds(hostB, labDisk, sizeMiB<<20-1))
+	l.logf("the power is cut in phase %q of move %q; host-b's image ends with %#x",
+		g.MovePhase, g.Move, l.holds(hostB, labDisk, sizeMiB<<20-1))
 
 	if _, is := l.becomes(hostB, "vm", 30*time.Second, labRuns); !is {
 		l.do(hostB, "explain", "vm")
@@ -144,7 +152,8 @@ func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 			for _, lan := range []string{LANA, LANB} { // so that a small disk takes a while
 				must(l.t, l.Bed.SetLink(hostB, lan, 50_000_000))
 			}
-			if _, err := api.Move.Call(within(l.t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB}); err != nil {
+			if _, err := api.Move.Call(within(l.t), l.Client(hostA),
+				api.MoveRequest{Guest: "vm", To: hostB}); err != nil {
 				return
 			}
 			l.becomes(hostA, "vm", 3*time.Second, func(g api.Guest) bool { return g.MovePhase == "ready" })

@@ -29,7 +29,8 @@ func TestE2EACopyThatLacksLittleGetsLittle(t *testing.T) {
 		mib := l.sent() - before
 		l.logf("%s: old %v, in sync after %.1f s, %.0f MiB sent", what, aged, time.Since(began).Seconds(), mib)
 		if mib > dataMiB/4 {
-			t.Errorf("%s: %.0f MiB are sent for a disk that holds %d MiB, of which one block has changed", what, mib, dataMiB)
+			t.Errorf("%s: %.0f MiB are sent for a disk that holds %d MiB, of which one block has changed",
+				what, mib, dataMiB)
 		}
 	}
 	loss := func(d time.Duration) func() {

@@ -17,7 +17,8 @@ func TestE2EFailoverKeepsImageSnapshotsOrWarns(t *testing.T) {
 	l.image(hostA, labDir+"/base.img", 16, 16, 0x11)
 	l.tool("qemu-img", "create", "-q", "-f", "qcow2", "-b", "base.img", "-F", "raw", l.on(hostA, labDisk), "16M")
 	l.tool("qemu-img", "snapshot", "-c", "commissioned", l.on(hostA, labDisk))
-	output, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", "{path: "+labDisk+", kind: local, format: qcow2, size_mib: 16, replicate: true}")))
+	output, err := l.try(hostA, "guest", "add",
+		l.file(labGuest("vm", "{path: "+labDisk+", kind: local, format: qcow2, size_mib: 16, replicate: true}")))
 	if err != nil {
 		return
 	}
@@ -29,7 +30,8 @@ func TestE2EFailoverKeepsImageSnapshotsOrWarns(t *testing.T) {
 	}
 	l.powerOn(hostA)
 	l.await(hostB, "vm", "has a replica in sync", labInSync)
-	kept := l.tool("qemu-img", "snapshot", "-U", "-l", l.on(hostA, labDisk)) + l.tool("qemu-img", "snapshot", "-U", "-l", l.on(hostB, labDisk))
+	kept := l.tool("qemu-img", "snapshot", "-U", "-l", l.on(hostA, labDisk)) + l.tool("qemu-img", "snapshot",
+		"-U", "-l", l.on(hostB, labDisk))
 	if !strings.Contains(kept, "commissioned") && !strings.Contains(output, "snapshot") {
 		t.Error("the image's snapshot is on neither server, and there was no warning")
 	}
@@ -44,7 +46,8 @@ func TestE2EFailedWriteOnGuestsServerIsReported(t *testing.T) {
 		return
 	}
 	time.Sleep(5 * time.Second)
-	if output := l.do(hostA, "status") + l.do(hostA, "events"); !strings.Contains(output, "full") && !strings.Contains(output, "space") {
+	if output := l.do(hostA, "status") + l.do(hostA, "events"); !strings.Contains(output, "full") &&
+		!strings.Contains(output, "space") {
 		t.Error("the guest's write failed, but neither status nor events report it")
 	}
 }
@@ -52,7 +55,8 @@ func TestE2EFailedWriteOnGuestsServerIsReported(t *testing.T) {
 // No server has qemu-nbd, as on the appliance's image.
 func TestE2EImpossibleReplicationIsReported(t *testing.T) {
 	tools := t.TempDir()
-	for _, name := range []string{"qemu-system-x86_64", "qemu-storage-daemon", "qemu-img", "ip", "tc", "sh", "true", "go"} {
+	for _, name := range []string{"qemu-system-x86_64", "qemu-storage-daemon", "qemu-img", "ip", "tc", "sh", "true",
+		"go"} {
 		path, err := exec.LookPath(name)
 		must(t, err)
 		must(t, os.Symlink(path, filepath.Join(tools, name)))
@@ -61,7 +65,8 @@ func TestE2EImpossibleReplicationIsReported(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.image(hostA, labDisk, 16, 16, 0x11)
 	output, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, true))))
-	if _, is := l.becomes(hostA, "vm", 8*time.Second, labInSync); err == nil && !is && !strings.Contains(output, "qemu-nbd") {
+	if _, is := l.becomes(hostA, "vm", 8*time.Second, labInSync); err == nil && !is &&
+		!strings.Contains(output, "qemu-nbd") {
 		for _, host := range []string{hostA, hostB} {
 			l.do(host, "status")
 		}

@@ -84,6 +84,7 @@ func TestE2EWhatWasDoneToAStoppedGuestsImageIsNotOverwritten(t *testing.T) {
 	l.do(hostA, "start", "vm")
 	g := l.await(hostA, "vm", "has a replica in sync", func(g api.Guest) bool { return g.Owner != "" && labInSync(g) })
 	if !l.reads(g.Owner, "vm", 0, 0x33) {
-		t.Errorf("the guest runs on %s with the old disk content; host-a's image now has %#x, not 0x33", g.Owner, l.holds(hostA, labDisk, 0))
+		t.Errorf("the guest runs on %s with the old disk content; host-a's image now has %#x, not 0x33",
+			g.Owner, l.holds(hostA, labDisk, 0))
 	}
 }

@@ -42,11 +42,15 @@ func newCardCluster(t *testing.T) *testCluster {
 	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
 		o.QEMU = qemu
 		o.EditSite = func(site string) string {
-			return strings.NewReplacer("    memory_for_guests_mib: 2048", "    memory_for_guests_mib: 2048\n    devices: {card: \"0000:07:00.0\"}",
-				"    mac: 52:54:00:00:01:01", "    devices: [card]\n    ports: [{mac: \"52:54:00:00:01:01\", standby_for: card}]").Replace(site)
+			return strings.NewReplacer("    memory_for_guests_mib: 2048",
+				"    memory_for_guests_mib: 2048\n    devices: {card: \"0000:07:00.0\"}",
+				"    mac: 52:54:00:00:01:01",
+				"    devices: [card]\n    ports: [{mac: \"52:54:00:00:01:01\", standby_for: card}]").Replace(site)
 		}
 		o.BeforeStart = func(c *Cluster, host string) error { // this machine may have no PCI device at all
-			_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c", "mount -t tmpfs pci /sys/bus/pci/devices && mkdir /sys/bus/pci/devices/0000:07:00.0 && ln -s /drivers/vfio-pci /sys/bus/pci/devices/0000:07:00.0/driver")
+			_, err := c.Bed.Host(host).Exec(within(t), "sh",
+				"-c", "mount -t tmpfs pci /sys/bus/pci/devices && mkdir /sys/bus/pci/devices/0000:07:00.0 && "+
+					"ln -s /drivers/vfio-pci /sys/bus/pci/devices/0000:07:00.0/driver")
 			return err
 		}
 	})
@@ -58,7 +62,8 @@ func newCardCluster(t *testing.T) *testCluster {
 // It disables the chipset's general purpose events (ICH9, GPE0_EN at 0x628).
 func (c *testCluster) ignoresUnplugging(host string) {
 	c.t.Helper()
-	sockets, err := filepath.Glob(fmt.Sprintf("/proc/%d/root%s/bumpless/g/%s.*/qmp.sock", c.Bed.Host(host).PID(), RunDir, guest1))
+	sockets, err := filepath.Glob(fmt.Sprintf("/proc/%d/root%s/bumpless/g/%s.*/qmp.sock",
+		c.Bed.Host(host).PID(), RunDir, guest1))
 	if err != nil || len(sockets) != 1 {
 		c.t.Fatalf("monitors of the guest on %s: %v, %v; want one", host, sockets, err)
 	}
@@ -75,7 +80,8 @@ func TestE2EMoveIsRefusedIfGuestKeepsItsCard(t *testing.T) {
 	from := time.Now()
 	last := c.move(hostB)
 	if last.Outcome != "refused" || !strings.Contains(last.Reason, "did not release its network card") {
-		t.Fatalf("the move ended %q (%s) after %v; want it refused for the card", last.Outcome, last.Reason, time.Since(from))
+		t.Fatalf("the move ended %q (%s) after %v; want it refused for the card",
+			last.Outcome, last.Reason, time.Since(from))
 	}
 	t.Logf("refused after %v: %s", time.Since(from).Round(time.Second), last.Reason)
 	if reason := c.explained(); !strings.Contains(reason, "network card") {

@@ -73,9 +73,19 @@ func newEmptyCluster(t *testing.T) *testCluster {
 func launchCluster(t *testing.T, budget time.Duration, timing Timing, more ...func(*ClusterOptions)) *testCluster {
 	t.Helper()
 	s := protection.Defaults()
-	o := ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
-		Hosts: []string{hostA, hostB, WitnessHost}, Timing: timing, LinkBitsPerS: 1_000_000_000, Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs,
-		Guests: []GuestOptions{{Name: guest1, MemoryMiB: 160, BudgetMs: int(budget.Milliseconds()), Preferred: hostA, Settings: s}}}
+	o := ClusterOptions{
+		Kernel:          guestFile(t, "guest-vmlinuz"),
+		Initrd:          guestFile(t, "guest-initrd"),
+		Hosts:           []string{hostA, hostB, WitnessHost},
+		Timing:          timing,
+		LinkBitsPerS:    1_000_000_000,
+		Policy:          "bumpless",
+		MarginMs:        100,
+		ResumeLatencyMs: ResumeLatencyMs,
+		Guests: []GuestOptions{
+			{Name: guest1, MemoryMiB: 160, BudgetMs: int(budget.Milliseconds()), Preferred: hostA, Settings: s},
+		},
+	}
 	c := startCluster(t, o, more...)
 	if guests := c.Options().Guests; len(guests) > 0 {
 		s = guests[0].Settings
@@ -87,9 +97,13 @@ func launchCluster(t *testing.T, budget time.Duration, timing Timing, more ...fu
 func (c *testCluster) verified(host string) Sighting {
 	c.t.Helper()
 	from := time.Now()
-	start, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.At.After(from) && s.Source == host })
+	start, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
+		return s.At.After(from) && s.Source == host
+	})
 	must(c.t, err)
-	last, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.Report.VerifyPasses >= start.Report.VerifyPasses+2 })
+	last, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool {
+		return s.Report.VerifyPasses >= start.Report.VerifyPasses+2
+	})
 	must(c.t, err)
 	if last.Report.CorruptPages != 0 || last.Source != host {
 		c.t.Fatalf("the guest on %s reports %+v; want no corrupt page, on %s", last.Source, last.Report, host)
@@ -177,7 +191,8 @@ func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	// The destination measures the resume latency, to plan the budget of the next move.
 	latency := c.loggedResumeLatency(hostB)
 	t.Logf("resume latency on the destination: %v", latency)
-	if slack := e2e.Limit(20 * time.Millisecond); (e2e.SpeedChecks && latency < time.Millisecond) || latency > blackout+slack {
+	if slack := e2e.Limit(20 * time.Millisecond); (e2e.SpeedChecks && latency < time.Millisecond) ||
+		latency > blackout+slack {
 		t.Errorf("resume latency on the destination = %v; want it within the blackout of %v", latency, blackout)
 	}
 }
@@ -199,7 +214,8 @@ func (c *testCluster) loggedResumeLatency(host string) time.Duration {
 	return 0
 }
 
-var resumeLatencyInLog = regexp.MustCompile(`the guest has sent its first frame after the move.*resume_latency_ms"?[=:](\d+)`)
+var resumeLatencyInLog = regexp.MustCompile(
+	`the guest has sent its first frame after the move.*resume_latency_ms"?[=:](\d+)`)
 
 func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 	c := newTestCluster(t, lightLoad)
@@ -271,7 +287,9 @@ func TestE2EFailoverWaitsForTheFailoverDelay(t *testing.T) {
 
 	// When host-a returns, the guest stays on host-b and no second instance starts.
 	must(t, c.PowerOn(hostA))
-	_, err = c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool { return s.Host == hostA && s.LeaseLeftS > 0 })
+	_, err = c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool {
+		return s.Host == hostA && s.LeaseLeftS > 0
+	})
 	must(t, err)
 	c.verified(hostB)
 	c.since(cut.Add(-5 * time.Second))
@@ -332,7 +350,9 @@ func TestE2EAPartitionedHostKillsItsGuestBeforeAnotherStartsIt(t *testing.T) {
 	for _, lan := range []string{LANA, LANB} {
 		must(t, c.Bed.Heal(hostA, lan))
 	}
-	_, err = c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool { return s.Host == hostA && s.LeaseLeftS > 0 })
+	_, err = c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool {
+		return s.Host == hostA && s.LeaseLeftS > 0
+	})
 	must(t, err)
 	c.verified(hostB)
 	c.since(from)
@@ -349,7 +369,8 @@ func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	}
 	k := c.Client(hostA)
 	would, err := api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB, DryRun: true})
-	if want := fmt.Sprintf("within %d ms, %d of them reserved for its resume latency", testBudget.Milliseconds(), ResumeLatencyMs); err != nil || !strings.Contains(would.Text, want) {
+	if want := fmt.Sprintf("within %d ms, %d of them reserved for its resume latency",
+		testBudget.Milliseconds(), ResumeLatencyMs); err != nil || !strings.Contains(would.Text, want) {
 		t.Errorf("a dry run returns %q, %v; want %q", would.Text, err, want)
 	}
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostA})
@@ -363,7 +384,8 @@ func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	_, err = api.Move.Call(ctx, k, api.MoveRequest{Guest: guest1, To: hostB})
 	refused("a move to a host in maintenance", "maintenance", err)
 	_, err = api.Drain.Call(ctx, c.Client(WitnessHost), api.HostRequest{Host: WitnessHost})
-	refused("a drain that leaves one host of three", "with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
+	refused("a drain that leaves one host of three",
+		"with host-b out of service too, 1 of 3 hosts would be left in service and 2 are needed", err)
 	left := c.followMove(hostA, func(ctx context.Context, k *rpc.Client) (api.Accepted, error) {
 		return api.Drain.Call(ctx, k, api.HostRequest{Host: hostA, Force: true})
 	})
@@ -397,7 +419,9 @@ func TestE2EBrieflyIsolatedLeaderStopsNoGuest(t *testing.T) {
 	before, _ := c.Observer.Last(c.settings.GocbRef)
 	from := time.Now()
 	for range 3 {
-		st, err := c.Wait(time.Minute, "a leader", func(s api.Status) bool { return s.Leader != "" && s.Leader == s.Host })
+		st, err := c.Wait(time.Minute, "a leader", func(s api.Status) bool {
+			return s.Leader != "" && s.Leader == s.Host
+		})
 		must(t, err)
 		for _, lan := range []string{LANA, LANB} {
 			must(t, c.Bed.Stall(st.Leader, lan))

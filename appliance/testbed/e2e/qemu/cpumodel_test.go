@@ -57,7 +57,8 @@ func TestE2EMoveToCPUWithFewerFeaturesIsRefused(t *testing.T) {
 	must(t, err)
 	checkAdvice("status", strings.Join(AlarmTexts(st), "\n"))
 	var text string
-	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(text, "avx"); time.Sleep(time.Second) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end) &&
+		!strings.Contains(text, "avx"); time.Sleep(time.Second) {
 		list, err := api.Explain.Call(within(t), k, api.ExplainRequest{Guest: guest1})
 		must(t, err)
 		text = list[0].Text

@@ -34,7 +34,8 @@ func TestE2ELongWhatDevicesCost(t *testing.T) {
 	c.makeBootDisk(dir, c.settings)
 	must(t, os.WriteFile(filepath.Join(dir, "disc.iso"), make([]byte, 1<<20), 0o600))
 
-	c.restartWith(fmt.Sprintf("kernel: %s\ninitrd: %s\ncmdline: %q\n", c.Options().Kernel, c.Options().Initrd, BootLine+" "+c.settings.CommandLine()))
+	c.restartWith(fmt.Sprintf("kernel: %s\ninitrd: %s\ncmdline: %q\n",
+		c.Options().Kernel, c.Options().Initrd, BootLine+" "+c.settings.CommandLine()))
 	small := c.measureMoves()
 	c.restartWith(strings.ReplaceAll(allDevices, "DIR", dir))
 	all := c.measureMoves()
@@ -45,7 +46,8 @@ func TestE2ELongWhatDevicesCost(t *testing.T) {
 func (c *testCluster) restartWith(hardware string) {
 	c.t.Helper()
 	file := filepath.Join(c.Options().Dir, guest1+".yaml")
-	definition := fmt.Sprintf("name: %s\nmemory_mib: 256\nbudget_ms: %d\nmac: 52:54:00:00:01:01\n%s", guest1, testBudget.Milliseconds(), hardware)
+	definition := fmt.Sprintf("name: %s\nmemory_mib: 256\nbudget_ms: %d\nmac: 52:54:00:00:01:01\n%s",
+		guest1, testBudget.Milliseconds(), hardware)
 	must(c.t, os.WriteFile(file, []byte(definition), 0o600))
 	c.mustRun(hostA, "guest", "edit", guest1, file)
 	c.mustRun(hostA, "restart", guest1, "--now")
@@ -74,7 +76,8 @@ func (c *testCluster) measureMoves() string {
 // residentMiB returns the resident memory of the host's only QEMU, including guest memory.
 func (c *testCluster) residentMiB(host string) float64 {
 	c.t.Helper()
-	out, err := c.Bed.Host(host).Exec(within(c.t), "sh", "-c", `cat $(grep -ls '^Name:.qemu-system' /proc/[0-9]*/status) </dev/null`)
+	out, err := c.Bed.Host(host).Exec(within(c.t), "sh",
+		"-c", `cat $(grep -ls '^Name:.qemu-system' /proc/[0-9]*/status) </dev/null`)
 	found := regexp.MustCompile(`VmRSS:\s+(\d+) kB`).FindAllSubmatch(out, -1)
 	if err != nil || len(found) != 1 {
 		c.t.Fatalf("%s has %d QEMUs, %v; want one", host, len(found), err)

@@ -27,9 +27,13 @@ func newDiskCluster(t *testing.T, more ...func(*ClusterOptions)) *testCluster {
 func (c *testCluster) diskVerified(host string) Sighting {
 	c.t.Helper()
 	from := time.Now()
-	start, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.At.After(from) && s.Source == host })
+	start, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
+		return s.At.After(from) && s.Source == host
+	})
 	must(c.t, err)
-	last, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.Report.DiskPasses >= start.Report.DiskPasses+2 })
+	last, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool {
+		return s.Report.DiskPasses >= start.Report.DiskPasses+2
+	})
 	must(c.t, err)
 	if last.Report.DiskCorrupt != 0 || last.Report.CorruptPages != 0 || last.Source != host {
 		c.t.Fatalf("the guest on %s reports %+v; want nothing corrupt, on %s", last.Source, last.Report, host)
@@ -111,10 +115,12 @@ func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
 		image, err := os.Stat(filepath.Join(c.Options().Dir, to, filepath.Base(LocalDisk(guest1))))
 		must(t, err)
 		if result.RAMBytes>>20 != memoryMiB || image.Size()>>20 != diskMiB {
-			t.Errorf("it moved with %d MiB of memory and a disk of %d MiB; want %d and %d", result.RAMBytes>>20, image.Size()>>20, memoryMiB, diskMiB)
+			t.Errorf("it moved with %d MiB of memory and a disk of %d MiB; want %d and %d",
+				result.RAMBytes>>20, image.Size()>>20, memoryMiB, diskMiB)
 		}
 	}
-	c.mustRun(WitnessHost, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d", LocalDisk(guest1), 2*diskMiB))
+	c.mustRun(WitnessHost, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d",
+		LocalDisk(guest1), 2*diskMiB))
 	movesWith(hostB, 160, diskMiB)
 	c.mustRun(hostB, "restart", guest1, "--now")
 	c.diskVerified(hostB)

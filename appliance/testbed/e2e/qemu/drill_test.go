@@ -46,16 +46,19 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 	c.since(from) // checks that only one instance ran
 	// The moves have records of their own, which the leader writes a little later.
 	var report audit.Report
-	for end := time.Now().Add(30 * time.Second); len(report.Records) < 3 && time.Now().Before(end); time.Sleep(time.Second) {
+	for end := time.Now().Add(30 * time.Second); len(report.Records) < 3 &&
+		time.Now().Before(end); time.Sleep(time.Second) {
 		report = c.evidence(WitnessHost)
 	}
 	if len(report.Records) != 3 || !report.Sound() {
-		t.Fatalf("the witness has %d records, missing %q; want the drill and its two moves, sound", len(report.Records), report.Missing)
+		t.Fatalf("the witness has %d records, missing %q; want the drill and its two moves, sound",
+			len(report.Records), report.Missing)
 	}
 	for _, r := range report.Records {
 		t.Logf("%s  %s; signed by %v", r.ID, r.Summary(), r.SignedBy)
 		if broken := r.Broken(); len(broken) > 0 || r.Limits[0].By != WitnessHost {
-			t.Errorf("record %s: violated limits %q, blackout measured by %q; want none, and the witness", r.ID, broken, r.Limits[0].By)
+			t.Errorf("record %s: violated limits %q, blackout measured by %q; want none, and the witness",
+				r.ID, broken, r.Limits[0].By)
 		}
 	}
 	c.auditorChecks(last.Record)
@@ -66,7 +69,8 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 func (c *testCluster) losesPower() {
 	c.t.Helper()
 	request := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) { // until the fence device is known to be the host's
+	// Until the fence device is known to be the host's.
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
 		err := request.Endpoint().Call(within(c.t), c.Client(WitnessHost), request, func(api.DrillLine) {})
 		if err == nil {
 			break
@@ -98,7 +102,8 @@ func (c *testCluster) auditorChecks(id string) {
 	site := "--site=" + c.SiteFile()
 	file, page := filepath.Join(c.Options().Dir, "records.jsonl"), filepath.Join(c.Options().Dir, "records.html")
 	must(c.t, os.WriteFile(file, []byte(run(hostA, site, "records", "export")), 0o600))
-	if out := run(hostB, "drill", "verify", "--ca", c.caFile(), "--html", page, file); !strings.Contains(out, "3 of 3 records are sound") {
+	if out := run(hostB, "drill", "verify", "--ca", c.caFile(), "--html", page, file); !strings.Contains(out,
+		"3 of 3 records are sound") {
 		c.t.Errorf("drill verify prints %q; want 3 valid records", out)
 	}
 	if b, err := os.ReadFile(page); err != nil || !strings.Contains(string(b), id) {

@@ -45,7 +45,9 @@ func makeImage(t *testing.T, path string) {
 func (r *rig) bootDisk() {
 	r.t.Helper()
 	r.boot()
-	_, err := r.observer.Wait(r.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.Report.DiskPasses >= 1 })
+	_, err := r.observer.Wait(r.settings.GocbRef, time.Minute, func(s Sighting) bool {
+		return s.Report.DiskPasses >= 1
+	})
 	must(r.t, err)
 }
 
@@ -106,7 +108,8 @@ func (r *rig) mayNotRun(host string, epoch uint64) {
 	r.t.Helper()
 	q := r.monitor(host, epoch)
 	defer q.Close()
-	if err := q.Execute(r.within(10*time.Second), "cont", nil, nil); err == nil || !strings.Contains(err.Error(), "lock") {
+	if err := q.Execute(r.within(10*time.Second), "cont", nil, nil); err == nil ||
+		!strings.Contains(err.Error(), "lock") {
 		r.t.Fatalf("`cont` on %s = %v; want it refused by the disk's lock", host, err)
 	}
 }

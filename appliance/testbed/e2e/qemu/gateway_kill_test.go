@@ -56,7 +56,8 @@ func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 			})
 			if !m.killInPhase(f) {
 				source, destination := m.settle() // leave the guest running for the next case
-				t.Fatalf("the %s gateway ended before %s: source %+v, destination %+v", f.pausing, f.phase, source, destination)
+				t.Fatalf("the %s gateway ended before %s: source %+v, destination %+v",
+					f.pausing, f.phase, source, destination)
 			}
 			injected := time.Now()
 			source, _ := m.settle()

@@ -53,9 +53,11 @@ func TestE2EAMoveOverTwoLANsTakesHalfTheTime(t *testing.T) {
 	r := newServiceRig(t)
 	r.boot()
 	one, both := r.moves(LANA), r.moves(LANA, LANB)
-	t.Logf("one LAN of %d Mbit/s: %.2f s, %d bytes; two: %.2f s, %d bytes", serviceLink, one.TotalS, one.LinkBytes, both.TotalS, both.LinkBytes)
+	t.Logf("one LAN of %d Mbit/s: %.2f s, %d bytes; two: %.2f s, %d bytes",
+		serviceLink, one.TotalS, one.LinkBytes, both.TotalS, both.LinkBytes)
 	if both.TotalS > 0.75*one.TotalS {
-		t.Errorf("over two LANs the move took %.2f s, over one %.2f s; want three quarters of it at most", both.TotalS, one.TotalS)
+		t.Errorf("over two LANs the move took %.2f s, over one %.2f s; want three quarters of it at most",
+			both.TotalS, one.TotalS)
 	}
 }
 

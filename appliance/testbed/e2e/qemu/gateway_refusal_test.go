@@ -11,7 +11,8 @@ import (
 func TestE2EUnmovableGuestIsRefusedWithoutStop(t *testing.T) {
 	for _, c := range []struct{ what, src, dst, want string }{
 		{"a second memory backend", secondBackend, secondBackend, "2 memory backends"},
-		{"other firmware", "", "-bios /usr/share/seabios/bios.bin", "memory pc.bios has 256 KiB at its source and 128 KiB here"},
+		{"other firmware", "", "-bios /usr/share/seabios/bios.bin",
+			"memory pc.bios has 256 KiB at its source and 128 KiB here"},
 		{"a device at one end only", "-device VGA", "", "vga.vram at its source, and none of that name here"},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -23,7 +24,8 @@ func TestE2EUnmovableGuestIsRefusedWithoutStop(t *testing.T) {
 			result := m.source.result()
 			m.destination.kill() // as the daemon does, because the source may not have connected
 			m.settle()
-			if result == nil || result.Outcome != gatewayapi.Refused || !strings.Contains(result.Reason, c.want) || result.StopMs != 0 {
+			if result == nil || result.Outcome != gatewayapi.Refused || !strings.Contains(result.Reason, c.want) ||
+				result.StopMs != 0 {
 				t.Errorf("result = %+v; want it refused because of %q", result, c.want)
 			}
 			m.runsOnlyOn(m.from)

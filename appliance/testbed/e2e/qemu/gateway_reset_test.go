@@ -23,7 +23,8 @@ func TestE2EMovedGuestSurvivesEveryReset(t *testing.T) {
 		for range 1 + 2*moves { // once, and then three times in a row
 			r.moveAway("bumpless")
 		}
-		for _, kind := range []protection.Reset{systemReset, protection.Reboot, protection.WatchdogEnds, protection.DriverReload} {
+		for _, kind := range []protection.Reset{systemReset, protection.Reboot, protection.WatchdogEnds,
+			protection.DriverReload} {
 			r.reset(kind)
 		}
 	}
@@ -43,14 +44,17 @@ func (r *rig) reset(kind protection.Reset) {
 	}
 	back, err := r.observer.Wait(r.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
 		booted := s.Report.BootID != r.bootID
-		return s.At.After(from.Add(time.Second)) && booted == (kind != protection.DriverReload) && s.Report.VerifyPasses >= 1
+		return s.At.After(from.Add(time.Second)) && booted == (kind != protection.DriverReload) &&
+			s.Report.VerifyPasses >= 1
 	})
 	if err != nil {
 		console, _ := r.runners[r.at].Console(r.within(10*time.Second), rigGuest, r.epoch)
-		r.t.Fatalf("%s: the guest does not come back: %v; its instance is %q; console: %s", kind, err, r.state(r.at, r.epoch), console[max(0, len(console)-1000):])
+		r.t.Fatalf("%s: the guest does not come back: %v; its instance is %q; console: %s",
+			kind, err, r.state(r.at, r.epoch), console[max(0, len(console)-1000):])
 	}
 	if state := r.state(r.at, r.epoch); state != vm.Running || back.Source != r.at || back.Report.CorruptPages != 0 {
-		r.t.Fatalf("%s: the instance on %s is %q, frames come from %s: %+v; want it running there with intact memory", kind, r.at, state, back.Source, back.Report)
+		r.t.Fatalf("%s: the instance on %s is %q, frames come from %s: %+v; want it running there with intact memory",
+			kind, r.at, state, back.Source, back.Report)
 	}
 	r.t.Logf("%s on %s: back after %v", kind, r.at, back.At.Sub(from))
 	r.bootID = back.Report.BootID
@@ -75,7 +79,8 @@ func TestE2EAGuestIsAnnouncedWhereItRunsAndOnlyAfterCommit(t *testing.T) {
 	m := r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) {
 		s.PauseAt, s.BudgetMs = gatewayapi.AtReady, killBudgetMs
 	})
-	if result := m.source.result(); result == nil || result.Outcome != gatewayapi.RolledBack || result.Parts.ReadyMs == 0 {
+	if result := m.source.result(); result == nil || result.Outcome != gatewayapi.RolledBack ||
+		result.Parts.ReadyMs == 0 {
 		t.Fatalf("result = %+v; want it rolled back after READY", result)
 	}
 	m.settle()
@@ -92,7 +97,8 @@ func TestE2EAGuestIsAnnouncedWhereItRunsAndOnlyAfterCommit(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if there, here := announced(r.at), announced(from)-before; there < announcements || here != 0 {
-			t.Errorf("the guest was announced %d times where it runs, and %d times where it ran; want %d and none", there, here, announcements)
+			t.Errorf("the guest was announced %d times where it runs, and %d times where it ran; want %d and none",
+				there, here, announcements)
 		}
 	}
 }

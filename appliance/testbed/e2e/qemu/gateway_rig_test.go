@@ -53,7 +53,15 @@ func protectionSpec(t *testing.T, s protection.Settings) vm.Spec {
 
 func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 	t.Helper()
-	r := &rig{t: t, dir: t.TempDir(), runners: map[string]*qemu.Runner{}, settings: protection.Defaults(), at: srcHost, epoch: 1, last: 1}
+	r := &rig{
+		t:        t,
+		dir:      t.TempDir(),
+		runners:  map[string]*qemu.Runner{},
+		settings: protection.Defaults(),
+		at:       srcHost,
+		epoch:    1,
+		last:     1,
+	}
 	r.settings.VerifyPassMs = verifyPassMs
 	if dirty != nil {
 		r.settings.Dirty = dirty
@@ -73,7 +81,10 @@ func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 		runDir, err := os.MkdirTemp("", host) // keep it short: a socket path is limited to 108 bytes
 		must(t, err)
 		t.Cleanup(func() { os.RemoveAll(runDir) })
-		r.runners[host] = &qemu.Runner{Store: vm.Store{RunDir: runDir, Specs: map[string]vm.Spec{rigGuest: spec}}, Binary: "qemu-system-x86_64"}
+		r.runners[host] = &qemu.Runner{
+			Store:  vm.Store{RunDir: runDir, Specs: map[string]vm.Spec{rigGuest: spec}},
+			Binary: "qemu-system-x86_64",
+		}
 		ports[host] = "br-" + host
 	}
 	r.observer, err = NewObserver(ports)
@@ -98,7 +109,8 @@ func (r *rig) equip(words ...string) {
 func (r *rig) equipOn(host string, words ...string) {
 	r.t.Helper()
 	script := filepath.Join(r.dir, "qemu-"+host)
-	must(r.t, os.WriteFile(script, []byte("#!/bin/sh\nexec qemu-system-x86_64 \"$@\" "+strings.Join(words, " ")+"\n"), 0o755))
+	must(r.t, os.WriteFile(script, []byte("#!/bin/sh\nexec qemu-system-x86_64 \"$@\" "+strings.Join(words, " ")+"\n"),
+		0o755))
 	r.runners[host].Binary = script
 }
 
@@ -106,7 +118,9 @@ func (r *rig) equipOn(host string, words ...string) {
 func (r *rig) boot() {
 	r.t.Helper()
 	must(r.t, r.runners[srcHost].Start(r.within(60*time.Second), rigGuest, r.epoch, false))
-	seen, err := r.observer.Wait(r.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.Report.VerifyPasses >= 1 })
+	seen, err := r.observer.Wait(r.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
+		return s.Report.VerifyPasses >= 1
+	})
 	r.bootID = seen.Report.BootID
 	if err != nil {
 		text, _ := r.runners[srcHost].Console(r.within(time.Second), rigGuest, r.epoch)
@@ -134,7 +148,13 @@ type side struct {
 
 func (r *rig) start(role string, config any) *side {
 	r.t.Helper()
-	s := &side{t: r.t, name: role, cmd: exec.Command("/proc/self/exe", "gateway", role), events: make(chan gatewayapi.Event, 10_000), done: make(chan struct{})}
+	s := &side{
+		t:      r.t,
+		name:   role,
+		cmd:    exec.Command("/proc/self/exe", "gateway", role),
+		events: make(chan gatewayapi.Event, 10_000),
+		done:   make(chan struct{}),
+	}
 	var err error
 	s.stdin, err = s.cmd.StdinPipe()
 	must(r.t, err)
@@ -238,19 +258,37 @@ func (r *rig) begin(change func(*gatewayapi.SourceConfig, *gatewayapi.Destinatio
 }
 
 // prepare sets up a move, except for starting the source's gateway.
-func (r *rig) prepare(change func(*gatewayapi.SourceConfig, *gatewayapi.DestinationConfig)) (*move, gatewayapi.SourceConfig) {
+func (r *rig) prepare(change func(*gatewayapi.SourceConfig,
+	*gatewayapi.DestinationConfig)) (*move, gatewayapi.SourceConfig) {
 	r.t.Helper()
 	r.last++
-	m := &move{rig: r, runDir: filepath.Join(r.dir, fmt.Sprint("move", r.last)), from: r.at, to: other(r.at), incoming: r.last, began: time.Now()}
+	m := &move{
+		rig:      r,
+		runDir:   filepath.Join(r.dir, fmt.Sprint("move", r.last)),
+		from:     r.at,
+		to:       other(r.at),
+		incoming: r.last,
+		began:    time.Now(),
+	}
 	must(r.t, os.Mkdir(m.runDir, 0o700))
 	must(r.t, r.runners[m.to].Start(r.within(60*time.Second), rigGuest, m.incoming, true))
 	id := fmt.Sprintf("%s-%d", rigGuest, m.incoming)
 	d := gatewayapi.DestinationConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.to].MoveSocket(rigGuest, m.incoming),
 		TLS: r.tls(m.to), Peer: m.from, Listen: []string{"127.0.0.1:0"}, RAMBytes: 1 << 30,
 		LocalDisks: r.runners[m.to].Specs[rigGuest].LocalNodes()}
-	s := gatewayapi.SourceConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.from].MoveSocket(rigGuest, r.epoch), RunDir: m.runDir,
-		Policy: "bumpless", TLS: r.tls(m.from), Peer: m.to, BudgetMs: budgetMs, MarginMs: 50, RAMBytes: 1 << 30,
-		LocalDisks: r.runners[m.from].Specs[rigGuest].LocalNodes()}
+	s := gatewayapi.SourceConfig{
+		Move:       id,
+		Guest:      rigGuest,
+		QMP:        r.runners[m.from].MoveSocket(rigGuest, r.epoch),
+		RunDir:     m.runDir,
+		Policy:     "bumpless",
+		TLS:        r.tls(m.from),
+		Peer:       m.to,
+		BudgetMs:   budgetMs,
+		MarginMs:   50,
+		RAMBytes:   1 << 30,
+		LocalDisks: r.runners[m.from].Specs[rigGuest].LocalNodes(),
+	}
 	if change != nil {
 		change(&s, &d)
 	}
@@ -321,7 +359,11 @@ func (r *rig) state(host string, epoch uint64) vm.State {
 }
 
 func (r *rig) tls(host string) link.Files {
-	return link.Files{Cert: r.dir + "/pki/" + host + ".crt", Key: r.dir + "/pki/" + host + ".key", CA: r.dir + "/pki/ca.crt"}
+	return link.Files{
+		Cert: r.dir + "/pki/" + host + ".crt",
+		Key:  r.dir + "/pki/" + host + ".key",
+		CA:   r.dir + "/pki/ca.crt",
+	}
 }
 
 // runsOnlyOn observes the guest's frames for a while. It checks that exactly one instance runs, on the given host,
@@ -329,12 +371,16 @@ func (r *rig) tls(host string) link.Files {
 func (m *move) runsOnlyOn(host string) {
 	m.t.Helper()
 	from := time.Now()
-	start, err := m.observer.Wait(m.settings.GocbRef, 30*time.Second, func(s Sighting) bool { return s.At.After(from) && s.Source == host })
+	start, err := m.observer.Wait(m.settings.GocbRef, 30*time.Second, func(s Sighting) bool {
+		return s.At.After(from) && s.Source == host
+	})
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	// Wait for two passes, because only the second is certain to have started on this host.
-	_, err = m.observer.Wait(m.settings.GocbRef, time.Minute, func(s Sighting) bool { return s.Report.VerifyPasses >= start.Report.VerifyPasses+2 })
+	_, err = m.observer.Wait(m.settings.GocbRef, time.Minute, func(s Sighting) bool {
+		return s.Report.VerifyPasses >= start.Report.VerifyPasses+2
+	})
 	if err != nil {
 		m.t.Fatal("the guest does not finish verifying its memory:", err)
 	}
@@ -343,7 +389,8 @@ func (m *move) runsOnlyOn(host string) {
 			m.t.Fatalf("the guest also sent frames from %s", s.Source)
 		}
 		if s.Report.CorruptPages != 0 || s.Report.BootID != m.bootID {
-			m.t.Fatalf("%d corrupt pages, boot %08x; want none, boot %08x", s.Report.CorruptPages, s.Report.BootID, m.bootID)
+			m.t.Fatalf("%d corrupt pages, boot %08x; want none, boot %08x",
+				s.Report.CorruptPages, s.Report.BootID, m.bootID)
 		}
 	}
 	if n := m.seen().MaxInstances(); n != 1 {

@@ -31,8 +31,10 @@ type serviceRig struct {
 
 func newServiceRig(t *testing.T) *serviceRig {
 	t.Helper()
-	r := &serviceRig{rig: newRig(t, 1000, protection.Region{Name: "hot", MiB: 2, PagesPerS: 500, WriteBytes: protection.PageSize},
-		protection.Region{Name: "cold", MiB: 48, PagesPerS: 300, WriteBytes: 64})}
+	r := &serviceRig{
+		rig: newRig(t, 1000, protection.Region{Name: "hot", MiB: 2, PagesPerS: 500, WriteBytes: protection.PageSize},
+			protection.Region{Name: "cold", MiB: 48, PagesPerS: 300, WriteBytes: 64}),
+	}
 	r.bed = newBed(t, Options{Hosts: []string{srcHost, dstHost}, LinkBitsPerS: serviceLink * 1e6})
 	for _, name := range []string{srcHost, dstHost} {
 		// Use Reno, which every kernel has. Like CUBIC on such a short path, it fills queues. BBR does not.
@@ -115,10 +117,12 @@ func (s served) leftAlone(t *testing.T, what string, quiet served) {
 			t.Errorf("%s: %s: %d of %d frames were lost; want none", what, c.stream, c.moved.Lost, c.moved.Frames)
 		}
 		if c.moved.P999 > c.quiet.P999+onTheWay {
-			t.Errorf("%s: %s: 99.9 %% of the frames came through within %v, without a move %v; want at most %v more", what, c.stream, c.moved.P999, c.quiet.P999, onTheWay)
+			t.Errorf("%s: %s: 99.9 %% of the frames came through within %v, without a move %v; want at most %v more",
+				what, c.stream, c.moved.P999, c.quiet.P999, onTheWay)
 		}
 		if limit := max(c.moved.LargestEnters, c.quiet.LargestGap) + moreGap; c.moved.LargestGap > limit {
-			t.Errorf("%s: %s: largest gap %v, at the sender %v, without a move %v; want at most %v", what, c.stream, c.moved.LargestGap, c.moved.LargestEnters, c.quiet.LargestGap, limit)
+			t.Errorf("%s: %s: largest gap %v, at the sender %v, without a move %v; want at most %v",
+				what, c.stream, c.moved.LargestGap, c.moved.LargestEnters, c.quiet.LargestGap, limit)
 		}
 	}
 }
@@ -163,7 +167,10 @@ func (r *serviceRig) burden(mbitPerS int) (stop func()) {
 	each := mbitPerS * 1e6 / 8 * int(period/time.Millisecond) / 1000 / size
 	to := net.UDPAddr{IP: net.ParseIP(Address(r.bed.Host(other(r.at)).Number, LANA)), Port: 9}
 	var sink, source *net.UDPConn
-	must(r.t, r.bed.Host(other(r.at)).InNetwork(func() (err error) { sink, err = net.ListenUDP("udp", &to); return err }))
+	must(r.t, r.bed.Host(other(r.at)).InNetwork(func() (err error) {
+		sink, err = net.ListenUDP("udp", &to)
+		return err
+	}))
 	must(r.t, r.bed.Host(r.at).InNetwork(func() (err error) { source, err = net.DialUDP("udp", nil, &to); return err }))
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -190,7 +197,9 @@ func TestE2EAMirroredDiskLeavesTheServiceAloneToo(t *testing.T) {
 	const imageMiB = 64
 	for _, host := range []string{srcHost, dstHost} {
 		spec := r.runners[host].Specs[rigGuest]
-		spec.Disks = []vm.Disk{{Path: filepath.Join(t.TempDir(), host+".img"), Format: "raw", Local: true, SizeMiB: imageMiB}}
+		spec.Disks = []vm.Disk{
+			{Path: filepath.Join(t.TempDir(), host+".img"), Format: "raw", Local: true, SizeMiB: imageMiB},
+		}
 		r.runners[host].Specs[rigGuest] = spec
 	}
 	path := r.runners[srcHost].Specs[rigGuest].Disks[0].Path

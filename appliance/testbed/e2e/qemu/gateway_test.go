@@ -53,7 +53,8 @@ func (r *rig) moveAway(policy string) (*move, *gatewayapi.Result) {
 			r.t.Fatalf("%s: result = %+v; want a stop of at most %d ms", policy, result, budgetMs)
 		}
 		if result.Outcome == gatewayapi.Moved && arrived.WrittenBytes == 0 {
-			r.t.Errorf("%s: the guest's pages went through QEMU's stream; want them written to the memory that it shares", policy)
+			r.t.Errorf("%s: the guest's pages went through QEMU's stream; "+
+				"want them written to the memory that it shares", policy)
 		}
 		m.runsOnlyOn(r.at)
 		if result.Outcome == gatewayapi.Moved && result.DigestEqual {
@@ -113,7 +114,8 @@ func TestE2EAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
 		t.Fatalf("result = %+v; want refused", result)
 	}
 	// On a busy machine the bottleneck may be the destination instead of the link.
-	if !regexp.MustCompile(`needs (.*x the link|a destination that keeps up).*, or a budget of .*hot set`).MatchString(result.Reason) {
+	if !regexp.MustCompile(`needs (.*x the link|a destination that keeps up).*, or a budget of .*hot set`).MatchString(
+		result.Reason) {
 		t.Errorf("reason = %q; want it to suggest a remedy", result.Reason)
 	}
 	if slices.Contains(phases, gatewayapi.Stopped) {
@@ -132,7 +134,8 @@ func TestE2EAWrongPeerAndAForeignGuestAreRefused(t *testing.T) {
 	must(t, r.site.Host("host-c"))
 	r.boot()
 	small := r.begin(func(_ *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) { d.RAMBytes = 64 << 20 })
-	if s, _ := small.settle(); s == nil || s.Outcome != gatewayapi.Refused || !strings.Contains(s.Reason, "64 MiB are allowed") {
+	if s, _ := small.settle(); s == nil || s.Outcome != gatewayapi.Refused ||
+		!strings.Contains(s.Reason, "64 MiB are allowed") {
 		t.Errorf("a destination of 64 MiB: %+v; want refused because of its RAM", s)
 	}
 	small.runsOnlyOn(small.from)
@@ -140,11 +143,13 @@ func TestE2EAWrongPeerAndAForeignGuestAreRefused(t *testing.T) {
 	m, config := r.prepare(nil)
 	wrong := config
 	wrong.TLS = r.tls("host-c")
-	if s := r.start("source", wrong).result(); s == nil || s.Outcome != gatewayapi.Failed || !strings.Contains(s.Reason, "certificate") {
+	if s := r.start("source", wrong).result(); s == nil || s.Outcome != gatewayapi.Failed ||
+		!strings.Contains(s.Reason, "certificate") {
 		t.Errorf("a source with host-c's certificate: %+v; want failed because of it", s)
 	}
 	e := m.destination.until("the refusal", func(e gatewayapi.Event) bool { return e.Result != nil })
-	if e == nil || e.Phase != gatewayapi.Connecting || e.Result.Outcome != gatewayapi.Refused || !strings.Contains(e.Result.Reason, "host-c") {
+	if e == nil || e.Phase != gatewayapi.Connecting || e.Result.Outcome != gatewayapi.Refused ||
+		!strings.Contains(e.Result.Reason, "host-c") {
 		t.Fatalf("the destination reported %+v; want a refused connection of host-c", e)
 	}
 	m.source = r.start("source", config)

@@ -30,7 +30,8 @@ func bootSensorServer(t *testing.T) *sensorServer {
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	in := func(name string) string { return filepath.Join(dir, name) }
-	compile := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", in("init"), "bumpless/appliance/testbed/guests/sensorguest")
+	compile := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", in("init"),
+		"bumpless/appliance/testbed/guests/sensorguest")
 	compile.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("compile sensorguest: %v: %s", err, out)
@@ -40,8 +41,10 @@ func bootSensorServer(t *testing.T) *sensorServer {
 	must(t, err)
 	must(t, os.WriteFile(in("nvme.img"), nil, 0o600))
 	must(t, os.Truncate(in("nvme.img"), 16<<20))
-	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "256", "-nodefaults", "-display", "none", "-no-reboot",
-		"-kernel", image.Kernel, "-initrd", image.Initrd, "-append", BootLine, "-serial", "file:"+in("console"), "-qmp", "unix:"+in("qmp")+",server=on,wait=off",
+	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "256",
+		"-nodefaults", "-display", "none", "-no-reboot",
+		"-kernel", image.Kernel, "-initrd", image.Initrd, "-append", BootLine, "-serial", "file:"+in("console"),
+		"-qmp", "unix:"+in("qmp")+",server=on,wait=off",
 		"-drive", "if=none,id=disk,format=raw,file="+in("nvme.img"), "-device", "nvme,id=nvme0,serial=1,drive=disk")
 	var errs strings.Builder
 	machine.Stderr = &errs
@@ -91,7 +94,11 @@ func (s *sensorServer) warn(bits int) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 5*time.Second)
 	defer cancel()
-	must(s.t, s.monitor.Execute(ctx, "qom-set", map[string]any{"path": "/machine/peripheral/nvme0", "property": "smart_critical_warning", "value": bits}, nil))
+	must(s.t, s.monitor.Execute(ctx, "qom-set", map[string]any{
+		"path":     "/machine/peripheral/nvme0",
+		"property": "smart_critical_warning",
+		"value":    bits,
+	}, nil))
 }
 
 // The daemon's sensor code reads QEMU's NVMe controller through a real kernel.

@@ -72,10 +72,12 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	s := lightened(protection.Defaults())
 	s.GocbRef, s.GooseAPPID = FakeRef(2), 0x1002
 	c.makeBootDisk(folder, s)
-	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"), []byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))
+	must(t, os.WriteFile(filepath.Join(folder, "prot2.xml"),
+		[]byte(strings.NewReplacer("DIR", path, "BRIDGE", BusBridge).Replace(domain)), 0o600))
 
 	began := time.Now()
-	c.mustRun(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms", fmt.Sprint(testBudget.Milliseconds())}, flags...)...)
+	c.mustRun(hostA, append([]string{"guest", "add", path + "/prot2.xml", "--budget-ms",
+		fmt.Sprint(testBudget.Milliseconds())}, flags...)...)
 	first, err := c.Observer.Wait(s.GocbRef, 3*time.Minute, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
 	must(t, err)
 	t.Logf("first report %.1f s after the guest was added", first.At.Sub(began).Seconds())
@@ -105,7 +107,8 @@ func (c *testCluster) supervises(guest, gocbRef string) {
 	definition, err := c.bumpless(hostA, "guest", "export", guest)
 	must(c.t, err)
 	path := filepath.Join(c.Options().Dir, guest+".yaml")
-	must(c.t, os.WriteFile(path, fmt.Appendf(nil, "%sstreams: [{goose: %s, max_time_ms: 1000}]\n", definition, gocbRef), 0o600))
+	must(c.t, os.WriteFile(path, fmt.Appendf(nil, "%sstreams: [{goose: %s, max_time_ms: 1000}]\n", definition, gocbRef),
+		0o600))
 	c.mustRun(hostA, "guest", "edit", guest, path)
 	e2e.AwaitStream(c.t, c.Cluster, hostA, guest, "on-time")
 	e2e.AwaitStream(c.t, c.Cluster, hostB, guest, "on-time")
@@ -130,7 +133,8 @@ func (c *testCluster) makeBootDisk(folder string, s protection.Settings) {
 	c.t.Helper()
 	build := exec.Command("bash", "-c", bootDisk)
 	build.Dir = folder
-	build.Env = append(os.Environ(), "KERNEL="+c.Options().Kernel, "INITRD="+c.Options().Initrd, "CMDLINE="+BootLine+" "+s.CommandLine())
+	build.Env = append(os.Environ(), "KERNEL="+c.Options().Kernel, "INITRD="+c.Options().Initrd,
+		"CMDLINE="+BootLine+" "+s.CommandLine())
 	if out, err := build.CombinedOutput(); err != nil {
 		c.t.Fatalf("make the disk: %v: %s", err, out)
 	}
@@ -147,7 +151,8 @@ done
 kill $!
 wait`
 	for _, host := range []string{hostA, hostB} {
-		if out, err := c.Bed.Host(host).Exec(within(c.t), "bash", "-c", script); err != nil || !strings.Contains(string(out), "RFB ") {
+		if out, err := c.Bed.Host(host).Exec(within(c.t), "bash", "-c", script); err != nil ||
+			!strings.Contains(string(out), "RFB ") {
 			c.t.Errorf("the screen of %s on %s = %q, %v; want VNC's greeting", guest, host, out, err)
 		}
 	}
@@ -157,7 +162,8 @@ wait`
 // A user namespace allows no real-time threads, so the measurement itself is tested in package latency.
 func (c *testCluster) measuresLatency() {
 	c.t.Helper()
-	out, err := c.Bed.Host(hostA).Exec(within(c.t), "sh", "-c", c.Options().Binary+" --site "+c.SiteFile()+" latency "+hostB+" --seconds 1; true")
+	out, err := c.Bed.Host(hostA).Exec(within(c.t), "sh",
+		"-c", c.Options().Binary+" --site "+c.SiteFile()+" latency "+hostB+" --seconds 1; true")
 	must(c.t, err)
 	if !regexp.MustCompile(`(?m)^(0 +[1-9]\d* +\d+ µs|CPU 0 was not measured: become a realtime thread)`).Match(out) {
 		c.t.Errorf("the latency of %s = %s; want how late its CPU 0 woke up, or why that is not known", hostB, out)

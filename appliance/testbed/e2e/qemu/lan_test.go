@@ -20,15 +20,16 @@ func TestE2EMoveIsRetriedOverTheOtherLAN(t *testing.T) {
 	accepted, err := api.Move.Call(ctx, c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB})
 	must(t, err)
 	died := false
-	must(t, api.WatchProgress.Call(ctx, c.Client(hostA), api.ProgressRequest{Move: accepted.Move}, func(p api.Progress) {
-		if p.Phase == "stream" && !died {
-			died = true
-			must(t, c.Bed.Stall(hostB, LANB))
-		}
-		if p.Outcome != "" {
-			t.Logf("%s: %s (%s)", p.Move, p.Outcome, p.Reason)
-		}
-	}))
+	must(t, api.WatchProgress.Call(ctx, c.Client(hostA), api.ProgressRequest{Move: accepted.Move},
+		func(p api.Progress) {
+			if p.Phase == "stream" && !died {
+				died = true
+				must(t, c.Bed.Stall(hostB, LANB))
+			}
+			if p.Outcome != "" {
+				t.Logf("%s: %s (%s)", p.Move, p.Outcome, p.Reason)
+			}
+		}))
 	_, err = c.Wait(time.Minute, "the guest to be on the other host", func(s api.Status) bool {
 		return len(s.Guests) == 1 && s.Guests[0].Owner == hostB && s.Guests[0].Move == ""
 	})

@@ -32,12 +32,15 @@ func beats(t *testing.T, c *Cluster, host, guest string) {
 		var err error
 		last, err = api.ListStreams.Call(within(t), c.Client(host), api.StreamsRequest{Guest: guest})
 		must(t, err)
-		if s := last[0].Streams; len(s) == 2 && s[1].Kind == "heartbeat" && s[1].State == "on-time" && last[0].VCPUWaitPercent != nil {
-			t.Logf("%s on %s: %+v; its virtual CPU waited in %.1f %% of the time", guest, host, s[1], *last[0].VCPUWaitPercent)
+		if s := last[0].Streams; len(s) == 2 && s[1].Kind == "heartbeat" && s[1].State == "on-time" &&
+			last[0].VCPUWaitPercent != nil {
+			t.Logf("%s on %s: %+v; its virtual CPU waited in %.1f %% of the time",
+				guest, host, s[1], *last[0].VCPUWaitPercent)
 			return
 		}
 	}
-	t.Fatalf("%s has %+v of %s; want a heartbeat that is on time, and how long its virtual CPU waits", host, last, guest)
+	t.Fatalf("%s has %+v of %s; want a heartbeat that is on time, and how long its virtual CPU waits",
+		host, last, guest)
 }
 
 // Main 1 and main 2 protect the same line. Each may move only while the other is able to trip.
@@ -46,11 +49,26 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	for i, host := range []string{hostA, hostB} {
 		s := protection.Defaults()
 		s.GocbRef, s.GooseDst[5], s.GoosePeriod = FakeRef(i+1), byte(i+1), 100*time.Millisecond
-		guests = append(guests, GuestOptions{Name: []string{guest1, guest2}[i], MemoryMiB: 160, BudgetMs: int(testBudget.Milliseconds()), Preferred: host,
-			Group: "bay-1", Settings: s, Streams: true})
+		guests = append(guests, GuestOptions{
+			Name:      []string{guest1, guest2}[i],
+			MemoryMiB: 160,
+			BudgetMs:  int(testBudget.Milliseconds()),
+			Preferred: host,
+			Group:     "bay-1",
+			Settings:  s,
+			Streams:   true,
+		})
 	}
-	c := startCluster(t, ClusterOptions{Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"), Hosts: []string{hostA, hostB, hostC},
-		Timing: DefaultTiming(), Policy: "bumpless", MarginMs: 100, ResumeLatencyMs: ResumeLatencyMs, Guests: guests})
+	c := startCluster(t, ClusterOptions{
+		Kernel:          guestFile(t, "guest-vmlinuz"),
+		Initrd:          guestFile(t, "guest-initrd"),
+		Hosts:           []string{hostA, hostB, hostC},
+		Timing:          DefaultTiming(),
+		Policy:          "bumpless",
+		MarginMs:        100,
+		ResumeLatencyMs: ResumeLatencyMs,
+		Guests:          guests,
+	})
 	partner := "52:54:00:00:01:02"
 	tryMove := func() (api.Accepted, error) {
 		return api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostC})
@@ -61,7 +79,8 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	for mode, state := range map[protection.Mode]string{protection.InTest: "test", protection.Silent: "lost"} {
 		publishAs(t, c, partner, mode)
 		t.Logf("%s: %+v", mode, awaitStream(t, c, hostA, guest2, state))
-		if _, err := tryMove(); err == nil || !strings.Contains(err.Error(), guest2) || !strings.Contains(err.Error(), "is "+state) {
+		if _, err := tryMove(); err == nil || !strings.Contains(err.Error(), guest2) ||
+			!strings.Contains(err.Error(), "is "+state) {
 			t.Errorf("a move while the partner is %s = %v; want a refusal that names it", mode, err)
 		} else {
 			t.Log(err)
@@ -78,7 +97,8 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	must(t, err)
 	tc := &testCluster{Cluster: c, t: t, settings: guests[0].Settings}
 	if last := tc.move(hostC); last.Outcome != "refused" || !strings.Contains(last.Reason, guest2) {
-		t.Errorf("the partner falls silent before the stop: %s (%s); want a refusal that names it", last.Outcome, last.Reason)
+		t.Errorf("the partner falls silent before the stop: %s (%s); want a refusal that names it",
+			last.Outcome, last.Reason)
 	}
 	must(t, <-silenced)
 	publishAs(t, c, partner, protection.Publishes)

@@ -19,10 +19,12 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
 	must(t, c.StartDaemon(hostA))
 	s, err := c.Wait(time.Minute, "the new daemon to find the guest", func(s api.Status) bool {
-		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].LocalState == "paused" && s.Guests[0].Paused
+		return s.Host == hostA && s.LeaseLeftS > 0 && len(s.Guests) == 1 && s.Guests[0].LocalState == "paused" &&
+			s.Guests[0].Paused
 	})
 	must(t, err)
-	if warnings := strings.Join(AlarmTexts(s), "\n"); !strings.Contains(warnings, "guest prot1 was paused by root@host-a") {
+	if warnings := strings.Join(AlarmTexts(s), "\n"); !strings.Contains(warnings,
+		"guest prot1 was paused by root@host-a") {
 		t.Errorf("status warns of %q; want who paused the guest", warnings)
 	}
 	_, err = api.Drain.Call(within(t), c.Client(hostA), api.HostRequest{Host: hostA, Reason: "test"})
@@ -35,7 +37,8 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	must(t, IP("link set", MergingUnitPort, "down")) // no new samples
 	c.mustRun(WitnessHost, "unpause", guest1)
 	after := c.verified(hostB)
-	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 { // some were already in the guest's memory
+	// Some were already in the guest's memory.
+	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 {
 		t.Errorf("the guest received %d samples that were sent during its pause", old)
 	}
 	if after.Report.BootID != before.Report.BootID {

@@ -31,17 +31,20 @@ func TestE2EMoveBetweenQEMUReleasesNeedsATest(t *testing.T) {
 		}
 		o.BeforeStart = func(c *Cluster, host string) error {
 			program := map[bool]string{true: other, false: "qemu-system-x86_64"}[host == hostB]
-			return os.WriteFile(filepath.Join(c.Bed.Host(host).Dir, "qemu"), []byte("#!/bin/sh\nexec "+program+` "$@"`+"\n"), 0o755)
+			return os.WriteFile(filepath.Join(c.Bed.Host(host).Dir, "qemu"),
+				[]byte("#!/bin/sh\nexec "+program+` "$@"`+"\n"), 0o755)
 		}
 	})
 	for _, dry := range []bool{true, false} {
 		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB, DryRun: dry})
-		if want := "never tested: run `bumpless qemu test --machine " + otherMachine + " PROGRAM`"; err == nil || !strings.Contains(err.Error(), want) {
+		if want := "never tested: run `bumpless qemu test --machine " + otherMachine + " PROGRAM`"; err == nil ||
+			!strings.Contains(err.Error(), want) {
 			t.Fatalf("a move between two point releases (dry run: %t) = %v; want %q", dry, err, want)
 		}
 	}
 
-	out, err := c.Bed.Host(hostA).Exec(ctx, c.Options().Binary, "qemu", "test", "--site", c.SiteFile(), "--kernel", image, "--modules", modules, other)
+	out, err := c.Bed.Host(hostA).Exec(ctx, c.Options().Binary, "qemu", "test", "--site", c.SiteFile(),
+		"--kernel", image, "--modules", modules, other)
 	if err != nil {
 		t.Fatalf("bumpless qemu test: %v\n%s", err, out)
 	}

@@ -57,7 +57,8 @@ func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 		_, err := c.Wait(10*time.Second, "host-a's lease to run short", func(s api.Status) bool {
 			return s.Host == hostA && s.LeaseLeftS < 2.8
 		})
-		time.AfterFunc(300*time.Millisecond, func() { _ = everyLink(hostA, c.Bed.Heal) }) // healed again below, in case this is late
+		// Healed again below, in case this is late.
+		time.AfterFunc(300*time.Millisecond, func() { _ = everyLink(hostA, c.Bed.Heal) })
 		return err
 	})
 	must(t, err)
@@ -113,7 +114,9 @@ func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 		}, func() error {
 			return errors.Join(everyLink(WitnessHost, c.Bed.Heal), c.signalDaemon(hostB, pid, "CONT"))
 		}, []string{"moved", "rolled-back"}},
-		{"the source is cut off", func() error { return everyLink(hostA, c.Bed.Stall) }, func() error { return everyLink(hostA, c.Bed.Heal) }, []string{"rolled-back"}},
+		{"the source is cut off", func() error { return everyLink(hostA, c.Bed.Stall) }, func() error {
+			return everyLink(hostA, c.Bed.Heal)
+		}, []string{"rolled-back"}},
 	} {
 		from := time.Now()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -162,7 +165,8 @@ func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 // committed waits for the commit marker of a move that is not in known. At that point the source has given up its
 // right to run the guest, and is sending COMMIT.
 func (c *testCluster) committed(ctx context.Context, source string, known map[string]bool) error {
-	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s", c.Bed.Host(source).PID(), RunDir, gatewayapi.CommittedMarker)
+	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s",
+		c.Bed.Host(source).PID(), RunDir, gatewayapi.CommittedMarker)
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Microsecond) {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
@@ -210,7 +214,8 @@ func TestE2EQuorumLossAfterCommitLeavesOneInstance(t *testing.T) {
 		must(t, all(c.Bed.Heal))
 		cancel()
 		st, err := c.Wait(time.Minute, "the cluster state to show the guest's host", func(s api.Status) bool {
-			return len(s.Guests) == 1 && s.Guests[0].Move == "" && len(s.Guests[0].MayRun) == 1 && s.Guests[0].LocalState == "running" && s.Host == s.Guests[0].Owner
+			return len(s.Guests) == 1 && s.Guests[0].Move == "" && len(s.Guests[0].MayRun) == 1 &&
+				s.Guests[0].LocalState == "running" && s.Host == s.Guests[0].Owner
 		})
 		must(t, err)
 		where = st.Guests[0].Owner

@@ -42,7 +42,8 @@ func TestE2ECrashedGuestRestartsOnLeaderOrFollower(t *testing.T) {
 			return s.At.After(killed) && s.Report.BootID != before.Report.BootID
 		})
 		must(t, err)
-		t.Logf("%s, led by %s: first frame from %s after %v", host, st.Leader, again.Source, again.At.Sub(killed).Round(time.Millisecond))
+		t.Logf("%s, led by %s: first frame from %s after %v",
+			host, st.Leader, again.Source, again.At.Sub(killed).Round(time.Millisecond))
 		if again.Source != host {
 			t.Errorf("the guest of %s was started on %s; want it where it was", host, again.Source)
 		}

@@ -19,18 +19,21 @@ func TestE2ESnapshotSurvivesMoveAndIsRestored(t *testing.T) {
 	}
 	c := newClusterWith(t, testBudget, DefaultTiming(), func(o *ClusterOptions) {
 		o.EditSite = func(site string) string {
-			return strings.Replace(site, "    preferred_host:", "    agent: true\n    disks: [{path: "+image+", kind: shared, format: qcow2}]\n    preferred_host:", 1)
+			return strings.Replace(site, "    preferred_host:",
+				"    agent: true\n    disks: [{path: "+image+", kind: shared, format: qcow2}]\n    preferred_host:", 1)
 		}
 	})
 	run := func(host string, words ...string) (string, error) {
 		t.Helper()
-		out, err := c.Bed.Host(host).Exec(within(t), append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
+		out, err := c.Bed.Host(host).Exec(within(t),
+			append([]string{c.Options().Binary, "--site", c.SiteFile()}, words...)...)
 		t.Logf("%s$ bumpless %s\n%s", host, strings.Join(words, " "), out)
 		return string(out), err
 	}
 
 	c.diskVerified(hostA)
-	if out, err := run(hostB, "guest", "snapshot", guest1, "before"); err != nil || !strings.Contains(out, "frozen for") {
+	if out, err := run(hostB, "guest", "snapshot", guest1, "before"); err != nil ||
+		!strings.Contains(out, "frozen for") {
 		t.Fatalf("guest snapshot = %q, %v; want the length of the pause", out, err)
 	}
 	if last := c.move(hostB); last.Outcome != "moved" {
@@ -40,7 +43,11 @@ func TestE2ESnapshotSurvivesMoveAndIsRestored(t *testing.T) {
 	if out, err := run(hostA, "guest", "restore", guest1, "before"); err == nil {
 		t.Errorf("restored while the guest runs: %s", out)
 	}
-	for _, words := range [][]string{{"stop", guest1, "--now"}, {"guest", "restore", guest1, "before"}, {"start", guest1}} {
+	for _, words := range [][]string{
+		{"stop", guest1, "--now"},
+		{"guest", "restore", guest1, "before"},
+		{"start", guest1},
+	} {
 		if _, err := run(hostA, words...); err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +57,8 @@ func TestE2ESnapshotSurvivesMoveAndIsRestored(t *testing.T) {
 	})
 	must(t, err)
 	if back.Report.DiskWritten >= later.Report.DiskWritten {
-		t.Errorf("the disk has taken %d writes, %d before; want it as in the snapshot", back.Report.DiskWritten, later.Report.DiskWritten)
+		t.Errorf("the disk has taken %d writes, %d before; want it as in the snapshot",
+			back.Report.DiskWritten, later.Report.DiskWritten)
 	}
 	c.diskVerified(back.Source)
 	if _, err := run(hostB, "guest", "remove-snapshot", guest1, "before"); err != nil {

@@ -32,7 +32,8 @@ func TestE2ETracingDoesNotDisturbTheGuest(t *testing.T) {
 		t.Fatalf("the monitors for moves on host-a = %q, %v; want one", sockets, err)
 	}
 	cfg := trace.Config{Guest: guest1, QMP: sockets[0], Path: filepath.Join(t.TempDir(), "trace"), Ms: 3000}
-	if r, err := trace.Run(t.Context(), cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {}); err != nil || r.Outcome != trace.Recorded {
+	if r, err := trace.Run(t.Context(), cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {}); err != nil ||
+		r.Outcome != trace.Recorded {
 		t.Fatalf("Run() = %+v, %v; want it recorded", r, err)
 	}
 	if after := c.verified(hostA).Report; after.BootID != before.BootID {
@@ -45,7 +46,8 @@ func TestE2ETracingDoesNotDisturbTheGuest(t *testing.T) {
 	must(t, err)
 	recorded, err := replay.Decode(file)
 	must(t, err)
-	if length := recorded.Passes[len(recorded.Passes)-1].At - recorded.Passes[0].At; length < 3*time.Second || len(recorded.Passes) < 20 {
+	if length := recorded.Passes[len(recorded.Passes)-1].At - recorded.Passes[0].At; length < 3*time.Second ||
+		len(recorded.Passes) < 20 {
 		t.Errorf("%v in %d passes; want 3 s or more, several passes a second", length, len(recorded.Passes))
 	}
 	for _, name := range policy.Names() {

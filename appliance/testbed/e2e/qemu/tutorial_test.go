@@ -36,7 +36,8 @@ func TestE2ETheTutorialWorks(t *testing.T) {
 	must(t, os.Symlink(repo.Path("out"), filepath.Join(dir, "pc/out")))
 
 	commands := 0
-	for _, block := range regexp.MustCompile("(?ms)^```(console|yaml) ?(.*?)\n(.*?)^```").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile("(?ms)^```(console|yaml) ?(.*?)\n(.*?)^```").FindAllStringSubmatch(
+		string(page), -1) {
 		if block[1] == "yaml" {
 			r.save(block[2], block[3])
 			continue
@@ -77,7 +78,8 @@ func (r tutorialReader) save(name, text string) {
 		for _, host := range []string{hostA, hostB} {
 			text = strings.Replace(text, "{kind: device}", "{kind: power-strip, path: "+r.bed.StripSocket(host)+"}", 1)
 		}
-		text += fmt.Sprintf("state_dir: %s/state\npki_dir: %[1]s/etc/bumpless/pki\nqemu: {accel: tcg}\n", testbed.DiskDir)
+		text += fmt.Sprintf("state_dir: %s/state\npki_dir: %[1]s/etc/bumpless/pki\nqemu: {accel: tcg}\n",
+			testbed.DiskDir)
 		text += "health: {thresholds: [{rule: disk_write, degraded: 0}]}\n"
 	}
 	must(r.t, os.WriteFile(filepath.Join(r.dir, "pc", name), []byte(text), 0o600))
@@ -97,7 +99,8 @@ func (r tutorialReader) run(machine, command string) {
 	host, setup := r.bed.Host(machine), "cd "+testbed.DiskDir+"; export BUMPLESS_HOST_FILE="+hostFile
 	if machine == "pc" {
 		host = r.bed.Host(testbed.WitnessHost)
-		setup = fmt.Sprintf(`cd %s/pc; scp() { to=${!#}; to=${to#root@}; path=${to#*:}; cp "${@:1:$#-1}" "%[1]s/${to%%%%:*}/${path#%s}"; }`,
+		setup = fmt.Sprintf(
+			`cd %s/pc; scp() { to=${!#}; to=${to#root@}; path=${to#*:}; cp "${@:1:$#-1}" "%[1]s/${to%%%%:*}/${path#%s}"; }`,
 			r.dir, testbed.DiskDir)
 	}
 	script := fmt.Sprintf("set -e; PATH=%s:$PATH; %s; %s", filepath.Dir(program), setup, onHostDisk.Replace(command))

@@ -69,15 +69,22 @@ type mover struct {
 // killed is a pseudo outcome for a move in which the test kills the source's gateway at READY.
 const killed gatewayapi.Outcome = "killed"
 
-func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.SourceConfig), want gatewayapi.Outcome) gatewayapi.Result {
+func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.SourceConfig),
+	want gatewayapi.Outcome) gatewayapi.Result {
 	m.t.Helper()
 	m.n++
 	id := "m" + string(rune('0'+m.n))
 	dir := "/run/move/" + id
 	ctx, cancel := context.WithTimeout(m.t.Context(), 4*time.Minute)
 	defer cancel()
-	destination, err := to.StartGateway(ctx, "destination", dir, gatewayapi.DestinationConfig{Move: id, Guest: guest, Domain: guest,
-		TLS: m.files[to], Peer: m.peers[from], Listen: []string{m.lans[to] + ":0"}})
+	destination, err := to.StartGateway(ctx, "destination", dir, gatewayapi.DestinationConfig{
+		Move:   id,
+		Guest:  guest,
+		Domain: guest,
+		TLS:    m.files[to],
+		Peer:   m.peers[from],
+		Listen: []string{m.lans[to] + ":0"},
+	})
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -86,8 +93,19 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	c := gatewayapi.SourceConfig{Move: id, Guest: guest, Domain: guest, RunDir: dir, Policy: "bumpless", TLS: m.files[from], Peer: m.peers[to],
-		Addresses: listens.Addresses, BudgetMs: 10_000, MarginMs: 1000, WrittenDisks: []string{SharedDevice}}
+	c := gatewayapi.SourceConfig{
+		Move:         id,
+		Guest:        guest,
+		Domain:       guest,
+		RunDir:       dir,
+		Policy:       "bumpless",
+		TLS:          m.files[from],
+		Peer:         m.peers[to],
+		Addresses:    listens.Addresses,
+		BudgetMs:     10_000,
+		MarginMs:     1000,
+		WrittenDisks: []string{SharedDevice},
+	}
 	change(&c)
 	source, err := from.StartGateway(ctx, "source", dir, c)
 	if err != nil {
@@ -101,10 +119,13 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 		}
 	}
 	if want == killed {
-		if _, err := source.Await(logPhase, func(e gatewayapi.Event) bool { return e.Phase == gatewayapi.AtReady }); err != nil {
+		if _, err := source.Await(logPhase, func(e gatewayapi.Event) bool {
+			return e.Phase == gatewayapi.AtReady
+		}); err != nil {
 			m.t.Fatal(err)
 		}
-		if _, err := from.Run(m.t.Context(), `for p in /proc/[0-9]*; do busybox tr '\0' ' ' < $p/cmdline | busybox grep -q 'gateway[ ]source' && kill -9 ${p#/proc/}; done; true`); err != nil {
+		if _, err := from.Run(m.t.Context(),
+			`for p in /proc/[0-9]*; do busybox tr '\0' ' ' < $p/cmdline | busybox grep -q 'gateway[ ]source' && kill -9 ${p#/proc/}; done; true`); err != nil {
 			m.t.Fatal(err)
 		}
 		there, err := destination.Result(nil)
@@ -130,7 +151,10 @@ func TestE2EXenAGuestIsRolledBackAndMoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hosts := bootHosts(t, Options{Name: "xen-a", Devices: append(lan.Plug(), disk...)}, Options{Name: "xen-b", Devices: append(lan.Plug(), disk...)})
+	hosts := bootHosts(t, Options{Name: "xen-a", Devices: append(lan.Plug(), disk...)}, Options{
+		Name:    "xen-b",
+		Devices: append(lan.Plug(), disk...),
+	})
 	last := rollBackAndMove(t, hosts[0], hosts[1])
 	startAfterPowerCut(t, hosts[1], hosts[0], last)
 }
@@ -147,7 +171,8 @@ func startAfterPowerCut(t *testing.T, from, to *Host, last Beat) {
 	}
 	after := awaitBeat(t, to, "g1", Beat{}, 4*time.Minute)
 	if after.Boot == last.Boot || after.Corrupt != 0 || after.Writes < last.Writes {
-		t.Errorf("the guest reports %+v after a power cut, %+v before; want a restart, nothing corrupt, and no write lost", after, last)
+		t.Errorf("the guest reports %+v after a power cut, %+v before; "+
+			"want a restart, nothing corrupt, and no write lost", after, last)
 	}
 	t.Logf("the disk had taken %d writes before the power cut, and %d a while later", last.Writes, after.Writes)
 }
@@ -157,10 +182,16 @@ func newMover(t *testing.T, a, b *Host) *mover {
 	t.Helper()
 	var err error
 	site := linktest.NewSite(t)
-	m := &mover{t: t, files: map[*Host]link.Files{}, peers: map[*Host]string{a: "xen-a", b: "xen-b"}, lans: map[*Host]string{a: "10.1.0.1", b: "10.1.0.2"}}
+	m := &mover{
+		t:     t,
+		files: map[*Host]link.Files{},
+		peers: map[*Host]string{a: "xen-a", b: "xen-b"},
+		lans:  map[*Host]string{a: "10.1.0.1", b: "10.1.0.2"},
+	}
 	for _, h := range []*Host{a, b} {
 		cert, key, ca := site.Host(h.Name)
-		if m.files[h], err = h.PutMover(t.Context(), filepath.Join("out/xen"), link.Files{Cert: cert, Key: key, CA: ca}); err != nil {
+		if m.files[h], err = h.PutMover(t.Context(), filepath.Join("out/xen"),
+			link.Files{Cert: cert, Key: key, CA: ca}); err != nil {
 			t.Fatal(err)
 		}
 		if err := h.Join(t.Context(), m.lans[h]+"/24"); err != nil {
@@ -191,7 +222,8 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 	t.Helper()
 	m := newMover(t, a, b)
 	config := GuestConfig("g1", 128, "bumpless.goose_period_us=100000 bumpless.dirty=hot:1:100:4096,warm:4:50:64")
-	beats, last := startGuest(t, a, b, config+`disk = ["vdev=xvda,format=raw,access=rw,backendtype=phy,target=`+SharedDevice+"\"]\n")
+	beats, last := startGuest(t, a, b, config+`disk = ["vdev=xvda,format=raw,access=rw,backendtype=phy,target=`+
+		SharedDevice+"\"]\n")
 	for _, c := range []struct {
 		what     string
 		from, to *Host
@@ -200,8 +232,12 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		want     gatewayapi.Outcome
 	}{
 		{"moved", a, b, b, func(*gatewayapi.SourceConfig) {}, gatewayapi.Moved},
-		{"late at READY", b, a, b, func(c *gatewayapi.SourceConfig) { c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 4000 }, gatewayapi.RolledBack},
-		{"killed at READY", b, a, b, func(c *gatewayapi.SourceConfig) { c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 60_000 }, killed},
+		{"late at READY", b, a, b, func(c *gatewayapi.SourceConfig) {
+			c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 4000
+		}, gatewayapi.RolledBack},
+		{"killed at READY", b, a, b, func(c *gatewayapi.SourceConfig) {
+			c.PauseAt, c.BudgetMs = gatewayapi.AtReady, 60_000
+		}, killed},
 	} {
 		began := time.Now()
 		r := m.move(c.from, c.to, "g1", c.change, c.want)
@@ -212,12 +248,14 @@ func rollBackAndMove(t *testing.T, a, b *Host) Beat {
 		}
 		after := awaitBeat(t, c.runs, "g1", last, 4*time.Minute)
 		if after.Boot != last.Boot || after.Corrupt != 0 || after.Writes <= last.Writes {
-			t.Errorf("%s: the guest reports %+v, before %+v; want the same boot, nothing corrupt, and more writes", c.what, after, last)
+			t.Errorf("%s: the guest reports %+v, before %+v; want the same boot, nothing corrupt, and more writes",
+				c.what, after, last)
 		}
 		last = after
 		runsOnlyOn(t, c.runs, "g1", a, b)
 		gap, at := beats.gap(began)
-		t.Logf("%s: %s in %.1f s, blackout of %.0f ms at %.1f s; stopped for %.0f ms; %d disk writes", c.what, r.Outcome, r.TotalS, gatewayapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
+		t.Logf("%s: %s in %.1f s, blackout of %.0f ms at %.1f s; stopped for %.0f ms; %d disk writes",
+			c.what, r.Outcome, r.TotalS, gatewayapi.Ms(gap), at.Seconds(), r.StopMs, after.Writes)
 	}
 	return last
 }

@@ -34,7 +34,9 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 		if policy == "xl" {
 			m.byXL(from, to, "g1")
 		} else {
-			r := m.move(from, to, "g1", func(c *gatewayapi.SourceConfig) { c.Policy, c.BudgetMs = policy, 60_000 }, gatewayapi.Moved)
+			r := m.move(from, to, "g1", func(c *gatewayapi.SourceConfig) {
+				c.Policy, c.BudgetMs = policy, 60_000
+			}, gatewayapi.Moved)
 			if r.Outcome != gatewayapi.Moved {
 				t.Fatalf("%s: %s, %s", policy, r.Outcome, r.Reason)
 			}
@@ -46,7 +48,8 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 			t.Errorf("%s: the guest reports %+v; want boot %s and no corrupt page", policy, after, last.Boot)
 		}
 		gap, _ := beats.gap(began)
-		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | %.0f | %s |", policy, float64(bytes)/1e6, took.Seconds(), gatewayapi.Ms(gap), passes))
+		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | %.0f | %s |",
+			policy, float64(bytes)/1e6, took.Seconds(), gatewayapi.Ms(gap), passes))
 		t.Log(rows[len(rows)-1])
 		runsOnlyOn(t, to, "g1", from, to)
 		from, to, last = to, from, after
@@ -57,7 +60,9 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 // byXL moves a guest with plain `xl migrate`, which stops the guest after five passes.
 func (m *mover) byXL(from, to *Host, guest string) {
 	m.t.Helper()
-	out, err := from.Run(m.t.Context(), fmt.Sprintf(`xl migrate -s "" %s "/init dial %s:9000 xl migrate-receive" 2>&1; echo status $?`, guest, m.lans[to]))
+	out, err := from.Run(m.t.Context(),
+		fmt.Sprintf(`xl migrate -s "" %s "/init dial %s:9000 xl migrate-receive" 2>&1; echo status $?`,
+			guest, m.lans[to]))
 	if err != nil || !strings.Contains(out, "status 0") {
 		m.t.Fatalf("xl migrate: %v\n%s", err, out)
 	}

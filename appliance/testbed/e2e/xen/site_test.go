@@ -90,7 +90,8 @@ func (v siteTest) move(to string, last protection.Report) protection.Report {
 	if err != nil {
 		v.t.Fatalf("%v\n%s", err, v.Logs())
 	}
-	v.progress(fmt.Sprintf("moved to %s in %.1f s, blackout %v: %s", to, time.Since(began).Seconds(), v.Bus.Gap().Round(time.Millisecond), out))
+	v.progress(fmt.Sprintf("moved to %s in %.1f s, blackout %v: %s",
+		to, time.Since(began).Seconds(), v.Bus.Gap().Round(time.Millisecond), out))
 	r := v.verified(to, last)
 	if r.BootID != last.BootID {
 		v.t.Fatalf("the guest has the boot ID %d after the move, %d before; want the same", r.BootID, last.BootID)

@@ -56,7 +56,9 @@ var loads = map[string]func() load{
 				"-c", "shared_buffers=64MB", "-c", "min_wal_size=32MB", "-c", "max_wal_size=64MB", "-c", "jit=off"},
 			answers: []string{bin + "/pg_isready", "-h", "/tmp", "-d", "postgres"},
 			prepare: [][]string{{bin + "/pgbench", "-h", "/tmp", "-U", "load", "-i", "-q", "-s", "3", "postgres"}},
-			round:   [][]string{{bin + "/pgbench", "-h", "/tmp", "-U", "load", "-n", "-c", "4", "-T", "10", "postgres"}},
+			round: [][]string{
+				{bin + "/pgbench", "-h", "/tmp", "-U", "load", "-n", "-c", "4", "-T", "10", "postgres"},
+			},
 		}
 	},
 	protection.LoadCompile: func() load {

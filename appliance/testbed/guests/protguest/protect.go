@@ -89,7 +89,8 @@ func (t *tripStream) publish(trip bool, mode protection.Mode) time.Time {
 	}
 	if frame, due := t.publisher.Poll(now); due && mode != protection.Silent {
 		// An emulated guest can be late by more than the few milliseconds that the first repetitions would allow.
-		frame.PDU.TimeAllowedToLiveMs = max(frame.PDU.TimeAllowedToLiveMs, uint32(t.settings.TripMaxTime.Milliseconds()))
+		frame.PDU.TimeAllowedToLiveMs = max(frame.PDU.TimeAllowedToLiveMs,
+			uint32(t.settings.TripMaxTime.Milliseconds()))
 		send(t.conn, t.settings, frame)
 	}
 	next, _ := t.publisher.Due()

@@ -92,7 +92,7 @@ func TestE2EAProtectionThatFellSilentIsAWarningAndAnEvent(t *testing.T) {
 		reported := false
 		for line := range strings.Lines(output) {
 			reported = reported || strings.Contains(line, "prot2") && (strings.Contains(line, FakeRef(2)) ||
-				strings.Contains(line, "silent") || strings.Contains(line, "not heard"))
+				strings.Contains(line, "silent") || strings.Contains(line, "frames do not reach"))
 		}
 		if !reported {
 			t.Errorf("`bumpless %s` does not report that the GOOSE stream of prot2 is lost:\n%s", command, output)

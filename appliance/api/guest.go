@@ -8,7 +8,7 @@ var (
 	})
 	AddGuest = endpoint[GuestRequest, Accepted](Route{
 		Name: "guest/add", Effect: EffectConfigure, Roles: operators,
-		Summary: "add a guest to the site",
+		Summary: "add guests to the site, all or none",
 	})
 	EditGuest = endpoint[GuestRequest, Accepted](Route{
 		Name: "guest/edit", Effect: EffectConfigure, Roles: operators,
@@ -69,9 +69,22 @@ type GuestRequest struct {
 	File       string `json:"file,omitempty"`
 	// PrevIndex is the GuestDefinition.Index of the definition that the user edited.
 	PrevIndex uint64 `json:"prev_index,omitempty"`
+	// Firmware is a new guest's NewGuest.Firmware.
+	Firmware []byte `json:"firmware,omitempty"`
+	// More lists further guests to add in the same revision. Either all guests are added, or none.
+	More []NewGuest `json:"more,omitempty"`
 	// Off adds the guest without starting it.
 	Off    bool `json:"off,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// NewGuest is a guest to add.
+type NewGuest struct {
+	// Definition is the guest's definition in YAML. File is its file name, for error messages.
+	Definition string `json:"definition"`
+	File       string `json:"file,omitempty"`
+	// Firmware holds the guest's first UEFI variables and TPM state, as packed by package firmware. It may be empty.
+	Firmware []byte `json:"firmware,omitempty"`
 }
 
 // ResizeRequest changes the size of a guest.

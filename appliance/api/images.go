@@ -49,8 +49,12 @@ type ImageRequest struct {
 	Image string `json:"image,omitempty"` // name of the image
 	// Definition is the YAML definition of the guest whose disks CreateDisks creates.
 	Definition string `json:"definition,omitempty"`
-	Local      bool   `json:"local,omitempty"` // act only on the called host
-	DryRun     bool   `json:"dry_run,omitempty"`
+	// To restricts CopyImage to one server.
+	To string `json:"to,omitempty"`
+	// Replace lets CreateDisks rename an existing disk in the site's disk directory to PATH.old.
+	Replace bool `json:"replace,omitempty"`
+	Local   bool `json:"local,omitempty"` // act only on the called host
+	DryRun  bool `json:"dry_run,omitempty"`
 }
 
 // ImageLine reports the progress of an operation on an image. The last line has Final set.

@@ -3,10 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -40,20 +38,14 @@ func (v *localCommands) cloneGuestCommand(t *target) *cobra.Command {
 				return commands.Misuse("guest clone reads the disks locally: run it on the server that has them, " +
 					"without --host")
 			}
-			made, here, err := v.cloneOf(c.Context(), t, args[0], args[1])
+			made, err := v.cloneOf(c.Context(), t, args[0], args[1])
 			if err != nil {
 				return err
 			}
-			if err := v.printNotes(made.Notes); err != nil {
+			if err := v.printNotes(made); err != nil {
 				return err
 			}
-			text := made.Guest.YAML()
-			r := api.GuestRequest{Definition: string(text), File: "definition of the clone", Off: !start}
-			if dryRun {
-				r.DryRun = true
-				return v.addGuest(c.Context(), r)
-			}
-			return v.addClone(c.Context(), made, here, r)
+			return v.addGuests(c.Context(), []importer.Imported{made}, addOptions{off: !start, dryRun: dryRun})
 		},
 	}
 	c.Flags().BoolVar(&start, "start", false, "start the clone")
@@ -62,14 +54,14 @@ func (v *localCommands) cloneGuestCommand(t *target) *cobra.Command {
 	return c
 }
 
-// cloneOf returns the definition of a clone of the guest name, and this host's name. The guest must be stopped, and its
-// disks must be on this host.
+// cloneOf returns the definition of a clone of the guest name. The guest must be stopped, and its disks must be on
+// this host.
 func (v *localCommands) cloneOf(
 	ctx context.Context, t *target, name, as string,
-) (made importer.Cloned, here string, err error) {
+) (made importer.Imported, err error) {
 	site, err := t.load()
 	if err != nil {
-		return made, "", err
+		return made, err
 	}
 	var status api.Status
 	var was api.GuestDefinition
@@ -83,21 +75,21 @@ func (v *localCommands) cloneOf(
 		err = v.mayClone(status, was, as)
 	}
 	if err != nil {
-		return made, "", err
+		return made, err
 	}
 	g, err := site.ParseGuest("definition of guest "+name, []byte(was.Text), nil)
 	if err != nil {
-		return made, "", err
+		return made, err
 	}
 	if made, err = importer.Clone(g, as); err != nil {
-		return made, "", commands.Refuse("malformed", "guest %s cannot be cloned:\n%v", name, err)
+		return made, commands.Refuse("malformed", "guest %s cannot be cloned:\n%v", name, err)
 	}
 	for _, c := range made.Copies {
-		if err := checkCopy(c); err != nil {
-			return made, "", err
+		if err := checkCopy(c.From, made.Guest.Disks[c.Disk].Path); err != nil {
+			return made, err
 		}
 	}
-	return made, status.Host, nil
+	return made, nil
 }
 
 // mayClone returns a refusal if the clone's name is taken, if the guest may be running, or if this host has only the
@@ -120,107 +112,21 @@ func (v *localCommands) mayClone(s api.Status, was api.GuestDefinition, as strin
 }
 
 // checkCopy returns a refusal if the source is not a regular file or the destination exists.
-func checkCopy(c importer.Copy) error {
-	info, err := os.Stat(c.From)
+func checkCopy(from, to string) error {
+	info, err := os.Stat(from)
 	switch {
 	case err != nil:
 		return commands.Refuse("missing-prerequisite",
-			"disk %s cannot be read here (%v): run the command on the server that has it", c.From, err)
+			"disk %s cannot be read here (%v): run the command on the server that has it", from, err)
 	case !info.Mode().IsRegular():
 		return commands.Refuse("malformed",
 			"disk %s is a block device: copy it with `qemu-img convert`, "+
 				"then add the clone from a definition that names the copy (see `bumpless guest export`)",
-			c.From)
+			from)
 	}
-	if _, err := os.Stat(c.To); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(to); !errors.Is(err, fs.ErrNotExist) {
 		return commands.Refuse("already-exists",
-			"%s already exists, so disk %s cannot be copied there: remove the file if nothing needs it", c.To, c.From)
+			"%s already exists, so disk %s cannot be copied there: remove the file if nothing needs it", to, from)
 	}
 	return nil
-}
-
-// addClone copies the disks through temporary images, adds the guest, and removes the images.
-func (v *localCommands) addClone(
-	ctx context.Context, made importer.Cloned, here string, r api.GuestRequest,
-) (err error) {
-	if err := v.checkAddGuest(ctx, r); err != nil {
-		return err
-	}
-	var sent []string
-	defer func() { err = errors.Join(err, v.dropImages(context.WithoutCancel(ctx), sent)) }()
-	for _, c := range made.Copies {
-		if err := v.uploadDisk(ctx, c); err != nil {
-			return err
-		}
-		sent = append(sent, c.Image)
-		if host := made.Guest.PreferredHost; host != "" && host != here { // that host creates the disks
-			if err := v.FollowImage(ctx, api.CopyImage, api.ImageRequest{Image: c.Image}); err != nil {
-				return err
-			}
-		}
-	}
-	if err := v.makeDisks(ctx, r); err != nil {
-		return err
-	}
-	err = v.addWithDisks(ctx, made.Guest, r)
-	if err != nil && !v.JSON {
-		v.Screen.Printf("the clone's disks were created; you can delete them if `%sguests` does not list the clone\n",
-			v.Prefix)
-	}
-	return err
-}
-
-// addWithDisks adds a guest whose disks already exist. It removes the references to the temporary images.
-func (v *localCommands) addWithDisks(ctx context.Context, g config.Guest, r api.GuestRequest) error {
-	g.Disks = slices.Clone(g.Disks)
-	for n := range g.Disks {
-		g.Disks[n].Image = ""
-	}
-	text := g.YAML()
-	r.Definition = string(text)
-	return v.addGuest(ctx, r)
-}
-
-// uploadDisk uploads a disk to this host's daemon as a temporary image. It refuses a name that is in use, because the
-// image is deleted afterwards.
-func (v *localCommands) uploadDisk(ctx context.Context, c importer.Copy) error {
-	err := v.Call(ctx, func(ctx context.Context, _ api.Conn) error {
-		b, err := v.Open()
-		if err != nil {
-			return err
-		}
-		list, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
-		if slices.ContainsFunc(list, func(i api.Image) bool { return i.Name == c.Image }) {
-			return commands.Refuse("already-exists",
-				"image %s already exists, probably from an interrupted clone: run `%simage remove %s` first", c.Image,
-				v.Prefix, c.Image)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	i, err := v.describeImage(c.From, c.Image)
-	if err != nil {
-		return err
-	}
-	return v.sendImage(ctx, i, c.From)
-}
-
-// dropImages removes the temporary images of a clone.
-func (v *localCommands) dropImages(ctx context.Context, names []string) (err error) {
-	for _, name := range names {
-		b, failed := v.Open()
-		if failed == nil {
-			ctx, cancel := context.WithTimeout(ctx, commands.CallTimeout)
-			failed = api.RemoveImage.Call(ctx, b, api.ImageRequest{Image: name}, func(api.ImageLine) {})
-			cancel()
-		}
-		if failed != nil {
-			err = errors.Join(err,
-				fmt.Errorf("temporary image %s could not be removed: %w; run `%simage remove %s`", name, failed,
-					v.Prefix, name))
-		}
-	}
-	return err
 }

@@ -116,8 +116,7 @@ func (v *localCommands) makeDisksOfNewGuests(ctx context.Context, site config.Si
 		return err
 	}
 	for _, g := range site.Guests {
-		if _, known := old.Guest(g.Name); known ||
-			!slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }) {
+		if _, known := old.Guest(g.Name); known || !g.HasImages() {
 			continue
 		}
 		if err := v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: string(g.YAML())}); err != nil {

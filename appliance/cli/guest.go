@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -15,6 +17,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
+	"bumpless/appliance/stationbus"
 	"bumpless/appliance/vm/importer"
 )
 
@@ -31,6 +34,8 @@ type importFlags struct {
 	networks    map[string]string
 	disks, only string
 	preferred   string
+	group, scd  string
+	ieds        map[string]string
 	flags       *pflag.FlagSet // to find out which flags the user has set
 }
 
@@ -45,73 +50,23 @@ func (f *importFlags) add(c *cobra.Command) {
 		"`shared` if every server reaches the disks by the same paths, otherwise local; "+
 			"default: detected from their file systems")
 	c.Flags().StringVar(&f.only, "only", "", "import only this `guest` from an inventory")
+	c.Flags().StringVar(&f.group, "group", "", "make the guests partners in this redundancy `group`")
+	c.Flags().StringVar(&f.scd, "scd", "", "supervise the streams that this SCL `file` lists for each guest's IED")
+	c.Flags().StringToStringVar(&f.ieds, "ied", nil,
+		"name a guest's IED in the SCL file, or none: `GUEST=IED`; default: the IED with its name or MAC address")
 }
 
 const aboutFiles = `FILE is a guest definition in YAML (an entry of the configuration's guests), a libvirt XML file
 (virsh dumpxml), or a SEAPATH inventory; - reads standard input.`
 
-func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
-	var o commands.RequestFlags
-	var f importFlags
-	off := false
-	c := &cobra.Command{
-		Use:   "add FILE",
-		Short: "add a guest to the site and start it",
-		Long:  aboutFiles,
-		Args:  commands.AtMost("FILE"),
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return commands.Misuse("guest add: FILE is missing; run `%sguest add FILE`", v.Prefix)
-			}
-			file, err := readFile(t, args[0])
-			if err != nil {
-				return err
-			}
-			found, err := f.read(file, func() (config.Site, error) { return v.currentSite(c.Context()) })
-			if err != nil {
-				return err
-			}
-			dir := filepath.Dir(args[0])
-			for _, one := range found {
-				if err := v.printNotes(one.Notes); err != nil {
-					return err
-				}
-				r := api.GuestRequest{Definition: one.YAML, File: file.name, Off: off, DryRun: o.DryRun}
-				if importer.IsForeign(file.name, file.text) {
-					// line numbers in errors refer to the converted text
-					r.File = "definition converted from " + file.name
-				}
-				if err := v.expandDefinition(c.Context(), &r, dir); err != nil {
-					return err
-				}
-				if err := v.makeDisks(c.Context(), r); err != nil {
-					return err
-				}
-				if err := v.addGuest(c.Context(), r); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
-	}
-	f.add(c)
-	c.Flags().BoolVar(&off, "off", false, "add the guest without starting it")
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check that the servers could run the guest, but change nothing")
-	return c
-}
-
-func (v *localCommands) addGuest(ctx context.Context, r api.GuestRequest) error {
-	return commands.Submit(ctx, v.Runner, "guest", api.AddGuest, r)
-}
-
 // printNotes prints the notes of an import, if there are any.
-func (v *localCommands) printNotes(notes []importer.Note) error {
-	if len(notes) == 0 {
+func (v *localCommands) printNotes(m importer.Imported) error {
+	if len(m.Notes) == 0 {
 		return nil
 	}
-	return v.Answer("guest", "notes", notes, func() {
-		for _, n := range notes {
-			v.Screen.Printf("%s\n", n)
+	return v.Answer("guest", "notes", m.Notes, func() {
+		for _, n := range m.Notes {
+			v.Screen.Printf("%s: %s\n", m.Guest.Name, n)
 		}
 	})
 }
@@ -145,15 +100,58 @@ func readFile(t *target, path string) (file, error) {
 	})
 }
 
-// read returns the guest definitions in from. It converts libvirt and SEAPATH files.
-func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]importer.Text, error) {
-	if !importer.IsForeign(from.name, from.text) {
-		text, err := f.complete(from)
-		return []importer.Text{{YAML: text}}, err
+// readAll returns the guests that the files define, with the flags applied. It validates each guest against the site
+// and the guests before it.
+func (f importFlags) readAll(t *target, site config.Site, paths []string) (all []importer.Imported, err error) {
+	for _, path := range paths {
+		from, err := readFile(t, path)
+		if err != nil {
+			return nil, err
+		}
+		list, err := f.read(from, site, t.host == "")
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, list...)
 	}
-	site, err := loadSite()
+	if err := f.addStreams(all); err != nil {
+		return nil, err
+	}
+	for _, m := range all {
+		g := m.Guest
+		g.Disks = slices.Clone(g.Disks)
+		for _, c := range m.Copies { // two guests may be made from one image
+			g.Disks[c.Disk].Path = fmt.Sprintf("/%s/%d", g.Name, c.Disk)
+		}
+		if g, err = site.ParseGuest("guest "+g.Name, g.YAML(), site.Guests); err != nil {
+			return nil, commands.Refuse("malformed", "guest %s is not valid for this site:\n%v", m.Guest.Name,
+				config.WithoutPositions(err))
+		}
+		site = site.WithGuest(g)
+	}
+	return all, nil
+}
+
+// read returns the guests that one file defines. It converts libvirt and SEAPATH files. onHost is true if this
+// machine is a host of the site.
+func (f importFlags) read(from file, site config.Site, onHost bool) ([]importer.Imported, error) {
+	folder, err := filepath.Abs(filepath.Dir(from.name))
 	if err != nil {
 		return nil, err
+	}
+	if !importer.IsForeign(from.name, from.text) {
+		text, err := f.complete(from)
+		if err != nil {
+			return nil, err
+		}
+		g, err := site.ParseGuest(from.name, []byte(text), site.Guests)
+		if err == nil {
+			g, err = stationbus.ExpandSCD(g, folder)
+		}
+		if err != nil {
+			return nil, commands.Refuse("malformed", "%v", err)
+		}
+		return []importer.Imported{{Guest: g}}, nil
 	}
 	list, err := importer.Import(from.name, from.text, f.only, importer.Options{
 		Site:          site,
@@ -161,11 +159,62 @@ func (f importFlags) read(from file, loadSite func() (config.Site, error)) ([]im
 		Networks:      f.networks,
 		Disks:         f.disks,
 		PreferredHost: f.preferred,
+		Folder:        folder,
+		OnServer:      onHost,
 	})
 	if err != nil {
-		return nil, &api.Refusal{Code: "malformed", Text: fmt.Sprintf("%s cannot be imported:\n%v", from.name, err)}
+		return nil, commands.Refuse("malformed", "%s cannot be imported:\n%v", from.name, err)
+	}
+	for n := range list {
+		list[n].Guest.RedundancyGroup = f.group
 	}
 	return list, nil
+}
+
+// noIED is the value of --ied for a guest that publishes no streams.
+const noIED = "none"
+
+// addStreams gives each guest the streams of its IED in the file of --scd.
+func (f importFlags) addStreams(guests []importer.Imported) error {
+	for name := range f.ieds {
+		if f.scd == "" {
+			return commands.Misuse("guest: --ied needs --scd")
+		}
+		if !slices.ContainsFunc(guests, func(m importer.Imported) bool { return m.Guest.Name == name }) {
+			return commands.Misuse("guest: --ied: the files define no guest named %.60q", name)
+		}
+	}
+	if f.scd == "" {
+		return nil
+	}
+	owners := map[string]string{} // guests, by their IEDs
+	for n := range guests {
+		m := &guests[n]
+		ied, err := f.ieds[m.Guest.Name], error(nil)
+		if ied == noIED {
+			continue
+		}
+		if ied == "" {
+			if ied, err = stationbus.FindIED(f.scd, m.Guest); err != nil {
+				return commands.Refuse("malformed", "%v; pass --ied %[2]s=IED, or --ied %[2]s=none", err, m.Guest.Name)
+			}
+		}
+		if other, taken := owners[ied]; taken {
+			return commands.Refuse("malformed", "guests %s and %s both match IED %s: pass --ied GUEST=IED", other,
+				m.Guest.Name, ied)
+		}
+		owners[ied] = m.Guest.Name
+		before := len(m.Guest.Streams)
+		m.Guest.Streams = append(m.Guest.Streams, config.Stream{SCD: f.scd, IED: ied, RatePerS: config.DefaultRatePerS})
+		if m.Guest, err = stationbus.ExpandSCD(m.Guest, "."); err != nil {
+			return commands.Refuse("malformed", "%v", err)
+		}
+		for _, s := range m.Guest.Streams[before:] {
+			text := fmt.Sprintf("%s of IED %s is supervised", cmp.Or(s.GOOSE, s.SV), ied)
+			m.Notes = append(m.Notes, importer.Note{Element: "stream", Text: text})
+		}
+	}
+	return nil
 }
 
 // complete adds the values of the flags to a native definition. It rejects the flags that apply only to imports.
@@ -180,6 +229,7 @@ func (f importFlags) complete(from file) (text string, err error) {
 	for _, one := range []struct{ flag, field, value string }{
 		{"budget-ms", "budget_ms", strconv.Itoa(f.budgetMs)},
 		{"preferred-host", "preferred_host", f.preferred},
+		{"group", "redundancy_group", f.group},
 	} {
 		if !f.flags.Changed(one.flag) {
 			continue
@@ -194,29 +244,24 @@ func (f importFlags) complete(from file) (text string, err error) {
 func (v *localCommands) importGuestCommand(t *target) *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
-		Use:   "import FILE",
-		Short: "convert a libvirt or SEAPATH file to a guest definition and print it",
+		Use:   "import FILE...",
+		Short: "convert libvirt or SEAPATH files to guest definitions, validate and print them",
 		Long:  aboutFiles,
-		Args:  commands.AtMost("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("guest import: FILE is missing; run `%sguest import FILE`", v.Prefix)
 			}
-			file, err := readFile(t, args[0])
+			site, err := t.load()
 			if err != nil {
 				return err
 			}
-			list, err := f.read(file, t.load)
+			list, err := f.readAll(t, site, args)
 			if err != nil {
 				return err
-			}
-			if !importer.IsForeign(file.name, file.text) {
-				if err := checkDefinition(t, file.name, list[0].YAML); err != nil {
-					return err
-				}
 			}
 			for i, one := range list {
-				d := map[string]any{"text": one.YAML, "notes": append([]importer.Note{}, one.Notes...)}
+				text := string(one.Guest.YAML())
+				d := map[string]any{"text": text, "notes": append([]importer.Note{}, one.Notes...)}
 				err := v.Answer("guest", "definition", d, func() {
 					if i > 0 {
 						v.Screen.Print("---\n")
@@ -224,7 +269,7 @@ func (v *localCommands) importGuestCommand(t *target) *cobra.Command {
 					for _, n := range one.Notes {
 						v.Screen.Printf("# %s\n", n)
 					}
-					v.Screen.Print(one.YAML)
+					v.Screen.Print(text)
 				})
 				if err != nil {
 					return err
@@ -235,18 +280,6 @@ func (v *localCommands) importGuestCommand(t *target) *cobra.Command {
 	}
 	f.add(c)
 	return c
-}
-
-// checkDefinition validates a guest definition against the configuration, without contacting the servers.
-func checkDefinition(t *target, name, text string) error {
-	site, err := t.load()
-	if err != nil {
-		return err
-	}
-	if _, err := site.ParseGuest(name, []byte(text), nil); err != nil {
-		return &api.Refusal{Code: "malformed", Text: err.Error()}
-	}
-	return nil
 }
 
 func (v *localCommands) editGuestCommand() *cobra.Command {

@@ -47,7 +47,7 @@ func TestGuestCommands(t *testing.T) {
 		what, in, line, asked, out string
 		status                     int
 	}{
-		{"a definition as it stands", "name: x\n", "guest add -", `"definition":"name: x\n","file":"-"`,
+		{"a definition", complete, "guest add -", `"definition":"name: x\nmemory_mib: 64\n`,
 			"host-a can run it", commands.Done},
 		{"libvirt's XML", domain, "guest add - --disks shared --budget-ms 200 --off", `budget_ms: 200`,
 			"host-a can run it", commands.Done},
@@ -59,6 +59,8 @@ func TestGuestCommands(t *testing.T) {
 		{"import of a valid definition", complete, "guest import -", "", "name: x", commands.Done},
 		{"import of an invalid definition", complete + "hypervisor: xen\ntpm: true\n", "guest import -", "",
 			"$.tpm: a guest under Xen cannot have this yet", commands.Refused},
+		{"import of XML that no server can run", strings.Replace(domain, ">2</memory>", ">900</memory>", 1),
+			"guest import - --disks shared", "", "fits no server", commands.Refused},
 		{"an import of xl's own file", "name = \"x\"\ntype = \"pvh\"\nmemory = 512\n", "guest import -", "",
 			"write a guest definition", commands.Refused},
 		{"xl's own file", "name=\"x\"\n", "guest add -", "", "write a guest definition", commands.Refused},
@@ -68,8 +70,8 @@ func TestGuestCommands(t *testing.T) {
 			commands.Done},
 		{"a network without its name", domain, "guest add - --network station", "",
 			`"--network" flag: want NAME=NETWORK`, commands.Misused},
-		{"a definition without a budget", "name: x\n", "guest add - --budget-ms 200 --preferred-host host-b",
-			`"definition":"name: x\nbudget_ms: 200\npreferred_host: host-b\n"`, "", commands.Done},
+		{"a definition without a budget", strings.Replace(complete, "budget_ms: 1000\n", "", 1),
+			"guest add - --budget-ms 200 --preferred-host host-b", `budget_ms: 200\n`, "", commands.Done},
 		{"a definition with a budget", "name: x\nbudget_ms: 100\n", "guest add - --budget-ms 200", "",
 			"the file already sets budget_ms: change it there", commands.Misused},
 		{"a definition, and a flag for XML", "name: x\n", "guest add - --network a=station", "",
@@ -79,7 +81,7 @@ func TestGuestCommands(t *testing.T) {
 		{"XML with a mistyped number", strings.Replace(domain, ">2</memory>", ">2o</memory>", 1), "guest add -", "",
 			`memory: "2o": want a whole number`, commands.Refused},
 		{"libvirt's XML with --json", domain, "guest add - --disks shared --json",
-			`"file":"definition converted from -"`, "Linux will name this port enp0s2", commands.Done},
+			`"file":"definition of guest hmi"`, "Linux will name this port enp0s2", commands.Done},
 		{"no file", "", "guest add", "", "FILE is missing", commands.Misused},
 		{"a missing file", "", "guest add /none.yaml", "", "no such file", commands.Misused},
 		{"export", "", "guest export main1", `definition`, "name: main1", commands.Done},

@@ -68,7 +68,7 @@ func (v *localCommands) describeImage(path, name string) (api.Image, error) {
 	if i.Format, err = importer.ImageFormat(path); err != nil {
 		return i, commands.Misuse("image add: %v", err)
 	}
-	i.SHA256, err = diskimage.Hash(path, func(bytes int64) { v.ShowTransfer("read", "", bytes, i.Bytes) })
+	i.SHA256, err = diskimage.Hash(path, func(bytes int64) { v.ShowTransfer("read "+filepath.Base(path), "", bytes, i.Bytes) })
 	return i, err
 }
 
@@ -85,26 +85,7 @@ func (v *localCommands) sendImage(ctx context.Context, i api.Image, path string)
 	}
 	defer to.Close()
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // Ctrl-C aborts the upload
-	return diskimage.Send(to, i, path, func(bytes int64) { v.ShowTransfer("send", "", bytes, i.Bytes) })
-}
-
-// makeDisks creates the disks of a new guest whose definition names images. It creates nothing if the guest would be
-// refused.
-func (v *localCommands) makeDisks(ctx context.Context, r api.GuestRequest) error {
-	if !strings.Contains(r.Definition, "image:") {
-		return nil
-	}
-	if err := v.checkAddGuest(ctx, r); err != nil {
-		return err
-	}
-	return v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: r.Definition, DryRun: r.DryRun})
-}
-
-// checkAddGuest returns the error that adding the guest would give, using a dry run.
-func (v *localCommands) checkAddGuest(ctx context.Context, r api.GuestRequest) error {
-	r.DryRun = true
-	return v.Call(ctx, func(ctx context.Context, b api.Conn) error {
-		_, err := api.AddGuest.Call(ctx, b, r)
-		return err
+	return diskimage.Send(to, i, path, func(bytes int64) {
+		v.ShowTransfer("send "+filepath.Base(path), "", bytes, i.Bytes)
 	})
 }

@@ -29,7 +29,7 @@ func (s Site) ParseGuest(name string, b []byte, others []Guest) (Guest, error) {
 			seen["mac "+strings.ToLower(p.MAC)] = "guest " + o.Name
 		}
 		for _, disk := range o.Disks {
-			if disk.Kind != DiskCD {
+			if !disk.ReadOnly() {
 				seen["disk "+disk.Path] = "guest " + o.Name
 			}
 		}

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"bumpless/appliance/host/rbd"
 )
@@ -14,7 +15,7 @@ type Disk struct {
 	// which QEMU accesses directly, write rbd:POOL/IMAGE or rbd:POOL/NAMESPACE/IMAGE; such a disk must be shared
 	// and raw. Required.
 	Path string `yaml:"path"`
-	// Kind is shared, local or cd. Required.
+	// Kind is shared, local, read-only or cd. Required.
 	//
 	// With shared, every server accesses the same image (NFS 4, a SAN), and a move hands over QEMU's lock on it.
 	// Under Xen, every disk must be a shared block device.
@@ -22,7 +23,8 @@ type Disk struct {
 	// With local, each server has its own image, and a move transfers the content within move.timeout_s. Unless
 	// replicate is set, the guest cannot fail over, because its data exists only on the failed server.
 	//
-	// With cd, the file is a read-only disc. It must exist on every server, and any number of guests may use it.
+	// With read-only, the guest cannot write to the disk. With cd, the file is a disc in a CD drive. Both kinds must
+	// have the same content on every server, and any number of guests may use them.
 	Kind string `yaml:"kind"`
 	// Format is the image format, raw or qcow2. Default raw.
 	Format string `yaml:"format"`
@@ -35,7 +37,8 @@ type Disk struct {
 	// on none. The guest needs when_isolated: stop. Default false.
 	Replicate bool `yaml:"replicate"`
 	// Image names an uploaded image (see `bumpless image list`) from which the disk is created when the guest is
-	// added. Not allowed for a cd, for Ceph or under Xen. Default none: the file at path must already exist.
+	// added. A read-only disk or cd is created on every server. Not allowed for Ceph or under Xen. Default none: the
+	// file at path must already exist.
 	Image string `yaml:"image"`
 	// Bus is virtio, sata or scsi. Use sata or scsi for an operating system without virtio drivers. Default virtio,
 	// or sata for a cd and with os: windows.
@@ -50,15 +53,27 @@ type Disk struct {
 
 // Values of Disk.Kind, Disk.Format and Disk.Bus.
 const (
-	DiskShared  = "shared"
-	DiskLocal   = "local"
-	DiskCD      = "cd"
-	FormatRaw   = "raw"
-	FormatQcow2 = "qcow2"
-	BusVirtio   = "virtio"
-	BusSATA     = "sata"
-	BusSCSI     = "scsi"
+	DiskShared   = "shared"
+	DiskLocal    = "local"
+	DiskReadOnly = "read-only"
+	DiskCD       = "cd"
+	FormatRaw    = "raw"
+	FormatQcow2  = "qcow2"
+	BusVirtio    = "virtio"
+	BusSATA      = "sata"
+	BusSCSI      = "scsi"
 )
+
+// ReadOnly reports whether the guest cannot write to the disk.
+func (d Disk) ReadOnly() bool { return d.Kind == DiskReadOnly || d.Kind == DiskCD }
+
+// HasImages reports whether any disk of the guest is created from an image.
+func (g Guest) HasImages() bool {
+	return slices.ContainsFunc(g.Disks, func(d Disk) bool { return d.Image != "" })
+}
+
+// DiskDir returns the directory in which the servers keep uploaded disks.
+func (s Site) DiskDir() string { return filepath.Join(s.StateDir, "disks") }
 
 const maxDisks, maxMonitors = 8, 16
 
@@ -103,25 +118,24 @@ func (c *checker) disk(at string, d Disk, seen map[string]string) {
 		c.must(d.CephUser == "", at+".ceph_user", elsewhere, d.CephUser)
 		c.must(len(d.CephMonitors) == 0, at+".ceph_monitors", elsewhere, d.CephMonitors)
 	}
-	if d.Path != "" && d.Kind != DiskCD {
+	if d.Path != "" && !d.ReadOnly() {
 		c.unique(at+".path", "disk", filepath.Clean(d.Path), seen)
 	}
-	c.oneOf(at+".kind", d.Kind, DiskShared, DiskLocal, DiskCD)
+	c.oneOf(at+".kind", d.Kind, DiskShared, DiskLocal, DiskReadOnly, DiskCD)
 	c.oneOf(at+".format", d.Format, FormatRaw, FormatQcow2)
 	c.oneOf(at+".bus", d.Bus, BusVirtio, BusSATA, BusSCSI)
 	c.must(!d.Replicate || d.Kind == DiskLocal, at+".replicate",
 		"a %s disk needs no replica: only local disks can be replicated", d.Kind)
-	c.must(d.Image == "" || d.Kind != DiskCD, at+".image",
-		"%.60q, but a cd is read directly from its path: leave it out", d.Image)
 	c.must(d.Image == "" || name.MatchString(d.Image), at+".image", "%.60q: %s", d.Image, nameRule)
 	c.must(d.Kind != DiskCD || d.Bus != BusVirtio, at+".bus", "virtio does not support cd drives: want sata or scsi")
+	c.must(d.Kind != DiskReadOnly || d.Bus != BusSATA, at+".bus", "a sata disk cannot be read-only: want virtio or scsi")
 }
 
 func (c *checker) diskSize(at string, d Disk) {
 	switch d.Kind {
 	case DiskLocal:
 		c.between(at+".size_mib", d.SizeMiB, 1, 16<<20)
-	case DiskShared, DiskCD:
+	case DiskShared, DiskReadOnly, DiskCD:
 		c.must(d.SizeMiB == 0, at+".size_mib",
 			"%d, but a %s disk has the size of its image: leave it out", d.SizeMiB, d.Kind)
 	}

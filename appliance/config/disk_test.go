@@ -44,7 +44,7 @@ func TestDisksAreRead(t *testing.T) {
 func TestInvalidDisksAreRejected(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
 		{"[{kind: shared}]", "[]", `f:12:13: $.guests[0].disks[0].path: missing: want an absolute path`},
-		{"[{path: /a}]", "[]", `f:12:13: $.guests[0].disks[0].kind: missing: want shared, local or cd`},
+		{"[{path: /a}]", "[]", `f:12:13: $.guests[0].disks[0].kind: missing: want shared, local, read-only or cd`},
 		{"[{path: /a, kind: local}]", "[]", "f:12:13: $.guests[0].disks[0].size_mib: missing: want 1 to"},
 		{"[{path: /a, kind: shared, size_mib: 64}]", "[]",
 			"f:12:48: $.guests[0].disks[0].size_mib: 64, but a shared disk has the size of its image"},

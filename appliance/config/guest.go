@@ -206,7 +206,7 @@ func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 	}
 	for i := range g.Streams {
 		if !has(fmt.Sprintf("%s.streams[%d].rate_per_s", at, i)) {
-			g.Streams[i].RatePerS = 4000
+			g.Streams[i].RatePerS = DefaultRatePerS
 		}
 	}
 	for i := range g.Disks {

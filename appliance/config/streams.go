@@ -40,6 +40,9 @@ type Stream struct {
 	RatePerS int `yaml:"rate_per_s"`
 }
 
+// DefaultRatePerS is the default of Stream.RatePerS.
+const DefaultRatePerS = 4000
+
 const (
 	maxStreams   = 64
 	maxReference = 129 // maximum length of an object reference in bytes (IEC 61850-7-2)

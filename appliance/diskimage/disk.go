@@ -1,6 +1,7 @@
 package diskimage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,39 +18,67 @@ import (
 )
 
 // createDisks handles api.CreateDisks. It creates a new guest's disks from their images on the host where the guest
-// will first start. That is the guest's preferred host, or otherwise this host.
+// will first start. That is the guest's preferred host, or otherwise this host. It creates read-only disks on every
+// server.
 func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequest,
 	progress func(api.ImageLine)) error {
-	g, err := s.Config.Current().ParseGuest("definition", []byte(r.Definition), nil)
+	site := s.Config.Current()
+	g, err := site.ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
 		return refuse("malformed", "%v", err)
 	}
-	host := g.PreferredHost
-	if host == "" && slices.Contains(s.Config.Current().Servers(), s.Self) {
-		host = s.Self
-	}
-	if host == "" {
+	if g.PreferredHost == "" && !slices.Contains(site.Servers(), s.Self) {
 		return refuse("missing-prerequisite",
 			"host %s runs no guests: set preferred_host, or send the request to a server", s.Self)
 	}
-	if host != s.Self && !r.Local {
-		r.Local = true
-		return api.CreateDisks.Call(ctx, s.Peer(host), r, progress)
-	}
-	for _, d := range g.Disks {
-		if d.Image == "" {
-			continue
-		}
-		if err := s.makeDisk(ctx, d, r.DryRun, progress); err != nil {
-			return err
+	g.PreferredHost = cmp.Or(g.PreferredHost, s.Self)
+	for _, host := range site.Servers() {
+		disks := slices.DeleteFunc(slices.Clone(g.Disks), func(d config.Disk) bool {
+			return d.Image == "" || host != g.PreferredHost && !d.ReadOnly()
+		})
+		switch {
+		case len(disks) == 0:
+		case host == s.Self:
+			for _, d := range disks {
+				if err := s.makeDisk(ctx, d, r, progress); err != nil {
+					return err
+				}
+			}
+		case !r.Local:
+			there := r
+			there.Definition, there.Local = string(g.YAML()), true
+			if err := api.CreateDisks.Call(ctx, s.Peer(host), there, func(l api.ImageLine) {
+				if !l.Final {
+					progress(l)
+				}
+			}); err != nil {
+				return err
+			}
 		}
 	}
 	progress(api.ImageLine{Phase: "done", Final: true})
 	return nil
 }
 
+// isLeftover reports whether path is an uploaded disk that no guest uses.
+func (s *Service) isLeftover(path string) bool {
+	site := s.Config.Current()
+	return filepath.Dir(path) == site.DiskDir() && !slices.ContainsFunc(site.Guests, func(g config.Guest) bool {
+		return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return filepath.Clean(d.Path) == path })
+	})
+}
+
+// isCopyOf reports whether the disk exists with the content of the image, as after an interrupted `guest add`.
+func (s *Service) isCopyOf(ctx context.Context, d config.Disk, i api.Image) bool {
+	if format, err := importer.ImageFormat(d.Path); err != nil || format != d.Format {
+		return false
+	}
+	return imageTool(ctx, [][]string{{"compare", "-q", "-f", i.Format, "-F", d.Format, s.Path(i), d.Path}}) == nil
+}
+
 // makeDisk creates a disk as a full copy of its image. The disk has no backing file, so a move transfers all its data.
-func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, progress func(api.ImageLine)) error {
+func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageRequest,
+	progress func(api.ImageLine)) error {
 	i, err := s.Get(d.Image)
 	if err != nil {
 		return err
@@ -57,23 +86,35 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, prog
 	if format, err := importer.ImageFormat(s.Path(i)); err != nil || format != i.Format {
 		return refuse("malformed", "image %s is %s, but is declared as %s: %v", i.Name, format, i.Format, err)
 	}
-	if exists(d.Path) {
+	setAside := false
+	switch {
+	case !exists(d.Path):
+	case !s.isLeftover(d.Path):
 		return refuse("already-exists",
 			"disk %s already exists on host %s: remove it, or leave `image` out to use the existing disk", d.Path,
 			s.Self)
+	case s.isCopyOf(ctx, d, i):
+		return nil
+	case !r.Replace:
+		return refuse("already-exists", "disk %s on host %s has the data of a removed guest: "+
+			"pass --replace-disks to rename it to %s.old, or give the new guest another name",
+			d.Path, s.Self, filepath.Base(d.Path))
+	default:
+		setAside = true
 	}
 	if err := vm.Fits(vm.Disk{Path: d.Path, SizeMiB: max(d.SizeMiB, int(i.Bytes>>20))}); err != nil {
 		return refuse("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
 	}
 	line := api.ImageLine{Host: s.Self, Phase: "make", Total: i.Bytes}
-	if progress(line); dryRun {
+	if progress(line); r.DryRun {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(d.Path), 0o700); err != nil {
 		return fmt.Errorf("create disk %s: %w", d.Path, err)
 	}
 	fresh := d.Path + ".new"
-	steps := [][]string{{"convert", "-f", i.Format, "-O", d.Format, s.Path(i), fresh}}
+	// Without -t, qemu-img does not flush the disk.
+	steps := [][]string{{"convert", "-t", "writeback", "-f", i.Format, "-O", d.Format, s.Path(i), fresh}}
 	if d.SizeMiB > 0 {
 		steps = append(steps, []string{"resize", "-q", "-f", d.Format, fresh, fmt.Sprintf("%dM", d.SizeMiB)})
 	}
@@ -91,6 +132,9 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, dryRun bool, prog
 		}
 		ticker.Stop()
 		break
+	}
+	if err == nil && setAside {
+		err = os.Rename(d.Path, d.Path+".old")
 	}
 	if err == nil {
 		err = os.Rename(fresh, d.Path)

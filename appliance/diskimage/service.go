@@ -180,7 +180,7 @@ func (s *Service) copyToServers(ctx context.Context, _ api.Caller, r api.ImageRe
 	}
 	var errs []error
 	for _, host := range s.Config.Current().Servers() {
-		if host == s.Self {
+		if host == s.Self || r.To != "" && host != r.To {
 			continue
 		}
 		theirs, err := s.listOf(ctx, host)

@@ -6,8 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/iec61850/ether"
 	"bumpless/iec61850/scl"
 )
 
@@ -72,4 +74,44 @@ func published(ref config.Stream) (streams []config.Stream, err error) {
 func inUse(blocks []scl.Stream) []scl.Stream {
 	addressed := slices.ContainsFunc(blocks, func(b scl.Stream) bool { return b.Address != nil })
 	return slices.DeleteFunc(blocks, func(b scl.Stream) bool { return b.DatSet == "" || addressed && b.Address == nil })
+}
+
+// FindIED returns the name of the guest's IED in an SCL file. That is the IED with one of the guest's MAC addresses,
+// or otherwise the IED with the guest's name, ignoring case, - and _.
+func FindIED(path string, g config.Guest) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	all, err := scl.IEDs(f)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	plain := strings.NewReplacer("-", "", "_", "").Replace
+	var names, byMAC, byName []string
+	for _, ied := range all {
+		names = append(names, ied.Name)
+		if slices.ContainsFunc(g.AllPorts(), func(p config.Port) bool {
+			mac, err := ether.ParseAddr(p.MAC)
+			return err == nil && slices.Contains(ied.MACs, mac)
+		}) {
+			byMAC = append(byMAC, ied.Name)
+		}
+		if strings.EqualFold(plain(ied.Name), plain(g.Name)) {
+			byName = append(byName, ied.Name)
+		}
+	}
+	found := byMAC
+	if len(found) == 0 {
+		found = byName
+	}
+	switch len(found) {
+	case 0:
+		return "", fmt.Errorf("%s has no IED with the name or a MAC address of guest %s; it has %.300s", path, g.Name,
+			cmp.Or(strings.Join(names, ", "), "none"))
+	case 1:
+		return found[0], nil
+	}
+	return "", fmt.Errorf("%s: the IEDs %.300s all match guest %s", path, strings.Join(found, ", "), g.Name)
 }

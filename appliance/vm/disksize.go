@@ -11,6 +11,15 @@ import (
 
 // ImageMiB returns the virtual size of the disk in an image, in MiB. The size must be a whole number of MiB.
 func ImageMiB(path, format string) (int, error) {
+	size, err := ImageBytes(path, format)
+	if err == nil && size%(1<<20) != 0 {
+		return 0, fmt.Errorf("the disk has %d bytes: want whole MiB (enlarge it with `qemu-img resize`)", size)
+	}
+	return int(size >> 20), err
+}
+
+// ImageBytes returns the virtual size of the disk in an image, which must be 1 byte to 16 TiB.
+func ImageBytes(path, format string) (int64, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0, err
@@ -28,12 +37,10 @@ func ImageMiB(path, format string) (int, error) {
 		}
 		size = int64(binary.BigEndian.Uint64(head[24:]))
 	}
-	const mib = 1 << 20
-	if size <= 0 || size%mib != 0 || size/mib > 16<<20 {
-		return 0, fmt.Errorf(
-			"the disk has %d bytes: want whole MiB, and 16 TiB at most (enlarge it with `qemu-img resize`)", size)
+	if size <= 0 || size > 16<<40 {
+		return 0, fmt.Errorf("the disk has %d bytes: want 1 byte to 16 TiB", size)
 	}
-	return int(size / mib), nil
+	return size, nil
 }
 
 // mustGrow reports whether a local image is smaller than d.SizeMiB, and returns an error if it cannot be enlarged.

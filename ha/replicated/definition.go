@@ -26,6 +26,8 @@ type DefineGuest struct {
 	SameHardwareAs string `json:"same_hardware_as,omitempty"`
 	// DiskHost is the only host that has the guest's local disks. It is ignored if Guest.DiskHost is already set.
 	DiskHost string `json:"disk_host,omitempty"`
+	// Variables is the first value of Guest.Variables, for a guest that was imported. It applies only to a new guest.
+	Variables []byte `json:"variables,omitempty"`
 }
 
 // Runs returns the definition that the guest's existing instances were started with.
@@ -35,6 +37,10 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if c.Definition == "" || len(c.Definition) > MaxDefinition {
 		return refuse(Malformed, "the definition of guest %s has %d bytes: want 1 to %d",
 			c.Name, len(c.Definition), MaxDefinition)
+	}
+	if len(c.Variables) > MaxVariables {
+		return refuse(Malformed, "the UEFI variables and TPM state of guest %s have %d bytes when compressed: "+
+			"want at most %d", c.Name, len(c.Variables), MaxVariables)
 	}
 	g, known := s.Guests[c.Name]
 	if known && g.Definition == c.Definition && g.GuestSpec == c.GuestSpec {
@@ -55,6 +61,9 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	changed := g.Definition != c.Definition
 	if changed {
 		g.Definition, g.Defined = c.Definition, s.Index
+	}
+	if !known {
+		g.Variables = c.Variables
 	}
 	if c.LocalDisk && g.DiskHost == "" {
 		g.DiskHost = c.DiskHost

@@ -21,7 +21,7 @@ type parser struct {
 	path []string // names of the open elements
 
 	inIED, found bool
-	others       []string // names of other IEDs, for an error
+	names        []string // of all IEDs
 	accessPoint  string
 	ldInst       string
 	ldName       string
@@ -30,8 +30,10 @@ type parser struct {
 
 	connected string // name of the current ConnectedAP's access point
 	inAP      bool
-	at        *addressed // the current GSE or SMV element
-	parameter string     // type attribute of the current P element
+	apOwner   string                  // name of the current ConnectedAP's IED
+	macs      map[string][]ether.Addr // addresses of the access points, by IED
+	at        *addressed              // the current GSE or SMV element
+	parameter string                  // type attribute of the current P element
 	addresses []addressed
 	text      strings.Builder
 }
@@ -69,7 +71,9 @@ func (b *bounded) Read(p []byte) (int, error) {
 }
 
 func newParser(r io.Reader, ied string) *parser {
-	return &parser{ied: ied, xml: xml.NewDecoder(r)}
+	p := &parser{ied: ied, xml: xml.NewDecoder(r), macs: map[string][]ether.Addr{}}
+	p.xml.CharsetReader = charsetReader
+	return p
 }
 
 func (p *parser) errorAt(err error) error {
@@ -98,7 +102,7 @@ func (p *parser) run() error {
 		case xml.StartElement:
 			err = p.start(t)
 		case xml.CharData:
-			if p.at != nil && p.text.Len()+len(t) <= maxName {
+			if (p.at != nil || p.inOwnAddress()) && p.text.Len()+len(t) <= maxName {
 				p.text.Write(t)
 			}
 		case xml.EndElement:
@@ -127,7 +131,7 @@ func (p *parser) start(e xml.StartElement) error {
 	a := attributes(e.Attr)
 	switch e.Name.Local {
 	case "ConnectedAP":
-		p.inAP, p.connected = a["iedName"] == p.ied, a["apName"]
+		p.inAP, p.connected, p.apOwner = a["iedName"] == p.ied, a["apName"], a["iedName"]
 	case "GSE", "SMV":
 		if p.inAP {
 			p.at = &addressed{
@@ -156,11 +160,16 @@ func (p *parser) start(e xml.StartElement) error {
 }
 
 func (p *parser) startIED(name string) {
-	if p.inIED = name == p.ied; p.inIED {
-		p.found = true
-	} else if len(p.others) < 8 {
-		p.others = append(p.others, name)
+	p.inIED = name == p.ied
+	p.found = p.found || p.inIED
+	if len(p.names) < maxIEDs {
+		p.names = append(p.names, name)
 	}
+}
+
+// inOwnAddress reports whether the open element is a parameter of an access point's own address.
+func (p *parser) inOwnAddress() bool {
+	return len(p.path) >= 3 && slices.Equal(p.path[len(p.path)-3:], []string{"ConnectedAP", "Address", "P"})
 }
 
 func (p *parser) end(name string) error {
@@ -176,6 +185,12 @@ func (p *parser) end(name string) error {
 			p.at = nil
 		}
 	case "P", "MinTime", "MaxTime":
+		if p.parameter == "MAC-Address" && p.inOwnAddress() && len(p.macs) < maxIEDs {
+			// The address serves only to recognise the IED, so an invalid one is not an error.
+			if mac, err := ether.ParseAddr(strings.TrimSpace(p.text.String())); err == nil {
+				p.macs[p.apOwner] = append(p.macs[p.apOwner], mac)
+			}
+		}
 		if p.at != nil {
 			return p.at.set(cmp.Or(map[string]string{"P": p.parameter}[name], name), strings.TrimSpace(p.text.String()))
 		}
@@ -265,7 +280,8 @@ func (p *parser) controlBlock(element string, a map[string]string) error {
 // come before or after the IEDs.
 func (p *parser) streams() ([]Stream, error) {
 	if !p.found {
-		return nil, fmt.Errorf("SCL file: no IED %.60q; it has %s", p.ied, cmp.Or(strings.Join(p.others, ", "), "none"))
+		some := strings.Join(p.names[:min(len(p.names), 8)], ", ")
+		return nil, fmt.Errorf("SCL file: no IED %.60q; it has %s", p.ied, cmp.Or(some, "none"))
 	}
 	list := make([]Stream, 0, len(p.blocks))
 	for _, b := range p.blocks {

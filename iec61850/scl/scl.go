@@ -18,7 +18,8 @@ const (
 	MaxBytes  = 32 << 20
 	maxDepth  = 32
 	maxBlocks = 4096
-	maxName   = 255 // maximum bytes in an element name or an attribute value
+	maxIEDs   = 4096 // further IEDs are not listed
+	maxName   = 255  // maximum bytes in an element name or an attribute value
 )
 
 // Kind is the protocol of a stream.
@@ -108,4 +109,24 @@ func Published(r io.Reader, ied string) ([]Stream, error) {
 		return nil, err
 	}
 	return p.streams()
+}
+
+// IED is a device that an SCL file describes.
+type IED struct {
+	Name string
+	// MACs lists the Ethernet addresses of its access points. Most files have none.
+	MACs []ether.Addr
+}
+
+// IEDs returns the devices in the file, at most 4096.
+func IEDs(r io.Reader) ([]IED, error) {
+	p := newParser(&bounded{r, MaxBytes + 1}, "")
+	if err := p.run(); err != nil {
+		return nil, err
+	}
+	var list []IED
+	for _, name := range p.names {
+		list = append(list, IED{name, p.macs[name]})
+	}
+	return list, nil
 }

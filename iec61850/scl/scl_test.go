@@ -203,3 +203,16 @@ func BenchmarkTheLargestFile(b *testing.B) {
 		})
 	}
 }
+
+func TestReadsSingleByteEncodings(t *testing.T) {
+	for charset, supported := range map[string]bool{"ISO-8859-1": true, "windows-1252": true, "Shift_JIS": false} {
+		text := strings.NewReplacer("UTF-8", charset, `id="station"`, "id=\"M\xfcnster\"").Replace(station)
+		list, err := Published(strings.NewReader(text), "MAIN1")
+		if supported && (err != nil || len(list) == 0) {
+			t.Errorf("%s: Published() = %v, %v; want the streams", charset, list, err)
+		}
+		if !supported && (err == nil || !strings.Contains(err.Error(), "save the file as UTF-8")) {
+			t.Errorf("%s: Published() = %v; want an error with advice", charset, err)
+		}
+	}
+}

@@ -68,14 +68,23 @@ func (v *Runner) changeImageCommand(use string, change imageEndpoint, short stri
 	return c
 }
 
-// FollowImage sends a request about an image and shows its progress.
+// FollowImage is like WatchImage, and also prints the time at which the request has succeeded.
 func (v *Runner) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
+	err := v.WatchImage(ctx, e, r)
+	if err == nil && !v.JSON {
+		v.Screen.Printf("done at %s\n", time.Now().Format(time.TimeOnly))
+	}
+	return err
+}
+
+// WatchImage sends a request about an image and shows its progress.
+func (v *Runner) WatchImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
 	b, err := v.Open()
 	if err != nil {
 		return err
 	}
 	would := map[bool]string{true: "would "}[r.DryRun]
-	err = e.Call(ctx, b, r, func(l api.ImageLine) {
+	return e.Call(ctx, b, r, func(l api.ImageLine) {
 		switch {
 		case v.JSON:
 			_ = v.Screen.Emit("image", "progress", l) // the exit status reports the outcome
@@ -86,16 +95,12 @@ func (v *Runner) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageRe
 			v.Screen.Printf("%s: %s%s\n", l.Host, would, l.Phase)
 		}
 	})
-	if err == nil && !v.JSON {
-		v.Screen.Printf("done at %s\n", time.Now().Format(time.TimeOnly))
-	}
-	return err
 }
 
 // ShowTransfer updates the progress line of a file transfer.
 func (v *Runner) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
-		v.Screen.Live(what+host,
+		v.Screen.Live(fmt.Sprint(what, host, bytes == total), // the last line has its own key, so that it is shown
 			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))
 	}
 }

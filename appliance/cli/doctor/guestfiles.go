@@ -65,7 +65,7 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 		}
 		found = append(found, evaluateUser(g)...)
 		for _, d := range g.Disks {
-			if d.Kind == config.DiskCD {
+			if d.ReadOnly() {
 				continue // filesOf includes CD images
 			}
 			if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
@@ -114,7 +114,7 @@ func filesOf(g config.Guest) (paths []string) {
 		paths = append(paths, g.Kernel, g.Initrd)
 	}
 	for _, d := range g.Disks {
-		if d.Kind == config.DiskCD {
+		if d.ReadOnly() {
 			paths = append(paths, d.Path)
 		}
 	}

@@ -25,7 +25,9 @@ type configEdit struct {
 	stopped bool
 	// choosesDisks lets a new guest's preferred host select its local disks, even if another host has newer images.
 	choosesDisks bool
-	dryRun       bool
+	// variables holds the packed UEFI variables and TPM state of new guests, by name.
+	variables map[string][]byte
+	dryRun    bool
 }
 
 // maxEditAttempts bounds how often an edit is recomputed because another one was committed first.
@@ -92,11 +94,17 @@ func (b *Backend) prepareEdit(
 			set.Define[i].SameHardwareAs = state.Guests[name].Runs()
 		}
 		set.Define[i].WantRunning = set.Define[i].WantRunning && !e.stopped
+		set.Define[i].Variables = e.variables[set.Define[i].Name]
 		notes, err := b.admitGuest(ctx, state, by, old, next, &set.Define[i], e)
 		if err != nil {
 			return c, r, err
 		}
-		r.Notes = append(r.Notes, notes...)
+		for _, note := range notes {
+			if len(set.Define) > 1 {
+				note = "guest " + set.Define[i].Name + ": " + note
+			}
+			r.Notes = append(r.Notes, note)
+		}
 	}
 	r.Notes = slices.Concat(r.Notes, budgetNotes(old, next), hostNotes(state, old, next))
 	c = replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetConfig: set}

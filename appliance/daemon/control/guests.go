@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/replicated"
 )
 
@@ -24,52 +25,91 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 		return api.Accepted{}, refuse(replicated.Malformed,
 			"guest %.80q: the name of a new guest belongs in its definition, not in the request", r.Guest)
 	}
-	return b.defineGuest(ctx, by, r)
+	all := append([]api.NewGuest{{Definition: r.Definition, File: r.File, Firmware: r.Firmware}}, r.More...)
+	var texts []string
+	variables := map[string][]byte{}
+	add := func(state replicated.State, site config.Site) (config.Site, error) {
+		var names []string
+		texts = nil
+		for _, one := range all {
+			g, err := site.ParseGuest(one.File, []byte(one.Definition), site.Guests)
+			if err != nil {
+				return site, refuse(replicated.Malformed, "%v", err)
+			}
+			if slices.Contains(names, g.Name) {
+				return site, refuse(replicated.Malformed, "two of the new guests are named %s: rename one", g.Name)
+			}
+			if was, known := state.Guests[g.Name]; known && was.Definition != string(g.YAML()) {
+				return site, refuse(replicated.AlreadyExists,
+					"guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
+			}
+			if err := checkFirmware(g, one.Firmware); err != nil {
+				return site, err
+			}
+			site, names, variables[g.Name] = site.WithGuest(g), append(names, g.Name), one.Firmware
+			texts = append(texts, definitionMessage(state, site, r, g, g.Starts() && !r.Off))
+		}
+		return site, nil
+	}
+	result, err := b.changeConfig(ctx, by, configEdit{
+		apply:        add,
+		stopped:      r.Off,
+		choosesDisks: true,
+		variables:    variables,
+		dryRun:       r.DryRun,
+	})
+	return acceptedDefinition(strings.Join(texts, "; "), result, r.DryRun), err
+}
+
+// checkFirmware returns a refusal unless packed is empty or holds only firmware files that the guest uses.
+func checkFirmware(g config.Guest, packed []byte) error {
+	if len(packed) == 0 {
+		return nil
+	}
+	if _, err := firmware.Unpack(packed, firmware.Files(firmware.Kind(g.Firmware), g.TPM)); err != nil {
+		return refuse(replicated.Malformed, "the UEFI variables and TPM state of guest %s: %v", g.Name, err)
+	}
+	return nil
 }
 
 func (b *Backend) editGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {
 	if r.Guest == "" {
 		return api.Accepted{}, refuse(replicated.Malformed, "the request does not name the guest to edit")
 	}
-	return b.defineGuest(ctx, by, r)
-}
-
-// defineGuest edits the guest r.Guest, or adds a guest if that name is empty.
-func (b *Backend) defineGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (a api.Accepted, err error) {
+	if len(r.More) > 0 || len(r.Firmware) > 0 {
+		return api.Accepted{}, refuse(replicated.Malformed, "more and firmware are allowed only for new guests")
+	}
+	text := ""
 	edit := func(state replicated.State, site config.Site) (config.Site, error) {
 		g, err := site.ParseGuest(r.File, []byte(r.Definition), site.WithoutGuest(r.Guest).Guests)
 		if err != nil {
 			return site, refuse(replicated.Malformed, "%v", err)
 		}
-		was, known := state.Guests[g.Name]
-		switch same := was.Definition == string(g.YAML()); {
-		case r.Guest != "" && g.Name != r.Guest:
+		switch was, known := state.Guests[g.Name]; {
+		case g.Name != r.Guest:
 			return site, refuse(replicated.Malformed,
 				"the definition names guest %s, not %s: a guest cannot be renamed", g.Name, r.Guest)
-		case r.Guest != "" && !known:
+		case !known:
 			return site, refuse(replicated.Stale, "guest %s was removed in the meantime", g.Name)
-		case r.Guest != "" && !same && r.PrevIndex != was.Defined:
+		case was.Definition != string(g.YAML()) && r.PrevIndex != was.Defined:
 			return site, refuse(replicated.Stale,
 				"guest %s was changed in the meantime: review it, and repeat your change", g.Name)
-		case r.Guest == "" && known && !same:
-			return site, refuse(replicated.AlreadyExists,
-				"guest %s already exists: change it with `bumpless guest edit %s`", g.Name, g.Name)
 		}
-		a.Text = definitionMessage(state, site.WithGuest(g), r, g, g.Starts() && !r.Off)
+		text = definitionMessage(state, site.WithGuest(g), r, g, false)
 		return site.WithGuest(g), nil
 	}
-	result, err := b.changeConfig(ctx, by, configEdit{
-		apply:        edit,
-		stopped:      r.Off,
-		choosesDisks: r.Guest == "",
-		dryRun:       r.DryRun,
-	})
-	if a.Plan = result.Notes; len(result.Changes) == 0 {
-		a.Text = "the guest already has this definition; nothing was changed"
-	} else if r.DryRun {
-		a.Text = "dry run: " + a.Text
+	result, err := b.changeConfig(ctx, by, configEdit{apply: edit, dryRun: r.DryRun})
+	return acceptedDefinition(text, result, r.DryRun), err
+}
+
+// acceptedDefinition returns the response to a request that has added or edited guests.
+func acceptedDefinition(text string, result api.ConfigResult, dryRun bool) api.Accepted {
+	if len(result.Changes) == 0 {
+		text = "the guest already has this definition; nothing was changed"
+	} else if dryRun {
+		text = "dry run: " + text
 	}
-	return a, err
+	return api.Accepted{Text: text, Plan: result.Notes}
 }
 
 // admitGuest checks a new or changed guest of the configuration next against the servers. It sets
@@ -167,8 +207,7 @@ func (b *Backend) checkServers(
 	switch newer := newerDisks(devices, g.PreferredHost); {
 	case len(withDisks) == 0 && known:
 		return plan, nil
-	case len(withDisks) == 0 && ask.DisksPending &&
-		slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Image != "" }):
+	case len(withDisks) == 0 && ask.DisksPending && g.HasImages():
 		return append(plan, "its disks will be created from their images first"), nil
 	case len(withDisks) == 0:
 		return plan, refuse(replicated.DiskElsewhere,

@@ -50,7 +50,7 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRe
 			return api.Accepted{}, err
 		}
 	}
-	a, err := b.defineGuest(ctx, by, api.GuestRequest{
+	a, err := b.editGuest(ctx, by, api.GuestRequest{
 		Guest:      g.Name,
 		Definition: string(text),
 		File:       g.Name,

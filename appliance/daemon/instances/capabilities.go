@@ -167,6 +167,8 @@ func withPendingDiskFolders(g config.Guest) config.Guest {
 	for i, d := range g.Disks {
 		if d.Image != "" && d.Kind == config.DiskShared {
 			g.Disks[i].Path = filepath.Dir(d.Path)
+		} else if d.Image != "" && d.ReadOnly() {
+			g.Disks[i].Path = "/" // each server creates the directory
 		}
 	}
 	return g

@@ -61,7 +61,6 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 // disksOf converts a guest's disk definitions into the hypervisor's form.
 func disksOf(g config.Guest) (list []vm.Disk) {
 	for _, d := range g.Disks {
-		cd := d.Kind == config.DiskCD
 		disk := vm.Disk{
 			Path:       d.Path,
 			Format:     d.Format,
@@ -69,8 +68,8 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 			SizeMiB:    d.SizeMiB,
 			Replicated: d.Replicate,
 			Bus:        d.Bus,
-			CD:         cd,
-			ReadOnly:   cd,
+			CD:         d.Kind == config.DiskCD,
+			ReadOnly:   d.ReadOnly(),
 		}
 		// The path is validated, so an error means a plain file.
 		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {

@@ -20,7 +20,7 @@ func TestSecureBootThatIsSwitchedOnLaterHasKeys(t *testing.T) {
 	if err := MakeVariables(UEFISecure, dir); err != nil {
 		return // rejecting the change is also acceptable
 	}
-	b, err := os.ReadFile(filepath.Join(dir, variablesFile))
+	b, err := os.ReadFile(filepath.Join(dir, VariablesFile))
 	if err != nil || !bytes.Contains(b, []byte("P\x00K\x00\x00\x00")) {
 		t.Errorf("the variables have no platform key (%v)", err)
 	}

@@ -66,7 +66,7 @@ func MakeVariables(kind Kind, dir string) error {
 	if err != nil {
 		return fmt.Errorf("read the UEFI variables template: %w", err)
 	}
-	path := filepath.Join(dir, variablesFile)
+	path := filepath.Join(dir, VariablesFile)
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && info.Size() == int64(len(fresh)):
@@ -81,9 +81,6 @@ func MakeVariables(kind Kind, dir string) error {
 	}
 	return writeVariables(path, fresh)
 }
-
-// variablesFile is the name of the UEFI variables file in a guest's state directory.
-const variablesFile = "uefi-variables.fd"
 
 func writeVariables(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -105,7 +102,7 @@ func Arguments(kind Kind, dir string) ([]string, error) {
 		return nil, err
 	}
 	a := []string{"-drive", "if=pflash,unit=0,format=raw,readonly=on,file=" + comma(code),
-		"-drive", "if=pflash,unit=1,format=raw,auto-read-only=off,file=" + comma(filepath.Join(dir, variablesFile))}
+		"-drive", "if=pflash,unit=1,format=raw,auto-read-only=off,file=" + comma(filepath.Join(dir, VariablesFile))}
 	if kind == UEFISecure {
 		// SMM keeps the guest's operating system from writing the variables without going through the firmware.
 		a = append(a, "-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on")

@@ -9,7 +9,7 @@ import (
 
 func TestUEFIVariablesOfAnotherSizeAreRefused(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, variablesFile), make([]byte, 128<<10), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, VariablesFile), make([]byte, 128<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := MakeVariables(UEFI, dir); err == nil || !strings.Contains(err.Error(), "131072 bytes") {

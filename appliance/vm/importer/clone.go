@@ -2,7 +2,6 @@ package importer
 
 import (
 	"crypto/sha256"
-	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
@@ -12,22 +11,10 @@ import (
 	"bumpless/appliance/host/rbd"
 )
 
-// Cloned is the definition of a new guest with the same hardware as an existing guest. Each of its disks names an
-// image that the caller must still create from the original's disk; see Copies.
-type Cloned struct {
-	Imported
-	Copies []Copy
-}
-
-// Copy describes a disk that must be copied for a clone.
-type Copy struct {
-	Image    string // name of the intermediate image
-	From, To string // paths of the original's disk and the clone's disk
-}
-
 // Clone returns the definition of a guest like was, with a new name. Settings that must be unique to one guest are
-// regenerated or omitted, and the notes list them. The error names each disk that cannot be copied.
-func Clone(was config.Guest, name string) (Cloned, error) {
+// regenerated or omitted, and the notes list them. The caller must create the disks that Copies lists. The error
+// names each disk that cannot be copied.
+func Clone(was config.Guest, name string) (Imported, error) {
 	i := &importer{Imported: Imported{Guest: was}}
 	g := &i.Guest
 	g.Name, g.Autostart = name, nil // the caller decides whether the clone starts
@@ -37,7 +24,7 @@ func Clone(was config.Guest, name string) (Cloned, error) {
 	for n := range g.Ports {
 		g.Ports[n].MAC, g.Ports[n].StandbyFor = newMAC(was.Ports[n].MAC, name), ""
 	}
-	copies := i.copyDisks(was)
+	i.copyDisks(was)
 	i.note("system",
 		"the clone has the host name, SSH keys and static addresses of %s: change them before both run in one network",
 		was.Name)
@@ -48,8 +35,7 @@ func Clone(was config.Guest, name string) (Cloned, error) {
 	if was.TPM {
 		i.note("tpm", newTPM)
 	}
-	made, err := i.end()
-	return Cloned{made, copies}, err
+	return i.end()
 }
 
 // dropUniqueSettings removes the settings that only the original guest can have: its redundancy group, its
@@ -70,15 +56,16 @@ func (i *importer) dropUniqueSettings() {
 	}
 }
 
-// copyDisks gives each disk of the clone a new path next to the original, and returns the disks to copy. CDs are
-// not copied, because guests can share them.
-func (i *importer) copyDisks(was config.Guest) (copies []Copy) {
+// copyDisks gives each disk of the clone a new path next to the original, and lists the disks to copy. Read-only disks
+// are not copied, because guests can share them.
+func (i *importer) copyDisks(was config.Guest) {
 	i.Guest.Disks = slices.Clone(was.Disks)
 	for n := range i.Guest.Disks {
 		d := &i.Guest.Disks[n]
 		element := "disk " + d.Path
 		switch {
-		case d.Kind == config.DiskCD:
+		case d.ReadOnly():
+			d.Image = ""
 			continue
 		case rbd.Is(d.Path):
 			i.reject(element,
@@ -91,13 +78,11 @@ func (i *importer) copyDisks(was config.Guest) (copies []Copy) {
 					"and add the clone from a definition with that disk (`bumpless guest export %s`)", was.Name)
 			continue
 		}
-		c := Copy{Image: cloneImage(i.Guest.Name, n), From: d.Path, To: clonePath(d.Path, was.Name, i.Guest.Name)}
+		i.Copies = append(i.Copies, Copy{n, d.Path})
+		d.Path, d.Image = clonePath(d.Path, was.Name, i.Guest.Name), pendingImage
 		i.note(element,
-			"copied to %s%s", c.To, map[bool]string{true: ", without its snapshots"}[d.Format == config.FormatQcow2])
-		d.Path, d.Image = c.To, c.Image
-		copies = append(copies, c)
+			"copied to %s%s", d.Path, map[bool]string{true: ", without its snapshots"}[d.Format == config.FormatQcow2])
 	}
-	return copies
 }
 
 // clonePath returns the path of the clone's disk. If the file name starts with the original guest's name, the new
@@ -108,12 +93,6 @@ func clonePath(path, was, name string) string {
 		return folder + name + rest
 	}
 	return folder + name + "-" + file
-}
-
-// cloneImage returns the image name for the clone's n-th disk, at most 32 bytes long.
-func cloneImage(guest string, n int) string {
-	const longest = 32 - len("-clone-0")
-	return fmt.Sprintf("%s-clone-%d", strings.TrimRight(guest[:min(len(guest), longest)], "-"), n)
 }
 
 // newMAC returns a locally administered MAC address (IEEE 802, bit 1 of the first byte). The address is derived

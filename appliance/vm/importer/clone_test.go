@@ -27,11 +27,11 @@ func TestCloneDropsUniqueSettings(t *testing.T) {
 		{"second disk",
 			"disks: [{path: /srv/scada.img, kind: shared}, {path: /srv/scada-data.img, kind: local, size_mib: 4}]",
 			"path: /srv/scada-test-data.img\n    kind: local\n    format: raw\n    size_mib: 4\n    image: " +
-				"scada-test-clone-1", "", ""},
+				pendingImage, "", ""},
 		{"disk named otherwise",
 			"disks: [{path: /srv/scadas.img, kind: shared}]", "path: /srv/scada-test-scadas.img", "", ""},
 		{"disc in a drive", "disks: [{path: /srv/scada.img, kind: shared}, {path: /srv/scada.iso, kind: cd}]",
-			"path: /srv/scada.iso", "clone-1", ""},
+			"path: /srv/scada.iso", "scada-test.iso", ""},
 		{"port", "disks: [{path: /srv/d, kind: shared}]\nports: [{network: process, mac: 52:54:00:00:02:02, vlan: 7}]",
 			"vlan: 7", "52:54:00", "mac: the clone has new MAC addresses"},
 		{"partner", "disks: [{path: /srv/d, kind: shared}]\nredundancy_group: bay\nwhen_isolated: stop",
@@ -77,12 +77,5 @@ func TestCloneRejectsCephAndXenDisks(t *testing.T) {
 		if _, err := Clone(was, "scada-test"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Clone() = %v; want %q", err, want)
 		}
-	}
-}
-
-func TestCloneImageNameIsTruncated(t *testing.T) {
-	if got, want := cloneImage("a-guest-with-the-very-name-of-32",
-		7), "a-guest-with-the-very-na-clone-7"; got != want || len(got) != 32 {
-		t.Errorf("cloneImage() = %s; want %s", got, want)
 	}
 }

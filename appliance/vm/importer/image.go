@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"os"
 	"slices"
@@ -24,37 +23,10 @@ var sharedFileSystems = []int64{unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, uni
 // gfs2 is GFS2_MAGIC of linux/magic.h.
 const gfs2 = 0x01161970
 
-// imageKind determines whether an image is shared by all servers or local to this host, and returns the size of a
-// local image. declared is the kind that the user specified, or "" to detect it from the file system.
-func imageKind(path, format, declared string) (kind string, sizeMiB int, err error) {
-	kind = declared
-	if kind == "" {
-		var about unix.Statfs_t
-		err := unix.Statfs(path, &about)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return "", 0, errors.New("the image is not on this machine: import on the host that has it, " +
-				"or pass --disks shared if every server has it at this path")
-		case err != nil:
-			return "", 0, err
-		}
-		if kind = config.DiskLocal; slices.Contains(sharedFileSystems, about.Type) {
-			kind = config.DiskShared
-		}
-	}
-	unread := (*fs.PathError)(nil) // a shared image may not be mounted on this machine
-	switch is, err := ImageFormat(path); {
-	case errors.As(err, &unread):
-	case err != nil:
-		return "", 0, err
-	case is != format:
-		return "", 0, fmt.Errorf("the image is %s, but is declared as %s: correct that first", is, format)
-	}
-	if kind == config.DiskShared {
-		return kind, 0, nil
-	}
-	sizeMiB, err = vm.ImageMiB(path, format)
-	return kind, sizeMiB, err
+// onSharedStorage reports whether path is on a network or cluster file system.
+func onSharedStorage(path string) bool {
+	var about unix.Statfs_t
+	return unix.Statfs(path, &about) == nil && slices.Contains(sharedFileSystems, about.Type)
 }
 
 // ImageFormat returns the format of an image file, raw or qcow2, from its header. It returns an error for an image

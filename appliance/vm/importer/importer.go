@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/vm/firmware"
 )
 
 // Options controls an import.
@@ -22,12 +23,20 @@ type Options struct {
 	PreferredHost string
 	// Disks is config.DiskShared or config.DiskLocal, or "" to detect the kind from each image's file system.
 	Disks string
+	// Folder is the absolute path of the imported file's directory.
+	Folder string
+	// OnServer is true if this machine is a host of the site, so that its paths and file systems are the site's.
+	OnServer bool
 }
 
 // Imported is an imported guest, with notes on the parts of the file that were changed or omitted.
 type Imported struct {
 	Guest config.Guest
 	Notes []Note
+	// Copies lists the disks whose content is on this machine, and not yet on the servers.
+	Copies []Copy
+	// Firmware holds the guest's UEFI variables and TPM state, as far as they were found.
+	Firmware firmware.State
 }
 
 // Note explains to the operator how an element of the file was handled.
@@ -126,23 +135,6 @@ func (i *importer) port(mac, network, model string, vlan int) {
 		VLAN:    vlan,
 		Model:   model,
 	})
-}
-
-// disk adds a disk to the guest. If the disk has no kind, the kind is detected from its file system.
-func (i *importer) disk(d config.Disk) {
-	if d.Kind == "" {
-		kind, size, err := imageKind(d.Path, d.Format, i.Disks)
-		if err != nil {
-			i.reject("disk "+d.Path, "%v", err)
-			return
-		}
-		d.Kind, d.SizeMiB = kind, size
-		if kind == config.DiskLocal && i.Disks == "" {
-			i.note("disk "+d.Path,
-				"imported as a local disk: each server gets its own image, and a move transfers the content")
-		}
-	}
-	i.Guest.Disks = append(i.Guest.Disks, d)
 }
 
 // pciDevice adds the PCI device at the given address to the guest, and returns its name in the configuration.

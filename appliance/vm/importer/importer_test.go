@@ -29,7 +29,7 @@ hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 65536, b
 // answer imports a file and returns the result as text: either the definition with its notes, or the errors. It also
 // validates the definition against the site.
 func answer(t testing.TB, file, text string) string {
-	o := Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared}
+	o := Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared, Folder: "/srv"}
 	var list []Imported
 	var err error
 	if strings.HasPrefix(text, "<") {
@@ -37,7 +37,7 @@ func answer(t testing.TB, file, text string) string {
 		one, err = FromLibvirt([]byte(text), o)
 		list = []Imported{one}
 	} else {
-		list, err = FromInventory(file, []byte(text), "", "/srv", o)
+		list, err = FromInventory(file, []byte(text), "", o)
 	}
 	if err != nil {
 		return "refused:\n" + err.Error() + "\n"
@@ -105,16 +105,21 @@ func TestImageSizeAndKind(t *testing.T) {
 			t.Errorf("ImageMiB(%s, %s) = %d, %v; want %d", filepath.Base(c.path), c.format, got, err, c.want)
 		}
 	}
-	if kind, size, err := imageKind(raw, "raw", ""); err != nil || kind != config.DiskLocal || size != 3 {
-		t.Errorf("imageKind() of a file of this machine = %q, %d, %v; want local, 3", kind, size, err)
+	find := func(path, format string) (config.Disk, error) {
+		d := config.Disk{Path: path, Format: format}
+		err := (&importer{Options: Options{Folder: dir}}).findImage(&d)
+		return d, err
 	}
-	if _, _, err := imageKind(qcow2, "raw", ""); err == nil ||
-		!strings.Contains(err.Error(), "is qcow2, but is declared as raw") {
-		t.Errorf("imageKind() of a qcow2 image declared as raw = %v; want an error", err)
+	if d, err := find("/var/lib/libvirt/images/raw", "raw"); err != nil || d.Kind != config.DiskLocal || d.SizeMiB != 3 {
+		t.Errorf("findImage() of an image next to the XML = %+v, %v; want a local disk of 3 MiB", d, err)
 	}
-	if _, _, err := imageKind(filepath.Join(dir, "none"), "raw", ""); err == nil ||
-		!strings.Contains(err.Error(), "--disks shared") {
-		t.Errorf("imageKind() of a file that is not here = %v; want an error with advice", err)
+	if _, err := find(qcow2, "raw"); err == nil || !strings.Contains(err.Error(), "is qcow2, but is declared as raw") {
+		t.Errorf("findImage() of a qcow2 image declared as raw = %v; want an error", err)
+	}
+	for _, path := range []string{filepath.Join(dir, "none"), "/dev/null"} {
+		if _, err := find(path, "raw"); err == nil || !strings.Contains(err.Error(), "--disks shared") {
+			t.Errorf("findImage(%s) = %v; want an error with advice", path, err)
+		}
 	}
 }
 
@@ -133,9 +138,10 @@ func TestBackingFileIsRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, kind := range []string{"", config.DiskShared} {
-			if _, _, err := imageKind(path, config.FormatQcow2, kind); err == nil ||
+			i := importer{Options: Options{Disks: kind}}
+			if err := i.findImage(&config.Disk{Path: path, Format: config.FormatQcow2}); err == nil ||
 				!strings.Contains(err.Error(), what) {
-				t.Errorf("imageKind(%q) = %v; want an error that names %s", kind, err, what)
+				t.Errorf("findImage() with Disks %q = %v; want an error that names %s", kind, err, what)
 			}
 		}
 	}
@@ -155,6 +161,6 @@ func FuzzFromLibvirt(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		o := Options{Site: s, BudgetMs: 300, Disks: config.DiskShared}
 		_, _ = FromLibvirt([]byte(text), o)
-		_, _ = FromInventory("f", []byte(text), "", "/srv", o)
+		_, _ = FromInventory("f", []byte(text), "", o)
 	})
 }

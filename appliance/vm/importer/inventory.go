@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -70,8 +69,8 @@ func machinesOf(tree map[string]any) map[string]any {
 }
 
 // FromInventory imports the virtual machines of a SEAPATH inventory. If only is not empty, it imports just that
-// machine. Relative disk paths are resolved against folder.
-func FromInventory(name string, text []byte, only, folder string, o Options) ([]Imported, error) {
+// machine.
+func FromInventory(name string, text []byte, only string, o Options) ([]Imported, error) {
 	tree, err := config.ReadTree(name, text)
 	if err != nil {
 		return nil, err
@@ -86,7 +85,7 @@ func FromInventory(name string, text []byte, only, folder string, o Options) ([]
 			continue
 		}
 		of, _ := machines[machine].(map[string]any)
-		one, err := fromVariables(machine, of, folder, o)
+		one, err := fromVariables(machine, of, o)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", machine, err)
 		}
@@ -99,7 +98,7 @@ func FromInventory(name string, text []byte, only, folder string, o Options) ([]
 	return list, nil
 }
 
-func fromVariables(machine string, of map[string]any, folder string, o Options) (Imported, error) {
+func fromVariables(machine string, of map[string]any, o Options) (Imported, error) {
 	i := &importer{Options: o}
 	i.name(machine)
 	for _, variable := range slices.Sorted(maps.Keys(of)) {
@@ -119,7 +118,7 @@ func fromVariables(machine string, of map[string]any, folder string, o Options) 
 	g.Watchdog = "poweroff" // as in SEAPATH's template
 	i.inventorySize(of)
 	i.features(of)
-	i.inventoryDisks(of, folder)
+	i.inventoryDisks(of)
 	i.bridges(of)
 	i.passthrough(of)
 	return i.end()
@@ -164,7 +163,7 @@ func (i *importer) features(of map[string]any) {
 	}
 }
 
-func (i *importer) inventoryDisks(of map[string]any, folder string) {
+func (i *importer) inventoryDisks(of map[string]any) {
 	format := config.FormatQcow2
 	if i.yes("disk_extract", of["disk_extract"]) {
 		format = config.FormatRaw
@@ -174,9 +173,6 @@ func (i *importer) inventoryDisks(of map[string]any, folder string) {
 		if !is || strings.Contains(path, "{{") {
 			i.reject(element, "%v: want the path of an image", v)
 			return
-		}
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(folder, path)
 		}
 		i.disk(config.Disk{Path: path, Format: format, Bus: config.BusVirtio})
 	}

@@ -164,6 +164,9 @@ func FromLibvirt(text []byte, o Options) (Imported, error) {
 		i.bootOrder(d.OS, d.Devices.Disks)
 		i.devices(*d.Devices)
 	}
+	if i.Guest.TPM {
+		i.tpmState(d.Name, d.UUID, "")
+	}
 	return i.end()
 }
 
@@ -250,8 +253,8 @@ func (i *importer) firmware(os *libvirtxml.DomainOS) {
 	if secure {
 		i.Guest.Firmware = config.FirmwareUEFISecure
 	}
-	if os.NVRam != nil {
-		i.note("nvram", newVariables)
+	if os.NVRam != nil && strings.TrimSpace(os.NVRam.NVRam) != "" {
+		i.variables(strings.TrimSpace(os.NVRam.NVRam))
 	}
 }
 
@@ -364,7 +367,6 @@ func (i *importer) tpms(list []libvirtxml.DomainTPM) {
 			continue
 		}
 		i.Guest.TPM = true
-		i.note("tpm", newTPM)
 	}
 }
 

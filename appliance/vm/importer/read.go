@@ -2,16 +2,9 @@ package importer
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"strings"
 )
-
-// Text is an imported guest definition in YAML, as accepted by `guest add`, with the notes from the import.
-type Text struct {
-	YAML  string
-	Notes []Note
-}
 
 // IsForeign reports whether the file is in another program's format (libvirt, xl or SEAPATH). Pass such a file to
 // Import.
@@ -21,32 +14,18 @@ func IsForeign(name string, text []byte) bool {
 
 // Import converts another program's file to guest definitions. If only is not empty, it selects one guest of an
 // inventory by name.
-func Import(name string, text []byte, only string, o Options) ([]Text, error) {
-	list, err := guests(name, text, only, o)
-	if err != nil {
-		return nil, err
-	}
-	var all []Text
-	for _, one := range list {
-		yaml := one.Guest.YAML()
-		all = append(all, Text{string(yaml), one.Notes})
-	}
-	return all, nil
-}
-
-func guests(name string, text []byte, only string, o Options) ([]Imported, error) {
+func Import(name string, text []byte, only string, o Options) ([]Imported, error) {
 	if IsLibvirt(text) {
 		one, err := FromLibvirt(text, o)
-		return []Imported{one}, err
+		if err != nil {
+			return nil, err
+		}
+		return []Imported{one}, nil
 	}
 	if isXL(text) {
 		return nil, errXen
 	}
-	folder, err := filepath.Abs(filepath.Dir(name))
-	if err != nil {
-		return nil, err
-	}
-	return FromInventory(name, text, only, folder, o)
+	return FromInventory(name, text, only, o)
 }
 
 // AddField appends a field to a YAML definition, so that existing fields keep their line numbers. It returns an

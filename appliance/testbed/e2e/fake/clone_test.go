@@ -52,7 +52,7 @@ func TestE2EAStoppedGuestIsCloned(t *testing.T) {
 	}
 	c.power("prot3", api.StartGuest)
 	c.waitFor("runs", "prot3", func(g api.Guest) bool { return g.Owner == hostA })
-	if images := c.shell(hostA, bumpless+"image list"); strings.Contains(images, "clone") {
+	if images := c.shell(hostA, bumpless+"image list"); strings.Contains(images, "upload") {
 		t.Errorf("image list = %s; want no temporary clone images", images)
 	}
 }

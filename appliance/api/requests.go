@@ -49,8 +49,7 @@ type MoveRequest struct {
 	Reason string `json:"reason,omitempty"`
 	// Drill marks the move as a step of the drill that the caller has in progress. Without one, the move is refused.
 	Drill bool `json:"drill,omitempty"`
-	// Force moves the guest even if its partner is not able to trip. It needs the role ENGINEER, and never allows a
-	// move to the partner's host.
+	// Force moves the guest even if its partner is not able to trip. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }

@@ -209,7 +209,7 @@ func stranded(site config.Site) []string {
 	for _, group := range slices.Sorted(maps.Keys(site.Stranded())) {
 		list = append(list,
 			fmt.Sprintf("guests %s of group %s occupy every server that could run them, so they have nowhere to go "+
-				"when a host is drained or fails; add a server, or set automation.partners_may_share: true",
+				"when a host is drained or fails; add a server, or set automation.share_host: maintenance",
 				strings.Join(site.Stranded()[group], " and "), group))
 	}
 	for _, host := range slices.Sorted(maps.Keys(site.OnOneServer())) {

@@ -28,11 +28,17 @@ type Automation struct {
 	// SustainedLoadS is how long a load must last before relieve, spread or consolidate moves a guest, in
 	// seconds, 10 to 86400. Default 300.
 	SustainedLoadS int `yaml:"sustained_load_s"`
-	// PartnersMayShare lets a guest move from a failing host to its partner's host if no other server can take
-	// it. On a site with two servers that is the only possible destination. Default false, because the loss of
-	// that one host would then stop both partners.
-	PartnersMayShare bool `yaml:"partners_may_share"`
+	// ShareHost sets whether partners may run on one server. With maintenance, a guest joins its partner if no other
+	// server can take it, such as during a drain on a site with two servers. An alarm stands until the leader has
+	// separated them again. With never, the guest stays where it is, or stays down. Default maintenance.
+	ShareHost string `yaml:"share_host"`
 }
+
+// Values of Automation.ShareHost.
+const (
+	ShareMaintenance = "maintenance"
+	ShareNever       = "never"
+)
 
 // Values of the modes in Automation.
 const (
@@ -75,6 +81,7 @@ func (c *checker) automation(a Automation) {
 		mode := a.Modes()[situation]
 		c.must(slices.Contains(offered, mode), "$.automation."+situation, "%.60q, want one of %v", mode, offered)
 	}
+	c.oneOf("$.automation.share_host", a.ShareHost, ShareMaintenance, ShareNever)
 	c.between("$.automation.restore_after_s", a.RestoreAfterS, 1, 604_800)
 	c.between("$.automation.sustained_load_s", a.SustainedLoadS, 10, 86_400)
 }
@@ -103,11 +110,11 @@ func (s Site) serversOf(hypervisor string) (names []string) {
 }
 
 // Stranded returns, by redundancy group, the guests that cannot leave a drained or failing host because their
-// partners occupy every other server with their hypervisor. The result is empty if PartnersMayShare is set.
+// partners occupy every other server with their hypervisor. The result is empty unless ShareHost is never.
 // It excludes the guests that OnOneServer returns.
 func (s Site) Stranded() map[string][]string {
 	groups := map[string][]string{}
-	if s.Automation.PartnersMayShare {
+	if s.Automation.ShareHost != ShareNever {
 		return groups
 	}
 	for _, hypervisor := range []string{QEMUHypervisor, XenHypervisor} {

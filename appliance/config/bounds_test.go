@@ -153,7 +153,7 @@ automation:
   consolidate: advise
   restore_after_s: 600
   sustained_load_s: 300
-  partners_may_share: false
+  share_host: maintenance
 health:
   poll_s: 10
   healthy_after_s: 120
@@ -252,7 +252,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.automation.consolidate", "on", "want one of [off advise act]"},
 	{"$.automation.restore_after_s", "0", "want 1 to 604800"},
 	{"$.automation.sustained_load_s", "9", "want 10 to 86400"},
-	{"$.automation.partners_may_share", "perhaps", "want true or false"},
+	{"$.automation.share_host", "perhaps", "never"},
 	{"$.links.lan_a.capacity_mbit_per_s", "-1", "want 0 to 1000000"},
 	{"$.links.lan_a.capacity_mbit_per_s", "1000001", "want 0 to 1000000"},
 	{"$.links.lan_a.reserve_mbit_per_s", "-1", "want 0 to 1000000"},
@@ -560,6 +560,7 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 			Consolidate:    "advise",
 			RestoreAfterS:  600,
 			SustainedLoadS: 300,
+			ShareHost:      ShareMaintenance,
 		},
 		Health: Health{PollS: 10, HealthyAfterS: 120},
 		Hosts: []Host{{Name: "h", Role: Witness, LanA: "10.0.0.1", RaftPort: 7001, APIPort: 7002, Hypervisor: "qemu",

@@ -74,4 +74,4 @@ automation:                   # off, advise (`bumpless advise` shows it) or act
   evacuate: act               # move guests off a host whose hardware is failing
   restore: act                # move them back when the host has been healthy for restore_after_s
   restore_after_s: 600
-  partners_may_share: false   # true: main1 may move to main2's server when its own is failing
+  share_host: maintenance     # never: main1 may not join main2 while its own server is drained or failing

@@ -350,6 +350,7 @@ func (s *Site) defaults(has func(field string) bool) {
 	for situation, field := range s.Automation.modes() {
 		text("$.automation."+situation, field, defaultModes[situation])
 	}
+	text("$.automation.share_host", &s.Automation.ShareHost, ShareMaintenance)
 	number("$.automation.restore_after_s", &s.Automation.RestoreAfterS, 600)
 	number("$.automation.sustained_load_s", &s.Automation.SustainedLoadS, 300)
 	number("$.health.poll_s", &s.Health.PollS, 10)

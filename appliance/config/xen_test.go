@@ -110,7 +110,8 @@ func TestOnOneServerAndStranded(t *testing.T) {
 	twoForQEMU := strings.Replace(mixedSite, "  - {name: w, role: witness, lan_a: 10.0.0.3}",
 		"  - {name: c, role: server, lan_a: 10.0.0.3, memory_for_guests_mib: 1000, bus_bridge: br, watchdog: {kind: "+
 			"device}}", 1)
-	partners := strings.NewReplacer("budget_ms: 100, disks", "budget_ms: 100, redundancy_group: p, disks", "guests:\n", `guests:
+	partners := strings.NewReplacer("budget_ms: 100, disks", "budget_ms: 100, redundancy_group: p, disks", "guests:\n", `automation: {share_host: never}
+guests:
   - {name: f, memory_mib: 100, mac: "52:54:00:00:00:09", budget_ms: 100, redundancy_group: p, disks: [{path: /f, kind: shared}]}
 `).Replace(twoForQEMU)
 	for _, c := range []struct{ what, site, alone, stranded string }{

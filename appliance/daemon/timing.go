@@ -26,9 +26,8 @@ func automation(a config.Automation) plan.Automation {
 		modes[plan.Situation(situation)] = plan.Mode(mode)
 	}
 	return plan.Automation{
-		Modes:            modes,
-		RestoreAfter:     time.Duration(a.RestoreAfterS) * time.Second,
-		LoadLasts:        time.Duration(a.SustainedLoadS) * time.Second,
-		PartnersMayShare: a.PartnersMayShare,
+		Modes:        modes,
+		RestoreAfter: time.Duration(a.RestoreAfterS) * time.Second,
+		LoadLasts:    time.Duration(a.SustainedLoadS) * time.Second,
 	}
 }

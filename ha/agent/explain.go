@@ -42,11 +42,6 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 			})
 		}
 	}
-	for _, stay := range plan.Stranded(a.facts(now)) {
-		if stay.Guest == guest {
-			e.Terms = append(e.Terms, plan.Term{Name: "nowhere-to-go", Value: 1, Reason: stay.Warning()})
-		}
-	}
 	if !a.leader.leads {
 		e.Terms = append(e.Terms, plan.Term{
 			Name:   NotLeader,

@@ -16,6 +16,7 @@ func TestPlanAgreesWithApply(t *testing.T) {
 	possible, not := 0, 0
 	for seed := range uint64(300) {
 		l := site(t)
+		l.state.Config.KeepApart = seed%2 == 0
 		wander(l, rand.New(rand.NewPCG(seed, 1)))
 		f := leading(t, l, "a", "b", "c").agent.Facts(2 * s)
 		for _, planned := range f.Guests {
@@ -26,16 +27,21 @@ func TestPlanAgreesWithApply(t *testing.T) {
 					func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
 				c := replicated.Command{
 					By:     asHost("w"),
-					Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch},
+					Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch, BesidePartner: true},
 				}
 				if len(g.MayRun) > 0 {
 					c = replicated.Command{
 						By: asHost("w"),
 						BeginMove: &replicated.BeginMove{ID: replicated.MoveID(g.Name, g.Epoch+1), Guest: g.Name,
-							To: host, Epoch: g.Epoch},
+							To: host, Epoch: g.Epoch, Cause: plan.CauseDrain},
 					}
 				}
-				r := replicated.Check(l.state, c)
+				state := l.state.Clone() // Choose answers where the guest would go if its host were drained
+				if owner, known := state.Hosts[g.Owner]; known {
+					owner.Service = replicated.Draining
+					state.Hosts[g.Owner] = owner
+				}
+				r := replicated.Check(state, c)
 				same := func(b plan.Reason) bool { return b.Name == string(r.Code) }
 				if r.OK() != (len(blockers) == 0) || !r.OK() && !slices.ContainsFunc(blockers, same) {
 					t.Fatalf("seed %d, guest %s to %s: Apply returns %q, but plan has the blockers %+v",

@@ -151,17 +151,22 @@ func (s *step) proposePlan() {
 		if p.From != "" {
 			id := replicated.MoveID(g.Name, g.Epoch+1)
 			s.propose("begin/"+id, replicated.Command{BeginMove: &replicated.BeginMove{
-				ID:            id,
+				ID:         id,
+				Guest:      g.Name,
+				To:         p.To,
+				Epoch:      g.Epoch,
+				Cause:      p.Situation.MoveCause(),
+				Reason:     replicated.Clip(p.Reason),
+				Generation: s.state.Generation,
+			}})
+		} else if !s.awaitsOldLeases() {
+			assign := replicated.Assign{
 				Guest:         g.Name,
 				To:            p.To,
 				Epoch:         g.Epoch,
-				Cause:         p.Situation.MoveCause(),
 				Reason:        replicated.Clip(p.Reason),
 				BesidePartner: p.BesidePartner,
-				Generation:    s.state.Generation,
-			}})
-		} else if !s.awaitsOldLeases() {
-			assign := replicated.Assign{Guest: g.Name, To: p.To, Epoch: g.Epoch, Reason: replicated.Clip(p.Reason)}
+			}
 			s.propose(key("place", g.Name, g.Epoch), replicated.Command{Assign: &assign})
 		}
 	}

@@ -111,12 +111,8 @@ func (s *step) start(g replicated.Guest) {
 }
 
 // restart proposes a new instance on this host. If the guest keeps crashing, it backs off first; a requested restart
-// is never delayed. A host that is out of service gives the guest up instead.
+// is never delayed. A draining host gives the guest up instead, if another server can start it.
 func (s *step) restart(g replicated.Guest) {
-	if s.state.Hosts[s.cfg.Self].Service != replicated.InService {
-		s.leave(g, "the instance has exited and the host is out of service")
-		return
-	}
 	if refusal := s.state.CanRestart(g); refusal != nil {
 		s.leave(g, "the instance has exited and cannot be restarted on this host: "+refusal.Text)
 		return

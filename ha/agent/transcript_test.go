@@ -72,8 +72,10 @@ type player struct {
 	pet   string // the last watchdog line in the output
 }
 
+// play returns the transcript with the agent's actions. The site keeps partners apart.
 func play(t *testing.T, text string) string {
 	p := &player{log: site(t)}
+	p.state.Config.KeepApart = true
 	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
 		if strings.HasPrefix(line, " ") {
 			continue

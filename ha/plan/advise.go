@@ -2,8 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 )
 
 // Advice is the planner's full report: the state of the servers, the proposals, and the guests that cannot move.
@@ -13,10 +11,8 @@ type Advice struct {
 	Hosts     []HostAdvice `json:"hosts"`
 	// Proposals are sorted by urgency, most urgent first. Each lists the hosts that were considered.
 	Proposals []Choice `json:"proposals"`
-	// Stay lists the guests that cannot leave a draining or failing host. Stranded lists the guests that could not
-	// leave if their host had to be emptied.
-	Stay     []Stay `json:"stay"`
-	Stranded []Stay `json:"stranded"`
+	// Stay lists the guests that cannot leave a draining or failing host.
+	Stay []Stay `json:"stay"`
 }
 
 // Nothing is the Situation in which the planner has no proposal.
@@ -50,14 +46,13 @@ type Stay struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason"`
 	// Transient is true if the obstacle will clear without operator action.
-	Transient bool     `json:"transient,omitempty"`
-	Help      []string `json:"help,omitempty"`
+	Transient bool `json:"transient,omitempty"`
 }
 
 // AdviceFor returns the proposals of Next together with the reasoning behind them.
 func AdviceFor(f Facts) Advice {
 	s := newSite(&f)
-	a := Advice{Situation: Nothing, Hosts: []HostAdvice{}, Proposals: []Choice{}, Stay: []Stay{}, Stranded: []Stay{}}
+	a := Advice{Situation: Nothing, Hosts: []HostAdvice{}, Proposals: []Choice{}, Stay: []Stay{}}
 	for _, p := range Next(f) {
 		c := Choice{Proposal: p}
 		if g := s.guests[p.Guest]; g != nil {
@@ -84,11 +79,6 @@ func AdviceFor(f Facts) Advice {
 		}
 		a.Hosts = append(a.Hosts, line)
 		a.Stay = append(a.Stay, s.staysOn(h)...)
-	}
-	for _, g := range s.stranded() {
-		if !slices.ContainsFunc(a.Stay, func(o Stay) bool { return o.Guest == g.Guest }) {
-			a.Stranded = append(a.Stranded, g)
-		}
 	}
 	return a
 }
@@ -134,50 +124,3 @@ func (e Explanation) Stays(requested bool) (why string, transient bool) {
 	}
 	return why, transient
 }
-
-// lasting is the set of host rules that keep applying until the layout of the site changes.
-var lasting = map[string]bool{partnerThere: true, "insufficient-resources": true}
-
-// stranded returns the guests that no other host could take, even if all hosts were healthy.
-func (s *site) stranded() (list []Stay) {
-	for i := range s.Guests {
-		g := &s.Guests[i]
-		if !g.Settled {
-			continue
-		}
-		if why, help, nowhere := s.nowhere(g); nowhere {
-			list = append(list, Stay{Guest: g.Name, Host: g.Owner, Reason: why, Help: help})
-		}
-	}
-	return list
-}
-
-func (s *site) nowhere(g *Guest) (why string, help []string, nowhere bool) {
-	var whys []string
-	for i := range s.Hosts {
-		p := pair{s, g, s.places[s.Hosts[i].Name]}
-		if p.h.Name == g.Owner || !p.h.Server || p.h.Service == "removed" {
-			continue
-		}
-		text := ""
-		for _, r := range hostRules {
-			if lasting[r.name] && r.holds(p) && !(r.name == partnerThere && s.Automation.PartnersMayShare) {
-				reason := r.explain(p)
-				text, help = reason.Text, append(help, reason.Help)
-				break
-			}
-		}
-		if text == "" {
-			text = p.refuses()
-		}
-		if text == "" {
-			return "", nil, false
-		}
-		whys = append(whys, p.h.Name+": "+text)
-	}
-	return strings.Join(whys, "; "), help, true
-}
-
-// Stranded returns the guests that could not leave their host if it were drained or failing, with the reasons.
-// Operators are warned about these guests in advance.
-func Stranded(f Facts) []Stay { return newSite(&f).stranded() }

@@ -16,10 +16,8 @@ func TestAdviceLines(t *testing.T) {
 		{"everything is healthy", two(), `
 host a: ok; 2 guests using 50 % of the guest memory
 host b: ok; 1 guest using 25 % of the guest memory
-no guest needs to move now
-guest main1 has nowhere to go when host a is drained or fails (b: its partner main2 of group protection runs there)
-guest main2 has nowhere to go when host b is drained or fails (a: its partner main1 of group protection runs there)`},
-		{"a host fails", two(sick("a", "nvme", Failing), func(f *Facts) {
+no guest needs to move now`},
+		{"a host fails", two(sick("a", "nvme", Failing), keepApart, func(f *Facts) {
 			f.guest("scada").Cost = MoveCost{PauseMs: 142, MiB: 49, Moves: 3}
 		}), `
 host a: failing: nvme is failing; 2 guests using 50 % of the guest memory
@@ -27,8 +25,8 @@ host b: ok; 1 guest using 25 % of the guest memory
 the leader moves guest scada from host a to host b: evacuate: host a is failing: nvme is failing ` +
 			`(b costs 15; w: a witness runs no guests); ` +
 			`a move causes a blackout of about 142 ms and sends 49 MiB (median of the last 3)
-guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server
-guest main2 has nowhere to go when host b is drained or fails (a: its partner main1 of group protection runs there)`},
+guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server, ` +
+			`and automation.share_host is never`},
 		{"the room is hot", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing),
 			sick("c", "temperature", Degraded), func(f *Facts) { f.Guests = f.Guests[2:] }), `
 host a: failing: temperature is failing; 1 guest using 25 % of the guest memory
@@ -37,7 +35,7 @@ host c: degraded: temperature is degraded; 0 guests using 0 % of the guest memor
 no guest needs to move now
 guest scada stays on host a: every server reports heat, so the fault affects the entire site and no move helps`},
 		{"a host is overloaded",
-			three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil)), `
+			three(load("a", 0.95, map[string]float64{"scada": 0.3, "main1": 0.3}), load("c", 0.2, nil), keepApart), `
 host a: ok; 2 guests using 50 % of the guest memory, load 95 %, overloaded
 host b: ok; 1 guest using 25 % of the guest memory
 host c: ok; 0 guests using 0 % of the guest memory, load 20 %
@@ -45,15 +43,15 @@ you could move guest main1 to host c (` + "`bumpless move main1 c`): " +
 				"relieve: host a has been at 95 % load for minutes, and host c is at 20 % " +
 				"(c costs 5; b: its partner main2 of group protection runs there; w: a witness runs no guests); " +
 				"a move causes a blackout of at most 300 ms; none was measured yet"},
-		{"no guest can leave a draining host", two(service("a", "draining"), func(f *Facts) {
+		{"no guest can leave a draining host", two(service("a", "draining"), keepApart, func(f *Facts) {
 			f.guest("scada").Unmovable = "a budget of 9000 ms is too long"
 		}), `
 host a: draining, ok; 2 guests using 50 % of the guest memory
 host b: ok; 1 guest using 25 % of the guest memory
 no guest needs to move now
-guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server
-guest scada stays on host a: a budget of 9000 ms is too long
-guest main2 has nowhere to go when host b is drained or fails (a: its partner main1 of group protection runs there)`},
+guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server, ` +
+			`and automation.share_host is never
+guest scada stays on host a: a budget of 9000 ms is too long`},
 	}
 	for _, tt := range tests {
 		a := AdviceFor(tt.facts)

@@ -12,6 +12,7 @@ const (
 	Place       Situation = "place"
 	Drain       Situation = "drain"
 	Evacuate    Situation = "evacuate"
+	Separate    Situation = "separate"
 	Restore     Situation = "restore"
 	Relieve     Situation = "relieve"
 	Spread      Situation = "spread"
@@ -35,9 +36,6 @@ type Automation struct {
 	RestoreAfter time.Duration
 	// LoadLasts is how long a load must persist before a guest is moved because of it.
 	LoadLasts time.Duration
-	// PartnersMayShare lets a guest move from a failing host to its partner's host if no other host can take it.
-	// If that host then fails, both partners are lost.
-	PartnersMayShare bool
 }
 
 // DefaultRestoreAfter is the default of Automation.RestoreAfter. It is long enough for firmware to boot a host twice.
@@ -49,7 +47,7 @@ func (a Automation) Mode(s Situation) Mode {
 		return m
 	}
 	switch s {
-	case Place, Drain, Evacuate, Restore, Wake:
+	case Place, Drain, Evacuate, Separate, Restore, Wake:
 		return Act
 	}
 	return Advise

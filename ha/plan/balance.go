@@ -122,7 +122,7 @@ func (s *site) movable(h *place) (list []*Guest) {
 // mayShift reports whether the host is an acceptable destination for an optional move of the guest.
 func (p pair) mayShift() bool {
 	return p.h.Name != p.g.Owner && p.h.Health.State == OK && p.h.busy(p.g.Load) <= fillTo &&
-		p.departures[[2]string{p.g.Name, p.h.Name}] == 0 && p.refuses() == "" && !p.blocked(hostRules)
+		p.departures[[2]string{p.g.Name, p.h.Name}] == 0 && p.takesApart()
 }
 
 // movingCost returns the cost of the move itself: 1 per GiB transferred, plus 1 per 10 ms of blackout.
@@ -146,7 +146,7 @@ func (s *site) hourlyLimitReached() bool {
 	lately := 0
 	for i := range s.Past {
 		m := &s.Past[i]
-		if m.Cause.Automatic() && !m.forHost() && m.EndSeen && s.Now-m.Ended < time.Hour {
+		if m.Cause.Optional() && m.EndSeen && s.Now-m.Ended < time.Hour {
 			lately++
 		}
 	}

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
@@ -161,10 +160,10 @@ var hostRules = []rule{
 	{"no-contact", func(p pair) bool { return !p.h.Contact }, func(pair) Reason {
 		return Reason{Text: "unreachable", Help: "see `bumpless status`"}
 	}},
-	{partnerThere, func(p pair) bool { return p.partner() != nil }, func(p pair) Reason {
+	{partnerThere, func(p pair) bool { return p.KeepApart && p.partner() != nil }, func(p pair) Reason {
 		return Reason{
 			Text: "its partner " + p.partner().Name + " of group " + p.g.Group + " runs there",
-			Help: "add another server",
+			Help: "add a server, or set automation.share_host to maintenance",
 		}
 	}},
 	{"insufficient-resources", func(p pair) bool { return p.h.MemoryMiB > 0 && p.freeMiB() < p.g.MemoryMiB },
@@ -174,7 +173,14 @@ var hostRules = []rule{
 				Help: "move or stop another guest of that host",
 			}
 		}},
-	{"unhealthy", func(p pair) bool { return p.g.Owner != "" && p.h.Health.Bad() }, func(p pair) Reason {
+	{"insufficient-resources", func(p pair) bool { return p.g.OwnCPUs > 0 && p.freeCPUs() < p.g.OwnCPUs },
+		func(p pair) Reason {
+			return Reason{
+				Text: fmt.Sprintf("%d guest CPUs free, %d needed", p.freeCPUs(), p.g.OwnCPUs),
+				Help: "add CPUs to hosts[].guest_cpus, or move or stop another guest of that host",
+			}
+		}},
+	{"unhealthy", func(p pair) bool { return p.runs() && p.h.Health.State == Failing }, func(p pair) Reason {
 		return Reason{
 			Text: p.h.Health.String(),
 			Help: fmt.Sprintf("see `bumpless health %s`; to move the guest anyway, run `bumpless move %s %s`",
@@ -183,9 +189,6 @@ var hostRules = []rule{
 		}
 	}},
 }
-
-// partnersShare is hostRules without the anti-affinity rule, for a guest that may move to its partner's host.
-var partnersShare = slices.DeleteFunc(slices.Clone(hostRules), func(r rule) bool { return r.name == partnerThere })
 
 // runs reports whether the guest has a host, in which case placing it means a move and not a start.
 func (p pair) runs() bool { return p.g.Owner != "" }

@@ -13,6 +13,7 @@ const (
 const (
 	CauseDrain      Cause = "drain"      // the guest's host is being taken out of service
 	CauseEvacuation Cause = "evacuation" // the guest's host is failing
+	CauseSeparate   Cause = "separate"   // the guest shares its host with a partner
 	CauseRestore    Cause = "restore"    // the guest returns after a drain or an evacuation
 	CauseRelieve    Cause = "relieve"    // the guest's host is overloaded
 	CauseSpread     Cause = "spread"     // the load is evened out between hosts
@@ -30,7 +31,7 @@ const (
 // Causes lists all causes.
 var Causes = []Cause{
 	CauseUser, CauseDrill,
-	CauseDrain, CauseEvacuation, CauseRestore, CauseRelieve, CauseSpread,
+	CauseDrain, CauseEvacuation, CauseSeparate, CauseRestore, CauseRelieve, CauseSpread,
 	CauseFirstStart, CauseRestart, CauseCrash, CauseHostReboot, CauseFailover,
 }
 
@@ -47,9 +48,13 @@ func (c Cause) Automatic() bool {
 	return false
 }
 
+// Optional reports whether a move with this cause only improves the placement, so that it needs a healthy destination.
+func (c Cause) Optional() bool { return c == CauseRestore || c == CauseRelieve || c == CauseSpread }
+
 var moveCauses = map[Situation]Cause{
 	Drain:    CauseDrain,
 	Evacuate: CauseEvacuation,
+	Separate: CauseSeparate,
 	Restore:  CauseRestore,
 	Relieve:  CauseRelieve,
 	Spread:   CauseSpread,

@@ -12,6 +12,7 @@ const (
 	costFailing      = 10_000
 	costUnfit        = 5_000 // the guest failed to start on the host
 	costRefuses      = 5_000 // the host's daemon would refuse the move
+	costShared       = 3_000 // a partner of the guest runs on the host
 	costDegraded     = 1_000
 	costNotPreferred = 100
 	costUnknown      = 40 // the host's health is unknown
@@ -96,6 +97,10 @@ func (s *site) choose(g *Guest) Explanation {
 	}
 	e.To = e.Candidates[0].Host
 	e.Reason = fmt.Sprintf("host %s is the best choice, with a placement cost of %.1f", e.To, e.Candidates[0].Cost)
+	if partner := (pair{s, g, s.places[e.To]}).partner(); partner != nil {
+		e.Reason = fmt.Sprintf("no other server can take it, so it shares host %s with its partner %s",
+			e.To, partner.Name)
+	}
 	return e
 }
 
@@ -118,6 +123,8 @@ var items = []item{
 		func(p pair) string { return "the guest could not be started there: see `bumpless events`" }},
 	{"preflight", func(p pair) float64 { return count(costRefuses, p.refuses() != "") },
 		func(p pair) string { return "the move would be refused: " + p.refuses() }},
+	{"partner", func(p pair) float64 { return count(costShared, p.partner() != nil) },
+		func(p pair) string { return "the guest would share the host with its partner " + p.partner().Name }},
 	{"ping-pong", func(p pair) float64 { return costRecentMove * float64(p.departures[[2]string{p.g.Name, p.h.Name}]) },
 		func(p pair) string {
 			return fmt.Sprintf("the guest recently left this host %d times",
@@ -190,7 +197,8 @@ func (s *site) noDestination(g *Guest, candidates []Candidate) string {
 	case len(reasons) == 0:
 		text = "no other server exists"
 	case len(reasons) == 1 && lastRule == partnerThere && g.Owner != "":
-		text = "its partner " + last.partner().Name + " runs on the only other server"
+		text = "its partner " + last.partner().Name + " runs on the only other server, " +
+			"and automation.share_host is never"
 	}
 	return fmt.Sprintf("cannot %s %s: %s", verb, g.Name, text)
 }

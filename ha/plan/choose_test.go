@@ -42,7 +42,7 @@ var (
 
 // factsOf returns the Facts for the given hosts and guest g.
 func factsOf(g Guest, hosts []spot) Facts {
-	f := Facts{Guests: []Guest{g}}
+	f := Facts{Guests: []Guest{g}, KeepApart: true}
 	for _, h := range hosts {
 		f.Hosts = append(f.Hosts, h.Host)
 		if h.MemoryMiB > 0 {

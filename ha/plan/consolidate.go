@@ -60,7 +60,7 @@ func (s *site) mayEmpty(h *place) bool {
 		return false
 	}
 	for _, g := range s.on[h.Name] {
-		if to := s.best(g); to == nil || (pair{s, g, to}).refuses() != "" || (pair{s, g, h}).blocked(guestRules) {
+		if to := s.best(g); to == nil || !(pair{s, g, to}).takesApart() || (pair{s, g, h}).blocked(guestRules) {
 			return false
 		}
 	}

@@ -5,25 +5,28 @@
 //
 // # Choosing a destination
 //
-// Named rules exclude a host that is out of service, unreachable or degraded, runs the guest's partner, or lacks
-// memory. Of the remaining hosts, the host with the lowest cost wins, and ties are broken by name. The cost has no
-// unit. Its terms rank as follows, from most to least expensive:
+// Named rules exclude a host that is out of service, unreachable or failing, or that lacks memory or CPUs. Of
+// the remaining hosts, the host with the lowest cost wins, and ties are broken by name. The cost has no unit. Its
+// terms rank as follows, from most to least expensive:
 //
 //  1. The host is failing.
 //  2. The host failed to start the guest, or would refuse the move.
-//  3. The host is degraded.
-//  4. The host is not the guest's preferred host.
-//  5. The host's health is unknown.
-//  6. The guest recently left the host. This term prevents moves back and forth.
-//  7. The host runs one more guest.
+//  3. The host runs the guest's partner. A site can exclude such a host; see Facts.KeepApart.
+//  4. The host is degraded.
+//  5. The host is not the guest's preferred host.
+//  6. The host's health is unknown.
+//  7. The guest recently left the host. This term prevents moves back and forth.
+//  8. The host runs one more guest.
 //
-// A guest is placed on a degraded or failing host only if it is not running and would otherwise stay down.
+// A guest is placed on a failing host only if it is not running and would otherwise stay down. An optional move never
+// goes to a degraded host or to a partner's host.
 //
 // # Situations
 //
 //	place       a guest that should run has no host                     always
 //	drain       an operator took the host out of service                always
 //	evacuate    a host's health is failing                              act by default
+//	separate    partners share a host, and another host is available    always
 //	restore     guests return to a host that is healthy again           act by default
 //	relieve     a host has been overloaded for minutes                  advise by default
 //	spread      partners or loads could be distributed better           advise by default

@@ -18,6 +18,8 @@ type Facts struct {
 	// If it is nil, there is no delay.
 	RetryPause func(tries int) time.Duration
 	Automation Automation
+	// KeepApart is true if the site forbids partners to share a host.
+	KeepApart bool
 	// Leader is the name of the leader, which cannot power itself off.
 	Leader string
 	// Preflight holds the moves that the hosts' daemons would refuse, with the reasons.
@@ -39,6 +41,7 @@ type Host struct {
 	// Wakes is true if the host can be powered on remotely.
 	Wakes     bool
 	MemoryMiB int // total memory for guests; 0 means unknown
+	CPUs      int // number of CPUs that are reserved for guests; 0 means none
 	// Hypervisor is the host's hypervisor; "" means QEMU.
 	Hypervisor string
 	Health     Health
@@ -53,6 +56,7 @@ type Host struct {
 type Guest struct {
 	Name        string
 	MemoryMiB   int
+	OwnCPUs     int    // number of host CPUs that the guest needs for itself alone
 	Group       string // redundancy group; "" for none
 	Preferred   string // preferred host; "" for none
 	WantRunning bool
@@ -62,6 +66,8 @@ type Guest struct {
 	// instance on Owner.
 	On      []string
 	Settled bool
+	// Arrived is the index in the Raft log at which the current instance was decided.
+	Arrived uint64
 	// DiskHost is the host that has the current data of the guest's local disk, or "". A move transfers the disk.
 	DiskHost string
 	// ReplicaHost is a host with an in-sync replica of that disk. StaleReplicaHost is a host with a replica as of

@@ -17,7 +17,7 @@ type HealthState string
 
 const (
 	OK       HealthState = "ok"
-	Degraded HealthState = "degraded" // the host keeps its guests but receives no more
+	Degraded HealthState = "degraded" // the host keeps its guests, and takes others only if they must move
 	Failing  HealthState = "failing"  // the host is evacuated
 	Unknown  HealthState = "unknown"  // no recent measurement, which triggers nothing; "" means the same
 )

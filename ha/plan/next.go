@@ -32,7 +32,9 @@ func Next(f Facts) []Proposal {
 		list = append(list, s.emptyHost(s.places[s.Hosts[i].Name])...)
 	}
 	list = append(list, s.wakeNext()...)
-	for _, next := range []func() []Proposal{s.restoreNext, s.relieveNext, s.spreadNext, s.consolidateNext} {
+	for _, next := range []func() []Proposal{
+		s.separateNext, s.restoreNext, s.relieveNext, s.spreadNext, s.consolidateNext,
+	} {
 		if len(list) == 0 && len(s.Moves) == 0 && !s.Drill {
 			list = s.allowed(next())
 		}
@@ -52,7 +54,16 @@ func (s *site) propose(why Situation, g *Guest, to, text string) []Proposal {
 		text = fmt.Sprintf("%s (the limit of %d such moves per hour is reached, so an operator must decide)",
 			text, hourlyMoves)
 	}
-	return []Proposal{{Situation: why, Guest: g.Name, From: g.Owner, To: to, Reason: text, Mode: mode}}
+	beside := pair{s, g, s.places[to]}.partner() != nil
+	return []Proposal{{
+		Situation:     why,
+		Guest:         g.Name,
+		From:          g.Owner,
+		To:            to,
+		Reason:        text,
+		BesidePartner: beside,
+		Mode:          mode,
+	}}
 }
 
 // placeNext proposes a host for the first guest that should run but has no instance.
@@ -84,14 +95,17 @@ func (s *site) gathering() bool {
 }
 
 // best returns the cheapest destination for g, or nil if every host is excluded.
-func (s *site) best(g *Guest) *place { return s.bestBy(g, hostRules) }
+func (s *site) best(g *Guest) *place {
+	return s.bestOf(g, func(p pair) bool { return !p.blocked(hostRules) })
+}
 
-func (s *site) bestBy(g *Guest, rules []rule) *place {
+// bestOf returns the cheapest of the hosts that are eligible for g, or nil if there is none.
+func (s *site) bestOf(g *Guest, eligible func(pair) bool) *place {
 	var best *place
 	least := 0.0
 	for i := range s.Hosts {
 		p := pair{s, g, s.places[s.Hosts[i].Name]}
-		if p.blocked(rules) {
+		if !eligible(p) {
 			continue
 		}
 		if c := p.cost(); best == nil || c < least {
@@ -116,13 +130,17 @@ func (s *site) emptyHost(h *place) []Proposal {
 		if (pair{s, g, h}).blocked(guestRules) {
 			continue // try the next guest; `bumpless explain` shows why this guest is blocked
 		}
-		if to := s.best(g); to != nil {
+		to := s.best(g)
+		if to == nil {
+			continue
+		}
+		partner := pair{s, g, to}.partner()
+		if partner == nil {
 			return s.propose(why, g, to.Name, text)
 		}
-		if to := s.bestBy(g, partnersShare); to != nil && why == Evacuate && s.Automation.PartnersMayShare {
-			list := s.propose(why, g, to.Name, text+"; the guest temporarily shares host "+to.Name+" with its partner")
-			list[0].BesidePartner = true
-			return list
+		if !s.gathering() { // otherwise a server that has not contacted this leader yet may be free
+			return s.propose(why, g, to.Name,
+				fmt.Sprintf("%s; the guest shares host %s with its partner %s", text, to.Name, partner.Name))
 		}
 	}
 	return nil
@@ -190,7 +208,7 @@ func (s *site) restoreNext() []Proposal {
 		if h == nil || h.Health.State != OK || h.WellFor < s.restoreAfter(g, h) {
 			continue
 		}
-		if p := (pair{s, g, h}); p.refuses() == "" && !p.blocked(guestRules) && !p.blocked(hostRules) {
+		if p := (pair{s, g, h}); p.takesApart() && !p.blocked(guestRules) {
 			text := fmt.Sprintf("%s: host %s has been healthy for %v", Restore, h.Name, h.WellFor.Round(time.Second))
 			return s.propose(Restore, g, h.Name, text)
 		}

@@ -123,6 +123,33 @@ func idle(change ...func(*Facts)) Facts {
 	return three(append(all, change...)...)
 }
 
+func keepApart(f *Facts) { f.KeepApart = true }
+
+func justWell(f *Facts) { f.host("a").WellFor = 0 }
+
+// joined puts main1 on main2's host by a move that ended a minute ago.
+func joined(cause Cause) func(*Facts) {
+	return func(f *Facts) {
+		*f.guest("main1") = running("main1", "b", "protection")
+		came("main1", "a", cause, time.Minute)(f)
+	}
+}
+
+// down removes the guest's instance.
+func down(guest string) func(*Facts) {
+	return func(f *Facts) { g := f.guest(guest); g.Owner, g.On, g.Settled = "", nil, false }
+}
+
+// ownCPUs gives both partners CPUs of their own, and every host the given number of guest CPUs.
+func ownCPUs(guest, host int) func(*Facts) {
+	return func(f *Facts) {
+		f.guest("main1").OwnCPUs, f.guest("main2").OwnCPUs = guest, guest
+		for i := range f.Hosts {
+			f.Hosts[i].CPUs = host
+		}
+	}
+}
+
 func wakes(host string) func(*Facts) { return func(f *Facts) { f.host(host).Wakes = true } }
 
 func TestNext(t *testing.T) {
@@ -132,7 +159,20 @@ func TestNext(t *testing.T) {
 		want  string // "" for nothing
 	}{
 		{"everything is healthy", two(), ""},
-		{"a drained host is emptied", two(service("a", "draining")), "drain scada a to b, act"},
+		{"a drained host is emptied", two(service("a", "draining")), "drain main1 a to b, act"},
+		{"a drained host keeps a partner if the site forbids sharing", two(service("a", "draining"), keepApart),
+			"drain scada a to b, act"},
+		{"a third server is better than sharing, even if it is degraded",
+			three(service("b", "draining"), sick("c", "ptp", Degraded)), "drain main2 b to c, act"},
+		{"sharing needs memory", two(service("b", "draining"), func(f *Facts) { f.host("a").MemoryMiB = 3000 }), ""},
+		{"sharing needs CPUs", two(service("b", "draining"), ownCPUs(2, 3)), ""},
+		{"sharing with enough CPUs", two(service("b", "draining"), ownCPUs(2, 4)), "drain main2 b to a, act"},
+		{"a new leader waits for the third server before it shares", three(service("b", "draining"),
+			func(f *Facts) { f.LeaderFor, f.host("c").Contact = time.Second, false }), ""},
+		{"a guest starts next to its partner", two(service("a", "maintenance"), down("main1")),
+			"place main1  to b, act"},
+		{"a guest stays down if the site forbids sharing", two(service("a", "maintenance"), down("main1"), keepApart),
+			""},
 		{"a failing host is emptied", two(sick("a", "nvme", Failing)), "evacuate scada a to b, act"},
 		{"a failing host of three: the guest without a partner moves first", three(sick("a", "nvme", Failing)),
 			"evacuate scada a to c, act"},
@@ -142,15 +182,41 @@ func TestNext(t *testing.T) {
 			"evacuate scada a to b, advise"},
 		{"evacuation turned off", two(sick("a", "nvme", Failing), mode(Evacuate, Off)), ""},
 		{"a degraded host keeps its guests", two(sick("a", "power-supply", Degraded)), ""},
-		{"a degraded host takes none", two(sick("a", "nvme", Failing), sick("b", "power-supply", Degraded)), ""},
+		{"a failing host is emptied onto a degraded one", two(sick("a", "nvme", Failing), sick("b", "ptp", Degraded)),
+			"evacuate scada a to b, act"},
+		{"a drain proceeds when both hosts are degraded", two(service("a", "draining"), sick("a", "ptp", Degraded),
+			sick("b", "ptp", Degraded), keepApart), "drain scada a to b, act"},
+		{"a failing host takes none", two(service("a", "draining"), sick("b", "nvme", Failing)), ""},
 		{"heat of the whole site", three(sick("a", "temperature", Failing), sick("b", "temperature", Failing),
 			sick("c", "temperature", Degraded)), ""},
 		{"unknown is no reason to act", two(sick("a", "nvme", Unknown)), ""},
 		{"unknown is better than failing", two(sick("a", "nvme", Failing), sick("b", "nvme", Unknown)),
 			"evacuate scada a to b, act"},
-		{"main2 has nowhere to go", two(sick("b", "nvme", Failing)), ""},
-		{"main2 may share main1's host", two(sick("b", "nvme", Failing),
-			func(f *Facts) { f.Automation.PartnersMayShare = true }), "evacuate main2 b to a, act"},
+		{"main2 has nowhere to go", two(sick("b", "nvme", Failing), keepApart), ""},
+		{"main2 shares main1's host", two(sick("b", "nvme", Failing)), "evacuate main2 b to a, act"},
+
+		{"partners are separated without a delay", two(joined(CauseDrain), justWell), "separate main1 b to a, act"},
+		{"partners are separated after an evacuation", two(joined(CauseEvacuation), justWell),
+			"separate main1 b to a, act"},
+		{"a degraded host separates partners", two(joined(CauseDrain), sick("a", "ptp", Degraded)),
+			"separate main1 b to a, act"},
+		{"a drained host of unknown health separates partners", two(joined(CauseDrain), sick("a", "nvme", Unknown)),
+			"separate main1 b to a, act"},
+		{"an evacuated host of unknown health does not", two(joined(CauseEvacuation), sick("a", "nvme", Unknown),
+			down("scada"), func(f *Facts) { f.guest("scada").WantRunning = false }), ""},
+		{"partners wait after a second evacuation", two(joined(CauseEvacuation), joined(CauseEvacuation), justWell),
+			""},
+		{"partners stay together during maintenance", two(joined(CauseDrain), service("a", "maintenance")), ""},
+		{"partners stay together during a drill", two(joined(CauseDrill), func(f *Facts) { f.Drill = true }), ""},
+		{"partners that a user joined stay together for a while", two(joined(CauseUser)), ""},
+		{"partners that a user joined are separated later", two(joined(CauseUser),
+			func(f *Facts) { f.Now += DefaultRestoreAfter }), "separate main1 b to a, act"},
+		{"partners are separated when the site forbids sharing", two(joined(CauseUser), keepApart),
+			"separate main1 b to a, act"},
+		{"the guest that joined leaves, even if its partner was restarted since", two(joined(CauseDrain),
+			func(f *Facts) { f.guest("main2").Arrived = 99 }), "separate main1 b to a, act"},
+		{"the partner leaves if the guest cannot", two(joined(CauseDrain),
+			func(f *Facts) { f.guest("main1").Tied = true }), "separate main2 b to a, act"},
 
 		{"a guest returns", two(came("scada", "b", CauseEvacuation, time.Hour)), "restore scada a to b, act"},
 		{"a guest returns after a drain", two(came("scada", "b", CauseDrain, time.Hour)), "restore scada a to b, act"},
@@ -214,7 +280,7 @@ func TestRefusedEvacuationIsRetried(t *testing.T) {
 		{"the host fails, a minute ago", Failing, time.Minute, true},
 		{"the host is drained, a minute ago", OK, time.Minute, false},
 	} {
-		f := two(sick("a", "nvme", c.state))
+		f := two(sick("a", "nvme", c.state), keepApart)
 		if c.state == OK {
 			service("a", "draining")(&f)
 		}
@@ -224,6 +290,18 @@ func TestRefusedEvacuationIsRetried(t *testing.T) {
 			EndSeen: true}}
 		if got := slices.ContainsFunc(Next(f), func(p Proposal) bool { return p.Guest == "scada" }); got != c.want {
 			t.Errorf("%s: the refused move is tried again: %v; want %v", c.name, got, c.want)
+		}
+	}
+}
+
+// A server that has just returned may refuse the first move. The partners must not stay together because of that.
+func TestRefusedSeparationIsRetried(t *testing.T) {
+	for ago, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
+		f := two(joined(CauseDrain), came("main1", "b", CauseSeparate, ago))
+		f.RetryPause = func(int) time.Duration { return 20 * time.Second }
+		f.Past[1].To, f.Past[1].Outcome, f.guest("main1").Tries = "a", Refused, 1
+		if got := Next(f); len(got) != want || want == 1 && got[0].Guest != "main1" {
+			t.Errorf("%v after the refusal: Next() = %+v; want %d moves of main1", ago, got, want)
 		}
 	}
 }

@@ -43,8 +43,4 @@ func TestRefusedRouteIsLastChoice(t *testing.T) {
 			t.Errorf("%s: Next() = %q; want %q", name, got, c.want)
 		}
 	}
-	list := Stranded(two(refuses(scada("a", "b"))))
-	if len(list) != 3 || list[2].Guest != "scada" || list[2].Reason != "b: QEMU 10.1 is there" {
-		t.Errorf("Stranded() = %+v; want scada to have nowhere to go", list)
-	}
 }

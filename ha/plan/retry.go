@@ -3,8 +3,8 @@ package plan
 import "time"
 
 // An automatic move that was refused is not retried until the site changes. A move that failed or was rolled back is
-// retried with a growing delay. A refused move off a failing host is retried likewise, because the guest would
-// otherwise be lost with the host.
+// retried with a growing delay. A refused move is retried likewise if waiting is dangerous: the guest's host is
+// failing, or the guest is still on its partner's host.
 
 // last returns the guest's latest finished move if that move left the guest on its current host, and otherwise nil.
 func (p pair) last() *Move {
@@ -17,12 +17,14 @@ func (p pair) last() *Move {
 
 func (p pair) refusedBefore() bool {
 	m := p.last()
-	return m != nil && m.Outcome == Refused && p.Generation <= m.Generation && !p.ownerFails()
+	return m != nil && m.Outcome == Refused && p.Generation <= m.Generation && !p.exposed()
 }
 
-func (p pair) ownerFails() bool {
+// exposed reports whether the guest's host is failing, or is in service and also runs a partner of the guest.
+func (p pair) exposed() bool {
 	owner := p.places[p.g.Owner]
-	return owner != nil && owner.Health.State == Failing
+	return owner != nil &&
+		(owner.Health.State == Failing || owner.Service == "" && pair{p.site, p.g, owner}.partner() != nil)
 }
 
 // pauseLeft returns the time until the guest's move may be retried.
@@ -31,7 +33,7 @@ func (p pair) pauseLeft() time.Duration {
 	if m == nil || !m.EndSeen || p.RetryPause == nil {
 		return 0
 	}
-	if m.Outcome == Refused && (!p.ownerFails() || p.Generation > m.Generation) {
+	if m.Outcome == Refused && (!p.exposed() || p.Generation > m.Generation) {
 		return 0
 	}
 	return max(0, m.Ended+p.RetryPause(p.g.Tries)-p.Now)

@@ -18,6 +18,7 @@ type place struct {
 	*Host
 	guests  int
 	usedMiB int
+	ownCPUs int // number of CPUs that guests have for themselves
 	leaving int // number of moves in progress away from the host
 }
 
@@ -54,6 +55,7 @@ func newSite(f *Facts) *site {
 			if h := s.places[host]; h != nil {
 				h.guests++
 				h.usedMiB += g.MemoryMiB
+				h.ownCPUs += g.OwnCPUs
 			}
 		}
 	}
@@ -99,6 +101,20 @@ func (p pair) freeMiB() int {
 		free += known.MemoryMiB
 	}
 	return free
+}
+
+// freeCPUs returns the number of the host's guest CPUs that no other guest has for itself.
+func (p pair) freeCPUs() int {
+	free := p.h.CPUs - p.h.ownCPUs
+	if known := p.guests[p.g.Name]; known != nil && known.isOn(p.h.Name) {
+		free += known.OwnCPUs
+	}
+	return free
+}
+
+// takesApart reports whether the host can take the guest now and runs none of its partners.
+func (p pair) takesApart() bool {
+	return p.partner() == nil && p.refuses() == "" && !p.blocked(hostRules)
 }
 
 // partner returns a partner of the guest that is on the host, or nil.

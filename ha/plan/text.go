@@ -39,9 +39,6 @@ func (a Advice) Lines() (list []string) {
 	for _, s := range a.Stay {
 		add("guest %s stays on host %s: %s", s.Guest, s.Host, s.Reason)
 	}
-	for _, s := range a.Stranded {
-		add("%s", s.Warning())
-	}
 	return list
 }
 
@@ -104,9 +101,4 @@ func others(list []Candidate, but ...string) string {
 		return ""
 	}
 	return " (" + text[2:] + ")"
-}
-
-// Warning returns an advance warning that the guest could not leave its host.
-func (s Stay) Warning() string {
-	return fmt.Sprintf("guest %s has nowhere to go when host %s is drained or fails (%s)", s.Guest, s.Host, s.Reason)
 }

@@ -135,9 +135,9 @@ func ClipTo(most int, text string) string {
 
 // setGuestSpec adds a guest or updates its spec. wanted is the initial WantRunning of a new guest.
 func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
-	if c.MemoryMiB < 0 || c.BudgetMs < 0 {
-		return refuse(Malformed, "guest %s has %d MiB and a budget of %d ms; neither may be negative",
-			c.Name, c.MemoryMiB, c.BudgetMs)
+	if c.MemoryMiB < 0 || c.OwnCPUs < 0 || c.BudgetMs < 0 {
+		return refuse(Malformed, "guest %s has %d MiB, %d CPUs and a budget of %d ms; none may be negative",
+			c.Name, c.MemoryMiB, c.OwnCPUs, c.BudgetMs)
 	}
 	if len(c.Name) > MaxGuestName {
 		return refuse(Malformed, "guest name %q has more than %d bytes", c.Name, MaxGuestName)

@@ -39,8 +39,7 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	if refusal := g.diskAllows(c.To); refusal != nil {
 		return 0, refusal
 	}
-	_, restarts := g.MayRun[c.To]
-	if refusal := s.canTake(c.To, g, restarts); refusal != nil {
+	if refusal := s.canStart(g, c); refusal != nil {
 		return 0, refusal
 	}
 	g.StartCause, g.PendingCause = s.NextStartCause(g, c.To), ""
@@ -77,18 +76,17 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 		return 0, refuse(Stale, "cannot move %s to host %s: the site has changed since the move was planned",
 			g.Name, c.To)
 	}
-	if c.BesidePartner && s.Hosts[g.Owner].Health.State != plan.Failing {
-		return 0, refuse(AntiAffinity,
-			"cannot move %s to its partner's host: that is allowed only from a failing host, and host %s is %s",
-			g.Name, g.Owner, s.Hosts[g.Owner].Health)
-	}
 	copied := g
 	copied.MemoryMiB = g.HoldsMiB()
-	if refusal := s.canTake(c.To, copied, c.BesidePartner); refusal != nil {
+	if refusal := s.canTake(c.To, copied); refusal != nil {
 		return 0, refusal
 	}
-	// A user may move a guest to an unhealthy host; the leader may not.
-	if h := s.Hosts[c.To]; by.Role == RoleHost && h.Health.Bad() {
+	if refusal := s.mayMoveBeside(copied, c.To, by); refusal != nil {
+		return 0, refusal
+	}
+	// A user may move a guest to any host. The leader uses a degraded host only if the guest must leave its own.
+	h := s.Hosts[c.To]
+	if by.Role == RoleHost && (h.Health.State == plan.Failing || h.Health.Bad() && cause.Optional()) {
 		return 0, refuse(Unhealthy, "cannot move %s automatically: host %s is %s", g.Name, c.To, h.Health)
 	}
 	g.Epoch++
@@ -172,37 +170,6 @@ func (s *State) partnersAllow(g Guest, c BeginMove, by Requester) *Refusal {
 				"so the move would interrupt the protection; see `bumpless explain %s`; an %s may pass --force",
 				g.Name, p.Name, g.Group, p.Name, roleMayForce)
 		}
-	}
-	return nil
-}
-
-// canTake returns a refusal unless host is a server in service that has the hypervisor and the memory for g.
-// The host must not run a partner of g, unless besidePartner is true.
-func (s *State) canTake(host string, g Guest, besidePartner bool) *Refusal {
-	h, ok := s.Hosts[host]
-	if !ok {
-		return UnknownHost(host)
-	}
-	if h.Role != Server {
-		return refuse(NotInService, "host %s is a %s and runs no guests", host, h.Role)
-	}
-	if h.Hypervisor != g.Hypervisor {
-		return refuse(WrongHypervisor, "host %s runs %s, but guest %s needs %s",
-			host, plan.HypervisorName(h.Hypervisor), g.Name, plan.HypervisorName(g.Hypervisor))
-	}
-	if h.Service != InService {
-		return refuse(NotInService, "host %s is out of service (%s, by %s): run `bumpless resume %s` first",
-			host, h.Service, h.By.Name, host)
-	}
-	for _, p := range s.partners(g) {
-		if _, there := p.MayRun[host]; there && !besidePartner {
-			return refuse(AntiAffinity, "guest %s cannot go to host %s: its partner %s of group %s runs there",
-				g.Name, host, p.Name, g.Group)
-		}
-	}
-	if free := s.FreeMiB(host, g.Name); h.MemoryMiB > 0 && free < g.MemoryMiB {
-		return refuse(InsufficientResources, "host %s has %d MiB free for guests, but guest %s needs %d MiB",
-			host, free, g.Name, g.MemoryMiB)
 	}
 	return nil
 }

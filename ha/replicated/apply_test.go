@@ -167,7 +167,7 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		}, operator, Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "d", Role: Server}}}, LimitExceeded,
 			"at most 16 hosts"},
 		{"a guest with a negative budget", nil, operator, defining(4, DefineGuest{GuestSpec: GuestSpec{Name: "g",
-			BudgetMs: -1}, Definition: "g"}), Malformed, "neither may be negative"},
+			BudgetMs: -1}, Definition: "g"}), Malformed, "none may be negative"},
 		{"a guest whose name leaves no room for a move's id", nil, operator,
 			defining(4, DefineGuest{GuestSpec: GuestSpec{Name: long[:MaxGuestName+1]}, Definition: "g"}), Malformed,
 			"more than 40 bytes"},

@@ -89,6 +89,9 @@ type Assign struct {
 	To     string `json:"to"`
 	Epoch  uint64 `json:"epoch"`
 	Reason string `json:"reason"`
+	// BesidePartner is true if the proposer chose the host of a partner, because no other server can take the guest.
+	// Only the leader can know that, because the state does not show which servers are reachable.
+	BesidePartner bool `json:"beside_partner,omitempty"`
 }
 
 // BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it. Force moves the guest even if a
@@ -103,8 +106,6 @@ type BeginMove struct {
 	Retry  bool       `json:"retry,omitempty"`
 	Reason string     `json:"reason"`
 	Force  bool       `json:"force,omitempty"`
-	// BesidePartner allows the guest to move from a failing host to a host that runs its partner.
-	BesidePartner bool `json:"beside_partner,omitempty"`
 	// Generation is the State.Generation on which the leader based its decision, or 0 for a user's request. An entry
 	// can wait uncommitted on a partitioned leader until that host leads again. By then the drain may be over and
 	// the move no longer needed.
@@ -180,7 +181,7 @@ const (
 	PartnerDown           Code = "partner-down"           // a partner is not proved to be running
 	MayStillRun           Code = "may-still-run"          // another host has not been proved stopped
 	NotRunning            Code = "not-running"            // the guest does not run, so it cannot be moved
-	InsufficientResources Code = "insufficient-resources" // not enough memory for guests
+	InsufficientResources Code = "insufficient-resources" // not enough memory or CPUs for guests
 	WrongHypervisor       Code = "wrong-hypervisor"       // the guest needs a different hypervisor
 	NotAllowed            Code = "not-allowed"            // the role or host may not issue this command
 	DiskElsewhere         Code = "disk-elsewhere"         // the guest's current disk data is on another host

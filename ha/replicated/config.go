@@ -27,6 +27,8 @@ type Config struct {
 	// TimingBound has, for each field, the largest value under which a lease may still be held. It equals Timing
 	// except from a change that lowers a field until the next SettleTiming.
 	TimingBound Timing `json:"timing_bound,omitzero"`
+	// KeepApart is true if Settings forbid partners to share a host.
+	KeepApart bool `json:"keep_apart,omitempty"`
 	// History holds the latest changes, oldest first and without gaps. It is never modified in place.
 	History []ConfigChange `json:"history,omitempty"`
 }
@@ -37,6 +39,8 @@ type HostSpec struct {
 	Role Role   `json:"role"`
 	// MemoryMiB is the memory set aside for guests; 0 is unknown.
 	MemoryMiB int `json:"memory_mib"`
+	// CPUs is as in Host.
+	CPUs int `json:"cpus,omitempty"`
 	// Hypervisor is as in Host.
 	Hypervisor string `json:"hypervisor,omitempty"`
 }
@@ -46,10 +50,11 @@ type HostSpec struct {
 type SetConfig struct {
 	// Base is the Config.Revision that the change was made against. Any other is refused as Stale.
 	Base uint64 `json:"base"`
-	// Settings replaces Config.Settings; "" keeps them, and Timing and Hosts are then ignored. The first revision
-	// needs settings.
-	Settings string `json:"settings,omitempty"`
-	Timing   Timing `json:"timing,omitzero"`
+	// Settings replaces Config.Settings; "" keeps them, and Timing, KeepApart and Hosts are then ignored. The first
+	// revision needs settings.
+	Settings  string `json:"settings,omitempty"`
+	Timing    Timing `json:"timing,omitzero"`
+	KeepApart bool   `json:"keep_apart,omitempty"`
 	// Hosts lists every host in Settings. The first revision makes all of them members. Later revisions update the
 	// members and must list all of them; a new name becomes a member through AddHost.
 	Hosts []HostSpec `json:"hosts,omitempty"`
@@ -158,8 +163,8 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 		if c.Settings != s.Config.Settings {
 			change.SettingsChanged, change.PreviousSettings = true, s.Config.Settings
 		}
-		if change.SettingsChanged || c.Timing != s.Config.Timing {
-			s.Config.Settings = c.Settings
+		if change.SettingsChanged || c.Timing != s.Config.Timing || c.KeepApart != s.Config.KeepApart {
+			s.Config.Settings, s.Config.KeepApart = c.Settings, c.KeepApart
 			s.Config.setTiming(c.Timing)
 			s.Generation++
 		}
@@ -260,8 +265,9 @@ func (h HostSpec) check() *Refusal {
 	if h.Role != Server && h.Role != Witness {
 		return refuse(Malformed, "host %s has the role %q; a host is a server or a witness", h.Name, h.Role)
 	}
-	if h.MemoryMiB < 0 {
-		return refuse(Malformed, "host %s has %d MiB for guests; the value must not be negative", h.Name, h.MemoryMiB)
+	if h.MemoryMiB < 0 || h.CPUs < 0 {
+		return refuse(Malformed, "host %s has %d MiB and %d CPUs for guests; the values must not be negative",
+			h.Name, h.MemoryMiB, h.CPUs)
 	}
 	return nil
 }
@@ -279,13 +285,13 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 		return refuse(LimitExceeded, "cannot add host %s: a site can have at most %d hosts", spec.Name, MaxHosts)
 	case !known:
 		h, what = Host{Name: spec.Name, Service: InService, By: by, Level: 1}, "registered"
-	case sameKind && h.MemoryMiB == spec.MemoryMiB:
+	case sameKind && h.MemoryMiB == spec.MemoryMiB && h.CPUs == spec.CPUs:
 		return nil
 	case !sameKind && !s.empty(spec.Name):
 		return refuse(MayStillRun, "the role and the hypervisor of host %s cannot change while guests may run on it: "+
 			"run `bumpless drain %s` first", spec.Name, spec.Name)
 	}
-	h.Role, h.MemoryMiB, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.Hypervisor
+	h.Role, h.MemoryMiB, h.CPUs, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.CPUs, spec.Hypervisor
 	s.Hosts[spec.Name] = h
 	s.Generation++
 	s.note(by, Event{

@@ -80,7 +80,7 @@ func (s *State) CanRestart(g Guest) *Refusal {
 	if refusal := g.diskAllows(g.Owner); refusal != nil {
 		return refusal
 	}
-	return s.canTake(g.Owner, g, true)
+	return s.canRestartOn(g.Owner, g)
 }
 
 // Ended returns the reason why the guest's current instance must stop, or "" if no stop or restart was requested.

@@ -77,6 +77,8 @@ type Host struct {
 	Service Service `json:"service"`
 	// MemoryMiB is the memory set aside for guests, in MiB; 0 is unknown.
 	MemoryMiB int `json:"memory_mib"`
+	// CPUs is the number of CPUs that are reserved for guests; 0 is none.
+	CPUs int `json:"cpus,omitempty"`
 	// Hypervisor is the host's hypervisor; "" means QEMU.
 	Hypervisor string `json:"hypervisor,omitempty"`
 	// By is the requester of the current Service state.
@@ -164,6 +166,8 @@ type GuestSpec struct {
 	Name string `json:"name"`
 	// MemoryMiB is the guest's memory size in MiB.
 	MemoryMiB int `json:"memory_mib"`
+	// OwnCPUs is the number of host CPUs that the guest needs for itself alone.
+	OwnCPUs int `json:"own_cpus,omitempty"`
 	// Group is the redundancy group; "" when the guest has no partner.
 	Group string `json:"group"`
 	// BudgetMs is the hard downtime budget of a planned move, in milliseconds.

@@ -105,6 +105,7 @@ type Stats struct {
 	ShutDowns, Removed            int // guests that shut down gracefully, and removed guests
 	Pauses                        int // pauses that an operator requested
 	Evacuations, Restores         int // moves caused by a host's health
+	Shares, Separations           int // guests that joined their partner, and moves that separated partners
 	TimingChanges, TimingsSettled int
 	LaggingWatchdogs              int // pets under a lease with a longer timeout than the lease asks for
 	Drills, Slept                 int // drills, and hosts that were switched off to save power

@@ -29,7 +29,7 @@ type checker struct {
 	leaseBook
 	healthBook
 	restartBook
-	share map[[2]string]bool // by guest and host: the guest was evacuated to its partner's host
+	share map[[2]string]bool // by guest and host: the guest was allowed onto its partner's host
 
 	restored time.Duration // true time at which the last restoring command was applied, or 0
 	drilled  time.Duration // latest true time at which a drill was in progress
@@ -82,7 +82,7 @@ func (c *checker) created(p *proc) {
 //   - p has all of its memory;
 //   - the cluster state assigned this epoch to this host and has not revoked it;
 //   - an epoch that runs for the first time is higher than all epochs that ran before;
-//   - no partner from the redundancy group runs on this host.
+//   - no partner from the redundancy group runs on this host, unless checkSharing has allowed that.
 func (c *checker) runs(p *proc) {
 	id := instanceID{p.guest, p.epoch}
 	for _, o := range c.running(p.guest) {
@@ -132,6 +132,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 	c.checkMove(before, cmd, r)
 	if r.OK() {
 		c.checkEpoch(before, cmd)
+		c.checkSharing(before, cmd)
 		c.checkStartCause(before, after, cmd)
 		if cmd.SetLevel != nil {
 			c.follows(after)
@@ -262,10 +263,11 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 }
 
 // Slack returns the time that the cluster may take to recover after the last fault, in addition to the failover delay.
-// It covers a boot (5 s), an election (3 s), two leases, and one complete move with its retry.
+// It covers a boot (5 s), an election (3 s), two leases, one complete move with its retry, and the move that
+// separates partners.
 func (w *World) Slack() time.Duration {
 	t := w.longestTiming()
-	return 8*time.Second + 2*t.Lease + t.PrepareTimeout + moveTimeout + runningWait + t.RetryMax
+	return 8*time.Second + 2*t.Lease + t.PrepareTimeout + moveTimeout + runningWait + t.RetryMax + restoreAfter
 }
 
 // stableDuration is how long the cluster must stay in its desired state. It exceeds the longest message delay.
@@ -312,7 +314,7 @@ func (c *checker) notConverged() string {
 	if state.Drill.On() {
 		return fmt.Sprintf("drill %d is still in progress", state.Drill.Number)
 	}
-	return ""
+	return c.notSeparated()
 }
 
 func guests(s replicated.State) (list []string) {

@@ -51,7 +51,7 @@ func newDaemon(h *host, id int) *daemon {
 		Level:      h.release,
 		Fences:     h.w.Fences,
 		Wakes:      h.w.wakes(),
-		Automation: plan.Automation{RestoreAfter: restoreAfter, PartnersMayShare: h.w.Seed%2 == 0},
+		Automation: plan.Automation{RestoreAfter: restoreAfter},
 	}
 	d := &daemon{
 		h:      h,

@@ -112,12 +112,6 @@ func (c *checker) checkMove(before replicated.State, cmd replicated.Command, r r
 		}
 	}
 	m := cmd.BeginMove
-	if m != nil && r.OK() && m.BesidePartner {
-		c.share[[2]string{m.Guest, m.To}] = true
-		if owner := before.Hosts[before.Guests[m.Guest].Owner]; owner.Health.State != plan.Failing {
-			c.fail("guest %s is allowed onto its partner's host, although its own host is %s", m.Guest, owner.Health)
-		}
-	}
 	if m == nil || !r.OK() || cmd.By.Role != replicated.RoleHost {
 		return
 	}
@@ -128,6 +122,11 @@ func (c *checker) checkMove(before replicated.State, cmd replicated.Command, r r
 		c.w.Stats.Restores++
 		if bad, ever := c.healthBook[m.To]; !ever || c.w.now-bad < restoreAfter*3/4 {
 			c.fail("guest %s returns to host %s, which was drained or failing %v ago", m.Guest, m.To, c.w.now-bad)
+		}
+	case m.Cause == plan.CauseSeparate:
+		c.w.Stats.Separations++
+		if before.PartnerOn(from, before.Guests[m.Guest]) == "" {
+			c.fail("guest %s is separated from a partner that is not on its host %s", m.Guest, from)
 		}
 	case !ever || c.w.now-bad > lateEntry:
 		c.fail("guest %s is moved away from host %s without need: %s", m.Guest, from, m.Reason)

@@ -32,6 +32,7 @@ func (d *daemon) registerSite() {
 // settings returns a change of the settings to the given timing.
 func (w *World) settings(base uint64, t agent.Timing) *replicated.SetConfig {
 	c := &replicated.SetConfig{Base: base, Settings: fmt.Sprint(t.Replicated()), Timing: t.Replicated()}
+	c.KeepApart = w.Seed%5 == 0
 	for _, h := range w.hosts {
 		if !h.spare {
 			c.Hosts = append(c.Hosts, registration(h))
@@ -133,8 +134,7 @@ func (w *World) operate() {
 		}
 		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name,
 			Epoch:  g.Epoch,
-			Reason: "operator", Force: c.By.Role == "ENGINEER" && w.chance(0.3),
-			BesidePartner: w.withHealthFaults && w.chance(0.3)}
+			Reason: "operator", Force: c.By.Role == "ENGINEER" && w.chance(0.3)}
 	}
 	w.submit(c)
 }

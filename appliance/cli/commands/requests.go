@@ -52,7 +52,7 @@ func (v *Runner) moveCommand() *cobra.Command {
 	}
 	o.Add(c, true)
 	c.Flags().BoolVar(&force, "force", false,
-		"move even if the guest's partner is not able to trip (role ENGINEER); never to the partner's host")
+		"move even if the guest's partner is not able to trip (role ENGINEER)")
 	return c
 }
 

@@ -78,7 +78,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	if r.DryRun {
 		return api.Accepted{
 			Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To,
-				budgetText(g.BudgetMs, latency)),
+				budgetText(g.BudgetMs, latency)) + b.sharingNote(state, g, r.To),
 		}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
@@ -86,8 +86,18 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	}
 	return api.Accepted{
 		Move: c.BeginMove.ID,
-		Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To),
+		Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To) + b.sharingNote(state, g, r.To),
 	}, nil
+}
+
+// sharingNote describes the consequences of a user's move of g to its partner's host. It is "" for any other move.
+func (b *Backend) sharingNote(s replicated.State, g replicated.Guest, to string) string {
+	partner := s.PartnerOn(to, g)
+	if partner == "" {
+		return ""
+	}
+	return fmt.Sprintf("; it then shares that server with its partner %s, and the leader separates them after %d s "+
+		"unless you run `bumpless drain %s`", partner, b.Config.Current().Automation.RestoreAfterS, g.Owner)
 }
 
 // alsoBlocked describes any further obstacles to a refused move, so that the operator can fix them all at once.

@@ -47,7 +47,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		FailoverDelayS: b.Loop.Snapshot().TimingBound().FailoverDelay().Seconds(),
 		FailoverDelay:  b.Loop.Snapshot().TimingBound().ExplainFailoverDelay(),
 		Alarms:         b.Alarms.List(),
-		Notes:          slices.Concat(drillNotes(state), stranded(agent), machineNotes(api.MachineNotes)),
+		Notes:          slices.Concat(drillNotes(state), machineNotes(api.MachineNotes)),
 		Hosts:          hosts,
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,
@@ -254,14 +254,6 @@ func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, e
 		}
 	}
 	return list, nil
-}
-
-// stranded returns a warning for each guest that has no other host to go to if its host is drained or fails.
-func stranded(a agent.Agent) (list []string) {
-	for _, s := range plan.Stranded(a.Facts(clock.Now())) {
-		list = append(list, s.Warning())
-	}
-	return list
 }
 
 // drillNotes returns a status note about the running drill, if there is one.

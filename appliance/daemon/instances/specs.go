@@ -85,6 +85,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 	return replicated.GuestSpec{
 		Name:         g.Name,
 		MemoryMiB:    g.MemoryMiB,
+		OwnCPUs:      ownCPUs(g),
 		Group:        g.RedundancyGroup,
 		BudgetMs:     g.BudgetMs,
 		Preferred:    g.PreferredHost,
@@ -93,6 +94,14 @@ func Registration(g config.Guest) replicated.GuestSpec {
 		WhenIsolated: replicated.Isolation(g.WhenIsolated),
 		Hypervisor:   LogName(g.Hypervisor),
 	}
+}
+
+// ownCPUs returns the number of host CPUs that the guest needs for itself alone.
+func ownCPUs(g config.Guest) int {
+	if g.CPUs == config.CPUsDedicated || g.CPUs == config.CPUsRealtime {
+		return g.VCPUs
+	}
+	return 0
 }
 
 // tied reports whether the guest is tied to its host by a pass-through device that has no standby port.

@@ -187,22 +187,23 @@ func (k *Keeper) progress(m *mirror, part float64) {
 }
 
 // place chooses the server for a guest's replica, or returns "". It prefers the current replica's server, and uses
-// the server where replication has just failed only as a last resort.
+// the server where replication has just failed only as a last resort. It uses a partner's server only if there is no
+// other, and if the site lets partners share a server.
 func place(s replicated.State, self string, g replicated.Guest, failed string) string {
-	var able []string
+	var able, shared []string
 	for name, h := range s.Hosts {
 		if name == self || h.Role != replicated.Server || h.Service != replicated.InService ||
 			h.Hypervisor != g.Hypervisor {
 			continue
 		}
-		partner := false
-		for _, p := range s.Guests {
-			_, there := p.MayRun[name]
-			partner = partner || there && g.Group != "" && p.Group == g.Group && p.Name != g.Name
-		}
-		if !partner {
+		if s.PartnerOn(name, g) == "" {
 			able = append(able, name)
+		} else if !s.Config.KeepApart {
+			shared = append(shared, name)
 		}
+	}
+	if len(able) == 0 {
+		able = shared
 	}
 	slices.Sort(able)
 	if i := slices.Index(able, failed); i >= 0 && len(able) > 1 {

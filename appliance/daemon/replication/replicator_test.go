@@ -35,7 +35,7 @@ func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 		{"the current replica's server", "", "c", "b", "", "c"},
 		{"the preferred host", "", "", "c", "", "c"},
 		{"never on the guest's own host", "", "a", "a", "", "b"},
-		{"never where its partner is", "bay", "b", "", "", "c"},
+		{"not where its partner is", "bay", "b", "", "", "c"},
 		{"not on a host that is drained", "", "d", "", "", "b"},
 		{"elsewhere after a failure", "", "b", "", "b", "c"},
 		{"there again if there is no other", "bay", "c", "", "c", "c"},
@@ -46,6 +46,14 @@ func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 		}
 		if got := place(s, "a", g, c.failed); got != c.want {
 			t.Errorf("%s: place() = %q; want %q", c.name, got, c.want)
+		}
+	}
+	delete(s.Hosts, "c")
+	for keepApart, want := range map[bool]string{false: "b", true: ""} {
+		s.Config.KeepApart = keepApart
+		g := replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "g", Group: "bay"}}
+		if got := place(s, "a", g, ""); got != want {
+			t.Errorf("on two servers with KeepApart %v: place() = %q; want %q", keepApart, got, want)
 		}
 	}
 }

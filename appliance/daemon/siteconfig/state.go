@@ -27,6 +27,7 @@ func Command(old, next config.Site) *replicated.SetConfig {
 	c := &replicated.SetConfig{Base: uint64(old.Revision)}
 	if settings := next.SettingsYAML(); old.Revision == 0 || string(settings) != string(old.SettingsYAML()) {
 		c.Settings, c.Timing = string(settings), replicated.Timing(next.Timing)
+		c.KeepApart = next.Automation.ShareHost == config.ShareNever
 		for _, h := range next.Hosts {
 			c.Hosts = append(c.Hosts, HostSpec(h))
 		}
@@ -54,6 +55,7 @@ func HostSpec(h config.Host) replicated.HostSpec {
 		Name:       h.Name,
 		Role:       replicated.Role(h.Role),
 		MemoryMiB:  h.MemoryForGuestsMiB,
+		CPUs:       len(h.GuestCPUs),
 		Hypervisor: instances.LogName(h.Hypervisor),
 	}
 }

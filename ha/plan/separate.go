@@ -1,0 +1,125 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Shared describes partners that run on one host.
+type Shared struct {
+	Group, Host string
+	Guests      []string // sorted; at least two
+}
+
+// Sharing returns the partners that share a host, sorted by host.
+func Sharing(f Facts) []Shared { return newSite(&f).sharing() }
+
+func (s *site) sharing() (list []Shared) {
+	for i := range s.Hosts {
+		host := s.Hosts[i].Name
+		for _, g := range s.on[host] {
+			if g.Group == "" {
+				continue
+			}
+			shared := Shared{Group: g.Group, Host: host}
+			for _, o := range s.groups[g.Group] {
+				if o.Owner == host {
+					shared.Guests = append(shared.Guests, o.Name)
+				}
+			}
+			if len(shared.Guests) > 1 && shared.Guests[0] == g.Name {
+				list = append(list, shared)
+			}
+		}
+	}
+	return list
+}
+
+// separateTries is the number of unsuccessful moves after which the guest's partner is moved instead.
+const separateTries = 3
+
+// separateNext proposes to move a guest off its partner's host, as soon as another server can take it.
+func (s *site) separateNext() []Proposal {
+	for _, shared := range s.sharing() {
+		if !s.places[shared.Host].Contact {
+			continue
+		}
+		var guests []*Guest
+		for _, name := range shared.Guests {
+			guests = append(guests, s.guests[name])
+		}
+		if slices.ContainsFunc(guests, s.sharesByRequest) {
+			continue
+		}
+		slices.SortStableFunc(guests, s.byClaimToHost)
+		for _, g := range guests {
+			to := s.bestOf(g, func(p pair) bool { return p.takesApart() && p.recovered() })
+			if to == nil {
+				continue
+			}
+			p := pair{s, g, to}
+			reasons := p.reasons(guestRules)
+			if len(reasons) == 0 {
+				return s.propose(Separate, g, to.Name, fmt.Sprintf(
+					"%s: it shares host %s with its partner, and host %s can take it", Separate, g.Owner, to.Name))
+			}
+			if g.Tries < separateTries && !slices.ContainsFunc(reasons, func(r Reason) bool { return !r.Transient }) {
+				break // wait for this guest, so that the partners do not exchange their hosts
+			}
+		}
+	}
+	return nil
+}
+
+// sharesByRequest reports whether a user moved g to its host less than Automation.RestoreAfter ago.
+func (s *site) sharesByRequest(g *Guest) bool {
+	m := s.ended[g.LastMove]
+	return !s.KeepApart && m != nil && m.Outcome == Moved && m.Cause == CauseUser && m.EndSeen &&
+		s.Now-m.Ended < s.Automation.restoreAfter()
+}
+
+// byClaimToHost compares two partners on one host. The partner that should leave comes first: the one that prefers
+// another host, else the one that was moved there, else the one that was started last.
+func (s *site) byClaimToHost(a, b *Guest) int {
+	prefers := func(g *Guest) int {
+		return btoi(g.Preferred == g.Owner) - btoi(g.Preferred != "" && g.Preferred != g.Owner)
+	}
+	moved := func(g *Guest) int {
+		for i, m := range slices.Backward(s.Past) {
+			if m.Guest == g.Name && m.Outcome == Moved && m.To == g.Owner && m.Cause != CauseSeparate {
+				return i
+			}
+		}
+		return -1
+	}
+	return cmp.Or(cmp.Compare(prefers(a), prefers(b)), cmp.Compare(moved(b), moved(a)),
+		cmp.Compare(b.Arrived, a.Arrived))
+}
+
+// flapWindow is the time within which a second evacuation shows that a host's health alternates.
+const flapWindow = time.Hour
+
+// recovered reports whether the host has recovered from the evacuations that the guest's group took part in. A host
+// whose health has become unknown has not. After a repeated evacuation, the host must be healthy for
+// Automation.RestoreAfter, so that alternating health does not move protections back and forth.
+func (p pair) recovered() bool {
+	lately, evacuated := 0, false
+	for i := range p.Past {
+		m := &p.Past[i]
+		if g := p.guests[m.Guest]; g == nil || g.Group != p.g.Group || m.From != p.h.Name || m.Outcome != Moved {
+			continue
+		}
+		if evacuated = m.Cause == CauseEvacuation; evacuated && m.EndSeen && p.Now-m.Ended < flapWindow {
+			lately++
+		}
+	}
+	switch {
+	case !evacuated:
+		return true
+	case lately > 1:
+		return p.h.WellFor >= p.Automation.restoreAfter()
+	}
+	return p.h.Health.State == OK || p.h.Health.State == Degraded
+}

@@ -136,6 +136,8 @@ type HostReport struct {
 	// Alarms are the host's most pressing alarms, at most MaxReportedAlarms. Omitted counts the others.
 	Alarms  []Alarm `json:"alarms,omitempty"`
 	Omitted int     `json:"omitted,omitempty"`
+	// Guests is what the host observes of the guests. It is null for a witness.
+	Guests *GuestsReport `json:"guests,omitempty"`
 }
 
 // AgedReport is a HostReport and the time since its host made it.

@@ -30,6 +30,8 @@ type Status struct {
 	Index uint64 `json:"index"`
 	// LeaseLeftS is how much longer the host may run guests, in seconds. The host renews its lease continually.
 	LeaseLeftS float64 `json:"lease_left_s"`
+	// Groups tells how well each bay is protected.
+	Groups []GroupStatus `json:"groups"`
 	// Alarms are the conditions that need an operator, as the answering host knows them, the most pressing first.
 	Alarms []Alarm `json:"alarms"`
 	// Redundancy must be full before a drill or an update takes a host out of service.
@@ -95,10 +97,13 @@ type Guest struct {
 	Group       string   `json:"redundancy_group,omitempty"`
 	// Paused is true if a user has paused the guest.
 	Paused bool `json:"paused,omitempty"`
+	// Condition tells whether the guest is able to trip. Reason explains every condition except able.
+	Condition Condition `json:"condition"`
+	Reason    string    `json:"reason,omitempty"`
 	// LocalState is the state of the guest's instance on the answering host, or "" if there is none. See State for a
 	// value that is the same on every host.
 	LocalState string `json:"local_state,omitempty"`
-	// StartError is set if the answering host should run the guest but could not start it. The host keeps retrying.
+	// StartError is set if the guest's host could not start it. The host keeps retrying.
 	StartError string `json:"start_error,omitempty"`
 	// Replica describes the replica of the guest's local disks. It is null if there is none.
 	Replica *Replica `json:"replica,omitempty"`
@@ -108,9 +113,9 @@ type Guest struct {
 	MovePhase string `json:"move_phase,omitempty"`
 }
 
-// State summarises the guest in one word: running, moving, paused, waiting (for a host to start on), stopping or
-// stopped. It uses only fields that come from the cluster state, so every host that is up to date returns the same
-// value. "running" means that the cluster has assigned the guest to a host; it does not prove that the guest works.
+// State summarises the guest in one word: running, moving, paused, waiting (for a host to start on), starting,
+// stopping, stopped, or a Condition that is a fault, such as silent. Every host that reaches the servers returns the
+// same value.
 func (g Guest) State() string {
 	switch {
 	case !g.WantRunning && g.Owner == "" && len(g.MayRun) == 0:
@@ -123,8 +128,14 @@ func (g Guest) State() string {
 		return "waiting"
 	case g.Paused:
 		return "paused"
+	case g.Condition == ConditionDown:
+		return "starting"
+	case g.Condition == ConditionStopped:
+		return "stopping"
+	case g.Condition == ConditionAble, g.Condition == "":
+		return "running"
 	}
-	return "running"
+	return string(g.Condition)
 }
 
 // Replica describes the replica of a guest's local disks on another host.

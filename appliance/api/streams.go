@@ -16,7 +16,7 @@ type StreamsRequest struct {
 // GuestStreams lists the streams that a guest publishes, as the answering host receives them on the station bus.
 type GuestStreams struct {
 	Guest string `json:"guest"`
-	// ReadyToTrip is true if the streams prove that the guest is able to trip. Its partners may then be moved.
+	// ReadyToTrip is true if the guest is proved able to trip. Its partners may then be moved.
 	ReadyToTrip bool           `json:"ready_to_trip"`
 	Streams     []StreamStatus `json:"streams"`
 	// VCPUWaitPercent is the share of the last few seconds in which the guest's vCPUs were runnable but had no host

@@ -114,6 +114,7 @@ guests:
     tpm: false
     watchdog: reset
     heartbeat_ms: 10
+    boot_timeout_s: 60
     streams:
       - goose: MAIN1LD0/LLN0$GO$gcbTrip
         sv: ""
@@ -124,6 +125,8 @@ guests:
         of_partner: false
         rate_per_s: 4000
         conf_rev: 1
+        members:
+          - 2
       - {sv: MU01, rate_per_s: 4800}
       - {scd: /etc/bumpless/station.scd, ied: MAIN1}
   - {name: main2, memory_mib: 16, kernel: /k, initrd: /i, mac: 52:54:00:00:01:02, budget_ms: 300, redundancy_group: bay-1}
@@ -388,6 +391,8 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].streams[0].address", "01:0c", "is not an Ethernet address"},
 	{"$.guests[0].streams[0].max_time_ms", "-1", "want 0 to 3600000"},
 	{"$.guests[0].streams[0].of_partner", "perhaps", "want true or false"},
+	{"$.guests[0].boot_timeout_s", "3601", "want 0 to 3600"},
+	{"$.guests[0].streams[0].members[0]", "0", "want 1 to 1500"},
 	{"$.guests[0].streams[0].rate_per_s", "1", "want 2 to 65535"},
 }
 

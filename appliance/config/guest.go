@@ -82,6 +82,9 @@ type Guest struct {
 	HeartbeatMs int `yaml:"heartbeat_ms"`
 	// Streams lists the GOOSE and Sampled Values streams that the guest publishes, at most 64. Default none.
 	Streams []Stream `yaml:"streams"`
+	// BootTimeoutS is the longest time from a start or a reset until the guest publishes its streams and its
+	// heartbeat, in seconds, 0 to 3600. Until then it counts as starting, not as silent. Default 0, which means 120.
+	BootTimeoutS int `yaml:"boot_timeout_s"`
 	// Display gives the guest a screen and a pointing device. Each device adds 1 to 3 ms to the blackout of a move.
 	// Default false.
 	Display bool `yaml:"display"`
@@ -256,6 +259,7 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 		c.between(at+".heartbeat_ms", g.HeartbeatMs, 10, 60_000)
 	}
 	c.streams(at+".streams", g.Streams)
+	c.between(at+".boot_timeout_s", g.BootTimeoutS, 0, 3600)
 	if g.Watchdog != "" {
 		c.oneOf(at+".watchdog", g.Watchdog, "reset", "poweroff")
 	}

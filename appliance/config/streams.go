@@ -1,9 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net"
+	"slices"
+	"time"
 )
 
 // Stream describes what a guest publishes on the station bus: one GOOSE stream, one Sampled Values stream, or all
@@ -38,6 +41,10 @@ type Stream struct {
 	// RatePerS is the sample rate of a Sampled Values stream, in samples per second, 2 to 65535. Default 4000, which
 	// is 80 samples per cycle at 50 Hz.
 	RatePerS int `yaml:"rate_per_s"`
+	// Members lists the members of the data set whose quality counts, by their positions from 1, at most 256. For
+	// GOOSE, a value without a quality of its own has the quality that follows it. For Sampled Values, a member is a
+	// channel. Not allowed with scd. Default: all members.
+	Members []int `yaml:"members"`
 }
 
 // DefaultRatePerS is the default of Stream.RatePerS.
@@ -45,8 +52,23 @@ const DefaultRatePerS = 4000
 
 const (
 	maxStreams   = 64
-	maxReference = 129 // maximum length of an object reference in bytes (IEC 61850-7-2)
+	maxMembers   = 256
+	maxPosition  = 1500 // a data set must fit in an Ethernet frame
+	maxReference = 129  // maximum length of an object reference in bytes (IEC 61850-7-2)
 )
+
+// defaultBootTimeout is the boot time of a guest that has no boot_timeout_s.
+const defaultBootTimeout = 120 * time.Second
+
+// BootTimeout returns how long the guest may take from a start or a reset until it publishes.
+func (g Guest) BootTimeout() time.Duration {
+	return cmp.Or(time.Duration(g.BootTimeoutS)*time.Second, defaultBootTimeout)
+}
+
+// Publishes reports whether the guest has streams of its own.
+func (g Guest) Publishes() bool {
+	return slices.ContainsFunc(g.Streams, func(s Stream) bool { return !s.OfPartner })
+}
 
 func (c *checker) streams(at string, streams []Stream) {
 	c.must(len(streams) <= maxStreams, at, "%d streams, at most %d", len(streams), maxStreams)
@@ -76,4 +98,10 @@ func (c *checker) stream(at string, s Stream) {
 	c.between(at+".max_time_ms", s.MaxTimeMs, 0, 3_600_000)
 	c.between(at+".conf_rev", s.ConfRev, 0, math.MaxUint32)
 	c.between(at+".rate_per_s", s.RatePerS, 2, 65535)
+	c.must(len(s.Members) <= maxMembers, at+".members", "%d members, at most %d", len(s.Members), maxMembers)
+	c.must(len(s.Members) == 0 || s.SCD == "", at+".members",
+		"not allowed with scd: import the streams first, then add it to one of them")
+	for i, position := range s.Members {
+		c.between(fmt.Sprintf("%s.members[%d]", at, i), position, 1, maxPosition)
+	}
 }

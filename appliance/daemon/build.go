@@ -110,6 +110,7 @@ func (d *Daemon) buildCluster() error {
 		Timing: d.site.Timing.Agent(),
 		Boot:   d.machine.boot,
 	}, clock.Now()))
+	d.buildSupervisor()
 	d.cluster = cluster.New(cluster.Deps{
 		Log:         d.log,
 		Config:      d.config.Live,
@@ -141,15 +142,28 @@ func (d *Daemon) buildCluster() error {
 	return nil
 }
 
-// buildMonitors constructs the parts that observe the hardware, the guests and the station bus.
-func (d *Daemon) buildMonitors() {
+// buildSupervisor constructs the parts that find out whether the guests are able to trip.
+func (d *Daemon) buildSupervisor() {
 	d.streams = stationbus.NewMonitor(d.config.Live, d.self.Name, d.log)
-	d.presence = stationbus.NewPresence(d.config.Live, d.self.Name, d.log)
-	d.vcpus = monitor.NewVCPUWait(d.observed)
 	d.heartbeats = monitor.NewHeartbeats(d.config.Live, d.observed, d.hypervisor.HeartbeatSocket,
 		func(ctx context.Context) string {
 			return sensors.PTPState(ctx, d.self.HealthFixture)
 		})
+	d.supervisor = monitor.NewSupervisor(monitor.SupervisorDeps{
+		Self:       d.self.Name,
+		Config:     d.config.Live,
+		Loop:       d.loop,
+		Alarms:     d.alarms,
+		Streams:    d.streams,
+		Heartbeats: d.heartbeats,
+		StartError: func(guest string, epoch uint64) string { return d.instances.StartError(guest, epoch) },
+	})
+}
+
+// buildMonitors constructs the parts that observe the hardware, the guests and the station bus.
+func (d *Daemon) buildMonitors() {
+	d.presence = stationbus.NewPresence(d.config.Live, d.self.Name, d.log)
+	d.vcpus = monitor.NewVCPUWait(d.observed)
 	d.hardware = monitor.NewHardware(d.config.Live, d.self.Name, d.machine.boot,
 		func(ctx context.Context, h plan.Health) {
 			d.loop.Post(ctx, agent.HealthObserved{Health: h})
@@ -177,7 +191,7 @@ func (d *Daemon) buildGuests() {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
 		},
 		PartnersNotReady: func(ctx context.Context, guests []string) map[string]string {
-			return d.streams.UnableOf(ctx, d.loop.State(), guests)
+			return stationbus.UnableOf(ctx, d.supervisor.Evidence, guests)
 		},
 	})
 	d.cpus = instances.NewCPUComparison(d.instances)
@@ -253,6 +267,7 @@ func (d *Daemon) buildControl() {
 		StreamMonitor: d.streams,
 		VCPUs:         d.vcpus,
 		Heartbeats:    d.heartbeats,
+		Supervisor:    d.supervisor,
 	})
 	d.drills = runner.New(runner.Deps{
 		Log:       d.log,
@@ -280,7 +295,7 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 	if err := d.snapshots.MayStop(ctx, m.Guest); err != nil {
 		return err
 	}
-	return d.streams.MayStop(ctx, m.Guest, stationbus.Partners(d.loop.State(), m.Guest), m.Force, config.Ms(m.BudgetMs))
+	return d.streams.MayStop(ctx, d.supervisor.Evidence, m.Guest, m.Force, config.Ms(m.BudgetMs))
 }
 
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.

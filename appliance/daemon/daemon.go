@@ -58,6 +58,7 @@ type Daemon struct {
 	streams    *stationbus.Monitor
 	presence   *stationbus.Presence
 	heartbeats *monitor.Heartbeats
+	supervisor *monitor.Supervisor
 	hardware   *monitor.Hardware
 	vcpus      *monitor.VCPUWait
 	cpus       *instances.CPUComparison

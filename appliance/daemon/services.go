@@ -32,6 +32,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},
 
 		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
+		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
 		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		// The first comparison waits, because the guests need the CPUs when the daemon starts.
@@ -81,6 +82,7 @@ func (d *Daemon) guestServices() []service.Service {
 
 		{Name: "bus-reachability", Run: bridges.Listen},
 		{Name: "streams", Run: d.streams.Run},
+		{Name: "bus-probe", Run: d.streams.Probe},
 		{Name: "heartbeats", Run: d.heartbeats.Run},
 		{Name: "load", Run: load.Run},
 		{

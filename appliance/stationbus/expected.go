@@ -13,6 +13,7 @@ type expected struct {
 	deadline.Expected
 	address *ether.Addr // destination address; nil accepts any
 	confRev *uint32     // nil accepts the confRev of the first frame
+	members []int       // positions in the data set whose quality counts, from 1; nil means all
 }
 
 // expect returns the streams that a guest publishes or, if ofPartner is set, the streams of its partner outside the
@@ -23,6 +24,9 @@ func expect(g config.Guest, ofPartner bool) (list []expected, err error) {
 			continue
 		}
 		e := expected{address: addressOf(s.Address)}
+		if len(s.Members) > 0 {
+			e.members = s.Members
+		}
 		switch {
 		case s.GOOSE != "":
 			e.Expected = deadline.Expected{Kind: deadline.GOOSE, Ref: s.GOOSE, MaxTime: config.Ms(s.MaxTimeMs)}

@@ -58,7 +58,7 @@ func (f *followed) receiveGOOSE(at time.Duration, g goose.Frame) {
 		}
 	}
 	if frame.Flaw == "" {
-		frame.Flaw, frame.Why = quality(g.PDU.AllData)
+		frame.Flaw, frame.Why = gooseQuality(g.PDU.AllData, f.expected.members)
 	}
 	f.Receive(at, frame)
 }
@@ -70,31 +70,8 @@ func (f *followed) receiveSV(at time.Duration, simulated bool, a sv.ASDU) {
 	frame := deadline.Frame{Missed: int(max(0, int64(f.loss.Lost)-int64(before)))}
 	if simulated {
 		frame.Flaw, frame.Why = deadline.Simulated, "a test set publishes it"
+	} else {
+		frame.Flaw, frame.Why = svQuality(a.SeqData, f.expected.members)
 	}
 	f.Receive(at, frame)
-}
-
-// quality returns the worst Quality value in a data set. It recognizes Quality values as bit strings of 13 bits
-// (IEC 61850-7-3, table 2), a length that nothing else in a GOOSE data set has.
-func quality(data []goose.Data) (flaw deadline.State, reason string) {
-	for _, d := range data {
-		if d.Kind == goose.Structure || d.Kind == goose.Array {
-			if inner, because := quality(d.Elements); inner != "" {
-				flaw, reason = inner, because
-			}
-		}
-		if d.Kind != goose.BitString || len(d.Bytes) != 2 || d.Padding != 3 {
-			continue
-		}
-		switch {
-		case d.Bytes[1]&0x10 != 0: // bit 11
-			return deadline.InTest, "its data has the quality flag test"
-		case d.Bytes[0]>>6 != 0: // bits 0 and 1: validity
-			validity := [...]string{"good", "invalid", "reserved", "questionable"}[d.Bytes[0]>>6]
-			flaw, reason = deadline.Invalid, "the quality of its data is "+validity
-		case d.Bytes[1]&0x08 != 0: // bit 12
-			flaw, reason = deadline.Invalid, "its data is marked as blocked by an operator"
-		}
-	}
-	return flaw, reason
 }

@@ -38,8 +38,8 @@ func TestTheWorstQualityOfADataSetCounts(t *testing.T) {
 		"questionable, structured": {[]goose.Data{inside(bits(0xc0, 0)), good}, deadline.Invalid},
 		"blocked by an operator":   {[]goose.Data{bits(0, 0x08)}, deadline.Invalid},
 	} {
-		if got, reason := quality(c.data); got != c.want || (reason == "") != (got == "") {
-			t.Errorf("%s: quality() = %q, %q; want %q", what, got, reason, c.want)
+		if got, reason := gooseQuality(c.data, nil); got != c.want || (reason == "") != (got == "") {
+			t.Errorf("%s: gooseQuality() = %q, %q; want %q", what, got, reason, c.want)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func TestExpandSCD(t *testing.T) {
 		!strings.Contains(err.Error(), `no IED "MAIN3"; it has MAIN2`) {
 		t.Errorf("ExpandSCD() of an unknown IED = %v; want the IEDs of the file", err)
 	}
-	m := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler))
+	m := &listening{Monitor: NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler))}
 	if reason := m.Unable("g", []string{"main2"}); !strings.Contains(reason, "main2") ||
 		!strings.Contains(reason, "not imported") {
 		t.Errorf("Unable() of a partner with unknown streams = %q; want an objection", reason)

@@ -23,38 +23,46 @@ func (m *Monitor) published(publisher string) []deadline.Result {
 	m.lock()
 	defer m.mu.Unlock()
 	list := []deadline.Result{}
-	blind := m.unknownReason()
+	blind, blindFor := m.unknownReason()
 	for _, f := range m.guests[publisher] {
 		r := f.Evaluate(m.processed)
 		if blind != "" {
-			r.State, r.Why = deadline.Unknown, blind
+			if r.State != deadline.OnTime {
+				r.For = deadline.Forever // a fault must not disappear while this host is busy
+			}
+			r.State, r.Why, r.Overdue, r.For = deadline.Unknown, blind, false, max(r.For, blindFor)
 		}
 		list = append(list, r)
 	}
 	if err := m.broken[publisher]; err != nil {
-		list = append(list, deadline.Result{State: deadline.Unknown, Why: err.Error()})
+		list = append(list, deadline.Result{State: deadline.Unknown, Why: err.Error(), For: deadline.Forever})
 	}
 	return list
 }
 
-// unknownReason returns the reason why the streams' state is currently unknown, or "" if the listener is up to date.
-func (m *Monitor) unknownReason() string {
+// unknownReason returns the reason why the streams' state is currently unknown, and for how long it has been. The
+// reason is "" if the listener is up to date.
+func (m *Monitor) unknownReason() (string, time.Duration) {
 	if m.listenErr != nil {
-		return "this host cannot receive from the station bus: " + m.listenErr.Error()
+		return "this host cannot receive from the station bus: " + m.listenErr.Error(), deadline.Forever
 	}
 	if behind := m.now() - m.processed; behind > maxLag {
-		return fmt.Sprintf("this host is too busy to listen: it is %d ms behind", behind.Milliseconds())
+		return fmt.Sprintf("this host is too busy to listen: it is %d ms behind", behind.Milliseconds()), behind
 	}
-	return ""
+	return "", 0
 }
 
 // Unable returns the reason why one of a guest's partners, including a partner outside the site, is not proved able
-// to trip. It returns "" if all are. Partners without streams are not checked here.
-func (m *Monitor) Unable(guest string, partners []string) string {
-	for _, p := range append(slices.Clip(partners), publisher(guest, true)) {
-		if reason := deadline.Able(p, m.published(p)); reason != "" {
-			return reason
+// to trip. It returns "" if all are.
+func (e Evidence) Unable(guest string) string {
+	const text = "its partner %s is not proved able to trip: %s"
+	for _, p := range Partners(e.State, guest) {
+		if obstacle := e.Ability(p).Obstacle(); obstacle != "" {
+			return fmt.Sprintf(text, p, obstacle)
 		}
+	}
+	if a, ok := e.ExternalPartner(guest); ok && a.Obstacle() != "" {
+		return fmt.Sprintf(text, publisher(guest, true), a.Obstacle())
 	}
 	return ""
 }
@@ -81,13 +89,15 @@ const (
 // MayStop waits until the guest may be paused for the duration stop. Its partners must be proved able to trip, unless
 // force is set, and it must not be retransmitting a protection event. After 5 s, MayStop returns the obstacle as an
 // error.
-func (m *Monitor) MayStop(ctx context.Context, guest string, partners []string, force bool, stop time.Duration) error {
+func (m *Monitor) MayStop(
+	ctx context.Context, evidence func() Evidence, guest string, force bool, stop time.Duration,
+) error {
 	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
 	for {
 		reason := ""
 		if !force {
-			reason = m.Unable(guest, partners)
+			reason = evidence().Unable(guest)
 		}
 		if reason == "" {
 			reason = m.burst(guest, stop)
@@ -120,13 +130,13 @@ const partnerTimeout = time.Second
 
 // UnableOf returns the result of Unable for each guest whose partner is not proved able to trip, or nil if there is
 // none. It waits up to 1 s for late partners.
-func (m *Monitor) UnableOf(ctx context.Context, s replicated.State, guests []string) map[string]string {
+func UnableOf(ctx context.Context, evidence func() Evidence, guests []string) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, partnerTimeout)
 	defer cancel()
 	for {
-		unable := map[string]string{}
+		unable, e := map[string]string{}, evidence()
 		for _, g := range guests {
-			if reason := m.Unable(g, Partners(s, g)); reason != "" {
+			if reason := e.Unable(g); reason != "" {
 				unable[g] = reason
 			}
 		}

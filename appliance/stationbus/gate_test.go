@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
@@ -53,7 +54,31 @@ func (l *listening) inject(guest string, stNum uint32, livesMs uint32) {
 func (l *listening) mayStop(wait time.Duration, force bool) error {
 	ctx, cancel := context.WithTimeout(l.t.Context(), wait)
 	defer cancel()
-	return l.MayStop(ctx, "main1", []string{"main2"}, force, 300*time.Millisecond)
+	return l.MayStop(ctx, func() Evidence { return l.evidence("main1", "main2") }, "main1", force, 300*time.Millisecond)
+}
+
+// evidence returns the Monitor's evidence, for a group of guests that all run on its host.
+func (l *listening) evidence(group ...string) Evidence {
+	state, report := replicated.NewState(), l.Report()
+	for _, name := range group {
+		state.Guests[name] = replicated.Guest{
+			GuestSpec:   replicated.GuestSpec{Name: name, Group: "bay-1"},
+			WantRunning: true,
+		}
+		r := report.Guests[name]
+		r.Epoch, r.Status = 1, agent.Running
+		report.Guests[name] = r
+	}
+	return Evidence{
+		Self:    l.host,
+		Guests:  l.config.Current().Guests,
+		State:   state,
+		Reports: map[string]Report{l.host: {GuestsReport: report}},
+	}
+}
+
+func (l *listening) Unable(guest string, partners []string) string {
+	return l.evidence(append(partners, guest)...).Unable(guest)
 }
 
 func TestStopWaitsForPartnerAndBurst(t *testing.T) {

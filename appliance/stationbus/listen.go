@@ -49,6 +49,9 @@ type Monitor struct {
 
 	processed time.Duration // all frames that arrived before this time have been processed
 	listenErr error         // why the Monitor is not receiving; nil while it is
+
+	cutOff       string        // why this host has no working port to the station bus; "" if it has one
+	lastIncoming time.Duration // when a frame of any publisher last arrived from the station bus
 }
 
 // streamFilter selects the frames that the kernel passes to a Monitor.
@@ -66,7 +69,8 @@ var errNotListening = errors.New("the listener has not started")
 // NewMonitor returns the Monitor of the named host. Until Run listens, no guest with streams is proved able
 // to trip.
 func NewMonitor(cfg *config.Live, host string, log *slog.Logger) *Monitor {
-	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), listenErr: errNotListening}
+	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), listenErr: errNotListening,
+		lastIncoming: -deadline.Forever}
 }
 
 // lock locks m.mu and applies the current configuration. A stream therefore counts from the moment at which
@@ -160,7 +164,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 
 // bridge returns the bridge to listen at, or "" if no guest has streams.
 func (m *Monitor) bridge(s *config.Snapshot) string {
-	if !slices.ContainsFunc(s.Guests, func(g config.Guest) bool { return len(g.Streams) > 0 }) {
+	if !hasStreams(s) {
 		return ""
 	}
 	self, _ := s.Host(m.host)
@@ -254,6 +258,9 @@ func (m *Monitor) receive(f ether.Frame) {
 	now := m.now()
 	at := max(m.processed, now-max(0, time.Since(f.Received)))
 	m.processed = at
+	if !f.Leaving {
+		m.lastIncoming = max(m.lastIncoming, at)
+	}
 	switch f.EtherType {
 	case goose.EtherType:
 		g, err := goose.Unmarshal(f.Payload)

@@ -223,6 +223,8 @@ type View struct {
 	// Withheld is the reason why the watchdog is not being petted, or "" if it is.
 	Withheld  string     `json:"withheld,omitempty"`
 	Instances []Observed `json:"instances"`
+	// Listed is false until the host has listed its instances for the first time.
+	Listed bool `json:"listed"`
 	// LastLeaseAge is the time since each server's last lease grant, or since the election if the server has had
 	// none. It is set only on the leader.
 	LastLeaseAge map[string]time.Duration `json:"last_lease_age_ns,omitempty"`
@@ -239,6 +241,7 @@ func (a Agent) View(now time.Duration) View {
 		LeaseRefused: a.lease.refused,
 		Lapsed:       a.lease.lapsed,
 		Instances:    append([]Observed(nil), a.local.instances...),
+		Listed:       a.local.seen,
 		Index:        a.state.Index,
 		NeedIndex:    a.lease.needIndex,
 	}

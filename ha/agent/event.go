@@ -62,6 +62,7 @@ const (
 	Paused   Status = "paused"   // stopped, but can be resumed
 	Incoming Status = "incoming" // is the destination of a move and has never run
 	Unclear  Status = "unclear"  // the process is alive, but its monitor did not respond
+	Panicked Status = "panicked" // halted by a panic of the guest's kernel, and cannot be resumed
 )
 
 // Observed describes one guest instance that was found on this host.

@@ -1,7 +1,6 @@
 package deadline
 
 import (
-	"strings"
 	"testing"
 	"time"
 )
@@ -116,16 +115,30 @@ func TestMissingSamplesAreLate(t *testing.T) {
 	}
 }
 
-func TestAbleNeedsAllStreamsOnTime(t *testing.T) {
-	good := Result{Expected: gooseEvery(time.Second), State: OnTime}
-	if why := Able("main2", []Result{good, good}); why != "" {
-		t.Errorf("Able() = %q; want able", why)
-	}
-	for _, state := range []State{Late, Lost, InTest, Simulated, Invalid, Unknown} {
-		why := Able("main2", []Result{good, {Expected: gooseEvery(time.Second), State: state, Why: "because"}})
-		if !strings.Contains(why, "main2") || !strings.Contains(why, string(state)+": because") {
-			t.Errorf("Able() with a stream that is %s = %q", state, why)
+func TestAllowanceForMissingSamplesCoversTheWholeWindow(t *testing.T) {
+	for every, want := range map[int]State{1100: OnTime, 700: Late} {
+		s, at := Watch(Expected{Kind: SV, RatePerS: 4000}, 0), time.Duration(0)
+		for n := 1; n <= 15_900; n++ {
+			at = time.Duration(n) * time.Second / 4000
+			s.Receive(at, Frame{Missed: map[bool]int{true: 1}[n%every == 0]})
 		}
+		if r := s.Evaluate(at); r.State != want || (r.Missing > 0) != (want == Late) {
+			t.Errorf("1 of %d samples missing: %s, %v missing; want %s", every, r.State, r.Missing, want)
+		}
+	}
+}
+
+func TestResultTellsHowLongAFaultHasLasted(t *testing.T) {
+	s := Watch(gooseEvery(time.Second), 0)
+	s.Receive(1*time.Second, Frame{})
+	s.Receive(2*time.Second, Frame{Flaw: InTest})
+	s.Receive(3*time.Second, Frame{Flaw: InTest})
+	if r := s.Evaluate(3100 * ms); r.For != 1100*ms || r.Overdue {
+		t.Errorf("in test mode: Evaluate() = %+v; want 1.1 s, not overdue", r)
+	}
+	s.Starved(100 * ms)
+	if r := s.Evaluate(5 * time.Second); r.For != 400*ms || !r.Overdue || r.Flaw != InTest {
+		t.Errorf("silent: Evaluate() = %+v; want overdue for 400 ms, last in test mode", r)
 	}
 }
 

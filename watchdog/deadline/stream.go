@@ -68,27 +68,36 @@ type Stream struct {
 	between  time.Duration // interval between the last two frames
 	steady   time.Duration // the longest timeAllowedToLive since the publisher began
 	event    time.Duration // time of the last state change
+	flawed   time.Duration // arrival time of the first of the latest frames that all have a flaw
+	lossFrom time.Duration // when too many samples began to be missing
 	window   window
 
 	frames, missed, lates, restarts uint64
 }
 
-// window counts the missing samples of the current second and of the previous second.
+// window counts the samples of the current second and of the previous second.
 type window struct {
 	begun        time.Duration
-	now, earlier int
+	now, earlier samples
 }
 
+// samples counts the samples that were due, and those of them that are missing.
+type samples struct{ due, missing int }
+
+// count records one received sample, and the samples that were missed before it.
 func (w *window) count(at time.Duration, missed int) {
 	if passed := at - w.begun; passed >= svWindow {
-		w.earlier = 0
+		w.earlier = samples{}
 		if passed < 2*svWindow {
 			w.earlier = w.now
 		}
-		w.begun, w.now = at, 0
+		w.begun, w.now = at, samples{}
 	}
-	w.now += missed
+	w.now.due += missed + 1
+	w.now.missing += missed
 }
+
+func (w *window) missing() int { return w.now.missing + w.earlier.missing }
 
 // Watch returns a Stream whose monitoring starts at time now.
 func Watch(e Expected, now time.Duration) Stream {
@@ -110,6 +119,12 @@ func (s *Stream) Receive(at time.Duration, f Frame) {
 	}
 	if f.NewState {
 		s.event = at
+	}
+	if s.last.Flaw == "" {
+		s.flawed = at
+	}
+	if !s.lossy() {
+		s.lossFrom = at
 	}
 	s.window.count(at, f.Missed)
 	s.missed += uint64(f.Missed)
@@ -151,6 +166,9 @@ const (
 	Unknown   State = "unknown"   // the receiver itself was delayed, or monitoring has just started
 )
 
+// Forever is the duration of a state whose beginning is not known.
+const Forever = 24 * time.Hour
+
 // Result is a stream's state, with the measurements that it is based on.
 type Result struct {
 	Expected
@@ -161,6 +179,15 @@ type Result struct {
 	Silence, Between time.Duration
 	// Deadline is the longest allowed interval between the last frame and the next.
 	Deadline time.Duration
+	// Overdue is true if the stream is late or lost because its next frame has not arrived.
+	Overdue bool
+	// For is how long the stream has not been on time. It is Forever if no frame was ever received and the state is
+	// Unknown.
+	For time.Duration
+	// Missing is the time that the missing samples cover, if they are the reason why the stream is late.
+	Missing time.Duration
+	// Flaw is the flaw of the last frame, even if the stream has been silent since.
+	Flaw State
 	// These counters start when monitoring starts: received frames, missed frames or samples, exceeded deadlines,
 	// and restarts of the publisher.
 	Frames, Missed, Lates, Restarts uint64
@@ -177,8 +204,23 @@ func (s *Stream) Evaluate(now time.Duration) Result {
 		Missed:   s.missed,
 		Lates:    s.lates,
 		Restarts: s.restarts,
+		Flaw:     s.last.Flaw,
 	}
 	r.State, r.Why = s.state(r.Silence)
+	switch overdue := r.Silence - s.starved - r.Deadline; {
+	case r.State == OnTime:
+	case overdue > 0:
+		r.Overdue, r.For = true, overdue
+	case !s.received:
+		r.For = Forever
+	case r.State == Unknown:
+		r.For = r.Silence - r.Deadline
+	case r.State == Late:
+		r.For = now - s.lossFrom
+		r.Missing = time.Duration(s.window.missing()) * time.Second / time.Duration(max(1, s.RatePerS))
+	default:
+		r.For = now - s.flawed
+	}
 	return r
 }
 
@@ -198,14 +240,17 @@ func (s *Stream) state(silence time.Duration) (State, string) {
 			text(s.starved) + " of that time"
 	case s.last.Flaw != "":
 		return s.last.Flaw, s.last.Why
-	case s.Kind == SV && s.lossy():
-		return Late, fmt.Sprintf("%d samples are missing in the last 2 s", s.window.now+s.window.earlier)
+	case s.lossy():
+		return Late, fmt.Sprintf("%d samples are missing in the last 2 s", s.window.missing())
 	}
 	return OnTime, ""
 }
 
+// lossy reports whether too many of the samples in the window are missing. A window that is shorter than a second has
+// the allowance of a second.
 func (s *Stream) lossy() bool {
-	return (s.window.now+s.window.earlier)*1000 > s.RatePerS*svLostPerMille
+	due := max(s.RatePerS, s.window.now.due+s.window.earlier.due)
+	return s.Kind == SV && s.window.missing()*1000 > due*svLostPerMille
 }
 
 // text formats a duration for messages.

@@ -23,6 +23,9 @@ func Table(w io.Writer, rows [][]string) {
 
 // PrintStatus prints the state of the site as the answering host knows it.
 func PrintStatus(w io.Writer, s api.Status) {
+	for _, g := range s.Groups {
+		fmt.Fprintln(w, g)
+	}
 	fmt.Fprintf(w, "site %s, host %s; leader %s, log entry %d\n", s.Site, s.Host, cmp.Or(s.Leader, "none known"),
 		s.Index)
 	if warning := StaleWarning(s); warning != "" {
@@ -39,6 +42,12 @@ func PrintStatus(w io.Writer, s api.Status) {
 	for _, a := range s.Alarms {
 		since := time.UnixMilli(a.SinceMs).Format(time.DateTime)
 		fmt.Fprintf(w, "ALARM %s %s %s, since %s: %s\n", a.Priority, a.ID, a.Subject, since, a.Text)
+	}
+	for _, g := range s.Groups {
+		if len(g.Unsupervised) > 0 {
+			fmt.Fprintf(w, "note: a hang of %s would go unnoticed: add `streams` with `bumpless guest edit`\n",
+				strings.Join(g.Unsupervised, " or "))
+		}
 	}
 	for _, text := range s.Notes {
 		fmt.Fprintf(w, "note: %s\n", text)
@@ -104,8 +113,8 @@ func isUnreachable(s api.Status, host string) bool {
 	})
 }
 
-// PrintGuests prints a table of the guests. The STATE column is the same on every host. Problems that only the
-// answering host can see follow below the table.
+// PrintGuests prints a table of the guests, and below it the reason for each fault. The STATE column is the same on
+// every host.
 func PrintGuests(w io.Writer, s api.Status) {
 	if len(s.Guests) == 0 {
 		fmt.Fprintln(w, "no guests")
@@ -121,6 +130,8 @@ func PrintGuests(w io.Writer, s api.Status) {
 		}
 		if g.StartError != "" {
 			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
+		} else if g.Reason != "" && g.State() == string(g.Condition) && g.WantRunning && !g.Paused {
+			fails = append(fails, fmt.Sprintf("guest %s is %s: %s", g.Name, g.Condition, g.Reason))
 		}
 		move := "-"
 		if g.Move != "" {

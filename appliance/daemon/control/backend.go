@@ -41,6 +41,7 @@ type Deps struct {
 	StreamMonitor *stationbus.Monitor // observes the guests' streams on the station bus
 	VCPUs         *monitor.VCPUWait   // measures how long local vCPUs wait for a CPU
 	Heartbeats    *monitor.Heartbeats
+	Supervisor    *monitor.Supervisor // knows whether each guest is able to trip
 }
 
 // Backend handles users' requests, from the local socket and from the network API.

@@ -27,9 +27,13 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	agent := b.Loop.Snapshot() // taken after Silences, which is slow if the leader is unreachable
 	view, state := agent.View(clock.Now()), agent.State()
 	hosts, guests := statusLists(state, view, lastContacts)
+	evidence := b.Supervisor.Evidence()
+	evidence.State = state
 	for i, g := range guests {
-		if g.WantRunning && g.Owner == b.Self && g.LocalState == "" {
-			guests[i].StartError = b.Instances.StartError(g.Name, g.Epoch)
+		a := evidence.Ability(g.Name)
+		guests[i].Condition, guests[i].Reason = a.Condition, a.Reason
+		if a.Condition == api.ConditionStartFailed {
+			guests[i].StartError = evidence.Reports[g.Owner].Guests[g.Name].StartError
 		}
 	}
 	votes := b.Raft.Votes()
@@ -48,6 +52,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		FailoverDelay:  b.Loop.Snapshot().TimingBound().ExplainFailoverDelay(),
 		Alarms:         b.Alarms.List(),
 		Notes:          slices.Concat(drillNotes(state), machineNotes(api.MachineNotes)),
+		Groups:         evidence.Groups(),
 		Hosts:          hosts,
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,

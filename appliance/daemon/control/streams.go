@@ -22,7 +22,7 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 			Text: "host " + b.Self + " is a witness and does not monitor the station bus: ask a server",
 		}
 	}
-	list := []api.GuestStreams{}
+	list, evidence := []api.GuestStreams{}, b.Supervisor.Evidence()
 	for _, g := range b.Config.Current().Guests {
 		if r.Guest != "" && g.Name != r.Guest {
 			continue
@@ -30,7 +30,7 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		streams := b.StreamMonitor.Guest(g.Name)
 		line := api.GuestStreams{
 			Guest:           g.Name,
-			ReadyToTrip:     deadline.Able(g.Name, streams) == "",
+			ReadyToTrip:     evidence.Ability(g.Name).Obstacle() == "",
 			Streams:         []api.StreamStatus{},
 			VCPUWaitPercent: b.VCPUs.Percent(g.Name),
 		}

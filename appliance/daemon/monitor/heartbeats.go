@@ -55,7 +55,7 @@ type beats struct {
 }
 
 const (
-	heartbeatsInterval = time.Second // interval at which new instances are detected
+	heartbeatsInterval = 200 * time.Millisecond // interval at which new instances are detected
 	// maxMissedCycles is the number of consecutive missed cycles after which a guest has missed its deadline.
 	maxMissedCycles = 3
 	// readTimeout is the read timeout. It lets the reader notice when it was itself scheduled late.
@@ -71,7 +71,7 @@ func (h *Heartbeats) Run(ctx context.Context) error {
 func (h *Heartbeats) wanted() (list []heartbeat) {
 	site := h.config.Current()
 	for _, c := range h.instances() {
-		if g, _ := site.Guest(c.Guest); g.HeartbeatMs > 0 && c.Status == agent.Running {
+		if g, _ := site.Guest(c.Guest); g.HeartbeatMs > 0 && (c.Status == agent.Running || c.Status == agent.Unclear) {
 			list = append(list, heartbeat{c.Guest, c.Epoch, config.Ms(g.HeartbeatMs)})
 		}
 	}

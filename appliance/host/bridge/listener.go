@@ -46,6 +46,21 @@ func uplinkOf(bridge string) (string, error) {
 // Uplink returns the name of the port that connects the bridge to the station bus.
 func Uplink(bridge string) (string, error) { return uplinkOf(bridge) }
 
+// ForwardingUplink is like Uplink, but returns an error unless the port has a carrier and forwards frames.
+func ForwardingUplink(bridge string) (string, error) {
+	links, err := interfaces()
+	if err != nil {
+		return "", err
+	}
+	s, _ := stateOf(bridge, links)
+	for _, p := range s.Uplinks() {
+		if p.passes() {
+			return p.Name, nil
+		}
+	}
+	return "", fmt.Errorf("bridge %s has no port that forwards frames to it", bridge)
+}
+
 // IsOfGuest reports whether frames of this EtherType come from a guest itself, rather than from QEMU.
 func IsOfGuest(etherType uint16) bool { return slices.Contains(guestTypes, etherType) }
 

@@ -6,15 +6,22 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"bumpless/appliance/vm"
 )
 
 // monitor implements the QMP commands that the daemon needs for a guest that never moves.
 type monitor struct {
 	incoming bool
 	running  atomic.Bool
+	hung     atomic.Bool
+	panicked atomic.Bool
+	clients  sync.Map // the open connections, as keys
 }
 
 // monitorSockets returns the paths of all socket character devices in QEMU's arguments.
@@ -41,7 +48,11 @@ func (m *monitor) listen(path string) error {
 				fmt.Fprintln(os.Stderr, "fake QEMU: monitor:", err)
 				return
 			}
-			go m.serve(c)
+			if filepath.Base(path) == vm.HeartbeatSocket {
+				go m.beat(c)
+			} else {
+				go m.serve(c)
+			}
 		}
 	}()
 	return nil
@@ -50,6 +61,8 @@ func (m *monitor) listen(path string) error {
 func (m *monitor) serve(c net.Conn) {
 	defer c.Close()
 	fmt.Fprintln(c, `{"QMP": {"version": {}, "capabilities": []}}`)
+	m.clients.Store(c, nil)
+	defer m.clients.Delete(c)
 	for lines := bufio.NewScanner(c); lines.Scan(); {
 		q := struct {
 			Execute string          `json:"execute"`
@@ -78,6 +91,8 @@ func (m *monitor) answer(command string) string {
 		m.running.Store(true)
 	case "query-status":
 		switch {
+		case m.panicked.Load():
+			return `{"status":"guest-panicked","running":false}`
 		case m.running.Load():
 			return `{"status":"running","running":true}`
 		case m.incoming:

@@ -1,0 +1,75 @@
+package api
+
+import "time"
+
+// The alarms about groups, guests and streams. Their Off delay keeps a fault that comes and goes in one alarm.
+var (
+	AlarmGroupUnprotected = defineAlarm(AlarmType{
+		ID:          "group.unprotected",
+		Priority:    PriorityUrgent,
+		Essential:   true,
+		Title:       "No protection of the bay is known to be able to trip.",
+		Consequence: "A fault in the bay is cleared only by backup protection.",
+		Remedy:      "Restore one of the protections at once. `bumpless status` gives the reason for each.",
+	})
+	AlarmGroupOneLeft = defineAlarm(AlarmType{
+		ID:       "group.one-left",
+		Priority: PriorityHigh,
+		HiddenBy: []AlarmID{
+			AlarmGuestDown, AlarmGuestSilent, AlarmGuestPaused, AlarmGuestHeartbeat, AlarmStreamLate,
+			AlarmStreamNotValid,
+		},
+		Title:       "Only one protection of the bay is able to trip.",
+		Consequence: "One more failure leaves the bay unprotected.",
+		Remedy:      "Restore the protection that the alarm's text names.",
+	})
+	AlarmGuestDown = defineAlarm(AlarmType{
+		ID:          "guest.down",
+		Priority:    PriorityUrgent,
+		Title:       "The guest should run, but has had no instance for 5 s, or its vCPUs are halted.",
+		Consequence: "It cannot trip. The priority is high while a partner can.",
+		Remedy:      "Run `bumpless explain GUEST`.",
+	})
+	AlarmGuestSilent = defineAlarm(AlarmType{
+		ID:          "guest.silent",
+		Priority:    PriorityUrgent,
+		Off:         time.Second,
+		HiddenBy:    []AlarmID{AlarmBridgeDisconnected, AlarmGuestNotOnBus},
+		Title:       "None of the guest's streams reaches the station bus.",
+		Consequence: "It cannot trip. The priority is high while a partner can.",
+		Remedy:      "Check its console and its server's connection to the station bus. Restart it if it has hung.",
+	})
+	AlarmGuestUnknown = defineAlarm(AlarmType{
+		ID:          "guest.unknown",
+		Priority:    PriorityHigh,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected},
+		Title:       "No server can tell whether the guest works.",
+		Consequence: "It may be unable to trip.",
+		Remedy:      "Check its server and the station bus.",
+	})
+	AlarmGuestHeartbeat = defineAlarm(AlarmType{
+		ID:          "guest.heartbeat",
+		Priority:    PriorityHigh,
+		Off:         time.Second,
+		Title:       "The guest's protection application has missed its cycle.",
+		Consequence: "It may not trip, even if its streams are on time.",
+		Remedy:      "Check its console, and its vCPUs' wait in `bumpless streams`.",
+	})
+	AlarmStreamLate = defineAlarm(AlarmType{
+		ID:          "stream.late",
+		Priority:    PriorityHigh,
+		Off:         time.Second,
+		HiddenBy:    []AlarmID{AlarmGuestSilent, AlarmBridgeDisconnected},
+		Title:       "A GOOSE or Sampled Values stream is late or lost.",
+		Consequence: "A trip may not reach its subscribers.",
+		Remedy:      "Run `bumpless streams` on each server, and check the publisher.",
+	})
+	AlarmStreamNotValid = defineAlarm(AlarmType{
+		ID:          "stream.not-valid",
+		Priority:    PriorityHigh,
+		Off:         time.Second,
+		Title:       "A stream is in test mode, simulated or of bad quality.",
+		Consequence: "Its subscribers may ignore a trip.",
+		Remedy:      "End the test, or check the publisher and its merging unit.",
+	})
+)

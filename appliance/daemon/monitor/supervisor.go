@@ -1,0 +1,156 @@
+package monitor
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/stationbus"
+)
+
+// SupervisorDeps are the dependencies of a Supervisor.
+type SupervisorDeps struct {
+	Self       string
+	Config     *config.Live
+	Loop       *loop.Loop
+	Alarms     *alarm.Registry
+	Streams    *stationbus.Monitor
+	Heartbeats *Heartbeats
+	// StartError returns the reason why an instance failed to start on this host, or "".
+	StartError func(guest string, epoch uint64) string
+}
+
+// Supervisor collects what this host and the other servers observe of the guests, and raises the alarms about
+// groups, guests and streams. It runs on every host.
+type Supervisor struct {
+	SupervisorDeps
+
+	mu        sync.Mutex
+	movedAt   map[string]time.Duration // by guest: when this host last saw it being moved
+	instances map[string]*instance     // by guest: the instances on this host
+}
+
+// NewSupervisor returns a Supervisor, which adds its observations to this host's reports. It panics if a dependency
+// is missing.
+func NewSupervisor(d SupervisorDeps) *Supervisor {
+	s := &Supervisor{SupervisorDeps: service.Require(d), movedAt: map[string]time.Duration{}}
+	d.Alarms.Contribute(func(r *api.HostReport) { r.Guests = s.report() })
+	return s
+}
+
+const (
+	superviseInterval = 100 * time.Millisecond
+	// sampleMemory is how long a Sampled Values stream counts the samples that a move has cost.
+	sampleMemory = 2 * time.Second
+)
+
+// Run supervises the guests until ctx ends.
+func (s *Supervisor) Run(ctx context.Context) error {
+	var tracker stationbus.AlarmTracker
+	// Until the other servers have had time to report, this host knows too little to raise alarms.
+	informed := clock.Now() + reportLife(s.Config.Current())
+	for clock.Pause(ctx, superviseInterval) {
+		s.watchInstances()
+		if alarms := tracker.Alarms(s.Evidence(), clock.Now()); clock.Now() > informed {
+			s.Alarms.Set("protection", alarms...)
+		}
+	}
+	return nil
+}
+
+// reportLife returns how long another server's report is used. It covers two pings, each of which may wait for a
+// failed LAN.
+func reportLife(site *config.Snapshot) time.Duration {
+	return config.Ms(2*site.Timing.LeaseMs/3 + 3*site.Timing.PetIntervalMs)
+}
+
+// report returns what this host observes of the guests. It returns nil on a witness, and until the host has listed
+// its instances.
+func (s *Supervisor) report() *api.GuestsReport {
+	a := s.Loop.Snapshot()
+	view := a.View(clock.Now())
+	if s.Config.Host(s.Self).Role != config.Server || !view.Listed {
+		return nil
+	}
+	r, site := s.Streams.Report(), s.Config.Current()
+	for name, g := range a.State().Guests {
+		if reason := s.StartError(name, g.Instance); reason != "" && g.Owner == s.Self {
+			entry := r.Guests[name]
+			entry.Epoch, entry.StartError = g.Instance, reason
+			r.Guests[name] = entry
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range view.Instances {
+		entry := r.Guests[c.Guest]
+		def, _ := site.Guest(c.Guest)
+		in := s.instances[c.Guest]
+		if !in.is(c) {
+			in = newInstance(c, def, clock.Now()) // watchInstances has not seen it yet
+		}
+		entry.Epoch, entry.Status, entry.Booting = c.Epoch, in.status(c, clock.Now()), in.booting
+		if beat, ok := s.Heartbeats.Of(c.Guest); ok {
+			entry.Heartbeat = stationbus.FaultOf(beat)
+		}
+		r.Guests[c.Guest] = entry
+	}
+	return &r
+}
+
+// Evidence returns all that this host knows about the guests now.
+func (s *Supervisor) Evidence() stationbus.Evidence {
+	site := s.Config.Current()
+	e := stationbus.Evidence{
+		Self:    s.Self,
+		Guests:  site.Guests,
+		State:   s.Loop.State(),
+		Reports: map[string]stationbus.Report{},
+		Moved:   map[string]bool{},
+	}
+	life := reportLife(site)
+	for host, r := range s.Alarms.Reports() {
+		if r.Guests != nil && r.Age <= life {
+			e.Reports[host] = stationbus.Report{GuestsReport: *r.Guests, Age: r.Age}
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := clock.Now()
+	for guest := range e.State.Moves {
+		s.movedAt[guest] = now
+	}
+	for guest, at := range s.movedAt {
+		if e.Moved[guest] = now-at <= sampleMemory+life; !e.Moved[guest] {
+			delete(s.movedAt, guest)
+		}
+	}
+	return e
+}
+
+// watchInstances updates the state of each instance on this host.
+func (s *Supervisor) watchInstances() {
+	site, now := s.Config.Current(), clock.Now()
+	observed := s.Loop.View().Instances
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.instances
+	s.instances = map[string]*instance{}
+	for _, c := range observed {
+		def, _ := site.Guest(c.Guest)
+		in := before[c.Guest]
+		if !in.is(c) {
+			in = newInstance(c, def, now)
+		}
+		s.instances[c.Guest] = in
+		signs := signs{streams: s.Streams.Guest(c.Guest)}
+		signs.beat, signs.hasBeat = s.Heartbeats.Of(c.Guest)
+		in.update(c, def, signs, now)
+	}
+}

@@ -1,0 +1,193 @@
+package stationbus
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/watchdog/deadline"
+)
+
+// member is one protection of a redundancy group.
+type member struct {
+	Ability
+	guest    string
+	external bool // the member is the guest's partner outside the site
+}
+
+// String returns the member's name for operators.
+func (m member) String() string { return publisher(m.guest, m.external) }
+
+// problem describes why the member is not able to trip.
+func (m member) problem() string {
+	name := m.guest
+	if m.external {
+		name = "the external partner of " + m.guest
+	}
+	switch m.Condition {
+	case api.ConditionSilent, api.ConditionImpaired:
+		return fmt.Sprintf("%s is %s: %s", name, m.Condition, m.Reason)
+	case api.ConditionUnknown:
+		return name + " is not known to be able to trip: " + m.Reason
+	}
+	return name + " cannot trip: " + m.Reason
+}
+
+// members returns the protections by redundancy group, each sorted by name. Those without a group are under "".
+func (e Evidence) members() map[string][]member {
+	groups, external := map[string][]member{}, map[string]bool{}
+	byName := func(a, b config.Guest) int { return strings.Compare(a.Name, b.Name) }
+	for _, g := range slices.SortedFunc(slices.Values(e.Guests), byName) {
+		group := g.RedundancyGroup
+		groups[group] = append(groups[group], member{Ability: e.Ability(g.Name), guest: g.Name})
+		// Two guests of a group may name the same relay.
+		relay := fmt.Sprint(group, slices.DeleteFunc(slices.Clone(g.Streams),
+			func(s config.Stream) bool { return !s.OfPartner }))
+		if a, ok := e.ExternalPartner(g.Name); ok && !external[relay] {
+			groups[group], external[relay] = append(groups[group], member{a, g.Name, true}), true
+		}
+	}
+	return groups
+}
+
+// Groups returns the state of each redundancy group, sorted by name. The result is never nil.
+func (e Evidence) Groups() []api.GroupStatus {
+	list, groups := []api.GroupStatus{}, e.members()
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		if name != "" {
+			list = append(list, e.group(name, groups[name]))
+		}
+	}
+	return list
+}
+
+func (e Evidence) group(name string, members []member) api.GroupStatus {
+	g := api.GroupStatus{Name: name, State: api.GroupUnprotected, Members: len(members)}
+	var problems []string
+	for _, m := range members {
+		if def := e.definition(m.guest); !m.external {
+			g.Guests = append(g.Guests, m.guest)
+			if !def.Publishes() && def.HeartbeatMs == 0 {
+				g.Unsupervised = append(g.Unsupervised, m.guest)
+			}
+		}
+		if m.Able() {
+			g.Able++
+			continue
+		}
+		problems = append(problems, m.problem())
+		if m.Condition == api.ConditionUnknown {
+			g.State = api.GroupUnknown
+		}
+	}
+	g.Reason = strings.Join(problems, "; ")
+	switch {
+	case g.Able == g.Members:
+		g.State = api.GroupProtected
+	case g.Able > 0:
+		g.State = api.GroupDegraded
+	}
+	return g
+}
+
+// These conditions occur briefly on a healthy site, so they raise an alarm only after a delay.
+const (
+	unknownDelay = time.Second     // a report is late, or a server is busy
+	downDelay    = 5 * time.Second // the guest is being started
+)
+
+// AlarmTracker turns a sequence of Evidence into the alarms about groups, guests and streams. The zero value is ready
+// to use.
+type AlarmTracker struct {
+	// since holds, by member, the condition and the time at which it began.
+	since map[string]began
+}
+
+type began struct {
+	condition api.Condition
+	at        time.Duration
+}
+
+// Alarms returns the alarms that follow from e at time now, which must never decrease.
+func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm) {
+	before, groups := t.since, e.members()
+	t.since = map[string]began{}
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		g := e.group(name, groups[name])
+		undecided := 0 // the number of members whose condition has only just become unknown
+		for _, m := range groups[name] {
+			b, condition := before[m.String()], m.Condition
+			if condition == api.ConditionStartFailed {
+				condition = api.ConditionDown // a guest alternates between the two while its host retries
+			}
+			if b.condition != condition {
+				b = began{condition, now}
+			}
+			t.since[m.String()] = b
+			if condition == api.ConditionUnknown && now-b.at < unknownDelay {
+				undecided++
+			} else if condition != api.ConditionDown || now-b.at >= downDelay {
+				alarms = append(alarms, m.alarms(g)...)
+			}
+		}
+		if name != "" && (undecided == 0 || g.Able+undecided < g.Members) {
+			alarms = append(alarms, groupAlarms(g)...)
+		}
+	}
+	return alarms
+}
+
+func groupAlarms(g api.GroupStatus) []api.Alarm {
+	alarm := func(id api.AlarmID, text string) []api.Alarm {
+		return []api.Alarm{api.NewAlarm(id, api.Subject{Group: g.Name}, fmt.Sprintf(text, g.Name, g.Reason))}
+	}
+	switch {
+	case g.State == api.GroupUnprotected:
+		return alarm(api.AlarmGroupUnprotected, "no protection of %s is able to trip: %s")
+	case g.State == api.GroupUnknown:
+		return alarm(api.AlarmGroupUnprotected, "no protection of %s is known to be able to trip: %s")
+	case g.State == api.GroupDegraded && g.Able == 1:
+		return alarm(api.AlarmGroupOneLeft, "only one protection of %s is able to trip: %s")
+	}
+	return nil
+}
+
+// alarms returns the alarms about one member of the group g, whose name may be "".
+func (m member) alarms(g api.GroupStatus) (alarms []api.Alarm) {
+	add := func(id api.AlarmID, component, text string) {
+		if g.Name != "" {
+			text += fmt.Sprintf("; %s has %d of %d protections able to trip", g.Name, g.Able, g.Members)
+		}
+		a := api.NewAlarm(id, api.Subject{Guest: m.guest, Component: component}, text)
+		if g.Name != "" && g.Able > 0 && a.Priority == api.PriorityUrgent {
+			a.Priority = api.PriorityHigh
+		}
+		alarms = append(alarms, a)
+	}
+	switch {
+	case m.Condition == api.ConditionImpaired || m.Condition == api.ConditionSilent && m.external:
+		for _, f := range m.Faults {
+			m.Reason = f.String()
+			switch {
+			case f.Kind == deadline.Heartbeat:
+				add(api.AlarmGuestHeartbeat, "", m.problem())
+			case f.State == deadline.Late || f.State == deadline.Lost:
+				add(api.AlarmStreamLate, f.Ref, m.problem())
+			default:
+				add(api.AlarmStreamNotValid, f.Ref, m.problem())
+			}
+		}
+	case m.external:
+	case m.Condition == api.ConditionSilent:
+		add(api.AlarmGuestSilent, "", m.problem())
+	case m.Condition == api.ConditionUnknown:
+		add(api.AlarmGuestUnknown, "", m.problem())
+	case m.Condition == api.ConditionDown, m.Condition == api.ConditionStartFailed, m.Condition == api.ConditionHalted:
+		add(api.AlarmGuestDown, "", m.problem())
+	}
+	return alarms
+}

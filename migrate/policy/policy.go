@@ -174,7 +174,7 @@ func Names() []string {
 func refusal(s Situation, estimate time.Duration) string {
 	moving := estimate - s.Fixed
 	room := s.Limit() - s.Fixed
-	neededMs := (estimate + s.Margin + s.ResumeLatency + time.Millisecond - 1) / time.Millisecond
+	neededMs := (estimate + s.Margin + s.ResumeLatency + time.Millisecond - 1).Milliseconds()
 	need := fmt.Sprintf("a budget of %d ms", neededMs)
 	switch behind := s.behind(); {
 	case behind > 0 && estimate-behind <= s.Limit():

@@ -14,6 +14,10 @@ var (
 		Name: "host/resume", Effect: EffectOperate, Roles: operators,
 		Summary: "return a host to service",
 	})
+	Cancel = endpoint[CancelRequest, Accepted](Route{
+		Name: "move/cancel", Effect: EffectOperate, Roles: operators,
+		Summary: "cancel the move of a guest or the drain of a host",
+	})
 	Init = endpoint[InitRequest, Accepted](Route{
 		Name: "cluster/init", Effect: EffectConfigure, Roles: installers,
 		Summary: "bootstrap the Raft log on this host",
@@ -61,6 +65,14 @@ type HostRequest struct {
 	// Force allows a drain that leaves fewer hosts than a quorum in service. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// CancelRequest cancels the move of a guest or the drain of a host.
+type CancelRequest struct {
+	// Name is a guest or a host. If both have this name, it is the guest while the guest is being moved.
+	Name   string `json:"name"`
+	Reason string `json:"reason,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
 }
 
 // InitRequest bootstraps or recovers the Raft log on one host.

@@ -85,8 +85,8 @@ type Record struct {
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
 
-	// Outcome is moved, rolled-back, refused or failed for a move; restored or lost for a failover; and passed,
-	// failed, aborted or refused for a drill. OutcomeReason explains an unsuccessful outcome.
+	// Outcome is moved, rolled-back, refused, cancelled or failed for a move; restored or lost for a failover; and
+	// passed, failed, aborted or refused for a drill. OutcomeReason explains an unsuccessful outcome.
 	Outcome       string `json:"outcome,omitempty"`
 	OutcomeReason string `json:"outcome_reason,omitempty"`
 }

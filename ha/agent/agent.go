@@ -117,6 +117,7 @@ type gateway struct {
 	addresses []string
 	asks      bool // true while its request to stop the guest, made at asksAt, is unanswered
 	asksAt    time.Duration
+	allowed   bool // true once it may stop the guest; a cancellation then no longer interrupts it
 	ended     bool
 	endedAt   time.Duration
 	result    MoveResult

@@ -45,17 +45,18 @@ func (a Agent) facts(now time.Duration) plan.Facts {
 
 func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 	p := plan.Host{
-		Name:       h.Name,
-		Server:     h.Role == replicated.Server,
-		Service:    string(h.Service),
-		Contact:    a.contact(now, h.Name),
-		Off:        a.knownOff(h.Name),
-		MemoryMiB:  h.MemoryMiB,
-		CPUs:       h.CPUs,
-		Hypervisor: h.Hypervisor,
-		Health:     h.Health,
-		Sleep:      string(h.Sleep),
-		Wakes:      a.cfg.Wakes[h.Name],
+		Name:         h.Name,
+		Server:       h.Role == replicated.Server,
+		Service:      string(h.Service),
+		ServiceIndex: h.ServiceIndex,
+		Contact:      a.contact(now, h.Name),
+		Off:          a.knownOff(h.Name),
+		MemoryMiB:    h.MemoryMiB,
+		CPUs:         h.CPUs,
+		Hypervisor:   h.Hypervisor,
+		Health:       h.Health,
+		Sleep:        string(h.Sleep),
+		Wakes:        a.cfg.Wakes[h.Name],
 	}
 	if h.Service == replicated.InService {
 		p.Service = ""
@@ -113,6 +114,8 @@ func (a Agent) moveFacts(m replicated.Move) plan.Move {
 		Why:        m.OutcomeReason,
 		Cause:      m.Cause,
 		Generation: m.Generation,
+		Index:      m.Index,
+		Prepared:   len(m.Addresses) > 0,
 	}
 	p.Ended, p.EndSeen = a.leader.moveEnded[m.ID]
 	return p

@@ -24,7 +24,7 @@ func TestPlanAgreesWithApply(t *testing.T) {
 			for _, candidate := range choice.Candidates {
 				host := candidate.Host
 				blockers := slices.DeleteFunc(slices.Concat(choice.Blockers, candidate.Blockers),
-					func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "back-off" })
+					func(r plan.Reason) bool { return r.Name == "refused" || r.Name == "cancelled" || r.Name == "back-off" })
 				c := replicated.Command{
 					By:     asHost("w"),
 					Assign: &replicated.Assign{Guest: g.Name, To: host, Epoch: g.Epoch, BesidePartner: true},

@@ -9,6 +9,7 @@ import "bumpless/ha/replicated"
 //	             ready: RunMove, once, and only if this daemon saw the move begin
 //	             gateway exited, not committed: ResumeSource, FinishMove
 //	             gateway exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
+//	             cancelled, and the stop not yet allowed: AbortMove, FinishMove
 //	destination  preparing: PrepareIncoming, once; DestinationReady
 //	             instance runs or has run: FinishMove(moved)
 //	             gateway exited, source gone or in doubt, and instance seen not running
@@ -23,6 +24,8 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 		s.finish(m, replicated.Moved, gt.result.Why)
 	case !there && !s.anyInstance(g.Name) && !s.gatewayAlive(m.ID):
 		s.leave(g, "the source instance has exited")
+	case m.Cancelled != "" && s.gatewayAlive(m.ID) && !gt.allowed:
+		s.emitThrottled(AbortMove{Move: m.ID, Why: m.Cancelled})
 	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) || !there:
 		// Wait for the gateway's result or for a change of the cluster state.
 	case known && gt.ended:
@@ -30,6 +33,8 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 	case m.Index <= s.lease.bootIndex:
 		// A previous daemon may have started a gateway. Terminate it and find out whether it committed.
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the daemon on the source host was restarted"})
+	case m.Cancelled != "":
+		s.abandon(m, replicated.Refused, m.Cancelled)
 	default:
 		s.sourceBegin(g, m)
 	}
@@ -38,12 +43,7 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	c, _ := s.observed(g.Name, g.Instance)
 	if err := s.siteTiming().CoversStop(m.BudgetMs); err != nil { // refuse before any memory is transferred
-		s.local.gateways[m.ID] = gateway{
-			ended:   true,
-			endedAt: s.now,
-			result:  MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()},
-		}
-		s.finish(m, replicated.Refused, err.Error())
+		s.abandon(m, replicated.Refused, err.Error())
 		return
 	}
 	s.unpause(g, c) // a drain starts its move as soon as the guest is unpaused
@@ -56,14 +56,17 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareTimeout {
-		// Abandon the move permanently. FinishMove may be committed at any time from now on, and a gateway that
-		// started later could commit a move that has already finished.
-		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareTimeout.String() +
-			": see the log of host " + m.To
-		result := MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: why}
-		s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: result}
-		s.finish(m, replicated.Failed, why)
+		s.abandon(m, replicated.Failed, "the source or the destination was not ready within "+
+			s.cfg.Timing.PrepareTimeout.String()+": see the log of host "+m.To)
 	}
+}
+
+// abandon ends a move whose source gateway has not started. The decision is permanent: FinishMove may be committed at
+// any time from now on, and a gateway that started later could commit a move that has already finished.
+func (s *step) abandon(m replicated.Move, outcome replicated.Outcome, why string) {
+	result := MoveResult{Move: m.ID, Outcome: outcome, Why: why}
+	s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: result}
+	s.finish(m, outcome, why)
 }
 
 func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gateway) {
@@ -185,6 +188,7 @@ const notReady = "the move is not in the ready phase"
 func (s *step) answerStops() {
 	for _, id := range sortedKeys(s.local.gateways) {
 		if gt := s.local.gateways[id]; gt.asks && !gt.ended && s.mayStop(id, gt) {
+			gt = s.local.gateways[id]
 			gt.asks = false
 			s.local.gateways[id] = gt
 		}
@@ -203,7 +207,11 @@ func (s *step) mayStop(id string, gt gateway) bool {
 		s.emit(AbortMove{Move: id, Why: notReady})
 	case !may:
 		s.emit(AbortMove{Move: id, Why: "the destination has abandoned the move"})
+	case m.Cancelled != "":
+		s.emit(AbortMove{Move: id, Why: m.Cancelled})
 	case covered && !s.lease.lapsed:
+		gt.allowed = true
+		s.local.gateways[id] = gt
 		s.emit(AllowStop{Move: id})
 	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.lease.timing.Lease:
 		s.emit(AbortMove{Move: id, Why: "the host's lease does not cover the switchover"})

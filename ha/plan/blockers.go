@@ -109,6 +109,13 @@ var guestRules = []rule{
 			Overridable: true,
 		}
 	}},
+	{"cancelled", pair.cancelled, func(p pair) Reason {
+		return Reason{
+			Text:        p.last().Why,
+			Help:        "repeat the drain, or move the guest with `bumpless move`",
+			Overridable: true,
+		}
+	}},
 	{"back-off", func(p pair) bool { return p.pauseLeft() > 0 }, func(p pair) Reason {
 		m := p.last()
 		return Reason{

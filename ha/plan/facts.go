@@ -34,6 +34,8 @@ type Host struct {
 	Server bool // false: a witness, which runs no guests
 	// Service is "" for a host in service. Otherwise it is "draining", "maintenance" or "removed".
 	Service string
+	// ServiceIndex is the index in the Raft log of the latest request to drain or resume the host.
+	ServiceIndex uint64
 	// Contact is true if the host holds an unexpired lease from this leader. Off is true if it is proved powered off.
 	Contact, Off bool
 	// Sleep is the host's power-saving state: "emptying", "asleep", "waking", or "" for a host that is awake.
@@ -111,6 +113,8 @@ type Move struct {
 	Why                 string
 	Cause               Cause
 	Generation          uint64 // Facts.Generation when the move finished
+	Index               uint64 // index in the Raft log at which the move began
+	Prepared            bool   // the destination became ready to receive the guest
 	// Ended is when this leader first saw the move as finished. It is valid only if EndSeen is true.
 	Ended   time.Duration
 	EndSeen bool
@@ -124,4 +128,5 @@ const (
 	Refused    Outcome = "refused"     // the guest was never stopped
 	RolledBack Outcome = "rolled-back" // the guest was stopped briefly and resumed on the source
 	Failed     Outcome = "failed"
+	Cancelled  Outcome = "cancelled" // a user cancelled the move
 )

@@ -305,3 +305,38 @@ func TestRefusedSeparationIsRetried(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainAfterUnsuccessfulMove(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		last      Move
+		tries     int
+		requested uint64 // index of the latest drain request; the move began at index 5
+		want      bool
+	}{
+		{"cancelled", Move{Outcome: Cancelled}, 1, 4, false},
+		{"cancelled, and the drain requested again", Move{Outcome: Cancelled}, 1, 6, true},
+		{"the destination was slow", Move{Outcome: Refused}, 2, 4, true},
+		{"the destination never prepares", Move{Outcome: Refused}, 3, 4, false},
+		{"the budget cannot be met", Move{Outcome: Refused, Prepared: true}, 1, 4, false},
+	} {
+		f := two(service("b", "draining"), came("main2", "b", CauseDrain, time.Hour))
+		f.RetryPause = func(int) time.Duration { return 20 * time.Second }
+		m := &f.Past[0]
+		m.To, m.Index, m.Outcome, m.Prepared = "a", 5, tt.last.Outcome, tt.last.Prepared
+		f.guest("main2").Tries, f.host("b").ServiceIndex = tt.tries, tt.requested
+		if got := Next(f); len(got) > 0 != tt.want {
+			t.Errorf("%s: Next() = %+v; want another attempt: %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestCancelledSeparationWaits(t *testing.T) {
+	for ago, want := range map[time.Duration]int{time.Minute: 0, DefaultRestoreAfter: 1} {
+		f := two(joined(CauseDrain), came("main1", "b", CauseSeparate, ago))
+		f.Past[1].To, f.Past[1].Outcome = "a", Cancelled
+		if got := Next(f); len(got) != want {
+			t.Errorf("%v after the cancellation: Next() = %+v; want %d moves", ago, got, want)
+		}
+	}
+}

@@ -62,6 +62,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return s.assign(*c.Assign, c.By)
 	case c.BeginMove != nil:
 		return s.beginMove(*c.BeginMove, c.By)
+	case c.Cancel != nil:
+		return 0, s.cancel(*c.Cancel, c.By)
 	case c.DestinationReady != nil:
 		return 0, s.destinationReady(*c.DestinationReady, c.By)
 	case c.FinishMove != nil:
@@ -187,13 +189,15 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 	}
 	if c.On && h.Service == Draining {
 		s.Generation++ // a repeated drain request retries the refused moves
+		h.ServiceIndex = s.Index
+		s.Hosts[c.Host] = h
 		s.note(by, Event{Kind: EventHostDraining, Host: c.Host, Text: "drain of host " + c.Host + " requested again"})
 		return nil
 	}
 	if c.On == (h.Service != InService) {
 		return nil
 	}
-	h.Service, h.By = InService, by
+	h.Service, h.By, h.ServiceIndex = InService, by, s.Index
 	kind, what := EventHostResumed, "host "+c.Host+" back in service"
 	if c.On {
 		h.Service = Draining

@@ -294,6 +294,9 @@ func (s *State) lostSide(guest, host, why string, by Requester) {
 func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Requester) {
 	g := s.Guests[m.Guest]
 	g.MayRun = maps.Clone(g.MayRun)
+	if _, stays := g.MayRun[m.From]; stays && m.Cancelled != "" && (outcome == Refused || outcome == Failed) {
+		outcome, why = Cancelled, m.Cancelled
+	}
 	if outcome == Moved {
 		// The source sent COMMIT, so its instance never resumes on its own.
 		g.Owner, g.Instance, g.InstanceIndex = m.To, m.Epoch, m.Index

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -155,6 +156,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.BeginMove != nil:
 		names, texts = []string{c.BeginMove.ID, c.BeginMove.Guest, c.BeginMove.To}, append(texts,
 			text{theReason, c.BeginMove.Reason})
+	case c.Cancel != nil:
+		names, texts = []string{cmp.Or(c.Cancel.Move, c.Cancel.Host)}, append(texts, text{theReason, c.Cancel.Reason})
 	case c.DestinationReady != nil:
 		names = []string{c.DestinationReady.ID}
 		for _, a := range c.DestinationReady.Addresses {

@@ -39,6 +39,7 @@ type Command struct {
 	SetMaintenance   *SetMaintenance   `json:"set_maintenance,omitempty"`
 	Assign           *Assign           `json:"assign,omitempty"`
 	BeginMove        *BeginMove        `json:"begin_move,omitempty"`
+	Cancel           *Cancel           `json:"cancel,omitempty"`
 	DestinationReady *DestinationReady `json:"destination_ready,omitempty"`
 	FinishMove       *FinishMove       `json:"finish_move,omitempty"`
 	MoveInDoubt      *MoveInDoubt      `json:"move_in_doubt,omitempty"`
@@ -190,6 +191,7 @@ const (
 	NoQuorum              Code = "no-quorum"              // too few hosts would remain for a quorum
 	UpdateRequired        Code = "update-required"        // some host's release does not know the command
 	Unhealthy             Code = "unhealthy"              // the host takes no guests until it is healthy
+	TooLate               Code = "too-late"               // the move or the drain can no longer be cancelled
 	Busy                  Code = "busy"                   // a drill is in progress
 )
 

@@ -62,10 +62,11 @@ const (
 	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
 	EventIsolationChanged EventKind = "isolation-changed" // a guest's failover policy changed
 
-	EventMoveBegun    EventKind = "move-begun"    // a move began
-	EventMoveReady    EventKind = "move-ready"    // the destination is ready to receive
-	EventMoveInDoubt  EventKind = "move-in-doubt" // a move's commit got no answer
-	EventMoveFinished EventKind = "move-finished" // a move ended; see its outcome
+	EventMoveBegun     EventKind = "move-begun"     // a move began
+	EventMoveReady     EventKind = "move-ready"     // the destination is ready to receive
+	EventMoveCancelled EventKind = "move-cancelled" // a user asked to cancel a move
+	EventMoveInDoubt   EventKind = "move-in-doubt"  // a move's commit got no answer
+	EventMoveFinished  EventKind = "move-finished"  // a move ended; see its outcome
 
 	EventReplicaInSync            EventKind = "replica-in-sync"            // a replica is in sync
 	EventReplicaOutOfSync         EventKind = "replica-out-of-sync"        // a replica fell behind

@@ -21,6 +21,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.SetMaintenance != nil }},
 	{1, func(c Command) bool { return c.Assign != nil }},
 	{1, func(c Command) bool { return c.BeginMove != nil }},
+	{1, func(c Command) bool { return c.Cancel != nil }},
 	{1, func(c Command) bool { return c.DestinationReady != nil }},
 	{1, func(c Command) bool { return c.FinishMove != nil }},
 	{1, func(c Command) bool { return c.MoveInDoubt != nil }},

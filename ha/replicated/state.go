@@ -83,6 +83,8 @@ type Host struct {
 	Hypervisor string `json:"hypervisor,omitempty"`
 	// By is the requester of the current Service state.
 	By Requester `json:"by"`
+	// ServiceIndex is State.Index of the latest request to drain or resume the host.
+	ServiceIndex uint64 `json:"service_index,omitempty"`
 	// LogAddresses and APIAddresses are the Raft and API addresses ("ip:port", one per LAN) of a host that was added
 	// with AddHost.
 	LogAddresses []string `json:"log_addresses,omitempty"`
@@ -202,6 +204,7 @@ const (
 	RolledBack Outcome = "rolled-back" // the guest was stopped briefly and resumed on the source
 	Refused    Outcome = "refused"     // the guest was never stopped and still runs on the source
 	Failed     Outcome = "failed"      // the guest did not switch over; see OutcomeReason
+	Cancelled  Outcome = "cancelled"   // a user cancelled the move, and the guest still runs on the source
 )
 
 // Move is the state of a live migration of a guest from one host to another.
@@ -227,6 +230,8 @@ type Move struct {
 	// Force is true if an ENGINEER accepted that a partner is not proved healthy. The source host reads it when it
 	// checks the partner before it stops the guest. Apply does not read it.
 	Force bool `json:"force,omitempty"`
+	// Cancelled names the user who has asked to cancel the move, and the reason. It is "" if no user has. See Cancel.
+	Cancelled string `json:"cancelled,omitempty"`
 	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move was in doubt after
 	// COMMIT, which means that the budget was exceeded.
 	Outcome       Outcome `json:"outcome,omitempty"`

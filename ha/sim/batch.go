@@ -94,6 +94,7 @@ func cpuTime() time.Duration {
 type Stats struct {
 	Steps, Starts, Faults, Elections            int
 	Moves, RolledBack, Refused, Failed, InDoubt int
+	Cancelled, CancelledTooLate                 int // cancelled moves, and moves that succeeded although they were cancelled
 	SecondCommits                               int // guests that a daemon resumed after a repeated COMMIT
 	Failovers, Resets                           int
 	// NeededStops and NeedlessStops count healthy guests that were stopped because of a lost lease. A stop was needed

@@ -133,6 +133,9 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 	if r.OK() {
 		c.checkEpoch(before, cmd)
 		c.checkSharing(before, cmd)
+		if cmd.BeginMove != nil {
+			c.w.cancelSometimes(after.Moves[cmd.BeginMove.Guest])
+		}
 		c.checkStartCause(before, after, cmd)
 		if cmd.SetLevel != nil {
 			c.follows(after)
@@ -249,7 +252,11 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 		}
 		s := &c.w.Stats
 		*map[replicated.Outcome]*int{replicated.Moved: &s.Moves, replicated.RolledBack: &s.RolledBack,
-			replicated.Refused: &s.Refused, replicated.Failed: &s.Failed}[end.Outcome]++
+			replicated.Refused: &s.Refused, replicated.Failed: &s.Failed,
+			replicated.Cancelled: &s.Cancelled}[end.Outcome]++
+		if end.Cancelled != "" && end.Outcome == replicated.Moved {
+			s.CancelledTooLate++
+		}
 		if end.Late {
 			s.InDoubt++
 		}

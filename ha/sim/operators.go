@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -157,6 +158,20 @@ func (w *World) repeatFailedMove(m replicated.Move) {
 				Force:  true,
 			},
 		})
+	})
+}
+
+// cancelSometimes simulates an operator who cancels a move, or the drain that it belongs to, in a random phase.
+func (w *World) cancelSometimes(m replicated.Move) {
+	if !w.faulty() || !w.chance(0.15) {
+		return
+	}
+	c := &replicated.Cancel{Move: m.ID}
+	if m.Cause == plan.CauseDrain && w.chance(0.5) {
+		c = &replicated.Cancel{Host: m.From}
+	}
+	w.after(w.between(0, 2*time.Second), func() {
+		w.submit(replicated.Command{By: replicated.Requester{Name: "operator", Role: "OPERATOR"}, Cancel: c})
 	})
 }
 

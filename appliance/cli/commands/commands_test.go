@@ -75,7 +75,7 @@ func TestADryRunIsNotFollowed(t *testing.T) {
 func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"drian host-a", `no command "drian"; did you mean drain or drill?`},
-		{"frobnicate", "there are advise, config, confirm-off, console, drain, drill, events"},
+		{"frobnicate", "there are advise, cancel, config, confirm-off, console, drain, drill, events"},
 		{"move", "GUEST is missing; run `bumpless move GUEST HOST`, GUEST is one of: main1, main2"},
 		{"move main1", "HOST is one of: host-a, host-b\n"},
 		{"drain", "HOST is one of: host-a, host-b, witness"},

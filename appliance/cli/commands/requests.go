@@ -104,6 +104,28 @@ func (v *Runner) resumeCommand() *cobra.Command {
 	return c
 }
 
+func (v *Runner) cancelCommand() *cobra.Command {
+	var o RequestFlags
+	names := func(s api.Status) []string { return append(GuestNames(s), ServerNames(s)...) }
+	c := &cobra.Command{
+		Use:   "cancel GUEST|HOST",
+		Short: "cancel the move of a guest or the drain of a host",
+		Long: "A cancelled move leaves the guest running on its host. Once the guest has been stopped for the\n" +
+			"switchover, it is too late, and the move runs to its end. A cancelled drain returns the host to service.",
+		Args:              AtMost("GUEST|HOST"),
+		ValidArgsFunction: v.Complete(names),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.RequireArgs(c, args, Argument{"GUEST|HOST", names}); err != nil {
+				return err
+			}
+			r := api.CancelRequest{Name: args[0], Reason: o.Reason, DryRun: o.DryRun}
+			return Submit(c.Context(), v, "cancel", api.Cancel, r)
+		},
+	}
+	o.Add(c, false)
+	return c
+}
+
 // Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Order
 // then prints the progress until the operation ends.
 func (v *Runner) Send(
@@ -232,9 +254,9 @@ func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.P
 func (v *Runner) interruptedText(r api.ProgressRequest) string {
 	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%sevents`", v.Prefix)
 	if r.Host != "" {
-		text += fmt.Sprintf("; `%sresume %s` cancels the drain", v.Prefix, r.Host)
+		return text + fmt.Sprintf("; `%scancel %s` cancels the drain", v.Prefix, r.Host)
 	}
-	return text
+	return text + fmt.Sprintf("; `%scancel GUEST` cancels the move", v.Prefix)
 }
 
 // confirmByName prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user

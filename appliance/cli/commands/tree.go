@@ -36,7 +36,7 @@ func (v *Runner) commands() []*cobra.Command {
 	return slices.Concat(
 		Observe.Of(v.statusCommand(), v.guestsCommand(), v.eventsCommand(), v.explainCommand(), v.adviseCommand(),
 			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),
-		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.confirmOffCommand()),
+		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.confirmOffCommand()),
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand()),
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.latencyCommand()),

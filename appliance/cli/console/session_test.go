@@ -110,7 +110,7 @@ func TestCtrlCDoesNotCancelMove(t *testing.T) {
 	p.enter("ignored ahead\r\x03")
 	if got := p.expect(prompt); !strings.Contains(got,
 		"^C\r\nstopped following; the request is still being carried out, see `events`; "+
-			"`resume host-a` cancels the drain") {
+			"`cancel host-a` cancels the drain") {
 		t.Errorf("after Ctrl-C = %q; want a notice that the drain continues", got)
 	}
 	p.enter("events --follow\r")

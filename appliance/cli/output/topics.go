@@ -104,6 +104,7 @@ var codes = map[string]string{
 	"not-in-service":   "the host accepts no guests, because it is out of service or a witness",
 	"host-device":      "the guest uses a device of its host, so it cannot move while it runs",
 	"unhealthy":        "the host is degraded or failing, so it accepts only guests that a user moves there",
+	"too-late":         "the move or the drain can no longer be cancelled",
 	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
 	"wrong-hypervisor": "the host's hypervisor differs from the one that the guest needs",
 	"partner-moving":   "a partner of the guest is being moved; retry when that move has finished",

@@ -22,6 +22,7 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.Move, b.Move)
 	api.Handle(mux, api.Drain, b.Drain)
 	api.Handle(mux, api.Resume, b.Resume)
+	api.Handle(mux, api.Cancel, b.Cancel)
 	api.Handle(mux, api.WatchProgress, func(
 		ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress),
 	) error {

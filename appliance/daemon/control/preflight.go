@@ -60,7 +60,7 @@ type busUnreachableError struct{ error }
 // move is like check, but also reserves the guest's memory on the destination for later checks.
 func (p *preflight) move(g replicated.Guest, to string) (resumeLatencyMs int, err error) {
 	resumeLatencyMs, err = p.check(g, to)
-	if partner := (*partnerNotReadyError)(nil); err == nil || errors.As(err, &partner) {
+	if err == nil {
 		there := p.answers[to]
 		there.PromisedMiB += p.specs[g.Name].NeedMiB()
 		p.answers[to] = there

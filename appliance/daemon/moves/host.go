@@ -3,6 +3,7 @@ package moves
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"bumpless/appliance/api/rpc"
@@ -45,10 +46,11 @@ type Deps struct {
 type Host struct {
 	Deps
 
-	tasks    service.Tasks
-	gateways gateways
-	expected expected
-	Progress ProgressHub
+	tasks     service.Tasks
+	gateways  gateways
+	beginning sync.Map // the IDs of the moves for which RunMove is in progress
+	expected  expected
+	Progress  ProgressHub
 }
 
 // New returns a Host. It panics if a dependency is missing.

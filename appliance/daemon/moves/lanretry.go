@@ -23,7 +23,7 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 	}
 	g, ended := s.Guests[m.Guest], false
 	if past, known := s.FindMove(m.ID); known {
-		ended = past.Phase == replicated.Finished && past.Outcome == replicated.Failed
+		ended = past.Phase == replicated.Finished && past.Outcome == replicated.Failed && past.Cancelled == ""
 	}
 	c := replicated.Command{
 		Version: replicated.CommandVersion,

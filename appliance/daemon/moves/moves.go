@@ -37,6 +37,8 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 
 // RunMove runs the source's gateway.
 func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
+	h.beginning.Store(a.Move.ID, true)
+	defer h.beginning.Delete(a.Move.ID)
 	bounded, cancel := context.WithTimeout(ctx, instances.StartTimeout)
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)
@@ -242,6 +244,9 @@ var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
 // AbortMove stops this host's gateway of the move. It checks the commit marker only afterwards, because a live
 // gateway could still commit.
 func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
+	if _, beginning := h.beginning.Load(a.Move); beginning {
+		return // RunMove is about to start the gateway; the agent retries
+	}
 	bounded, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
 	h.Log.Info("aborting the move", "move", a.Move, "reason", a.Why)

@@ -95,6 +95,8 @@ type Guest struct {
 	MemoryMiB   int      `json:"memory_mib"`
 	BudgetMs    int      `json:"budget_ms"`
 	Group       string   `json:"redundancy_group,omitempty"`
+	// Failover is the failover policy in force: auto, fenced or pinned.
+	Failover string `json:"failover"`
 	// Paused is true if a user has paused the guest.
 	Paused bool `json:"paused,omitempty"`
 	// Condition tells whether the guest is able to trip. Reason explains every condition except able.

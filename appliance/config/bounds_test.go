@@ -96,7 +96,7 @@ guests:
     redundancy_group: bay-1
     preferred_host: host-a
     autostart: true
-    when_isolated: stop
+    failover: auto
     disks:
       - path: /var/lib/main1.img
         kind: local
@@ -345,7 +345,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].preferred_host", "witness", "is not a server of this site"},
 	{"$.guests[0].preferred_host", "unknown", "is not a server of this site"},
 	{"$.guests[0].autostart", "maybe", "want true or false"},
-	{"$.guests[0].when_isolated", "walk", "want run or stop"},
+	{"$.guests[0].failover", "walk", "want auto, fenced or pinned"},
 	{"$.guests[0].disks[0].path", "main1.img", "want an absolute path"},
 	{"$.guests[0].disks[0].path", "/" + text(255), "at most 255 bytes"},
 	{"$.guests[0].disks[0].kind", "remote", `"remote", want shared, local, read-only or cd`},
@@ -453,7 +453,7 @@ func TestWrongTypeErrorHasPosition(t *testing.T) {
 			"3 s", "true", "[1]", "{a: 1}", "99999999999999999999", "~"},
 		"$.site":                     {"5", "true", "1.5", "[a]", "{a: b}", "null", "!!str x", "&a x"},
 		"$.guests[0].autostart":      {"1", `"yes"`, "[true]", "null"},
-		"$.guests[0].when_isolated":  {"1"},
+		"$.guests[0].failover":       {"1"},
 		"$.hosts[0].guest_cpus":      {"5", "x", "{a: 1}", "null"},
 		"$.hosts[0].watchdog":        {"x", "[a]"},
 		"$.hosts[0].watchdog.kind":   {"7"},

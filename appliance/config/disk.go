@@ -34,7 +34,7 @@ type Disk struct {
 	SizeMiB int `yaml:"size_mib"`
 	// Replicate keeps a synchronous replica of a local disk on another server, so that the guest can fail over
 	// without losing data. Each write waits until both servers have it. Set it on all local disks of a guest or
-	// on none. The guest needs when_isolated: stop. Default false.
+	// on none. The guest's failover must be auto or unset. Default false.
 	Replicate bool `yaml:"replicate"`
 	// Image names an uploaded image (see `bumpless image list`) from which the disk is created when the guest is
 	// added. A read-only disk or cd is created on every server. Not allowed for Ceph or under Xen. Default none: the
@@ -105,8 +105,8 @@ func (c *checker) replicas(at string, g Guest) {
 	}
 	c.must(replicated == local, at+".disks",
 		"%d of %d local disks are replicated: a failover needs all of them", replicated, local)
-	c.must(g.WhenIsolated != IsolatedRun, at+".when_isolated",
-		"run, but the disks are replicated, and writes during isolation would not reach the replica: want stop")
+	c.must(g.Failover != FailoverFenced && g.Failover != FailoverPinned, at+".failover",
+		"%s, but the disks are replicated, and writes during isolation would not reach the replica: want auto", g.Failover)
 }
 
 func (c *checker) disk(at string, d Disk, seen map[string]string) {

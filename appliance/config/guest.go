@@ -63,11 +63,12 @@ type Guest struct {
 	// RedundancyGroup names a group of partners, such as Main 1 and Main 2 of a bay. Guests of one group never
 	// share a host and never move at the same time. Default none.
 	RedundancyGroup string `yaml:"redundancy_group"`
-	// WhenIsolated sets what happens to the guest when its host loses the quorum. With run, the guest keeps running,
-	// and it fails over only after its host, a fence device or an operator confirms that it has stopped. With stop,
-	// the guest is killed when the lease expires, and it fails over after the failover delay. Default run if no
-	// other server could take the guest (for example because its partners occupy them all), otherwise stop.
-	WhenIsolated string `yaml:"when_isolated"`
+	// Failover selects who may start the guest. With auto, the guest is killed when its host loses the quorum, and
+	// another server starts it after the failover delay. With fenced, it keeps running, its host restarts it after a
+	// crash, and another server starts it only after a fence device or an operator confirms that its host is off. With
+	// pinned, its host also starts it after a reboot without a quorum, and only an operator's confirmation lets another
+	// server start it. Default: auto while another server could take the guest, otherwise pinned.
+	Failover string `yaml:"failover"`
 	// PreferredHost names the server on which the guest should preferably run. Default none.
 	PreferredHost string `yaml:"preferred_host"`
 	// Autostart starts the guest when it is added. After that, the operator's last start or stop request applies.
@@ -174,6 +175,13 @@ func (h Host) BridgeOf(network string) string {
 	return h.Networks[network]
 }
 
+// Values of Guest.Failover. The default is not stored, because it follows the state of the cluster.
+const (
+	FailoverAuto   = "auto"
+	FailoverFenced = "fenced"
+	FailoverPinned = "pinned"
+)
+
 // guestDefaults sets the default of each field of g for which has returns false.
 func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 	text := func(field string, value *string, standard string) {
@@ -200,7 +208,6 @@ func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 		firmware = ""
 	}
 	text(".firmware", &g.Firmware, firmware)
-	text(".when_isolated", &g.WhenIsolated, s.defaultIsolation(*g))
 	model, bus := g.defaultDevices()
 	for i := range g.Ports {
 		port := fmt.Sprintf(".ports[%d]", i)
@@ -246,7 +253,9 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 		"%.60q: %s", g.RedundancyGroup, nameRule)
 	c.must(g.MemoryMiB <= maxGuestMemory(s), at+".memory_mib",
 		"%d MiB fits no server: the largest has %d MiB for guests", g.MemoryMiB, maxGuestMemory(s))
-	c.oneOf(at+".when_isolated", g.WhenIsolated, IsolatedRun, IsolatedStop)
+	if g.Failover != "" {
+		c.oneOf(at+".failover", g.Failover, FailoverAuto, FailoverFenced, FailoverPinned)
+	}
 	if g.PreferredHost != "" {
 		h, ok := s.Host(g.PreferredHost)
 		c.must(ok && mayServe(h), at+".preferred_host", "%.60q is not a server of this site", g.PreferredHost)

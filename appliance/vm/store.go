@@ -104,7 +104,7 @@ func (s *Store) MarkIsolation(guest string, epoch uint64, run bool) error {
 		err = nil
 	}
 	if err != nil {
-		return fmt.Errorf("record the when_isolated setting of guest %s: %w", guest, err)
+		return fmt.Errorf("record the failover policy of guest %s: %w", guest, err)
 	}
 	return nil
 }

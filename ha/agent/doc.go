@@ -26,9 +26,9 @@
 //
 // # Isolation
 //
-// A guest with WhenIsolated "run" is the exception. Its instance has a marker on the host and keeps running when the
+// A guest with Failover "run" is the exception. Its instance has a marker on the host and keeps running when the
 // host loses its lease. In return, the failover delay proves nothing about that guest. It is started elsewhere only
-// after its host, a fence device or an operator confirms that it has stopped. See replicated.Isolation.
+// after its host, a fence device or an operator confirms that it has stopped. See replicated.Failover.
 //
 // # Daemon restarts
 //

@@ -20,16 +20,24 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 		return plan.Explanation{}, fmt.Errorf("explain: %s", replicated.UnknownGuest(guest).Text)
 	}
 	e := a.choose(now, g)
+	e.Failover = string(g.Policy)
+	if _, e.FailoverReason = a.state.FailoverOf(g); g.Policy != g.WantedPolicy {
+		e.FailoverReason = fmt.Sprintf("it becomes %s once host %s has accepted that, because %s",
+			g.WantedPolicy, g.Owner, e.FailoverReason)
+	}
 	for _, host := range sortedKeys(g.MayRun) {
 		sinceGrant := a.sinceLastGrant(now, host)
 		if a.leader.leads && host != a.cfg.Self && sinceGrant > a.TimingBound().AskInterval()*2 {
 			if g.OutlivesWaiting() {
+				until := "it is started elsewhere once a fence device reports that the host is off, or you confirm that"
+				if g.Policy == replicated.Pinned {
+					until = "it is started elsewhere only after you confirm that the host is off"
+				}
 				e.Terms = append(e.Terms, plan.Term{
 					Name:  "proof",
 					Value: 1,
-					Reason: "host " + host + " is unreachable, and the guest may still be running there; " +
-						"it is started elsewhere once a fence device reports that the host is off, " +
-						"or you confirm that with `bumpless confirm-off " + host + "`",
+					Reason: "host " + host + " is unreachable, and the guest may still be running there; " + until +
+						" with `bumpless confirm-off " + host + "`",
 				})
 				continue
 			}

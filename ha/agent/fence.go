@@ -8,8 +8,8 @@ import (
 )
 
 // A host that is powered off runs no instance. A fence device that reports "off" therefore proves immediately what
-// otherwise takes the full failover delay. For a guest that keeps running in isolation, the only other proofs are a
-// report from its host and an operator's confirmation.
+// otherwise takes the full failover delay. For a fenced guest, the only other proofs are a report from its host and
+// an operator's confirmation. For a pinned guest, the reading proves nothing. See replicated.State.Proves.
 //
 //	time since the host's last lease       the leader
 //	a lease request is overdue             polls the power state, which is harmless
@@ -148,7 +148,7 @@ func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Durat
 		return
 	}
 	s.leader.off[host] = askedAt
-	if instances := s.instancesOn(host); len(instances) > 0 {
+	if instances := s.provedBy(proof, host); len(instances) > 0 {
 		s.declareGone(replicated.HostGone{Host: host, Proof: proof, Instances: instances, Detail: detail})
 	}
 }
@@ -160,14 +160,14 @@ func (a Agent) knownOff(host string) bool {
 }
 
 // switchOn restores redundancy by powering on the hosts that this daemon fenced, even if it is no longer the leader.
-// It waits until the cluster state lists no instance on the host. A host that an operator has meanwhile taken out of
-// service stays off.
+// It waits until the cluster state lists no instance on the host that the fence could release. A host that an
+// operator has meanwhile taken out of service stays off.
 func (s *step) switchOn() {
 	for _, host := range sortedKeys(s.restore) {
 		switch {
 		case s.state.Hosts[host].Service != replicated.InService:
 			delete(s.restore, host)
-		case len(s.instancesOn(host)) == 0:
+		case len(s.provedBy(replicated.FencedOff, host)) == 0:
 			s.emitThrottled(SwitchOn{Host: host})
 		}
 	}

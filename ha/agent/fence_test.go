@@ -48,7 +48,7 @@ func TestCheckConfirmOff(t *testing.T) {
 func TestPowerPollingBacksOff(t *testing.T) {
 	l := site(t).place("scada", "b")
 	l.state.Guests["scada"] = func(g replicated.Guest) replicated.Guest {
-		g.WhenIsolated, g.Isolation = replicated.RunIsolated, replicated.RunIsolated
+		g.Failover, g.Policy = replicated.Fenced, replicated.Fenced
 		return g
 	}(l.state.Guests["scada"])
 	b := newBench(t, l, "a")

@@ -30,26 +30,27 @@ type marking struct {
 	at   time.Duration
 }
 
-// markIsolation keeps the isolation marker of an instance in line with the cluster state, and proposes
-// AcceptIsolation once the marker is certainly gone. It proposes only while it holds a lease, because then the leader
-// has granted a lease recently and the instance will not outlive it. Without a lease, the failover delay might
-// already have elapsed while the instance is still alive.
-func (s *step) markIsolation(c Observed) {
+// followPolicy keeps the marker of an instance in line with this host's rights, and accepts a changed failover policy.
+// It accepts a loss of rights only once the marker is certainly gone, and only while it holds a lease. Without a
+// lease, the failover delay might already have elapsed while the instance is still alive.
+func (s *step) followPolicy(c Observed) {
 	g, known := s.state.Guests[c.Guest]
 	if !known || g.MayRun[s.cfg.Self] != c.Epoch {
 		return
 	}
-	want := g.OutlivesWaiting() && g.WhenIsolated == replicated.RunIsolated
+	want := g.Rights().Exceeds(replicated.Auto)
 	if want != c.RunsIsolated {
 		if s.emitThrottled(MarkIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
 			s.local.marks[c.Guest] = marking{open: true}
 		}
 		return
 	}
+	m := s.local.marks[c.Guest]
+	certain := !m.open && s.local.seenAt > m.at
 	leased := s.leased(s.now) && !s.lease.lapsed && s.watchdog.guards
-	if m := s.local.marks[c.Guest]; !want && g.OutlivesWaiting() && !m.open && s.local.seenAt > m.at && leased {
-		accept := replicated.AcceptIsolation{Host: s.cfg.Self, Guest: g.Name, Index: g.IsolationIndex}
-		s.propose(key("isolation", g.Name, g.IsolationIndex), replicated.Command{AcceptIsolation: &accept})
+	if g.Policy != g.WantedPolicy && len(g.MayRun) == 1 && certain && leased {
+		accept := replicated.AcceptPolicy{Host: s.cfg.Self, Guest: g.Name, Index: g.PolicyIndex}
+		s.propose(key("policy", g.Name, g.PolicyIndex), replicated.Command{AcceptPolicy: &accept})
 	}
 }
 

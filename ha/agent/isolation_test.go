@@ -6,28 +6,29 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Host a was isolated for a minute while its guest kept running, and the policy then changes to "stop". If the host
+// Host a was isolated for a minute while its guest kept running, and the policy then changes to auto. If the host
 // accepted that without a lease, the leader could declare the live instance dead immediately, because the failover
 // delay has already elapsed.
-func TestAcceptIsolationNeedsLease(t *testing.T) {
-	l := site(t).place("scada", "a")
-	register := func(when replicated.Isolation) {
+func TestAcceptPolicyNeedsLease(t *testing.T) {
+	l := site(t)
+	register := func(when replicated.Failover) {
 		spec := l.state.Guests["scada"].GuestSpec
-		spec.WhenIsolated = when
+		spec.Failover = when
 		l.setSpec(spec)
 	}
-	register(replicated.RunIsolated)
+	register(replicated.Fenced)
+	l.place("scada", "a")
 	b := newBench(t, l, "a")
 	b.lease(1 * s)
 	instances := []Observed{{Guest: "scada", Epoch: 1, Status: Running, RunsIsolated: true}}
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: instances})
-	register(replicated.StopIsolated)
+	register(replicated.Auto)
 	b.step(60*s, StateChanged{State: l.state})
 	b.step(60*s, IsolationMarked{Guest: "scada"})
 	instances[0].RunsIsolated = false
 	accepts := func(actions []Action) (n int) {
 		for _, p := range find[Propose](actions) {
-			if p.Command.AcceptIsolation != nil {
+			if p.Command.AcceptPolicy != nil {
 				n++
 			}
 		}

@@ -66,12 +66,11 @@ func (s *step) watchHost(host string) {
 		s.proposeGone(host)
 		return
 	}
-	instances := s.instancesOn(host)
-	if len(instances) == 0 {
+	if len(s.instancesOn(host)) == 0 {
 		return
 	}
 	sinceGrant := s.sinceLastGrant(s.now, host)
-	maps.DeleteFunc(instances, func(guest string, _ uint64) bool { return s.state.Guests[guest].OutlivesWaiting() })
+	instances := s.provedBy(replicated.DelayElapsed, host)
 	if sinceGrant >= s.TimingBound().FailoverDelay() && len(instances) > 0 {
 		s.declareGone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances,
 			Detail: fmt.Sprintf("the host has not renewed its lease for %v; the failover delay is %v",
@@ -88,6 +87,15 @@ func (s *step) instancesOn(host string) map[string]uint64 {
 			instances[name] = tag
 		}
 	}
+	return instances
+}
+
+// provedBy returns the instances on the host for which proof is sufficient.
+func (s *step) provedBy(proof replicated.Proof, host string) map[string]uint64 {
+	instances := s.instancesOn(host)
+	maps.DeleteFunc(instances, func(guest string, _ uint64) bool {
+		return !s.state.Proves(proof, host, s.state.Guests[guest])
+	})
 	return instances
 }
 
@@ -111,8 +119,7 @@ func (s *step) settleGone() {
 		open := false
 		for guest, tag := range gone.Instances {
 			g := s.state.Guests[guest]
-			exempt := gone.Proof == replicated.DelayElapsed && g.OutlivesWaiting()
-			if now, may := g.MayRun[host]; may && now <= tag && !exempt {
+			if now, may := g.MayRun[host]; may && now <= tag && s.state.Proves(gone.Proof, host, g) {
 				open = true
 			}
 		}

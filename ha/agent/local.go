@@ -18,7 +18,7 @@ func (s *step) reconcile() {
 		return
 	}
 	for _, c := range s.local.instances {
-		s.markIsolation(c)
+		s.followPolicy(c)
 	}
 	s.endStrayGateways()
 	for _, name := range sortedKeys(s.state.Guests) {

@@ -147,7 +147,7 @@ func (l *log) gone(host string) *log {
 		}
 	}
 	l.do(asHost("w"), replicated.Command{
-		HostGone: &replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances},
+		HostGone: &replicated.HostGone{Host: host, Proof: replicated.ConfirmedOff, Instances: instances},
 	})
 	return l
 }

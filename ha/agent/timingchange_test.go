@@ -71,11 +71,13 @@ func TestAShorterLeaseDoesNotEndALongerOne(t *testing.T) {
 
 // Without a lease the watchdog was petted with the host's saved timeout, which no grant covers.
 func TestNoStartBeforeLeasedPet(t *testing.T) {
-	l := site(t).place("scada", "a").place("main1", "a")
+	l := site(t).place("scada", "a")
 	spec := l.state.Guests["main1"].GuestSpec
-	for _, spec.WhenIsolated = range []replicated.Isolation{replicated.RunIsolated, replicated.StopIsolated} {
-		l.setSpec(spec)
-	}
+	spec.Failover = replicated.Fenced
+	l.setSpec(spec)
+	l.place("main1", "a")
+	spec.Failover = replicated.Auto
+	l.setSpec(spec)
 	a := newBench(t, l, "a").agent
 	a.Advance(1*s, StateChanged{State: l.state})
 	a.Advance(1*s, GuestsObserved{Asked: 1 * s})
@@ -88,12 +90,12 @@ func TestNoStartBeforeLeasedPet(t *testing.T) {
 	}{{running, 0}, {WatchdogPetted{Timeout: 4 * s}, 0}, {WatchdogPetted{NotAfter: 4 * s, Timeout: 4 * s}, 1}} {
 		actions, accepts := a.Advance(2*s, tt.event), 0
 		for _, p := range find[Propose](actions) {
-			if p.Command.AcceptIsolation != nil {
+			if p.Command.AcceptPolicy != nil {
 				accepts++
 			}
 		}
 		if starts := len(find[StartGuest](actions)); starts != tt.want || accepts != tt.want {
-			t.Errorf("after %+v: %d starts and %d AcceptIsolation; want %d of each", tt.event, starts, accepts, tt.want)
+			t.Errorf("after %+v: %d starts and %d AcceptPolicy; want %d of each", tt.event, starts, accepts, tt.want)
 		}
 	}
 }

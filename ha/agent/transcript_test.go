@@ -286,9 +286,9 @@ func (p *player) command(by, kind string, args []string) {
 			Proof:     replicated.FencedOff,
 			Instances: map[string]uint64{guest: epoch},
 		}
-	case "when-isolated": // GUEST run|stop
+	case "failover": // GUEST POLICY
 		spec := p.state.Guests[arg(0)].GuestSpec
-		spec.WhenIsolated = replicated.Isolation(arg(1))
+		spec.Failover = replicated.Failover(arg(1))
 		c.SetConfig = p.defining(spec, spec.Name)
 	case "device": // GUEST: it has a device of its host
 		spec := p.state.Guests[arg(0)].GuestSpec
@@ -297,7 +297,7 @@ func (p *player) command(by, kind string, args []string) {
 	case "memory": // HOST MIB
 		c.AddHost = &replicated.AddHost{HostSpec: server(arg(0), int(p.number(arg(1))))}
 	case "accepts": // GUEST INDEX
-		c.AcceptIsolation = &replicated.AcceptIsolation{Host: by, Guest: arg(0), Index: p.number(arg(1))}
+		c.AcceptPolicy = &replicated.AcceptPolicy{Host: by, Guest: arg(0), Index: p.number(arg(1))}
 	case "boot": // HOST BOOT [PORT ...]
 		c.AdmitBoot = &replicated.AdmitBoot{
 			Host:      arg(0),
@@ -399,8 +399,8 @@ func summarize(c replicated.Command) string {
 			c.ReportStopped.Guest, c.ReportStopped.Epoch, c.ReportStopped.Host, c.ReportStopped.Reason)
 	case c.HostGone != nil:
 		return fmt.Sprintf("%s %v in term %d: %s", c.HostGone.Proof, c.HostGone.Instances, c.Term, c.HostGone.Detail)
-	case c.AcceptIsolation != nil:
-		return fmt.Sprintf("%s needs a lease again, as of index %d", c.AcceptIsolation.Guest, c.AcceptIsolation.Index)
+	case c.AcceptPolicy != nil:
+		return fmt.Sprintf("accept the policy of %s as of index %d", c.AcceptPolicy.Guest, c.AcceptPolicy.Index)
 	case c.ReportHealth != nil:
 		return c.ReportHealth.Health.String()
 	case c.AdmitBoot != nil:

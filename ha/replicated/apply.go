@@ -21,6 +21,7 @@ func Apply(s State, c Command) (State, Result) {
 		return next, Result{Version: CommandVersion, Code: refusal.Code, Text: refusal.Text, Index: next.Index}
 	}
 	next.settle(c.By)
+	next.settlePolicies(s)
 	return next, Result{Version: CommandVersion, Index: next.Index, Epoch: epoch}
 }
 
@@ -82,8 +83,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.removeHost(*c.RemoveHost, c.By)
 	case c.ReplaceHost != nil:
 		return 0, s.replaceHost(*c.ReplaceHost, c.By)
-	case c.AcceptIsolation != nil:
-		return 0, s.acceptIsolation(*c.AcceptIsolation, c.By)
+	case c.AcceptPolicy != nil:
+		return 0, s.acceptPolicy(*c.AcceptPolicy, c.By)
 	case c.AdmitBoot != nil:
 		return 0, s.admitBoot(*c.AdmitBoot, c.By)
 	case c.ReportLevel != nil:
@@ -151,18 +152,18 @@ func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
 	if !known {
 		g = Guest{WantRunning: wanted, MayRun: map[string]uint64{}, Epoch: s.RemovedEpoch}
 	}
-	if c.WhenIsolated != "" && c.WhenIsolated != StopIsolated && c.WhenIsolated != RunIsolated {
-		return refuse(Malformed, "guest %s has when_isolated %q: want run or stop", c.Name, c.WhenIsolated)
+	if c.Failover != "" && !slices.Contains(failovers, c.Failover) {
+		return refuse(Malformed, "guest %s has failover %.40q: want auto, fenced or pinned", c.Name, c.Failover)
+	}
+	if len(c.Needs) > maxResources {
+		return refuse(Malformed, "the names of guest %s's devices and networks have more than %d bytes",
+			c.Name, maxResources)
 	}
 	if len(g.MayRun) > 0 && g.Hypervisor != c.Hypervisor {
 		return refuse(MayStillRun, "guest %s may still run: run `bumpless stop %s` before you change its hypervisor",
 			c.Name, c.Name)
 	}
-	changed := g.WhenIsolated != c.WhenIsolated
-	g.StartFailedOn = nil
-	if g.GuestSpec = c; changed {
-		g.isolate(s.Index)
-	}
+	g.GuestSpec, g.StartFailedOn = c, nil
 	if g.DiskHost == "" || !g.LocalDisk {
 		g.diskIsOn(g.Owner)
 	}
@@ -252,7 +253,7 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 	for _, name := range sortedKeys(c.Instances) { // sorted, so that all hosts record the same events
 		g, ok := s.Guests[name]
 		tag, there := g.MayRun[c.Host]
-		if !ok || !there || tag > c.Instances[name] || c.Proof == DelayElapsed && g.OutlivesWaiting() {
+		if !ok || !there || tag > c.Instances[name] || !s.Proves(c.Proof, c.Host, g) {
 			continue
 		}
 		delete(g.MayRun, c.Host)
@@ -274,8 +275,8 @@ func (s *State) settle(by Requester) {
 			s.Guests[name] = g
 		}
 		_, moving := s.Moves[name]
-		if !moving && len(g.MayRun) == 0 && (g.Owner != "" || g.Isolation != g.WhenIsolated) {
-			g.Owner, g.Isolation = "", g.WhenIsolated
+		if !moving && len(g.MayRun) == 0 && g.Owner != "" {
+			g.Owner = ""
 			g.useLatestDefinition()
 			s.Guests[name] = g
 		}

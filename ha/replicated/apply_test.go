@@ -107,7 +107,7 @@ func (l *log) gone(host string) *log {
 			instances[name] = tag
 		}
 	}
-	l.do(asHost("w"), Command{HostGone: &HostGone{Host: host, Proof: DelayElapsed, Instances: instances}})
+	l.do(asHost("w"), Command{HostGone: &HostGone{Host: host, Proof: ConfirmedOff, Instances: instances}})
 	return l
 }
 

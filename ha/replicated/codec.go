@@ -184,8 +184,8 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.ReplaceHost != nil:
 		names, texts = append([]string{c.ReplaceHost.Host}, c.ReplaceHost.Members...), append(texts,
 			text{theReason, c.ReplaceHost.Reason})
-	case c.AcceptIsolation != nil:
-		names = []string{c.AcceptIsolation.Host, c.AcceptIsolation.Guest}
+	case c.AcceptPolicy != nil:
+		names = []string{c.AcceptPolicy.Host, c.AcceptPolicy.Guest}
 	case c.AdmitBoot != nil:
 		names = append([]string{c.AdmitBoot.Host, c.AdmitBoot.Boot}, c.AdmitBoot.Hardware...)
 		if len(c.AdmitBoot.Hardware) > MaxHardware {

@@ -49,7 +49,7 @@ type Command struct {
 	AddHost          *AddHost          `json:"add_host,omitempty"`
 	RemoveHost       *RemoveHost       `json:"remove_host,omitempty"`
 	ReplaceHost      *ReplaceHost      `json:"replace_host,omitempty"`
-	AcceptIsolation  *AcceptIsolation  `json:"accept_isolation,omitempty"`
+	AcceptPolicy     *AcceptPolicy     `json:"accept_policy,omitempty"`
 	AdmitBoot        *AdmitBoot        `json:"admit_boot,omitempty"`
 	ReportLevel      *ReportLevel      `json:"report_level,omitempty"`
 	SetLevel         *SetLevel         `json:"set_level,omitempty"`

@@ -41,8 +41,9 @@ type HostSpec struct {
 	MemoryMiB int `json:"memory_mib"`
 	// CPUs is as in Host.
 	CPUs int `json:"cpus,omitempty"`
-	// Hypervisor is as in Host.
+	// Hypervisor and Offers are as in Host.
 	Hypervisor string `json:"hypervisor,omitempty"`
+	Offers     string `json:"offers,omitempty"`
 }
 
 // SetConfig changes the configuration atomically: if any part is refused, nothing changes. A command that changes
@@ -269,6 +270,10 @@ func (h HostSpec) check() *Refusal {
 		return refuse(Malformed, "host %s has %d MiB and %d CPUs for guests; the values must not be negative",
 			h.Name, h.MemoryMiB, h.CPUs)
 	}
+	if len(h.Offers) > maxResources {
+		return refuse(Malformed, "the names of host %s's devices and networks have more than %d bytes",
+			h.Name, maxResources)
+	}
 	return nil
 }
 
@@ -285,13 +290,14 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 		return refuse(LimitExceeded, "cannot add host %s: a site can have at most %d hosts", spec.Name, MaxHosts)
 	case !known:
 		h, what = Host{Name: spec.Name, Service: InService, By: by, Level: 1}, "registered"
-	case sameKind && h.MemoryMiB == spec.MemoryMiB && h.CPUs == spec.CPUs:
+	case sameKind && h.MemoryMiB == spec.MemoryMiB && h.CPUs == spec.CPUs && h.Offers == spec.Offers:
 		return nil
 	case !sameKind && !s.empty(spec.Name):
 		return refuse(MayStillRun, "the role and the hypervisor of host %s cannot change while guests may run on it: "+
 			"run `bumpless drain %s` first", spec.Name, spec.Name)
 	}
 	h.Role, h.MemoryMiB, h.CPUs, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.CPUs, spec.Hypervisor
+	h.Offers = spec.Offers
 	s.Hosts[spec.Name] = h
 	s.Generation++
 	s.note(by, Event{

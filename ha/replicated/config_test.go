@@ -134,7 +134,7 @@ func TestOnlyTheFirstRevisionMakesMembers(t *testing.T) {
 func TestOnlyAnotherDefinitionNeedsARestart(t *testing.T) {
 	l := configured(t)
 	isolated := guest("hmi", "h1")
-	isolated.WhenIsolated = RunIsolated
+	isolated.Failover = Fenced
 	for _, tt := range []struct {
 		define  DefineGuest
 		running string

@@ -60,7 +60,7 @@ const (
 	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
 	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
 	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
-	EventIsolationChanged EventKind = "isolation-changed" // a guest's failover policy changed
+	EventPolicyChanged    EventKind = "policy-changed"    // a guest's failover policy changed
 
 	EventMoveBegun     EventKind = "move-begun"     // a move began
 	EventMoveReady     EventKind = "move-ready"     // the destination is ready to receive

@@ -81,6 +81,8 @@ type Host struct {
 	CPUs int `json:"cpus,omitempty"`
 	// Hypervisor is the host's hypervisor; "" means QEMU.
 	Hypervisor string `json:"hypervisor,omitempty"`
+	// Offers lists the host's devices and networks, separated by spaces. This package only compares the words.
+	Offers string `json:"offers,omitempty"`
 	// By is the requester of the current Service state.
 	By Requester `json:"by"`
 	// ServiceIndex is State.Index of the latest request to drain or resume the host.
@@ -135,10 +137,11 @@ type Guest struct {
 	DiskHost string `json:"disk_host,omitempty"`
 	// Replica is the state of the replica of the guest's local disks on another host.
 	Replica Replica `json:"replica,omitzero"`
-	// Isolation is the policy in effect for the existing instances. It follows WhenIsolated, which last changed at
-	// IsolationIndex. See AcceptIsolation.
-	Isolation      Isolation `json:"isolation,omitempty"`
-	IsolationIndex uint64    `json:"isolation_index,omitempty"`
+	// Policy is the failover policy in force. WantedPolicy is the result of State.FailoverOf, which last changed at
+	// PolicyIndex. The two differ until the guest's host has accepted the change. See AcceptPolicy.
+	Policy       Failover `json:"policy,omitempty"`
+	WantedPolicy Failover `json:"wanted_policy,omitempty"`
+	PolicyIndex  uint64   `json:"policy_index,omitempty"`
 	// Definition is the text that new instances are started from, and Defined is the State.Index of its last change.
 	// If the existing instances use an older definition, Running is that definition and RunningMiB is its memory.
 	Definition string `json:"definition,omitempty"`
@@ -180,8 +183,10 @@ type GuestSpec struct {
 	LocalDisk bool `json:"local_disk,omitempty"`
 	// HostDevice is true if the guest uses a device of its host, and so cannot move while it runs.
 	HostDevice bool `json:"host_device,omitempty"`
-	// WhenIsolated selects what happens to the guest when its host cannot reach a quorum.
-	WhenIsolated Isolation `json:"when_isolated,omitempty"`
+	// Failover is the configured failover policy, or "" for the default. Guest.Policy is the policy in force.
+	Failover Failover `json:"failover,omitempty"`
+	// Needs lists the devices and networks that the guest's host must have, separated by spaces. See Host.Offers.
+	Needs string `json:"needs,omitempty"`
 	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string `json:"hypervisor,omitempty"`
 }

@@ -35,12 +35,12 @@ func newLeaseBook() leaseBook {
 // rounding is the tolerance for rounding errors in a host's clock.
 const rounding = 10 * time.Microsecond
 
-// free reports whether instance p may exist without a lease. That is true if its guest has the policy RunIsolated.
+// free reports whether instance p may exist without a lease. That is true if its guest is fenced or pinned.
 // It is also true for a marked instance that was moved away without its host's knowledge. The method runs checks that
 // such an instance never runs again.
 func (c *checker) free(p *proc) bool {
 	g := c.w.log.state().Guests[p.guest]
-	return g.Isolation == replicated.RunIsolated || p.marked && g.MayRun[p.h.name] != p.epoch
+	return g.OutlivesWaiting() || p.marked && g.MayRun[p.h.name] != p.epoch
 }
 
 // bound returns an instance on the host that must not outlive the lease, or nil.

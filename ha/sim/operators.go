@@ -49,17 +49,17 @@ func registration(h *host) replicated.HostSpec {
 // spec returns the current configuration of a guest.
 func (w *World) spec(name string) replicated.GuestSpec {
 	return replicated.GuestSpec{
-		Name:         name,
-		MemoryMiB:    1024,
-		Group:        groups[name],
-		BudgetMs:     300,
-		WhenIsolated: w.isolated[name],
+		Name:      name,
+		MemoryMiB: 1024,
+		Group:     groups[name],
+		BudgetMs:  300,
+		Failover:  w.isolated[name],
 	}
 }
 
-// changeIsolation returns a change of a guest's when_isolated that keeps its definition, as a changed default does.
+// changeIsolation returns a change of a guest's failover policy that keeps its definition.
 func (w *World) changeIsolation(g replicated.Guest, s replicated.State) *replicated.SetConfig {
-	w.isolated[g.Name] = pick(w, []replicated.Isolation{replicated.StopIsolated, replicated.RunIsolated})
+	w.isolated[g.Name] = pick(w, []replicated.Failover{replicated.Auto, replicated.Fenced})
 	c := w.define(g.Name, s)
 	c.Define[0].Definition = g.Definition
 	return c

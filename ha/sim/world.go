@@ -84,8 +84,8 @@ type World struct {
 	moving           bool  // this seed moves guests continuously
 	withHealthFaults bool  // this seed injects hardware health faults
 	replaced         *host // the host that a spare has impersonated, if any
-	// isolated is when_isolated of each guest.
-	isolated map[string]replicated.Isolation
+	// isolated is the configured failover policy of each guest.
+	isolated map[string]replicated.Failover
 	eager    float64 // chance of a fault at a step of weight 1
 	pace     float64 // scales the intervals between random faults
 	daemon   int     // ID of the most recently started daemon
@@ -123,11 +123,11 @@ func New(o Options) *World {
 		w.hosts = append(w.hosts, h)
 	}
 	w.log.firstVoters()
-	w.isolated = map[string]replicated.Isolation{}
+	w.isolated = map[string]replicated.Failover{}
 	if w.faulty() {
 		for _, name := range siteGuests {
 			w.isolated[name] = pick(w,
-				[]replicated.Isolation{"", replicated.StopIsolated, replicated.StopIsolated, replicated.RunIsolated})
+				[]replicated.Failover{"", replicated.Auto, replicated.Auto, replicated.Fenced})
 		}
 	}
 	w.chooseFaults()

@@ -168,6 +168,7 @@ var Site = api.Status{
 			MemoryMiB:   2048,
 			BudgetMs:    300,
 			Group:       "bay-1",
+			Failover:    "pinned",
 			LocalState:  "running",
 		},
 		{

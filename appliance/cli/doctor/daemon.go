@@ -54,7 +54,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 		found = append(found, Finding{
 			Severity: Critical,
 			Summary:  "this host has no lease",
-			Impact:   "the host starts no guest, and kills its running guests unless they have `when_isolated: run`",
+			Impact:   "the host starts no guest, and kills its running guests whose failover policy is auto",
 			Remedy:   "check the findings about LANs, and `bumpless status` on the leader",
 		})
 	}

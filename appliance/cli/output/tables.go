@@ -120,7 +120,7 @@ func PrintGuests(w io.Writer, s api.Status) {
 		fmt.Fprintln(w, "no guests")
 		return
 	}
-	rows := [][]string{{"GUEST", "STATE", "HOST", "BUDGET", "MEMORY MiB", "GROUP", "MOVE"}}
+	rows := [][]string{{"GUEST", "STATE", "HOST", "BUDGET", "MEMORY MiB", "GROUP", "FAILOVER", "MOVE"}}
 	var waits, fails []string
 	for _, g := range s.Guests {
 		owner := cmp.Or(g.Owner, "-")
@@ -139,7 +139,7 @@ func PrintGuests(w io.Writer, s api.Status) {
 		}
 		rows = append(rows,
 			[]string{g.Name, g.State(), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB),
-				cmp.Or(g.Group, "-"), move})
+				cmp.Or(g.Group, "-"), cmp.Or(g.Failover, "-"), move})
 	}
 	Table(w, rows)
 	for _, text := range fails {

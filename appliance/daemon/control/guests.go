@@ -129,16 +129,7 @@ func (b *Backend) admitGuest(
 	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {
 		ask.Site = string(next.YAML())
 	}
-	notes, err := b.checkServers(ctx, state, g, define, ask, e.choosesDisks)
-	if err != nil {
-		return nil, err
-	}
-	for _, partner := range next.StopNeedlessly(g, next.WithoutGuest(g.Name).Guests) {
-		notes = append(notes,
-			fmt.Sprintf("its partner %s stops when its host is isolated, and no other server could take it: "+
-				"set when_isolated: run (`bumpless guest edit %s`)", partner, partner))
-	}
-	return notes, nil
+	return b.checkServers(ctx, state, g, define, ask, e.choosesDisks)
 }
 
 // definitionMessage returns the message that describes the effect of a new guest definition.

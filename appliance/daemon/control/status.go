@@ -106,6 +106,7 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 		MemoryMiB:   g.MemoryMiB,
 		BudgetMs:    g.BudgetMs,
 		Group:       g.Group,
+		Failover:    string(g.Policy),
 		MayRun:      []string{},
 	}
 	if r := g.Replica; r.Host != "" {
@@ -162,6 +163,7 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		if g := agent.State().Guests[name]; g.Hypervisor == config.XenHypervisor {
 			text += "; " + xenBudget(g, b.checked.Load())
 		}
+		text += fmt.Sprintf("; its failover policy is %s: %s", e.Failover, e.FailoverReason)
 		list = append(list, api.Explanation{Guest: name, Text: text, Detail: detail})
 	}
 	return list, nil

@@ -85,7 +85,7 @@ func planLoss(d *drill, text string) (plan, error) {
 		if !canFailOver(d.status, g) { // the guest can restart only after its host is back
 			most += int(rejoinTimeout.Milliseconds())
 			p.steps = append(p.steps,
-				fmt.Sprintf("guest %s is down until host %s is back: its partner runs on the only other server", g.Name,
+				fmt.Sprintf("guest %s is down until host %s is back: no other server may take it", g.Name,
 					host))
 		} else {
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is started elsewhere, and moved back afterwards", g.Name))
@@ -95,10 +95,10 @@ func planLoss(d *drill, text string) (plan, error) {
 	return p, nil
 }
 
-// canFailOver reports whether the guest can fail over, which needs another server in service that runs no partner of
-// it.
+// canFailOver reports whether the guest fails over without an operator. It must not be pinned, and needs another server
+// in service that runs no partner of it.
 func canFailOver(s api.Status, g api.Guest) bool {
-	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
+	return g.Failover != "pinned" && slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Role == "server" && h.Name != g.Owner && h.Service == "in-service" &&
 			!slices.ContainsFunc(s.Guests, func(x api.Guest) bool {
 				return g.Group != "" && x.Group == g.Group && x.Owner == h.Name

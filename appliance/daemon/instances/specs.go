@@ -2,8 +2,10 @@ package instances
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/hostmem"
@@ -83,16 +85,17 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 // Registration returns the part of a guest's definition that the cluster state needs for its decisions.
 func Registration(g config.Guest) replicated.GuestSpec {
 	return replicated.GuestSpec{
-		Name:         g.Name,
-		MemoryMiB:    g.MemoryMiB,
-		OwnCPUs:      ownCPUs(g),
-		Group:        g.RedundancyGroup,
-		BudgetMs:     g.BudgetMs,
-		Preferred:    g.PreferredHost,
-		LocalDisk:    HasLocalDisk(g),
-		HostDevice:   tied(g),
-		WhenIsolated: replicated.Isolation(g.WhenIsolated),
-		Hypervisor:   LogName(g.Hypervisor),
+		Name:       g.Name,
+		MemoryMiB:  g.MemoryMiB,
+		OwnCPUs:    ownCPUs(g),
+		Group:      g.RedundancyGroup,
+		BudgetMs:   g.BudgetMs,
+		Preferred:  g.PreferredHost,
+		LocalDisk:  HasLocalDisk(g),
+		HostDevice: tied(g),
+		Failover:   replicated.Failover(g.Failover),
+		Needs:      needs(g),
+		Hypervisor: LogName(g.Hypervisor),
 	}
 }
 
@@ -102,6 +105,36 @@ func ownCPUs(g config.Guest) int {
 		return g.VCPUs
 	}
 	return 0
+}
+
+// needs returns the replicated.GuestSpec.Needs of g.
+func needs(g config.Guest) string {
+	var networks []string
+	for _, p := range g.AllPorts() {
+		networks = append(networks, p.Network)
+	}
+	return resources(g.Devices, networks)
+}
+
+// Offers returns the replicated.Host.Offers of h.
+func Offers(h config.Host) string {
+	networks := slices.Collect(maps.Keys(h.Networks))
+	if h.BusBridge != "" {
+		networks = append(networks, config.StationNetwork)
+	}
+	return resources(slices.Collect(maps.Keys(h.Devices)), networks)
+}
+
+func resources(devices, networks []string) string {
+	var words []string
+	for _, name := range devices {
+		words = append(words, "device:"+name)
+	}
+	for _, name := range networks {
+		words = append(words, "network:"+name)
+	}
+	slices.Sort(words)
+	return strings.Join(slices.Compact(words), " ")
 }
 
 // tied reports whether the guest is tied to its host by a pass-through device that has no standby port.

@@ -57,6 +57,7 @@ func HostSpec(h config.Host) replicated.HostSpec {
 		MemoryMiB:  h.MemoryForGuestsMiB,
 		CPUs:       len(h.GuestCPUs),
 		Hypervisor: instances.LogName(h.Hypervisor),
+		Offers:     instances.Offers(h),
 	}
 }
 

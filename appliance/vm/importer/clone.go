@@ -44,7 +44,7 @@ func (i *importer) dropUniqueSettings() {
 	g := &i.Guest
 	if g.RedundancyGroup != "" {
 		i.note("redundancy_group", "left out: the clone has no partner")
-		g.RedundancyGroup, g.WhenIsolated = "", "" // the default of WhenIsolated depends on the partners
+		g.RedundancyGroup, g.Failover = "", "" // the policy was chosen for a guest with partners
 	}
 	if len(g.Streams) > 0 || g.HeartbeatMs > 0 {
 		i.note("streams", "left out, as is heartbeat_ms: both describe the original guest")

@@ -34,8 +34,8 @@ func TestCloneDropsUniqueSettings(t *testing.T) {
 			"path: /srv/scada.iso", "scada-test.iso", ""},
 		{"port", "disks: [{path: /srv/d, kind: shared}]\nports: [{network: process, mac: 52:54:00:00:02:02, vlan: 7}]",
 			"vlan: 7", "52:54:00", "mac: the clone has new MAC addresses"},
-		{"partner", "disks: [{path: /srv/d, kind: shared}]\nredundancy_group: bay\nwhen_isolated: stop",
-			"when_isolated: run", "bay", "the clone has no partner"},
+		{"partner", "disks: [{path: /srv/d, kind: shared}]\nredundancy_group: bay\nfailover: auto",
+			"", "failover", "the clone has no partner"},
 		{"device of the host",
 			"disks: [{path: /srv/d, kind: shared}]\ndevices: [card]\nports: [{mac: 52:54:00:00:02:02, standby_for: " +
 				"card}]", "ports:", "card", "devices: left out: only one guest can use card"},

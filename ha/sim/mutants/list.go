@@ -253,10 +253,10 @@ var mutants = []mutant{
 
 	// --- guests that run in isolation, and duplicate machines
 	{"a guest that runs in isolation is declared stopped after the failover delay", "ha/replicated/apply.go",
-		" || c.Proof == DelayElapsed && g.OutlivesWaiting() {", " {",
+		" || !s.Proves(c.Proof, c.Host, g) {", " {",
 		"an instance is declared stopped but runs"},
-	{"a guest needs a lease as soon as the configuration changes", "ha/replicated/isolation.go",
-		"if g.WhenIsolated == RunIsolated || len(g.MayRun) == 0 {", "if true {",
+	{"a guest needs a lease as soon as the configuration changes", "ha/replicated/failover.go",
+		"if len(g.MayRun) == 0 || len(before.Guests[name].MayRun) == 0 {", "if true {",
 		"an isolated host runs an instance that is declared stopped"},
 	{"a host accepts that its guest needs a lease before the mark is gone", "ha/agent/isolation.go",
 		"	if want != c.RunsIsolated {\n", "	if want && !c.RunsIsolated {\n",
@@ -288,7 +288,7 @@ var mutants = []mutant{
 		"a host cannot apply the Raft log"},
 	{"a new kind of command comes without a new feature level", "ha/sim/replica.go",
 		"if level > release || level > s.Level {",
-		"if level > release || level > s.Level || release == oldRelease && c.AcceptIsolation != nil {",
+		"if level > release || level > s.Level || release == oldRelease && c.AcceptPolicy != nil {",
 		"hosts of two releases hold different states"},
 
 	// --- the simulator's model of the daemon

@@ -20,7 +20,7 @@ func TestE2EConfirmOffIsRefusedWhileGuestSendsFrames(t *testing.T) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostB)}
 		o.Guests[0].Streams = true
 		o.EditSite = func(site string) string {
-			return strings.Replace(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:", 1)
+			return strings.Replace(site, "    budget_ms:", "    failover: fenced\n    budget_ms:", 1)
 		}
 	})
 	c.awaitFrame(hostB, 1)

@@ -58,7 +58,7 @@ func behindALiar(t *testing.T, isolated string, answers [][]byte) (*fakeCluster,
 	var lies atomic.Bool
 	return fencedCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(s string) string {
-			s = strings.Replace(s, "    budget_ms:", "    when_isolated: "+isolated+"\n    budget_ms:", 1)
+			s = strings.Replace(s, "    budget_ms:", "    failover: "+isolated+"\n    budget_ms:", 1)
 			return strings.Replace(s, "address: "+BMCAddress(1), `address: "`+BMCAddress(1)+`:6230"`, 1)
 		}
 		o.BeforeStart = func(_ *Cluster, host string) error {
@@ -80,7 +80,7 @@ func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
 			off = append(off, append([]byte{6, 0, 0xff, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, byte(len(message))}, message...))
 		}
 	}
-	for _, isolated := range []string{"stop", "run"} {
+	for _, isolated := range []string{"auto", "fenced"} {
 		t.Run(isolated, func(t *testing.T) {
 			c, lies := behindALiar(t, isolated, off)
 			from := time.Now()

@@ -19,7 +19,7 @@ import (
 func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 	c := fencedCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string { // the guests must keep running on an isolated host
-			return strings.ReplaceAll(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:")
+			return strings.ReplaceAll(site, "    budget_ms:", "    failover: fenced\n    budget_ms:")
 		}
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
 		o.Guests[0].Group, o.Guests[1].Group = "main", "main"

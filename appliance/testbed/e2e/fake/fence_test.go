@@ -137,11 +137,11 @@ func TestE2EAnIsolatedHostIsFencedAndComesBack(t *testing.T) {
 	must(t, err)
 }
 
-// Without a fence, only an operator can confirm that a guest with `when_isolated: run` has stopped.
+// Without a fence, only an operator can confirm that a guest with `failover: fenced` has stopped.
 func TestE2EConfirmOffAllowsFailover(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string {
-			return strings.Replace(site, "    budget_ms:", "    when_isolated: run\n    budget_ms:", 1)
+			return strings.Replace(site, "    budget_ms:", "    failover: fenced\n    budget_ms:", 1)
 		}
 	})
 	c.awaitFrame(hostA, 1)

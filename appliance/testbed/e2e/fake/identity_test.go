@@ -49,7 +49,7 @@ func TestE2EClonedHostRunsNoSecondInstance(t *testing.T) {
 	}
 }
 
-// After a power cut the daemon starts before the network driver has loaded. A guest with `when_isolated: run` may
+// After a power cut the daemon starts before the network driver has loaded. A pinned guest may
 // start only with proof that the previous boot has ended. Recognizing the same machine by its ports is that proof.
 func TestE2EMachineIsRecognizedDespiteLatePorts(t *testing.T) {
 	c := newFakeCluster(t, partners)

@@ -64,7 +64,7 @@ func TestE2EABootedGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 	for _, disk := range []string{"SameDisk", "NewDisk"} {
 		t.Run(disk, func(t *testing.T) {
 			l := newDiskLab(t, nil, realQEMU)
-			ref := l.addWriter(1, "tpm: true\nwhen_isolated: run")
+			ref := l.addWriter(1, "tpm: true\nfailover: fenced")
 			keyOn := func(host string) string {
 				from := time.Now()
 				_, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {

@@ -188,7 +188,7 @@ func (l *diskLab) await(host, name, what string, so func(api.Guest) bool) api.Gu
 }
 
 func labRuns(g api.Guest) bool   { return g.LocalState == "running" && g.Move == "" }
-func labInSync(g api.Guest) bool { return g.Replica != nil && g.Replica.InSync }
+func labInSync(g api.Guest) bool { return g.Replica != nil && g.Replica.InSync && g.Failover == "auto" }
 func labOld(g api.Guest) bool    { return !labInSync(g) }
 func labOff(g api.Guest) bool    { return !g.WantRunning && len(g.MayRun) == 0 }
 

@@ -1,0 +1,174 @@
+package replicated
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Failover is a guest's failover policy. It selects who may start the guest. Another host may take a guest over
+// without its host's consent, or its host may start it without a quorum, but never both.
+type Failover string
+
+// The failover policies. Each gives the guest's host more rights than the one before, and the other hosts fewer.
+const (
+	// Auto stops the guest when its host's lease ends. Another host starts it after the failover delay.
+	Auto Failover = "auto"
+	// Fenced keeps the guest running without a lease, and lets its host restart it after a crash. Another host starts
+	// it only after a fence device or an operator has confirmed that its host is off.
+	Fenced Failover = "fenced"
+	// Pinned is like Fenced, but the guest's host also starts it after a reboot. A fence device therefore proves
+	// nothing, because the host may be switched on again.
+	Pinned Failover = "pinned"
+)
+
+// maxResources is the maximum size of Host.Offers and of GuestSpec.Needs, in bytes.
+const maxResources = 16 << 10
+
+var failovers = []Failover{Auto, Fenced, Pinned}
+
+// Exceeds reports whether f gives a guest's host more rights than other does. "" counts as Auto.
+func (f Failover) Exceeds(other Failover) bool {
+	return slices.Index(failovers, f) > max(0, slices.Index(failovers, other))
+}
+
+// AcceptPolicy puts Guest.WantedPolicy in force. Only the guest's host proposes it. If the host loses rights, it
+// confirms that it has durably given them up. If it gains rights, it uses them only after the command is applied.
+// So the policy of a guest never changes while its host is unreachable.
+type AcceptPolicy struct {
+	Host  string `json:"host"`
+	Guest string `json:"guest"`
+	// Index is Guest.PolicyIndex as the host knew it.
+	Index uint64 `json:"index"`
+}
+
+// OutlivesWaiting reports whether an instance of g may still be alive after the failover delay has elapsed.
+func (g Guest) OutlivesWaiting() bool { return g.Policy.Exceeds(Auto) }
+
+// Rights returns the policy by which the guest's host may act: the lesser of Policy and WantedPolicy.
+func (g Guest) Rights() Failover {
+	if g.Policy.Exceeds(g.WantedPolicy) {
+		return g.WantedPolicy
+	}
+	return g.Policy
+}
+
+// Proves reports whether proof shows that host has stopped guest g and does not start it again.
+func (s State) Proves(proof Proof, host string, g Guest) bool {
+	switch proof {
+	case DelayElapsed:
+		return !g.OutlivesWaiting()
+	case FencedOff:
+		// The destination of a move gains the right to start the guest only after the move has finished.
+		return g.Policy != Pinned || s.Moves[g.Name].To == host
+	}
+	return true
+}
+
+// FailoverOf returns the policy that g should have in this state, and the reason. Without a configured policy, that
+// is Auto if another server could take the guest, and otherwise Pinned, because stopping the guest would gain nothing.
+func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
+	if g.Failover != "" {
+		return g.Failover, "its definition sets it"
+	}
+	voters, servers, members := 0, 0, 0
+	for _, h := range s.Hosts {
+		if h.HasVote() {
+			voters++
+		}
+		if h.Role == Server && h.Service != Removed && h.Hypervisor == g.Hypervisor {
+			servers++
+		}
+	}
+	for _, p := range s.Guests {
+		if g.Group != "" && p.Group == g.Group && p.Hypervisor == g.Hypervisor {
+			members++
+		}
+	}
+	takers := 0
+	for _, h := range s.Hosts {
+		if h.Name != g.Owner && s.couldTakeOver(h, g) {
+			takers++
+		}
+	}
+	switch {
+	case servers < 2:
+		return Pinned, "no other server runs its hypervisor"
+	case members >= servers: // also while partners share a server
+		return Pinned, "its partners need all other servers"
+	case voters < 3:
+		return Pinned, "the other hosts are no quorum without its host"
+	case g.LocalDisk && !g.Replica.InSync:
+		return Pinned, "no other server has the current data of its local disk"
+	case takers == 0, takers == 1 && g.Owner == "":
+		return Pinned, "no other server in service has the memory, CPUs, devices and networks for it"
+	}
+	return Auto, "another server can take it"
+}
+
+// couldTakeOver reports whether h could start g after a failure of g's host. It ignores moves in progress, so that a
+// move does not change the policy of other guests. A sleeping host counts, because the leader wakes it.
+func (s State) couldTakeOver(h Host, g Guest) bool {
+	if h.Role != Server || h.Hypervisor != g.Hypervisor || h.Service != InService && h.Sleep == "" ||
+		g.LocalDisk && h.Name != g.DiskHost && h.Name != g.Replica.Host {
+		return false
+	}
+	for need := range strings.FieldsSeq(g.Needs) {
+		if !slices.Contains(strings.Fields(h.Offers), need) {
+			return false
+		}
+	}
+	free, cpus := h.MemoryMiB, h.CPUs
+	for _, other := range s.Guests {
+		if other.Owner != h.Name {
+			continue
+		}
+		if g.Group != "" && other.Group == g.Group {
+			return false
+		}
+		free, cpus = free-other.HoldsMiB(), cpus-other.OwnCPUs
+	}
+	return (h.MemoryMiB == 0 || free >= g.MemoryMiB) && (g.OwnCPUs == 0 || cpus >= g.OwnCPUs)
+}
+
+// settlePolicies updates the WantedPolicy of every guest. The policy is in force at once if no host has rights to
+// the guest yet: it has no instance, or this command has assigned it to a new host.
+func (s *State) settlePolicies(before State) {
+	for name, g := range s.Guests {
+		if wanted, _ := s.FailoverOf(g); wanted != g.WantedPolicy {
+			g.WantedPolicy, g.PolicyIndex = wanted, s.Index
+		}
+		if len(g.MayRun) == 0 || len(before.Guests[name].MayRun) == 0 {
+			g.Policy = g.WantedPolicy
+		}
+		s.Guests[name] = g
+	}
+}
+
+func (s *State) acceptPolicy(c AcceptPolicy, by Requester) *Refusal {
+	g, ok := s.Guests[c.Guest]
+	if !ok {
+		return UnknownGuest(c.Guest)
+	}
+	if by.Name != c.Host {
+		return refuse(NotAllowed, "%s cannot accept the failover policy of guest %s for host %s: only the host can",
+			by.Name, c.Guest, c.Host)
+	}
+	if _, here := g.MayRun[c.Host]; c.Index != g.PolicyIndex || !here || len(g.MayRun) != 1 {
+		return refuse(Stale, "host %s accepted the failover policy of guest %s, but the guest has changed since",
+			c.Host, c.Guest)
+	}
+	if g.Policy == g.WantedPolicy {
+		return nil
+	}
+	g.Policy = g.WantedPolicy
+	s.Guests[c.Guest] = g
+	_, reason := s.FailoverOf(g)
+	s.note(by, Event{
+		Kind:  EventPolicyChanged,
+		Guest: c.Guest,
+		Host:  c.Host,
+		Text:  fmt.Sprintf("the failover policy of guest %s is now %s: %s", c.Guest, g.Policy, reason),
+	})
+	return nil
+}

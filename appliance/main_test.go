@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,9 +12,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"bumpless/appliance/daemon/fencing"
-	"bumpless/watchdog/device"
 )
 
 // asProgram is the environment variable that makes the test binary run as the bumpless program.
@@ -92,43 +88,6 @@ func TestCheckOfExampleSite(t *testing.T) {
 	if err != nil || !strings.Contains(string(out), "failover delay 10.01s = lease 3s") {
 		t.Errorf("check = %v %s %s; want the failover delay of the example", err, out, &errs)
 	}
-}
-
-// The holder must keep the watchdog device open even when the host's services are stopped. The test uses a regular
-// file, which the holder opens and rejects.
-func TestHolderIgnoresSIGTERM(t *testing.T) {
-	dir, err := os.MkdirTemp("", "bl")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer os.RemoveAll(dir)
-	path := dir + "/device"
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	var holder *exec.Cmd
-	h := device.Holder{Socket: dir + "/s", Device: path, Timeout: time.Second, Start: func() error {
-		holder = program(fencing.HolderCommand, dir+"/s", path)
-		return holder.Start()
-	}}
-	const want = "is it a watchdog?"
-	if _, err := h.Open(0, true); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("Open() of a regular file = %v; want an error with %q", err, want)
-	}
-	if holder == nil {
-		t.Fatal("no holder was started")
-	}
-	if err := holder.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	h.Start = func() error { return errors.New("the first holder is gone") }
-	if _, err := h.Open(0, true); err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("Open() after SIGTERM = %v; want the same holder's answer", err)
-	}
-	if err := holder.Process.Kill(); err != nil {
-		t.Error(err)
-	}
-	_ = holder.Wait() // killed
 }
 
 // newSite sets up a site with one witness and its certificates, and returns its directory.

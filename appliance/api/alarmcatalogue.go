@@ -17,8 +17,8 @@ var (
 	AlarmWatchdogWithheld = defineAlarm(AlarmType{
 		ID:          "host.watchdog-withheld",
 		Priority:    PriorityUrgent,
-		Title:       "The daemon has stopped petting the watchdog.",
-		Consequence: "The host will be reset.",
+		Title:       "The host's watchdog is not being petted.",
+		Consequence: "The host will be reset unless it gets a lease or the guests that need one stop.",
 		Remedy:      "Check that the host's guests start again.",
 	})
 	AlarmNoLease = defineAlarm(AlarmType{

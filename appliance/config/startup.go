@@ -41,8 +41,8 @@ func (s Site) NeedRestart(old Site) (hosts []string) {
 	return hosts
 }
 
-// NeedsReboot reports whether a change from old to s replaces the watchdog of a server. That watchdog stays
-// armed when the daemon ends, and resets the host because the next daemon pets another one.
+// NeedsReboot reports whether a change from old to s replaces the watchdog of a server. The holder keeps the old
+// watchdog until the host shuts down.
 func (s Site) NeedsReboot(old Site, host string) bool {
 	was, _ := old.Host(host)
 	h, ok := s.Host(host)
@@ -53,7 +53,7 @@ func (s Site) NeedsReboot(old Site, host string) bool {
 func RebootAdvice(host string) string {
 	return fmt.Sprintf("the new watchdog of host %[1]s takes effect at its next boot: "+
 		"run `bumpless drain %[1]s`, then reboot it; "+
-		"if only its daemon is restarted, the old watchdog resets the host", host)
+		"if only its daemon is restarted, the host gets no lease", host)
 }
 
 // CheckChange returns an error if a running site cannot change from old to s: its name and directories

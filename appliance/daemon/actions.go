@@ -4,12 +4,9 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	"bumpless/appliance/daemon/service"
-	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
-	"bumpless/watchdog"
 )
 
 // inFlight runs at most one job for each key at a time. It drops duplicates, because the agent repeats every action
@@ -42,14 +39,12 @@ func (f *inFlight) end(key string) {
 	f.mu.Unlock()
 }
 
-// do executes one action of the agent. It must not block, because the agent loop also pets the watchdog.
+// do executes one action of the agent. It must not block, because the agent loop also renews the lease.
 func (d *Daemon) do(a agent.Action) {
 	run := func(job func(context.Context)) { d.actions.run(a.Key(), job) }
 	switch a := a.(type) {
-	case agent.PetWatchdog:
-		d.pet(a)
-	case agent.WithholdWatchdog:
-		d.watchdog.Submit(watchdog.Permit{Why: a.Why, At: clock.Now()})
+	case agent.Permit:
+		d.watchdog.Submit(a)
 	case agent.AskLease:
 		run(func(ctx context.Context) { d.cluster.AskLease(ctx, a) })
 	case agent.GrantLease:
@@ -91,18 +86,4 @@ func (d *Daemon) do(a agent.Action) {
 	default:
 		d.log.Error("bug: no executor for this action", "action", fmt.Sprintf("%T", a))
 	}
-}
-
-// pet carries out agent.PetWatchdog.
-func (d *Daemon) pet(a agent.PetWatchdog) {
-	o := watchdog.Permit{Pet: true, NotAfter: a.NotAfter, At: clock.Now(), Timeout: a.Timeout, MaxTimeout: a.MaxTimeout}
-	if a.Confirm {
-		// The watchdog must not wait for the loop. If this confirmation is dropped, the next pet asks for another.
-		o.Done = func(timeout time.Duration) {
-			d.actions.run("confirm-pet", func(ctx context.Context) {
-				d.loop.Post(ctx, agent.WatchdogPetted{NotAfter: a.NotAfter, Timeout: timeout})
-			})
-		}
-	}
-	d.watchdog.Submit(o)
 }

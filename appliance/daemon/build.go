@@ -101,8 +101,7 @@ func (d *Daemon) buildCluster() error {
 	if d.raft, err = d.openLog(tls, d.hypervisor); err != nil {
 		return err
 	}
-	d.watchdog = fencing.NewWatchdog(fencing.WatchdogOf(d.self.Watchdog, d.site.RunDir, d.binary), d.config.Live,
-		d.alarms, d.log)
+	d.watchdog = fencing.NewWatchdog(fencing.HolderOf(d.self, d.site.RunDir), d.config.Live, d.alarms, d.log)
 	// The agent gets its other settings from applyConfig, before its first cluster state.
 	d.loop = loop.New(agent.New(agent.Config{
 		Self:   d.self.Name,

@@ -107,7 +107,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 		return err
 	}
 	defer server.close()
-	// This comes last: from here on, the host is reset unless the watchdog is petted.
+	// This comes last: from here on, the holder kills a daemon that sends no permits.
 	if err := d.armIdle(); err != nil {
 		return err
 	}
@@ -123,10 +123,10 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 }
 
 const (
-	// handOverTimeout bounds the transfer of the leadership. The watchdog is still petted meanwhile.
+	// handOverTimeout bounds the transfer of the leadership. The lease is still renewed meanwhile.
 	handOverTimeout = time.Second
-	// stopTimeout bounds the wait for the services. The watchdog is no longer petted, so the wait also ends
-	// after half of the watchdog's timeout: a restart of the daemon must not reset the host.
+	// stopTimeout bounds the wait for the services. The lease is no longer renewed, so the wait also ends after half
+	// of the watchdog's timeout: a restart of the daemon must not cost a guest.
 	stopTimeout = 2 * time.Second
 )
 
@@ -154,13 +154,12 @@ func (d *Daemon) reportService(name string, err error) {
 	d.alarms.Set("service "+name, alarms...)
 }
 
-// armIdle opens the watchdog at start-up if no guest runs here, so that a daemon with an unusable watchdog fails
-// before it accepts guests. If guests of a previous daemon are running, armIdle does nothing. Opening the device also
-// pets it, which is allowed only while this host has the right to run those guests.
+// armIdle arms the watchdog at start-up if no guest runs here, so that a daemon with an unusable watchdog fails before
+// it accepts guests. If guests of a previous daemon are running, armIdle does nothing.
 func (d *Daemon) armIdle() error {
 	alive, err := instances.Alive(d.hypervisor)
 	if err != nil || len(alive) > 0 {
 		return err
 	}
-	return d.watchdog.OpenIdle()
+	return d.watchdog.ArmIdle(d.loop.Snapshot().Permit())
 }

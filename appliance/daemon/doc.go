@@ -5,7 +5,7 @@
 //	Raft log ---StateChanged----+                +--> cluster    request and grant leases, propose commands
 //	processes --GuestsObserved--+                +--> instances  start, stop and resume instances
 //	gateways ---MoveResult------+-> agent.Step --+--> moves      prepare, run and abort moves
-//	peers ------LeaseRequested--+                +--> fencing    pet the watchdog, fence hosts
+//	peers ------LeaseRequested--+                +--> fencing    pass the lease to the holder, fence hosts
 //	clock ------Tick------------+
 //
 // Package loop has the only goroutine that steps the agent. Slow actions run beside it, one for each
@@ -27,6 +27,6 @@
 //
 // # Restarts
 //
-// The daemon may end at any time. Guests, gateways and the holder of the watchdog's device are separate
+// The daemon may end at any time. Guests, gateways and the watchdog's holder (package holder) are separate
 // processes. The next daemon finds them through the run directory, which a reboot clears.
 package daemon

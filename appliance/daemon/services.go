@@ -18,7 +18,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 	list := []service.Service{
 		{Name: "event-loop", Run: d.runLoop, Critical: true},
 		{Name: "actions", Run: d.actions.tasks.Run, Critical: true},
-		{Name: "watchdog", Run: infallible(d.watchdog.Run), Critical: true},
+		{Name: "watchdog", Run: d.runWatchdog, Critical: true},
 		{Name: "cluster-state", Run: infallible(d.followLog), Critical: true},
 		{Name: "election-timeout", Run: infallible(d.followElectionTimeout)},
 		{Name: "api-socket", Run: server.serveLocal, Critical: true},
@@ -104,7 +104,12 @@ func (d *Daemon) guestServices() []service.Service {
 }
 
 func (d *Daemon) runLoop(ctx context.Context) error {
-	d.loop.Run(ctx, d.watchdog.Beat("loop"), d.do)
+	d.loop.Run(ctx, d.do)
+	return nil
+}
+
+func (d *Daemon) runWatchdog(ctx context.Context) error {
+	d.watchdog.Run(ctx, d.loop.Post)
 	return nil
 }
 

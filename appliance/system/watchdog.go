@@ -20,14 +20,14 @@ func daemonPets(w config.Watchdog) bool {
 	return w.Kind == config.WatchdogDevice && (w.Path == watchdogPath || w.Path == watchdogPath+"0")
 }
 
-// bridgedWatchdog pets the watchdog whenever no daemon does. This keeps a host running while it is being set up, or if
-// its daemon cannot start or uses another watchdog. The device stays armed when it passes to or from the daemon.
+// bridgedWatchdog pets the watchdog whenever no holder does. This keeps a host running while it is being set up, or if
+// its daemon cannot start or uses another watchdog. The device stays armed when it passes to the holder.
 type bridgedWatchdog struct {
 	mu   sync.Mutex
 	file *os.File // nil if the daemon's holder process has the device open, or there is no device
 }
 
-// run pets the watchdog forever, except while a guest is running. Only the daemon knows whether a guest may still run
+// run pets the watchdog forever, except while a guest is running. Only the holder knows whether a guest may still run
 // on this host.
 func (w *bridgedWatchdog) run() {
 	for ; ; time.Sleep(petInterval) {
@@ -39,11 +39,12 @@ func (w *bridgedWatchdog) run() {
 	}
 }
 
-// take opens the watchdog device, unless another process has it open.
+// take opens the watchdog device, unless another process has it open or a guest is running. Opening and closing the
+// device pet it, so a daemon that keeps crashing would otherwise postpone a reset.
 func (w *bridgedWatchdog) take() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.file == nil {
+	if w.file == nil && checkIdle("/proc") == nil {
 		if f, err := os.OpenFile(watchdogPath, os.O_WRONLY, 0); err == nil {
 			w.file = f
 		}

@@ -150,6 +150,7 @@ func (b *Bed) PowerCut(host string) error {
 func (b *Bed) cut(h *Host) error {
 	b.strip.disarm(h.Name)
 	err := h.PowerCut()
+	b.strip.disarm(h.Name) // a holder may have started meanwhile
 	for _, lan := range []string{Bus, LANA, LANB} {
 		_ = IP("link del", Port(h.Name, lan)) // the kernel may already have removed the veth pair
 	}

@@ -130,13 +130,12 @@ func TestKillDaemonLeavesItsChildrenRunning(t *testing.T) {
 func TestAHostThatStopsPettingIsSwitchedOff(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a"}})
 	const timeout = 2 * time.Second
-	d, err := device.OpenPowerStrip(b.StripSocket("host-a"), timeout)
-	if err != nil {
+	d := device.NewPowerStrip(b.StripSocket("host-a"))
+	if _, err := d.Arm(timeout, true); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(timeout * 5 / 4)
-	if !b.Host("host-a").On() {
-		t.Fatal("an outlet that was never petted is not armed, and must not switch off")
+	if _, err := device.NewPowerStrip(b.StripSocket("host-a")).Arm(time.Hour, true); err == nil {
+		t.Error("Arm() by a second user = nil; want an error")
 	}
 	for range 25 { // longer than the timeout
 		if err := d.Pet(); err != nil {
@@ -147,8 +146,12 @@ func TestAHostThatStopsPettingIsSwitchedOff(t *testing.T) {
 	if !b.Host("host-a").On() {
 		t.Fatal("a petted host was switched off")
 	}
-	d.Close()
+	closed := time.Now()
+	d.File().Close()
 	waitFor(t, "the power cut", func() bool { return !b.Host("host-a").On() })
+	if took := time.Since(closed); took < timeout {
+		t.Errorf("the power was cut %v after the last close; want at least %v, because closing pets", took, timeout)
+	}
 	if n := b.WatchdogCuts("host-a"); n != 1 {
 		t.Errorf("WatchdogCuts() = %d; want 1", n)
 	}

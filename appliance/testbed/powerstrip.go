@@ -15,6 +15,9 @@ import (
 
 // strip is a simulated power strip that acts as every host's watchdog. A host arms its outlet with the first
 // "pet MILLISECONDS". From then on, the strip cuts the power if no further pet arrives within that time.
+//
+// An outlet behaves like a Linux watchdog with nowayout. It accepts one connection at a time. While it is armed, a new
+// connection pets it, and so does the end of the connection, which comes when the last process has closed it.
 type strip struct {
 	bed *Bed
 
@@ -24,6 +27,7 @@ type strip struct {
 
 type outlet struct {
 	listener net.Listener
+	user     net.Conn      // nil while nobody has the outlet open
 	timer    *time.Timer   // nil while not armed
 	timeout  time.Duration // timeout given with the last pet
 	cuts     int           // number of power cuts caused by watchdog expiry
@@ -78,6 +82,11 @@ func (s *strip) accept(host string, l net.Listener) {
 
 func (s *strip) serve(host string, c net.Conn) {
 	defer c.Close()
+	if !s.handOver(host, nil, c) {
+		fmt.Fprintf(c, "error: busy\n")
+		return
+	}
+	defer s.handOver(host, c, nil)
 	lines := bufio.NewScanner(c)
 	for lines.Scan() {
 		word, number, _ := strings.Cut(lines.Text(), " ")
@@ -86,15 +95,32 @@ func (s *strip) serve(host string, c net.Conn) {
 			fmt.Fprintf(c, "error: want: pet MILLISECONDS\n")
 			continue
 		}
-		s.pet(host, time.Duration(ms)*time.Millisecond)
+		s.pet(host, c, time.Duration(ms)*time.Millisecond)
 		fmt.Fprintf(c, "ok\n")
 	}
 }
 
-func (s *strip) pet(host string, timeout time.Duration) {
+// handOver changes the user of an outlet, and pets the outlet if it is armed. It reports whether from was the user.
+func (s *strip) handOver(host string, from, to net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.outlets[host]
+	if o.user != from {
+		return false
+	}
+	if o.user = to; o.timer != nil && o.timer.Stop() {
+		o.timer.Reset(o.timeout)
+	}
+	return true
+}
+
+func (s *strip) pet(host string, c net.Conn, timeout time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.outlets[host]
+	if o.user != c {
+		return // the host has lost power
+	}
 	if o.timer != nil {
 		o.timer.Stop()
 	}
@@ -113,10 +139,11 @@ func (s *strip) expire(host string) {
 func (s *strip) disarm(host string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if o := s.outlets[host]; o.timer != nil {
+	o := s.outlets[host]
+	if o.timer != nil {
 		o.timer.Stop()
-		o.timer = nil
 	}
+	o.timer, o.user = nil, nil
 }
 
 func (s *strip) close() {

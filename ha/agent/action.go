@@ -40,7 +40,8 @@ type RefuseLease struct {
 }
 
 // StartGuest creates an instance of the guest, unless the clock has passed NotAfter (the end of the lease) or another
-// process of the guest exists on this host. The daemon always responds with GuestStarted.
+// process of the guest exists on this host. The daemon reads the clock while it holds the start lock (see Scan). It
+// always responds with GuestStarted.
 type StartGuest struct {
 	Guest    string
 	Epoch    uint64
@@ -54,21 +55,6 @@ type KillGuest struct {
 	Epoch uint64
 	Why   string
 }
-
-// PetWatchdog pets the watchdog, unless the clock has passed NotAfter. A NotAfter of 0 means no limit.
-type PetWatchdog struct {
-	NotAfter time.Duration
-	// Timeout is the watchdog timeout to use from this pet on.
-	Timeout time.Duration
-	// MaxTimeout matters if the watchdog does not accept Timeout: it is petted only if the timeout that it keeps is
-	// no longer than this (0: no limit).
-	MaxTimeout time.Duration
-	// Confirm asks for a WatchdogPetted after the pet. A host without a watchdog confirms Timeout at once.
-	Confirm bool
-}
-
-// WithholdWatchdog skips a pet of the watchdog. The watchdog stays armed.
-type WithholdWatchdog struct{ Why string }
 
 // PrepareIncoming creates the incoming instance and its gateway on the destination of a move, unless the clock has
 // passed NotAfter. The daemon responds with GuestStarted, followed by IncomingReady or MoveResult.
@@ -120,20 +106,18 @@ type Propose struct {
 	LocalOnly   bool
 }
 
-func (a AskLease) Key() string         { return "ask-lease/" + a.AskedAt.String() }
-func (a GrantLease) Key() string       { return "grant-lease/" + a.Host + "/" + a.AskedAt.String() }
-func (a RefuseLease) Key() string      { return "refuse-lease/" + a.Host + "/" + a.AskedAt.String() }
-func (a StartGuest) Key() string       { return key("start", a.Guest, a.Epoch) }
-func (a KillGuest) Key() string        { return key("kill", a.Guest, a.Epoch) }
-func (a PetWatchdog) Key() string      { return "watchdog" }
-func (a WithholdWatchdog) Key() string { return "watchdog" }
-func (a PrepareIncoming) Key() string  { return "prepare/" + a.Move.ID }
-func (a ExpectMove) Key() string       { return "expect/" + a.Move.ID }
-func (a RunMove) Key() string          { return "run/" + a.Move.ID }
-func (a AllowStop) Key() string        { return "allow-stop/" + a.Move }
-func (a AbortMove) Key() string        { return "abort/" + a.Move }
-func (a ResumeSource) Key() string     { return key("resume", a.Guest, a.Epoch) }
-func (a Propose) Key() string          { return "propose/" + a.ProposalKey }
+func (a AskLease) Key() string        { return "ask-lease/" + a.AskedAt.String() }
+func (a GrantLease) Key() string      { return "grant-lease/" + a.Host + "/" + a.AskedAt.String() }
+func (a RefuseLease) Key() string     { return "refuse-lease/" + a.Host + "/" + a.AskedAt.String() }
+func (a StartGuest) Key() string      { return key("start", a.Guest, a.Epoch) }
+func (a KillGuest) Key() string       { return key("kill", a.Guest, a.Epoch) }
+func (a PrepareIncoming) Key() string { return "prepare/" + a.Move.ID }
+func (a ExpectMove) Key() string      { return "expect/" + a.Move.ID }
+func (a RunMove) Key() string         { return "run/" + a.Move.ID }
+func (a AllowStop) Key() string       { return "allow-stop/" + a.Move }
+func (a AbortMove) Key() string       { return "abort/" + a.Move }
+func (a ResumeSource) Key() string    { return key("resume", a.Guest, a.Epoch) }
+func (a Propose) Key() string         { return "propose/" + a.ProposalKey }
 
 func key(kind, guest string, epoch uint64) string {
 	return kind + "/" + guest + "/" + strconv.FormatUint(epoch, 10)

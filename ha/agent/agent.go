@@ -155,6 +155,11 @@ func New(cfg Config, now time.Duration) Agent {
 		startedAt: now,
 		state:     replicated.NewState(),
 		lease:     leaseView{timing: cfg.Timing},
+		watchdog: watchdogView{permit: Permit{
+			KillAt:      now + cfg.Timing.Grace(),
+			Timeout:     cfg.Timing.WatchdogTimeout,
+			PetInterval: cfg.Timing.PetInterval,
+		}},
 		local: localView{
 			seen:     cfg.Role == replicated.Witness,
 			starting: map[string]start{},
@@ -220,9 +225,7 @@ type View struct {
 	// LeaseRefused is the reason why the leader refused the last lease request, or "" if it was granted.
 	LeaseRefused string `json:"lease_refused,omitempty"`
 	// Lapsed is true if the lease was lost and instances are still being killed.
-	Lapsed bool `json:"lapsed"`
-	// Withheld is the reason why the watchdog is not being petted, or "" if it is.
-	Withheld  string     `json:"withheld,omitempty"`
+	Lapsed    bool       `json:"lapsed"`
 	Instances []Observed `json:"instances"`
 	// Listed is false until the host has listed its instances for the first time.
 	Listed bool `json:"listed"`
@@ -249,9 +252,6 @@ func (a Agent) View(now time.Duration) View {
 	if v.Leased {
 		v.LeaseLeft = a.lease.until - now
 	}
-	if _, why := a.mayPet(now); why != "" {
-		v.Withheld = why
-	}
 	if a.leader.leads {
 		v.LastLeaseAge = map[string]time.Duration{}
 		for name, h := range a.state.Hosts {
@@ -275,8 +275,7 @@ func (a Agent) caughtUp() bool { return a.lease.granted && a.state.Index >= a.le
 // mayStart reports whether this host may create an instance at time now. It returns false just before the lease
 // expires, because the new instance would only be killed.
 func (a Agent) mayStart(now time.Duration) bool {
-	return a.leased(now+a.lease.timing.PetInterval) && !a.lease.lapsed && a.caughtUp() &&
-		a.local.seen && a.watchdog.guards
+	return now+a.lease.timing.PetInterval < a.guardedUntil() && !a.lease.lapsed && a.caughtUp() && a.local.seen
 }
 
 // needsLease reports whether this host has, or may have, an instance that must not outlive the lease.

@@ -1,6 +1,6 @@
-// Package agent makes the decisions of one host, using that host's clock. It requests leases, pets the watchdog,
-// starts and kills guest instances, and drives both sides of a move. On the leader it also declares unreachable hosts
-// stopped. The agent is a pure state machine that is driven by the daemon or by the simulator:
+// Package agent makes the decisions of one host, using that host's clock. It requests leases, starts and kills
+// guest instances, and drives both sides of a move. On the leader it also declares unreachable hosts stopped. The
+// agent is a pure state machine that is driven by the daemon or by the simulator:
 //
 //	Step(Agent, now, Event) (Agent, []Action)
 //
@@ -19,8 +19,9 @@
 // # Lease, watchdog and failover
 //
 // A host may run instances only while it holds a lease. A lease lasts for Timing.Lease from the time of the request.
-// Without a lease the host stops petting the watchdog. After Timing.Grace it kills every instance, including paused
-// and incoming instances, and it does not pet again while any of them is alive. No instance can therefore outlive the
+// The agent passes each lease to a second process, the Holder, which pets the watchdog. After the lease and
+// Timing.Grace, both kill every instance that needs a lease, including paused and incoming instances. The holder does
+// not pet between the end of the lease and the proof that all of them are gone. No instance can therefore outlive the
 // lease by more than the watchdog timeout plus the reset time. See Timing.FailoverDelay. Each lease carries the
 // timing under which it was granted, so the timing can change at any time. See Terms.
 //
@@ -33,7 +34,6 @@
 // # Daemon restarts
 //
 // A restarted daemon has lost its lease but finds its guests alive. It waits up to one lease duration for a new
-// lease, and meanwhile neither kills the guests nor pets the watchdog. If no lease arrives, it kills them. This is
-// safe without knowledge of the previous lease. The previous daemon never petted after its lease had expired, so the
-// armed watchdog fires within the same bound in any case.
+// lease, and then kills the guests that need one. This is safe without knowledge of the previous lease, because the
+// holder still enforces that lease.
 package agent

@@ -47,9 +47,9 @@ type LeaseReply struct {
 	Terms   Terms  // set if the lease was granted
 }
 
-// WatchdogPetted confirms that the watchdog accepted a PetWatchdog action that had Confirm set.
+// WatchdogPetted reports that the holder has petted the watchdog.
 type WatchdogPetted struct {
-	NotAfter time.Duration // echo of PetWatchdog.NotAfter
+	NotAfter time.Duration // the latest Verdict.Guards of a successful pet, or 0
 	// Timeout is the timeout that the watchdog now uses.
 	Timeout time.Duration
 }

@@ -81,22 +81,22 @@ func TestExplainUnknownGuestAndFollower(t *testing.T) {
 func TestViewShowsLeaseAndWatchdog(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
-	if v := b.agent.View(0); v.Leased || v.Withheld == "" || v.Leader || v.LastLeaseAge != nil {
-		t.Errorf("View() = %+v at the start; want no lease, and the watchdog withheld", v)
+	if v := b.agent.View(0); v.Leased || v.Leader || v.LastLeaseAge != nil {
+		t.Errorf("View() = %+v at the start; want no lease", v)
 	}
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.lease(1 * s)
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
 	b.step(1500*time.Millisecond, LeaseRequested{Host: "b", AskedAt: 9, Verified: true})
 	v := b.agent.View(2 * s)
-	if !v.Leased || v.LeaseLeft != 2*s || v.Withheld != "" || !v.Leader || len(v.Instances) != 1 ||
+	if !v.Leased || v.LeaseLeft != 2*s || !v.Leader || len(v.Instances) != 1 ||
 		v.Index != l.state.Index || v.NeedIndex != l.state.Index {
 		t.Errorf("View() = %+v; want a lease for 2 s more and one instance", v)
 	}
 	if v.LastLeaseAge["b"] != 500*time.Millisecond || v.LastLeaseAge["c"] != s || len(v.LastLeaseAge) != 3 {
 		t.Errorf("LastLeaseAge = %v; want b for 0.5 s, c for 1 s since the election", v.LastLeaseAge)
 	}
-	if late := b.agent.View(4 * s); late.Leased || late.Withheld == "" {
+	if late := b.agent.View(4 * s); late.Leased {
 		t.Errorf("View() = %+v at the lease's end; want none", late)
 	}
 }
@@ -108,7 +108,7 @@ func TestDifferentActionsHaveDifferentKeys(t *testing.T) {
 	list := []Action{AskLease{AskedAt: 1}, AskLease{AskedAt: 2}, GrantLease{Host: "a", AskedAt: 1},
 		GrantLease{Host: "b", AskedAt: 1}, RefuseLease{Host: "a", AskedAt: 1},
 		StartGuest{Guest: "g", Epoch: 1}, StartGuest{Guest: "g", Epoch: 2}, KillGuest{Guest: "g", Epoch: 1},
-		PetWatchdog{}, PrepareIncoming{Move: m}, ExpectMove{Move: m}, RunMove{Move: m},
+		Permit{}, PrepareIncoming{Move: m}, ExpectMove{Move: m}, RunMove{Move: m},
 		AllowStop{Move: "g-2"}, AbortMove{Move: "g-2"}, ResumeSource{Guest: "g", Epoch: 1},
 		Propose{ProposalKey: "gone/a"}, Propose{ProposalKey: "gone/b"}, Fence{Host: "a"}, Fence{Host: "b"},
 		ReadPower{Host: "a"}, ReadPower{Host: "b"}, SwitchOn{Host: "a"}, SwitchOn{Host: "b"}}
@@ -119,7 +119,7 @@ func TestDifferentActionsHaveDifferentKeys(t *testing.T) {
 		}
 		seen[a.Key()] = a
 	}
-	if (PetWatchdog{NotAfter: 1}).Key() != (WithholdWatchdog{}).Key() ||
+	if (Permit{Until: 1}).Key() != (Permit{}).Key() ||
 		(KillGuest{Guest: "g", Epoch: 1, Why: "x"}).Key() != (KillGuest{Guest: "g", Epoch: 1}).Key() {
 		t.Error("equivalent actions have different keys")
 	}

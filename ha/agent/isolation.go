@@ -47,7 +47,7 @@ func (s *step) followPolicy(c Observed) {
 	}
 	m := s.local.marks[c.Guest]
 	certain := !m.open && s.local.seenAt > m.at
-	leased := s.leased(s.now) && !s.lease.lapsed && s.watchdog.guards
+	leased := s.now < s.guardedUntil() && !s.lease.lapsed
 	if g.Policy != g.WantedPolicy && len(g.MayRun) == 1 && certain && leased {
 		accept := replicated.AcceptPolicy{Host: s.cfg.Self, Guest: g.Name, Index: g.PolicyIndex}
 		s.propose(key("policy", g.Name, g.PolicyIndex), replicated.Command{AcceptPolicy: &accept})

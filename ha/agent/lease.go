@@ -2,7 +2,6 @@ package agent
 
 import (
 	"cmp"
-	"time"
 
 	"bumpless/ha/replicated"
 )
@@ -55,7 +54,6 @@ func (s *step) leaseReply(e LeaseReply) {
 	if e.Terms.Timing.Check() != nil || e.AskedAt+lease <= s.now {
 		return // the grant is malformed or expired in transit
 	}
-	had := s.leased(s.now)
 	s.checkLease() // detect an expired lease before renewing it
 	if !s.lease.granted {
 		s.lease.granted, s.lease.bootIndex = true, e.Index
@@ -63,51 +61,28 @@ func (s *step) leaseReply(e LeaseReply) {
 	s.lease.counted = lease
 	s.lease.nextAsk = max(s.lease.nextAsk, e.AskedAt+askInterval(lease))
 	s.lease.needIndex = max(s.lease.needIndex, e.Index)
-	previous := s.lease.timing
 	if until := e.AskedAt + lease; until >= s.lease.until { // otherwise keep the longer lease and its terms
 		s.lease.until, s.lease.timing, s.lease.maxWatchdogTimeout = until, timing, e.Terms.MaxWatchdogTimeout
 	}
-	// Pet immediately in two cases. If the host had no lease, the last pet had no time limit. If the timing has
-	// changed, the next tick may come too late for the watchdog's current timeout.
-	if !had || s.lease.timing != previous {
-		s.petWatchdog()
-	}
 }
 
-// petWatchdog emits PetWatchdog or WithholdWatchdog. It runs on every tick, when the host regains a lease, and when
-// the timing changes.
-func (s *step) petWatchdog() {
-	limit, why := s.mayPet(s.now)
-	if why != "" {
-		s.emit(WithholdWatchdog{Why: why})
-		return
+// renewPermit emits the Permit on every tick, which shows the holder that the daemon is alive, and whenever it changes.
+// It holds a lease back until the first scan, and while instances that lost an earlier lease are alive.
+func (s *step) renewPermit(tick bool) {
+	p, t := s.watchdog.permit, s.lease.timing
+	if s.leased(s.now) && !s.lease.lapsed && s.local.seen {
+		p = Permit{
+			Until:       s.lease.until,
+			KillAt:      s.lease.until + t.Grace(),
+			Timeout:     t.WatchdogTimeout,
+			MaxTimeout:  s.lease.maxWatchdogTimeout,
+			PetInterval: t.PetInterval,
+		}
 	}
-	pet := PetWatchdog{NotAfter: limit, Timeout: s.lease.timing.WatchdogTimeout}
-	if limit == 0 {
-		s.watchdog.guards, s.watchdog.unlimitedAt = false, s.now
-	} else {
-		pet.MaxTimeout = s.lease.maxWatchdogTimeout
+	if tick || p != s.watchdog.permit {
+		s.watchdog.permit = p
+		s.emit(p)
 	}
-	pet.Confirm = limit != 0 && !s.watchdog.guards || s.watchdog.timeout != pet.Timeout
-	s.emit(pet)
-}
-
-// mayPet returns the deadline for petting the watchdog (0 for no deadline), or the reason why it must not be petted.
-func (a Agent) mayPet(now time.Duration) (limit time.Duration, why string) {
-	switch {
-	case !a.local.seen:
-		return 0, "the daemon has not yet scanned for running guests"
-	case !a.needsLease() && !a.leased(now):
-		return 0, ""
-	case a.needsLease() && a.lease.lapsed:
-		return 0, "the lease was lost and guests are still running"
-	case !a.leased(now) && a.lease.granted:
-		return 0, "the lease has expired; the host is requesting a new lease"
-	case !a.leased(now):
-		return 0, "guests are running, but the host has not been granted a lease yet"
-	}
-	// Limit the pet to the lease even if no instance is alive, because one may start before the pet is performed.
-	return a.lease.until, ""
 }
 
 // leadsUnleased reports whether this host is the leader but has had no lease for longer than one lease duration.

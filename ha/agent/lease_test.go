@@ -8,25 +8,21 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Without a lease and without instances, pets have no deadline. The last such pet may still be pending at the grant.
-func TestPetIsLimitedBeforeGuestStart(t *testing.T) {
+// The holder may pet without a lease as soon as the lease that it knows has ended.
+func TestStartEndsWithTheLeaseThatTheHolderKnows(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
-	b.lease(1 * s)
-	b.step(5*s, Tick{}) // that lease has expired
+	b.lease(1 * s) // until 4 s
+	b.step(2*s, Tick{})
+	b.agent.Advance(2*s, LeaseReply{AskedAt: 2 * s, Granted: true, Terms: b.terms()}) // until 5 s, not confirmed
 	b.place("scada", "a")
-	b.step(5*s, StateChanged{State: b.state})
-	for _, a := range b.step(6*s, LeaseReply{AskedAt: 5 * s, Granted: true, Terms: b.terms(), Index: b.state.Index}) {
-		switch a := a.(type) {
-		case PetWatchdog:
-			if a.NotAfter == 8*s {
-				return
-			}
-		case StartGuest:
-			t.Fatal("the guest was started before a pet with a deadline")
-		}
+	_, actions := Step(b.agent, 2*s, StateChanged{State: b.state})
+	if starts := find[StartGuest](actions); len(starts) != 1 || starts[0].NotAfter != 4*s {
+		t.Errorf("starts = %+v; want one, not after 4s", starts)
 	}
-	t.Error("no PetWatchdog action with a deadline at the end of the lease")
+	if _, actions := Step(b.agent, 4*s, StateChanged{State: b.state}); len(find[StartGuest](actions)) != 0 {
+		t.Errorf("actions at 4s = %+v; want no start", actions)
+	}
 }
 
 // asksToStop returns a source host with a lease from 1 s whose gateway asks, at time at, to stop the guest.

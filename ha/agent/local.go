@@ -107,7 +107,7 @@ func (s *step) start(g replicated.Guest) {
 	s.local.tries[g.Name] = t
 	s.markEpochUsed(g.Name, g.Instance)
 	s.local.starting[g.Name] = start{epoch: g.Instance}
-	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.lease.until})
+	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.guardedUntil()})
 }
 
 // restart proposes a new instance on this host. If the guest keeps crashing, it backs off first; a requested restart

@@ -87,9 +87,10 @@ func (l *log) terms() Terms { return DefaultTiming().With(l.state.Config.Timing)
 // stepAndPet calls Step and then confirms each pet, like a watchdog that responds immediately.
 func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
 	a, actions := Step(a, now, e)
-	for _, pet := range find[PetWatchdog](actions) {
-		if pet.Confirm {
-			actions = append(actions, a.Advance(now, WatchdogPetted{NotAfter: pet.NotAfter, Timeout: pet.Timeout})...)
+	for _, p := range find[Permit](actions) {
+		if pet := (WatchdogPetted{NotAfter: p.Until, Timeout: p.Timeout}); pet.NotAfter != a.watchdog.guards ||
+			pet.Timeout != a.watchdog.timeout {
+			actions = append(actions, a.Advance(now, pet)...)
 		}
 	}
 	return a, actions

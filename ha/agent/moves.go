@@ -115,7 +115,7 @@ func (s *step) prepare(g replicated.Guest, m replicated.Move) {
 	s.markEpochUsed(g.Name, m.Epoch)
 	s.local.starting[g.Name] = start{epoch: m.Epoch}
 	s.local.gateways[m.ID] = gateway{started: true}
-	s.emit(PrepareIncoming{Move: m, NotAfter: s.lease.until})
+	s.emit(PrepareIncoming{Move: m, NotAfter: s.guardedUntil()})
 }
 
 // mustEnd reports whether the incoming instance of m must be discarded, unless it turns out to be running already.

@@ -7,7 +7,7 @@ func (s *step) followRecovered() {
 	cfg := s.cfg
 	cfg.Timing = s.lease.timing
 	fresh := New(cfg, s.now)
-	fresh.local.starting, fresh.watchdog.unlimitedAt = s.local.starting, s.watchdog.unlimitedAt
+	fresh.local.starting = s.local.starting
 	fresh.leader, fresh.restore = s.leader, s.restore
 	s.Agent = fresh
 }

@@ -38,9 +38,9 @@ func (a *Agent) Advance(now time.Duration, e Event) []Action {
 	if tick {
 		s.reportLevel()
 		s.reportHealth()
-		s.petWatchdog()
 		s.forget()
 	}
+	s.renewPermit(tick)
 	*a = s.Agent
 	return s.actions
 }
@@ -167,6 +167,7 @@ func (s *step) guestsObserved(e GuestsObserved) {
 	if s.local.seen && e.Asked < s.local.seenAt {
 		return
 	}
+	s.checkLease() // an instance that the holder has killed did not crash
 	s.local.seen, s.local.seenAt = true, e.Asked
 	s.local.instances = slices.Clone(e.Instances)
 	for guest, st := range s.local.starting {

@@ -283,16 +283,3 @@ func TestNoStartJustBeforeLeaseEnds(t *testing.T) {
 		t.Errorf("%d starts with the next lease; want one", len(starts))
 	}
 }
-
-// A guest may start between the emission of a PetWatchdog action and the pet itself.
-func TestPetUnderLeaseHasDeadline(t *testing.T) {
-	b := newBench(t, site(t), "a")
-	b.step(1*s, GuestsObserved{Asked: 1 * s})
-	if pets := find[PetWatchdog](b.step(1*s, Tick{})); len(pets) != 1 || pets[0].NotAfter != 0 {
-		t.Fatalf("without a lease or instances: %+v; want a pet without limit", pets)
-	}
-	b.lease(1 * s)
-	if pets := find[PetWatchdog](b.step(2*s, Tick{})); len(pets) != 1 || pets[0].NotAfter != 4*s {
-		t.Errorf("with a lease until 4 s: %+v; want a pet not after 4 s", pets)
-	}
-}

@@ -110,18 +110,16 @@ func (s *step) settleTiming() {
 type watchdogView struct {
 	// timeout is the timeout that the watchdog last reported, or 0 before its first report.
 	timeout time.Duration
-	// guards is true if the watchdog has been petted under a lease since unlimitedAt. Until then it may be counting
-	// down from a longer timeout than the lease allows.
-	guards bool
-	// unlimitedAt is the time of the last PetWatchdog without a limit.
-	unlimitedAt time.Duration
+	// guards is the end of the latest lease under which the holder has petted the watchdog. After that time, the holder
+	// may pet without a lease, and with a timeout that no lease covers.
+	guards time.Duration
+	// permit is the last Permit that was emitted.
+	permit Permit
 }
 
-// watchdogPetted records a confirmed pet. If the pet's lease ends after unlimitedAt, the host did not yet hold that
-// lease at unlimitedAt, so this pet came after the last unlimited pet.
 func (s *step) watchdogPetted(e WatchdogPetted) {
-	s.watchdog.timeout = e.Timeout
-	if e.NotAfter > s.watchdog.unlimitedAt {
-		s.watchdog.guards = true
-	}
+	s.watchdog.timeout, s.watchdog.guards = e.Timeout, max(s.watchdog.guards, e.NotAfter)
 }
+
+// guardedUntil returns the time until which this host may create an instance that needs a lease.
+func (a Agent) guardedUntil() time.Duration { return min(a.lease.until, a.watchdog.guards) }

@@ -18,9 +18,9 @@ func TestLeaseUsesGrantedTerms(t *testing.T) {
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
 	b.step(1*s, StateChanged{State: b.state})
 	b.step(1*s, Tick{})
-	pets := find[PetWatchdog](b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: short}))
-	if want := (PetWatchdog{NotAfter: 4 * s, Timeout: 4 * s, MaxTimeout: 4 * s, Confirm: true}); len(pets) != 1 ||
-		pets[0] != want {
+	pets := find[Permit](b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: short}))
+	want := Permit{Until: 4 * s, KillAt: 6 * s, Timeout: 4 * s, MaxTimeout: 4 * s, PetInterval: s / 2}
+	if len(pets) != 1 || pets[0] != want {
 		t.Errorf("pets = %+v; want %+v", pets, want)
 	}
 }
@@ -46,8 +46,8 @@ func TestWatchdogChangesBeforeTicks(t *testing.T) {
 		t.Errorf("under the short lease TickInterval() = %v; want 250ms", got)
 	}
 	agent, actions := Step(b.agent, 2*s, LeaseReply{AskedAt: 2 * s, Granted: true, Terms: b.terms()})
-	if pets := find[PetWatchdog](actions); len(pets) != 1 || pets[0].Timeout != 30*s || !pets[0].Confirm {
-		t.Fatalf("pets = %+v; want one with a timeout of 30s, to be confirmed", pets)
+	if pets := find[Permit](actions); len(pets) != 1 || pets[0].Timeout != 30*s {
+		t.Fatalf("pets = %+v; want one with a timeout of 30s", pets)
 	}
 	for armed, want := range map[time.Duration]time.Duration{4 * s: 1 * s, 30 * s: 5 * s} {
 		if next, _ := Step(agent, 2*s, WatchdogPetted{NotAfter: 42 * s, Timeout: armed}); next.TickInterval() != want {
@@ -63,7 +63,7 @@ func TestAShorterLeaseDoesNotEndALongerOne(t *testing.T) {
 	b.setTiming(defaultTiming)
 	for _, tt := range []struct{ at, until, timeout time.Duration }{{20 * s, 41 * s, 30 * s}, {39 * s, 42 * s, 4 * s}} {
 		b.lease(tt.at)
-		if pet := find[PetWatchdog](b.step(tt.at, Tick{}))[0]; pet.NotAfter != tt.until || pet.Timeout != tt.timeout {
+		if pet := find[Permit](b.step(tt.at, Tick{}))[0]; pet.Until != tt.until || pet.Timeout != tt.timeout {
 			t.Errorf("at %v: %+v; want a pet until %v with a timeout of %v", tt.at, pet, tt.until, tt.timeout)
 		}
 	}

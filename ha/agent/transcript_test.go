@@ -329,10 +329,10 @@ func (p *player) command(by, kind string, args []string) {
 func (p *player) action(a Action) {
 	switch a := a.(type) {
 	case AskLease:
-	case PetWatchdog:
-		p.petting("pet the watchdog")
-	case WithholdWatchdog:
-		p.petting("withhold the watchdog: " + a.Why)
+	case Permit:
+		if a.Until > 0 {
+			p.petting(fmt.Sprintf("permit until %v, kill at %v", a.Until, a.KillAt))
+		}
 	case GrantLease:
 		p.answer("grant %s the lease asked for at %v, index %d", a.Host, a.AskedAt, a.Index)
 	case RefuseLease:

@@ -32,14 +32,8 @@ func (d *daemon) job(key string, do func(end func())) {
 func (d *daemon) do(a agent.Action) {
 	key := a.Key()
 	switch a := a.(type) {
-	case agent.PetWatchdog:
-		d.pet(petRequest{PetWatchdog: a, pet: true, at: d.h.clock()})
-	case agent.WithholdWatchdog:
-		d.pet(petRequest{
-			PetWatchdog: agent.PetWatchdog{Timeout: d.timing.WatchdogTimeout},
-			pet:         d.h.w.Break == PetsAlways,
-			at:          d.h.clock(),
-		})
+	case agent.Permit:
+		d.renew(a)
 	case agent.AskLease:
 		if d.h.dog.broken || d.watchdogTooSlow() {
 			break // a host without a working watchdog must not run guests
@@ -64,7 +58,7 @@ func (d *daemon) do(a agent.Action) {
 	case agent.MarkIsolation:
 		d.job(key, func(end func()) {
 			if p := d.h.find(a.Guest, a.Epoch); p != nil && d.h.w.chance(0.95) {
-				p.marked = a.Run
+				p.marked, p.markedAt = a.Run, d.h.w.now
 			}
 			end()
 			d.post(agent.IsolationMarked{Guest: a.Guest})
@@ -124,16 +118,39 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 	case !w.faultsEnded && w.chance(0.05):
 		answer("QEMU does not start")
 	default:
+		d.fork(func() { d.h.create(guest, epoch, incoming) }, func() { answer("") })
+	}
+}
+
+// fork calls create and then done, while the daemon holds the start lock. The daemon may stall before it forks.
+func (d *daemon) fork(create, done func()) {
+	h, w, boot := d.h, d.h.w, d.h.boots
+	d.starts++
+	child := func() {
 		// From here on the process may appear even if the daemon exits, but not after the next daemon has scanned
 		// for processes, because fork and exec take only about 1 ms.
-		boot := d.h.boots
+		h.forks++
 		w.after(w.often(20*time.Millisecond, longestFork), func() {
-			if d.h.d != nil && d.h.d != d || d.h.d == nil && w.chance(0.5) || d.h.boots != boot || !d.h.on {
+			if h.boots != boot || !h.on {
 				return
 			}
-			d.h.create(guest, epoch, incoming)
-			d.after(w.often(50*time.Millisecond, 2*time.Second), func() { answer("") })
+			if h.forks--; h.d != nil && h.d != d || h.d == nil && w.chance(0.5) {
+				return
+			}
+			create()
+			d.after(w.often(50*time.Millisecond, 2*time.Second), func() {
+				d.starts--
+				done()
+			})
 		})
+	}
+	if stall := w.maybeStallStart(d); stall > 0 {
+		d.after(stall, func() {
+			h.stalledStart = w.now
+			child()
+		})
+	} else {
+		child()
 	}
 }
 

@@ -96,6 +96,8 @@ type Stats struct {
 	Moves, RolledBack, Refused, Failed, InDoubt int
 	Cancelled, CancelledTooLate                 int // cancelled moves, and moves that succeeded although they were cancelled
 	SecondCommits                               int // guests that a daemon resumed after a repeated COMMIT
+	HolderKills, DaemonsKilled                  int // instances and daemons that a holder killed
+	HoldersReplaced                             int // holders that a daemon killed because they did not respond
 	Failovers, Resets                           int
 	// NeededStops and NeedlessStops count healthy guests that were stopped because of a lost lease. A stop was needed
 	// if the leader also declared the instance stopped.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"bumpless/ha/agent"
@@ -55,7 +56,7 @@ func (c *checker) bound(h *host) *proc {
 
 // createdLeased checks that the host held a lease when it last read the clock before it created p.
 func (c *checker) createdLeased(p *proc) {
-	if c.w.now > c.lease[p.h.machine]+longestFork+rounding {
+	if c.w.now > max(c.lease[p.h.machine], p.h.stalledStart)+longestFork+rounding {
 		c.fail("%s is created on %s, whose lease ended at %.4f s", p, p.h.name, c.lease[p.h.machine].Seconds())
 	}
 	c.guarded(p.h)
@@ -195,7 +196,7 @@ func (c *checker) killed(p *proc) {
 // excuse records that the host currently has a valid reason to let its watchdog expire.
 func (c *checker) excuse(h *host) { c.excused[h.machine] = c.w.now }
 
-// expired checks a watchdog expiry. A host with a working daemon must not be reset if it has a lease or has no guests.
+// expired checks a watchdog expiry. A fault of the daemon alone is no reason for a reset.
 func (c *checker) expired(h *host) {
 	c.sample(h)
 	if since := c.w.now - c.excused[h.machine]; since > c.longest(h.dog.timeout)+100*time.Millisecond {
@@ -205,9 +206,25 @@ func (c *checker) expired(h *host) {
 
 // sample records whether the host's watchdog may expire now. It is called at least every 100 ms.
 func (c *checker) sample(h *host) {
-	if !h.up() || h.onEdge() || h.d.slow > 0 || c.w.now < h.d.holds || h.dog.broken || h.d.watchdogTooSlow() ||
-		c.w.now > h.booted && len(h.procs) > 0 && c.w.now+100*time.Millisecond > c.lease[h.machine] {
+	unleased := c.w.now+100*time.Millisecond > c.lease[h.machine]
+	attended := h.up() && h.d.slow == 0 && h.d.hasDevice && !unleased // the daemon replaces a holder in time
+	slow := h.dog.timeout != c.terms[h.machine].WatchdogTimeout && (h.dog.stubborn || c.w.Break == KeepsTimeout)
+	stuck := slices.ContainsFunc(h.procs, func(p *proc) bool { return p.stuck && !p.marked })
+	if !h.holder.works() && !attended || c.w.now < h.asleep || h.onEdge() || h.dog.broken || slow ||
+		stuck && (unleased || h.holder.works() && h.clock() > h.holder.state.Permit.Until) {
 		c.excuse(h)
+	}
+}
+
+// killedByHolder checks that the holder kills no marked instance, and none whose lease the daemon has kept renewing.
+func (c *checker) killedByHolder(p *proc) {
+	h := p.h
+	c.w.Stats.HolderKills++
+	c.stopped(p)
+	renews := h.up() && h.d.slow == 0 && c.w.now > max(h.d.awake, h.edge)+c.w.longestTiming().WatchdogTimeout
+	if p.marked && p.markedAt < h.holder.scannedAt ||
+		c.held(h) && renews && c.leasedSince[h.machine] < p.born-2*time.Second {
+		c.fail("the holder of %s kills %s, which may run there", h.name, p)
 	}
 }
 
@@ -271,7 +288,7 @@ func (c *checker) contact(h *host) {
 	leader := l.leader
 	works := func(o *host) bool {
 		return o.up() && !o.onEdge() && o.d.slow == 0 && o.messageDelay == 0 && c.w.now > o.d.holds && !o.dog.broken &&
-			!o.d.watchdogTooSlow()
+			!o.d.watchdogTooSlow() && o.holder.works()
 	}
 	if leader == nil || !l.ready || c.w.now < l.stalled || c.w.net.loss > 0 || !works(h) || !works(leader) ||
 		!l.quorum(leader) || len(c.w.hosts) > 3 {

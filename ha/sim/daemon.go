@@ -38,6 +38,7 @@ type daemon struct {
 	again    []func()
 
 	leases
+	holderClient
 	moves
 	drill drillRunner
 }

@@ -1,6 +1,6 @@
 // Package sim is a deterministic simulator that runs a cluster of agent.Agents on one goroutine, driven by a seed.
 //
-//	agent.Agent <--events--  daemon  <--delays-- processes, gateways, watchdog, power
+//	agent.Agent <--events--  daemon  <--delays-- processes, gateways, holder, watchdog, power
 //	    |                      ^
 //	    +------actions---------+---- network (delay, loss, replay, one-way cuts) ---- log
 //

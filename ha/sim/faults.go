@@ -15,7 +15,7 @@ var kinds = [][]fault{
 	{oneWay, oneWay, cutPair}, {isolate, isolate}, {loss}, {delayMessages}, {election}, {staleLeader, staleLeader},
 	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {hungMonitor},
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
-	{brokenWatchdog}, {spareOn}, {confirmOff},
+	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
 }
 
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.
@@ -173,6 +173,7 @@ func haltCPUs(w *World, h *host) {
 	}
 	t := w.between(100*time.Millisecond, h.timing().WatchdogTimeout)
 	freezeFor(w, h, t)
+	stallHolderFor(w, h, t)
 	h.asleep = w.now + t
 	boot := h.boots
 	w.after(t, func() {
@@ -243,8 +244,8 @@ func onEdge(w *World, h *host) {
 	w.logf(h.name, "runs every operation just before its deadline for %v", t.Round(time.Millisecond))
 }
 
-// lastMoment hangs a daemon at the very end of its lease, usually on a partitioned host. The guests then run until
-// the watchdog resets the host.
+// lastMoment hangs a daemon at the very end of its lease, usually on a partitioned host. Only the holder or the
+// watchdog can then stop the guests.
 func lastMoment(w *World, h *host) {
 	if len(h.procs) == 0 || h.d == nil {
 		return
@@ -264,6 +265,9 @@ func (w *World) hangAtLeaseEnd(h *host, d *daemon, t time.Duration) {
 		w.after(left-time.Millisecond/2, func() { w.hangAtLeaseEnd(h, d, t) })
 	default:
 		freezeFor(w, h, t)
+		if w.chance(0.5) {
+			stallHolderFor(w, h, t)
+		}
 	}
 }
 

@@ -29,6 +29,7 @@ type host struct {
 	edge         time.Duration // true time until which operations run as late as allowed
 	asleep       time.Duration // true time until which the CPUs are halted
 	slept        time.Duration // total time with halted CPUs during this boot
+	stalledStart time.Duration // true time at which a start that stalled after its check of the clock went on
 	messageDelay time.Duration // maximum extra delay of incoming messages
 
 	procs    []*proc
@@ -36,6 +37,8 @@ type host struct {
 	marks    map[string]bool // commit markers by move ID; lost on reboot
 	dog      dog
 	d        *daemon // nil while none runs
+	holder   *holder // nil while none runs
+	forks    int     // child processes that have inherited the start lock and are not yet instances
 
 	raft  raft         // on disk
 	saved agent.Timing // on disk: the timing of the last saved configuration
@@ -97,6 +100,7 @@ func (h *host) powerOff(why string) {
 	h.on, h.ended = false, h.w.now
 	h.w.check.ends(h, why)
 	h.endDaemon()
+	h.holder, h.forks = nil, 0
 	for _, p := range slices.Clone(h.procs) {
 		h.remove(p)
 	}
@@ -128,7 +132,9 @@ func (h *host) endDaemon() {
 	}
 	h.w.logf(h.name, "daemon %d ends", h.d.id)
 	h.d = nil
-	h.w.check.excuse(h)
+	if k := h.holder; k != nil {
+		k.state = k.state.Disconnect()
+	}
 	if h.w.Break == OpeningPets && h.dog.armed {
 		h.pet() // Linux also pets the watchdog when the device file is closed
 	}

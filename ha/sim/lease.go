@@ -7,56 +7,17 @@ import (
 	"bumpless/ha/agent"
 )
 
-// leases holds a daemon's state for requesting leases, serving lease requests and petting the watchdog.
+// leases holds a daemon's state for requesting leases and serving lease requests.
 type leases struct {
 	pendingLeases map[string][]func(agent.LeaseReply) // requests that wait for the agent's answer
 	asked         map[time.Duration]time.Duration     // own clock -> true time of lease requests
 	granted       bool                                // the leader granted the last request
-	lastPet       petRequest
-	allowed       time.Duration // the longest watchdog timeout that the last lease allowed
-	keptTimeout   time.Duration // the timeout that the watchdog kept instead of the requested one, or 0
 	questions     []*question
 	nonces        uint64
 }
 
-type petRequest struct {
-	agent.PetWatchdog
-	pet bool
-	at  time.Duration
-}
-
 func newLeases() leases {
 	return leases{pendingLeases: map[string][]func(agent.LeaseReply){}, asked: map[time.Duration]time.Duration{}}
-}
-
-// pet simulates the goroutine that pets the watchdog. It uses the latest request, and checks the clock immediately
-// before the pet (see watchdog.Policy).
-func (d *daemon) pet(o petRequest) {
-	d.lastPet = o
-	if o.MaxTimeout != 0 {
-		d.allowed = o.MaxTimeout
-	}
-	pause := d.h.w.often(time.Millisecond, d.h.w.Timing.WatchdogTimeout/2)
-	if left := d.h.trueTime(o.NotAfter - d.h.clock()); d.h.onEdge() && left > 0 && left < o.Timeout/2 {
-		pause = left - time.Microsecond
-	}
-	d.after(pause, func() {
-		o, now := d.lastPet, d.h.clock()
-		if !o.pet || o.NotAfter != 0 && now > o.NotAfter || now-o.at > o.Timeout/2 {
-			return
-		}
-		timeout := d.h.setWatchdogTimeout(o.Timeout)
-		if d.keptTimeout = 0; timeout != o.Timeout {
-			d.keptTimeout = timeout
-		}
-		if o.MaxTimeout != 0 && timeout > o.MaxTimeout {
-			return
-		}
-		d.h.pet()
-		if o.Confirm && !d.h.dog.broken {
-			d.post(agent.WatchdogPetted{NotAfter: o.NotAfter, Timeout: timeout})
-		}
-	})
 }
 
 func leaseKey(host string, askedAt time.Duration) string {

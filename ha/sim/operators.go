@@ -220,6 +220,9 @@ func (w *World) heal() {
 			h.d.slow = 0
 			h.d.thaw()
 		}
+		if h.holder != nil {
+			h.holder.thaw()
+		}
 		if w.log.state().Level > h.release {
 			h.endDaemon() // update a host that was not a member when the feature level was raised
 			h.release = newRelease

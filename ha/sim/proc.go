@@ -23,6 +23,7 @@ type proc struct {
 	lapsedExpiry time.Duration // latest watchdog expiry that the lost lease allowed
 	lapsedBy     *daemon       // the daemon that lost that lease
 	marked       bool          // may keep running without a lease; see agent.MarkIsolation
+	markedAt     time.Duration // true time of the last change of marked
 	ranOn        bool          // counted in Stats.RanIsolated
 	markKnown    time.Duration // true time since which the daemon has seen the marker, or 0
 	loaded       bool          // the process has all of the guest's memory
@@ -61,7 +62,10 @@ func (h *host) remove(p *proc) {
 }
 
 // kill terminates the guest's instances up to the given epoch. A stuck process survives.
-func (h *host) kill(guest string, upTo uint64) {
+func (h *host) kill(guest string, upTo uint64) { h.killChecked(guest, upTo, h.w.check.killed) }
+
+// killChecked is like kill, and calls check for each process before it ends.
+func (h *host) killChecked(guest string, upTo uint64, check func(*proc)) {
 	for _, p := range slices.Clone(h.procs) {
 		switch {
 		case p.guest != guest || p.epoch > upTo:
@@ -69,7 +73,7 @@ func (h *host) kill(guest string, upTo uint64) {
 			p.hidden = h.w.Break == LiesAboutDead
 			h.w.logf(h.name, "%s does not die", p)
 		default:
-			h.w.check.killed(p)
+			check(p)
 			h.remove(p)
 		}
 	}

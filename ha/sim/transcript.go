@@ -15,7 +15,8 @@ func (d *daemon) trace(arrow string, what any) {
 	}
 	text := ""
 	switch e := what.(type) {
-	case agent.Tick, agent.PetWatchdog, agent.AskLease, agent.GrantLease, agent.LeaseRequested, agent.GuestsObserved:
+	case agent.Tick, agent.Permit, agent.WatchdogPetted, agent.AskLease, agent.GrantLease, agent.LeaseRequested,
+		agent.GuestsObserved:
 		return
 	case agent.LeaseReply:
 		if e.Granted {

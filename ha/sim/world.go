@@ -45,7 +45,7 @@ type Breakage string
 const (
 	SlowWatchdog      Breakage = "the watchdog takes three times its configured timeout"
 	SelfResume        Breakage = "a restarted daemon resumes every paused guest"
-	PetsAlways        Breakage = "the watchdog is petted even if the agent withholds the pet"
+	PetsAlways        Breakage = "the holder pets the watchdog regardless of its verdict"
 	LiesAboutDead     Breakage = "an instance that survives a kill disappears from the process scan"
 	ForgetsMarker     Breakage = "the commit marker is not created"
 	OpeningPets       Breakage = "a daemon pets the watchdog by closing and opening it"

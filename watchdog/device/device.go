@@ -1,38 +1,122 @@
 package device
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// Device is a watchdog that can be petted.
+// Device is a watchdog. Its methods must not be called concurrently.
 type Device interface {
+	// Arm opens the device if necessary, and requests a timeout. Both steps may pet it. Arm returns the timeout that
+	// the device runs with. If idle is true, no guest relies on the device, and an unusable one is disarmed.
+	Arm(timeout time.Duration, idle bool) (time.Duration, error)
+	// Pet restarts the countdown. Arm must have succeeded.
 	Pet() error
-	// Timeout returns the time from a pet to the reset.
-	Timeout() time.Duration
-	// Close releases the device and leaves it armed.
-	Close() error
+	// Release prepares the device for a shutdown of the host. It disarms the device or, with nowayout, sets a timeout
+	// of up to ShutdownTimeout. After an error the device must still be petted.
+	Release() error
+	// File returns the open device, or nil.
+	File() *os.File
+	// Adopt takes over a device that another process has opened. File must be nil.
+	Adopt(*os.File)
 }
 
-// Watchdog is a file descriptor of the armed Linux watchdog. The holder process keeps another one open.
-type Watchdog struct {
-	file    *os.File
-	timeout time.Duration
+// ShutdownTimeout is the time that Release leaves for a shutdown if the device cannot be disarmed. It equals the
+// default of systemd's RebootWatchdogSec.
+const ShutdownTimeout = 10 * time.Minute
+
+// opened holds the file of a Device.
+type opened struct{ file *os.File }
+
+// File implements Device.
+func (o *opened) File() *os.File { return o.file }
+
+// Adopt implements Device.
+func (o *opened) Adopt(f *os.File) { o.file = f }
+
+// Linux is a watchdog device of the Linux kernel.
+type Linux struct {
+	opened
+	path   string
+	sys    string // mount point of sysfs
+	driver func(*os.File) driver
 }
 
-// Timeout implements Device.
-func (w *Watchdog) Timeout() time.Duration { return w.timeout }
+// NewLinux returns the watchdog at path without opening it.
+func NewLinux(path string) *Linux {
+	return &Linux{path: path, sys: "/sys", driver: func(f *os.File) driver { return linux{int(f.Fd())} }}
+}
 
-// Pet restarts the countdown. It writes a byte, because every driver supports that, while WDIOC_KEEPALIVE is
-// optional. Any byte except the magic close character 'V' works.
-func (w *Watchdog) Pet() error {
+// Arm implements Device.
+func (w *Linux) Arm(timeout time.Duration, idle bool) (time.Duration, error) {
+	attributes := attributesOf(w.sys, w.path)
+	if w.file == nil {
+		if err := attributes.checkUnopened(w.path); err != nil {
+			return 0, err
+		}
+		if err := w.open(); err != nil {
+			return 0, err
+		}
+	}
+	actual, err := attributes.ready(w.path, w.driver(w.file), timeout)
+	if err != nil && idle {
+		err = errors.Join(err, w.giveUp())
+	}
+	return actual, err
+}
+
+func (w *Linux) open() (err error) {
+	w.file, err = os.OpenFile(w.path, os.O_WRONLY, 0)
+	if errors.Is(err, unix.EBUSY) {
+		return fmt.Errorf("watchdog %s: %w: another program uses it; "+
+			"disable the watchdog in that program (systemd: RuntimeWatchdogSec=off)", w.path, err)
+	}
+	if err != nil {
+		return fmt.Errorf("watchdog %s: %w: is its driver loaded?", w.path, err)
+	}
+	return nil
+}
+
+// giveUp disarms an unusable device. Otherwise the host would be reset again and again.
+func (w *Linux) giveUp() error {
+	err := w.driver(w.file).setOptions(unix.WDIOS_DISABLECARD)
+	if isUnsupported(err) {
+		err = nil // closing the device disarms a driver that has no magic close
+	}
+	if err != nil {
+		err = fmt.Errorf("watchdog %s stays armed, this host will be reset: %w", w.path, err)
+	}
+	err = errors.Join(err, w.file.Close())
+	w.file = nil
+	return err
+}
+
+// Pet implements Device. It writes a byte, because every driver supports that, while WDIOC_KEEPALIVE is optional. Any
+// byte except the magic close character 'V' works.
+func (w *Linux) Pet() error {
 	if _, err := w.file.Write([]byte{0}); err != nil {
 		return fmt.Errorf("pet the watchdog: %w", err)
 	}
 	return nil
 }
 
-// Close leaves the watchdog armed and does not pet: the holder's descriptor is
-// still open.
-func (w *Watchdog) Close() error { return w.file.Close() }
+// Release implements Device.
+func (w *Linux) Release() (err error) {
+	if w.file == nil {
+		return nil
+	}
+	d := w.driver(w.file)
+	if d.setOptions(unix.WDIOS_DISABLECARD) == nil {
+		return nil
+	}
+	for seconds := int(ShutdownTimeout.Seconds()); seconds >= 15; seconds /= 2 { // a driver rejects too long a timeout
+		if err = d.setTimeout(seconds); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("watchdog %s can be neither disarmed nor given a longer timeout: %w", w.path, err)
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,12 +17,10 @@ import (
 func (m *machine) checkWatchdog(context.Context) []Finding {
 	w, timeout := m.self.Watchdog, config.Ms(m.site.Timing.WatchdogTimeoutMs)
 	if w.Kind == config.WatchdogPowerStrip {
-		strip, err := device.OpenPowerStrip(w.Path, timeout) // connecting does not pet the watchdog
-		if err != nil {
+		if _, err := os.Stat(w.Path); err != nil { // connecting would pet it
 			return []Finding{noWatchdog(err, "check hosts[].watchdog in the configuration")}
 		}
-		strip.Close()
-		return []Finding{fine("the power strip %s answers", w.Path)}
+		return []Finding{fine("the power strip %s exists", w.Path)}
 	}
 	d, err := device.Describe(w.Path)
 	if err != nil {

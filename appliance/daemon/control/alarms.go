@@ -43,12 +43,10 @@ func hostAlarm(id api.AlarmID, prefix, text string) []api.Alarm {
 }
 
 func leaseAlarms(view agent.View) []api.Alarm {
-	alarms := hostAlarm(api.AlarmWatchdogWithheld, "the watchdog is not petted and will reset this host: ",
-		view.Withheld)
-	if !view.Leased {
-		alarms = append(alarms, hostAlarm(api.AlarmNoLease, "no lease: ", view.LeaseRefused)...)
+	if view.Leased {
+		return nil
 	}
-	return alarms
+	return hostAlarm(api.AlarmNoLease, "no lease: ", view.LeaseRefused)
 }
 
 func raftAlarms(h raftlog.Health, leader string) []api.Alarm {

@@ -24,7 +24,6 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 	}{
 		{"lease held", leaseAlarms(agent.View{Leased: true, LeaseRefused: "earlier"}), nil},
 		{"lease refused", leaseAlarms(agent.View{LeaseRefused: "removed"}), []string{"urgent host.no-lease "}},
-		{"watchdog", leaseAlarms(agent.View{Withheld: "x"}), []string{"urgent host.watchdog-withheld "}},
 		{"healthy log", raftAlarms(raftlog.Health{}, "a"), nil},
 		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""), []string{"urgent site.no-leader "}},
 		{"joining", raftAlarms(raftlog.Health{Waiting: "x", Disk: "x"}, "a"),

@@ -44,6 +44,14 @@ func NewHypervisor(cfg *config.Live, host string, log *slog.Logger) vm.Hyperviso
 	}
 }
 
+// NewDestroyer returns the part of a hypervisor that the watchdog's holder needs.
+func NewDestroyer(hypervisor, runDir string) vm.Destroyer {
+	if hypervisor == config.XenHypervisor {
+		return &xen.Runner{Store: vm.Store{RunDir: runDir}, Binary: xen.Program, Outside: true}
+	}
+	return &qemu.Runner{Store: vm.Store{RunDir: runDir}}
+}
+
 // Screen opens a VNC connection to an instance. It returns fs.ErrNotExist if the instance has no display.
 func (h *Host) Screen(name string, epoch uint64) (net.Conn, error) {
 	q, ok := h.Hypervisor.(*qemu.Runner)

@@ -89,6 +89,12 @@ func (h *Host) start(
 	if !incoming {
 		h.growDisks(ctx, guest)
 	}
+	// The lock comes before the clock. A holder that finds it free after the lease can rely on the check below.
+	unlock, err := h.Hypervisor.LockStart(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	if clock.Now() > notAfter {
 		return errors.New("the lease ran out while the start was being prepared")
 	}

@@ -81,9 +81,8 @@ func (l *Loop) Step(e agent.Event) []agent.Action {
 	return actions
 }
 
-// Run processes events until ctx ends. It calls beat after each step to show that the loop is alive, and do for
-// each action. do must not block.
-func (l *Loop) Run(ctx context.Context, beat func(), do func(agent.Action)) {
+// Run processes events until ctx ends. It calls do for each action. do must not block.
+func (l *Loop) Run(ctx context.Context, do func(agent.Action)) {
 	tick := l.Snapshot().TickInterval()
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
@@ -93,7 +92,6 @@ func (l *Loop) Run(ctx context.Context, beat func(), do func(agent.Action)) {
 			return
 		}
 		actions := l.Step(e)
-		beat()
 		if next := l.Snapshot().TickInterval(); next != tick {
 			tick = next
 			ticker.Reset(tick)

@@ -57,6 +57,18 @@ func (d moveDir) committed(marker string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
+// EndDestinations kills every destination gateway on this host and waits until they have exited.
+func EndDestinations(ctx context.Context, runDir string) error {
+	dirs, err := os.ReadDir(filepath.Join(runDir, "moves"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, d := range dirs {
+		err = errors.Join(err, moveDir(filepath.Join(runDir, "moves", d.Name())).endStray(ctx, "destination"))
+	}
+	return err
+}
+
 // endStray kills a gateway left by an earlier daemon and waits until the process has exited.
 func (d moveDir) endStray(ctx context.Context, role string) error {
 	text, err := os.ReadFile(filepath.Join(string(d), role+".pid"))

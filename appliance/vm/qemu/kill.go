@@ -28,7 +28,7 @@ func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (output st
 			stays = true
 			continue
 		}
-		if err := r.end(ctx, c); err != nil {
+		if err := r.Destroy(ctx, c); err != nil {
 			return output, fmt.Errorf("kill guest %s, process %d: %w", guest, c.PID, err)
 		}
 		ended = true
@@ -44,9 +44,9 @@ func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (output st
 	return output, errors.Join(err, left)
 }
 
-// end kills the instance's process and waits for it to exit. It opens a pidfd and then checks the process again, so
+// Destroy kills the instance's process and waits for it to exit. It opens a pidfd and then checks the process again, so
 // that it cannot kill an unrelated process that has reused the PID.
-func (r *Runner) end(ctx context.Context, c vm.Instance) error {
+func (r *Runner) Destroy(ctx context.Context, c vm.Instance) error {
 	fd, err := unix.PidfdOpen(c.PID, 0)
 	if errors.Is(err, unix.ESRCH) {
 		return nil

@@ -122,7 +122,7 @@ func TestUnreadableProcessIsAnError(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(r.proc, strconv.Itoa(os.Getpid()), "cmdline"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := self.end(ctx, vm.Instance{Guest: "main1", Epoch: 1, PID: os.Getpid()}); err == nil {
+	if err := self.Destroy(ctx, vm.Instance{Guest: "main1", Epoch: 1, PID: os.Getpid()}); err == nil {
 		t.Error("end() of a process that cannot be inspected = nil; want an error")
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"bumpless/appliance/vm"
@@ -48,18 +50,48 @@ func hasBlkback() bool {
 	return err == nil || exec.Command("modprobe", "--dry-run", "--quiet", "xen-blkback").Run() == nil
 }
 
+// disksFile is the file in an instance's directory that lists the devices that the instance writes to, one per line.
+const disksFile = "disks"
+
+// makeDir creates the directory of a new instance, with its disksFile.
+func (r *Runner) makeDir(name string, epoch uint64) error {
+	dir := r.Dir(name, epoch)
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return fmt.Errorf("this epoch was used already: %w", err)
+	}
+	spec, _ := r.Spec(name) // the caller has checked the name
+	return os.WriteFile(filepath.Join(dir, disksFile), []byte(strings.Join(spec.WrittenDisks(), "\n")), 0o600)
+}
+
+// writtenDisks returns the devices that the guest writes to. Without its spec, it reads the instances' directories.
+func (r *Runner) writtenDisks(name string) (devices []string) {
+	if spec, known := r.Spec(name); known {
+		return spec.WrittenDisks()
+	}
+	dirs, _ := os.ReadDir(r.Root()) // Find reports the error
+	for _, d := range dirs {
+		if guest, _, ours := vm.ParseDir(d.Name()); ours && guest == name {
+			list, _ := os.ReadFile(filepath.Join(r.Root(), d.Name(), disksFile)) // missing if no domain was created
+			devices = append(devices, strings.FieldsFunc(string(list), func(c rune) bool { return c == '\n' })...)
+		}
+	}
+	return devices
+}
+
 // writing reports whether the guest's disks have writes in flight.
 func (r *Runner) writing(name string) (bool, error) {
-	spec, _ := r.Spec(name) // an unknown guest has no disks
 	if r.isWriting != nil {
-		return r.isWriting(spec.WrittenDisks())
+		return r.isWriting(r.writtenDisks(name))
 	}
-	return xen.Writing(spec.WrittenDisks())
+	return xen.Writing(r.writtenDisks(name))
 }
 
 // awaitWrites waits until a destroyed guest's disks have no writes in flight.
 func (r *Runner) awaitWrites(ctx context.Context, name string) error {
-	if spec, _ := r.Spec(name); len(spec.Disks) == 0 {
+	if len(r.writtenDisks(name)) == 0 {
 		return nil
 	}
 	list, err := r.domains(ctx)

@@ -85,5 +85,5 @@ func (r *Runner) neverRan(c vm.Instance) bool {
 func (r *Runner) isStarting(domain string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.starting[domain] != nil
+	return r.Outside || r.starting[domain] != nil
 }

@@ -38,6 +38,12 @@ func (r *Runner) Kill(ctx context.Context, name string, upTo uint64) (output str
 	return "", err
 }
 
+// Destroy implements vm.Destroyer.
+func (r *Runner) Destroy(ctx context.Context, c vm.Instance) error {
+	_, err := r.Kill(ctx, c.Guest, c.Epoch)
+	return err
+}
+
 // endStarts cancels the starts of the domains that condemned selects, and waits until they have cleaned up.
 func (r *Runner) endStarts(ctx context.Context, condemned func(domain string) bool) error {
 	r.mu.Lock()

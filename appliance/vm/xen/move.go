@@ -3,7 +3,6 @@ package xen
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,12 +26,8 @@ func (r *Runner) PlugIn(context.Context, string, uint64) error { return nil }
 // await prepares an incoming instance by creating its directory. The gateway's xl creates the domain later, and
 // until then only the directory represents the instance.
 func (r *Runner) await(name string, epoch uint64) error {
-	dir := r.Dir(name, epoch)
-	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+	if err := r.makeDir(name, epoch); err != nil {
 		return err
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return fmt.Errorf("this epoch was used already: %w", err)
 	}
 	return r.MarkIncoming(name, epoch)
 }

@@ -34,19 +34,13 @@ func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming 
 	if err != nil {
 		return err
 	}
-	if err := r.start(ctx, r.Dir(name, epoch), domainName(name, epoch), config); err != nil {
+	if err := r.makeDir(name, epoch); err != nil {
 		return err
 	}
-	return nil
+	return r.start(ctx, r.Dir(name, epoch), domainName(name, epoch), config)
 }
 
 func (r *Runner) start(ctx context.Context, dir, domain, config string) error {
-	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return fmt.Errorf("this epoch was used already: %w", err)
-	}
 	file := filepath.Join(dir, configFile)
 	if err := errors.Join(os.WriteFile(filepath.Join(dir, unstarted), nil, 0o600),
 		os.WriteFile(file, []byte(config), 0o600)); err != nil {

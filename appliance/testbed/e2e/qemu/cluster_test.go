@@ -324,15 +324,15 @@ func TestE2ERestartingTheDaemonLeavesItsGuestsRunning(t *testing.T) {
 	c.verified(hostB)
 }
 
-func TestE2EDeadDaemonCausesResetAndFailover(t *testing.T) {
+func TestE2EDeadDaemonCausesFailoverWithoutReset(t *testing.T) {
 	c := newTestCluster(t)
 	from := time.Now()
 	must(t, c.Bed.Host(hostA).KillDaemon(within(t)))
 	back, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.Source == hostB })
 	must(t, err)
 	t.Logf("back after %v", back.At.Sub(from))
-	if n := c.Bed.WatchdogCuts(hostA); n != 1 {
-		t.Errorf("the watchdog cut the host %d times; want once", n)
+	if n := c.Bed.WatchdogCuts(hostA); n != 0 {
+		t.Errorf("the watchdog cut the host %d times; want never", n)
 	}
 	c.verified(hostB)
 	c.since(from)

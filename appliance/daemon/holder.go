@@ -1,0 +1,38 @@
+package daemon
+
+import (
+	"context"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/holder"
+	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/vm"
+)
+
+// Hold is the main function of the watchdog's holder process. See package holder.
+func Hold(o holder.Options) error {
+	_ = fencing.LockMemory() // the daemon already reports this failure
+	guests := instances.NewDestroyer(o.Hypervisor, o.RunDir)
+	if o.Hypervisor == config.XenHypervisor {
+		guests = xenDestroyer{guests, o.RunDir}
+	}
+	return holder.Run(o, guests)
+}
+
+// xenDestroyer ends the gateways before it destroys an incoming instance. Under Xen a gateway creates the domain, so
+// it could otherwise do that after the holder has found the host empty.
+type xenDestroyer struct {
+	vm.Destroyer
+	runDir string
+}
+
+func (x xenDestroyer) Destroy(ctx context.Context, c vm.Instance) error {
+	if c.Incoming {
+		if err := moves.EndDestinations(ctx, x.runDir); err != nil {
+			return err
+		}
+	}
+	return x.Destroyer.Destroy(ctx, c)
+}

@@ -1,0 +1,140 @@
+package holder
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"bumpless/ha/agent"
+)
+
+const (
+	// startTimeout is how long a new holder may take to listen. It was measured at 10 ms.
+	startTimeout = 2 * time.Second
+	pollInterval = 5 * time.Millisecond
+)
+
+// Client is the daemon's connection to the holder. Its methods must not be called concurrently.
+type Client struct {
+	options Options
+	holder  *connection  // nil while not connected
+	device  *os.File     // a duplicate of the holder's device, or nil
+	permit  agent.Permit // the holder's last permit
+	notes   []string
+}
+
+// NewClient returns a client that is not connected yet.
+func NewClient(o Options) *Client { return &Client{options: o} }
+
+// Renew sends a permit to the holder and returns its status. It starts or replaces the holder if necessary. If hang is
+// not empty, the holder stops petting and killing for good, and reports hang as the reason.
+//
+// After the first call, the holder kills this process unless Renew is called at least once per p.Timeout.
+func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
+	r := request{Device: c.options.Watchdog.Path, Permit: p, Hang: hang}
+	if r.Program, err = c.options.program(); err != nil {
+		return s, err
+	}
+	for range 3 { // a holder that was just killed may still accept a connection
+		if err = c.connect(); err != nil {
+			break
+		}
+		r.Inherited = c.permit
+		s, err = c.exchange(r)
+		switch {
+		case err == nil && s.Device != r.Device:
+			return Status{}, fmt.Errorf("watchdog %s: %s has been in use since boot; "+
+				"drain and reboot this host to change the device", r.Device, s.Device)
+		case err == nil && s.Program == r.Program:
+			s.Notes, c.notes = append(c.notes, s.Notes...), nil
+			return s, nil
+		case err == nil:
+			err = errors.New("it is another version of this program")
+			_ = c.holder.process.Kill() // the next attempt shows whether it is gone
+		case c.device != nil:
+			_ = c.holder.process.Kill() // without a duplicate of the device, its exit would pet the watchdog
+		}
+		c.notes = append(c.notes[:min(len(c.notes), maxNotes)], "is being replaced: "+err.Error())
+		c.holder.Close()
+		c.holder = nil
+	}
+	return Status{}, fmt.Errorf("watchdog %s: its holder process: %w", r.Device, err)
+}
+
+// exchange sends a request, and waits for the reply for half of the watchdog's timeout. It waits in two parts, so that
+// a stall of this process is not taken for a stall of the holder.
+func (c *Client) exchange(r request) (s Status, err error) {
+	part := r.Permit.Timeout / 4
+	if err := c.holder.SetWriteDeadline(time.Now().Add(4 * part)); err != nil {
+		return s, err
+	}
+	if err := send(c.holder.UnixConn, r, c.device); err != nil {
+		return s, err
+	}
+	for range 2 {
+		if err := c.holder.SetReadDeadline(time.Now().Add(part)); err != nil {
+			return s, err
+		}
+		var device *os.File
+		if device, err = receive(c.holder.UnixConn, &s); errors.Is(err, os.ErrDeadlineExceeded) {
+			continue
+		}
+		if err == nil || device != nil { // follow the holder, which closes an unusable device
+			closeFile(c.device)
+			c.device = device
+		}
+		if err == nil && s.Permit.Timeout > 0 {
+			c.permit = s.Permit
+		}
+		break
+	}
+	return s, err
+}
+
+// connect connects to the holder, or starts one and waits until it listens.
+func (c *Client) connect() error {
+	socket, started := c.options.socket(), false
+	for end := time.Now().Add(startTimeout); c.holder == nil; time.Sleep(pollInterval) {
+		conn, err := net.DialUnix(socket.Net, nil, socket)
+		switch {
+		case err == nil:
+			process, err := peer(conn)
+			if err != nil {
+				return errors.Join(err, conn.Close())
+			}
+			c.holder = &connection{conn, process}
+			return nil
+		case !errors.Is(err, syscall.ENOENT) && !errors.Is(err, syscall.ECONNREFUSED):
+			return err
+		case !started:
+			if err := c.start(); err != nil {
+				return fmt.Errorf("start it: %w", err)
+			}
+			started = true
+		case time.Now().After(end):
+			return fmt.Errorf("it is not listening %v after its start: %w", startTimeout, err)
+		}
+	}
+	return nil
+}
+
+// start starts the holder in its own session, so that it outlives the daemon. It runs the daemon's own program, even
+// if an update has replaced the file. Its log file is next to its socket.
+func (c *Client) start() error {
+	log, err := os.OpenFile(c.options.socket().Name+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := exec.Command("/proc/self/exe", c.options.args()...)
+	cmd.Args[0], cmd.Stderr, cmd.SysProcAttr = os.Args[0], log, &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	go func() { _ = cmd.Wait() }() // only reaps the process; its state is read through the socket
+	return nil
+}

@@ -1,0 +1,371 @@
+package holder
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/watchdog/device"
+)
+
+const (
+	// lockWait is how long a new holder waits for a killed one to exit.
+	lockWait = time.Second
+	// retryTimeoutAfter is the delay before a timeout that the device did not accept is requested again.
+	retryTimeoutAfter = 10 * time.Second
+	// retryArmAfter is the delay before a device that could not be armed is tried again.
+	retryArmAfter = 500 * time.Millisecond
+	// killTimeout bounds one attempt to kill an instance.
+	killTimeout = 10 * time.Second
+	// maxNotes and maxNote bound Status.Notes, so that a reply fits into a packet.
+	maxNotes, maxNote = 8, 300
+)
+
+// holder is the state of the holder process. One goroutine owns it. Scans and kills run beside that goroutine, because
+// they may block.
+type holder struct {
+	options Options
+	program string
+	device  device.Device
+	guests  vm.Destroyer
+
+	state  agent.Holder
+	status Status
+	daemon *connection // sender of the last valid request; nil after it has exited
+	hang   string      // see request.Hang
+	// stopping is true after SIGTERM, until another daemon connects.
+	stopping bool
+	// asked is the timeout last requested from the device, and askedAt is the time of that request.
+	asked, askedAt time.Duration
+
+	packets  chan packet
+	scans    chan scan
+	scanning bool
+	killing  sync.Map // the instances that a goroutine is killing, by directory
+	notes    chan string
+	lastNote string
+}
+
+// connection is a connected daemon.
+type connection struct {
+	*net.UnixConn
+	process *os.Process
+}
+
+// packet is a request, or the end of a connection.
+type packet struct {
+	from    *connection
+	closed  bool
+	request request
+	device  *os.File
+}
+
+type scan struct {
+	agent.Scan
+	found []vm.Instance
+	err   error
+}
+
+// Run is the main function of the holder process. It returns nil if another holder is running, and after it has
+// released the watchdog for a shutdown.
+func Run(o Options, guests vm.Destroyer) error {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGHUP)
+	// Both are best effort. The first exempts the process from the OOM killer, and needs privileges.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
+	_ = os.WriteFile("/proc/self/comm", []byte(Command), 0)
+	var d device.Device = device.NewLinux(o.Watchdog.Path)
+	if o.Watchdog.Kind == config.WatchdogPowerStrip {
+		d = device.NewPowerStrip(o.Watchdog.Path)
+	}
+	if err := run(o, d, guests, signals); err != nil {
+		return fmt.Errorf("hold the watchdog: %w", err)
+	}
+	return nil
+}
+
+func run(o Options, d device.Device, guests vm.Destroyer, stop <-chan os.Signal) (err error) {
+	h := &holder{
+		options: o,
+		device:  d,
+		guests:  guests,
+		packets: make(chan packet),
+		scans:   make(chan scan, 1),
+		notes:   make(chan string),
+	}
+	if h.program, err = o.program(); err != nil {
+		return err
+	}
+	socket := o.socket()
+	lock, err := os.OpenFile(socket.Name+".lock", os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	for end := time.Now().Add(lockWait); ; time.Sleep(pollInterval) {
+		if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+			break
+		} else if !errors.Is(err, unix.EWOULDBLOCK) {
+			return fmt.Errorf("lock %s: %w", lock.Name(), err)
+		} else if time.Now().After(end) {
+			return nil
+		}
+	}
+	// This process has the lock, so an existing socket was left by a dead holder.
+	if err := os.Remove(socket.Name); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	l, err := net.ListenUnix(socket.Net, socket)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	go h.accept(l)
+	h.loop(stop)
+	return nil
+}
+
+// accept serves the socket until it is closed. No other error ends the holder.
+func (h *holder) accept(l *net.UnixListener) {
+	for {
+		c, err := l.AcceptUnix()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			time.Sleep(retryArmAfter)
+			continue
+		}
+		go h.read(c)
+	}
+}
+
+// read passes the packets of one connection to the loop.
+func (h *holder) read(c *net.UnixConn) {
+	defer c.Close()
+	process, err := peer(c)
+	if err != nil {
+		return
+	}
+	for from := (&connection{c, process}); err == nil; {
+		p := packet{from: from}
+		p.device, err = receive(c, &p.request)
+		p.closed = err != nil
+		h.packets <- p
+	}
+}
+
+// loop runs until the watchdog has been released.
+func (h *holder) loop(stop <-chan os.Signal) {
+	timer := time.NewTimer(0)
+	for {
+		var found []vm.Instance
+		var reply *connection
+		scanned := false
+		select {
+		case <-timer.C:
+		case <-stop:
+			h.stopping = true
+		case text := <-h.notes:
+			h.note("%s", text)
+			continue
+		case s := <-h.scans:
+			if h.scanning = false; s.err != nil {
+				h.note("cannot list the guests: %v", s.err)
+				continue
+			}
+			h.state, found, scanned = h.state.Scanned(s.Scan), s.found, true
+		case p := <-h.packets:
+			changed := h.receive(p)
+			if p.closed {
+				continue
+			}
+			if reply = p.from; !changed {
+				h.reply(reply)
+				continue
+			}
+		}
+		if h.state.Permit.Timeout == 0 { // no daemon has connected yet
+			if h.stopping {
+				return
+			}
+			continue
+		}
+		v := h.step()
+		if reply != nil {
+			h.reply(reply)
+		}
+		if v.Idle && h.stopping {
+			err := h.device.Release()
+			if err == nil {
+				return
+			}
+			h.stopping = false
+			h.note("a shutdown may end in a reset: %v", err)
+		}
+		if scanned {
+			h.kill(v.Kill, found)
+		} else if v.Scan && !h.scanning {
+			h.scanning = true
+			go h.scan()
+		}
+		timer.Reset(v.Next)
+	}
+}
+
+// receive takes over a packet, and reports whether it has changed what the holder must do.
+func (h *holder) receive(p packet) (changed bool) {
+	r, before := p.request, h.state.Permit
+	if p.closed || r.Program != h.program || r.Device != h.options.Watchdog.Path || r.Permit.Timeout <= 0 ||
+		r.Permit.PetInterval <= 0 {
+		closeFile(p.device)
+		if p.from == h.daemon {
+			h.daemon, h.state = nil, h.state.Disconnect()
+		}
+		return false
+	}
+	if p.device != nil && h.device.File() == nil {
+		h.device.Adopt(p.device)
+	} else {
+		closeFile(p.device)
+	}
+	if p.from != h.daemon {
+		h.daemon, h.stopping = p.from, false
+	}
+	if before.Timeout == 0 {
+		h.state.Permit = r.Inherited
+	}
+	h.state = h.state.Renew(clock.Now(), r.Permit)
+	if h.hang == "" {
+		h.hang = r.Hang
+	}
+	return h.state.Permit != before
+}
+
+func (h *holder) reply(to *connection) {
+	s := h.status
+	s.Program, s.Device, s.Permit, s.Timeout = h.program, h.options.Watchdog.Path, h.state.Permit, h.state.Timeout
+	// The write blocks only if the daemon does not read. A daemon that misses a reply replaces this holder.
+	if to.SetWriteDeadline(time.Now().Add(50*time.Millisecond)) == nil && send(to.UnixConn, s, h.device.File()) == nil {
+		h.status.Notes, h.lastNote = nil, ""
+	}
+}
+
+// step pets the watchdog and kills the daemon as the verdict demands, and returns the verdict.
+func (h *holder) step() agent.Verdict {
+	v := h.state.Decide(clock.Now())
+	if h.hang != "" {
+		h.status.Petting, h.status.Why = false, h.hang
+		return agent.Verdict{Next: v.Next}
+	}
+	if v.Arm && h.needsArming() {
+		h.arm()
+		v = h.state.Decide(clock.Now())
+	}
+	if v.Pet && h.state.Timeout > 0 {
+		h.status.Err = ""
+		if err := h.device.Pet(); err != nil {
+			h.status.Err = err.Error()
+		}
+	}
+	h.status.Petting, h.status.Why = v.Pet && h.status.Err == "", v.Why
+	if h.status.Petting {
+		h.status.Guards = max(h.status.Guards, v.Guards)
+	} else if v.Pet {
+		h.status.Why = h.status.Err
+	}
+	if v.KillDaemon != "" {
+		err := h.daemon.process.Kill()
+		h.note("killed the daemon, process %d, because %s%s", h.daemon.process.Pid, v.KillDaemon, failure(err))
+		h.daemon, h.state = nil, h.state.Disconnect()
+	}
+	return v
+}
+
+func (h *holder) needsArming() bool {
+	want, since := h.state.Permit.Timeout, clock.Now()-h.askedAt
+	return want != h.asked || h.state.Timeout == 0 && since > retryArmAfter ||
+		h.state.Timeout != want && since > retryTimeoutAfter
+}
+
+// arm opens the device if necessary, and requests the timeout of the permit.
+func (h *holder) arm() {
+	h.asked, h.askedAt = h.state.Permit.Timeout, clock.Now()
+	timeout, err := h.device.Arm(h.asked, h.state.Timeout == 0 && h.askedAt > h.state.Permit.Until)
+	switch {
+	case err == nil:
+		h.state.Timeout = timeout
+	case h.state.Timeout == 0:
+		h.status.Err = err.Error()
+	default:
+		h.state.Timeout = max(h.state.Timeout, h.asked) // the device may have applied the timeout anyway
+		h.note("cannot set the watchdog's timeout to %v: %v", h.asked, err)
+	}
+}
+
+// scan runs on its own goroutine. The order of its steps matters; see agent.Scan.
+func (h *holder) scan() {
+	s := scan{Scan: agent.Scan{At: clock.Now()}}
+	if s.Starting, s.err = h.guests.Starting(); s.err == nil {
+		s.found, s.err = h.guests.Find()
+	}
+	for _, c := range s.found {
+		s.Instances = append(s.Instances, agent.Observed{Guest: c.Guest, Epoch: c.Epoch, RunsIsolated: c.RunsIsolated})
+	}
+	h.scans <- s
+}
+
+// kill starts to kill the listed instances, all at once. A later scan shows the result.
+func (h *holder) kill(list []agent.Observed, found []vm.Instance) {
+	for _, c := range found {
+		if !slices.ContainsFunc(list, func(o agent.Observed) bool { return o.Guest == c.Guest && o.Epoch == c.Epoch }) {
+			continue
+		}
+		if _, busy := h.killing.LoadOrStore(c.Dir, true); busy {
+			continue
+		}
+		go func() {
+			defer h.killing.Delete(c.Dir)
+			ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
+			defer cancel()
+			err := h.guests.Destroy(ctx, c)
+			h.notes <- fmt.Sprintf("killed guest %s, epoch %d, because the host's lease has ended%s", c.Guest, c.Epoch,
+				failure(err))
+		}()
+	}
+}
+
+func failure(err error) string {
+	if err == nil {
+		return ""
+	}
+	return "; the kill failed: " + err.Error()
+}
+
+// note keeps a line for the daemon's log. While no daemon runs, it keeps the first maxNotes lines, and also writes them
+// to the standard error.
+func (h *holder) note(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	text = text[:min(len(text), maxNote)]
+	if text == h.lastNote || len(h.status.Notes) == maxNotes {
+		return
+	}
+	h.lastNote, h.status.Notes = text, append(h.status.Notes, text)
+	if h.daemon == nil {
+		fmt.Fprintln(os.Stderr, time.Now().Format(time.RFC3339), text)
+	}
+}

@@ -1,0 +1,150 @@
+package holder
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/config"
+	"bumpless/ha/agent"
+)
+
+// Command is the subcommand that runs the holder. Users do not run it.
+const Command = "watchdog-holder"
+
+// Options describes the host of a holder.
+type Options struct {
+	RunDir     string
+	Hypervisor string
+	Watchdog   config.Watchdog
+}
+
+func (o Options) args() []string {
+	return []string{Command, o.RunDir, o.Hypervisor, o.Watchdog.Kind, o.Watchdog.Path}
+}
+
+// ParseArgs returns the options in the program's arguments, and whether they are those of a holder.
+func ParseArgs(args []string) (Options, bool) {
+	if len(args) != 5 || args[0] != Command {
+		return Options{}, false
+	}
+	return Options{RunDir: args[1], Hypervisor: args[2], Watchdog: config.Watchdog{Kind: args[3], Path: args[4]}}, true
+}
+
+func (o Options) socket() *net.UnixAddr {
+	return &net.UnixAddr{Name: filepath.Join(o.RunDir, "watchdog.sock"), Net: "unixpacket"}
+}
+
+// program identifies the running program file and the hypervisor. A holder with another value might not recognize the
+// daemon's instances.
+func (o Options) program() (string, error) {
+	var st unix.Stat_t
+	if err := unix.Stat("/proc/self/exe", &st); err != nil {
+		return "", fmt.Errorf("identify this program: %w", err)
+	}
+	return fmt.Sprintf("%d:%d %s", st.Dev, st.Ino, o.Hypervisor), nil
+}
+
+// maxPacket is the size limit of a request or a reply, in bytes.
+const maxPacket = 8192
+
+// request is the daemon's packet. A holder follows it only if Program and Device are its own.
+type request struct {
+	Program string       `json:"program"`
+	Device  string       `json:"device"`
+	Permit  agent.Permit `json:"permit"`
+	// Inherited is the permit of the previous holder.
+	Inherited agent.Permit `json:"inherited"`
+	// Hang, if not empty, is the reason to stop petting and killing for good.
+	Hang string `json:"hang,omitempty"`
+}
+
+// Status is the holder's reply to every request. A later version of the daemon reads Program, Device and Permit from
+// the holder that it replaces, so these fields must keep their meaning.
+type Status struct {
+	Program string       `json:"program"`
+	Device  string       `json:"device"`
+	Permit  agent.Permit `json:"permit"`
+	// Timeout is the timeout that the watchdog runs with, or 0 if it is not armed.
+	Timeout time.Duration `json:"timeout_ns"`
+	// Guards is the latest agent.Verdict.Guards of a successful pet.
+	Guards time.Duration `json:"guards_ns"`
+	// Petting is true if the holder pets the watchdog. Otherwise Why is the reason.
+	Petting bool   `json:"petting"`
+	Why     string `json:"why,omitempty"`
+	// Err is the error of the device, if its last use failed.
+	Err string `json:"error,omitempty"`
+	// Notes lists what the holder has done since its last reply, for the daemon's log.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// send writes v as one JSON packet, together with the descriptor of device unless that is nil.
+func send(c *net.UnixConn, v any, device *os.File) error {
+	packet, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	if device == nil {
+		_, err = c.Write(packet)
+		return err
+	}
+	raw, err := device.SyscallConn() // Fd would make the descriptor blocking
+	if err != nil {
+		return err
+	}
+	failed := raw.Control(func(fd uintptr) { _, _, err = c.WriteMsgUnix(packet, unix.UnixRights(int(fd)), nil) })
+	return errors.Join(failed, err)
+}
+
+// receive reads one packet into v. It returns the device that the packet carries, if any, even with an error.
+func receive(c *net.UnixConn, v any) (device *os.File, err error) {
+	packet, oob := make([]byte, maxPacket), make([]byte, unix.CmsgSpace(4))
+	n, oobn, _, _, err := c.ReadMsgUnix(packet, oob)
+	if err != nil {
+		return nil, err
+	}
+	if messages, err := unix.ParseSocketControlMessage(oob[:oobn]); err == nil && len(messages) > 0 {
+		fds, _ := unix.ParseUnixRights(&messages[0]) // another kind of message carries no device
+		for _, fd := range fds {
+			closeFile(device)
+			device = os.NewFile(uintptr(fd), "watchdog")
+		}
+	}
+	return device, json.Unmarshal(packet[:n], v)
+}
+
+// closeFile closes a duplicate of the device, if there is one.
+func closeFile(f *os.File) {
+	if f != nil {
+		_ = f.Close() // nothing was written to it
+	}
+}
+
+// peer returns the process at the other end of c. It rejects a process of another user, which could otherwise decide
+// whether this host is reset.
+func peer(c *net.UnixConn) (*os.Process, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	var cred *syscall.Ucred
+	if failed := raw.Control(func(fd uintptr) {
+		cred, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)
+	}); failed != nil || err != nil {
+		return nil, errors.Join(failed, err)
+	}
+	if int(cred.Uid) != os.Geteuid() {
+		return nil, fmt.Errorf("the other end is user %d, not %d", cred.Uid, os.Geteuid())
+	}
+	if cred.Pid <= 0 {
+		return nil, errors.New("the other end is in another PID namespace")
+	}
+	return os.FindProcess(int(cred.Pid)) // holds a pidfd, so a reused PID is never killed
+}

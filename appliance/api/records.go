@@ -104,7 +104,8 @@ type DrillLine struct {
 	Text  string `json:"text"`
 	// Approve is the ID of the drill while it waits for a second user's approval.
 	Approve string `json:"approve,omitempty"`
-	// Outcome and Record (the ID of the audit record) are set when the drill has ended. A dry run has no record.
+	// Outcome and Record are set when the drill has ended. They are the audit.Verdict and the ID of its record. A dry
+	// run has the outcome "planned" and no record.
 	Outcome string `json:"outcome,omitempty"`
 	Record  string `json:"record,omitempty"`
 	Final   bool   `json:"final,omitempty"` // no more lines follow
@@ -116,7 +117,7 @@ type MeasureRequest struct {
 	Guests []string `json:"guests"`
 }
 
-// MeasureAnswer is the response to a MeasureRequest. Measured is empty if the host does not monitor the station bus.
+// MeasureAnswer is the response to a MeasureRequest. Measured has one entry for each of the guests.
 type MeasureAnswer struct {
 	Host     audit.Host          `json:"host"`
 	Measured []audit.Measurement `json:"measured"`

@@ -2,6 +2,7 @@
 // evacuation, failover and drill, including the measurements from the station bus.
 //
 //	record.go     the content of a record
+//	verdict.go    the limits, and the one function that computes a verdict
 //	envelope.go   the signed form of a record (an in-toto statement in a DSSE envelope)
 //	store.go      an append-only directory of records with a size limit
 //	verify.go     offline verification of signatures and completeness
@@ -16,9 +17,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
-	"strings"
+	"time"
 )
 
 // Version is the version of the record format. It is independent of the release version.
@@ -85,10 +85,15 @@ type Record struct {
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
 
-	// Outcome is moved, rolled-back, refused, cancelled or failed for a move; restored or lost for a failover; and
-	// passed, failed, aborted or refused for a drill. OutcomeReason explains an unsuccessful outcome.
+	// Outcome is what happened: moved, rolled-back, refused, cancelled or failed for a move; emptied or taken-back
+	// for a drain; restored, restarted or lost for a failover; and completed or aborted for a drill. OutcomeReason
+	// explains an unsuccessful outcome.
 	Outcome       string `json:"outcome,omitempty"`
 	OutcomeReason string `json:"outcome_reason,omitempty"`
+	// Verdict follows from the outcome, the limits and the measurements; see Evaluate. VerdictReason explains every
+	// verdict except Passed.
+	Verdict       Verdict `json:"verdict,omitempty"`
+	VerdictReason string  `json:"verdict_reason,omitempty"`
 }
 
 // User is the user who requested an operation, or the host that started it automatically.
@@ -96,80 +101,6 @@ type User struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role,omitempty"`
 }
-
-// Limit is an upper bound on a metric, together with the measured value.
-type Limit struct {
-	Metric string  `json:"metric"`          // Blackout, Instances or free text
-	Guest  string  `json:"guest,omitempty"` // the guest that the limit applies to
-	Max    float64 `json:"max"`
-	Unit   string  `json:"unit,omitempty"`
-	// Measured is nil if no host could measure the metric. By is the host that measured it.
-	Measured *float64 `json:"measured"`
-	By       string   `json:"by,omitempty"`
-}
-
-// The metrics that are measured on the station bus; see Measurement.
-const (
-	Blackout  = "blackout"  // time in ms for which the guest sent no frames
-	Instances = "instances" // number of instances of the guest that were sending at the same time
-)
-
-// OnBus returns the station bus limits of a guest: a blackout of at most blackoutMs, and at most one instance.
-func OnBus(guest string, blackoutMs int) []Limit {
-	return []Limit{
-		{Metric: Blackout, Guest: guest, Max: float64(blackoutMs), Unit: "ms"},
-		{Metric: Instances, Guest: guest, Max: 1},
-	}
-}
-
-// Fill sets l.Measured and l.By from the hosts' measurements. For a blackout, it prefers a host that is not under
-// test. For instances, it takes the highest count; only a host that has or had an instance can detect a second one.
-func (l *Limit) Fill(hosts []Host, measured []Measurement) {
-	set := func(value float64, by string) { l.Measured, l.By = &value, by }
-	independent := false
-	for _, m := range measured {
-		tested := slices.ContainsFunc(hosts, func(h Host) bool { return h.Name == m.Host && h.UnderTest })
-		switch {
-		case m.Guest != l.Guest:
-		case l.Metric == Blackout && m.BlackoutMs != nil && (l.Measured == nil || !tested && !independent):
-			set(*m.BlackoutMs, m.Host)
-			independent = !tested
-		case l.Metric == Instances && m.Instances > 0 && (l.Measured == nil || float64(m.Instances) > *l.Measured):
-			set(float64(m.Instances), m.Host)
-		}
-	}
-}
-
-// SupportsLimit reports whether the record contains the measurement that the limit's value was taken from.
-func (r Record) SupportsLimit(l Limit) bool {
-	return l.Measured == nil || slices.ContainsFunc(r.Measured, func(m Measurement) bool {
-		switch {
-		case m.Host != l.By || m.Guest != l.Guest:
-			return false
-		case l.Metric == Blackout:
-			return m.BlackoutMs != nil && *m.BlackoutMs == *l.Measured
-		}
-		return l.Metric == Instances && float64(m.Instances) == *l.Measured
-	})
-}
-
-// Kept reports whether the metric was measured and stayed within the limit.
-func (l Limit) Kept() bool { return l.Measured != nil && *l.Measured <= l.Max }
-
-func (l Limit) String() string {
-	measured := "not measured"
-	if l.Measured != nil {
-		measured = number(*l.Measured) + " " + l.Unit
-	}
-	what := l.Metric
-	if l.Guest != "" {
-		what += " of guest " + l.Guest
-	}
-	return strings.TrimSpace(fmt.Sprintf("%s: %s, at most %s %s", what, strings.TrimSpace(measured), number(l.Max),
-		l.Unit))
-}
-
-func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
 // Host describes a host at the time the record was written.
 type Host struct {
@@ -195,15 +126,30 @@ type Step struct {
 	Text string `json:"text"`
 }
 
-// Measurement is what one host observed of a guest's traffic on the station bus.
+// Measurement is what one host observed of a guest's frames at its port to the station bus, during one period.
+//
+// Only the frames from the guest's first station bus port count. If the guest's definition names streams, only the
+// frames of those streams count. Otherwise GOOSE and Sampled Values count, or IP and ARP if the guest has never sent
+// either. Times are Unix times in microseconds, at which the kernel of the measuring host received a frame.
 type Measurement struct {
 	Host  string `json:"host"`
 	Guest string `json:"guest"`
-	// Frames is the number of frames received from the guest during the recorded period.
+	// Problem is the reason why the host cannot measure the blackout, such as frames that it has missed.
+	Problem string `json:"problem,omitempty"`
+	// FromUs and ToUs are the ends of the period. They are 0 if the host does not listen.
+	FromUs int64 `json:"from_us"`
+	ToUs   int64 `json:"to_us"`
+	// Frames is the number of frames in the period.
 	Frames int `json:"frames"`
-	// GapMs is the longest time between two frames, and IntervalMs is the usual time. BlackoutMs is their
-	// difference, or nil if the guest sends too rarely for a measurement.
-	GapMs      float64  `json:"gap_ms"`
+	// GapMs is the longest time between two consecutive frames, of which the second is in the period. GapFromUs and
+	// GapToUs are the times of those frames. If Ongoing is true, the guest is silent at the end of the period. GapMs
+	// is then the time from its last frame to ToUs, and GapToUs is 0.
+	GapMs     float64 `json:"gap_ms"`
+	GapFromUs int64   `json:"gap_from_us,omitempty"`
+	GapToUs   int64   `json:"gap_to_us,omitempty"`
+	Ongoing   bool    `json:"ongoing,omitempty"`
+	// IntervalMs is the usual time between two frames. BlackoutMs is GapMs minus IntervalMs, but at least 0. It is nil
+	// if there is a Problem or the gap is Ongoing.
 	IntervalMs float64  `json:"interval_ms"`
 	BlackoutMs *float64 `json:"blackout_ms"`
 	// LastFrameMs is the age of the guest's last frame at the time of the measurement.
@@ -216,14 +162,25 @@ type Measurement struct {
 	LostSV    int `json:"lost_sv"`
 }
 
-// Broken returns a description of each limit that was exceeded or not measured.
-func (r Record) Broken() (list []string) {
-	for _, l := range r.Limits {
-		if !l.Kept() {
-			list = append(list, l.String())
-		}
+// Measurable reports whether the host has either measured the blackout or seen that it still lasts.
+func (m Measurement) Measurable() bool { return m.BlackoutMs != nil || m.Ongoing }
+
+// SentWithin reports whether the host has received a frame of the guest in the last period d.
+func (m Measurement) SentWithin(d time.Duration) bool {
+	return m.Frames > 0 && m.LastFrameMs < float64(d.Microseconds())/1000
+}
+
+// String describes the measurement, without the names of the host and the guest.
+func (m Measurement) String() string {
+	at := func(us int64) string { return time.UnixMicro(us).UTC().Format("15:04:05.000000") }
+	switch {
+	case !m.Measurable():
+		return fmt.Sprintf("%d frames; no blackout measured: %s", m.Frames, m.Problem)
+	case m.Ongoing:
+		return fmt.Sprintf("%d frames; none for %.1f ms, since %s UTC", m.Frames, m.GapMs, at(m.GapFromUs))
 	}
-	return list
+	return fmt.Sprintf("%d frames; longest gap %.1f ms (%s to %s UTC), usual %.1f ms; lost: %d GOOSE, %d samples",
+		m.Frames, m.GapMs, at(m.GapFromUs), at(m.GapToUs), m.IntervalMs, m.LostGOOSE, m.LostSV)
 }
 
 // chainName matches the name of a chain: a host name and four random characters.

@@ -73,6 +73,8 @@ func (s site) write(store *Store, at int64, text string) Envelope {
 		BeganMs: at,
 		EndedMs: at,
 		Text:    text,
+		Outcome: OutcomeMoved,
+		Verdict: Passed,
 		Event:   text,
 	}, s.by(s.a, s.b))
 	if err != nil {
@@ -150,12 +152,15 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 			Site:     "north",
 			Writer:   "host-a",
 			Kind:     Move,
-			Measured: []Measurement{{Host: by, Guest: "g", BlackoutMs: &value}},
-			Limits:   []Limit{{Metric: Blackout, Guest: "g", Max: 300, Measured: &value, By: by}},
-		}
+			Outcome:  OutcomeMoved,
+			Measured: []Measurement{{Host: by, Guest: "g", BlackoutMs: &value, Instances: 1}},
+			Limits:   WithinBudget("g", 300),
+		}.Evaluate()
 	}
 	invented := measured("host-b")
 	invented.Measured = nil
+	flattered := measured("host-b")
+	flattered.Outcome = "rolled-back"
 	for _, c := range []struct {
 		name, want string
 		record     Record
@@ -163,7 +168,8 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 		{"measured by a signer", "", measured("host-b")},
 		{"measured by a host that did not sign", "host host-c, which measured blackout of guest g, has not signed it",
 			measured("host-c")},
-		{"without its measurement", "it has no measurement of host host-b for blackout of guest g", invented},
+		{"without its measurement", "do not give the result that it states for blackout of guest g", invented},
+		{"with a false verdict", `it states the verdict "passed", but its measurements give "failed"`, flattered},
 	} {
 		e, err := open(t, t.TempDir()).Write(c.record, s.by(s.a, s.b))
 		if err != nil {
@@ -227,55 +233,21 @@ func TestStoreKeepsRecordsUnchangedAndEvictsOldest(t *testing.T) {
 	}
 }
 
-func TestUnmeasuredLimitCountsAsBroken(t *testing.T) {
-	value := 12.5
-	r := Record{
-		Limits: []Limit{
-			{Metric: Blackout, Max: 300, Unit: "ms", Measured: &value},
-			{Metric: Instances, Max: 1},
-			{Metric: Blackout, Max: 12, Unit: "ms", Measured: &value},
-		},
-	}
-	if got := r.Broken(); len(got) != 2 || !strings.Contains(got[0], "not measured") ||
-		!strings.Contains(got[1], "12.5 ms, at most 12 ms") {
-		t.Errorf("Broken() = %q; want the second and the third", got)
-	}
-}
-
-func TestFillPrefersHostNotUnderTest(t *testing.T) {
-	ms := func(f float64) *float64 { return &f }
-	hosts := []Host{{Name: "host-a", UnderTest: true}, {Name: "host-b", UnderTest: true}, {Name: "witness"}}
-	measured := []Measurement{
-		{Host: "host-a", Guest: "g", BlackoutMs: ms(90), Instances: 1},
-		{Host: "witness", Guest: "g", BlackoutMs: ms(110)},
-		{Host: "host-b", Guest: "g", BlackoutMs: ms(95), Instances: 2},
-		{Host: "witness", Guest: "other", BlackoutMs: ms(999), Instances: 9},
-	}
-	l := OnBus("g", 300)
-	for i := range l {
-		l[i].Fill(hosts, measured)
-	}
-	if *l[0].Measured != 110 || l[0].By != "witness" || !l[0].Kept() {
-		t.Errorf("blackout = %v; want 110 ms by the witness", l[0])
-	}
-	if *l[1].Measured != 2 || l[1].By != "host-b" || l[1].Kept() {
-		t.Errorf("instances = %v; want 2, as measured by host-b", l[1])
-	}
-}
-
 func TestPageShowsProblemsAndEscapesHTML(t *testing.T) {
 	value := 412.0
 	r := Report{
 		Missing: []string{"record x is missing"},
 		Records: []Checked{
 			{SignedBy: []string{"host-a", "witness"}, Record: Record{
-				ID:   "host-a-abcd-1",
-				Text: "<script>x</script>",
-				Limits: []Limit{
-					{Metric: Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"},
+				ID:      "host-a-abcd-1",
+				Text:    "<script>x</script>",
+				Outcome: OutcomeMoved,
+				Limits:  WithinBudget("g", 300),
+				Measured: []Measurement{
+					{Host: "witness", Guest: "g", GapMs: 422, BlackoutMs: &value},
+					{Host: "host-a", Guest: "g", Problem: "its clock was set"},
 				},
-				Measured: []Measurement{{Host: "witness", Guest: "g", GapMs: 412.5}},
-			}},
+			}.Evaluate()},
 		},
 	}
 	var page bytes.Buffer
@@ -286,10 +258,10 @@ func TestPageShowsProblemsAndEscapesHTML(t *testing.T) {
 		"record x is missing",
 		"missing or invalid",
 		"412 ms",
-		"not kept",
+		"Verdict: failed: blackout of guest g: 412 ms, at most 300 ms",
 		"Signed by host-a, witness",
 		"&lt;script&gt;",
-		"sends too seldom",
+		"no blackout measured: its clock was set",
 	} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page does not contain %q", want)

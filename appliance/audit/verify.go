@@ -9,15 +9,14 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 )
 
-// Checked is a record together with the result of verifying its signatures.
+// Checked is a record together with the result of verifying it. Its verdict is the one that Verify has computed.
 type Checked struct {
 	Record
 	SignedBy []string `json:"signed_by"`
-	// Problem explains why the record is not valid evidence, or is empty. Limits that the site exceeded are not
-	// problems of the record; Record.Broken returns those.
+	// Problem explains why the record is not valid evidence, or is empty. A verdict other than Passed is not a
+	// problem of the record.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -37,7 +36,8 @@ func (r Report) Sound() bool {
 // requiredSigners is the number of signatures that a record needs: the writer's and a second host's.
 const requiredSigners = 2
 
-// Verify checks the signatures and hash chains of the envelopes. It works offline and needs only the site's CA.
+// Verify checks the signatures, the verdicts and the hash chains of the envelopes. It works offline and needs only
+// the site's CA.
 func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 	report := Report{Records: []Checked{}, Missing: []string{}}
 	digests := map[string]string{}
@@ -51,7 +51,7 @@ func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 			continue // an identical duplicate, for example from a second file
 		} else if twice {
 			report.Records = append(report.Records, Checked{
-				Record:  r,
+				Record:  r.Evaluate(),
 				Problem: "another record has the same ID but different content",
 			})
 			continue
@@ -65,7 +65,7 @@ func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 }
 
 func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
-	c := Checked{Record: r}
+	c := Checked{Record: r.Evaluate()}
 	var err error
 	c.SignedBy, err = e.Signers(authority)
 	switch {
@@ -76,18 +76,15 @@ func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
 	case len(c.SignedBy) < requiredSigners:
 		c.Problem = "only host " + r.Writer + " has signed it: no second host has seen it"
 	default:
-		c.Problem = unsupportedLimit(r, c.SignedBy)
+		c.Problem = cmp.Or(r.Contradiction(), unsignedLimit(r, c.SignedBy))
 	}
 	return c
 }
 
-// unsupportedLimit describes the first limit whose value is not backed by a signer's measurement, or returns "".
-func unsupportedLimit(r Record, signedBy []string) string {
+// unsignedLimit describes the first limit whose measuring host has not signed the record, or returns "".
+func unsignedLimit(r Record, signedBy []string) string {
 	for _, l := range r.Limits {
-		switch {
-		case !r.SupportsLimit(l):
-			return fmt.Sprintf("it has no measurement of host %s for %s of guest %s", l.By, l.Metric, l.Guest)
-		case l.Measured != nil && !slices.Contains(signedBy, l.By):
+		if l.By != "" && !slices.Contains(signedBy, l.By) {
 			return fmt.Sprintf("host %s, which measured %s of guest %s, has not signed it", l.By, l.Metric, l.Guest)
 		}
 	}
@@ -161,14 +158,10 @@ func (b *limitedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Summary returns a one-line description of the record, with its outcome and any exceeded limits.
+// Summary returns a one-line description of the record, with its verdict.
 func (r Record) Summary() string {
-	text := r.Text
-	if r.Outcome != "" {
-		text += ": " + r.Outcome
+	if r.Verdict == "" {
+		return r.Text
 	}
-	if broken := r.Broken(); len(broken) > 0 {
-		text += " (" + strings.Join(broken, "; ") + ")"
-	}
-	return text
+	return r.Text + ": " + r.Conclusion()
 }

@@ -20,10 +20,11 @@ func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 	page := ""
 	c := &cobra.Command{
 		Use:   "verify FILE..",
-		Short: "verify exported records offline: check their signatures, and that none is missing",
+		Short: "verify exported records offline: check signatures and verdicts, and that none is missing",
 		Args:  cobra.ArbitraryArgs,
 		Long: "The CA certificate is --ca, or ca.crt in the site's pki_dir. `-` reads standard input.\n" +
-			"The exit status is 1 if a record was changed, is missing, or was signed by only one host.",
+			"The exit status is 1 if a record was changed, is missing, was signed by only one host, or states a\n" +
+			"verdict that its measurements do not give. A sound record of a failed drill does not change it.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("drill verify: FILE is missing; `%srecords export > FILE` makes one", v.Prefix)

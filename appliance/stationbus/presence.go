@@ -3,6 +3,7 @@ package stationbus
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"os"
@@ -32,11 +33,16 @@ type Presence struct {
 	processed time.Duration // all frames before this time (clock.Now) have been processed
 	// offset is clock.Now minus the wall clock, which the kernel uses to timestamp frames.
 	offset time.Duration
+	// notListening is the reason why this host receives no frames now, or "".
+	notListening string
+	// This host has received every frame since completeSince. interruption describes what happened before.
+	completeSince time.Duration
+	interruption  string
 }
 
 // NewPresence returns the Presence of the named host. It knows each guest by its first port on the station bus.
 func NewPresence(cfg *config.Live, host string, log *slog.Logger) *Presence {
-	return &Presence{host: host, config: cfg, log: log}
+	return &Presence{host: host, config: cfg, log: log, notListening: "it has no port to the station bus"}
 }
 
 // lock locks p.mu and applies the current configuration. A guest keeps its measurements across changes.
@@ -61,6 +67,7 @@ func (p *Presence) lock() {
 			if p.guests[a] = previous[g.Name]; p.guests[a] == nil {
 				p.guests[a] = &guestHistory{name: g.Name}
 			}
+			p.guests[a].setStreams(g.Streams)
 		}
 	}
 }
@@ -79,14 +86,14 @@ func (p *Presence) FollowPauses(s replicated.State) {
 	defer p.mu.Unlock()
 	for _, g := range p.guests {
 		if g.paused = s.Guests[g.name].Paused(); g.paused {
-			g.last = 0
+			g.forget()
 		}
 	}
 }
 
 const (
-	uplinkCheckInterval = time.Second     // interval for checking whether the bridge's uplink has changed
-	presenceRetry       = 2 * time.Second // delay before retrying a bridge that has no uplink
+	uplinkCheckInterval = time.Second // interval for checking whether the bridge's uplink has changed
+	presenceRetry       = time.Second // delay before retrying a bridge that has no uplink
 	// receive timeout, which bounds the delay of a filter change and of shutdown
 	presenceTimeout = 100 * time.Millisecond
 )
@@ -99,7 +106,9 @@ func (p *Presence) Run(ctx context.Context) error {
 	}
 	return config.Follow(ctx, p.config, busBridge, func(ctx context.Context, bridge string) error {
 		for logged := ""; bridge != "" && ctx.Err() == nil; clock.Pause(ctx, presenceRetry) {
-			if err := p.listen(ctx, bridge); err != nil && err.Error() != logged {
+			err := p.listen(ctx, bridge)
+			p.end(err)
+			if err != nil && err.Error() != logged {
 				logged = err.Error()
 				p.log.Info("the guests' blackouts are not measured", "error", err)
 			}
@@ -109,7 +118,7 @@ func (p *Presence) Run(ctx context.Context) error {
 }
 
 func (p *Presence) listen(ctx context.Context, name string) error {
-	uplink, err := bridge.Uplink(name)
+	uplink, err := bridge.ForwardingUplink(name)
 	if err != nil {
 		return err
 	}
@@ -122,11 +131,15 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 	p.begin()
 	for checkedAt := time.Now(); ctx.Err() == nil; {
 		if time.Since(checkedAt) > uplinkCheckInterval {
-			if now, err := bridge.Uplink(name); err != nil || now != uplink {
+			if now, err := bridge.ForwardingUplink(name); err != nil || now != uplink {
 				return errors.Join(errors.New("the port of bridge "+name+" to the station bus has changed"), err)
 			}
+			dropped, err := conn.Dropped()
+			if err != nil {
+				return err
+			}
 			checkedAt = time.Now()
-			p.setClock()
+			p.checkComplete(dropped)
 		}
 		if p.config.Current() != filtered {
 			stations, filtered = p.stations()
@@ -134,9 +147,11 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 				return err
 			}
 		}
+		waitsSince := clock.Now()
 		f, err := conn.Receive(time.Now().Add(presenceTimeout))
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
+			p.idle(waitsSince)
 		case err != nil:
 			return err
 		case bridge.IsOfGuest(f.EtherType):
@@ -146,30 +161,53 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 	return nil
 }
 
-// begin restarts the measurement. A gap during which no listener ran must not count as a blackout.
+// begin starts the measurement.
 func (p *Presence) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.forget()
-	p.offset = clockOffset()
+	p.offset, p.notListening = clockOffset(), ""
+	p.interrupt(clock.Now(), "it began to listen too late")
+	p.processed = p.completeSince
 }
 
-func (p *Presence) forget() {
-	for _, g := range p.guests {
-		g.last = 0
+// end notes that the listener has ended, with the given error or nil.
+func (p *Presence) end(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.notListening = "it does not listen on the station bus"; err != nil {
+		p.notListening += ": " + err.Error()
 	}
+}
+
+// interrupt notes that frames before now may be missing, so that no gap across that time counts as a blackout.
+func (p *Presence) interrupt(now time.Duration, reason string) {
+	p.completeSince, p.interruption = now, reason
+	for _, g := range p.guests {
+		g.forget()
+	}
+}
+
+// idle notes that no frame was waiting at the given time.
+func (p *Presence) idle(at time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.processed = max(p.processed, at)
 }
 
 // clockStep is the threshold for detecting a step of the wall clock. It exceeds what slewing can change in a second.
 const clockStep = 20 * time.Millisecond
 
-// setClock updates the offset to the wall clock. If the clock was stepped, gaps that span the step are discarded.
-func (p *Presence) setClock() {
+// checkComplete updates the offset to the wall clock. It interrupts the measurement if that clock was stepped, or if
+// the kernel has dropped frames.
+func (p *Presence) checkComplete(dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	offset := clockOffset()
-	if (offset - p.offset).Abs() > clockStep {
-		p.forget()
+	switch {
+	case dropped > 0:
+		p.interrupt(clock.Now(), fmt.Sprintf("it was too busy, and missed %d frames", dropped))
+	case (offset - p.offset).Abs() > clockStep:
+		p.interrupt(clock.Now(), "its clock was set")
 	}
 	p.offset = offset
 }
@@ -192,135 +230,51 @@ func clockOffset() (offset time.Duration) {
 func (p *Presence) receive(f ether.Frame) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.processed = max(p.processed, min(clock.Now(), time.Duration(f.Received.UnixNano())+p.offset))
-	if g := p.guests[f.Src]; g != nil {
-		g.receive(p.processed, f.Leaving)
-		g.count(f)
-		if g.paused {
-			g.last = 0
-		}
+	at := min(clock.Now(), time.Duration(f.Received.UnixNano())+p.offset)
+	p.processed = max(p.processed, at)
+	if g := p.guests[f.Src]; g != nil && !g.paused && at >= p.completeSince {
+		g.add(at, f)
 	}
 }
 
-// Since returns this host's measurements of the guests over the last period ago. It returns nil if this host has never
-// received a frame.
-func (p *Presence) Since(ago time.Duration, guests []string) (list []audit.Measurement) {
+// Since returns this host's measurement of each of the guests over the last period ago. It extends the period into the
+// past by up to 1 s.
+func (p *Presence) Since(ago time.Duration, guests []string) []audit.Measurement {
 	p.lock()
 	defer p.mu.Unlock()
 	now := clock.Now()
+	return p.between(now-ago, now, guests)
+}
+
+// maxBehind is how far the listener may lag behind the frames and still report a blackout.
+const maxBehind = 5 * time.Second
+
+func (p *Presence) between(from, now time.Duration, guests []string) (list []audit.Measurement) {
+	byName := map[string]*guestHistory{}
 	for _, g := range p.guests {
-		if slices.Contains(guests, g.name) && p.processed > 0 {
-			m := g.since(now-ago, now)
-			m.Host, m.Guest = p.host, g.name
-			list = append(list, m)
+		byName[g.name] = g
+	}
+	for _, name := range guests {
+		m, problem := audit.Measurement{}, p.notListening
+		switch g := byName[name]; {
+		case problem != "":
+		case g == nil:
+			problem = "the guest has no port to the station bus"
+		default:
+			if m = g.measure(from, p.processed, p.offset); g.last > 0 {
+				m.LastFrameMs = milliseconds(now - g.last)
+			}
+			if p.completeSince > from {
+				problem = p.interruption
+			} else if now-p.processed > maxBehind {
+				problem = "it is too busy to listen"
+			}
 		}
+		if problem != "" {
+			m = withoutBlackout(m, problem)
+		}
+		m.Host, m.Guest = p.host, name
+		list = append(list, m)
 	}
 	return list
-}
-
-// presenceKept is the length of a guest's history in seconds. It is longer than any move or failover that is recorded.
-const presenceKept = 900
-
-// sameTime is the window for detecting two instances that send concurrently. That is the case if a frame of one
-// instance falls between two frames of the other that are less than sameTime apart. After a move, the source instance
-// never sends again.
-const sameTime = time.Second
-
-// guestHistory is the history of one guest's frames. All times are on the clock of clock.Now.
-type guestHistory struct {
-	name    string
-	paused  bool                   // an operator has paused the guest
-	last    time.Duration          // time of the newest frame; 0 before the first
-	sides   map[bool]time.Duration // time of the newest outgoing (true) and incoming (false) frame
-	seconds [presenceKept]secondStats
-	numbers lossTracker
-}
-
-// secondStats summarizes a guest's frames in second n. It is stored at seconds[n%presenceKept].
-type secondStats struct {
-	n      int64
-	frames int
-	sum    time.Duration // total length of the gaps that ended in this second
-	gap    time.Duration // the longest of those gaps
-	end    time.Duration // when the longest gap ended
-	own    bool          // the instance on this host sent a frame
-	twice  bool          // two instances sent concurrently
-
-	lostStates, lostSamples int // lost GOOSE frames and samples, according to their sequence numbers
-}
-
-func (g *guestHistory) receive(at time.Duration, leaving bool) {
-	n := int64(at / time.Second)
-	s := &g.seconds[n%presenceKept]
-	if s.n != n {
-		*s = secondStats{n: n}
-	}
-	s.frames++
-	s.own = s.own || leaving
-	if g.last > 0 {
-		gap := at - g.last
-		s.sum += gap
-		if gap >= s.gap {
-			s.gap, s.end = gap, at
-		}
-	}
-	if g.sides == nil {
-		g.sides = map[bool]time.Duration{}
-	}
-	own, other := g.sides[leaving], g.sides[!leaving]
-	if own > 0 && other > own && at-own < sameTime {
-		s.twice = true
-	}
-	g.last, g.sides[leaving] = at, at
-}
-
-// count adds the frames and samples that were lost before f to the current second. Call it after receive.
-func (g *guestHistory) count(f ether.Frame) {
-	states, samples := g.numbers.lost(f)
-	s := &g.seconds[int64(g.last/time.Second)%presenceKept]
-	s.lostStates, s.lostSamples = s.lostStates+states, s.lostSamples+samples
-}
-
-// minFrames is the minimum number of frames for estimating a guest's usual interval between frames.
-const minFrames = 8
-
-func (g *guestHistory) since(from, now time.Duration) audit.Measurement {
-	var m audit.Measurement
-	var gap, longest, sum time.Duration
-	frames := 0 // counted over the whole history, because some guests send only every few seconds
-	for _, s := range g.seconds {
-		if s.frames == 0 || s.n <= int64(now/time.Second)-presenceKept {
-			continue
-		}
-		frames, sum, longest = frames+s.frames, sum+s.sum, max(longest, s.gap)
-		if s.n < int64(from/time.Second) {
-			continue
-		}
-		m.Frames += s.frames
-		m.LostGOOSE, m.LostSV = m.LostGOOSE+s.lostStates, m.LostSV+s.lostSamples
-		if s.end >= from {
-			gap = max(gap, s.gap)
-		}
-		switch {
-		case s.twice:
-			m.Instances = 2
-		case s.own:
-			m.Instances = max(m.Instances, 1)
-		}
-	}
-	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-	if frames >= minFrames {
-		usual := (sum - longest) / time.Duration(frames-2) // the first frame ends no gap
-		m.IntervalMs = ms(usual)
-		if g.last > 0 { // an ongoing gap also counts
-			gap = max(gap, now-g.last)
-		}
-		silence := ms(max(0, gap-usual))
-		m.BlackoutMs = &silence
-	}
-	m.GapMs = ms(gap)
-	if g.last > 0 {
-		m.LastFrameMs = ms(now - g.last)
-	}
-	return m
 }

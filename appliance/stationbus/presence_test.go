@@ -1,12 +1,15 @@
 package stationbus
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
+	"bumpless/iec61850/goose"
 )
 
 // play simulates a guest's frames at regular times, in ms. own selects outgoing frames from an instance on this host.
@@ -14,6 +17,12 @@ func (g *guestHistory) play(own bool, from, to, every int) {
 	for at := from; at < to; at += every {
 		g.receive(time.Duration(at)*time.Millisecond, own)
 	}
+}
+
+// since returns the measurement of a guest that publishes GOOSE, on a host whose wall clock equals clock.Now.
+func (g *guestHistory) since(from, to time.Duration) audit.Measurement {
+	g.publishes = true
+	return g.measure(from, to, 0)
 }
 
 func TestBlackoutIsGapMinusInterval(t *testing.T) {
@@ -28,8 +37,111 @@ func TestBlackoutIsGapMinusInterval(t *testing.T) {
 	if m := g.since(14*time.Second, 16*time.Second); m.GapMs != 10 {
 		t.Errorf("afterwards GapMs = %v; want 10", m.GapMs)
 	}
-	if m := g.since(11*time.Second, 20*time.Second); m.GapMs < 4000 || m.LastFrameMs < 4000 {
-		t.Errorf("during an ongoing gap, GapMs = %v, LastFrameMs = %v; want at least 4 s", m.GapMs, m.LastFrameMs)
+	if m.GapFromUs != 12_990_000 || m.GapToUs != 13_200_000 || m.FromUs != 11_000_000 || m.ToUs != 16_000_000 {
+		t.Errorf("since() = %+v; want a gap from 12.99 s to 13.2 s in the period from 11 s to 16 s", m)
+	}
+	if m := g.since(11*time.Second, 20*time.Second); !m.Ongoing || m.GapMs != 4010 || m.BlackoutMs != nil {
+		t.Errorf("while the guest is silent, since() = %+v; want an ongoing gap of 4010 ms and no blackout", m)
+	}
+}
+
+// The frames of slow streams that are sent together, and the bursts after events, do not shorten the usual interval.
+func TestSlowStreamsHaveNoBlackout(t *testing.T) {
+	var g guestHistory
+	for at := 1_000; at < 30_000; at += 1_000 {
+		g.play(true, at, at+3, 1)
+		if at%10_000 == 0 {
+			g.play(true, at+4, at+100, 4)
+		}
+	}
+	if m := g.since(20*time.Second, 30*time.Second); m.BlackoutMs == nil || *m.BlackoutMs != 0 {
+		t.Errorf("since() = %+v; want a blackout of 0 ms", m)
+	}
+}
+
+// bus feeds frames of the guest g to the Presence of a host that has listened from second 1.
+type bus struct {
+	*Presence
+	t *testing.T
+}
+
+func newBus(t *testing.T, streams ...config.Stream) bus {
+	g := config.Guest{
+		Name:    "g",
+		Ports:   []config.Port{{Network: config.StationNetwork, MAC: "02:00:00:00:00:02"}},
+		Streams: streams,
+	}
+	p := NewPresence(config.NewLive(config.Site{Guests: []config.Guest{g}}), "host-a", nil)
+	p.stations()
+	p.notListening = ""
+	p.interrupt(time.Second, "it began to listen too late")
+	return bus{p, t}
+}
+
+// send sends a frame every 100 ms between two times in ms: GOOSE of the control block ref, or IPv6 if ref is "".
+func (b bus) send(ref string, from, to int) {
+	f := ether.Frame{Src: ether.Addr{2, 0, 0, 0, 0, 2}, EtherType: 0x86dd, Leaving: true}
+	if ref != "" {
+		var err error
+		f.EtherType = goose.EtherType
+		if f.Payload, err = goose.Marshal(goose.Frame{PDU: goose.PDU{GocbRef: ref, StNum: 1}}); err != nil {
+			b.t.Fatal(err)
+		}
+	}
+	for at := from; at < to; at += 100 {
+		f.Received = time.UnixMilli(int64(at))
+		b.receive(f)
+	}
+}
+
+func (b bus) measure(from, to time.Duration) audit.Measurement {
+	b.idle(to)
+	return b.between(from, to, []string{"g"})[0]
+}
+
+func TestOnlyTheGuestsOwnStreamsEndABlackout(t *testing.T) {
+	named := []config.Stream{{GOOSE: "trip"}, {GOOSE: "relay", OfPartner: true}}
+	for name, c := range map[string]struct {
+		streams []config.Stream
+		noise   []string
+	}{
+		"named streams":    {named, []string{"", "other", "relay"}},
+		"no named streams": {nil, []string{""}},
+	} {
+		b := newBus(t, c.streams...)
+		b.send("trip", 2_000, 10_100)
+		for i, ref := range c.noise {
+			b.send(ref, 11_000+2_000*i, 13_000+2_000*i)
+		}
+		if m := b.measure(10*time.Second, 17*time.Second); !m.Ongoing || m.SentWithin(6*time.Second) {
+			t.Errorf("%s: while the guest boots, the measurement is %+v; want an ongoing gap", name, m)
+		}
+		b.send("trip", 30_000, 32_000)
+		if m := b.measure(10*time.Second, 32*time.Second); m.BlackoutMs == nil || *m.BlackoutMs != 19_900 {
+			t.Errorf("%s: the measurement is %+v; want a blackout of 19900 ms", name, m)
+		}
+	}
+}
+
+func TestHostReportsWhyItCannotMeasure(t *testing.T) {
+	for want, play := range map[string]func(b bus){
+		"":                        func(b bus) { b.send("", 2_000, 20_000) },
+		"does not send regularly": func(b bus) { b.send("", 2_000, 4_000); b.send("", 15_000, 16_000) },
+		"no frame of the guest":   func(b bus) { b.send("trip", 12_000, 20_000) },
+		"does not listen":         func(b bus) { b.send("trip", 2_000, 20_000); b.end(nil) },
+		"missed 7 frames": func(b bus) {
+			b.send("trip", 2_000, 11_000)
+			b.offset = clockOffset()
+			b.checkComplete(7)
+		},
+		"clock was set": func(b bus) { b.send("trip", 2_000, 20_000); b.checkComplete(0) },
+	} {
+		b := newBus(t)
+		play(b)
+		m := b.measure(10*time.Second, 20*time.Second)
+		if !strings.Contains(m.Problem, want) || m.Measurable() != (want == "") {
+			t.Errorf("the measurement is %+v; want the problem %q", m, want)
+		}
 	}
 }
 
@@ -53,7 +165,7 @@ func TestMixedFramesMeanTwoInstances(t *testing.T) {
 func TestBlackoutNeedsEnoughFrames(t *testing.T) {
 	var g guestHistory
 	g.play(true, 1_000, 5_000, 1_000)
-	if m := g.since(0, 5*time.Second); m.BlackoutMs != nil || m.Frames != 4 {
+	if m := g.since(time.Second, 5*time.Second); m.BlackoutMs != nil || m.Frames != 4 {
 		t.Errorf("since() = %+v; want 4 frames and no blackout", m)
 	}
 	g.play(true, 5_000, 60_000, 1_000)
@@ -69,7 +181,7 @@ func TestBlackoutNeedsEnoughFrames(t *testing.T) {
 func TestRequestedPauseIsNotABlackout(t *testing.T) {
 	ports := []config.Port{{Network: "process", MAC: "02:00:00:00:00:01"},
 		{Network: config.StationNetwork, MAC: "02:00:00:00:00:02"}}
-	for requested, wantMs := range map[bool]float64{true: 10, false: 500} {
+	for requested, wantMs := range map[bool]float64{true: 0, false: 510} {
 		p := NewPresence(config.NewLive(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}), "host-a", nil)
 		p.stations()
 		station := ether.Addr{2, 0, 0, 0, 0, 2}
@@ -82,12 +194,11 @@ func TestRequestedPauseIsNotABlackout(t *testing.T) {
 			Pause:       replicated.Pause{Instance: 1, On: requested},
 		}
 		p.FollowPauses(replicated.State{Guests: map[string]replicated.Guest{"g": g}})
-		p.processed = 200 * time.Millisecond
 		// a last frame that arrives after the pause request
-		p.receive(ether.Frame{Src: station, Received: time.Unix(0, 0)})
+		p.receive(ether.Frame{Src: station, Received: time.UnixMilli(190)})
 		p.FollowPauses(replicated.State{})
 		p.guests[station].play(true, 700, 800, 10)
-		if m := p.guests[station].since(0, 800*time.Millisecond); m.GapMs != wantMs {
+		if m := p.guests[station].since(150*time.Millisecond, 800*time.Millisecond); m.GapMs != wantMs {
 			t.Errorf("requested: %v: GapMs = %v; want %v", requested, m.GapMs, wantMs)
 		}
 	}

@@ -349,3 +349,17 @@ func (c *Conn) Close() error {
 	}
 	return c.file.Close()
 }
+
+// Dropped returns the number of frames that the kernel has dropped since the last call, because the socket's buffer
+// was full.
+func (c *Conn) Dropped() (int, error) {
+	var stats *unix.TpacketStats
+	var statsErr error
+	err := c.raw.Control(func(fd uintptr) {
+		stats, statsErr = unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS)
+	})
+	if err = errors.Join(err, statsErr); err != nil {
+		return 0, c.failed("read statistics", err)
+	}
+	return int(stats.Drops), nil
+}

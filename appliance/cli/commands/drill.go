@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
 	"bumpless/ha/replicated"
 )
 
@@ -105,11 +106,12 @@ func (v *Runner) drill(ctx context.Context, r api.DrillRequest) error {
 		return fmt.Errorf("stopped following; the drill continues, see `%srecords`", v.Prefix)
 	case err != nil || printErr != nil:
 		return errors.Join(err, printErr)
-	case last.Outcome != "passed" && last.Outcome != "planned":
-		return &Ended{Failed}
 	}
 	if last.Record != "" && !v.JSON {
 		v.Screen.Printf("           record %s: `%srecords show %s`\n", last.Record, v.Prefix, last.Record)
+	}
+	if last.Outcome != string(audit.Passed) && last.Outcome != "planned" {
+		return &Ended{Failed}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -14,16 +15,8 @@ func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04
 
 // PrintRecords prints a table with one line for each audit record.
 func PrintRecords(w io.Writer, list []audit.Record) {
-	rows := [][]string{{"TIME", "RECORD", "WHAT", "LIMITS"}}
+	rows := [][]string{{"TIME", "RECORD", "WHAT", "VERDICT"}}
 	for _, r := range list {
-		kept := "kept"
-		if len(r.Limits) == 0 {
-			kept = "-"
-		} else if slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Measured != nil && !l.Kept() }) {
-			kept = "NOT KEPT"
-		} else if len(r.Broken()) > 0 {
-			kept = "not measured"
-		}
 		what := r.Text
 		if r.Outcome != "" {
 			what += ": " + r.Outcome
@@ -31,7 +24,7 @@ func PrintRecords(w io.Writer, list []audit.Record) {
 		if r.Kind == audit.Note {
 			what = "note about " + r.About + ": " + r.Text
 		}
-		rows = append(rows, []string{clock(r.EndedMs), r.ID, what, kept})
+		rows = append(rows, []string{clock(r.EndedMs), r.ID, what, cmp.Or(r.Verdict.String(), "-")})
 	}
 	Table(w, rows)
 }
@@ -48,6 +41,7 @@ func PrintRecord(s *Screen, r audit.Record) {
 	if r.OutcomeReason != "" {
 		outcome += ": " + r.OutcomeReason
 	}
+	line("verdict", r.Conclusion())
 	line("outcome", outcome)
 	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role))
 	if a := r.ApprovedBy; a != nil {
@@ -61,15 +55,10 @@ func PrintRecord(s *Screen, r audit.Record) {
 		if l.By != "" {
 			text += ", measured by " + l.By
 		}
-		if l.Measured != nil && !l.Kept() {
-			text += ": NOT KEPT"
-		}
-		line("limit", text)
+		line("limit", text+": "+l.Verdict.String())
 	}
 	for _, m := range r.Measured {
-		line("received",
-			fmt.Sprintf("guest %s by %s: %d frames, longest gap %.1f ms, usual %.1f ms; lost: %d GOOSE, %d samples",
-				m.Guest, m.Host, m.Frames, m.GapMs, m.IntervalMs, m.LostGOOSE, m.LostSV))
+		line("received", fmt.Sprintf("guest %s by %s: %s", m.Guest, m.Host, m))
 	}
 	for _, h := range r.Hosts {
 		tested := ""
@@ -104,5 +93,11 @@ func PrintEvidence(s *Screen, r audit.Report) {
 		s.Printf("NOT SOUND: %s\n", m)
 	}
 	sound := slices.DeleteFunc(slices.Clone(r.Records), func(c audit.Checked) bool { return c.Problem != "" })
+	verdicts := map[audit.Verdict]int{}
+	for _, c := range sound {
+		verdicts[c.Verdict]++
+	}
+	s.Printf("verdicts: %d passed, %d failed, %d not measured\n", verdicts[audit.Passed], verdicts[audit.Failed],
+		verdicts[audit.NotMeasured])
 	s.Printf("%d of %d records are sound, %d gaps between them\n", len(sound), len(r.Records), len(r.Missing))
 }

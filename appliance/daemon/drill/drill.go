@@ -30,6 +30,9 @@ type Site interface {
 	// InjectFault injects a fault on the host.
 	InjectFault(ctx context.Context, host string, r api.FaultRequest) error
 	Measurements(ctx context.Context, ago time.Duration, guests []string) ([]audit.Host, []audit.Measurement)
+	// BootTimeout returns how long the guest may take from its start to its first frame.
+	BootTimeout(guest string) time.Duration
+	// Write adds the measurements and the verdict to d, and signs it.
 	Write(ctx context.Context, d audit.Draft) (audit.Record, error)
 }
 
@@ -64,14 +67,15 @@ type drill struct {
 	status  api.Status // the site's status when the drill was planned
 	onLine  func(api.DrillLine)
 	steps   []audit.Step
-	began   time.Duration
+	// unmeasurable holds the guests whose blackout no host could measure when the drill was planned.
+	unmeasurable map[string]bool
 }
 
 func refuse(code, format string, args ...any) error {
 	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// Run plans and runs a drill, and sends its progress to the callback. The final line contains the drill's outcome.
+// Run plans and runs a drill, and sends its progress to the callback. The final line contains the record's verdict.
 // Run returns an error only if the drill was refused or its record could not be written.
 func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
 	d := &drill{Site: s, by: by, request: r, onLine: send}
@@ -85,8 +89,9 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 			d.report("plan", "%s", step)
 		}
 		for _, l := range p.limits {
-			d.report("plan", "limit: %s", l)
+			d.report("plan", "limit: %s of guest %s: %s", l.Metric, l.Guest, l.Bound())
 		}
+		d.checkMeasurable(ctx, p, "plan")
 		send(api.DrillLine{
 			AtMs:    time.Now().UnixMilli(),
 			Phase:   "finished",
@@ -104,14 +109,14 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	if err := d.requireRedundancy(ctx); err != nil { // check again, because another drill may have just ended
 		return err
 	}
-	d.began = clock.Now()
 	began := time.Now()
 	d.step("%s", p.text)
+	d.checkMeasurable(ctx, p, "step")
 	outcome, reason := d.execute(held, p)
 	clock.Pause(ctx, settleTime)
 	after, _ := s.Status(ctx) // on error, the record omits the final placement
 	rec, err := s.Write(ctx, audit.Draft{
-		Since:     d.began - baselinePeriod,
+		Since:     began,
 		Guests:    p.guests,
 		UnderTest: p.hosts,
 		Record: audit.Record{
@@ -132,24 +137,34 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 		},
 	})
 	if err != nil {
-		return fmt.Errorf("the drill %s, but its record could not be written: %w", outcome, err)
+		return fmt.Errorf("the drill has ended without a verdict, because its record could not be written: %w", err)
 	}
-	if broken := rec.Broken(); len(broken) > 0 && outcome == "passed" {
-		outcome, reason = "failed", strings.Join(broken, "; ")
-	}
-	text := "the drill " + outcome
-	if reason != "" {
-		text += ": " + reason
+	text := "the drill " + rec.Conclusion()
+	if rec.Verdict == audit.NotMeasured {
+		text = "the drill did not pass, because it was " + rec.Conclusion()
 	}
 	send(api.DrillLine{
 		AtMs:    time.Now().UnixMilli(),
 		Phase:   "finished",
 		Text:    text,
-		Outcome: outcome,
+		Outcome: string(rec.Verdict),
 		Record:  rec.ID,
 		Final:   true,
 	})
 	return nil
+}
+
+// checkMeasurable warns the user of each guest whose blackout no host can measure now.
+func (d *drill) checkMeasurable(ctx context.Context, p plan, phase string) {
+	d.unmeasurable = map[string]bool{}
+	hosts, measured := d.Measurements(ctx, 0, p.guests)
+	for _, l := range (audit.Record{Limits: p.limits, Hosts: hosts, Measured: measured}).Evaluate().Limits {
+		if l.Metric == audit.Blackout && l.By == "" {
+			d.unmeasurable[l.Guest] = true
+			d.report(phase, "the blackout of guest %s cannot be measured now (%s); without it, the drill cannot pass",
+				l.Guest, l.Reason)
+		}
+	}
 }
 
 // ErrLost cancels a drill whose runner could not renew the site-wide drill lock.
@@ -159,7 +174,7 @@ func lost(held context.Context) bool { return errors.Is(context.Cause(held), Err
 
 // execute runs the planned drill, restores the site, and returns the outcome with its reason.
 func (d *drill) execute(held context.Context, p plan) (outcome, reason string) {
-	outcome = "passed"
+	outcome = audit.OutcomeCompleted
 	if err := p.run(held, d); err != nil {
 		outcome, reason = "aborted", err.Error()
 		d.step("aborted: %v", err)
@@ -178,12 +193,8 @@ func (d *drill) execute(held context.Context, p plan) (outcome, reason string) {
 	return outcome, reason
 }
 
-const (
-	// settleTime is the wait after the last step, because a guest is slower for a while after a move.
-	settleTime = 2 * time.Second
-	// baselinePeriod is how much traffic before the drill is measured, to learn each guest's normal frame interval.
-	baselinePeriod = 3 * time.Second
-)
+// settleTime is the wait after the last step, because a guest is slower for a while after a move.
+const settleTime = 2 * time.Second
 
 func (d *drill) plan(ctx context.Context) (plan, error) {
 	planOf, known := kinds[d.request.Kind]
@@ -214,11 +225,11 @@ const ReconnectTimeout = 4 * time.Second
 
 // requireRedundancy updates d.status, and refuses the drill unless the site is fully redundant within ReconnectTimeout.
 func (d *drill) requireRedundancy(ctx context.Context) (err error) {
-	for end := clock.Now() + ReconnectTimeout; ; {
+	for end := time.Now().Add(ReconnectTimeout); ; {
 		if d.status, err = d.Status(ctx); err != nil || d.status.Redundancy.Redundant {
 			return err
 		}
-		if clock.Now() > end || !clock.Pause(ctx, pollInterval) {
+		if time.Now().After(end) || !clock.Pause(ctx, pollInterval) {
 			return refuse("not-redundant", "cannot run a drill while the site is not fully redundant: %s",
 				d.status.Redundancy.Missing())
 		}

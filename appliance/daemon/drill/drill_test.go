@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"bumpless/appliance/api"
@@ -23,7 +24,7 @@ type fakeSite struct {
 	partnerProblem string
 	busy           error // returned by Hold, as if another drill were running
 	moves          []string
-	written        []audit.Draft
+	written        []audit.Record
 }
 
 // paths returns the paths to a host, given the seconds since the last contact on each LAN.
@@ -89,21 +90,25 @@ func (s site) Measurements(context.Context, time.Duration, []string) ([]audit.Ho
 	}
 }
 
+func (s site) BootTimeout(string) time.Duration { return time.Minute }
+
 func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
-	s.written = append(s.written, d)
-	hosts, measured := s.Measurements(ctx, 0, nil)
-	for i := range d.Limits {
-		d.Limits[i].Fill(hosts, measured)
-	}
+	return s.sign(ctx, s, d)
+}
+
+// sign completes a draft with the measurements of from, as the recorder does.
+func (f *fakeSite) sign(ctx context.Context, from Site, d audit.Draft) (audit.Record, error) {
 	d.ID = "w-abcd-1"
-	return d.Record, nil
+	d.Hosts, d.Measured = from.Measurements(ctx, time.Since(d.Since), d.Guests)
+	f.written = append(f.written, d.Evaluate())
+	return f.written[len(f.written)-1], nil
 }
 
 func run(t *testing.T, f *fakeSite, role string, r api.DrillRequest) (last api.DrillLine, err error) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // makes all pauses return immediately
-	err = Run(ctx, site{f}, api.Caller{Name: "eva", Role: role}, r, func(l api.DrillLine) { last = l })
+	synctest.Test(t, func(t *testing.T) {
+		err = Run(t.Context(), site{f}, api.Caller{Name: "eva", Role: role}, r, func(l api.DrillLine) { last = l })
+	})
 	return last, err
 }
 
@@ -116,8 +121,8 @@ func TestMoveDrillGoesThereAndBackOrAborts(t *testing.T) {
 		why     string
 	}{
 		{"as promised", func(*fakeSite) {}, "passed", "b a", ""},
-		{"blackout too long", func(f *fakeSite) { f.blackoutMs = 301 }, "aborted", "b", "301 ms, at most 300 ms"},
-		{"rolled back", func(f *fakeSite) { f.outcome = "rolled-back" }, "aborted", "b", "rolled-back"},
+		{"blackout too long", func(f *fakeSite) { f.blackoutMs = 301 }, "failed", "b", "301 ms, at most 300 ms"},
+		{"rolled back", func(f *fakeSite) { f.outcome = "rolled-back" }, "failed", "b", "rolled-back"},
 	} {
 		f := newFakeSite()
 		c.change(f)
@@ -127,8 +132,8 @@ func TestMoveDrillGoesThereAndBackOrAborts(t *testing.T) {
 			t.Errorf("%s: %+v, %v, moves to %v; want %s after moves to %s, and a record", c.name, last, err, f.moves,
 				c.outcome, c.moves)
 		}
-		if len(f.written) != 1 || f.written[0].Outcome != c.outcome && c.outcome != "failed" {
-			t.Errorf("%s: %d records; want one with the drill's outcome", c.name, len(f.written))
+		if len(f.written) != 1 || string(f.written[0].Verdict) != c.outcome {
+			t.Errorf("%s: %d records; want one with the drill's verdict", c.name, len(f.written))
 		}
 	}
 }

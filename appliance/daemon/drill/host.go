@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// bootTimeout is the time allowed for a guest to boot, in addition to the failover delay.
-	bootTimeout = time.Minute
+	// takeoverTime is the time allowed for another host to start a guest, in addition to the failover delay.
+	takeoverTime = 30 * time.Second
 	// rejoinTimeout is the time allowed for a server to reboot and rejoin. Some servers run a long memory test.
 	rejoinTimeout = 15 * time.Minute
 	pollInterval  = 500 * time.Millisecond
@@ -76,21 +76,21 @@ func planLoss(d *drill, text string) (plan, error) {
 	p := plan{
 		text:  text,
 		hosts: []string{host},
-		claim: "the guests of a failed host restart elsewhere within the time limit, and never run twice",
+		claim: "the guests of a failed host are restarted within the time limit, and never run twice",
 	}
 	for _, g := range guests {
 		p.down = append(p.down, g.Name)
 		p.guests = append(p.guests, g.Name)
-		most := int(d.status.FailoverDelayS*1000) + int(bootTimeout.Milliseconds())
+		most := d.takeoverLimit() + d.BootTimeout(g.Name)
 		if !canFailOver(d.status, g) { // the guest can restart only after its host is back
-			most += int(rejoinTimeout.Milliseconds())
+			most += rejoinTimeout
 			p.steps = append(p.steps,
 				fmt.Sprintf("guest %s is down until host %s is back: no other server may take it", g.Name,
 					host))
 		} else {
 			p.steps = append(p.steps, fmt.Sprintf("guest %s is started elsewhere, and moved back afterwards", g.Name))
 		}
-		p.limits = append(p.limits, audit.OnBus(g.Name, most)...)
+		p.limits = append(p.limits, audit.RestartedWithin(g.Name, most.Milliseconds())...)
 	}
 	return p, nil
 }
@@ -123,10 +123,28 @@ func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api
 	}
 }
 
+// takeoverLimit returns the time allowed from the failure of a host until its guests are started elsewhere.
+func (d *drill) takeoverLimit() time.Duration {
+	return time.Duration(d.status.FailoverDelayS*float64(time.Second)) + takeoverTime
+}
+
+// guestsOfLost returns the guests of the host that other hosts take over, and those that wait for the host's return.
+func (d *drill) guestsOfLost(host string) (takenOver, waiting []api.Guest) {
+	guests, _ := guestsOn(d.status, host)
+	for _, g := range guests {
+		if canFailOver(d.status, g) {
+			takenOver = append(takenOver, g)
+		} else {
+			waiting = append(waiting, g)
+		}
+	}
+	return takenOver, waiting
+}
+
 // awaitFailover waits until the host is unreachable, its guests have failed over, and they send frames on the station
 // bus.
 func (d *drill) awaitFailover(ctx context.Context, host string) error {
-	limit := time.Duration(d.status.FailoverDelayS*float64(time.Second)) + bootTimeout
+	limit := d.takeoverLimit()
 	err := d.await(ctx, limit, func(s api.Status) string {
 		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 			return h.Name == host && h.LastContactS != nil && *h.LastContactS < freshS
@@ -139,35 +157,21 @@ func (d *drill) awaitFailover(ctx context.Context, host string) error {
 		return err
 	}
 	d.step("host %s is unreachable", host)
-	guests, _ := guestsOn(d.status, host)
-	for _, g := range guests {
-		if !canFailOver(d.status, g) {
-			continue
-		}
-		err := d.await(ctx, limit, func(s api.Status) string {
-			if now, _ := guest(s, g.Name); now.Owner == "" || now.Owner == host {
-				return "guest " + g.Name + " has not failed over"
-			}
-			_, measured := d.Measurements(ctx, time.Second, []string{g.Name})
-			if !slices.ContainsFunc(measured, func(m audit.Measurement) bool { return m.Frames > 0 }) {
-				return "the station bus carries no frames from guest " + g.Name
-			}
-			return ""
-		})
-		if err != nil {
-			return err
-		}
-		d.step("guest %s runs on another host", g.Name)
-	}
-	return nil
+	takenOver, _ := d.guestsOfLost(host)
+	return d.awaitRestart(ctx, limit, takenOver...)
 }
 
-// awaitRejoin waits until the site is fully redundant again, and then moves the host's guests back.
+// awaitRejoin waits until the site is fully redundant again and the guests that waited for the host send frames. It
+// then moves the host's other guests back.
 func (d *drill) awaitRejoin(ctx context.Context, host string) error {
 	if err := d.await(ctx, rejoinTimeout, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
 		return err
 	}
 	d.step("host %s has rejoined the cluster", host)
+	_, waiting := d.guestsOfLost(host)
+	if err := d.awaitRestart(ctx, takeoverTime, waiting...); err != nil {
+		return err
+	}
 	s, err := d.Status(ctx)
 	if err != nil {
 		return err

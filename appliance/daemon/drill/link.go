@@ -31,7 +31,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 	}
 	for _, g := range guests {
 		p.guests = append(p.guests, g.Name)
-		p.limits = append(p.limits, audit.OnBus(g.Name, g.BudgetMs)...)
+		p.limits = append(p.limits, audit.WithinBudget(g.Name, g.BudgetMs)...)
 	}
 	p.run = func(ctx context.Context, d *drill) error {
 		for _, lan := range []string{"lan_a", "lan_b"} {
@@ -45,7 +45,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 			d.step("%s of host %s is down", lan, host)
 			clock.Pause(ctx, linkDown+settleTime)
 			for _, g := range guests {
-				if err := d.checkOwner(ctx, g.Name, host); err != nil {
+				if err := d.checkUndisturbed(ctx, g); err != nil {
 					return err
 				}
 			}
@@ -61,4 +61,16 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 	// There is nothing to restore. A separate process brings the interface up again, even if the daemon dies.
 	p.restore = func(context.Context, *drill) error { return nil }
 	return p, nil
+}
+
+// checkUndisturbed returns an error unless the guest still has the instance that it had before the drill.
+func (d *drill) checkUndisturbed(ctx context.Context, before api.Guest) error {
+	s, err := d.Status(ctx)
+	if err != nil {
+		return err
+	}
+	if g, _ := guest(s, before.Name); g.Owner != before.Owner || g.Epoch != before.Epoch {
+		return fmt.Errorf("guest %s was stopped, restarted or moved: see `bumpless events`", before.Name)
+	}
+	return nil
 }

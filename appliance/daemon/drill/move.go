@@ -25,7 +25,7 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 			"and only one instance runs", g.Name),
 		hosts:  []string{g.Owner, to},
 		guests: []string{g.Name},
-		limits: audit.OnBus(g.Name, g.BudgetMs),
+		limits: audit.WithinBudget(g.Name, g.BudgetMs),
 		steps:  []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
 		run: func(ctx context.Context, d *drill) error {
 			if err := d.move(ctx, g, to); err != nil {
@@ -60,7 +60,7 @@ const moveTimeout = 15 * time.Minute
 func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	began := clock.Now()
+	began := time.Now()
 	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Drill: true})
 	if err != nil {
 		return err
@@ -69,19 +69,20 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	if err := d.Progress(ctx, api.ProgressRequest{Move: a.Move}, func(p api.Progress) { last = p }); err != nil {
 		return fmt.Errorf("follow move %s: %w", a.Move, err)
 	}
-	if last.Outcome != "moved" {
+	if last.Outcome != audit.OutcomeMoved {
 		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Move, g.Name, to, last.Outcome, last.Reason)
 	}
 	clock.Pause(ctx, settleTime)
-	limits := audit.OnBus(g.Name, g.BudgetMs)
-	hosts, measured := d.Measurements(ctx, clock.Now()-began+baselinePeriod, []string{g.Name})
-	for i := range limits {
-		limits[i].Fill(hosts, measured)
-		if limits[i].Measured != nil && !limits[i].Kept() {
-			return fmt.Errorf("move %s: %s", a.Move, limits[i])
-		}
+	r := audit.Record{Outcome: last.Outcome, Limits: audit.WithinBudget(g.Name, g.BudgetMs)}
+	r.Hosts, r.Measured = d.Measurements(ctx, time.Since(began), []string{g.Name})
+	r = r.Evaluate()
+	if blackout := r.Limits[0]; blackout.By != "" && blackout.Measured == nil {
+		return fmt.Errorf("move %s: %s", a.Move, blackout.Reason) // the guest is still silent
 	}
-	d.step("guest %s runs on %s; %s", g.Name, to, limits[0])
+	if r.Verdict == audit.Failed {
+		return fmt.Errorf("move %s: %s", a.Move, r.VerdictReason)
+	}
+	d.step("guest %s runs on %s; %s", g.Name, to, r.Limits[0])
 	return nil
 }
 

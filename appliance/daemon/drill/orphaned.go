@@ -29,7 +29,6 @@ const (
 func (l Orphaned) End(ctx context.Context, s Site) error {
 	d := &drill{Site: s, by: l.By, onLine: func(api.DrillLine) {}}
 	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Runner)
-	began := clock.Now() - time.Since(time.UnixMilli(l.BeganMs))
 	reason := "host " + l.Runner + ", which ran the drill, was lost"
 	if err := d.undoFault(ctx, l); err != nil {
 		reason += "; not restored: " + err.Error()
@@ -42,7 +41,7 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 	if err != nil {
 		return err
 	}
-	draft := audit.Draft{Since: began - baselinePeriod, UnderTest: []string{l.Runner}, Record: audit.Record{
+	draft := audit.Draft{Since: time.UnixMilli(l.BeganMs), UnderTest: []string{l.Runner}, Record: audit.Record{
 		Kind:          audit.Drill,
 		Drill:         Name(l.Kind, l.Target),
 		BeganMs:       l.BeganMs,

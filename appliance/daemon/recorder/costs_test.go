@@ -13,7 +13,7 @@ import (
 func TestCostsAreMedianOfRecentMoves(t *testing.T) {
 	var list []audit.Record
 	add := func(guest, outcome string, silence float64, bytes int) {
-		l := audit.OnBus(guest, 300)
+		l := audit.WithinBudget(guest, 300)
 		l[0].Measured = &silence
 		list = append(list, audit.Record{
 			ID:      fmt.Sprint(len(list)),

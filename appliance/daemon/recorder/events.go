@@ -15,6 +15,7 @@ import (
 type event struct {
 	key          string // identifies the event on every host
 	kind         audit.Kind
+	since        time.Duration // the last time at which the event was seen not to have begun
 	began        time.Duration
 	ended        time.Duration
 	by           replicated.Requester
@@ -31,6 +32,7 @@ type event struct {
 // watch detects events by comparing successive cluster states.
 type watch struct {
 	begun bool
+	last  time.Duration               // time of the previous update
 	past  map[string]bool             // moves that have already finished
 	moves map[string]beginning        // by move
 	empty map[string]beginning        // hosts that are being drained
@@ -38,6 +40,7 @@ type watch struct {
 }
 
 type beginning struct {
+	since  time.Duration
 	at     time.Duration
 	index  uint64
 	before []audit.Place
@@ -47,19 +50,20 @@ type beginning struct {
 // update returns the events that have finished since the previous state. The first state produces no events.
 func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	if !w.begun {
+		w.last = now
 		w.past, w.runs = map[string]bool{}, map[string]replicated.Guest{}
 		w.moves, w.empty = map[string]beginning{}, map[string]beginning{}
 	}
 	for _, m := range s.Moves {
 		if _, known := w.moves[m.ID]; !known {
-			w.moves[m.ID] = beginning{at: now, index: m.Index, before: places(s)}
+			w.moves[m.ID] = beginning{since: w.last, at: now, index: m.Index, before: places(s)}
 		}
 	}
 	list = slices.Concat(w.ended(s, now), w.drained(s, now), w.restarted(s, now))
 	if !w.begun {
 		list = nil
 	}
-	w.begun = s.Index > 0
+	w.begun, w.last = s.Index > 0, now
 	return list
 }
 
@@ -72,7 +76,7 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 		}
 		b, seen := w.moves[m.ID]
 		if !seen { // the move started and finished between two polls
-			b = beginning{at: now, index: m.Index, before: places(s)}
+			b = beginning{since: w.last, at: now, index: m.Index, before: places(s)}
 		}
 		kind := audit.Move
 		if m.Cause == plan.CauseEvacuation {
@@ -81,6 +85,7 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 		list = append(list, event{
 			key:    "move " + m.ID,
 			kind:   kind,
+			since:  b.since,
 			began:  b.at,
 			ended:  now,
 			by:     m.By,
@@ -103,7 +108,7 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 		b, draining := w.empty[name]
 		switch {
 		case h.Service == replicated.Draining && !draining:
-			b = beginning{at: now, index: s.Index, before: places(s)}
+			b = beginning{since: w.last, at: now, index: s.Index, before: places(s)}
 			for _, g := range s.Guests {
 				if g.Owner == name {
 					b.guests = append(b.guests, g.Name)
@@ -116,6 +121,7 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 			list = append(list, event{
 				key:    fmt.Sprintf("drain %s %d", name, h.By.AtMs),
 				kind:   audit.Drain,
+				since:  b.since,
 				began:  b.at,
 				ended:  now,
 				by:     h.By,
@@ -146,6 +152,7 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 					key:      fmt.Sprintf("start %s %d", name, g.Instance),
 					kind:     audit.Failover,
 					cause:    g.StartCause,
+					since:    w.last,
 					began:    now,
 					ended:    now,
 					guests:   []string{name},

@@ -133,7 +133,7 @@ func TestReasonTextDoesNotMakeAnEvacuation(t *testing.T) {
 func TestMeasuringHostSignsFirst(t *testing.T) {
 	ms := 1.0
 	r := audit.Record{
-		Limits: []audit.Limit{{By: "witness", Measured: &ms}},
+		Limits: []audit.Limit{{Result: audit.Result{By: "witness", Measured: &ms}}},
 		Hosts: []audit.Host{
 			{Name: "a", Release: "1", UnderTest: true},
 			{Name: "b", Release: "1"},

@@ -19,7 +19,7 @@ func TestLastMovesReadsRecords(t *testing.T) {
 			Kind:    kind,
 			Writer:  "a",
 			EndedMs: endedMs,
-			Limits:  audit.OnBus(guest, 300),
+			Limits:  audit.WithinBudget(guest, 300),
 			Figures: json.RawMessage(fmt.Sprintf(`{"stop_ms":%d}`, stopMs)),
 		}
 		if _, err := store.Write(r, func(audit.Envelope) []audit.Signature {

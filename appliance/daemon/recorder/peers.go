@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/host/clock"
+	"bumpless/ha/replicated"
 )
 
 // reportedSet holds the measurements that this host has recently reported. It refuses to sign any others as its own.
@@ -38,6 +39,9 @@ func (g *reportedSet) has(m audit.Measurement) bool {
 
 // Measure handles api.PeerMeasure.
 func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
+	if len(q.Guests) > replicated.MaxGuests {
+		return api.MeasureAnswer{}, &api.Refusal{Code: "malformed", Text: "the request names too many guests"}
+	}
 	a := api.MeasureAnswer{
 		Host:     r.Facts(),
 		Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests),
@@ -47,7 +51,7 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 }
 
 // Sign handles api.PeerSignRecord. This host's signature certifies that the record belongs to this site, that the
-// caller wrote it, and that it contains this host's measurements unchanged.
+// caller wrote it, that it contains this host's measurements unchanged, and that its verdict follows from them.
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
 	rec, err := e.Record()
 	refuse := func(format string, args ...any) (audit.Signature, error) {
@@ -67,11 +71,8 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 			return refuse("record %s has a measurement of guest %s that host %s has not made", rec.ID, m.Guest, r.Self)
 		}
 	}
-	for _, l := range rec.Limits {
-		if l.By == r.Self && !rec.SupportsLimit(l) {
-			return refuse("record %s has a value for %s of guest %s that host %s has not made", rec.ID, l.Metric,
-				l.Guest, r.Self)
-		}
+	if problem := rec.Contradiction(); problem != "" {
+		return refuse("record %s is invalid: %s", rec.ID, problem)
 	}
 	return r.Signer.Sign(e)
 }

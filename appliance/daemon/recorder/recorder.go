@@ -56,12 +56,12 @@ const (
 	pollInterval = 250 * time.Millisecond
 	// settleTime is how long after a move a blackout is still attributed to it, because the guest's caches are cold.
 	settleTime = 3 * time.Second
-	// firstFrameTimeout is how long to wait for a restarted guest's first frame on the station bus.
-	firstFrameTimeout = 3 * time.Minute
+	// startTime is how long to wait for a restarted guest's first frame, in addition to its boot time.
+	startTime = 15 * time.Second
 	// maxEventAge is the age at which an event is dropped if no leader has written its record.
 	maxEventAge = 10 * time.Minute
-	// baselinePeriod is how much traffic before a move is measured, to learn the guest's normal frame interval.
-	baselinePeriod = 3 * time.Second
+	// applyLag is how much earlier than this host another host may act on a change of the cluster state.
+	applyLag = 500 * time.Millisecond
 )
 
 // Run watches the cluster state until ctx ends. While this host is the leader, it writes a record for each event.
@@ -96,7 +96,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
 	d := audit.Draft{
-		Since:     e.began - baselinePeriod,
+		Since:     began.Add(e.since - e.began - applyLag),
 		Guests:    e.guests,
 		UnderTest: e.hosts,
 		Record: audit.Record{
@@ -111,7 +111,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 		},
 	}
 	for _, g := range e.guests {
-		d.Limits = append(d.Limits, audit.OnBus(g, s.Guests[g].BudgetMs)...)
+		d.Limits = append(d.Limits, audit.WithinBudget(g, s.Guests[g].BudgetMs)...)
 	}
 	switch e.kind {
 	case audit.Drain:
@@ -157,7 +157,7 @@ func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 		}
 	}
 	d.Claim = "a host is taken out of service without interrupting a guest for longer than its budget"
-	if d.Outcome = "emptied"; e.to != string(replicated.Maintenance) {
+	if d.Outcome = audit.OutcomeEmptied; e.to != string(replicated.Maintenance) {
 		d.Outcome, d.OutcomeReason = "taken-back", "the host is "+e.to+" again"
 	}
 }
@@ -167,31 +167,31 @@ func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	guest := e.guests[0]
 	d.Text = fmt.Sprintf("guest %s is restarted on %s: its instance on %s was lost", guest, e.to, e.lostHost)
 	d.Claim = "a guest whose instance is lost is restarted, and never runs twice"
-	// The host was unreachable for up to the failover delay before the failover was committed.
-	timing := r.Loop.Snapshot().TimingBound()
-	d.Since = e.began - timing.FailoverDelay() - timing.Lease - baselinePeriod
-	d.BeganMs -= (timing.FailoverDelay() + timing.Lease).Milliseconds()
-	d.Limits = slices.DeleteFunc(d.Limits, func(l audit.Limit) bool { return l.Metric == audit.Blackout })
-	d.Outcome, d.OutcomeReason = "lost", fmt.Sprintf("the guest sent no frames on the station bus within %v",
-		firstFrameTimeout)
-	if r.AwaitFirstFrame(ctx, guest, firstFrameTimeout) {
-		d.Outcome, d.OutcomeReason = "restored", ""
-	}
+	d.Limits = audit.RestartedWithin(guest, 0)
+	g, _ := r.Config.Current().Guest(guest)
+	d.Outcome, d.OutcomeReason = awaitRestored(ctx, time.UnixMilli(d.BeganMs), g.BootTimeout()+startTime,
+		func(ago time.Duration) []audit.Measurement {
+			_, measured := r.Measurements(ctx, ago, e.guests)
+			return measured
+		})
 }
 
-// AwaitFirstFrame reports whether any host receives a frame from the guest on the station bus within limit.
-func (r *Recorder) AwaitFirstFrame(ctx context.Context, guest string, limit time.Duration) bool {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+// awaitRestored waits up to limit for a frame of a guest's new instance, and returns the outcome of the failover.
+// The previous instance was known to be dead at the time dead. measure returns the measurements over the last ago.
+func awaitRestored(
+	ctx context.Context, dead time.Time, limit time.Duration, measure func(ago time.Duration) []audit.Measurement,
+) (outcome, reason string) {
 	for {
-		_, measured := r.Measurements(ctx, baselinePeriod, []string{guest})
-		for _, m := range measured {
-			if m.Frames > 0 && m.LastFrameMs < float64(baselinePeriod.Milliseconds()) {
-				return true
-			}
-		}
-		if !clock.Pause(ctx, time.Second) {
-			return false
+		ago := time.Since(dead)
+		measured := measure(ago)
+		switch {
+		case slices.ContainsFunc(measured, func(m audit.Measurement) bool { return m.SentWithin(ago) }):
+			return audit.OutcomeRestored, ""
+		case ago < limit && clock.Pause(ctx, time.Second):
+		case slices.ContainsFunc(measured, audit.Measurement.Measurable):
+			return "lost", fmt.Sprintf("the guest sent no frame on the station bus within %v", ago.Round(time.Second))
+		default:
+			return audit.OutcomeRestarted, ""
 		}
 	}
 }

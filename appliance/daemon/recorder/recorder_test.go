@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"bumpless/appliance/api"
@@ -135,7 +136,7 @@ func (h *hosts) write(by string) audit.Record {
 			Kind:    audit.Move,
 			Text:    "guest g moves",
 			EndedMs: time.Now().UnixMilli(),
-			Limits:  audit.OnBus("g", 300),
+			Limits:  audit.WithinBudget("g", 300),
 		},
 	})
 	if err != nil {
@@ -192,13 +193,18 @@ func TestHostSignsOnlyItsOwnMeasurements(t *testing.T) {
 	}
 	forged.Measured = nil
 	value := 3.0
-	forged.Limits = []audit.Limit{
-		{Metric: audit.Blackout, Guest: "g", Max: 300, Unit: "ms", Measured: &value, By: "witness"},
-	}
-	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "has not made") {
+	forged.Limits = audit.WithinBudget("g", 300)
+	forged = forged.Evaluate()
+	forged.Limits[0].Result = audit.Result{Measured: &value, By: "witness", Verdict: audit.Passed}
+	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "do not give the result") {
 		t.Errorf("Sign() of a limit with an invented measurement = %v; want a refusal", err)
 	}
-	forged.Limits = nil
+	forged = forged.Evaluate()
+	forged.Verdict = audit.Passed
+	if err := ask("host-a", forged); err == nil || !strings.Contains(err.Error(), "states the verdict") {
+		t.Errorf("Sign() of a false verdict = %v; want a refusal", err)
+	}
+	forged = forged.Evaluate()
 	if err := ask("host-b", forged); err == nil ||
 		!strings.Contains(err.Error(), "host-b may not request a signature") {
 		t.Errorf("Sign() of another host's record = %v; want a refusal", err)
@@ -241,5 +247,37 @@ func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 	}
 	if list := witness.Store.List(); len(list) != 1 || list[0].ID != last.ID {
 		t.Errorf("the witness has %d records; want %s alone", len(list), last.ID)
+	}
+}
+
+func TestOnlyFramesOfTheNewInstanceRestoreAGuest(t *testing.T) {
+	const never = time.Hour
+	for _, c := range []struct {
+		name     string
+		boot     time.Duration
+		listened bool
+		want     string
+		after    time.Duration
+	}{
+		{"boots in 20 s", 20 * time.Second, true, audit.OutcomeRestored, 20 * time.Second},
+		{"never boots", never, true, "lost", time.Minute},
+		{"no host listens", never, false, audit.OutcomeRestarted, time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			dead := time.Now()
+			got, _ := awaitRestored(t.Context(), dead, time.Minute, func(time.Duration) []audit.Measurement {
+				switch down := time.Since(dead); {
+				case !c.listened:
+					return []audit.Measurement{{Problem: "it does not listen"}}
+				case down < c.boot: // the period still contains the last frames of the old instance
+					return []audit.Measurement{{Frames: 50, LastFrameMs: float64(down.Milliseconds() + 1), Ongoing: true}}
+				}
+				return []audit.Measurement{{Frames: 51, BlackoutMs: new(20000.0)}}
+			})
+			if got != c.want || time.Since(dead) != c.after {
+				t.Errorf("%s: awaitRestored() = %q after %v; want %q after %v", c.name, got, time.Since(dead), c.want,
+					c.after)
+			}
+		})
 	}
 }

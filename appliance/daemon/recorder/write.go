@@ -51,19 +51,46 @@ func (r *Recorder) Measurements(
 	return hosts, measured
 }
 
-// Write adds the measurements to the draft, collects signatures, stores the record and sends it to the other hosts.
+const (
+	// recentFrame is the age up to which a frame shows that its guest still sends. Events end longer ago than that.
+	recentFrame = time.Second
+	// slowFrameTimeout is how long to wait for the next frame of a guest that sends seldom.
+	slowFrameTimeout = 2 * time.Minute
+)
+
+// finalMeasurements returns the measurements since the given time. It first waits until each guest has either sent a
+// frame after the event or counts as silent, because a guest that sends seldom may have died since its last frame.
+func (r *Recorder) finalMeasurements(
+	ctx context.Context, since time.Time, guests []string,
+) ([]audit.Host, []audit.Measurement) {
+	for ended := time.Now().Add(-recentFrame); ; {
+		wait := time.Since(ended)
+		hosts, measured := r.Measurements(ctx, time.Since(since), guests)
+		undecided := func(m audit.Measurement) bool { return m.BlackoutMs != nil && !m.SentWithin(wait) }
+		if !slices.ContainsFunc(measured, undecided) {
+			return hosts, measured
+		}
+		if wait > slowFrameTimeout || !clock.Pause(ctx, pollInterval) {
+			return hosts, slices.DeleteFunc(measured, undecided)
+		}
+	}
+}
+
+// Write adds the measurements and the verdict to the draft, collects signatures, stores the record and sends it to the
+// other hosts.
 func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	if r.Signer == nil {
 		return d.Record, errors.New("this host has no key to sign records with")
 	}
 	d.Site, d.Writer = r.Config.Current().Site.Site, r.Self
-	d.Hosts, d.Measured = r.Measurements(ctx, clock.Now()-d.Since, d.Guests)
+	d.Hosts, d.Measured = r.finalMeasurements(ctx, d.Since, d.Guests)
 	for i, h := range d.Hosts {
 		d.Hosts[i].UnderTest = slices.Contains(d.UnderTest, h.Name)
 	}
-	for i := range d.Limits {
-		if d.Limits[i].Measured == nil {
-			d.Limits[i].Fill(d.Hosts, d.Measured)
+	d.Record = d.Evaluate()
+	for _, l := range d.Limits {
+		if d.Kind == audit.Failover && l.FromUs > 0 { // the failover began when the guest fell silent
+			d.BeganMs = min(d.BeganMs, l.FromUs/1000)
 		}
 	}
 	r.writing.Lock()

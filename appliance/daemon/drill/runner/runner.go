@@ -186,6 +186,11 @@ func (c drillSite) Measurements(
 	return c.Recorder.Measurements(ctx, ago, guests)
 }
 
+func (c drillSite) BootTimeout(guest string) time.Duration {
+	g, _ := c.Config.Current().Guest(guest)
+	return g.BootTimeout()
+}
+
 func (c drillSite) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	if a := c.approved; a.Name != "" {
 		d.Record.ApprovedBy = &audit.User{Name: a.Name, Role: a.Role}

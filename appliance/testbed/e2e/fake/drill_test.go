@@ -3,12 +3,16 @@ package fake
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 	"bumpless/ha/plan"
 )
 
@@ -38,6 +42,53 @@ func TestE2EDrillStopsAndRestoresAPartneredGuest(t *testing.T) {
 	if got := c.startCauses(hostA, "prot1"); !slices.Equal(got, want) {
 		t.Errorf("causes of the starts = %q; want %q", got, want)
 	}
+}
+
+// The drill's figure agrees with the test bed's own listener, and every view shows the same verdict.
+func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
+	const boot = 5 * time.Second
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Guests[0].Settings.BootDelay = boot
+		o.Guests[0].Streams = true
+	})
+	c.awaitFrame(hostA, 1)
+	e2e.AwaitStream(t, c.Cluster, hostB, guest1, "on-time")
+	drill := func() (output string, r audit.Record, err error) {
+		out, err := c.Bed.Host(hostB).Exec(t.Context(), c.Options().Binary, "--site", c.SiteFile(), "drill", "failover",
+			guest1, "--force")
+		list, listErr := api.ListRecords.Call(within(t), c.Client(hostB), api.RecordsRequest{})
+		must(t, listErr)
+		for _, e := range list {
+			if one, _ := e.Record(); one.Kind == audit.Drill {
+				r = one
+			}
+		}
+		return string(out), r, err
+	}
+	from := time.Now()
+	out, r, err := drill()
+	if err != nil || r.Verdict != audit.Passed {
+		t.Fatalf("the drill ends with %v and the verdict %q; want it passed:\n%s", err, r.Conclusion(), out)
+	}
+	gap, began := c.Observer.Between(FakeRef(1), from, time.Now()).LargestGap()
+	l, tolerance := r.Limits[0], e2e.Limit(20*time.Millisecond)
+	if gap < boot || time.UnixMicro(l.FromUs).Sub(began).Abs() > tolerance ||
+		time.UnixMicro(l.ToUs).Sub(began.Add(gap)).Abs() > tolerance || *l.Measured < float64(boot.Milliseconds())-100 {
+		t.Errorf("the record has %+v (%s); the listener saw a gap of %v from %d", l.Result, l, gap, began.UnixMicro())
+	}
+
+	// For the drill, a guest that needs longer than its boot time never boots.
+	definition := c.expect("name: prot1", hostA, "guest", "export", guest1)
+	definition = regexp.MustCompile(`(?m)^boot_timeout_s:.*\n`).ReplaceAllString(definition, "") + "boot_timeout_s: 1\n"
+	definition = strings.Replace(definition, "boot_delay_ms=5000", "boot_delay_ms=3600000", 1)
+	c.expect("changed", hostA, "guest", "edit", guest1, c.file("prot1.yaml", definition))
+	out, r, err = drill()
+	if err == nil || r.Verdict != audit.Failed || r.Limits[0].Measured != nil {
+		t.Errorf("the drill ends with %v, the verdict %q and %s; want it failed and not measured:\n%s", err, r.Verdict,
+			r.Limits[0], out)
+	}
+	exported := c.file("records.jsonl", c.expect("payload", hostB, "records", "export"))
+	c.expect("verdicts: 1 passed, 1 failed", hostB, "drill", "verify", exported)
 }
 
 // A site can require a second user to approve each manually requested drill.

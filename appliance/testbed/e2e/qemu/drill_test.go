@@ -56,9 +56,9 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 	}
 	for _, r := range report.Records {
 		t.Logf("%s  %s; signed by %v", r.ID, r.Summary(), r.SignedBy)
-		if broken := r.Broken(); len(broken) > 0 || r.Limits[0].By != WitnessHost {
-			t.Errorf("record %s: violated limits %q, blackout measured by %q; want none, and the witness",
-				r.ID, broken, r.Limits[0].By)
+		if r.Verdict != audit.Passed || r.Limits[0].By != WitnessHost {
+			t.Errorf("record %s: verdict %q, blackout measured by %q; want passed, and the witness",
+				r.ID, r.Conclusion(), r.Limits[0].By)
 		}
 	}
 	c.auditorChecks(last.Record)

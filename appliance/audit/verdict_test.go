@@ -1,0 +1,68 @@
+package audit
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestEvaluate(t *testing.T) {
+	const second = 1_000_000
+	hosts := []Host{{Name: "a", UnderTest: true}, {Name: "b", UnderTest: true}, {Name: "w"}}
+	measured := func(host string, ms float64, instances int) Measurement {
+		return Measurement{
+			Host: host, Guest: "g", FromUs: 100 * second, ToUs: 200 * second, GapFromUs: 101 * second, GapMs: ms + 10,
+			IntervalMs: 10, BlackoutMs: &ms, Instances: instances,
+		}
+	}
+	silent := func(host string, ms float64) Measurement {
+		m := measured(host, ms, 1)
+		m.BlackoutMs, m.Ongoing = nil, true
+		return m
+	}
+	earlier := measured("a", 25_000, 1)
+	earlier.GapFromUs = 80 * second
+	missed := Measurement{Host: "w", Guest: "g", ToUs: 200 * second, Problem: "it missed frames"}
+	budget, restart := WithinBudget("g", 300), RestartedWithin("g", 0)
+	for _, c := range []struct {
+		name     string
+		outcome  string
+		limits   []Limit
+		measured []Measurement
+		want     Verdict
+		by, why  string
+	}{
+		{"kept", OutcomeMoved, budget, []Measurement{measured("a", 300, 1)}, Passed, "a", ""},
+		{"exceeded", OutcomeMoved, budget, []Measurement{measured("a", 301, 1)}, Failed, "a", "301 ms, at most 300 ms"},
+		{"rolled back", "rolled-back", budget, []Measurement{measured("a", 90, 1)}, Failed, "a", "rolled-back"},
+		{"no outcome", "", budget, []Measurement{measured("a", 90, 1)}, Failed, "a", ""},
+		{"two instances", OutcomeMoved, budget, []Measurement{measured("a", 90, 1), measured("b", 80, 2)},
+			Failed, "a", "instances of guest g: 2"},
+		{"a host that is not under test counts", OutcomeMoved, budget,
+			[]Measurement{measured("a", 400, 1), measured("w", 110, 0)}, Passed, "w", ""},
+		{"the worse of two hosts counts", OutcomeMoved, budget,
+			[]Measurement{measured("a", 90, 1), measured("b", 400, 1)}, Failed, "b", "400 ms"},
+		{"another host has measured", OutcomeMoved, budget, []Measurement{measured("a", 90, 1), missed}, Passed, "a", ""},
+		{"missed frames", OutcomeCompleted, budget, []Measurement{missed}, NotMeasured, "", "w: it missed frames"},
+		{"no measurement", OutcomeEmptied, budget, nil, NotMeasured, "", "no host has reported"},
+		{"instances not measured", OutcomeMoved, budget, []Measurement{measured("w", 90, 0)}, NotMeasured, "w", "instances"},
+		{"failed and not measured", "aborted", budget, nil, Failed, "", "aborted"},
+		{"only its own host receives the guest", OutcomeMoved, budget,
+			[]Measurement{measured("a", 90, 1), silent("w", 3000)}, Failed, "w", "has sent no frame for 3.0 s"},
+		{"still silent, without a bound", OutcomeRestored, restart, []Measurement{silent("a", 3000)},
+			NotMeasured, "a", "has sent no frame"},
+		{"silent before a move", OutcomeMoved, budget, []Measurement{earlier}, NotMeasured, "", "already silent"},
+		{"silent before a restart", OutcomeRestored, restart, []Measurement{earlier}, Passed, "a", ""},
+	} {
+		r := Record{Kind: Move, Outcome: c.outcome, Hosts: hosts, Limits: c.limits, Measured: c.measured}.Evaluate()
+		if r.Verdict != c.want || r.Limits[0].By != c.by || !strings.Contains(r.VerdictReason, c.why) {
+			t.Errorf("%s: Evaluate() = %q, blackout by %q; want %s, by %q, with %q", c.name, r.Conclusion(),
+				r.Limits[0].By, c.want, c.by, c.why)
+		}
+		if problem := r.Contradiction(); problem != "" || c.limits[0].Verdict != "" {
+			t.Errorf("%s: Contradiction() = %q, and the input is %+v; want none, and no change", c.name, problem, c.limits)
+		}
+	}
+	if r := (Record{Kind: Note}).Evaluate(); r.Verdict != "" {
+		t.Errorf("the verdict of a note is %q; want none", r.Verdict)
+	}
+}

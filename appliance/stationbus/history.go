@@ -1,0 +1,214 @@
+package stationbus
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
+	"bumpless/iec61850/ether"
+	"bumpless/iec61850/goose"
+	"bumpless/iec61850/sv"
+)
+
+// presenceKept is the length of a guest's history in seconds. It is longer than any move or drill.
+const presenceKept = 3600
+
+// sameTime is the window for detecting two instances that send concurrently. That is the case if a frame of one
+// instance falls between two frames of the other that are less than sameTime apart. After a move, the source instance
+// never sends again.
+const sameTime = time.Second
+
+// guestHistory is the history of one guest's frames. All times are on the clock of clock.Now. See audit.Measurement
+// for the frames that count.
+type guestHistory struct {
+	name      string
+	streams   map[string]bool // the gocbRef or svID of each stream that the guest's definition names
+	publishes bool            // only GOOSE and Sampled Values count
+	paused    bool            // an operator has paused the guest
+	// Every frame between first and last is in the history. Both are 0 before the first frame.
+	first, last time.Duration
+	sides       map[bool]time.Duration // time of the newest outgoing (true) and incoming (false) frame
+	seconds     [presenceKept]secondStats
+	numbers     lossTracker
+}
+
+// secondStats summarizes a guest's frames in second n. It is stored at seconds[n%presenceKept].
+type secondStats struct {
+	n      int64
+	frames int
+	gaps   int           // the number of gaps that ended in this second
+	sum    time.Duration // their total length
+	gap    time.Duration // the longest of them
+	end    time.Duration // when the longest gap ended
+	own    bool          // the instance on this host sent a frame
+	twice  bool          // two instances sent concurrently
+
+	lostStates, lostSamples int // lost GOOSE frames and samples, according to their sequence numbers
+}
+
+// forget makes the next frame the first one, so that it ends no gap.
+func (g *guestHistory) forget() { g.first, g.last, g.numbers = 0, 0, lossTracker{} }
+
+// setStreams selects the frames that count from the streams of the guest's definition.
+func (g *guestHistory) setStreams(streams []config.Stream) {
+	names := map[string]bool{}
+	for _, s := range streams {
+		if name := s.GOOSE + s.SV; name != "" && !s.OfPartner {
+			names[name] = true
+		}
+	}
+	if !maps.Equal(names, g.streams) {
+		g.clear()
+	}
+	g.streams, g.publishes = names, g.publishes || len(names) > 0
+}
+
+// clear drops the history, because other frames count from now on.
+func (g *guestHistory) clear() {
+	g.forget()
+	g.seconds = [presenceKept]secondStats{}
+}
+
+// add records frame f, which passed at the given time, if it counts.
+func (g *guestHistory) add(at time.Duration, f ether.Frame) {
+	published := f.EtherType == goose.EtherType || f.EtherType == sv.EtherType
+	if g.publishes && !published || len(g.streams) > 0 && !g.isNamed(f) {
+		return
+	}
+	if published && !g.publishes {
+		g.publishes = true
+		g.clear()
+	}
+	s := g.receive(max(at, g.last), f.Leaving)
+	states, samples := g.numbers.lost(f)
+	s.lostStates, s.lostSamples = s.lostStates+states, s.lostSamples+samples
+}
+
+// isNamed reports whether f is a valid frame of one of g.streams.
+func (g *guestHistory) isNamed(f ether.Frame) bool {
+	if f.EtherType == goose.EtherType {
+		frame, err := goose.Unmarshal(f.Payload)
+		return err == nil && g.streams[frame.PDU.GocbRef]
+	}
+	frame, err := sv.Unmarshal(f.Payload)
+	return err == nil && slices.ContainsFunc(frame.ASDUs, func(a sv.ASDU) bool { return g.streams[a.SvID] })
+}
+
+// receive records a frame, and returns the summary of its second.
+func (g *guestHistory) receive(at time.Duration, leaving bool) *secondStats {
+	n := int64(at / time.Second)
+	s := &g.seconds[n%presenceKept]
+	if s.n != n {
+		*s = secondStats{n: n}
+	}
+	s.frames++
+	s.own = s.own || leaving
+	if gap := at - g.last; g.last == 0 {
+		g.first = at
+	} else if s.gaps, s.sum = s.gaps+1, s.sum+gap; gap >= s.gap {
+		s.gap, s.end = gap, at
+	}
+	if g.sides == nil {
+		g.sides = map[bool]time.Duration{}
+	}
+	own, other := g.sides[leaving], g.sides[!leaving]
+	if own > 0 && other > own && at-own < sameTime {
+		s.twice = true
+	}
+	g.last, g.sides[leaving] = at, at
+	return s
+}
+
+const (
+	// minFrames is the minimum number of frames for estimating a guest's usual interval between frames.
+	minFrames = 8
+	// slowGap is the gap from which the mean of a second is no guide to the interval: a guest may send the frames of
+	// several slow streams at once.
+	slowGap = 100 * time.Millisecond
+	// regularSeconds is the number of seconds before the period in each of which a guest without GOOSE and Sampled
+	// Values must have sent a frame. Occasional traffic does not reveal a blackout.
+	regularSeconds = 3
+	// silentAfter is how long after twice its usual interval a guest counts as silent.
+	silentAfter = time.Second
+)
+
+// interval returns the usual time between two of the guest's frames, or 0 if too few frames are known. It is the
+// median over the seconds of the history, each of which contributes its mean gap, or its longest gap if that is slow.
+func (g *guestHistory) interval() time.Duration {
+	var usual []time.Duration
+	frames := 0
+	for i := range g.seconds {
+		switch s := &g.seconds[i]; {
+		case s.gap >= slowGap:
+			usual = append(usual, s.gap)
+		case s.gaps > 0:
+			usual = append(usual, s.sum/time.Duration(s.gaps))
+		}
+		frames += g.seconds[i].frames
+	}
+	if frames < minFrames || len(usual) == 0 {
+		return 0
+	}
+	slices.Sort(usual)
+	return usual[(len(usual)-1)/2]
+}
+
+// measure returns the measurement of the period from the start of the second that contains from, up to to. offset is
+// clock.Now minus the wall clock.
+func (g *guestHistory) measure(from, to, offset time.Duration) audit.Measurement {
+	unixUs := func(at time.Duration) int64 { return (at - offset).Microseconds() }
+	firstSecond := int64(from / time.Second)
+	m := audit.Measurement{FromUs: unixUs(time.Duration(firstSecond) * time.Second), ToUs: unixUs(to)}
+	var gap, end time.Duration
+	regular := 0
+	for i := range g.seconds {
+		s := &g.seconds[i]
+		if s.frames > 0 && s.n < firstSecond && s.n >= firstSecond-regularSeconds {
+			regular++
+		}
+		if s.frames == 0 || s.n < firstSecond {
+			continue
+		}
+		m.Frames += s.frames
+		m.LostGOOSE, m.LostSV = m.LostGOOSE+s.lostStates, m.LostSV+s.lostSamples
+		if s.gap > gap {
+			gap, end = s.gap, s.end
+		}
+		switch {
+		case s.twice:
+			m.Instances = 2
+		case s.own:
+			m.Instances = max(m.Instances, 1)
+		}
+	}
+	usual := g.interval()
+	switch {
+	case to-from >= (presenceKept-1)*time.Second:
+		return withoutBlackout(m, "the period is longer than its history of one hour")
+	case g.first == 0 || g.first > from:
+		return withoutBlackout(m, "it had received no frame of the guest when the period began")
+	case usual == 0 || !g.publishes && regular < regularSeconds:
+		return withoutBlackout(m, "the guest does not send regularly")
+	}
+	m.IntervalMs = milliseconds(usual)
+	if to-g.last > 2*usual+silentAfter {
+		m.GapMs, m.GapFromUs, m.Ongoing = milliseconds(to-g.last), unixUs(g.last), true
+		return m
+	}
+	if gap > 0 {
+		m.GapMs, m.GapFromUs, m.GapToUs = milliseconds(gap), unixUs(end-gap), unixUs(end)
+	}
+	m.BlackoutMs = new(milliseconds(max(0, gap-usual)))
+	return m
+}
+
+// withoutBlackout returns m with the given problem, and without the figures about gaps.
+func withoutBlackout(m audit.Measurement, problem string) audit.Measurement {
+	m.Problem, m.BlackoutMs, m.Ongoing = problem, nil, false
+	m.GapMs, m.GapFromUs, m.GapToUs, m.IntervalMs = 0, 0, 0, 0
+	return m
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

@@ -18,7 +18,6 @@ var mayMatchText = map[string]string{
 	"appliance/cli/commands.flagProblem": "strconv, through pflag",
 	"appliance/config.located":           "the YAML parser",
 	"appliance/config.missing":           "the checker's own message, which it only rewords",
-	"appliance/vm/importer.notANumber":   "strconv, through encoding/xml",
 	"migrate/relay.install":              "ip(8)",
 	"migrate/relay/trunk.reason":         "crypto/tls",
 	"watchdog/fence.explainIPMI":         "the IPMI library",

@@ -71,6 +71,8 @@ type GuestRequest struct {
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 	// Firmware is a new guest's NewGuest.Firmware.
 	Firmware []byte `json:"firmware,omitempty"`
+	// CloneOf names a guest whose UEFI variables and TPM state the new guest gets instead. It needs the role ENGINEER.
+	CloneOf string `json:"clone_of,omitempty"`
 	// More lists further guests to add in the same revision. Either all guests are added, or none.
 	More []NewGuest `json:"more,omitempty"`
 	// Off adds the guest without starting it.

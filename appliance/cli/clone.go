@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/config"
+	"bumpless/appliance/vm/firmware"
 	"bumpless/appliance/vm/importer"
 )
 
@@ -45,7 +46,11 @@ func (v *localCommands) cloneGuestCommand(t *target) *cobra.Command {
 			if err := v.printNotes(made); err != nil {
 				return err
 			}
-			return v.addGuests(c.Context(), []importer.Imported{made}, addOptions{off: !start, dryRun: dryRun})
+			o := addOptions{off: !start, dryRun: dryRun}
+			if len(firmware.Files(firmware.Kind(made.Guest.Firmware), made.Guest.TPM)) > 0 {
+				o.cloneOf = args[0]
+			}
+			return v.addGuests(c.Context(), []importer.Imported{made}, o)
 		},
 	}
 	c.Flags().BoolVar(&start, "start", false, "start the clone")

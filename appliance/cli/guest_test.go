@@ -79,7 +79,7 @@ func TestGuestCommands(t *testing.T) {
 		{"XML with a host", domain, "guest add - --disks shared --preferred-host host-b", "preferred_host: host-b", "",
 			commands.Done},
 		{"XML with a mistyped number", strings.Replace(domain, ">2</memory>", ">2o</memory>", 1), "guest add -", "",
-			`memory: "2o": want a whole number`, commands.Refused},
+			`memory (line 1): "2o": want a whole number`, commands.Refused},
 		{"libvirt's XML with --json", domain, "guest add - --disks shared --json",
 			`"file":"definition of guest hmi"`, "Linux will name this port enp0s2", commands.Done},
 		{"no file", "", "guest add", "", "FILE is missing", commands.Misused},

@@ -19,6 +19,7 @@ import (
 // addOptions control how new guests are added.
 type addOptions struct {
 	off, dryRun, replaceDisks bool
+	cloneOf                   string // see api.GuestRequest.CloneOf
 }
 
 func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
@@ -203,6 +204,7 @@ func addRequest(guests []importer.Imported, o addOptions) (api.GuestRequest, err
 		Definition: list[0].Definition,
 		File:       list[0].File,
 		Firmware:   list[0].Firmware,
+		CloneOf:    o.cloneOf,
 		More:       list[1:],
 		Off:        o.off,
 		DryRun:     o.dryRun,

@@ -75,6 +75,19 @@ guests:
     memory_mib: 2048
     vcpus: 2
     huge_pages: 2M
+    topology:
+      sockets: 1
+      dies: 1
+      cores: 2
+      threads: 1
+    preferred_cpus: []
+    realtime_priority: 0
+    uuid: 6c1b5f0e-3b0f-4a38-9f6a-0c2f4b1a2d3e
+    smbios: {system_serial: "0123"}
+    oem_strings: [a]
+    clock: Europe/Paris
+    disable: [hpet, s3]
+    device_addresses: {}
     cpus: shared
     hypervisor: qemu
     machine: pc-q35-10.0
@@ -91,6 +104,8 @@ guests:
         vlan: 7
         model: virtio
         vhost: false
+        link: down
+        pci_address: "0000:01:00.0"
         standby_for: ""
     budget_ms: 300
     redundancy_group: bay-1
@@ -105,6 +120,9 @@ guests:
         replicate: true
         image: debian-13
         bus: virtio
+        serial: LIC-1
+        wwn: ""
+        pci_address: "0000:00:05.0"
         ceph_user: ""
         ceph_monitors: []
       - {path: /srv/main1.qcow2, kind: shared, format: qcow2}
@@ -331,6 +349,28 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].cpus", "mine", `"mine", want shared, dedicated or realtime`},
 	{"$.guests[0].cpus", "realtime",
 		"realtime, but server host-b reserves 0 CPUs for guests, and the guest has 2 vCPUs"},
+	{"$.guests[0].topology.sockets", "257", "want 0 to 256"},
+	{"$.guests[0].topology.dies", "-1", "want 0 to 256"},
+	{"$.guests[0].topology.cores", "257", "want 0 to 256"},
+	{"$.guests[0].topology.threads", "257", "want 0 to 256"},
+	{"$.guests[0].preferred_cpus", "4", "want a list"},
+	{"$.guests[0].oem_strings", "a", "want a list"},
+	{"$.guests[0].realtime_priority", "100", "want 0 to 99"},
+	{"$.guests[0].realtime_priority", "50", "needs cpus: realtime"},
+	{"$.guests[0].uuid", "6c1b5f0e", "is not a UUID"},
+	{"$.guests[0].smbios", "serial", "want names with values"},
+	{"$.guests[0].clock", "Europe/Atlantis", "want utc, localtime, a time zone"},
+	{"$.guests[0].clock", "utc+86400s", "below 24 hours"},
+	{"$.guests[0].disable", "hpet", "want a list"},
+	{"$.guests[0].device_addresses", "card", "want names with values"},
+	{"$.guests[0].ports[0].link", "off", "want up or down"},
+	{"$.guests[0].ports[0].pci_address", "0000:00:1f.0", "belongs to the chipset"},
+	{"$.guests[0].ports[0].pci_address", "0000:01:01.0", "slot 00 of a bus"},
+	{"$.guests[0].ports[0].pci_address", "0000:00:03.1", "want function 0"},
+	{"$.guests[0].disks[0].pci_address", "0000:01:00.0", "PCI address"},
+	{"$.guests[0].disks[0].serial", "a,b", "want at most 20 letters"},
+	{"$.guests[0].disks[0].serial", text(21), "want at most 20 letters"},
+	{"$.guests[0].disks[0].wwn", "5000c50015ea71ad", "a virtio disk has no WWN"},
 	{"$.guests[0].huge_pages", "4K", `"4K", want 2M or 1G`},
 	{"$.guests[0].kernel", "vmlinuz", "want an absolute path"},
 	{"$.guests[0].initrd", "/" + text(255), "at most 255 bytes"},

@@ -25,7 +25,7 @@ var name = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?$`)
 var (
 	iface   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,14}$`)
 	machine = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,63}$`)
-	cpu     = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.,+=_-]{0,255}$`)
+	cpu     = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9.,+=_-]{0,1000}$`)
 )
 
 var pciAddress = regexp.MustCompile(`^[0-9a-f]{4}:[0-9a-f]{2}:[0-1][0-9a-f]\.[0-7]$`)

@@ -43,6 +43,14 @@ type Disk struct {
 	// Bus is virtio, sata or scsi. Use sata or scsi for an operating system without virtio drivers. Default virtio,
 	// or sata for a cd and with os: windows.
 	Bus string `yaml:"bus"`
+	// Serial is the serial number that the guest sees: at most 20 letters, digits, spaces and _.+-, or 36 with bus
+	// scsi. Default: QEMU's.
+	Serial string `yaml:"serial"`
+	// WWN is the World Wide Name of a sata or scsi disk, as 16 hexadecimal digits in lower case. Default none.
+	WWN string `yaml:"wwn"`
+	// PCIAddress is the address of a virtio disk in the guest, as in ports[].pci_address. The guest names its disks
+	// by ascending address. Default: the next free slot of bus 00.
+	PCIAddress string `yaml:"pci_address"`
 	// CephUser is the Ceph user for an rbd: disk, without the prefix "client.". Each server needs the key in
 	// /etc/ceph/ceph.client.USER.keyring. Default admin.
 	CephUser string `yaml:"ceph_user"`

@@ -22,6 +22,8 @@ type Guest struct {
 	MemoryMiB int `yaml:"memory_mib"`
 	// VCPUs is the number of virtual CPUs, 1 to 256. Default 1.
 	VCPUs int `yaml:"vcpus"`
+	// Topology arranges the vCPUs in sockets, dies, cores and threads. Default: one socket, with a core for each vCPU.
+	Topology Topology `yaml:"topology"`
 	// HugePages backs the guest's memory with huge pages of this size, 2M or 1G. Each server must have the pages
 	// reserved, and memory_mib must be a multiple of the size. Default none.
 	HugePages string `yaml:"huge_pages"`
@@ -37,6 +39,27 @@ type Guest struct {
 	// dedicated, each vCPU has a CPU of its own. With realtime, each vCPU has a CPU of its own on which only the
 	// kernel can interrupt it, and the guest's memory is locked. Default shared.
 	CPUs string `yaml:"cpus"`
+	// PreferredCPUs lists, for each vCPU, the host CPU to pin it to. If that CPU is in use or is not among the
+	// server's guest_cpus, the vCPU gets another one. It needs cpus: dedicated or realtime. Default none.
+	PreferredCPUs []int `yaml:"preferred_cpus"`
+	// RealtimePriority is the SCHED_FIFO priority of the vCPUs, at most 99. It needs cpus: realtime. Default 1.
+	RealtimePriority int `yaml:"realtime_priority"`
+	// UUID is the machine's UUID as the guest reads it from SMBIOS, in lower case. Default: all zeros.
+	UUID string `yaml:"uuid"`
+	// SMBIOS sets strings of at most 255 bytes in the guest's SMBIOS tables, such as {system_serial: ABC-123}. A key
+	// is TABLE_FIELD. The table bios has vendor, version, date and release. The tables system, baseboard and chassis
+	// have manufacturer, version and serial. In addition, system has product, sku and family, baseboard has product,
+	// asset and location, and chassis has asset and sku. Default: QEMU's strings.
+	SMBIOS map[string]string `yaml:"smbios"`
+	// OEMStrings lists at most 16 OEM strings (SMBIOS type 11) of at most 255 bytes. Default none.
+	OEMStrings []string `yaml:"oem_strings"`
+	// Clock is the time that the guest's real-time clock shows at its start: utc, localtime (the server's time zone,
+	// which is UTC on an appliance), a time zone such as Europe/Paris, or an offset below 24 hours such as utc+3600s.
+	// Default utc, or localtime with os: windows.
+	Clock string `yaml:"clock"`
+	// Disable lists functions of the chipset that the guest must not see: hpet (the high precision event timer), s3
+	// (suspend to memory), s4 (suspend to disk) and vmport (VMware's I/O port). Default none.
+	Disable []string `yaml:"disable"`
 	// Firmware boots the guest from its disks, in the listed sequence. It is uefi, uefi-secure (Secure Boot, which
 	// starts only signed systems) or bios. UEFI variables move with the guest. Not allowed together with kernel.
 	// Default uefi.
@@ -47,8 +70,8 @@ type Guest struct {
 	Initrd string `yaml:"initrd"`
 	// Cmdline is the kernel command line, at most 2048 bytes. Allowed only with kernel. Default none.
 	Cmdline string `yaml:"cmdline"`
-	// OS is linux or windows. With windows, the guest's clock runs in local time, disks default to sata, and ports
-	// default to e1000e. Default linux.
+	// OS is linux or windows. With windows, the guest gets Hyper-V's CPU flags, clock defaults to localtime, disks
+	// default to sata, and ports default to e1000e. Default linux.
 	OS string `yaml:"os"`
 	// MAC is the address of the guest's port on the station bus. It must be unique in the site, and it stays the
 	// same on every server. Required unless ports is set.
@@ -95,6 +118,9 @@ type Guest struct {
 	// Devices lists PCI devices of the host to pass through to the guest, by their names in hosts[].devices. Such a
 	// guest cannot move while it runs, unless each device has a standby port (see standby_for). Default none.
 	Devices []string `yaml:"devices"`
+	// DeviceAddresses maps entries of devices to their PCI addresses in the guest, as in ports[].pci_address. Not
+	// allowed for a device with a standby port. Default none.
+	DeviceAddresses map[string]string `yaml:"device_addresses"`
 	// TPM gives the guest a TPM 2.0, which Windows 11 requires. Its keys move with the guest. Default false.
 	TPM bool `yaml:"tpm"`
 	// Watchdog gives the guest its own watchdog device (Intel 6300ESB) and sets the action when the guest hangs,
@@ -119,6 +145,12 @@ type Port struct {
 	// Vhost lets the host's kernel forward the frames of a virtio port (vhost-net), so that they do not wait for
 	// QEMU's main thread. Default false, because its effect on the blackout of a move has not been measured.
 	Vhost bool `yaml:"vhost"`
+	// Link is up, or down for a port whose cable is unplugged. Default up.
+	Link string `yaml:"link"`
+	// PCIAddress is the port's address in the guest, from which Linux derives its name. It is a slot of bus 00, such
+	// as 0000:00:03.0, or on a q35 machine slot 00 of a bus up to 7f, such as 0000:01:00.0 for enp1s0. Each such bus
+	// adds a device, and thus a few ms to the blackout of a move. Default: the next free slot of bus 00.
+	PCIAddress string `yaml:"pci_address"`
 	// StandbyFor names a passed-through network card in the guest's devices. This port replaces the card during a
 	// move, which makes the guest movable. The guest's operating system must bond the two (Linux does, with
 	// net_failover), and the card must have this port's MAC address. It needs model virtio and a q35 machine.
@@ -182,6 +214,14 @@ const (
 	FailoverPinned = "pinned"
 )
 
+// DefaultCPU returns the CPU model of a QEMU guest whose definition names none.
+func (s Site) DefaultCPU() string {
+	if s.QEMU.Accel == "tcg" {
+		return "max"
+	}
+	return "host"
+}
+
 // guestDefaults sets the default of each field of g for which has returns false.
 func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 	text := func(field string, value *string, standard string) {
@@ -193,10 +233,7 @@ func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 		g.VCPUs = 1
 	}
 	text(".hypervisor", &g.Hypervisor, QEMUHypervisor)
-	machine, cpu, firmware := DefaultMachine, "host", FirmwareUEFI
-	if s.QEMU.Accel == "tcg" {
-		cpu = "max"
-	}
+	machine, cpu, firmware := DefaultMachine, s.DefaultCPU(), FirmwareUEFI
 	if g.Hypervisor == XenHypervisor {
 		machine, cpu = "", ""
 	}
@@ -243,6 +280,9 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 		c.knownDevices(at+".devices", g, s)
 	}
 	c.ownCPUs(at+".cpus", g, s)
+	c.processors(at, g)
+	c.identity(at, g)
+	c.chipset(at, g)
 	if g.HugePages != "" {
 		c.oneOf(at+".huge_pages", g.HugePages, "2M", "1G")
 		c.must(g.MemoryMiB%max(1, map[string]int{"2M": 2, "1G": 1024}[g.HugePages]) == 0, at+".memory_mib",
@@ -327,6 +367,9 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 		c.oneOf(field+".model", p.Model, ModelVirtio, ModelE1000e)
 		c.must(!p.Vhost || p.Model != ModelE1000e, field+".vhost",
 			"port model %s does not support vhost: want virtio", p.Model)
+		if p.Link != "" {
+			c.oneOf(field+".link", p.Link, LinkUp, LinkDown)
+		}
 		c.standbyPort(field, i, g)
 		for _, h := range s.Hosts {
 			c.must(!mayServe(h) || h.BridgeOf(p.Network) != "", field+".network",

@@ -22,19 +22,35 @@ func (c *checker) hypervisor(at string, g Guest, s Site) {
 	}
 	c.must(g.Kernel != "", at+".kernel", "missing: a guest under Xen is started from a kernel and an initrd")
 	asked := map[string]bool{
-		"machine":      g.Machine != "",
-		"cpu":          g.CPU != "",
-		"os":           g.OS == Windows,
-		"tpm":          g.TPM,
-		"display":      g.Display,
-		"agent":        g.Agent,
-		"heartbeat_ms": g.HeartbeatMs != 0,
-		"watchdog":     g.Watchdog != "",
-		"devices":      len(g.Devices) > 0,
-		"huge_pages":   g.HugePages != "",
-		"cpus":         g.CPUs == CPUsRealtime,
+		"machine":           g.Machine != "",
+		"cpu":               g.CPU != "",
+		"os":                g.OS == Windows,
+		"tpm":               g.TPM,
+		"display":           g.Display,
+		"agent":             g.Agent,
+		"heartbeat_ms":      g.HeartbeatMs != 0,
+		"watchdog":          g.Watchdog != "",
+		"devices":           len(g.Devices) > 0,
+		"uuid":              g.UUID != "",
+		"smbios":            len(g.SMBIOS) > 0,
+		"oem_strings":       len(g.OEMStrings) > 0,
+		"clock":             g.Clock != "",
+		"disable":           len(g.Disable) > 0,
+		"topology":          g.Topology != Topology{},
+		"preferred_cpus":    len(g.PreferredCPUs) > 0,
+		"realtime_priority": g.RealtimePriority != 0,
+		"device_addresses":  len(g.DeviceAddresses) > 0,
+		"huge_pages":        g.HugePages != "",
+		"cpus":              g.CPUs == CPUsRealtime,
+	}
+	for i, d := range g.Disks {
+		asked[fmt.Sprintf("disks[%d].serial", i)] = d.Serial != ""
+		asked[fmt.Sprintf("disks[%d].wwn", i)] = d.WWN != ""
+		asked[fmt.Sprintf("disks[%d].pci_address", i)] = d.PCIAddress != ""
 	}
 	for i, p := range g.Ports {
+		asked[fmt.Sprintf("ports[%d].link", i)] = p.Link == LinkDown
+		asked[fmt.Sprintf("ports[%d].pci_address", i)] = p.PCIAddress != ""
 		asked[fmt.Sprintf("ports[%d].standby_for", i)] = p.StandbyFor != ""
 		asked[fmt.Sprintf("ports[%d].vhost", i)] = p.Vhost
 		vlan, model := fmt.Sprintf("ports[%d].vlan", i), fmt.Sprintf("ports[%d].model", i)

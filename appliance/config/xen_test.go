@@ -131,3 +131,29 @@ guests:
 		}
 	}
 }
+
+func TestXenRefusesQEMUsHardwareByName(t *testing.T) {
+	const port, disk = "ports: [{mac: '52:54:00:00:00:03', %s}]", "disks: [{path: /dev/a, kind: shared, %s}]"
+	for field, setting := range map[string]string{
+		"uuid":                 "uuid: 6c1b5f0e-3b0f-4a38-9f6a-0c2f4b1a2d3e",
+		"smbios":               "smbios: {system_serial: a}",
+		"oem_strings":          "oem_strings: [a]",
+		"clock":                "clock: localtime",
+		"disable":              "disable: [hpet]",
+		"topology":             "topology: {cores: 1}",
+		"preferred_cpus":       "preferred_cpus: [1]",
+		"realtime_priority":    "realtime_priority: 1",
+		"device_addresses":     "device_addresses: {card: '0000:00:03.0'}",
+		"ports[0].link":        fmt.Sprintf(port, "link: down"),
+		"ports[0].pci_address": fmt.Sprintf(port, "pci_address: '0000:00:03.0'"),
+		"disks[0].serial":      fmt.Sprintf(disk, "serial: a"),
+		"disks[0].wwn":         fmt.Sprintf(disk, "wwn: 5000c50015ea71ad"),
+		"disks[0].pci_address": fmt.Sprintf(disk, "pci_address: '0000:00:03.0'"),
+	} {
+		text := strings.Replace(mixedSite, "hypervisor: xen, kernel", "hypervisor: xen, "+setting+", kernel", 1)
+		want := "guests[1]." + field + ": a guest under Xen cannot have this"
+		if _, err := Parse("site.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with %s: Parse() = %v; want %q", setting, err, want)
+		}
+	}
+}

@@ -117,11 +117,12 @@ func TestPortNameFollowsPCISlot(t *testing.T) {
 		want    string
 	}{{"pc-q35-10.0", 0, "enp0s2"}, {"pc-q35-10.0", 2, "enp0s4"}, {"pc-i440fx-10.0", 0, "ens3"},
 		{"pc-i440fx-10.0", 1, "ens4"}} {
-		if got := PortName(c.machine, c.port); got != c.want {
+		if got := PortName(c.machine, nil, c.port); got != c.want {
 			t.Errorf("PortName(%s, %d) = %s; want %s", c.machine, c.port, got, c.want)
 		}
 	}
-	if got := NameAt("pc-q35-10.0", 1, 0); got != "enp1s0" {
-		t.Errorf("behind libvirt's first root port: %s; want enp1s0", got)
+	fixed := []PCIAddress{{Slot: 2}, {Bus: 4}} // the root ports of buses 1 and 4 take slots 1 and 3
+	if got := PortName("pc-q35-10.0", fixed, 0); got != "enp0s5" {
+		t.Errorf("PortName() next to %v = %s; want enp0s5", fixed, got)
 	}
 }

@@ -30,6 +30,9 @@ type Disk struct {
 	// Bus is VirtioDisk, or SATA or SCSI for an operating system without virtio drivers.
 	Bus string
 	CD  bool // the image is a disc in a CD drive; ReadOnly is then true
+	// Serial and WWN identify the disk to the guest. Either may be "". WWN has 16 hexadecimal digits.
+	Serial, WWN string
+	Address     PCIAddress // of a VirtioDisk
 	// Ceph is the Ceph image, in which case Path is only its name. It is nil for a file or a block device.
 	Ceph *rbd.Image
 }

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/hostmem"
 	"bumpless/appliance/vm/firmware"
 )
@@ -30,7 +31,18 @@ type Spec struct {
 	Display    bool     // adds a screen and a pointer, served by VNC on a unix socket
 	Agent      bool     // adds a port for the guest agent
 	Watchdog   string   // action of the guest's watchdog, WatchdogReset or WatchdogPowerOff; "" for none
-	Windows    bool     // the guest runs Windows, so its clock is in local time
+	Windows    bool     // the guest gets Hyper-V's CPU flags
+	// DeviceAddresses maps entries of Devices to their addresses in the guest.
+	DeviceAddresses map[string]PCIAddress
+	// The following fields are as in config.Guest.
+	Topology         config.Topology
+	PreferredCPUs    []int
+	RealtimePriority int
+	UUID             string
+	SMBIOS           map[string]string
+	OEMStrings       []string
+	Clock            string
+	Disable          []string
 	// DeltaCacheMiB is the size of each gateway's page cache during a move. If a cached page must be sent again,
 	// only its changes are sent.
 	DeltaCacheMiB int
@@ -65,6 +77,9 @@ type Port struct {
 	VLAN   int    // access VLAN, untagged in the guest; 0 passes whatever the bridge forwards
 	Model  string // VirtioNet, or E1000e for a system without virtio drivers
 	Vhost  bool   // the kernel (vhost-net) forwards a VirtioNet's frames instead of QEMU
+	// LinkDown keeps the port off its bridge, and shows the guest no link.
+	LinkDown bool
+	Address  PCIAddress
 	// StandbyFor is the PCI address of the network card that this port replaces during a move (virtio-net
 	// failover), or "" for none.
 	StandbyFor string

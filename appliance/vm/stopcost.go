@@ -38,6 +38,7 @@ func (a Capabilities) DevicesMs(s Spec) int {
 // pciFunctions returns the number of PCI functions of the guest, including the chipset's.
 func (s Spec) pciFunctions() int {
 	n := 3 + len(s.AllPorts()) + len(s.Devices) // host bridge, LPC bridge, random number generator
+	n += len(RootPorts(s.PCIAddresses()))
 	if !s.BareChipset() {
 		n += 2
 	}

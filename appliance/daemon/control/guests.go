@@ -25,6 +25,10 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 		return api.Accepted{}, refuse(replicated.Malformed,
 			"guest %.80q: the name of a new guest belongs in its definition, not in the request", r.Guest)
 	}
+	if r.CloneOf != "" && by.Role != api.Engineer {
+		return api.Accepted{}, refuse("permission-denied",
+			"%s has the role %s, but copying a guest's TPM state needs the role %s", by.Name, by.Role, api.Engineer)
+	}
 	all := append([]api.NewGuest{{Definition: r.Definition, File: r.File, Firmware: r.Firmware}}, r.More...)
 	var texts []string
 	variables := map[string][]byte{}
@@ -48,6 +52,9 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 			}
 			site, names, variables[g.Name] = site.WithGuest(g), append(names, g.Name), one.Firmware
 			texts = append(texts, definitionMessage(state, site, r, g, g.Starts() && !r.Off))
+		}
+		if r.CloneOf != "" {
+			variables[names[0]] = state.Guests[r.CloneOf].Variables
 		}
 		return site, nil
 	}
@@ -76,8 +83,9 @@ func (b *Backend) editGuest(ctx context.Context, by api.Caller, r api.GuestReque
 	if r.Guest == "" {
 		return api.Accepted{}, refuse(replicated.Malformed, "the request does not name the guest to edit")
 	}
-	if len(r.More) > 0 || len(r.Firmware) > 0 {
-		return api.Accepted{}, refuse(replicated.Malformed, "more and firmware are allowed only for new guests")
+	if len(r.More) > 0 || len(r.Firmware) > 0 || r.CloneOf != "" {
+		return api.Accepted{}, refuse(replicated.Malformed,
+			"more, firmware and clone_of are allowed only for new guests")
 	}
 	text := ""
 	edit := func(state replicated.State, site config.Site) (config.Site, error) {

@@ -71,6 +71,12 @@ func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []stri
 	}
 	set("memory_mib", &g.MemoryMiB, size.MemoryMiB)
 	set("vcpus", &g.VCPUs, size.VCPUs)
+	if g.Topology != (config.Topology{}) && g.Topology.VCPUs() != g.VCPUs {
+		g.Topology, changes = config.Topology{}, append(changes, "topology: one socket, with a core for each vCPU")
+	}
+	if len(g.PreferredCPUs) > 0 && len(g.PreferredCPUs) != g.VCPUs {
+		g.PreferredCPUs, changes = nil, append(changes, "preferred_cpus: removed")
+	}
 	g.Disks = slices.Clone(g.Disks)
 	for _, path := range slices.Sorted(maps.Keys(size.DisksMiB)) {
 		i := slices.IndexFunc(g.Disks, func(d config.Disk) bool { return d.Path == path })

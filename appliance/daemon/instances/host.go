@@ -75,7 +75,7 @@ func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 		spec, _ := h.Hypervisor.Spec(c.Guest) // a guest that was removed from the site has no ports
 		for i, p := range spec.Ports {
 			address, err := ether.ParseAddr(p.MAC)
-			if err == nil && p.Bridge == name {
+			if err == nil && p.Bridge == name && !p.LinkDown {
 				list = append(list, bridge.Guest{
 					Name:    c.Guest,
 					Tap:     h.Hypervisor.Tap(c.Guest, c.Epoch, i),

@@ -19,28 +19,45 @@ import (
 // SpecOf converts a guest's definition into the hypervisor's specification for the host self.
 func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 	spec := vm.Spec{
-		Name:          g.Name,
-		MemoryMiB:     g.MemoryMiB,
-		HugePages:     hostmem.HugePages(g.HugePages),
-		VCPUs:         g.VCPUs,
-		Machine:       g.Machine,
-		CPU:           g.CPU,
-		Accel:         s.QEMU.Accel,
-		Kernel:        g.Kernel,
-		Initrd:        g.Initrd,
-		Cmdline:       g.Cmdline,
-		CPUs:          self.GuestCPUs,
-		Processors:    vm.Processors(g.CPUs),
-		Firmware:      firmware.Kind(g.Firmware),
-		TPM:           g.TPM,
-		StateDir:      filepath.Join(s.StateDir, "guests", g.Name),
-		Disks:         disksOf(g),
-		DeltaCacheMiB: g.MemoryMiB * s.Move.DeltaCachePercent / 100,
-		Heartbeat:     g.HeartbeatMs > 0,
-		Display:       g.Display,
-		Agent:         g.Agent,
-		Watchdog:      g.Watchdog,
-		Windows:       g.OS == config.Windows,
+		Name:             g.Name,
+		MemoryMiB:        g.MemoryMiB,
+		HugePages:        hostmem.HugePages(g.HugePages),
+		VCPUs:            g.VCPUs,
+		Machine:          g.Machine,
+		CPU:              g.CPU,
+		Accel:            s.QEMU.Accel,
+		Kernel:           g.Kernel,
+		Initrd:           g.Initrd,
+		Cmdline:          g.Cmdline,
+		CPUs:             self.GuestCPUs,
+		Processors:       vm.Processors(g.CPUs),
+		Firmware:         firmware.Kind(g.Firmware),
+		TPM:              g.TPM,
+		StateDir:         filepath.Join(s.StateDir, "guests", g.Name),
+		Disks:            disksOf(g),
+		DeltaCacheMiB:    g.MemoryMiB * s.Move.DeltaCachePercent / 100,
+		Heartbeat:        g.HeartbeatMs > 0,
+		Display:          g.Display,
+		Agent:            g.Agent,
+		Watchdog:         g.Watchdog,
+		Windows:          g.OS == config.Windows,
+		Topology:         g.Topology,
+		PreferredCPUs:    g.PreferredCPUs,
+		RealtimePriority: g.RealtimePriority,
+		UUID:             g.UUID,
+		SMBIOS:           g.SMBIOS,
+		OEMStrings:       g.OEMStrings,
+		Clock:            g.Clock,
+		Disable:          g.Disable,
+	}
+	if spec.Windows && spec.Clock == "" {
+		spec.Clock = config.ClockLocal
+	}
+	for device, address := range g.DeviceAddresses {
+		if spec.DeviceAddresses == nil {
+			spec.DeviceAddresses = map[string]vm.PCIAddress{}
+		}
+		spec.DeviceAddresses[self.Devices[device]] = pciAddress(g, address)
 	}
 	for _, device := range g.Devices {
 		if address := self.Devices[device]; address != "" { // CheckSpec reports a missing address
@@ -54,10 +71,18 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 			VLAN:       p.VLAN,
 			Model:      p.Model,
 			Vhost:      p.Vhost,
+			LinkDown:   p.Link == config.LinkDown,
+			Address:    pciAddress(g, p.PCIAddress),
 			StandbyFor: self.Devices[p.StandbyFor],
 		})
 	}
 	return spec
+}
+
+// pciAddress converts an address in a guest's definition. The definition is valid, so an error means no address.
+func pciAddress(g config.Guest, address string) vm.PCIAddress {
+	bus, slot, _ := config.ParsePCIAddress(g.Machine, address)
+	return vm.PCIAddress{Bus: bus, Slot: slot}
 }
 
 // disksOf converts a guest's disk definitions into the hypervisor's form.
@@ -72,6 +97,9 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 			Bus:        d.Bus,
 			CD:         d.Kind == config.DiskCD,
 			ReadOnly:   d.ReadOnly(),
+			Serial:     d.Serial,
+			WWN:        d.WWN,
+			Address:    pciAddress(g, d.PCIAddress),
 		}
 		// The path is validated, so an error means a plain file.
 		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {

@@ -81,7 +81,8 @@ func (h *Host) restoreVariables(name string) error {
 	if len(g.Variables) == 0 || g.VariablesOf == h.Self || len(spec.FirmwareFiles()) == 0 {
 		return nil
 	}
-	state, err := firmware.Unpack(g.Variables, spec.FirmwareFiles())
+	// The definition may have lost its TPM or its UEFI firmware since the files were saved.
+	state, err := firmware.Unpack(g.Variables, firmware.Files(firmware.UEFI, true))
 	if err == nil {
 		err = state.Write(spec.StateDir)
 	}

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
@@ -29,11 +30,12 @@ func Clone(was config.Guest, name string) (Imported, error) {
 		"the clone has the host name, SSH keys and static addresses of %s: change them before both run in one network",
 		was.Name)
 	i.note("mac", "the clone has new MAC addresses: update any network configuration that names the old addresses")
-	if strings.HasPrefix(was.Firmware, config.FirmwareUEFI) {
-		i.note("firmware", newVariables)
+	if was.Hypervisor != config.XenHypervisor {
+		g.UUID = newUUID(was.UUID, name)
+		i.note("uuid", "the clone has a new UUID, but the SMBIOS strings and disk serial numbers of %s", was.Name)
 	}
 	if was.TPM {
-		i.note("tpm", newTPM)
+		i.note("tpm", "the clone's TPM has the keys of %s", was.Name)
 	}
 	return i.end()
 }
@@ -52,7 +54,7 @@ func (i *importer) dropUniqueSettings() {
 	}
 	if len(g.Devices) > 0 {
 		i.note("devices", "left out: only one guest can use %s", strings.Join(g.Devices, ", "))
-		g.Devices = nil
+		g.Devices, g.DeviceAddresses = nil, nil
 	}
 }
 
@@ -103,4 +105,11 @@ func newMAC(was, guest string) string {
 	}
 	hash := sha256.Sum256([]byte(was + " " + guest))
 	return net.HardwareAddr(append([]byte{0x02}, hash[:5]...)).String()
+}
+
+// newUUID returns a UUID of version 8 (RFC 9562) that is derived like the result of newMAC.
+func newUUID(was, guest string) string {
+	b := sha256.Sum256([]byte(was + " " + guest))
+	b[6], b[8] = b[6]&0x0f|0x80, b[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
 }

@@ -43,7 +43,10 @@ func TestCloneDropsUniqueSettings(t *testing.T) {
 			"streams: left out"},
 		{"host", "disks: [{path: /srv/d, kind: shared}]\npreferred_host: a\nautostart: false",
 			"preferred_host: a", "autostart", "SSH keys"},
-		{"firmware and TPM", "disks: [{path: /srv/d, kind: shared}]\ntpm: true", "tpm: true", "", "a new TPM 2.0"},
+		{"firmware and TPM", "disks: [{path: /srv/d, kind: shared}]\ntpm: true", "tpm: true", "",
+			"has the keys of scada"},
+		{"identity", "disks: [{path: /srv/d, kind: shared, serial: LIC-1}]\nuuid: 6c1b5f0e-3b0f-4a38-9f6a-0c2f4b1a2d3e",
+			"serial: LIC-1", "6c1b5f0e", "a new UUID"},
 	} {
 		was := guestOf(t, small+c.more+"\n")
 		made, err := Clone(was, "scada-test")

@@ -1,6 +1,6 @@
 // Package importer creates guest definitions (config.Guest) from libvirt domain XML, from SEAPATH inventories, and
 // from existing guests (cloning).
 //
-// Nothing is dropped silently. Each element is either imported, omitted or replaced with an explanatory Note, or
-// rejected with an error that names the element and suggests a fix.
+// Nothing is dropped silently. Reading an element, an attribute or a variable marks it as taken. Everything else is
+// then handled by a table of rules, which reports it with a Note or refuses it. What has no rule is refused.
 package importer

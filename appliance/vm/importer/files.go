@@ -46,14 +46,13 @@ func (i *importer) locate(path string) string {
 	return i.findFile(filepath.Base(path), path)
 }
 
-// disk adds a disk to the guest, and reports whether it did. A disk without a kind becomes shared or local.
-func (i *importer) disk(d config.Disk) bool {
+// disk adds a disk to the guest. A disk without a kind becomes shared or local.
+func (i *importer) disk(d config.Disk) {
 	if err := i.findImage(&d); err != nil {
 		i.reject("disk "+d.Path, "%v", err)
-		return false
+		return
 	}
 	i.Guest.Disks = append(i.Guest.Disks, d)
-	return true
 }
 
 // findImage completes d from its image on this machine. It adds a Copy unless all servers have the image already.
@@ -109,8 +108,8 @@ func (m *Imported) Relocate(dir string, here bool) {
 	m.Guest.Disks = slices.Clone(m.Guest.Disks)
 	m.Copies = slices.DeleteFunc(slices.Clone(m.Copies), func(c Copy) bool {
 		d := m.Guest.Disks[c.Disk]
-		_, notWhole := vm.ImageMiB(c.From, d.Format)
-		return here && c.From == d.Path && d.Kind == config.DiskLocal && notWhole == nil
+		_, err := vm.ImageMiB(c.From, d.Format)
+		return here && c.From == d.Path && d.Kind == config.DiskLocal && err == nil
 	})
 	for _, c := range m.Copies {
 		d := &m.Guest.Disks[c.Disk]

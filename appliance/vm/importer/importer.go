@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 )
 
@@ -78,18 +81,82 @@ func (i *importer) end() (Imported, error) {
 	return i.Imported, nil
 }
 
+// portNames adds a note for each port without a fixed PCI address, because the guest's network configuration may
+// refer to the name that the port had before.
+func (i *importer) portNames() {
+	g := i.Guest
+	machine := cmp.Or(g.Machine, config.DefaultMachine)
+	addresses := slices.Collect(maps.Values(g.DeviceAddresses))
+	for _, p := range g.Ports {
+		addresses = append(addresses, p.PCIAddress)
+	}
+	for _, d := range g.Disks {
+		addresses = append(addresses, d.PCIAddress)
+	}
+	var fixed []vm.PCIAddress
+	for _, address := range addresses {
+		if bus, slot, err := config.ParsePCIAddress(machine, address); err == nil {
+			fixed = append(fixed, vm.PCIAddress{Bus: bus, Slot: slot})
+		}
+	}
+	n := 0
+	for _, p := range g.Ports {
+		if p.PCIAddress != "" {
+			continue
+		}
+		if g.OS == config.Windows {
+			i.note("interface "+p.MAC, "Windows may see a new network card: enter any static address again")
+		} else {
+			i.note("interface "+p.MAC, "Linux will name this port %s: if the guest expects another name, "+
+				"set its pci_address", vm.PortName(machine, fixed, n))
+		}
+		n++
+	}
+}
+
 // ownCPUs sets the guest's CPUs to cpus (config.CPUsDedicated or CPUsRealtime) if every server has enough guest
-// CPUs. Otherwise it adds a note.
-func (i *importer) ownCPUs(element, cpus string) {
+// CPUs. Otherwise it adds a note. preferred lists the host CPUs of the vCPUs, and priority is 0 or their priority.
+func (i *importer) ownCPUs(element, cpus string, preferred []int, priority int) {
+	g := &i.Guest
 	for _, h := range i.Site.Hosts {
-		if h.Role == config.Server && len(h.GuestCPUs) < i.Guest.VCPUs {
+		if h.Role == config.Server && len(h.GuestCPUs) < g.VCPUs {
 			i.note(element,
-				"left out: host %s does not reserve %d CPUs for guests; add them to hosts[].guest_cpus, "+
-					"then set `cpus: %s`", h.Name, i.Guest.VCPUs, cpus)
+				"left out, so the guest shares its CPUs and may miss its deadlines: host %s does not reserve %d CPUs "+
+					"for guests; add them to hosts[].guest_cpus, then import again or set `cpus: %s`",
+				h.Name, g.VCPUs, cpus)
 			return
 		}
 	}
-	i.Guest.CPUs = cpus
+	g.CPUs, g.RealtimePriority = cpus, priority
+	if len(slices.Compact(slices.Sorted(slices.Values(preferred)))) != g.VCPUs {
+		i.note(element, "each vCPU gets a CPU of its own from the server's guest_cpus")
+		return
+	}
+	g.PreferredCPUs = preferred
+	for _, h := range i.Site.Hosts {
+		reserved := !slices.ContainsFunc(preferred, func(cpu int) bool { return !slices.Contains(h.GuestCPUs, cpu) })
+		if h.Role == config.Server && !reserved {
+			i.note(element, "host %s does not have all of %v in guest_cpus, so it uses others", h.Name, preferred)
+		}
+	}
+}
+
+// cpuFlag appends an option to the guest's CPU model.
+func (i *importer) cpuFlag(option string) {
+	i.Guest.CPU = cmp.Or(i.Guest.CPU, i.Site.DefaultCPU()) + "," + option
+}
+
+func (i *importer) disable(function string) { i.Guest.Disable = append(i.Guest.Disable, function) }
+
+// uuid sets the guest's UUID, unless given is empty. libvirt also accepts a UUID without hyphens.
+func (i *importer) uuid(given string) {
+	switch s := strings.ToLower(strings.ReplaceAll(given, "-", "")); {
+	case given == "":
+	case len(s) != 32:
+		i.reject("uuid", "%.60q: want 32 hexadecimal digits", given)
+	default:
+		i.Guest.UUID = strings.Join([]string{s[:8], s[8:12], s[12:16], s[16:20], s[20:]}, "-")
+	}
 }
 
 var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
@@ -127,18 +194,8 @@ func (i *importer) network(element, given string) string {
 	return ""
 }
 
-// port adds a network port to the guest.
-func (i *importer) port(mac, network, model string, vlan int) {
-	i.Guest.Ports = append(i.Guest.Ports, config.Port{
-		Network: network,
-		MAC:     strings.ToLower(mac),
-		VLAN:    vlan,
-		Model:   model,
-	})
-}
-
 // pciDevice adds the PCI device at the given address to the guest, and returns its name in the configuration.
-func (i *importer) pciDevice(element string, domain, bus, slot, function uint) (device string) {
+func (i *importer) pciDevice(element string, domain, bus, slot, function int) (device string) {
 	address := fmt.Sprintf("%04x:%02x:%02x.%x", domain, bus, slot, function)
 	for _, h := range i.Site.Hosts {
 		for name, at := range h.Devices {

@@ -18,7 +18,9 @@ var update = flag.Bool("update", false, "rewrite the expected results in testdat
 func site(t testing.TB) config.Site {
 	s, err := config.Parse("site.yaml", []byte(`version: 1
 site: s
-hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 65536, bus_bridge: br0, networks: {process: br1}, devices: {card: "0000:07:00.0"}, watchdog: {kind: device}}]
+hosts:
+  - {name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 65536, bus_bridge: br0, networks: {process: br1},
+     devices: {card: "0000:07:00.0"}, guest_cpus: [4, 5, 6, 7], watchdog: {kind: device}}
 `))
 	if err != nil {
 		t.Fatal(err)

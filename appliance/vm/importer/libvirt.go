@@ -1,562 +1,420 @@
 package importer
 
 import (
-	"encoding/xml"
+	"cmp"
 	"fmt"
-	"reflect"
+	"math"
+	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
-	"libvirt.org/go/libvirtxml"
-
 	"bumpless/appliance/config"
-	"bumpless/appliance/vm"
 )
 
-// handling is how an element of the imported file is handled: imported, ignored, dropped with a note, or rejected.
-type handling struct {
-	reason  string
-	refused bool
-}
-
-func dropped(reason string) handling { return handling{reason: reason} }
-func refused(reason string) handling { return handling{reason, true} }
-
-var (
-	taken    = handling{}
-	noEffect = dropped("left out: it has no meaning here")
-)
-
-// elements sets how each field of libvirtxml.Domain is handled. Unlisted elements are rejected.
-var elements = map[string]handling{
-	"XMLName":       taken,
-	"Type":          taken,
-	"Name":          taken,
-	"Memory":        taken,
-	"VCPU":          taken,
-	"OS":            taken,
-	"CPU":           taken,
-	"Clock":         taken,
-	"Devices":       taken,
-	"Features":      taken,
-	"ID":            taken,
-	"Metadata":      taken,
-	"CurrentMemory": taken,
-	"OnPoweroff":    taken,
-	"OnReboot":      taken,
-	"OnCrash":       taken,
-	"CPUTune":       taken,
-
-	"UUID":            noEffect,
-	"HWUUID":          noEffect,
-	"GenID":           noEffect,
-	"Title":           noEffect,
-	"Description":     noEffect,
-	"Resource":        noEffect,
-	"SecLabel":        noEffect,
-	"Perf":            noEffect,
-	"PM":              noEffect,
-	"OnLockFailure":   noEffect,
-	"IOThreadIDs":     noEffect,
-	"DefaultIOThread": noEffect,
-	"MemoryTune":      noEffect,
-	"NUMATune":        noEffect,
-	"IOMMUFD":         noEffect,
-	"ThrottleGroups":  noEffect,
-
-	"IOThreads":   dropped("left out: QEMU's main thread serves the disks"),
-	"BlockIOTune": dropped("left out: the guest's disks are not throttled"),
-	"SysInfo": dropped("left out: the guest sees QEMU's own serial numbers; " +
-		"a licence that is bound to the old numbers must be renewed"),
-	"MemoryBacking": dropped("left out: all memory is allocated at startup; " +
-		"enable huge pages in /sys/kernel/mm/transparent_hugepage/shmem_enabled"),
-
-	"MaximumMemory": refused(
-		"memory cannot be added to a running guest: give the guest all the memory it needs, and remove <maxMemory>"),
-	"VCPUs": refused("CPUs cannot be added to a running guest: remove <vcpus>"),
-	"QEMUCommandline": refused("custom QEMU arguments are not supported: remove <qemu:commandline>, " +
-		"and use the fields of a guest definition instead"),
-	"LaunchSecurity": refused("encrypted memory cannot be moved: remove <launchSecurity>"),
-}
-
-// devices sets how each field of libvirtxml.DomainDeviceList is handled. Unlisted devices are rejected.
-var devices = map[string]handling{
-	"Emulator":     taken,
-	"Disks":        taken,
-	"Interfaces":   taken,
-	"Channels":     taken,
-	"Watchdogs":    taken,
-	"Graphics":     taken,
-	"Videos":       taken,
-	"Controllers":  taken,
-	"Serials":      taken,
-	"Consoles":     taken,
-	"Inputs":       taken,
-	"MemBalloon":   taken,
-	"RNGs":         taken,
-	"Hubs":         taken,
-	"Audios":       taken,
-	"RedirFilters": taken,
-	"Hostdevs":     taken,
-	"TPMs":         taken,
-
-	"PStore": noEffect,
-	"NVRAM":  noEffect,
-	"Leases": noEffect,
-	"Crypto": noEffect,
-
-	"Sounds":    dropped("left out: sound is not supported"),
-	"RedirDevs": dropped("left out: USB redirection is not supported"),
-	"Panics":    dropped("left out: the panic device is not supported; set the guest to reboot after a kernel panic"),
-	"IOMMUs":    dropped("left out: a virtual IOMMU has no use without a host device"),
-
-	"Parallels": refused("parallel ports are not supported: remove the port"),
-	"Filesystems": refused(
-		"shared host folders tie a guest to its host: copy the files into the guest, or share them by NFS"),
-	"Shmems":     refused("shared memory ties guests to one host: remove <shmem>"),
-	"Memorydevs": refused("memory modules are not supported: put all memory in <memory>"),
-	"Smartcards": refused("smart cards are not supported: remove them"),
-	"VSock":      refused("vsock is not supported: use a network port"),
-}
-
-// checkElements adds a note or an error for each non-zero field of the struct v, as the table prescribes.
-func (i *importer) checkElements(v reflect.Value, table map[string]handling) {
-	for n := range v.NumField() {
-		f := v.Type().Field(n)
-		if v.Field(n).IsZero() {
-			continue
-		}
-		element, _, _ := strings.Cut(f.Tag.Get("xml"), ",")
-		if element == "" || element == "-" {
-			element = f.Name
-		}
-		switch how, known := table[f.Name]; {
-		case !known:
-			i.reject(element, "not supported by this release: remove it if the guest does not need it")
-		case how.refused:
-			i.reject(element, "%s", how.reason)
-		case how != taken && how != noEffect:
-			i.note(element, "%s", how.reason)
-		}
-	}
-}
-
-// FromLibvirt imports the XML of one libvirt domain, as printed by `virsh dumpxml`.
+// FromLibvirt imports the XML of one libvirt domain, as printed by `virsh dumpxml` (libvirt.org/formatdomain.html).
 func FromLibvirt(text []byte, o Options) (Imported, error) {
-	var d libvirtxml.Domain
-	if err := d.Unmarshal(string(text)); err != nil {
-		return Imported{}, fmt.Errorf("read libvirt's XML: %s", notANumber(string(text), err))
+	d, err := parseXML(text)
+	if err != nil {
+		return Imported{}, fmt.Errorf("read libvirt's XML: %w", err)
 	}
-	if d.Type == "xen" {
+	if d.name != "domain" {
+		return Imported{}, fmt.Errorf("read libvirt's XML: the file begins with <%.40s>, want <domain>", d.name)
+	}
+	switch kind := d.get("@type"); kind {
+	case "", "kvm", "qemu":
+	case "xen":
 		return Imported{}, errXen
+	default:
+		return Imported{}, fmt.Errorf("domain: type %.40q: only KVM and QEMU guests can be imported", kind)
 	}
 	i := &importer{Options: o}
-	i.name(d.Name)
+	i.name(d.get("name"))
 	i.Guest.BudgetMs = o.BudgetMs
-	i.checkElements(reflect.ValueOf(d), elements)
-	i.system(text, d)
-	i.machine(d)
-	i.size(d)
-	i.processor(d.CPU)
-	if d.Devices != nil {
-		i.checkElements(reflect.ValueOf(*d.Devices), devices)
-		i.bootOrder(d.OS, d.Devices.Disks)
-		i.devices(*d.Devices)
+	if windowsID.Match(text) {
+		i.Guest.OS = config.Windows
 	}
-	if i.Guest.TPM {
-		i.tpmState(d.Name, d.UUID, "")
-	}
+	i.identity(d)
+	i.machine(d.find("os"))
+	i.memory(d)
+	i.vcpus(d)
+	i.processor(d.find("cpu"))
+	i.features(d.find("features").take())
+	i.clock(d.find("clock").take())
+	i.power(d)
+	i.devices(d)
+	i.portNames()
+	i.account(d)
 	return i.end()
 }
 
-var parsed = regexp.MustCompile(`strconv\.\w+: parsing "([^"]*)": .*`)
-
-// notANumber rewords a number parsing error to name the element or attribute, which the XML decoder omits.
-func notANumber(text string, err error) string {
-	m := parsed.FindStringSubmatch(err.Error())
-	if m == nil {
-		return err.Error()
-	}
-	value := regexp.QuoteMeta(m[1])
-	where := regexp.MustCompile(`<(\w+)[^<>]*>\s*` + value + `\s*<|\s(\w+)\s*=\s*["']` + value +
-		`["']`).FindStringSubmatch(text)
-	if where == nil {
-		return fmt.Sprintf("%.60q: want a whole number", m[1])
-	}
-	return fmt.Sprintf("%s: %.60q: want a whole number", where[1]+where[2], m[1])
-}
-
+// windowsID matches the libosinfo ID of Windows, which virt-install writes into <metadata>.
 var windowsID = regexp.MustCompile(`https?://microsoft\.com/win`)
 
-// system detects a Windows guest by its libosinfo metadata, its local-time clock or its Hyper-V features. It also
-// rejects domains that are not for KVM or QEMU.
-func (i *importer) system(text []byte, d libvirtxml.Domain) {
-	hyperv := d.Features != nil && d.Features.HyperV != nil
-	local := d.Clock != nil && d.Clock.Offset == "localtime"
-	if windowsID.Match(text) || hyperv || local {
-		i.Guest.OS = config.Windows
+// rejectNode refuses a node with everything below it.
+func (i *importer) rejectNode(n *node, format string, args ...any) {
+	i.apply(forbid("", fmt.Sprintf(format, args...)), n.element(), n.line)
+	n.takeAll()
+}
+
+// noteNode reports a node with everything below it.
+func (i *importer) noteNode(n *node, format string, args ...any) {
+	i.apply(report("", fmt.Sprintf(format, args...)), n.element(), n.line)
+	n.takeAll()
+}
+
+// integer returns the non-negative number at a path below n, or 0 if there is none. It accepts hexadecimal with 0x.
+func (i *importer) integer(n *node, path string) int {
+	if n.find(path) == nil {
+		return 0
 	}
-	if d.Type != "" && d.Type != "kvm" && d.Type != "qemu" {
-		i.reject("domain", "type %q: only KVM and QEMU guests can be imported", d.Type)
+	digits, base := n.get(path), 10
+	if hex, is := strings.CutPrefix(digits, "0x"); is {
+		digits, base = hex, 16
 	}
+	value, err := strconv.ParseUint(digits, base, 48)
+	if err != nil {
+		i.rejectNode(n.find(path), "%.60q: want a whole number", n.peek(path))
+		return 0
+	}
+	return int(value)
+}
+
+// state returns whether the value at a path below n is on or yes. set is false unless it is on, off, yes or no.
+func state(n *node, path string) (on, set bool) {
+	on = n.is(path, "on", "yes")
+	return on, on || n.is(path, "off", "no")
+}
+
+// isOff reports whether the value at a path below n is off or no. It also takes on and yes.
+func isOff(n *node, path string) bool {
+	on, set := state(n, path)
+	return set && !on
+}
+
+// identity imports the UUID and the SMBIOS strings.
+func (i *importer) identity(d *node) {
+	i.uuid(d.get("uuid"))
+	i.uuid(d.get("hwuuid")) // what the guest sees, if it differs from libvirt's own
+	info := d.where("sysinfo", "@type", "smbios")
+	if d.is("os/smbios/@mode", "emulate"); info == nil {
+		d.is("os/smbios/@mode", "sysinfo")
+		return
+	}
+	if !d.is("os/smbios/@mode", "sysinfo") {
+		i.noteNode(info,
+			"left out: libvirt shows these strings to the guest only with <smbios mode='sysinfo'/> in <os>")
+		return
+	}
+	for _, table := range []string{"bios", "system", "baseBoard", "chassis"} {
+		for _, e := range info.find(table).take().list("entry") {
+			key, value := strings.ToLower(table)+"_"+e.peek("@name"), e.peek(textName)
+			if _, repeated := i.Guest.SMBIOS[key]; repeated || key != "system_uuid" && !config.IsSMBIOSKey(key) {
+				continue
+			}
+			e.get("@name")
+			if e.get(textName); key == "system_uuid" {
+				i.uuid(value)
+			} else if value != "" {
+				set(&i.Guest.SMBIOS, key, value)
+			}
+		}
+	}
+	for _, e := range info.find("oemStrings").take().list("entry") {
+		i.Guest.OEMStrings = append(i.Guest.OEMStrings, e.take().get(textName))
+	}
+}
+
+// set adds an entry to a map that may be nil.
+func set(m *map[string]string, key, value string) {
+	if *m == nil {
+		*m = map[string]string{}
+	}
+	(*m)[key] = value
 }
 
 var versioned = regexp.MustCompile(`^pc-(q35|i440fx)-[0-9]+\.[0-9]+$`)
 
 // machine imports the machine type and the kernel or firmware.
-func (i *importer) machine(d libvirtxml.Domain) {
-	if d.OS == nil || d.OS.Type == nil {
+func (i *importer) machine(os *node) {
+	if os.find("type") == nil {
 		i.reject("os", "the machine type is missing")
+		os.takeAll()
 		return
 	}
-	os, t := d.OS, d.OS.Type
-	if t.Type != "hvm" || t.Arch != "" && t.Arch != "x86_64" {
-		i.reject("os", "type %q on %q: only fully virtualized x86_64 machines can be imported", t.Type, t.Arch)
+	if kind, arch := os.get("type"), os.get("type/@arch"); kind != "hvm" || arch != "" && arch != "x86_64" {
+		i.reject("os", "type %.40q on %.40q: only fully virtualized x86_64 machines can be imported", kind, arch)
 	}
-	switch {
-	case versioned.MatchString(t.Machine):
-		i.Guest.Machine = t.Machine
-	case strings.Contains(t.Machine, "q35"):
-		if t.Machine != "q35" {
-			i.note("machine", "pc-q35-10.0 replaces %s, which is specific to one distribution", t.Machine)
+	switch machine := os.get("type/@machine"); {
+	case versioned.MatchString(machine):
+		i.Guest.Machine = machine
+	case strings.Contains(machine, "q35"):
+		if machine != "q35" {
+			i.note("machine", "%s replaces %s, which is specific to one distribution", config.DefaultMachine, machine)
 		}
-	case t.Machine == "" || strings.HasPrefix(t.Machine, "pc"):
+	case machine == "" || strings.HasPrefix(machine, "pc"):
 		i.Guest.Machine = "pc-i440fx-10.0"
-		if strings.Contains(t.Machine, "-") {
-			i.note("machine", "pc-i440fx-10.0 replaces %s, which is specific to one distribution", t.Machine)
+		if machine != "" && machine != "pc" {
+			i.note("machine", "pc-i440fx-10.0 replaces %s, which is specific to one distribution", machine)
 		}
 	default:
-		i.reject("machine", "%q: want pc or q35", t.Machine)
+		i.reject("machine", "%.40q: want pc or q35", machine)
 	}
-	if os.Kernel != "" {
-		i.Guest.Kernel, i.Guest.Initrd, i.Guest.Cmdline = os.Kernel, os.Initrd, os.Cmdline
+	if os.find("kernel") != nil {
+		i.Guest.Kernel, i.Guest.Initrd, i.Guest.Cmdline = os.get("kernel"), os.get("initrd"), os.get("cmdline")
 		return
 	}
 	i.firmware(os)
 }
 
-func (i *importer) firmware(os *libvirtxml.DomainOS) {
-	uefi := os.Firmware == "efi" || os.Loader != nil &&
-		(os.Loader.Type == "pflash" || strings.Contains(strings.ToLower(os.Loader.Path), "ovmf"))
-	secure := os.Loader != nil && os.Loader.Secure == "yes"
-	if os.FirmwareInfo != nil {
-		secure = secure ||
-			slices.ContainsFunc(os.FirmwareInfo.Features, func(f libvirtxml.DomainOSFirmwareFeature) bool {
-				return f.Name == "secure-boot" && f.Enabled == "yes"
-			})
-	}
+var (
+	// stockUEFI and stockBIOS match the paths of the firmware that distributions ship.
+	stockUEFI = regexp.MustCompile(`(?i)ovmf|edk2`)
+	stockBIOS = regexp.MustCompile(`(?i)seabios|/bios(-256k)?\.bin$`)
+	// withKeys matches the names of the variable templates in which distributions have enrolled Secure Boot keys.
+	withKeys = regexp.MustCompile(`[._-](ms|secboot|suse|opensuse|snakeoil)[._-]`)
+)
+
+func (i *importer) firmware(os *node) {
 	i.Guest.Firmware = config.FirmwareBIOS
-	if uefi {
-		i.Guest.Firmware = config.FirmwareUEFI
+	loader := os.peek("loader")
+	if loader != "" && !stockUEFI.MatchString(loader) && !stockBIOS.MatchString(loader) {
+		i.rejectNode(os.find("loader"),
+			"%.200q is not OVMF or SeaBIOS: remove it if the guest runs on one of those", loader)
 	}
-	if secure {
+	os.is("@firmware", "bios")
+	os.is("loader/@readonly", "yes")
+	os.is("loader/@type", "rom")
+	selected, flash := os.is("@firmware", "efi"), os.is("loader/@type", "pflash")
+	if !selected && !flash && !stockUEFI.MatchString(loader) {
+		return
+	}
+	capable, _ := state(os, "loader/@secure")
+	if on, _ := state(os.find("firmware").where("feature", "@name", "secure-boot"), "@enabled"); on {
+		capable = true
+	}
+	// Without keys, a firmware that is capable of Secure Boot starts any system.
+	keys, set := state(os.find("firmware").where("feature", "@name", "enrolled-keys"), "@enabled")
+	if template := os.peek("nvram/@template"); !set {
+		keys = template == "" || withKeys.MatchString(path.Base(template))
+	}
+	if file := cmp.Or(os.get("nvram/"+textName), os.get("nvram/source/@file")); file != "" {
+		i.variables(file)
+	}
+	i.Guest.Firmware = config.FirmwareUEFI
+	if capable && (keys || len(i.Firmware) > 0) { // imported variables have the guest's own keys, or none
 		i.Guest.Firmware = config.FirmwareUEFISecure
 	}
-	if os.NVRam != nil && strings.TrimSpace(os.NVRam.NVRam) != "" {
-		i.variables(strings.TrimSpace(os.NVRam.NVRam))
-	}
 }
 
-// units maps libvirt's memory units to their size in KiB, which is libvirt's default unit.
-var units = map[string]float64{"": 1, "KiB": 1, "k": 1, "b": 1. / 1024, "bytes": 1. / 1024, "KB": 1000. / 1024,
-	"M": 1024, "MiB": 1024, "MB": 1e6 / 1024,
-	"G": 1 << 20, "GiB": 1 << 20, "GB": 1e9 / 1024, "T": 1 << 30, "TiB": 1 << 30}
+// units maps libvirt's units of memory, in lower case, to bytes.
+var units = map[string]float64{
+	"b": 1, "byte": 1, "bytes": 1,
+	"": 1 << 10, "k": 1 << 10, "kib": 1 << 10, "kb": 1e3,
+	"m": 1 << 20, "mib": 1 << 20, "mb": 1e6,
+	"g": 1 << 30, "gib": 1 << 30, "gb": 1e9,
+	"t": 1 << 40, "tib": 1 << 40, "tb": 1e12,
+}
 
-func (i *importer) size(d libvirtxml.Domain) {
-	if d.VCPU != nil {
-		i.Guest.VCPUs = int(d.VCPU.Value)
-	}
-	switch t := d.CPUTune; {
-	case t == nil:
-	case len(t.VCPUSched) > 0:
-		i.ownCPUs("cputune", config.CPUsRealtime)
-	case len(t.VCPUPin) > 0:
-		i.ownCPUs("cputune", config.CPUsDedicated)
-	}
-	if d.Memory == nil {
-		i.reject("memory", "missing")
-		return
-	}
-	kib, known := units[d.Memory.Unit]
+// mib returns the size at a path below n in MiB, rounded up as libvirt does. n has the attribute unit.
+func (i *importer) mib(n *node, path string) int {
+	unit, known := units[strings.ToLower(n.get("@unit"))]
 	if !known {
-		i.reject("memory", "the unit %q is not known", d.Memory.Unit)
+		i.rejectNode(n, "the unit %.20q is not known", n.peek("@unit"))
 	}
-	i.Guest.MemoryMiB = int(float64(d.Memory.Value) * kib / 1024)
+	return int(min(math.Ceil(float64(i.integer(n, path))*unit/(1<<20)), math.MaxInt32))
 }
 
-func (i *importer) processor(c *libvirtxml.DomainCPU) {
-	switch {
-	case c == nil || c.Mode == "host-passthrough" || c.Mode == "maximum":
-	case c.Mode == "host-model":
+func (i *importer) memory(d *node) {
+	if d.find("memory") == nil {
+		i.reject("memory", "missing")
+	}
+	i.Guest.MemoryMiB = i.mib(d.find("memory").take(), textName)
+	if current := d.find("currentMemory"); current != nil && i.mib(current.take(), textName) != i.Guest.MemoryMiB {
+		i.noteNode(current, "left out: the guest always has all of its memory")
+	}
+	backing := d.find("memoryBacking").take()
+	backing.find("nosharepages").take() // the kernel never merges pages of a guest's shared memory
+	huge := backing.find("hugepages").take()
+	switch page := huge.find("page").take(); {
+	case huge == nil:
+	case page == nil:
+		i.Guest.HugePages = "2M"
+		i.note(huge.path(),
+			"the file gives no page size, so 2M is used: set `huge_pages: 1G` if the vendor requires it")
+	default:
+		size := i.mib(page, "@size")
+		if i.Guest.HugePages = map[int]string{2: "2M", 1024: "1G"}[size]; i.Guest.HugePages == "" {
+			i.rejectNode(page, "want pages of 2 MiB or 1 GiB")
+		}
+	}
+}
+
+// vcpus imports the number of vCPUs, their topology and their pinning.
+func (i *importer) vcpus(d *node) {
+	g := &i.Guest
+	g.VCPUs = cmp.Or(i.integer(d, "vcpu"), 1)
+	d.is("vcpu/@placement", "static")
+	if t := d.find("cpu/topology").take(); t != nil {
+		t.is("@clusters", "1")
+		g.Topology = config.Topology{
+			Sockets: i.integer(t, "@sockets"),
+			Dies:    i.integer(t, "@dies"),
+			Cores:   i.integer(t, "@cores"),
+			Threads: i.integer(t, "@threads"),
+		}
+	} else if g.VCPUs > 1 {
+		g.Topology.Sockets = g.VCPUs // libvirt's default, unlike QEMU's
+	}
+	if current := i.integer(d, "vcpu/@current"); current != 0 && current != g.VCPUs {
+		i.note("vcpu/@current", "the guest starts with all its %d vCPUs, not with %d", g.VCPUs, current)
+	}
+
+	tune := d.find("cputune").take()
+	cpus, priority := "", 0
+	pins := map[int]int{}
+	for _, pin := range tune.list("vcpupin") {
+		if cpu, err := strconv.ParseUint(pin.peek("@cpuset"), 10, 16); err == nil {
+			pin.get("@cpuset")
+			cpus, pins[i.integer(pin, "@vcpu")] = config.CPUsDedicated, int(cpu)
+		}
+	}
+	for _, s := range tune.list("vcpusched") {
+		if s.is("@scheduler", "fifo", "rr") {
+			s.get("@vcpus")
+			cpus, priority = config.CPUsRealtime, max(priority, i.integer(s, "@priority"))
+		}
+	}
+	var preferred []int
+	for vcpu := range min(g.VCPUs, len(pins)) {
+		if cpu, pinned := pins[vcpu]; pinned {
+			preferred = append(preferred, cpu)
+		}
+	}
+	if cpus != "" {
+		i.ownCPUs("cputune", cpus, preferred, priority)
+	}
+	if g.CPUs == config.CPUsRealtime {
+		d.find("memoryBacking/locked").take()
+	}
+}
+
+func (i *importer) processor(c *node) {
+	c.take().is("@migratable", "on")
+	switch mode := c.get("@mode"); mode {
+	case "host-passthrough", "maximum":
+	case "host-model":
 		i.note("cpu",
 			"the guest uses the host's CPU model: if the servers' CPUs differ, set a named model (`bumpless doctor`)")
-	case c.Model != nil && c.Model.Value != "":
-		i.Guest.CPU = c.Model.Value
-		for _, f := range c.Features {
-			sign := map[string]string{
-				"force":   ",+",
-				"require": ",+",
-				"":        ",+",
-				"disable": ",-",
-				"forbid":  ",-",
-			}[f.Policy]
-			if sign != "" {
-				i.Guest.CPU += sign + f.Name
-			}
-		}
+	case "", "custom":
+		i.Guest.CPU = c.get("model")
+	default:
+		i.rejectNode(c, "the mode %.40q is not known", mode)
 	}
-	if c != nil && c.Numa != nil && len(c.Numa.Cell) > 1 {
-		i.reject("numa", "multiple NUMA cells are not supported: remove them, and the guest gets a single cell")
-	}
-}
-
-func (i *importer) devices(l libvirtxml.DomainDeviceList) {
-	for n, d := range l.Disks {
-		i.libvirtDisk(n, d)
-	}
-	i.libvirtPorts(l.Interfaces)
-	for _, c := range l.Channels {
+	for _, f := range c.list("feature") {
 		switch {
-		case c.Target != nil && c.Target.VirtIO != nil && c.Target.VirtIO.Name == "org.qemu.guest_agent.0":
-			i.Guest.Agent = true
-		case c.Target != nil && c.Target.VirtIO != nil && strings.HasPrefix(c.Target.VirtIO.Name, "com.redhat.spice"):
-			i.note("channel", "left out: the screen is shown by VNC, without a clipboard")
-		default:
-			i.reject("channel", "only the guest agent's channel is supported: remove this channel")
+		case f.peek("@name") == "invtsc" && f.peek("@policy") != "disable":
+			i.noteNode(f, "invtsc is left out: QEMU cannot move a guest that has it")
+		case f.find("@policy") == nil || f.is("@policy", "force", "require"):
+			i.cpuFlag("+" + f.get("@name"))
+		case f.is("@policy", "disable", "forbid"):
+			i.cpuFlag("-" + f.get("@name"))
 		}
 	}
-	i.tpms(l.TPMs)
-	for _, h := range l.Hostdevs {
-		i.libvirtDevice(h)
-	}
-	for _, w := range l.Watchdogs {
-		i.libvirtWatchdog(w)
-	}
-	i.Guest.Display = len(l.Graphics) > 0 || len(l.Videos) > 0 && l.Videos[0].Model.Type != "none"
-	if i.Guest.Display && len(l.Videos) > 0 && !slices.Contains([]string{"vga", "none", ""}, l.Videos[0].Model.Type) {
-		i.note("video", "a VGA card replaces %s", l.Videos[0].Model.Type)
-	}
-	if len(l.Serials) > 1 {
-		i.note("serial", "only one of %d serial ports is imported", len(l.Serials))
+	if len(c.find("numa").list("cell")) > 1 {
+		i.rejectNode(c.find("numa"),
+			"multiple NUMA cells are not supported: remove them, and the guest gets a single cell")
 	}
 }
 
-func (i *importer) libvirtDevice(h libvirtxml.DomainHostdev) {
-	if h.SubsysPCI == nil || h.SubsysPCI.Source == nil || h.SubsysPCI.Source.Address == nil {
-		i.reject("hostdev", "only PCI devices can be passed through: for USB, pass through the whole controller")
-		return
-	}
-	i.libvirtPCI("hostdev", h.SubsysPCI.Source.Address)
+// cpuSwitches lists the paths below <features> that set a property of QEMU's CPU.
+var cpuSwitches = [][2]string{
+	{"apic/@eoi", "kvm-pv-eoi"},
+	{"pmu/@state", "pmu"},
+	{"pvspinlock/@state", "kvm-pv-unhalt"},
+	{"kvm/hint-dedicated/@state", "kvm-hint-dedicated"},
+	{"kvm/poll-control/@state", "kvm-poll-control"},
+	{"kvm/pv-ipi/@state", "kvm-pv-ipi"},
 }
 
-func (i *importer) libvirtPCI(element string, a *libvirtxml.DomainAddressPCI) (device string) {
-	part := func(n *uint) uint {
-		if n == nil {
-			return 0
+func (i *importer) features(f *node) {
+	for _, always := range []string{"acpi", "apic", "pae"} {
+		f.find(always).take()
+	}
+	for _, s := range cpuSwitches {
+		if on, set := state(f, s[0]); set {
+			i.cpuFlag(s[1] + map[bool]string{true: "=on", false: "=off"}[on])
 		}
-		return *n
 	}
-	return i.pciDevice(element, part(a.Domain), part(a.Bus), part(a.Slot), part(a.Function))
+	if hidden, _ := state(f, "kvm/hidden/@state"); hidden {
+		i.cpuFlag("kvm=off")
+	}
+	if isOff(f, "vmport/@state") {
+		i.disable(config.VMPort)
+	}
+	if hyperV := f.find("hyperv"); hyperV != nil {
+		i.Guest.OS = config.Windows
+		i.noteNode(hyperV, "replaced by `os: windows`, which sets Hyper-V's flags relaxed, vapic, spinlocks, vpindex, "+
+			"runtime, synic, time, stimer and frequencies")
+	}
 }
 
-func (i *importer) tpms(list []libvirtxml.DomainTPM) {
-	for _, t := range list {
-		if b := t.Backend; b == nil || b.Emulator == nil {
-			i.reject("tpm", "the host's own TPM ties the guest to that host: remove <tpm>, or use type emulator")
-			continue
+func (i *importer) clock(c *node) {
+	g := &i.Guest
+	switch offset := c.get("@offset"); {
+	case offset == "" || offset == config.ClockUTC || offset == config.ClockLocal || offset == "variable":
+		if offset == config.ClockLocal || offset == "variable" && c.is("@basis", config.ClockLocal) {
+			g.Clock = config.ClockLocal
+			i.note("clock", "the guest's clock shows the server's local time, which is UTC on an appliance: "+
+				"set `clock` to the guest's time zone, such as Europe/Paris")
+			c.is("@adjustment", "0", "reset")
+			break
 		}
-		i.Guest.TPM = true
-	}
-}
-
-func (i *importer) libvirtWatchdog(w libvirtxml.DomainWatchdog) {
-	switch w.Model {
-	case "itco": // part of the machine type, and disabled by default in QEMU
-		return
-	case "i6300esb":
+		c.is("@basis", config.ClockUTC)
+		if seconds, err := strconv.Atoi(c.peek("@adjustment")); err == nil && seconds != 0 && offset == "variable" {
+			c.get("@adjustment")
+			g.Clock = fmt.Sprintf("utc%+ds", seconds)
+		} else if c.is("@adjustment", "0", "reset"); g.OS == config.Windows {
+			g.Clock = config.ClockUTC
+		}
+	case offset == "timezone" && c.peek("@timezone") != "":
+		g.Clock = c.get("@timezone")
 	default:
-		i.note("watchdog", "an i6300esb replaces %s", w.Model)
+		i.rejectNode(c, "offset %.40q: want utc, localtime, variable, or timezone with the zone's name", offset)
 	}
-	switch w.Action {
-	case "", "reset":
-		i.Guest.Watchdog = "reset"
-	case "poweroff", "shutdown":
-		i.Guest.Watchdog = "poweroff"
-	default:
-		i.Guest.Watchdog = "reset"
-		i.note("watchdog", "reset replaces the action %s, which would leave the guest out of service", w.Action)
+	c.where("timer", "@name", "rtc").is("@tickpolicy", "catchup")
+	c.where("timer", "@name", "pit").is("@tickpolicy", "delay")
+	if isOff(c.where("timer", "@name", "hpet"), "@present") {
+		i.disable(config.HPET)
 	}
-}
-
-// libvirtPorts imports the network interfaces. Some are passed-through host cards, which may have a standby port
-// (<teaming>).
-func (i *importer) libvirtPorts(list []libvirtxml.DomainInterface) {
-	cards := map[string]string{} // device names, keyed by the alias of their standby port
-	var ports []libvirtxml.DomainInterface
-	for _, p := range list {
-		if p.Source == nil || p.Source.Hostdev == nil || p.Source.Hostdev.PCI == nil ||
-			p.Source.Hostdev.PCI.Address == nil {
-			ports = append(ports, p)
-			continue
-		}
-		card := i.libvirtPCI("interface", p.Source.Hostdev.PCI.Address)
-		if p.Teaming != nil {
-			cards[p.Teaming.Persistent] = card
-		}
+	if isOff(c.where("timer", "@name", "kvmclock"), "@present") {
+		i.cpuFlag("kvmclock=off")
 	}
-	for _, p := range ports {
-		n := len(i.Guest.Ports)
-		if i.libvirtPort(p); p.Alias != nil && len(i.Guest.Ports) > n {
-			i.Guest.Ports[n].StandbyFor = cards[p.Alias.Name]
-		}
+	if g.OS == config.Windows {
+		c.where("timer", "@name", "hypervclock").is("@present", "yes")
 	}
 }
 
-func (i *importer) libvirtPort(p libvirtxml.DomainInterface) {
-	mac := ""
-	if p.MAC != nil {
-		mac = p.MAC.Address
+// power imports the sleep states, and the actions that match what every guest does.
+func (i *importer) power(d *node) {
+	pm := d.find("pm").take()
+	if isOff(pm, "suspend-to-mem/@enabled") {
+		i.disable(config.S3)
 	}
-	element := "interface " + mac
-	if mac == "" {
-		i.reject("interface", "<mac> is missing: libvirt adds it when it starts the guest (`virsh dumpxml`)")
-		return
+	if isOff(pm, "suspend-to-disk/@enabled") {
+		i.disable(config.S4)
 	}
-	vlan := 0
-	switch {
-	case p.VLan == nil || len(p.VLan.Tags) == 0:
-	case len(p.VLan.Tags) > 1 || p.VLan.Trunk == "yes":
-		i.reject(element,
-			"VLAN trunks are not supported: remove <vlan>, and tags pass unchanged if the bridge does not filter VLANs")
-		return
-	default:
-		vlan = int(p.VLan.Tags[0].ID)
+	d.is("on_poweroff", "destroy")
+	d.is("on_reboot", "restart")
+	d.is("on_crash", "restart")
+	panics := d.find("devices").list("panic")
+	if len(panics) == 0 {
+		d.is("on_crash", "destroy") // libvirt's default, which has no effect without a panic device
 	}
-	source := ""
-	switch s := p.Source; {
-	case s != nil && s.Bridge != nil:
-		source = s.Bridge.Bridge
-	case s != nil && s.Network != nil:
-		source = s.Network.Network
-	default:
-		i.reject(element,
-			"only ports on a bridge or a libvirt network can be imported: connect the port to a bridge of the host")
-		return
-	}
-	model := config.ModelVirtio
-	if given := p.Model; given == nil || !strings.HasPrefix(given.Type, "virtio") {
-		if model = config.ModelE1000e; given != nil && given.Type != config.ModelE1000e {
-			i.note(element, "an e1000e replaces %s", given.Type)
-		}
-	}
-	if network := i.network(element, source); network != "" {
-		i.port(mac, network, model, vlan)
-		i.Guest.Ports[len(i.Guest.Ports)-1].Vhost = model == config.ModelVirtio && p.Driver != nil &&
-			p.Driver.Name == "vhost"
-		i.portName(element, p.Address)
-	}
-}
-
-// portName adds a note with the name that the guest's operating system will give to the port that was just added,
-// because the guest's network configuration may refer to the old name.
-func (i *importer) portName(element string, was *libvirtxml.DomainAddress) {
-	machine := i.Guest.Machine // "" means the default, a q35
-	name, former := vm.PortName(machine, len(i.Guest.Ports)-1), ""
-	if was != nil && was.PCI != nil && was.PCI.Bus != nil && was.PCI.Slot != nil {
-		former = vm.NameAt(machine, int(*was.PCI.Bus), int(*was.PCI.Slot))
-	}
-	switch {
-	case i.Guest.OS == config.Windows:
-		i.note(element, "Windows will see a new network card: enter any static address again")
-	case former == "":
-		i.note(element,
-			"Linux will name this port %s: update the guest's network configuration, or make it match by MAC address",
-			name)
-	case former != name:
-		i.note(element,
-			"Linux will name this port %s instead of %s: update the guest's network configuration, "+
-				"or make it match by MAC address", name, former)
-	}
-}
-
-func (i *importer) libvirtDisk(n int, d libvirtxml.DomainDisk) {
-	element, path := fmt.Sprintf("disk %d", n+1), ""
-	if d.Target != nil {
-		element = "disk " + d.Target.Dev
-	}
-	var disk config.Disk
-	switch s := d.Source; {
-	case s == nil || s.File != nil && s.File.File == "":
-	case s.File != nil:
-		path = s.File.File
-	case s.Block != nil:
-		path = s.Block.Dev
-	case onCeph(d):
-		taken := false
-		if disk, taken = i.cephDisk(element, d); !taken {
-			return
-		}
-		path = disk.Path
-	default:
-		i.reject(element,
-			"only files, block devices and Ceph images can be imported: "+
-				"specify the path at which each server finds the disk")
-		return
-	}
-	disk.Path, disk.Format, disk.Bus = path, config.FormatRaw, i.bus(element, d)
-	if d.Driver != nil && d.Driver.Type != "" {
-		disk.Format = d.Driver.Type
-	}
-	switch {
-	case d.Device == "cdrom" && path == "":
-		return // an empty drive
-	case d.Device == "cdrom":
-		disk.Kind = config.DiskCD
-	case d.Device == "floppy":
-		i.note(element, "left out: floppy drives are not supported")
-		return
-	case d.Device != "" && d.Device != "disk":
-		i.reject(element, "device %q: only disks and CDs can be imported", d.Device)
-		return
-	case path == "":
-		i.reject(element, "the disk has no image")
-		return
-	}
-	if disk.Format != config.FormatRaw && disk.Format != config.FormatQcow2 {
-		i.reject(element, "format %s: convert it with `qemu-img convert -O qcow2`", disk.Format)
-		return
-	}
-	i.disk(disk)
-}
-
-func (i *importer) bus(element string, d libvirtxml.DomainDisk) string {
-	bus := ""
-	if d.Target != nil {
-		bus = d.Target.Bus
-	}
-	switch bus {
-	case config.BusVirtio, config.BusSATA, config.BusSCSI:
-		return bus
-	case "ide":
-		return config.BusSATA
-	}
-	if d.Device != "floppy" {
-		i.note(element, "SATA replaces the bus %q", bus)
-	}
-	return config.BusSATA
-}
-
-// IsLibvirt reports whether text is XML, that is, whether it parses up to a first element.
-func IsLibvirt(text []byte) bool {
-	d := xml.NewDecoder(strings.NewReader(string(text)))
-	for {
-		t, err := d.Token()
-		if err != nil {
-			return false
-		}
-		if _, is := t.(xml.StartElement); is {
-			return true
+	for _, p := range panics {
+		if slices.Contains([]string{"", "isa", "pvpanic"}, p.peek("@model")) {
+			p.take().get("@model")
 		}
 	}
 }

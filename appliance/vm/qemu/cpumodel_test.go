@@ -111,6 +111,7 @@ func TestWindowsGetsHyperVAndLocalTime(t *testing.T) {
 		Kernel:    "/k",
 		Initrd:    "/i",
 		Windows:   true,
+		Clock:     "localtime",
 	}
 	words, err := arguments(s, "/d", false)
 	if line := strings.Join(words, " "); err != nil || !strings.Contains(line, "-cpu Haswell-noTSX,hv-relaxed=on,") ||

@@ -1,6 +1,7 @@
 package qemu
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,8 +80,8 @@ func eachThread(tasks string, do func(thread int) error) error {
 // on several such CPUs stay together on one while the others idle.
 const isolatedCPUs = "/sys/devices/system/cpu/isolated"
 
-// fifoPriority is the SCHED_FIFO priority of a realtime guest's vCPUs. It is above all normal threads and below the
-// kernel's realtime threads.
+// fifoPriority is the default SCHED_FIFO priority of a realtime guest's vCPUs. It is above all normal threads and
+// below the kernel's realtime threads.
 const fifoPriority = 1
 
 // pin sets the CPU affinity of an instance's vCPUs. If the guest has dedicated CPUs or the guest CPUs are isolated,
@@ -117,8 +118,8 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		}
 		return nil
 	}
-	for _, thread := range threads {
-		cpu := leastUsed(s.CPUs, used)
+	for vcpu, thread := range threads {
+		cpu := chooseCPU(s, vcpu, used)
 		if own && used[cpu] > 0 {
 			return fmt.Errorf(
 				"the guest needs %d CPUs of its own (cpus: %s), but other guests already use %d of guest_cpus",
@@ -136,8 +137,8 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		if s.Processors != vm.Realtime {
 			continue
 		}
-		if err := unix.SchedSetAttr(thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: fifoPriority},
-			0); err != nil {
+		fifo := unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: uint32(cmp.Or(s.RealtimePriority, fifoPriority))}
+		if err := unix.SchedSetAttr(thread, &fifo, 0); err != nil {
 			return fmt.Errorf("set realtime scheduling for the guest's vCPUs: %w", err)
 		}
 	}
@@ -171,6 +172,17 @@ func pinThread(thread int, cpus []int) error {
 		return fmt.Errorf("pin the guest to CPUs %v (guest_cpus): %w", cpus, err)
 	}
 	return nil
+}
+
+// chooseCPU returns the host CPU for a vCPU: its preferred CPU if that is a free guest CPU, and otherwise the least
+// used one.
+func chooseCPU(s vm.Spec, vcpu int, used map[int]int) int {
+	if vcpu < len(s.PreferredCPUs) {
+		if cpu := s.PreferredCPUs[vcpu]; used[cpu] == 0 && slices.Contains(s.CPUs, cpu) {
+			return cpu
+		}
+	}
+	return leastUsed(s.CPUs, used)
 }
 
 // leastUsed returns the CPU with the fewest pinned threads. On a tie it returns the first.

@@ -41,9 +41,6 @@ func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 	if s.Watchdog != "" {
 		a = append(a, "-device", "i6300esb", "-action", "watchdog="+s.Watchdog)
 	}
-	if s.Windows {
-		a = append(a, "-rtc", "base=localtime,driftfix=slew")
-	}
 	return a
 }
 
@@ -54,7 +51,8 @@ func hostDevices(s vm.Spec, incoming bool) (a []string) {
 	for i, address := range s.Devices {
 		port := standbyPort(s, address)
 		if port < 0 {
-			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s", i, address))
+			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s%s", i, address,
+				addressOption(s.DeviceAddresses[address])))
 			continue
 		}
 		a = append(a, "-device", fmt.Sprintf("pcie-root-port,id=%s%d,chassis=%d", qemu.Unplugged, i, i+1))

@@ -28,7 +28,16 @@ func disksArguments(s vm.Spec) (a []string, err error) {
 			}
 			device = fmt.Sprintf("scsi-%s,id=disk%d,drive=%s,bus=scsi.0", kind, i, vm.Node(i))
 		}
-		device += ",werror=report,rerror=report"
+		device += addressOption(d.Address) + ",werror=report,rerror=report"
+		if d.Serial != "" {
+			device += ",serial=" + d.Serial
+		}
+		if d.Serial != "" && d.Bus == vm.SCSI {
+			device += ",device_id=" + d.Serial // as libvirt does; QEMU would cut the serial number to 20 bytes
+		}
+		if d.WWN != "" {
+			device += ",wwn=0x" + d.WWN
+		}
 		if s.Kernel == "" {
 			device += fmt.Sprintf(",bootindex=%d", i+1)
 		}

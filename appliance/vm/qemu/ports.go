@@ -23,6 +23,7 @@ const firstTap = 3
 
 func portArguments(i int, p vm.Port) []string {
 	device := map[string]string{"": virtioNet, vm.VirtioNet: virtioNet, vm.E1000e: "e1000e"}[p.Model]
+	device += addressOption(p.Address)
 	if p.StandbyFor != "" {
 		device += fmt.Sprintf(",failover=on,id=standin%d", i)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,6 +38,9 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 	go func() { gone <- cmd.Wait() }()
 	if err = awaitMonitor(ctx, dir, gone); err == nil {
 		err = r.pin(ctx, dir, spec)
+	}
+	if err == nil {
+		err = setLinksDown(ctx, dir, spec)
 	}
 	if err != nil {
 		_ = cmd.Process.Kill()
@@ -136,6 +140,10 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	if err != nil {
 		return nil, err
 	}
+	zone, err := clockEnvironment(s, time.Now())
+	if err != nil {
+		return nil, err
+	}
 	for _, data := range r.DataDirs {
 		words = append(words, "-L", data)
 	}
@@ -159,6 +167,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	defer folder.Close()
 	cmd, err := r.startConfined(s, filepath.Base(dir), func() *exec.Cmd {
 		cmd := exec.Command(r.binary(), words...)
+		cmd.Env = append(os.Environ(), zone)
 		cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = log, log, append(taps[:len(taps):len(taps)], folder)
 		return cmd
 	})
@@ -209,12 +218,12 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 		// debug-threads names the threads, so that `top -H` shows which of them are vCPUs.
 		"-name", "guest=" + s.Name +
 			",debug-threads=on", "-nodefaults", "-no-user-config", "-display", "none", "-msg", "timestamp=on",
-		"-M", s.Machine, "-accel", s.Accel, "-cpu", cpuArgument(s), "-smp", strconv.Itoa(s.VCPUs),
+		"-M", s.Machine, "-accel", s.Accel, "-cpu", cpuArgument(s), "-smp", smpArgument(s),
 		"-chardev", socket("qmp", dir, vm.DaemonSocket), "-mon", "chardev=qmp,mode=control",
 		"-chardev", socket("move", dir, vm.MoveSocket), "-mon", "chardev=move,mode=control",
 		"-device", "virtio-rng-pci",
 	}
-	a = append(a, userArguments(s, canChangeUser())...)
+	a = slices.Concat(a, userArguments(s, canChangeUser()), identityArguments(s), chipsetArguments(s))
 	if s.Processors == vm.Realtime {
 		a = append(a, "-overcommit", "mem-lock=on")
 	}
@@ -242,5 +251,5 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	if incoming {
 		a = append(a, "-S", "-incoming", "defer")
 	}
-	return a, nil
+	return withFixedAddresses(s, a), nil
 }

@@ -14,8 +14,8 @@ import (
 // set, plugIn still succeeds, so that the guest is already running when the bridge appears.
 func (r *Runner) plugIn(guest string, p vm.Port, name string) (*os.File, error) {
 	tap, err := openTap(name)
-	if err != nil {
-		return nil, err
+	if err != nil || p.LinkDown {
+		return tap, err
 	}
 	if err := bridge.JoinVLAN(p.Bridge, name, p.VLAN); err != nil {
 		if r.Unplugged == nil {

@@ -39,13 +39,21 @@ truncate -s 8M data.img`
 
 const domain = `<domain type='kvm'>
   <name>prot2</name>
+  <uuid>6c1b5f0e-3b0f-4a38-9f6a-0c2f4b1a2d3e</uuid>
+  <clock offset='timezone' timezone='Europe/Paris'><timer name='hpet' present='no'/></clock>
+  <features><acpi/><pmu state='off'/><kvm><hint-dedicated state='on'/></kvm></features>
   <memory unit='MiB'>256</memory>
   <vcpu>1</vcpu>
   <os firmware='efi'><type arch='x86_64' machine='q35'>hvm</type></os>
   <devices>
-    <disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='DIR/data.img'/><target dev='vda' bus='virtio'/></disk>
+    <disk type='file' device='disk'><driver name='qemu' type='raw'/><source file='DIR/data.img'/>
+      <target dev='vda' bus='virtio'/><serial>LIC-1</serial><address type='pci' bus='0x00' slot='0x01'/></disk>
     <disk type='file' device='disk'><driver name='qemu' type='qcow2'/><source file='DIR/boot.qcow2'/><target dev='vdb' bus='virtio'/></disk>
-    <interface type='bridge'><mac address='52:54:00:00:02:02'/><source bridge='BRIDGE'/><model type='virtio'/></interface>
+    <interface type='bridge'><mac address='52:54:00:00:02:02'/><source bridge='BRIDGE'/><model type='virtio'/>
+      <address type='pci' bus='0x03' slot='0x00'/></interface>
+    <interface type='bridge'>
+      <mac address='52:54:00:00:02:03'/><source bridge='BRIDGE'/><model type='virtio'/><link state='down'/>
+      <address type='pci' bus='0x04' slot='0x00'/></interface>
     <graphics type='vnc' port='-1'/>
     <video><model type='vga'/></video>
   </devices>

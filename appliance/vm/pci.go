@@ -1,0 +1,65 @@
+package vm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// PCIAddress is the address of a device as the guest sees it. A bus other than 0 is behind a PCI Express root port.
+// The zero value lets QEMU choose a slot of bus 0.
+type PCIAddress struct{ Bus, Slot int }
+
+// PCIAddresses returns the fixed addresses of the guest's devices.
+func (s Spec) PCIAddresses() (list []PCIAddress) {
+	for _, p := range s.AllPorts() {
+		list = append(list, p.Address)
+	}
+	for _, d := range s.Disks {
+		list = append(list, d.Address)
+	}
+	for _, device := range s.Devices {
+		list = append(list, s.DeviceAddresses[device])
+	}
+	return slices.DeleteFunc(list, func(a PCIAddress) bool { return a == PCIAddress{} })
+}
+
+// RootPort is a PCI Express root port. The firmware numbers the buses behind the root ports consecutively from 1,
+// and skips Reserve further numbers after Bus.
+type RootPort struct{ Bus, Reserve int }
+
+// RootPorts returns the fewest root ports that provide the buses of the addresses, sorted by bus. Each root port
+// lengthens the blackout of a move, so unused buses are reserved instead.
+func RootPorts(addresses []PCIAddress) (ports []RootPort) {
+	for _, a := range addresses {
+		if a.Bus > 0 {
+			ports = append(ports, RootPort{Bus: a.Bus}, RootPort{Bus: 1})
+		}
+	}
+	slices.SortFunc(ports, func(a, b RootPort) int { return cmp.Compare(a.Bus, b.Bus) })
+	ports = slices.Compact(ports)
+	for i := 1; i < len(ports); i++ {
+		ports[i-1].Reserve = ports[i].Bus - ports[i-1].Bus - 1
+	}
+	return ports
+}
+
+// PortName returns the name that a Linux guest gives to the i-th of its ports without a fixed address
+// (systemd.net-naming-scheme(7)). fixed lists the addresses of the other devices. QEMU assigns the free slots in
+// command-line sequence: first the root ports, then the random number generator, then the ports.
+func PortName(machine string, fixed []PCIAddress, i int) string {
+	slot, format := 0, "enp0s%d"
+	if IsOldPC(machine) {
+		slot, format = 1, "ens%d"
+	}
+	for left := len(RootPorts(fixed)) + 2 + i; left > 0; {
+		if slot++; !slices.Contains(fixed, PCIAddress{Slot: slot}) {
+			left--
+		}
+	}
+	return fmt.Sprintf(format, slot)
+}
+
+// IsOldPC reports whether the machine type is an i440FX rather than a q35.
+func IsOldPC(machine string) bool { return strings.HasPrefix(machine, "pc-i440fx") || machine == "pc" }

@@ -133,6 +133,7 @@ guests:
     watchdog: reset
     heartbeat_ms: 10
     boot_timeout_s: 60
+    restart_when_silent_ms: 5000
     streams:
       - goose: MAIN1LD0/LLN0$GO$gcbTrip
         sv: ""
@@ -431,6 +432,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].streams[0].address", "01:0c", "is not an Ethernet address"},
 	{"$.guests[0].streams[0].max_time_ms", "-1", "want 0 to 3600000"},
 	{"$.guests[0].streams[0].of_partner", "perhaps", "want true or false"},
+	{"$.guests[0].restart_when_silent_ms", "999", "want 1000 to 3600000"},
 	{"$.guests[0].boot_timeout_s", "3601", "want 0 to 3600"},
 	{"$.guests[0].streams[0].members[0]", "0", "want 1 to 1500"},
 	{"$.guests[0].streams[0].rate_per_s", "1", "want 2 to 65535"},

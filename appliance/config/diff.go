@@ -111,7 +111,7 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 func (g Guest) SameHardware(other Guest) bool {
 	hardware := func(g Guest) string {
 		g.Streams, g.BudgetMs, g.RedundancyGroup, g.Failover, g.PreferredHost, g.Autostart = nil, 0, "", "", "", nil
-		g.BootTimeoutS = 0
+		g.BootTimeoutS, g.RestartWhenSilentMs = 0, 0
 		g.HeartbeatMs = min(g.HeartbeatMs, 1) // the port is hardware, its cycle time is not
 		return string(g.YAML())
 	}

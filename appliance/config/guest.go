@@ -109,6 +109,10 @@ type Guest struct {
 	// BootTimeoutS is the longest time from a start or a reset until the guest publishes its streams and its
 	// heartbeat, in seconds, 0 to 3600. Until then it counts as starting, not as silent. Default 0, which means 120.
 	BootTimeoutS int `yaml:"boot_timeout_s"`
+	// RestartWhenSilentMs restarts the guest when it has sent no GOOSE and no Sampled Values, or no heartbeat, for
+	// this long, in milliseconds, 1000 to 3600000. It needs streams or heartbeat_ms. A guest that has panicked is
+	// always restarted. Default 0: a silent guest only raises an alarm.
+	RestartWhenSilentMs int `yaml:"restart_when_silent_ms"`
 	// Display gives the guest a screen and a pointing device. Each device adds 1 to 3 ms to the blackout of a move.
 	// Default false.
 	Display bool `yaml:"display"`
@@ -309,6 +313,11 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 	}
 	c.streams(at+".streams", g.Streams)
 	c.between(at+".boot_timeout_s", g.BootTimeoutS, 0, 3600)
+	if field := at + ".restart_when_silent_ms"; g.RestartWhenSilentMs != 0 {
+		c.between(field, g.RestartWhenSilentMs, 1000, 3_600_000)
+		c.must(g.HeartbeatMs > 0 || g.Publishes() && len(g.Devices) == 0, field,
+			"nothing would show that the guest is silent: add heartbeat_ms, or streams if it has no devices")
+	}
 	if g.Watchdog != "" {
 		c.oneOf(at+".watchdog", g.Watchdog, "reset", "poweroff")
 	}

@@ -155,6 +155,8 @@ func (d *Daemon) buildSupervisor() {
 		Alarms:     d.alarms,
 		Streams:    d.streams,
 		Heartbeats: d.heartbeats,
+		Hypervisor: d.hypervisor,
+		Observe:    func(ctx context.Context) { d.instances.Observe(ctx) },
 		StartError: func(guest string, epoch uint64) string { return d.instances.StartError(guest, epoch) },
 	})
 }

@@ -83,6 +83,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "bus-reachability", Run: bridges.Listen},
 		{Name: "streams", Run: d.streams.Run},
 		{Name: "bus-probe", Run: d.streams.Probe},
+		{Name: "guest-events", Run: d.supervisor.Listen},
 		{Name: "heartbeats", Run: d.heartbeats.Run},
 		{Name: "load", Run: load.Run},
 		{

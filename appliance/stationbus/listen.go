@@ -52,6 +52,10 @@ type Monitor struct {
 
 	cutOff       string        // why this host has no working port to the station bus; "" if it has one
 	lastIncoming time.Duration // when a frame of any publisher last arrived from the station bus
+	// inputs holds, by svID, when a probe last found each Sampled Values stream that no guest publishes. probed is
+	// when the last complete round of probes began.
+	inputs map[string]time.Duration
+	probed time.Duration
 }
 
 // streamFilter selects the frames that the kernel passes to a Monitor.
@@ -70,7 +74,7 @@ var errNotListening = errors.New("the listener has not started")
 // to trip.
 func NewMonitor(cfg *config.Live, host string, log *slog.Logger) *Monitor {
 	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), listenErr: errNotListening,
-		lastIncoming: -deadline.Forever}
+		lastIncoming: -deadline.Forever, inputs: map[string]time.Duration{}}
 }
 
 // lock locks m.mu and applies the current configuration. A stream therefore counts from the moment at which

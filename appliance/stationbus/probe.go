@@ -2,8 +2,10 @@ package stationbus
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/clock"
 	"bumpless/iec61850/ether"
@@ -18,6 +20,8 @@ const (
 	// A probe ends after probeWindow or after probeFrames incoming frames, whichever comes first.
 	probeWindow = 200 * time.Millisecond
 	probeFrames = 256
+	// inputMemory is how long after the loss of its samples a guest may fall silent because of it.
+	inputMemory = 30 * time.Second
 	// portInterval is the time between two checks of the uplink while all streams arrive.
 	portInterval = 500 * time.Millisecond
 )
@@ -39,10 +43,22 @@ func (m *Monitor) Probe(ctx context.Context) error {
 			m.cutOff = err.Error()
 		}
 		m.mu.Unlock()
-		if err == nil && hasStreams(site) && (overdue || time.Since(sampled) >= probeInterval) {
-			sampled = time.Now()
-			m.sample(uplink)
+		if !overdue && time.Since(sampled) < probeInterval {
+			continue
 		}
+		sampled = time.Now()
+		restarts := slices.ContainsFunc(site.Guests, func(g config.Guest) bool { return g.RestartWhenSilentMs > 0 })
+		if err == nil && (hasStreams(site) || restarts) {
+			m.sample(uplink, true)
+		}
+		for _, name := range self.Networks { // merging units may be on a process bus
+			if uplink, err := bridge.ForwardingUplink(name); restarts && err == nil {
+				m.sample(uplink, false)
+			}
+		}
+		m.mu.Lock()
+		m.probed = sampled.Sub(m.start)
+		m.mu.Unlock()
 	}
 	return nil
 }
@@ -60,8 +76,8 @@ func (m *Monitor) anyOverdue() bool {
 	return false
 }
 
-// sample briefly receives the frames that arrive at the uplink.
-func (m *Monitor) sample(uplink string) {
+// sample briefly receives the frames that pass an uplink. bus is true if the uplink leads to the station bus.
+func (m *Monitor) sample(uplink string, bus bool) {
 	conn, err := ether.OpenStreams(uplink, nil, goose.EtherType, sv.EtherType)
 	if err != nil {
 		return // the host then counts as receiving nothing
@@ -72,12 +88,44 @@ func (m *Monitor) sample(uplink string) {
 		if err != nil {
 			break
 		}
-		if f.Leaving || f.EtherType != goose.EtherType && f.EtherType != sv.EtherType {
-			continue
+		if !f.Leaving && (f.EtherType == goose.EtherType || f.EtherType == sv.EtherType) {
+			n++
+			m.sampled(f, bus)
 		}
-		n++
-		m.mu.Lock()
-		m.lastIncoming = m.now()
-		m.mu.Unlock()
 	}
+}
+
+// sampled records a frame that a probe has received.
+func (m *Monitor) sampled(f ether.Frame, bus bool) {
+	m.lock()
+	defer m.mu.Unlock()
+	if bus {
+		m.lastIncoming = m.now()
+	}
+	if f.EtherType != sv.EtherType {
+		return
+	}
+	frame, err := sv.Unmarshal(f.Payload)
+	if err != nil || len(frame.ASDUs) == 0 {
+		return
+	}
+	id := frame.ASDUs[0].SvID
+	if _, known := m.inputs[id]; len(m.sv[id]) == 0 && (known || len(m.inputs) < probeFrames) {
+		m.inputs[id] = m.now()
+	}
+}
+
+// InputsFailed reports whether a guest's silence, which began the given time ago, may have a cause outside the guest:
+// this host is cut off from the station bus, or a merging unit has stopped since shortly before the silence. It also
+// returns true until a probe has ruled that out.
+func (m *Monitor) InputsFailed(ago time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	began := m.now() - ago
+	for _, seen := range m.inputs {
+		if seen < m.probed && seen > began-inputMemory {
+			return true
+		}
+	}
+	return m.cutOff != "" || m.probed < began
 }

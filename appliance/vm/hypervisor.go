@@ -10,6 +10,8 @@ type Hypervisor interface {
 	Find() ([]Instance, error)
 	// State returns the current state of an instance.
 	State(context.Context, Instance) State
+	// Watch calls handle for each Event of an instance, until ctx or the instance ends.
+	Watch(ctx context.Context, guest string, epoch uint64, handle func(Event)) error
 	// Start creates an instance. If it returns an error, the instance is not running and never will.
 	Start(ctx context.Context, guest string, epoch uint64, incoming bool) error
 	// Kill stops the guest's instances with epochs up to upTo and waits until they are gone. It returns the
@@ -69,6 +71,17 @@ const (
 	Paused   State = "paused"
 	Incoming State = "incoming" // waiting for a move, or received one and has not run yet
 	Unclear  State = "unclear"  // the process exists, but its monitor does not answer
+	Panicked State = "panicked" // halted because the guest's kernel has reported a panic
+)
+
+// Event is something that happens inside an instance.
+type Event string
+
+// The events of an instance.
+const (
+	EventPanic    Event = "panic"    // the state has become Panicked
+	EventWatchdog Event = "watchdog" // the guest's watchdog device has expired
+	EventReset    Event = "reset"    // the guest begins to boot again
 )
 
 // GuestProcess identifies the process and network interface from which a guest's load is measured.

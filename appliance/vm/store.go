@@ -124,6 +124,7 @@ func (s *Store) ReplicaSocket(guest string, epoch uint64, node string) string {
 const (
 	DaemonSocket    = "qmp.sock"
 	MoveSocket      = "move.sock"
+	EventSocket     = "events.sock"
 	AgentSocket     = "agent.sock"
 	HeartbeatSocket = "heartbeat.sock"
 )

@@ -54,6 +54,8 @@ type KillGuest struct {
 	Guest string
 	Epoch uint64
 	Why   string
+	// Fault is set if the instance is killed because it has failed.
+	Fault replicated.FaultKind
 }
 
 // PrepareIncoming creates the incoming instance and its gateway on the destination of a move, unless the clock has

@@ -92,6 +92,8 @@ type localView struct {
 	marks    map[string]marking // by guest
 	// shutdowns holds, by guest, the instances that are shutting down gracefully.
 	shutdowns map[string]shutdown
+	// liveness holds, by guest, what is known about its hangs and panics.
+	liveness map[string]liveness
 	// health is the latest measured health of this host. healthReportedAt is when the health was last proposed.
 	health           plan.Health
 	healthReportedAt time.Duration
@@ -171,6 +173,7 @@ func New(cfg Config, now time.Duration) Agent {
 			marks:    map[string]marking{},
 
 			shutdowns: map[string]shutdown{},
+			liveness:  map[string]liveness{},
 		},
 		leader:  newLeaderView(),
 		restore: map[string]bool{},
@@ -201,6 +204,7 @@ func (a Agent) clone() Agent {
 	a.local.moveSeen = maps.Clone(a.local.moveSeen)
 	a.local.marks = maps.Clone(a.local.marks)
 	a.local.shutdowns = maps.Clone(a.local.shutdowns)
+	a.local.liveness = maps.Clone(a.local.liveness)
 	a.leader.lastGrant = maps.Clone(a.leader.lastGrant)
 	a.leader.pendingGone = maps.Clone(a.leader.pendingGone)
 	a.leader.moveEnded = maps.Clone(a.leader.moveEnded)

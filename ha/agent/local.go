@@ -10,6 +10,9 @@ import (
 // and the observed instances. It emits starts, kills, resumes and proposals.
 func (s *step) reconcile() {
 	for _, c := range s.local.instances {
+		if s.killFailed(c) {
+			continue
+		}
 		if why := s.killReason(c); why != "" {
 			s.emitThrottled(KillGuest{Guest: c.Guest, Epoch: c.Epoch, Why: why})
 		}
@@ -68,6 +71,7 @@ func (s *step) killReason(c Observed) string {
 
 // owner handles a guest that should run on this host and is not being moved.
 func (s *step) owner(g replicated.Guest) {
+	unreported := s.reportFault(g)
 	if c, there := s.observed(g.Name, g.Instance); there {
 		switch {
 		case g.Paused():
@@ -92,7 +96,9 @@ func (s *step) owner(g replicated.Guest) {
 		s.start(g)
 		return
 	}
-	s.restart(g)
+	if !unreported { // the fault determines the cause of the restart
+		s.restart(g)
+	}
 }
 
 func (s *step) start(g replicated.Guest) {

@@ -86,6 +86,11 @@ func (s *step) forget() {
 			delete(s.local.gateways, id)
 		}
 	}
+	for guest, l := range s.local.liveness {
+		if !s.anyInstance(guest) && s.now-max(l.calm, l.killedAt) > killMemory {
+			delete(s.local.liveness, guest)
+		}
+	}
 	for id := range s.local.moveSeen {
 		if m, _ := s.state.FindMove(id); m.Phase == "" || m.Phase == replicated.Finished {
 			delete(s.local.moveSeen, id)
@@ -134,6 +139,10 @@ func (s *step) handle(e Event) {
 		s.refused = e.Refused
 	case SettingsChanged:
 		s.settingsChanged(e)
+	case SilenceObserved:
+		s.silenceObserved(e)
+	case GuestWatchdogExpired:
+		s.guestWatchdogExpired(e)
 	case HealthObserved:
 		s.healthObserved(e)
 	case OffConfirmed:

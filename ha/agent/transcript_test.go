@@ -29,6 +29,8 @@ var update = flag.Bool("update", false, "regenerate the transcripts in testdata"
 //	TIME asked HOST ASKED [unverified] [boot=ID] [port=MAC ...]
 //	TIME observed [GUEST/EPOCH:STATUS[,isolated] ...]   isolated: marked to run on without a lease
 //	TIME marked GUEST
+//	TIME silent GUEST/EPOCH QUIET [booting] [never] [at=TIME]   restarted after 2 s, unless never
+//	TIME guest-watchdog GUEST/EPOCH
 //	TIME started GUEST/EPOCH [ERROR]
 //	TIME listens MOVE ADDRESS
 //	TIME asks-to-stop MOVE
@@ -157,6 +159,20 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 		return LeaseReply{AskedAt: p.duration(args[0]), Why: "no"}
 	case "asked":
 		return p.leaseRequest(args)
+	case "silent":
+		e := SilenceObserved{At: now, Quiet: p.duration(args[1]), RestartAfter: 2 * time.Second}
+		e.Guest, e.Epoch = p.instance(args[0])
+		e.Booting = rest(2) == "booting"
+		if rest(2) == "never" {
+			e.RestartAfter = 0
+		}
+		if at, ok := strings.CutPrefix(rest(2), "at="); ok {
+			e.At = p.duration(at)
+		}
+		return e
+	case "guest-watchdog":
+		guest, epoch := p.instance(args[0])
+		return GuestWatchdogExpired{Guest: guest, Epoch: epoch}
 	case "marked":
 		return IsolationMarked{Guest: args[0]}
 	case "observed":
@@ -264,6 +280,8 @@ func (p *player) command(by, kind string, args []string) {
 		c.DestinationReady = &replicated.DestinationReady{ID: arg(0), Addresses: args[1:]}
 	case "finish": // MOVE OUTCOME
 		c.FinishMove = &replicated.FinishMove{ID: arg(0), Outcome: replicated.Outcome(arg(1))}
+	case "fault": // GUEST: the fault that the agent has noted
+		c.ReportFault = &replicated.ReportFault{Guest: arg(0), Fault: p.agent.Faults()[arg(0)].Fault}
 	case "doubt": // MOVE
 		c.MoveInDoubt = &replicated.MoveInDoubt{ID: arg(0)}
 	case "stopped": // HOST GUEST/EPOCH
@@ -401,6 +419,8 @@ func summarize(c replicated.Command) string {
 		return fmt.Sprintf("%s %v in term %d: %s", c.HostGone.Proof, c.HostGone.Instances, c.Term, c.HostGone.Detail)
 	case c.AcceptPolicy != nil:
 		return fmt.Sprintf("accept the policy of %s as of index %d", c.AcceptPolicy.Guest, c.AcceptPolicy.Index)
+	case c.ReportFault != nil:
+		return strings.TrimSpace(string(c.ReportFault.Kind) + " " + c.ReportFault.Detail)
 	case c.ReportHealth != nil:
 		return c.ReportHealth.Health.String()
 	case c.AdmitBoot != nil:

@@ -24,6 +24,8 @@ const (
 	CauseFirstStart Cause = "first-start" // the guest has never been started
 	CauseRestart    Cause = "restart"     // a user requested a restart
 	CauseCrash      Cause = "crash"       // the instance ended or failed to start; its host starts it again
+	CausePanic      Cause = "panic"       // the guest's kernel panicked; its host starts it again
+	CauseHang       Cause = "hang"        // the guest was silent for too long; its host starts it again
 	CauseHostReboot Cause = "host-reboot" // the host rebooted before a failover; it starts the guest again
 	CauseFailover   Cause = "failover"    // the host was lost, or cannot start the guest again
 )
@@ -32,11 +34,13 @@ const (
 var Causes = []Cause{
 	CauseUser, CauseDrill,
 	CauseDrain, CauseEvacuation, CauseSeparate, CauseRestore, CauseRelieve, CauseSpread,
-	CauseFirstStart, CauseRestart, CauseCrash, CauseHostReboot, CauseFailover,
+	CauseFirstStart, CauseRestart, CauseCrash, CausePanic, CauseHang, CauseHostReboot, CauseFailover,
 }
 
 // Unplanned reports whether a start with this cause follows the loss of an instance that was meant to keep running.
-func (c Cause) Unplanned() bool { return c == CauseCrash || c == CauseHostReboot || c == CauseFailover }
+func (c Cause) Unplanned() bool {
+	return c == CauseCrash || c == CausePanic || c == CauseHang || c == CauseHostReboot || c == CauseFailover
+}
 
 // Automatic reports whether only the leader begins moves with this cause.
 func (c Cause) Automatic() bool {

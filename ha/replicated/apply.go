@@ -95,6 +95,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.revokeCertificate(*c.RevokeCertificate, c.By)
 	case c.KeepVariables != nil:
 		return 0, s.keepVariables(*c.KeepVariables, c.By)
+	case c.ReportFault != nil:
+		return 0, s.reportFault(*c.ReportFault, c.By)
 	case c.SetPause != nil:
 		return 0, s.setPause(*c.SetPause, c.By)
 	case c.SetPower != nil:

@@ -19,6 +19,8 @@ func (s State) NextStartCause(g Guest, host string) plan.Cause {
 		return plan.CauseFailover
 	case s.Hosts[host].BootIndex > g.InstanceIndex:
 		return plan.CauseHostReboot
+	case g.faultCause() != "":
+		return g.faultCause()
 	}
 	return plan.CauseCrash
 }

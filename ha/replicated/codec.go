@@ -195,6 +195,8 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.ReportLevel.Host}
 	case c.KeepVariables != nil:
 		names = []string{c.KeepVariables.Host, c.KeepVariables.Guest}
+	case c.ReportFault != nil:
+		names, texts = []string{c.ReportFault.Guest}, append(texts, text{theWhy, c.ReportFault.Detail})
 	case c.SetPause != nil:
 		names = []string{c.SetPause.Guest}
 	case c.SetPower != nil:

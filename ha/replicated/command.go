@@ -59,6 +59,8 @@ type Command struct {
 	SetPower *SetPower `json:"set_power,omitempty"`
 	SetPause *SetPause `json:"set_pause,omitempty"`
 
+	ReportFault *ReportFault `json:"report_fault,omitempty"`
+
 	KeepVariables *KeepVariables `json:"keep_variables,omitempty"`
 	ReportHealth  *ReportHealth  `json:"report_health,omitempty"`
 

@@ -60,6 +60,10 @@ const (
 	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
 	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
 	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
+	EventGuestSilent      EventKind = "guest-silent"      // a guest's streams or its heartbeat stopped
+	EventGuestHung        EventKind = "guest-hung"        // a silent guest is killed, to be restarted
+	EventGuestPanicked    EventKind = "guest-panicked"    // a guest's kernel panicked
+	EventGuestWatchdog    EventKind = "guest-watchdog"    // a guest's own watchdog expired
 	EventPolicyChanged    EventKind = "policy-changed"    // a guest's failover policy changed
 
 	EventMoveBegun     EventKind = "move-begun"     // a move began

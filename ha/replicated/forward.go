@@ -28,5 +28,5 @@ func MayForward(s State, host string, c Command) bool {
 	}
 	return c.AcceptPolicy != nil || c.ReportHealth != nil || c.ReportLevel != nil ||
 		c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil ||
-		c.HoldDrill != nil || c.EndDrill != nil
+		c.ReportFault != nil || c.HoldDrill != nil || c.EndDrill != nil
 }

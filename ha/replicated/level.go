@@ -46,6 +46,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.ReportReplica != nil }},
 	{1, func(c Command) bool { return c.UseReplica != nil }},
 	{1, func(c Command) bool { return c.RequestSnapshot != nil }},
+	{1, func(c Command) bool { return c.ReportFault != nil }},
 	{1, func(c Command) bool { return c.SetPause != nil }},
 }
 

@@ -48,6 +48,9 @@ func (d *daemon) do(a agent.Action) {
 		d.h.w.maybeDelayStart(d)
 		d.job(key, func(end func()) { d.start(a.Guest, a.Epoch, a.NotAfter, false, func(string) { end() }) })
 	case agent.KillGuest:
+		if a.Fault != "" {
+			d.h.w.check.killsFailed(d, a)
+		}
 		d.job(key, func(end func()) {
 			d.h.kill(a.Guest, a.Epoch)
 			end()

@@ -107,6 +107,7 @@ type Stats struct {
 	LostLogs, Joined, Spares      int
 	ShutDowns, Removed            int // guests that shut down gracefully, and removed guests
 	Pauses                        int // pauses that an operator requested
+	HangRestarts, PanicRestarts   int // instances that were killed because they had failed
 	Evacuations, Restores         int // moves caused by a host's health
 	Shares, Separations           int // guests that joined their partner, and moves that separated partners
 	TimingChanges, TimingsSettled int

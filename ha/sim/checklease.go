@@ -172,6 +172,9 @@ func (c *checker) longest(d time.Duration) time.Duration {
 // killed checks a daemon's kill of p. A daemon must not kill a healthy instance that should run on this host while the
 // host holds a lease.
 func (c *checker) killed(p *proc) {
+	if p.doomed {
+		return // see killsFailed
+	}
 	g := c.w.log.state().Guests[p.guest]
 	c.stopped(p)
 	if m := c.w.log.state().Moves[p.guest]; m.Epoch == p.epoch && p.status == agent.Running && c.held(p.h) &&

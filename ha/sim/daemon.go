@@ -135,6 +135,7 @@ func (d *daemon) ticking(ticker int) {
 }
 
 func (d *daemon) observing() {
+	d.reportSilences()
 	d.observe(func() {})
 	d.after(d.h.trueTime(d.h.timing().Lease/8), d.observing)
 }

@@ -13,7 +13,7 @@ type fault func(*World, *host)
 var kinds = [][]fault{
 	{powerCut, powerCut}, {daemonCrash, daemonCrash}, {freeze, freeze}, {slowDaemon}, {haltCPUs},
 	{oneWay, oneWay, cutPair}, {isolate, isolate}, {loss}, {delayMessages}, {election}, {staleLeader, staleLeader},
-	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {hungMonitor},
+	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {guestFails}, {hungMonitor},
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
 	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
 }
@@ -21,7 +21,7 @@ var kinds = [][]fault{
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.
 var moveFaults = []fault{
 	gatewayKill, gatewayKill, gatewayKill, guestCrash, hungMonitor, hungMonitor, daemonCrash, daemonCrash,
-	freeze, slowDaemon, onEdge, oneWay, cutPair, election,
+	freeze, slowDaemon, onEdge, oneWay, cutPair, election, guestFails,
 }
 
 // chooseFaults selects this seed's fault kinds, the probability of a fault at a step of a move or at a Raft commit,

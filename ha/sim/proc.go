@@ -26,6 +26,10 @@ type proc struct {
 	markedAt     time.Duration // true time of the last change of marked
 	ranOn        bool          // counted in Stats.RanIsolated
 	markKnown    time.Duration // true time since which the daemon has seen the marker, or 0
+	arrived      bool          // the process was created for a move
+	hung         bool          // the guest has hung or panicked
+	doomed       bool          // a daemon has decided to kill the process because of a fault
+	lastSign     time.Duration // when the guest was last seen working
 	loaded       bool          // the process has all of the guest's memory
 }
 
@@ -45,6 +49,7 @@ func (h *host) anyOf(guest string) bool {
 // create creates a hypervisor process. An incoming process does not run until it is resumed.
 func (h *host) create(guest string, epoch uint64, incoming bool) *proc {
 	p := &proc{h: h, guest: guest, epoch: epoch, status: agent.Incoming, loaded: !incoming, born: h.w.now}
+	p.arrived = incoming
 	h.procs = append(h.procs, p)
 	h.w.check.created(p)
 	if !incoming {
@@ -84,7 +89,7 @@ func (p *proc) String() string { return fmt.Sprintf("%s/%d", p.guest, p.epoch) }
 // run starts the guest's vCPUs, by QMP `cont` or a cold start. QEMU does this for any paused process, regardless of
 // the state of the move.
 func (p *proc) run() {
-	if p.status == agent.Running || p.status == "" {
+	if p.status == agent.Running || p.status == agent.Panicked || p.status == "" {
 		return
 	}
 	p.status = agent.Running

@@ -80,6 +80,7 @@ type World struct {
 	log              raftLog
 	check            checker
 	faultsEnded      bool // faults have ended
+	guestFailures    int  // see maxGuestFailures
 	faults           []fault
 	moving           bool  // this seed moves guests continuously
 	withHealthFaults bool  // this seed injects hardware health faults

@@ -237,6 +237,7 @@ func errorText(err error) string {
 
 var statuses = map[vm.State]agent.Status{
 	vm.Running: agent.Running, vm.Paused: agent.Paused, vm.Incoming: agent.Incoming, vm.Unclear: agent.Unclear,
+	vm.Panicked: agent.Panicked,
 }
 
 // listInstances returns the state of every instance that has a live process on this host.

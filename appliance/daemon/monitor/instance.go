@@ -5,46 +5,74 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/watchdog/deadline"
 )
 
-// instance is what a Supervisor remembers of one instance on this host. Its methods are pure.
+// instance is what a Supervisor remembers of one instance on this host. Its methods do no I/O.
 type instance struct {
 	epoch uint64
 	pid   int
-	// booting is true from a start until the guest is in order for the first time, or its boot time has passed.
-	booting  bool
-	bootedAt time.Duration // when the boot began, as far as this daemon knows
 	// answered is the hypervisor's last answer about the instance, and answeredAt its time.
 	answered   agent.Status
 	answeredAt time.Duration
+
+	// booting is true from a start or a reset until the guest has published, or its boot time has passed.
+	booting  bool
+	bootedAt time.Duration
+	// adopted is true if the boot began before this daemon did, so that the guest may have published long ago.
+	adopted bool
+	// watchedAt is when this daemon last saw the instance appear or boot. alive is true if the guest has given every
+	// sign of life since. Until then, the guest is not restarted within its boot time from watchedAt.
+	watchedAt time.Duration
+	alive     bool
+
+	taps      map[string]time.Duration // by interface: for how long the guest is proved to have sent nothing
+	silentAt  time.Duration            // when the current silence was first seen; 0 if there is none
+	excusedAt time.Duration            // when the silence last had an explanation outside the guest
 }
 
 // signs are the signs of life of an instance at one moment.
 type signs struct {
-	streams []deadline.Result
-	beat    deadline.Result
-	hasBeat bool
+	streams []deadline.Result // as the uplink of this host sees them
+	beat    *deadline.Result  // nil if the instance has no heartbeat
+	// blackout is how long a recent move may have interrupted the guest.
+	blackout time.Duration
+	// inputsFailed reports whether the station bus or a merging unit may have failed around the given time ago.
+	inputsFailed func(ago time.Duration) bool
 }
 
-// maxUnclear is how long a hypervisor may fail to answer before that is reported. A busy monitor is no fault.
-const maxUnclear = 5 * time.Second
+const (
+	// maxUnclear is how long a hypervisor may fail to answer before that is reported. A busy monitor is no fault.
+	maxUnclear = 5 * time.Second
+	// minSilence is how long a stream or a heartbeat must be overdue before the guest counts as silent.
+	minSilence = 500 * time.Millisecond
+)
 
-func newInstance(c agent.Observed, def config.Guest, now time.Duration) *instance {
+// newInstance returns the record of c. startedAt is when its process started. cold is false if it arrived by a move.
+func newInstance(c agent.Observed, def config.Guest, cold bool, startedAt, now time.Duration) *instance {
 	return &instance{
 		epoch:      c.Epoch,
 		pid:        c.PID,
-		booting:    c.Status != agent.Incoming && (def.HeartbeatMs > 0 || def.Publishes()),
-		bootedAt:   now,
 		answered:   c.Status,
 		answeredAt: now,
+		booting:    cold && (def.HeartbeatMs > 0 || def.Publishes()),
+		bootedAt:   startedAt,
+		watchedAt:  now,
+		taps:       map[string]time.Duration{},
 	}
 }
 
 // is reports whether in describes c. in may be nil.
 func (in *instance) is(c agent.Observed) bool {
 	return in != nil && in.epoch == c.Epoch && in.pid == c.PID
+}
+
+// reboot records that the guest begins to boot again.
+func (in *instance) reboot(def config.Guest, now time.Duration) {
+	in.booting, in.adopted, in.alive = def.HeartbeatMs > 0 || def.Publishes(), false, false
+	in.bootedAt, in.watchedAt = now, now
 }
 
 // status returns the run state to report to other hosts.
@@ -55,16 +83,76 @@ func (in *instance) status(c agent.Observed, now time.Duration) agent.Status {
 	return c.Status
 }
 
-func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time.Duration) {
+// isBooting reports whether the guest is shown as starting.
+func (in *instance) isBooting() bool { return in.booting && (!in.adopted || in.silentAt > 0) }
+
+// update processes the signs of life at time now. It returns an observation for the agent if the guest is silent.
+func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time.Duration) *agent.SilenceObserved {
 	if c.Status != agent.Unclear {
 		in.answered, in.answeredAt = c.Status, now
 	}
+	all := s.streams
+	if s.beat != nil {
+		all = append(slices.Clip(all), *s.beat)
+	}
 	// A frame from before the boot proves nothing, although its stream is on time until its deadline.
-	waits := func(r deadline.Result) bool {
-		return r.Frames == 0 || r.Overdue || r.State == deadline.Unknown || r.Silence >= now-in.bootedAt
+	if (def.HeartbeatMs == 0 || s.beat != nil) && !slices.ContainsFunc(all, func(r deadline.Result) bool {
+		return r.Frames == 0 || r.Overdue || r.Silence >= now-in.watchedAt
+	}) {
+		in.booting, in.alive = false, true
 	}
-	if !slices.ContainsFunc(s.streams, waits) && (def.HeartbeatMs == 0 || s.hasBeat && !waits(s.beat)) ||
-		now-in.bootedAt >= def.BootTimeout() {
-		in.booting = false
+	in.booting = in.booting && now-in.bootedAt < def.BootTimeout()
+
+	detail, quiet := in.silence(def, s)
+	if detail == "" {
+		in.silentAt = 0
+		return nil
 	}
+	if in.silentAt == 0 {
+		in.silentAt = now
+	}
+	inTest := slices.ContainsFunc(s.streams, func(r deadline.Result) bool {
+		return r.Flaw == deadline.InTest || r.Flaw == deadline.Simulated
+	})
+	if inTest || s.inputsFailed(now-in.silentAt) {
+		in.excusedAt = now
+	}
+	if !in.alive && now-in.watchedAt < def.BootTimeout() {
+		quiet = 0
+	}
+	return &agent.SilenceObserved{
+		Guest:        c.Guest,
+		Epoch:        c.Epoch,
+		At:           now,
+		Detail:       detail,
+		Quiet:        min(quiet, now-in.excusedAt),
+		RestartAfter: config.Ms(def.RestartWhenSilentMs),
+		Booting:      in.booting,
+	}
+}
+
+// silence describes the guest's silence, or returns "" if it is not silent. quiet is for how long the silence is
+// proved at the guest's own ports.
+func (in *instance) silence(def config.Guest, s signs) (detail string, quiet time.Duration) {
+	sends := func(r deadline.Result) bool { return !r.Overdue || r.For < minSilence+s.blackout }
+	if len(s.streams) > 0 && !slices.ContainsFunc(s.streams, sends) {
+		detail = stationbus.FaultOf(s.streams[0]).String()
+		// A guest with a network card of its own may publish through that.
+		if ports := len(def.AllPorts()); len(def.Devices) == 0 && ports > 0 && len(in.taps) >= ports {
+			quiet = deadline.Forever
+			for _, idle := range in.taps {
+				quiet = min(quiet, idle)
+			}
+		}
+	}
+	if s.beat != nil && !sends(*s.beat) {
+		if detail == "" {
+			detail = stationbus.FaultOf(*s.beat).String()
+		}
+		// A guest that publishes but has never sent a heartbeat works; its definition is wrong.
+		if s.beat.Frames > 0 || len(s.streams) == 0 {
+			quiet = max(quiet, s.beat.For)
+		}
+	}
+	return detail, quiet
 }

@@ -12,6 +12,8 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm"
+	"bumpless/watchdog/deadline"
 )
 
 // SupervisorDeps are the dependencies of a Supervisor.
@@ -22,14 +24,18 @@ type SupervisorDeps struct {
 	Alarms     *alarm.Registry
 	Streams    *stationbus.Monitor
 	Heartbeats *Heartbeats
+	Hypervisor vm.Hypervisor
+	// Observe lists the instances on this host, and posts the result to the agent.
+	Observe func(context.Context)
 	// StartError returns the reason why an instance failed to start on this host, or "".
 	StartError func(guest string, epoch uint64) string
 }
 
 // Supervisor collects what this host and the other servers observe of the guests, and raises the alarms about
-// groups, guests and streams. It runs on every host.
+// groups, guests and streams. It tells the agent when a local instance is silent. It runs on every host.
 type Supervisor struct {
 	SupervisorDeps
+	began time.Duration
 
 	mu        sync.Mutex
 	movedAt   map[string]time.Duration // by guest: when this host last saw it being moved
@@ -39,7 +45,12 @@ type Supervisor struct {
 // NewSupervisor returns a Supervisor, which adds its observations to this host's reports. It panics if a dependency
 // is missing.
 func NewSupervisor(d SupervisorDeps) *Supervisor {
-	s := &Supervisor{SupervisorDeps: service.Require(d), movedAt: map[string]time.Duration{}}
+	s := &Supervisor{
+		SupervisorDeps: service.Require(d),
+		began:          clock.Now(),
+		movedAt:        map[string]time.Duration{},
+		instances:      map[string]*instance{},
+	}
 	d.Alarms.Contribute(func(r *api.HostReport) { r.Guests = s.report() })
 	return s
 }
@@ -56,7 +67,10 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	// Until the other servers have had time to report, this host knows too little to raise alarms.
 	informed := clock.Now() + reportLife(s.Config.Current())
 	for clock.Pause(ctx, superviseInterval) {
-		s.watchInstances()
+		for _, silence := range s.silences() {
+			s.Loop.Post(ctx, silence)
+		}
+		s.Alarms.Set("guest faults", faultAlarms(s.Loop.Snapshot().Faults(), s.Self, clock.Now())...)
 		if alarms := tracker.Alarms(s.Evidence(), clock.Now()); clock.Now() > informed {
 			s.Alarms.Set("protection", alarms...)
 		}
@@ -91,12 +105,12 @@ func (s *Supervisor) report() *api.GuestsReport {
 	for _, c := range view.Instances {
 		entry := r.Guests[c.Guest]
 		def, _ := site.Guest(c.Guest)
-		in := s.instances[c.Guest]
-		if !in.is(c) {
-			in = newInstance(c, def, clock.Now()) // watchInstances has not seen it yet
-		}
-		entry.Epoch, entry.Status, entry.Booting = c.Epoch, in.status(c, clock.Now()), in.booting
+		in := s.instanceOf(c, def)
+		entry.Epoch, entry.Status, entry.Booting = c.Epoch, in.status(c, clock.Now()), in.isBooting()
 		if beat, ok := s.Heartbeats.Of(c.Guest); ok {
+			if beat.State == deadline.Unknown && beat.Frames == 0 {
+				beat.For = beat.Silence // the instance has just arrived, or this daemon has just started
+			}
 			entry.Heartbeat = stationbus.FaultOf(beat)
 		}
 		r.Guests[c.Guest] = entry
@@ -132,25 +146,4 @@ func (s *Supervisor) Evidence() stationbus.Evidence {
 		}
 	}
 	return e
-}
-
-// watchInstances updates the state of each instance on this host.
-func (s *Supervisor) watchInstances() {
-	site, now := s.Config.Current(), clock.Now()
-	observed := s.Loop.View().Instances
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before := s.instances
-	s.instances = map[string]*instance{}
-	for _, c := range observed {
-		def, _ := site.Guest(c.Guest)
-		in := before[c.Guest]
-		if !in.is(c) {
-			in = newInstance(c, def, now)
-		}
-		s.instances[c.Guest] = in
-		signs := signs{streams: s.Streams.Guest(c.Guest)}
-		signs.beat, signs.hasBeat = s.Heartbeats.Of(c.Guest)
-		in.update(c, def, signs, now)
-	}
 }

@@ -26,6 +26,8 @@ func (r *Runner) State(ctx context.Context, c vm.Instance) vm.State {
 			return vm.Unclear
 		}
 		return vm.Running
+	case status == "guest-panicked":
+		return vm.Panicked
 	case c.Incoming:
 		return vm.Incoming
 	}
@@ -43,6 +45,31 @@ func (r *Runner) status(ctx context.Context, c vm.Instance) (string, error) {
 	}
 	err = q.Execute(ctx, "query-status", nil, &answer)
 	return answer.Status, err
+}
+
+// events maps the QMP events that matter to their meaning. A guest that has loaded a crash kernel saves a dump and
+// then boots again by itself.
+var events = map[string]vm.Event{
+	"GUEST_PANICKED":    vm.EventPanic,
+	"GUEST_CRASHLOADED": vm.EventReset,
+	"RESET":             vm.EventReset,
+	"WATCHDOG":          vm.EventWatchdog,
+}
+
+// Watch calls handle for each event of an instance, until ctx or the instance ends. It uses a monitor of its own.
+func (r *Runner) Watch(ctx context.Context, guest string, epoch uint64, handle func(vm.Event)) error {
+	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), vm.EventSocket))
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	defer context.AfterFunc(ctx, func() { q.Close() })()
+	for e := range q.Events {
+		if event, matters := events[e.Name]; matters {
+			handle(event)
+		}
+	}
+	return ctx.Err()
 }
 
 // command executes a QMP command without arguments on an instance's monitor.

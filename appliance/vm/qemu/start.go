@@ -221,6 +221,10 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 		"-M", s.Machine, "-accel", s.Accel, "-cpu", cpuArgument(s), "-smp", smpArgument(s),
 		"-chardev", socket("qmp", dir, vm.DaemonSocket), "-mon", "chardev=qmp,mode=control",
 		"-chardev", socket("move", dir, vm.MoveSocket), "-mon", "chardev=move,mode=control",
+		"-chardev", socket("events", dir, vm.EventSocket), "-mon", "chardev=events,mode=control",
+		// The ISA device has no PCI function and no state, so it adds nothing to the blackout of a move. A panicked
+		// guest stays halted, so that a daemon that was not running at the time still finds it.
+		"-device", "pvpanic", "-action", "panic=pause",
 		"-device", "virtio-rng-pci",
 	}
 	a = slices.Concat(a, userArguments(s, canChangeUser()), identityArguments(s), chipsetArguments(s))

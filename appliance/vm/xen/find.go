@@ -57,6 +57,13 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 // State returns the state that Find recorded in c.
 func (r *Runner) State(_ context.Context, c vm.Instance) vm.State { return c.State }
 
+// Watch waits until ctx ends. Xen reports no events: it ends a domain that crashes, reboots or lets its watchdog
+// expire, and the guest is then started again.
+func (r *Runner) Watch(ctx context.Context, _ string, _ uint64, _ func(vm.Event)) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
 // clear destroys the domain of a guest that has ended. No xl process monitors it, so it would keep its memory.
 func (r *Runner) clear(ctx context.Context, d domain, c vm.Instance) {
 	if !strings.HasSuffix(d.name, arriving) {

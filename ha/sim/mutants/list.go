@@ -7,6 +7,13 @@ var mutants = []mutant{
 	{"a requested restart counts as a crash", "ha/replicated/cause.go",
 		"case g.Restarts():", "case g.Restarts() && !inPlace:",
 		"a requested restart backs off and is recorded as a failover"},
+	// --- hangs and panics
+	{"a booting guest counts as hung", "ha/agent/liveness.go",
+		"l.calm >= e.At || e.Booting {", "l.calm >= e.At {",
+		"a guest is restarted again and again before it has booted"},
+	{"a paused or moving guest counts as hung", "ha/agent/liveness.go",
+		"if l.answered != Running || moving || ending || current && g.Paused() {", "if ending {",
+		"a healthy guest is restarted"},
 	// --- leases and the watchdog
 	{"a lease counts from the response, not from the request", "ha/agent/lease.go",
 		"if until := e.AskedAt + lease;", "if until := s.now + lease;",

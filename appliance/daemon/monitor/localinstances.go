@@ -1,0 +1,143 @@
+package monitor
+
+import (
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// instanceOf returns the record of c, which it creates if necessary. s.mu must be held.
+func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
+	if in := s.instances[c.Guest]; in.is(c) {
+		return in
+	}
+	now, startedAt := clock.Now(), clock.Now()
+	if socket, err := os.Stat(s.Hypervisor.DaemonSocket(c.Guest, c.Epoch)); err == nil {
+		startedAt -= max(0, time.Since(socket.ModTime()))
+	}
+	m, _ := s.Loop.State().FindMove(replicated.MoveID(c.Guest, c.Epoch))
+	in := newInstance(c, def, m.ID == "", startedAt, now)
+	in.adopted = startedAt < s.began
+	s.instances[c.Guest] = in
+	return in
+}
+
+// silences updates the record of each instance on this host, and returns an observation for each silent one.
+func (s *Supervisor) silences() (list []agent.SilenceObserved) {
+	site, a := s.Config.Current(), s.Loop.Snapshot()
+	observed := a.View(clock.Now()).Instances
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for guest, in := range s.instances {
+		if !slices.ContainsFunc(observed, func(c agent.Observed) bool { return c.Guest == guest && in.is(c) }) {
+			delete(s.instances, guest)
+		}
+	}
+	for _, c := range observed {
+		def, _ := site.Guest(c.Guest)
+		in := s.instanceOf(c, def)
+		if a.State().Guests[c.Guest].Paused() {
+			in.reboot(def, clock.Now()) // after a pause, too, the guest needs time to publish again
+		}
+		signs := signs{streams: s.Streams.Guest(c.Guest), inputsFailed: s.Streams.InputsFailed}
+		if _, moved := s.movedAt[c.Guest]; moved {
+			signs.blackout = config.Ms(def.BudgetMs)
+		}
+		if beat, ok := s.Heartbeats.Of(c.Guest); ok {
+			signs.beat = &beat
+		}
+		if silence := in.update(c, def, signs, clock.Now()); silence != nil {
+			list = append(list, *silence)
+		}
+	}
+	return list
+}
+
+// faultAlarmTime is how long the condition of a panic or a watchdog's expiry is reported. The alarm is latched.
+const faultAlarmTime = 3 * time.Second
+
+// faultAlarms returns the alarms for the recent panics and watchdog expiries on this host.
+func faultAlarms(faults map[string]agent.LocalFault, host string, now time.Duration) (alarms []api.Alarm) {
+	for guest, f := range faults {
+		subject := api.Subject{Guest: guest}
+		switch {
+		case now-f.At > faultAlarmTime:
+		case f.Kind == replicated.FaultPanic:
+			alarms = append(alarms, api.NewAlarm(api.AlarmGuestPanicked, subject,
+				"the kernel of guest "+guest+" has panicked on "+host+"; the guest is restarted"))
+		case f.Kind == replicated.FaultWatchdog:
+			alarms = append(alarms, api.NewAlarm(api.AlarmGuestWatchdog, subject,
+				"the watchdog of guest "+guest+" has expired on "+host+"; the guest boots again"))
+		}
+	}
+	return alarms
+}
+
+// source identifies one thing to listen to: the hypervisor of an instance or, if tap is set, one of its interfaces.
+type source struct {
+	guest string
+	epoch uint64
+	pid   int
+	tap   string
+}
+
+// Listen receives the hypervisor's events of the instances on this host until ctx ends. It also listens at the
+// interfaces of each guest that is restarted when it is silent.
+func (s *Supervisor) Listen(ctx context.Context) error {
+	service.ForEach(ctx, 2*superviseInterval, s.sources, func(ctx context.Context, from source) {
+		// An error means that the instance has ended. If it has not, ForEach tries again.
+		if from.tap == "" {
+			_ = s.Hypervisor.Watch(ctx, from.guest, from.epoch, func(e vm.Event) { s.handle(ctx, from, e) })
+			return
+		}
+		defer s.change(from, func(in *instance) { delete(in.taps, from.tap) })
+		_ = stationbus.WatchTap(ctx, from.tap,
+			func() { s.change(from, func(in *instance) { in.taps[from.tap] = 0 }) },
+			func(d time.Duration) { s.change(from, func(in *instance) { in.taps[from.tap] += d }) })
+	})
+	return nil
+}
+
+func (s *Supervisor) sources() (list []source) {
+	site := s.Config.Current()
+	for _, c := range s.Loop.View().Instances {
+		list = append(list, source{c.Guest, c.Epoch, c.PID, ""})
+		if def, _ := site.Guest(c.Guest); def.RestartWhenSilentMs > 0 && def.Publishes() {
+			for port := range def.AllPorts() {
+				list = append(list, source{c.Guest, c.Epoch, c.PID, s.Hypervisor.Tap(c.Guest, c.Epoch, port)})
+			}
+		}
+	}
+	return list
+}
+
+// change calls f with the record of the source's instance, if there is one.
+func (s *Supervisor) change(of source, f func(*instance)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if in := s.instances[of.guest]; in.is(agent.Observed{Epoch: of.epoch, PID: of.pid}) {
+		f(in)
+	}
+}
+
+func (s *Supervisor) handle(ctx context.Context, from source, e vm.Event) {
+	switch e {
+	case vm.EventPanic:
+		s.Observe(ctx)
+	case vm.EventWatchdog:
+		s.Loop.Post(ctx, agent.GuestWatchdogExpired{Guest: from.guest, Epoch: from.epoch})
+	case vm.EventReset:
+		def, _ := s.Config.Current().Guest(from.guest)
+		s.change(from, func(in *instance) { in.reboot(def, clock.Now()) })
+	}
+}

@@ -1,0 +1,45 @@
+package stationbus
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"time"
+
+	"bumpless/iec61850/ether"
+	"bumpless/iec61850/goose"
+	"bumpless/iec61850/sv"
+)
+
+// tapTimeout is how long WatchTap waits for a frame before it reports that none has arrived.
+const tapTimeout = 100 * time.Millisecond
+
+// WatchTap listens at a guest's own interface, where neither the bridge nor the station bus can lose a frame. It calls
+// sent for each GOOSE or Sampled Values frame of the guest, and idle for each 100 ms in which the interface was up and
+// the guest sent none. A listener that is starved of CPU calls idle less often. WatchTap returns when ctx ends or the
+// interface disappears.
+func WatchTap(ctx context.Context, tap string, sent func(), idle func(time.Duration)) error {
+	conn, err := ether.Open(tap, goose.EtherType, sv.EtherType)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	for ctx.Err() == nil {
+		switch _, err := conn.Receive(time.Now().Add(tapTimeout)); {
+		case err == nil:
+			sent()
+		case !errors.Is(err, os.ErrDeadlineExceeded):
+			return err
+		default:
+			link, err := net.InterfaceByName(tap)
+			if err != nil {
+				return err
+			}
+			if link.Flags&net.FlagUp != 0 {
+				idle(tapTimeout)
+			}
+		}
+	}
+	return nil
+}

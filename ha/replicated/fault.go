@@ -1,0 +1,87 @@
+package replicated
+
+import (
+	"fmt"
+
+	"bumpless/ha/plan"
+)
+
+// FaultKind is a way in which an instance fails while its process is alive.
+type FaultKind string
+
+// The kinds of faults.
+const (
+	FaultSilent   FaultKind = "silent"   // its streams or its heartbeat have stopped
+	FaultWatchdog FaultKind = "watchdog" // its own watchdog device has expired
+	FaultHung     FaultKind = "hung"     // it has been silent for so long that its host restarts it
+	FaultPanic    FaultKind = "panic"    // its kernel has panicked, so its host restarts it
+)
+
+// faultKinds gives each kind of fault its event, and the cause of the next start if the host ends the instance.
+var faultKinds = map[FaultKind]struct {
+	event EventKind
+	text  string
+	cause plan.Cause
+}{
+	FaultSilent:   {EventGuestSilent, "is silent", ""},
+	FaultWatchdog: {EventGuestWatchdog, "has let its watchdog expire", ""},
+	FaultHung:     {EventGuestHung, "has hung and will be restarted", plan.CauseHang},
+	FaultPanic:    {EventGuestPanicked, "has panicked and will be restarted", plan.CausePanic},
+}
+
+// Fatal reports whether the host ends an instance with this fault.
+func (k FaultKind) Fatal() bool { return faultKinds[k].cause != "" }
+
+// Fault is one occurrence of a fault in the instance with the given epoch.
+type Fault struct {
+	Epoch uint64    `json:"epoch"`
+	Kind  FaultKind `json:"kind"`
+	// ID distinguishes occurrences of the same kind. The host chooses it.
+	ID int64 `json:"id"`
+}
+
+// ReportFault is a host's report that its instance of a guest has failed. It records an event, and determines the
+// cause of the restart that follows. It neither starts nor stops anything.
+type ReportFault struct {
+	Guest string `json:"guest"`
+	Fault
+	Detail string `json:"detail,omitempty"`
+}
+
+// LacksFault reports whether a ReportFault with f would be recorded for g.
+func (g Guest) LacksFault(f Fault) bool {
+	return f.Epoch == g.Instance && f != g.Fault && g.faultCause() == ""
+}
+
+// faultCause returns the cause of the next start if the host ends the current instance because of a fault, or "".
+func (g Guest) faultCause() plan.Cause {
+	if g.Fault.Epoch != g.Instance {
+		return ""
+	}
+	return faultKinds[g.Fault.Kind].cause
+}
+
+func (s *State) reportFault(c ReportFault, by Requester) *Refusal {
+	g, ok := s.Guests[c.Guest]
+	kind, valid := faultKinds[c.Kind]
+	switch {
+	case !ok:
+		return UnknownGuest(c.Guest)
+	case !valid:
+		return refuse(Malformed, "%.40q is not a kind of fault", c.Kind)
+	case by.Role != RoleHost || by.Name != g.Owner:
+		return refuse(NotAllowed, "%s cannot report a fault of guest %s: only the guest's host can", by.Name, g.Name)
+	case c.Epoch != g.Instance:
+		return staleEpoch(g, c.Epoch)
+	case !g.LacksFault(c.Fault):
+		return nil
+	}
+	g.Fault = c.Fault
+	s.Guests[g.Name] = g
+	text := fmt.Sprintf("guest %s on host %s %s", g.Name, g.Owner, kind.text)
+	if c.Detail != "" {
+		text += ": " + c.Detail
+	}
+	s.note(by, Event{Kind: kind.event, Guest: g.Name, Host: g.Owner, Text: text})
+	return nil
+}

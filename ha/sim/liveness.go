@@ -1,0 +1,76 @@
+package sim
+
+import (
+	"time"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+const (
+	// restartWhenSilent is the silence after which every simulated guest is restarted.
+	restartWhenSilent = time.Second
+	// bootTime is how long a guest is silent after a cold start.
+	bootTime = 2 * time.Second
+	// maxGuestFailures limits the hangs and panics of a run, so that the rate limit cannot outlast the run.
+	maxGuestFailures = 3
+)
+
+// guestFails makes a running guest hang or panic. Its process stays alive.
+func guestFails(w *World, h *host) {
+	if len(h.procs) == 0 || w.guestFailures >= maxGuestFailures {
+		return
+	}
+	p := pick(w, h.procs)
+	if p.status != agent.Running {
+		return
+	}
+	w.guestFailures++
+	p.hung = true
+	if w.chance(0.5) {
+		p.status = agent.Panicked
+	}
+	w.logf(h.name, "%s hangs; its status is %s", p, p.status)
+}
+
+// reportSilences tells the agent about each instance that is silent for any reason, including a pause, a move and a
+// boot. The agent must pick out those that have hung.
+func (d *daemon) reportSilences() {
+	now := d.h.w.now
+	for _, p := range d.h.procs {
+		booting := !p.arrived && now-p.born < bootTime
+		if p.status == agent.Running && !p.hung && !booting {
+			p.lastSign = now
+			continue
+		}
+		d.post(agent.SilenceObserved{
+			Guest:        p.guest,
+			Epoch:        p.epoch,
+			At:           d.h.clock(),
+			Quiet:        now - max(p.lastSign, p.born),
+			RestartAfter: restartWhenSilent,
+			Booting:      booting,
+		})
+	}
+}
+
+// killsFailed checks a daemon's decision to kill an instance because of a fault.
+func (c *checker) killsFailed(d *daemon, a agent.KillGuest) {
+	p := d.h.find(a.Guest, a.Epoch)
+	if p == nil || p.doomed {
+		return
+	}
+	p.doomed = true
+	state := d.agent.State()
+	_, moving := state.Moves[p.guest]
+	switch {
+	case a.Fault == replicated.FaultPanic && p.status == agent.Panicked:
+		c.w.Stats.PanicRestarts++
+	case moving || state.Guests[p.guest].Paused():
+		c.fail("%s is killed on %s for its silence while it is paused or being moved", p, p.h.name)
+	case p.hung:
+		c.w.Stats.HangRestarts++
+	case p.hungUntil == 0: // an instance that is halted and whose monitor does not answer cannot be resumed
+		c.fail("%s is killed on %s for the fault %q, although it works", p, p.h.name, a.Fault)
+	}
+}

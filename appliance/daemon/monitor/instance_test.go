@@ -12,7 +12,7 @@ import (
 func TestOnlyAGuestsOwnSilenceCountsTowardsARestart(t *testing.T) {
 	const start, silent = time.Hour, 5 * time.Second
 	onTime := deadline.Result{State: deadline.OnTime, Frames: 1}
-	lost := deadline.Result{State: deadline.Lost, Frames: 1, Overdue: true, For: silent, Silence: silent}
+	lost := deadline.Result{State: deadline.Lost, Why: "lost", Frames: 1, Overdue: true, For: silent, Silence: silent}
 	type world struct {
 		*instance
 		def config.Guest
@@ -42,7 +42,7 @@ func TestOnlyAGuestsOwnSilenceCountsTowardsARestart(t *testing.T) {
 		{"the daemon has restarted", func(w *world) { w.alive = false }, 0},
 		{"the heartbeat has stopped", func(w *world) { w.streams[0], w.beat = onTime, &lost }, silent},
 		{"it has never had a heartbeat", func(w *world) {
-			w.streams[0], w.beat = onTime, &deadline.Result{Overdue: true, For: silent}
+			w.streams[0], w.beat = onTime, &deadline.Result{Why: "lost", Overdue: true, For: silent}
 		}, 0},
 	} {
 		c := agent.Observed{Guest: "main1", Epoch: 1, Status: agent.Running}

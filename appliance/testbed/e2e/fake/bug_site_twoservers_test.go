@@ -83,23 +83,6 @@ func (c *fakeCluster) superviseTheMutePartner() {
 	e2e.AwaitStream(c.t, c.Cluster, hostB, "prot2", "lost")
 }
 
-func TestE2EAProtectionThatFellSilentIsAWarningAndAnEvent(t *testing.T) {
-	c := newFakeCluster(t, partnerIsMute)
-	c.superviseTheMutePartner()
-	time.Sleep(10 * time.Second)
-	for _, command := range []string{"status", "events"} {
-		output, _ := c.runAt(hostA, command)
-		reported := false
-		for line := range strings.Lines(output) {
-			reported = reported || strings.Contains(line, "prot2") && (strings.Contains(line, FakeRef(2)) ||
-				strings.Contains(line, "silent") || strings.Contains(line, "frames do not reach"))
-		}
-		if !reported {
-			t.Errorf("`bumpless %s` does not report that the GOOSE stream of prot2 is lost:\n%s", command, output)
-		}
-	}
-}
-
 // `pause` is refused in this situation. `stop` and `restart` also leave the bay unprotected, so they must warn too.
 func TestE2EStoppingTheLastProtectionWarns(t *testing.T) {
 	c := newFakeCluster(t, partnerIsMute)

@@ -93,6 +93,10 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	c.seesScreen("prot2")
 
 	c.supervises("prot2", s.GocbRef)
+	// New streams clear the history of frames, from which a blackout is measured.
+	known := time.Now().Add(3 * time.Second)
+	_, err = c.Observer.Wait(s.GocbRef, time.Minute, func(x Sighting) bool { return x.At.After(known) })
+	must(t, err)
 
 	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]
 	from := time.Now()
@@ -103,6 +107,10 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	must(t, err)
 	if after.Report.BootID != first.Report.BootID || after.Report.CorruptPages != 0 || after.Report.DiskCorrupt != 0 {
 		t.Errorf("after its move the guest reports %+v; want no reboot, and intact memory and disk", after.Report)
+	}
+	unplugged := `ip -o link show | grep ': tap' | grep -vc ' master '`
+	if out, err := c.Bed.Host(to).Exec(within(t), "sh", "-c", unplugged); strings.TrimSpace(string(out)) != "1" {
+		t.Errorf("%s has %s taps without a bridge, %v; want 1, for the port whose link is down", to, out, err)
 	}
 	c.seesScreen("prot2")
 	c.measuresLatency()

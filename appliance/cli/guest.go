@@ -103,6 +103,9 @@ func readFile(t *target, path string) (file, error) {
 // readAll returns the guests that the files define, with the flags applied. It validates each guest against the site
 // and the guests before it.
 func (f importFlags) readAll(t *target, site config.Site, paths []string) (all []importer.Imported, err error) {
+	if !slices.Contains([]string{"", config.DiskShared, config.DiskLocal}, f.disks) {
+		return nil, commands.Misuse("guest: --disks %.40q: want shared or local", f.disks)
+	}
 	for _, path := range paths {
 		from, err := readFile(t, path)
 		if err != nil {

@@ -82,6 +82,7 @@ func TestGuestCommands(t *testing.T) {
 			`memory (line 1): "2o": want a whole number`, commands.Refused},
 		{"libvirt's XML with --json", domain, "guest add - --disks shared --json",
 			`"file":"definition of guest hmi"`, "Linux will name this port enp0s2", commands.Done},
+		{"an unknown kind of disks", domain, "guest add - --disks nfs", "", "want shared or local", commands.Misused},
 		{"no file", "", "guest add", "", "FILE is missing", commands.Misused},
 		{"a missing file", "", "guest add /none.yaml", "", "no such file", commands.Misused},
 		{"export", "", "guest export main1", `definition`, "name: main1", commands.Done},

@@ -24,7 +24,7 @@ type GroupStatus struct {
 	Unsupervised []string `json:"unsupervised,omitempty"`
 }
 
-// GroupState tells how well a bay is protected.
+// GroupState is how well a bay is protected.
 type GroupState string
 
 // The states of a redundancy group.
@@ -44,7 +44,7 @@ func (g GroupStatus) String() string {
 	return text
 }
 
-// Condition tells whether a guest is able to trip and, if it is not, the kind of obstacle.
+// Condition states whether a guest is able to trip and, if it is not, the kind of obstacle.
 type Condition string
 
 // The conditions of a guest.
@@ -59,7 +59,7 @@ const (
 	ConditionStartFailed Condition = "start-failed" // its host cannot start it
 	ConditionPaused      Condition = "paused"       // a user has paused it
 	ConditionStopped     Condition = "stopped"      // a user has stopped it, or it is shutting down
-	ConditionUnknown     Condition = "unknown"      // no server can tell
+	ConditionUnknown     Condition = "unknown"      // no server can observe it
 )
 
 // GuestsReport is what one server observes of the site's guests. It is part of a HostReport, so that a

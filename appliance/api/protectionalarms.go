@@ -43,7 +43,7 @@ var (
 		ID:          "guest.unknown",
 		Priority:    PriorityHigh,
 		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected},
-		Title:       "No server can tell whether the guest works.",
+		Title:       "No server can observe whether the guest works.",
 		Consequence: "It may be unable to trip.",
 		Remedy:      "Check its server and the station bus.",
 	})

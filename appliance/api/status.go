@@ -30,7 +30,7 @@ type Status struct {
 	Index uint64 `json:"index"`
 	// LeaseLeftS is how much longer the host may run guests, in seconds. The host renews its lease continually.
 	LeaseLeftS float64 `json:"lease_left_s"`
-	// Groups tells how well each bay is protected.
+	// Groups has the state of each bay.
 	Groups []GroupStatus `json:"groups"`
 	// Alarms are the conditions that need an operator, as the answering host knows them, the most pressing first.
 	Alarms []Alarm `json:"alarms"`
@@ -99,7 +99,7 @@ type Guest struct {
 	Failover string `json:"failover"`
 	// Paused is true if a user has paused the guest.
 	Paused bool `json:"paused,omitempty"`
-	// Condition tells whether the guest is able to trip. Reason explains every condition except able.
+	// Condition states whether the guest is able to trip. Reason explains every condition except able.
 	Condition Condition `json:"condition"`
 	Reason    string    `json:"reason,omitempty"`
 	// LocalState is the state of the guest's instance on the answering host, or "" if there is none. See State for a

@@ -144,8 +144,7 @@ guests:
         of_partner: false
         rate_per_s: 4000
         conf_rev: 1
-        members:
-          - 2
+        members: [2]
       - {sv: MU01, rate_per_s: 4800}
       - {scd: /etc/bumpless/station.scd, ied: MAIN1}
   - {name: main2, memory_mib: 16, kernel: /k, initrd: /i, mac: 52:54:00:00:01:02, budget_ms: 300, redundancy_group: bay-1}
@@ -434,7 +433,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].streams[0].of_partner", "perhaps", "want true or false"},
 	{"$.guests[0].restart_when_silent_ms", "999", "want 1000 to 3600000"},
 	{"$.guests[0].boot_timeout_s", "3601", "want 0 to 3600"},
-	{"$.guests[0].streams[0].members[0]", "0", "want 1 to 1500"},
+	{"$.guests[0].streams[0].members", "2", "want a list"},
 	{"$.guests[0].streams[0].rate_per_s", "1", "want 2 to 65535"},
 }
 
@@ -454,6 +453,14 @@ func TestOutOfRangeErrorHasPosition(t *testing.T) {
 		}) {
 			t.Errorf("%s: %.40s: Parse() = %v; want %s… %s", c.field, c.value, err, want, c.want)
 		}
+	}
+}
+
+func TestMemberPositionsStartAtOne(t *testing.T) {
+	text, _, _ := put(t, "$.guests[0].streams[0].members", "[1, 0]")
+	const want = "members[1]: 0, want 1 to 1500"
+	if _, err := Parse("full.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("Parse() = %v; want %s", err, want)
 	}
 }
 

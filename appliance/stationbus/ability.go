@@ -33,7 +33,7 @@ type Report struct {
 	Age time.Duration
 }
 
-// Ability tells whether a guest is able to trip.
+// Ability states whether a guest is able to trip.
 type Ability struct {
 	Condition api.Condition
 	// Reason explains every condition except ConditionAble. It does not name the guest.
@@ -170,14 +170,14 @@ func (e Evidence) ExternalPartner(guest string) (a Ability, ok bool) {
 // onBus combines the servers' opinions on one publisher's streams. sender is the server through whose port the
 // frames leave, or "". blackout is how long the publisher may be interrupted.
 //
-// A fault that any server sees counts. But a server that receives nothing at all cannot tell whether the publisher or
+// A fault that any server sees counts. But a server that receives nothing at all cannot know whether the publisher or
 // its own port has failed. Its opinion is replaced by that of another server that does receive the station bus.
 func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) api.StreamsReport) Ability {
 	result := Ability{Condition: api.ConditionUnknown, Reason: "no server that receives the station bus answers"}
-	var witnesses []Report    // the servers that see no fault
-	var deaf string           // a server that misses the streams, but receives nothing else either
-	var deafFor time.Duration // how long that server has missed them
-	var doubt, deafDoubt string
+	var satisfied []Report      // the servers that see no fault
+	var quietHost string        // a server that misses the streams, but receives nothing else either
+	var missedFor time.Duration // how long that server has missed them
+	var doubt, quietFault string
 	for _, host := range e.servers(sender) {
 		r := e.Reports[host]
 		streams := of(r)
@@ -193,7 +193,7 @@ func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) a
 			case f.State == deadline.Unknown:
 				inOrder, result.Reason = false, host+" cannot verify it: "+f.String()
 			case f.Overdue && host != sender && !r.receivedWithin(missed):
-				inOrder, deaf, deafFor, deafDoubt = false, host, missed, f.String()
+				inOrder, quietHost, missedFor, quietFault = false, host, missed, f.String()
 				continue
 			default:
 				faults = append(faults, f)
@@ -208,13 +208,13 @@ func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) a
 		case len(faults) > 0:
 			return Ability{Condition: api.ConditionImpaired, Reason: faults[0].String(), Faults: faults}
 		case inOrder:
-			witnesses = append(witnesses, r)
+			satisfied = append(satisfied, r)
 		}
 	}
 	switch {
-	case deaf != "" && !slices.ContainsFunc(witnesses, func(r Report) bool { return r.receivedWithin(deafFor) }):
-		result.Reason = fmt.Sprintf("%s receives nothing from the station bus, and %s", deaf, deafDoubt)
-	case len(witnesses) > 0:
+	case quietHost != "" && !slices.ContainsFunc(satisfied, func(r Report) bool { return r.receivedWithin(missedFor) }):
+		result.Reason = fmt.Sprintf("%s receives nothing from the station bus, and %s", quietHost, quietFault)
+	case len(satisfied) > 0:
 		return Ability{Condition: api.ConditionAble, Doubt: doubt}
 	}
 	return result

@@ -46,8 +46,9 @@ type LocalFault struct {
 
 // liveness is what this host remembers about the failures of one guest.
 type liveness struct {
-	epoch    uint64 // epoch and pid identify the instance that the next three fields describe
+	epoch    uint64 // epoch and pid identify the instance that the next four fields describe
 	pid      int
+	gone     bool          // the instance has ended
 	answered Status        // the instance's last status other than Unclear
 	calm     time.Duration // since when nothing but the instance itself could have made it silent
 	doomed   bool          // the instance is being killed because of a fault
@@ -73,8 +74,9 @@ const (
 // watchLiveness updates the record of instance c, and dooms c if it has panicked.
 func (s *step) watchLiveness(c Observed) {
 	l, known := s.local.liveness[c.Guest]
-	if !known || l.epoch != c.Epoch || l.pid != c.PID {
-		l.epoch, l.pid, l.answered, l.calm, l.doomed = c.Epoch, c.PID, Running, s.now, false
+	if !known || l.gone || l.epoch != c.Epoch || l.pid != c.PID {
+		l.epoch, l.pid, l.gone, l.answered, l.calm, l.doomed = c.Epoch, c.PID, false, Running, s.now, false
+		l.fault.Replaced = l.fault.Epoch == c.Epoch
 	}
 	if c.Status != Unclear {
 		l.answered = c.Status
@@ -93,6 +95,17 @@ func (s *step) watchLiveness(c Observed) {
 		}
 	}
 	s.local.liveness[c.Guest] = l
+}
+
+// noteGone records which instances have ended. A Xen domain has no process ID that would distinguish it from the next
+// one with the same epoch.
+func (s *step) noteGone() {
+	for guest, l := range s.local.liveness {
+		if _, there := s.observed(guest, l.epoch); !there {
+			l.gone = true
+			s.local.liveness[guest] = l
+		}
+	}
 }
 
 func (s *step) silenceObserved(e SilenceObserved) {
@@ -127,7 +140,7 @@ func (s *step) guestWatchdogExpired(e GuestWatchdogExpired) {
 
 // note records a fault of the current instance. A fault that continues keeps its ID.
 func (l *liveness) note(now time.Duration, kind replicated.FaultKind, detail string) {
-	same := l.fault.Epoch == l.epoch && now-l.fault.At < faultGap
+	same := l.fault.Epoch == l.epoch && !l.fault.Replaced && now-l.fault.At < faultGap
 	switch {
 	case same && l.fault.Kind == kind:
 		l.fault.At = now

@@ -179,6 +179,7 @@ func (s *step) guestsObserved(e GuestsObserved) {
 	s.checkLease() // an instance that the holder has killed did not crash
 	s.local.seen, s.local.seenAt = true, e.Asked
 	s.local.instances = slices.Clone(e.Instances)
+	s.noteGone()
 	for guest, st := range s.local.starting {
 		if st.answered && st.at <= e.Asked {
 			delete(s.local.starting, guest)

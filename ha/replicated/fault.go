@@ -38,6 +38,8 @@ type Fault struct {
 	Kind  FaultKind `json:"kind"`
 	// ID distinguishes occurrences of the same kind. The host chooses it.
 	ID int64 `json:"id"`
+	// Replaced is true if the host has since started the guest again with the same epoch, without a quorum.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // ReportFault is a host's report that its instance of a guest has failed. It records an event, and determines the
@@ -50,12 +52,12 @@ type ReportFault struct {
 
 // LacksFault reports whether a ReportFault with f would be recorded for g.
 func (g Guest) LacksFault(f Fault) bool {
-	return f.Epoch == g.Instance && f != g.Fault && g.faultCause() == ""
+	return f.Epoch == g.Instance && f != g.Fault && (f.Replaced || g.faultCause() == "")
 }
 
 // faultCause returns the cause of the next start if the host ends the current instance because of a fault, or "".
 func (g Guest) faultCause() plan.Cause {
-	if g.Fault.Epoch != g.Instance {
+	if g.Fault.Epoch != g.Instance || g.Fault.Replaced {
 		return ""
 	}
 	return faultKinds[g.Fault.Kind].cause
@@ -76,8 +78,12 @@ func (s *State) reportFault(c ReportFault, by Requester) *Refusal {
 	case !g.LacksFault(c.Fault):
 		return nil
 	}
+	noted := g.Fault.Epoch == c.Epoch && g.Fault.Kind == c.Kind && g.Fault.ID == c.ID
 	g.Fault = c.Fault
 	s.Guests[g.Name] = g
+	if noted {
+		return nil
+	}
 	text := fmt.Sprintf("guest %s on host %s %s", g.Name, g.Owner, kind.text)
 	if c.Detail != "" {
 		text += ": " + c.Detail

@@ -15,15 +15,17 @@ func TestReportFault(t *testing.T) {
 		event EventKind
 		cause plan.Cause
 	}{
-		{asHost("b"), Fault{1, FaultPanic, 1}, NotAllowed, "", plan.CauseCrash},
-		{operator, Fault{1, FaultPanic, 1}, NotAllowed, "", plan.CauseCrash},
-		{asHost("a"), Fault{2, FaultPanic, 1}, Stale, "", plan.CauseCrash},
-		{asHost("a"), Fault{1, "tired", 1}, Malformed, "", plan.CauseCrash},
-		{asHost("a"), Fault{1, FaultSilent, 1}, "", EventGuestSilent, plan.CauseCrash},
-		{asHost("a"), Fault{1, FaultSilent, 1}, "", "", plan.CauseCrash},
-		{asHost("a"), Fault{1, FaultSilent, 2}, "", EventGuestSilent, plan.CauseCrash},
-		{asHost("a"), Fault{1, FaultHung, 3}, "", EventGuestHung, plan.CauseHang},
-		{asHost("a"), Fault{1, FaultSilent, 2}, "", "", plan.CauseHang}, // a late duplicate
+		{asHost("b"), Fault{1, FaultPanic, 1, false}, NotAllowed, "", plan.CauseCrash},
+		{operator, Fault{1, FaultPanic, 1, false}, NotAllowed, "", plan.CauseCrash},
+		{asHost("a"), Fault{2, FaultPanic, 1, false}, Stale, "", plan.CauseCrash},
+		{asHost("a"), Fault{1, "tired", 1, false}, Malformed, "", plan.CauseCrash},
+		{asHost("a"), Fault{1, FaultSilent, 1, false}, "", EventGuestSilent, plan.CauseCrash},
+		{asHost("a"), Fault{1, FaultSilent, 1, false}, "", "", plan.CauseCrash},
+		{asHost("a"), Fault{1, FaultSilent, 2, false}, "", EventGuestSilent, plan.CauseCrash},
+		{asHost("a"), Fault{1, FaultHung, 3, false}, "", EventGuestHung, plan.CauseHang},
+		{asHost("a"), Fault{1, FaultSilent, 2, false}, "", "", plan.CauseHang}, // a late duplicate
+		{asHost("a"), Fault{1, FaultHung, 3, true}, "", "", plan.CauseCrash},
+		{asHost("a"), Fault{1, FaultPanic, 4, false}, "", EventGuestPanicked, plan.CausePanic},
 	} {
 		before := len(l.state.Events)
 		r := l.try(tt.by, Command{ReportFault: &ReportFault{Guest: "scada", Fault: tt.fault}})

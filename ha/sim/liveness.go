@@ -33,7 +33,7 @@ func guestFails(w *World, h *host) {
 	w.logf(h.name, "%s hangs; its status is %s", p, p.status)
 }
 
-// reportSilences tells the agent about each instance that is silent for any reason, including a pause, a move and a
+// reportSilences notifies the agent of each instance that is silent for any reason, including a pause, a move and a
 // boot. The agent must pick out those that have hung.
 func (d *daemon) reportSilences() {
 	now := d.h.w.now

@@ -128,7 +128,7 @@ func TestAllowanceForMissingSamplesCoversTheWholeWindow(t *testing.T) {
 	}
 }
 
-func TestResultTellsHowLongAFaultHasLasted(t *testing.T) {
+func TestResultHasHowLongAFaultHasLasted(t *testing.T) {
 	s := Watch(gooseEvery(time.Second), 0)
 	s.Receive(1*time.Second, Frame{})
 	s.Receive(2*time.Second, Frame{Flaw: InTest})

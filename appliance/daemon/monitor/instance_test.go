@@ -29,7 +29,7 @@ func TestOnlyAGuestsOwnSilenceCountsTowardsARestart(t *testing.T) {
 		{"the monitor is starved", func(w *world) { w.streams[0] = deadline.Result{State: deadline.Unknown} }, notSilent},
 		{"a move within its budget", func(w *world) { w.blackout = silent }, notSilent},
 		{"the bridge drops its frames", func(w *world) { w.taps["tap0"] = 0 }, 0},
-		{"nobody listens at its port", func(w *world) { clear(w.taps) }, 0},
+		{"its port has no listener", func(w *world) { clear(w.taps) }, 0},
 		{"it has a network card", func(w *world) { w.def.Devices = []string{"card"} }, 0},
 		{"the merging unit has stopped", func(w *world) { w.inputsFailed = func(time.Duration) bool { return true } }, 0},
 		{"the merging unit is back", func(w *world) { w.excusedAt = start + 19*time.Second }, time.Second},

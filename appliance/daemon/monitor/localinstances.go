@@ -26,7 +26,9 @@ func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
 		startedAt -= max(0, time.Since(socket.ModTime()))
 	}
 	m, _ := s.Loop.State().FindMove(replicated.MoveID(c.Guest, c.Epoch))
-	in := newInstance(c, def, m.ID == "", startedAt, now)
+	_, moved := s.movedAt[c.Guest]
+	arrived := m.ID != "" && (moved || m.Phase != replicated.Finished)
+	in := newInstance(c, def, !arrived, startedAt, now)
 	in.adopted = startedAt < s.began
 	s.instances[c.Guest] = in
 	return in

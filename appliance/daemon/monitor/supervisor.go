@@ -32,7 +32,7 @@ type SupervisorDeps struct {
 }
 
 // Supervisor collects what this host and the other servers observe of the guests, and raises the alarms about
-// groups, guests and streams. It tells the agent when a local instance is silent. It runs on every host.
+// groups, guests and streams. It notifies the agent when a local instance is silent. It runs on every host.
 type Supervisor struct {
 	SupervisorDeps
 	began time.Duration

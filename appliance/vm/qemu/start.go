@@ -222,9 +222,6 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 		"-chardev", socket("qmp", dir, vm.DaemonSocket), "-mon", "chardev=qmp,mode=control",
 		"-chardev", socket("move", dir, vm.MoveSocket), "-mon", "chardev=move,mode=control",
 		"-chardev", socket("events", dir, vm.EventSocket), "-mon", "chardev=events,mode=control",
-		// The ISA device has no PCI function and no state, so it adds nothing to the blackout of a move. A panicked
-		// guest stays halted, so that a daemon that was not running at the time still finds it.
-		"-device", "pvpanic", "-action", "panic=pause",
 		"-device", "virtio-rng-pci",
 	}
 	a = slices.Concat(a, userArguments(s, canChangeUser()), identityArguments(s), chipsetArguments(s))
@@ -252,6 +249,9 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	}
 	a = append(append(a, disks...), deviceArguments(s, dir, incoming)...)
 	a = append(a, heartbeatArguments(s, dir)...)
+	// The ISA device has no PCI function and no state, so it adds nothing to the blackout of a move. A panicked guest
+	// stays halted, so that a daemon that was not running at the time still finds it.
+	a = append(a, "-device", "pvpanic", "-action", "panic=pause")
 	if incoming {
 		a = append(a, "-S", "-incoming", "defer")
 	}

@@ -53,7 +53,10 @@ func TestE2EMoveToCPUWithFewerFeaturesIsRefused(t *testing.T) {
 	drain, err := api.Drain.Call(within(t), k, api.HostRequest{Host: hostA, DryRun: true})
 	must(t, err)
 	checkAdvice("a drain's dry run", strings.Join(drain.Plan, "\n"))
-	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool { return s.Host == hostA && len(s.Alarms) > 0 })
+	st, err := c.Wait(time.Minute, "a warning", func(s api.Status) bool {
+		_, differs := s.Alarm(api.AlarmGuestCPUDiffers)
+		return s.Host == hostA && differs
+	})
 	must(t, err)
 	checkAdvice("status", strings.Join(AlarmTexts(st), "\n"))
 	var text string

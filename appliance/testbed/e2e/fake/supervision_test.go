@@ -98,7 +98,9 @@ func TestE2EHungAndPanickedProtectionsAreReportedAndRestarted(t *testing.T) {
 }
 
 func TestE2EGuestThatIsCutOffTheBusIsNotRestarted(t *testing.T) {
-	c := newFakeCluster(t, supervisedBay(func(site string) string { return site + "    restart_when_silent_ms: 2000\n" }))
+	c := newFakeCluster(t, supervisedBay(func(site string) string {
+		return site + "    restart_when_silent_ms: 2000\n"
+	}))
 	c.everyHostShows(api.GroupProtected, "running")
 	// Host-b then misses prot1 too, which must not count against prot1.
 	must(t, c.Bed.Cut(hostB, Bus))

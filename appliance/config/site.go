@@ -103,7 +103,7 @@ type Timing struct {
 	ClockDriftPPM int `yaml:"clock_drift_ppm"`
 	// WatchdogTimeoutMs is the time from the last pet until the watchdog resets the host, in milliseconds, 100 to
 	// 600000. It must be at least twice pet_interval_ms. With watchdog kind device it must be a multiple of 1000,
-	// because hardware watchdogs count in seconds. Default 4000, so that two late pets do not reset a host.
+	// because hardware watchdogs count in seconds. A daemon that hangs for this long is restarted. Default 4000.
 	WatchdogTimeoutMs int `yaml:"watchdog_timeout_ms"`
 	// ResetTimeMs is the time from the watchdog's expiry until the CPUs have stopped, in milliseconds, 0 to 600000.
 	// Measure it on your hardware. Default 2000.

@@ -31,12 +31,12 @@ func init() {
 // They exist only in builds with the tag "faults".
 func (m *machine) faultCommands() []console.Command {
 	return []console.Command{{
-		Use:   "fault kill|hang|starve",
+		Use:   "fault kill|hang|starve|freeze",
 		Short: "break the daemon, for tests",
 		Run: func(out io.Writer, args []string) error {
-			faults := map[string]func() error{"kill": killForever, "hang": hang, "starve": starve}
+			faults := map[string]func() error{"kill": killForever, "hang": hang, "starve": starve, "freeze": freeze}
 			if len(args) != 1 || faults[args[0]] == nil {
-				return errors.New("usage: `fault kill`, `fault hang` or `fault starve`")
+				return errors.New("usage: `fault kill`, `fault hang`, `fault starve` or `fault freeze`")
 			}
 			m.log.Warn("injecting a fault into the daemon", "fault", args[0])
 			return faults[args[0]]()
@@ -48,18 +48,21 @@ func (m *machine) faultCommands() []console.Command {
 func killForever() error {
 	go func() {
 		for ; ; time.Sleep(20 * time.Millisecond) {
-			_ = signalDaemon(unix.SIGKILL) // fails while the daemon has not restarted yet
+			_ = signalProcess(daemonCommand, unix.SIGKILL) // fails while the daemon has not restarted yet
 		}
 	}()
 	return nil
 }
 
-func hang() error { return signalDaemon(unix.SIGSTOP) }
+func hang() error { return signalProcess(daemonCommand, unix.SIGSTOP) }
+
+// freeze stops the daemon and the watchdog's holder, so that neither replaces the other.
+func freeze() error { return errors.Join(hang(), signalProcess("watchdog-holder", unix.SIGSTOP)) }
 
 // starve limits the daemon to 1 ms of CPU time per second (see cpu.max in Documentation/admin-guide/cgroup-v2.rst).
 func starve() error {
 	const root, group = "/sys/fs/cgroup", "/sys/fs/cgroup/starved"
-	pid, err := daemonProcess()
+	pid, err := findProcess(daemonCommand)
 	if err != nil {
 		return err
 	}
@@ -75,23 +78,24 @@ func starve() error {
 	return nil
 }
 
-func signalDaemon(signal unix.Signal) error {
-	pid, err := daemonProcess()
+func signalProcess(command string, signal unix.Signal) error {
+	pid, err := findProcess(command)
 	if err != nil {
 		return err
 	}
 	return unix.Kill(pid, signal)
 }
 
-func daemonProcess() (int, error) {
+// findProcess returns the ID of the process that runs a subcommand of this program.
+func findProcess(command string) (int, error) {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
 		return 0, err
 	}
 	for _, file := range files {
-		if line, _ := os.ReadFile(file); strings.HasPrefix(string(line), program+"\x00"+daemonCommand+"\x00") {
+		if line, _ := os.ReadFile(file); strings.HasPrefix(string(line), program+"\x00"+command+"\x00") {
 			return strconv.Atoi(filepath.Base(filepath.Dir(file)))
 		}
 	}
-	return 0, fmt.Errorf("the daemon is not running")
+	return 0, fmt.Errorf("no process runs `bumpless %s`", command)
 }

@@ -219,14 +219,15 @@ func (c *checker) sample(h *host) {
 	}
 }
 
-// killedByHolder checks that the holder kills no marked instance, and none whose lease the daemon has kept renewing.
+// killedByHolder checks that the holder kills no marked instance, and none before the end of the lease's grace.
 func (c *checker) killedByHolder(p *proc) {
 	h := p.h
 	c.w.Stats.HolderKills++
 	c.stopped(p)
 	renews := h.up() && h.d.slow == 0 && c.w.now > max(h.d.awake, h.edge)+c.w.longestTiming().WatchdogTimeout
+	grace := c.holder[h.machine] == h.d && c.w.now < c.lease[h.machine]+h.trueTime(c.terms[h.machine].Grace())-rounding
 	if p.marked && p.markedAt < h.holder.scannedAt ||
-		c.held(h) && renews && c.leasedSince[h.machine] < p.born-2*time.Second {
+		renews && (c.held(h) || grace) && c.leasedSince[h.machine] < p.born-2*time.Second {
 		c.fail("the holder of %s kills %s, which may run there", h.name, p)
 	}
 }

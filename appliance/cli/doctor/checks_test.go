@@ -198,7 +198,7 @@ func TestEvaluateWatchdog(t *testing.T) {
 	ours, systemd := []devusers.Process{{
 		ID:    7,
 		Words: []string{"/usr/local/bin/bumpless", "watchdog-holder", "/run/x"},
-	}}, []devusers.Process{{ID: 1, Words: []string{"/sbin/init"}}}
+	}, {ID: 8, Words: []string{"/usr/local/bin/bumpless", "run"}}}, []devusers.Process{{ID: 1, Words: []string{"/sbin/init"}}}
 	for _, c := range []struct {
 		name  string
 		d     device.Description

@@ -46,7 +46,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 		found = append(found, Finding{
 			Severity: Critical,
 			Summary:  a.Text,
-			Impact:   "this host will be reset",
+			Impact:   "this host will be reset unless it gets a lease or the guests that need one stop",
 			Remedy:   "`bumpless status` and `journalctl -u bumpless`",
 		})
 	}

@@ -41,12 +41,13 @@ func noWatchdog(err error, do string) Finding {
 }
 
 func evaluateWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
-	for _, p := range users {
-		if !slices.Contains(p.Words, "watchdog-holder") {
+	// The device can be opened only once. If the holder has it, any other user is the daemon, which shares it.
+	if !slices.ContainsFunc(users, func(p devusers.Process) bool { return slices.Contains(p.Words, "watchdog-holder") }) {
+		for _, p := range users {
 			found = append(found, Finding{
 				Severity: Critical,
 				Summary:  fmt.Sprintf("watchdog %s is used by %v", d.Device, p),
-				Impact:   "the daemon cannot open it, and does not start",
+				Impact:   "the watchdog's holder cannot open it, so this host runs no guest",
 				Remedy: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, " +
 					"or remove the package that pets it; then reboot",
 			})

@@ -108,8 +108,7 @@ func (fs *Fences) Sleep() error {
 			return
 		}
 		fs.Log.Warn("this host is idle and is switching itself off to save power")
-		// Cut the power immediately, like a fence device. A normal shutdown would stop the daemon first, and the
-		// watchdog would then reset the host.
+		// Cut the power immediately, like a fence device.
 		unix.Sync()
 		if err := unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF); err != nil {
 			fs.Log.Warn("this host cannot switch itself off", "error", err)

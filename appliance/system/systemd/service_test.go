@@ -42,7 +42,7 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 		"/proc/"+guest+"/cgroup"); !strings.Contains(group, "/bumpless.slice/bumpless.service/main1.") {
 		t.Errorf("the guest is in the control groups %s; want one of its own", group)
 	}
-	holder := m.holdWatchdog()
+	holder := m.must("pgrep", "watchdog-holder")
 
 	outlet.gap()
 	m.must("systemctl", "restart", "bumpless.service")
@@ -54,6 +54,12 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 		m.must("systemctl", "kill", "--kill-who=main", "--signal=KILL", "bumpless.service")
 		m.until("the guest is known again", time.Minute, m.guestRuns)
 	}
+	daemon := m.property("MainPID")
+	m.must("kill", "-STOP", daemon)
+	m.until("the hung daemon is replaced", time.Minute, func() bool { return m.property("MainPID") != daemon })
+	m.until("the guest is known again", time.Minute, m.guestRuns)
+	m.must("systemctl", "stop", "bumpless.service")
+	time.Sleep(3 * watchdogTimeout) // no other host could take the guest, so it needs no lease
 	gap := outlet.gap()
 	t.Logf("%d kills: %v between two pets, %s restarts", kills, gap, m.property("NRestarts"))
 	if gap > watchdogTimeout {
@@ -62,7 +68,7 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 	if now := m.must("pgrep", "qemu-system"); now != guest {
 		t.Errorf("the guest is process %s, was %s; want the same", now, guest)
 	}
-	if now := m.must("pgrep", "-f", "watchdog-holder"); now != holder {
+	if now := m.must("pgrep", "watchdog-holder"); now != holder {
 		t.Errorf("the watchdog's holder is process %s, was %s; want the same", now, holder)
 	}
 }
@@ -71,18 +77,4 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 func (m *machine) guestRuns() bool {
 	out, err := m.run("bumpless", "--json", "guests", "--site", m.dir+"/site.yaml")
 	return err == nil && strings.Contains(out, `"local_state":"running"`)
-}
-
-// holdWatchdog starts the process that keeps the watchdog device open, and returns its PID. Like the daemon, it starts
-// the process in the unit's control group.
-func (m *machine) holdWatchdog() string {
-	m.t.Helper()
-	m.must("sh", "-c", `echo $$ >/sys/fs/cgroup/bumpless.slice/bumpless.service/manager/cgroup.procs
-		setsid bumpless watchdog-holder /run/holder.sock /dev/null >/dev/null 2>&1 &`)
-	holder := ""
-	m.until("the holder runs", 5*time.Second, func() bool {
-		holder, _ = m.run("pgrep", "-f", "watchdog-holder")
-		return holder != ""
-	})
-	return holder
 }

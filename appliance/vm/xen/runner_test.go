@@ -139,6 +139,10 @@ func TestUnstartedDomainIsDestroyed(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "domains/bumpless.g.3.flags"), []byte("--p---"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	holder := &Runner{Store: vm.Store{RunDir: r.RunDir}, Binary: r.Binary, Outside: true}
+	if instances := find(t, holder); len(instances) != 1 {
+		t.Errorf("Find() outside the daemon = %+v; want the instance, which the daemon may be starting", instances)
+	}
 	if instances := find(t, r); len(instances) != 0 {
 		t.Errorf("Find() = %+v; want none", instances)
 	}
@@ -258,6 +262,10 @@ func TestInstanceLivesUntilWritesEnd(t *testing.T) {
 	}
 	if instances := find(t, r); len(instances) != 1 || instances[0].State != vm.Unclear {
 		t.Errorf("Find() with writes in flight = %+v; want the instance in state unclear", instances)
+	}
+	holder := &Runner{Store: vm.Store{RunDir: r.RunDir}, Binary: r.Binary, Outside: true, isWriting: r.isWriting}
+	if instances := find(t, holder); len(instances) != 1 {
+		t.Errorf("Find() without the guest's spec = %+v; want the instance", instances)
 	}
 	writing = false
 	if instances := find(t, r); len(instances) != 0 {

@@ -51,6 +51,13 @@ var faults = []fault{
 		return impact{}, s.shell(h, fmt.Sprintf("p=$(pgrep -f 'run --host-fil[e]'); kill -STOP $p; sleep %.2f; "+
 			"kill -CONT $p", d.Seconds()))
 	}},
+	{"the watchdog's holder dies or hangs", func(s *site, r *rand.Rand) (impact, error) {
+		return impact{}, s.shell(s.server(r), "kill -"+[]string{"KILL", "STOP"}[r.IntN(2)]+" $(pgrep watchdog-holder)")
+	}},
+	{"a daemon stays down", func(s *site, r *rand.Rand) (impact, error) {
+		h, d := s.server(r), between(r, 8*time.Second, 20*time.Second)
+		return impact{isolated: []string{h}}, s.restart(h, func() error { time.Sleep(d); return nil })
+	}},
 	{"both switches restart quickly", func(s *site, r *rand.Rand) (impact, error) {
 		return impact{}, s.stall(hosts, both, between(r, 500*time.Millisecond, 2500*time.Millisecond))
 	}},

@@ -129,20 +129,35 @@ func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
 	copyMachine(t, m.Dir, updated)
 }
 
-func TestE2EABrokenDaemonEndsInAReset(t *testing.T) {
+func TestE2EOnlyAFrozenHostIsReset(t *testing.T) {
+	passed := stopwatch(t)
+	m := prepared(t)
+	eventually(t, m, "status", "leader host-a")
+	eventually(t, m, "versions", "the last run ended by power")
+	passed("the host has booted, and reports power loss as the end of its last run")
+	resetByWatchdog(t, m, "freeze")
+	passed("the watchdog has reset it")
+	awaitConsole(t, m, alonePrompt)
+	eventually(t, m, "versions", "the last run ended by watchdog")
+	eventually(t, m, "log 500", "fault=freeze")
+	passed("the host reports the watchdog as the cause, and has kept its log")
+}
+
+func TestE2EABrokenDaemonIsRestartedWithoutAReset(t *testing.T) {
 	for _, fault := range []string{"kill", "hang", "starve"} {
 		t.Run(fault, func(t *testing.T) {
-			passed := stopwatch(t)
 			m := prepared(t)
 			eventually(t, m, "status", "leader host-a")
+			if err := m.Type("fault " + fault); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, m, "log 500", "the daemon exited and will be restarted")
+			if fault == "kill" {
+				time.Sleep(45 * time.Second) // longer than the site's lease and watchdog timeout
+			} else {
+				eventually(t, m, "status", "leader host-a")
+			}
 			eventually(t, m, "versions", "the last run ended by power")
-			passed("the host has booted, and reports power loss as the end of its last run")
-			resetByWatchdog(t, m, fault)
-			passed("the watchdog has reset it")
-			awaitConsole(t, m, alonePrompt)
-			eventually(t, m, "versions", "the last run ended by watchdog")
-			eventually(t, m, "log 500", "fault="+fault)
-			passed("the host reports the watchdog as the cause, and has kept its log")
 		})
 	}
 }
@@ -218,7 +233,7 @@ func copyMachine(t *testing.T, from, to string) {
 	}
 }
 
-// resetByWatchdog breaks the daemon, and waits until QEMU has seen the watchdog fire.
+// resetByWatchdog injects a fault, and waits until QEMU has seen the watchdog fire.
 func resetByWatchdog(t *testing.T, m *Machine, fault string) {
 	t.Helper()
 	events, err := m.Monitor()

@@ -27,7 +27,7 @@ type strip struct {
 
 type outlet struct {
 	listener net.Listener
-	user     net.Conn      // nil while nobody has the outlet open
+	user     net.Conn      // nil while no process has the outlet open
 	timer    *time.Timer   // nil while not armed
 	timeout  time.Duration // timeout given with the last pet
 	cuts     int           // number of power cuts caused by watchdog expiry

@@ -62,7 +62,7 @@ type Holder struct {
 	Timeout time.Duration
 
 	connected bool          // a daemon is connected
-	heardAt   time.Duration // time of its last permit
+	renewedAt time.Duration // time of its last permit
 	patience  time.Duration // how long it may be silent
 	scan      Scan          // the last scan
 	clearAt   time.Duration // start of the last scan that proved case 2, or 0 if a later scan has disproved it
@@ -70,7 +70,7 @@ type Holder struct {
 
 // Renew returns the state after the daemon has sent a permit at time now.
 func (h Holder) Renew(now time.Duration, p Permit) Holder {
-	h.Permit, h.connected, h.heardAt, h.patience = h.Permit.Merge(p), true, now, p.Timeout
+	h.Permit, h.connected, h.renewedAt, h.patience = h.Permit.Merge(p), true, now, p.Timeout
 	return h
 }
 
@@ -122,14 +122,13 @@ type Verdict struct {
 //
 // The watchdog is not petted during the grace, so half of its timeout remains for the kills. A responsive daemon gets
 // the first eighth of the timeout to kill the instances itself, because it also releases their disks and network cards.
-// It gets another eighth to end a start that is still in progress.
 func (h Holder) Decide(now time.Duration) Verdict {
 	p := h.Permit
 	v := Verdict{Next: min(p.PetInterval/2, p.Timeout/16)}
 	if h.Timeout > 0 {
 		v.Next = min(v.Next, h.Timeout/4)
 	}
-	if h.connected && now-h.heardAt > h.patience {
+	if h.connected && now-h.renewedAt > h.patience {
 		v.KillDaemon = "it has not responded for " + h.patience.String()
 	}
 	switch {
@@ -137,6 +136,9 @@ func (h Holder) Decide(now time.Duration) Verdict {
 		v.Arm, v.Why = true, "its timeout is "+h.Timeout.String()+", but the lease covers only "+p.MaxTimeout.String()
 	case now <= p.Until:
 		v.Arm, v.Pet, v.Guards = true, true, p.Until
+		if last := p.Until - now - v.Next/16; last > v.Next/16 { // a pet just before the end leaves more time to kill
+			v.Next = min(v.Next, last)
+		}
 	case h.clearAt > p.Until:
 		v.Arm, v.Pet, v.Scan = true, true, true
 		v.Idle = !h.connected && len(h.scan.Instances) == 0
@@ -145,7 +147,7 @@ func (h Holder) Decide(now time.Duration) Verdict {
 	default:
 		v.Scan, v.Why = true, "the host has no lease, and guests that need one have not stopped yet"
 		var turn time.Duration
-		if h.connected && now-h.heardAt <= h.patience/2 {
+		if h.connected && now-h.renewedAt <= h.patience/2 {
 			turn = p.Timeout / 8
 		}
 		if now >= p.KillAt-v.Next {
@@ -153,9 +155,9 @@ func (h Holder) Decide(now time.Duration) Verdict {
 		}
 		if now >= p.KillAt+turn {
 			v.Kill = h.bound()
-		}
-		if now >= p.KillAt+2*turn && h.connected && h.scan.Starting {
-			v.KillDaemon = "it is still starting a guest, and the lease has ended"
+			if h.connected && h.scan.Starting {
+				v.KillDaemon = "it is still starting a guest, and the lease has ended"
+			}
 		}
 	}
 	return v

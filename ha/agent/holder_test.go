@@ -39,8 +39,8 @@ func TestHolderDecide(t *testing.T) {
 		{"a responsive daemon kills first", both.Renew(12*s, lease), 12499 * ms, nil},
 		{"a restart does not postpone the kill", both.Renew(12*s, restarted), 12500 * ms, []string{"scada"}},
 		{"a restart does not end the lease", alone.Renew(9*s, restarted), 9 * s, []string{"pet", "guards"}},
-		{"a start in progress", starting.Renew(12*s, lease), 13*s - 1, nil},
-		{"a start that does not end", starting.Renew(12*s, lease), 13 * s, []string{"daemon"}},
+		{"a start in progress", starting.Renew(12*s, lease), 12499 * ms, nil},
+		{"a start that does not end", starting.Renew(12*s, lease), 12500 * ms, []string{"daemon"}},
 		{"a daemon that hangs", sees(alone, 11*s, pinned).Renew(11*s, lease), 15*s + 1, []string{"pet", "daemon"}},
 	} {
 		v := tt.holder.Decide(tt.now)

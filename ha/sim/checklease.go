@@ -212,7 +212,7 @@ func (c *checker) sample(h *host) {
 	unleased := c.w.now+100*time.Millisecond > c.lease[h.machine]
 	attended := h.up() && h.d.slow == 0 && h.d.hasDevice && !unleased // the daemon replaces a holder in time
 	slow := h.dog.timeout != c.terms[h.machine].WatchdogTimeout && (h.dog.stubborn || c.w.Break == KeepsTimeout)
-	stuck := slices.ContainsFunc(h.procs, func(p *proc) bool { return p.stuck && !p.marked })
+	stuck := h.forks > 0 || slices.ContainsFunc(h.procs, func(p *proc) bool { return p.stuck && !p.marked })
 	if !h.holder.works() && !attended || c.w.now < h.asleep || h.onEdge() || h.dog.broken || slow ||
 		stuck && (unleased || h.holder.works() && h.clock() > h.holder.state.Permit.Until) {
 		c.excuse(h)

@@ -317,7 +317,7 @@ func (h *holder) arm() {
 	}
 }
 
-// scan runs on its own goroutine. The order of its steps matters; see agent.Scan.
+// scan runs on its own goroutine. It must test the start lock before it lists the instances.
 func (h *holder) scan() {
 	s := scan{Scan: agent.Scan{At: clock.Now()}}
 	if s.Starting, s.err = h.guests.Starting(); s.err == nil {

@@ -82,7 +82,7 @@ var mutants = []mutant{
 		"} else if !s.Starting {", "} else {",
 		"a stalled start creates an instance that no watchdog guards"},
 	{"holder: a stalled start is never ended", "ha/agent/holder.go",
-		"&& h.connected && h.scan.Starting {", "&& h.connected && h.scan.At == 0 {",
+		"if h.connected && h.scan.Starting {", "if h.connected && h.scan.At == 0 {",
 		"a host is reset because of its daemon"},
 	{"holder: no instance is killed", "ha/agent/holder.go",
 		"if now >= p.KillAt+turn {", "if now < 0 {",

@@ -182,6 +182,12 @@ health:
     - rule: temperature
       degraded: 80
       failing: 95
+  accepted:
+    - host: a
+      component: sda
+      rule: sata_unreadable
+      state: degraded
+      count: 2
 revision: 1
 users:
   - name: alice
@@ -288,6 +294,11 @@ var bounds = []struct{ field, value, want string }{
 	{"$.health.thresholds[0].degraded", "-2", "want -1 to 1000000000"},
 	{"$.health.thresholds[0].failing", "5", "want failing to be the worse value"},
 	{"$.health.thresholds[0].failing", "1000000001", "want -1 to 1000000000"},
+	{"$.health.accepted[0].host", `""`, "want the name of a host"},
+	{"$.health.accepted[0].component", `""`, "want a component"},
+	{"$.health.accepted[0].rule", "mood", `"mood", want one of [memory_uncorrected`},
+	{"$.health.accepted[0].state", "ok", "want one of [unknown degraded failing]"},
+	{"$.health.accepted[0].count", "-1", "want at least 0"},
 	{"$.hosts[0].wake_mac", "01:00:5e:00:00:01", "is not a unicast MAC address"},
 	{"$.hosts[0].health_fixture", "/tmp/x", "only for the test bed"},
 	{"$.hosts[0].name", "Host_A", "want 1 to 32 of a-z"},

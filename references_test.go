@@ -155,10 +155,14 @@ func apiReference(_ *testing.T, p *page) {
 	p.text("# API endpoints and roles",
 		"Every command calls one of these endpoints. The roles are those of IEC 62351-8; `HOST` is another host of the site.\n"+
 			"`--force` also needs ENGINEER. So does giving a guest a kernel, an initrd or a disk, because QEMU opens these\n"+
-			"files as root.")
+			"files as root. A gated request is refused unless the partner of each affected guest is able to trip.")
 	var rows [][]string
 	for _, r := range api.Routes() {
-		rows = append(rows, []string{code(r.Name), string(r.Effect), strings.Join(r.Roles, " "), r.Summary})
+		effect := string(r.Effect)
+		if r.Gated {
+			effect += ", gated"
+		}
+		rows = append(rows, []string{code(r.Name), effect, strings.Join(r.Roles, " "), r.Summary})
 	}
 	p.table("endpoint|effect|roles|summary", rows)
 }

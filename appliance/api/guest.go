@@ -31,15 +31,15 @@ var (
 		Summary: "start a guest",
 	})
 	StopGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/stop", Effect: EffectInterrupt, Roles: operators,
+		Name: "guest/stop", Effect: EffectInterrupt, Roles: operators, Gated: true,
 		Summary: "shut a guest down and keep it off",
 	})
 	RestartGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/restart", Effect: EffectInterrupt, Roles: operators,
+		Name: "guest/restart", Effect: EffectInterrupt, Roles: operators, Gated: true,
 		Summary: "shut a guest down and start it again on its host",
 	})
 	PauseGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/pause", Effect: EffectInterrupt, Roles: operators,
+		Name: "guest/pause", Effect: EffectInterrupt, Roles: operators, Gated: true,
 		Summary: "pause a guest's vCPUs; it keeps its memory",
 	})
 	UnpauseGuest = endpoint[PowerRequest, Accepted](Route{
@@ -133,8 +133,10 @@ type PowerRequest struct {
 	Guest string `json:"guest"`
 	// GraceMs is how long a stop or restart waits for the guest to shut down, in milliseconds. 0 kills the guest
 	// immediately.
-	GraceMs int  `json:"grace_ms,omitempty"`
-	DryRun  bool `json:"dry_run,omitempty"`
+	GraceMs int `json:"grace_ms,omitempty"`
+	// Force stops, restarts or pauses the guest even if its partner is not able to trip. It needs the role ENGINEER.
+	Force  bool `json:"force,omitempty"`
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // CheckGuestRequest asks a host whether it could run a guest.

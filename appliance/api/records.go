@@ -15,11 +15,11 @@ var (
 		Summary: "append a note to an audit record, which stays unchanged",
 	})
 	RunDrill = watch[DrillRequest, DrillLine](Route{
-		Name: "drill/run", Effect: EffectOperate, Roles: operators,
+		Name: "drill/run", Effect: EffectOperate, Roles: operators, Gated: true,
 		Summary: "run a move or link drill; it continues if the caller disconnects",
 	})
 	RunDisruptiveDrill = watch[DrillRequest, DrillLine](Route{
-		Name: "drill/run-disruptive", Effect: EffectInterrupt, Roles: engineers,
+		Name: "drill/run-disruptive", Effect: EffectInterrupt, Roles: engineers, Gated: true,
 		Summary: "run a failover, power or hang drill; it continues if the caller disconnects",
 	})
 	ApproveDrill = endpoint[ApproveRequest, Accepted](Route{
@@ -72,7 +72,7 @@ type DrillRequest struct {
 	Kind   string `json:"kind"`   // move or failover for a guest; power, hang or link for a host
 	Target string `json:"target"` // the guest or the host
 	Reason string `json:"reason,omitempty"`
-	// Force runs the drill even if an affected guest has no partner to take over its work. It needs the role ENGINEER.
+	// Force runs the drill even if an affected guest has no partner that is able to trip. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }

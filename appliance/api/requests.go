@@ -3,11 +3,11 @@ package api
 // Endpoints that move guests and change the cluster.
 var (
 	Move = endpoint[MoveRequest, Accepted](Route{
-		Name: "guest/move", Effect: EffectOperate, Roles: operators,
+		Name: "guest/move", Effect: EffectOperate, Roles: operators, Gated: true,
 		Summary: "move a guest within its downtime budget",
 	})
 	Drain = endpoint[HostRequest, Accepted](Route{
-		Name: "host/drain", Effect: EffectOperate, Roles: operators,
+		Name: "host/drain", Effect: EffectOperate, Roles: operators, Gated: true,
 		Summary: "take a host out of service and move its guests away",
 	})
 	Resume = endpoint[HostRequest, Accepted](Route{
@@ -40,7 +40,7 @@ var (
 		Summary: "retire a host's machine, so that a new machine can take its name",
 	})
 	Revoke = endpoint[RevokeRequest, Accepted](Route{
-		Name: "certificate/revoke", Effect: EffectInterrupt, Roles: []string{Engineer, SecurityAdmin},
+		Name: "certificate/revoke", Effect: EffectInterrupt, Roles: []string{Engineer, SecurityAdmin}, Gated: true,
 		Summary: "revoke a certificate; a host whose certificate is revoked loses its lease",
 	})
 )
@@ -62,7 +62,8 @@ type MoveRequest struct {
 type HostRequest struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
-	// Force allows a drain that leaves fewer hosts than a quorum in service. It needs the role ENGINEER.
+	// Force allows a drain that leaves fewer hosts than a quorum in service, or that moves a guest whose partner is
+	// not able to trip. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }

@@ -69,6 +69,9 @@ type Route struct {
 	// Summary is one line for the reference page.
 	Summary string
 
+	// Gated requests can interrupt a guest, so they are refused unless its partner is able to trip. The handler gets
+	// that check from the Raft command that it submits; see replicated.State.Gate.
+	Gated bool
 	// Urgent requests use their own connections, because a delay can cost a host its guests.
 	Urgent bool
 	// LargeResponse keeps the response out of the cache for duplicates. A duplicate of the request is handled again,

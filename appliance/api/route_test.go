@@ -1,6 +1,7 @@
 package api
 
 import (
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -54,5 +55,50 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 			}()
 			declare(r)
 		}()
+	}
+}
+
+// ungated gives the reason why each request that changes the site cannot take a protection away.
+var ungated = map[string]string{
+	"alarm/*":               "it changes only the list of alarms",
+	"cluster/init":          "there is no cluster state yet",
+	"cluster/recover":       "it needs a lost quorum, and stops no guest",
+	"config/*":              "a running guest keeps its definition until its next start, and cannot be removed",
+	"drill/approve":         "the approved drill passes the gate",
+	"guest/add":             "it adds a guest",
+	"guest/edit":            "it takes effect at the next start",
+	"guest/remove":          "the guest must be stopped",
+	"guest/resize":          "it takes effect at the next start",
+	"guest/start":           "it starts a guest",
+	"guest/unpause":         "it lets a guest continue",
+	"guest/use-replica":     "the guest does not run",
+	"host/accept-finding":   "the moves that can follow pass the gate",
+	"host/add":              "it adds a host",
+	"host/confirm-off":      "the host is already off",
+	"host/latency":          "it only measures",
+	"host/remove":           "the host must be empty",
+	"host/replace":          "the host must be empty",
+	"host/resume":           "the moves that can follow pass the gate",
+	"image/*":               "running guests do not use the images",
+	"machine/install":       "it writes the inactive slot",
+	"machine/mark-updating": "it only sets a mark",
+	"machine/reboot":        "the host must be empty",
+	"machine/upload-bundle": "it only stores a file",
+	"move/cancel":           "the guest keeps running",
+	"record/note":           "it adds a record",
+	"snapshot/remove":       "the guest is not frozen",
+	"snapshot/restore":      "the guest must be stopped",
+}
+
+func TestEveryRequestThatChangesTheSiteIsGatedOrHarmless(t *testing.T) {
+	for _, r := range Routes() {
+		harmless := r.Effect == EffectRead || r.Effect == EffectInternal || r.Effect == EffectAccess
+		for pattern := range ungated {
+			matches, _ := path.Match(pattern, r.Name)
+			harmless = harmless || matches
+		}
+		if r.Gated == harmless {
+			t.Errorf("%s: Gated = %v; want either Gated, or a reason in ungated why it interrupts no guest", r.Name, r.Gated)
+		}
 	}
 }

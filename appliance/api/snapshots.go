@@ -7,7 +7,7 @@ var (
 		Summary: "list the snapshots of a guest's disks",
 	})
 	TakeSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
-		Name: "snapshot/take", Effect: EffectOperate, Roles: operators,
+		Name: "snapshot/take", Effect: EffectOperate, Roles: operators, Gated: true,
 		Summary: "take a snapshot of a guest's disks",
 	})
 	RestoreSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
@@ -30,9 +30,11 @@ var (
 
 // SnapshotRequest names a snapshot of a guest's disks.
 type SnapshotRequest struct {
-	Guest  string `json:"guest"`
-	Name   string `json:"name"` // name of the snapshot
-	DryRun bool   `json:"dry_run,omitempty"`
+	Guest string `json:"guest"`
+	Name  string `json:"name"` // name of the snapshot
+	// Force takes a snapshot of a running guest even if its partner is not able to trip. It needs the role ENGINEER.
+	Force  bool `json:"force,omitempty"`
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // PeerSnapshotRequest forwards a SnapshotRequest to the host that can open the disks.

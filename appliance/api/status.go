@@ -54,6 +54,8 @@ type HostStatus struct {
 	Role string `json:"role"`
 	// in-service, draining, maintenance, removed; for power saving: emptying, asleep, waking
 	Service string `json:"service"`
+	// Boot is the ID of the server's current boot, as far as the cluster knows.
+	Boot string `json:"boot,omitempty"`
 	// Votes is true if the host is a Raft voter. A majority of the voters must be running.
 	Votes bool `json:"votes"`
 	// LastContactS is the time since the leader last granted the host a lease, in seconds. It is null if the leader is

@@ -40,7 +40,8 @@ const (
 	Evacuation Kind = "evacuation" // a guest was moved off a host whose health was failing
 	Failover   Kind = "failover"   // a guest was restarted because its instance was lost
 	Drill      Kind = "drill"
-	Note       Kind = "note" // a user's comment on another record
+	Forced     Kind = "forced" // an ENGINEER interrupted a guest although no partner was able to trip
+	Note       Kind = "note"   // a user's comment on another record
 )
 
 // Record describes one event, such as a move or a failover. Times are Unix times in milliseconds, taken from the
@@ -69,6 +70,8 @@ type Record struct {
 	RequestedBy User   `json:"requested_by"`
 	// ApprovedBy is the second user who approved the request, if the site requires approval.
 	ApprovedBy *User `json:"approved_by,omitempty"`
+	// Override is set if the operation has passed the check of the partners with --force.
+	Override *Override `json:"override,omitempty"`
 	// Cause is the plan.Cause of the move or start. Reason is free text.
 	Cause  string `json:"cause,omitempty"`
 	Reason string `json:"reason,omitempty"`
@@ -100,6 +103,12 @@ type Record struct {
 type User struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role,omitempty"`
+}
+
+// Override states who has passed --force, and what the check of the partners had found.
+type Override struct {
+	By   User   `json:"by"`
+	Text string `json:"text"`
 }
 
 // Host describes a host at the time the record was written.

@@ -82,10 +82,10 @@ func onBus(guest string, blackout Limit) []Limit {
 }
 
 // Evaluate returns r with the Result of each limit and with its verdict. It is the only source of verdicts, and
-// depends only on the record's kind, outcome, bounds, hosts and measurements. A note has no verdict.
+// depends only on the record's kind, outcome, bounds, hosts and measurements. Note and Forced have no verdict.
 func (r Record) Evaluate() Record {
 	r.Limits, r.Verdict, r.VerdictReason = slices.Clone(r.Limits), "", ""
-	if r.Kind == Note {
+	if r.Kind == Note || r.Kind == Forced {
 		return r
 	}
 	reasons := map[Verdict][]string{}
@@ -213,7 +213,7 @@ func (l Limit) String() string {
 	return fmt.Sprintf("%s of guest %s: %s, %s", l.Metric, l.Guest, l.Value(), l.Bound())
 }
 
-// Conclusion returns the record's verdict with its reason, or "" for a note.
+// Conclusion returns the record's verdict with its reason, or "" if it has none.
 func (r Record) Conclusion() string {
 	if r.VerdictReason == "" {
 		return r.Verdict.String()

@@ -111,15 +111,20 @@ func (d *Daemon) buildCluster() error {
 	}, clock.Now()))
 	d.buildSupervisor()
 	d.cluster = cluster.New(cluster.Deps{
-		Log:         d.log,
-		Config:      d.config.Live,
-		Self:        d.self.Name,
-		Role:        role,
-		TLS:         tls,
-		Raft:        d.raft,
-		Loop:        d.loop,
-		Boot:        d.machine.boot,
-		Hardware:    d.machine.hardware,
+		Log:      d.log,
+		Config:   d.config.Live,
+		Self:     d.self.Name,
+		Role:     role,
+		TLS:      tls,
+		Raft:     d.raft,
+		Loop:     d.loop,
+		Boot:     d.machine.boot,
+		Hardware: d.machine.hardware,
+		Observe: func(s replicated.State, maxAge time.Duration) replicated.Observations {
+			e := d.supervisor.Evidence()
+			e.State = s
+			return e.Observations(maxAge)
+		},
 		WatchdogErr: d.watchdog.Err,
 		Alarms:      d.alarms,
 	})
@@ -190,9 +195,6 @@ func (d *Daemon) buildGuests() {
 		Peer:         d.cluster.Peer,
 		ResumeLatencyMs: func(guest string) int {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
-		},
-		PartnersNotReady: func(ctx context.Context, guests []string) map[string]string {
-			return stationbus.UnableOf(ctx, d.supervisor.Evidence, guests)
 		},
 	})
 	d.cpus = instances.NewCPUComparison(d.instances)
@@ -296,7 +298,7 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 	if err := d.snapshots.MayStop(ctx, m.Guest); err != nil {
 		return err
 	}
-	return d.streams.MayStop(ctx, d.supervisor.Evidence, m.Guest, m.Force, config.Ms(m.BudgetMs))
+	return d.streams.MayStop(ctx, d.supervisor.Evidence, m.Guest, m.Override != nil, config.Ms(m.BudgetMs))
 }
 
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.

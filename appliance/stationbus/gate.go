@@ -1,12 +1,13 @@
 package stationbus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/ha/replicated"
 	"bumpless/watchdog/deadline"
 )
@@ -52,19 +53,29 @@ func (m *Monitor) unknownReason() (string, time.Duration) {
 	return "", 0
 }
 
-// Unable returns the reason why one of a guest's partners, including a partner outside the site, is not proved able
-// to trip. It returns "" if all are.
-func (e Evidence) Unable(guest string) string {
-	const text = "its partner %s is not proved able to trip: %s"
-	for _, p := range Partners(e.State, guest) {
-		if obstacle := e.Ability(p).Obstacle(); obstacle != "" {
-			return fmt.Sprintf(text, p, obstacle)
+// Observations returns the Ability of every guest in the form that the gate of ha/replicated takes. A guest whose
+// server's report is older than maxAge is not proved able, because that server may have failed since.
+func (e Evidence) Observations(maxAge time.Duration) replicated.Observations {
+	o := replicated.Observations{Index: e.State.Index, Guests: map[string]replicated.Ability{}}
+	for name, g := range e.State.Guests {
+		a := e.Ability(name)
+		if e.Reports[g.Owner].Age > maxAge {
+			a.Doubt = cmp.Or(a.Doubt, "its server "+g.Owner+" does not answer")
+		}
+		relay, external := e.ExternalPartner(name)
+		o.Guests[name] = replicated.Ability{
+			Obstacle:         replicated.Clip(a.Obstacle()),
+			Unable:           !a.Able() && a.Condition != api.ConditionUnknown,
+			External:         external,
+			ExternalObstacle: replicated.Clip(relay.Obstacle()),
 		}
 	}
-	if a, ok := e.ExternalPartner(guest); ok && a.Obstacle() != "" {
-		return fmt.Sprintf(text, publisher(guest, true), a.Obstacle())
-	}
-	return ""
+	return o
+}
+
+// Unable returns the reason why no partner protects the guest's bay while the guest is paused for a move, or "".
+func (e Evidence) Unable(guest string) string {
+	return e.State.Unprotected(guest, e.Observations(deadline.Forever))
 }
 
 // burst returns the reason why pausing the guest for stop would interrupt the retransmission of a GOOSE event, or "".
@@ -86,7 +97,7 @@ const (
 	gateInterval = 10 * time.Millisecond
 )
 
-// MayStop waits until the guest may be paused for the duration stop. Its partners must be proved able to trip, unless
+// MayStop waits until the guest may be paused for the duration stop. A partner must be proved able to trip, unless
 // force is set, and it must not be retransmitting a protection event. After 5 s, MayStop returns the obstacle as an
 // error.
 func (m *Monitor) MayStop(
@@ -109,44 +120,6 @@ func (m *Monitor) MayStop(
 		case <-time.After(gateInterval):
 		case <-ctx.Done():
 			return errors.New(reason)
-		}
-	}
-}
-
-// Partners returns the other guests of a guest's redundancy group whose desired state is running, sorted by name.
-func Partners(s replicated.State, guest string) (names []string) {
-	group := s.Guests[guest].Group
-	for _, g := range s.Guests {
-		if group != "" && g.Group == group && g.Name != guest && g.WantRunning {
-			names = append(names, g.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// partnerTimeout is how long an API request waits for a partner that is briefly late.
-const partnerTimeout = time.Second
-
-// UnableOf returns the result of Unable for each guest whose partner is not proved able to trip, or nil if there is
-// none. It waits up to 1 s for late partners.
-func UnableOf(ctx context.Context, evidence func() Evidence, guests []string) map[string]string {
-	ctx, cancel := context.WithTimeout(ctx, partnerTimeout)
-	defer cancel()
-	for {
-		unable, e := map[string]string{}, evidence()
-		for _, g := range guests {
-			if reason := e.Unable(g); reason != "" {
-				unable[g] = reason
-			}
-		}
-		if len(unable) == 0 {
-			return nil
-		}
-		select {
-		case <-time.After(gateInterval):
-		case <-ctx.Done():
-			return unable
 		}
 	}
 }

@@ -3,7 +3,6 @@ package stationbus
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +63,9 @@ func (l *listening) evidence(group ...string) Evidence {
 		state.Guests[name] = replicated.Guest{
 			GuestSpec:   replicated.GuestSpec{Name: name, Group: "bay-1"},
 			WantRunning: true,
+			Owner:       l.host,
+			Instance:    1,
+			MayRun:      map[string]uint64{l.host: 1},
 		}
 		r := report.Guests[name]
 		r.Epoch, r.Status = 1, agent.Running
@@ -111,7 +113,7 @@ func TestExternalPartnerIsChecked(t *testing.T) {
 	m.begin()
 	l := &listening{m, t, 0}
 	if reason := l.Unable("main1", nil); !strings.Contains(reason,
-		"its partner outside the site (of main1) is not proved able to trip") {
+		"its partner outside the site is not proved able to trip") {
 		t.Errorf("Unable() without frames from the relay = %q; want a reason", reason)
 	}
 	l.inject("main2", 1, 3000)
@@ -131,29 +133,5 @@ func TestLaggingMonitorReportsUnknown(t *testing.T) {
 	if reason := l.Unable("g", []string{"main2"}); !strings.Contains(reason,
 		"is unknown: this host is too busy to listen") {
 		t.Errorf("Unable() after 300 ms without polling = %q; want unknown", reason)
-	}
-}
-
-func TestPartnersExcludeStoppedGuests(t *testing.T) {
-	s := replicated.State{Guests: map[string]replicated.Guest{}}
-	for name, group := range map[string]string{
-		"main1": "bay-1",
-		"main2": "bay-1",
-		"main3": "bay-1",
-		"off":   "bay-1",
-		"other": "bay-2",
-		"scada": "",
-		"hmi":   "",
-	} {
-		s.Guests[name] = replicated.Guest{
-			GuestSpec:   replicated.GuestSpec{Name: name, Group: group},
-			WantRunning: name != "off",
-		}
-	}
-	if got := Partners(s, "main1"); !slices.Equal(got, []string{"main2", "main3"}) {
-		t.Errorf("Partners(main1) = %q", got)
-	}
-	if got := Partners(s, "scada"); got != nil {
-		t.Errorf("Partners(scada) = %q; want none", got)
 	}
 }

@@ -87,6 +87,7 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Tied:        g.Tied(),
 		Restarting:  g.Restarts(),
 		Paused:      g.Paused(),
+		Forced:      a.state.Hosts[g.Owner].Override.Covers(g.Name),
 		Unfit:       g.StartFailedOn,
 		Hypervisor:  g.Hypervisor,
 	}

@@ -95,7 +95,8 @@ func wander(l *log, r *rand.Rand) {
 		case 3, 4:
 			l.try(engineer, replicated.Command{
 				BeginMove: &replicated.BeginMove{ID: replicated.MoveID(guest, g.Epoch+1), Guest: guest, To: host,
-					Epoch: g.Epoch, Force: true},
+					Epoch: g.Epoch},
+				Force: true,
 			})
 		case 5:
 			outcome := []replicated.Outcome{replicated.Moved, replicated.Moved, replicated.RolledBack,

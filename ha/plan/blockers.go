@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -209,11 +210,13 @@ func (p pair) movingPartner() *Move {
 	return nil
 }
 
+// stoppedPartner returns a partner that does not run if no other partner does, unless the guest's drain was forced.
 func (p pair) stoppedPartner() *Guest {
-	for _, o := range p.partners() {
-		if o.WantRunning && len(o.On) == 0 || o.Paused {
-			return o
-		}
+	runs := func(o *Guest) bool {
+		return o.WantRunning && slices.Contains(o.On, o.Owner) && !o.Paused && !o.Restarting
+	}
+	if partners := p.partners(); len(partners) > 0 && !p.g.Forced && !slices.ContainsFunc(partners, runs) {
+		return partners[0]
 	}
 	return nil
 }

@@ -90,6 +90,8 @@ type Guest struct {
 	Tied, Restarting bool
 	Paused           bool     // a user has paused the guest
 	Unfit            []string // hosts on which the guest failed to start
+	// Forced is true if an ENGINEER has forced the drain of the guest's host, so that it moves without a partner.
+	Forced bool
 	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string
 }

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,12 +15,14 @@ func Apply(s State, c Command) (State, Result) {
 	before := s.Index
 	next := s.Clone()
 	next.Index = before + 1
+	override, blocked := s.Gate(c)
 	epoch, refusal := next.do(c)
-	if refusal != nil {
+	if refusal = cmp.Or(refusal, blocked); refusal != nil {
 		next = s.Clone()
 		next.Index = before + 1
 		return next, Result{Version: CommandVersion, Code: refusal.Code, Text: refusal.Text, Index: next.Index}
 	}
+	next.keepOverride(c, override)
 	next.settle(c.By)
 	next.settlePolicies(s)
 	return next, Result{Version: CommandVersion, Index: next.Index, Epoch: epoch}
@@ -289,6 +292,10 @@ func (s *State) settle(by Requester) {
 			h.Service = Maintenance
 			s.Hosts[name] = h
 			s.note(by, Event{Kind: EventHostDrained, Host: name, Text: "host " + name + " is empty"})
+		}
+		if h.Service != Draining && h.Override != nil {
+			h.Override = nil
+			s.Hosts[name] = h
 		}
 	}
 }

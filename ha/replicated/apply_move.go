@@ -66,7 +66,7 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	if refusal := s.checkMoveCause(cause, by); refusal != nil {
 		return 0, refusal
 	}
-	if refusal := s.canLeave(g, c, by); refusal != nil {
+	if refusal := s.canLeave(g, c); refusal != nil {
 		return 0, refusal
 	}
 	if c.Epoch != g.Epoch {
@@ -106,7 +106,9 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 		Retry:    c.Retry,
 		Reason:   c.Reason,
 		By:       by,
-		Force:    c.Force,
+	}
+	if o := s.Hosts[m.From].Override; o.Covers(m.Guest) {
+		m.Override = o
 	}
 	s.Moves[c.Guest] = m
 	text := fmt.Sprintf("move %s of guest %s from %s to %s begins", m.ID, m.Guest, m.From, m.To)
@@ -121,7 +123,7 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 }
 
 // canLeave returns a refusal unless g runs on exactly one host, which is not the destination, and may be moved now.
-func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
+func (s *State) canLeave(g Guest, c BeginMove) *Refusal {
 	if m, moving := s.Moves[g.Name]; moving {
 		return refuse(Moving, "guest %s is being moved from %s to %s (move %s): wait until that move has ended",
 			g.Name, m.From, m.To, m.ID)
@@ -151,24 +153,12 @@ func (s *State) canLeave(g Guest, c BeginMove, by Requester) *Refusal {
 	if g.Paused() {
 		return isPaused(g)
 	}
-	return s.partnersAllow(g, c, by)
-}
-
-func (s *State) partnersAllow(g Guest, c BeginMove, by Requester) *Refusal {
-	if c.Force && by.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: forcing a move needs the role %s",
-			by.Name, by.Role, roleMayForce)
-	}
+	// Two partners never move at the same time, even with --force.
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
 			return refuse(PartnerMoving,
 				"cannot move %s: its partner %s in group %s is being moved (move %s); try again when that move has ended",
 				g.Name, p.Name, g.Group, m.ID)
-		}
-		if (p.WantRunning && len(p.MayRun) == 0 || p.Paused()) && !c.Force {
-			return refuse(PartnerDown, "cannot move %s: its partner %s in group %s does not run, "+
-				"so the move would interrupt the protection; see `bumpless explain %s`; an %s may pass --force",
-				g.Name, p.Name, g.Group, p.Name, roleMayForce)
 		}
 	}
 	return nil

@@ -242,13 +242,13 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 			"cannot move main1: its partner main2 in group protection is being moved (move main2-2); " +
 				"try again when that move has ended"},
 		{"moving while a partner is down", func(l *log) { l.place("main1", "a") }, operator, begin("main1", "b", 1),
-			PartnerDown, "see `bumpless explain main2`; an ENGINEER may pass --force"},
+			PartnerDown, "its partner main2 is not proved able to trip"},
 		{"forcing a move as an operator", func(l *log) { l.place("main1", "a") }, operator,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}}, NotAllowed,
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1}, Force: true}, NotAllowed,
 			"needs the role ENGINEER"},
 		{"forcing a move while a partner moves",
 			func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") }, engineer,
-			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1, Force: true}},
+			Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "c", Epoch: 1}, Force: true},
 			PartnerMoving, "is being moved"},
 
 		{"readiness of an unknown move", nil, asHost("b"), Command{DestinationReady: &DestinationReady{ID: "x-1"}},
@@ -491,7 +491,7 @@ func TestDefiningAGuestAgainKeepsItOff(t *testing.T) {
 
 func TestAnEngineerMayForceMovingAGuestWithoutPartner(t *testing.T) {
 	l := site(t).place("main1", "a")
-	l.do(engineer, Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1, Force: true}})
+	l.do(engineer, Command{BeginMove: &BeginMove{ID: "main1-2", Guest: "main1", To: "b", Epoch: 1}, Force: true})
 	if m := l.state.Moves["main1"]; m.To != "b" || m.By != engineer {
 		t.Errorf("move = %+v; want one to b, by the engineer", m)
 	}

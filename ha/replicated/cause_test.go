@@ -15,6 +15,7 @@ func TestStartCause(t *testing.T) {
 		return func(l *log) {
 			l.do(asHost("c"), Command{
 				HoldDrill: &HoldDrill{Number: 1, Kind: kind, Target: target, RequestedBy: engineer},
+				Force:     true,
 			})
 		}
 	}

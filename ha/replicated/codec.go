@@ -110,7 +110,7 @@ func (c Command) check() *Refusal {
 			return refuse(Malformed, "%s has %d bytes: want at most %d bytes of UTF-8", t.what, len(t.is), MaxText)
 		}
 	}
-	return nil
+	return c.Observations.check()
 }
 
 func validName(n string) bool {
@@ -227,6 +227,7 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.RequestSnapshot.Guest, c.RequestSnapshot.Name}
 	case c.RevokeCertificate != nil:
 		texts = append(texts, text{"the name in the certificate", c.RevokeCertificate.Name},
+			text{"the certificate's host", c.RevokeCertificate.Host},
 			text{theReason, c.RevokeCertificate.Reason})
 	}
 	return names, texts

@@ -24,7 +24,7 @@ var everyCommand = []Command{
 	{SetPower: &SetPower{Guest: "g", To: PowerOff}},
 	{SetMaintenance: &SetMaintenance{Host: "a", On: true, Reason: "fans"}},
 	{Assign: &Assign{Guest: "g", To: "a", Epoch: 3, Reason: "first start"}},
-	{BeginMove: &BeginMove{ID: "g-4", Guest: "g", To: "b", Epoch: 3, Reason: "drain", Force: true}},
+	{BeginMove: &BeginMove{ID: "g-4", Guest: "g", To: "b", Epoch: 3, Reason: "drain"}, Force: true},
 	{DestinationReady: &DestinationReady{ID: "g-4", Addresses: []string{"192.0.2.1:7000", "[2001:db8::1]:7000"}}},
 	{FinishMove: &FinishMove{ID: "g-4", Outcome: Moved, Reason: "host b runs it"}},
 	{MoveInDoubt: &MoveInDoubt{ID: "g-4", Reason: "no RUNNING"}},

@@ -33,6 +33,10 @@ type Command struct {
 	// Boot, if not "", is the boot ID of the proposing host. Only the admitted boot may act for a host. Otherwise a
 	// second machine with the same name and certificate could report instances as stopped that run on the first.
 	Boot string `json:"boot,omitempty"`
+	// Observations are for the gate; see State.Gate. Force passes the gate, and the quorum check of Admit. It needs the
+	// role ENGINEER.
+	Observations *Observations `json:"observations,omitempty"`
+	Force        bool          `json:"force,omitempty"`
 
 	SetConfig        *SetConfig        `json:"set_config,omitempty"`
 	SettleTiming     *SettleTiming     `json:"settle_timing,omitempty"`
@@ -74,13 +78,11 @@ type Command struct {
 	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
 }
 
-// SetMaintenance takes a host out of service, which drains its guests, or returns it to service. Force drains the host
-// even if the hosts that remain in service are no quorum, and needs the role ENGINEER. Only Admit reads Force.
+// SetMaintenance takes a host out of service, which drains its guests, or returns it to service.
 type SetMaintenance struct {
 	Host   string `json:"host"`
 	On     bool   `json:"on"`
 	Reason string `json:"reason,omitempty"`
-	Force  bool   `json:"force,omitempty"`
 }
 
 // Assign makes host To the owner of a guest that runs nowhere else, under a new epoch. It is used for a first start,
@@ -97,8 +99,7 @@ type Assign struct {
 	BesidePartner bool `json:"beside_partner,omitempty"`
 }
 
-// BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it. Force moves the guest even if a
-// partner in its redundancy group is not proved to be running, and needs the role ENGINEER.
+// BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it.
 type BeginMove struct {
 	ID    string `json:"id"`
 	Guest string `json:"guest"`
@@ -108,7 +109,6 @@ type BeginMove struct {
 	Cause  plan.Cause `json:"cause,omitempty"`
 	Retry  bool       `json:"retry,omitempty"`
 	Reason string     `json:"reason"`
-	Force  bool       `json:"force,omitempty"`
 	// Generation is the State.Generation on which the leader based its decision, or 0 for a user's request. An entry
 	// can wait uncommitted on a partitioned leader until that host leads again. By then the drain may be over and
 	// the move no longer needed.

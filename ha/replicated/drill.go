@@ -20,8 +20,9 @@ const (
 	DrillSilence = 25 * time.Second
 )
 
-// The values of Drill.Kind that stop guests.
+// The values of Drill.Kind that interrupt guests.
 const (
+	DrillMove     = "move"     // moves the guest Target away and back
 	DrillFailover = "failover" // kills the guest Target
 	DrillPower    = "power"    // switches the host Target off
 	DrillHang     = "hang"     // lets the watchdog reset the host Target
@@ -44,6 +45,8 @@ type Drill struct {
 	RequestedBy Requester `json:"requested_by,omitzero"`
 	// Approved is the second user who approved the drill, if the site requires approval.
 	Approved Requester `json:"approved,omitzero"`
+	// Override is set if the drill has passed the gate with --force.
+	Override *Override `json:"override,omitempty"`
 	// Index is State.Index when the drill began.
 	Index uint64 `json:"index,omitempty"`
 	// Renewed is State.Index when the runner last renewed its hold.

@@ -58,6 +58,7 @@ const (
 	EventRestartRequested EventKind = "restart-requested" // a user requested a restart
 	EventPauseRequested   EventKind = "pause-requested"   // a user requested a pause
 	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
+	EventGateForced       EventKind = "gate-forced"       // an ENGINEER interrupted a guest without an able partner
 	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
 	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
 	EventGuestSilent      EventKind = "guest-silent"      // a guest's streams or its heartbeat stopped

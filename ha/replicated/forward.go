@@ -8,7 +8,7 @@ package replicated
 func MayForward(s State, host string, c Command) bool {
 	if c.By.Role != RoleHost {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
-			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil ||
+			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil || c.Cancel != nil ||
 			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil ||
 			c.UseReplica != nil || c.RequestSnapshot != nil
 	}

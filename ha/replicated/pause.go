@@ -59,7 +59,7 @@ func (s *State) setPause(c SetPause, by Requester) *Refusal {
 	return nil
 }
 
-// canPause returns a refusal unless a user requests the pause and the guest's partners keep running meanwhile.
+// canPause returns a refusal unless a user requests the pause, outside moves and drills.
 func (s *State) canPause(g Guest, by Requester) *Refusal {
 	if by.Role == RoleHost {
 		return refuse(NotAllowed, "host %s cannot pause guest %s: only a user can", by.Name, g.Name)
@@ -70,18 +70,6 @@ func (s *State) canPause(g Guest, by Requester) *Refusal {
 	}
 	if s.Drill.On() {
 		return refuse(Busy, "cannot pause %s during drill %s: try again when the drill has ended", g.Name, s.Drill)
-	}
-	for _, p := range s.partners(g) {
-		if m, moving := s.Moves[p.Name]; moving {
-			return refuse(PartnerMoving,
-				"cannot pause %s: its partner %s is being moved (move %s); try again when the move has ended",
-				g.Name, p.Name, m.ID)
-		}
-		if !p.hasInstance() || p.Paused() {
-			return refuse(PartnerDown,
-				"cannot pause %s: its partner %s in group %s does not run; see `bumpless explain %s`",
-				g.Name, p.Name, g.Group, p.Name)
-		}
 	}
 	return nil
 }

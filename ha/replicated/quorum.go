@@ -17,11 +17,10 @@ func Admit(s State, unreachable []string, c Command) *Refusal {
 	if o == nil || !o.On {
 		return nil
 	}
-	if o.Force && c.By.Role != roleMayForce {
-		return refuse(NotAllowed, "%s has the role %s: forcing a drain needs the role %s",
-			c.By.Name, c.By.Role, roleMayForce)
+	if refusal := c.mayForce(c.By); refusal != nil {
+		return refusal
 	}
-	if h, known := s.Hosts[o.Host]; o.Force || !known || h.Service != InService {
+	if h, known := s.Hosts[o.Host]; c.Force || !known || h.Service != InService {
 		return nil
 	}
 	q := s.quorumWithout(o.Host, unreachable)

@@ -18,7 +18,7 @@ func three(t testing.TB, out ...string) State {
 
 func TestDrainKeepsQuorum(t *testing.T) {
 	drain := func(by Requester, host string, force bool) Command {
-		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true, Force: force}}
+		return Command{By: by, SetMaintenance: &SetMaintenance{Host: host, On: true}, Force: force}
 	}
 	for _, c := range []struct {
 		what        string
@@ -35,7 +35,7 @@ func TestDrainKeepsQuorum(t *testing.T) {
 				"the guests would be killed; run `bumpless resume a` first"},
 		{"the other server", three(t, "a"), nil, drain(engineer, "b", false), NoQuorum, "1 of 3 hosts"},
 		{"an operator forces it", three(t, "a"), nil, drain(operator, "b", true), NotAllowed,
-			"forcing a drain needs the role ENGINEER"},
+			"--force needs the role ENGINEER"},
 		{"an engineer forces it", three(t, "a"), nil, drain(engineer, "b", true), "", ""},
 		{"a host while another is unreachable", three(t), []string{"a"}, drain(operator, "w", false), NoQuorum,
 			"with a not answering, 1 of 3 hosts would be left in service and 2 are needed: " +
@@ -67,7 +67,7 @@ func TestApplyDoesNotCheckQuorum(t *testing.T) {
 		t.Errorf("Apply() = %+v, b is %s; want b in maintenance", r, plain.Hosts["b"].Service)
 	}
 	if forced, _ := Apply(s, Command{By: engineer,
-		SetMaintenance: &SetMaintenance{Host: "b", On: true, Force: true}}); !reflect.DeepEqual(forced, plain) {
+		SetMaintenance: &SetMaintenance{Host: "b", On: true}, Force: true}); !reflect.DeepEqual(forced, plain) {
 		t.Error("Force changed the resulting state, so it would differ from an earlier release")
 	}
 }

@@ -11,7 +11,9 @@ type RevokeCertificate struct {
 	// Serial is the certificate's serial number in lowercase hexadecimal, without leading zeros.
 	Serial string `json:"serial"`
 	// Name is the name in the certificate, or "" if unknown. It is for display only.
-	Name   string `json:"name,omitempty"`
+	Name string `json:"name,omitempty"`
+	// Host is the host that uses the certificate and so loses its lease, or "".
+	Host   string `json:"host,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
 

@@ -87,6 +87,8 @@ type Host struct {
 	By Requester `json:"by"`
 	// ServiceIndex is State.Index of the latest request to drain or resume the host.
 	ServiceIndex uint64 `json:"service_index,omitempty"`
+	// Override is set during a drain that has passed the gate with --force. It applies to the moves off the host.
+	Override *Override `json:"override,omitempty"`
 	// LogAddresses and APIAddresses are the Raft and API addresses ("ip:port", one per LAN) of a host that was added
 	// with AddHost.
 	LogAddresses []string `json:"log_addresses,omitempty"`
@@ -234,9 +236,9 @@ type Move struct {
 	// Reason is the user's comment or the leader's explanation. No code reads it.
 	Reason string    `json:"reason"`
 	By     Requester `json:"by"`
-	// Force is true if an ENGINEER accepted that a partner is not proved healthy. The source host reads it when it
-	// checks the partner before it stops the guest. Apply does not read it.
-	Force bool `json:"force,omitempty"`
+	// Override is set if the move, or its drain, has passed the gate with --force. The source host then does not check
+	// the partners again before it stops the guest.
+	Override *Override `json:"override,omitempty"`
 	// Cancelled names the user who has asked to cancel the move, and the reason. It is "" if no user has. See Cancel.
 	Cancelled string `json:"cancelled,omitempty"`
 	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move was in doubt after

@@ -133,6 +133,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 	if r.OK() {
 		c.checkEpoch(before, cmd)
 		c.checkSharing(before, cmd)
+		c.checkGate(before, after, cmd)
 		if cmd.BeginMove != nil {
 			c.w.cancelSometimes(after.Moves[cmd.BeginMove.Guest])
 		}
@@ -176,6 +177,25 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 				c.fail("partners %s and %s move at the same time", name, other)
 			}
 		}
+	}
+}
+
+// checkGate checks that an accepted command without Force does not stop, restart, pause or move the last running guest
+// of a redundancy group.
+func (c *checker) checkGate(before, after replicated.State, cmd replicated.Command) {
+	protects := func(s replicated.State, name string) bool {
+		g := s.Guests[name]
+		_, moving := s.Moves[name]
+		return g.Ended() == "" && g.MayRun[g.Owner] == g.Instance && g.Owner != "" && !g.Paused() && !moving
+	}
+	if cmd.Force || cmd.SetPower == nil && cmd.SetPause == nil && cmd.BeginMove == nil ||
+		cmd.BeginMove != nil && after.Moves[cmd.BeginMove.Guest].Override != nil ||
+		before.Guests["main1"].Group == "" || before.Guests["main2"].Group == "" {
+		return
+	}
+	if (protects(before, "main1") || protects(before, "main2")) && !protects(after, "main1") &&
+		!protects(after, "main2") {
+		c.fail("the last protection of a bay is interrupted without --force: %s", describe(cmd))
 	}
 }
 

@@ -135,8 +135,9 @@ func (w *World) operate() {
 		}
 		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name,
 			Epoch:  g.Epoch,
-			Reason: "operator", Force: c.By.Role == "ENGINEER" && w.chance(0.3)}
+			Reason: "operator"}
 	}
+	c.Force = c.By.Role == "ENGINEER" && w.chance(0.3)
 	w.submit(c)
 }
 
@@ -155,8 +156,8 @@ func (w *World) repeatFailedMove(m replicated.Move) {
 				To:     m.To,
 				Epoch:  epoch,
 				Reason: "operator",
-				Force:  true,
 			},
+			Force: true,
 		})
 	})
 }

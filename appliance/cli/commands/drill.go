@@ -18,7 +18,7 @@ func (v *Runner) drillCommand() *cobra.Command {
 		Short: "test the running site by injecting a fault, and keep a signed record",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  v.Family,
-		Long: "A drill is refused unless the site is fully redundant and each guest's partner is publishing.\n" +
+		Long: "A drill is refused unless the site is fully redundant and each guest's partner is able to trip.\n" +
 			"`--dry-run` shows the steps and the limits. Drills that stop guests need the role ENGINEER.\n" +
 			"\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline.",
 	}
@@ -79,8 +79,7 @@ func (v *Runner) drillKind(use, about string, names func(api.Status) []string) *
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, but change nothing")
-	c.Flags().BoolVar(&r.Force, "force", false,
-		"run the drill even if it stops a guest that has no partner (role ENGINEER)")
+	c.Flags().BoolVar(&r.Force, "force", false, "run the drill"+forceUsage)
 	return c
 }
 

@@ -16,6 +16,9 @@ import (
 // installs updates takes longer and needs --timeout.
 const defaultShutdownTimeout = 3 * time.Minute
 
+// forceUsage completes the description of the flag --force.
+const forceUsage = " even if the guest's partner is not able to trip; this is recorded (role ENGINEER)"
+
 type powerEndpoint = api.Endpoint[api.PowerRequest, api.Accepted]
 
 func (v *Runner) startCommand() *cobra.Command {
@@ -53,14 +56,14 @@ func (v *Runner) confirmPause(ctx context.Context, r api.PowerRequest) error {
 
 func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
 	var o RequestFlags
-	within, now, yes := defaultShutdownTimeout, false, false
+	within, now, yes, force := defaultShutdownTimeout, false, false, false
 	ends := to == api.StopGuest || to == api.RestartGuest
 	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := v.RequireArgs(c, args, AGuest); err != nil {
 			return err
 		}
-		r := api.PowerRequest{Guest: args[0], DryRun: o.DryRun}
+		r := api.PowerRequest{Guest: args[0], Force: force, DryRun: o.DryRun}
 		if ends && !now {
 			r.GraceMs = int(within.Milliseconds())
 		}
@@ -75,6 +78,9 @@ func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Comman
 	c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
 	if to == api.PauseGuest {
 		c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	}
+	if ends || to == api.PauseGuest {
+		c.Flags().BoolVar(&force, "force", false, c.Name()+forceUsage)
 	}
 	if ends {
 		c.Flags().DurationVar(&within, "timeout", within,

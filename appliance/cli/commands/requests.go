@@ -51,8 +51,7 @@ func (v *Runner) moveCommand() *cobra.Command {
 		},
 	}
 	o.Add(c, true)
-	c.Flags().BoolVar(&force, "force", false,
-		"move even if the guest's partner is not able to trip (role ENGINEER)")
+	c.Flags().BoolVar(&force, "force", false, "move"+forceUsage)
 	return c
 }
 
@@ -77,7 +76,8 @@ func (v *Runner) drainCommand() *cobra.Command {
 		},
 	}
 	o.Add(c, true)
-	c.Flags().BoolVar(&force, "force", false, "drain even if fewer hosts than a quorum stay in service (role ENGINEER)")
+	c.Flags().BoolVar(&force, "force", false,
+		"drain even if a guest's partner is not able to trip, or no quorum stays in service (role ENGINEER)")
 	return c
 }
 

@@ -30,7 +30,7 @@ func (v *Runner) snapshotCommands() []*cobra.Command {
 func (v *Runner) snapshotCommand(
 	change api.Endpoint[api.SnapshotRequest, api.SnapshotDone], use, short string,
 ) *cobra.Command {
-	dryRun := false
+	dryRun, force := false, false
 	c := &cobra.Command{
 		Use:               use,
 		Short:             short,
@@ -40,7 +40,7 @@ func (v *Runner) snapshotCommand(
 			if err := v.RequireArgs(c, args, AGuest); err != nil {
 				return err
 			}
-			r := api.SnapshotRequest{Guest: args[0], DryRun: dryRun}
+			r := api.SnapshotRequest{Guest: args[0], Force: force, DryRun: dryRun}
 			switch {
 			case len(args) > 1:
 				r.Name = args[1]
@@ -63,6 +63,9 @@ func (v *Runner) snapshotCommand(
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the request, but change nothing")
+	if change == api.TakeSnapshot {
+		c.Flags().BoolVar(&force, "force", false, "take it"+forceUsage)
+	}
 	return c
 }
 

@@ -47,6 +47,9 @@ func PrintRecord(s *Screen, r audit.Record) {
 	if a := r.ApprovedBy; a != nil {
 		line("approved", a.Name+" "+a.Role)
 	}
+	if o := r.Override; o != nil {
+		line("forced", o.Text)
+	}
 	line("cause", r.Cause)
 	line("reason", r.Reason)
 	line("claim", r.Claim)

@@ -108,8 +108,8 @@ var codes = map[string]string{
 	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
 	"wrong-hypervisor": "the host's hypervisor differs from the one that the guest needs",
 	"partner-moving":   "a partner of the guest is being moved; retry when that move has finished",
-	"partner-down": "a partner of the guest is not running, or is not proved able to trip; " +
-		"see `bumpless streams`",
+	"partner-down": "no partner of the guest is proved able to trip; see `bumpless status`; " +
+		"an ENGINEER may pass --force",
 	"may-still-run":          "the guest may still run on another host, which has not been proved stopped",
 	"not-running":            "the guest is not running, or its location is in doubt",
 	"not-appliance":          "the host was installed by hand, so it must also be updated by hand",

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
@@ -16,6 +17,9 @@ import (
 
 // Deps are the dependencies of a Member.
 type Deps struct {
+	// Observe returns whether each guest of the given state is able to trip, by reports of at most maxAge.
+	Observe func(s replicated.State, maxAge time.Duration) replicated.Observations
+
 	Log    *slog.Logger
 	Config *config.Live
 	Self   string // this host

@@ -15,6 +15,7 @@ import (
 // Submit proposes a user's Raft command and waits until this host has applied it. If the command is rejected, the
 // error is an *api.Refusal with the reason.
 func (m *Member) Submit(ctx context.Context, c replicated.Command) error {
+	c = m.observed(ctx, m.Loop.State(), c)
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.PeerTimeout(ProposeTimeout))
 	defer cancel()
 	r, err := acrossElection(ctx, func() (replicated.Result, error) { return m.submit(ctx, c, false) })

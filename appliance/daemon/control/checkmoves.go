@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"bumpless/appliance/host/clock"
@@ -40,8 +39,7 @@ func (p *preflight) refused(state replicated.State) map[plan.Route]string {
 				p.of(h.Name).err != nil {
 				continue
 			}
-			var partner *partnerNotReadyError
-			if _, err := p.check(g, h.Name); err != nil && !errors.As(err, &partner) {
+			if _, err := p.check(g, h.Name); err != nil {
 				list[plan.Route{Guest: g.Name, From: g.Owner, To: h.Name}] = err.Error()
 			}
 		}

@@ -18,10 +18,12 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	c := replicated.Command{
 		Version:        replicated.CommandVersion,
 		By:             requester(by),
-		SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason, Force: r.Force},
+		SetMaintenance: &replicated.SetMaintenance{Host: r.Host, On: true, Reason: r.Reason},
+		Force:          r.Force,
 	}
-	if refused := replicated.Check(state, c).Err(); refused != nil {
-		return api.Accepted{}, cluster.Refusal(refused)
+	forced, err := b.Cluster.Check(ctx, state, c)
+	if err != nil {
+		return api.Accepted{}, err
 	}
 	// The leader repeats this check, unless it runs an older release.
 	if refused := replicated.Admit(state, b.Cluster.UnreachableServers(ctx, b.Raft.Leader()), c); refused != nil {
@@ -33,13 +35,13 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	}
 	a := api.Accepted{Plan: append(moves, stay...), Remaining: len(stay)}
 	if r.DryRun {
-		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(moves), len(stay))
+		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(moves), len(stay)) + forced
 		return a, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
-	a.Text = "host " + r.Host + " is taken out of service; " + drainText(len(moves), len(stay))
+	a.Text = "host " + r.Host + " is taken out of service; " + drainText(len(moves), len(stay)) + forced
 	return a, nil
 }
 

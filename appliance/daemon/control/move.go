@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -47,14 +48,13 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 			Epoch:  g.Epoch,
 			Cause:  cause,
 			Reason: r.Reason,
-			Force:  r.Force,
 		},
+		Force: r.Force,
 	}
-	if refused := replicated.Check(state, c); !refused.OK() {
-		return api.Accepted{}, &api.Refusal{
-			Code: string(refused.Code),
-			Text: refused.Text + b.alsoBlocked(ctx, r, refused.Code),
-		}
+	forced, err := b.Cluster.Check(ctx, state, c)
+	if refused := (*api.Refusal)(nil); errors.As(err, &refused) {
+		refused.Text += b.alsoBlocked(ctx, r, replicated.Code(refused.Code))
+		return api.Accepted{}, refused
 	}
 	if err := b.checkPrerequisites(ctx, r.To, g); err != nil {
 		return api.Accepted{}, err
@@ -63,22 +63,13 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	if _, is := err.(*busUnreachableError); is {
 		return api.Accepted{}, &api.Refusal{Code: "bus-unreachable", Text: err.Error()}
 	}
-	if _, is := err.(*partnerNotReadyError); is && !r.Force {
-		return api.Accepted{}, &api.Refusal{
-			Code: string(replicated.PartnerDown),
-			Text: fmt.Sprintf("guest %s stays: %v; fix that first (see `bumpless streams`), "+
-				"or an ENGINEER may pass --force", g.Name, err),
-		}
-	} else if is {
-		err = nil
-	}
 	if err != nil {
 		return api.Accepted{}, &api.Refusal{Code: string(replicated.InsufficientResources), Text: err.Error()}
 	}
 	if r.DryRun {
 		return api.Accepted{
 			Text: fmt.Sprintf("would move guest %s from %s to %s within %s", g.Name, g.Owner, r.To,
-				budgetText(g.BudgetMs, latency)) + b.sharingNote(state, g, r.To),
+				budgetText(g.BudgetMs, latency)) + b.sharingNote(state, g, r.To) + forced,
 		}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
@@ -86,7 +77,8 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	}
 	return api.Accepted{
 		Move: c.BeginMove.ID,
-		Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To) + b.sharingNote(state, g, r.To),
+		Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To) +
+			b.sharingNote(state, g, r.To) + forced,
 	}, nil
 }
 

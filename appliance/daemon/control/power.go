@@ -3,14 +3,9 @@ package control
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/cluster"
-	"bumpless/appliance/daemon/instances"
-	"bumpless/appliance/stationbus"
-	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -25,10 +20,7 @@ func (b *Backend) setPower(to replicated.Power) powerHandler {
 		}
 		set := replicated.SetPower{Guest: r.Guest, To: to, GraceMs: r.GraceMs}
 		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetPower: &set}
-		if refused := replicated.Check(state, c).Err(); refused != nil {
-			return api.Accepted{}, cluster.Refusal(refused)
-		}
-		return b.submitPower(ctx, c, powerMessage(state.Guests[r.Guest], set), r.DryRun)
+		return b.submitPower(ctx, state, c, r, powerMessage(state.Guests[r.Guest], set))
 	}
 }
 
@@ -41,56 +33,23 @@ func (b *Backend) setPause(on bool) powerHandler {
 		g := state.Guests[r.Guest]
 		set := replicated.SetPause{Guest: r.Guest, Instance: g.Instance, On: on}
 		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetPause: &set}
-		if refused := replicated.Check(state, c).Err(); refused != nil {
-			return api.Accepted{}, cluster.Refusal(refused)
-		}
-		if on && !g.Paused() {
-			if err := b.mayPause(ctx, state, g); err != nil {
-				return api.Accepted{}, err
-			}
-		}
-		return b.submitPower(ctx, c, pauseMessage(g, on), r.DryRun)
+		return b.submitPower(ctx, state, c, r, pauseMessage(g, on))
 	}
 }
 
-// submitPower proposes c unless dryRun is set. text describes its result.
+// submitPower checks c, and proposes it unless r is a dry run. text describes its result.
 func (b *Backend) submitPower(
-	ctx context.Context, c replicated.Command, text string, dryRun bool,
+	ctx context.Context, state replicated.State, c replicated.Command, r api.PowerRequest, text string,
 ) (api.Accepted, error) {
-	if dryRun {
-		return api.Accepted{Text: "dry run: " + text}, nil
+	c.Force = r.Force
+	forced, err := b.Cluster.Check(ctx, state, c)
+	if err != nil {
+		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: text}, b.Cluster.Submit(ctx, c)
-}
-
-// mayPause checks with the hosts that the guest's partners are running and able to trip right now. The cluster
-// state does not contain this information.
-func (b *Backend) mayPause(ctx context.Context, state replicated.State, g replicated.Guest) error {
-	for _, name := range stationbus.Partners(state, g.Name) {
-		if host := state.Guests[name].Owner; !b.runsOn(ctx, name, host) {
-			return refuse(replicated.PartnerDown,
-				"guest %s is not paused: host %s does not confirm that its partner %s runs; see `bumpless explain %s`",
-				g.Name, host, name, name)
-		}
+	if r.DryRun {
+		return api.Accepted{Text: "dry run: " + text + forced}, nil
 	}
-	return b.newPreflight(ctx).pause(g)
-}
-
-// runsOn reports whether the host confirms that it is running the guest.
-func (b *Backend) runsOn(ctx context.Context, guest, host string) bool {
-	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(instances.CapabilitiesTimeout))
-	defer cancel()
-	status := b.Status
-	if host != b.Self {
-		status = func(ctx context.Context) (api.Status, error) {
-			return api.GetStatus.Call(ctx, b.Cluster.Peer(host), api.Nothing{})
-		}
-	}
-	s, err := status(ctx)
-	return err == nil &&
-		slices.ContainsFunc(s.Guests, func(g api.Guest) bool {
-			return g.Name == guest && g.LocalState == string(agent.Running)
-		})
+	return api.Accepted{Text: text + forced}, b.Cluster.Submit(ctx, c)
 }
 
 // powerMessage returns the message that describes the effect of a start, stop or restart request.

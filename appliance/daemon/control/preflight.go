@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"bumpless/appliance/daemon/instances"
@@ -104,22 +103,7 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 		p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}
-	if reason := here.PartnersNotReady[g.Name]; reason != "" { // checked last, because --force can override it
-		return resumeLatencyMs, &partnerNotReadyError{errors.New(reason)}
-	}
 	return resumeLatencyMs, nil
-}
-
-// pause returns an error unless the guest's host sees on the station bus that the guest's partners are able to trip.
-func (p *preflight) pause(g replicated.Guest) error {
-	here := p.of(g.Owner)
-	if here.err != nil {
-		return fmt.Errorf("guest %s is not paused: its host %s does not answer: %w", g.Name, g.Owner, here.err)
-	}
-	if reason := here.PartnersNotReady[g.Name]; reason != "" {
-		return refuse(replicated.PartnerDown, "guest %s is not paused: %s", g.Name, reason)
-	}
-	return nil
 }
 
 // needMs returns the part of a guest's budget that a move to the host needs in addition to the memory transfer.

@@ -137,12 +137,11 @@ func TestDryRunShowsResumeLatency(t *testing.T) {
 	}
 }
 
-// A partner that cannot trip right now and an unreachable host are temporary conditions, so neither is listed.
+// An unreachable host is a temporary condition, so it is not listed.
 func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 	hosts := twoHosts()
 	a, b := hosts["host-a"], hosts["host-b"]
 	b.QEMUVersion = "10.1.0"
-	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}
 	hosts["host-a"], hosts["host-b"], hosts["host-c"] = a, b, twoHosts()["host-a"]
 	server := func(name string) replicated.Host {
 		return replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
@@ -188,20 +187,5 @@ func TestXenMoveOverBudgetIsRefusedEarly(t *testing.T) {
 	g.BudgetMs = 700
 	if _, err := a.check(g, "host-b"); err != nil {
 		t.Errorf("a budget of 700 ms: %v", err)
-	}
-}
-
-func TestPauseNeedsPartnersReadyToTrip(t *testing.T) {
-	hosts := twoHosts()
-	a := hosts["host-a"]
-	a.PartnersNotReady = map[string]string{"prot1": "prot2 is in test"}
-	hosts["host-a"] = a
-	for host, want := range map[string]bool{"host-a": false, "host-b": true, "silent": false} {
-		if err := newTestPreflight(hosts).pause(replicated.Guest{
-			GuestSpec: replicated.GuestSpec{Name: "prot1"},
-			Owner:     host,
-		}); (err == nil) != want {
-			t.Errorf("pause() on %s = %v; want it allowed: %v", host, err, want)
-		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/pki"
 	"bumpless/ha/replicated"
 )
@@ -14,7 +13,8 @@ import (
 // Revoke handles api.Revoke.
 func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest) (api.Accepted, error) {
 	serial := strings.TrimLeft(strings.ToLower(strings.ReplaceAll(r.Serial, ":", "")), "0")
-	if host := b.userOf(serial); host != "" && !r.Force {
+	host := b.userOf(serial)
+	if host != "" && !r.Force {
 		return api.Accepted{}, &api.Refusal{
 			Code: string(replicated.NotAllowed),
 			Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are "+
@@ -26,22 +26,24 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 	c := replicated.Command{
 		Version:           replicated.CommandVersion,
 		By:                requester(by),
-		RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Reason: r.Reason},
+		RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Host: host, Reason: r.Reason},
+		Force:             r.Force && by.Role == api.Engineer, // a SECADM may cost a host its lease, but not a bay
 	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	if refused := replicated.Check(state, c).Err(); refused != nil {
-		return api.Accepted{}, cluster.Refusal(refused)
+	forced, err := b.Cluster.Check(ctx, state, c)
+	if err != nil {
+		return api.Accepted{}, err
 	}
 	if r.DryRun {
-		return api.Accepted{Text: "would revoke the certificate " + serial + " for good"}, nil
+		return api.Accepted{Text: "would revoke the certificate " + serial + " for good" + forced}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: "the certificate " + serial + " is revoked for good"}, nil
+	return api.Accepted{Text: "the certificate " + serial + " is revoked for good" + forced}, nil
 }
 
 // userOf returns the host whose daemon uses the certificate, or "" if no such host is known.

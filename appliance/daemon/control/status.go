@@ -77,6 +77,7 @@ func statusLists(
 			Name:      h.Name,
 			Role:      string(h.Role),
 			Service:   cmp.Or(string(h.Sleep), string(h.Service)),
+			Boot:      h.Boot,
 			MemoryMiB: h.MemoryMiB,
 		}
 		if h.Role == replicated.Server {

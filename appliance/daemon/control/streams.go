@@ -11,9 +11,6 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// partnerNotReadyError is the error for a guest whose partner is not confirmed to be able to trip.
-type partnerNotReadyError struct{ error }
-
 // Streams handles api.ListStreams.
 func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestStreams, error) {
 	if host, _ := b.Config.Current().Host(b.Self); host.Role == config.Witness {

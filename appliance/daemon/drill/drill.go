@@ -20,8 +20,8 @@ type Site interface {
 	// Hold takes the site-wide drill lock until end is called. If the lock is lost, held is cancelled with ErrLost
 	// and another host finishes the drill.
 	Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error)
-	// PartnerProblem returns the reason why a partner of the guest is not confirmed to be working, or "".
-	PartnerProblem(ctx context.Context, guest string) string
+	// Check returns the error that Hold would return now. forced is a clause that states what r.Force overrides.
+	Check(ctx context.Context, by api.Caller, r api.DrillRequest) (forced string, err error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
 	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
@@ -52,7 +52,7 @@ type plan struct {
 
 // kinds maps each kind of drill to the function that plans it.
 var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){
-	"move":                   planMove,
+	replicated.DrillMove:     planMove,
 	"link":                   planLink,
 	replicated.DrillFailover: planFailover,
 	replicated.DrillPower:    planPower,
@@ -101,6 +101,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 		})
 		return nil
 	}
+	d.checkMeasurable(ctx, p, "step")
 	held, end, err := s.Hold(ctx, by, r)
 	if err != nil {
 		return err
@@ -111,7 +112,6 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	}
 	began := time.Now()
 	d.step("%s", p.text)
-	d.checkMeasurable(ctx, p, "step")
 	outcome, reason := d.execute(held, p)
 	clock.Pause(ctx, settleTime)
 	after, _ := s.Status(ctx) // on error, the record omits the final placement
@@ -141,7 +141,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	}
 	text := "the drill " + rec.Conclusion()
 	if rec.Verdict == audit.NotMeasured {
-		text = "the drill did not pass, because it was " + rec.Conclusion()
+		text = "the drill did not pass: " + rec.VerdictReason
 	}
 	send(api.DrillLine{
 		AtMs:    time.Now().UnixMilli(),
@@ -154,16 +154,27 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	return nil
 }
 
+// learnTime is the time allowed for the hosts to learn the frame interval of a guest that has just booted.
+const learnTime = 2 * time.Second
+
 // checkMeasurable warns the user of each guest whose blackout no host can measure now.
 func (d *drill) checkMeasurable(ctx context.Context, p plan, phase string) {
-	d.unmeasurable = map[string]bool{}
-	hosts, measured := d.Measurements(ctx, 0, p.guests)
-	for _, l := range (audit.Record{Limits: p.limits, Hosts: hosts, Measured: measured}).Evaluate().Limits {
-		if l.Metric == audit.Blackout && l.By == "" {
-			d.unmeasurable[l.Guest] = true
-			d.report(phase, "the blackout of guest %s cannot be measured now (%s); without it, the drill cannot pass",
-				l.Guest, l.Reason)
+	var missing []audit.Limit
+	for end := time.Now().Add(learnTime); ; {
+		r := audit.Record{Limits: p.limits}
+		r.Hosts, r.Measured = d.Measurements(ctx, 0, p.guests)
+		missing = slices.DeleteFunc(r.Evaluate().Limits, func(l audit.Limit) bool {
+			return l.Metric != audit.Blackout || l.By != ""
+		})
+		if len(missing) == 0 || time.Now().After(end) || !clock.Pause(ctx, pollInterval) {
+			break
 		}
+	}
+	d.unmeasurable = map[string]bool{}
+	for _, l := range missing {
+		d.unmeasurable[l.Guest] = true
+		d.report(phase, "the blackout of guest %s cannot be measured now (%s); without it, the drill cannot pass",
+			l.Guest, l.Reason)
 	}
 }
 
@@ -206,18 +217,24 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed",
 			len(d.request.Reason), audit.MaxNote)
 	}
-	if d.request.Force && d.by.Role != api.Engineer {
-		return plan{}, refuse("permission-denied", "%s has the role %s: forcing a drill needs the role %s", d.by.Name,
-			d.by.Role, api.Engineer)
+	// The gate comes first, because its refusal names the partner.
+	forced, err := d.Check(ctx, d.by, d.request)
+	if err != nil {
+		return plan{}, err
 	}
 	if err := d.requireRedundancy(ctx); err != nil {
 		return plan{}, err
 	}
 	p, err := planOf(ctx, d)
+	p.text += forced
 	if err != nil {
 		return p, err
 	}
-	return p, d.allowed(ctx, p)
+	if len(p.down) > 0 && d.by.Role != api.Engineer {
+		return p, refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s",
+			d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
+	}
+	return p, nil
 }
 
 // ReconnectTimeout is the time allowed for a host that has just returned to become reachable on every LAN.
@@ -234,32 +251,6 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 				d.status.Redundancy.Missing())
 		}
 	}
-}
-
-// allowed checks the user's role, and that every guest that the drill stops has a working partner. --force waives
-// the need for a partner.
-func (d *drill) allowed(ctx context.Context, p plan) error {
-	if len(p.down) > 0 && d.by.Role != api.Engineer {
-		return refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s",
-			d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
-	}
-	for _, name := range p.guests {
-		if reason := d.PartnerProblem(ctx, name); reason != "" {
-			return refuse("partner-down", "cannot run a drill with guest %s: %s", name, reason)
-		}
-	}
-	for _, name := range p.down {
-		g, _ := guest(d.status, name)
-		if !d.request.Force &&
-			!slices.ContainsFunc(d.status.Guests, func(x api.Guest) bool {
-				return x.Name != name && x.Group != "" && x.Group == g.Group && x.WantRunning
-			}) {
-			return refuse("partner-down",
-				"guest %s has no partner, so its function is unavailable until it runs again; "+
-					"pass --force to accept that", name)
-		}
-	}
-	return nil
 }
 
 func (d *drill) report(phase, format string, args ...any) {

@@ -19,12 +19,12 @@ func fresh() *float64 { s := 0.1; return &s }
 // fakeSite completes moves immediately and returns preset measurements.
 type fakeSite struct {
 	api.Status
-	blackoutMs     float64
-	outcome        string
-	partnerProblem string
-	busy           error // returned by Hold, as if another drill were running
-	moves          []string
-	written        []audit.Record
+	blackoutMs float64
+	outcome    string
+	gate       error // returned by Check
+	busy       error // returned by Hold, as if another drill were running
+	moves      []string
+	written    []audit.Record
 }
 
 // paths returns the paths to a host, given the seconds since the last contact on each LAN.
@@ -64,7 +64,8 @@ func (s site) Status(context.Context) (api.Status, error) {
 func (s site) Hold(ctx context.Context, _ api.Caller, _ api.DrillRequest) (context.Context, func(), error) {
 	return ctx, func() {}, s.busy
 }
-func (s site) PartnerProblem(context.Context, string) string               { return s.partnerProblem }
+func (s site) Check(context.Context, api.Caller, api.DrillRequest) (string, error) { return "", s.gate }
+
 func (s site) Fences(context.Context) ([]api.Fence, error)                 { return nil, nil }
 func (s site) SwitchPower(context.Context, string, bool) error             { return nil }
 func (s site) InjectFault(context.Context, string, api.FaultRequest) error { return nil }
@@ -160,7 +161,7 @@ func TestUnsafeDrillIsRefused(t *testing.T) {
 		{"no host has another LAN",
 			func(f *fakeSite) { f.Status.Host, f.Paths = "a", []api.HostPaths{paths("b", 0), paths("w", 0)} },
 			api.Operator, api.DrillRequest{Kind: "link", Target: "a"}, "not-redundant"},
-		{"a partner sends no frames", func(f *fakeSite) { f.partnerProblem = "no frames" }, api.Operator,
+		{"the gate refuses", func(f *fakeSite) { f.gate = &api.Refusal{Code: "partner-down"} }, api.Operator,
 			api.DrillRequest{Kind: "move", Target: "g"}, "partner-down"},
 		{"no such guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "move", Target: "x"}, "not-found"},
 		{"no such drill", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "flood", Target: "g"}, "malformed"},
@@ -168,8 +169,6 @@ func TestUnsafeDrillIsRefused(t *testing.T) {
 			api.DrillRequest{Kind: "move", Target: "g", Reason: strings.Repeat("x", audit.MaxNote+1)}, "malformed"},
 		{"an operator stops a guest", func(*fakeSite) {}, api.Operator, api.DrillRequest{Kind: "failover", Target: "g"},
 			"permission-denied"},
-		{"the guest has no partner", func(*fakeSite) {}, api.Engineer, api.DrillRequest{Kind: "failover", Target: "g"},
-			"partner-down"},
 		{"a host runs a drill of its own failure", func(f *fakeSite) { f.Status.Host = "a" }, api.Engineer,
 			api.DrillRequest{Kind: "hang", Target: "a"}, "wrong-host"},
 		{"another drill is running", func(f *fakeSite) { f.busy = &api.Refusal{Code: "busy"} }, api.Operator,

@@ -141,13 +141,18 @@ func (d *drill) guestsOfLost(host string) (takenOver, waiting []api.Guest) {
 	return takenOver, waiting
 }
 
-// awaitFailover waits until the host is unreachable, its guests have failed over, and they send frames on the station
-// bus.
+// awaitFailover waits until the host is unreachable or has rebooted, its guests have failed over, and they send frames
+// on the station bus.
 func (d *drill) awaitFailover(ctx context.Context, host string) error {
-	limit := d.takeoverLimit()
+	limit, boot := d.takeoverLimit(), ""
+	for _, h := range d.status.Hosts {
+		if h.Name == host {
+			boot = h.Boot
+		}
+	}
 	err := d.await(ctx, limit, func(s api.Status) string {
 		if slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
-			return h.Name == host && h.LastContactS != nil && *h.LastContactS < freshS
+			return h.Name == host && h.Boot == boot && h.LastContactS != nil && *h.LastContactS < freshS
 		}) {
 			return "host " + host + " is still reachable"
 		}
@@ -156,7 +161,7 @@ func (d *drill) awaitFailover(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	d.step("host %s is unreachable", host)
+	d.step("host %s has failed", host)
 	takenOver, _ := d.guestsOfLost(host)
 	return d.awaitRestart(ctx, limit, takenOver...)
 }
@@ -181,7 +186,7 @@ func (d *drill) awaitRejoin(ctx context.Context, host string) error {
 		if now, _ := guest(s, g.Name); now.Owner == host {
 			continue
 		}
-		back := api.MoveRequest{Guest: g.Name, To: host, DryRun: true}
+		back := api.MoveRequest{Guest: g.Name, To: host, Force: d.request.Force, DryRun: true}
 		err := d.await(ctx, time.Minute, func(api.Status) string { // the host has only just booted and may not be ready
 			if _, err := d.Move(ctx, d.by, back); err != nil {
 				return err.Error()

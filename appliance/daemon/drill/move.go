@@ -46,7 +46,8 @@ func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 		if h.Role != "server" || h.Name == g.Owner {
 			continue
 		}
-		if _, err = d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: h.Name, DryRun: true}); err == nil {
+		r := api.MoveRequest{Guest: g.Name, To: h.Name, Force: d.request.Force, DryRun: true}
+		if _, err = d.Move(ctx, d.by, r); err == nil {
 			return h.Name, nil
 		}
 	}
@@ -61,7 +62,7 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	began := time.Now()
-	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Drill: true})
+	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Drill: true, Force: d.request.Force})
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,6 @@ import (
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/compat"
 	"bumpless/appliance/vm/qemu"
-	"bumpless/ha/agent"
 )
 
 // checkIncoming returns an error if the named guest cannot move here from host from and run with accelerator accel.
@@ -62,8 +61,6 @@ type Capabilities struct {
 	Accels map[string]string `json:"accels,omitempty"`
 	// Bridge lists the problems of the bridge to the station bus.
 	Bridge []bridge.Problem `json:"bridge,omitempty"`
-	// PartnersNotReady maps a running guest to the reason why one of its partners is not confirmed able to trip.
-	PartnersNotReady map[string]string `json:"partners_not_ready,omitempty"`
 }
 
 // CapabilitiesTimeout is the timeout for fetching a host's capabilities.
@@ -98,7 +95,6 @@ func (h *Host) capabilities(ctx context.Context) (Capabilities, error) {
 	} else {
 		c.Bridge = bus.Problems()
 	}
-	c.PartnersNotReady = h.PartnersNotReady(ctx, h.running())
 	return c, err
 }
 
@@ -172,14 +168,4 @@ func withPendingDiskFolders(g config.Guest) config.Guest {
 		}
 	}
 	return g
-}
-
-// running returns the names of the guests that are running on this host.
-func (h *Host) running() (names []string) {
-	for _, c := range h.Loop.View().Instances {
-		if c.Status == agent.Running {
-			names = append(names, c.Guest)
-		}
-	}
-	return names
 }

@@ -31,8 +31,6 @@ type Deps struct {
 	ResumeLatencyMs func(guest string) int
 	// Propose proposes a Raft command in this host's name. key identifies the proposal while it is in flight.
 	Propose func(ctx context.Context, key string, c replicated.Command)
-	// PartnersNotReady returns, by guest, the reason why one of its partners is not confirmed able to trip.
-	PartnersNotReady func(ctx context.Context, guests []string) map[string]string
 	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
 }

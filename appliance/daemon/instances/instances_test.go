@@ -44,15 +44,14 @@ func newTestHost(t *testing.T) *Host {
 		Log: slog.New(slog.DiscardHandler),
 		Loop: loop.New(
 			agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
-		Config:           cfg,
-		Self:             self,
-		Hypervisor:       NewHypervisor(cfg, self, nil),
-		MayStart:         func(context.Context) error { return nil },
-		ReleaseDisks:     func(string) error { return nil },
-		ResumeLatencyMs:  func(string) int { return 0 },
-		Propose:          func(context.Context, string, replicated.Command) {},
-		PartnersNotReady: func(context.Context, []string) map[string]string { return nil },
-		Peer:             rpc.NewAbsentClient,
+		Config:          cfg,
+		Self:            self,
+		Hypervisor:      NewHypervisor(cfg, self, nil),
+		MayStart:        func(context.Context) error { return nil },
+		ReleaseDisks:    func(string) error { return nil },
+		ResumeLatencyMs: func(string) int { return 0 },
+		Propose:         func(context.Context, string, replicated.Command) {},
+		Peer:            rpc.NewAbsentClient,
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// event is a move, drain or failover that needs a record. Its times are on the monotonic clock (clock.Now).
+// event is a move, drain, failover or use of --force that needs a record. Its times are on the monotonic clock (clock.Now).
 type event struct {
 	key          string // identifies the event on every host
 	kind         audit.Kind
@@ -19,6 +19,7 @@ type event struct {
 	began        time.Duration
 	ended        time.Duration
 	by           replicated.Requester
+	override     *replicated.Override
 	cause        plan.Cause
 	reason       string
 	guests       []string // the affected guests
@@ -32,6 +33,7 @@ type event struct {
 // watch detects events by comparing successive cluster states.
 type watch struct {
 	begun bool
+	index uint64                      // State.Index of the previous update
 	last  time.Duration               // time of the previous update
 	past  map[string]bool             // moves that have already finished
 	moves map[string]beginning        // by move
@@ -44,7 +46,9 @@ type beginning struct {
 	at     time.Duration
 	index  uint64
 	before []audit.Place
-	guests []string // for a drain, the guests on the host
+	// For a drain, guests are the guests on the host, and override is its latest use of --force.
+	guests   []string
+	override *replicated.Override
 }
 
 // update returns the events that have finished since the previous state. The first state produces no events.
@@ -59,11 +63,11 @@ func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 			w.moves[m.ID] = beginning{since: w.last, at: now, index: m.Index, before: places(s)}
 		}
 	}
-	list = slices.Concat(w.ended(s, now), w.drained(s, now), w.restarted(s, now))
+	list = slices.Concat(w.ended(s, now), w.drained(s, now), w.restarted(s, now), w.forced(s, now))
 	if !w.begun {
 		list = nil
 	}
-	w.begun, w.last = s.Index > 0, now
+	w.begun, w.index, w.last = s.Index > 0, s.Index, now
 	return list
 }
 
@@ -83,19 +87,20 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 			kind = audit.Evacuation
 		}
 		list = append(list, event{
-			key:    "move " + m.ID,
-			kind:   kind,
-			since:  b.since,
-			began:  b.at,
-			ended:  now,
-			by:     m.By,
-			cause:  m.Cause,
-			reason: m.Reason,
-			guests: []string{m.Guest},
-			hosts:  []string{m.From, m.To},
-			before: b.before,
-			from:   b.index,
-			move:   m,
+			key:      "move " + m.ID,
+			kind:     kind,
+			since:    b.since,
+			began:    b.at,
+			ended:    now,
+			by:       m.By,
+			override: m.Override,
+			cause:    m.Cause,
+			reason:   m.Reason,
+			guests:   []string{m.Guest},
+			hosts:    []string{m.From, m.To},
+			before:   b.before,
+			from:     b.index,
+			move:     m,
 		})
 		delete(w.moves, m.ID)
 	}
@@ -115,21 +120,25 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 				}
 			}
 			slices.Sort(b.guests)
+			fallthrough
+		case h.Service == replicated.Draining:
+			b.override = h.Override
 			w.empty[name] = b
 		case h.Service != replicated.Draining && draining:
 			delete(w.empty, name)
 			list = append(list, event{
-				key:    fmt.Sprintf("drain %s %d", name, h.By.AtMs),
-				kind:   audit.Drain,
-				since:  b.since,
-				began:  b.at,
-				ended:  now,
-				by:     h.By,
-				guests: b.guests,
-				hosts:  []string{name},
-				before: b.before,
-				from:   b.index,
-				to:     string(h.Service),
+				key:      fmt.Sprintf("drain %s %d", name, h.By.AtMs),
+				kind:     audit.Drain,
+				since:    b.since,
+				began:    b.at,
+				ended:    now,
+				by:       h.By,
+				override: b.override,
+				guests:   b.guests,
+				hosts:    []string{name},
+				before:   b.before,
+				from:     b.index,
+				to:       string(h.Service),
 			})
 		}
 	}
@@ -163,6 +172,24 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 					to:       g.Owner,
 				})
 			}
+		}
+	}
+	return list
+}
+
+// forced returns an event for each command that has passed the gate with --force.
+func (w *watch) forced(s replicated.State, now time.Duration) (list []event) {
+	for _, e := range s.Events {
+		if e.Kind == replicated.EventGateForced && e.Index > w.index {
+			list = append(list, event{
+				key:      fmt.Sprintf("forced %d", e.Index),
+				kind:     audit.Forced,
+				since:    now,
+				began:    now,
+				ended:    now,
+				by:       e.By,
+				override: &replicated.Override{By: e.By, Text: e.Text},
+			})
 		}
 	}
 	return list

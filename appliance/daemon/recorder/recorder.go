@@ -104,6 +104,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 			BeganMs:     began.UnixMilli(),
 			Event:       e.key,
 			RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role},
+			Override:    Override(e.override),
 			Cause:       string(e.cause),
 			Reason:      e.reason,
 			Before:      e.before,
@@ -114,6 +115,8 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 		d.Limits = append(d.Limits, audit.WithinBudget(g, s.Guests[g].BudgetMs)...)
 	}
 	switch e.kind {
+	case audit.Forced:
+		d.Text = e.override.Text
 	case audit.Drain:
 		r.drainDraft(&d, e)
 	case audit.Failover:
@@ -123,6 +126,14 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	}
 	d.EndedMs, d.After = time.Now().UnixMilli(), places(r.Loop.State())
 	return d
+}
+
+// Override returns o in the form of a record, or nil if o is nil.
+func Override(o *replicated.Override) *audit.Override {
+	if o == nil {
+		return nil
+	}
+	return &audit.Override{By: audit.User{Name: o.By.Name, Role: o.By.Role}, Text: o.Text}
 }
 
 func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {

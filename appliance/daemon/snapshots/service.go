@@ -78,10 +78,13 @@ func (s *Service) change(
 			Change: replicated.SnapshotChange(r.Change),
 			Name:   r.Name,
 		},
+		Force: r.Force,
 	}
-	if refused := replicated.Check(state, command).Err(); refused != nil {
-		return done, cluster.Refusal(refused)
+	forced, err := s.Cluster.Check(ctx, state, command)
+	if err != nil {
+		return done, err
 	}
+	defer func() { done.Text += forced }()
 	host, err := s.place(state.Guests[r.Guest])
 	if err != nil {
 		return done, err

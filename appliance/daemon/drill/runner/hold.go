@@ -20,17 +20,30 @@ func (c drillSite) Hold(
 	if err != nil {
 		return nil, nil, err
 	}
-	held, end, err = c.hold(ctx, replicated.HoldDrill{
+	held, end, err = c.hold(ctx, c.begin(state, by, r))
+	if err == nil {
+		c.awaitAllApplied(ctx)
+	}
+	return held, end, err
+}
+
+func (c drillSite) Check(ctx context.Context, by api.Caller, r api.DrillRequest) (forced string, err error) {
+	state, err := c.Cluster.StateForRequest(ctx)
+	if err != nil {
+		return "", err
+	}
+	return c.Cluster.Check(ctx, state, c.begin(state, by, r))
+}
+
+// begin returns the command that begins the requested drill.
+func (c drillSite) begin(state replicated.State, by api.Caller, r api.DrillRequest) replicated.Command {
+	return c.asHost(replicated.Command{Force: r.Force, HoldDrill: &replicated.HoldDrill{
 		Number:      state.Drill.Number + 1,
 		Kind:        r.Kind,
 		Target:      r.Target,
 		Approved:    c.approved,
 		RequestedBy: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
-	})
-	if err == nil {
-		c.awaitAllApplied(ctx)
-	}
-	return held, end, err
+	}})
 }
 
 // applyTimeout is the timeout for all hosts to apply the start of a drill.
@@ -52,9 +65,10 @@ func (c drillSite) awaitAllApplied(ctx context.Context) {
 	}
 }
 
-func (c drillSite) hold(ctx context.Context, h replicated.HoldDrill) (held context.Context, end func(), err error) {
+func (c drillSite) hold(ctx context.Context, first replicated.Command) (held context.Context, end func(), err error) {
+	h := *first.HoldDrill
 	asked := clock.Now()
-	if err := c.Cluster.Submit(ctx, c.asHost(replicated.Command{HoldDrill: &h})); err != nil {
+	if err := c.Cluster.Submit(ctx, first); err != nil {
 		return nil, nil, err
 	}
 	held, lose := context.WithCancelCause(ctx)
@@ -134,13 +148,14 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 		c.endDrill(ctx, d.Number)
 		return
 	}
-	held, end, err := drillSite{c, c.UserAPI, d.Approved}.hold(ctx, replicated.HoldDrill{
+	site := drillSite{c, c.UserAPI, d.Approved}
+	held, end, err := site.hold(ctx, c.asHost(replicated.Command{HoldDrill: &replicated.HoldDrill{
 		Number:      d.Number,
 		Kind:        d.Kind,
 		Target:      d.Target,
 		RequestedBy: d.RequestedBy,
 		Approved:    d.Approved,
-	})
+	}}))
 	if err != nil {
 		return
 	}
@@ -156,7 +171,7 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 		lost.Runner = c.Self
 	}
 	c.Log.Warn("finishing a drill whose runner has failed", "drill", d.String(), "runner", lost.Runner)
-	if err := lost.End(held, drillSite{c, c.UserAPI, d.Approved}); err != nil {
+	if err := lost.End(held, site); err != nil {
 		c.Log.Warn("cannot write the record of an orphaned drill", "drill", d.String(), "error", err)
 	}
 }

@@ -125,42 +125,6 @@ type drillSite struct {
 
 var _ drill.Site = drillSite{}
 
-// partnerMaxFrameAge is the maximum age of a partner's last frame on the station bus.
-const partnerMaxFrameAge = 3 * time.Second
-
-// PartnerProblem asks the guest's host to check the partners' streams, as it does before a move. For a partner
-// without configured streams, any recent frame is enough.
-func (c drillSite) PartnerProblem(ctx context.Context, guest string) string {
-	s := c.Loop.State()
-	asking, cancel := context.WithTimeout(ctx, instances.CapabilitiesTimeout)
-	defer cancel()
-	can, err := c.Instances.CapabilitiesOf(asking, s.Guests[guest].Owner)
-	if err != nil {
-		return "cannot get the state of its partners from its host: " + err.Error()
-	}
-	if reason := can.PartnersNotReady[guest]; reason != "" {
-		return reason
-	}
-	group := s.Guests[guest].Group
-	for _, p := range s.Guests {
-		if group == "" || p.Group != group || p.Name == guest || !p.WantRunning {
-			continue
-		}
-		if p.Owner == "" {
-			return "its partner " + p.Name + " does not run"
-		}
-		frames := 0
-		_, measured := c.Recorder.Measurements(ctx, partnerMaxFrameAge, []string{p.Name})
-		for _, m := range measured {
-			frames += m.Frames
-		}
-		if frames == 0 {
-			return "the station bus carries no frames from its partner " + p.Name
-		}
-	}
-	return ""
-}
-
 // Status returns the status after catching up with the leader, because a guest may have just been started.
 func (c drillSite) Status(ctx context.Context) (api.Status, error) {
 	c.Cluster.NewestState(ctx)
@@ -195,6 +159,7 @@ func (c drillSite) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	if a := c.approved; a.Name != "" {
 		d.Record.ApprovedBy = &audit.User{Name: a.Name, Role: a.Role}
 	}
+	d.Override = recorder.Override(c.Loop.State().Drill.Override)
 	return c.Recorder.Write(ctx, d)
 }
 

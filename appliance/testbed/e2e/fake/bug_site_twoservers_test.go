@@ -4,14 +4,12 @@ package fake
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
-	"bumpless/appliance/testbed/e2e"
 )
 
 // twoPartners configures the usual substation layout: main 1 and main 2 as partners on two servers.
@@ -64,32 +62,5 @@ func TestE2EALostServerIsAnEventAndAnExitStatus(t *testing.T) {
 	}
 	if output, err := c.runAt(hostA, "status"); err == nil {
 		t.Errorf("status exits with 0:\n%s", output)
-	}
-}
-
-// partnerIsMute makes prot2 run without publishing, as if its protection hung or its kernel had panicked.
-func partnerIsMute(o *ClusterOptions) {
-	twoPartners(o)
-	o.Guests[1].Settings.GoosePeriod = time.Minute
-}
-
-func (c *fakeCluster) superviseTheMutePartner() {
-	c.t.Helper()
-	c.awaitFrame(hostA, 1)
-	c.waitFor("runs", "prot2", func(g api.Guest) bool { return g.Owner != "" })
-	c.changeSiteFile(func(text string) string {
-		return text + fmt.Sprintf("    streams: [{goose: %s, max_time_ms: 100}]\n", FakeRef(2))
-	})
-	e2e.AwaitStream(c.t, c.Cluster, hostB, "prot2", "lost")
-}
-
-// `pause` is refused in this situation. `stop` and `restart` also leave the bay unprotected, so they must warn too.
-func TestE2EStoppingTheLastProtectionWarns(t *testing.T) {
-	c := newFakeCluster(t, partnerIsMute)
-	c.superviseTheMutePartner()
-	for _, command := range []string{"stop", "restart"} {
-		if output, _ := c.runAt(hostA, command, "prot1", "--dry-run"); !strings.Contains(output, "prot2") {
-			t.Errorf("`bumpless %s prot1` does not mention the partner, which cannot trip: %s", command, output)
-		}
 	}
 }

@@ -1,0 +1,258 @@
+package replicated
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The gate keeps every bay protected: Apply refuses a command that interrupts a guest unless a partner of that guest
+// is able to trip. The proposing host adds its Observations to the command, because the state does not know whether a
+// guest works. Apply combines them with the state, so of two concurrent commands against two partners only the first
+// passes. A command without Observations is checked against the state alone.
+
+// Observations are what one host knew about the guests when it proposed a command.
+type Observations struct {
+	// Index is the State.Index that the host had applied. They do not describe instances that are newer.
+	Index  uint64             `json:"index"`
+	Guests map[string]Ability `json:"guests"`
+}
+
+// Ability describes whether a guest is able to trip.
+type Ability struct {
+	// Obstacle is the reason why the guest is not proved able to trip, or "" if it is.
+	Obstacle string `json:"obstacle,omitempty"`
+	// Unable is true if the guest is proved unable to trip. Interrupting it then takes no protection away.
+	Unable bool `json:"unable,omitempty"`
+	// External is true if the guest has a partner outside the site. ExternalObstacle is the Obstacle of that partner.
+	External         bool   `json:"external,omitempty"`
+	ExternalObstacle string `json:"external_obstacle,omitempty"`
+}
+
+// Override records that an ENGINEER has passed the gate with --force. It is never modified.
+type Override struct {
+	By Requester `json:"by"`
+	// Guests lists the guests that the gate would have kept running. Text gives the reasons.
+	Guests []string `json:"guests"`
+	Text   string   `json:"text"`
+}
+
+// Covers reports whether o allows the guest to be interrupted. o may be nil.
+func (o *Override) Covers(guest string) bool { return o != nil && slices.Contains(o.Guests, guest) }
+
+// interruption describes what a command does to running guests.
+type interruption struct {
+	action string // such as "stop main1"; "" for a command that never interrupts a guest
+	guests []string
+	// brief is true if each guest is interrupted for no longer than its budget, and one at a time. Otherwise all are
+	// interrupted at once.
+	brief bool
+	// needsPartner is true if guests outside redundancy groups are refused too.
+	needsPartner bool
+}
+
+// interruption is the one list of the commands that interrupt guests.
+func (s State) interruption(c Command) interruption {
+	of := func(verb, guest string, brief bool) interruption {
+		return interruption{action: verb + " " + guest, guests: []string{guest}, brief: brief}
+	}
+	switch {
+	case c.BeginMove != nil:
+		return of("move", c.BeginMove.Guest, true)
+	case c.SetPower != nil && c.SetPower.To == PowerOff:
+		return of("stop", c.SetPower.Guest, false)
+	case c.SetPower != nil && c.SetPower.To == PowerRestart:
+		return of("restart", c.SetPower.Guest, false)
+	case c.SetPause != nil && c.SetPause.On:
+		return of("pause", c.SetPause.Guest, false)
+	case c.RequestSnapshot != nil && c.RequestSnapshot.Change == TakeSnapshot:
+		return of("take a snapshot of", c.RequestSnapshot.Guest, true)
+	case c.SetMaintenance != nil && c.SetMaintenance.On:
+		host := c.SetMaintenance.Host
+		return interruption{action: "drain " + host, guests: s.guestsOn(host), brief: true}
+	case c.RevokeCertificate != nil && c.RevokeCertificate.Host != "":
+		host := c.RevokeCertificate.Host
+		return interruption{
+			action: "revoke the certificate of " + host,
+			guests: slices.DeleteFunc(s.guestsOn(host), func(g string) bool { return s.Guests[g].OutlivesWaiting() }),
+		}
+	case c.HoldDrill != nil && !s.Drill.On(): // otherwise the command renews a hold, or is refused
+		d := Drill{Kind: c.HoldDrill.Kind, Target: c.HoldDrill.Target}
+		i := interruption{action: "run drill " + d.String(), guests: s.guestsOn(d.Target)}
+		if d.Kind == DrillMove || d.Kind == DrillFailover {
+			i.guests = []string{d.Target}
+		}
+		i.needsPartner = d.Kind == DrillFailover || d.Kind == DrillPower || d.Kind == DrillHang
+		i.brief = !i.needsPartner
+		return i
+	}
+	return interruption{}
+}
+
+func (s State) guestsOn(host string) []string {
+	return slices.DeleteFunc(sortedKeys(s.Guests), func(g string) bool { return s.Guests[g].Owner != host })
+}
+
+// Gated reports whether c must pass the gate, and so needs Observations.
+func (s State) Gated(c Command) bool { return s.interruption(c).action != "" }
+
+// Gate returns a refusal if c would leave a bay without a protection that is able to trip. If c.Force overrides that,
+// it returns the Override instead.
+func (s State) Gate(c Command) (*Override, *Refusal) {
+	i, by := s.interruption(c), c.By
+	if c.HoldDrill != nil {
+		by = c.HoldDrill.RequestedBy
+	}
+	if refusal := c.mayForce(by); refusal != nil {
+		return nil, refusal
+	}
+	o, code := Override{By: by}, PartnerMoving
+	var reasons []string
+	for _, name := range i.guests {
+		g := s.Guests[name]
+		if c.BeginMove != nil && s.Hosts[g.Owner].Override.Covers(name) {
+			continue
+		}
+		r := s.unprotected(g, i, c.Observations)
+		if c.SetMaintenance != nil { // the leader's moves will have no Observations
+			r = cmp.Or(r, s.unprotected(g, i, nil))
+		}
+		if r == nil {
+			continue
+		}
+		if r.Code != PartnerMoving {
+			code = r.Code
+		}
+		o.Guests, reasons = append(o.Guests, name), append(reasons, r.Text)
+	}
+	switch text := strings.Join(reasons, "; "); {
+	case text == "":
+		return nil, nil
+	case c.Force:
+		o.Text = Clip(fmt.Sprintf("%s passed --force to %s, although %s", by.Name, i.action, text))
+		return &o, nil
+	default:
+		return nil, refuse(code, "cannot %s, because %s; see `bumpless status`; an %s may pass --force to accept that",
+			i.action, text, roleMayForce)
+	}
+}
+
+// mayForce returns a refusal if c.Force is set and the user may not use it.
+func (c Command) mayForce(by Requester) *Refusal {
+	if c.Force && by.Role != roleMayForce {
+		return refuse(NotAllowed, "%s has the role %s: --force needs the role %s", by.Name, by.Role, roleMayForce)
+	}
+	return nil
+}
+
+// Unprotected returns the reason why the guest must not be interrupted now, even within its budget, or "". The source
+// of a move calls it once more before it stops the guest.
+func (s State) Unprotected(guest string, seen Observations) string {
+	if r := s.unprotected(s.Guests[guest], interruption{brief: true}, &seen); r != nil {
+		return r.Text
+	}
+	return ""
+}
+
+// unprotected returns a refusal unless a partner protects the bay while i interrupts g, or g protects nothing anyway.
+// seen may be nil.
+func (s State) unprotected(g Guest, i interruption, seen *Observations) *Refusal {
+	own := seen.of(g)
+	if !g.hasInstance() || g.Paused() || own.Unable || own.External && own.ExternalObstacle == "" {
+		return nil
+	}
+	var reasons []string
+	code := PartnerDown
+	for _, p := range s.partners(g) {
+		obstacle := cmp.Or(s.unavailable(p), seen.of(p).Obstacle)
+		if !i.brief && slices.Contains(i.guests, p.Name) {
+			obstacle = "it would stop too"
+		}
+		if obstacle == "" {
+			return nil
+		}
+		if _, moving := s.Moves[p.Name]; moving {
+			code = PartnerMoving
+		}
+		reasons = append(reasons, fmt.Sprintf("its partner %s is not proved able to trip: %s", p.Name, obstacle))
+	}
+	if own.External {
+		reasons = append(reasons, "its partner outside the site is not proved able to trip: "+own.ExternalObstacle)
+	}
+	switch {
+	case len(reasons) > 0:
+		return refuse(code, "%s is the last protection of its bay (%s)", g.Name, strings.Join(reasons, "; "))
+	case i.needsPartner || g.Group != "" && !i.brief:
+		return refuse(code, "%s has no partner that could take over its work", g.Name)
+	}
+	return nil
+}
+
+// of returns what was observed of the current instance of g. If o is nil, the result has no obstacle.
+func (o *Observations) of(g Guest) Ability {
+	if o == nil {
+		return Ability{}
+	}
+	a, known := o.Guests[g.Name]
+	if !known || g.InstanceIndex > o.Index {
+		a.Obstacle, a.Unable = "it has only just been started or moved", false
+	}
+	return a
+}
+
+// unavailable returns the reason why the state alone shows that p cannot be relied on, or "".
+func (s State) unavailable(p Guest) string {
+	m, moving := s.Moves[p.Name]
+	switch {
+	case !p.WantRunning:
+		return "a user has stopped it"
+	case p.Restarts():
+		return "it is being restarted"
+	case moving:
+		return "it is being moved to " + m.To
+	case !p.hasInstance():
+		return "it does not run"
+	case p.Paused():
+		return "a user has paused it"
+	case s.Drill.stops(p), s.Drill.On() && s.Drill.Kind == DrillMove && s.Drill.Target == p.Name:
+		return "drill " + s.Drill.String() + " interrupts it"
+	}
+	return ""
+}
+
+// keepOverride records the override with which command c has passed the gate. o may be nil.
+func (s *State) keepOverride(c Command, o *Override) {
+	if o == nil {
+		return
+	}
+	switch {
+	case c.BeginMove != nil:
+		m := s.Moves[c.BeginMove.Guest]
+		m.Override = o
+		s.Moves[m.Guest] = m
+	case c.SetMaintenance != nil:
+		h := s.Hosts[c.SetMaintenance.Host]
+		h.Override = o
+		s.Hosts[h.Name] = h
+	case c.HoldDrill != nil:
+		s.Drill.Override = o
+	}
+	s.note(o.By, Event{Kind: EventGateForced, Guest: o.Guests[0], Text: o.Text})
+}
+
+// check refuses Observations that exceed the bounds of the state. o may be nil.
+func (o *Observations) check() *Refusal {
+	if o == nil {
+		return nil
+	}
+	valid := len(o.Guests) <= MaxGuests
+	for _, a := range o.Guests {
+		valid = valid && a.Obstacle == Clip(a.Obstacle) && a.ExternalObstacle == Clip(a.ExternalObstacle)
+	}
+	if !valid {
+		return refuse(Malformed, "the observations are invalid: want at most %d guests, and texts of at most %d "+
+			"bytes of UTF-8", MaxGuests, MaxText)
+	}
+	return nil
+}

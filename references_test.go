@@ -129,17 +129,20 @@ func constants(t *testing.T, dir, typeName string) (rows [][]string) {
 
 func alarmReference(t *testing.T, p *page) {
 	p.text("# Alarms",
-		"`bumpless status` lists the active alarms. An alarm is identified by its id and its subject (host, guest and\n"+
-			"component). Act on an `urgent` alarm now, on a `high` one today, and on a `low` one at the next visit.",
-		"Each host lists the alarms that it detects itself, so check every host.")
+		"An alarm is identified by its id and its subject: a host, a group, a guest or a component. Act on an `urgent` alarm\n"+
+			"now, on a `high` one today, and on a `low` one at the next visit. [Handle alarms](../howto/alarms.md) explains\n"+
+			"the behaviours.")
 	var rows [][]string
-	for _, a := range api.AlarmCatalogue {
-		rows = append(rows, []string{code(a.ID), string(a.Priority), a.Title + " " + a.Consequence + " " + a.Remedy})
+	catalogue := slices.Clone(api.AlarmCatalogue)
+	slices.SortFunc(catalogue, func(a, b api.AlarmType) int { return strings.Compare(string(a.ID), string(b.ID)) })
+	for _, a := range catalogue {
+		rows = append(rows, []string{code(a.ID), string(a.Priority), a.Title + " " + a.Consequence, a.Remedy, behaviour(a)})
 	}
 	rows = append(rows, []string{"`hardware.RULE`", "high or low",
 		"A [health rule](health-rules.md) is violated. The priority is high if the component is failing, or if the rule is one of `" +
-			strings.Join(api.HighPriorityRules, "`, `") + "`."})
-	p.table("alarm|priority|meaning", rows)
+			strings.Join(api.HighPriorityRules, "`, `") + "`.",
+		api.AlarmID("hardware.RULE").Type().Remedy, ""})
+	p.table("alarm|priority|meaning|remedy|behaviour", rows)
 	for _, name := range api.HighPriorityRules {
 		if !slices.ContainsFunc(health.Rules, func(r health.Rule) bool { return r.Name == name }) {
 			t.Errorf("api.HighPriorityRules has %q, which is not a health rule", name)
@@ -149,6 +152,26 @@ func alarmReference(t *testing.T, p *page) {
 		"`bumpless status` also reports whether the site is fully redundant. Unless it is, drills are refused and `update`\n"+
 			"waits. With `--json`, each reason has one of these codes.")
 	p.table("code|meaning", constants(t, "appliance/api", "RedundancyCode"))
+}
+
+// behaviour describes the delays, the latching and the hiding of an alarm.
+func behaviour(a api.AlarmType) string {
+	var parts []string
+	add := func(applies bool, text string) {
+		if applies {
+			parts = append(parts, text)
+		}
+	}
+	add(a.On > 0, fmt.Sprintf("raised after %g s", a.On.Seconds()))
+	add(a.Off > 0, fmt.Sprintf("cleared after %g s", a.Off.Seconds()))
+	add(a.Latched, "latched")
+	add(a.Essential, "never hidden or shelved")
+	var causes []string
+	for _, id := range a.HiddenBy {
+		causes = append(causes, code(id))
+	}
+	add(len(causes) > 0, "hidden by "+strings.Join(causes, ", "))
+	return strings.Join(parts, "; ")
 }
 
 func apiReference(_ *testing.T, p *page) {

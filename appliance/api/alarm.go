@@ -6,7 +6,60 @@ import (
 	"time"
 
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
+
+// Endpoints for alarms.
+var (
+	ListAlarms = endpoint[AlarmsRequest, AlarmList](Route{
+		Name: "alarms", Effect: EffectRead, Roles: everyone,
+		Summary: "list the alarms of the site",
+	})
+	AcknowledgeAlarms = endpoint[MarkRequest, Accepted](Route{
+		Name: "alarm/acknowledge", Effect: EffectOperate, Roles: operators,
+		Summary: "acknowledge alarms",
+	})
+	ShelveAlarms = endpoint[MarkRequest, Accepted](Route{
+		Name: "alarm/shelve", Effect: EffectOperate, Roles: operators,
+		Summary: "take alarms off the list for a limited time",
+	})
+	UnshelveAlarms = endpoint[MarkRequest, Accepted](Route{
+		Name: "alarm/unshelve", Effect: EffectOperate, Roles: operators,
+		Summary: "return shelved alarms to the list",
+	})
+	ReportLockout = endpoint[Lockout, Nothing](Route{
+		Name: "alarm/lockout", Effect: EffectOperate, Roles: engineersOrHosts,
+		Summary: "raise the alarm login.locked for this host's serial console",
+	})
+)
+
+// AlarmsRequest asks for the site's alarms. All includes the hidden and the shelved ones.
+type AlarmsRequest struct {
+	All bool `json:"all,omitempty"`
+}
+
+// AlarmList holds the site's alarms, the most pressing first. Hidden and Shelved count those that were left out.
+type AlarmList struct {
+	Alarms  []Alarm `json:"alarms"`
+	Hidden  int     `json:"hidden"`
+	Shelved int     `json:"shelved"`
+}
+
+// MarkRequest acknowledges, shelves or unshelves the alarms with an ID. Subject, if set, is the whole subject or one of
+// its parts. All acknowledges every listed alarm instead. Shelving needs ForMs and Reason.
+type MarkRequest struct {
+	ID      AlarmID `json:"id,omitempty"`
+	Subject string  `json:"subject,omitempty"`
+	All     bool    `json:"all,omitempty"`
+	ForMs   int64   `json:"for_ms,omitempty"`
+	Reason  string  `json:"reason,omitempty"`
+	DryRun  bool    `json:"dry_run,omitempty"`
+}
+
+// Lockout reports that a login was locked after too many wrong passwords in a row.
+type Lockout struct {
+	WrongPasswords int `json:"wrong_passwords"`
+}
 
 // Alarm is a condition that needs an operator. Its ID and Subject identify it for as long as it lasts.
 type Alarm struct {
@@ -17,6 +70,31 @@ type Alarm struct {
 	SinceMs int64 `json:"since_ms"`
 	// Text describes the condition to operators. Programs must not parse it. It may change while the condition lasts.
 	Text string `json:"text"`
+
+	// Unknown is true if the host that reported the condition no longer answers, so the condition may be over.
+	Unknown bool `json:"unknown,omitempty"`
+	// Latched is true if the alarm stands until it is acknowledged. Count is the number of its occurrences so far.
+	Latched bool `json:"latched,omitempty"`
+	Count   int  `json:"count,omitempty"`
+	// HiddenBy is the id and subject of the alarm that explains this one. Hides counts the alarms that this one explains.
+	HiddenBy     string `json:"hidden_by,omitempty"`
+	Hides        int    `json:"hides,omitempty"`
+	Acknowledged *Mark  `json:"acknowledged,omitempty"`
+	Shelved      *Mark  `json:"shelved,omitempty"`
+}
+
+// Key returns the alarm's id and subject.
+func (a Alarm) Key() replicated.AlarmKey {
+	s := a.Subject
+	return replicated.AlarmKey{ID: string(a.ID), Host: s.Host, Group: s.Group, Guest: s.Guest, Component: s.Component}
+}
+
+// Mark records who acknowledged or shelved an alarm. Times are in milliseconds since 1970.
+type Mark struct {
+	By      string `json:"by"`
+	AtMs    int64  `json:"at_ms"`
+	UntilMs int64  `json:"until_ms,omitempty"` // end of the shelving
+	Reason  string `json:"reason,omitempty"`
 }
 
 // Subject names what an alarm or a RedundancyReason is about. Fields that do not apply are empty.
@@ -90,6 +168,7 @@ func (id AlarmID) Type() AlarmType {
 		return AlarmType{
 			ID:          id,
 			Priority:    PriorityLow,
+			HiddenBy:    hardwareCauses[id],
 			Title:       "A health rule is violated.",
 			Consequence: "The server may fail.",
 			Remedy:      "Run `bumpless health` on the host for the readings and the advice.",
@@ -104,6 +183,12 @@ func NewAlarm(id AlarmID, subject Subject, text string) Alarm {
 }
 
 const hardwarePrefix = "hardware."
+
+// hardwareCauses holds AlarmType.HiddenBy of the hardware alarms.
+var hardwareCauses = map[AlarmID][]AlarmID{
+	"hardware.lan_link": {AlarmLANLost},
+	"hardware.bus_link": {AlarmBridgeDisconnected},
+}
 
 // HighPriorityRules lists the health rules whose degraded state already has high priority.
 var HighPriorityRules = []string{"lan_link", "prp_nodes", "bus_link", "ptp_source", "ptp_offset", "disk_failed"}
@@ -133,11 +218,27 @@ func (s Status) Alarm(id AlarmID) (Alarm, bool) {
 // HostReport is what a host observes. It travels with the pings between the hosts, so it needs no quorum.
 // Every field has a bound, because a report is sent twice a second.
 type HostReport struct {
-	// Alarms are the host's most pressing alarms, at most MaxReportedAlarms. Omitted counts the others.
-	Alarms  []Alarm `json:"alarms,omitempty"`
-	Omitted int     `json:"omitted,omitempty"`
+	Boot   string `json:"boot"`             // changes each time the host boots
+	Leader string `json:"leader,omitempty"` // the Raft leader that the host knows
+	// Paths has one entry for each other host and LAN.
+	Paths []PathReport `json:"paths,omitempty"`
+	// Alarms are the host's most pressing alarms, at most MaxReportedAlarms. Omitted counts the others, and
+	// OmittedSinceMs is when the first one was omitted.
+	Alarms         []Alarm `json:"alarms,omitempty"`
+	Omitted        int     `json:"omitted,omitempty"`
+	OmittedSinceMs int64   `json:"omitted_since_ms,omitempty"`
 	// Guests is what the host observes of the guests. It is null for a witness.
 	Guests *GuestsReport `json:"guests,omitempty"`
+}
+
+// PathReport is the state of the path to another host over one LAN.
+type PathReport struct {
+	To  string `json:"to"`
+	LAN string `json:"lan"` // see LANName
+	Up  bool   `json:"up"`
+	// For is how long the path has been up or down. SinceMs is the start of that time, in milliseconds since 1970.
+	For     time.Duration `json:"for_ns"`
+	SinceMs int64         `json:"since_ms"`
 }
 
 // AgedReport is a HostReport and the time since its host made it.
@@ -149,5 +250,6 @@ type AgedReport struct {
 // Bounds of a HostReport.
 const (
 	MaxReportedAlarms = 64
-	MaxAlarmText      = 600 // bytes
+	MaxAlarmText      = replicated.MaxAlarmText
+	MaxReportedPaths  = 2 * replicated.MaxHosts
 )

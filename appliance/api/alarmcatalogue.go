@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"bumpless/ha/replicated"
+)
 
 // The urgent alarms.
 var (
@@ -9,14 +13,34 @@ var (
 		Priority:    PriorityUrgent,
 		On:          5 * time.Second,
 		SiteWide:    true,
-		Title:       "A host knows no Raft leader.",
+		Title:       "No host that answers knows a Raft leader.",
 		Consequence: "No guest is started, moved or taken over.",
 		Remedy: "Check that more than half of the hosts are running and can reach each other. On a new site, " +
 			"run `bumpless init`.",
 	})
+	AlarmGuestRunsTwice = defineAlarm(AlarmType{
+		ID:          "guest.runs-twice",
+		Priority:    PriorityUrgent,
+		Latched:     true,
+		Essential:   true,
+		Title:       "Frames with the guest's address come both from this host and from the station bus.",
+		Consequence: "Two instances may publish contradicting messages.",
+		Remedy: "Find the second sender, which may be a copy of the guest or a loop in the station bus, and " +
+			"stop it.",
+	})
+	AlarmGuestInDoubt = defineAlarm(AlarmType{
+		ID:          "guest.in-doubt",
+		Priority:    PriorityUrgent,
+		Title:       "A move was committed, but its destination has not confirmed it.",
+		Consequence: "The guest may run nowhere until the outcome is known.",
+		Remedy: "Restore the destination or the LANs. If the destination is switched off, run `bumpless " +
+			"confirm-off HOST`.",
+	})
 	AlarmWatchdogWithheld = defineAlarm(AlarmType{
 		ID:          "host.watchdog-withheld",
 		Priority:    PriorityUrgent,
+		On:          2 * time.Second,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmNoLeader, AlarmNoLease},
 		Title:       "The host's watchdog is not being petted.",
 		Consequence: "The host will be reset unless it gets a lease or the guests that need one stop.",
 		Remedy:      "Check that the host's guests start again.",
@@ -24,6 +48,8 @@ var (
 	AlarmNoLease = defineAlarm(AlarmType{
 		ID:          "host.no-lease",
 		Priority:    PriorityUrgent,
+		On:          5 * time.Second,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmNoLeader},
 		Title:       "The leader refuses to grant the host a lease.",
 		Consequence: "The host starts no guest.",
 		Remedy:      "Remove the cause that the alarm's text gives.",
@@ -31,6 +57,7 @@ var (
 	AlarmBridgeDisconnected = defineAlarm(AlarmType{
 		ID:          "bridge.disconnected",
 		Priority:    PriorityUrgent,
+		Off:         2 * time.Second,
 		Title:       "The bridge does not connect guests to their network.",
 		Consequence: "Their frames are lost, including trips.",
 		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
@@ -39,8 +66,9 @@ var (
 		ID:          "guest.not-on-bus",
 		Priority:    PriorityUrgent,
 		HiddenBy:    []AlarmID{AlarmBridgeDisconnected, AlarmHostUnreachable},
+		Off:         2 * time.Second,
 		Title:       "The guest sends frames, but they do not reach the station bus.",
-		Consequence: "Its trips are lost.",
+		Consequence: "Its trips are lost. The priority is high while a partner can trip.",
 		Remedy:      "Check the host's bridge, its cable and the switch.",
 	})
 )
@@ -61,13 +89,21 @@ var (
 		Consequence: "The site may not survive another failure. The host's own alarms are unknown.",
 		Remedy:      "Check the host's power, its daemon and its cables.",
 	})
+	AlarmLANLost = defineAlarm(AlarmType{
+		ID:          "lan.lost",
+		Priority:    PriorityHigh,
+		SiteWide:    true,
+		Title:       "No host has got an answer on one LAN for 10 s.",
+		Consequence: "The site depends on the other LAN.",
+		Remedy:      "Check the LAN's switch and its power.",
+	})
 	AlarmLANPathLost = defineAlarm(AlarmType{
 		ID:          "lan.path-lost",
 		Priority:    PriorityHigh,
-		HiddenBy:    []AlarmID{AlarmHostUnreachable},
-		Title:       "A host has not answered on one LAN for 10 s.",
+		HiddenBy:    []AlarmID{"hardware.lan_link"},
+		Title:       "A host has been cut off from one LAN for 10 s.",
 		Consequence: "The hosts depend on the other LAN.",
-		Remedy:      "Check the cables and the switch.",
+		Remedy:      "Check the host's cable and its port on the switch.",
 	})
 	AlarmBridgeDelays = defineAlarm(AlarmType{
 		ID:          "bridge.delays",
@@ -93,6 +129,7 @@ var (
 	AlarmNoReplica = defineAlarm(AlarmType{
 		ID:          "replica.none",
 		Priority:    PriorityHigh,
+		On:          5 * time.Second,
 		Title:       "No other server can hold a replica of the guest's disks.",
 		Consequence: "The guest cannot fail over.",
 		Remedy:      "Remove the cause that the alarm's text gives.",
@@ -100,13 +137,73 @@ var (
 	AlarmReplicaBehind = defineAlarm(AlarmType{
 		ID:          "replica.behind",
 		Priority:    PriorityHigh,
+		On:          20 * time.Second,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable},
 		Title:       "The replica of the guest's disks is out of sync.",
 		Consequence: "The guest does not fail over automatically.",
 		Remedy:      "Check the replica's host and the LANs.",
 	})
+	AlarmGuestRestarted = defineAlarm(AlarmType{
+		ID:          replicated.AlarmGuestRestarted,
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "The guest was started again after it or its host had failed.",
+		Consequence: "It provided no protection until it had booted.",
+		Remedy:      "Find the cause in `bumpless events` and `bumpless records`.",
+	})
+	AlarmHostRestarted = defineAlarm(AlarmType{
+		ID:          replicated.AlarmHostRestarted,
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "The host has booted although it was not drained.",
+		Consequence: "Its guests and its vote were missing.",
+		Remedy:      "Check its power supply and its log. Drain a host before you restart it.",
+	})
+	AlarmMoveOverBudget = defineAlarm(AlarmType{
+		ID:          replicated.AlarmMoveOverBudget,
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "A move interrupted the guest for longer than its budget.",
+		Consequence: "A trip in that time was late or lost.",
+		Remedy:      "Read the move's record, and run `bumpless latency`.",
+	})
+	AlarmMoveNotOnBus = defineAlarm(AlarmType{
+		ID:          "move.not-on-bus",
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "The guest sent no frame to the station bus within 5 s after a move.",
+		Consequence: "A trip in that time was lost.",
+		Remedy:      "Check `bumpless streams` and the new host's bridge.",
+	})
+	AlarmUpdateFellBack = defineAlarm(AlarmType{
+		ID:          "update.fell-back",
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "A version failed on the host, which has returned to the previous one.",
+		Consequence: "The host does not run the version that was installed.",
+		Remedy:      "Read the host's log before you repeat the update.",
+	})
+	AlarmDrillFailed = defineAlarm(AlarmType{
+		ID:          "drill.failed",
+		Priority:    PriorityHigh,
+		Latched:     true,
+		SiteWide:    true,
+		Title:       "A drill did not pass.",
+		Consequence: "The site may not handle the real fault.",
+		Remedy:      "Read the drill's record, remove the cause and repeat the drill.",
+	})
+	AlarmFlood = defineAlarm(AlarmType{
+		ID:          "alarm.flood",
+		Priority:    PriorityHigh,
+		Title:       "The host has more alarms than its report can hold.",
+		Consequence: "Its least pressing alarms are not listed.",
+		Remedy:      "Remove the causes of the listed alarms.",
+	})
 	AlarmRaftWaiting = defineAlarm(AlarmType{
 		ID:          "raft.waiting",
 		Priority:    PriorityHigh,
+		On:          8 * time.Second,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmNoLeader, AlarmRaftOtherSite},
 		Title:       "The host is not yet a member of the Raft cluster.",
 		Consequence: "It does not vote and runs no guest.",
 		Remedy:      "On a new site, run `bumpless init`. Otherwise, follow the alarm's text.",
@@ -149,6 +246,7 @@ var (
 	AlarmServiceFailed = defineAlarm(AlarmType{
 		ID:          "service.failed",
 		Priority:    PriorityHigh,
+		Off:         5 * time.Second,
 		Title:       "A component of the daemon has failed.",
 		Consequence: "Its function is missing until its restart succeeds.",
 		Remedy:      "See the daemon's log for the cause.",
@@ -188,14 +286,16 @@ var (
 	AlarmReplicaSyncing = defineAlarm(AlarmType{
 		ID:          "replica.syncing",
 		Priority:    PriorityLow,
-		Title:       "The replica of the guest's disks is being synchronised.",
+		On:          10 * time.Minute,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable},
+		Title:       "The synchronisation of the guest's replica is overdue.",
 		Consequence: "The guest cannot fail over until that has finished.",
 		Remedy:      "If it makes no progress, check the LANs and the disks of both servers.",
 	})
 	AlarmDrillNotDone = defineAlarm(AlarmType{
 		ID:          "drill.not-done",
 		Priority:    PriorityLow,
-		Title:       "A scheduled drill was refused or has failed.",
+		Title:       "A scheduled drill was refused or could not be run.",
 		Consequence: "The site's redundancy is not proved.",
 		Remedy:      "Remove the cause that the alarm's text gives.",
 	})
@@ -232,6 +332,7 @@ var (
 	AlarmRaftSetAside = defineAlarm(AlarmType{
 		ID:          "raft.set-aside",
 		Priority:    PriorityLow,
+		Latched:     true,
 		Title:       "The host's Raft log was damaged and has been replaced.",
 		Consequence: "The disk may be failing.",
 		Remedy:      "Check the disk under `state_dir`.",
@@ -250,9 +351,62 @@ var (
 		Consequence: "The guest still runs with the old hardware.",
 		Remedy:      "Restart the guest to apply the change.",
 	})
+	AlarmMoveRolledBack = defineAlarm(AlarmType{
+		ID:          replicated.AlarmMoveRolledBack,
+		Priority:    PriorityLow,
+		Latched:     true,
+		Title:       "A move was rolled back.",
+		Consequence: "The guest was stopped within its budget, and still runs on the source.",
+		Remedy:      "Read the reason in `bumpless events` before you repeat the move.",
+	})
+	AlarmMoveFailed = defineAlarm(AlarmType{
+		ID:          replicated.AlarmMoveFailed,
+		Priority:    PriorityLow,
+		Latched:     true,
+		Title:       "A move has failed.",
+		Consequence: "The guest did not reach the destination.",
+		Remedy:      "Read the reason in `bumpless events` before you repeat the move.",
+	})
+	AlarmLeaseShort = defineAlarm(AlarmType{
+		ID:          "lease.short",
+		Priority:    PriorityLow,
+		Title:       "The lease is too short to cover the guest's budget.",
+		Consequence: "The guest cannot be moved.",
+		Remedy:      "Raise `timing.lease_ms`, or lower the guest's `budget_ms`.",
+	})
+	AlarmBridgeNotChecked = defineAlarm(AlarmType{
+		ID:          "bridge.not-checked",
+		Priority:    PriorityLow,
+		Title:       "The daemon cannot read the host's firewall.",
+		Consequence: "A rule that drops the guests' frames would go unnoticed.",
+		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
+	})
+	AlarmGuestNoNamespaces = defineAlarm(AlarmType{
+		ID:          "guest.no-namespaces",
+		Priority:    PriorityLow,
+		Title:       "The guest's QEMU runs in the host's namespaces.",
+		Consequence: "An attacker who escapes from the guest reaches the host's networks.",
+		Remedy:      "Allow the daemon to create namespaces, then move or restart the guest.",
+	})
+	AlarmGuestNoVhost = defineAlarm(AlarmType{
+		ID:          "guest.no-vhost",
+		Priority:    PriorityLow,
+		Title:       "The guest runs without the vhost-net that its ports ask for.",
+		Consequence: "Its frames take longer.",
+		Remedy:      "Run `modprobe vhost_net` on the host, then move or restart the guest.",
+	})
+	AlarmLoginLocked = defineAlarm(AlarmType{
+		ID:          "login.locked",
+		Priority:    PriorityLow,
+		Latched:     true,
+		Title:       "A login was locked after too many wrong passwords.",
+		Consequence: "An intruder may be guessing passwords.",
+		Remedy:      "Find out who used the port.",
+	})
 	AlarmSourceUnreadable = defineAlarm(AlarmType{
 		ID:          "source.unreadable",
 		Priority:    PriorityLow,
+		On:          10 * time.Second,
 		Title:       "The daemon cannot read something that it monitors.",
 		Consequence: "A fault there would go unnoticed.",
 		Remedy:      "Check the source that the alarm's text names.",

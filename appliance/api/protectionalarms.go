@@ -17,7 +17,7 @@ var (
 		Priority: PriorityHigh,
 		HiddenBy: []AlarmID{
 			AlarmGuestDown, AlarmGuestSilent, AlarmGuestPaused, AlarmGuestHeartbeat, AlarmStreamLate,
-			AlarmStreamNotValid,
+			AlarmStreamNotValid, AlarmGuestUnknown, AlarmGuestNotOnBus, AlarmGuestInDoubt,
 		},
 		Title:       "Only one protection of the bay is able to trip.",
 		Consequence: "One more failure leaves the bay unprotected.",
@@ -26,6 +26,7 @@ var (
 	AlarmGuestDown = defineAlarm(AlarmType{
 		ID:          "guest.down",
 		Priority:    PriorityUrgent,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmGuestInDoubt},
 		Title:       "The guest should run, but has had no instance for 5 s, or its vCPUs are halted.",
 		Consequence: "It cannot trip. The priority is high while a partner can.",
 		Remedy:      "Run `bumpless explain GUEST`.",
@@ -34,7 +35,7 @@ var (
 		ID:          "guest.silent",
 		Priority:    PriorityUrgent,
 		Off:         time.Second,
-		HiddenBy:    []AlarmID{AlarmBridgeDisconnected, AlarmGuestNotOnBus},
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected, AlarmGuestNotOnBus, AlarmGuestInDoubt},
 		Title:       "None of the guest's streams reaches the station bus.",
 		Consequence: "It cannot trip. The priority is high while a partner can.",
 		Remedy:      "Check its console and its server's connection to the station bus. Restart it if it has hung.",
@@ -42,7 +43,7 @@ var (
 	AlarmGuestUnknown = defineAlarm(AlarmType{
 		ID:          "guest.unknown",
 		Priority:    PriorityHigh,
-		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected},
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected, AlarmGuestNotOnBus},
 		Title:       "No server can observe whether the guest works.",
 		Consequence: "It may be unable to trip.",
 		Remedy:      "Check its server and the station bus.",
@@ -51,6 +52,7 @@ var (
 		ID:          "guest.heartbeat",
 		Priority:    PriorityHigh,
 		Off:         time.Second,
+		HiddenBy:    []AlarmID{AlarmGuestSilent, AlarmGuestDown},
 		Title:       "The guest's protection application has missed its cycle.",
 		Consequence: "It may not trip, even if its streams are on time.",
 		Remedy:      "Check its console, and its vCPUs' wait in `bumpless streams`.",

@@ -32,8 +32,11 @@ type Status struct {
 	LeaseLeftS float64 `json:"lease_left_s"`
 	// Groups has the state of each bay.
 	Groups []GroupStatus `json:"groups"`
-	// Alarms are the conditions that need an operator, as the answering host knows them, the most pressing first.
-	Alarms []Alarm `json:"alarms"`
+	// Alarms are the conditions on the whole site that need an operator, the most pressing first. HiddenAlarms and
+	// ShelvedAlarms count those that only ListAlarms returns.
+	Alarms        []Alarm `json:"alarms"`
+	HiddenAlarms  int     `json:"hidden_alarms,omitempty"`
+	ShelvedAlarms int     `json:"shelved_alarms,omitempty"`
 	// Redundancy must be full before a drill or an update takes a host out of service.
 	Redundancy Redundancy `json:"redundancy"`
 	// FailoverDelayS is the time until the guests of an unreachable host are started elsewhere, in seconds.

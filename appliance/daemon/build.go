@@ -74,11 +74,6 @@ func (d *Daemon) prepareHost() (err error) {
 	}
 	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing",
 		d.site.Timing.Agent().ExplainFailoverDelay())
-	for _, g := range d.site.Guests {
-		if err := d.site.Timing.Agent().CoversStop(g.BudgetMs); err != nil {
-			d.log.Warn("this guest cannot be moved", "guest", g.Name, "reason", err)
-		}
-	}
 	if d.binary, err = os.Executable(); err != nil {
 		return err
 	}
@@ -209,6 +204,7 @@ func (d *Daemon) buildGuests() {
 		Instances:       d.instances,
 		ResumeLatencies: resumeLatencies,
 		MayStop:         d.mayStop,
+		Latch:           d.alarms.Latch,
 		EndReplica:      d.replicas.Suspend,
 		Peer:            d.cluster.Peer,
 		Submit:          d.cluster.Submit,

@@ -47,6 +47,11 @@ func (d *Daemon) buildRecorder(o Options) {
 		Store:     store,
 		Signer:    signer,
 		Authority: authority,
+		Written: func(r audit.Record) {
+			for _, a := range recorder.AlarmsOf(r) {
+				d.alarms.Latch(a)
+			}
+		},
 		// The recorder and the control backend use each other; the backend is constructed later.
 		Progress: func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error {
 			return d.control.Progress(ctx, r, send)

@@ -7,6 +7,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/control"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/service"
@@ -15,6 +16,7 @@ import (
 // services returns everything that the daemon runs.
 func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend) []service.Service {
 	certs := &monitor.Certificates{Cert: d.certs.files.Cert, CA: d.certs.files.CA, Log: d.log}
+	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
 	list := []service.Service{
 		{Name: "event-loop", Run: d.runLoop, Critical: true},
 		{Name: "actions", Run: d.actions.tasks.Run, Critical: true},
@@ -32,9 +34,19 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},
 
 		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
+		{Name: "latched-alarms", Run: infallible(d.control.SaveAlarms)},
 		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
 		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
+		// The first reading waits until the host has replayed its Raft log, which shows what is already latched.
+		{
+			Name: "rollbacks",
+			Run: d.poll(rollbacks, alarm.Schedule{
+				First:    15 * time.Second,
+				Interval: time.Minute,
+				Timeout:  10 * time.Second,
+			}),
+		},
 		// The first comparison waits, because the guests need the CPUs when the daemon starts.
 		{
 			Name: "cpu-models",
@@ -85,6 +97,14 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "bus-probe", Run: d.streams.Probe},
 		{Name: "guest-events", Run: d.supervisor.Listen},
 		{Name: "heartbeats", Run: d.heartbeats.Run},
+		{Name: "runs-twice", Run: d.poll(d.presence, alarm.Schedule{Interval: time.Second / 2, Timeout: 5 * time.Second})},
+		{
+			Name: "guest-processes",
+			Run: d.poll(instances.Fallbacks{Host: d.instances}, alarm.Schedule{
+				Interval: 10 * time.Second,
+				Timeout:  5 * time.Second,
+			}),
+		},
 		{Name: "load", Run: load.Run},
 		{
 			Name: "vcpu-wait",

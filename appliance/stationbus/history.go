@@ -32,6 +32,8 @@ type guestHistory struct {
 	sides       map[bool]time.Duration // time of the newest outgoing (true) and incoming (false) frame
 	seconds     [presenceKept]secondStats
 	numbers     lossTracker
+
+	alternation alternation
 }
 
 // secondStats summarizes a guest's frames in second n. It is stored at seconds[n%presenceKept].
@@ -82,6 +84,7 @@ func (g *guestHistory) add(at time.Duration, f ether.Frame) {
 		g.clear()
 	}
 	s := g.receive(max(at, g.last), f.Leaving)
+	g.alternation.receive(g.last, f.Leaving)
 	states, samples := g.numbers.lost(f)
 	s.lostStates, s.lostSamples = s.lostStates+states, s.lostSamples+samples
 }

@@ -88,6 +88,7 @@ func (p *Presence) FollowPauses(s replicated.State) {
 		if g.paused = s.Guests[g.name].Paused(); g.paused {
 			g.forget()
 		}
+		g.alternation.setEpoch(s.Guests[g.name].Epoch)
 	}
 }
 

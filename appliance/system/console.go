@@ -102,8 +102,8 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 		},
 	}})
 	open := func(who config.User) console.Appliance { return m.withDataWarning(m.siteConsole(site, host, who, p)) }
-	console.ServeAppliance(ctx, p.device, host.Console.Baud, console.NewLogin(config.NewLive(site), host.Name, m.log),
-		open, m.log)
+	login := console.NewLogin(config.NewLive(site), host.Name, rpc.NewLocalClient(config.SocketPath(site)), m.log)
+	console.ServeAppliance(ctx, p.device, host.Console.Baud, login, open, m.log)
 }
 
 // siteConsole returns the console of a host that belongs to a site. who is the logged-in user, or empty if the console

@@ -106,6 +106,12 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.setPower(*c.SetPower, c.By)
 	case c.ReportHealth != nil:
 		return 0, s.reportHealth(*c.ReportHealth, c.By)
+	case c.LatchAlarm != nil:
+		return 0, s.latchAlarm(*c.LatchAlarm, c.By)
+	case c.MarkAlarms != nil:
+		return 0, s.markAlarms(*c.MarkAlarms, c.By)
+	case c.ReportContact != nil:
+		return 0, s.reportContact(*c.ReportContact, c.By)
 	case c.HoldDrill != nil:
 		return 0, s.holdDrill(*c.HoldDrill, c.By)
 	case c.TakeDrill != nil:

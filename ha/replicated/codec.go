@@ -208,6 +208,12 @@ func (c Command) strings() (names []string, texts []text) {
 				text{"a finding", f.Text},
 				text{"a finding's rule", f.Rule}, text{"a finding's component", f.Component})
 		}
+	case c.LatchAlarm != nil:
+		texts = append(texts, text{"the alarm's text", c.LatchAlarm.Text})
+	case c.MarkAlarms != nil:
+		texts = append(texts, text{theReason, c.MarkAlarms.Reason})
+	case c.ReportContact != nil:
+		names, texts = []string{c.ReportContact.Host}, append(texts, text{"the host's boot", c.ReportContact.Boot})
 	case c.HoldDrill != nil:
 		names = []string{c.HoldDrill.Kind, c.HoldDrill.Target}
 		texts = append(texts,

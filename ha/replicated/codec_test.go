@@ -9,6 +9,9 @@ import (
 )
 
 var everyCommand = []Command{
+	{By: asHost("a"), LatchAlarm: &LatchAlarm{Key: AlarmKey{ID: "login.locked", Host: "a"}, AtMs: 1, Text: "locked"}},
+	{By: operator, MarkAlarms: &MarkAlarms{Action: Acknowledge, Alarms: []MarkedAlarm{{Key: AlarmKey{ID: "x"}}}}},
+	{By: asHost("a"), ReportContact: &ReportContact{Host: "w", Unreachable: true}},
 	{SetConfig: &SetConfig{
 		Base:     1,
 		Settings: "name: s",

@@ -76,6 +76,10 @@ type Command struct {
 	ReportReplica   *ReportReplica   `json:"report_replica,omitempty"`
 	UseReplica      *UseReplica      `json:"use_replica,omitempty"`
 	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
+
+	LatchAlarm    *LatchAlarm    `json:"latch_alarm,omitempty"`
+	MarkAlarms    *MarkAlarms    `json:"mark_alarms,omitempty"`
+	ReportContact *ReportContact `json:"report_contact,omitempty"`
 }
 
 // SetMaintenance takes a host out of service, which drains its guests, or returns it to service.

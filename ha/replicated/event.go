@@ -80,15 +80,23 @@ const (
 	EventSnapshotRestoreRequested EventKind = "snapshot-restore-requested" // a user requested a restore
 	EventSnapshotRemovalRequested EventKind = "snapshot-removal-requested" // a user requested a snapshot's removal
 
+	EventHostUnreachable   EventKind = "host-unreachable"   // a host has stopped answering on all LANs
+	EventHostReachable     EventKind = "host-reachable"     // an unreachable host answers again
+	EventAlarmLatched      EventKind = "alarm-latched"      // a host raised an alarm that stands until it is acknowledged
+	EventAlarmAcknowledged EventKind = "alarm-acknowledged" // a user acknowledged an alarm
+	EventAlarmShelved      EventKind = "alarm-shelved"      // a user shelved an alarm
+	EventAlarmUnshelved    EventKind = "alarm-unshelved"    // a user returned a shelved alarm to the list
+
 	EventDrillBegun    EventKind = "drill-begun"    // a drill began
 	EventDrillOrphaned EventKind = "drill-orphaned" // a drill's runner was lost
 	EventDrillEnded    EventKind = "drill-ended"    // a drill ended
 )
 
-// note appends e to the ring of events.
+// note appends e to the ring of events, and latches the alarm that follows from it.
 func (s *State) note(by Requester, e Event) {
 	e.Index, e.By, e.Text = s.Index, by, Clip(e.Text)
 	s.Events = append(s.Events, e)
+	s.alarmOn(e)
 	if len(s.Events) > MaxEvents {
 		s.Events = s.Events[len(s.Events)-MaxEvents:]
 	}

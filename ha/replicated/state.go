@@ -66,6 +66,8 @@ type State struct {
 	PastMoves []Move `json:"past_moves"`
 	// Drill is the drill in progress, or the most recent drill.
 	Drill Drill `json:"drill,omitzero"`
+	// Alarms holds the latched, acknowledged and shelved alarms, oldest first, at most MaxAlarmRecords.
+	Alarms []AlarmRecord `json:"alarms,omitempty"`
 	// Events holds the newest MaxEvents events, oldest first.
 	Events []Event `json:"events"`
 }
@@ -104,6 +106,9 @@ type Host struct {
 	PreviousBoots []string `json:"previous_boots,omitempty"`
 	// BootIndex is State.Index when Boot was admitted, 0 before the first one.
 	BootIndex uint64 `json:"boot_index,omitempty"`
+	// Unreachable and WitnessBoot are the leader's last ReportContact. They only prevent repeated events.
+	Unreachable bool   `json:"unreachable,omitempty"`
+	WitnessBoot string `json:"witness_boot,omitempty"`
 	// Sleep is the host's power-saving state, or "" if the host is awake.
 	Sleep Sleep `json:"sleep,omitempty"`
 	// Health is the health that the host last reported.

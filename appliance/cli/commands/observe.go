@@ -11,11 +11,17 @@ import (
 )
 
 func (v *Runner) statusCommand() *cobra.Command {
-	return &cobra.Command{
+	var check bool
+	c := &cobra.Command{
 		Use:   "status",
 		Short: "show the state of the site: redundancy, alarms, hosts and guests",
 		Args:  NoArgs,
+		Long: "With --check, the exit status is that of a monitoring plug-in: 0 no alarm; 1 a high or low alarm;\n" +
+			"2 an urgent alarm; 3 unknown, as when the daemon does not answer.",
 		RunE: func(c *cobra.Command, _ []string) error {
+			if check {
+				return v.check(c.Context())
+			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				s, err := v.Status(ctx, b)
 				if err != nil {
@@ -25,6 +31,8 @@ func (v *Runner) statusCommand() *cobra.Command {
 			})
 		},
 	}
+	c.Flags().BoolVar(&check, "check", false, "print one line, and exit like a monitoring plug-in")
+	return c
 }
 
 func (v *Runner) guestsCommand() *cobra.Command {

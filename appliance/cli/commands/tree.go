@@ -13,6 +13,7 @@ type Group string
 // Groups of commands.
 const (
 	Observe  Group = "See the state of the site"
+	Alarms   Group = "Handle alarms"
 	Maintain Group = "Move guests and maintain hosts"
 	Guests   Group = "Run and define guests"
 	Prove    Group = "Test the site and keep evidence"
@@ -21,7 +22,7 @@ const (
 )
 
 // groups lists the groups as they appear in the help overview.
-var groups = []Group{Observe, Maintain, Guests, Prove, SetUp, Tools}
+var groups = []Group{Observe, Alarms, Maintain, Guests, Prove, SetUp, Tools}
 
 // Of assigns top-level commands to the group, and returns them.
 func (g Group) Of(list ...*cobra.Command) []*cobra.Command {
@@ -36,6 +37,7 @@ func (v *Runner) commands() []*cobra.Command {
 	return slices.Concat(
 		Observe.Of(v.statusCommand(), v.guestsCommand(), v.eventsCommand(), v.explainCommand(), v.adviseCommand(),
 			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),
+		Alarms.Of(v.alarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand()),
 		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.confirmOffCommand()),
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand()),

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/config"
 )
 
@@ -21,7 +22,7 @@ func loginOfTwo(log io.Writer) *session {
 	}
 	return &session{
 		portSettings: portSettings{
-			login: NewLogin(config.NewLive(site), "host-a", slog.New(slog.NewTextHandler(log, nil))),
+			login: NewLogin(config.NewLive(site), "host-a", new(apitest.Daemon).Conn(), slog.New(slog.NewTextHandler(log, nil))),
 		},
 	}
 }

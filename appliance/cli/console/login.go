@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/config"
 )
@@ -18,17 +19,28 @@ type Login struct {
 	host   string
 	idle   time.Duration // a session ends after this long without a command; 0 means never
 	log    *slog.Logger
+	daemon api.Conn
 
 	tries tries
 }
 
 // NewLogin returns the Login for a host's port. It returns nil if the configuration has no users; the port then needs
-// no authentication.
-func NewLogin(cfg *config.Live, host string, log *slog.Logger) *Login {
+// no authentication. A locked port is reported to daemon, which raises an alarm.
+func NewLogin(cfg *config.Live, host string, daemon api.Conn, log *slog.Logger) *Login {
 	if len(cfg.Current().Users) == 0 {
 		return nil
 	}
-	return &Login{config: cfg, host: host, idle: time.Duration(cfg.Host(host).Console.LogoutS) * time.Second, log: log}
+	idle := time.Duration(cfg.Host(host).Console.LogoutS) * time.Second
+	return &Login{config: cfg, host: host, idle: idle, log: log, daemon: daemon}
+}
+
+// reportLockout raises the alarm login.locked. It waits only briefly, because the daemon may be down.
+func (l *Login) reportLockout() {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	if _, err := api.ReportLockout.Call(ctx, l.daemon, api.Lockout{WrongPasswords: l.tries.wrong}); err != nil {
+		l.log.Warn("serial console: cannot raise the alarm for the locked port", "error", err)
+	}
 }
 
 // tries counts consecutive wrong passwords at one port. The port is the access of last resort, so it is locked only for
@@ -101,6 +113,9 @@ func (s *session) check(out io.Writer, name, password string) int {
 		l.tries = l.tries.failed(time.Now())
 		l.log.Warn("serial console: login failed", "name", name, "in_a_row", l.tries.wrong, "locked_for",
 			l.tries.locked(time.Now()).Round(time.Second))
+		if l.tries.wrong >= freeTries {
+			l.reportLockout()
+		}
 		fmt.Fprintln(out, "The name or the password is wrong.")
 		return commands.Misused
 	}

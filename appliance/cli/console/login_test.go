@@ -33,7 +33,7 @@ func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.L
 	}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	site.Hosts = []config.Host{{Name: "host-a", Console: config.Console{LogoutS: logoutS}}}
-	login := NewLogin(config.NewLive(site), "host-a", log)
+	login := NewLogin(config.NewLive(site), "host-a", new(apitest.Daemon).Conn(), log)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {

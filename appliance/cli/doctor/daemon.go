@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"bumpless/appliance/api"
@@ -33,6 +34,11 @@ func (m *machine) checkDaemon(ctx context.Context) []Finding {
 }
 
 func evaluateStatus(role string, s api.Status) (found []Finding) {
+	// The doctor examines one host, so it leaves out the faults inside other hosts.
+	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(a api.Alarm) bool {
+		return a.Subject.Host != "" && a.Subject.Host != s.Host && a.ID != api.AlarmHostUnreachable &&
+			a.ID != api.AlarmLANPathLost
+	})
 	if s.Leader == "" {
 		found = append(found, Finding{
 			Severity: Critical,
@@ -63,7 +69,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 			found = append(found, Finding{
 				Severity: Warning,
 				topic:    alarmTopic(a),
-				Summary:  "alarm " + string(a.ID) + " " + a.Subject.String() + ": " + a.Text,
+				Summary:  "alarm " + a.Key().String() + ": " + a.Text,
 			})
 		}
 	}

@@ -40,9 +40,9 @@ func PrintStatus(w io.Writer, s api.Status) {
 		fmt.Fprintf(w, "redundancy: REDUCED: %s\n", s.Redundancy.Missing())
 	}
 	for _, a := range s.Alarms {
-		since := time.UnixMilli(a.SinceMs).Format(time.DateTime)
-		fmt.Fprintf(w, "ALARM %s %s %s, since %s: %s\n", a.Priority, a.ID, a.Subject, since, a.Text)
+		fmt.Fprintf(w, "ALARM %s: %s\n", alarmHeading(a), a.Text)
 	}
+	printSuppressed(w, s.HiddenAlarms, s.ShelvedAlarms)
 	for _, g := range s.Groups {
 		if len(g.Unsupervised) > 0 {
 			fmt.Fprintf(w, "note: a hang of %s would go unnoticed: add `streams` with `bumpless guest edit`\n",

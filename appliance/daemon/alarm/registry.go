@@ -1,11 +1,11 @@
-// Package alarm keeps the alarms that are active on this host. The catalogue of alarms is in package api.
+// Package alarm keeps the alarms of this host and the reports of the other hosts. The catalogue of alarms is in package
+// api, and the rules that turn conditions into the site's list are in package annunciator.
 //
 // A part of the daemon that detects a condition calls Registry.Set. A condition that must be polled is a Source,
 // which Registry.Watch reads.
 package alarm
 
 import (
-	"cmp"
 	"log/slog"
 	"maps"
 	"slices"
@@ -13,24 +13,22 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/alarm/annunciator"
+	"bumpless/ha/replicated"
 )
 
-// Registry holds the active alarms, and logs each one when it is raised and cleared. It is safe for concurrent use.
+// Registry holds the alarms of this host and the reports of the other hosts. It is safe for concurrent use.
 type Registry struct {
 	host string
 	log  *slog.Logger
 
-	mu           sync.Mutex
-	bySource     map[string][]api.Alarm
-	active       map[key]api.Alarm   // bySource, merged
-	received     map[string]received // by host
-	contributors []func(*api.HostReport)
-}
-
-// key identifies an alarm for as long as its condition lasts.
-type key struct {
-	id      api.AlarmID
-	subject api.Subject
+	mu             sync.Mutex
+	bySource       map[string][]api.Alarm
+	delays         annunciator.Delays
+	received       map[string]received // by host
+	contributors   []func(*api.HostReport)
+	omittedSinceMs int64
+	logged         map[replicated.AlarmKey]api.Alarm
 }
 
 // NewRegistry returns an empty registry for the named host.
@@ -38,10 +36,12 @@ func NewRegistry(host string, log *slog.Logger) *Registry {
 	return &Registry{host: host, log: log, bySource: map[string][]api.Alarm{}, received: map[string]received{}}
 }
 
-// Set replaces all alarms of a source, which is any name that only the caller uses. Without alarms, it clears them.
+// Set replaces all conditions of a source, which is any name that only the caller uses. Without alarms, it clears them.
+// The catalogue's delays apply, and a latched alarm stands even after its condition is cleared.
 //
-// An alarm whose subject names no host, group or guest is about this host. An alarm that was already active keeps
-// its start time; a new one starts now, unless its SinceMs is set. Alarms with the same id and subject become one.
+// An alarm whose subject names no host, group or guest is about this host, unless it is site-wide. An alarm that was
+// already active keeps its start time; a new one starts now, unless its SinceMs is set. Alarms with the same id and
+// subject become one.
 func (r *Registry) Set(source string, alarms ...api.Alarm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -50,59 +50,65 @@ func (r *Registry) Set(source string, alarms ...api.Alarm) {
 	} else {
 		r.bySource[source] = slices.Clone(alarms)
 	}
-	before := r.active
-	r.active = r.merge()
-	for _, a := range sorted(r.active) {
-		k := key{a.ID, a.Subject}
-		old, wasActive := before[k]
-		a.SinceMs = cmp.Or(old.SinceMs, a.SinceMs, time.Now().UnixMilli())
-		r.active[k] = a
-		if !wasActive || old.Priority != a.Priority {
-			r.log.Warn("alarm raised", "id", a.ID, "subject", a.Subject.String(), "priority", a.Priority, "text",
-				a.Text)
+	r.update()
+}
+
+// Latch raises a latched alarm for an event that is already over.
+func (r *Registry) Latch(a api.Alarm) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.update(a)
+	r.update()
+}
+
+// update passes the conditions of all sources, and those in more, to the delays. r.mu must be held.
+func (r *Registry) update(more ...api.Alarm) {
+	for _, source := range slices.Sorted(maps.Keys(r.bySource)) {
+		more = append(more, r.bySource[source]...)
+	}
+	for i, a := range more {
+		if a.Subject.Host == "" && a.Subject.Group == "" && a.Subject.Guest == "" && !a.ID.Type().SiteWide {
+			more[i].Subject.Host = r.host
 		}
 	}
-	for _, a := range sorted(before) {
-		if _, active := r.active[key{a.ID, a.Subject}]; !active {
+	r.delays = r.delays.Update(time.Now(), more)
+}
+
+// List returns the alarms that this host raises, sorted by priority, id and subject. Latched is set in those that must
+// still be saved in the cluster state. The result is never nil.
+func (r *Registry) List() []api.Alarm {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.update()
+	return r.delays.Alarms()
+}
+
+// Saved records that the cluster state has latched a, which is an element of List.
+func (r *Registry) Saved(a api.Alarm) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.delays = r.delays.Saved(a)
+}
+
+// Log logs the differences between the site's alarms and those of the previous call.
+func (r *Registry) Log(list []annunciator.Entry) {
+	active := map[replicated.AlarmKey]api.Alarm{}
+	for _, e := range list {
+		active[e.Key()] = e.Alarm
+	}
+	r.mu.Lock()
+	before := r.logged
+	r.logged = active
+	r.mu.Unlock()
+	for _, a := range list {
+		if old, wasActive := before[a.Key()]; !wasActive || old.Priority != a.Priority || old.Count < a.Count {
+			r.log.Warn("alarm raised", "id", a.ID, "subject", a.Subject.String(), "priority", a.Priority,
+				"hidden_by", a.HiddenBy, "text", a.Text)
+		}
+	}
+	for key, a := range before {
+		if _, still := active[key]; !still {
 			r.log.Info("alarm cleared", "id", a.ID, "subject", a.Subject.String(), "text", a.Text)
 		}
 	}
 }
-
-// merge returns the alarms of all sources, one for each id and subject.
-func (r *Registry) merge() map[key]api.Alarm {
-	merged := map[key]api.Alarm{}
-	for _, source := range slices.Sorted(maps.Keys(r.bySource)) {
-		for _, a := range r.bySource[source] {
-			if a.Subject.Host == "" && a.Subject.Group == "" && a.Subject.Guest == "" {
-				a.Subject.Host = r.host
-			}
-			k := key{a.ID, a.Subject}
-			if first, duplicate := merged[k]; duplicate {
-				a.Text = first.Text + "; " + a.Text
-				a.Priority = api.Priorities[min(rank(first), rank(a))]
-			}
-			merged[k] = a
-		}
-	}
-	return merged
-}
-
-// List returns the active alarms, sorted by priority, id and subject. The result is never nil.
-func (r *Registry) List() []api.Alarm {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return sorted(r.active)
-}
-
-func sorted(alarms map[key]api.Alarm) []api.Alarm {
-	list := slices.AppendSeq([]api.Alarm{}, maps.Values(alarms))
-	slices.SortFunc(list, func(a, b api.Alarm) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.ID, b.ID),
-			cmp.Compare(a.Subject.String(), b.Subject.String()))
-	})
-	return list
-}
-
-// rank returns the index of the alarm's priority in api.Priorities. An unknown priority ranks first.
-func rank(a api.Alarm) int { return max(0, slices.Index(api.Priorities, a.Priority)) }

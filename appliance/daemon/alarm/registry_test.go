@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/alarm/annunciator"
 )
 
 // active returns the alarms of r as "id subject", separated by commas.
@@ -28,7 +29,7 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 	if got := r.List(); got == nil || len(got) != 0 {
 		t.Errorf("List() = %v; want an empty list", got)
 	}
-	down := api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{Component: "br0"}, "it is down")
+	down := api.NewAlarm(api.AlarmBridgeDelays, api.Subject{Component: "br0"}, "it is down")
 	fence := api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: "host-b"}, "no answer")
 	paused := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: "main1"}, "paused")
 	for _, step := range []struct {
@@ -37,12 +38,13 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 		want   string
 	}{
 		{"a", []api.Alarm{fence, paused}, "guest.paused main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.disconnected host-a/br0, guest.paused main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.disconnected host-a/br0, guest.paused main1, fence.unusable host-b"},
-		{"a", []api.Alarm{fence}, "bridge.disconnected host-a/br0, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.paused main1, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.paused main1, fence.unusable host-b"},
+		{"a", []api.Alarm{fence}, "bridge.delays host-a/br0, fence.unusable host-b"},
 		{"b", nil, "fence.unusable host-b"},
 	} {
 		r.Set(step.source, step.alarms...)
+		r.Log(annunciator.List(annunciator.Inputs{Reports: r.Reports()}))
 		if got := active(r); got != step.want {
 			t.Errorf("after Set(%s, %v): List() = %q; want %q", step.source, step.alarms, got, step.want)
 		}
@@ -94,4 +96,49 @@ func TestDuplicateAlarmsAreMerged(t *testing.T) {
 	if got := r.List(); len(got) != 1 || got[0].Text != "stopped; slow" || got[0].Priority != api.PriorityHigh {
 		t.Errorf("List() = %v; want one alarm with both texts and the higher priority", got)
 	}
+}
+
+func TestLatchedAlarmStandsUntilItIsSaved(t *testing.T) {
+	r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
+	r.Latch(api.NewAlarm(api.AlarmLoginLocked, api.Subject{}, "locked"))
+	list := r.Reports()["host-a"].Alarms
+	if len(list) != 1 || !list[0].Latched || list[0].Subject.Host != "host-a" {
+		t.Fatalf("Reports() has %v; want the latched alarm of host-a", list)
+	}
+	if r.Saved(list[0]); active(r) != "" {
+		t.Errorf("after Saved(): List() = %q; want nothing", active(r))
+	}
+}
+
+func TestReportIsBounded(t *testing.T) {
+	r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
+	for i := range api.MaxReportedAlarms + 2 {
+		subject := api.Subject{Component: fmt.Sprint(i)}
+		r.Set(subject.Component, api.NewAlarm(api.AlarmCertificateExpires, subject, strings.Repeat("é", 999)))
+	}
+	r.Set("urgent", api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{}, "down"))
+	got := r.Reports()["host-a"]
+	if len(got.Alarms) != api.MaxReportedAlarms || got.Omitted != 3 || got.Alarms[0].ID != api.AlarmBridgeDisconnected ||
+		len(got.Alarms[1].Text) > api.MaxAlarmText {
+		t.Errorf("the report has %d alarms and omits %d; want the most pressing %d, with short texts", len(got.Alarms),
+			got.Omitted, api.MaxReportedAlarms)
+	}
+}
+
+func TestRelayedReportKeepsAging(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := slog.New(slog.DiscardHandler)
+		a, b := NewRegistry("host-a", log), NewRegistry("host-b", log)
+		a.Receive(time.Now(), NewRegistry("witness", log).Reports())
+		for range 5 {
+			for _, pair := range [][2]*Registry{{b, a}, {a, b}} {
+				askedAt, reports := time.Now(), pair[1].Reports()
+				time.Sleep(time.Second) // the ping waits for a dead LAN
+				pair[0].Receive(askedAt, reports)
+			}
+		}
+		if age := b.Reports()["witness"].Age; age != 10*time.Second {
+			t.Errorf("the age of the witness's report = %v; want 10s", age)
+		}
+	})
 }

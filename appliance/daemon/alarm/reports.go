@@ -1,10 +1,11 @@
 package alarm
 
 import (
-	"strings"
+	"cmp"
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
 )
 
 // received is the newest report of another host.
@@ -38,7 +39,12 @@ func (r *Registry) Receive(askedAt time.Time, reports map[string]api.AgedReport)
 // not answered since this daemon started has none. The caller must not modify the reports.
 func (r *Registry) Reports() map[string]api.AgedReport {
 	r.mu.Lock()
-	own, contributors := api.HostReport{Alarms: sorted(r.active)}, r.contributors
+	r.update()
+	own, contributors := api.HostReport{Alarms: r.delays.Alarms()}, r.contributors
+	if len(own.Alarms) > api.MaxReportedAlarms {
+		own.OmittedSinceMs = cmp.Or(r.omittedSinceMs, time.Now().UnixMilli())
+	}
+	r.omittedSinceMs = own.OmittedSinceMs
 	reports := map[string]api.AgedReport{}
 	for host, got := range r.received {
 		reports[host] = api.AgedReport{HostReport: got.report, Age: time.Since(got.madeAt)}
@@ -51,15 +57,14 @@ func (r *Registry) Reports() map[string]api.AgedReport {
 	return reports
 }
 
-// bounded returns the report with its alarms cut to the bounds of api.HostReport.
+// bounded returns the report cut to the bounds of api.HostReport.
 func bounded(r api.HostReport) api.HostReport {
 	n := min(len(r.Alarms), api.MaxReportedAlarms)
 	r.Omitted += len(r.Alarms) - n
 	r.Alarms = append([]api.Alarm(nil), r.Alarms[:n]...)
 	for i, a := range r.Alarms {
-		if len(a.Text) > api.MaxAlarmText {
-			r.Alarms[i].Text = strings.ToValidUTF8(a.Text[:api.MaxAlarmText-3], "") + "..."
-		}
+		r.Alarms[i].Text = replicated.ClipTo(api.MaxAlarmText, a.Text)
 	}
+	r.Paths = r.Paths[:min(len(r.Paths), api.MaxReportedPaths)]
 	return r
 }

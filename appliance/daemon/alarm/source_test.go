@@ -45,6 +45,8 @@ func TestWatchKeepsAlarmsOfHungSource(t *testing.T) {
 		s <- reading{}
 		check("after a clean reading", "")
 		s <- reading{slow, errors.New("no permission")}
+		check("right after an error", "raft.disk a")
+		time.Sleep(api.AlarmSourceUnreadable.Type().On)
 		check("after an error", "raft.disk a, source.unreadable a/disks")
 		s <- reading{alarms: slow}
 		check("after the error has gone", "raft.disk a")

@@ -39,11 +39,12 @@ type Deps struct {
 // Member represents this host in the cluster and communicates with the other hosts.
 type Member struct {
 	Deps
-	peers      peers
-	gate       *commandGate
-	leases     leaseWaiters
-	load       atomic.Pointer[ownLoad]
-	neighbours neighbours
+	peers       peers
+	gate        *commandGate
+	leases      leaseWaiters
+	load        atomic.Pointer[ownLoad]
+	neighbours  neighbours
+	pathHistory pathHistory
 
 	// leaseFailing is true while lease requests get no response, so that only changes are logged.
 	leaseFailing atomic.Bool
@@ -53,6 +54,7 @@ type Member struct {
 func New(d Deps) *Member {
 	m := &Member{Deps: service.Require(d)}
 	m.gate = m.newCommandGate()
+	m.Alarms.Contribute(m.report)
 	return m
 }
 

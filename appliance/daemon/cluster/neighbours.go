@@ -60,49 +60,23 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 
 // watchNeighbour periodically pings a host over each LAN, so that later requests to the host use a working path.
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
-	began, loadAt := clock.Now(), int64(0)
+	loadAt := int64(0)
 	for {
 		askedAt := time.Now()
 		if pong, err := m.ping(ctx, host); err == nil {
 			m.neighbours.recordPong(host, clock.Now(), pong)
+			others := m.Others()
+			maps.DeleteFunc(pong.Reports, func(of string, _ api.AgedReport) bool { return !slices.Contains(others, of) })
 			m.Alarms.Receive(askedAt, pong.Reports)
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
 			}
 		}
-		m.Alarms.Set("paths to "+host,
-			deadPaths(host, m.Raft.Votes()[host], m.Peer(host).Paths(), clock.Now()-began)...)
 		if !clock.Pause(ctx, m.timing().PetInterval) {
 			return
 		}
 	}
-}
-
-// deadPathTimeout is how long a path must be unresponsive before an alarm is raised. It is shorter than the restart of
-// a switch, but longer than brief frame loss.
-const deadPathTimeout = 10 * time.Second
-
-// deadPaths returns an alarm for each LAN on which the host has been unreachable for longer than deadPathTimeout. If
-// the host is unreachable on all LANs, it returns a single alarm for the host, and only if the host is a voter.
-func deadPaths(host string, votes bool, paths []api.PathStatus, watched time.Duration) (alarms []api.Alarm) {
-	for i, p := range paths {
-		if p.LastContactS == nil && watched > deadPathTimeout ||
-			p.LastContactS != nil && *p.LastContactS > deadPathTimeout.Seconds() {
-			alarms = append(alarms,
-				api.NewAlarm(api.AlarmLANPathLost, api.Subject{Host: host, Component: api.LANName(i)},
-					"no answer from "+p.Address+": check the cable, the switch and the addresses of that LAN"))
-		}
-	}
-	switch {
-	case len(alarms) < len(paths):
-		return alarms
-	case votes && len(paths) > 0:
-		return []api.Alarm{api.NewAlarm(api.AlarmHostUnreachable, api.Subject{Host: host},
-			"no answer from host "+host+" over any LAN. The site tolerates one failure fewer until it is back. "+
-				"Check that the host is switched on and that its daemon is running")}
-	}
-	return nil
 }
 
 func (m *Member) ping(ctx context.Context, host string) (api.Pong, error) {

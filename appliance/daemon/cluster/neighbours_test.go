@@ -11,32 +11,30 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestDeadPathsRaiseLANOrHostAlarm(t *testing.T) {
-	soon, long := 0.4, 11.0
-	for _, tt := range []struct {
-		what    string
-		a, b    *float64
-		watched time.Duration
-		want    string
+func TestPathIsDownFromItsLastAnswer(t *testing.T) {
+	var h pathHistory
+	start := time.UnixMilli(0)
+	for _, step := range []struct {
+		atS      int
+		contactS *float64
+		up       bool
+		sinceS   int
 	}{
-		{"both answer", &soon, &soon, time.Minute, ""},
-		{"LAN B is down", &soon, &long, time.Minute, "lan.path-lost w/lan-b"},
-		{"LAN B has never answered", &soon, nil, time.Minute, "lan.path-lost w/lan-b"},
-		{"LAN B has not answered yet", &soon, nil, time.Second, ""},
-		{"the host is off", &long, &long, time.Minute, "host.unreachable w"},
-		{"the host has not answered yet", nil, nil, time.Second, ""},
+		{0, nil, true, 0},
+		{5, nil, true, 0}, // not asked long enough
+		{7, nil, false, 0},
+		{9, new(1.0), true, 8},
+		{20, new(0.5), true, 8},
+		{27, new(7.0), false, 20},
+		{60, new(40.01), false, 20},
 	} {
-		got := ""
-		for _, a := range deadPaths("w", true,
-			[]api.PathStatus{{Address: "a", LastContactS: tt.a}, {Address: "b", LastContactS: tt.b}}, tt.watched) {
-			got += string(a.ID) + " " + a.Subject.String()
+		now, since := start.Add(time.Duration(step.atS)*time.Second), time.Duration(step.sinceS)*time.Second
+		got := h.update(now, []api.HostPaths{{Host: "w", Paths: []api.PathStatus{{LastContactS: step.contactS}}}},
+			6*time.Second)
+		want := api.PathReport{To: "w", LAN: "lan-a", Up: step.up, For: now.Sub(start) - since}
+		if want.SinceMs = since.Milliseconds(); len(got) != 1 || got[0] != want {
+			t.Errorf("at %d s: update() = %+v; want %+v", step.atS, got, want)
 		}
-		if got != tt.want {
-			t.Errorf("%s: deadPaths() = %q; want %q", tt.what, got, tt.want)
-		}
-	}
-	if got := deadPaths("w", false, []api.PathStatus{{Address: "a", LastContactS: &long}}, time.Minute); got != nil {
-		t.Errorf("a host without a vote is off: %v; want nothing", got)
 	}
 }
 

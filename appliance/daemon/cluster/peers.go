@@ -85,9 +85,6 @@ func (m *Member) Others() (list []string) {
 
 // WatchNeighbours pings each other host for as long as it is part of the site, until ctx ends.
 func (m *Member) WatchNeighbours(ctx context.Context) error {
-	service.ForEach(ctx, time.Second, m.Others, func(ctx context.Context, host string) {
-		m.watchNeighbour(ctx, host)
-		m.Alarms.Set("paths to " + host)
-	})
+	service.ForEach(ctx, time.Second, m.Others, m.watchNeighbour)
 	return nil
 }

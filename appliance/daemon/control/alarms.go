@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,21 +17,26 @@ import (
 // alarmInterval bounds the error in the start time of an alarm that follows from the cluster state.
 const alarmInterval = 500 * time.Millisecond
 
-// WatchAlarms updates the alarms that follow from the lease, the Raft log and the cluster state, until ctx ends.
+// WatchAlarms updates the alarms that follow from the lease, the Raft log and the cluster state, and logs each change
+// of the site's alarms, until ctx ends.
 func (b *Backend) WatchAlarms(ctx context.Context) {
 	for clock.Pause(ctx, alarmInterval) {
-		b.refreshAlarms()
+		b.Alarms.Log(b.siteAlarms())
 	}
 }
 
 func (b *Backend) refreshAlarms() {
 	b.alarmsMu.Lock() // an older snapshot must not replace a newer one
 	defer b.alarmsMu.Unlock()
-	a := b.Loop.Snapshot()
+	a, health := b.Loop.Snapshot(), b.Raft.Health()
+	if health.SetAside != b.setAside {
+		b.setAside = health.SetAside
+		b.Alarms.Latch(api.NewAlarm(api.AlarmRaftSetAside, api.Subject{}, health.SetAside))
+	}
 	b.Alarms.Set("cluster state", slices.Concat(
 		leaseAlarms(a.View(clock.Now())),
-		raftAlarms(b.Raft.Health(), b.Raft.Leader()),
-		stateAlarms(a.State(), b.Self),
+		raftAlarms(health, b.Raft.Leader()),
+		stateAlarms(a.State(), b.Config.Current().Timing.Agent()),
 	)...)
 }
 
@@ -50,30 +56,30 @@ func leaseAlarms(view agent.View) []api.Alarm {
 }
 
 func raftAlarms(h raftlog.Health, leader string) []api.Alarm {
-	waiting := api.AlarmRaftWaiting
+	noLeader := ""
 	if leader == "" {
-		waiting = api.AlarmNoLeader
+		noLeader = cmp.Or(h.Waiting, "the site has no leader")
 	}
 	return slices.Concat(
-		hostAlarm(waiting, "", h.Waiting),
+		hostAlarm(api.AlarmNoLeader, "", noLeader),
+		hostAlarm(api.AlarmRaftWaiting, "", h.Waiting),
 		hostAlarm(api.AlarmRaftDisk, "", h.Disk),
-		hostAlarm(api.AlarmRaftSetAside, "", h.SetAside),
 		hostAlarm(api.AlarmRaftOtherSite, "", h.OtherSite),
 		hostAlarm(api.AlarmRaftRelease, "", h.Release),
 	)
 }
 
-// stateAlarms returns the alarms for paused guests and for the hardware of other hosts.
-// The alarms for the hardware of self come from its own sensors, which need no quorum.
-func stateAlarms(s replicated.State, self string) (alarms []api.Alarm) {
-	for _, h := range s.Hosts {
-		for _, f := range h.Health.Findings {
-			if h.Name != self && f.State.Bad() {
-				alarms = append(alarms, api.HardwareAlarm(h.Name, f))
-			}
-		}
-	}
+// stateAlarms returns the alarms for guests that are paused, in doubt, or cannot move with the site's timing.
+func stateAlarms(s replicated.State, timing agent.Timing) (alarms []api.Alarm) {
 	for _, g := range s.Guests {
+		if m := s.Moves[g.Name]; m.Phase == replicated.InDoubt {
+			alarms = append(alarms, api.NewAlarm(api.AlarmGuestInDoubt, api.Subject{Guest: g.Name}, fmt.Sprintf(
+				"guest %s has left host %s, and host %s has not confirmed that it runs", g.Name, m.From, m.To)))
+		}
+		if err := timing.CoversStop(g.BudgetMs); err != nil {
+			alarms = append(alarms, api.NewAlarm(api.AlarmLeaseShort, api.Subject{Guest: g.Name},
+				"guest "+g.Name+" cannot be moved: "+err.Error()))
+		}
 		if g.Paused() {
 			text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name,
 				g.Pause.By.Name)

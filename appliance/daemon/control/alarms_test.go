@@ -1,11 +1,15 @@
 package control
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/alarm/annunciator"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
 	"bumpless/ha/raftlog"
@@ -13,10 +17,20 @@ import (
 )
 
 func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
-	sick := func(host, rule string, state plan.HealthState) replicated.State {
-		health := plan.Health{State: state, Findings: []plan.Finding{{Rule: rule, Component: "x", State: state}}}
-		return replicated.State{Hosts: map[string]replicated.Host{host: {Name: host, Health: health}}}
+	sick := func(rule string, state plan.HealthState) []api.Alarm {
+		return []api.Alarm{api.HardwareAlarm("b", plan.Finding{Rule: rule, Component: "x", State: state})}
 	}
+	guest := func(budgetMs int, phase replicated.Phase) []api.Alarm {
+		s := replicated.NewState()
+		s.Guests["g"] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: "g", BudgetMs: budgetMs}}
+		s.Moves["g"] = replicated.Move{Phase: phase}
+		return stateAlarms(s, agent.Timing{Lease: 3 * time.Second})
+	}
+	refused := api.Versions{Running: "1", Refused: []string{"2", "3"}}
+	latched, _ := replicated.Apply(replicated.NewState(), replicated.Command{LatchAlarm: &replicated.LatchAlarm{
+		Key:  replicated.AlarmKey{ID: string(api.AlarmUpdateFellBack), Host: "a", Component: "2"},
+		AtMs: 1,
+	}})
 	for _, tt := range []struct {
 		name   string
 		alarms []api.Alarm
@@ -25,15 +39,17 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		{"lease held", leaseAlarms(agent.View{Leased: true, LeaseRefused: "earlier"}), nil},
 		{"lease refused", leaseAlarms(agent.View{LeaseRefused: "removed"}), []string{"urgent host.no-lease "}},
 		{"healthy log", raftAlarms(raftlog.Health{}, "a"), nil},
-		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""), []string{"urgent site.no-leader "}},
+		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""),
+			[]string{"urgent site.no-leader ", "high raft.waiting "}},
 		{"joining", raftAlarms(raftlog.Health{Waiting: "x", Disk: "x"}, "a"),
 			[]string{"high raft.waiting ", "high raft.disk "}},
-		{"own hardware", stateAlarms(sick("a", "fan", plan.Degraded), "a"), nil},
-		{"degraded", stateAlarms(sick("b", "fan", plan.Degraded), "a"), []string{"low hardware.fan b/x"}},
-		{"degraded LAN", stateAlarms(sick("b", "lan_link", plan.Degraded), "a"),
-			[]string{"high hardware.lan_link b/x"}},
-		{"failing", stateAlarms(sick("b", "nvme_damage", plan.Failing), "a"),
-			[]string{"high hardware.nvme_damage b/x"}},
+		{"degraded", sick("fan", plan.Degraded), []string{"low hardware.fan b/x"}},
+		{"degraded LAN", sick("lan_link", plan.Degraded), []string{"high hardware.lan_link b/x"}},
+		{"failing", sick("nvme_damage", plan.Failing), []string{"high hardware.nvme_damage b/x"}},
+		{"moving", guest(300, replicated.Ready), nil},
+		{"in doubt", guest(300, replicated.InDoubt), []string{"urgent guest.in-doubt g"}},
+		{"long budget", guest(5000, ""), []string{"low lease.short g"}},
+		{"rollbacks", newRollbacks(latched, "a", refused), []string{"high update.fell-back a/3"}},
 	} {
 		var got []string
 		for _, a := range tt.alarms {
@@ -41,6 +57,49 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		}
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: alarms = %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestSelectAlarms(t *testing.T) {
+	entry := func(id api.AlarmID, subject api.Subject) annunciator.Entry {
+		return annunciator.Entry{Alarm: api.NewAlarm(id, subject, "")}
+	}
+	list := []annunciator.Entry{
+		entry(api.AlarmGroupUnprotected, api.Subject{Group: "bay"}),
+		entry(api.AlarmBridgeDelays, api.Subject{Host: "a", Component: "br0"}),
+		entry(api.AlarmBridgeDelays, api.Subject{Host: "b", Component: "br0"}),
+		entry(api.AlarmGuestDown, api.Subject{Guest: "g"}),
+	}
+	list[2].Shelved, list[3].HiddenBy = &api.Mark{}, "x"
+	delays := api.AlarmBridgeDelays
+	for _, tt := range []struct {
+		action  replicated.MarkAction
+		request api.MarkRequest
+		want    string // the subjects, or the code of the refusal
+	}{
+		{replicated.Acknowledge, api.MarkRequest{All: true}, "bay a"},
+		{replicated.Acknowledge, api.MarkRequest{ID: delays}, "a b"},
+		{replicated.Acknowledge, api.MarkRequest{ID: delays, Subject: "b/br0"}, "b"},
+		{replicated.Acknowledge, api.MarkRequest{ID: api.AlarmGuestDown, Subject: "g"}, "g"},
+		{replicated.Acknowledge, api.MarkRequest{ID: delays, Subject: "c"}, "not-found"},
+		{replicated.Acknowledge, api.MarkRequest{}, "not-found"},
+		{replicated.Shelve, api.MarkRequest{ID: delays, Subject: "a"}, "a"},
+		{replicated.Shelve, api.MarkRequest{All: true}, "malformed"},
+		{replicated.Shelve, api.MarkRequest{ID: api.AlarmGroupUnprotected}, "not-allowed"},
+		{replicated.Shelve, api.MarkRequest{ID: api.AlarmGuestRunsTwice}, "not-allowed"},
+		{replicated.Unshelve, api.MarkRequest{ID: delays}, "b"},
+	} {
+		c, err := selectAlarms(list, tt.action, tt.request)
+		var got []string
+		for _, a := range c.Alarms {
+			got = append(got, a.Key.Host+a.Key.Group+a.Key.Guest)
+		}
+		if refusal, ok := errors.AsType[*api.Refusal](err); ok {
+			got = append(got, refusal.Code)
+		}
+		if strings.Join(got, " ") != tt.want {
+			t.Errorf("selectAlarms(%s, %+v) = %q; want %q", tt.action, tt.request, got, tt.want)
 		}
 	}
 }

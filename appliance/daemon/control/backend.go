@@ -48,7 +48,8 @@ type Deps struct {
 type Backend struct {
 	Deps
 
-	alarmsMu sync.Mutex                // serialises refreshAlarms
+	alarmsMu sync.Mutex                // serialises refreshAlarms, and guards setAside
+	setAside string                    // the raftlog.Health.SetAside that was last latched
 	checked  atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
 }
 

@@ -19,6 +19,12 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.ListFences, api.IgnoreRequest(b.Fences))
 	api.Handle(mux, api.MeasureLatency, b.Latency)
 
+	api.Handle(mux, api.ListAlarms, api.IgnoreCaller(b.ListAlarms))
+	api.Handle(mux, api.AcknowledgeAlarms, b.markAlarms(replicated.Acknowledge))
+	api.Handle(mux, api.ShelveAlarms, b.markAlarms(replicated.Shelve))
+	api.Handle(mux, api.UnshelveAlarms, b.markAlarms(replicated.Unshelve))
+	api.Handle(mux, api.ReportLockout, api.IgnoreCaller(b.reportLockout))
+
 	api.Handle(mux, api.Move, b.Move)
 	api.Handle(mux, api.Drain, b.Drain)
 	api.Handle(mux, api.Resume, b.Resume)

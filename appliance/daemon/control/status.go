@@ -40,7 +40,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i := range hosts {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
-	b.refreshAlarms()
+	alarms := b.alarmList(false)
 	s := api.Status{
 		Site:           b.Config.Current().Site.Site,
 		Host:           b.Self,
@@ -50,7 +50,9 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		LeaseLeftS:     view.LeaseLeft.Seconds(),
 		FailoverDelayS: b.Loop.Snapshot().TimingBound().FailoverDelay().Seconds(),
 		FailoverDelay:  b.Loop.Snapshot().TimingBound().ExplainFailoverDelay(),
-		Alarms:         b.Alarms.List(),
+		Alarms:         alarms.Alarms,
+		HiddenAlarms:   alarms.Hidden,
+		ShelvedAlarms:  alarms.Shelved,
 		Notes:          slices.Concat(drillNotes(state), machineNotes(api.MachineNotes)),
 		Groups:         evidence.Groups(),
 		Hosts:          hosts,

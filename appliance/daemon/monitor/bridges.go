@@ -62,8 +62,9 @@ func (b *Bridges) Listen(ctx context.Context) error {
 	return nil
 }
 
-// bridgeAlarms maps severities to alarms. Notices are shown by `bumpless doctor` only.
+// bridgeAlarms maps severities to alarms.
 var bridgeAlarms = map[bridge.Severity]api.AlarmID{
+	bridge.Notice:   api.AlarmBridgeNotChecked,
 	bridge.Warning:  api.AlarmBridgeLosesFrames,
 	bridge.Delays:   api.AlarmBridgeDelays,
 	bridge.Silences: api.AlarmBridgeDisconnected,
@@ -72,9 +73,13 @@ var bridgeAlarms = map[bridge.Severity]api.AlarmID{
 func (b *Bridges) reportBridge(name string, problems []bridge.Problem) {
 	var alarms []api.Alarm
 	for _, p := range problems {
-		if id, isAlarm := bridgeAlarms[p.Severity]; isAlarm {
-			alarms = append(alarms, api.NewAlarm(id, api.Subject{Component: name}, p.String()))
+		text := p.String()
+		if p.Severity == bridge.Silences { // this alarm hides those of the guests, so it names them
+			for _, g := range b.guests(name) {
+				text += "; guest " + g.Name + " is cut off"
+			}
 		}
+		alarms = append(alarms, api.NewAlarm(bridgeAlarms[p.Severity], api.Subject{Component: name}, text))
 	}
 	b.alarms.Set("bridge "+name, alarms...)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
@@ -36,6 +37,8 @@ type Deps struct {
 	LastMoves func(of func(guest string) bool, n int) []gatewayapi.Result
 	// EndReplica stops the replication of the guest's disks, because a move mirrors the disks itself.
 	EndReplica func(ctx context.Context, guest string) error
+	// Latch raises a latched alarm.
+	Latch func(api.Alarm)
 	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
 	// Submit proposes a Raft command on behalf of a user.

@@ -3,6 +3,7 @@ package moves
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"sync"
 	"time"
 
@@ -144,6 +145,10 @@ func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role strin
 // listenFor starts listening for the first frame of an incoming guest. On error it logs a warning and returns nil.
 func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 	onLine := func(first api.FirstFrame) {
+		if !first.Received && !first.IdleBefore {
+			h.Latch(api.NewAlarm(api.AlarmMoveNotOnBus, api.Subject{Guest: m.Guest}, fmt.Sprintf(
+				"guest %s sent no frame from host %s within %d ms after move %s", m.Guest, m.To, first.AfterMs, m.ID)))
+		}
 		h.Progress.Publish(api.Progress{
 			AtMs:       time.Now().UnixMilli(),
 			Move:       m.ID,

@@ -36,6 +36,8 @@ type Deps struct {
 	Store     *audit.Store
 	Signer    *audit.Signer `dep:"optional"` // nil if this host has no usable key
 	Authority *x509.CertPool
+	// Written is called with each record that this host has written.
+	Written func(audit.Record)
 	// Progress replays the progress of a finished move, like api.WatchProgress.
 	Progress func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 }

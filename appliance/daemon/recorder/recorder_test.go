@@ -86,9 +86,10 @@ func (h *hosts) start(name string) {
 	}
 	log, site := slog.New(slog.NewTextHandler(io.Discard, nil)), config.Site{Site: "north"}
 	r := &Recorder{Deps: Deps{
-		Log:    log,
-		Config: config.NewLive(site),
-		Self:   name,
+		Written: func(audit.Record) {},
+		Log:     log,
+		Config:  config.NewLive(site),
+		Self:    name,
 		Loop: loop.New(agent.New(agent.Config{Self: name, Role: replicated.Server, Timing: agent.DefaultTiming()},
 			clock.Now())),
 		Peer: func(host string) *rpc.Client { return rpc.NewClient(host, []string{"127.0.0.1"}, h.port[host], tls) },

@@ -103,6 +103,7 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 	}
 	written, err := e.Record()
 	r.Log.Info("record", "id", written.ID, "text", written.Summary())
+	r.Written(written)
 	r.distribute(ctx, e)
 	return written, err
 }

@@ -26,6 +26,8 @@ type mirror struct {
 	targets []*target
 	lost    chan error // receives the error when the other host is lost
 	claimed claim
+	// progress receives the part of the disks that has been copied, from 0 to 1.
+	progress func(part float64)
 }
 
 const (
@@ -201,7 +203,7 @@ func (m *mirror) begin(ctx context.Context) error {
 func (m *mirror) copied(ctx context.Context) error {
 	err := m.poll(ctx, copyPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) {
 		all, part, err := r.Copied(ctx, m.nodes)
-		m.keeper.progress(m, part)
+		m.progress(part)
 		return all, err
 	})
 	if err != nil {
@@ -245,7 +247,7 @@ func (m *mirror) poll(
 
 // watch monitors an in-sync replica and returns the reason when replication has to stop.
 func (m *mirror) watch(ctx context.Context) error {
-	m.keeper.progress(m, 1)
+	m.progress(1)
 	ticker := time.NewTicker(copyPoll)
 	defer ticker.Stop()
 	for {

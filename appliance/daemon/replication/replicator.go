@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/api"
@@ -61,6 +62,11 @@ type running struct {
 	done   chan struct{}
 	pause  time.Duration
 	next   time.Time
+	// copying is true while the mirror copies the disks or is in sync. losses counts the mirrors of this instance that
+	// failed in that state since the replica was last in sync.
+	copying atomic.Bool
+	losses  atomic.Int32
+	percent atomic.Int32 // of the disks that are copied
 }
 
 // The minimum and maximum delay before a lost replica is created again.
@@ -79,11 +85,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 			return k.tasks.Run(ctx)
 		case <-ticker.C:
 		}
+		var alarms []api.Alarm
 		for _, c := range k.Instances() {
 			if spec, _ := k.Hypervisor.Spec(c.Guest); len(spec.ReplicatedNodes()) > 0 {
 				k.begin(c, spec.ReplicatedNodes())
+				alarms = append(alarms, k.alarm(c)...)
 			}
 		}
+		k.Alarms.Set("replicas", alarms...)
 	}
 }
 
@@ -117,21 +126,23 @@ func (k *Keeper) begin(c agent.Observed, nodes []string) {
 	}
 	to := place(s, k.Self, s.Guests[c.Guest], failed)
 	if to == "" {
-		k.raiseAlarm(api.AlarmNoReplica, c.Guest,
-			fmt.Sprintf("guest %s: no other server can hold a replica of its disks, so it cannot fail over; "+
-				"return a server to service", c.Guest))
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	next := &running{epoch: c.Epoch, to: to, cancel: cancel, done: make(chan struct{}), pause: minRetryDelay}
 	if r != nil && r.epoch == c.Epoch {
 		next.pause = min(2*r.pause, maxRetryDelay)
+		next.losses.Store(r.losses.Load())
 	}
 	if k.mirrors == nil {
 		k.mirrors = map[string]*running{}
 	}
 	k.mirrors[c.Guest] = next
 	m := &mirror{keeper: k, guest: c.Guest, epoch: c.Epoch, nodes: nodes, to: to, lost: make(chan error, 1)}
+	m.progress = func(part float64) {
+		next.percent.Store(int32(100 * part))
+		next.copying.Store(true)
+	}
 	k.tasks.Go(func(daemon context.Context) {
 		defer context.AfterFunc(daemon, cancel)()
 		k.keep(ctx, daemon, m, next)
@@ -151,39 +162,51 @@ func (k *Keeper) keep(ctx, daemon context.Context, m *mirror, r *running) {
 	defer close(r.done)
 	began := time.Now()
 	err := m.run(ctx, daemon)
+	wasCopying := r.copying.Swap(false)
 	r.next = time.Now().Add(r.pause)
 	if time.Since(began) > maxRetryDelay {
 		r.pause = minRetryDelay / 2
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, errGuestGone) || err == nil || !k.runs(m.guest, m.epoch) {
 		r.next = time.Time{} // the mirror was cancelled or the guest has ended, which is not a fault
-		k.clearAlarm(m.guest)
 		return
+	}
+	if wasCopying {
+		r.losses.Add(1)
 	}
 	k.Log.Warn("the replica of a guest's disks was lost; a new one will be created", "guest", m.guest, "on", m.to,
 		"error", err, "next_in", r.pause)
-	k.raiseAlarm(api.AlarmReplicaBehind, m.guest,
-		fmt.Sprintf("guest %s: the replica of its disks on host %s is not in sync, so it cannot fail over; "+
-			"see this host's log for the cause", m.guest, m.to))
 }
 
-// raiseAlarm replaces the alarm about the guest's replica.
-func (k *Keeper) raiseAlarm(id api.AlarmID, guest, text string) {
-	k.Alarms.Set("replica/"+guest, api.NewAlarm(id, api.Subject{Guest: guest}, text))
-}
-
-func (k *Keeper) clearAlarm(guest string) { k.Alarms.Set("replica/" + guest) }
-
-// progress updates the alarm of a replica that is being synchronised. part runs from 0 to 1.
-func (k *Keeper) progress(m *mirror, part float64) {
-	if part < 1 {
-		k.raiseAlarm(api.AlarmReplicaSyncing, m.guest,
-			fmt.Sprintf("guest %s: its disks are being copied to host %s; it cannot fail over until the replica is "+
-				"in sync",
-				m.guest, m.to))
-	} else if statusCommitted(k.State().Guests[m.guest], m.to, true, m.claimed) {
-		k.clearAlarm(m.guest)
+// alarm returns the condition of the instance's replica, if it needs one and has none that is in sync. The catalogue's
+// delays keep the usual synchronisation after a move or a daemon's restart from becoming an alarm.
+func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s, r := k.State(), k.mirrors[c.Guest]
+	g := s.Guests[c.Guest]
+	raise := func(id api.AlarmID, host, text string) []api.Alarm {
+		return []api.Alarm{api.NewAlarm(id, api.Subject{Host: host, Guest: c.Guest}, "guest "+c.Guest+": "+text)}
 	}
+	copying := r != nil && r.epoch == c.Epoch && r.copying.Load()
+	switch {
+	case !needsReplica(s, k.Self, c):
+		return nil
+	case copying && g.Replica.InSync:
+		r.losses.Store(0)
+		return nil
+	case !copying && place(s, k.Self, g, "") == "":
+		return raise(api.AlarmNoReplica, "",
+			"no other server can hold a replica of its disks, so it cannot fail over; return a server to service")
+	case r == nil:
+		return nil // the mirror is about to start
+	case copying && r.losses.Load() < 2:
+		return raise(api.AlarmReplicaSyncing, r.to, fmt.Sprintf(
+			"%d %% of its disks are copied to host %s; it cannot fail over until the replica is in sync",
+			r.percent.Load(), r.to))
+	}
+	return raise(api.AlarmReplicaBehind, r.to, "the replica of its disks on host "+r.to+
+		" is not in sync, so it cannot fail over; see the log of host "+k.Self+" for the cause")
 }
 
 // place chooses the server for a guest's replica, or returns "". It prefers the current replica's server, and uses

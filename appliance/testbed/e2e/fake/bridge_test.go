@@ -22,16 +22,16 @@ func (c *fakeCluster) network(host, commands string) {
 	}
 }
 
-// warns waits until one of the host's alarms contains text or, if not is set, until none does.
+// warns waits until one of the site's alarms, hidden or not, contains text or, if not is set, until none does.
 func (c *fakeCluster) warns(host, text string, not bool) {
 	c.t.Helper()
 	var got []string
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		s, err := api.GetStatus.Call(within(c.t), c.Client(host), api.Nothing{})
+		list, err := api.ListAlarms.Call(within(c.t), c.Client(host), api.AlarmsRequest{All: true})
 		if err != nil {
 			continue
 		}
-		if got = AlarmTexts(s); slices.ContainsFunc(got, func(w string) bool {
+		if got = AlarmTexts(api.Status{Alarms: list.Alarms}); slices.ContainsFunc(got, func(w string) bool {
 			return strings.Contains(w, text)
 		}) != not {
 			return
@@ -90,6 +90,7 @@ func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
 	c.warns(hostA, "each guest that is started or moved here is cut off from the station bus for 4s", false)
 	c.awaitFrame(hostA, 1)
 	c.warns(hostB, "bridge br-bus runs STP with a forward delay of 2s", false)
+	c.allList([]string{hostB}, "bridge.delays "+hostA+"/"+BusBridge, "bridge.delays "+hostB+"/"+BusBridge)
 	for _, dry := range []bool{true, false} {
 		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
 		if err == nil || !strings.Contains(err.Error(), "host host-b: bridge br-bus runs STP") {
@@ -97,7 +98,7 @@ func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
 		}
 	}
 	c.network(hostB, "link set br-bus type bridge stp_state 0")
-	c.warns(hostB, "", true)
+	c.allList([]string{hostB}, "bridge.delays "+hostA+"/"+BusBridge)
 	_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
 	must(t, err)
 }

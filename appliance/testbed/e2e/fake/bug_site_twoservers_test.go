@@ -3,12 +3,9 @@
 package fake
 
 import (
-	"context"
 	"strings"
 	"testing"
-	"time"
 
-	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
 )
 
@@ -36,31 +33,5 @@ func TestE2EADrainOnTwoServersKeepsBothPartnersRunning(t *testing.T) {
 	if output, _ := c.runAt(hostA, "drain", hostA, "--dry-run"); strings.Contains(output,
 		"runs on the only other server") {
 		t.Error(output)
-	}
-}
-
-// Monitoring in the control centre sees only the exit status and the events.
-func TestE2EALostServerIsAnEventAndAnExitStatus(t *testing.T) {
-	c := newFakeCluster(t)
-	c.awaitFrame(hostA, 1)
-	events := func() (n int) {
-		list, err := api.ListEvents.Call(context.Background(), c.Client(hostA), api.EventsRequest{})
-		must(t, err)
-		for _, e := range list {
-			if e.Host == hostB {
-				n++
-			}
-		}
-		return n
-	}
-	time.Sleep(5 * time.Second) // all hosts have reported their health
-	before := events()
-	must(t, c.Bed.PowerCut(hostB))
-	time.Sleep(15 * time.Second)
-	if events() == before {
-		t.Error("no event reports that host-b was lost")
-	}
-	if output, err := c.runAt(hostA, "status"); err == nil {
-		t.Errorf("status exits with 0:\n%s", output)
 	}
 }

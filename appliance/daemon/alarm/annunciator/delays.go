@@ -1,0 +1,109 @@
+package annunciator
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+// Delays turns the conditions on one host into alarms. It applies the on and off delays of the catalogue, and holds
+// each latched alarm until the cluster state has it. The zero value has no alarms. Methods never modify the receiver.
+type Delays struct {
+	timers map[replicated.AlarmKey]timer
+}
+
+// timer is the state of one condition.
+type timer struct {
+	alarm   api.Alarm
+	present bool      // the condition exists now
+	changed time.Time // when present last changed
+	raised  bool      // the on delay has elapsed
+	unsaved bool      // the alarm is latched, and the cluster state does not have it yet
+}
+
+// Update returns the state at now, given all conditions that exist from now on. Conditions with the same id and subject
+// become one. A condition starts at now, unless its SinceMs is set, and keeps that start until its alarm is cleared.
+func (d Delays) Update(now time.Time, conditions []api.Alarm) Delays {
+	present := map[replicated.AlarmKey]api.Alarm{}
+	for _, a := range conditions {
+		if first, duplicate := present[a.Key()]; duplicate {
+			a.Text, a.Priority = first.Text+"; "+a.Text, higher(first.Priority, a.Priority)
+		}
+		present[a.Key()] = a
+	}
+	next := Delays{map[replicated.AlarmKey]timer{}}
+	for key, t := range d.timers {
+		t = t.at(now)
+		if _, still := present[key]; t.present && !still {
+			t.present, t.changed = false, now
+		}
+		if t = t.at(now); t.present || t.raised || t.unsaved {
+			next.timers[key] = t
+		}
+	}
+	for key, a := range present {
+		t := next.timers[key]
+		if t.present || t.raised {
+			a.SinceMs = t.alarm.SinceMs
+		}
+		if !t.present {
+			t.present, t.changed = true, now
+		}
+		a.SinceMs = cmp.Or(a.SinceMs, now.UnixMilli())
+		t.alarm = a
+		next.timers[key] = t.at(now)
+	}
+	return next
+}
+
+// at returns t with the delays applied that have elapsed by now.
+func (t timer) at(now time.Time) timer {
+	kind, elapsed := t.alarm.ID.Type(), now.Sub(t.changed)
+	switch {
+	case t.present && !t.raised && elapsed >= kind.On:
+		t.raised, t.unsaved = true, kind.Latched
+	case !t.present && elapsed >= kind.Off:
+		t.raised = false
+	}
+	return t
+}
+
+// Alarms returns the alarms as of the last Update, the most pressing first. Latched is set in those that the cluster
+// state does not have yet. The result is never nil.
+func (d Delays) Alarms() []api.Alarm {
+	list := []api.Alarm{}
+	for _, t := range d.timers {
+		if t.raised || t.unsaved {
+			t.alarm.Latched = t.unsaved
+			list = append(list, t.alarm)
+		}
+	}
+	slices.SortFunc(list, compare)
+	return list
+}
+
+// Saved returns the state after the cluster state has latched a, which is an element of Alarms.
+func (d Delays) Saved(a api.Alarm) Delays {
+	d.timers = maps.Clone(d.timers)
+	if t, ok := d.timers[a.Key()]; ok && t.alarm.SinceMs == a.SinceMs {
+		t.unsaved = false
+		d.timers[a.Key()] = t
+	}
+	return d
+}
+
+// compare sorts alarms by priority, id and subject.
+func compare(a, b api.Alarm) int {
+	return cmp.Or(cmp.Compare(rank(a.Priority), rank(b.Priority)), cmp.Compare(a.ID, b.ID),
+		cmp.Compare(a.Subject.String(), b.Subject.String()))
+}
+
+// rank returns the index of p in api.Priorities. An unknown priority ranks first.
+func rank(p api.Priority) int { return max(0, slices.Index(api.Priorities, p)) }
+
+// higher returns the more pressing priority.
+func higher(a, b api.Priority) api.Priority { return api.Priorities[min(rank(a), rank(b))] }

@@ -1,0 +1,100 @@
+package annunciator
+
+import (
+	"slices"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+// hide marks each alarm that another one explains. The alarm that remains takes the priority of its most pressing
+// consequence, so hiding never makes a fault seem less pressing.
+func hide(s replicated.State, list []Entry) {
+	causes := make([]int, len(list)) // index of the alarm that explains each one, or -1
+	for i := range list {
+		causes[i] = slices.IndexFunc(list, func(cause Entry) bool { return explains(s, &cause, &list[i]) })
+	}
+	for i := range list {
+		root := i
+		for n := 0; causes[root] >= 0 && n < len(list); n++ {
+			root = causes[root]
+		}
+		if root == i || causes[root] >= 0 { // alarms that explain each other all stay visible
+			continue
+		}
+		list[i].HiddenBy = list[root].Key().String()
+		list[root].Hides++
+		if !list[i].Unknown {
+			list[root].Priority = higher(list[root].Priority, list[i].Priority)
+		}
+	}
+}
+
+// explains reports whether cause hides e.
+func explains(s replicated.State, cause, e *Entry) bool {
+	kind := e.ID.Type()
+	switch {
+	case kind.Essential || cause.ID == e.ID:
+		return false
+	case cause.Unknown && !e.Unknown, cause.past() && !e.past():
+		return false // a condition that may be over does not explain a present one
+	case slices.Contains(kind.HiddenBy, cause.ID) && concerns(s, e.Subject, cause.Subject):
+		return true
+	case e.Unknown && !e.Latched && inMaintenance(s, cause):
+		return hostOf(s, e.Subject) == cause.Subject.Host
+	}
+	return lacksServer(s, cause, e)
+}
+
+// concerns reports whether an alarm about subject concerns the subject of cause. See api.AlarmType.HiddenBy.
+func concerns(s replicated.State, subject, cause api.Subject) bool {
+	if subject.Group != "" && subject.Guest == "" && subject.Host == "" {
+		for _, g := range s.Guests {
+			if g.Group == subject.Group && concerns(s, api.Subject{Guest: g.Name}, cause) {
+				return true
+			}
+		}
+	}
+	switch {
+	case cause.Guest != "":
+		return cause.Guest == subject.Guest
+	case cause.Group != "":
+		return cause.Group == subject.Group || cause.Group == s.Guests[subject.Guest].Group
+	case cause.Host != "" && subject.Guest != "" && hostOf(s, subject) == "":
+		// The guest waits for a host, so any missing server is a cause.
+		return cause.Component == "" && s.Hosts[cause.Host].Role == replicated.Server
+	case cause.Host != "":
+		return cause.Host == hostOf(s, subject)
+	}
+	return true
+}
+
+// inMaintenance reports whether e is about a host that was drained and then switched off.
+func inMaintenance(s replicated.State, e *Entry) bool {
+	return e.ID == api.AlarmHostUnreachable && s.Hosts[e.Subject.Host].Service == replicated.Maintenance
+}
+
+// withoutServer lists the alarms that follow when a server is missing, whichever host or guest they are about. An
+// earlier one hides the later ones.
+var withoutServer = []api.AlarmID{api.AlarmHostUnreachable, api.AlarmNoReplica}
+
+// lacksServer reports whether cause and e both follow from a server that is unreachable or out of service, and cause
+// comes first in withoutServer.
+func lacksServer(s replicated.State, cause, e *Entry) bool {
+	first := slices.Index(withoutServer, cause.ID)
+	if first < 0 || first >= slices.Index(withoutServer, e.ID) {
+		return false
+	}
+	if cause.ID == api.AlarmHostUnreachable {
+		return s.Hosts[cause.Subject.Host].Role == replicated.Server
+	}
+	if e.ID == api.AlarmHostUnreachable {
+		return inMaintenance(s, e) && s.Hosts[e.Subject.Host].Role == replicated.Server
+	}
+	for _, h := range s.Hosts {
+		if h.Role == replicated.Server && (h.Service == replicated.Draining || h.Service == replicated.Maintenance) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,177 @@
+package annunciator
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+// Inputs are the values from which List computes the site's alarms.
+type Inputs struct {
+	NowMs int64 // wall clock, since 1970; it only ends a shelving
+	// Reports holds the newest report of each host of the site, by host.
+	Reports map[string]api.AgedReport
+	// Voters holds the Raft voters. They are expected to answer.
+	Voters map[string]bool
+	State  replicated.State
+	// PathTimeout is how long a network path must be down before it is an alarm.
+	PathTimeout time.Duration
+}
+
+// Suspect returns the silence after which a path counts as down and a report as outdated. It is shorter than
+// pathTimeout, so that all effects of a fault are known when its first alarm is raised.
+func Suspect(pathTimeout time.Duration) time.Duration { return pathTimeout * 6 / 10 }
+
+// current reports whether the host has a report that is not outdated.
+func (in Inputs) current(host string) bool {
+	r, ok := in.Reports[host]
+	return ok && r.Age <= Suspect(in.PathTimeout)
+}
+
+// hasLeader reports whether a host with a current report knows a Raft leader.
+func (in Inputs) hasLeader() bool {
+	for host, r := range in.Reports {
+		if r.Leader != "" && in.current(host) {
+			return true
+		}
+	}
+	return false
+}
+
+// Entry is an alarm of the site, with the identity of its occurrence for a replicated.MarkAlarms command.
+type Entry struct {
+	api.Alarm
+	Occurrence replicated.Occurrence
+}
+
+// past reports whether the alarm stands only because it is latched.
+func (e *Entry) past() bool { return len(e.Occurrence.StartsMs) == 0 }
+
+// List returns all alarms of the site, including the hidden and the shelved ones, the most pressing first.
+func List(in Inputs) []Entry {
+	list := merge(in)
+	for i, e := range list {
+		if e.ID == api.AlarmGuestNotOnBus && partnerCanTrip(in.State, list, e.Subject.Guest) {
+			list[i].Priority = api.PriorityHigh
+		}
+	}
+	slices.SortFunc(list, func(a, b Entry) int { return compare(a.Alarm, b.Alarm) })
+	hide(in.State, list)
+	for i := range list {
+		list[i].mark(in.State.Alarm(list[i].Key()), in.NowMs)
+	}
+	slices.SortFunc(list, func(a, b Entry) int { return compare(a.Alarm, b.Alarm) })
+	return list
+}
+
+// partnerCanTrip reports whether the guest has a partner, and list does not show their group as unprotected.
+func partnerCanTrip(s replicated.State, list []Entry, guest string) bool {
+	group := s.Guests[guest].Group
+	for _, g := range s.Guests {
+		if group != "" && g.Group == group && g.Name != guest {
+			return !slices.ContainsFunc(list, func(e Entry) bool {
+				return e.ID == api.AlarmGroupUnprotected && e.Subject.Group == group
+			})
+		}
+	}
+	return false
+}
+
+// merge returns one entry for each id and subject in the reports and in the cluster state.
+func merge(in Inputs) []Entry {
+	var current, unknown []api.Alarm
+	for _, host := range slices.Sorted(maps.Keys(in.Reports)) {
+		r := in.Reports[host]
+		alarms := slices.Clone(r.Alarms)
+		if r.Omitted > 0 {
+			a := api.NewAlarm(api.AlarmFlood, api.Subject{Host: host},
+				fmt.Sprintf("host %s has %d less pressing alarms that are not listed", host, r.Omitted))
+			a.SinceMs = r.OmittedSinceMs
+			alarms = append(alarms, a)
+		}
+		for _, a := range alarms {
+			switch {
+			case a.ID == api.AlarmNoLeader && in.hasLeader(): // only that host is affected, and raft.waiting reports it
+			case in.current(host):
+				current = append(current, a)
+			case in.State.Hosts[host].Service == replicated.Removed:
+			case a.Latched || hostOf(in.State, a.Subject) == host: // no other host can report it
+				unknown = append(unknown, a)
+			}
+		}
+	}
+	current = append(current, networkAlarms(in)...)
+
+	merged := map[replicated.AlarmKey]Entry{}
+	for i, a := range slices.Concat(current, unknown) {
+		e, known := merged[a.Key()]
+		switch outdated := i >= len(current); {
+		case !known:
+			e.Alarm = api.Alarm{ID: a.ID, Subject: a.Subject, Priority: a.Priority, SinceMs: a.SinceMs, Text: a.Text}
+			e.Unknown = outdated
+		case outdated:
+			continue
+		case a.ID.Type().SiteWide && !strings.Contains(e.Text, a.Text): // each host may know a part of the cause
+			e.Text += "; " + a.Text
+		}
+		e.Priority, e.SinceMs = higher(e.Priority, a.Priority), min(e.SinceMs, a.SinceMs)
+		e.Latched = a.ID.Type().Latched
+		if starts := e.Occurrence.StartsMs; len(starts) < replicated.MaxHosts {
+			e.Occurrence.StartsMs = append(starts, a.SinceMs)
+		}
+		merged[a.Key()] = e
+	}
+	for _, r := range in.State.Alarms {
+		if r.Latch.Index == 0 {
+			continue
+		}
+		e, known := merged[r.Key]
+		if !known {
+			subject := api.Subject{Host: r.Key.Host, Group: r.Key.Group, Guest: r.Key.Guest, Component: r.Key.Component}
+			e.Alarm = api.NewAlarm(api.AlarmID(r.Key.ID), subject, r.Latch.Text)
+		}
+		e.Latched, e.Unknown, e.SinceMs, e.Count = true, false, r.Latch.SinceMs, r.Latch.Count
+		e.Occurrence.LatchIndex = r.Latch.Index
+		merged[r.Key] = e
+	}
+	return slices.Collect(maps.Values(merged))
+}
+
+// hostOf returns the host that the subject names, or else the host of its guest, or "".
+func hostOf(s replicated.State, subject api.Subject) string {
+	return cmp.Or(subject.Host, s.Guests[subject.Guest].Owner)
+}
+
+// clockTolerance is how far the requester's clock may be ahead of this host's, in milliseconds. A shelving that begins
+// later than that does not apply, so that a wrong clock cannot extend it.
+const clockTolerance = 10 * 60_000
+
+// mark sets the marks of r that apply to e.
+func (e *Entry) mark(r replicated.AlarmRecord, nowMs int64) {
+	e.Occurrence.Priority = string(e.Priority)
+	if m := r.Acknowledged; e.isOccurrence(m.Occurrence) {
+		e.Acknowledged = &api.Mark{By: m.By, AtMs: m.AtMs, Reason: m.Reason}
+	}
+	m := r.Shelved
+	if e.isOccurrence(m.Occurrence) && !e.ID.Type().Essential && nowMs >= m.AtMs-clockTolerance && nowMs < m.UntilMs {
+		e.Shelved = &api.Mark{By: m.By, AtMs: m.AtMs, UntilMs: m.UntilMs, Reason: m.Reason}
+	}
+}
+
+// isOccurrence reports whether e is still the occurrence that a user has marked. That is the case while one host
+// reports the condition without a break, and the alarm has not become more pressing.
+func (e *Entry) isOccurrence(marked replicated.Occurrence) bool {
+	if rank(e.Priority) < rank(api.Priority(marked.Priority)) {
+		return false
+	}
+	if e.Occurrence.LatchIndex != 0 {
+		return e.Occurrence.LatchIndex == marked.LatchIndex
+	}
+	return slices.ContainsFunc(e.Occurrence.StartsMs, func(ms int64) bool { return slices.Contains(marked.StartsMs, ms) })
+}

@@ -1,0 +1,336 @@
+package annunciator
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+// site is a healthy site with the servers a and b and the witness w. The partners main1 and main2 run on a and b, and
+// the gateway runs on a.
+type site struct{ Inputs }
+
+var hosts = []string{"a", "b", "w"}
+
+func newSite() *site {
+	s := &site{Inputs{
+		NowMs:       1_000_000_000,
+		Reports:     map[string]api.AgedReport{},
+		Voters:      map[string]bool{"a": true, "b": true, "w": true},
+		State:       replicated.NewState(),
+		PathTimeout: 10 * time.Second,
+	}}
+	for _, from := range hosts {
+		s.State.Hosts[from] = replicated.Host{Name: from, Role: replicated.Server, Service: replicated.InService}
+		r := api.HostReport{Leader: "a"}
+		for _, to := range hosts {
+			for _, lan := range []string{"lan-a", "lan-b"} {
+				if to != from {
+					r.Paths = append(r.Paths, api.PathReport{To: to, LAN: lan, Up: true, For: time.Hour})
+				}
+			}
+		}
+		s.Reports[from] = api.AgedReport{HostReport: r}
+	}
+	s.State.Hosts["w"] = replicated.Host{Name: "w", Role: replicated.Witness, Service: replicated.InService}
+	s.place("main1", "bay", "a")
+	s.place("main2", "bay", "b")
+	s.place("gateway", "", "a")
+	return s
+}
+
+func (s *site) place(guest, group, host string) {
+	s.State.Guests[guest] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: guest, Group: group}, Owner: host}
+}
+
+// setPath changes what from reports about its path.
+func (s *site) setPath(from, to, lan string, up bool, seconds time.Duration) {
+	paths := s.Reports[from].Paths
+	i := slices.IndexFunc(paths, func(p api.PathReport) bool { return p.To == to && p.LAN == lan })
+	paths[i].Up, paths[i].For, paths[i].SinceMs = up, seconds*time.Second, int64(from[0])
+}
+
+// cut takes a path down in both directions.
+func (s *site) cut(one, other, lan string, seconds time.Duration) {
+	s.setPath(one, other, lan, false, seconds)
+	s.setPath(other, one, lan, false, seconds)
+}
+
+// kill makes a host silent.
+func (s *site) kill(host string, seconds time.Duration) {
+	s.Reports[host] = api.AgedReport{HostReport: s.Reports[host].HostReport, Age: seconds * time.Second}
+	for _, from := range hosts {
+		if from != host {
+			s.setPath(from, host, "lan-a", false, seconds)
+			s.setPath(from, host, "lan-b", false, seconds)
+		}
+	}
+}
+
+func (s *site) drain(host string) {
+	h := s.State.Hosts[host]
+	h.Service = replicated.Maintenance
+	s.State.Hosts[host] = h
+}
+
+// raise adds an alarm to the reports of the hosts in by, which is a string of their names.
+func (s *site) raise(by string, id api.AlarmID, subject api.Subject) {
+	for _, host := range by {
+		r, a := s.Reports[string(host)], api.NewAlarm(id, subject, "")
+		a.SinceMs = s.NowMs + int64(host)
+		r.Alarms = append(r.Alarms, a)
+		s.Reports[string(host)] = r
+	}
+}
+
+func (s *site) clear(host string) {
+	r := s.Reports[host]
+	r.Alarms = nil
+	s.Reports[host] = r
+}
+
+func (s *site) apply(t *testing.T, c replicated.Command) {
+	t.Helper()
+	c.By = replicated.Requester{Name: "olga", AtMs: s.NowMs}
+	var r replicated.Result
+	if s.State, r = replicated.Apply(s.State, c); !r.OK() {
+		t.Fatal(r.Text)
+	}
+}
+
+// markAll marks every alarm. A shelving lasts one hour.
+func (s *site) markAll(t *testing.T, action replicated.MarkAction) {
+	t.Helper()
+	c := replicated.MarkAlarms{Action: action, ForMs: time.Hour.Milliseconds(), Reason: "known"}
+	for _, e := range List(s.Inputs) {
+		c.Alarms = append(c.Alarms, replicated.MarkedAlarm{Key: e.Key(), Occurrence: e.Occurrence})
+	}
+	s.apply(t, replicated.Command{MarkAlarms: &c})
+}
+
+// want checks the alarms that are not hidden.
+func (s *site) want(t *testing.T, when, want string) {
+	t.Helper()
+	var list []string
+	for _, e := range List(s.Inputs) {
+		text := fmt.Sprint(e.Priority, " ", e.Key())
+		for i, set := range []bool{e.Unknown, e.Acknowledged != nil, e.Shelved != nil} {
+			if set {
+				text += []string{" unknown", " acknowledged", " shelved"}[i]
+			}
+		}
+		if e.HiddenBy == "" {
+			list = append(list, text)
+		}
+	}
+	if got := strings.Join(list, ", "); got != want {
+		t.Errorf("%s: List() = %q; want %q", when, got, want)
+	}
+}
+
+var (
+	bay     = api.Subject{Group: "bay"}
+	main1   = api.Subject{Guest: "main1"}
+	main2   = api.Subject{Guest: "main2"}
+	gateway = api.Subject{Guest: "gateway"}
+	bridgeA = api.Subject{Host: "a", Component: "br0"}
+)
+
+func TestOneCauseGivesOneAlarm(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		fault func(*site)
+		want  string
+	}{
+		{"healthy", func(*site) {}, ""},
+		{"a daemon restarts", func(s *site) { s.kill("b", 9) }, ""},
+		{"a server is dead", func(s *site) {
+			s.kill("b", 11)
+			s.raise("aw", api.AlarmGuestUnknown, main2)
+			s.raise("aw", api.AlarmGroupOneLeft, bay)
+			s.raise("aw", api.AlarmFenceUnusable, api.Subject{Host: "b"})
+			s.raise("a", api.AlarmReplicaBehind, api.Subject{Host: "b", Guest: "gateway"})
+			s.raise("a", api.AlarmNoReplica, gateway)
+		}, "high host.unreachable b"},
+		{"its guest runs nowhere", func(s *site) {
+			s.kill("a", 11)
+			s.place("gateway", "", "")
+			s.raise("bw", api.AlarmGuestDown, gateway)
+		}, "urgent host.unreachable a"},
+		{"a fault on the other server stays", func(s *site) {
+			s.kill("b", 11)
+			s.raise("a", api.AlarmGuestSilent, main1)
+			s.raise("aw", api.AlarmGroupUnprotected, bay)
+		}, "urgent group.unprotected bay, urgent guest.silent main1, high host.unreachable b"},
+		{"the witness explains no replica", func(s *site) {
+			s.kill("w", 11)
+			s.raise("a", api.AlarmNoReplica, gateway)
+		}, "high host.unreachable w, high replica.none gateway"},
+		{"a host without a vote is off", func(s *site) { s.kill("b", 11); s.Voters["b"] = false }, ""},
+		{"a host has just returned", func(s *site) {
+			s.kill("b", 60)
+			s.Reports["b"] = api.AgedReport{HostReport: s.Reports["b"].HostReport}
+			for i := range s.Reports["b"].Paths {
+				s.Reports["b"].Paths[i].For = time.Second
+			}
+		}, ""},
+		{"maintenance", func(s *site) {
+			s.drain("b")
+			s.place("main2", "bay", "a")
+			s.raise("b", "hardware.nvme_damage", api.Subject{Host: "b", Component: "nvme0"})
+			s.raise("b", api.AlarmBridgeDisconnected, api.Subject{Host: "b", Component: "br0"})
+			s.kill("b", 600)
+		}, "low host.unreachable b"},
+		{"a cable", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 11) },
+			"high lan.path-lost b/lan-b"},
+		{"one of its paths times out first", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 9) },
+			"high lan.path-lost b/lan-b"},
+		{"its port reports the cable", func(s *site) {
+			s.cut("a", "b", "lan-b", 11)
+			s.cut("b", "w", "lan-b", 11)
+			s.raise("b", "hardware.lan_link", api.Subject{Host: "b", Component: "eth1"})
+		}, "high hardware.lan_link b/eth1"},
+		{"one path", func(s *site) { s.cut("w", "b", "lan-a", 11) }, "high lan.path-lost b/lan-a"},
+		{"one direction", func(s *site) { s.setPath("w", "b", "lan-a", false, 11) }, "high lan.path-lost b/lan-a"},
+		{"a switch", func(s *site) {
+			for i, host := range hosts {
+				s.cut(host, hosts[(i+1)%3], "lan-a", 11)
+				s.raise(host, "hardware.lan_link", api.Subject{Host: host, Component: "eth0"})
+			}
+		}, "high lan.lost lan-a"},
+		{"a bridge", func(s *site) {
+			s.raise("a", api.AlarmBridgeDisconnected, bridgeA)
+			s.raise("a", api.AlarmGuestNotOnBus, main1)
+			s.raise("abw", api.AlarmGuestSilent, main1)
+			s.raise("abw", api.AlarmGroupOneLeft, bay)
+		}, "urgent bridge.disconnected a/br0"},
+		{"a guest with a partner is cut off", func(s *site) { s.raise("a", api.AlarmGuestNotOnBus, main1) },
+			"high guest.not-on-bus main1"},
+		{"a guest without one", func(s *site) { s.raise("a", api.AlarmGuestNotOnBus, gateway) },
+			"urgent guest.not-on-bus gateway"},
+		{"one host has no leader", func(s *site) {
+			s.raise("b", api.AlarmNoLeader, api.Subject{})
+			s.raise("b", api.AlarmRaftWaiting, api.Subject{Host: "b"})
+		}, "high raft.waiting b"},
+		{"no host has a leader", func(s *site) {
+			for _, host := range hosts {
+				s.Reports[host] = api.AgedReport{}
+				s.raise(host, api.AlarmNoLeader, api.Subject{})
+				s.raise(host, api.AlarmRaftWaiting, api.Subject{Host: host})
+				s.raise(host, api.AlarmNoLease, api.Subject{Host: host})
+			}
+		}, "urgent site.no-leader"},
+	} {
+		s := newSite()
+		tt.fault(s)
+		s.want(t, tt.name, tt.want)
+	}
+}
+
+func TestLastReportOfUnreachableHostBecomesUnknown(t *testing.T) {
+	s := newSite()
+	s.raise("a", api.AlarmBridgeDisconnected, bridgeA)
+	s.raise("a", api.AlarmGuestOldSettings, gateway)
+	s.raise("a", api.AlarmStreamLate, main2) // the other hosts know better
+	s.kill("a", 11)
+	s.want(t, "a is dead", "urgent bridge.disconnected a/br0 unknown, high host.unreachable a, "+
+		"low guest.old-settings gateway unknown")
+	s.place("gateway", "", "b")
+	s.want(t, "its guest has failed over", "urgent bridge.disconnected a/br0 unknown, high host.unreachable a")
+}
+
+func TestMarkIsForOneOccurrence(t *testing.T) {
+	s := newSite()
+	s.raise("abw", api.AlarmStreamLate, main1)
+	s.markAll(t, replicated.Acknowledge)
+	s.want(t, "after ack", "high stream.late main1 acknowledged")
+	s.clear("a")
+	s.want(t, "one reporter is gone", "high stream.late main1 acknowledged")
+	s.Reports["b"].Alarms[0].Priority = api.PriorityUrgent
+	s.want(t, "more pressing", "urgent stream.late main1")
+
+	s.clear("b")
+	s.clear("w")
+	s.NowMs += 1000
+	s.raise("abw", api.AlarmStreamLate, main1)
+	s.want(t, "the next occurrence", "high stream.late main1")
+
+	s.raise("a", api.AlarmGroupUnprotected, bay)
+	s.markAll(t, replicated.Shelve)
+	s.want(t, "after shelve", "urgent group.unprotected bay, high stream.late main1 shelved")
+	for _, step := range []time.Duration{time.Hour, -2 * time.Hour} {
+		s.NowMs += step.Milliseconds()
+		s.want(t, fmt.Sprint("after ", step), "urgent group.unprotected bay, high stream.late main1")
+	}
+}
+
+func TestLatchedAlarmStandsUntilAcknowledged(t *testing.T) {
+	s := newSite()
+	latch := replicated.Command{LatchAlarm: &replicated.LatchAlarm{
+		Key:  replicated.AlarmKey{ID: string(api.AlarmGuestRunsTwice), Guest: "main1"},
+		AtMs: 1,
+	}}
+	s.apply(t, latch)
+	s.want(t, "the condition is over", "urgent guest.runs-twice main1")
+	s.markAll(t, replicated.Acknowledge)
+	s.want(t, "after ack", "")
+
+	latch.LatchAlarm.AtMs++
+	s.apply(t, latch)
+	s.raise("a", api.AlarmGuestRunsTwice, main1)
+	s.markAll(t, replicated.Acknowledge)
+	s.want(t, "the condition lasts", "urgent guest.runs-twice main1 acknowledged")
+	s.clear("a")
+	s.want(t, "it is over", "")
+}
+
+func TestContactsAreReportedOnce(t *testing.T) {
+	s := newSite()
+	for _, step := range []struct {
+		change func()
+		want   []replicated.ReportContact
+	}{
+		{func() { s.kill("w", 9) }, nil},
+		{func() { s.kill("w", 11) }, []replicated.ReportContact{{Host: "w", Unreachable: true}}},
+		{func() {}, nil},
+		{func() { s.Reports = newSite().Reports }, []replicated.ReportContact{{Host: "w"}}},
+		{func() { s.Reports["w"] = api.AgedReport{HostReport: api.HostReport{Boot: "2"}} },
+			[]replicated.ReportContact{{Host: "w", Boot: "2"}}},
+		{func() {}, nil},
+	} {
+		step.change()
+		got := Contacts(s.Inputs)
+		if !slices.Equal(got, step.want) {
+			t.Fatalf("Contacts() = %v; want %v", got, step.want)
+		}
+		for _, c := range got {
+			s.apply(t, replicated.Command{ReportContact: &c})
+		}
+	}
+}
+
+func TestCatalogueIsConsistent(t *testing.T) {
+	var reaches func(from, to api.AlarmID, depth int) bool
+	reaches = func(from, to api.AlarmID, depth int) bool {
+		return depth > 0 && slices.ContainsFunc(from.Type().HiddenBy, func(id api.AlarmID) bool {
+			return id == to || reaches(id, to, depth-1)
+		})
+	}
+	seen := map[api.AlarmID]bool{}
+	for _, k := range api.AlarmCatalogue {
+		switch {
+		case seen[k.ID] || k.Title == "" || k.Consequence == "" || k.Remedy == "":
+			t.Errorf("%s is defined twice, or lacks a text", k.ID)
+		case k.Essential && len(k.HiddenBy) > 0, reaches(k.ID, k.ID, 8):
+			t.Errorf("%s is hidden although it is essential, or hides itself", k.ID)
+		case slices.ContainsFunc(k.HiddenBy, func(id api.AlarmID) bool { return id.Type().Title == "" }):
+			t.Errorf("%s is hidden by %v, which has an unknown id", k.ID, k.HiddenBy)
+		}
+		seen[k.ID] = true
+	}
+}

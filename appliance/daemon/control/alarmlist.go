@@ -1,0 +1,174 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/alarm/annunciator"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/replicated"
+)
+
+// siteAlarms returns all alarms of the site. It sends no request, so it also works without a quorum.
+func (b *Backend) siteAlarms() []annunciator.Entry {
+	b.refreshAlarms()
+	return annunciator.List(b.alarmInputs())
+}
+
+func (b *Backend) alarmInputs() annunciator.Inputs {
+	reports, others := b.Alarms.Reports(), b.Cluster.Others()
+	maps.DeleteFunc(reports, func(host string, _ api.AgedReport) bool {
+		return host != b.Self && !slices.Contains(others, host)
+	})
+	return annunciator.Inputs{
+		NowMs:       time.Now().UnixMilli(),
+		Reports:     reports,
+		Voters:      b.Raft.Votes(),
+		State:       b.Loop.State(),
+		PathTimeout: b.Cluster.PathTimeout(),
+	}
+}
+
+// ListAlarms handles api.ListAlarms.
+func (b *Backend) ListAlarms(_ context.Context, r api.AlarmsRequest) (api.AlarmList, error) {
+	return b.alarmList(r.All), nil
+}
+
+func (b *Backend) alarmList(all bool) api.AlarmList {
+	list := api.AlarmList{Alarms: []api.Alarm{}}
+	for _, e := range b.siteAlarms() {
+		switch {
+		case !all && e.HiddenBy != "":
+			list.Hidden++
+		case !all && e.Shelved != nil:
+			list.Shelved++
+		default:
+			list.Alarms = append(list.Alarms, e.Alarm)
+		}
+	}
+	return list
+}
+
+// markAlarms returns the handler of api.AcknowledgeAlarms, api.ShelveAlarms or api.UnshelveAlarms.
+func (b *Backend) markAlarms(
+	action replicated.MarkAction,
+) func(context.Context, api.Caller, api.MarkRequest) (api.Accepted, error) {
+	return func(ctx context.Context, by api.Caller, r api.MarkRequest) (api.Accepted, error) {
+		state, err := b.Cluster.StateForRequest(ctx)
+		if err != nil {
+			return api.Accepted{}, needsQuorum(action, err)
+		}
+		mark, err := selectAlarms(b.siteAlarms(), action, r)
+		if err != nil {
+			return api.Accepted{}, err
+		}
+		if len(mark.Alarms) == 0 {
+			return api.Accepted{Text: "no alarm needs to be acknowledged"}, nil
+		}
+		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), MarkAlarms: &mark}
+		if refused := replicated.Check(state, c).Err(); refused != nil {
+			return api.Accepted{}, cluster.Refusal(refused)
+		}
+		done := api.Accepted{Text: string(action) + "d:"}
+		for _, a := range mark.Alarms {
+			done.Plan = append(done.Plan, a.Key.String())
+		}
+		if r.DryRun {
+			done.Text = "would " + string(action) + ":"
+			return done, nil
+		}
+		if err := b.Cluster.Submit(ctx, c); err != nil {
+			return api.Accepted{}, needsQuorum(action, err)
+		}
+		return done, nil
+	}
+}
+
+// needsQuorum explains a refusal for the lack of a leader. It returns other errors unchanged.
+func needsQuorum(action replicated.MarkAction, err error) error {
+	var refusal *api.Refusal
+	if !errors.As(err, &refusal) || refusal.Code != "no-leader" {
+		return err
+	}
+	return &api.Refusal{Code: refusal.Code, Text: fmt.Sprintf(
+		"cannot %s an alarm without a quorum; `bumpless alarms` still lists them: %s", action, refusal.Text)}
+}
+
+// selectAlarms returns the command for the alarms in list that r names.
+func selectAlarms(
+	list []annunciator.Entry, action replicated.MarkAction, r api.MarkRequest,
+) (replicated.MarkAlarms, error) {
+	c := replicated.MarkAlarms{Action: action, ForMs: r.ForMs, Reason: r.Reason}
+	switch {
+	case r.All && (action != replicated.Acknowledge || r.ID != ""):
+		return c, &api.Refusal{Code: string(replicated.Malformed), Text: "only `ack` takes --all, and without an id"}
+	case action == replicated.Shelve && r.ID.Type().Essential:
+		return c, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf(
+			"the alarm %s cannot be shelved: remove its cause, or acknowledge it with `bumpless ack`", r.ID)}
+	}
+	for _, e := range list {
+		s := e.Subject
+		named := e.ID == r.ID && (r.Subject == "" ||
+			slices.Contains([]string{s.String(), s.Host, s.Group, s.Guest, s.Component}, r.Subject))
+		shown := e.HiddenBy == "" && e.Shelved == nil
+		if named && (action != replicated.Unshelve || e.Shelved != nil) || r.All && shown && e.Acknowledged == nil {
+			c.Alarms = append(c.Alarms, replicated.MarkedAlarm{Key: e.Key(), Occurrence: e.Occurrence})
+		}
+	}
+	c.Alarms = c.Alarms[:min(len(c.Alarms), replicated.MaxMarked)]
+	if len(c.Alarms) == 0 && !r.All {
+		state := "active"
+		if action == replicated.Unshelve {
+			state = "shelved"
+		}
+		return c, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf(
+			"no alarm %.200q is %s: see `bumpless alarms --all`",
+			replicated.AlarmKey{ID: string(r.ID), Component: r.Subject}, state)}
+	}
+	return c, nil
+}
+
+// SaveAlarms proposes this host's latched alarms, until ctx ends. On the leader, it also records which hosts have
+// stopped answering. A failed proposal is repeated in the next round.
+func (b *Backend) SaveAlarms(ctx context.Context) {
+	submit := func(c replicated.Command) error {
+		c.Version, c.By = replicated.CommandVersion, requester(api.Caller{Name: b.Self, Role: api.HostRole})
+		if refused := replicated.Check(b.Loop.State(), c).Err(); refused != nil {
+			return refused // repeating it would fill the Raft log
+		}
+		return b.Cluster.Submit(ctx, c)
+	}
+	for clock.Pause(ctx, alarmInterval) {
+		leader := b.Raft.Leader()
+		if leader == "" {
+			continue
+		}
+		for _, a := range b.Alarms.List() {
+			latch := replicated.LatchAlarm{Key: a.Key(), AtMs: a.SinceMs, Text: replicated.Clip(a.Text)}
+			if a.Latched && submit(replicated.Command{LatchAlarm: &latch}) == nil {
+				b.Alarms.Saved(a)
+			}
+		}
+		if leader != b.Self {
+			continue
+		}
+		for _, c := range annunciator.Contacts(b.alarmInputs()) {
+			if err := submit(replicated.Command{ReportContact: &c}); err != nil {
+				b.Log.Info("cannot record the state of a host's contact yet", "of", c.Host, "error", err)
+			}
+		}
+	}
+}
+
+// reportLockout handles api.ReportLockout.
+func (b *Backend) reportLockout(_ context.Context, r api.Lockout) (api.Nothing, error) {
+	b.Alarms.Latch(api.NewAlarm(api.AlarmLoginLocked, api.Subject{Component: "serial-console"}, fmt.Sprintf(
+		"the serial console of host %s was locked after %d wrong passwords in a row", b.Self, r.WrongPasswords)))
+	return api.Nothing{}, nil
+}

@@ -1,0 +1,30 @@
+package recorder
+
+import (
+	"fmt"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/ha/replicated"
+)
+
+// AlarmsOf returns the latched alarms that follow from a record: a drill that did not pass, and a move whose
+// measured blackout exceeded the budget.
+func AlarmsOf(r audit.Record) (alarms []api.Alarm) {
+	switch r.Kind {
+	case audit.Drill:
+		if r.Verdict != audit.Passed {
+			alarms = append(alarms, api.NewAlarm(api.AlarmDrillFailed, api.Subject{Component: r.Drill},
+				fmt.Sprintf("drill %s: %s; see record %s: %s", r.Drill, r.Verdict, r.ID, r.VerdictReason)))
+		}
+	case audit.Move, audit.Evacuation:
+		stopped := r.Outcome == string(replicated.Moved) || r.Outcome == string(replicated.RolledBack)
+		for _, l := range r.Limits {
+			if l.Metric == audit.Blackout && l.Verdict == audit.Failed && stopped {
+				alarms = append(alarms, api.NewAlarm(api.AlarmMoveOverBudget, api.Subject{Guest: l.Guest},
+					fmt.Sprintf("%s; see record %s", l, r.ID)))
+			}
+		}
+	}
+	return alarms
+}

@@ -1,0 +1,64 @@
+package stationbus
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
+)
+
+// alternation counts how often a guest's frames change between leaving this host and arriving from the station bus.
+// A move or a failover causes one change. Two instances that run at the same time cause ever more.
+type alternation struct {
+	epoch   uint64
+	leaving bool          // direction of the newest frame
+	changes int           // since the epoch began, or since the last pause of alternationPause
+	last    time.Duration // time of the newest change
+}
+
+const (
+	minAlternations  = 5
+	alternationPause = 15 * time.Second // longer than the heartbeat interval of a slow GOOSE stream
+)
+
+// setEpoch restarts the count for a new instance, so that a series of moves does not count as two instances.
+func (a *alternation) setEpoch(epoch uint64) {
+	if epoch != a.epoch {
+		a.epoch, a.changes = epoch, 0
+	}
+}
+
+func (a *alternation) receive(at time.Duration, leaving bool) {
+	if leaving == a.leaving {
+		return
+	}
+	if at-a.last > alternationPause {
+		a.changes = 0
+	}
+	a.leaving, a.changes, a.last = leaving, a.changes+1, at
+}
+
+// twice reports whether two instances are sending.
+func (a *alternation) twice(now time.Duration) bool {
+	return a.changes >= minAlternations && now-a.last <= alternationPause
+}
+
+// Name implements alarm.Source.
+func (p *Presence) Name() string { return "station bus senders" }
+
+// Read implements alarm.Source. It returns an alarm for each guest whose address is used both on this host and
+// elsewhere on the station bus.
+func (p *Presence) Read(context.Context) (alarms []api.Alarm, _ error) {
+	p.lock()
+	defer p.mu.Unlock()
+	for address, g := range p.guests {
+		if g.alternation.twice(clock.Now()) {
+			alarms = append(alarms, api.NewAlarm(api.AlarmGuestRunsTwice, api.Subject{Guest: g.name}, fmt.Sprintf(
+				"guest %s sends from host %s, and frames with its address %s also arrive from the station bus",
+				g.name, p.host, address)))
+		}
+	}
+	return alarms, nil
+}

@@ -1,0 +1,297 @@
+package replicated
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// The cluster state stores the part of an alarm that must outlive a daemon: that a latched alarm has occurred, and
+// that a user has acknowledged or shelved an alarm. No decision about a guest reads it.
+
+// Bounds on the alarms in the cluster state.
+const (
+	MaxAlarmRecords = 512 // length of State.Alarms; the oldest record makes room for a new one
+	MaxAlarmText    = 600 // bytes of a latched alarm's text
+	MaxMarkReason   = 200 // bytes
+	MaxMarked       = 256 // alarms in one MarkAlarms command
+	MaxShelveMs     = 7 * 24 * 3600 * 1000
+	maxAlarmPart    = 200 // bytes of a field of an AlarmKey
+)
+
+// The ids of the alarms that the state latches itself, in the command that causes them.
+const (
+	AlarmGuestRestarted = "guest.restarted"
+	AlarmHostRestarted  = "host.restarted"
+	AlarmMoveOverBudget = "move.over-budget"
+	AlarmMoveRolledBack = "move.rolled-back"
+	AlarmMoveFailed     = "move.failed"
+)
+
+// AlarmKey identifies an alarm by its id and its subject.
+type AlarmKey struct {
+	ID        string `json:"id"`
+	Host      string `json:"host,omitempty"`
+	Group     string `json:"group,omitempty"`
+	Guest     string `json:"guest,omitempty"`
+	Component string `json:"component,omitempty"`
+}
+
+// String returns the id and the subject, as in "bridge.disconnected host-a/br0".
+func (k AlarmKey) String() string {
+	subject := slices.DeleteFunc([]string{k.Host, k.Group, k.Guest, k.Component}, func(f string) bool { return f == "" })
+	return strings.TrimSpace(k.ID + " " + strings.Join(subject, "/"))
+}
+
+func (k AlarmKey) check() *Refusal {
+	if !validName(k.ID) || max(len(k.Host), len(k.Group), len(k.Guest), len(k.Component)) > maxAlarmPart {
+		return refuse(Malformed, "%.80q is not a valid alarm: want an id of 1 to %d bytes, "+
+			"and at most %d bytes in each part of the subject", k, MaxName, maxAlarmPart)
+	}
+	return nil
+}
+
+// AlarmRecord is what the cluster state stores about one alarm.
+type AlarmRecord struct {
+	Key AlarmKey `json:"key"`
+	// Latch is the occurrence that waits for an acknowledgement. It is zero if there is none.
+	Latch        Latch `json:"latch,omitzero"`
+	Acknowledged Mark  `json:"acknowledged,omitzero"`
+	Shelved      Mark  `json:"shelved,omitzero"`
+	// LastMs is the time of the newest latched occurrence. It identifies a repeated LatchAlarm command.
+	LastMs int64 `json:"last_ms,omitempty"`
+}
+
+// Latch describes the occurrences of an alarm since its last acknowledgement.
+type Latch struct {
+	Index   uint64 `json:"index"`    // State.Index of the newest occurrence
+	SinceMs int64  `json:"since_ms"` // wall clock of the first occurrence
+	Count   int    `json:"count"`
+	Text    string `json:"text"` // of the newest occurrence
+}
+
+// Mark records that a user has acknowledged or shelved one occurrence of an alarm. Times are milliseconds since 1970.
+type Mark struct {
+	By      string `json:"by"`
+	AtMs    int64  `json:"at_ms"`
+	UntilMs int64  `json:"until_ms,omitempty"` // end of the shelving
+	Reason  string `json:"reason,omitempty"`
+	Occurrence
+}
+
+// Occurrence identifies one occurrence of an alarm, as a user saw it.
+type Occurrence struct {
+	// StartsMs holds the start time that each reporting host gave the condition. It has at most MaxHosts entries.
+	StartsMs []int64 `json:"starts_ms,omitempty"`
+	// LatchIndex is Latch.Index, or 0 if the alarm was not latched.
+	LatchIndex uint64 `json:"latch_index,omitempty"`
+	Priority   string `json:"priority,omitempty"`
+}
+
+// LatchAlarm is a host's report of an event that must stand as an alarm until a user acknowledges it.
+type LatchAlarm struct {
+	Key  AlarmKey `json:"key"`
+	AtMs int64    `json:"at_ms"`
+	Text string   `json:"text"`
+}
+
+// MarkAction is what a MarkAlarms command does.
+type MarkAction string
+
+// The actions of a MarkAlarms command.
+const (
+	Acknowledge MarkAction = "acknowledge"
+	Shelve      MarkAction = "shelve"
+	Unshelve    MarkAction = "unshelve"
+)
+
+// MarkAlarms acknowledges, shelves or unshelves alarms. Shelve needs a Reason, and lasts ForMs milliseconds from the
+// requester's time.
+type MarkAlarms struct {
+	Action MarkAction    `json:"action"`
+	Alarms []MarkedAlarm `json:"alarms"`
+	ForMs  int64         `json:"for_ms,omitempty"`
+	Reason string        `json:"reason,omitempty"`
+}
+
+// MarkedAlarm is one alarm of a MarkAlarms command.
+type MarkedAlarm struct {
+	Key AlarmKey `json:"key"`
+	Occurrence
+}
+
+// ReportContact is the leader's report that a host has stopped answering, or answers again. It records an event and
+// proves nothing about the host's guests; see HostGone. Boot is the boot ID of a witness that answers, or "".
+type ReportContact struct {
+	Host        string `json:"host"`
+	Unreachable bool   `json:"unreachable,omitempty"`
+	Boot        string `json:"boot,omitempty"`
+}
+
+// Alarm returns the record of an alarm. The result has only its Key set if the state has no such record.
+func (s State) Alarm(key AlarmKey) AlarmRecord {
+	if i := slices.IndexFunc(s.Alarms, func(r AlarmRecord) bool { return r.Key == key }); i >= 0 {
+		return s.Alarms[i]
+	}
+	return AlarmRecord{Key: key}
+}
+
+// dropAlarms removes the matching records. It copies the slice, which earlier states share.
+func (s *State) dropAlarms(match func(AlarmKey) bool) {
+	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(r AlarmRecord) bool { return match(r.Key) })
+}
+
+// putAlarm stores r as the newest record. If there is no room, it drops the oldest record that is not latched, or else
+// the oldest of all.
+func (s *State) putAlarm(r AlarmRecord) {
+	s.dropAlarms(func(k AlarmKey) bool { return k == r.Key })
+	if len(s.Alarms) >= MaxAlarmRecords {
+		i := max(0, slices.IndexFunc(s.Alarms, func(r AlarmRecord) bool { return r.Latch.Index == 0 }))
+		s.Alarms = slices.Delete(s.Alarms, i, i+1)
+	}
+	s.Alarms = append(s.Alarms, r)
+}
+
+// latch records a new occurrence of an alarm, which ends the marks of the earlier ones.
+func (s *State) latch(key AlarmKey, atMs int64, text string) {
+	l := s.Alarm(key).Latch
+	if l.Index == 0 {
+		l.SinceMs = atMs
+	}
+	l.Index, l.Count, l.Text = s.Index, l.Count+1, ClipTo(MaxAlarmText, text)
+	s.putAlarm(AlarmRecord{Key: key, Latch: l, LastMs: atMs})
+}
+
+// alarmOn latches the alarm that follows from event e, if there is one. It also drops the alarms of a removed subject.
+func (s *State) alarmOn(e Event) {
+	switch e.Kind {
+	case EventGuestAssigned:
+		if e.Cause.Unplanned() {
+			s.latch(AlarmKey{ID: AlarmGuestRestarted, Guest: e.Guest}, e.By.AtMs,
+				fmt.Sprintf("guest %s was interrupted and started again on host %s (%s)", e.Guest, e.Host, e.Cause))
+		}
+	case EventHostBooted:
+		h := s.Hosts[e.Host]
+		planned := h.Service != InService || h.Sleep != "" || s.Drill.On() && s.Drill.Target == e.Host
+		if !planned && (len(h.PreviousBoots) > 0 || h.Role == Witness) {
+			s.latch(AlarmKey{ID: AlarmHostRestarted, Host: e.Host}, e.By.AtMs,
+				"host "+e.Host+" was restarted while it was in service")
+		}
+	case EventMoveFinished:
+		m, _ := s.FindMove(e.Move)
+		id := map[Outcome]string{RolledBack: AlarmMoveRolledBack, Failed: AlarmMoveFailed}[m.Outcome]
+		if m.Late {
+			id = AlarmMoveOverBudget
+		}
+		if id != "" {
+			s.latch(AlarmKey{ID: id, Guest: e.Guest}, e.By.AtMs, e.Text)
+		}
+	case EventGuestRemoved:
+		s.dropAlarms(func(k AlarmKey) bool { return k.Guest == e.Guest })
+	case EventHostRemoved:
+		s.dropAlarms(func(k AlarmKey) bool { return k.Host == e.Host })
+	}
+}
+
+func (s *State) latchAlarm(c LatchAlarm, by Requester) *Refusal {
+	if refusal := c.Key.check(); refusal != nil {
+		return refusal
+	}
+	if s.Alarm(c.Key).LastMs == c.AtMs {
+		return nil // a duplicate command
+	}
+	s.latch(c.Key, c.AtMs, c.Text)
+	s.note(by, c.Key.event(EventAlarmLatched, ": "+c.Text))
+	return nil
+}
+
+// event returns an event about the alarm. what continues the sentence.
+func (k AlarmKey) event(kind EventKind, what string) Event {
+	return Event{Kind: kind, Host: k.Host, Guest: k.Guest, Text: "alarm " + k.String() + what}
+}
+
+func (c MarkAlarms) check() *Refusal {
+	switch {
+	case c.Action != Acknowledge && c.Action != Shelve && c.Action != Unshelve:
+		return refuse(Malformed, "%.40q is not an action on an alarm: want acknowledge, shelve or unshelve", c.Action)
+	case len(c.Alarms) == 0 || len(c.Alarms) > MaxMarked:
+		return refuse(Malformed, "the request names %d alarms: want 1 to %d", len(c.Alarms), MaxMarked)
+	case len(c.Reason) > MaxMarkReason:
+		return refuse(Malformed, "%s has %d bytes: want at most %d", theReason, len(c.Reason), MaxMarkReason)
+	case c.Action == Shelve && strings.TrimSpace(c.Reason) == "":
+		return refuse(Malformed, "shelving an alarm needs a reason: pass --reason")
+	case c.Action == Shelve && (c.ForMs <= 0 || c.ForMs > MaxShelveMs):
+		return refuse(Malformed, "shelving an alarm needs a time limit: pass --for with at most %dh",
+			MaxShelveMs/3600_000)
+	}
+	for _, a := range c.Alarms {
+		if len(a.StartsMs) > MaxHosts || len(a.Priority) > MaxName {
+			return refuse(Malformed, "alarm %.80s has more than %d start times, or a priority of more than %d bytes",
+				a.Key, MaxHosts, MaxName)
+		}
+		if refusal := a.Key.check(); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+func (s *State) markAlarms(c MarkAlarms, by Requester) *Refusal {
+	if refusal := c.check(); refusal != nil {
+		return refusal
+	}
+	reason := ""
+	if c.Reason != "" {
+		reason = " (" + c.Reason + ")"
+	}
+	for _, a := range c.Alarms {
+		r := s.Alarm(a.Key)
+		if r.Latch.Index > a.LatchIndex {
+			return refuse(Stale, "alarm %s has just occurred again: check `bumpless alarms`, then repeat the request",
+				a.Key)
+		}
+		mark := Mark{By: ClipTo(MaxName, by.Name), AtMs: by.AtMs, Reason: c.Reason, Occurrence: a.Occurrence}
+		mark.StartsMs = slices.Clone(mark.StartsMs)
+		switch c.Action {
+		case Acknowledge:
+			r.Acknowledged, r.Latch = mark, Latch{}
+			s.note(by, a.Key.event(EventAlarmAcknowledged, " was acknowledged"+reason))
+		case Shelve:
+			mark.UntilMs = by.AtMs + c.ForMs
+			r.Shelved = mark
+			s.note(by, a.Key.event(EventAlarmShelved, fmt.Sprintf(" was shelved for %d s%s", c.ForMs/1000, reason)))
+		case Unshelve:
+			r.Shelved = Mark{}
+			s.note(by, a.Key.event(EventAlarmUnshelved, " was unshelved"+reason))
+		}
+		s.putAlarm(r)
+	}
+	return nil
+}
+
+func (s *State) reportContact(c ReportContact, by Requester) *Refusal {
+	h, ok := s.Hosts[c.Host]
+	if !ok {
+		return UnknownHost(c.Host)
+	}
+	before := h
+	h.Unreachable = c.Unreachable
+	if c.Boot != "" && h.Role == Witness {
+		h.WitnessBoot = c.Boot
+	}
+	s.Hosts[c.Host] = h
+	switch {
+	case h.Unreachable && !before.Unreachable:
+		s.note(by, Event{Kind: EventHostUnreachable, Host: c.Host, Text: "host " + c.Host + " answers on no LAN"})
+	case before.Unreachable && !h.Unreachable:
+		s.note(by, Event{Kind: EventHostReachable, Host: c.Host, Text: "host " + c.Host + " answers again"})
+	}
+	if before.WitnessBoot != "" && before.WitnessBoot != h.WitnessBoot {
+		s.note(by, Event{
+			Kind: EventHostBooted,
+			Host: c.Host,
+			Text: fmt.Sprintf("host %s was booted (boot %s)", c.Host, c.Boot),
+		})
+	}
+	return nil
+}

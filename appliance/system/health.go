@@ -57,7 +57,7 @@ func (m *machine) markGood(ctx context.Context) {
 		state.Ended, "error", err)
 }
 
-// healthProblem returns why the running version is healthProblem, or "" if it is healthy. A version on trial must also
+// healthProblem returns why the running version is unhealthy, or "" if it is healthy. A version on trial must also
 // rejoin its site. A good version need not, because the other hosts may be down.
 func (m *machine) healthProblem(ctx context.Context, trial bool) string {
 	if trial && m.problem != nil { // the previous version may be able to open the data partition

@@ -136,7 +136,7 @@ func (l *Log) promote(r *replica, m store.Member, applied uint64) (joined string
 	return "it is a voter"
 }
 
-// reachable reports whether exactly this member ID, not just its host, reachable a term query within one second.
+// reachable reports whether exactly this member ID, not just its host, answers a term query within one second.
 func (l *Log) reachable(m store.Member) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

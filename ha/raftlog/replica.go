@@ -18,7 +18,7 @@ import (
 type replica struct {
 	log  *Log
 	self store.Member
-	// storedSite is the site ID that was found on disk when the replica was storedSite, or "".
+	// storedSite is the site ID that was found on disk when the replica was opened, or "".
 	storedSite string
 	// election is the election timeout that raft was started with.
 	election time.Duration

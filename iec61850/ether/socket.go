@@ -174,7 +174,7 @@ const (
 	equal     = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 	ret       = unix.BPF_RET | unix.BPF_K
 	skfType   = 0xfffff000 + 4 // SKF_AD_OFF + SKF_AD_PKTTYPE
-	acceptAll = 0x40000        // return value that accepts the acceptAll frame
+	acceptAll = 0x40000        // return value that accepts the entire frame
 )
 
 // program returns a filter that accepts incoming frames of the EtherTypes. The kernel removes the VLAN tag before the

@@ -63,7 +63,7 @@ func ApplyDelta(page, delta []byte) error {
 	return nil
 }
 
-// readRunLength decodes a ULEB128 readRunLength length of at most two bytes.
+// readRunLength decodes a ULEB128 run length of at most two bytes.
 func readRunLength(b []byte) (n int, rest []byte, err error) {
 	switch {
 	case len(b) > 0 && b[0] < 0x80:

@@ -74,7 +74,7 @@ func (f family) routes(mark int) []string {
 
 var families = []family{{"ip", "-4", "0.0.0.0/0", netip.Addr.Is4}, {"ip6", "-6", "::/0", netip.Addr.Is6}}
 
-// hostsIn returns the addresses hostsIn the peer site's hypervisors that belong to the address family.
+// hostsIn returns the addresses of the peer site's hypervisors that belong to the address family.
 func (s *settings) hostsIn(f family) (hosts []string) {
 	for _, h := range s.hosts {
 		if f.has(h.Addr()) {

@@ -54,7 +54,7 @@ func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 // leastSent is the length at which a connection first prunes acknowledged pieces from its list of sent pieces.
 const leastSent = 16
 
-// resend queues the unacknowledged pieces of list resend, for any free connection.
+// resend queues the unacknowledged pieces of list again, for any free connection.
 func (t *trunk) resend(list []piece) {
 	for _, p := range list {
 		if p.arrived() {

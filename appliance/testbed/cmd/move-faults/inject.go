@@ -41,7 +41,7 @@ func (s *switchover) resetConnections() error {
 	return errors.Join(errs...)
 }
 
-// connectionDelay is how far the delayed connection lags connectionDelay the other.
+// connectionDelay is how far the delayed connection lags behind the other.
 const connectionDelay = 40 * time.Millisecond
 
 // delayOneConnection delays one of the two connections, so that frames arrive out of sequence. It alternates between

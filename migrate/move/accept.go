@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// peer is an incoming connection with the result of its TLS handshake and HELLO.
+// peer is an incoming connection, together with the HELLO message that it sent or the error from its TLS handshake.
 type peer struct {
 	slot
 	raw   *net.TCPConn
@@ -27,7 +27,8 @@ type peer struct {
 // must be enough that unknown clients cannot delay the real source.
 const maxHandshakes = 64
 
-// accept listens until the source has opened all its connections, and then answers its HELLO.
+// accept listens until the source host has opened all connections for this move, and then answers the source's HELLO
+// message.
 func (d *destination) accept(ctx context.Context) error {
 	config, err := d.cfg.TLS.Load()
 	if err != nil {
@@ -58,7 +59,8 @@ func (d *destination) accept(ctx context.Context) error {
 				c.err = d.admit(c)
 			}
 			if c.err != nil {
-				// Reject and report an unknown client or the source of another move. The real source may still connect.
+				// The connection comes from an unknown client or belongs to another move. Reject and report it, but
+				// keep listening, because this move's source host may still connect.
 				reason := fmt.Sprintf("connection from %s refused: %v", c.raw.RemoteAddr(), c.err)
 				d.daemon.Report(gatewayapi.Event{
 					Phase:  gatewayapi.Connecting,
@@ -127,7 +129,8 @@ func (d *destination) acceptOn(
 	}
 }
 
-// handshake checks a connection's certificate and reads its HELLO.
+// handshake performs the TLS handshake on an incoming connection, checks the peer's certificate and reads the peer's
+// first message (HELLO).
 func (d *destination) handshake(ctx context.Context, raw *net.TCPConn, config *tls.Config) (c peer) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -150,7 +153,8 @@ func (d *destination) handshake(ctx context.Context, raw *net.TCPConn, config *t
 	return c
 }
 
-// admit stores a connection in its slot. The HELLO of the first connection sets the number of slots.
+// admit adds an incoming connection to the move. The HELLO message on the first connection announces how many
+// connections the source will open.
 func (d *destination) admit(c peer) error {
 	if err := d.sameDisks(c.hello); err != nil {
 		return err
@@ -165,7 +169,7 @@ func (d *destination) admit(c peer) error {
 		return fmt.Errorf("connection %d of %d, but the first connection announced %d in all",
 			c.hello.Connection, c.hello.Total, len(d.source.slots))
 	case d.source.slots[c.hello.Connection].taken():
-		return fmt.Errorf("received a second connection %d", c.hello.Connection)
+		return fmt.Errorf("the source opened connection number %d twice", c.hello.Connection)
 	}
 	if c.hello.Connection == 0 {
 		h, err := digest.NewHasher(c.hello.Key)
@@ -175,7 +179,7 @@ func (d *destination) admit(c peer) error {
 		d.memory.Hasher = h
 		d.source.kept = min(c.hello.Slots, slotsFor(d.cfg.DeltaCacheMiB, d.cfg.RAMBytes, len(d.source.slots)))
 	} else if len(c.hello.Key) != 0 {
-		return errors.New("received a key outside connection 0")
+		return errors.New("the source sent the key for the memory digest on a connection other than the first")
 	}
 	d.source.slots[c.hello.Connection] = c.slot
 	return nil

@@ -16,8 +16,8 @@ import (
 	"bumpless/migrate/send"
 )
 
-// connect opens the memory and disk connections to the destination's gateway, sends HELLO on each, and reads the
-// destination's answer.
+// connect opens the connections for memory and disks to the migration process on the destination host. It sends a HELLO
+// message on each connection and reads the destination's answer.
 func (s *source) connect(ctx context.Context) error {
 	config, err := s.cfg.TLS.Load()
 	if err != nil {
@@ -79,7 +79,8 @@ func (s *source) readAnswer(c link.Conn) error {
 	return nil
 }
 
-// introduction returns the HELLO for connection number, out of total connections.
+// introduction returns the HELLO message that the source sends first on the connection with the given number. total is
+// the number of connections for memory.
 func (s *source) introduction(key []byte, number, total int) hello {
 	h := hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Connection: number, Total: total, Disks: len(s.cfg.LocalDisks)}
 	if number == 0 {
@@ -88,8 +89,9 @@ func (s *source) introduction(key []byte, number, total int) hello {
 	return h
 }
 
-// slots returns the number of delta cache slots per connection for a guest with ram bytes of RAM. A policy without
-// compression gets no deltas either, because precopy serves as the baseline.
+// slots returns how many sent pages each connection caches, so that a changed page can be sent as a difference (delta)
+// from its cached content. ram is the guest's RAM in bytes. A policy without compression gets no cache, because the
+// plain precopy policy must stay an unoptimised baseline for comparisons.
 func slots(p policy.Policy, deltaCacheMiB int, ram uint64, connections int) int {
 	if !p.Traits().Compress {
 		return 0
@@ -97,8 +99,9 @@ func slots(p policy.Policy, deltaCacheMiB int, ram uint64, connections int) int 
 	return slotsFor(deltaCacheMiB, ram, connections)
 }
 
-// connectDisks opens one connection for each disk, to the addresses that the memory connections reached. The
-// destination answers HELLO only after these connections are open.
+// connectDisks opens one connection to the destination for each local disk. It uses only addresses that the connections
+// for memory have reached. The destination answers the source's HELLO message only after the disks' connections are
+// open too.
 func (s *source) connectDisks(ctx context.Context, config *tls.Config, addresses []string) error {
 	n := len(s.cfg.LocalDisks)
 	if n == 0 {
@@ -112,7 +115,7 @@ func (s *source) connectDisks(ctx context.Context, config *tls.Config, addresses
 		for _, raw := range to.conns {
 			raw.Close()
 		}
-		return fmt.Errorf("connect the disks: %d of %d connections", len(to.conns), n)
+		return fmt.Errorf("connect the disks: only %d of %d connections could be opened", len(to.conns), n)
 	}
 	conns, err := introduceAll(ctx, to.conns, identity{config, s.cfg.Peer, &s.disks.Meter}, func(i int) hello {
 		return hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Total: s.cfg.Connections, Disk: i + 1, Disks: n}

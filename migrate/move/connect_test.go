@@ -12,7 +12,8 @@ import (
 	"bumpless/migrate/policy/policytest"
 )
 
-// The guest has eight local disks, and the link has a one-way delay of 150 ms.
+// The connections for a guest's disks must be opened concurrently. The test uses eight local disks and a link with a
+// one-way delay of 150 ms, on which sequential handshakes would be noticeably slow.
 func TestDiskHandshakesAreConcurrent(t *testing.T) {
 	const delay, disks = 150 * time.Millisecond, gatewayapi.MaxLocalDisks
 	site := linktest.NewSite(t)

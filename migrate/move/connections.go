@@ -46,8 +46,8 @@ func (c *connections) send(f link.Frame, wait time.Duration) error {
 	return nil
 }
 
-// lastFrameTimeout is how long the source gets to read the destination's ABORT frame. It is short because the daemon
-// is waiting for this process to exit.
+// lastFrameTimeout is how long a failing destination waits for the source to read the ABORT frame that explains the
+// failure. It is short because the host's daemon is waiting for this process to exit.
 const lastFrameTimeout = 300 * time.Millisecond
 
 // abort sends the source an ABORT frame with the reason, if the link still works.
@@ -67,7 +67,7 @@ func (c *connections) abort(reason error) {
 	}
 }
 
-// barrier records that one more connection has delivered all its pages.
+// barrier records that one more connection has delivered its BARRIER frame, which the source sends after the last page.
 func (c *connections) barrier() error {
 	c.arriving.Lock()
 	defer c.arriving.Unlock()
@@ -81,7 +81,7 @@ func (c *connections) barrier() error {
 	return nil
 }
 
-// awaitAll waits until every connection has delivered its BARRIER frame.
+// awaitAll waits until all pages have arrived, which the source marks with a BARRIER frame on every connection.
 func (c *connections) awaitAll(ctx context.Context) error {
 	select {
 	case <-c.all:
@@ -126,5 +126,5 @@ func fromSource(f link.Frame, want link.Type) error {
 	case want:
 		return nil
 	}
-	return fmt.Errorf("the source sent %s, not %s", f.Type, want)
+	return fmt.Errorf("the source sent a %s frame instead of the expected %s frame", f.Type, want)
 }

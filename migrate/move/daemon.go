@@ -10,16 +10,17 @@ import (
 type Daemon struct {
 	// Report is called with each of the move's events, in sequence. It must not block.
 	Report func(gatewayapi.Event)
-	// AllowStop returns nil if the source may stop the guest now. The daemon checks its lease, the quorum and the
-	// guest's partner. If AllowStop is nil, the stop is always allowed.
+	// AllowStop asks the daemon whether the guest may be stopped now, and returns nil if so. The daemon checks its
+	// host's lease, the cluster's quorum and the state of the guest's redundant partner. If the field is nil, the stop
+	// is always allowed.
 	AllowStop func(ctx context.Context) error
-	// Runs signals that the daemons have confirmed that the guest runs at the destination.
+	// Runs signals that the destination's daemon has confirmed to this host's daemon that the guest runs there.
 	Runs <-chan struct{}
-	// GoOn ends a pause (PauseAt), for tests.
+	// GoOn lets a move continue that a test has paused with the PauseAt setting.
 	GoOn <-chan struct{}
 }
 
-// pause blocks until GoOn is signalled if the current phase is at. Only tests use it.
+// pause lets a test hold the move in one phase. If now equals at, it blocks until GoOn is signalled.
 func (d Daemon) pause(ctx context.Context, now, at gatewayapi.Phase) {
 	if now != at {
 		return

@@ -36,15 +36,15 @@ type destination struct {
 type connections struct {
 	meter link.Meter
 	slots []slot // indexed by connection number
-	kept  int    // delta cache slots per connection
+	kept  int    // number of received pages that each connection caches as the base for deltas
 
 	sending sync.Mutex // keeps frames to the source from interleaving
 
 	arriving sync.Mutex    // guards barriers
-	barriers int           // connections that have reached the barrier
-	all      chan struct{} // closed when all connections have reached the barrier
+	barriers int           // number of connections whose BARRIER frame (end of pages) has arrived
+	all      chan struct{} // closed when every connection has delivered its BARRIER frame
 
-	control chan link.Frame // TAIL, DIGEST, COMMIT, ABORT of connection 0
+	control chan link.Frame // the source's TAIL, DIGEST, COMMIT and ABORT frames, which use connection 0
 	failed  chan error      // errors from the connections and the hypervisor
 }
 
@@ -64,8 +64,9 @@ func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon 
 	}
 }
 
-// RunDestination receives a guest. The guest runs here only after COMMIT. If the outcome is not Moved, the caller must
-// kill the hypervisor's process.
+// RunDestination receives a guest from another host. It starts the guest only after the source's COMMIT message, with
+// which the source promises not to resume the guest. If the outcome is not Moved, the caller must kill the hypervisor's
+// process.
 func RunDestination(
 	ctx context.Context, cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon,
 ) (gatewayapi.Result, error) {
@@ -91,7 +92,8 @@ func RunDestination(
 	return result, nil
 }
 
-// run performs the destination's side of the move, from preparing the hypervisor to sending RUNNING.
+// run performs the destination's side of the move, from preparing the hypervisor to reporting to the source that the
+// guest runs.
 func (d *destination) run(ctx context.Context) error {
 	if err := d.prepare(ctx); err != nil {
 		return err
@@ -185,15 +187,15 @@ func (d *destination) awaitLoaded(ctx context.Context) error {
 	}
 }
 
-// awaitCommit waits for COMMIT. It fails as soon as the hypervisor exits, so that the source can roll back without
-// waiting for its deadline.
+// awaitCommit waits for the source's COMMIT message. It fails as soon as the local hypervisor exits, so that the source
+// learns of the failure and resumes the guest without waiting for its deadline.
 func (d *destination) awaitCommit(ctx context.Context) error {
 	_, err := d.source.expect(ctx, link.Commit)
 	return err
 }
 
-// commit starts the guest. The source will never resume it, so from now on only this host's daemon may stop it. That
-// is why commit ignores the move's context.
+// commit starts the guest after the source's COMMIT message. The source will never resume the guest, so commit must not
+// be cancelled and ignores the move's context. From now on, only this host's daemon may stop the guest.
 func (d *destination) commit() error {
 	ctx, cancel := context.WithTimeout(context.Background(), runningTimeout)
 	defer cancel()
@@ -202,7 +204,7 @@ func (d *destination) commit() error {
 	}
 	d.phase(gatewayapi.Running)
 	d.pause(ctx, gatewayapi.Running)
-	// The guest keeps running even if RUNNING cannot be sent.
+	// Ignore the error: the guest keeps running here even if the source cannot be notified.
 	_ = d.source.send(link.Frame{Type: link.Running}, runningTimeout)
 	if err := d.guest.Announce(ctx); err != nil {
 		d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Running, AtMs: gatewayapi.Ms(time.Since(d.began)),
@@ -211,11 +213,11 @@ func (d *destination) commit() error {
 	return nil
 }
 
-// goneTimeout is how long to wait for QEMU's monitor to close after its stream has broken.
+// goneTimeout is how long the destination waits, after a write to QEMU has failed, to see whether QEMU has exited.
 const goneTimeout = 100 * time.Millisecond
 
-// rootCause returns errGone instead of err if the hypervisor's exit broke its stream. A receiver may notice the broken
-// stream before the exit is detected.
+// rootCause returns errGone instead of err if err is a failed write to a hypervisor that has exited. The write can fail
+// before the exit is detected, so rootCause waits briefly for the exit.
 func (d *destination) rootCause(err error) error {
 	if link.IsBroken(err) || !errors.Is(err, unix.EPIPE) && !errors.Is(err, unix.ECONNRESET) {
 		return err
@@ -232,7 +234,7 @@ func (d *destination) phase(p gatewayapi.Phase) {
 	d.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(d.began))})
 }
 
-// pause blocks if p is the configured PauseAt phase. Only tests use it.
+// pause lets a test hold the move in phase p. It blocks only if p is the phase named in the PauseAt setting.
 func (d *destination) pause(ctx context.Context, p gatewayapi.Phase) {
 	d.daemon.pause(ctx, p, d.cfg.PauseAt)
 }

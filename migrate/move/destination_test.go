@@ -25,8 +25,9 @@ func waiting(c link.Conn, guest Destination, sink Sink) *destination {
 	return d
 }
 
-// A source that rolls back closes its connections right after its last frame. The destination must process both the
-// frames and the close. When it lost the close, it waited for COMMIT until the move timed out.
+// A source that rolls back closes its connections right after its last frame. The destination must process the frames
+// and then notice the closed connection. It once missed the close and waited for the source's COMMIT message until the
+// move timed out.
 func TestCloseAfterLastFrameIsKept(t *testing.T) {
 	for range 100 { // select picks randomly between two ready channels
 		d := waiting(link.Conn{}, nil, nil)
@@ -51,7 +52,8 @@ type loadedGuest struct{ Destination }
 
 func (loadedGuest) Loaded(context.Context) error { return nil }
 
-// The destination must not lose a connection's close that it sees while it waits for the barriers.
+// If a connection closes while the destination waits for the last pages, the destination must still report the close in
+// its next step.
 func TestCloseAfterBarrierIsKept(t *testing.T) {
 	for range 20 { // select picks randomly between two ready channels
 		cut := errors.New("cut")
@@ -76,7 +78,8 @@ type slowSink struct{ *stream.Writer }
 
 func (slowSink) Untaken() int64 { return 1 }
 
-// The first PING waits for the hypervisor in its own goroutine. A second PING blocks until the first is answered.
+// The destination answers a PING frame only after the hypervisor has read all earlier data. While one PING waits for
+// that, the next must block the connection, so that a flood of PINGs uses no memory.
 func TestOnePingAtATime(t *testing.T) {
 	d := waiting(link.Conn{}, nil, slowSink{stream.NewWriter(io.Discard, 16)})
 	var flood bytes.Buffer

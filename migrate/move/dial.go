@@ -16,8 +16,8 @@ import (
 const (
 	// reachTimeout is the timeout for connecting to one address. TCP sends SYN at 0, 1 and 3 s.
 	reachTimeout = 4 * time.Second
-	// otherLANTimeout is how long the other addresses get once one has answered. Without it, a dead LAN would delay
-	// every move by reachTimeout.
+	// otherLANTimeout is how long to keep trying the destination's other addresses after one address has answered.
+	// Without this shorter timeout, a dead LAN would delay every move by reachTimeout.
 	otherLANTimeout = 1500 * time.Millisecond
 )
 
@@ -92,15 +92,17 @@ func dialEach(addresses []string) ([]*net.TCPConn, []error) {
 	return conns, errs
 }
 
-// identity holds this end's TLS configuration, the name that the peer must have, and the meter for the connections.
+// identity holds what is needed to secure a connection: this host's TLS configuration, the name that the peer's
+// certificate must have, and the counter for the transferred bytes.
 type identity struct {
 	config *tls.Config
 	peer   string
 	meter  *link.Meter
 }
 
-// introduceAll performs the TLS handshake and sends HELLO on all connections concurrently. On a high-latency link,
-// sequential handshakes would take as long as a pass. The first failure closes all connections.
+// introduceAll performs the TLS handshake and sends the HELLO message on all connections concurrently. On a
+// high-latency link, one handshake after the other would noticeably lengthen the move. The first failure closes all
+// connections.
 func introduceAll(
 	ctx context.Context, raws []*net.TCPConn, as identity, helloFor func(i int) hello,
 ) ([]link.Conn, error) {

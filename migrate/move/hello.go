@@ -16,29 +16,31 @@ type hello struct {
 	Connection int    `json:"connection"`  // 0 to Connections-1
 	Total      int    `json:"connections"` // 1 to gatewayapi.MaxConnections
 	Key        []byte `json:"key,omitempty"`
-	// Disks is the number of local disks. A Disk of 1 or more marks this as the connection for that disk. Such a
-	// connection does not count towards Total and carries NBD after the answer.
+	// Disks is the number of the guest's local disks. Disk is 0 on a connection for memory. Otherwise it is the number
+	// of the disk that this connection copies, starting at 1. A disk's connection does not count towards Total, and
+	// carries the NBD protocol once the destination has answered.
 	Disks int `json:"disks,omitempty"`
 	Disk  int `json:"disk,omitempty"`
-	// Slots is the number of delta cache slots per connection that the sender offers. The smaller offer applies. A peer
-	// without delta support omits the field.
+	// Slots is the number of pages that the sender can cache per connection, so that a changed page can be sent as a
+	// difference (delta). Both hosts use the smaller of their two values. A peer without delta support omits the field.
 	Slots int `json:"slots,omitempty"`
-	// Kinds is the highest page kind that the sender supports. The smaller value applies. A peer that omits the field
-	// supports the kinds up to link.Delta.
+	// Kinds is the highest page encoding (link.Kind) that the sender supports. Both hosts use the smaller of their two
+	// values. A peer that omits the field supports the encodings up to link.Delta.
 	Kinds int `json:"kinds,omitempty"`
-	// Pings is true if the destination answers PING. Otherwise the source sends no PING.
+	// Pings is true if the destination answers PING frames. If it is false, the source sends none.
 	Pings bool `json:"pings,omitempty"`
-	// ResumeLatencyMs is the time from the guest's resume at the destination to its first frame. Only the destination
-	// sets it; 0 means unknown.
+	// ResumeLatencyMs is the time from resuming the guest at the destination until the guest sends its first network
+	// frame. Only the destination sets it; 0 means unknown.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
 }
 
-// kinds returns the highest page kind that both ends support.
+// kinds returns the highest page encoding (link.Kind) that both hosts support.
 func (h hello) kinds() link.Kind {
 	return link.Kind(max(int(link.Delta), min(h.Kinds, int(link.LastKind))))
 }
 
-// slotsFor returns the number of pages that each connection keeps in its delta cache.
+// slotsFor returns the number of sent pages that each connection caches, so that a changed page can be sent as a
+// difference (delta).
 func slotsFor(deltaCacheMiB int, ram uint64, connections int) int {
 	bytes := uint64(deltaCacheMiB) << 20
 	switch {
@@ -50,8 +52,9 @@ func slotsFor(deltaCacheMiB int, ram uint64, connections int) int {
 	return int(bytes / link.PageSize / uint64(connections))
 }
 
-// deltaShare is the ratio of the guest's RAM to the default size of the delta cache. A freshly booted Debian guest uses
-// 21 % of its RAM, and a busy guest half or more.
+// deltaShare sets the default size of the cache of sent pages, which is the guest's RAM divided by deltaShare. The
+// cache should hold all pages in use: 21 % of the RAM in a freshly booted Debian guest, and half or more in a busy
+// guest.
 const deltaShare = 2
 
 func writeHello(c link.Conn, h hello) error {
@@ -89,11 +92,12 @@ func readHello(r *link.Reader, move, guest string) (hello, error) {
 	}
 	if h.Total < 1 || h.Total > gatewayapi.MaxConnections || h.Connection < 0 || h.Connection >= h.Total ||
 		h.Slots < 0 {
-		return h, fmt.Errorf("read HELLO: connection %d of %d with %d slots, want at most %d",
+		return h, fmt.Errorf("read HELLO: invalid connection %d of %d with %d cache slots; a move has at most %d connections",
 			h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
 	}
 	if h.Disks < 0 || h.Disks > gatewayapi.MaxLocalDisks || h.Disk < 0 || h.Disk > h.Disks {
-		return h, fmt.Errorf("read HELLO: disk %d of %d, want at most %d", h.Disk, h.Disks, gatewayapi.MaxLocalDisks)
+		return h, fmt.Errorf("read HELLO: invalid disk %d of %d; a guest has at most %d local disks",
+			h.Disk, h.Disks, gatewayapi.MaxLocalDisks)
 	}
 	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > gatewayapi.MaxResumeLatencyMs {
 		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d",

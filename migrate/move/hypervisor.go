@@ -16,19 +16,21 @@ type Source interface {
 	// Memory returns a scanner of the guest's memory file, or nil if page contents are available only from the stream.
 	// started is a scanner that was started before the move, or nil.
 	Memory(started *memory.Scanner) (*memory.Scanner, error)
-	// Configure sets the migration parameters. If withDisks is true, the migration must wait for FinishMirrors between
-	// stopping the guest and sending its device state.
+	// Configure sets the hypervisor's migration parameters. If withDisks is true, the hypervisor must wait after it has
+	// stopped the guest, and send the device state only after FinishMirrors has been called.
 	Configure(ctx context.Context, withDisks bool) error
 	disks.Source
-	// Begin starts the migration. The stream carries passes of dirty pages, followed by the device state.
+	// Begin starts the hypervisor's migration and returns its stream. The stream carries several rounds (passes) of
+	// modified memory pages, followed by the state of the guest's devices.
 	Begin(ctx context.Context) (Stream, error)
 
-	// Pause stops the guest at T0. Only Resume restarts the guest, unless this process exits before Yield. If the
-	// hypervisor stops the guest itself when the stream is read past its last pass (stream.Record.Last), Pause does
-	// nothing.
+	// Pause stops the guest, which begins the downtime. The guest stays stopped until Resume is called, or until this
+	// process exits without having called Yield. Some hypervisors stop the guest themselves once their last pass over
+	// memory has been read (stream.Record.Last). For those, Pause does nothing.
 	Pause(ctx context.Context) error
-	// Yield gives up the guest, between READY and COMMIT. Afterwards only Resume restarts the guest, even if this
-	// process exits.
+	// Yield gives up the guest after the destination has reported that it is ready and before the source commits the
+	// move. Afterwards the hypervisor does not restart the guest by itself, even if this process exits. Only Resume
+	// restarts it.
 	Yield(ctx context.Context) error
 	// Release ends the migration when the guest runs at the destination.
 	Release()
@@ -46,7 +48,7 @@ type Stream interface {
 	Next() (stream.Record, error)
 	// Paused notifies the stream that the caller has not read from it for a while.
 	Paused()
-	// Tail returns the device state, which follows the last SectionEnd.
+	// Tail returns the state of the guest's devices, which follows the last memory section in the stream.
 	Tail() ([]byte, error)
 	// Close closes the stream. The migration fails, and the guest's state does not change.
 	Close()

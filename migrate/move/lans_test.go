@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Without a short timeout, a dead LAN would delay every move, and a drain once for each guest.
+// If one of the destination's LANs is dead, connecting must give up on it quickly. Otherwise it would delay every move,
+// and the drain of a host once for each guest.
 func TestDeadLANDelaysDialBriefly(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -35,8 +36,8 @@ func TestDeadLANDelaysDialBriefly(t *testing.T) {
 	}
 }
 
-// An address counts as reached even if only one of its connections succeeds, because the disks' connections need a
-// reached address.
+// An address counts as reached even if only one of several connections to it succeeds. That matters because the
+// connections for the disks are opened only to reached addresses.
 func TestOneConnectionReachesAddress(t *testing.T) {
 	address := acceptsOnce(t)
 	d, err := dialAll([]string{address}, 2)

@@ -13,8 +13,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// reader reads the guest's migration stream into the page table. At the end of each pass, it asks the policy whether
-// the guest can be stopped.
+// reader reads the hypervisor's migration stream and enters its pages in the table of pages to send. After each of the
+// hypervisor's passes over guest memory, it asks the policy whether the guest can be stopped.
 type reader struct {
 	cfg    *gatewayapi.SourceConfig
 	policy policy.Policy
@@ -23,27 +23,28 @@ type reader struct {
 	report func(gatewayapi.Event)
 
 	stream  Stream
-	scanner *memory.Scanner // used until RAM START; nil if the guest's memory is not read directly
-	table   *send.Table     // set at RAM START
+	scanner *memory.Scanner // finds the guest's memory file before the first page arrives; nil if the file is not used
+	table   *send.Table     // nil until the stream has listed the guest's RAM blocks
 	ram     uint64
 	passes  atomic.Uint32 // once this is at least 1, other goroutines may use table
 	dirty   policy.DirtyRate
 	clock   passClock
 
-	decided chan policy.Decision // decisions other than Wait; answered through another or hurry
-	another chan struct{}        // requests another pass, because the guest may not be stopped yet
-	hurry   chan struct{}        // closed when the guest is being stopped; reading no longer pauses
+	// Delivers the policy's decision to stop or refuse; the reader then waits for another or hurry.
+	decided chan policy.Decision
+	another chan struct{} // requests another pass, because the guest may not be stopped yet
+	hurry   chan struct{} // closed when the guest is being stopped; reading no longer pauses
 	once    sync.Once
 	ended   chan ending // receives a value when the stream has ended
 }
 
-// passClock records when the passes started and ended.
+// passClock records when the hypervisor's passes over guest memory started and ended.
 type passClock struct {
 	first     time.Time    // start of the first pass
-	bulk      time.Time    // when every page had been sent or held back; zero until then
+	bulk      time.Time    // when every page had been sent once or postponed by the policy; zero until then
 	started   time.Time    // start of the current pass
 	scannedAt time.Time    // QEMU's last known scan for dirty pages
-	found     [2]time.Time // the scan that found this pass's pages, and the scan before it
+	found     [2]time.Time // times of the dirty-page scan that found this pass's pages, and of the scan before
 }
 
 // ending is the result of reading the source's stream to its end.
@@ -69,7 +70,8 @@ func newReader(
 	}
 }
 
-// findMemory gets a scanner of the guest's memory file if the policy reads ahead, and discards any scanner otherwise.
+// findMemory gets a scanner of the guest's memory file if the policy reads pages directly from that file
+// (Traits.ReadAhead). Otherwise it discards the scanner that was started before the move, if there is one.
 func (r *reader) findMemory(guest Source) (err error) {
 	if !r.policy.Traits().ReadAhead {
 		r.scanner.Discard()
@@ -158,19 +160,20 @@ func (r *reader) startTable(record stream.Record) error {
 	return nil
 }
 
-// saturates reports whether the page table has had enough pages to keep the link busy.
+// saturates reports whether enough pages have been waiting since the last call to keep the network link busy.
 func (r *reader) saturates() bool { return r.passes.Load() > 0 && !r.table.RanDry() }
 
 func (c *passClock) start(now time.Time) {
 	*c = passClock{first: now, started: now, scannedAt: now, found: [2]time.Time{now, now}}
 }
 
-// endPass ends a pass, asks the policy for a decision, and waits until the next pass is due. Without the wait, QEMU
-// would scan for dirty pages continuously. A stale pass contains pages that were found before the last wait, so it is
-// merged into the next pass.
+// endPass handles the end of one of the hypervisor's passes over guest memory. It asks the policy whether to stop the
+// guest, and then waits until the next pass is due. Without the wait, QEMU would scan for dirty pages continuously. A
+// pass whose pages QEMU found before the previous wait (StalePassEnd) is out of date, so it counts as part of the next
+// pass.
 //
-// Some hypervisors stop the guest after a fixed number of passes. Before the last pass ends, endPass waits for the
-// queued pages, which would otherwise be sent while the guest is stopped. After that pass, it does not wait.
+// Some hypervisors stop the guest after a fixed number of passes. Before their last pass ends, endPass waits until the
+// queued pages have been sent, because they would otherwise lengthen the downtime. After that pass, it does not wait.
 func (r *reader) endPass(end stream.Record) {
 	found := r.clock.scannedAt
 	r.clock.scannedAt = time.Now()
@@ -207,10 +210,12 @@ func (r *reader) endPass(end stream.Record) {
 	switch {
 	case end.More && d.Verdict == policy.Switch: // continue at once, to stop the guest as early as possible
 	case bulk.IsZero():
-		// Until every page has been sent once, passes only reveal which pages are rewritten.
+		// Some pages have not been sent yet, so the guest cannot be stopped. Until then, further passes serve only to
+		// find out which pages the guest rewrites.
 		r.wait(longest, r.table.BulkSent)
 	case !arrived && took < policy.QuietPass:
-		// Start the first pass that counts as soon as all pages have arrived, because the link is idle then.
+		// The policy can decide only after a pass that follows the arrival of all pages at the destination. Start that
+		// pass as soon as they have arrived, because the link is idle from then on.
 		allArrived := func() bool { return r.table.Idle() && r.remote.AnsweredSince(bulk) }
 		r.wait(policy.PassInterval(longest, took), allArrived)
 	default:
@@ -219,8 +224,9 @@ func (r *reader) endPass(end stream.Record) {
 	r.clock.started = time.Now()
 }
 
-// stops passes a decision to the source and reports whether the guest is being stopped. It returns false if another
-// pass is needed because the stop has not been allowed yet.
+// stops hands the policy's decision to the move's main goroutine and reports whether that goroutine is now stopping the
+// guest. It returns false if the daemon has not allowed the stop yet, in which case the reader continues with another
+// pass.
 func (r *reader) stops(d policy.Decision) bool {
 	select {
 	case r.decided <- d:
@@ -235,14 +241,14 @@ func (r *reader) stops(d policy.Decision) bool {
 	}
 }
 
-// lastPassTimeout is how long the link gets to send the queued pages before a hypervisor's last pass ends. The guest
-// keeps writing during that time.
+// lastPassTimeout limits the wait for queued pages to be sent before a hypervisor with a fixed number of passes over
+// memory (Xen) may stop the guest. The guest keeps modifying pages during the wait.
 const lastPassTimeout = 2 * time.Second
 
-// enoughPoll is the interval at which wait checks whether it can return early.
+// enoughPoll is the interval at which reader.wait checks whether the next pass over memory can start early.
 const enoughPoll = time.Millisecond
 
-// wait sleeps until the next pass is due. It returns early if enough is not nil and returns true.
+// wait sleeps until the next pass over guest memory is due. It returns early if enough is not nil and returns true.
 func (r *reader) wait(interval time.Duration, enough func() bool) {
 	due := r.clock.started.Add(interval)
 	if time.Until(due) <= 0 {
@@ -262,9 +268,12 @@ func (r *reader) wait(interval time.Duration, enough func() bool) {
 	r.stream.Paused()
 }
 
-// decide reports the pass to the daemon and returns the policy's decision. The policy's clock starts with the stream,
-// because earlier steps such as disk mirroring reveal nothing about the guest's memory. arrived is true if every page
-// has been sent once or is held back, and the destination has answered since. last is true for the final pass.
+// decide reports a finished pass over guest memory to the daemon, and returns the policy's decision on stopping the
+// guest. arrived is true if every page has been sent once or postponed, and the destination has confirmed the sent
+// pages. last is true if the hypervisor will make no further pass.
+//
+// Times for the policy count from the start of the migration stream, because earlier steps such as disk mirroring
+// reveal nothing about the guest's memory.
 func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Decision {
 	c := &r.clock
 	before := c.found[0].Sub(c.found[1])   // the period in which this pass's pages were written

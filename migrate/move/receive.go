@@ -26,7 +26,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 	}
 	var pages []link.Page
 	taker := d.memory.NewConnection(d.source.kept)
-	answering := make(chan struct{}, 1) // holds a token while a PING is being answered
+	answering := make(chan struct{}, 1) // full while a PING frame from the source is being answered
 	for {
 		f, err := r.Read()
 		if err != nil {
@@ -57,7 +57,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 			err = d.start(f)
 		case link.Tail, link.Digest, link.Commit, link.Abort:
 			if number != 0 {
-				return fmt.Errorf("received a %s frame outside connection 0", f.Type)
+				return fmt.Errorf("received a %s frame on a connection other than the first, which carries all control frames", f.Type)
 			}
 			var body []byte
 			if body, err = decompressor.Open(f); err != nil {
@@ -96,8 +96,8 @@ func (d *destination) start(f link.Frame) error {
 	return err
 }
 
-// pong answers a PING once QEMU has read all data that preceded it. Only one PING is handled at a time, so a peer that
-// floods the connection is blocked and consumes no memory.
+// pong answers the source's PING frame once QEMU has read all data that arrived before the PING. Only one PING is
+// handled at a time, so a peer that floods the connection with them is blocked and consumes no memory.
 func (d *destination) pong(f link.Frame, answering chan struct{}) error {
 	if len(f.Body) != 8 {
 		return fmt.Errorf("received a PING frame of %d bytes, want 8", len(f.Body))
@@ -122,11 +122,11 @@ func (d *destination) pong(f link.Frame, answering chan struct{}) error {
 	return nil
 }
 
-// untakenPoll is the interval for checking whether QEMU has caught up with its stream.
+// untakenPoll is the interval for checking whether the destination's QEMU has read all data written to it.
 const untakenPoll = time.Millisecond
 
-// pongLater answers a PING once QEMU has emptied its pipe. It runs in its own goroutine, so that the connection is
-// still read in the meantime.
+// pongLater answers the source's PING frame once QEMU has read all data written to it. It runs in its own goroutine, so
+// that further frames can be received in the meantime.
 func (d *destination) pongLater(f link.Frame) {
 	ticker := time.NewTicker(untakenPoll)
 	defer ticker.Stop()

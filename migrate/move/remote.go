@@ -14,23 +14,23 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// remote is the source's view of the destination's gateway.
+// remote is the source's connection to the migration process on the destination host, with its measured rates.
 type remote struct {
 	*send.Sender // nil until it is connected
 	meter        link.Meter
 	rate         bandwidth.Rate
 	content      bandwidth.Rate // rate of page bytes before compression and deltas
 	pace         *bandwidth.Pacer
-	hasher       *digest.Hasher // uses the move's key
+	hasher       *digest.Hasher // hashes pages for the memory digest, with a key chosen for this move
 
-	// Values from the destination's HELLO: its delta cache slots per connection, the highest page kind that it
-	// supports, and whether it answers PING.
+	// The destination announced these values in its HELLO message: the number of pages that it caches per connection,
+	// the highest page encoding that it supports, and whether it answers PING frames.
 	slots int
 	kinds link.Kind
 	pings bool
 
 	frames chan link.Frame // frames received from the destination
-	early  *link.Frame     // a READY that arrived before the end of DRAIN
+	early  *link.Frame     // the destination's READY frame, if it arrived before the last write returned
 	broken chan error      // the first error that ends the move
 }
 
@@ -144,8 +144,8 @@ func (r *remote) linkError(err error) error {
 	}
 }
 
-// rootCause returns the pending error of the link or the destination, of which err is only a consequence. If there is
-// none, it returns err.
+// rootCause returns the error of a broken link or of a destination that has aborted, because such a failure also makes
+// other steps fail with err. If neither has happened, it returns err.
 func (r *remote) rootCause(err error) error {
 	if first := r.pendingError(); first != nil {
 		return first
@@ -172,7 +172,8 @@ func (r *remote) watchLANs(stop <-chan struct{}) {
 	}
 }
 
-// measureRate samples the link's rate until stop is closed. saturated reports whether the link was busy in a window.
+// measureRate measures the network link's throughput at regular intervals until stop is closed. saturated must report
+// whether there was enough data to keep the link busy during the last interval.
 func (r *remote) measureRate(ctx context.Context, stop <-chan struct{}, saturated func() bool) {
 	ticker := time.NewTicker(sampleWindow)
 	defer ticker.Stop()
@@ -183,7 +184,7 @@ func (r *remote) measureRate(ctx context.Context, stop <-chan struct{}, saturate
 		case <-stop:
 			return
 		case <-ticker.C:
-			now := time.Now() // the ticker's own time can be long past
+			now := time.Now() // the ticker's timestamp is stale if this goroutine was delayed
 			busy := saturated()
 			r.rate.Sample(now, r.meter.Sent.Load()-r.Unsent(), busy)
 			r.content.Sample(now, r.ContentSent(), busy)
@@ -191,7 +192,8 @@ func (r *remote) measureRate(ctx context.Context, stop <-chan struct{}, saturate
 	}
 }
 
-// bytesPerS returns the rate available for memory, which is the measured rate capped by the current rate limit.
+// bytesPerS returns the bandwidth available for sending memory: the measured throughput, capped by the current rate
+// limit.
 func (r *remote) bytesPerS() float64 {
 	measured := r.rate.BytesPerS()
 	if limit, _, ok := r.pace.Limit(); ok {
@@ -200,9 +202,10 @@ func (r *remote) bytesPerS() float64 {
 	return measured
 }
 
-// responds waits until no connection has more than allowed TCP timeouts for unacknowledged data. One of two LANs may
-// be dead while the other has carried nearly all pages. The drain would then wait for the dead LAN with the guest
-// stopped, and end in a rollback.
+// responds waits until every connection to the destination is delivering data, which means that it has had at most
+// allowed consecutive TCP retransmission timeouts. It is called before the guest is stopped, because one of two LANs
+// can be dead unnoticed while the other carries nearly all pages. The move would then stop the guest, wait in vain for
+// the dead LAN, and roll back.
 func (r *remote) responds(ctx context.Context, wait time.Duration, allowed int) error {
 	end := time.Now().Add(wait)
 	err := timeout.Poll(ctx, stallPoll, "the link was not answering", func() (bool, error) {

@@ -9,8 +9,8 @@ import (
 	"bumpless/migrate/send"
 )
 
-// READY and a link failure can be pending at the same time, and the source must process both. When it lost the failure,
-// it sent a COMMIT that could not arrive.
+// If the link breaks right after the destination's READY message, the source must notice both. It once missed the
+// failure and committed the move, although its COMMIT message could no longer arrive.
 func TestBreakAfterReadyIsKept(t *testing.T) {
 	for range 100 { // select picks randomly between two ready channels
 		r := remote{Sender: send.New(nil, new(link.Meter), false), frames: make(chan link.Frame, 16),

@@ -16,9 +16,10 @@ func (s *source) rollback(t0 time.Time, cause error) {
 	s.disks.Cut()
 	go s.remote.Abort()
 	if err := s.guest.Resume(); err != nil {
-		// The gateway cannot resume the guest. The guest is paused but not lost, and the result informs the daemon.
+		// This process cannot resume the guest. The guest is paused but intact, and the daemon learns of that from the
+		// move's result.
 		s.result.StopMs = gatewayapi.Ms(time.Since(t0))
-		// cause is not wrapped, so that a broken link does not make the daemon retry the move.
+		// Format cause with %v, not %w. If the error wrapped a broken link, the daemon would retry the move.
 		s.finish(gatewayapi.Failed, fmt.Errorf("%v; and the guest could not be continued: %w", cause, err))
 		return
 	}

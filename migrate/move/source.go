@@ -36,8 +36,8 @@ type source struct {
 // Timeouts for single steps. Each is far above the longest time observed.
 const (
 	prepareTimeout = 60 * time.Second // for everything before the first page
-	dialTimeout    = 10 * time.Second // for the first frame from a connected peer
-	runningTimeout = 5 * time.Second  // for RUNNING, after COMMIT
+	dialTimeout    = 10 * time.Second // for the first message from a connected peer
+	runningTimeout = 5 * time.Second  // for the destination to confirm that the committed guest runs
 )
 
 // RunSource moves the guest to the destination and returns once the outcome is known. It returns an error only for an
@@ -90,8 +90,8 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 	return s
 }
 
-// prepare connects both ends, mirrors the local disks, and begins the guest's migration. The
-// guest is not touched before the destination has accepted.
+// prepare connects to the destination, mirrors the local disks, and starts the hypervisor's migration. The guest is not
+// affected until the destination has accepted the move.
 func (s *source) prepare(ctx context.Context) error {
 	s.phase(gatewayapi.Connecting)
 	within, cancel := timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
@@ -115,8 +115,8 @@ func (s *source) prepare(ctx context.Context) error {
 	return err
 }
 
-// connectAndConfigure connects to the destination and configures the hypervisor concurrently, because QEMU needs as
-// long for its settings as the hosts need for a handshake.
+// connectAndConfigure connects to the destination and configures the hypervisor. It does both concurrently to save
+// time, because each takes about as long as the other.
 func (s *source) connectAndConfigure(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -142,11 +142,13 @@ func (s *source) mirrorDisks(ctx context.Context) error {
 	return s.guest.Check(ctx) // the guest may have been paused during the long copy
 }
 
-// stream sends the guest's memory in passes until the guest may be stopped. It returns false if the move was aborted.
+// stream sends the running guest's memory, and then repeatedly the pages modified since, until the guest may be
+// stopped. It returns false if the move was aborted.
 func (s *source) stream(ctx context.Context) (stop bool) {
 	s.phase(gatewayapi.Streaming)
 	s.remote.pace.Enter(bandwidth.Together)
-	// Start the first measurement window now, because a small guest on a fast link is sent before a second window ends.
+	// Start measuring the link's rate now instead of at the first tick. On a fast link, a small guest's memory would
+	// otherwise be sent before the first measurement is complete.
 	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load(), false)
 	s.reading.Go(s.reader.run)
 	go s.remote.measureRate(ctx, s.reader.hurry, s.reader.saturates)

@@ -10,8 +10,8 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// stopGrant tracks the daemon's permission to stop the guest. Passes continue while the request is pending. Otherwise
-// the pages that the guest writes until a late answer would have to be sent while the guest is stopped.
+// stopGrant tracks the request for the daemon's permission to stop the guest. The move keeps sending modified pages
+// while it waits for the answer. Otherwise those pages would pile up during a slow answer and lengthen the downtime.
 type stopGrant struct {
 	answer  chan error
 	asking  bool
@@ -21,24 +21,28 @@ type stopGrant struct {
 const (
 	// askTimeout limits the wait for the daemon's answer. The daemon may run a site-specific program to decide.
 	askTimeout = 2 * time.Minute
-	// LeaseCovers is how long after a grant the host's lease still covers a stop that lasts the entire budget (see
-	// StopWithin). A host kills its guests when its lease expires.
+	// LeaseCovers is how long the daemon's permission to stop the guest stays valid. If the stop begins within this
+	// time, the host's lease lasts even through a stop that uses the entire downtime budget (see StopWithin). That
+	// matters because a host kills its guests when its lease expires.
 	LeaseCovers = 500 * time.Millisecond
-	// grantLasts is how long a grant can be used. It leaves time for the last checks before the stop.
+	// grantLasts is the age after which the daemon's permission to stop the guest is requested again. It is shorter
+	// than LeaseCovers, to leave time for the last checks of the disks and the link.
 	grantLasts = LeaseCovers - 2*lastCheckTimeout
 
-	// catchUpTimeout is how long the mirrors and the link get to become ready before the daemon is asked for the stop.
-	// lastCheckTimeout is how long they get afterwards, while the grant is valid.
+	// catchUpTimeout is how long the move waits for the disk mirrors to catch up, and for the connections to respond,
+	// before it asks the daemon for permission to stop the guest. lastCheckTimeout limits the same waits when they are
+	// repeated after the daemon's answer.
 	catchUpTimeout   = 2 * time.Second
 	lastCheckTimeout = 100 * time.Millisecond
-	// When the guest is stopped, the mirrors' backlog may take 1/mirrorShare of the budget to send. A backlog of
-	// mirrorLeft bytes is always allowed, even if the link has not been measured.
+	// The guest may be stopped only if the data that the disk mirrors have yet to send takes at most 1/mirrorShare of
+	// the allowed downtime. Up to mirrorLeft bytes are always accepted, even if the link's rate has not been measured.
 	mirrorShare = 8
 	mirrorLeft  = 256 << 10
 )
 
-// mayStop acts on the policy's decision. It asks the daemon for permission and checks the disks and the link. It
-// returns false and no error if another pass is needed first. An error ends the move.
+// mayStop reports whether the guest may be stopped now, after the policy has made the decision d. It asks the daemon
+// for permission and checks the disks and the link. If it returns false and no error, the move continues to send memory
+// and tries again. An error ends the move.
 func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err error) {
 	s.result.EstimateMs = gatewayapi.Ms(d.Estimate)
 	if d.Verdict == policy.Refuse {
@@ -50,7 +54,8 @@ func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err
 	return s.checkBeforeStop(ctx)
 }
 
-// requestStop reports whether the daemon has allowed the stop. It sends a request unless one is pending or granted.
+// requestStop reports whether the daemon has allowed the guest to be stopped. It asks the daemon, unless a request is
+// already pending or was granted recently.
 func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 	if !s.grant.asking && time.Since(s.grant.granted) > grantLasts {
 		s.remote.Shrink()
@@ -60,7 +65,7 @@ func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 		if err := s.mirrorsCatchUp(ctx, catchUpTimeout); err != nil {
 			return false, err
 		}
-		s.disks.Watch() // resume the checks, because the daemon may take long to answer
+		s.disks.Watch() // keep checking the disk mirrors, because the daemon may take long to answer
 		s.ask(ctx)
 	}
 	if !s.grant.asking {
@@ -77,8 +82,8 @@ func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 	}
 }
 
-// checkBeforeStop checks the destination, the disks and the link once more. It then checks that the grant is still
-// valid, because the hypervisor may have answered slowly.
+// checkBeforeStop checks the destination, the disk mirrors and the link a last time before the guest is stopped. These
+// checks can be slow, so it finally checks that the daemon's permission to stop has not expired.
 func (s *source) checkBeforeStop(ctx context.Context) (stop bool, err error) {
 	if err := s.remote.pendingError(); err != nil {
 		return false, err
@@ -92,7 +97,7 @@ func (s *source) checkBeforeStop(ctx context.Context) (stop bool, err error) {
 	return time.Since(s.grant.granted) <= LeaseCovers, nil
 }
 
-// mirrorsCatchUp waits until the mirrors have little left to send.
+// mirrorsCatchUp waits until the disk mirrors have so little left to send that it fits in the guest's downtime.
 func (s *source) mirrorsCatchUp(ctx context.Context, wait time.Duration) error {
 	allowed := max(int64(s.remote.bytesPerS()*s.stopLimit().Seconds()/mirrorShare), mirrorLeft)
 	if err := s.disks.CatchUp(ctx, wait, allowed); err != nil {

@@ -9,8 +9,8 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// The host's lease covers a granted stop only for a limited time. A host whose lease expires kills its guests,
-// including a guest that is stopped for a move.
+// The daemon's permission to stop the guest must not be used once it is too old. The host's lease could then expire
+// during the stop, and a host without a lease kills its guests.
 func TestExpiredGrantIsNotUsed(t *testing.T) {
 	for look, want := range map[time.Duration]bool{0: true, 2 * LeaseCovers: false} {
 		s := moving(&fakeGuest{look: func() { time.Sleep(look) }}, Daemon{})
@@ -21,8 +21,9 @@ func TestExpiredGrantIsNotUsed(t *testing.T) {
 	}
 }
 
-// The daemon's answer may take minutes. A guest that is paused during that time produces no more passes, so only the
-// mirror watch can notice the pause.
+// The move must fail if another client pauses the guest while the move waits, possibly for minutes, for the daemon's
+// permission to stop it. A paused guest produces no more migration data, so only the periodic check of the disk mirrors
+// can notice the pause.
 func TestPauseDuringRequestEndsMove(t *testing.T) {
 	asked := make(chan struct{})
 	paused := errors.New("it was paused from outside the move")

@@ -7,8 +7,9 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// reserveResumeLatency reserves the resume latency from the budget and refuses the move if too little remains. It uses
-// the value that the destination reported, or the source's own if there is none, as with an earlier release.
+// reserveResumeLatency subtracts from the downtime budget the time that the guest needs after its resume to send its
+// first network frame. It refuses the move if too little of the budget remains. reportedMs is the destination's value
+// for that time. If it is 0, as with an earlier release, the source's configured value applies.
 func (s *source) reserveResumeLatency(reportedMs int) error {
 	if reportedMs > 0 {
 		s.cfg.ResumeLatencyMs = reportedMs
@@ -21,7 +22,8 @@ func (s *source) reserveResumeLatency(reportedMs int) error {
 	return gatewayapi.CheckFixed(s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs, s.cfg.FixedMs)
 }
 
-// stopLimit returns how long the guest may be stopped before COMMIT. switchover.go enforces the limit.
+// stopLimit returns how long the guest may be stopped before the move must either commit or roll back. switchover.go
+// enforces the limit.
 func (s *source) stopLimit() time.Duration {
 	return time.Duration(s.cfg.BudgetMs-s.cfg.MarginMs-s.cfg.ResumeLatencyMs) * time.Millisecond
 }

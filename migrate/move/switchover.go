@@ -15,12 +15,13 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-// stopAlone is how long the hypervisor gets to stop the guest before the stream is read concurrently. A stop takes
-// 1 to 3 ms.
+// stopAlone is how long the move waits for the hypervisor to stop the guest before it resumes reading the migration
+// stream, which a blocked hypervisor may need (see source.stop). Stopping normally takes 1 to 3 ms.
 const stopAlone = 10 * time.Millisecond
 
-// switchover stops the guest at T0, sends the remaining data, and then commits or rolls back. One context with the
-// deadline covers every step from STOP to COMMIT. If it expires, the move is rolled back.
+// switchover stops the guest, sends its remaining memory and device state, and then commits the move or rolls it back.
+// All steps between stopping the guest and committing share one deadline. If the deadline passes, the guest is resumed
+// at the source.
 func (s *source) switchover(ctx context.Context) {
 	t0 := time.Now()
 	limit := t0.Add(s.stopLimit())
@@ -39,7 +40,8 @@ func (s *source) switchover(ctx context.Context) {
 		err = errors.New("READY came after the deadline")
 	}
 	if err == nil {
-		// Check for failures since READY, because a COMMIT that cannot arrive would leave the guest in doubt.
+		// Check whether the link or the destination has failed since the destination reported that it is ready. If the
+		// source committed now and its COMMIT message could not arrive, neither host would run the guest.
 		err = s.remote.pendingError()
 	}
 	if err == nil {
@@ -52,7 +54,8 @@ func (s *source) switchover(ctx context.Context) {
 	s.commit(t0)
 }
 
-// stopAndSend takes the move from STOP to READY.
+// stopAndSend stops the guest, sends its remaining disk writes, memory and device state, and waits until the
+// destination reports with a READY message that it has loaded the guest.
 func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	parts := &s.result.Parts
 	if err := s.stop(ctx); err != nil {
@@ -97,10 +100,12 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	return nil
 }
 
-// stop pauses the guest. QEMU's migration thread may see the stopped guest before `stop` is answered, and then write to
-// the stream while it holds the lock that the answer needs. The stream must therefore be read during the command.
-// Reading starts only after stopAlone, because otherwise QEMU's repeated dirty-page scans compete with `stop` for that
-// lock.
+// stop pauses the guest with QEMU's `stop` command.
+//
+// The command can deadlock: QEMU's migration thread may notice the stopped guest first, and block on a write to the
+// migration stream while it holds a lock that the command needs. So stop has the stream read while it waits for the
+// answer. Reading starts only after the delay stopAlone, because it makes QEMU scan for dirty pages repeatedly, and
+// those scans compete with the command for the same lock.
 func (s *source) stop(ctx context.Context) error {
 	s.remote.pace.Enter(bandwidth.HandingOver)
 	reading := time.AfterFunc(stopAlone, s.reader.readToEnd)
@@ -127,8 +132,8 @@ func (s *source) streamEnd(ctx context.Context) (ending, error) {
 	}
 }
 
-// drain writes all that is pending, a barrier on each connection, the device
-// state and the digest.
+// drain sends everything that remains once the guest is stopped: the unsent pages, a BARRIER frame on each connection
+// to mark the end of the pages, the device state, and the digest of the guest's memory.
 func (s *source) drain(ctx context.Context, tail []byte) error {
 	done := make(chan error, 1)
 	go func() { done <- s.sendRest(tail) }()
@@ -137,7 +142,8 @@ func (s *source) drain(ctx context.Context, tail []byte) error {
 		case err := <-done:
 			return err
 		case f := <-s.remote.frames:
-			// READY can arrive before the goroutine above has reported that it sent everything.
+			// The destination's READY frame can arrive before the goroutine above has reported that it sent everything.
+			// Keep that frame for the next step.
 			if f.Type != link.Ready || s.remote.early != nil {
 				return unexpected(f)
 			}
@@ -170,9 +176,9 @@ func (s *source) sendRest(tail []byte) error {
 	return s.remote.Control(link.Frame{Type: link.Digest, Body: s.reader.table.Digest().Bytes()})
 }
 
-// mark creates the commit marker file. Once it exists, the gateway never resumes the guest at the source. If a slow
-// file system makes the deadline pass, mark removes the marker and returns an error, so COMMIT is not sent. If the
-// marker cannot be removed, the move counts as committed.
+// mark creates the marker file that records that the move is committed. Once the file exists, the guest is never
+// resumed at the source by this process. If the deadline passes while a slow file system creates the file, mark removes
+// it and returns an error, so that the move rolls back. If the file cannot be removed, the move counts as committed.
 func (s *source) mark(limit time.Time) error {
 	path := filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
@@ -188,7 +194,8 @@ func (s *source) mark(limit time.Time) error {
 	return nil
 }
 
-// commit sends COMMIT and waits for RUNNING. There is no way back.
+// commit sends the COMMIT message, which lets the destination start the guest, and waits for the destination to confirm
+// that the guest runs. The move can no longer be rolled back.
 func (s *source) commit(t0 time.Time) {
 	ctx, cancel := timeout.After(context.Background(), runningTimeout, "the %s for RUNNING", runningTimeout)
 	defer cancel()
@@ -207,8 +214,9 @@ func (s *source) commit(t0 time.Time) {
 	s.result.Reason = reason
 }
 
-// awaitRunning sends COMMIT and waits until the guest runs at the destination. If the confirmation comes from the
-// daemon instead of a RUNNING frame, it returns a reason that explains this.
+// awaitRunning sends the COMMIT message and waits until the guest runs at the destination. The destination normally
+// confirms that with a RUNNING frame. If the confirmation comes through this host's daemon instead, reason is a note
+// about that for the move's result.
 func (s *source) awaitRunning(ctx context.Context, t0 time.Time) (reason string, err error) {
 	sent := make(chan error, 1)
 	go func() { sent <- s.remote.ControlWithin(link.Frame{Type: link.Commit}, runningTimeout) }()
@@ -251,9 +259,10 @@ func checkRunning(f link.Frame) error {
 	return nil
 }
 
-// awaitDaemon waits while the daemon repeats COMMIT directly to the destination's daemon. That works even if the
-// destination's gateway has given up, because the guest is already loaded. The migration stream stays open meanwhile.
-// If it broke, the source's QEMU would retake the disk locks and the destination could not start the guest.
+// awaitDaemon is the fallback if the destination does not confirm the COMMIT message. It waits while this host's daemon
+// sends COMMIT directly to the destination's daemon, which can start the loaded guest even if its migration process has
+// failed. The migration stream stays open meanwhile. If it were closed, the source's QEMU would take its disk locks
+// back and the destination could not start the guest.
 func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, err error) {
 	if !s.cfg.CommitAgain {
 		return "", cause
@@ -267,7 +276,7 @@ func (s *source) awaitDaemon(ctx context.Context, cause error) (reason string, e
 	}
 }
 
-// pause blocks if p is the configured PauseAt phase. Only tests use it.
+// pause lets a test hold the move in phase p. It blocks only if p is the phase named in the PauseAt setting.
 func (s *source) pause(ctx context.Context, p gatewayapi.Phase) {
 	s.daemon.pause(ctx, p, s.cfg.PauseAt)
 }

@@ -26,7 +26,7 @@ func TestLateMarkerIsRemoved(t *testing.T) {
 	}
 }
 
-// mark must not remove a marker that already exists, whether this move or another one created it.
+// mark must not remove a commit marker file that already exists, whether this move or another one created it.
 func TestExistingMarkerIsKept(t *testing.T) {
 	s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
 	for _, deadline := range []time.Time{time.Now().Add(time.Hour), {}} {
@@ -37,7 +37,8 @@ func TestExistingMarkerIsKept(t *testing.T) {
 	}
 }
 
-// After a rollback the guest is running, so removing its disk mirrors may take longer than the budget.
+// After a rollback the guest is running again. The daemon must therefore not kill the migration process if removing the
+// disk mirrors takes longer than the downtime budget.
 func TestMirrorCleanupIsNotKilled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budgetMs, marginMs = 1000, 300

@@ -1,11 +1,11 @@
 package pages
 
-// Hotspots detects the regions that a guest keeps writing, before the first pass has ended. It samples some pages
-// before QEMU's stream begins. If the stream then delivers a sampled page with different content, the guest is writing
-// there, and the nearby pages will probably arrive again.
+// Hotspots detects the memory regions that a guest keeps writing, before QEMU has finished its first pass over the
+// guest's memory. It hashes a sample of pages before the migration begins. If QEMU then delivers a sampled page with
+// different content, the guest is writing there, and will probably modify the nearby pages too.
 //
-// On a fast link, the first pass is sent in stream order, because reading ahead costs CPU time. Without Hotspots, the
-// pages that the guest keeps writing would be sent one extra time.
+// This matters on a fast link, where pages are sent as soon as QEMU delivers them to save CPU time. Without Hotspots,
+// the pages that the guest keeps writing would be sent one extra time.
 //
 // A page that is wrongly classified as hot is only sent later, so a Fingerprint may be a weak hash.
 type Hotspots[Fingerprint comparable] struct {
@@ -36,8 +36,9 @@ func FindHotspots[Fingerprint comparable](
 	return h, nil
 }
 
-// Around reports whether the guest is writing near a page that arrived in the first pass. now returns the page's
-// current fingerprint. Around returns false if h is nil.
+// Around reports whether the guest is writing near the given page, which is the case if the closest preceding sampled
+// page has changed. Call it for each page of QEMU's first pass over memory. now returns the page's current fingerprint.
+// Around returns false if h is nil.
 func (h *Hotspots[Fingerprint]) Around(page int, now func() Fingerprint) bool {
 	if h == nil {
 		return false

@@ -7,14 +7,15 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// idleQueue holds the pages that the policy has released for sending when the link is otherwise idle
-// (policy.Traits.QuietestFirst). It has one line for each line of the main queue.
+// idleQueue holds postponed pages that the policy allows to be sent when the link has nothing else to do
+// (policy.Traits.QuietestFirst). Like the main queue, it has one list for each connection and one shared list.
 type idleQueue struct {
 	anyone idleLine
 	own    []idleLine // one for each connection
 }
 
-// idleLine is a list of released pages. The pages that are expected to stay unchanged for longest come first.
+// idleLine is a list of pages to send when the link is idle. The pages that are expected to stay unchanged for longest
+// come first.
 type idleLine struct {
 	sorted   []idlePage // sorted[next:] has not been queued yet
 	next     int
@@ -28,7 +29,7 @@ type idlePage struct {
 
 // rank is a logarithmic bucket for the expected time until a page's next write; 0 is the longest time. There are 16
 // ranks per doubling, from 1 ms to 65 s. Buckets are used because an exact sort of a large guest's pages would take as
-// long as a pass.
+// long as a complete scan for modified pages.
 type rank uint8
 
 const (
@@ -100,7 +101,7 @@ func (s *idleQueue) sort() {
 	}
 }
 
-// some reports whether any line contains a page.
+// some reports whether the idle queue contains any page.
 func (s *idleQueue) some() bool {
 	for i := range s.own {
 		if s.own[i].len() > 0 {
@@ -110,7 +111,7 @@ func (s *idleQueue) some() bool {
 	return s.anyone.len() > 0
 }
 
-// of returns the line from which the connection should take its next page.
+// of returns the list from which the connection should take its next page: its own list or the shared one.
 func (s *idleQueue) of(connection int) *idleLine {
 	if connection < len(s.own) && s.own[connection].before(&s.anyone) {
 		return &s.own[connection]
@@ -118,7 +119,8 @@ func (s *idleQueue) of(connection int) *idleLine {
 	return &s.anyone
 }
 
-// release queues a held page. With QuietestFirst, it puts the page in the idle queue instead.
+// release queues a page whose transfer the policy had postponed. If the policy has the trait QuietestFirst, the page
+// goes to the idle queue and is sent only when the link has nothing else to do.
 func (t *Table[Tag]) release(at int, now time.Duration) {
 	if !t.traits.QuietestFirst {
 		t.enqueue(at)
@@ -131,8 +133,8 @@ func (t *Table[Tag]) release(at int, now time.Duration) {
 	l.add(at, policy.UntilWrite(t.entries[at].history, now))
 }
 
-// refill moves released pages to the main queue if the connection has nothing else to send. It prefers the
-// connection's own pages and shared pages. It takes another connection's pages only if that connection has many.
+// refill moves pages from the idle queue to the main queue if the connection has nothing else to send. It prefers pages
+// assigned to this connection or to none. It takes another connection's pages only if that connection has many waiting.
 func (t *Table[Tag]) refill(connection int) {
 	if t.queue.of(connection) > 0 {
 		return
@@ -149,8 +151,8 @@ func (t *Table[Tag]) refill(connection int) {
 	}
 }
 
-// refillOne removes the first page from l and queues it if it is still held and has not been written in this pass. It
-// returns false if l is empty.
+// refillOne removes the first page from l and queues it for sending, unless the page is no longer postponed or the
+// guest has written it again in the current pass over memory. It returns false if l is empty.
 func (t *Table[Tag]) refillOne(l *idleLine) bool {
 	if l.len() == 0 {
 		return false

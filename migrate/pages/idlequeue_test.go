@@ -14,7 +14,8 @@ const ms = time.Millisecond
 
 var idleRule = rule{Holds: policytest.Always, Releases: policytest.Always, Has: policy.Traits{QuietestFirst: true}}
 
-// written makes page i arrive at the time at[i]. A later write predicts a longer time until the next write.
+// written records a write of page i at the time at[i]. The later a page's write, the longer the policy expects the page
+// to stay unchanged.
 func (t *Table[Tag]) written(content Tag, at ...time.Duration) {
 	var zero Tag
 	for page, when := range at {
@@ -151,7 +152,8 @@ func TestRankResolution(t *testing.T) {
 	}
 }
 
-// With 4 GiB of waiting pages, this takes about 45 ms on one core, out of a pass of 200 ms.
+// BenchmarkPassEnd measures the work at the end of a pass over memory when 4 GiB of pages are waiting. It takes about
+// 45 ms on one core, and passes are 200 ms apart.
 func BenchmarkPassEnd(b *testing.B) {
 	const n = 1 << 20
 	t := New[byte](idleRule, n, n)

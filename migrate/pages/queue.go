@@ -1,17 +1,18 @@
 package pages
 
-// queue is the FIFO of pages that wait for the senders. If a connection has cached a page's previous content, the page
-// waits for that connection, so that it can be sent as a delta. A page that has not been sent before waits for the
-// connection that carries equal contents, so that it can be sent as a reference.
+// queue is the FIFO of pages that wait to be sent. Each connection caches the contents that it has sent, so pages are
+// assigned to connections. A modified page waits for the connection that sent it before, which can send just the
+// difference. A page that has never been sent waits for the connection that sends equal pages, which can send just a
+// reference to one of them.
 type queue struct {
 	anyone []int
-	own    [][]int // one line for each connection; empty if deltas are disabled
+	own    [][]int // one list for each connection; empty if the connections cache no sent pages
 	length int
 }
 
-// stealFrom is the length of a connection's line at which an idle sender starts taking pages from it, so that a slow
-// LAN does not delay them. A stolen page is sent in full, because its previous content is in the other connection's
-// cache.
+// stealFrom is the number of pages waiting for one connection at which an idle connection starts to send them instead,
+// so that a slow LAN does not delay them. Such a page is sent in full, not as a difference, because its previous
+// content is in the other connection's cache.
 const stealFrom = 64
 
 func (q *queue) add(at int) {
@@ -19,13 +20,13 @@ func (q *queue) add(at int) {
 	q.length++
 }
 
-// addFor appends a page to the line of one connection.
+// addFor queues a page for one particular connection.
 func (q *queue) addFor(connection, at int) {
 	q.own[connection] = append(q.own[connection], at)
 	q.length++
 }
 
-// of returns the number of pages in the connection's own line and the shared line.
+// of returns the number of queued pages that are assigned to the connection or that any connection may send.
 func (q *queue) of(connection int) int {
 	n := len(q.anyone)
 	if connection < len(q.own) {
@@ -34,7 +35,7 @@ func (q *queue) of(connection int) int {
 	return n
 }
 
-// all returns the pages of all lines.
+// all returns the queued pages of all connections.
 func (q *queue) all() (list []int) {
 	list = append(list, q.anyone...)
 	for _, own := range q.own {
@@ -51,15 +52,16 @@ type Line struct {
 	Anyones    bool
 }
 
-// Carry sets the number of connections that cache the contents that they send. From then on, a page waits for the
-// connection that has its previous content. likes is optional and returns the same value for pages with equal newest
-// contents. It selects the connection for a page that has not been sent yet.
+// Carry sets the number of connections, each of which caches the pages that it sends. From then on, a page that is sent
+// again waits for the connection that caches its previous content. likes is optional and must return the same value for
+// pages with equal content. It is used to assign equal pages to the same connection when they are first sent.
 func (t *Table[Tag]) Carry(connections int, likes func(at int) uint64) {
 	t.queue.own, t.likes = make([][]int, connections), likes
 	t.idle.own = make([]idleLine, connections)
 }
 
-// Line returns the line from which the connection's sender should take pages next, or false if there is no work.
+// Line returns the list of queued pages from which the connection should send next, or false if there is nothing to
+// send.
 func (t *Table[Tag]) Line(connection int) (l Line, some bool) {
 	q := &t.queue
 	t.refill(connection)
@@ -77,7 +79,7 @@ func (t *Table[Tag]) Line(connection int) (l Line, some bool) {
 	return Line{}, false
 }
 
-// Anyone returns the shared line, whose pages any connection may take.
+// Anyone returns the list of queued pages that any connection may send.
 func (t *Table[Tag]) Anyone(connection int) Line {
 	return Line{list: &t.queue.anyone, connection: connection, Anyones: true}
 }
@@ -90,7 +92,8 @@ type Out struct {
 	Keep    bool   // the connection must cache the content
 }
 
-// Pop takes the next page from a line. If room is false, it takes only a zero page. ok is false if no page was taken.
+// Pop takes the next page from a list of queued pages. room is false if the caller's batch is full, in which case Pop
+// takes only a zero page. ok is false if no page was taken.
 func (t *Table[Tag]) Pop(l Line, room bool) (out Out, ok bool) {
 	for len(*l.list) > 0 {
 		at := (*l.list)[0]
@@ -102,7 +105,7 @@ func (t *Table[Tag]) Pop(l Line, room bool) (out Out, ok bool) {
 		t.queue.length--
 		if e.state == queued {
 			return t.leave(at, l), true
-		} // otherwise the page was dropped while queued
+		} // otherwise skip the entry, because the page no longer waits in the queue
 	}
 	return Out{}, false
 }

@@ -4,31 +4,35 @@ import "math"
 
 // sizeEstimate predicts how many bytes the waiting pages will take on the link.
 //
-// A page that is sent a second time usually goes as a delta, so the size of its first transfer is an overestimate. At
-// 200 Mbit/s, such an estimate gave 1.5 s for 0.1 s of work, and the guest was stopped 0.2 s later than necessary.
-// Each pass therefore measures a sample of these pages (Sample, Sampled), and the mean of the last pass's sample is
-// used for all of them. Constantly modified pages are excluded, because they are sent in full more often and are
-// released last. They would be the pages that remain, while the mean would describe the others. For a page that has
-// been sent more than once, the size of its last transfer is used.
+// A page that is sent a second time usually goes as a small difference (delta) from its earlier content, so the size of
+// its first transfer is an overestimate. At 200 Mbit/s, such an estimate gave 1.5 s for 0.1 s of work, and the guest
+// was stopped 0.2 s later than necessary. So the deltas of a sample of these pages are measured in each pass over guest
+// memory (Sample, Sampled), and the last sample's mean is used for all of them.
+//
+// The mean is not used for constantly modified pages. They more often need a full transfer, and they are the ones that
+// remain when the guest is stopped, so the mean would underestimate the downtime. For a page that has been sent more
+// than once, the size of its last transfer is used.
 //
 // All sizes are in sixteenths of a page.
 type sizeEstimate struct {
-	known int // total size of the waiting pages that do not use the sample's mean
-	pages int // number of waiting pages that use the sample's mean
-	own   int // total size of those pages in their first transfer
+	known int // total expected size of the waiting pages that are estimated individually
+	pages int // number of waiting pages whose size is estimated from the measured sample
+	own   int // total size of the first transfers of those pages; used if the sample is too small
 
-	now, last sample // samples of the current and the last pass
+	now, last sample // pages measured in the current and the last pass over guest memory
 
-	fresh, lastFresh int // expected size of the fresh pages of the current and the last pass
+	// Expected size of the pages that the current and the last pass over guest memory added to the waiting pages.
+	fresh, lastFresh int
 }
 
-// sample is the number and the total size of the pages that were measured in one pass.
+// sample is the number and the total encoded size of the pages that were measured in one pass over guest memory.
 type sample struct{ pages, bytes int }
 
 // leastSample is the smallest number of measured pages that counts as representative.
 const leastSample = 32
 
-// ratio returns the mean compression ratio of the last pass's sample. known is false if the sample is too small.
+// ratio returns the mean compression ratio of the most recent complete sample of pages. known is false if the sample is
+// too small.
 func (g *sizeEstimate) ratio() (r float64, known bool) {
 	if g.last.pages < leastSample {
 		return 0, false
@@ -36,7 +40,8 @@ func (g *sizeEstimate) ratio() (r float64, known bool) {
 	return float64(g.last.bytes) / float64(g.last.pages*Size), true
 }
 
-// shares returns the expected size on the link of all waiting pages and the last pass's fresh pages.
+// shares returns the expected size on the network, in sixteenths of a page, of all waiting pages plus the pages that
+// the last pass over guest memory added.
 func (g *sizeEstimate) shares() float64 {
 	if r, known := g.ratio(); known {
 		// The conversion prevents a fused multiply-add, so that all architectures compute the same result.
@@ -71,8 +76,9 @@ func (t *Table[Tag]) estimates(e *entry[Tag]) bool {
 	return e.carried && !e.again && !e.history.Hot(t.pass)
 }
 
-// Sample picks up to n random held pages whose size is estimated from the sample. It calls measure with each page's
-// index and the connection that caches its previous content. random(below) must return a number in [0, below).
+// Sample picks up to n random pages among the postponed pages that have been sent once, so that the caller can measure
+// how small their second transfer would be. It calls measure with each page's index and the connection that caches its
+// previous content. random(below) must return a number in [0, below).
 func (t *Table[Tag]) Sample(n int, random func(below int) int, measure func(at, connection int)) {
 	if len(t.waiting) == 0 {
 		return

@@ -6,7 +6,8 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// once returns a table of 64 pages that have all been sent once at full size. The first n pages are held again.
+// once returns a table of 64 pages that have all been sent once at full size. The first n pages have been modified
+// since, and the policy has postponed them.
 func once(t *testing.T, n int) *Table[byte] {
 	t.Helper()
 	hold := false
@@ -24,12 +25,13 @@ func once(t *testing.T, n int) *Table[byte] {
 	for at := range n {
 		b.page(at, 2)
 	}
-	b.PassEnd(policy.LinkState{}) // so that the last pass has no fresh pages
+	b.PassEnd(policy.LinkState{}) // end an empty pass, so that no page counts as newly modified
 	b.PassEnd(policy.LinkState{})
 	return b
 }
 
-// measure samples the held pages, reports the given size for each, and ends the pass. It returns the sample's size.
+// measure samples the postponed pages, reports the given encoded size for each, and ends the pass over memory. It
+// returns the number of sampled pages.
 func measure(b *Table[byte], bytes int) (pages int) {
 	next := -1
 	b.Sample(64, func(below int) int { next++; return next % below }, func(int, int) {
@@ -61,8 +63,8 @@ func TestSmallSampleIsIgnored(t *testing.T) {
 	}
 }
 
-// Constantly written pages do not use the sample's mean, because they are the pages that remain at the stop, and the
-// mean describes other pages.
+// The size of constantly written pages is estimated from their own last transfer, not from the measured sample. They
+// are the pages that remain when the guest is stopped, and the sample consists of other pages.
 func TestHotAndResentPagesUseOwnSize(t *testing.T) {
 	b := once(t, 40)
 	measure(b, 0) // the sampled pages now count as size 0

@@ -12,7 +12,7 @@ const Size = 4096
 // Limits for a batch, which is a group of pages that are compressed together and written at once.
 const (
 	BatchContents = 16 // full pages: 64 KiB, beyond which compression gains nothing
-	BulkContents  = 32 // full pages during the first transfer, where fewer and longer writes save CPU time
+	BulkContents  = 32 // full pages while memory is first sent, when longer writes save CPU time
 	BatchPages    = 64 // all pages, including deltas, references and zero pages
 )
 
@@ -21,24 +21,24 @@ type state uint8
 
 const (
 	idle   state = iota // nothing to send
-	held                // waits until the policy releases it
+	held                // postponed by the policy, because the guest will probably write it again
 	queued              // waits for a sender
 )
 
 // entry is the table's record of one page.
 type entry[Tag comparable] struct {
 	history   policy.Page
-	newest    Tag    // tag of the content that arrived last
-	sent      Tag    // tag of the content that was sent last
+	newest    Tag    // hash of the content that the hypervisor delivered last
+	sent      Tag    // hash of the content that was sent last
 	version   uint32 // version that was sent last; 0 if never sent
 	state     state
 	content   bool  // the page is waiting and is not zero
 	listed    bool  // the page is in Table.waiting
 	carrier   uint8 // connection that sent the page last and caches its content
 	carried   bool  // carrier is valid
-	share     uint8 // see Learn
+	share     uint8 // size of the page's last transfer, in sixteenths of a page; see Learn
 	again     bool  // share was measured on the second or a later transfer
-	estimated bool  // see sizeEstimate
+	estimated bool  // the page's expected size comes from a measured sample; see sizeEstimate
 	bulk      bool  // the page is queued for its first transfer
 	reading   bool  // the page was taken for sending, but Sent has not reported its content yet
 }
@@ -49,28 +49,28 @@ type Table[Tag comparable] struct {
 	traits  policy.Traits
 	entries []entry[Tag]
 	queue   queue
-	likes   func(at int) uint64 // see Carry
-	waiting []int               // each held page once, plus some pages that were released since
-	idle    idleQueue           // held pages that may be sent when the link is idle
-	held    int                 // number of held pages
+	likes   func(at int) uint64 // returns equal values for pages with equal content; see Carry
+	waiting []int               // each postponed page once, plus some pages that have been released since
+	idle    idleQueue           // postponed pages that may be sent when the link is idle
+	held    int                 // number of pages that the policy has postponed
 	maxHeld int
-	ahead   bool // see ReadAhead
+	ahead   bool // contents are read from guest memory when pages are sent; see ReadAhead
 	seen    int  // number of pages that have arrived
 	unsent  int  // number of non-zero pages that are queued for their first transfer
 	stopped bool
 	pass    uint32
 	link    policy.LinkState // state of the link at the end of the last pass
 
-	pending int              // number of non-zero pages that are held or queued
-	size    sizeEstimate     // expected size of the pending and fresh pages on the link
+	pending int              // number of non-zero pages that are postponed or queued
+	size    sizeEstimate     // expected size of the waiting pages on the network
 	brought policy.PassStats // statistics of the current pass
-	// sentSteady and lastSentSteady count the sent pages that were dirty in two consecutive passes, for the current
-	// and the last pass.
+	// sentSteady and lastSentSteady count the sent pages that the guest modified in two consecutive passes over memory,
+	// ending with the current pass and the last pass respectively.
 	sentSteady, lastSentSteady int
 }
 
-// New returns a table for a guest with the given number of pages. At most maxHeld pages are held back at a time.
-// Passes are numbered from 1.
+// New returns a table for a guest with the given number of pages. The policy may postpone the transfer of at most
+// maxHeld pages at a time.
 func New[Tag comparable](p policy.Policy, pages, maxHeld int) *Table[Tag] {
 	t := &Table[Tag]{policy: p, traits: p.Traits(), entries: make([]entry[Tag], pages), maxHeld: maxHeld, pass: 1}
 	for i := range t.entries {
@@ -91,9 +91,10 @@ const (
 	Freed                   // free the existing buffer; neither content is needed
 )
 
-// Arrive records that page at arrived from the guest with the tag is. zero marks a zero page. written is true if the
-// guest is known to have just written the page, which then counts as rewritten. Arrive returns the page's previous tag
-// and what to do with the page's buffer.
+// Arrive records that the hypervisor has delivered the page with index at, and queues or postpones its transfer. The
+// argument is identifies the page's content, and zero marks a page of zeros. written is true if the guest is known to
+// have just written the page, which then counts as rewritten. Arrive returns the tag of the page's previous content,
+// and what the caller must do with its buffer for the page.
 func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duration) (was Tag, kept Kept) {
 	e := &t.entries[at]
 	was, e.newest = e.newest, is
@@ -157,8 +158,8 @@ func (t *Table[Tag]) forget(e *entry[Tag]) Kept {
 	return t.keep(e, false)
 }
 
-// hold holds a page back. A queued page leaves its entry in the queue. If the page is queued again before that entry
-// is reached, it is sent from the old position.
+// hold postpones the transfer of a page. If the page is queued, its queue entry stays in place and is skipped later. If
+// the page is queued again before that entry is reached, it is sent from the old position.
 func (t *Table[Tag]) hold(at int) {
 	e := &t.entries[at]
 	t.clearBulk(e)
@@ -204,20 +205,22 @@ func (t *Table[Tag]) clearBulk(e *entry[Tag]) {
 	}
 }
 
-// ReadAhead switches to the mode in which contents are read from guest memory when pages are sent. Any number of pages
-// may then be queued or held, and a queued page that is written again may be held. The caller must call Sent for every
-// non-zero page that it sends.
+// ReadAhead switches to the mode in which a page's content is read from guest memory when the page is sent. Waiting
+// pages then need no buffers, so any number of them may be queued or postponed. A queued page that the guest writes
+// again may still be postponed. The caller must call Sent for every non-zero page that it sends.
 func (t *Table[Tag]) ReadAhead() { t.ahead, t.maxHeld = true, len(t.entries) }
 
-// QueuePages is the maximum length of the queue without ReadAhead, in pages (8 MiB).
+// QueuePages is the maximum length of the send queue, in pages (8 MiB), while the contents of queued pages are
+// buffered. It does not apply after Table.ReadAhead.
 const QueuePages = 2048
 
-// BulkSent reports whether the first transfer is nearly complete, which means that every page has been sent once, is
-// held, or is among the last QueuePages in the queue. The result is valid only at the end of a pass.
+// BulkSent reports whether the first transfer of the guest's memory is nearly complete: all but at most QueuePages
+// pages have been sent once or postponed by the policy. The result is valid only at the end of a pass over memory.
 func (t *Table[Tag]) BulkSent() bool { return !t.ahead || t.unsent <= QueuePages }
 
-// BatchContents returns the current limit of full pages per batch. Batches are smaller after the first transfer,
-// because the remaining pages are those that the guest writes, and sending them later avoids repeats.
+// BatchContents returns how many full pages a batch may currently contain. Batches are smaller once all memory has been
+// sent once. The remaining pages are those that the guest keeps writing, and the later they are taken from the queue,
+// the fewer must be sent again.
 func (t *Table[Tag]) BatchContents() int {
 	if t.pass == 1 || t.unsent > QueuePages {
 		return BulkContents
@@ -229,14 +232,15 @@ func (t *Table[Tag]) BatchContents() int {
 func (t *Table[Tag]) linkState(now time.Duration) policy.LinkState {
 	m := t.link
 	m.Now, m.Pass, m.QueuedBytes = now, t.pass, int64(t.queue.length)*Size
-	if t.ahead { // most queue entries may be zero pages or stale entries
+	if t.ahead { // the queue's length would overestimate, because many entries are zero pages or obsolete
 		m.QueuedBytes = int64(max(0, t.pending-t.held)) * Size
 	}
 	return m
 }
 
-// PassEnd ends a pass and returns its statistics. It queues the pages that the policy releases, either at once or when
-// the link is idle (policy.Traits.QuietestFirst). The link measurements in link apply until the next pass ends.
+// PassEnd records the end of one of the hypervisor's passes over guest memory and returns the statistics of that pass.
+// It asks the policy which postponed pages to send now, and queues them either at once or when the link is idle
+// (policy.Traits.QuietestFirst). The measurements in link apply until the next pass ends.
 func (t *Table[Tag]) PassEnd(link policy.LinkState) policy.PassStats {
 	t.link = link
 	brought := t.brought
@@ -261,9 +265,10 @@ func (t *Table[Tag]) PassEnd(link policy.LinkState) policy.PassStats {
 	return brought
 }
 
-// ReleaseAll queues all held pages when the guest is stopped. No page is held afterwards. Pages that were not dirtied
-// recently go first, because they are the least likely to arrive again. ReleaseAll visits only the held pages, because
-// a walk over all pages of a large guest would take as long as the budget.
+// ReleaseAll queues all postponed pages. Call it when the guest is stopped; no page is postponed afterwards. Pages that
+// were not modified recently go first, because the hypervisor's final scan is least likely to deliver them again.
+// ReleaseAll visits only the postponed pages, because a walk over all pages of a large guest would use up the downtime
+// budget.
 func (t *Table[Tag]) ReleaseAll() {
 	t.stopped = true
 	t.idle.clear()
@@ -276,8 +281,8 @@ func (t *Table[Tag]) ReleaseAll() {
 	}
 }
 
-// Sent records the tag of the content that was sent as the given version of a page. With ReadAhead, that content may
-// differ from the content that arrived.
+// Sent records the tag (hash) of the content that was sent as the given version of a page. After ReadAhead, that
+// content is read from guest memory and may be newer than the content that the hypervisor delivered.
 func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {
 	e := &t.entries[at]
 	if e.version == version { // otherwise the page has been sent again since
@@ -285,7 +290,7 @@ func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {
 	}
 }
 
-// Holds reports whether a page is held back.
+// Holds reports whether the policy has postponed the transfer of a page.
 func (t *Table[Tag]) Holds(at int) bool { return t.entries[at].state == held }
 
 // Newest returns the tag of the page's most recently arrived content.

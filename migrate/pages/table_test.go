@@ -10,10 +10,11 @@ import (
 
 type rule = policytest.Rule
 
-// tableOf returns a table of twelve pages, of which ten may be held. A page's tag is its one-byte content.
+// tableOf returns a table of twelve pages, of which the policy may postpone ten. A page's content is one byte, which
+// also serves as its hash.
 func tableOf(r rule) *Table[byte] { return New[byte](r, 12, 10) }
 
-// page makes a page arrive with the given content. 0 is a zero page.
+// page adds a page with the given content to the table, as if the hypervisor had delivered it. 0 is a zero page.
 func (t *Table[Tag]) page(at int, is Tag) Kept {
 	var zero Tag
 	_, kept := t.Arrive(at, is, is == zero, false, 0)
@@ -32,7 +33,7 @@ func takeAll(t *Table[byte]) (all []sent) {
 	for line, some := t.Line(0); some; line, some = t.Line(0) {
 		out, ok := t.Pop(line, true)
 		if !ok {
-			continue // dropped while it waited
+			continue // the queued page no longer needs to be sent
 		}
 		s := sent{at: out.At, version: out.Version}
 		if out.Content {
@@ -74,7 +75,7 @@ func TestPassEndReleasesPages(t *testing.T) {
 	if got, want := takeAll(b), []sent{{1, 1, 1}}; !slices.Equal(got, want) {
 		t.Errorf("taken %v in pass 3; want %v", got, want)
 	}
-	b.page(1, 3) // held again after its release
+	b.page(1, 3) // the policy postpones the page a second time
 	b.PassEnd(policy.LinkState{})
 	b.PassEnd(policy.LinkState{})
 	if got, want := takeAll(b), []sent{{2, 1, 2}, {1, 2, 3}}; !slices.Equal(got, want) {
@@ -112,7 +113,7 @@ func TestUnchangedPageIsNotResent(t *testing.T) {
 		t.Errorf("taken %v; want nothing: the content is the one that was sent", got)
 	}
 	b.page(1, 2) // queued
-	b.page(1, 1) // and back to what was sent
+	b.page(1, 1) // the page returns to the content that was already sent
 	b.page(2, 0) // a zero page that was never sent must be sent
 	if got, want := takeAll(b), []sent{{2, 1, 0}}; !slices.Equal(got, want) {
 		t.Errorf("taken %v; want %v", got, want)
@@ -134,7 +135,7 @@ func TestRevertedHeldPageIsDropped(t *testing.T) {
 	b.page(1, 1)
 	takeAll(b)
 	hold = true
-	for range 3 { // held and forgotten, again and again
+	for range 3 { // the page is postponed, and then returns to the content already sent
 		b.page(1, 2)
 		b.page(1, 1)
 	}
@@ -148,8 +149,8 @@ func TestRevertedHeldPageIsDropped(t *testing.T) {
 	}
 }
 
-// A guest's RAM may compress well while its hot set does not. The downtime estimate must therefore use the sizes that
-// the waiting pages had on the link before.
+// A guest's RAM may compress well overall while its frequently written pages do not. The downtime estimate must
+// therefore use the compressed sizes that the waiting pages themselves had when they were last sent.
 func TestRatioUsesWaitingPages(t *testing.T) {
 	hold := false
 	b := tableOf(rule{Holds: func(policy.Page, uint32) bool { return hold }})
@@ -191,8 +192,8 @@ func TestRatioUsesWaitingPages(t *testing.T) {
 	}
 }
 
-// A page that the guest is known to write counts as rewritten. It may be held in the first pass, and does not count as
-// awaiting its first transfer.
+// A page that the guest is known to be writing counts as rewritten on its first arrival. The policy may therefore
+// postpone it during the first pass over memory, and it does not count among the pages that await their first transfer.
 func TestHotPageIsHeldInFirstPass(t *testing.T) {
 	b := aheadOf(rule{Holds: func(p policy.Page, _ uint32) bool { return p.Dirtied > 1 }})
 	b.Arrive(1, 1, false, true, 0)
@@ -286,8 +287,8 @@ func TestNearbyPagesFormOneRegion(t *testing.T) {
 	}
 }
 
-// ReleaseAll runs while the guest is stopped, so it must find the held pages quickly. The guest has 8 GiB, of which
-// 2000 pages are held.
+// ReleaseAll runs while the guest is stopped, so it must find the postponed pages quickly. The guest has 8 GiB, of
+// which 2000 pages are postponed.
 func BenchmarkReleaseAll(b *testing.B) {
 	large := New[byte](rule{Holds: policytest.Always}, 8<<30/Size, 1<<20)
 	for b.Loop() {
@@ -321,7 +322,7 @@ func TestUnreadPageIsNotDropped(t *testing.T) {
 	}
 	takeAll(b)
 	b.Sent(1, 2, 6)
-	b.Sent(1, 1, 5) // the connection that took it first was slower
+	b.Sent(1, 1, 5) // version 1 is reported late, because its connection was slower
 	if kept := b.page(1, 5); kept != Taken {
 		t.Errorf("content of an older version: kept %d; want %d", kept, Taken)
 	}
@@ -370,7 +371,7 @@ func TestBulkSent(t *testing.T) {
 		if left%2 == 0 {
 			b.Pop(line, true)
 		} else {
-			b.page(QueuePages+left-1, 2) // held from now on
+			b.page(QueuePages+left-1, 2) // the policy now postpones this page
 		}
 	}
 	if !b.BulkSent() {

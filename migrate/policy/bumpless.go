@@ -2,11 +2,12 @@ package policy
 
 import "time"
 
-// bumpless is the default policy. It keeps scanning the guest's memory while the first pass is being sent
-// (Traits.ReadAhead, InOrder). A page that the guest writes again is held while the link has other work, even if it has
-// not been sent yet. The pages that are expected to stay unchanged for longest are then sent first (UntilWrite, the
-// prediction of ar). Pages that will be written before the next pass are not sent. The policy drops unchanged pages,
-// compresses, and stops the guest when further waiting no longer lowers the estimate enough.
+// bumpless is the default policy. It keeps scanning for modified pages while the guest's memory is being sent for the
+// first time (Traits.ReadAhead, InOrder). A page that the guest writes again is postponed (held) while the link has
+// other work, even if it has not been sent yet. When the link is free, the pages that are expected to stay unchanged
+// for longest are sent first (UntilWrite, the prediction of the ar policy). Pages that are expected to be written
+// before the next scan (pass) are not sent. The policy skips unchanged pages, compresses, and stops the guest when
+// further waiting no longer lowers the estimated downtime enough.
 //
 // Sending a hot set is worthwhile. Suppose that N bytes are rewritten every T seconds and the link carries R bytes/s.
 // If all are held, N bytes remain unsent. If the link sends them while they are rewritten, only N - R*T remain, or none
@@ -43,23 +44,26 @@ func (*bumpless) Hold(p Page, m LinkState) bool { return p.Dirtied > 1 && (m.Pas
 
 func (*bumpless) Release(p Page, m LinkState) bool { return UntilWrite(p, m.Now) >= m.Interval }
 
-// burst reports whether the estimate has just risen close to the limit and may rise further. A better moment to stop
-// is then likely, unless the estimate has not improved for a long time.
+// burst reports whether the estimated downtime e has just risen close to the limit, as in a burst of writes. It is then
+// better to stop the guest later. burst returns false if the estimate has not improved for a long time.
 func (b *bumpless) burst(e, limit time.Duration) bool {
 	return e > limit-limit/nearLimit && b.history.rises() && !b.history.hopeless()
 }
 
-// waits reports whether the estimate is falling quickly and has recently reached a new low. The second condition is
-// needed because an oscillating estimate falls quickly in every other pass.
+// waits reports whether it is worth delaying the guest's stop, because the estimated downtime is falling quickly and
+// has recently reached a new low. The second condition is needed because an oscillating estimate falls quickly half of
+// the time.
 func (b *bumpless) waits() bool { return b.history.pays() && !b.history.hopeless() }
 
-// nearLimit defines "close to the limit" as the last 1/nearLimit of the limit.
+// An estimated downtime counts as close to the allowed maximum if it is within 1/nearLimit of it.
 const nearLimit = 5
 
-// minGain is how far the estimate must exceed the fixed cost for another pass to be worthwhile.
+// minGain is how far the estimated downtime must exceed its unavoidable fixed part for delaying the guest's stop to be
+// worthwhile.
 const minGain = 10 * time.Millisecond
 
-// short defines a short downtime as 1/short of the limit. It is accepted if another pass would not lower it.
+// An estimated downtime counts as short if it is at most 1/short of the allowed maximum. The guest is then stopped at
+// once, unless another pass over its memory would lower the estimate.
 const short = 3
 
 func (b *bumpless) Decide(s Situation) Decision {

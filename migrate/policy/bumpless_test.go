@@ -13,7 +13,7 @@ func backlogged(pass uint32, backlog time.Duration) LinkState {
 		Ratio: 1, LinkBytesPerS: 10e6, Interval: 200 * ms}
 }
 
-// holdCase is a page that arrives while the link has the given backlog, and whether the page should be held.
+// holdCase is a page that arrives while the link has the given backlog, and whether the policy should postpone it.
 type holdCase struct {
 	name    string
 	page    Page
@@ -59,11 +59,12 @@ func TestBumplessReleasesQuietPages(t *testing.T) {
 	}
 }
 
-// Noise in the estimate must neither cause a refusal nor keep a hopeless move going.
+// Noise in the estimated downtime must neither make the policy refuse a move that is converging nor keep a hopeless
+// move going.
 func TestBumplessIgnoresNoise(t *testing.T) {
 	noisy := func(fallPerS int) (list []int) {
 		for i := range 60 {
-			list = append(list, 1500-i*fallPerS/10+30*(i*7%5-2)) // within 60 ms
+			list = append(list, 1500-i*fallPerS/10+30*(i*7%5-2)) // the noise is at most 60 ms
 		}
 		return list
 	}
@@ -76,8 +77,8 @@ func TestBumplessIgnoresNoise(t *testing.T) {
 	}
 }
 
-// Regression test: a move was refused only after 3.3 s, because its estimate fell by an eighth of the elapsed time,
-// with dips. At that slope it would not have finished soon.
+// A move whose estimated downtime falls too slowly must be refused early. One move was refused only after 3.3 s,
+// because its estimate kept falling by an eighth of the elapsed time, with occasional dips.
 func TestBumplessRefusesSlowProgress(t *testing.T) {
 	var slow []int
 	for i := range 60 {
@@ -88,7 +89,8 @@ func TestBumplessRefusesSlowProgress(t *testing.T) {
 	}
 }
 
-// A hot set that waits for the link makes each pass take 0.7 s, so a refusal that is postponed comes that much later.
+// On a busy link, each pass over guest memory can take 0.7 s. The policy must refuse a hopeless move before it starts
+// another such pass, not after it.
 func TestBumplessRefusesBeforeLongPass(t *testing.T) {
 	const first = 1900 * ms
 	var list []int
@@ -131,8 +133,9 @@ func TestBumplessRefusesInTime(t *testing.T) {
 	}
 }
 
-// The destination's lag is known only from its last PONG, which is out of date by that same lag. Regression test: a
-// move whose destination had lagged during the first transfer was refused in the next pass.
+// A move must not be refused just because the destination was recently slow to process pages. That delay is measured
+// from the destination's last answer to a PING, so it may already be over. A move whose destination had been slow only
+// while memory was first sent was once refused for that reason.
 func TestBumplessWaitsOutLag(t *testing.T) {
 	behind := func(passes int) func(*Situation) {
 		return func(s *Situation) {
@@ -154,8 +157,8 @@ func TestBumplessWaitsOutLag(t *testing.T) {
 	}
 }
 
-// Regression test: a burst had lifted the estimate to just below the limit and continued up to the stop, so the move
-// was rolled back.
+// The policy must not stop the guest while a burst of writes is raising the estimated downtime towards the limit. In
+// one move, such a burst continued until the stop, so the move missed its deadline and was rolled back.
 func TestBumplessWaitsOutBurst(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -173,8 +176,8 @@ func TestBumplessWaitsOutBurst(t *testing.T) {
 	}
 }
 
-// Regression test: a move whose estimate oscillated around the limit was refused during a burst, although the estimate
-// had been within the limit 50 ms earlier.
+// A move must not be refused if its estimated downtime was recently within the limit. One move was refused during a
+// burst of writes, although its estimate had been within the limit 50 ms earlier.
 func TestBumplessRemembersRecentFit(t *testing.T) {
 	list := append([]int{450, 330, 240}, repeat(20, 330)...)
 	if d, pass := after(t, "bumpless", list, nil); d.Verdict != Refuse || pass != 3+historyLength {
@@ -185,8 +188,9 @@ func TestBumplessRemembersRecentFit(t *testing.T) {
 	}
 }
 
-// An oscillating estimate falls in every other pass, and an estimate that is sometimes within the limit is never
-// refused. Regression test: such a move kept making passes until it timed out.
+// If the estimated downtime oscillates around the limit, the policy must stop the guest soon. Such a move once ran
+// until it timed out: the policy kept waiting because the estimate often fell, and never refused because it was
+// sometimes within the limit.
 func TestBumplessEndsOscillation(t *testing.T) {
 	for name, list := range map[string][]int{
 		"within the limit every other time": slices.Repeat([]int{400, 240}, 30),
@@ -198,8 +202,8 @@ func TestBumplessEndsOscillation(t *testing.T) {
 	}
 }
 
-// If a hot set is dirty in every pass, the estimate falls to the cost of one pass and no further. More passes are
-// useless.
+// If the guest rewrites the same pages all the time, the estimated downtime cannot fall below the time needed to send
+// those pages once. The policy must stop the guest at that point instead of waiting longer.
 func TestBumplessStopsAtFloor(t *testing.T) {
 	list := []int{240, 200, 160, 115, 75, 30}
 	for _, c := range []struct {
@@ -209,7 +213,7 @@ func TestBumplessStopsAtFloor(t *testing.T) {
 		pass      int
 	}{
 		{"next to nothing", 5, Switch, 6},
-		{"60 ms", 60, Switch, 5}, // and 25 ms for the rest of a stop
+		{"60 ms", 60, Switch, 5}, // the fixed overhead adds 25 ms
 		{"more than waits, which is more than a third of the limit until then", 180, Switch, 5},
 	} {
 		d, pass := after(t, "bumpless", list, func(s *Situation) { s.ArrivedBytes = int64(c.arrivedMs) * 12_500 })

@@ -8,11 +8,12 @@ package policy
 // Unlike the published algorithm, it chooses the moment to stop from the held pages instead of a pass count.
 type delayed struct{ trend trend }
 
-// heldFrom is the number of consecutive dirty passes after which a page is held. The first pass delivers every page,
-// so a streak of 2 that includes it means that the page was modified only once.
+// heldFrom is the number of consecutive passes over guest memory that must deliver a page before its transfer is
+// postponed. The first pass delivers every page, so a page that also arrives in the second pass is postponed after only
+// one modification.
 const heldFrom = 2
 
-// quietFor is the number of passes without a write after which a held page is released.
+// quietFor is the number of passes over guest memory without a write to a postponed page, after which the page is sent.
 const quietFor = 2
 
 func heldByStreak(p Page) bool { return p.Streak >= heldFrom && p.Dirtied >= heldFrom }

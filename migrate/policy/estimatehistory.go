@@ -6,8 +6,8 @@ import "time"
 type estimateHistory struct {
 	points    [historyLength]point // newest first
 	n         int
-	best      point // the last point that was clearly below the previous best
-	sinceBest int   // passes since best
+	best      point // the last estimate that was clearly lower than the best one before it
+	sinceBest int   // number of estimates added since best
 }
 
 type point struct{ at, estimate time.Duration }
@@ -16,11 +16,11 @@ const (
 	historyLength = 8
 	historyWindow = 100 * time.Millisecond
 
-	// Thresholds for the slope at which the estimate falls. A slope of 1 means that it falls as fast as time passes.
+	// Thresholds for how fast the estimated downtime falls. A slope of 1 means that it falls by 1 ms in each ms.
 	payingSlope  = 0.4
 	hopefulSlope = 0.2
 
-	// A change of less than 1/noise of the estimate is ignored.
+	// A change in the estimated downtime of less than 1/noise of its value is ignored.
 	noise = 20
 
 	hopelessAfter  = 500 * time.Millisecond
@@ -38,13 +38,14 @@ func (c *estimateHistory) add(at, estimate time.Duration) {
 	}
 }
 
-// fallenBy returns the slope at which the estimate has fallen from the given point to the newest point.
+// fallenBy returns how fast the estimated downtime has fallen since the given point, in ms per elapsed ms.
 func (c *estimateHistory) fallenBy(from point) float64 {
 	return float64(from.estimate-c.points[0].estimate) / float64(max(c.points[0].at-from.at, 1))
 }
 
-// pays reports whether the estimate is falling quickly, measured over historyWindow or over one pass if that is
-// longer. It also returns true while the history is too short.
+// pays reports whether the estimated downtime is falling quickly enough to justify delaying the guest's stop. It
+// compares the newest estimate with one that is at least historyWindow older. It also returns true while the history is
+// too short for that.
 func (c *estimateHistory) pays() bool {
 	for i := 1; i < c.n; i++ {
 		if c.points[0].at-c.points[i].at >= historyWindow || i == historyLength-1 {
@@ -54,7 +55,7 @@ func (c *estimateHistory) pays() bool {
 	return true
 }
 
-// was reports whether a recent estimate was within the limit, in which case a later one probably will be too.
+// was reports whether a recent downtime estimate was within the limit, in which case a later one probably will be too.
 func (c *estimateHistory) was(limit time.Duration) bool {
 	for _, p := range c.points[:c.n] {
 		if p.estimate <= limit {
@@ -64,15 +65,16 @@ func (c *estimateHistory) was(limit time.Duration) bool {
 	return false
 }
 
-// rises reports whether the newest estimate is clearly above the previous one.
+// rises reports whether the newest downtime estimate is clearly above the previous one.
 func (c *estimateHistory) rises() bool {
 	return c.n > 1 && c.points[0].estimate > c.points[1].estimate+c.points[1].estimate/noise
 }
 
-// tooLate reports whether the move has taken too long to keep waiting. That is the case if nearly twice the duration
-// of the first pass will have elapsed by the next pass, and another half of that duration would not bring the estimate
-// down to limit at its recent slope. The next pass is included because a pass is long when a hot set waits for the
-// link: 0.7 s was measured after a first pass of 1.9 s.
+// tooLate reports whether the move should be refused because its estimated downtime falls too slowly. firstPass is how
+// long it took to send all memory once. The result is true if the move will have run for nearly twice that long by the
+// next estimate, and another half of firstPass would not bring the estimate down to limit at its recent slope. The wait
+// for the next estimate is included because it can be long on a busy link: 0.7 s was measured with a firstPass of 1.9
+// s.
 func (c *estimateHistory) tooLate(limit, firstPass time.Duration) bool {
 	now, oldest := c.points[0], c.points[c.n-1]
 	if now.at == oldest.at {
@@ -85,7 +87,7 @@ func (c *estimateHistory) tooLate(limit, firstPass time.Duration) bool {
 	return c.fallenBy(oldest)*float64(firstPass/2) < float64(now.estimate-limit)
 }
 
-// hopeless reports whether the estimate has not improved for a long time.
+// hopeless reports whether the estimated downtime has not improved for a long time.
 func (c *estimateHistory) hopeless() bool {
 	return c.sinceBest >= hopelessPasses && c.points[0].at-c.best.at >= hopelessAfter
 }

@@ -24,10 +24,11 @@ const (
 	weightBits = 14
 	third      = (1<<weightBits + order/2) / order
 	maxDrift   = 1 << weightBits // keeps a weight within -2/3 and 4/3
-	stepBits   = 2               // the fitting's step size is 2^-stepBits
+	stepBits   = 2               // each update moves the weights by 2^-stepBits of the full correction
 )
 
-// Add returns the model updated with a new interval. It first adapts the weights and then stores the interval.
+// Add returns the model updated with a new interval between two writes of the page. It first adapts the weights and
+// then stores the interval.
 func (g Gaps) Add(gap time.Duration) Gaps {
 	x := uint16(min(max(gap.Milliseconds(), 1), 1<<16-1))
 	if g.ms[order-1] != 0 {
@@ -49,7 +50,7 @@ func (g *Gaps) fit(x int64) {
 	}
 }
 
-// predict returns the next interval in ms. All entries of g.ms must be set.
+// predict returns the expected interval until the page's next write, in ms. All entries of g.ms must be set.
 func (g *Gaps) predict() int64 {
 	var sum int64
 	for i, v := range g.ms {

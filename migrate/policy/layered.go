@@ -26,11 +26,11 @@ const (
 	hot
 )
 
-// The window, and the fractions of its passes in which a page must be modified to be hot or warm.
+// A page is classified by the fraction of the recent passes over guest memory in which it was modified.
 const (
-	window    = 16 // passes: the bits of Page.Recent
-	hotShare  = 2  // every second pass
-	warmShare = 8  // every eighth
+	window    = 16 // number of recent passes considered; Page.Recent has one bit for each
+	hotShare  = 2  // a page is hot if it is modified in at least every second pass
+	warmShare = 8  // a page is warm if it is modified in at least every eighth pass
 )
 
 func levelOf(p Page, pass uint32) level {

@@ -2,14 +2,15 @@ package policy
 
 import "time"
 
-// LinkState is the state of the move and its link that Hold and Release can use.
+// LinkState describes the progress of a move and the load on its network link. Policies use it to decide whether to
+// send a page now or later.
 type LinkState struct {
 	Pass          uint32
 	Now           time.Duration // since the move began
 	QueuedBytes   int64         // content that waits for the link, uncompressed
 	Ratio         float64       // bytes sent / bytes of content
 	LinkBytesPerS float64       // 0: not measured yet
-	Interval      time.Duration // minimum time from one pass to the next
+	Interval      time.Duration // minimum time from one pass over guest memory to the next
 }
 
 // Backlog returns the time that the link needs to send the queue, or one Interval if the link has not been measured.
@@ -20,6 +21,6 @@ func (m LinkState) Backlog() time.Duration {
 	return time.Duration(float64(m.QueuedBytes) * m.Ratio / m.LinkBytesPerS * float64(time.Second))
 }
 
-// Idle reports whether the link will run out of work within half of the time to the next pass. Sending another page
-// then delays nothing.
+// Idle reports whether the link will have sent all queued pages within half of the interval between two passes over
+// guest memory. Sending another page then delays nothing.
 func (m LinkState) Idle() bool { return m.Backlog() < m.Interval/2 }

@@ -25,15 +25,15 @@ type memoryPattern struct {
 type patternPhase int
 
 const (
-	watching patternPhase = iota // includes pass 1, which is recognised by its number
+	watching patternPhase = iota // the guest's write rate is not known yet; this includes the first pass over memory
 	calm
 	intensive
 )
 
 const (
-	watchedPass = 3 // the first pass that shows how much is dirtied in one interval
-	// intensiveShare is the percentage of the link's rate above which a guest is intensive. The next pass would then
-	// take more than half as long as this one.
+	watchedPass = 3 // the first pass over memory whose size shows the guest's current write rate
+	// A guest counts as write-intensive if it modifies memory at more than intensiveShare percent of the link's rate.
+	// Each round of sending then takes more than half as long as the one before.
 	intensiveShare = 50
 )
 
@@ -74,7 +74,8 @@ func (mp *memoryPattern) Decide(s Situation) Decision {
 	return firstChance(&mp.trend, s)
 }
 
-// intensive reports whether the guest dirtied more than intensiveShare of what the link could carry in the last pass.
+// intensive reports whether, in the last pass over memory, the guest modified pages at more than intensiveShare percent
+// of the link's rate.
 func (s Situation) intensive() bool {
 	carried := s.LinkBytesPerS * s.Dirtying.Seconds()
 	return float64(s.ArrivedBytes)*s.Ratio*100 > carried*intensiveShare

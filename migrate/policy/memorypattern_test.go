@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// passesOf runs the policy on passes that dirtied the given MB, all of which is pending, starting with pass 1. The link
-// carries 12.5 MB/s and a pass takes 200 ms, so 1.25 MB per pass makes a guest intensive. The limit of 250 ms minus the
-// fixed 25 ms allows 2.8 MB.
+// passesOf runs the policy on a series of passes over guest memory, and returns its first decision other than Wait.
+// dirtied gives the MB modified in each pass, none of which has been sent yet. The link carries 12.5 MB/s and a pass
+// takes 200 ms, so a guest counts as write-intensive above 1.25 MB per pass. Up to 2.8 MB fit in the allowed downtime
+// of 250 ms, of which 25 ms are fixed overhead.
 func passesOf(mp *memoryPattern, dirtied ...float64) (d Decision, pass int) {
 	for i, mb := range dirtied {
 		s := base()
@@ -47,8 +48,8 @@ func TestMemoryPatternDecidesEarly(t *testing.T) {
 	}
 }
 
-// If many pages are pending from the first pass but few are newly dirtied, the policy keeps sending instead of
-// refusing.
+// If many pages still await their first transfer but the guest modifies few, the policy keeps sending instead of
+// refusing the move.
 func TestLargeBacklogIsNotRefused(t *testing.T) {
 	mp := &memoryPattern{}
 	for pass := range uint32(5) {

@@ -2,30 +2,32 @@ package policy
 
 import "time"
 
-// Timing of passes and of the stop. Package move follows these values, and package replay models them.
+// Timing of the passes over guest memory and of the guest's stop. Package move follows these values, and package replay
+// models them.
 const (
-	// AskPatience is how long the next pass waits for the daemon's answer, which usually takes
-	// milliseconds.
+	// AskPatience is how long a move waits for the daemon's permission to stop the guest before it continues with
+	// another pass over memory. The answer usually takes milliseconds.
 	AskPatience = 20 * time.Millisecond
-	// StopAllowance is the expected time from a decision to the stop, during which the guest keeps writing. It covers
-	// the usual response times of the daemon and QEMU.
+	// StopAllowance is the expected time from the decision to stop the guest until it is stopped. The guest keeps
+	// writing during that time. The value covers the usual response times of the daemon and QEMU.
 	StopAllowance = 10 * time.Millisecond
 
-	// QuietPass is the longest pass of a guest that counts as quiet, about 1000 pages. A quiet guest's next pass starts
-	// as soon as the destination has all pages. For a busy guest, that would send its pages one extra time.
+	// A guest counts as quiet if a pass over its modified pages takes less than QuietPass, which is about 1000 pages. A
+	// quiet guest's next pass starts early, as soon as the destination has all pages. For a busy guest, an early pass
+	// would only send its pages one extra time.
 	QuietPass = 4 * time.Millisecond
 
-	// See InOrder.
+	// Time limits for deciding whether to keep reading the guest's memory at the link's rate; see InOrder.
 	inOrderAtLeast = 150 * time.Millisecond
 	inOrderAtMost  = time.Second
 
 	shortestPass = 50 * time.Millisecond
-	passShare    = 2 // passes may take 1/passShare of the time
+	passShare    = 2 // reading modified pages may take up to 1/passShare of the time
 )
 
-// PassInterval returns the time from the start of a pass that lasted took to the start of the next pass. An idle
-// guest's passes take 2 ms, so frequent passes are cheap and end the move sooner. Passes that wait for the link get the
-// interval longest.
+// PassInterval returns the time from the start of one pass over the guest's modified pages to the start of the next.
+// took is the duration of the last pass, and longest is the upper limit. An idle guest's passes take 2 ms, so frequent
+// passes are cheap and end the move sooner. Passes that are slowed by a busy link get the longest interval.
 //
 // If a guest writes constantly, a pass grows with the time since the previous pass. Fewer passes therefore save
 // nothing, and leave more pages unsent when the guest is stopped. A guest that rewrites 48 MiB every half second was
@@ -34,13 +36,14 @@ func PassInterval(longest, took time.Duration) time.Duration {
 	return min(longest, max(shortestPass, passShare*took))
 }
 
-// InOrder reports whether the first pass should still be read sequentially at the link's rate, instead of being read
-// ahead. Reading ahead avoids sending pages that are rewritten in the meantime, but costs CPU time. It would lengthen a
-// pass that is short or CPU-bound.
+// InOrder reports whether QEMU's first pass over guest memory should still be read only as fast as the link sends it.
+// The alternative is to read ahead: finish the pass at once and read each page again when it is sent. That avoids
+// sending pages that are rewritten in the meantime, but costs CPU time, so it would lengthen a pass that is short or
+// limited by the CPU.
 //
-// The pass stays sequential until the link has been the bottleneck (linkBusy) for inOrderAtLeast; at 1 Gbit/s, mere
-// bursts last 0.1 s. After that, it stays sequential only if its progress (brought of all pages) predicts that it ends
-// within inOrderAtMost. A move never switches back from reading ahead.
+// linkBusy is how long the link has been the bottleneck. The result is true until that reaches inOrderAtLeast, because
+// at 1 Gbit/s mere bursts last 0.1 s. After that, it is true only if the progress so far (brought of all pages in the
+// time since) predicts that the pass ends within inOrderAtMost. A move never switches back from reading ahead.
 func InOrder(since time.Duration, brought, all int, linkBusy time.Duration) bool {
 	if linkBusy < inOrderAtLeast || brought >= all {
 		return true

@@ -36,10 +36,11 @@ func (p Page) Touch(pass uint32, now time.Duration) Page {
 	return p
 }
 
-// RecentAt returns Recent shifted so that bit i refers to pass-i.
+// RecentAt returns the page's modification history as a bit mask. Bit i is set if the page was modified i passes before
+// the given pass over guest memory.
 func (p Page) RecentAt(pass uint32) uint16 { return p.Recent << min(pass-p.LastPass, 16) }
 
-// Hot reports whether the page is modified in at least every second pass.
+// Hot reports whether the guest has recently modified the page in at least every second pass over memory.
 func (p Page) Hot(pass uint32) bool { return levelOf(p, pass) == hot }
 
 func saturate(n uint16) uint16 {

@@ -5,23 +5,25 @@ import "time"
 // PassStats counts the pages that one pass over the guest's memory delivered.
 type PassStats struct {
 	Arrived int
-	Fresh   int // arrived pages that were not already pending
-	Steady  int // fresh pages that the previous pass also delivered
-	// SentSteady is the number of pages that arrived in two consecutive passes and have been sent since. Of the steady
-	// pages, only these can add to the pending pages.
+	Fresh   int // delivered pages that were not already waiting to be sent
+	Steady  int // pages counted in Fresh that the previous pass also delivered
+	// SentSteady is the number of pages that two consecutive passes delivered and that have been sent since. Another
+	// write to one of these pages adds to the data to send, whereas a write to a page that is still waiting does not.
 	SentSteady int
-	// Rate is the smoothed rate at which the guest dirties pages that are not steady. It is smoothed because one quiet
-	// pass does not predict a quiet stop.
+	// Rate is the rate at which the guest modifies pages, excluding those that it modifies in every pass. It is
+	// averaged over several passes, because one quiet pass does not mean that the guest is still quiet when it is
+	// stopped.
 	Rate DirtyRate
 }
 
 // DirtyRate is a rate in pages per second, exponentially smoothed over the passes.
 type DirtyRate float64
 
-// dirtySmoothing is the weight of the newest pass.
+// dirtySmoothing is the weight of the newest measurement in the moving average of the guest's write rate.
 const dirtySmoothing = 0.3
 
-// Add returns the rate updated with a pass whose pages were dirtied during before. before is 0 for the first pass.
+// Add returns the rate updated with the statistics b of one pass over guest memory. before is the length of the period
+// in which the guest modified that pass's pages, or 0 for the first pass.
 func (r DirtyRate) Add(b PassStats, before time.Duration) DirtyRate {
 	if before <= 0 {
 		return r
@@ -46,13 +48,13 @@ func (b *PassStats) Add(p Page, pending bool) {
 	}
 }
 
-// FinalScan estimates how many pages QEMU's final scan at the stop would add to the pending pages. This pass delivered
-// the pages dirtied during before. The final scan delivers those dirtied during elapsed, from the pass's start to the
-// stop.
+// FinalScan estimates how many more pages QEMU's last scan for modified pages would find if the guest were stopped now.
+// The pass that b describes covers the guest's writes during a period of length before. The last scan would cover a
+// period of length elapsed, from the start of that pass to the stop.
 //
-// Steady pages count in full if they have been sent, because the size of a hot set does not depend on time. The other
-// pages are extrapolated with the larger of the last pass's rate and the smoothed rate. If elapsed exceeds before, any
-// page of this pass may be dirtied again in the extra time.
+// Pages that the guest modifies in every pass count in full if they have been sent, because their number does not
+// depend on the length of the period. The other pages are extrapolated with the larger of the last pass's rate and the
+// smoothed rate. If elapsed exceeds before, any page of this pass may be modified again in the extra time.
 func (b PassStats) FinalScan(before, elapsed time.Duration) int64 {
 	if before <= 0 {
 		return int64(b.Fresh)

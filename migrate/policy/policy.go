@@ -18,54 +18,55 @@ import (
 	"time"
 )
 
-// Traits selects the optional features that the gateway enables for a policy.
+// Traits selects the optional features that the migration process enables for a policy.
 type Traits struct {
 	Compress      bool // pages and device state are compressed in batches
 	DropUnchanged bool // a page whose content equals what was last sent is not sent
-	// ReadAhead keeps scanning the guest's memory while the first pass is being sent. Pages that are rewritten in that
-	// time are held by the same rules as in later passes. It applies only if contents can be read when they are sent
-	// and the first pass is not InOrder.
+	// ReadAhead keeps scanning for modified pages while the guest's memory is being sent for the first time. The policy
+	// can then postpone a rewritten page even before its first transfer. It applies only if pages can be read from the
+	// guest's memory file and the link is slow (see InOrder).
 	ReadAhead bool
-	// QuietestFirst delays released pages until the link has no other work. They are then sent by descending
-	// UntilWrite. A page that is written in the meantime stays held.
+	// QuietestFirst sends postponed pages only when the link has no other work, starting with those that are expected
+	// to stay unchanged for longest (UntilWrite). A page that is written in the meantime stays postponed.
 	QuietestFirst bool
 }
 
-// Situation is the input to Decide after a pass.
+// Situation holds the measurements from which Decide chooses whether to stop the guest, after each pass over its
+// memory.
 type Situation struct {
 	Now         time.Duration // since the move began
 	Pass        uint32        // the pass that just ended
-	AllSentOnce bool          // every page has been sent, or is zero, and the destination has answered since
+	AllSentOnce bool          // every page has been sent or is zero, and the destination has confirmed their arrival
 
-	// FirstPass is how long it took until every page was sent once or held back; 0 until then.
+	// FirstPass is how long it took until every page was sent once or postponed; 0 until then.
 	FirstPass time.Duration
 
-	PendingBytes  int64         // content of held and queued pages, uncompressed
+	PendingBytes  int64         // uncompressed size of the pages that are queued or postponed
 	ArrivedBytes  int64         // size of the pages that the last pass delivered
 	Dirtying      time.Duration // period in which the guest dirtied those pages
-	FreshBytes    int64         // what the final scan would add to the pending pages; see PassStats
+	FreshBytes    int64         // size of the further modified pages expected at the stop; see PassStats.FinalScan
 	InFlightBytes int64         // written to sockets, not yet acknowledged
-	// Ratio is the expected compression ratio of the pending and fresh pages. The ratio of all pages sent so far would
-	// be too optimistic, because pages that a guest keeps writing compress worse than its static pages.
+	// Ratio is the expected compression ratio of the pages that remain to be sent. The ratio of all pages sent so far
+	// would be too optimistic, because pages that a guest keeps writing compress worse than its static pages.
 	Ratio         float64
 	LinkBytesPerS float64 // 0: not measured yet
 	// ContentBytesPerS is the rate at which a CPU-bound source processes page content. It is 0 if the link is the
 	// bottleneck.
 	ContentBytesPerS float64
 	Lag              time.Duration // time until data sent now reaches the destination, including data in flight
-	Fixed            time.Duration // cost of a switchover without pages
+	Fixed            time.Duration // downtime if no pages remain to be sent
 	Regions          int           // contiguous runs of pending pages
 
-	// Margin is the part of Budget that is reserved for a rollback. ResumeLatency is the part reserved for the time
-	// from the guest's resume at the destination to its first frame.
+	// Budget is the longest downtime allowed. Margin is the part of it that is reserved for a rollback. ResumeLatency
+	// is the part reserved for the time from the guest's resume at the destination to its first network frame.
 	Budget, Margin, ResumeLatency time.Duration
 }
 
-// Estimate returns the downtime of an immediate switchover. It covers the pending pages, the pages of the final scan,
-// the data in flight, the destination's lag and the fixed cost.
+// Estimate returns the expected downtime if the guest were stopped now. It covers the waiting pages, the modified pages
+// that QEMU's last scan would add, the data in flight, the destination's backlog and the fixed overhead.
 func (s Situation) Estimate() time.Duration {
 	if s.LinkBytesPerS <= 0 {
-		return time.Hour // the link has not been measured, so no budget must fit
+		return time.Hour // the link's rate is not known yet, so return a downtime that exceeds every budget
 	}
 	// The conversion prevents a fused multiply-add, so that all architectures compute the same result.
 	bytes := float64(float64(s.PendingBytes+s.FreshBytes)*s.Ratio) + float64(s.InFlightBytes)
@@ -79,14 +80,16 @@ func (s Situation) Estimate() time.Duration {
 	return s.Fixed + moving + max(0, s.Lag-inFlight)
 }
 
-// floor returns the downtime if only one pass's dirty pages were pending and the destination had no lag.
+// floor returns the lowest downtime that more waiting can achieve. It assumes that only as many pages remain as the
+// last pass over memory delivered, and that the destination has no backlog.
 func (s Situation) floor() time.Duration {
 	s.PendingBytes, s.FreshBytes, s.InFlightBytes, s.Lag = s.ArrivedBytes, 0, 0, 0
 	return s.Estimate()
 }
 
-// behind returns the part of the estimate that the destination needs to process data that has already reached its
-// host. The value comes from the last PONG, so it is out of date by that same amount.
+// behind returns the part of the estimated downtime that the destination needs to process data that has already reached
+// its host. It is measured by the delay of the destination's last answer to a PING, so a large value is also an old
+// one.
 func (s Situation) behind() time.Duration {
 	caughtUp := s
 	caughtUp.Lag = 0
@@ -96,11 +99,11 @@ func (s Situation) behind() time.Duration {
 // ready reports whether there is enough information to decide. A move must not be refused before its link is measured.
 func (s Situation) ready() bool { return s.AllSentOnce && s.LinkBytesPerS > 0 }
 
-// Limit returns the largest estimate with which a switchover may be attempted.
+// Limit returns the largest estimated downtime with which the guest may be stopped.
 func (s Situation) Limit() time.Duration { return s.Budget - s.Margin - s.ResumeLatency }
 
-// Final turns a Wait into Switch or Refuse after the hypervisor's last pass. If the link has not been measured, the
-// result is Switch.
+// Final forces a decision when the hypervisor will make no further pass over guest memory. It turns Wait into Switch if
+// the estimated downtime is within the limit or the link's rate is unknown, and into Refuse otherwise.
 func (s Situation) Final(d Decision) Decision {
 	if d.Verdict != Wait {
 		return d
@@ -134,10 +137,12 @@ type Decision struct {
 type Policy interface {
 	Name() string
 	Traits() Traits
-	// Hold reports whether a page that arrived is held back. p already includes the arrival.
+	// Hold reports whether to postpone sending a page that the hypervisor has just delivered. The history p already
+	// includes this delivery.
 	Hold(p Page, m LinkState) bool
-	// Release reports, at the start of a pass, whether a held page is sent now. With Traits.QuietestFirst, it reports
-	// whether the page may be sent during this pass.
+	// Release reports whether a postponed page should be sent now. It is called at the start of each pass over guest
+	// memory. With Traits.QuietestFirst, true means only that the page may be sent if the link is idle during this
+	// pass.
 	Release(p Page, m LinkState) bool
 	Decide(s Situation) Decision
 }
@@ -170,7 +175,8 @@ func Names() []string {
 	return names
 }
 
-// refusal returns the reason for a refused move, including what would bring the estimate within the budget.
+// refusal returns the message for a refused move. It names the link speed or the budget that would make the move
+// possible.
 func refusal(s Situation, estimate time.Duration) string {
 	moving := estimate - s.Fixed
 	room := s.Limit() - s.Fixed

@@ -97,7 +97,7 @@ func TestHoldAndRelease(t *testing.T) {
 	}
 }
 
-// base returns a situation whose estimate is only its fixed cost, 25 ms.
+// base returns a situation with no pages to send, so that the estimated downtime is only the fixed overhead of 25 ms.
 func base() Situation {
 	return Situation{AllSentOnce: true, Ratio: 1, LinkBytesPerS: 12.5e6, Fixed: 25 * ms, Budget: 300 * ms,
 		Margin: 50 * ms}
@@ -145,10 +145,11 @@ func TestFloorCountsOnePass(t *testing.T) {
 	}
 }
 
-// bulkTime is the time at which the first pass ends in the function after.
+// bulkTime is how long the simulated moves in these tests take to send all memory once.
 const bulkTime = 5 * time.Second
 
-// after feeds a policy one estimate per pass, in ms, and returns its first decision other than Wait and that pass.
+// after feeds a policy a series of downtime estimates in ms, one for each pass over guest memory. It returns the
+// policy's first decision other than Wait, and the number of that pass.
 func after(t *testing.T, policy string, estimates []int, change func(*Situation)) (Decision, int) {
 	t.Helper()
 	p := newPolicy(t, policy)
@@ -266,8 +267,8 @@ func Example() {
 	// Output: estimate 921 ms, budget 300 ms less 50 ms margin: needs 4.0x the link, or a budget of 971 ms; hot set 11.2 MB in 3 regions
 }
 
-// The final scan at the stop delivers the pages dirtied since the last pass began. The last pass itself delivered the
-// pages dirtied during the pass before it.
+// FinalScan predicts how many pages the guest modifies between the start of the last pass over memory and its stop. It
+// extrapolates from the pages that the guest modified in the period before that pass.
 func TestFinalScan(t *testing.T) {
 	for _, c := range []struct {
 		name            string

@@ -1,7 +1,7 @@
 package policy
 
-// precopy is the baseline policy and QEMU's default algorithm. It sends all dirty pages in passes and stops the guest
-// as soon as the estimate is within the budget.
+// precopy is the baseline policy and QEMU's default algorithm. It repeatedly sends all modified pages, and stops the
+// guest as soon as the estimated downtime is within the budget.
 type precopy struct{ trend trend }
 
 func (*precopy) Name() string                 { return "precopy" }
@@ -11,8 +11,8 @@ func (*precopy) Release(Page, LinkState) bool { return true }
 
 func (p *precopy) Decide(s Situation) Decision { return firstChance(&p.trend, s) }
 
-// firstChance decides Switch as soon as the estimate is within the limit. It decides Refuse if the estimate stays
-// above the limit and no longer improves.
+// firstChance decides to stop the guest (Switch) as soon as the estimated downtime is within the limit. It refuses the
+// move if the estimate stays above the limit and no longer improves.
 func firstChance(t *trend, s Situation) Decision {
 	e := s.Estimate()
 	d := Decision{Estimate: e}

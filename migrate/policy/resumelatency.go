@@ -3,9 +3,9 @@ package policy
 import "slices"
 
 // ResumeLatencies holds the resume latencies of a guest's last moves to one host, in ms, oldest first. The resume
-// latency is the time from the guest's resume at the destination to its first frame. It lengthens the blackout when a
-// rollback is no longer possible, so it is reserved from the budget. Under emulation it is 50 to 100 ms, because QEMU
-// translates the guest's code again.
+// latency is the time from the guest's resume at the destination to its first network frame. It adds to the guest's
+// blackout after the point at which the move could be rolled back, so it is subtracted from the downtime budget in
+// advance. Under emulation it is 50 to 100 ms, because QEMU translates the guest's code again.
 type ResumeLatencies []int
 
 // ResumeLatencyCount is the number of measurements that ResumeLatencies keeps.
@@ -17,9 +17,9 @@ func (w ResumeLatencies) Add(ms int) ResumeLatencies {
 	return w[max(0, len(w)-ResumeLatencyCount):]
 }
 
-// Keep returns how much of the budget to reserve, in ms, which is the second largest of the last five measurements.
-// The largest may be an outlier from a busy host, and would cause every move to be refused until it left the list.
-// Missing measurements count as standard.
+// Keep returns how much of the downtime budget to reserve for the resume latency, in ms. That is the second largest of
+// the last five measurements. The largest may be an outlier from a busy host, and would cause every move to be refused
+// until it left the list. If there are fewer than five measurements, the default value standard fills the gaps.
 func (w ResumeLatencies) Keep(standard int) int {
 	all := slices.Clone(w[max(0, len(w)-ResumeLatencyCount):])
 	for len(all) < ResumeLatencyCount {

@@ -8,9 +8,10 @@ func untilWrite(p Page, now time.Duration) time.Duration {
 	return (p.Gaps.Next() - (now - p.LastAt)).Abs()
 }
 
-// UntilWrite returns the predicted time from now to the page's next write. A page that was modified only once is
-// assumed to be rewritten with the period now, as in a ring buffer. Among such pages, the most recently written one is
-// therefore expected to stay unchanged for longest.
+// UntilWrite returns the predicted time from now to the page's next write. now is the time since the move began. A page
+// that was modified only once has no measured interval, so the interval is assumed to be the age of the move, as if the
+// guest were cycling through a ring buffer. Among such pages, the most recently written one is therefore expected to
+// stay unchanged for longest.
 func UntilWrite(p Page, now time.Duration) time.Duration {
 	if p.Gaps.Next() == 0 {
 		return p.LastAt

@@ -21,11 +21,12 @@ import (
 // gets no slot of its own, so later changes to the slot do not affect it. Its next content is sent in full, or as a
 // delta against its own slot if it has one.
 type contentCache struct {
-	limit    int
-	same     bool // the destination supports link.Same
-	kept     slotList
-	at       map[uint64]uint32 // slot of each page, by slotKey
-	holding  map[uint64]uint32 // slot of each content, by the first word of its hash; the later content wins
+	limit int
+	same  bool // the destination accepts references to cached contents (link.Same)
+	kept  slotList
+	at    map[uint64]uint32 // slot of each page, by slotKey
+	// Maps the first 8 bytes of a content's hash to the slot that most recently got that content.
+	holding  map[uint64]uint32
 	hand     int
 	scratch  []byte // the batch's deltas
 	measured []byte // buffer for the deltas that measure computes
@@ -36,7 +37,7 @@ type slot struct {
 	content *memory.Page       // nil if only the hash is cached
 	hash    digest.ContentHash // hash of the content
 	owner   uint64             // slotKey of the page that the slot belongs to
-	used    bool               // used since the clock hand last passed; see place
+	used    bool               // used since the eviction scan last passed this slot; see place
 }
 
 // slotList is a list of slots. It is stored in chunks, so that growing it does not copy the slots.
@@ -61,8 +62,9 @@ func newContentCache(limit int, same bool) *contentCache {
 	return &contentCache{limit: limit, same: same, at: map[uint64]uint32{}, holding: map[uint64]uint32{}}
 }
 
-// rememberAndShorten replaces the pages newly added to a batch by references or deltas where possible, and caches their
-// new contents. It adds the buffers that are no longer needed to b.spare.
+// rememberAndShorten shrinks the pages newly added to a batch, and caches their contents. A page that equals a cached
+// page becomes a reference to it. A page whose earlier content is cached becomes the difference (delta) from that
+// content. Buffers that are no longer needed are added to b.spare.
 func (s *contentCache) rememberAndShorten(b *batch) {
 	if b.shortened == 0 {
 		s.scratch = s.scratch[:0]
@@ -84,11 +86,12 @@ func (s *contentCache) rememberAndShorten(b *batch) {
 	b.contents, b.shortened = b.contents[:0], len(b.pages)
 }
 
-// page shortens one page and caches its content. It returns a buffer that can be freed once the batch is written, or
-// nil. If c.bare is set and the page is sent for the first time, only its hash is cached.
+// page encodes one page as a reference to an equal cached page or as a difference (delta) from its earlier content, if
+// possible, and caches its new content. It returns a buffer that can be freed once the batch is written, or nil.
 //
-// Most pages of a guest are sent only once. Caching their contents took a sixth of the source's CPU time, which is the
-// bottleneck on a fast link. On such a link, a page's second transfer is therefore in full, and later ones are deltas.
+// If c.bare is set and the page is sent for the first time, only its hash is cached. Most pages are sent only once, and
+// caching their contents took a sixth of the source's CPU time, which is the bottleneck on a fast link. Such a page is
+// sent in full the second time too, and as a delta after that.
 func (s *contentCache) page(p *link.Page, c leaving) (spare *memory.Page) {
 	if s.limit == 0 {
 		p.Kind = link.Whole
@@ -142,15 +145,15 @@ func (s *contentCache) holds(hash digest.ContentHash) (at int, ok bool) {
 	return int(n), ok && s.kept.at(int(n)).hash == hash
 }
 
-// forget removes a slot's content from the index by hash.
+// forget removes a cache slot from the index that finds slots by the hash of their content.
 func (s *contentCache) forget(at int) {
 	if other, ok := s.holds(s.kept.at(at).hash); ok && other == at {
 		delete(s.holding, s.kept.at(at).hash[0])
 	}
 }
 
-// place returns a slot for a page that has none. If the cache is full, it evicts a slot with the clock algorithm, which
-// spares the slots that were updated or referenced since the hand last passed them.
+// place returns a cache slot for a page that has none. If the cache is full, it evicts a slot with the clock (second
+// chance) algorithm, which skips slots that were used since its previous round.
 func (s *contentCache) place() int {
 	if s.kept.n < s.limit {
 		return s.kept.add()

@@ -26,9 +26,10 @@ type moving struct {
 	wires  [][]link.Frame // frames in flight on each connection
 	dst    receive.Receiver
 	out    bytes.Buffer // stream to the destination's QEMU
-	shared *os.File     // memory file for odd seeds, mapped for every fourth seed; if nil, all pages go to out
+	// Destination's memory file, used for odd seeds and mapped for every fourth seed; if nil, all pages go to out.
+	shared *os.File
 	kinds  map[link.Kind]int
-	bare   bool // for some first transfers, only the hash is cached
+	bare   bool // the source caches only the hash of some pages that it sends for the first time
 }
 
 const movingPages = 160
@@ -79,7 +80,7 @@ func (m *moving) send(connection int) {
 	m.put(connection, &b)
 }
 
-// pack shortens a batch that has already been taken and puts it on the connection.
+// pack encodes the pages of a batch as deltas or references where possible, and sends it on the simulated connection.
 func (m *moving) pack(connection int, b *batch) {
 	m.shorten(connection, b)
 	m.put(connection, b)
@@ -248,8 +249,8 @@ func TestReferenceNeedsFullHashMatch(t *testing.T) {
 	}
 }
 
-// A page that is sent once over a fast link needs no buffer at the source. Pages with equal content can still be sent
-// as references to it.
+// On a fast link, the source caches only the hash of a page that it sends for the first time. Equal pages can still be
+// sent as references to that page, but its next content must be sent in full.
 func TestHashOnlyPageIsResentInFull(t *testing.T) {
 	s := newContentCache(3, true)
 	for i, c := range []struct {

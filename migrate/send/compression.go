@@ -11,9 +11,10 @@ import (
 // link. It tries a faster level only after batches have waited for the compressor for a long time, and keeps that level
 // only if the rate rises, because bandwidth is valuable and a small guest is sent quickly anyway.
 //
-// Only windows in which more pages were waiting count, because an idle link appears fast. The link counts as slow only
-// if a batch finds the kernel still sending the previous batch, because writes also take long when guests use all CPU
-// time. The level settles at libzstd 3 at 200 Mbit/s, at libzstd 1 at 1 Gbit/s, and at no compression at 10 Gbit/s.
+// Measurements count only while more pages are waiting to be sent, because an idle link appears fast. The link counts
+// as slow only if the kernel is still sending one batch when the next is ready. The duration of writes is no evidence,
+// because they are also slow when guests use all CPU time. In practice the level settles at libzstd 3 at 200 Mbit/s, at
+// libzstd 1 at 1 Gbit/s, and at no compression at 10 Gbit/s.
 type levelController struct {
 	turn sync.Mutex // compress one batch at a time, so that a move takes at most one core from the guests
 
@@ -21,15 +22,18 @@ type levelController struct {
 	effort link.Effort
 	window window
 	rate   float64 // content bytes per second with this level, smoothed
-	hasty  float64 // last measured speed of link.Hasty, in content bytes per second
+	hasty  float64 // last measured speed of the fastest compression level, in uncompressed bytes per second
 
-	patience int     // compressor-bound windows needed before a faster level is tried
-	waited   int     // compressor-bound windows so far
-	trial    int     // windows left until the faster level is evaluated
-	before   float64 // rate with the previous level
+	// patience is the number of consecutive measurements that must show compression as the bottleneck before a faster
+	// compression level is tried. Each measurement covers levelWindow bytes.
+	patience int
+	waited   int     // consecutive measurements so far in which compression was the bottleneck
+	trial    int     // measurements left until the faster level that is being tried is kept or dropped
+	before   float64 // bytes per second before the faster level was tried
 }
 
-// window accumulates measurements until it covers at least levelWindow bytes of content.
+// window sums the sizes and durations of sent batches. The compression level is reconsidered each time the sum reaches
+// levelWindow uncompressed bytes.
 type window struct {
 	batches     int
 	behind      int // batches that found the link still sending the previous batch
@@ -65,28 +69,33 @@ func (l *levelController) compress(
 }
 
 const (
-	levelWindow   = 1 << 20 // bytes
-	levelPatience = 32      // windows
-	levelTrial    = 8       // windows
-	worthwhile    = 1.1     // factor by which a faster level must raise the rate
-	newestWindow  = 0.3     // weight of the newest window in the smoothed rate
-	// Thresholds for the fraction of time spent compressing. Between them, the level stays unchanged.
+	levelWindow   = 1 << 20 // uncompressed bytes in one measurement
+	levelPatience = 32      // initial number of slow measurements before a faster compression level is tried
+	levelTrial    = 8       // number of measurements for which a faster compression level is tried
+	worthwhile    = 1.1     // factor by which a faster compression level must raise the throughput to be kept
+	newestWindow  = 0.3     // weight of the newest measurement in the smoothed throughput
+	// Thresholds for the fraction of time spent compressing. Above compressorIsSlow, a faster compression level is
+	// tried. Below linkIsSlow, a stronger level is chosen.
 	compressorIsSlow = 0.85
-	linkIsSlow       = 0.6 // predicted for the next stronger level
-	// linkWaits is the fraction of batches finding the link busy below which the link is not the bottleneck. It was
-	// 0.9 to 1 at 200 Mbit/s, and 0.1 at 1 Gbit/s with a guest that used one of two cores.
+	linkIsSlow       = 0.6 // compared with the fraction that the next stronger level would take
+	// The link counts as the bottleneck only if at least the fraction linkWaits of the batches find it still sending
+	// the previous batch. The measured fraction was 0.9 to 1 at 200 Mbit/s, and 0.1 at 1 Gbit/s with a guest that used
+	// one of two cores.
 	linkWaits = 0.5
-	// link.Thorough has a stricter threshold, because it takes more than twice the CPU time to save 2 % of the bytes.
-	linkIsVerySlow = 0.35 // with link.Thorough
-	// thoroughBytesPerS is the link rate below which link.Thorough is worthwhile. Per content byte, it takes 3.5 ns
-	// more CPU time than link.Usual and saves 0.018 bytes, which is 0.7 ns at 200 Mbit/s and 0.14 ns at 1 Gbit/s. The
-	// time thresholds alone do not suffice, because incompressible data is quick at every level.
+	// The strongest compression level, link.Thorough, has a stricter threshold than the others, because it takes more
+	// than twice the CPU time to save 2 % of the bytes.
+	linkIsVerySlow = 0.35 // replaces linkIsSlow for the step to link.Thorough
+	// thoroughBytesPerS is the link rate below which the strongest compression level, link.Thorough, is worthwhile. Per
+	// input byte, it takes 3.5 ns more CPU time than link.Usual and saves 0.018 bytes, which take 0.7 ns to send at 200
+	// Mbit/s and 0.14 ns at 1 Gbit/s. The time spent compressing cannot replace this limit, because incompressible data
+	// passes quickly through every level.
 	thoroughBytesPerS = 40e6
 )
 
-// sent records a batch that one of senders connections wrote while more pages were waiting. The batch had content bytes
-// before compression and packed bytes after it. busy is its total time, of which compressing was spent in compression.
-// behind is true if the link was still sending the previous batch.
+// sent records the measurements of one batch of pages, which was written while more pages were waiting. senders is the
+// number of connections. content and packed are the batch's size in bytes before and after compression. busy is the
+// total time spent on the batch, and compressing is the part spent in compression. behind is true if the link was still
+// sending the previous batch.
 func (l *levelController) sent(senders, content, packed int, compressing, busy time.Duration, behind bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,8 +117,9 @@ func (l *levelController) sent(senders, content, packed int, compressing, busy t
 	l.window = window{}
 }
 
-// weigh adjusts the level after a window. rate and onLink are in bytes per second before and after compression. share
-// is the fraction of time spent compressing, and behind the fraction of batches that found the link busy.
+// weigh adjusts the compression level after a measurement. rate and onLink are the throughput in bytes per second
+// before and after compression. share is the fraction of time spent compressing. behind is the fraction of batches that
+// found the link still sending the previous batch.
 func (l *levelController) weigh(rate, onLink, share, behind float64) {
 	if l.rate == 0 {
 		l.rate = rate
@@ -119,7 +129,7 @@ func (l *levelController) weigh(rate, onLink, share, behind float64) {
 	case l.effort == link.Hasty && share > 0:
 		l.hasty = rate / share
 	case l.effort == link.None:
-		share = rate / l.hasty // the share that link.Hasty would take at this rate
+		share = rate / l.hasty // fraction of time that the fastest compression level would take
 	}
 	switch {
 	case l.trial > 0:

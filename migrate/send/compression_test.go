@@ -16,7 +16,7 @@ var levels = map[link.Effort]struct{ mbPerS, ratio float64 }{
 func TestEffortFollowsLinkSpeed(t *testing.T) {
 	for _, c := range []struct {
 		mbitPerS float64
-		cpu      float64 // speed of the core, 1: as measured
+		cpu      float64 // CPU speed relative to the machine on which the levels were measured
 		want     link.Effort
 	}{
 		{100, 1, link.Thorough}, {200, 1, link.Thorough}, {1000, 1, link.Usual}, {10_000, 1, link.None},
@@ -86,7 +86,8 @@ func TestPartialWindowIsIgnored(t *testing.T) {
 	}
 }
 
-// If guests use all CPU time, every step is slow although the link waits for the gateway.
+// If guests use all CPU time, writes are slow although the link is not the bottleneck. The compression level must not
+// be raised in that case.
 func TestCPUBoundKeepsUsualEffort(t *testing.T) {
 	l := newLevelController()
 	sent := func(batches int, behind bool) link.Effort {
@@ -105,7 +106,7 @@ func TestCPUBoundKeepsUsualEffort(t *testing.T) {
 	}
 }
 
-// A faster level is tried only if the compressor is the bottleneck in consecutive windows.
+// A faster compression level is tried only if compression is the bottleneck in many consecutive measurements.
 func TestIntermittentSlownessIsIgnored(t *testing.T) {
 	l := newLevelController()
 	for batch := range 200 << 4 {

@@ -8,15 +8,18 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// probesPerPass is the number of held pages whose delta size is measured in each pass, at about 5 µs of CPU time each.
-// If one page in eight needs a full transfer and the other deltas are tiny, the mean is off by at most a fifth.
+// probesPerPass is the size of the sample that predicts how well the postponed pages shrink when they are sent as
+// differences (deltas) from their earlier contents. One sample is measured in each pass over guest memory, at about 5
+// µs of CPU time per page. If one page in eight does not shrink and the other deltas are tiny, the sample's mean is off
+// by at most a fifth.
 const probesPerPass = 256
 
-// askProbes picks a sample of the held pages and assigns each to the connection that caches its previous content, which
-// then measures the delta. The caller must hold mu.
+// askProbes picks a sample of the pages whose transfer the policy has postponed. It assigns each page to the connection
+// that caches its previous content, so that this connection can measure the size of the difference. The caller must
+// hold mu.
 func (t *Table) askProbes() {
 	if !t.ahead {
-		return // contents are not in the memory file, or are not cached after sending
+		return // measuring needs the new content in the memory file and the old content in the cache
 	}
 	for c := range t.probes {
 		t.probes[c] = t.probes[c][:0]
@@ -28,7 +31,8 @@ func (t *Table) askProbes() {
 	})
 }
 
-// takeProbes returns and clears the pages that a connection should measure. It returns nil once the guest is stopped.
+// takeProbes returns and clears the list of pages for which a connection should measure the difference from their
+// cached contents. It returns nil once the guest is stopped.
 func (t *Table) takeProbes(connection int) []int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -40,7 +44,8 @@ func (t *Table) takeProbes(connection int) []int {
 	return list
 }
 
-// probe measures the delta sizes of the connection's sample pages against its cache, and records the result.
+// probe measures how many bytes a sample of modified pages would take as differences from the contents in the
+// connection's cache. It records the result for the downtime estimate.
 func (t *Table) probe(connection int, s *contentCache) error {
 	list := t.takeProbes(connection)
 	if len(list) == 0 {

@@ -13,8 +13,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Incompressible pages were sent once and then changed by one word each. The estimate must use their measured delta
-// size, not the size of their first transfer.
+// Incompressible pages were sent once and then changed in a few bytes each. The downtime estimate must use the measured
+// size of their differences (deltas), not the size of their first transfer.
 func TestHeldPageDeltasAreMeasured(t *testing.T) {
 	m := newMoving(t, 2, 1, movingPages, link.Zeros)
 	file := memorytest.Shared(t, movingPages*stream.PageSize)

@@ -15,7 +15,8 @@ import (
 // hotspotStride is the distance between the sampled pages of a small guest.
 const hotspotStride = 16
 
-// spotted returns a table for a guest whose memory file has been sampled for hot spots, and a function to write a page.
+// spotted returns a table that has sampled the guest's memory file to detect frequently written regions, and a function
+// that writes a page of that file.
 func spotted(t *testing.T, pages int) (*Table, func(page int, fill byte)) {
 	t.Helper()
 	h, err := digest.NewHasher(make([]byte, 16))
@@ -37,7 +38,7 @@ func spotted(t *testing.T, pages int) (*Table, func(page int, fill byte)) {
 	return b, write
 }
 
-// bring makes the first pages of block 0 arrive with their contents from the memory file.
+// bring reads the first pages of the guest's memory file and adds them to the table, as QEMU's migration stream would.
 func (b *Table) bring(t *testing.T, pages int) {
 	t.Helper()
 	for at := range pages {

@@ -25,7 +25,8 @@ type lag struct {
 // pingInterval is the time from a PONG to the next PING.
 const pingInterval = 10 * time.Millisecond
 
-// MeasureLag enables lag measurement. Call it only if the destination answers PING.
+// MeasureLag enables measuring how long sent pages take to reach the destination's QEMU. Call it only if the
+// destination answers PING frames.
 func (s *Sender) MeasureLag() { s.lag = newLag(len(s.conns)) }
 
 // Ping starts sending PINGs on each connection until stop is closed. It does nothing unless MeasureLag was called.
@@ -37,7 +38,7 @@ func (s *Sender) Ping(stop <-chan struct{}) {
 	}
 }
 
-// Pong processes the body of a PONG frame that was received at the time now.
+// Pong processes the destination's answer to a PING frame. body is the answer's payload, and now is its arrival time.
 func (s *Sender) Pong(body []byte, now time.Time) error { return s.lag.pong(body, now) }
 
 // AnsweredSince reports whether the destination has confirmed, on every connection, all data sent before at. It returns
@@ -115,8 +116,8 @@ func (l *lag) answeredSince(at time.Time) bool {
 	return true
 }
 
-// now returns the largest lag of all connections. A connection's lag is its last measurement, or the age of its
-// unanswered PING if that is longer.
+// now returns the longest delay until sent data reaches the destination's QEMU, over all connections. A connection's
+// delay is the time that its last PING took to be answered, or the age of its unanswered PING if that is longer.
 func (l *lag) now(at time.Time) (d time.Duration) {
 	if l == nil {
 		return 0

@@ -5,22 +5,24 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Load is a snapshot of the table's backlog, used to estimate the downtime.
+// Load describes the pages that still have to be sent. It is used to estimate the downtime.
 type Load struct {
-	// ContentBytes is the size of all held and queued pages, excluding zero pages and pages dropped while queued.
+	// ContentBytes is the size of all pages that are queued or postponed. It excludes zero pages and queued pages that
+	// no longer need to be sent.
 	ContentBytes int64
-	HeldBytes    int64   // size of the held pages, including zero pages
-	Ratio        float64 // expected compression ratio of the pending and fresh pages
-	LeavingBytes int64   // upper bound on the contents that are being written
-	SentSteady   int     // see policy.PassStats
-	Regions      int     // contiguous runs of waiting pages; 0 during the first transfer
+	HeldBytes    int64   // size of the pages that the policy has postponed, including zero pages
+	Ratio        float64 // expected compression ratio of the pages that remain to be sent
+	LeavingBytes int64   // upper bound on the size of the pages that the connections are writing now
+	SentSteady   int     // pages modified in both of the last two passes and sent since; see policy.PassStats
+	Regions      int     // contiguous runs of waiting pages; 0 until every page has been sent once
 	LinkWaits    bool    // the senders are CPU-bound and the link waits for them
 }
 
-// QueuedBytes returns the size of the contents that wait for the link and are not held back.
+// QueuedBytes returns the size of the pages that are queued for sending, excluding those that the policy has postponed.
 func (l Load) QueuedBytes() int64 { return max(0, l.ContentBytes-l.HeldBytes) }
 
-// Load returns the current backlog. fresh is the number of fresh pages in the last pass (policy.PassStats.Fresh).
+// Load returns the amount of data that still has to be sent. fresh is the number of pages that the last pass over guest
+// memory added to the waiting pages (policy.PassStats.Fresh).
 func (t *Table) Load(fresh int) Load {
 	t.mu.Lock()
 	l := Load{

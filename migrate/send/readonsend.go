@@ -12,11 +12,13 @@ type unread struct {
 	at      int // the page's number in the table
 }
 
-// readOnSend reads the batch's unread pages from guest memory and records the tags of the contents that are sent.
+// readOnSend fills in the batch's missing page contents from the guest's memory, and records the hashes (tags) of what
+// it read.
 //
-// The guest is running, so a page may be torn. That is safe, because any write after QEMU's scan makes the page arrive
-// again. The highest version of a page is therefore read after the last write, and equals the content that QEMU's
-// stream delivered last. The digest covers the stream's contents.
+// The guest is running and may write a page during the read. That is safe, because QEMU reports every page that is
+// written after its dirty-page scan, and the page is then sent again. The last transfer of a page is therefore read
+// after the last write. It equals the last content in QEMU's migration stream, from which the source computes its
+// memory digest.
 func (t *Table) readOnSend(b *batch) error {
 	if len(b.unread) == 0 {
 		return nil

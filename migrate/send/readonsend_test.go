@@ -35,7 +35,7 @@ func newRunning(t *testing.T, seed uint64, connections, slotsEach int) *running 
 	must(t, err)
 	t.Cleanup(func() { r.file.Close() })
 	must(t, r.file.Truncate(movingPages*stream.PageSize))
-	// Every third page that is written again is held.
+	// The policy postpones a page on every third arrival, starting with the second.
 	again := func(p policy.Page, _ uint32) bool { return p.Dirtied%3 == 2 }
 	r.table = NewTable(rule{Has: policy.Traits{DropUnchanged: true, ReadAhead: true}, Holds: again}, r.table.hasher,
 		movingBlocks, 1000, memory.NewFile(r.file, 0))
@@ -66,8 +66,8 @@ func (r *running) look(offset uint64) {
 	must(r.t, r.table.Arrive(0, offset, r.guest[offset], 0))
 }
 
-// take sends one batch. The guest and another connection may act before the batch is read, and again before the read
-// is recorded.
+// take sends one batch of pages. To provoke races, it lets the guest write and another connection send at two points:
+// before the pages are read from memory, and before the table records what was read.
 func (r *running) take(connection, depth int) {
 	var b batch
 	if !r.table.takeSome(connection, &b) {
@@ -98,7 +98,8 @@ func TestReadOnSendCopiesMemory(t *testing.T) {
 	for seed := range uint64(80) {
 		connections := 1 + int(seed%3)
 		r := newRunning(t, seed, connections, []int{0, 5, movingPages}[seed/3%3])
-		// Contents that were stored before the switch to reading ahead may still be waiting afterwards.
+		// For odd seeds, the table starts by buffering pages. Some of them are still queued when it switches to reading
+		// pages from the memory file.
 		r.table.ahead = seed%2 == 0
 		if seed%4 < 2 {
 			var err error
@@ -154,7 +155,8 @@ func TestReadErrorEndsMove(t *testing.T) {
 	}
 }
 
-// Held pages wait for the end of the pass, so a later page of that pass must not wait for them. That would deadlock.
+// Pages that the policy has postponed are released only when QEMU's current pass over memory ends. If they made Arrive
+// block, the pass could never end and the move would deadlock.
 func TestHeldPagesDoNotBlockArrive(t *testing.T) {
 	for _, ahead := range []bool{false, true} {
 		shared := memorytest.Shared(t, (maxQueued+1)*stream.PageSize)
@@ -188,7 +190,8 @@ func TestHeldPagesDoNotBlockArrive(t *testing.T) {
 	}
 }
 
-// The table switches to reading ahead if the link is the bottleneck of a long first pass.
+// If the link is the bottleneck and the first pass over memory will take long, the table stops buffering pages and
+// reads them from the memory file when they are sent.
 func TestSwitchToReadAhead(t *testing.T) {
 	for _, c := range []struct {
 		busySince time.Duration // how long the link has been the bottleneck; 0 if it is not

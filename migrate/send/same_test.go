@@ -9,8 +9,9 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Many constantly written pages share a few contents, the cache is small, and the connections overtake and steal from
-// each other. The destination must still get the guest's exact memory, and the digests must agree.
+// The guest constantly rewrites many pages with a few distinct contents, and the cache of sent pages is small. The
+// connections overtake each other and take over each other's pages. The destination must still get the guest's exact
+// memory, and the memory digests of both sides must agree.
 func TestReferencesCopyMemory(t *testing.T) {
 	kinds, stolen := map[link.Kind]int{}, 0
 	for seed := range uint64(60) {
@@ -28,7 +29,8 @@ func TestReferencesCopyMemory(t *testing.T) {
 				offset := m.random.Uint64N(movingPages) * stream.PageSize
 				must(t, m.table.Arrive(0, offset, m.rewrite(guest, contents, offset), 0))
 			}
-			for i, from := uint64(0), m.random.Uint64N(movingPages-8); i < 8; i++ { // freed together
+			// The guest frees eight consecutive pages.
+			for i, from := uint64(0), m.random.Uint64N(movingPages-8); i < 8; i++ {
 				offset := (from + i) * stream.PageSize
 				guest[offset] = nil
 				must(t, m.table.Arrive(0, offset, nil, 0))
@@ -97,7 +99,7 @@ func TestEqualContentIsSentOnce(t *testing.T) {
 	}
 }
 
-// A run of zeros costs a few bytes.
+// Many consecutive zero pages take only a few bytes on the network.
 func TestZeroPagesAreSentAsRuns(t *testing.T) {
 	m := newMoving(t, 1, 1, 8, link.LastKind)
 	for i := range uint64(movingPages) {

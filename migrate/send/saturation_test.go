@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A link counts as saturated from the start of the current run of windows in which most batches waited for it.
+// The link counts as the bottleneck while most batches in each measurement find it still busy. The recorded start time
+// is that of the first measurement in the unbroken series.
 func TestSaturation(t *testing.T) {
 	for _, c := range []struct {
 		name    string

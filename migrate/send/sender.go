@@ -17,7 +17,7 @@ type Sender struct {
 	conns []*outlet
 	meter *link.Meter
 	level *levelController // nil if pages are not compressed
-	kept  []*contentCache  // one for each connection; set by Start
+	kept  []*contentCache  // each connection's cache of sent page contents; set by Start
 
 	lag    *lag // nil if the destination does not answer PING
 	shrunk shrinkage
@@ -69,11 +69,11 @@ func (o *outlet) write(f link.Frame, wait time.Duration) error {
 	return o.out.Write(f)
 }
 
-// Start starts one goroutine per connection that sends batches from the table. slots is the size of each connection's
-// delta cache, and last is the highest page kind that the destination supports.
+// Start starts one goroutine per connection that sends batches of pages from the table. slots is the number of sent
+// pages that each connection caches, and last is the highest page encoding that the destination supports.
 func (s *Sender) Start(t *Table, slots int, last link.Kind) {
 	if s.level == nil {
-		last = link.Whole // send only full pages, because precopy serves as the baseline
+		last = link.Whole // a policy without compression is the baseline for comparisons, so it sends only full pages
 	}
 	t.carry(len(s.conns), slots > 0, last)
 	for range s.conns {
@@ -142,7 +142,8 @@ func (s *Sender) run(connection int, o *outlet, t *Table) error {
 	}
 }
 
-// collect shortens the batch's pages and adds more pages for as long as that frees room.
+// collect replaces the batch's pages by deltas or references to cached pages where possible, and fills the room that
+// this frees with more pages.
 func (s *Sender) collect(connection int, t *Table, b *batch) error {
 	for {
 		s.kept[connection].rememberAndShorten(b)
@@ -202,7 +203,8 @@ func (s *shrinkage) ratio() float64 {
 // Ratio returns the recent ratio of bytes written to content bytes.
 func (s *Sender) Ratio() float64 { return s.shrunk.ratio() }
 
-// ForgetRatio resets Ratio. Call it when the following pages will compress differently from those already sent.
+// ForgetRatio resets the measured compression ratio. Call it when the following pages will compress differently from
+// those already sent.
 func (s *Sender) ForgetRatio() { s.shrunk.forget() }
 
 // ContentSent returns the total size in bytes of the pages sent, before deltas and compression.
@@ -230,10 +232,11 @@ func (s *Sender) Stalled(allowed int) string {
 	return ""
 }
 
-// roundTrips is the number of round trips in a switchover: DIGEST to READY, and COMMIT to RUNNING.
+// roundTrips is the number of network round trips while the guest is stopped. The destination answers the memory digest
+// with READY, and then COMMIT with RUNNING.
 const roundTrips = 2
 
-// Waits returns the time that network round trips add to every switchover.
+// Waits returns the time that network round trips add to the guest's downtime.
 func (s *Sender) Waits() (d time.Duration) {
 	for _, o := range s.conns[:min(1, len(s.conns))] { // control frames go over connection 0
 		d = roundTrips * o.conn.RoundTrip()

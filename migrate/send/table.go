@@ -19,39 +19,42 @@ type Table struct {
 	mu      sync.Mutex
 	changed sync.Cond // signalled when the queue changes or the guest is stopped
 	pages   *pages.Table[digest.Tag]
-	data    []*memory.Page // each page's newest unsent content; nil if zero or not stored
+	data    []*memory.Page // buffered copy of each unsent page; nil for a zero page or one that is read when sent
 	pool    memory.Pool
 	hasher  *digest.Hasher
 	sum     digest.Sum
 	blocks  []stream.Block
 	first   []int // index of each block's first page
 
-	kinds   link.Kind // highest page kind that the destination supports
+	kinds   link.Kind // highest page encoding that the destination supports
 	sending int       // batches taken and not yet written
-	leaving int       // upper bound on the contents in those batches
+	leaving int       // upper bound on the number of full pages in the batches being written
 	link    saturation
 	closed  bool
 	dry     bool // the senders have been idle since the last call of RanDry
 
-	probes [][]int // for each connection, the pages whose delta it should measure; see deltasample.go
+	probes [][]int // for each connection, sample pages whose delta size it should measure; see deltasample.go
 
-	stored    int // number of contents in data
-	maxStored int // limit for stored
+	stored    int // number of pages that have a buffered copy in data
+	maxStored int // the move fails if more pages than this are buffered
 
 	readAhead
-	Hotspots *memory.Hotspots // for the memory file's block during the first pass; used only by the reader
+	// Detects regions that the guest keeps writing; set only during the first pass over memory, and used only by the
+	// goroutine that calls Arrive.
+	Hotspots *memory.Hotspots
 }
 
 // readAhead holds the guest's memory file and whether contents are read from it when they are sent.
 type readAhead struct {
-	memory *memory.File // nil if there is none; all contents are then stored in the table
+	memory *memory.File // nil if there is no memory file; all waiting pages are then buffered in the table
 	began  time.Time
-	ahead  bool  // contents of the file's block are read when sent, and the queue is unlimited
+	ahead  bool  // pages are read from the file when sent instead of being buffered, so the queue has no limit
 	read   int64 // bytes read from the file
 }
 
-// NewTable returns the table for a guest with the given RAM blocks. It holds back and stores at most maxHeld pages. If
-// file is not nil, the table takes ownership of it, and any number of pages may wait once the table reads ahead.
+// NewTable returns the table for a guest with the given RAM blocks. The table buffers at most maxHeld pages whose
+// transfer the policy has postponed. file is the guest's memory file, or nil. The table takes ownership of it. Pages
+// that are read from the file when they are sent need no buffer, so any number of them may wait.
 func NewTable(p policy.Policy, h *digest.Hasher, blocks []stream.Block, maxHeld int, file *memory.File) *Table {
 	t := &Table{
 		hasher:    h,
@@ -72,12 +75,13 @@ func NewTable(p policy.Policy, h *digest.Hasher, blocks []stream.Block, maxHeld 
 	return t
 }
 
-// maxQueued is the maximum number of queued pages with stored contents. At that limit the reader blocks, and so does
-// the source's QEMU.
+// maxQueued is the maximum number of buffered pages in the send queue. At that limit the move stops reading the
+// migration stream, which in turn blocks the source's QEMU.
 const maxQueued = pages.QueuePages
 
-// readsAhead reports whether all contents of the memory file are read when they are sent, and switches to that mode
-// once it is the better one. The contents of held pages are always read from the file.
+// readsAhead reports whether queued pages are read from the guest's memory file when they are sent, instead of being
+// buffered when they arrive. It switches to that mode once the link proves slow (see policy.InOrder). Pages that the
+// policy has postponed are read from the file in either mode.
 func (t *Table) readsAhead() bool {
 	if t.memory != nil && !t.ahead {
 		t.ahead = !policy.InOrder(time.Since(t.began), t.pages.Seen(), t.pages.Pages(), t.linkBusy())
@@ -93,7 +97,8 @@ func (t *Table) linkBusy() time.Duration {
 	return time.Since(t.link.since)
 }
 
-// linkWaits reports whether the senders rather than the link are the bottleneck. It is false until that is measured.
+// linkWaits reports whether the source's CPU rather than the network link is the bottleneck. It is false until that has
+// been measured.
 func (t *Table) linkWaits() bool { return t.link.known && t.link.since.IsZero() }
 
 // full reports whether Arrive must block before it accepts a page of the given block.
@@ -104,15 +109,18 @@ func (t *Table) full(block int) bool {
 	case t.ahead && t.memory.Has(block):
 		return false
 	case t.ahead:
-		// Many queued pages have no stored content. If nothing is queued, the stored contents belong to held pages,
-		// which wait for the end of the pass, so blocking would deadlock.
+		// Limit the pages that occupy a buffer, not the length of the queue, because most queued pages are read from
+		// the memory file later. Block only while the senders have work that will free buffers. Otherwise all buffers
+		// belong to pages that the policy has postponed, and those are released only after more of the stream is read,
+		// so blocking would deadlock.
 		return t.stored >= maxQueued && (t.pages.Queued() > 0 || t.sending > 0)
 	}
 	return t.pages.Queued() >= maxQueued
 }
 
-// Arrive adds a page from the source's stream. It blocks while the queue is full, unless the guest is stopped and QEMU
-// must be read at full speed. It returns an error, which ends the move, if the stored contents exceed their limit.
+// Arrive adds a page from the hypervisor's migration stream to the pages to send. It blocks while the send queue is
+// full, except when the guest is stopped, because the stream must then be read at full speed. If too many pages are
+// buffered, it returns an error, which ends the move.
 func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration) error {
 	at := t.Place(block, offset)
 	tagged := t.hasher.Tag(block, offset/stream.PageSize, data)
@@ -190,7 +198,8 @@ func (t *Table) contentOf(at int) digest.ContentHash {
 	return t.hasher.Content(block, uint64(at-t.first[block]), t.pages.Newest(at))
 }
 
-// EndPass ends a pass and returns its statistics; see pages.Table.PassEnd.
+// EndPass records the end of one of the hypervisor's passes over guest memory and returns the statistics of that pass;
+// see pages.Table.PassEnd.
 func (t *Table) EndPass(link policy.LinkState) policy.PassStats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -201,7 +210,7 @@ func (t *Table) EndPass(link policy.LinkState) policy.PassStats {
 	return brought
 }
 
-// BulkSent reports whether nearly every page has been sent once or is held back; see pages.Table.BulkSent.
+// BulkSent reports whether nearly every page has been sent once or postponed by the policy; see pages.Table.BulkSent.
 func (t *Table) BulkSent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -215,7 +224,7 @@ func (t *Table) Idle() bool {
 	return !t.pages.Waits() && t.sending == 0
 }
 
-// ReleaseAll queues all held pages. Call it when the guest is stopped.
+// ReleaseAll queues all pages whose transfer the policy has postponed. Call it when the guest is stopped.
 func (t *Table) ReleaseAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -223,8 +232,9 @@ func (t *Table) ReleaseAll() {
 	t.changed.Broadcast()
 }
 
-// carry sets the number of connections and the highest page kind that the destination supports. If keep is true, the
-// connections cache contents, and each page waits for the connection that caches its previous or an equal content.
+// carry sets the number of connections and the highest page encoding that the destination supports. keep is true if the
+// connections cache the pages that they send. A page is then assigned to the connection that caches its previous
+// content or an equal page, because only that connection can send it in a shorter form.
 func (t *Table) carry(connections int, keep bool, last link.Kind) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -237,8 +247,8 @@ func (t *Table) carry(connections int, keep bool, last link.Kind) {
 	}
 }
 
-// take waits until a connection has work and fills the batch. ok is false if the table was closed. The caller must
-// return every batch with put.
+// take waits until there are pages for a connection to send, and fills the batch with them. ok is false if the table
+// was closed. The caller must call put after it has written the batch.
 func (t *Table) take(connection int, batch *batch) (ok bool, err error) {
 	if !t.takePages(connection, batch) {
 		return false, nil
@@ -269,12 +279,13 @@ func (t *Table) takeSome(connection int, batch *batch) (ok bool) {
 			t.sending++
 			t.leaving += batch.room
 			return true
-		} // otherwise all pages in the line had been dropped
+		} // otherwise none of the pages in that queue still needed to be sent
 	}
 	return false
 }
 
-// more fills the room that shortening has freed in a batch, and reports whether it added a page. It does not wait.
+// more adds further pages to a batch that has room again because its pages were replaced by deltas or references. It
+// reports whether it added a page, and does not wait.
 func (t *Table) more(connection int, batch *batch) (added bool, err error) {
 	if batch.full() {
 		return false, nil
@@ -292,7 +303,8 @@ func (t *Table) morePages(connection int, batch *batch) {
 	}
 }
 
-// fill moves pages from a line into a batch. It also takes from the shared line, whose zero pages need almost no room.
+// fill moves pages from one send queue (line) into a batch. It then adds pages from the queue that all connections
+// share, because the zero pages there need almost no room.
 func (t *Table) fill(batch *batch, line pages.Line, connection int) {
 	bare := t.memory != nil && !t.ahead && t.linkWaits()
 	t.fillFrom(batch, line, bare)
@@ -332,7 +344,8 @@ func (t *Table) fillFrom(batch *batch, line pages.Line, bare bool) {
 	}
 }
 
-// leave returns the buffer for a page that is being sent. kept is false if the content must still be read into it.
+// leave removes a page's buffer from the table and returns it for sending. If the page has no buffered content, leave
+// returns an empty buffer and false, and the caller must read the content from guest memory.
 func (t *Table) leave(out pages.Out) (c *memory.Page, kept bool) {
 	c = t.data[out.At]
 	if c == nil {

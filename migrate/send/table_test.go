@@ -65,7 +65,7 @@ func (t *Table) takeAll(tt *testing.T) (all []sent) {
 			if !ok {
 				return all
 			}
-		case <-time.After(50 * time.Millisecond): // only dropped pages were queued
+		case <-time.After(50 * time.Millisecond): // the queue contained only pages that no longer need to be sent
 			t.Close()
 			<-done
 			t.mu.Lock()
@@ -150,7 +150,7 @@ func TestLoadCountsStoredPages(t *testing.T) {
 	if got, want := b.EndPass(policy.LinkState{}), (policy.PassStats{Arrived: 5, Fresh: 5}); got != want {
 		t.Errorf("EndPass() = %+v; want %+v", got, want)
 	}
-	b.page(t, 0, 1, 5) // held: nothing new is pending
+	b.page(t, 0, 1, 5) // this page is already postponed, so it adds nothing to send
 	b.page(t, 1, 2, 5)
 	if got, want := b.EndPass(policy.LinkState{}), (policy.PassStats{Arrived: 2, Fresh: 1}); got != want {
 		t.Errorf("EndPass() = %+v; want %+v", got, want)
@@ -228,8 +228,8 @@ func TestDrainWaitsForBatches(t *testing.T) {
 	}
 }
 
-// A batch in flight holds up to 32 contents during the first transfer and 16 later. Counting too few would
-// underestimate the downtime.
+// The downtime estimate must include batches that are being written. Each counts as 32 pages while memory is sent for
+// the first time, and as 16 pages later. Counting too few would underestimate the downtime.
 func TestLoadCountsBatchesInFlight(t *testing.T) {
 	b := tableOf(t, rule{})
 	for pass, want := range []int64{pages.BulkContents * stream.PageSize, pages.BatchContents * stream.PageSize} {

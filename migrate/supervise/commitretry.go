@@ -5,12 +5,14 @@ import (
 	"time"
 )
 
-// joinTimeout is how long the daemon waits for the answer to a repeated COMMIT before it reports to the cluster that
-// the source's gateway has exited.
+// joinTimeout is how long CommitRetry.Soon waits for the destination's daemon to confirm that it runs the guest, after
+// the source's daemon has sent it the move's COMMIT message again. When the time is up, the source's daemon reports to
+// the cluster, without that confirmation, that its migration process has exited.
 const joinTimeout = 100 * time.Millisecond
 
-// CommitRetry repeats a move's COMMIT once, from the source's daemon to the destination's daemon. It starts when
-// RUNNING is overdue (see StopTimer) or when a gateway exits after it has committed, whichever happens first.
+// CommitRetry sends a move's COMMIT message a second time, directly from the source's daemon to the destination's
+// daemon, in case the migration processes did not deliver it. The retry starts when the destination's confirmation is
+// overdue (see StopTimer) or when the source's migration process exits after committing, whichever happens first.
 type CommitRetry struct {
 	once sync.Once
 	send func() bool
@@ -35,8 +37,8 @@ func (r *CommitRetry) begin() {
 	})
 }
 
-// Answered repeats COMMIT if that has not happened yet, waits for the answer, and reports whether the guest is known to
-// run at the destination.
+// Answered sends the COMMIT message to the destination's daemon, unless that has already been done. It waits for the
+// answer and reports whether the guest is known to run at the destination.
 func (r *CommitRetry) Answered() bool {
 	r.begin()
 	<-r.done

@@ -8,24 +8,26 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// Completion is the destination daemon's part in finishing a move. It ensures that after COMMIT either the gateway
-// starts the guest or, once the gateway has exited, the daemon does.
+// Completion ensures on the destination host that the guest is started once the source has committed the move. Normally
+// the migration process (gateway) starts the guest. If that process exits first, the daemon does.
 type Completion struct {
 	committed chan struct{} // closed when the source is known to have committed
 	running   chan struct{} // closed when the guest is known to run
-	decided   chan struct{} // closed when it is final whether this instance runs
+	decided   chan struct{} // closed when it is final whether the guest runs on this host
 
 	mu                    sync.Mutex
 	loaded, ran           bool // the guest has been loaded; it has been started
-	sourceCommitted, over bool // the source has committed; any further COMMIT is too late
+	sourceCommitted, over bool // the source has committed; a COMMIT message that arrives now is too late
 	reason                string
 }
 
 const (
-	// commitTimeout is how long to wait for a COMMIT from the source's daemon after the gateway has exited with the
-	// guest loaded. A source that has not committed resumes its guest by itself.
+	// commitTimeout applies if the destination's migration process exits after it has loaded the guest. The daemon then
+	// waits this long for a COMMIT message from the source's daemon. Giving up is safe, because a source that has not
+	// committed resumes the guest by itself.
 	commitTimeout = 250 * time.Millisecond
-	// contTimeout is how long a healthy gateway gets to start the guest, because it may have just received COMMIT.
+	// contTimeout is how long the daemon, on learning that the source has committed, waits for its migration process to
+	// start the guest before it kills that process. A healthy process may have only just received the COMMIT message.
 	contTimeout = 10 * time.Millisecond
 )
 
@@ -34,13 +36,13 @@ func NewCompletion() *Completion {
 	return &Completion{committed: make(chan struct{}), running: make(chan struct{}), decided: make(chan struct{})}
 }
 
-// Observe records an event from the destination's gateway. Events must be passed in sequence.
+// Observe records an event from the destination's migration process. Events must be passed in sequence.
 func (t *Completion) Observe(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.loaded = t.loaded || e.Phase == gatewayapi.AtReady
 	switch e.Phase {
-	case gatewayapi.Committed: // the gateway received COMMIT from the source's gateway
+	case gatewayapi.Committed: // the source's COMMIT message has reached this host's migration process
 		t.commits()
 	case gatewayapi.Running:
 		t.runs()
@@ -63,15 +65,15 @@ func (t *Completion) runs() {
 	}
 }
 
-// Loaded reports whether the gateway has loaded the guest.
+// Loaded reports whether the migration process has loaded the guest into the hypervisor.
 func (t *Completion) Loaded() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.loaded
 }
 
-// Commit records that the source has committed, as reported by its daemon or the Raft log. It returns false if the
-// COMMIT is too late and the guest does not run here.
+// Commit records that the source has committed the move, as reported by the source's daemon or the Raft log. It returns
+// false if this host has already given up the move and does not run the guest.
 func (t *Completion) Commit() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,8 +84,9 @@ func (t *Completion) Commit() bool {
 	return true
 }
 
-// Settle waits, after Commit, until it is final whether the guest runs here. If the gateway does not start the guest
-// promptly, Settle calls kill, which must not block, so that End starts it. If runs is false, reason explains why.
+// Settle waits until it is final whether the guest runs on this host. Call it after Commit. If the migration process
+// does not start the guest promptly, Settle calls kill to end that process, and End then starts the guest. kill must
+// not block. If runs is false, reason explains why.
 func (t *Completion) Settle(ctx context.Context, kill func()) (runs bool, reason string) {
 	timer := time.NewTimer(contTimeout)
 	defer timer.Stop()
@@ -104,10 +107,12 @@ func (t *Completion) Settle(ctx context.Context, kill func()) (runs bool, reason
 	return t.ran, t.reason
 }
 
-// End makes the final decision after the gateway process has exited. moved is true if the gateway's result was Moved.
-// Otherwise, if the source has committed, End calls run to start the guest (qemu.RunLoaded). Call End before any other
-// component learns of the gateway's exit, because an instance that is not running by then is killed and the source
-// resumes its own.
+// End decides whether the guest runs on this host, after the migration process has exited. moved is true if that
+// process reported success. If it did not but the source has committed, End calls run to start the guest
+// (qemu.RunLoaded).
+//
+// Call End before any other component learns of the exit. Those components kill an instance of the guest that is not
+// running yet, and the source then resumes its own instance.
 func (t *Completion) End(ctx context.Context, moved bool, run func() error) (runs bool, reason string) {
 	reason = "COMMIT did not come"
 	if !moved && !t.isRunning() && t.due(ctx) {
@@ -135,7 +140,8 @@ func (t *Completion) isRunning() bool {
 	return t.ran
 }
 
-// due waits briefly for COMMIT and reports whether it has arrived. Any COMMIT after due returns is too late.
+// due waits briefly for the source's COMMIT message and reports whether it has arrived. If it has not, a later COMMIT
+// is rejected.
 func (t *Completion) due(ctx context.Context) bool {
 	wait := commitTimeout
 	if !t.Loaded() {

@@ -9,8 +9,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// If a gateway reports COMMIT and exits before it starts the guest, the source is known to have committed. The daemon
-// then starts the guest without waiting for further confirmation.
+// If the destination's migration process reports that it received the source's COMMIT message, and then exits without
+// starting the guest, the daemon starts the guest. It needs no further confirmation from the source.
 func TestDaemonStartsCommittedGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, events := range map[string][]gatewayapi.Phase{"loaded": {gatewayapi.AtReady},

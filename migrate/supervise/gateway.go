@@ -17,11 +17,13 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// maxLine is the maximum length of a line of a gateway's output, in bytes. A gateway that exceeds it is killed.
+// maxLine is the maximum length of a line of output from a migration process, in bytes. A process that exceeds it is
+// killed.
 const maxLine = 1 << 20
 
-// Gateway is a running `bumpless gateway ROLE` process. A separate process isolates the daemon from the gateway's
-// memory use, garbage collection and crashes. After it has started, the gateway waits for Begin.
+// Gateway is a running migration process (`bumpless gateway ROLE`). A separate process isolates the daemon from the
+// migration's memory use, garbage collection and crashes. After it has started, the process waits until Begin sends its
+// configuration.
 type Gateway struct {
 	Cmd  *exec.Cmd
 	Done chan struct{} // closed when the process has exited and its last line has been handled
@@ -35,8 +37,8 @@ type Gateway struct {
 	onEvent atomic.Pointer[func(gatewayapi.Event)] // event callback; set by Begin
 }
 
-// Start starts a gateway in the role "source" or "destination". Its standard error is appended to ROLE.log in dir. If
-// start is not nil, it is used to start the command, for example in another network namespace.
+// Start starts a migration process in the role "source" or "destination". Its standard error is appended to ROLE.log in
+// dir. If start is not nil, it is used to start the command, for example in another network namespace.
 func Start(binary, role, dir string, start func(*exec.Cmd) error) (*Gateway, error) {
 	g := &Gateway{Cmd: exec.Command(binary, "gateway", role), Done: make(chan struct{}), role: role}
 	if start == nil {
@@ -55,8 +57,8 @@ func (g *Gateway) start(log string, start func(*exec.Cmd) error) error {
 	}
 	defer stderr.Close()
 	g.Cmd.Stderr = stderr
-	// Use a separate process group, so that a terminal's signal reaches only the parent. The parent then ends its
-	// gateways with LetGo.
+	// Use a separate process group, so that Ctrl-C in a terminal reaches only the parent. The parent then ends its
+	// migration processes cleanly with LetGo.
 	g.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if g.stdin, err = g.Cmd.StdinPipe(); err != nil {
 		return err
@@ -102,17 +104,18 @@ func (g *Gateway) read(line []byte, onEvent func(gatewayapi.Event)) {
 	onEvent(e)
 }
 
-// Prestart informs a source's gateway of a move whose destination is still being prepared.
+// Prestart announces a move to the source's migration process while the destination is still being prepared, so that
+// the process can begin its own preparations.
 func (g *Gateway) Prestart(p gatewayapi.Prestart) error { return g.hand(p) }
 
-// Begin sends the gateway its configuration. onEvent is called with each later event, in sequence and from one
-// goroutine. The last call returns before Done is closed.
+// Begin sends the migration process its configuration, which starts the move. onEvent is called with each event that
+// the process reports afterwards, in sequence and from one goroutine. The last call returns before Done is closed.
 func (g *Gateway) Begin(config any, onEvent func(gatewayapi.Event)) error {
 	g.onEvent.Store(&onEvent)
 	return g.hand(config)
 }
 
-// hand sends a value to the gateway as a line of JSON. It kills the gateway if that fails.
+// hand sends a value to the migration process as a line of JSON. It kills the process if that fails.
 func (g *Gateway) hand(what any) error {
 	line, err := json.Marshal(what)
 	if err == nil {
@@ -125,10 +128,11 @@ func (g *Gateway) hand(what any) error {
 	return nil
 }
 
-// Send sends the gateway a command without a reason, such as "go". The command is lost if the gateway has exited.
+// Send sends the migration process a command that has no argument, such as "go". The command is lost if the process has
+// exited.
 func (g *Gateway) Send(word string) { g.command(word, "") }
 
-// Refuse answers the gateway's request to stop the guest with a denial.
+// Refuse denies the migration process's request to stop the guest.
 func (g *Gateway) Refuse(reason string) { g.command("no", reason) }
 
 func (g *Gateway) command(word, reason string) {
@@ -137,8 +141,8 @@ func (g *Gateway) command(word, reason string) {
 	}
 }
 
-// LetGo closes the gateway's standard input, as the parent's exit would. A gateway that has not committed then aborts
-// its move. LetGo may be called more than once.
+// LetGo closes the migration process's standard input, as the daemon's exit would. The process then aborts its move,
+// unless the move is already committed. LetGo may be called more than once.
 func (g *Gateway) LetGo() { _ = g.stdin.Close() }
 
 // Alive reports whether the gateway process is still running.
@@ -160,7 +164,8 @@ func (g *Gateway) End() {
 	<-g.Done
 }
 
-// Abort asks the gateway to abort its move and waits for it to exit. It kills the process after grace or when ctx ends.
+// Abort asks the migration process to abort its move and waits for it to exit. It kills the process after grace or when
+// ctx ends.
 func (g *Gateway) Abort(ctx context.Context, grace time.Duration, reason string) {
 	g.command("abort", reason) // a gateway that ignores this is killed below
 	timer := time.NewTimer(grace)
@@ -173,7 +178,7 @@ func (g *Gateway) Abort(ctx context.Context, grace time.Duration, reason string)
 	g.End()
 }
 
-// CPUSeconds returns the CPU time that the gateway used. The process must have exited.
+// CPUSeconds returns the CPU time that the migration process used. The process must have exited.
 func (g *Gateway) CPUSeconds() float64 {
 	return (g.Cmd.ProcessState.UserTime() + g.Cmd.ProcessState.SystemTime()).Seconds()
 }

@@ -7,10 +7,11 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// StopTimer is the daemon's own limit on how long a guest is stopped for a move. The source's gateway also enforces a
-// limit, but cannot do so while it is not scheduled, for example after SIGSTOP or under memory or CPU pressure. The
-// daemon kills such a gateway and then handles it like any gateway that died. Without the commit marker, the daemon
-// resumes the guest. With the marker, the cluster decides through the Raft log.
+// StopTimer is the daemon's own limit on how long a guest is stopped for a move. The source's migration process
+// (gateway) also enforces a limit, but cannot do so while it is not scheduled, for example after SIGSTOP or under
+// memory or CPU pressure. The daemon kills such a gateway and then handles it like any gateway that died. If the
+// gateway had not committed the move, the daemon resumes the guest. If it had, the cluster decides through the Raft log
+// where the guest runs.
 //
 // The gateway is killed at these times after STOP. The budget here excludes the guest's resume latency
 // (gatewayapi/resumelatency.go).
@@ -26,25 +27,26 @@ import (
 // RUNNING normally follows COMMIT within a few milliseconds. If it does not arrive within the margin, or the link
 // breaks, the daemon repeats COMMIT to the destination's daemon (migrate/DESIGN.md, "COMMIT is sent twice").
 type StopTimer struct {
-	toRollBack, toResume, toRun time.Duration // since STOP was reported
+	toRollBack, toResume, toRun time.Duration // time limits, counted from the moment the guest is stopped
 	margin                      time.Duration
-	toEnd                       time.Duration // since the guest started running on either host
-	kill, retry                 func()
+	// Time limit for the process to exit, counted from when the guest runs again.
+	toEnd       time.Duration
+	kill, retry func()
 
 	mu         sync.Mutex
 	stopped    time.Time
-	latency    time.Duration // resume latency, subtracted from the limits; 0 before STOP
-	timer      *time.Timer   // nil before STOP
-	unanswered *time.Timer   // nil before COMMIT
-	ending     *time.Timer   // nil before RUNNING, RESUMED or the result
+	latency    time.Duration // the guest's resume latency, subtracted from the limits; 0 until the guest is stopped
+	timer      *time.Timer   // kills the migration process; nil until the guest is stopped
+	unanswered *time.Timer   // sends COMMIT again; nil until the move is committed
+	ending     *time.Timer   // kills a process that does not exit; nil until the move's outcome is known
 }
 
-// exitTimeout is how long a gateway gets to exit once its guest runs. It covers the gateway's timeouts for releasing
-// QEMU or removing the mirrors and for writing its result, with some slack.
+// exitTimeout is how long a migration process gets to exit once the guest runs again. It covers the process's own
+// timeouts for releasing QEMU or removing the disk mirrors and for writing its result, with some slack.
 const exitTimeout = 12 * time.Second
 
-// NewStopTimer returns the StopTimer for one move. kill kills the gateway process, and retry repeats COMMIT. Neither
-// may block, and they may be called concurrently.
+// NewStopTimer returns the StopTimer for one move. kill must kill the migration process. retry must send the move's
+// COMMIT message again, to the destination's daemon. Neither may block, and they may be called concurrently.
 func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	budget, margin := time.Duration(budgetMs)*time.Millisecond, time.Duration(marginMs)*time.Millisecond
 	return &StopTimer{
@@ -58,11 +60,12 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	}
 }
 
-// LetRollBack extends the limit in ROLLBACK to the budget plus more. Under Xen, only xl can resume the guest, and it
-// does so even without its gateway. Killing the gateway would gain nothing and lose its result.
+// LetRollBack lets a migration process that is rolling back live until the downtime budget plus more has elapsed. It is
+// for Xen, where only the xl tool can resume the guest, and does so whether or not the process is alive. Killing the
+// process would gain nothing and lose its result.
 func (t *StopTimer) LetRollBack(more time.Duration) { t.toResume = t.toRun + more }
 
-// Observe updates the timers for an event from the gateway. Events must be passed in sequence.
+// Observe updates the timers for an event from the migration process. Events must be passed in sequence.
 func (t *StopTimer) Observe(e gatewayapi.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -83,7 +86,8 @@ func (t *StopTimer) Observe(e gatewayapi.Event) {
 	}
 }
 
-// extend moves the kill deadline to the given time after STOP, unless the timer has already fired.
+// extend postpones killing the migration process until the guest has been stopped for the given duration. It does
+// nothing if the timer has already fired.
 func (t *StopTimer) extend(to time.Duration) {
 	if t.timer != nil && t.timer.Stop() {
 		t.timer = time.AfterFunc(time.Until(t.stopped.Add(to)), t.kill)

@@ -67,8 +67,8 @@ func TestStopTimerLetsXLResume(t *testing.T) {
 	})
 }
 
-// The guest is running again, but the move ends only when its gateway exits. A gateway can hang even after its last
-// event.
+// A migration process can hang after the guest is running again, even after its last event. The daemon must kill it,
+// because the move ends only when the process exits.
 func TestStopTimerKillsLingeringGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		moved := gatewayapi.Event{Result: &gatewayapi.Result{Outcome: gatewayapi.Moved}}

@@ -5,9 +5,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"bumpless/ha/plan"
 )
 
-// Redundancy reports whether the site can afford to lose a host now. The zero value means that it cannot.
+// Redundancy reports whether the site is as redundant as its configuration provides for: every host, LAN and guest is
+// in place, and Status.IfLost shows no gap that could be closed. The zero value means that it is not.
 type Redundancy struct {
 	Redundant bool `json:"redundant"`
 	// Reasons lists what is missing. It is empty if Redundant is true.
@@ -31,10 +34,12 @@ const (
 	RedundancyOutOfService    RedundancyCode = "host-out-of-service" // a host is not in service
 	RedundancyNoVote          RedundancyCode = "host-without-vote"   // a host has no Raft vote
 	RedundancyHostUnreachable RedundancyCode = "host-unreachable"    // a host does not answer or renew its lease
+	RedundancyHostFailing     RedundancyCode = "host-failing"        // a server's hardware is failing
 	RedundancyLANDown         RedundancyCode = "lan-down"            // a host does not answer on one LAN
 	RedundancyGuestMoving     RedundancyCode = "guest-moving"        // a guest is being moved
-	RedundancyGuestPaused     RedundancyCode = "guest-paused"        // a guest is paused
-	RedundancyGuestUnplaced   RedundancyCode = "guest-unplaced"      // a guest does not run on exactly one host
+	RedundancyGuestDown       RedundancyCode = "guest-down"          // a guest should run, but does not
+	RedundancyNoFailover      RedundancyCode = "no-failover"         // a guest would stay down if its server were lost
+	RedundancyNoPartner       RedundancyCode = "no-partner"          // the loss of one server would leave a bay unprotected
 )
 
 // Missing returns the texts of the reasons in one line. It returns "" only if the site is redundant.
@@ -47,6 +52,14 @@ func (r Redundancy) Missing() string {
 		texts = append(texts, reason.Text)
 	}
 	return strings.Join(texts, "; ")
+}
+
+// IgnoringPartners returns r without the reasons that only concern a partner's ability to trip.
+func (r Redundancy) IgnoringPartners() Redundancy {
+	rest := slices.DeleteFunc(slices.Clone(r.Reasons), func(reason RedundancyReason) bool {
+		return reason.Code == RedundancyNoPartner
+	})
+	return Redundancy{Redundant: r.Redundant || len(r.Reasons) > 0 && len(rest) == 0, Reasons: rest}
 }
 
 func (r *Redundancy) add(code RedundancyCode, subject Subject, format string, args ...any) {
@@ -71,49 +84,81 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 		if i := slices.IndexFunc(s.Paths, func(p HostPaths) bool { return p.Host == h.Name }); i >= 0 {
 			paths = &s.Paths[i]
 		}
-		r.assessHost(h, paths, max(minContactLimit, lease/2).Seconds())
+		r.assessHost(h, paths, lease)
 	}
 	for _, g := range s.Guests {
 		subject := Subject{Guest: g.Name}
 		switch {
 		case g.Move != "":
 			r.add(RedundancyGuestMoving, subject, "guest %s is being moved", g.Name)
-		case g.Paused:
-			r.add(RedundancyGuestPaused, subject, "guest %s is paused", g.Name)
 		case !g.WantRunning:
-		case g.Owner == "":
-			r.add(RedundancyGuestUnplaced, subject, "guest %s runs nowhere", g.Name)
-		case !slices.Equal(g.MayRun, []string{g.Owner}):
-			r.add(RedundancyGuestUnplaced, subject, "guest %s does not run on exactly one known host", g.Name)
+		case g.Paused || g.StartError != "" || !slices.Equal(g.MayRun, []string{g.Owner}):
+			r.add(RedundancyGuestDown, subject, "guest %s does not run", g.Name)
 		}
+	}
+	if len(r.Reasons) == 0 { // otherwise the gaps would only repeat the reasons above
+		r.addGaps(s.IfLost)
 	}
 	r.Redundant = len(r.Reasons) == 0
 	return r
 }
 
-func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, limitS float64) {
+func (r *Redundancy) addGaps(losses []plan.Loss) {
+	for _, loss := range losses {
+		for _, f := range loss.Guests {
+			code := RedundancyNoFailover
+			if f.Gap == plan.GapPartner {
+				code = RedundancyNoPartner
+			}
+			if f.Gap != "" && f.Gap != plan.GapByDesign {
+				r.add(code, Subject{Guest: f.Guest}, "if host %s is lost, %s", loss.Host, f)
+			}
+		}
+	}
+}
+
+// Loss returns the entry of s.IfLost for a server, or the zero Loss if there is none.
+func (s Status) Loss(host string) plan.Loss {
+	if i := slices.IndexFunc(s.IfLost, func(l plan.Loss) bool { return l.Host == host }); i >= 0 {
+		return s.IfLost[i]
+	}
+	return plan.Loss{}
+}
+
+// Answers reports whether the host has recently answered on at least one LAN. lease is the site's lease time.
+func (p HostPaths) Answers(lease time.Duration) bool {
+	return slices.ContainsFunc(p.Paths, func(path PathStatus) bool { return recent(path.LastContactS, lease) })
+}
+
+// recent reports whether a contact that was ageS seconds ago shows that a host or a LAN is present.
+func recent(ageS *float64, lease time.Duration) bool {
+	return ageS != nil && *ageS <= max(minContactLimit, lease/2).Seconds()
+}
+
+func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration) {
 	subject := Subject{Host: h.Name}
-	fresh := func(ageS *float64) bool { return ageS != nil && *ageS <= limitS }
 	switch {
 	case h.Service != "in-service":
 		r.add(RedundancyOutOfService, subject, "host %s is out of service (%s)", h.Name, h.Service)
 	case !h.Votes:
 		r.add(RedundancyNoVote, subject, "host %s has no vote", h.Name)
-	case h.Role == "server" && !fresh(h.LastContactS):
+	case h.Role == "server" && !recent(h.LastContactS, lease):
 		r.add(RedundancyHostUnreachable, subject, "host %s is not known to renew its lease", h.Name)
 		return
+	case h.Health == string(plan.Failing):
+		r.add(RedundancyHostFailing, subject, "host %s is failing", h.Name)
 	}
 	if to == nil {
 		return
 	}
 	// A witness has no lease, so only its paths show that it is missing.
-	if !slices.ContainsFunc(to.Paths, func(p PathStatus) bool { return fresh(p.LastContactS) }) {
+	if !to.Answers(lease) {
 		r.add(RedundancyHostUnreachable, subject, "no answer from host %s", h.Name)
 		return
 	}
 	for i, p := range to.Paths {
 		// A path that has never worked does not count: the answering host may not be on that LAN.
-		if p.LastContactS != nil && !fresh(p.LastContactS) {
+		if p.LastContactS != nil && !recent(p.LastContactS, lease) {
 			r.add(RedundancyLANDown, Subject{Host: h.Name, Component: LANName(i)}, "no answer from host %s at %s",
 				h.Name, p.Address)
 		}

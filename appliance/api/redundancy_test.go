@@ -5,11 +5,16 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"bumpless/ha/plan"
 )
 
 func TestAssessRedundancy(t *testing.T) {
 	const lease = 3 * time.Second
 	fresh, old := new(0.5), new(10.0)
+	gap := func(gap plan.Gap) func(*Status) {
+		return func(s *Status) { s.IfLost = []plan.Loss{{Host: "a", Guests: []plan.Fate{{Guest: "g", Gap: gap}}}} }
+	}
 	for _, tt := range []struct {
 		name   string
 		lease  time.Duration
@@ -31,9 +36,15 @@ func TestAssessRedundancy(t *testing.T) {
 		{"LAN B down", lease, func(s *Status) { s.Paths[0].Paths[1].LastContactS = old }, "lan-down b/lan-b"},
 		{"not on LAN B", lease, func(s *Status) { s.Paths[0].Paths[1].LastContactS = nil }, ""},
 		{"moving", lease, func(s *Status) { s.Guests[0].Move = "g-2" }, "guest-moving g"},
-		{"paused", lease, func(s *Status) { s.Guests[0].Paused = true }, "guest-paused g"},
-		{"no owner", lease, func(s *Status) { s.Guests[0].Owner = "" }, "guest-unplaced g"},
-		{"two hosts", lease, func(s *Status) { s.Guests[0].MayRun = []string{"a", "b"} }, "guest-unplaced g"},
+		{"paused", lease, func(s *Status) { s.Guests[0].Paused = true }, "guest-down g"},
+		{"no owner", lease, func(s *Status) { s.Guests[0].Owner = "" }, "guest-down g"},
+		{"two hosts", lease, func(s *Status) { s.Guests[0].MayRun = []string{"a", "b"} }, "guest-down g"},
+		{"does not start", lease, func(s *Status) { s.Guests[0].StartError = "no such disk" }, "guest-down g"},
+		{"failing", lease, func(s *Status) { s.Hosts[1].Health = "failing" }, "host-failing b"},
+		{"no memory free", lease, gap(plan.GapCapacity), "no-failover g"},
+		{"replica out of date", lease, gap(plan.GapReplica), "no-failover g"},
+		{"partner not able", lease, gap(plan.GapPartner), "no-partner g"},
+		{"no failover by design", lease, gap(plan.GapByDesign), ""},
 		{"stopped", lease, func(s *Status) { s.Guests[0] = Guest{Name: "g"} }, ""},
 	} {
 		s := Status{
@@ -57,6 +68,9 @@ func TestAssessRedundancy(t *testing.T) {
 			reasons = append(reasons, fmt.Sprint(reason.Code, " ", reason.Subject))
 		}
 		got := strings.Join(reasons, ", ")
+		if ignored := r.IgnoringPartners(); ignored.Redundant != (got == "" || got == "no-partner g") {
+			t.Errorf("%s: IgnoringPartners() = %+v with the reasons %q", tt.name, ignored, got)
+		}
 		if got != tt.want || r.Redundant != (got == "") || r.Redundant != (r.Missing() == "") {
 			t.Errorf("%s: AssessRedundancy() = %+v; want the reasons %q", tt.name, r, tt.want)
 		}

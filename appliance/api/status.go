@@ -2,6 +2,8 @@ package api
 
 import (
 	"encoding/json"
+
+	"bumpless/ha/plan"
 )
 
 // Endpoints for the state of the site.
@@ -37,6 +39,8 @@ type Status struct {
 	Alarms        []Alarm `json:"alarms"`
 	HiddenAlarms  int     `json:"hidden_alarms,omitempty"`
 	ShelvedAlarms int     `json:"shelved_alarms,omitempty"`
+	// IfLost tells for each server what would happen to the guests if that server were lost now.
+	IfLost []plan.Loss `json:"if_lost"`
 	// Redundancy must be full before a drill or an update takes a host out of service.
 	Redundancy Redundancy `json:"redundancy"`
 	// FailoverDelayS is the time until the guests of an unreachable host are started elsewhere, in seconds.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"strings"
 	"time"
 
 	"bumpless/ha/plan"
@@ -10,18 +11,19 @@ import (
 // facts converts this agent's state into the input of package plan.
 func (a Agent) facts(now time.Duration) plan.Facts {
 	f := plan.Facts{
-		Now:        now,
-		Generation: a.state.Generation,
-		LeaderFor:  now - a.leader.since,
-		Lease:      a.TimingBound().Lease,
-		RetryPause: a.cfg.Timing.backOff,
-		Automation: a.cfg.Automation,
-		KeepApart:  a.state.Config.KeepApart,
-		Drill:      a.state.Drill.On(),
-		Preflight:  a.refused,
-		Hosts:      make([]plan.Host, 0, len(a.state.Hosts)),
-		Guests:     make([]plan.Guest, 0, len(a.state.Guests)),
-		Past:       make([]plan.Move, 0, len(a.state.PastMoves)),
+		Now:           now,
+		Generation:    a.state.Generation,
+		LeaderFor:     now - a.leader.since,
+		Lease:         a.TimingBound().Lease,
+		FailoverDelay: a.TimingBound().FailoverDelay(),
+		RetryPause:    a.cfg.Timing.backOff,
+		Automation:    a.cfg.Automation,
+		KeepApart:     a.state.Config.KeepApart,
+		Drill:         a.state.Drill.On(),
+		Preflight:     a.refused,
+		Hosts:         make([]plan.Host, 0, len(a.state.Hosts)),
+		Guests:        make([]plan.Guest, 0, len(a.state.Guests)),
+		Past:          make([]plan.Move, 0, len(a.state.PastMoves)),
 	}
 	if a.leader.leads {
 		f.Leader = a.cfg.Self
@@ -50,6 +52,8 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 		Service:      string(h.Service),
 		ServiceIndex: h.ServiceIndex,
 		Contact:      a.contact(now, h.Name),
+		Votes:        h.HasVote(),
+		Offers:       strings.Fields(h.Offers),
 		Off:          a.knownOff(h.Name),
 		MemoryMiB:    h.MemoryMiB,
 		CPUs:         h.CPUs,
@@ -70,26 +74,30 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 
 func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 	p := plan.Guest{
-		Name:        g.Name,
-		MemoryMiB:   g.HoldsMiB(),
-		OwnCPUs:     g.OwnCPUs,
-		Arrived:     g.InstanceIndex,
-		Group:       g.Group,
-		Preferred:   g.Preferred,
-		WantRunning: g.WantRunning,
-		Owner:       g.Owner,
-		On:          sortedKeys(g.MayRun),
-		DiskHost:    g.DiskHost,
-		LastMove:    g.LastMove,
-		Tries:       g.FailedMoves,
-		BudgetMs:    g.BudgetMs,
-		Cost:        a.costs[g.Name],
-		Tied:        g.Tied(),
-		Restarting:  g.Restarts(),
-		Paused:      g.Paused(),
-		Forced:      a.state.Hosts[g.Owner].Override.Covers(g.Name),
-		Unfit:       g.StartFailedOn,
-		Hypervisor:  g.Hypervisor,
+		Name:          g.Name,
+		MemoryMiB:     g.HoldsMiB(),
+		OwnCPUs:       g.OwnCPUs,
+		Arrived:       g.InstanceIndex,
+		Group:         g.Group,
+		Preferred:     g.Preferred,
+		WantRunning:   g.WantRunning,
+		Owner:         g.Owner,
+		On:            sortedKeys(g.MayRun),
+		DiskHost:      g.DiskHost,
+		LastMove:      g.LastMove,
+		Tries:         g.FailedMoves,
+		BudgetMs:      g.BudgetMs,
+		Cost:          a.costs[g.Name],
+		Tied:          g.Tied(),
+		Restarting:    g.Restarts(),
+		Paused:        g.Paused(),
+		Needs:         strings.Fields(g.Needs),
+		Failover:      string(g.Policy),
+		FailoverFixed: g.Failover != "",
+		NeedsLease:    !g.Rights().Exceeds(replicated.Auto),
+		Forced:        a.state.Hosts[g.Owner].Override.Covers(g.Name),
+		Unfit:         g.StartFailedOn,
+		Hypervisor:    g.Hypervisor,
 	}
 	if g.Replica.InSync {
 		p.ReplicaHost = g.Replica.Host

@@ -143,6 +143,10 @@ var hostRules = []rule{
 			return Reason{Text: fmt.Sprintf("the host runs %s, but the guest needs %s",
 				HypervisorName(p.h.Hypervisor), HypervisorName(p.g.Hypervisor))}
 		}},
+	{"missing-device", func(p pair) bool { return p.h.Server && !p.runs() && p.h.lacks(p.g) != "" },
+		func(p pair) Reason {
+			return Reason{Text: "the host lacks " + p.h.lacks(p.g), Help: "add it to the host's configuration"}
+		}},
 	{"disk-elsewhere", func(p pair) bool {
 		return p.g.Owner == "" && p.g.DiskHost != "" && p.g.DiskHost != p.h.Name && p.g.ReplicaHost != p.h.Name
 	}, func(p pair) Reason {

@@ -1,7 +1,8 @@
 // Package plan decides which guest should run on which host. Choose picks a host for a guest and lists what excludes
-// the other hosts. Next returns what should happen now, and why. The package is pure: it takes the leader's knowledge
-// as Facts and returns proposals with their reasoning. Safety does not depend on it, because package replicated checks
-// each proposal against the same rules as an operator's request.
+// the other hosts. Next returns what should happen now, and why. IfLost and IfDrained predict what the loss or the
+// drain of a host would do to each guest. The package is pure: it takes the leader's knowledge as Facts and returns
+// proposals with their reasoning. Safety does not depend on it, because package replicated checks each proposal
+// against the same rules as an operator's request.
 //
 // # Choosing a destination
 //

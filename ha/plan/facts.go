@@ -14,13 +14,15 @@ type Facts struct {
 	// LeaderFor is the time since this leader's election, and Lease is the lease duration. A new leader uses them to
 	// wait for hosts that have not contacted it yet.
 	LeaderFor, Lease time.Duration
+	// FailoverDelay is the time after which the guests of an unreachable host have stopped, if they need a lease.
+	FailoverDelay time.Duration
 	// RetryPause returns the delay after a failed or rolled-back move, given the number of consecutive attempts.
 	// If it is nil, there is no delay.
 	RetryPause func(tries int) time.Duration
 	Automation Automation
 	// KeepApart is true if the site forbids partners to share a host.
 	KeepApart bool
-	// Leader is the name of the leader, which cannot power itself off.
+	// Leader is the name of the leader, which cannot power itself off. It is "" if no leader is known.
 	Leader string
 	// Preflight holds the moves that the hosts' daemons would refuse, with the reasons.
 	Preflight map[Route]string
@@ -37,7 +39,13 @@ type Host struct {
 	// ServiceIndex is the index in the Raft log of the latest request to drain or resume the host.
 	ServiceIndex uint64
 	// Contact is true if the host holds an unexpired lease from this leader. Off is true if it is proved powered off.
+	// A witness holds no lease, so a caller of IfLost must set its Contact.
 	Contact, Off bool
+	Votes        bool // the host counts towards the quorum
+	// HasFence is true if the host has a fence device, and FenceUsable if that device works. Only IfLost reads them.
+	HasFence, FenceUsable bool
+	// Offers lists the host's devices and networks.
+	Offers []string
 	// Sleep is the host's power-saving state: "emptying", "asleep", "waking", or "" for a host that is awake.
 	Sleep string
 	// Wakes is true if the host can be powered on remotely.
@@ -94,6 +102,22 @@ type Guest struct {
 	Forced bool
 	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string
+	// Needs lists the devices and networks that a host must offer to start the guest.
+	Needs []string
+
+	// Only IfLost reads the following fields.
+
+	// Failover is the failover policy in force: auto, fenced or pinned. FailoverFixed is true if the guest's
+	// definition sets it. NeedsLease is true if the guest stops when its host loses the quorum.
+	Failover                  string
+	FailoverFixed, NeedsLease bool
+	// Replicated is true if the definition asks for a replica of the guest's local disks.
+	Replicated bool
+	// Unable is the reason why the guest is not able to trip, or "" if it is.
+	Unable string
+	// Outside is true if the guest has a partner outside the site. OutsideUnable is like Unable for that partner.
+	Outside       bool
+	OutsideUnable string
 }
 
 // HypervisorName returns the display name of a hypervisor.

@@ -32,15 +32,18 @@ func Next(f Facts) []Proposal {
 		list = append(list, s.emptyHost(s.places[s.Hosts[i].Name])...)
 	}
 	list = append(list, s.wakeNext()...)
-	for _, next := range []func() []Proposal{
-		s.separateNext, s.restoreNext, s.relieveNext, s.spreadNext, s.consolidateNext,
-	} {
+	if list = s.allowed(list); len(s.Moves) == 0 && !slices.ContainsFunc(list, Proposal.acts) {
+		list = append(s.separateNext(), list...)
+	}
+	for _, next := range []func() []Proposal{s.restoreNext, s.relieveNext, s.spreadNext, s.consolidateNext} {
 		if len(list) == 0 && len(s.Moves) == 0 && !s.Drill {
 			list = s.allowed(next())
 		}
 	}
 	return s.allowed(list)
 }
+
+func (p Proposal) acts() bool { return p.Mode == Act }
 
 // allowed removes the proposals whose situation is turned off in the configuration.
 func (s *site) allowed(list []Proposal) []Proposal {

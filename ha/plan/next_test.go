@@ -208,6 +208,8 @@ func TestNext(t *testing.T) {
 			""},
 		{"partners stay together during maintenance", two(joined(CauseDrain), service("a", "maintenance")), ""},
 		{"partners stay together during a drill", two(joined(CauseDrill), func(f *Facts) { f.Drill = true }), ""},
+		{"partners are separated after a drill's failover", two(joined(CauseFailover),
+			func(f *Facts) { f.Drill = true }), "separate main1 b to a, act"},
 		{"partners that a user joined stay together for a while", two(joined(CauseUser)), ""},
 		{"partners that a user joined are separated later", two(joined(CauseUser),
 			func(f *Facts) { f.Now += DefaultRestoreAfter }), "separate main1 b to a, act"},

@@ -25,7 +25,7 @@ func (s *site) sharing() (list []Shared) {
 			}
 			shared := Shared{Group: g.Group, Host: host}
 			for _, o := range s.groups[g.Group] {
-				if o.Owner == host {
+				if o.Owner == host && o.WantRunning {
 					shared.Guests = append(shared.Guests, o.Name)
 				}
 			}
@@ -73,11 +73,15 @@ func (s *site) separateNext() []Proposal {
 	return nil
 }
 
-// sharesByRequest reports whether a user moved g to its host less than Automation.RestoreAfter ago.
+// sharesByRequest reports whether the running drill moved g to its host, or a user did so less than
+// Automation.RestoreAfter ago.
 func (s *site) sharesByRequest(g *Guest) bool {
 	m := s.ended[g.LastMove]
-	return !s.KeepApart && m != nil && m.Outcome == Moved && m.Cause == CauseUser && m.EndSeen &&
-		s.Now-m.Ended < s.Automation.restoreAfter()
+	if s.KeepApart || m == nil || m.Outcome != Moved {
+		return false
+	}
+	return m.Cause == CauseDrill && s.Drill ||
+		m.Cause == CauseUser && m.EndSeen && s.Now-m.Ended < s.Automation.restoreAfter()
 }
 
 // byClaimToHost compares two partners on one host. The partner that should leave comes first: the one that prefers

@@ -1,5 +1,7 @@
 package plan
 
+import "slices"
+
 // site is Facts plus indexes for the lookups that the rules need.
 type site struct {
 	*Facts
@@ -84,6 +86,16 @@ func (g *Guest) isOn(host string) bool {
 		}
 	}
 	return false
+}
+
+// lacks returns a device or a network that g needs and the host does not offer, or "".
+func (h *Host) lacks(g *Guest) string {
+	for _, need := range g.Needs {
+		if !slices.Contains(h.Offers, need) {
+			return need
+		}
+	}
+	return ""
 }
 
 // others returns the number of other guests on the host.

@@ -84,6 +84,9 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	if refusal := s.mayMoveBeside(copied, c.To, by); refusal != nil {
 		return 0, refusal
 	}
+	if cause == plan.CauseSeparate && s.PartnerOn(g.Owner, g) == "" {
+		return 0, refuse(Stale, "guest %s no longer shares host %s with a partner", g.Name, g.Owner)
+	}
 	// A user may move a guest to any host. The leader uses a degraded host only if the guest must leave its own.
 	h := s.Hosts[c.To]
 	if by.Role == RoleHost && (h.Health.State == plan.Failing || h.Health.Bad() && cause.Optional()) {

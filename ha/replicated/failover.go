@@ -3,7 +3,6 @@ package replicated
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Failover is a guest's failover policy. It selects who may start the guest. Another host may take a guest over
@@ -113,10 +112,8 @@ func (s State) couldTakeOver(h Host, g Guest) bool {
 		g.LocalDisk && h.Name != g.DiskHost && h.Name != g.Replica.Host {
 		return false
 	}
-	for need := range strings.FieldsSeq(g.Needs) {
-		if !slices.Contains(strings.Fields(h.Offers), need) {
-			return false
-		}
+	if !h.offers(g) {
+		return false
 	}
 	free, cpus := h.MemoryMiB, h.CPUs
 	for _, other := range s.Guests {

@@ -1,6 +1,11 @@
 package replicated
 
-import "bumpless/ha/plan"
+import (
+	"slices"
+	"strings"
+
+	"bumpless/ha/plan"
+)
 
 // Partners run on different hosts whenever they can. Two protections on one server are still better than one, so a
 // guest may join its partner if no other server can take it, unless Config.KeepApart forbids that. Package plan
@@ -35,8 +40,8 @@ func (s State) canRestartOn(host string, g Guest) *Refusal {
 
 // startsElsewhere reports whether the state allows g to start on a host other than but.
 func (s State) startsElsewhere(g Guest, but string) bool {
-	for name := range s.Hosts {
-		if name != but && g.diskAllows(name) == nil && s.canTake(name, g) == nil {
+	for name, h := range s.Hosts {
+		if name != but && h.offers(g) && g.diskAllows(name) == nil && s.canTake(name, g) == nil {
 			return true
 		}
 	}
@@ -130,4 +135,14 @@ func (s State) PartnerOn(host string, g Guest) string {
 		}
 	}
 	return ""
+}
+
+// offers reports whether the host has all devices and networks that g needs.
+func (h Host) offers(g Guest) bool {
+	for need := range strings.FieldsSeq(g.Needs) {
+		if !slices.Contains(strings.Fields(h.Offers), need) {
+			return false
+		}
+	}
+	return true
 }

@@ -101,18 +101,20 @@ type Stats struct {
 	Failovers, Resets                           int
 	// NeededStops and NeedlessStops count healthy guests that were stopped because of a lost lease. A stop was needed
 	// if the leader also declared the instance stopped.
-	NeededStops, NeedlessStops    int
-	RanIsolated                   int // guests that kept running long after their lease expired
-	Relayed                       int // leases that were relayed by another host
-	LostLogs, Joined, Spares      int
-	ShutDowns, Removed            int // guests that shut down gracefully, and removed guests
-	Pauses                        int // pauses that an operator requested
-	HangRestarts, PanicRestarts   int // instances that were killed because they had failed
-	Evacuations, Restores         int // moves caused by a host's health
-	Shares, Separations           int // guests that joined their partner, and moves that separated partners
-	TimingChanges, TimingsSettled int
-	LaggingWatchdogs              int // pets under a lease with a longer timeout than the lease asks for
-	Drills, Slept                 int // drills, and hosts that were switched off to save power
+	NeededStops, NeedlessStops  int
+	RanIsolated                 int // guests that kept running long after their lease expired
+	Relayed                     int // leases that were relayed by another host
+	LostLogs, Joined, Spares    int
+	ShutDowns, Removed          int // guests that shut down gracefully, and removed guests
+	Pauses                      int // pauses that an operator requested
+	HangRestarts, PanicRestarts int // instances that were killed because they had failed
+	Evacuations, Restores       int // moves caused by a host's health
+	Shares, Separations         int // guests that joined their partner, and moves that separated partners
+	// PredictedRestarts and PredictedOutages count the answers of plan.IfLost that were compared with a real loss.
+	PredictedRestarts, PredictedOutages int
+	TimingChanges, TimingsSettled       int
+	LaggingWatchdogs                    int // pets under a lease with a longer timeout than the lease asks for
+	Drills, Slept                       int // drills, and hosts that were switched off to save power
 }
 
 func (s *Stats) add(o Stats) {

@@ -15,6 +15,7 @@ import (
 type checker struct {
 	w         *World
 	violation error
+	converged bool // the cluster has recovered from the faults
 	done      bool
 
 	given   map[instanceID]string    // host to which the epoch was assigned
@@ -319,7 +320,10 @@ func (c *checker) checkConverged() {
 	case problem == "" && c.settled == 0:
 		c.settled = c.w.now
 	case problem == "":
-		c.done = c.w.now > c.settled+stableDuration
+		c.converged = c.w.now > c.settled+stableDuration
+		if c.done = c.converged && !c.w.testsIfLost(); c.converged && !c.done {
+			c.testIfLost()
+		}
 	case c.w.now > c.restored+replicated.DrillSilence+longestDrill+c.w.Slack(),
 		c.w.now > max(c.restored, c.drilled)+c.longest(c.w.longestTiming().FailoverDelay())+c.w.Slack():
 		c.fail("the cluster did not converge: %s", problem)

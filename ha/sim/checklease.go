@@ -242,7 +242,7 @@ func (c *checker) regular() {
 		c.lapsed(h)
 	}
 	c.drills()
-	if c.w.faultsEnded {
+	if c.w.faultsEnded && !c.converged {
 		c.checkConverged()
 	}
 }

@@ -72,7 +72,7 @@ func (l *raftLog) heartbeat() {
 		return
 	}
 	eager := 0.15 // chance of an election in these 100 ms; lower for runs with faults
-	if w.Script != nil {
+	if w.Script != nil || w.check.converged {
 		eager = 0.5
 	}
 	if l.leader == nil && w.chance(eager) {

@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 )
 
 // Daemon is a fake daemon. It records each request and returns canned responses.
@@ -137,6 +138,14 @@ var Site = api.Status{
 	Alarms:         []api.Alarm{},
 	FailoverDelayS: 10.01,
 	FailoverDelay:  "failover delay 10.01s = lease 3s + ...",
+	IfLost: []plan.Loss{
+		{Host: "host-a", Guests: []plan.Fate{
+			{Guest: "main1", Verdict: plan.StaysDown, Gap: plan.GapPartner, Reason: "its partner main2 would be down too"},
+		}},
+		{Host: "host-b", Tolerated: true, Guests: []plan.Fate{
+			{Guest: "main1", Verdict: plan.KeepsRunning, Host: "host-a"},
+		}},
+	},
 	Redundancy: api.Redundancy{Reasons: []api.RedundancyReason{
 		{
 			Code:    api.RedundancyOutOfService,

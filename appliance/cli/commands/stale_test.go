@@ -25,7 +25,7 @@ func TestStaleStateIsFlagged(t *testing.T) {
 		s := apitest.Site
 		s.Leader, s.Index = c.leader, c.index
 		if c.index == 0 {
-			s.Hosts, s.Guests = nil, nil
+			s.Hosts, s.Guests, s.IfLost = nil, nil, nil
 		}
 		for _, line := range []string{"status", "guests", "explain", "explain main1"} {
 			f := &apitest.Daemon{Known: &s}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 )
 
 // Table writes rows with their columns aligned.
@@ -33,6 +34,15 @@ func PrintStatus(w io.Writer, s api.Status) {
 	}
 	if runsGuests(s) {
 		fmt.Fprintf(w, "lease: %.1f s left\n", s.LeaseLeftS)
+	}
+	for _, loss := range s.IfLost {
+		answer := "NO"
+		if loss.Tolerated {
+			answer = "yes"
+		} else if loss.Gap == plan.GapUnknown {
+			answer = "unknown"
+		}
+		fmt.Fprintf(w, "can lose %s: %s: %s\n", loss.Host, answer, loss.Consequences())
 	}
 	if s.Redundancy.Redundant {
 		fmt.Fprintln(w, "redundancy: full")

@@ -103,7 +103,7 @@ var codes = map[string]string{
 	"moving":           "the guest is being moved; retry when the move has finished",
 	"not-in-service":   "the host accepts no guests, because it is out of service or a witness",
 	"host-device":      "the guest uses a device of its host, so it cannot move while it runs",
-	"unhealthy":        "the host is degraded or failing, so it accepts only guests that a user moves there",
+	"unhealthy":        "the host is failing, or it is degraded and the move is optional; a user may move guests there",
 	"too-late":         "the move or the drain can no longer be cancelled",
 	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
 	"wrong-hypervisor": "the host's hypervisor differs from the one that the guest needs",
@@ -113,7 +113,7 @@ var codes = map[string]string{
 	"may-still-run":          "the guest may still run on another host, which has not been proved stopped",
 	"not-running":            "the guest is not running, or its location is in doubt",
 	"not-appliance":          "the host was installed by hand, so it must also be updated by hand",
-	"insufficient-resources": "the host has too little free memory for the guest",
+	"insufficient-resources": "the host has too little free memory or too few free CPUs for the guest",
 	"membership": "the cluster cannot be bootstrapped on this host, " +
 		"or this change of its members is not possible",
 	"not-allowed":    "the caller's role or host may not propose this Raft command",

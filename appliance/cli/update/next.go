@@ -3,9 +3,10 @@
 //
 //	in service --drain--> empty --install--> installed --restart--> on trial --healthy--> good --resume--> in service
 //
-// It starts on a host only while the site is fully redundant (api.Redundancy), and stops at the first unexpected
-// condition. Each host records which update took it out of service. If a user has drained a host, the host stays
-// drained and the update does not proceed.
+// It starts on a host only while the site is fully redundant (api.Redundancy). So after each server it waits until the
+// partners are apart and able to trip, and the replicas are in sync. It stops at the first unexpected condition.
+// Each host records which update took it out of service. If a user has drained a host, the host stays drained and the
+// update does not proceed.
 package update
 
 import (

@@ -115,6 +115,9 @@ func (r *Run) All(ctx context.Context) error {
 	since, reportedAt := time.Now(), time.Now()
 	for {
 		step := Next(r.Survey(ctx))
+		if step.Action == Drain {
+			step = r.checkDrain(ctx, step)
+		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -146,6 +149,18 @@ func (r *Run) All(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// checkDrain returns a Wait instead of the drain if a guest would stay. The host then remains in service, which is
+// better than a drain that cannot finish. If the dry run fails, the drain itself reports the error.
+func (r *Run) checkDrain(ctx context.Context, drain Step) Step {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	a, err := api.Drain.Call(ctx, r.Clients[drain.Host], api.HostRequest{Host: drain.Host, DryRun: true})
+	if err != nil || a.Remaining == 0 {
+		return drain
+	}
+	return Step{Wait, drain.Host, "cannot be emptied (" + strings.Join(a.Plan, "; ") + ")"}
 }
 
 func (r *Run) do(ctx context.Context, s Step) error {

@@ -14,6 +14,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 )
 
 // world simulates three appliances and one guest. The call with the number fails (counted from 1) returns an error:
@@ -28,6 +29,9 @@ type world struct {
 	stays time.Time // the guest cannot be moved before this time
 	log   []string
 	steps []Step
+	// immovable makes a dry run predict that the guest stays. apart is when the partners are separated after a resume.
+	immovable bool
+	apart     time.Time
 }
 
 type appliance struct {
@@ -86,6 +90,9 @@ func (c at) Status(context.Context) (api.Status, error) {
 			}
 			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Service: h.service, Votes: true})
 		}
+		if time.Now().Before(c.apart) {
+			s.IfLost = []plan.Loss{{Host: c.owner, Guests: []plan.Fate{{Guest: "g", Gap: plan.GapPartner}}}}
+		}
 		s.Redundancy = api.AssessRedundancy(s, 3*time.Second)
 		return s
 	})
@@ -130,7 +137,15 @@ func (c at) Restart(context.Context) (api.Nothing, error) {
 	})
 }
 
-func (c at) Drain(context.Context, api.Caller, api.HostRequest) (api.Accepted, error) {
+func (c at) Drain(_ context.Context, _ api.Caller, r api.HostRequest) (api.Accepted, error) {
+	if r.DryRun && c.immovable && c.owner == c.name {
+		return api.Accepted{Remaining: 1, Plan: []string{"guest g stays"}}, nil
+	} else if r.DryRun {
+		return api.Accepted{}, nil
+	}
+	if time.Now().Before(c.apart) {
+		c.t.Errorf("%s is drained while the partners share a server", c.name)
+	}
 	return call(c, "drain", func(h *appliance) (a api.Accepted) {
 		h.service = draining
 		c.moveOn()
@@ -153,7 +168,7 @@ func (c at) Explain(context.Context, api.ExplainRequest) ([]api.Explanation, err
 
 func (c at) Resume(context.Context, api.Caller, api.HostRequest) (api.Accepted, error) {
 	return call(c, "resume", func(h *appliance) (a api.Accepted) {
-		h.service = inService
+		h.service, c.apart = inService, time.Now().Add(20*time.Second)
 		return a
 	})
 }
@@ -234,4 +249,15 @@ func (w *world) check(what string) {
 			w.t.Errorf("%s: %s ends as %+v", what, name, h)
 		}
 	}
+}
+
+func TestHostThatCannotBeEmptiedStaysInService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.immovable = true
+		err := w.update()
+		if err == nil || !strings.Contains(err.Error(), "guest g stays") || w.hosts["a"].service != inService {
+			t.Errorf("All() = %v, and a is %s; want the reason, and a in service", err, w.hosts["a"].service)
+		}
+	})
 }

@@ -21,6 +21,7 @@ const alarmInterval = 500 * time.Millisecond
 // of the site's alarms, until ctx ends.
 func (b *Backend) WatchAlarms(ctx context.Context) {
 	for clock.Pause(ctx, alarmInterval) {
+		b.refreshMaintenanceAlarms(ctx)
 		b.Alarms.Log(b.siteAlarms())
 	}
 }

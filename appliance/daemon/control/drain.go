@@ -29,19 +29,16 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	if refused := replicated.Admit(state, b.Cluster.UnreachableServers(ctx, b.Raft.Leader()), c); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
-	moves, stay, err := b.drainPlan(ctx, state, r.Host)
-	if err != nil {
-		return api.Accepted{}, err
-	}
-	a := api.Accepted{Plan: append(moves, stay...), Remaining: len(stay)}
+	d := b.drainPlan(ctx, state, r)
+	a := api.Accepted{Plan: drainLines(d, r.Host), Remaining: len(d.Stay)}
 	if r.DryRun {
-		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(moves), len(stay)) + forced
+		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(d.Moves), len(d.Stay)) + forced
 		return a, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
-	a.Text = "host " + r.Host + " is taken out of service; " + drainText(len(moves), len(stay)) + forced
+	a.Text = "host " + r.Host + " is taken out of service; " + drainText(len(d.Moves), len(d.Stay)) + forced
 	return a, nil
 }
 

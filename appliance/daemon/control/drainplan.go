@@ -3,49 +3,45 @@ package control
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
+	"bumpless/appliance/api"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
-// drainPlan returns one line for each guest that a drain of the host would move or leave in place.
-func (b *Backend) drainPlan(
-	ctx context.Context, state replicated.State, host string,
-) (moves, stay []string, err error) {
+// drainPlan predicts a drain of the host, including the hosts' own checks of each move.
+func (b *Backend) drainPlan(ctx context.Context, state replicated.State, r api.HostRequest) plan.Drained {
+	leader := b.Raft.Leader()
+	lastContacts := b.Cluster.LastContacts(ctx, leader)
 	preflight := b.newPreflight(ctx)
-	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
-		g := state.Guests[name]
-		if g.Owner != host {
-			continue
-		}
-		list, err := b.explain(ctx, g.Name)
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, e := range list {
-			if reason := staysBehind(g, e, preflight); reason != "" {
-				stay = append(stay, fmt.Sprintf("guest %s stays: %s", g.Name, reason))
-			} else {
-				moves = append(moves, fmt.Sprintf("guest %s moves to %s: %s", g.Name, e.To, e.Reason))
-			}
-		}
+	f := b.facts(b.Loop.Snapshot(), leader, lastContacts)
+	for i := range f.Guests {
+		f.Guests[i].Forced = r.Force
 	}
-	return moves, stay, nil
+	return plan.IfDrained(f, r.Host, func(route plan.Route) string {
+		if _, err := preflight.move(state.Guests[route.Guest], route.To); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 }
 
-// staysBehind returns the reason why the planner or the hosts would refuse to move the guest, or "".
-func staysBehind(g replicated.Guest, e plan.Explanation, a *preflight) string {
-	reason, passes := e.Stays(true)
-	if passes {
-		return ""
+// drainLines returns one line for each guest of a drained host, and a warning for each server that the site could not
+// lose after the drain.
+func drainLines(d plan.Drained, host string) (lines []string) {
+	for _, m := range d.Moves {
+		lines = append(lines, fmt.Sprintf("guest %s moves to %s: %s", m.Guest, m.To, m.Reason))
 	}
-	if reason != "" {
-		return reason
+	for _, s := range d.Stay {
+		lines = append(lines, fmt.Sprintf("guest %s stays: %s", s.Guest, s.Reason))
 	}
-	if _, err := a.move(g, e.To); err != nil {
-		return err.Error()
+	for _, loss := range losses(d.After) {
+		switch {
+		case loss.Host == host && (len(d.Stay) > 0 || !loss.Tolerated):
+			lines = append(lines, fmt.Sprintf("if you then switch %s off: %s", host, loss.Consequences()))
+		case !loss.Tolerated:
+			lines = append(lines, fmt.Sprintf("if %s is lost meanwhile: %s", loss.Host, loss.Consequences()))
+		}
 	}
-	return ""
+	return lines
 }

@@ -56,6 +56,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		Notes:          slices.Concat(drillNotes(state), machineNotes(api.MachineNotes)),
 		Groups:         evidence.Groups(),
 		Hosts:          hosts,
+		IfLost:         losses(b.facts(agent, leader, lastContacts)),
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,
 	}

@@ -243,12 +243,16 @@ const ReconnectTimeout = 4 * time.Second
 // requireRedundancy updates d.status, and refuses the drill unless the site is fully redundant within ReconnectTimeout.
 func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 	for end := time.Now().Add(ReconnectTimeout); ; {
-		if d.status, err = d.Status(ctx); err != nil || d.status.Redundancy.Redundant {
+		if d.status, err = d.Status(ctx); err != nil {
 			return err
+		}
+		redundancy := d.status.Redundancy.IgnoringPartners() // Check and Hold have the rule for partners
+		if redundancy.Redundant {
+			return nil
 		}
 		if time.Now().After(end) || !clock.Pause(ctx, pollInterval) {
 			return refuse("not-redundant", "cannot run a drill while the site is not fully redundant: %s",
-				d.status.Redundancy.Missing())
+				redundancy.Missing())
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/host/clock"
+	haplan "bumpless/ha/plan"
 )
 
 const (
@@ -82,28 +83,15 @@ func planLoss(d *drill, text string) (plan, error) {
 		p.down = append(p.down, g.Name)
 		p.guests = append(p.guests, g.Name)
 		most := d.takeoverLimit() + d.BootTimeout(g.Name)
-		if !canFailOver(d.status, g) { // the guest can restart only after its host is back
-			most += rejoinTimeout
-			p.steps = append(p.steps,
-				fmt.Sprintf("guest %s is down until host %s is back: no other server may take it", g.Name,
-					host))
+		if fate := d.status.Loss(host).Of(g.Name); fate.Verdict == haplan.Restarts {
+			p.steps = append(p.steps, fmt.Sprintf("guest %s; it is moved back afterwards", fate))
 		} else {
-			p.steps = append(p.steps, fmt.Sprintf("guest %s is started elsewhere, and moved back afterwards", g.Name))
+			most += rejoinTimeout
+			p.steps = append(p.steps, fmt.Sprintf("guest %s; it starts again when host %s is back", fate, host))
 		}
 		p.limits = append(p.limits, audit.RestartedWithin(g.Name, most.Milliseconds())...)
 	}
 	return p, nil
-}
-
-// canFailOver reports whether the guest fails over without an operator. It must not be pinned, and needs another server
-// in service that runs no partner of it.
-func canFailOver(s api.Status, g api.Guest) bool {
-	return g.Failover != "pinned" && slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
-		return h.Role == "server" && h.Name != g.Owner && h.Service == "in-service" &&
-			!slices.ContainsFunc(s.Guests, func(x api.Guest) bool {
-				return g.Group != "" && x.Group == g.Group && x.Owner == h.Name
-			})
-	})
 }
 
 // await polls the site's status until missing returns "". On timeout, the error contains the last result of missing.
@@ -132,7 +120,7 @@ func (d *drill) takeoverLimit() time.Duration {
 func (d *drill) guestsOfLost(host string) (takenOver, waiting []api.Guest) {
 	guests, _ := guestsOn(d.status, host)
 	for _, g := range guests {
-		if canFailOver(d.status, g) {
+		if d.status.Loss(host).Of(g.Name).Verdict == haplan.Restarts {
 			takenOver = append(takenOver, g)
 		} else {
 			waiting = append(waiting, g)
@@ -169,7 +157,8 @@ func (d *drill) awaitFailover(ctx context.Context, host string) error {
 // awaitRejoin waits until the site is fully redundant again and the guests that waited for the host send frames. It
 // then moves the host's other guests back.
 func (d *drill) awaitRejoin(ctx context.Context, host string) error {
-	if err := d.await(ctx, rejoinTimeout, func(s api.Status) string { return s.Redundancy.Missing() }); err != nil {
+	missing := func(s api.Status) string { return s.Redundancy.IgnoringPartners().Missing() }
+	if err := d.await(ctx, rejoinTimeout, missing); err != nil {
 		return err
 	}
 	d.step("host %s has rejoined the cluster", host)

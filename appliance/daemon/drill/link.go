@@ -50,7 +50,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 				}
 			}
 			if err := d.await(ctx, time.Minute, func(s api.Status) string {
-				return s.Redundancy.Missing()
+				return s.Redundancy.IgnoringPartners().Missing()
 			}); err != nil {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/api"
@@ -59,6 +60,7 @@ type fenceDevice struct {
 
 	mu     sync.Mutex
 	record fence.Record
+	usable atomic.Bool // the result of the latest poll
 }
 
 // Timeouts of one operation on a fence device. An operation makes several calls, each with its own retries.
@@ -174,12 +176,19 @@ func (fs *Fences) poll(ctx context.Context, d *fenceDevice) {
 			d.mu.Unlock()
 			f.Usable = f.Power != string(fence.Unknown) && d.verified()
 		}
+		d.usable.Store(f.Usable)
 		fs.setAlarm(ctx, f)
 		if len(fs.Config.Current().Hosts) > maxSessions && fs.Term() == 0 {
 			d.device.Close()
 		}
 		fs.pause(ctx, d, f.Usable)
 	}
+}
+
+// Usable reports whether the host has a fence device that was usable when it was last polled. It does no I/O.
+func (fs *Fences) Usable(host string) bool {
+	d, ok := fs.devices()[host]
+	return ok && d.usable.Load()
 }
 
 // pause waits until the next poll of the device. The wait is short while the device is unverified, for example

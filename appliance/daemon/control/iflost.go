@@ -1,0 +1,80 @@
+package control
+
+import (
+	"slices"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/stationbus"
+	"bumpless/ha/agent"
+	"bumpless/ha/plan"
+)
+
+// observed is what this daemon knows about the site in addition to its agent's facts.
+type observed struct {
+	site   config.Site
+	self   string
+	leader string
+	// lastContacts is the leader's time since each server's last lease, in seconds. It is nil if no leader answers.
+	lastContacts map[string]float64
+	paths        []api.HostPaths
+	votes        map[string]bool
+	fenceUsable  func(host string) bool
+	evidence     stationbus.Evidence
+}
+
+// facts returns the input for plan.IfLost and plan.IfDrained. It is the same on a follower as on the leader.
+func (b *Backend) facts(a agent.Agent, leader string, lastContacts map[string]float64) plan.Facts {
+	o := observed{
+		site:         b.Config.Current().Site,
+		self:         b.Self,
+		leader:       leader,
+		lastContacts: lastContacts,
+		paths:        b.Cluster.Paths(),
+		votes:        b.Raft.Votes(),
+		fenceUsable:  b.Power.Usable,
+		evidence:     b.Supervisor.Evidence(),
+	}
+	o.evidence.State = a.State()
+	return o.complete(a.Facts(clock.Now()))
+}
+
+// complete adds the observations to f, which it modifies.
+func (o observed) complete(f plan.Facts) plan.Facts {
+	if f.Leader = ""; o.lastContacts != nil {
+		f.Leader = o.leader
+	}
+	for i := range f.Hosts {
+		h := &f.Hosts[i]
+		if ageS, known := o.lastContacts[h.Name]; h.Server {
+			h.Contact = known && ageS < f.Lease.Seconds() && !h.Off
+		} else {
+			h.Contact = h.Name == o.self || slices.ContainsFunc(o.paths, func(p api.HostPaths) bool {
+				return p.Host == h.Name && p.Answers(f.Lease)
+			})
+		}
+		configured, _ := o.site.Host(h.Name)
+		h.Votes, h.HasFence, h.FenceUsable = o.votes[h.Name], configured.Fence.Kind != "", o.fenceUsable(h.Name)
+	}
+	for i := range f.Guests {
+		g := &f.Guests[i]
+		definition, _ := o.site.Guest(g.Name)
+		g.Replicated = slices.ContainsFunc(definition.Disks, func(d config.Disk) bool { return d.Replicate })
+		g.Unable = o.evidence.Ability(g.Name).Reason
+		outside, has := o.evidence.ExternalPartner(g.Name)
+		g.Outside, g.OutsideUnable = has, outside.Reason
+	}
+	return f
+}
+
+// losses returns the result of plan.IfLost for each server that is a member of the site. It is never nil.
+func losses(f plan.Facts) []plan.Loss {
+	list := []plan.Loss{}
+	for _, h := range f.Hosts {
+		if h.Server && h.Service != "removed" {
+			list = append(list, plan.IfLost(f, h.Name))
+		}
+	}
+	return list
+}

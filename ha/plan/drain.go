@@ -1,0 +1,72 @@
+package plan
+
+import (
+	"maps"
+	"slices"
+)
+
+// Drained is the predicted result of a drain.
+type Drained struct {
+	Moves []Proposal
+	Stay  []Stay
+	// After is the site when the moves have finished.
+	After Facts
+}
+
+// IfDrained predicts a drain of the host that a user requests now. It assumes that transient obstacles pass.
+// refuses returns the reason why the hosts' daemons would refuse a move, or "". IfDrained calls it for the moves in
+// the sequence in which they would run, and counts each move that it does not refuse as made.
+func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
+	var d Drained
+	after := f.clone()
+	after.Preflight = map[Route]string{}
+	maps.Copy(after.Preflight, f.Preflight)
+	for i := range after.Hosts {
+		if h := &after.Hosts[i]; h.Name == host {
+			h.Service = "draining"
+		}
+	}
+	for i := range after.Guests {
+		g := &after.Guests[i]
+		if g.Owner != host || !g.WantRunning {
+			continue
+		}
+		s := newSite(after)
+		e, reason := s.drainChoice(g, refuses)
+		if reason != "" {
+			d.Stay = append(d.Stay, Stay{Guest: g.Name, Host: host, Reason: reason})
+			continue
+		}
+		d.Moves = append(d.Moves, s.propose(Drain, g, e.To, e.Reason)...)
+		g.Owner, g.On, g.ReplicaHost, g.StaleReplicaHost = e.To, []string{e.To}, "", ""
+		if g.DiskHost != "" {
+			g.DiskHost = e.To
+		}
+	}
+	for i := range after.Guests { // a host that is out of service holds no replica
+		if g := &after.Guests[i]; g.ReplicaHost == host {
+			g.ReplicaHost = ""
+		}
+	}
+	d.After = *after
+	return d
+}
+
+// drainChoice chooses the destination of g, or returns the reason why g stays. It records refusals in s.Preflight.
+func (s *site) drainChoice(g *Guest, refuses func(Route) string) (e Explanation, stays string) {
+	var tried []string
+	for {
+		e = s.choose(g)
+		if reason, transient := e.Stays(true); reason != "" && !transient {
+			return e, reason
+		}
+		route := Route{g.Name, g.Owner, e.To}
+		if slices.Contains(tried, e.To) {
+			return e, s.Preflight[route]
+		}
+		tried = append(tried, e.To)
+		if s.Preflight[route] = refuses(route); s.Preflight[route] == "" {
+			return e, ""
+		}
+	}
+}

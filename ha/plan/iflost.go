@@ -1,0 +1,273 @@
+package plan
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Loss is the answer to the question whether the site can lose a host now.
+type Loss struct {
+	Host string `json:"host"`
+	// Tolerated is true if the loss would cause no Gap.
+	Tolerated bool `json:"tolerated"`
+	// Gap and Reason are set if the loss would cost the quorum, or if the consequences are unknown.
+	Gap    Gap    `json:"gap,omitempty"`
+	Reason string `json:"reason,omitempty"`
+	// Guests has an entry for each guest that should run, sorted by name. It is empty if the consequences are unknown.
+	Guests []Fate `json:"guests"`
+}
+
+// Fate is what would happen to one guest.
+type Fate struct {
+	Guest   string  `json:"guest"`
+	Verdict Verdict `json:"verdict"`
+	// Host is the host on which the guest keeps running or restarts.
+	Host string `json:"host,omitempty"`
+	// WithinS is the longest time from the loss until the restart, in seconds. The guest's boot time is not included.
+	WithinS int `json:"within_s,omitempty"`
+	// Partner is the partner that is able to trip while the guest is down.
+	Partner string `json:"partner,omitempty"`
+	// Gap is set if the site cannot tolerate this fate.
+	Gap Gap `json:"gap,omitempty"`
+	// Reason explains why the guest does not restart, or why its restart is not enough.
+	Reason string `json:"reason,omitempty"`
+}
+
+// Verdict is the kind of a Fate.
+type Verdict string
+
+// The verdicts.
+const (
+	KeepsRunning Verdict = "keeps-running" // the loss does not interrupt the guest
+	Restarts     Verdict = "restarts"      // another host starts the guest without an operator
+	Covered      Verdict = "covered"       // the guest stays down, but its partner is able to trip
+	StaysDown    Verdict = "stays-down"    // the guest stays down until the host returns or an operator acts
+	AlreadyDown  Verdict = "already-down"  // the guest does not run now, or its host is unreachable
+)
+
+// Gap is the kind of reason why the site cannot tolerate a loss.
+type Gap string
+
+// The gaps.
+const (
+	GapUnknown  Gap = "unknown"  // there is no leader, so the reachable hosts are unknown
+	GapQuorum   Gap = "quorum"   // the other hosts are no quorum
+	GapPartner  Gap = "partner"  // no other protection of the guest's bay would be able to trip
+	GapReplica  Gap = "replica"  // the replica of the guest's disks is not in sync
+	GapCapacity Gap = "capacity" // no other server can take the guest now
+	GapProof    Gap = "proof"    // nothing would prove that the guest has stopped
+	GapByDesign Gap = "design"   // the configuration does not provide for a failover of the guest
+)
+
+// The failover policies, as in package replicated.
+const (
+	failoverFenced = "fenced"
+	failoverPinned = "pinned"
+)
+
+// IfLost returns what would happen to each guest if the host lost its power now and did not return. Hosts that are
+// unreachable now are assumed to stay so, and no operator acts.
+func IfLost(f Facts, host string) Loss {
+	loss := Loss{Host: host, Guests: []Fate{}}
+	if f.Leader == "" {
+		loss.Gap, loss.Reason = GapUnknown, "no leader is known"
+		return loss
+	}
+	now, after := newSite(&f), f.without(host)
+	loss.Gap, loss.Reason = after.quorum()
+	for i := range f.Guests {
+		g := &f.Guests[i]
+		if !g.WantRunning {
+			continue
+		}
+		fate := Fate{Guest: g.Name, Verdict: KeepsRunning, Host: g.Owner}
+		switch owner := now.places[g.Owner]; {
+		case owner == nil || !owner.Contact:
+			fate = Fate{Guest: g.Name, Verdict: AlreadyDown}
+		case loss.Gap != "" && (g.Owner == host || g.NeedsLease):
+			fate = Fate{Guest: g.Name, Verdict: StaysDown, Gap: loss.Gap, Reason: "the site has no quorum"}
+		case g.Owner == host:
+			fate = after.failOver(i, now.places[host].Host)
+		}
+		loss.Guests = append(loss.Guests, fate)
+	}
+	loss.Tolerated = loss.Gap == ""
+	for i := range loss.Guests {
+		now.cover(&loss.Guests[i], loss)
+		loss.Tolerated = loss.Tolerated && loss.Guests[i].Gap == ""
+	}
+	return loss
+}
+
+// clone returns a copy of f whose hosts and guests may be modified.
+func (f Facts) clone() *Facts {
+	f.Hosts, f.Guests = slices.Clone(f.Hosts), slices.Clone(f.Guests)
+	return &f
+}
+
+// without returns a copy of f in which the host is unreachable and takes part in no move.
+func (f Facts) without(host string) *Facts {
+	after := f.clone()
+	for i := range after.Hosts {
+		if h := &after.Hosts[i]; h.Name == host {
+			h.Contact = false
+		}
+	}
+	for i := range after.Guests {
+		if g := &after.Guests[i]; g.Owner == host {
+			g.On = []string{host}
+		}
+	}
+	return after
+}
+
+// quorum returns a Gap and its reason if the reachable hosts are no quorum.
+func (f *Facts) quorum() (Gap, string) {
+	voters, left := 0, 0
+	for _, h := range f.Hosts {
+		voters, left = voters+btoi(h.Votes), left+btoi(h.Votes && h.Contact)
+	}
+	switch {
+	case left > voters/2:
+		return "", ""
+	case len(f.Hosts) == 1:
+		return GapByDesign, "it is the only host"
+	}
+	return GapQuorum, fmt.Sprintf("%d of %d voting hosts would be left, which is no quorum", left, voters)
+}
+
+// failOver returns the fate of guest number i, whose host is lost. If the guest restarts, failOver places it in f, so
+// that the following guests compete with it. The leader, too, places guests one at a time and sorted by name.
+func (f *Facts) failOver(i int, lost *Host) Fate {
+	s, g := newSite(f), f.Guests[i]
+	down := func(gap Gap, reason string) Fate {
+		return Fate{Guest: g.Name, Verdict: StaysDown, Gap: gap, Reason: reason}
+	}
+	g.Owner, g.On = "", nil
+	confirm := "`bumpless confirm-off " + lost.Name + "`"
+	switch {
+	case !slices.ContainsFunc(f.Hosts, func(h Host) bool { return h.Name != lost.Name && h.suits(&g) }):
+		return down(GapByDesign, "no other server has its hypervisor, devices and networks")
+	case g.DiskHost != "" && g.ReplicaHost == "" && g.Replicated:
+		return down(GapReplica, "the replica of its disks is not in sync")
+	case g.DiskHost != "" && g.ReplicaHost == "":
+		return down(GapByDesign, "its disks are only on host "+g.DiskHost+" and are not replicated")
+	}
+	to := s.best(&g)
+	switch {
+	case to == nil:
+		others := slices.DeleteFunc(s.choose(&g).Candidates, func(c Candidate) bool { return c.Host == lost.Name })
+		return down(GapCapacity, s.noDestination(&g, others))
+	case g.Failover == failoverPinned && g.FailoverFixed:
+		return down(GapByDesign, "it is pinned, so it starts elsewhere only after "+confirm)
+	case g.Failover == failoverPinned:
+		return down(GapProof, "it is pinned, so it starts elsewhere only after "+confirm)
+	case g.Failover == failoverFenced && !lost.HasFence:
+		return down(GapByDesign, "its host has no fence device, so it starts elsewhere only after "+confirm)
+	case g.Failover == failoverFenced && !lost.FenceUsable:
+		return down(GapProof, "its host's fence device is unusable, so it starts elsewhere only after "+confirm)
+	}
+	g.Owner, g.On = to.Name, []string{to.Name}
+	f.Guests[i] = g
+	return Fate{Guest: g.Name, Verdict: Restarts, Host: to.Name, WithinS: f.failoverS(lost.Name)}
+}
+
+// suits reports whether the host could run g if it were reachable, in service and empty.
+func (h *Host) suits(g *Guest) bool {
+	return h.Server && h.Service != "removed" && h.Hypervisor == g.Hypervisor && h.lacks(g) == ""
+}
+
+// minStep is the least time that is allowed for an election, and for committing and executing a start.
+const minStep = 3 * time.Second
+
+// failoverS returns the longest time from the loss of a host until its guests are started elsewhere, in seconds.
+func (f *Facts) failoverS(host string) int {
+	steps := time.Duration(1 + btoi(host == f.Leader)) // the start, and an election
+	return int(math.Ceil((f.FailoverDelay + steps*max(f.Lease, minStep)).Seconds()))
+}
+
+// cover completes the fate of a protection that the loss interrupts. Its bay needs a partner that keeps running and
+// is able to trip, even if the protection restarts.
+func (s *site) cover(fate *Fate, loss Loss) {
+	if fate.Verdict != Restarts && fate.Verdict != StaysDown {
+		return
+	}
+	g := s.guests[fate.Guest]
+	var problems []string
+	for _, o := range (pair{s, g, nil}).partners() {
+		runs := slices.ContainsFunc(loss.Guests, func(f Fate) bool {
+			return f.Guest == o.Name && f.Verdict == KeepsRunning
+		})
+		switch {
+		case o.Unable != "":
+			problems = append(problems, fmt.Sprintf("its partner %s is not able to trip (%s)", o.Name, o.Unable))
+		case !runs:
+			problems = append(problems, fmt.Sprintf("its partner %s would be down too", o.Name))
+		case fate.Partner == "":
+			fate.Partner = o.Name
+		}
+	}
+	switch {
+	case fate.Partner != "":
+	case g.Outside && g.OutsideUnable == "":
+		fate.Partner = "outside the site"
+	case g.Outside:
+		problems = append(problems, "its partner outside the site is not able to trip ("+g.OutsideUnable+")")
+	}
+	switch {
+	case fate.Partner != "" && fate.Verdict == StaysDown:
+		fate.Verdict, fate.Gap = Covered, ""
+	case fate.Partner == "" && len(problems) > 0:
+		if fate.Reason != "" {
+			problems = slices.Insert(problems, 0, fate.Reason)
+		}
+		fate.Gap, fate.Reason = GapPartner, strings.Join(problems, ", and ")
+	}
+}
+
+// String describes the fate to an operator.
+func (f Fate) String() string {
+	switch f.Verdict {
+	case KeepsRunning:
+		return f.Guest + " keeps running"
+	case AlreadyDown:
+		return f.Guest + " is down already"
+	case Covered:
+		return fmt.Sprintf("%s stops, but its partner %s is able to trip", f.Guest, f.Partner)
+	case StaysDown:
+		return f.Guest + " stays down, because " + f.Reason
+	}
+	text := fmt.Sprintf("%s restarts on %s within %d s", f.Guest, f.Host, f.WithinS)
+	if f.Gap != "" {
+		text += ", but " + f.Reason
+	}
+	return text
+}
+
+// Of returns the fate of the named guest. It is the zero Fate if the guest should not run or the fate is unknown.
+func (l Loss) Of(guest string) Fate {
+	if i := slices.IndexFunc(l.Guests, func(f Fate) bool { return f.Guest == guest }); i >= 0 {
+		return l.Guests[i]
+	}
+	return Fate{}
+}
+
+// Consequences describes in one line what the loss would change.
+func (l Loss) Consequences() string {
+	var texts []string
+	if l.Reason != "" {
+		texts = append(texts, l.Reason)
+	}
+	for _, f := range l.Guests {
+		if f.Verdict != KeepsRunning && f.Verdict != AlreadyDown {
+			texts = append(texts, f.String())
+		}
+	}
+	if len(texts) == 0 {
+		return "no guest is interrupted"
+	}
+	return strings.Join(texts, "; ")
+}

@@ -113,8 +113,10 @@ type DrillLine struct {
 
 // MeasureRequest asks a host which station bus frames it has received from Guests in the last AgoMs milliseconds.
 type MeasureRequest struct {
-	AgoMs  int64    `json:"ago_ms"`
-	Guests []string `json:"guests"`
+	AgoMs int64 `json:"ago_ms"`
+	// EndedAgoMs ends the period that many milliseconds before now.
+	EndedAgoMs int64    `json:"ended_ago_ms,omitempty"`
+	Guests     []string `json:"guests"`
 }
 
 // MeasureAnswer is the response to a MeasureRequest. Measured has one entry for each of the guests.

@@ -164,3 +164,16 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration
 		}
 	}
 }
+
+// ForcedRedundancy returns s.Redundancy for a request with --force. It ignores the members of redundancy groups
+// unless they are being moved, because the user has accepted that a partner is not able to trip.
+func (s Status) ForcedRedundancy() Redundancy {
+	r := s.Redundancy
+	r.Reasons = slices.DeleteFunc(slices.Clone(r.Reasons), func(reason RedundancyReason) bool {
+		return reason.Code != RedundancyGuestMoving && slices.ContainsFunc(s.Guests, func(g Guest) bool {
+			return g.Name == reason.Subject.Guest && g.Group != ""
+		})
+	})
+	r.Redundant = r.Redundant || len(r.Reasons) == 0 && len(s.Redundancy.Reasons) > 0
+	return r
+}

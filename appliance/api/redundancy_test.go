@@ -82,3 +82,18 @@ func TestUnknownRedundancyIsMissing(t *testing.T) {
 		t.Error(`Redundancy{}.Missing() = ""; want a reason`)
 	}
 }
+
+func TestForcedRedundancyIgnoresOnlyPartners(t *testing.T) {
+	for subject, want := range map[Subject]bool{{Guest: "main2"}: true, {Guest: "scada"}: false, {Host: "a"}: false} {
+		s := Status{
+			Guests:     []Guest{{Name: "main2", Group: "bay-1"}, {Name: "scada"}},
+			Redundancy: Redundancy{Reasons: []RedundancyReason{{Subject: subject}}},
+		}
+		if got := s.ForcedRedundancy().Redundant; got != want {
+			t.Errorf("with a reason about %+v, ForcedRedundancy().Redundant = %v; want %v", subject, got, want)
+		}
+	}
+	if (Status{}).ForcedRedundancy().Redundant {
+		t.Error("ForcedRedundancy() of an unknown redundancy is redundant")
+	}
+}

@@ -150,9 +150,9 @@ type Measurement struct {
 	ToUs   int64 `json:"to_us"`
 	// Frames is the number of frames in the period.
 	Frames int `json:"frames"`
-	// GapMs is the longest time between two consecutive frames, of which the second is in the period. GapFromUs and
-	// GapToUs are the times of those frames. If Ongoing is true, the guest is silent at the end of the period. GapMs
-	// is then the time from its last frame to ToUs, and GapToUs is 0.
+	// GapMs is the longest time between two consecutive frames, of the gaps that overlap the period. GapFromUs and
+	// GapToUs are the times of those frames. If Ongoing is true, the guest fell silent before the period ended and is
+	// still silent. GapMs is then the time since its last frame, and GapToUs is 0.
 	GapMs     float64 `json:"gap_ms"`
 	GapFromUs int64   `json:"gap_from_us,omitempty"`
 	GapToUs   int64   `json:"gap_to_us,omitempty"`

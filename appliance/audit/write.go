@@ -8,6 +8,7 @@ import (
 type Draft struct {
 	Record
 	Since     time.Time // a gap counts if it ends after this time
+	Until     time.Time // if set, a gap counts only if it begins before this time
 	Guests    []string  // the guests to measure
 	UnderTest []string  // the hosts involved in the event
 }

@@ -158,9 +158,9 @@ func (g *guestHistory) interval() time.Duration {
 	return usual[(len(usual)-1)/2]
 }
 
-// measure returns the measurement of the period from the start of the second that contains from, up to to. offset is
-// clock.Now minus the wall clock.
-func (g *guestHistory) measure(from, to, offset time.Duration) audit.Measurement {
+// measure returns the measurement of the period from the start of the second that contains from, up to to. All frames
+// before now have been added. offset is clock.Now minus the wall clock.
+func (g *guestHistory) measure(from, to, now, offset time.Duration) audit.Measurement {
 	unixUs := func(at time.Duration) int64 { return (at - offset).Microseconds() }
 	firstSecond := int64(from / time.Second)
 	m := audit.Measurement{FromUs: unixUs(time.Duration(firstSecond) * time.Second), ToUs: unixUs(to)}
@@ -174,11 +174,15 @@ func (g *guestHistory) measure(from, to, offset time.Duration) audit.Measurement
 		if s.frames == 0 || s.n < firstSecond {
 			continue
 		}
-		m.Frames += s.frames
-		m.LostGOOSE, m.LostSV = m.LostGOOSE+s.lostStates, m.LostSV+s.lostSamples
-		if s.gap > gap {
+		after := s.n > int64(to/time.Second)
+		if s.gap > gap && (!after || s.end-s.gap < to) {
 			gap, end = s.gap, s.end
 		}
+		if after {
+			continue
+		}
+		m.Frames += s.frames
+		m.LostGOOSE, m.LostSV = m.LostGOOSE+s.lostStates, m.LostSV+s.lostSamples
 		switch {
 		case s.twice:
 			m.Instances = 2
@@ -188,7 +192,7 @@ func (g *guestHistory) measure(from, to, offset time.Duration) audit.Measurement
 	}
 	usual := g.interval()
 	switch {
-	case to-from >= (presenceKept-1)*time.Second:
+	case now-from >= (presenceKept-1)*time.Second:
 		return withoutBlackout(m, "the period is longer than its history of one hour")
 	case g.first == 0 || g.first > from:
 		return withoutBlackout(m, "it had received no frame of the guest when the period began")
@@ -196,8 +200,8 @@ func (g *guestHistory) measure(from, to, offset time.Duration) audit.Measurement
 		return withoutBlackout(m, "the guest does not send regularly")
 	}
 	m.IntervalMs = milliseconds(usual)
-	if to-g.last > 2*usual+silentAfter {
-		m.GapMs, m.GapFromUs, m.Ongoing = milliseconds(to-g.last), unixUs(g.last), true
+	if g.last < to && now-g.last > 2*usual+silentAfter {
+		m.GapMs, m.GapFromUs, m.Ongoing = milliseconds(now-g.last), unixUs(g.last), true
 		return m
 	}
 	if gap > 0 {

@@ -238,19 +238,19 @@ func (p *Presence) receive(f ether.Frame) {
 	}
 }
 
-// Since returns this host's measurement of each of the guests over the last period ago. It extends the period into the
-// past by up to 1 s.
-func (p *Presence) Since(ago time.Duration, guests []string) []audit.Measurement {
+// Since returns this host's measurement of each of the guests for the period that began ago and ended endedAgo before
+// now. It extends the period by up to 1 s at either end.
+func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []audit.Measurement {
 	p.lock()
 	defer p.mu.Unlock()
 	now := clock.Now()
-	return p.between(now-ago, now, guests)
+	return p.between(now-ago, now-endedAgo, now, guests)
 }
 
 // maxBehind is how far the listener may lag behind the frames and still report a blackout.
 const maxBehind = 5 * time.Second
 
-func (p *Presence) between(from, now time.Duration, guests []string) (list []audit.Measurement) {
+func (p *Presence) between(from, to, now time.Duration, guests []string) (list []audit.Measurement) {
 	byName := map[string]*guestHistory{}
 	for _, g := range p.guests {
 		byName[g.name] = g
@@ -262,7 +262,7 @@ func (p *Presence) between(from, now time.Duration, guests []string) (list []aud
 		case g == nil:
 			problem = "the guest has no port to the station bus"
 		default:
-			if m = g.measure(from, p.processed, p.offset); g.last > 0 {
+			if m = g.measure(from, min(to, p.processed), p.processed, p.offset); g.last > 0 {
 				m.LastFrameMs = milliseconds(now - g.last)
 			}
 			if p.completeSince > from {

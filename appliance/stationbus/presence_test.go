@@ -22,7 +22,7 @@ func (g *guestHistory) play(own bool, from, to, every int) {
 // since returns the measurement of a guest that publishes GOOSE, on a host whose wall clock equals clock.Now.
 func (g *guestHistory) since(from, to time.Duration) audit.Measurement {
 	g.publishes = true
-	return g.measure(from, to, 0)
+	return g.measure(from, to, to, 0)
 }
 
 func TestBlackoutIsGapMinusInterval(t *testing.T) {
@@ -42,6 +42,18 @@ func TestBlackoutIsGapMinusInterval(t *testing.T) {
 	}
 	if m := g.since(11*time.Second, 20*time.Second); !m.Ongoing || m.GapMs != 4010 || m.BlackoutMs != nil {
 		t.Errorf("while the guest is silent, since() = %+v; want an ongoing gap of 4010 ms and no blackout", m)
+	}
+}
+
+func TestGapAfterThePeriodDoesNotCount(t *testing.T) {
+	g := guestHistory{publishes: true}
+	g.play(true, 10_000, 13_000, 10)
+	g.play(false, 13_200, 15_000, 10)
+	g.play(false, 20_000, 21_000, 10) // the guest was restarted, and then stopped
+	for to, wantMs := range map[time.Duration]float64{13_100: 210, 14_000: 210, 16_000: 5010} {
+		if m := g.measure(11*time.Second, to*time.Millisecond, time.Minute, 0); m.GapMs != wantMs || m.Ongoing {
+			t.Errorf("measure() up to %d ms = %+v; want a gap of %v ms that has ended", to, m, wantMs)
+		}
 	}
 }
 
@@ -96,7 +108,7 @@ func (b bus) send(ref string, from, to int) {
 
 func (b bus) measure(from, to time.Duration) audit.Measurement {
 	b.idle(to)
-	return b.between(from, to, []string{"g"})[0]
+	return b.between(from, to, to, []string{"g"})[0]
 }
 
 func TestOnlyTheGuestsOwnStreamsEndABlackout(t *testing.T) {

@@ -66,7 +66,7 @@ func TestKernelFiltersFollowTheConfiguration(t *testing.T) {
 	wg.Go(func() { _ = p.Run(ctx) })
 
 	measuredFrames := func(guest string) (n int) {
-		for _, one := range p.Since(time.Minute, []string{guest}) {
+		for _, one := range p.Since(time.Minute, 0, []string{guest}) {
 			n += one.Frames
 		}
 		return n

@@ -67,6 +67,7 @@ type drill struct {
 	status  api.Status // the site's status when the drill was planned
 	onLine  func(api.DrillLine)
 	steps   []audit.Step
+	forced  bool // the drill passes the gate only because of --force
 	// unmeasurable holds the guests whose blackout no host could measure when the drill was planned.
 	unmeasurable map[string]bool
 }
@@ -222,6 +223,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
+	d.forced = forced != ""
 	if err := d.requireRedundancy(ctx); err != nil {
 		return plan{}, err
 	}
@@ -235,6 +237,15 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 			d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
 	}
 	return p, nil
+}
+
+// Status returns the site's status, with the redundancy that applies to this drill.
+func (d *drill) Status(ctx context.Context) (api.Status, error) {
+	s, err := d.Site.Status(ctx)
+	if d.forced {
+		s.Redundancy = s.ForcedRedundancy()
+	}
+	return s, err
 }
 
 // ReconnectTimeout is the time allowed for a host that has just returned to become reachable on every LAN.

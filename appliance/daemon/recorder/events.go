@@ -11,13 +11,15 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// event is a move, drain, failover or use of --force that needs a record. Its times are on the monotonic clock (clock.Now).
+// event is a move, drain, failover or use of --force that needs a record. Its times are on the clock of clock.Now.
 type event struct {
 	key          string // identifies the event on every host
 	kind         audit.Kind
 	since        time.Duration // the last time at which the event was seen not to have begun
 	began        time.Duration
 	ended        time.Duration
+	until        time.Duration // if not 0, a later command may have interrupted one of the guests from then on
+	index        uint64        // State.Index at the end of the event
 	by           replicated.Requester
 	override     *replicated.Override
 	cause        plan.Cause
@@ -66,6 +68,14 @@ func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	list = slices.Concat(w.ended(s, now), w.drained(s, now), w.restarted(s, now), w.forced(s, now))
 	if !w.begun {
 		list = nil
+	}
+	for i := range list {
+		list[i].index = s.Index
+		for _, x := range s.Events { // a later command may be in the same state
+			if x.Kind == replicated.EventMoveFinished && x.Move == list[i].move.ID {
+				list[i].index = x.Index
+			}
+		}
 	}
 	w.begun, w.index, w.last = s.Index > 0, s.Index, now
 	return list
@@ -193,6 +203,24 @@ func (w *watch) forced(s replicated.State, now time.Duration) (list []event) {
 		}
 	}
 	return list
+}
+
+// interruptions are the kinds of events with which a command begins to interrupt a guest.
+var interruptions = []replicated.EventKind{
+	replicated.EventMoveBegun,
+	replicated.EventStopRequested,
+	replicated.EventRestartRequested,
+	replicated.EventPauseRequested,
+}
+
+// limit sets e.until if s has a later command that interrupts a guest of e, so that its blackout is not attributed to
+// a move or a drain. The previous state was seen at the time last.
+func (e *event) limit(s replicated.State, last time.Duration) {
+	if e.until == 0 && e.kind != audit.Failover && slices.ContainsFunc(s.Events, func(x replicated.Event) bool {
+		return x.Index > e.index && slices.Contains(interruptions, x.Kind) && slices.Contains(e.guests, x.Guest)
+	}) {
+		e.until = max(e.ended, last-applyLag)
+	}
 }
 
 // places returns the current host of each guest that should be running, sorted by guest.

@@ -145,3 +145,33 @@ func TestMeasuringHostSignsFirst(t *testing.T) {
 		t.Errorf("cosigners() = %q; want the witness, then host a, and none that did not answer", got)
 	}
 }
+
+func TestLaterCommandEndsThePeriodOfAMove(t *testing.T) {
+	var w watch
+	w.update(site(4, "a", 1), 0)
+	e := w.update(site(6, "b", 2, moved(plan.CauseUser)), time.Second)[0]
+	for _, c := range []struct {
+		later replicated.Event
+		want  time.Duration
+	}{
+		{replicated.Event{Index: 5, Kind: replicated.EventMoveBegun, Guest: "g"}, 0},
+		{replicated.Event{Index: 7, Kind: replicated.EventStopRequested, Guest: "other"}, 0},
+		{replicated.Event{Index: 8, Kind: replicated.EventStopRequested, Guest: "g"}, 2*time.Second - applyLag},
+	} {
+		if e.limit(replicated.State{Events: []replicated.Event{c.later}}, 2*time.Second); e.until != c.want {
+			t.Errorf("after %+v, the period ends at %v; want %v", c.later, e.until, c.want)
+		}
+	}
+}
+
+func TestUseOfForceIsRecordedOnce(t *testing.T) {
+	forced := func(s *replicated.State) {
+		s.Events = []replicated.Event{{Index: 5, Kind: replicated.EventGateForced, Text: "eva passed --force"}}
+	}
+	var w watch
+	w.update(site(4, "a", 1), 0)
+	events := slices.Concat(w.update(site(5, "a", 1, forced), 1), w.update(site(6, "a", 1, forced), 2))
+	if len(events) != 1 || events[0].kind != audit.Forced || events[0].override.Text != "eva passed --force" {
+		t.Errorf("the events are %+v; want one, with the text of the override", events)
+	}
+}

@@ -43,8 +43,9 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 		return api.MeasureAnswer{}, &api.Refusal{Code: "malformed", Text: "the request names too many guests"}
 	}
 	a := api.MeasureAnswer{
-		Host:     r.Facts(),
-		Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, q.Guests),
+		Host: r.Facts(),
+		Measured: r.Presence.Since(time.Duration(q.AgoMs)*time.Millisecond, time.Duration(q.EndedAgoMs)*time.Millisecond,
+			q.Guests),
 	}
 	r.reported.note(a.Measured)
 	return a, nil

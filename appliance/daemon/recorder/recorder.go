@@ -73,7 +73,11 @@ func (r *Recorder) Run(ctx context.Context) error {
 	r.Facts() // compute the program's digest once, at start-up
 	for clock.Pause(ctx, pollInterval) {
 		now := clock.Now()
-		pending = append(pending, w.update(r.Loop.State(), now)...)
+		s, last := r.Loop.State(), w.last
+		pending = append(pending, w.update(s, now)...)
+		for i := range pending {
+			pending[i].limit(s, last)
+		}
 		pending = slices.DeleteFunc(pending, func(e event) bool {
 			return now-e.ended > maxEventAge || r.Store.HasEvent(e.key)
 		})
@@ -127,6 +131,10 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 		r.moveDraft(ctx, &d, e)
 	}
 	d.EndedMs, d.After = time.Now().UnixMilli(), places(r.Loop.State())
+	if e.until > 0 {
+		d.Until = began.Add(e.until - e.began)
+		d.EndedMs = max(d.BeganMs, d.Until.UnixMilli())
+	}
 	return d
 }
 

@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,12 +21,17 @@ const peerTimeout = 3 * time.Second
 // hosts with only its name.
 func (r *Recorder) Measurements(
 	ctx context.Context, ago time.Duration, guests []string,
+) ([]audit.Host, []audit.Measurement) {
+	return r.collect(ctx, api.MeasureRequest{AgoMs: ago.Milliseconds(), Guests: guests})
+}
+
+func (r *Recorder) collect(
+	ctx context.Context, request api.MeasureRequest,
 ) (hosts []audit.Host, measured []audit.Measurement) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	request := api.MeasureRequest{AgoMs: ago.Milliseconds(), Guests: guests}
 	for _, host := range append(r.Others(), r.Self) {
 		all.Go(func() {
 			ask := r.Measure
@@ -58,14 +64,15 @@ const (
 	slowFrameTimeout = 2 * time.Minute
 )
 
-// finalMeasurements returns the measurements since the given time. It first waits until each guest has either sent a
-// frame after the event or counts as silent, because a guest that sends seldom may have died since its last frame.
-func (r *Recorder) finalMeasurements(
-	ctx context.Context, since time.Time, guests []string,
-) ([]audit.Host, []audit.Measurement) {
-	for ended := time.Now().Add(-recentFrame); ; {
-		wait := time.Since(ended)
-		hosts, measured := r.Measurements(ctx, time.Since(since), guests)
+// finalMeasurements returns the measurements for a draft. It first waits until each guest has either sent a frame after
+// the event or counts as silent, because a guest that sends seldom may have died since its last frame.
+func (r *Recorder) finalMeasurements(ctx context.Context, d audit.Draft) ([]audit.Host, []audit.Measurement) {
+	for ended := cmp.Or(d.Until, time.Now().Add(-recentFrame)); ; {
+		wait, request := time.Since(ended), api.MeasureRequest{AgoMs: time.Since(d.Since).Milliseconds(), Guests: d.Guests}
+		if !d.Until.IsZero() {
+			request.EndedAgoMs = wait.Milliseconds()
+		}
+		hosts, measured := r.collect(ctx, request)
 		undecided := func(m audit.Measurement) bool { return m.BlackoutMs != nil && !m.SentWithin(wait) }
 		if !slices.ContainsFunc(measured, undecided) {
 			return hosts, measured
@@ -83,7 +90,7 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 		return d.Record, errors.New("this host has no key to sign records with")
 	}
 	d.Site, d.Writer = r.Config.Current().Site.Site, r.Self
-	d.Hosts, d.Measured = r.finalMeasurements(ctx, d.Since, d.Guests)
+	d.Hosts, d.Measured = r.finalMeasurements(ctx, d)
 	for i, h := range d.Hosts {
 		d.Hosts[i].UnderTest = slices.Contains(d.UnderTest, h.Name)
 	}

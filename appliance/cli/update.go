@@ -17,7 +17,7 @@ import (
 const updateStepTimeout = 20 * time.Minute
 
 func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
-	var status, dryRun, again bool
+	var status, dryRun, again, force bool
 	c := &cobra.Command{
 		Use:   "update [BUNDLE]",
 		Short: "update the site's appliances to a new version, one host at a time",
@@ -30,11 +30,15 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			run.Force = force
 			site := run.Survey(c.Context())
 			if status || len(args) == 0 {
 				return v.Answer("update", "hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
 			}
 			if dryRun {
+				if err := run.CheckPartners(c.Context(), site); err != nil {
+					return err
+				}
 				step := update.Next(site)
 				return v.Answer("update", "step", step, func() {
 					PrintVersions(v.Screen, site)
@@ -51,6 +55,7 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 	}
 	c.Flags().BoolVar(&status, "status", false, "show the versions on each host, and change nothing")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the next step, but change nothing")
+	c.Flags().BoolVar(&force, "force", false, "update even if a guest's partner is not able to trip; this is recorded")
 	c.Flags().BoolVar(&again, "retry", false, "also install on hosts that have rolled this version back before")
 	return c
 }

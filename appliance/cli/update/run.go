@@ -11,6 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/ha/replicated"
 )
 
 // Run holds the parameters and the state of one rolling update.
@@ -21,6 +22,8 @@ type Run struct {
 	Version string
 	// Retry also installs the version on hosts that have rolled it back before.
 	Retry bool
+	// Force drains a server even if the partner of one of its guests is not able to trip.
+	Force bool
 	// OnStep is called when a step starts.
 	OnStep func(Step)
 	// StepTimeout is the timeout of a single step.
@@ -61,6 +64,9 @@ func (r *Run) Survey(ctx context.Context) Site {
 		s.Hosts = append(s.Hosts, h)
 	}
 	s.Leader, s.Guests, s.Redundancy = newest.Leader, newest.Guests, newest.Redundancy
+	if r.Force {
+		s.Redundancy = newest.ForcedRedundancy()
+	}
 	for i := range s.Hosts {
 		for _, h := range newest.Hosts {
 			if h.Name == s.Hosts[i].Name {
@@ -109,8 +115,40 @@ func (r *Run) hideOldRollbacks(h *Host) {
 	}
 }
 
+// CheckPartners returns the gate's refusal if a server that is still to be updated could not be drained, because a
+// partner is not able to trip. It returns nil while a host is out of service, so that its update can continue.
+func (r *Run) CheckPartners(ctx context.Context, s Site) error {
+	if slices.ContainsFunc(s.Hosts, func(h Host) bool { return h.inProgress(s.Target) }) {
+		return nil
+	}
+	for _, h := range s.Hosts {
+		if h.Witness || h.Versions.Good == s.Target {
+			continue
+		}
+		if _, err := r.tryDrain(ctx, h.Name); partnerDown(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// tryDrain makes a dry run of the drain of a host.
+func (r *Run) tryDrain(ctx context.Context, host string) (api.Accepted, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return api.Drain.Call(ctx, r.Clients[host], api.HostRequest{Host: host, Force: r.Force, DryRun: true})
+}
+
+func partnerDown(err error) bool {
+	var refusal *api.Refusal
+	return errors.As(err, &refusal) && refusal.Code == string(replicated.PartnerDown)
+}
+
 // All updates every host, one at a time. If it fails or is interrupted, calling it again continues the update.
 func (r *Run) All(ctx context.Context) error {
+	if err := r.CheckPartners(ctx, r.Survey(ctx)); err != nil {
+		return err
+	}
 	var last Step
 	since, reportedAt := time.Now(), time.Now()
 	for {
@@ -154,9 +192,10 @@ func (r *Run) All(ctx context.Context) error {
 // checkDrain returns a Wait instead of the drain if a guest would stay. The host then remains in service, which is
 // better than a drain that cannot finish. If the dry run fails, the drain itself reports the error.
 func (r *Run) checkDrain(ctx context.Context, drain Step) Step {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	a, err := api.Drain.Call(ctx, r.Clients[drain.Host], api.HostRequest{Host: drain.Host, DryRun: true})
+	a, err := r.tryDrain(ctx, drain.Host)
+	if partnerDown(err) {
+		return Step{Wait, drain.Host, "cannot be emptied (" + err.Error() + ")"}
+	}
 	if err != nil || a.Remaining == 0 {
 		return drain
 	}
@@ -173,6 +212,7 @@ func (r *Run) do(ctx context.Context, s Step) error {
 		if _, err := api.MarkUpdating.Call(ctx, c, api.MarkUpdatingRequest{Version: r.Version}); err != nil {
 			return err
 		}
+		request.Force = r.Force
 		_, err := api.Drain.Call(ctx, c, request)
 		return err
 	case Resume:

@@ -29,6 +29,8 @@ type world struct {
 	stays time.Time // the guest cannot be moved before this time
 	log   []string
 	steps []Step
+	// partnerDown makes the gate refuse the drain of the guest's host. force is the flag --force.
+	partnerDown, force bool
 	// immovable makes a dry run predict that the guest stays. apart is when the partners are separated after a resume.
 	immovable bool
 	apart     time.Time
@@ -138,6 +140,9 @@ func (c at) Restart(context.Context) (api.Nothing, error) {
 }
 
 func (c at) Drain(_ context.Context, _ api.Caller, r api.HostRequest) (api.Accepted, error) {
+	if c.partnerDown && c.owner == c.name && !r.Force {
+		return api.Accepted{}, &api.Refusal{Code: "partner-down", Text: "its partner is silent"}
+	}
 	if r.DryRun && c.immovable && c.owner == c.name {
 		return api.Accepted{Remaining: 1, Plan: []string{"guest g stays"}}, nil
 	} else if r.DryRun {
@@ -187,6 +192,7 @@ func (w *world) update() error {
 		Clients:     map[string]api.Conn{},
 		Bundle:      bytes.NewReader([]byte("a bundle")),
 		Version:     "2",
+		Force:       w.force,
 		OnStep:      func(s Step) { w.steps = append(w.steps, s) },
 		StepTimeout: 10 * time.Minute,
 	}
@@ -259,5 +265,20 @@ func TestHostThatCannotBeEmptiedStaysInService(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "guest g stays") || w.hosts["a"].service != inService {
 			t.Errorf("All() = %v, and a is %s; want the reason, and a in service", err, w.hosts["a"].service)
 		}
+	})
+}
+
+func TestUpdateWithoutAblePartnerNeedsForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.partnerDown = true
+		if err := w.update(); !partnerDown(err) || len(w.steps) > 0 {
+			t.Errorf("All() = %v after the steps %v; want the gate's refusal before any step", err, w.steps)
+		}
+		w.force = true
+		if err := w.update(); err != nil {
+			t.Errorf("with Force, All() = %v; want nil", err)
+		}
+		w.check("a forced update")
 	})
 }

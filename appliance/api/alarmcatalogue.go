@@ -236,6 +236,13 @@ var (
 		Consequence: "The last valid version is in use.",
 		Remedy:      "Correct the file.",
 	})
+	AlarmGuestClaim = defineAlarm(AlarmType{
+		ID:          "guest.claim",
+		Priority:    PriorityHigh,
+		Title:       "The host cannot store, remove or use its claim to a fenced or pinned guest.",
+		Consequence: "The guest does not start without a quorum, or cannot leave the host.",
+		Remedy:      "Check the host's disk and its connection to the station bus.",
+	})
 	AlarmConfigNotApplied = defineAlarm(AlarmType{
 		ID:          "config.not-applied",
 		Priority:    PriorityHigh,

@@ -1,5 +1,7 @@
 package api
 
+import "bumpless/ha/agent"
+
 // Endpoints for guests.
 var (
 	GetDefinition = endpoint[GuestNameRequest, GuestDefinition](Route{
@@ -58,7 +60,17 @@ var (
 		Name: "peer/check-guest", Effect: EffectInternal, Roles: hosts,
 		Summary: "check whether this host can run a guest",
 	})
+	PeerCheckClaim = endpoint[agent.Claim, ClaimCheck](Route{
+		Name: "peer/check-claim", Effect: EffectInternal, Roles: hosts,
+		Summary: "check whether this host knows a reason against a start without a quorum",
+	})
 )
+
+// ClaimCheck is a host's answer to PeerCheckClaim.
+type ClaimCheck struct {
+	// Objection is the host's evidence that the claim is void, or "" if it has none.
+	Objection string `json:"objection,omitempty"`
+}
 
 // GuestRequest adds a guest or replaces its definition.
 type GuestRequest struct {

@@ -53,6 +53,12 @@ func (d *Daemon) do(a agent.Action) {
 		d.cluster.Refuse(a)
 	case agent.StartGuest:
 		run(func(ctx context.Context) { d.instances.StartGuest(ctx, a) })
+	case agent.StartAlone:
+		run(func(ctx context.Context) { d.instances.StartAlone(ctx, a) })
+	case agent.StoreClaim:
+		run(func(ctx context.Context) { d.claims.Store(ctx, a) })
+	case agent.Probe:
+		run(func(ctx context.Context) { d.claims.Probe(ctx, a) })
 	case agent.KillGuest:
 		run(func(ctx context.Context) { d.instances.KillGuest(ctx, a) })
 	case agent.ShutDownGuest:

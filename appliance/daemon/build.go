@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
 	"bumpless/appliance/daemon/drill/runner"
@@ -96,6 +97,10 @@ func (d *Daemon) buildCluster() error {
 	if d.raft, err = d.openLog(tls, d.hypervisor); err != nil {
 		return err
 	}
+	stored, err := claims.Load(d.site.StateDir) // after openLog, whose lock shows that no other daemon writes
+	if err != nil {
+		return errors.Join(err, d.raft.Close())
+	}
 	d.watchdog = fencing.NewWatchdog(fencing.HolderOf(d.self, d.site.RunDir), d.config.Live, d.alarms, d.log)
 	// The agent gets its other settings from applyConfig, before its first cluster state.
 	d.loop = loop.New(agent.New(agent.Config{
@@ -103,6 +108,7 @@ func (d *Daemon) buildCluster() error {
 		Role:   role,
 		Timing: d.site.Timing.Agent(),
 		Boot:   d.machine.boot,
+		Claims: stored,
 	}, clock.Now()))
 	d.buildSupervisor()
 	d.cluster = cluster.New(cluster.Deps{
@@ -191,6 +197,16 @@ func (d *Daemon) buildGuests() {
 		ResumeLatencyMs: func(guest string) int {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
 		},
+	})
+	d.claims = claims.New(claims.Deps{
+		Log:      d.log,
+		Loop:     d.loop,
+		Config:   d.config.Live,
+		Self:     d.self.Name,
+		Alarms:   d.alarms,
+		Hardware: d.machine.hardware,
+		Others:   d.cluster.Others,
+		Peer:     d.cluster.Peer,
 	})
 	d.cpus = instances.NewCPUComparison(d.instances)
 	d.moves = moves.New(moves.Deps{
@@ -299,6 +315,9 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.
 func (d *Daemon) propose(ctx context.Context, key string, c replicated.Command) {
+	if r := c.ReportReplica; r != nil && r.InSync && d.loop.Snapshot().Claims(r.Guest) {
+		return // an instance that is started from the claim would not write to the replica
+	}
 	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{
 		Name: d.self.Name,
 		Role: replicated.RoleHost,

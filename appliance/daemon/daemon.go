@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
 	"bumpless/appliance/daemon/drill/runner"
@@ -49,6 +50,7 @@ type Daemon struct {
 
 	hypervisor vm.Hypervisor
 	instances  *instances.Host
+	claims     *claims.Keeper
 	moves      *moves.Host
 	snapshots  *snapshots.Service
 	replicas   *replication.Keeper  // replicates the disks of this host's guests

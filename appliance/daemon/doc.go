@@ -6,7 +6,7 @@
 //	processes --GuestsObserved--+                +--> instances  start, stop and resume instances
 //	gateways ---MoveResult------+-> agent.Step --+--> moves      prepare, run and abort moves
 //	peers ------LeaseRequested--+                +--> fencing    pass the lease to the holder, fence hosts
-//	clock ------Tick------------+
+//	clock ------Tick------------+                +--> claims     store claims, probe before a start without a quorum
 //
 // Package loop has the only goroutine that steps the agent. Slow actions run beside it, one for each
 // Action.Key, and report their results as events (actions.go).

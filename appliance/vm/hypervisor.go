@@ -55,6 +55,8 @@ type Instance struct {
 	Incoming bool
 	// RunsIsolated is true if the instance may keep running without a lease; see Store.MarkIsolation.
 	RunsIsolated bool
+	// StartedAlone is true if the host started the instance without a quorum.
+	StartedAlone bool
 	// Arrived is true if the instance was created by a move.
 	Arrived bool
 	CPU     string // CPU model and options that the instance was started with

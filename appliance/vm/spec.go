@@ -18,6 +18,8 @@ type Spec struct {
 	Kernel    string // path
 	Initrd    string // path
 	Cmdline   string
+	// Alone is true if the host starts the instance without a quorum. See MarkAlone.
+	Alone bool
 	// Firmware boots a guest that has no Kernel from its first bootable disk.
 	Firmware firmware.Kind
 	TPM      bool

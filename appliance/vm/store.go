@@ -67,6 +67,7 @@ func ParseDir(base string) (guest string, epoch uint64, ok bool) {
 const (
 	IncomingFlag = "incoming"
 	isolatedFlag = "isolated"
+	aloneFlag    = "alone"
 )
 
 // Instance returns an Instance filled in from its marker files. It does not check that the instance is alive.
@@ -76,12 +77,24 @@ func (s *Store) Instance(guest string, epoch uint64) Instance {
 	c.Incoming = err == nil
 	_, err = os.Lstat(filepath.Join(c.Dir, isolatedFlag))
 	c.RunsIsolated = err == nil
+	_, err = os.Lstat(filepath.Join(c.Dir, aloneFlag))
+	c.StartedAlone = err == nil
 	return c
 }
 
 // MarkIncoming marks the instance as the destination of a move.
 func (s *Store) MarkIncoming(guest string, epoch uint64) error {
 	return os.WriteFile(filepath.Join(s.Dir(guest, epoch), IncomingFlag), nil, 0o600)
+}
+
+// MarkAlone marks the new instance in dir as started without a quorum, if its spec asks for that. Call it before the
+// instance exists, because an instance without the marker is killed if the host has no lease.
+func MarkAlone(s Spec, dir string) error {
+	if !s.Alone {
+		return nil
+	}
+	return errors.Join(os.WriteFile(filepath.Join(dir, isolatedFlag), nil, 0o600),
+		os.WriteFile(filepath.Join(dir, aloneFlag), nil, 0o600))
 }
 
 // MarkRan records that the instance has run, by removing its incoming marker.

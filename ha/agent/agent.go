@@ -17,6 +17,8 @@ type Config struct {
 	Timing Timing
 	// Boot is the ID of this machine's current boot. See replicated.AdmitBoot.
 	Boot string
+	// Claims are the claims on this host's disk. A claim that could not be read has only its Guest set.
+	Claims []Claim
 	// Fences is true if the site has fence devices. Only then does a Fence action produce a FenceResult.
 	Fences bool
 	// Wakes is the set of hosts that can be powered on remotely, and so may be powered off while they are not
@@ -89,7 +91,8 @@ type localView struct {
 	tries    map[string]tries   // by guest: consecutive start attempts
 	gateways map[string]gateway // by move ID: the gateways that this daemon started
 	moveSeen map[string]time.Duration
-	marks    map[string]marking // by guest
+	marks    map[string]marking   // by guest
+	claims   map[string]claimView // by guest
 	// shutdowns holds, by guest, the instances that are shutting down gracefully.
 	shutdowns map[string]shutdown
 	// liveness holds, by guest, what is known about its hangs and panics.
@@ -101,6 +104,7 @@ type localView struct {
 
 type start struct {
 	epoch    uint64
+	alone    bool // the instance needs no lease; see StartAlone
 	answered bool
 	at       time.Duration // time of the GuestStarted response
 }
@@ -171,6 +175,7 @@ func New(cfg Config, now time.Duration) Agent {
 			gateways: map[string]gateway{},
 			moveSeen: map[string]time.Duration{},
 			marks:    map[string]marking{},
+			claims:   loadClaims(cfg.Claims),
 
 			shutdowns: map[string]shutdown{},
 			liveness:  map[string]liveness{},
@@ -202,6 +207,7 @@ func (a Agent) clone() Agent {
 	a.local.tries = maps.Clone(a.local.tries)
 	a.local.gateways = maps.Clone(a.local.gateways)
 	a.local.moveSeen = maps.Clone(a.local.moveSeen)
+	a.local.claims = maps.Clone(a.local.claims)
 	a.local.marks = maps.Clone(a.local.marks)
 	a.local.shutdowns = maps.Clone(a.local.shutdowns)
 	a.local.liveness = maps.Clone(a.local.liveness)
@@ -284,8 +290,12 @@ func (a Agent) mayStart(now time.Duration) bool {
 
 // needsLease reports whether this host has, or may have, an instance that must not outlive the lease.
 func (a Agent) needsLease() bool {
-	return !a.local.seen || len(a.local.starting) > 0 ||
-		slices.ContainsFunc(a.local.instances, func(c Observed) bool { return !c.RunsIsolated })
+	for _, st := range a.local.starting {
+		if !st.alone {
+			return true
+		}
+	}
+	return !a.local.seen || slices.ContainsFunc(a.local.instances, func(c Observed) bool { return !c.RunsIsolated })
 }
 
 // observed returns the local instance of the guest with the given epoch.

@@ -25,11 +25,11 @@
 // lease by more than the watchdog timeout plus the reset time. See Timing.FailoverDelay. Each lease carries the
 // timing under which it was granted, so the timing can change at any time. See Terms.
 //
-// # Isolation
+// # Guests that need no lease
 //
-// A guest with Failover "run" is the exception. Its instance has a marker on the host and keeps running when the
-// host loses its lease. In return, the failover delay proves nothing about that guest. It is started elsewhere only
-// after its host, a fence device or an operator confirms that it has stopped. See replicated.Failover.
+// A fenced or pinned guest is the exception. Its instance has a marker on the host and keeps running when the host
+// loses its lease. In return, the failover delay proves nothing about that guest. The host also keeps a Claim on its
+// disk, from which it starts the guest again without a quorum. See replicated.Failover.
 //
 // # Daemon restarts
 //

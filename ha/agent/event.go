@@ -73,6 +73,8 @@ type Observed struct {
 	PID    int
 	// RunsIsolated is true if the instance is marked to keep running without a lease. See MarkIsolation.
 	RunsIsolated bool
+	// StartedAlone is true if StartAlone created the instance.
+	StartedAlone bool
 }
 
 // GuestsObserved lists every live hypervisor process on this host. The daemon must find them by scanning processes,
@@ -83,8 +85,8 @@ type GuestsObserved struct {
 	Instances []Observed
 }
 
-// GuestStarted is the response to StartGuest and PrepareIncoming. If Err is "", the process exists. Otherwise no
-// process exists.
+// GuestStarted is the response to StartGuest, StartAlone and PrepareIncoming. If Err is "", the process exists.
+// Otherwise no process exists.
 type GuestStarted struct {
 	Guest string
 	Epoch uint64

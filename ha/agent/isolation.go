@@ -31,8 +31,8 @@ type marking struct {
 }
 
 // followPolicy keeps the marker of an instance in line with this host's rights, and accepts a changed failover policy.
-// It accepts a loss of rights only once the marker is certainly gone, and only while it holds a lease. Without a
-// lease, the failover delay might already have elapsed while the instance is still alive.
+// It accepts a loss of rights only once the marker and the claim certainly agree, and only while it holds a lease.
+// Without a lease, the failover delay might already have elapsed while the instance is still alive.
 func (s *step) followPolicy(c Observed) {
 	g, known := s.state.Guests[c.Guest]
 	if !known || g.MayRun[s.cfg.Self] != c.Epoch {
@@ -46,7 +46,7 @@ func (s *step) followPolicy(c Observed) {
 		return
 	}
 	m := s.local.marks[c.Guest]
-	certain := !m.open && s.local.seenAt > m.at
+	certain := !m.open && s.local.seenAt > m.at && !s.claimsMore(g.Name, g.WantedPolicy)
 	leased := s.now < s.guardedUntil() && !s.lease.lapsed
 	if g.Policy != g.WantedPolicy && len(g.MayRun) == 1 && certain && leased {
 		accept := replicated.AcceptPolicy{Host: s.cfg.Self, Guest: g.Name, Index: g.PolicyIndex}

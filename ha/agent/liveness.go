@@ -121,7 +121,7 @@ func (s *step) silenceObserved(e SilenceObserved) {
 	quiet := min(e.Quiet, e.At-l.calm)
 	hung := e.RestartAfter > 0 && quiet >= e.RestartAfter && s.now-e.At <= silenceValidity
 	// A silent guest is kept unless this host can replace it, because it may still recover.
-	if hung && l.mayKill(s.now) && s.mayStart(s.now) {
+	if hung && l.mayKill(s.now) && (s.mayStart(s.now) || s.now < s.mayStartAloneUntil(e.Guest)) {
 		l.note(s.now, replicated.FaultHung, fmt.Sprintf("no sign of life for %.1f s", quiet.Seconds()))
 		l.doom(s.now)
 	} else {

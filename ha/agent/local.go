@@ -17,11 +17,19 @@ func (s *step) reconcile() {
 			s.emitThrottled(KillGuest{Guest: c.Guest, Epoch: c.Epoch, Why: why})
 		}
 	}
-	if !s.local.seen || !s.caughtUp() {
+	if !s.local.seen {
+		return
+	}
+	if s.caughtUp() {
+		s.keepClaims()
+	}
+	s.useClaims()
+	if !s.caughtUp() {
 		return
 	}
 	for _, c := range s.local.instances {
 		s.followPolicy(c)
+		s.adopt(c)
 	}
 	s.endStrayGateways()
 	for _, name := range sortedKeys(s.state.Guests) {
@@ -46,7 +54,7 @@ func (s *step) killReason(c Observed) string {
 		return "the host's lease expired"
 	}
 	if !s.caughtUp() {
-		return "" // this host's cluster state may be outdated
+		return s.rivalKillReason(c) // this host's cluster state may be outdated
 	}
 	g, known := s.state.Guests[c.Guest]
 	switch {
@@ -151,14 +159,15 @@ func (s *step) leaveUnfit(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: "it could not be started here: " + why, StartFailed: true})
 }
 
-// leave reports that this host has no instance of g and will not create one. It does nothing while a process exists.
+// leave reports that this host has no instance of g and will not create one. It waits while a process or a claim
+// exists.
 func (s *step) leave(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: why})
 }
 
 func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 	tag, may := g.MayRun[s.cfg.Self]
-	if !may || s.anyInstance(g.Name) {
+	if !may || s.anyInstance(g.Name) || !s.release(g.Name, tag) {
 		return
 	}
 	s.markEpochUsed(g.Name, tag)

@@ -84,7 +84,7 @@ func (l *log) setTiming(change func(*Timing)) *log {
 // terms returns the terms of a lease under the site's timing.
 func (l *log) terms() Terms { return DefaultTiming().With(l.state.Config.Timing).Terms() }
 
-// stepAndPet calls Step and then confirms each pet, like a watchdog that responds immediately.
+// stepAndPet calls Step and then confirms each pet and each claim, like a watchdog and a disk that respond immediately.
 func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
 	a, actions := Step(a, now, e)
 	for _, p := range find[Permit](actions) {
@@ -92,6 +92,9 @@ func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
 			pet.Timeout != a.watchdog.timeout {
 			actions = append(actions, a.Advance(now, pet)...)
 		}
+	}
+	for _, store := range find[StoreClaim](actions) {
+		actions = append(actions, a.Advance(now, ClaimStored{Guest: store.Claim.Guest})...)
 	}
 	return a, actions
 }

@@ -6,7 +6,7 @@ import "bumpless/ha/replicated"
 // describes the phases of a move. Each side acts as follows:
 //
 //	source       preparing: ExpectMove; wait for at most PrepareTimeout
-//	             ready: RunMove, once, and only if this daemon saw the move begin
+//	             ready: RunMove, once, only if this daemon saw the move begin, and only after the claim is withdrawn
 //	             gateway exited, not committed: ResumeSource, FinishMove
 //	             gateway exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
 //	             cancelled, and the stop not yet allowed: AbortMove, FinishMove
@@ -47,7 +47,8 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		return
 	}
 	s.unpause(g, c) // a drain starts its move as soon as the guest is unpaused
-	if m.Phase == replicated.Ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
+	ready := m.Phase == replicated.Ready && !s.Claims(g.Name)
+	if ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
 		s.local.gateways[m.ID] = gateway{started: true}
 		s.emit(RunMove{Move: m, Epoch: g.Instance})
 		return
@@ -56,8 +57,12 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareTimeout {
-		s.abandon(m, replicated.Failed, "the source or the destination was not ready within "+
-			s.cfg.Timing.PrepareTimeout.String()+": see the log of host "+m.To)
+		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareTimeout.String() +
+			": see the log of host " + m.To
+		if s.Claims(g.Name) {
+			why = "host " + m.From + " cannot remove its claim to the guest from its state directory: check its disk"
+		}
+		s.abandon(m, replicated.Failed, why)
 	}
 }
 

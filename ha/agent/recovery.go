@@ -9,6 +9,11 @@ func (s *step) followRecovered() {
 	fresh := New(cfg, s.now)
 	fresh.local.starting = s.local.starting
 	fresh.leader, fresh.restore = s.leader, s.restore
+	fresh.local.claims = s.local.claims
+	for guest, v := range fresh.local.claims {
+		v.released = 0
+		fresh.local.claims[guest] = v
+	}
 	s.Agent = fresh
 }
 

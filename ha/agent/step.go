@@ -125,6 +125,10 @@ func (s *step) handle(e Event) {
 		s.moveResult(e)
 	case IsolationMarked:
 		s.isolationMarked(e)
+	case ClaimStored:
+		s.claimStored(e)
+	case Probed:
+		s.probed(e)
 	case ProposalFailed:
 		// Nothing to do. A command that is still needed is proposed again.
 	case FenceResult:

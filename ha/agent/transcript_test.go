@@ -361,6 +361,10 @@ func (p *player) action(a Action) {
 		p.answer("kill %s/%d: %s", a.Guest, a.Epoch, a.Why)
 	case ShutDownGuest:
 		p.answer("ask %s/%d to shut down", a.Guest, a.Epoch)
+	case StoreClaim:
+		p.answer("claim %s/%d: %s", a.Claim.Guest, a.Claim.Epoch, cmp.Or(a.Claim.Policy, "withdrawn"))
+	case StartAlone:
+		p.answer("start %s/%d without a quorum", a.Claim.Guest, a.Claim.Epoch)
 	case MarkIsolation:
 		p.answer("mark %s/%d: runs on without a lease: %v", a.Guest, a.Epoch, a.Run)
 	case PrepareIncoming:

@@ -88,6 +88,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.replaceHost(*c.ReplaceHost, c.By)
 	case c.AcceptPolicy != nil:
 		return 0, s.acceptPolicy(*c.AcceptPolicy, c.By)
+	case c.AdoptInstance != nil:
+		return 0, s.adoptInstance(*c.AdoptInstance, c.By)
 	case c.AdmitBoot != nil:
 		return 0, s.admitBoot(*c.AdmitBoot, c.By)
 	case c.ReportLevel != nil:

@@ -5,7 +5,6 @@ import "bumpless/ha/plan"
 // NextStartCause returns the cause that an Assign of g to host would have.
 // It follows from the state alone, so the leader and the guest's host cannot disagree about it.
 func (s State) NextStartCause(g Guest, host string) plan.Cause {
-	_, inPlace := g.MayRun[host]
 	switch {
 	case g.Instance == 0:
 		return plan.CauseFirstStart
@@ -13,11 +12,19 @@ func (s State) NextStartCause(g Guest, host string) plan.Cause {
 		return g.PendingCause
 	case g.Restarts():
 		return plan.CauseRestart
+	}
+	return s.lossCause(g, host)
+}
+
+// lossCause returns the cause of a start on host that replaces a lost instance of g.
+func (s State) lossCause(g Guest, host string) plan.Cause {
+	_, inPlace := g.MayRun[host]
+	switch {
 	case s.Drill.stops(g):
 		return plan.CauseDrill
 	case !inPlace:
 		return plan.CauseFailover
-	case s.Hosts[host].BootIndex > g.InstanceIndex:
+	case s.Hosts[host].BootIndex > g.startIndex():
 		return plan.CauseHostReboot
 	case g.faultCause() != "":
 		return g.faultCause()
@@ -37,7 +44,7 @@ func (s *State) noteHostLost(g Guest) {
 // stops reports whether d is in progress and is meant to stop the current instance of g.
 // The loss of an instance that was created during the drill is a real failure.
 func (d Drill) stops(g Guest) bool {
-	if !d.On() || g.InstanceIndex > d.Index {
+	if !d.On() || g.startIndex() > d.Index {
 		return false
 	}
 	switch d.Kind {

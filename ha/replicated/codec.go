@@ -186,6 +186,8 @@ func (c Command) strings() (names []string, texts []text) {
 			text{theReason, c.ReplaceHost.Reason})
 	case c.AcceptPolicy != nil:
 		names = []string{c.AcceptPolicy.Host, c.AcceptPolicy.Guest}
+	case c.AdoptInstance != nil:
+		names = []string{c.AdoptInstance.Guest, c.AdoptInstance.Process}
 	case c.AdmitBoot != nil:
 		names = append([]string{c.AdmitBoot.Host, c.AdmitBoot.Boot}, c.AdmitBoot.Hardware...)
 		if len(c.AdmitBoot.Hardware) > MaxHardware {

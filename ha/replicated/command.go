@@ -54,6 +54,7 @@ type Command struct {
 	RemoveHost       *RemoveHost       `json:"remove_host,omitempty"`
 	ReplaceHost      *ReplaceHost      `json:"replace_host,omitempty"`
 	AcceptPolicy     *AcceptPolicy     `json:"accept_policy,omitempty"`
+	AdoptInstance    *AdoptInstance    `json:"adopt_instance,omitempty"`
 	AdmitBoot        *AdmitBoot        `json:"admit_boot,omitempty"`
 	ReportLevel      *ReportLevel      `json:"report_level,omitempty"`
 	SetLevel         *SetLevel         `json:"set_level,omitempty"`

@@ -9,7 +9,7 @@
 // # Instances, epochs and MayRun
 //
 // An instance of a guest is one hypervisor process. Each instance is created under an epoch of its guest, and no two
-// instances share an epoch. Apply allocates a new epoch for each Assign (a cold start) and for each BeginMove (the
+// hosts share an epoch. Apply allocates a new epoch for each Assign (a cold start) and for each BeginMove (the
 // destination instance). Guest.Instance is the epoch of the instance that should run. Guest.MayRun maps each host on
 // which an instance may still exist to the highest epoch that the instance may have.
 //
@@ -18,6 +18,9 @@
 //   - ReportStopped: the host itself reports that the instance is gone.
 //   - HostGone: a fence device or an operator confirms that the host is off, or the failover delay has elapsed.
 //   - FinishMove: a move has ended.
+//
+// The guest's failover policy selects which proofs are sufficient (State.Proves). The host of a fenced or pinned guest
+// may also start it again without a quorum. That process has the same epoch, so MayRun covers it. See AdoptInstance.
 //
 // # Phases of a move
 //

@@ -14,7 +14,7 @@ type Event struct {
 	Move string `json:"move,omitempty"`
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
-	// Cause is set in EventGuestAssigned and in the events of a move.
+	// Cause is set in EventGuestAssigned, in EventGuestAdopted and in the events of a move.
 	Cause plan.Cause `json:"cause,omitempty"`
 	// Outcome is set in EventMoveFinished.
 	Outcome Outcome `json:"outcome,omitempty"`
@@ -60,6 +60,7 @@ const (
 	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
 	EventGateForced       EventKind = "gate-forced"       // an ENGINEER interrupted a guest without an able partner
 	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
+	EventGuestAdopted     EventKind = "guest-adopted"     // a host has started a guest without a quorum
 	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
 	EventGuestSilent      EventKind = "guest-silent"      // a guest's streams or its heartbeat stopped
 	EventGuestHung        EventKind = "guest-hung"        // a silent guest is killed, to be restarted

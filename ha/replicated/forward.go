@@ -26,7 +26,7 @@ func MayForward(s State, host string, c Command) bool {
 		_, may := s.Guests[c.Assign.Guest].MayRun[host]
 		return may && c.Assign.To == host
 	}
-	return c.AcceptPolicy != nil || c.ReportHealth != nil || c.ReportLevel != nil ||
+	return c.AcceptPolicy != nil || c.AdoptInstance != nil || c.ReportHealth != nil || c.ReportLevel != nil ||
 		c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil ||
 		c.ReportFault != nil || c.HoldDrill != nil || c.EndDrill != nil || c.LatchAlarm != nil
 }

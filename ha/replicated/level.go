@@ -28,6 +28,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.ReportStopped != nil }},
 	{1, func(c Command) bool { return c.HostGone != nil }},
 	{1, func(c Command) bool { return c.AcceptPolicy != nil }},
+	{1, func(c Command) bool { return c.AdoptInstance != nil }},
 	{1, func(c Command) bool { return c.AdmitBoot != nil }},
 	{1, func(c Command) bool { return c.ReportLevel != nil }},
 	{1, func(c Command) bool { return c.SetLevel != nil }},

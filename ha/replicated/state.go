@@ -129,7 +129,9 @@ type Guest struct {
 	// InstanceIndex is the State.Index of the Assign or BeginMove command that allocated Instance. A daemon that
 	// started after that command does not create the instance, because a previous daemon may have done so.
 	InstanceIndex uint64 `json:"instance_index"`
-	// StartCause is the cause of the last Assign.
+	// Adopted is the last start of the guest without a quorum.
+	Adopted Adoption `json:"adopted,omitzero"`
+	// StartCause is the cause of the last Assign or AdoptInstance.
 	StartCause plan.Cause `json:"start_cause,omitempty"`
 	// PendingCause is the cause of the next Assign, if the guest was stopped or its host was lost.
 	PendingCause plan.Cause `json:"pending_cause,omitempty"`

@@ -47,6 +47,12 @@ func (d *daemon) do(a agent.Action) {
 	case agent.StartGuest:
 		d.h.w.maybeDelayStart(d)
 		d.job(key, func(end func()) { d.start(a.Guest, a.Epoch, a.NotAfter, false, func(string) { end() }) })
+	case agent.StartAlone:
+		d.job(key, func(end func()) { d.startAlone(a, end) })
+	case agent.StoreClaim:
+		d.job(key, func(end func()) { d.storeClaim(a, end) })
+	case agent.Probe:
+		d.job(key, func(end func()) { d.probe(a, end) })
 	case agent.KillGuest:
 		if a.Fault != "" {
 			d.h.w.check.killsFailed(d, a)

@@ -103,6 +103,8 @@ type Stats struct {
 	// if the leader also declared the instance stopped.
 	NeededStops, NeedlessStops  int
 	RanIsolated                 int // guests that kept running long after their lease expired
+	RestartedAlone, BootedAlone int // starts without a quorum, after a crash and after a reboot
+	Rivals                      int // probes that found a claim to be void
 	Relayed                     int // leases that were relayed by another host
 	LostLogs, Joined, Spares    int
 	ShutDowns, Removed          int // guests that shut down gracefully, and removed guests

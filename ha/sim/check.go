@@ -28,6 +28,7 @@ type checker struct {
 	stops   map[instanceID]string    // host of each instance stopped for a lost lease, until classified
 
 	leaseBook
+	claimBook
 	healthBook
 	restartBook
 	share map[[2]string]bool // by guest and host: the guest was allowed onto its partner's host
@@ -54,6 +55,7 @@ func (c *checker) init(w *World) {
 		wanted:      map[string]time.Duration{},
 		stops:       map[instanceID]string{},
 		leaseBook:   newLeaseBook(),
+		claimBook:   newClaimBook(),
 		healthBook:  healthBook{},
 		restartBook: restartBook{},
 		share:       map[[2]string]bool{},
@@ -86,8 +88,11 @@ func (c *checker) created(p *proc) {
 //   - no partner from the redundancy group runs on this host, unless checkSharing has allowed that.
 func (c *checker) runs(p *proc) {
 	id := instanceID{p.guest, p.epoch}
+	if p.void {
+		return // see checker.claims
+	}
 	for _, o := range c.running(p.guest) {
-		if o != p {
+		if o != p && !o.void {
 			c.fail("two instances run: %s on %s and %s on %s", p, p.h.name, o, o.h.name)
 		}
 	}
@@ -97,17 +102,19 @@ func (c *checker) runs(p *proc) {
 	if c.given[id] != p.h.name {
 		c.fail("%s runs on %s, but was assigned to %q", p, p.h.name, c.given[id])
 	}
-	if c.barred[[2]string{p.guest, p.h.name}] >= p.epoch {
+	// A start without a quorum may repeat an epoch that a restart on the same host has replaced.
+	repeats := p.alone && c.w.log.state().Guests[p.guest].MayRun[p.h.name] >= p.epoch
+	if !repeats && c.barred[[2]string{p.guest, p.h.name}] >= p.epoch {
 		c.fail("%s runs on %s after it was declared stopped", p, p.h.name)
 	}
-	if !c.ran[id] && p.epoch <= c.highest[p.guest] {
+	if !repeats && !c.ran[id] && p.epoch <= c.highest[p.guest] {
 		c.fail("%s runs for the first time after epoch %d had run", p, c.highest[p.guest])
 	}
 	c.ran[id], c.highest[p.guest] = true, max(c.highest[p.guest], p.epoch)
 	for _, o := range p.h.procs {
 		partners := o.guest != p.guest && groups[o.guest] != "" && groups[o.guest] == groups[p.guest]
 		mayShare := c.share[[2]string{p.guest, p.h.name}] || c.share[[2]string{o.guest, p.h.name}]
-		if partners && o.status == agent.Running && !mayShare {
+		if partners && o.status == agent.Running && !mayShare && !o.void {
 			c.fail("partners %s and %s run on host %s", o, p, p.h.name)
 		}
 	}
@@ -248,6 +255,9 @@ func (c *checker) bar(guest, host string, epoch uint64, cmd replicated.Command) 
 	gone := cmd.ReportStopped != nil || cmd.HostGone != nil
 	for _, h := range c.w.machines(host) {
 		for _, p := range h.procs {
+			if p.void || p.alone && cmd.Assign != nil {
+				continue // Assign is a restart on this host, which was proposed before the host lost the quorum
+			}
 			// The incoming instance of an earlier failed move never runs, and may remain on an isolated host.
 			leftover := cmd.HostGone != nil && p.status == agent.Incoming && p.epoch < epoch
 			if p.guest == guest && p.epoch <= epoch && (p.status == agent.Running || gone && !leftover) {

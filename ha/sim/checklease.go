@@ -172,8 +172,8 @@ func (c *checker) longest(d time.Duration) time.Duration {
 // killed checks a daemon's kill of p. A daemon must not kill a healthy instance that should run on this host while the
 // host holds a lease.
 func (c *checker) killed(p *proc) {
-	if p.doomed {
-		return // see killsFailed
+	if p.doomed || p.alone && p.h.d != nil && p.h.d.rivals[p.guest] {
+		return // see killsFailed and claims
 	}
 	g := c.w.log.state().Guests[p.guest]
 	c.stopped(p)
@@ -240,6 +240,7 @@ func (c *checker) regular() {
 			c.outlives(p)
 		}
 		c.lapsed(h)
+		c.claims(h)
 	}
 	c.drills()
 	if c.w.faultsEnded && !c.converged {

@@ -22,6 +22,7 @@ type daemon struct {
 	frozen  bool
 	held    []func()
 	saw     map[instanceID]bool // instances that the daemon saw running; used by the checker
+	rivals  map[string]bool     // guests for which a probe found a rival; used by the checker
 	awake   time.Duration       // true time since which it has not been frozen
 
 	// For the checker: the true time until which this daemon must keep guests alive, and the longest lease of the
@@ -50,6 +51,7 @@ func newDaemon(h *host, id int) *daemon {
 		Timing:     h.saved,
 		Boot:       h.boot(),
 		Level:      h.release,
+		Claims:     h.loadClaims(),
 		Fences:     h.w.Fences,
 		Wakes:      h.w.wakes(),
 		Automation: plan.Automation{RestoreAfter: restoreAfter},
@@ -62,6 +64,7 @@ func newDaemon(h *host, id int) *daemon {
 		born:   h.w.now,
 		awake:  h.w.now,
 		saw:    map[instanceID]bool{},
+		rivals: map[string]bool{},
 		jobs:   map[string]bool{},
 		leases: newLeases(),
 		moves:  newMoves(),
@@ -219,7 +222,8 @@ func (d *daemon) observe(then func()) {
 					Guest:        p.guest,
 					Epoch:        p.epoch,
 					Status:       p.queryStatus(),
-					PID:          1,
+					PID:          p.pid,
+					StartedAlone: p.alone,
 					RunsIsolated: p.marked,
 				})
 			}

@@ -15,7 +15,8 @@
 // phase all faults end, and the cluster must converge.
 //
 // The checkers keep their own records, based on the simulated processes and true time. check.go checks instances and
-// Raft entries. checklease.go checks leases, watchdogs and needless stops. Each check documents its invariant.
+// Raft entries. checklease.go checks leases, watchdogs and needless stops. claims.go checks starts without a
+// quorum. Each check documents its invariant.
 //
 // Mutation testing measures the checkers. `make test-long ONLY=mutants` breaks the rules in ha/ one at a time
 // (mutants/list.go) and counts the seeds needed to detect each.

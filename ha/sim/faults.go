@@ -16,12 +16,13 @@ var kinds = [][]fault{
 	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {guestFails}, {hungMonitor},
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
 	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
+	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown}, {readOnlyDisk},
 }
 
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.
 var moveFaults = []fault{
 	gatewayKill, gatewayKill, gatewayKill, guestCrash, hungMonitor, hungMonitor, daemonCrash, daemonCrash,
-	freeze, slowDaemon, onEdge, oneWay, cutPair, election, guestFails,
+	freeze, slowDaemon, onEdge, oneWay, cutPair, election, guestFails, readOnlyDisk,
 }
 
 // chooseFaults selects this seed's fault kinds, the probability of a fault at a step of a move or at a Raft commit,
@@ -136,6 +137,7 @@ func powerCut(w *World, h *host) {
 func diskLost(w *World, h *host) {
 	h.powerOff("power cut")
 	w.log.loseLog(h)
+	clear(h.claims)
 	w.after(w.between(time.Second, 15*time.Second), h.powerOn)
 }
 

@@ -66,6 +66,7 @@ func confirmOff(w *World, h *host) {
 	d := leader.d
 	d.run(func() {
 		if !on() { // check again at the time at which the daemon receives the request
+			w.voidClaims(h.name)
 			d.post(agent.OffConfirmed{Host: h.name, AskedAt: d.h.clock(), Detail: "operator"})
 		}
 	})

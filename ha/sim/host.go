@@ -30,6 +30,8 @@ type host struct {
 	asleep       time.Duration // true time until which the CPUs are halted
 	slept        time.Duration // total time with halted CPUs during this boot
 	stalledStart time.Duration // true time at which a start that stalled after its check of the clock went on
+	busDownUntil time.Duration // true time until which the host cannot listen on the station bus
+	readOnly     time.Duration // true time until which its claims cannot be changed
 	messageDelay time.Duration // maximum extra delay of incoming messages
 
 	procs    []*proc
@@ -40,8 +42,9 @@ type host struct {
 	holder   *holder // nil while none runs
 	forks    int     // child processes that have inherited the start lock and are not yet instances
 
-	raft  raft         // on disk
-	saved agent.Timing // on disk: the timing of the last saved configuration
+	claims map[string]storedClaim // on disk, by guest
+	raft   raft                   // on disk
+	saved  agent.Timing           // on disk: the timing of the last saved configuration
 }
 
 // dog simulates the hardware watchdog. The first pet arms it, and it cannot be disarmed.

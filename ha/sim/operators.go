@@ -59,7 +59,7 @@ func (w *World) spec(name string) replicated.GuestSpec {
 
 // changeIsolation returns a change of a guest's failover policy that keeps its definition.
 func (w *World) changeIsolation(g replicated.Guest, s replicated.State) *replicated.SetConfig {
-	w.isolated[g.Name] = pick(w, []replicated.Failover{replicated.Auto, replicated.Fenced})
+	w.isolated[g.Name] = pick(w, []replicated.Failover{"", replicated.Auto, replicated.Fenced, replicated.Pinned})
 	c := w.define(g.Name, s)
 	c.Define[0].Definition = g.Definition
 	return c
@@ -211,6 +211,7 @@ func (w *World) heal() {
 	w.withoutSpares()
 	for _, h := range w.hosts {
 		h.edge, h.messageDelay, h.dog.broken, h.dog.stubborn, h.health = min(h.edge, w.now), 0, false, false, well
+		h.busDownUntil, h.readOnly = min(h.busDownUntil, w.now), min(h.readOnly, w.now)
 		for _, p := range h.procs {
 			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, 0, w.now
 		}

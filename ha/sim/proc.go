@@ -24,6 +24,10 @@ type proc struct {
 	lapsedBy     *daemon       // the daemon that lost that lease
 	marked       bool          // may keep running without a lease; see agent.MarkIsolation
 	markedAt     time.Duration // true time of the last change of marked
+	alone        bool          // was started without a quorum
+	void         bool          // was started from a void claim, and not adopted since
+	pid          int           // distinguishes the processes that were started without a quorum
+	resumed      time.Duration // true time at which the vCPUs last began to run
 	ranOn        bool          // counted in Stats.RanIsolated
 	markKnown    time.Duration // true time since which the daemon has seen the marker, or 0
 	arrived      bool          // the process was created for a move
@@ -92,7 +96,7 @@ func (p *proc) run() {
 	if p.status == agent.Running || p.status == agent.Panicked || p.status == "" {
 		return
 	}
-	p.status = agent.Running
+	p.status, p.resumed = agent.Running, p.h.w.now
 	p.h.w.logf(p.h.name, "%s RUNS", p)
 	p.h.w.check.runs(p)
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -45,6 +46,7 @@ func spareOn(w *World, h *host) {
 		release: h.release,
 		raft:    h.raft,
 		saved:   h.saved,
+		claims:  maps.Clone(h.claims),
 	}
 	s.raft.leads, s.raft.applied = 0, max(0, s.raft.applied-w.rng.IntN(20))
 	w.hosts = append(w.hosts, s)
@@ -81,6 +83,7 @@ func (w *World) confirmOff() (open bool) {
 		}
 	}
 	if len(instances) > 0 && leader != nil && leader.d != nil && len(h.procs) == 0 {
+		w.voidClaims(h.name)
 		leader.d.submit(replicated.Command{
 			By: replicated.Requester{Name: "engineer", Role: "ENGINEER"},
 			HostGone: &replicated.HostGone{

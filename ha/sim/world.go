@@ -90,6 +90,7 @@ type World struct {
 	eager    float64 // chance of a fault at a step of weight 1
 	pace     float64 // scales the intervals between random faults
 	daemon   int     // ID of the most recently started daemon
+	pids     int     // number of processes that were started without a quorum
 	Stats    Stats
 }
 
@@ -113,7 +114,7 @@ func New(o Options) *World {
 	w.log.init(w)
 	w.check.init(w)
 	for i := range 3 {
-		h := &host{w: w, name: string(rune('a' + i)), role: replicated.Server}
+		h := &host{w: w, name: string(rune('a' + i)), role: replicated.Server, claims: map[string]storedClaim{}}
 		if i >= w.Servers {
 			h.name, h.role = "w", replicated.Witness
 		}
@@ -128,7 +129,7 @@ func New(o Options) *World {
 	if w.faulty() {
 		for _, name := range siteGuests {
 			w.isolated[name] = pick(w,
-				[]replicated.Failover{"", replicated.Auto, replicated.Auto, replicated.Fenced})
+				[]replicated.Failover{"", replicated.Auto, replicated.Auto, replicated.Fenced, replicated.Pinned})
 		}
 	}
 	w.chooseFaults()

@@ -62,7 +62,7 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 		return api.Accepted{}, err
 	}
 	return api.Accepted{
-		Text: fmt.Sprintf("host %s counts as switched off, and may be switched on again; "+
+		Text: fmt.Sprintf("host %s counts as switched off; switch it on again only with its LANs connected; "+
 			"these guests will be started on other hosts if possible: %s", r.Host, names),
 	}, nil
 }

@@ -43,6 +43,36 @@ func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 	h.Observe(ctx)
 }
 
+// StartAlone carries out agent.StartAlone.
+func (h *Host) StartAlone(ctx context.Context, a agent.StartAlone) {
+	c := a.Claim
+	err := h.startAlone(ctx, c, a.NotAfter)
+	if err != nil {
+		h.Log.Error("cannot start the guest without a quorum", "guest", c.Guest, "epoch", c.Epoch, "error", err)
+	} else {
+		h.Log.Warn("guest started without a quorum", "guest", c.Guest, "epoch", c.Epoch, "policy", c.Policy)
+	}
+	h.failed.set(c.Guest, c.Epoch, err)
+	h.Loop.Post(ctx, agent.GuestStarted{Guest: c.Guest, Epoch: c.Epoch, Err: errorText(err)})
+	h.Observe(ctx)
+}
+
+// startAlone starts an instance with the disks and the firmware state that its predecessor on this host left.
+func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Duration) error {
+	ctx, cancel := h.within(ctx, StartTimeout)
+	defer cancel()
+	if err := h.cleanUp(ctx, c.Guest, c.Epoch); err != nil {
+		return err
+	}
+	if clock.Now() > notAfter {
+		return errors.New("the start took too long to prepare")
+	}
+	settings := settingsOf(h.Config.Current(), h.Self)
+	settings.Claimed = c.Definition
+	defer h.keepSettings(c.Guest, settings)()
+	return h.Hypervisor.Start(ctx, c.Guest, c.Epoch, false)
+}
+
 // StartIncoming starts the destination instance of a move. It refuses an incompatible guest before any memory is sent.
 func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
 	bounded, cancel := h.within(ctx, StartTimeout)
@@ -65,20 +95,8 @@ func (h *Host) start(
 ) error {
 	ctx, cancel := h.within(ctx, StartTimeout)
 	defer cancel()
-	existing, err := h.Hypervisor.Find()
-	if err != nil {
+	if err := h.cleanUp(ctx, guest, epoch-1); err != nil {
 		return err
-	}
-	for _, c := range existing {
-		if c.Guest == guest {
-			return fmt.Errorf("an instance of the guest still exists on this host (process %d, epoch %d)", c.PID,
-				c.Epoch)
-		}
-	}
-	if output, err := h.Hypervisor.Kill(ctx, guest, epoch-1); err != nil { // only cleans up after dead instances
-		return err
-	} else if output != "" {
-		h.Log.Info("QEMU output of the previous instance", "guest", guest, "text", output)
 	}
 	if err := h.MayStart(ctx); err != nil {
 		return err
@@ -106,6 +124,27 @@ func (h *Host) start(
 	}
 	defer h.keepSettings(guest, settings)()
 	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
+}
+
+// cleanUp removes what the guest's dead instances up to the given epoch have left. It fails if the guest still has a
+// process on this host.
+func (h *Host) cleanUp(ctx context.Context, guest string, upTo uint64) error {
+	existing, err := h.Hypervisor.Find()
+	if err != nil {
+		return err
+	}
+	for _, c := range existing {
+		if c.Guest == guest {
+			return fmt.Errorf("an instance of the guest still exists on this host (process %d, epoch %d)", c.PID,
+				c.Epoch)
+		}
+	}
+	if output, err := h.Hypervisor.Kill(ctx, guest, upTo); err != nil {
+		return err
+	} else if output != "" {
+		h.Log.Info("QEMU output of the previous instance", "guest", guest, "text", output)
+	}
+	return nil
 }
 
 // growDisks enlarges the disks of a resized guest. If that fails, the guest starts with its existing disk sizes.
@@ -256,6 +295,7 @@ func (h *Host) listInstances(ctx context.Context) ([]agent.Observed, error) {
 				PID:          c.PID,
 				Status:       statuses[h.Hypervisor.State(ctx, c)],
 				RunsIsolated: c.RunsIsolated,
+				StartedAlone: c.StartedAlone,
 			}
 		})
 	}

@@ -31,11 +31,14 @@ type hostSettings struct {
 	Networks  map[string]string `json:"networks"`
 	Devices   map[string]string `json:"devices"`
 	GuestCPUs []int             `json:"guest_cpus"`
+	// Claimed is the guest's definition if the instance is started from a claim. A host without a quorum may have no
+	// other, or an outdated one.
+	Claimed string `json:"claimed,omitempty"`
 }
 
 func settingsOf(s *config.Snapshot, host string) hostSettings {
 	self, _ := s.Host(host) // a host that was removed from the site has no bridges or devices
-	return hostSettings{s.QEMU.Accel, self.BusBridge, self.Networks, self.Devices, self.GuestCPUs}
+	return hostSettings{s.QEMU.Accel, self.BusBridge, self.Networks, self.Devices, self.GuestCPUs, ""}
 }
 
 // spec returns the virtual hardware of g under these settings. All other settings are those of site.
@@ -134,6 +137,17 @@ func (h *Host) publishSpecs() {
 			hs = kept.hostSettings
 		}
 		specs[g.Name] = hs.spec(s.Site, g)
+	}
+	for name, kept := range h.started.guests {
+		if kept.Claimed == "" {
+			continue
+		}
+		delete(specs, name) // the start fails if the definition is invalid
+		if g, err := s.ParseGuest(name, []byte(kept.Claimed), nil); err == nil {
+			spec := kept.spec(s.Site, g)
+			spec.Alone = true
+			specs[name] = spec
+		}
 	}
 	if q, ok := h.Hypervisor.(*qemu.Runner); ok {
 		q.SetProgram(s.QEMU.Binary, s.QEMU.Accel)

@@ -113,6 +113,9 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("this epoch was used already: %w", err)
 	}
+	if err := vm.MarkAlone(s, dir); err != nil {
+		return nil, err
+	}
 	log, err := os.OpenFile(filepath.Join(dir, logFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return nil, err

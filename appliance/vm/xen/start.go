@@ -37,6 +37,9 @@ func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming 
 	if err := r.makeDir(name, epoch); err != nil {
 		return err
 	}
+	if err := vm.MarkAlone(spec, r.Dir(name, epoch)); err != nil {
+		return err
+	}
 	return r.start(ctx, r.Dir(name, epoch), domainName(name, epoch), config)
 }
 

@@ -1,0 +1,154 @@
+package claims
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/loop"
+	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
+	"bumpless/iec61850/ether"
+)
+
+// Deps are the dependencies of a Keeper.
+type Deps struct {
+	Log    *slog.Logger
+	Loop   *loop.Loop
+	Config *config.Live
+	Self   string // name of this host
+	Alarms *alarm.Registry
+	// Hardware returns the permanent addresses of this machine's network ports.
+	Hardware func() []string
+	// Others returns the names of the other hosts, and Peer the API client for one of them.
+	Others func() []string
+	Peer   func(host string) *rpc.Client
+}
+
+// Keeper carries out the agent's actions on claims.
+type Keeper struct{ Deps }
+
+// New returns a Keeper. It panics if a dependency is missing.
+func New(d Deps) *Keeper { return &Keeper{service.Require(d)} }
+
+// Register adds the handler of other hosts' probes to mux.
+func (k *Keeper) Register(mux *api.Mux) {
+	api.Handle(mux, api.PeerCheckClaim, api.IgnoreCaller(func(_ context.Context, c agent.Claim) (api.ClaimCheck, error) {
+		return api.ClaimCheck{Objection: k.Loop.Snapshot().Objection(c)}, nil
+	}))
+}
+
+// Store carries out agent.StoreClaim.
+func (k *Keeper) Store(ctx context.Context, a agent.StoreClaim) {
+	c := a.Claim
+	done, problem := agent.ClaimStored{Guest: c.Guest}, ""
+	switch err := save(k.Config.Current().StateDir, c); {
+	case err == nil && c.Epoch == 0:
+		k.Log.Info("removed the claim to a guest", "guest", c.Guest)
+	case err == nil:
+		k.Log.Info("stored the claim to a guest", "guest", c.Guest, "epoch", c.Epoch, "policy", c.Policy)
+	case c.Epoch == 0:
+		done.Err, problem = err.Error(), "cannot leave this host, because its claim cannot be removed; check the disk"
+	default:
+		done.Err, problem = err.Error(), "needs a quorum to start, because its claim cannot be stored; check the disk"
+	}
+	k.report(c.Guest, problem, done.Err)
+	k.Loop.Post(ctx, done)
+}
+
+// report raises the alarm of a guest's claim, or clears it if cause is "".
+func (k *Keeper) report(guest, problem, cause string) {
+	var alarms []api.Alarm
+	if cause != "" {
+		text := fmt.Sprintf("guest %s %s: %s", guest, problem, cause)
+		alarms = append(alarms, api.NewAlarm(api.AlarmGuestClaim, api.Subject{Guest: guest}, text))
+	}
+	k.Alarms.Set("claim/"+guest, alarms...)
+}
+
+// Probe carries out agent.Probe.
+func (k *Keeper) Probe(ctx context.Context, a agent.Probe) {
+	c := a.Claim
+	rival, err := k.findRival(ctx, c)
+	result := agent.Probed{Guest: c.Guest, At: clock.Now(), Hardware: k.Hardware(), Rival: rival}
+	switch {
+	case rival != "":
+		k.Log.Warn("this host's claim to a guest is void", "guest", c.Guest, "reason", rival)
+	case err != nil:
+		result.Err = err.Error()
+	case !c.StoredBy(result.Hardware):
+		err = errors.New("this machine lacks the network ports of the machine that stored the claim")
+	}
+	// A claim that was replaced meanwhile gets no further probe, which would clear the alarm.
+	if k.Loop.Snapshot().Probes(c.Guest) {
+		k.report(c.Guest, "cannot be started without a quorum", errorText(err))
+	}
+	k.Loop.Post(ctx, result)
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// findRival listens on the station bus and asks the other hosts. It returns the first evidence that c is void, or ""
+// after the guest's listenTime. It returns an error if it could not listen for that long.
+func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (string, error) {
+	g, err := k.Config.Current().ParseGuest("claim", []byte(c.Definition), nil)
+	if err != nil {
+		return "", err
+	}
+	var stations []ether.Addr
+	for _, p := range g.AllPorts() {
+		if a, err := ether.ParseAddr(p.MAC); err == nil && p.Network == config.StationNetwork {
+			stations = append(stations, a)
+		}
+	}
+	window, cancel := context.WithTimeout(ctx, listenTime(g))
+	defer cancel()
+	var first sync.Once
+	rival := ""
+	found := func(why string) { first.Do(func() { rival = why; cancel() }) }
+	var asking sync.WaitGroup
+	for _, host := range k.Others() {
+		asking.Go(func() {
+			if answer, err := api.PeerCheckClaim.Call(window, k.Peer(host), c); err == nil && answer.Objection != "" {
+				found(answer.Objection)
+			}
+		})
+	}
+	if len(stations) > 0 {
+		var received bool
+		if received, err = bridge.Receives(window, k.Config.Host(k.Self).BusBridge, stations); received {
+			found("another instance of the guest sends on the station bus")
+		}
+	}
+	<-window.Done()
+	asking.Wait()
+	return rival, errors.Join(err, ctx.Err())
+}
+
+// minListenTime covers guests that send about once a second, and the time that a host needs to reach a quorum.
+const minListenTime = 3 * time.Second
+
+// listenTime returns how long a running instance of g needs to send at least two frames.
+func listenTime(g config.Guest) time.Duration {
+	shortest := 0
+	for _, s := range g.Streams {
+		if s.GOOSE != "" && !s.OfPartner && s.MaxTimeMs > 0 && (shortest == 0 || s.MaxTimeMs < shortest) {
+			shortest = s.MaxTimeMs
+		}
+	}
+	return max(minListenTime, 2*config.Ms(shortest))
+}

@@ -1,0 +1,182 @@
+package agent
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"bumpless/ha/replicated"
+)
+
+// StartAlone creates an instance from a claim, unless the clock has passed NotAfter or another process of the guest
+// exists on this host. It needs neither a lease nor the watchdog. The daemon must set the markers Observed.RunsIsolated
+// and Observed.StartedAlone before the process exists. It always responds with GuestStarted.
+type StartAlone struct {
+	Claim    Claim
+	NotAfter time.Duration
+}
+
+// Key implements Action.
+func (a StartAlone) Key() string { return key("start-alone", a.Claim.Guest, a.Claim.Epoch) }
+
+// Probe looks for evidence that a claim from an earlier boot is void. That is the case after an operator's confirm-off,
+// after a recovery of the cluster, and if the disk was restored from a backup. The daemon listens on the station bus
+// for another instance of the guest, and asks each host that it reaches for Agent.Objection. It always responds with
+// Probed. The agent probes before it starts the guest, and then continuously until it has reached a quorum.
+type Probe struct {
+	Claim  Claim
+	Number uint64 // as in StoreClaim
+}
+
+// Key implements Action.
+func (a Probe) Key() string { return key("probe", a.Claim.Guest, a.Number) }
+
+// Probed is the response to Probe.
+type Probed struct {
+	Guest string
+	// At is when the daemon stopped listening.
+	At time.Duration
+	// Hardware identifies this machine. See replicated.AdmitBoot.
+	Hardware []string
+	// Rival describes the evidence that was found, or is "".
+	Rival string
+	// Err is the reason why the daemon could not listen for the whole time, or "".
+	Err string
+}
+
+func (Probed) event() {}
+
+// Objection returns this host's evidence that a claim is void, or "" if it has none. It needs no quorum.
+func (a Agent) Objection(c Claim) string {
+	runs := slices.ContainsFunc(a.local.instances, func(o Observed) bool {
+		return o.Guest == c.Guest && o.Status == Running
+	})
+	if own := a.local.claims[c.Guest].claim; runs || own.Site == c.Site && own.Epoch > c.Epoch {
+		return fmt.Sprintf("host %s has taken the guest over", a.cfg.Self)
+	}
+	return c.contradictedBy(a.state)
+}
+
+// contradictedBy returns the reason why a later cluster state rules c out, or "".
+func (c Claim) contradictedBy(s replicated.State) string {
+	g := s.Guests[c.Guest]
+	_, may := g.MayRun[c.Host]
+	switch {
+	case slices.Contains(s.Site.Replaced, c.Site):
+		return "the cluster was recovered without this host"
+	case s.Site.ID != c.Site || s.Index <= c.Index:
+		return ""
+	case !may || g.Owner != c.Host:
+		return "the cluster has taken the guest from this host"
+	case !g.WantRunning:
+		return "a user has stopped the guest"
+	}
+	return ""
+}
+
+// useClaims starts the guests that this host has a claim to, if it has no quorum.
+func (s *step) useClaims() {
+	for _, name := range sortedKeys(s.local.claims) {
+		v := s.local.claims[name]
+		c := v.claim
+		rebooted := c.Boot != s.cfg.Boot
+		switch {
+		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != replicated.Pinned:
+		case s.rivalOf(name) != "":
+			if !s.anyInstance(name) { // until then, the claim makes a restarted daemon probe again
+				s.storeClaim(Claim{Guest: name})
+			}
+		default:
+			if rebooted {
+				s.probe(c)
+			}
+			if until := s.mayStartAloneUntil(name); s.now < until {
+				s.startAlone(c, until)
+			}
+		}
+	}
+}
+
+// mayStartAloneUntil returns the time until which this host may start the guest from its claim, or 0. The host must
+// have finally lost its lease. With a lease, it proposes a new instance instead. See restart.
+func (s *step) mayStartAloneUntil(guest string) time.Duration {
+	switch v := s.local.claims[guest]; {
+	case v.unsure || v.claim.Epoch == 0 || !s.lease.lapsed || s.leased(s.now):
+		return 0
+	case v.claim.Boot != s.cfg.Boot:
+		return v.clearUntil
+	}
+	return s.now + s.cfg.Timing.Lease
+}
+
+// rivalOf returns the evidence that this host's claim to the guest is void, or "". A host that has caught up needs no
+// evidence, because it follows the cluster state.
+func (s *step) rivalOf(guest string) string {
+	v := s.local.claims[guest]
+	switch {
+	case v.claim.Epoch == 0 || s.caughtUp():
+		return ""
+	case v.rival != "":
+		return v.rival
+	}
+	return v.claim.contradictedBy(s.state)
+}
+
+// rivalKillReason returns the reason to kill an instance that was started from a void claim of an earlier boot, or "".
+func (s *step) rivalKillReason(c Observed) string {
+	if !c.StartedAlone || !s.Probes(c.Guest) {
+		return ""
+	}
+	return s.rivalOf(c.Guest)
+}
+
+// Probes reports whether the agent still needs the results of probes for the guest.
+func (a Agent) Probes(guest string) bool {
+	c := a.local.claims[guest].claim
+	return c.Epoch != 0 && c.Boot != a.cfg.Boot
+}
+
+func (s *step) probe(c Claim) {
+	v := s.local.claims[c.Guest]
+	if v.probing || s.now < v.probeAt {
+		return
+	}
+	v.probing = true
+	v.actions++
+	s.local.claims[c.Guest] = v
+	s.emit(Probe{Claim: c, Number: v.actions})
+}
+
+func (s *step) probed(e Probed) {
+	v := s.local.claims[e.Guest]
+	v.probing, v.clearUntil = false, 0
+	switch {
+	case !s.Probes(e.Guest): // the claim was confirmed or withdrawn meanwhile
+	case e.Rival != "":
+		v.rival = e.Rival
+	case e.Err != "" || !v.claim.StoredBy(e.Hardware):
+		v.probeAt = s.now + repeatInterval
+	default:
+		v.clearUntil = e.At + s.cfg.Timing.Lease
+	}
+	s.local.claims[e.Guest] = v
+}
+
+// startAlone starts the instance that c names, unless it exists. If the guest keeps crashing, it backs off first.
+func (s *step) startAlone(c Claim, notAfter time.Duration) {
+	if s.anyInstance(c.Guest) {
+		return
+	}
+	t := s.local.tries[c.Guest]
+	if t.count > 1 && s.now-t.last < s.cfg.Timing.backOff(t.count-1) {
+		return
+	}
+	if s.now-t.last > s.cfg.Timing.RetryMax {
+		t.count = 0
+	}
+	t.count, t.last = t.count+1, s.now
+	s.local.tries[c.Guest] = t
+	s.markEpochUsed(c.Guest, c.Epoch)
+	s.local.starting[c.Guest] = start{epoch: c.Epoch, alone: true}
+	s.emit(StartAlone{Claim: c, NotAfter: notAfter})
+}

@@ -1,0 +1,207 @@
+package agent
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"time"
+
+	"bumpless/ha/replicated"
+)
+
+// A claim is a host's durable right to start a fenced or pinned guest without a quorum. Three rules keep it true:
+//
+//   - The host stores a claim only for a right that the cluster state has given it.
+//   - The host withdraws the claim before it does anything that lets another host run the guest: before it starts a
+//     move, reports the guest as stopped, or accepts a policy with fewer rights.
+//   - Without the host's consent, the cluster state takes the guest away only on a proof that covers the claim. See
+//     replicated.State.Proves.
+//
+// An operator's confirm-off is the exception, because it leaves the claim on the host's disk. See Probe.
+
+// Claim is the right of Host to start an instance of Guest without a quorum. The zero Epoch means no right.
+type Claim struct {
+	Guest string `json:"guest"`
+	Host  string `json:"host"`
+	// Epoch is the epoch of the instance. The host uses it again for each start without a quorum.
+	Epoch uint64 `json:"epoch"`
+	// Policy is Fenced or Pinned. A fenced claim ends with Boot.
+	Policy replicated.Failover `json:"policy"`
+	// Definition is the text that the instance is started from.
+	Definition string `json:"definition"`
+	// Site and Index identify the cluster state that gave the right.
+	Site  string `json:"site"`
+	Index uint64 `json:"index"`
+	// Boot and Hardware identify the machine that stored the claim. See replicated.AdmitBoot.
+	Boot     string   `json:"boot"`
+	Hardware []string `json:"hardware"`
+}
+
+// StoredBy reports whether hardware identifies the machine that stored c. That needs more than half of its addresses,
+// because a port may have failed, and because two machines may have one virtual port in common.
+func (c Claim) StoredBy(hardware []string) bool {
+	found := 0
+	for _, address := range c.Hardware {
+		if slices.Contains(hardware, address) {
+			found++
+		}
+	}
+	return 2*found > len(c.Hardware)
+}
+
+// StoreClaim durably replaces this host's claim to a guest, or removes it if Claim.Epoch is 0. The daemon always
+// responds with ClaimStored. The next daemon passes the stored claims to New.
+type StoreClaim struct {
+	Claim Claim
+	// Number counts the actions for the guest, so that the daemon never drops one as a duplicate.
+	Number uint64
+}
+
+// Key implements Action.
+func (a StoreClaim) Key() string { return key("claim", a.Claim.Guest, a.Number) }
+
+// ClaimStored is the response to StoreClaim. If Err is not "", the disk may hold the old claim or the new one.
+type ClaimStored struct{ Guest, Err string }
+
+func (ClaimStored) event() {}
+
+// claimView is what this daemon knows about its claim to one guest.
+type claimView struct {
+	// claim is the content of the disk, unless unsure is true. In that case claim is being written, or the write failed.
+	claim   Claim
+	unsure  bool
+	writing bool
+	retryAt time.Duration // earliest time of the next write
+	actions uint64        // number of StoreClaim and Probe actions so far
+	// released is the highest epoch that this daemon is about to report as stopped.
+	released uint64
+
+	probing bool
+	probeAt time.Duration // earliest time of the next probe
+	// clearUntil is the time until which the last probe allows a start.
+	clearUntil time.Duration
+	// rival is the evidence that the claim is void, or "".
+	rival string
+}
+
+// loadClaims returns the views of the claims that a new daemon found on disk.
+func loadClaims(claims []Claim) map[string]claimView {
+	views := map[string]claimView{}
+	for _, c := range claims {
+		views[c.Guest] = claimView{claim: c, unsure: c.Epoch == 0}
+	}
+	return views
+}
+
+// Claims reports whether this host's disk may hold a claim to the guest.
+func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, replicated.Auto) }
+
+// claimsMore reports whether this host's disk may hold a claim to the guest with more rights than policy gives.
+func (a Agent) claimsMore(guest string, policy replicated.Failover) bool {
+	v := a.local.claims[guest]
+	return v.unsure || v.claim.Epoch != 0 && v.claim.Policy.Exceeds(policy)
+}
+
+// keepClaims brings the stored claims in line with the cluster state. The host must have caught up.
+func (s *step) keepClaims() {
+	for _, name := range sortedKeys(s.local.claims) {
+		if _, known := s.state.Guests[name]; !known {
+			s.storeClaim(Claim{Guest: name})
+		}
+	}
+	for _, name := range sortedKeys(s.state.Guests) {
+		s.storeClaim(s.rightTo(s.state.Guests[name]))
+	}
+}
+
+// rightTo returns the claim to g that this host should have on disk.
+func (s *step) rightTo(g replicated.Guest) Claim {
+	none := Claim{Guest: g.Name}
+	v, self := s.local.claims[g.Name], s.state.Hosts[s.cfg.Self]
+	if g.Owner != s.cfg.Self || g.MayRun[s.cfg.Self] != g.Instance || !g.Rights().Exceeds(replicated.Auto) ||
+		!g.WantRunning || g.Paused() || v.released >= g.Instance || self.Boot != s.cfg.Boot {
+		return none
+	}
+	if g.Replica.Host != "" {
+		return none // the cluster state could count a replica as in sync that lacks the new instance's writes
+	}
+	if m, moving := s.state.Moves[g.Name]; moving && !s.neverCommits(m) {
+		return none
+	}
+	// A previous daemon may have reported the instance as stopped, and that report may yet be committed. A live
+	// instance rules that out. So does an earlier claim, which that daemon would have withdrawn first.
+	_, alive := s.observed(g.Name, g.Instance)
+	held := v.claim.Epoch != 0 && !v.unsure && v.claim.Site == s.state.Site.ID &&
+		(v.claim.Boot == s.cfg.Boot || v.claim.StoredBy(self.Hardware))
+	if !alive && !held {
+		return none
+	}
+	return Claim{
+		Guest:      g.Name,
+		Host:       s.cfg.Self,
+		Epoch:      g.Instance,
+		Policy:     g.Rights(),
+		Definition: g.Runs(),
+		Site:       s.state.Site.ID,
+		Index:      s.state.Index,
+		Boot:       s.cfg.Boot,
+		Hardware:   self.Hardware,
+	}
+}
+
+// neverCommits reports whether this host, the source of m, has given the move up without sending COMMIT.
+func (s *step) neverCommits(m replicated.Move) bool {
+	gt := s.local.gateways[m.ID]
+	return gt.ended && !gt.result.Committed && gt.result.Outcome != replicated.Moved
+}
+
+// storeClaim writes c unless the disk has it already. At most one write for each guest is in progress.
+func (s *step) storeClaim(c Claim) {
+	v := s.local.claims[c.Guest]
+	if v.writing || s.now < v.retryAt || !v.unsure && sameRight(v.claim, c) {
+		return
+	}
+	v.claim, v.unsure, v.writing, v.rival, v.clearUntil = c, true, true, "", 0
+	v.actions++
+	s.local.claims[c.Guest] = v
+	s.emit(StoreClaim{Claim: c, Number: v.actions})
+}
+
+// sameRight reports whether two claims to one guest differ at most in their Index.
+func sameRight(a, b Claim) bool {
+	if a.Epoch != b.Epoch || a.Epoch == 0 {
+		return a.Epoch == b.Epoch
+	}
+	a.Index = b.Index
+	return reflect.DeepEqual(a, b)
+}
+
+func (s *step) claimStored(e ClaimStored) {
+	v := s.local.claims[e.Guest]
+	if v.writing, v.unsure = false, e.Err != ""; v.unsure {
+		v.retryAt = s.now + repeatInterval
+	}
+	s.local.claims[e.Guest] = v
+}
+
+// release gives up this host's right to start the guest with an epoch up to the given one. It reports whether the
+// claim is durably gone.
+func (s *step) release(guest string, epoch uint64) bool {
+	v := s.local.claims[guest]
+	v.released = max(v.released, epoch)
+	s.local.claims[guest] = v
+	s.storeClaim(Claim{Guest: guest})
+	return !s.Claims(guest)
+}
+
+// adopt reports an instance that this host started without a quorum to the cluster, once.
+func (s *step) adopt(c Observed) {
+	if !c.StartedAlone || !s.leased(s.now) {
+		return
+	}
+	g, id := s.state.Guests[c.Guest], s.cfg.Boot+"/"+strconv.Itoa(c.PID)
+	if g.Owner == s.cfg.Self && g.Instance == c.Epoch && g.Adopted.Process != id {
+		adopt := replicated.AdoptInstance{Guest: c.Guest, Instance: c.Epoch, Process: id}
+		s.propose(key("adopt", c.Guest, c.Epoch), replicated.Command{AdoptInstance: &adopt})
+	}
+}

@@ -1,0 +1,271 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// storedClaim is a claim on a host's disk.
+type storedClaim struct {
+	agent.Claim
+	// void is true if an operator has confirmed that the host is off. The operator must then keep the host off until
+	// it can reach a quorum, but the simulated operator does not. Only the probe protects the guest in that case.
+	void bool
+}
+
+func (h *host) loadClaims() (list []agent.Claim) {
+	for _, name := range slices.Sorted(maps.Keys(h.claims)) {
+		list = append(list, h.claims[name].Claim)
+	}
+	return list
+}
+
+// storeClaim writes or removes a claim. A failed write may have reached the disk or not.
+func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
+	h, w := d.h, d.h.w
+	d.after(w.often(10*time.Millisecond, 2*time.Second), func() {
+		done := agent.ClaimStored{Guest: a.Claim.Guest}
+		if w.now < h.readOnly || w.faulty() && w.chance(0.03) {
+			done.Err = "I/O error"
+		}
+		if done.Err == "" || w.now >= h.readOnly && w.chance(0.5) {
+			delete(h.claims, a.Claim.Guest)
+			if a.Claim.Epoch != 0 {
+				h.claims[a.Claim.Guest] = storedClaim{Claim: a.Claim}
+			}
+			if p := h.find(a.Claim.Guest, a.Claim.Epoch); p != nil {
+				p.void = false
+			}
+		}
+		end()
+		d.post(done)
+	})
+}
+
+// listenTime is how long a daemon listens on the station bus, in true time.
+const listenTime = 2 * time.Second
+
+// probe listens on the station bus and asks the other hosts.
+func (d *daemon) probe(a agent.Probe, end func()) {
+	h, w := d.h, d.h.w
+	result, began := agent.Probed{Guest: a.Claim.Guest, Hardware: []string{h.machine}}, w.now
+	for _, o := range w.hosts {
+		if o.name != h.name && !o.spare {
+			w.net.call(d, o, func(there *daemon, back func(func())) {
+				if why := there.agent.Objection(a.Claim); why != "" {
+					back(func() { result.Rival = why })
+				}
+			})
+		}
+	}
+	var listen func()
+	listen = func() {
+		elsewhere := func(p *proc) bool { return p.h != h }
+		switch {
+		case began < h.busDownUntil:
+			result.Err = "the station bus is down"
+		case slices.ContainsFunc(w.check.running(a.Claim.Guest), elsewhere):
+			result.Rival = "another instance sends"
+		case result.Rival == "" && w.now < began+listenTime:
+			d.after(200*time.Millisecond, listen)
+			return
+		}
+		if result.Rival != "" {
+			w.Stats.Rivals++
+			d.rivals[a.Claim.Guest] = true
+		}
+		result.At = h.clock()
+		end()
+		d.post(result)
+	}
+	listen()
+}
+
+// startAlone creates an instance from a claim.
+func (d *daemon) startAlone(a agent.StartAlone, end func()) {
+	h, w, c := d.h, d.h.w, a.Claim
+	answer := func(err string) {
+		d.post(agent.GuestStarted{Guest: c.Guest, Epoch: c.Epoch, Err: err})
+		d.observe(func() {})
+		end()
+	}
+	delete(w.check.idle, [2]string{h.machine, c.Guest})
+	switch {
+	case h.anyOf(c.Guest):
+		answer("another process exists here")
+	case h.clock() > a.NotAfter:
+		answer("the probe is too old")
+	case w.faulty() && w.chance(0.05):
+		answer("QEMU does not start")
+	default:
+		boot, void := h.boots, h.claims[c.Guest].void
+		w.after(w.often(20*time.Millisecond, longestFork), func() { // see daemon.start
+			if h.d != nil && h.d != d || h.d == nil && w.chance(0.5) || h.boots != boot || !h.on {
+				return
+			}
+			w.pids++
+			p := &proc{h: h, guest: c.Guest, epoch: c.Epoch, status: agent.Incoming, born: w.now}
+			p.loaded, p.marked, p.alone, p.void, p.pid = true, true, true, void, w.pids
+			h.procs = append(h.procs, p)
+			w.check.createdAlone(p, c)
+			w.Stats.Starts++
+			p.run()
+			d.after(w.often(50*time.Millisecond, 2*time.Second), func() { answer("") })
+		})
+	}
+}
+
+// voidClaims records that an operator has confirmed that the named host is off.
+func (w *World) voidClaims(name string) {
+	for _, h := range w.hosts {
+		for guest, c := range h.claims {
+			if h.name == name {
+				h.claims[guest] = storedClaim{c.Claim, true}
+			}
+		}
+	}
+}
+
+// blackout cuts the power of all hosts. h returns first, and the others much later.
+func blackout(w *World, h *host) {
+	for _, o := range w.hosts {
+		o.powerOff("blackout")
+		if o == h {
+			w.after(w.between(time.Second, 3*time.Second), o.powerOn)
+		} else {
+			w.after(w.between(3*time.Second, 25*time.Second), o.powerOn)
+		}
+	}
+}
+
+// returnsIsolated cuts a host's power. The host boots again without its LANs, sometimes after an operator has confirmed
+// that it is off.
+func returnsIsolated(w *World, h *host) {
+	h.powerOff("power cut")
+	off := w.between(time.Second, 12*time.Second)
+	cutOffFor(w, h, off+w.between(5*time.Second, 15*time.Second))
+	if w.chance(0.5) {
+		w.after(w.between(off/2, off), func() { confirmOff(w, h) })
+	}
+	w.after(off, h.powerOn)
+}
+
+// crashesIsolated cuts a host off, and crashes one of its guests at about the end of the lease.
+func crashesIsolated(w *World, h *host) {
+	cutOffFor(w, h, w.between(8*time.Second, 15*time.Second))
+	w.after(w.between(0, 7*time.Second), func() {
+		if w.faulty() {
+			guestCrash(w, h)
+		}
+	})
+}
+
+// busDown keeps a host from listening on the station bus for a while. Its guests' frames are not affected.
+func busDown(w *World, h *host) {
+	h.busDownUntil = max(h.busDownUntil, w.now+w.between(time.Second, 20*time.Second))
+}
+
+// readOnlyDisk makes a host's disk reject changes of its claims for a while.
+func readOnlyDisk(w *World, h *host) {
+	h.readOnly = max(h.readOnly, w.now+w.between(time.Second, 20*time.Second))
+}
+
+// claimBook is the checker's record of claims. Its maps are keyed by machine and guest, and hold true times.
+type claimBook struct {
+	idle      map[[2]string]time.Duration // since when a host could have started a guest from its claim
+	unclaimed map[[2]string]time.Duration // since when a host could have stored a claim
+	twice     map[[2]string]time.Duration // since when a host could have noticed that its instance is a second one
+}
+
+func newClaimBook() claimBook {
+	return claimBook{map[[2]string]time.Duration{}, map[[2]string]time.Duration{}, map[[2]string]time.Duration{}}
+}
+
+// createdAlone checks a start without a quorum. The machine must have stored the claim itself, and the cluster state
+// must still give the host that right. A void claim must not be used while the guest has long been running elsewhere.
+func (c *checker) createdAlone(p *proc, claim agent.Claim) {
+	rebooted := claim.Boot != p.h.boot()
+	if rebooted {
+		c.w.Stats.BootedAlone++
+	} else {
+		c.w.Stats.RestartedAlone++
+	}
+	if !slices.Contains(claim.Hardware, p.h.machine) {
+		c.fail("%s is started on %s from a claim of another machine", p, p.h.machine)
+	}
+	policy := c.w.log.state().Guests[p.guest].Policy
+	if !p.void && policy != replicated.Pinned && (rebooted || policy != replicated.Fenced) {
+		c.fail("%s is started on %s without a quorum, but its policy is %s", p, p.h.name, policy)
+	}
+	for _, o := range c.running(p.guest) {
+		if c.w.now-o.resumed > c.longest(c.w.longestTiming().Lease)+longestFork+rounding {
+			c.fail("%s is started on %s, which could have received frames from %s on %s", p, p.h.name, o, o.h.name)
+		}
+	}
+}
+
+// claimHolds checks that the cluster state counts every claim that a host could use after a reboot. Otherwise the
+// guest could run twice, even if this run never reboots the host.
+func (c *checker) claimHolds(h *host, claim storedClaim) {
+	usable := claim.Policy == replicated.Pinned || h.on && claim.Boot == h.boot()
+	if claim.void || !usable || !slices.Contains(claim.Hardware, h.machine) {
+		return
+	}
+	g := c.w.log.state().Guests[claim.Guest]
+	if g.MayRun[h.name] < claim.Epoch || claim.Policy.Exceeds(g.Policy) {
+		c.fail("%s holds a %s claim to %s/%d, but the guest is %s and may run on %v",
+			h.machine, claim.Policy, claim.Guest, claim.Epoch, g.Policy, g.MayRun)
+	}
+	for _, o := range c.running(claim.Guest) {
+		if o.h != h && !o.void {
+			c.fail("%s holds a claim to %s, which runs on %s", h.machine, claim.Guest, o.h.machine)
+		}
+	}
+}
+
+// claims checks the claims of a host, and that a working daemon does in time what keeps a guest running, and only once:
+//
+//   - it stores a claim to each fenced or pinned guest that it runs;
+//   - without a lease, it starts a guest that it has a claim to;
+//   - it kills an instance from a void claim if the guest runs elsewhere too.
+func (c *checker) claims(h *host) {
+	state, t := c.w.log.state(), c.w.longestTiming()
+	works := h.up() && c.w.now > h.edge+t.Lease && h.d.slow == 0 &&
+		c.w.now > max(h.d.holds, h.busDownUntil, h.readOnly)
+	leased := c.w.now < c.lease[h.machine]
+	const slack = 8 * time.Second // for the slowest jobs, scans and writes, and a repetition
+	for _, name := range siteGuests {
+		within := func(book map[[2]string]time.Duration, due bool, limit time.Duration, what string) {
+			k := [2]string{h.machine, name}
+			switch since, open := book[k]; {
+			case !due || !works:
+				delete(book, k)
+			case !open:
+				book[k] = c.w.now
+			case c.w.now-since > limit:
+				c.fail("%s has not %s guest %s for %v", h.machine, what, name, limit)
+			}
+		}
+		g := state.Guests[name]
+		claim, has := h.claims[name]
+		if has {
+			c.claimHolds(h, claim)
+		}
+		_, moving := state.Moves[name]
+		owed := g.Owner == h.name && g.WantRunning && !g.Paused() && !moving && g.Rights().Exceeds(replicated.Auto)
+		current := leased && h.raft.applied == len(c.w.log.entries)
+		within(c.unclaimed, owed && current && !has && h.find(name, g.Instance) != nil, slack, "stored a claim to")
+
+		usable := has && !claim.void && slices.Contains(claim.Hardware, h.machine) &&
+			(claim.Policy == replicated.Pinned || claim.Boot == h.boot())
+		within(c.idle, owed && usable && !leased && !h.anyOf(name),
+			c.longest(t.Lease+t.Grace()+t.RetryMax)+listenTime+slack, "started")
+
+		second := slices.ContainsFunc(h.procs, func(p *proc) bool { return p.guest == name && p.void && !p.stuck })
+		within(c.twice, second && len(c.running(name)) > 1, slack, "killed its second instance of")
+	}
+}

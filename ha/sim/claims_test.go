@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"bumpless/ha/replicated"
+)
+
+// Each script runs on two servers and a witness, where main1 is pinned by default. h is the host of main1.
+func TestGuestRunsWithoutQuorum(t *testing.T) {
+	// runsOn checks after d that main1 runs exactly on the given machines.
+	runsOn := func(w *World, d time.Duration, hosts ...*host) {
+		w.after(d, func() {
+			list := w.check.running("main1")
+			if len(list) != len(hosts) || len(list) == 1 && list[0].h != hosts[0] {
+				w.check.fail("main1 runs in %d places; want %d", len(list), len(hosts))
+			}
+		})
+	}
+	// adopted checks that the instance that runs on h after d still runs when the cluster has converged.
+	adopted := func(w *World, d time.Duration, h *host) {
+		runsOn(w, d, h)
+		w.after(d, func() {
+			before := w.check.running("main1")
+			w.after(w.Faults+12*time.Second-w.now, func() {
+				if before[0].status == "" || w.log.state().Guests["main1"].Adopted.Index == 0 {
+					w.check.fail("%s was not adopted", before[0])
+				}
+			})
+		})
+	}
+	returnsAlone := func(w *World, h *host) {
+		for _, o := range w.hosts {
+			o.powerOff("blackout")
+		}
+		w.after(time.Second, h.powerOn)
+	}
+	crashes := func(w *World, h *host) {
+		cutAll(w, w.Faults)
+		w.after(8*time.Second, func() { h.remove(w.check.running("main1")[0]) })
+		adopted(w, 13*time.Second, h)
+	}
+	other := func(w *World, h *host) *host { return map[string]*host{"a": w.host("b"), "b": w.host("a")}[h.name] }
+	tests := []struct {
+		name   string
+		policy replicated.Failover
+		script func(w *World, h *host)
+	}{
+		{"a pinned guest is restarted after a crash", "", crashes},
+		{"a fenced guest is restarted after a crash", replicated.Fenced, crashes},
+		{"a pinned guest starts after a blackout", "", func(w *World, h *host) {
+			returnsAlone(w, h)
+			adopted(w, 12*time.Second, h)
+		}},
+		{"a fenced guest does not start after a blackout", replicated.Fenced, func(w *World, h *host) {
+			returnsAlone(w, h)
+			runsOn(w, 30*time.Second)
+		}},
+		{"a pinned guest waits for the station bus", "", func(w *World, h *host) {
+			returnsAlone(w, h)
+			h.busDownUntil = w.now + 15*time.Second
+			runsOn(w, 15*time.Second)
+			runsOn(w, 25*time.Second, h)
+		}},
+		{"a fence reading does not release a pinned guest", "", func(w *World, h *host) {
+			h.powerOff("power cut")
+			cutOff(w, h)
+			runsOn(w, 20*time.Second)
+			w.after(20*time.Second, h.powerOn)
+			adopted(w, 30*time.Second, h)
+		}},
+		{"a host that returns after confirm-off starts no second instance", "", func(w *World, h *host) {
+			h.powerOff("power cut")
+			cutOff(w, h)
+			w.after(10*time.Second, func() { confirmOff(w, h) })
+			w.after(20*time.Second, h.powerOn)
+			runsOn(w, 30*time.Second, other(w, h))
+		}},
+		{"a clone of the disk starts nothing", "", func(w *World, h *host) {
+			for _, o := range w.hosts {
+				o.powerOff("blackout")
+			}
+			spareOn(w, h)
+			runsOn(w, 12*time.Second)
+		}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			for _, seed := range []uint64{2, 4, 6, 8} { // these sites let partners share a server
+				w := New(Options{Seed: seed, Servers: 2, Fences: true, Script: func(w *World) {
+					w.isolated["main1"] = tt.policy
+					w.after(15*time.Second, func() { tt.script(w, w.check.running("main1")[0].h) })
+				}})
+				if err := w.Run(); err != nil {
+					t.Errorf("seed %d: %v", seed, err)
+				}
+			}
+		})
+	}
+}

@@ -410,6 +410,13 @@ var (
 		Consequence: "An intruder may be guessing passwords.",
 		Remedy:      "Find out who used the port.",
 	})
+	AlarmStreamsNotKnown = defineAlarm(AlarmType{
+		ID:          "streams.not-known",
+		Priority:    PriorityLow,
+		Title:       "The daemon cannot determine which streams the guest or its outside partner publishes.",
+		Consequence: "The streams are not supervised, and the publisher does not count as able to trip.",
+		Remedy:      "Correct `streams` in the guest's definition, or the SCD file that it names.",
+	})
 	AlarmSourceUnreadable = defineAlarm(AlarmType{
 		ID:          "source.unreadable",
 		Priority:    PriorityLow,

@@ -43,7 +43,7 @@ var (
 	AlarmGuestUnknown = defineAlarm(AlarmType{
 		ID:          "guest.unknown",
 		Priority:    PriorityHigh,
-		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected, AlarmGuestNotOnBus},
+		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected, AlarmGuestNotOnBus, AlarmStreamsNotKnown},
 		Title:       "No server can observe whether the guest works.",
 		Consequence: "It may be unable to trip.",
 		Remedy:      "Check its server and the station bus.",

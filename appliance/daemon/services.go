@@ -80,6 +80,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 func (d *Daemon) guestServices() []service.Service {
 	busBridge := func() string { return d.config.Host(d.self.Name).BusBridge }
 	bridges := monitor.NewBridges(d.instances.Bridges, busBridge, d.instances.OnBridge, d.alarms, d.log)
+	often := alarm.Schedule{Interval: time.Second / 2, Timeout: 5 * time.Second}
 	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.PublishLoad)
 	return []service.Service{
 		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
@@ -97,7 +98,8 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "bus-probe", Run: d.streams.Probe},
 		{Name: "guest-events", Run: d.supervisor.Listen},
 		{Name: "heartbeats", Run: d.heartbeats.Run},
-		{Name: "runs-twice", Run: d.poll(d.presence, alarm.Schedule{Interval: time.Second / 2, Timeout: 5 * time.Second})},
+		{Name: "stream-definitions", Run: d.poll(d.streams, often)},
+		{Name: "runs-twice", Run: d.poll(d.presence, often)},
 		{
 			Name: "guest-processes",
 			Run: d.poll(instances.Fallbacks{Host: d.instances}, alarm.Schedule{

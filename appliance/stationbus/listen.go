@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/clock"
@@ -150,6 +151,22 @@ func publisher(guest string, ofPartner bool) string {
 		return "outside the site (of " + guest + ")"
 	}
 	return guest
+}
+
+// Name implements alarm.Source.
+func (m *Monitor) Name() string { return "stream definitions" }
+
+// Read implements alarm.Source. It returns an alarm for each guest whose streams cannot be determined.
+func (m *Monitor) Read(context.Context) (alarms []api.Alarm, _ error) {
+	m.lock()
+	defer m.mu.Unlock()
+	for _, g := range m.snapshot.Guests {
+		if err := errors.Join(m.broken[publisher(g.Name, false)], m.broken[publisher(g.Name, true)]); err != nil {
+			alarms = append(alarms, api.NewAlarm(api.AlarmStreamsNotKnown, api.Subject{Guest: g.Name},
+				"the streams of guest "+g.Name+" are unknown: "+err.Error()))
+		}
+	}
+	return alarms, nil
 }
 
 func (m *Monitor) now() time.Duration { return time.Since(m.start) }

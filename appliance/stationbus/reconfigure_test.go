@@ -44,6 +44,16 @@ func TestReconfigureKeepsStreamState(t *testing.T) {
 	}
 }
 
+func TestUnreadableSCDIsAnAlarm(t *testing.T) {
+	broken := publishingGuest(2)
+	broken.Streams = []config.Stream{{SCD: "/missing.scd", IED: "P2"}}
+	site := config.Site{Guests: []config.Guest{publishingGuest(1), broken}}
+	got, _ := NewMonitor(config.NewLive(site), "host-a", slog.New(slog.DiscardHandler)).Read(t.Context())
+	if len(got) != 1 || got[0].Key().String() != "streams.not-known main2" {
+		t.Errorf("Read() = %v; want streams.not-known for main2", got)
+	}
+}
+
 func TestKernelFiltersFollowTheConfiguration(t *testing.T) {
 	ip(t, `link add br1 type bridge stp_state 0 forward_delay 0
 		link set br1 up

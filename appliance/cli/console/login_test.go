@@ -33,7 +33,7 @@ func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.L
 	}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	site.Hosts = []config.Host{{Name: "host-a", Console: config.Console{LogoutS: logoutS}}}
-	login := NewLogin(config.NewLive(site), "host-a", new(apitest.Daemon).Conn(), log)
+	login := NewLogin(config.NewLive(site), "host-a", f.Conn(), log)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -81,7 +81,8 @@ func TestLoginSetsUsersRole(t *testing.T) {
 }
 
 func TestWrongPasswordsLockThePortForAWhile(t *testing.T) {
-	p := newLogin(t, &apitest.Daemon{}, 600)
+	f := &apitest.Daemon{}
+	p := newLogin(t, f, 600)
 	for range freeTries {
 		p.expect("login: ")
 		p.enter("alice\r")
@@ -92,6 +93,9 @@ func TestWrongPasswordsLockThePortForAWhile(t *testing.T) {
 	p.expect("login: ")
 	p.enter("alice\r")
 	p.expect("This port is locked for another 1m0s")
+	if got, want := f.Last(), `lockout {"wrong_passwords":5}`; got != want {
+		t.Errorf("the daemon's last request = %s; want %s", got, want)
+	}
 }
 
 func TestLockTimeGrowsUpToLimit(t *testing.T) {

@@ -133,3 +133,30 @@ func TestE2ERestartOfTheLeaderRaisesNoAlarm(t *testing.T) {
 		}
 	}
 }
+
+// The switch returns host-a's frames to it, so they also seem to come from a second instance.
+func TestE2ESecondSenderIsLatchedAndCannotBeShelved(t *testing.T) {
+	c := newFakeCluster(t)
+	c.awaitFrame(hostA, 1)
+	must(t, IP("link set", Port(hostA, Bus), "type bridge_slave hairpin on"))
+	twice := "guest.runs-twice " + guest1
+	c.allList(threeHosts, twice)
+	c.expectRefusal("cannot be shelved", hostB, "shelve", "guest.runs-twice", "--for", "1h", "--reason", "test")
+	c.status(hostB, "the cluster state to latch it", func(s api.Status) bool {
+		a, _ := s.Alarm(api.AlarmGuestRunsTwice)
+		return a.Count == 1
+	})
+}
+
+func TestE2EDrainedHostThatIsOffIsOneAlarm(t *testing.T) {
+	c := newFakeCluster(t)
+	c.awaitFrame(hostA, 1)
+	c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
+	c.expect("", hostA, "drain", hostB)
+	must(t, c.Bed.PowerCut(hostB))
+	c.allList([]string{hostA, WitnessHost}, "host.unreachable "+hostB)
+	must(t, c.PowerOn(hostB))
+	c.status(hostB, "a new lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
+	c.expect("", hostA, "resume", hostB)
+	c.allList(threeHosts)
+}

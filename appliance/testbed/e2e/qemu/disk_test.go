@@ -104,6 +104,28 @@ func TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover(t *testing.T) {
 	c.since(from)
 }
 
+func TestE2EMoveOfReplicatedGuestRaisesNoAlarm(t *testing.T) {
+	c := newDiskCluster(t, lightLoad, func(o *ClusterOptions) { o.Guests[0].Replicate = true })
+	inSyncOn := func(host string) {
+		_, err := c.Wait(3*time.Minute, "a replica on "+host, func(s api.Status) bool {
+			return len(s.Guests) == 1 && s.Guests[0].Replica != nil && s.Guests[0].Replica.InSync &&
+				s.Guests[0].Replica.Host == host
+		})
+		must(t, err)
+	}
+	inSyncOn(hostB)
+	c.moved(hostB)
+	inSyncOn(hostA)
+	log, err := os.ReadFile(filepath.Join(c.Options().Dir, WitnessHost, "daemon.log"))
+	must(t, err)
+	for line := range strings.Lines(string(log)) {
+		// The guest can really exceed its budget on a busy machine.
+		if strings.Contains(line, "alarm raised") && !strings.Contains(line, "id="+string(api.AlarmMoveOverBudget)) {
+			t.Error(line)
+		}
+	}
+}
+
 // A resized guest moves with the sizes that it was started with, and after its restart with the new ones.
 func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
 	c := newDiskCluster(t)

@@ -148,3 +148,28 @@ func TestE2ESilentProtectionIsReportedOnceItsStreamsAreNamed(t *testing.T) {
 	c.everyHostShows(api.GroupDegraded, "silent", api.AlarmGuestSilent)
 	c.awaitEvent(replicated.EventGuestSilent, "")
 }
+
+func TestE2EHungProtectionIsRestartedWithoutAQuorum(t *testing.T) {
+	c := newFakeCluster(t, supervisedBay(func(site string) string {
+		return site + "    restart_when_silent_ms: 2000\n"
+	}))
+	c.everyHostShows(api.GroupProtected, "running")
+	before := c.awaitFrame(hostB, 2).Report.BootID
+	c.stallAll()
+	// Each server still sees the other's guest on the station bus. The witness sees nothing.
+	for host, want := range map[string]api.GroupState{
+		hostA:       api.GroupProtected,
+		hostB:       api.GroupProtected,
+		WitnessHost: api.GroupUnknown,
+	} {
+		c.status(host, "no quorum, and bay-1 "+string(want), func(s api.Status) bool {
+			return s.Leader == "" && s.LeaseLeftS == 0 && s.Groups[0].State == want
+		})
+	}
+	c.failGuest(hostB, guest2, protection.FakeHang)
+	_, err := c.Observer.Wait(FakeRef(2), time.Minute, func(s Sighting) bool { return s.Report.BootID != before })
+	must(t, err)
+	c.healAll()
+	c.awaitEvent(replicated.EventGuestHung, "")
+	c.everyHostShows(api.GroupProtected, "running")
+}

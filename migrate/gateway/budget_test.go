@@ -8,7 +8,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// The destination's resume latency takes precedence. The source's value applies only if the destination reports none.
+// The time that the guest needs after its resume to send its first frame is reserved from the downtime budget. The
+// destination's value for that time takes precedence, and the source's applies only if the destination reports none.
 func TestResumeLatencyIsReserved(t *testing.T) {
 	for _, c := range []struct {
 		name                      string

@@ -12,11 +12,13 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-// If the destination's gateway dies with the guest loaded, a daemon that knows of the source's commit starts the guest.
+// If the destination's migration process dies after it has loaded the guest, the daemon can start the guest with
+// RunLoaded once it knows that the source has committed.
 func TestRunLoadedStartsGuest(t *testing.T) {
 	b := newBench(t)
 	ready := make(chan struct{})
-	// The gateway pauses before it sends READY, so only this test can start the guest.
+	// The destination pauses before it reports that it is ready, so the source never commits and only this test can
+	// start the guest.
 	b.source.BudgetMs, b.destination.PauseAt = 20_000, gatewayapi.AtReady
 	b.onEvent = func(side string, e gatewayapi.Event) {
 		if side == "destination" && e.Phase == gatewayapi.AtReady {
@@ -67,8 +69,8 @@ func TestRunLoadedReportsFailedCont(t *testing.T) {
 	}
 }
 
-// The source's QEMU retakes its disk locks when its stream breaks, which would keep the destination from running the
-// guest.
+// If the destination does not confirm the COMMIT message, the source must keep QEMU's migration stream open. Otherwise
+// the source's QEMU would take its disk locks back, and the destination could not run the guest.
 func TestUnansweredCommitKeepsStream(t *testing.T) {
 	for why, then := range map[string]func(h *host){
 		"the link breaks": func(h *host) {},
@@ -81,8 +83,8 @@ func TestUnansweredCommitKeepsStream(t *testing.T) {
 	}
 }
 
-// holdsItsStream checks that the source keeps its stream open if the destination calls then instead of answering
-// COMMIT.
+// holdsItsStream checks that the source keeps QEMU's migration stream open if the destination does not confirm the
+// COMMIT message. The function then is what the fake destination does instead.
 func holdsItsStream(t *testing.T, then func(h *host)) {
 	b := newBench(t)
 	runs := make(chan struct{})

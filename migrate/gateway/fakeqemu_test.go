@@ -28,28 +28,29 @@ type fakeQEMU struct {
 	Path string
 
 	listener net.Listener
-	// big models QEMU's big lock. The last section is written while it is held, and commands wait for it.
+	// big models QEMU's global lock. It is held while the last memory section of the migration stream is written, and
+	// monitor commands wait for it.
 	big sync.Mutex
 
 	mu     sync.Mutex
 	memory map[uint64]uint32 // fill value of each non-zero page, by offset
 	dirty  map[uint64]bool
 	status string // the guest's run state
-	// configured is true if QEMU's own switchover has been disabled for the next migration.
+	// configured is true if QEMU has been set not to stop the guest by itself in the next migration.
 	configured bool
 	migration  string
 	stops      int
 	pipe       *os.File
 	clients    map[net.Conn]bool
-	hot        uint64 // pages that are dirtied before every section
+	hot        uint64 // number of pages that the guest dirties before each section of the stream
 	failLoad   bool
-	garbled    bool          // the last section is long and invalid
+	garbled    bool          // the stream's last memory section is long and invalid
 	refuseCont int           // number of `cont` commands to reject
 	stopTakes  time.Duration // delay before `stop` is answered
-	// stopLate makes the migration thread see the stopped guest before `stop` is answered. The thread then writes the
-	// last section while it holds the lock that the answer needs.
+	// stopLate makes the migration thread notice the stopped guest before the `stop` command is answered. The thread
+	// then writes the last memory section while it holds the lock that the command needs.
 	stopLate  bool
-	lastSent  chan struct{} // closed after the last section
+	lastSent  chan struct{} // closed once the last memory section has been written
 	slow      time.Duration // time to read each non-zero page
 	shared    *os.File      // memory file of an incoming guest
 	noMemory  bool          // preallocating the guest's memory fails
@@ -336,7 +337,7 @@ func (q *fakeQEMU) loaded() {
 	}
 }
 
-// readShared copies the pages that the gateway wrote to the memory file into q.memory.
+// readShared copies the pages that the migration process wrote to the guest's memory file into q.memory.
 func (q *fakeQEMU) readShared() {
 	if q.shared == nil {
 		return
@@ -374,7 +375,7 @@ func (q *fakeQEMU) load(pipe *os.File) {
 				q.readShared()
 				q.loaded()
 				q.ended("completed")
-				// The gateway may have closed its end already.
+				// Ignore errors, because the migration process may have closed its end already.
 				_ = stream.WriteReturn(pipe, stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)})
 				_, _ = io.Copy(io.Discard, pipe)
 				return

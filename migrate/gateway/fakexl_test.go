@@ -144,7 +144,8 @@ func (x fakeXL) migrate(command string) error {
 // guestFrames is the number of page frames in the guest's RAM. The guest has one more page at a high address.
 const guestFrames = 300
 
-// send writes five passes of the running guest, and then suspends it and writes a final pass.
+// send writes the stream as Xen does: five passes over the running guest's memory, and a final pass after it has
+// suspended the guest.
 func (x fakeXL) send(to io.Writer) error {
 	if _, err := to.Write(libxctest.Head(libxctest.Config("g", guestFrames*4))); err != nil {
 		return err

@@ -23,11 +23,12 @@ import (
 // maxLine is the maximum length of a line on standard input, in bytes.
 const maxLine = 1 << 20
 
-// Main runs a gateway in the role "source" or "destination" and returns its exit status, which is 0 for Moved.
+// Main runs the migration process in the role "source" or "destination" and returns its exit status, which is 0 if the
+// guest was moved.
 //
 // The first line of in is the configuration; a source may get a gatewayapi.Prestart before it. Each further line is a
-// gatewayapi.Command. Each line of out is a gatewayapi.Event, and the last one contains the Result. The end of in
-// aborts the move, because a gateway that has not committed must not outlive the daemon that supervises it.
+// gatewayapi.Command. Each line of out is a gatewayapi.Event, and the last one contains the Result. The end of in means
+// that the supervising daemon has exited, and aborts a move that is not committed yet.
 //
 // The role xen-pipe is started by xl, and in and out are then xl's pipes (see package xen).
 func Main(role string, in io.Reader, out io.Writer) int {
@@ -36,8 +37,8 @@ func Main(role string, in io.Reader, out io.Writer) int {
 	}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(make([]byte, 0, 64<<10), maxLine)
-	// If the daemon has exited, standard output is a broken pipe. Go terminates a program that writes to it unless
-	// SIGPIPE is ignored (see os/signal), and that would leave a stopped guest stopped.
+	// If the daemon has exited, standard output is a broken pipe. Unless SIGPIPE is ignored, Go terminates a program
+	// that writes to it (see os/signal), and this process could then not resume a guest that it has stopped.
 	signal.Ignore(syscall.SIGPIPE)
 	slackTimers(timerSlack)
 	p := newProcess(out)
@@ -106,7 +107,7 @@ func decode(line []byte, into any) error {
 // Reporting must never block, because the guest may be stopped at that moment.
 const lineBacklog = 1024
 
-// lastLineTimeout is how long the gateway waits for the daemon to read the result.
+// lastLineTimeout is how long the migration process waits for the daemon to read the move's result.
 const lastLineTimeout = 5 * time.Second
 
 type process struct {
@@ -114,9 +115,9 @@ type process struct {
 	last    chan gatewayapi.Event
 	written chan struct{} // closed when the last line was written
 	answers chan gatewayapi.Command
-	on      chan struct{} // ends a pause, for tests
+	on      chan struct{} // continues a move that a test has paused
 	runs    chan struct{} // signals that the guest runs at the destination
-	asked   atomic.Bool   // the gateway is waiting for permission to stop the guest
+	asked   atomic.Bool   // the process is waiting for permission to stop the guest
 }
 
 func newProcess(out io.Writer) *process {
@@ -190,7 +191,7 @@ func (p *process) listen(lines *bufio.Scanner, cancel context.CancelCauseFunc) {
 			}
 			continue
 		}
-		if p.asked.Swap(false) { // an early "go" must not count later
+		if p.asked.Swap(false) { // ignore a permission to stop the guest that was not asked for
 			select {
 			case p.answers <- c:
 			default: // the previous answer was never read, so the move has ended
@@ -200,7 +201,7 @@ func (p *process) listen(lines *bufio.Scanner, cancel context.CancelCauseFunc) {
 	cancel(errors.New("the daemon is gone"))
 }
 
-// ask waits for the daemon's answer to the about-to-stop event. It returns nil if the guest may be stopped.
+// ask waits for the daemon's answer to the request to stop the guest. It returns nil if the guest may be stopped.
 func (p *process) ask(ctx context.Context) error {
 	select {
 	case c := <-p.answers:

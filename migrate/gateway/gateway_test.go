@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// sourceProcess starts the source's gateway as a daemon does.
+// sourceProcess starts the source's migration process as a child process, as the daemon does.
 func (b *bench) sourceProcess() (cmd *exec.Cmd, stdin io.WriteCloser, lines *bufio.Scanner, stdout io.Closer) {
 	b.t.Helper()
 	cmd = exec.Command("/proc/self/exe", "gateway", "source")
@@ -41,7 +41,7 @@ func (b *bench) sourceProcess() (cmd *exec.Cmd, stdin io.WriteCloser, lines *buf
 func (b *bench) destinationOnly() {
 	b.t.Helper()
 	source := b.source
-	b.source.BudgetMs = -1 // an invalid budget makes the source that begin starts exit at once
+	b.source.BudgetMs = -1 // begin starts both sides; an invalid budget makes its source exit at once
 	b.begin()
 	b.result(0)
 	source.Addresses = b.source.Addresses
@@ -68,7 +68,8 @@ func waitUntil(t *testing.T, what string, limit time.Duration, ok func() bool) {
 	}
 }
 
-// drainingProcess starts a move whose source gateway is a separate process, and pauses it in the drain phase.
+// drainingProcess starts a move whose source side is a separate process, and pauses it after the guest has been
+// stopped, before the remaining pages are sent.
 func drainingProcess(t *testing.T) (b *bench, stdin io.WriteCloser, lines *bufio.Scanner, stdout io.Closer) {
 	t.Helper()
 	b = newBench(t)
@@ -82,7 +83,8 @@ func drainingProcess(t *testing.T) (b *bench, stdin io.WriteCloser, lines *bufio
 	return b, stdin, lines, stdout
 }
 
-// Killing the daemon closes both of the gateway's pipes. The gateway must roll back even though it cannot report that.
+// Killing the daemon closes the migration process's standard input and output. The process must still resume the
+// stopped guest, even though it cannot report that.
 func TestRollbackWhenDaemonIsKilled(t *testing.T) {
 	b, stdin, _, stdout := drainingProcess(t)
 	stdout.Close()
@@ -134,14 +136,14 @@ func TestLastLineHasResult(t *testing.T) {
 
 func TestDaemonAnswerDecidesStop(t *testing.T) {
 	for _, c := range []struct {
-		early, answer string // commands sent before and after the gateway asks to stop
+		early, answer string // commands sent before and after the process asks to stop the guest
 		outcome       gatewayapi.Outcome
 		why           string
 	}{
 		{"", `{"command":"go"}`, gatewayapi.Moved, ""},
 		{"", `{"command":"no","reason":"the partner is ill"}`, gatewayapi.Refused, "the partner is ill"},
 		{"", `{"command":"abort","reason":"enough"}`, gatewayapi.Failed, "aborted by the daemon: enough"},
-		// A "go" that was sent before the request does not count.
+		// A permission ("go") that was sent before the process asked to stop the guest does not count.
 		{`{"command":"go"}`, `{"command":"no","reason":"the lease ran out"}`, gatewayapi.Refused, "the lease ran out"},
 	} {
 		b := newBench(t)

@@ -51,7 +51,8 @@ func sendHello(c link.Conn, h hello) error {
 	return link.Write(c, link.Frame{Type: link.Hello, Body: body})
 }
 
-// greet answers the source's HELLO as the destination of the given move. Errors show up in the source's result.
+// greet answers the source's HELLO message, claiming to be the destination of the given move. Errors show up in the
+// source's result.
 func (h *host) greet(move string) {
 	_ = sendHello(h.conn, hello{Version: link.Version, Move: move, Guest: "g", Total: 1})
 }
@@ -137,7 +138,7 @@ func TestDestinationRejectsBadFrames(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		frames []link.Frame
-		want   string // why it failed; "" for a guest that runs
+		want   string // expected failure reason; "" if the guest must run
 	}{
 		{"all is well", []link.Frame{configFrame, startFrame(size), pagesFrame(page), barrier, tail, good, commit}, ""},
 		{"the newest version counts", []link.Frame{configFrame, startFrame(size), pagesFrame(newer), pagesFrame(older),
@@ -319,7 +320,8 @@ func TestSourceSurvivesBadDestination(t *testing.T) {
 	}
 }
 
-// If QEMU does not read, one connection's receiver blocks while it holds the lock that all connections share.
+// If the destination's QEMU stops reading, the goroutine of one connection blocks while it holds the lock that all
+// connections share. The destination must still exit when the source aborts.
 func TestAbortWithBlockedDestination(t *testing.T) {
 	b := newBench(t)
 	over := make(chan struct{})

@@ -28,7 +28,8 @@ func destinationOf(c gatewayapi.DestinationConfig) move.Destination {
 	return qemu.NewDestination(c.QMP)
 }
 
-// xenPipe relays data between a gateway and xl, whose pipes are this process's standard input and output.
+// xenPipe runs the helper process that keeps the pipes of Xen's `xl migrate` open even if the migration process dies.
+// Those pipes are the helper's standard input and output.
 func xenPipe(in io.Reader, out io.Writer) int {
 	signal.Ignore(syscall.SIGPIPE)
 	xlIn, isFile := in.(*os.File)

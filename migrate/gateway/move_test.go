@@ -38,7 +38,7 @@ type bench struct {
 	ask         func(context.Context) error
 	on, runs    <-chan struct{} // signals from the daemon; see move.Daemon
 	valve       *pairtest.Valve
-	lans        func(address string) []string // returns the addresses to use instead of the valve's
+	lans        func(address string) []string // returns the addresses that the source dials instead of the test proxy's
 	onEvent     func(side string, e gatewayapi.Event)
 	strangers   func(address string) // connects unknown clients before the source
 
@@ -70,7 +70,7 @@ func newBench(t testing.TB) *bench {
 	return b
 }
 
-// begin starts both gateways; the link goes through the valve.
+// begin starts both sides of the move. Their connections go through the valve, a proxy that the test can block.
 func (b *bench) begin() {
 	b.t.Helper()
 	b.src.run()
@@ -78,7 +78,7 @@ func (b *bench) begin() {
 	var ctx [2]context.Context
 	ctx[0], b.stopSource = context.WithCancelCause(context.Background())
 	ctx[1], b.stopDestination = context.WithCancelCause(context.Background())
-	var running sync.WaitGroup // the gateways must close the memory file before the next test opens one
+	var running sync.WaitGroup // both sides must close the memory file before the next test opens one
 	b.t.Cleanup(func() { b.stopSource(nil); b.stopDestination(nil); running.Wait() })
 	b.results = [2]chan gatewayapi.Result{make(chan gatewayapi.Result, 1), make(chan gatewayapi.Result, 1)}
 	addresses := make(chan []string, 1)
@@ -158,7 +158,8 @@ func (b *bench) guest(where string) {
 	}
 }
 
-// On a high-latency link, one handshake takes as long as a pass, so the handshakes must be concurrent.
+// On a high-latency link, each TLS handshake noticeably lengthens the move, so the handshakes of all connections must
+// be concurrent.
 func TestHandshakesAreConcurrent(t *testing.T) {
 	const delay, connections = 150 * time.Millisecond, 8
 	b := newBench(t)
@@ -211,8 +212,8 @@ func (q *fakeQEMU) image() map[uint64]uint32 {
 	return m
 }
 
-// READY can arrive before the source knows that DRAIN has ended, and RUNNING can arrive together with the link's close.
-// Neither may count as a failure.
+// The destination's answers can overtake the source. Its READY message can arrive before the source's last write has
+// returned, and its RUNNING message can arrive together with the close of the connection. Neither may fail the move.
 func TestEarlyAnswersAreNotFailures(t *testing.T) {
 	for i := range 15 {
 		b := newBench(t)
@@ -231,7 +232,8 @@ func TestStalledLinkRollsBackInBudget(t *testing.T) {
 
 func TestSpeedRollbackWithin50ms(t *testing.T) { stallInTheStopPhase(t, 50) }
 
-// stallInTheStopPhase checks that a stop whose deadline passes after 250 ms is rolled back within the margin.
+// stallInTheStopPhase blocks the link just before the guest is stopped, so that the move misses its deadline of 250 ms.
+// It checks that the guest runs again within the following marginMs.
 func stallInTheStopPhase(t *testing.T, marginMs int) {
 	b := newBench(t)
 	budgetMs := 250 + marginMs
@@ -268,7 +270,7 @@ func TestDaemonExitBeforeCommit(t *testing.T) {
 			if side == "source" && e.Phase == phase {
 				once.Do(func() {
 					go func() {
-						time.Sleep(30 * time.Millisecond) // let the gateway enter the phase
+						time.Sleep(30 * time.Millisecond) // let the source enter the phase
 						b.stopSource(errors.New("the daemon is gone"))
 					}()
 				})
@@ -349,7 +351,8 @@ func TestDestinationFailureKeepsGuest(t *testing.T) {
 					b.dst.die()
 				}
 			}
-			// The move streams until it is refused, which takes long enough for QEMU's exit to be noticed.
+			// The budget is too small, so the move keeps sending memory until it is refused. That takes long enough for
+			// QEMU's exit to be noticed.
 			b.source.Policy, b.source.BudgetMs, b.source.FixedMs, b.src.hot = "bumpless", 51, 1, 400
 			b.source.PassIntervalMs = 500
 		}, gatewayapi.Failed, ""},
@@ -398,8 +401,8 @@ func TestRollbackRetriesCont(t *testing.T) {
 	b.guest("src")
 }
 
-// If the gateway stops reading, QEMU blocks in a write while it holds its big lock. It then accepts no command until
-// the pipe is closed.
+// If the migration process stops reading the stream, QEMU blocks in a write while it holds its global lock, and accepts
+// no command. The rollback must therefore close the stream before it resumes the guest.
 func TestRollbackUnblocksQEMU(t *testing.T) {
 	b := newBench(t)
 	b.src.garbled = true
@@ -412,10 +415,11 @@ func TestRollbackUnblocksQEMU(t *testing.T) {
 	b.guest("src")
 }
 
-// When the guest is paused from outside, QEMU performs its own switchover and ends the stream.
+// If another client pauses the guest during a move, QEMU finishes its migration stream by itself. The move must fail
+// and leave the guest paused.
 func TestPausedGuestStaysPaused(t *testing.T) {
 	b := newBench(t)
-	// With these settings, the move streams until it is refused.
+	// The budget is too small for this guest, so the move keeps sending memory and never stops the guest.
 	b.source.BudgetMs, b.source.FixedMs, b.src.hot, b.source.Policy = 51, 1, 400, "bumpless"
 	var once sync.Once
 	b.onEvent = func(side string, e gatewayapi.Event) {
@@ -491,8 +495,9 @@ func TestSlowStopRollsBack(t *testing.T) {
 	b.guest("src")
 }
 
-// QEMU's migration thread checks the guest's state without the lock that `stop` holds and releases while the vCPUs
-// halt. It can therefore write the last section before `stop` is answered.
+// QEMU's `stop` command releases the global lock while the vCPUs halt. The migration thread can then take the lock and
+// block on writing the last pages. The source must keep reading the stream during the command, or the command is never
+// answered.
 func TestStreamIsReadDuringStop(t *testing.T) {
 	b := newBench(t)
 	b.source.BudgetMs, b.src.hot, b.src.stopLate = 10_000, fakePages, true
@@ -557,7 +562,7 @@ func TestUnknownClientsAreRejected(t *testing.T) {
 			must(t, err)
 			c, err := link.Client(raw.(*net.TCPConn), config, "dst", new(link.Meter))
 			must(t, err)
-			_ = c.Handshake() // in TLS 1.3 the refusal comes after it
+			_ = c.Handshake() // in TLS 1.3, the server rejects a client certificate only after the client's handshake
 			_, _ = io.Copy(io.Discard, c)
 			raw.Close()
 			select {
@@ -610,7 +615,7 @@ func TestOnlyRunningGuestIsMoved(t *testing.T) {
 	}
 }
 
-// A release without delta support omits the slots from its HELLO.
+// A move must work if either side has no cache of sent pages, like a release that cannot send pages as deltas.
 func TestMoveWithoutDeltaCache(t *testing.T) {
 	for _, c := range [][2]int{{-1, 0}, {0, -1}, {1, 1}} {
 		b := newBench(t)
@@ -625,8 +630,9 @@ func TestMoveWithoutDeltaCache(t *testing.T) {
 	}
 }
 
-// Between READY and COMMIT, the link can break or the destination can abort. The source must not send COMMIT then,
-// because COMMIT is irrevocable and the guest would stay paused until the cluster has decided.
+// The link can break or the destination can abort after the destination has reported that it is ready. The source must
+// not commit the move then, because a commit is irrevocable, and the guest would stay paused until the cluster has
+// decided where it runs.
 func TestNoCommitAfterDestinationLoss(t *testing.T) {
 	b := newBench(t)
 	on := make(chan struct{})
@@ -645,9 +651,9 @@ func TestNoCommitAfterDestinationLoss(t *testing.T) {
 	b.guest("src")
 }
 
-// A destination acknowledges pages long before a slow QEMU reads them. The guest must not wait for that backlog while
-// it is stopped. This test needs an idle machine. On a busy one, all pages of this small guest may still be queued when
-// the decisive PING is sent (pages.Table.BulkSent), and the move is then rolled back.
+// The destination's TCP stack acknowledges pages long before a slow QEMU reads them. The source must not stop the guest
+// until QEMU has caught up. This test needs an idle machine. On a busy one, all pages of this small guest may still be
+// queued when the source measures the destination's delay (see pages.Table.BulkSent), and the move is then rolled back.
 func TestSpeedSlowDestinationDelaysStop(t *testing.T) {
 	b := newBench(t)
 	b.source.Policy, b.source.BudgetMs, b.source.MarginMs = "bumpless", 1000, 300

@@ -10,8 +10,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// ages reads a guest's stream with pauses. For each pass except the first two, it returns the age of the timestamp that
-// the pass delivered.
+// ages reads the migration stream of a guest that keeps writing the current time to one page, and pauses between the
+// passes over its memory. For each pass except the first two, it returns how old the delivered time was.
 func ages(t *testing.T, pause time.Duration, passes int) (list []time.Duration) {
 	t.Helper()
 	q := newFake(t, "running")
@@ -43,9 +43,9 @@ func ages(t *testing.T, pause time.Duration, passes int) (list []time.Duration) 
 	return list
 }
 
-// QEMU scans for dirty pages long before the reader asks for more, so the pipe holds the results of many scans. A pass
-// must still deliver what the guest wrote just before the pass ended. Otherwise those pages would be sent again while
-// the guest is stopped.
+// While the move pauses between passes over guest memory, QEMU keeps scanning for dirty pages and fills the pipe with
+// outdated results. A pass must still include what the guest wrote just before the pass ended. Otherwise those pages
+// would have to be sent while the guest is stopped.
 func TestPassDeliversRecentWrites(t *testing.T) {
 	const interval = 100 * time.Millisecond
 	list := ages(t, interval, 7)

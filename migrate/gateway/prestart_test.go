@@ -11,7 +11,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// A daemon starts its gateway before the destination listens.
+// The daemon starts the source's migration process before the destination listens, and first sends it only a Prestart
+// message. The process must accept the configuration that follows.
 func TestConfigFollowsPrestart(t *testing.T) {
 	memorytest.Shared(t, stream.PageSize)
 	in, daemon := io.Pipe()

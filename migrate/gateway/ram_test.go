@@ -32,7 +32,7 @@ func TestPagesGoToSharedMemory(t *testing.T) {
 		if !b.dst.populated {
 			t.Errorf("%s: the memory was not preallocated", how)
 		}
-		must(t, b.dst.shared.Close()) // the gateway ignores memory files if it finds two
+		must(t, b.dst.shared.Close()) // a move uses no memory file if it finds two
 	}
 }
 
@@ -51,7 +51,8 @@ func TestOutOfMemoryFailsEarly(t *testing.T) {
 	}
 }
 
-// Writes to the memory file still succeed after QEMU has died, so the gateway must detect the exit separately.
+// Writes to the guest's memory file still succeed after the destination's QEMU has died. The move must detect the exit
+// in another way, and fail before the guest is stopped.
 func TestQEMUExitFailsBeforeStop(t *testing.T) {
 	b := newBench(t)
 	b.dst.shared = memorytest.Shared(t, fakePages*stream.PageSize)

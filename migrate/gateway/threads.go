@@ -19,9 +19,9 @@ func threads() (list []string) {
 	return list
 }
 
-// dom0Nice is the nice value of a gateway in dom0 and of the xl that it starts. Dom0 has only some of the CPUs, and a
-// move uses all of them for a minute. The daemon must take precedence, because it renews the leases and pets the
-// watchdog.
+// dom0Nice is the nice value of the migration process in Xen's dom0, and of the xl tool that it starts. Dom0 has only
+// some of the CPUs, and a move keeps all of them busy for a minute. The daemon must take precedence, because it renews
+// the leases and pets the watchdog.
 const dom0Nice = 10
 
 // lowerPriority sets the nice value of all threads of this process. New threads and processes inherit it

@@ -133,7 +133,7 @@ func writeAll(fd int, vectors [][]byte) {
 	for len(vectors) > 0 {
 		n, err := unix.Writev(fd, vectors)
 		if err != nil {
-			return // the gateway aborted; its result has the reason
+			return // the move was aborted; its result has the reason
 		}
 		for len(vectors) > 0 && n >= len(vectors[0]) {
 			n -= len(vectors[0])
@@ -188,13 +188,13 @@ func cpu(who int) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkGateway moves an idle guest of 512 MiB over loopback, with both gateways in one process. MB/s refers to
-// guest RAM, from the source's stream to the destination's. CPU time covers both gateways but not the fake QEMUs. The
-// destination's memory is a shared file, as in production, except in the "stream" case.
+// BenchmarkGateway moves an idle guest of 512 MiB over loopback, with both sides in one process. MB/s is the rate at
+// which guest RAM gets from the source's QEMU to the destination's. The CPU time covers both sides but not the fake
+// QEMUs. The destination's memory is a shared file, as in production, except in the "stream" case.
 func BenchmarkGateway(b *testing.B) {
 	const pages = 512 << 20 / stream.PageSize
-	// The fake QEMUs block in system calls. Extra Ps keep them from taking a core from the gateways until the scheduler
-	// notices.
+	// The fake QEMUs block in system calls, and occupy a slot in Go's scheduler until the runtime notices. Raise
+	// GOMAXPROCS, so that the move can still use all cores.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 2))
 	for _, c := range []struct {
 		policy  string

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// timerSlack is the timer slack of a gateway's threads. While there is work, the Go runtime's sysmon thread sleeps for
-// 20 µs at a time, and Linux wakes it about 50 µs late. That makes 14,000 wakeups per second, each with an interrupt
-// and two context switches. On two cores of a virtual machine, they took a fifth of the CPU time of an idle guest's
-// move. With this slack, there are 1,000 wakeups per second. The gateway's own timers fire at most 1 ms later, which
-// is harmless: Go's timers have millisecond resolution (epoll_wait), and a budget's margin is at least 20 ms.
+// timerSlack is how late Linux may fire the timers of the migration process's threads. A large value saves CPU time.
+// While there is work, the Go runtime's sysmon thread sleeps for 20 µs at a time, and by default Linux wakes it about
+// 50 µs late. That makes 14,000 wakeups per second, each with an interrupt and two context switches. On two cores of a
+// virtual machine, they took a fifth of the CPU time of an idle guest's move. With this slack, there are 1,000 wakeups
+// per second. The process's own timers fire at most 1 ms later, which is harmless: Go's timers have millisecond
+// resolution (epoll_wait), and the margin of a downtime budget is at least 20 ms.
 const timerSlack = time.Millisecond
 
 // slackTimers sets the timer slack of all threads of this process. New threads inherit it (prctl(2),

@@ -142,7 +142,8 @@ func TestTraceLengthIsValidated(t *testing.T) {
 	}
 }
 
-// A killed process cannot cancel the migration, but its pipe closes and the migration fails.
+// If the process that records a guest's memory writes is killed, it cannot cancel QEMU's migration. Its pipe closes,
+// however, so the migration fails and the guest keeps running.
 func TestGuestSurvivesKilledTracer(t *testing.T) {
 	const child = "BUMPLESS_TEST_TRACE"
 	if encoded := os.Getenv(child); encoded != "" {

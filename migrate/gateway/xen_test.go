@@ -19,7 +19,7 @@ func newXenBench(t *testing.T) (*bench, fakeXL) {
 	t.Helper()
 	b, x := newBench(t), useFakeXL(t)
 	b.source.Domain, b.destination.Domain = "g", "g"
-	b.source.BudgetMs = 20_000 // many programs start on a busy machine
+	b.source.BudgetMs = 20_000 // generous, because starting the fake xl processes is slow on a busy machine
 	return b, x
 }
 
@@ -52,7 +52,8 @@ func TestXenRollback(t *testing.T) {
 	}
 }
 
-// If xl yields the guest only after the deadline, COMMIT is not sent and xl resumes the guest.
+// If Xen's xl tool gives up the guest only after the move's deadline, the move is not committed and xl resumes the
+// guest.
 func TestXenLateYieldRollsBack(t *testing.T) {
 	b, x := newXenBench(t)
 	x.set("slow", "yes")
@@ -64,7 +65,7 @@ func TestXenLateYieldRollsBack(t *testing.T) {
 	x.runs(t, "source")
 }
 
-// If the source's gateway dies before COMMIT, the guest keeps running at the source.
+// If the source's migration process dies before it commits the move, the guest keeps running at the source.
 func TestXenSourceGatewayDies(t *testing.T) {
 	for _, phase := range []gatewayapi.Phase{gatewayapi.Streaming, gatewayapi.Stopped, gatewayapi.AtReady} {
 		b, x := newXenBench(t)
@@ -98,13 +99,13 @@ func TestXenWaitsForDaemonAfterCommit(t *testing.T) {
 	}
 }
 
-// If the destination's gateway dies, its xl destroys an instance that was not allowed to run yet, and leaves a running
-// instance alone.
+// If the destination's migration process dies, the xl tool there destroys the received guest if it has not been started
+// yet, and leaves it alone if it is running.
 func TestXenDestinationGatewayDies(t *testing.T) {
 	for _, c := range []struct {
 		phase gatewayapi.Phase
 		want  gatewayapi.Outcome
-		word  xen.Command // the daemon's decision after COMMIT
+		word  xen.Command // where the daemon decides that the committed guest runs
 		runs  string
 	}{
 		{gatewayapi.Draining, gatewayapi.RolledBack, "", "source"},
@@ -135,7 +136,7 @@ func TestXenDestinationGatewayDies(t *testing.T) {
 	}
 }
 
-// destinationProcess starts the destination's gateway as a daemon does.
+// destinationProcess starts the destination's migration process as a child process, as the daemon does.
 func (b *bench) destinationProcess() (*os.Process, *bufio.Scanner) {
 	b.t.Helper()
 	cmd := exec.Command("/proc/self/exe", "gateway", "destination")

@@ -7,73 +7,78 @@ import (
 	"bumpless/migrate/link"
 )
 
-// CommittedMarker is the name of the marker file in the move's run directory.
+// CommittedMarker is the name of the file that the source creates in the move's run directory when it commits the move.
+// Once the file exists, the destination may be running the guest.
 const CommittedMarker = "committed"
 
 const (
 	// DefaultRAMBytes is the limit on a guest's RAM if the configuration sets none.
 	DefaultRAMBytes = 64 << 30
-	// MaxConnections is the maximum number of connections for memory between two gateways.
+	// MaxConnections is the maximum number of TCP connections that carry a guest's memory in one move.
 	MaxConnections = 16
 	// MaxLocalDisks is the maximum number of local disks of a guest.
 	MaxLocalDisks = 8
 )
 
-// SourceConfig configures the source's gateway. A tuning field that is zero gets the default given in its comment.
+// SourceConfig configures the migration process on the source host. A tuning field that is zero gets the default given
+// in its comment.
 type SourceConfig struct {
 	Move      string     `json:"move"`
 	Guest     string     `json:"guest"`
-	QMP       string     `json:"qmp"`              // path of the monitor socket reserved for gateways
-	Domain    string     `json:"domain,omitempty"` // name of a Xen guest; replaces QMP
+	QMP       string     `json:"qmp"`              // path of the QEMU monitor socket reserved for migrations
+	Domain    string     `json:"domain,omitempty"` // name of a Xen guest; used instead of QMP
 	RunDir    string     `json:"run_dir"`          // the move's directory, where the commit marker is created
 	Policy    string     `json:"policy"`
 	TLS       link.Files `json:"tls"`
 	Peer      string     `json:"peer"`      // name in the destination's certificate
-	Addresses []string   `json:"addresses"` // addresses of the destination's gateway, one for each LAN
+	Addresses []string   `json:"addresses"` // where the destination's migration process listens, on each LAN
 	// LANs[i] describes the LAN of Addresses[i]. An address without an entry has no rate limit.
 	LANs []bandwidth.LAN `json:"lans,omitempty"`
 
 	BudgetMs int `json:"budget_ms"`
-	// MarginMs is the part of BudgetMs that is reserved for a rollback; the default is 20. The daemon passes the
-	// site's move.margin_ms.
+	// MarginMs is the part of the downtime budget (BudgetMs) that is reserved for a rollback; the default is 20. The
+	// daemon passes the value of move.margin_ms from the configuration.
 	MarginMs int `json:"margin_ms"`
-	// ResumeLatencyMs is the part of BudgetMs that is reserved for the time from the guest's resume at the destination
-	// to its first frame. It applies only if the destination reports no value.
+	// ResumeLatencyMs is the part of the downtime budget (BudgetMs) that is reserved for the time from the guest's
+	// resume at the destination to its first network frame. It applies only if the destination reports no value.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
 
 	Connections int `json:"connections"` // default 2
 	// PassIntervalMs is the longest interval between scans for dirty pages; the default is 200. Scans are more
 	// frequent while they are quick.
 	PassIntervalMs int `json:"pass_interval_ms"`
-	// FixedMs is the downtime apart from pages and round trips, which are measured; the default is 25.
+	// FixedMs is the expected downtime excluding the transfer of memory and the network round trips, both of which are
+	// measured during the move. The default is 25.
 	FixedMs int `json:"fixed_ms"`
-	// DevicesMs is the value that FixedMs would have on the machine on which the devices were measured; the default
-	// is FixedMs. It is copied to the result.
+	// DevicesMs is the nominal time to stop the guest and transfer its devices, as measured on a reference machine.
+	// FixedMs is the same time adjusted for the actual hosts, and is the default. The value is copied to the result, so
+	// that the actual downtime can be compared with it.
 	DevicesMs int `json:"devices_ms,omitempty"`
 	TimeoutS  int `json:"timeout_s"` // for the entire move; default 600
-	// HeldMiB limits the page contents that a policy may hold back; the default is 512. While the guest is stopped,
-	// twice as much may be buffered.
+	// HeldMiB limits the memory for buffering pages whose transfer the policy has postponed; the default is 512. While
+	// the guest is stopped, twice as much may be buffered.
 	HeldMiB int `json:"held_mib"`
 	// DeltaCacheMiB is the size of the cache of sent pages at each end, which allows sending only a page's changes.
 	// 0 means half of the guest's RAM, and -1 disables the cache. A small cache only costs bandwidth.
 	DeltaCacheMiB int `json:"delta_cache_mib"`
-	// RAMBytes limits the guest's RAM; the default is 64 GiB. It thereby limits the gateway's own memory, which is
-	// about 3 % of the guest's RAM plus HeldMiB.
+	// RAMBytes is the largest guest RAM that is accepted; the default is 64 GiB. It thereby limits the migration
+	// process's own memory, which is about 3 % of the guest's RAM plus HeldMiB.
 	RAMBytes uint64 `json:"ram_bytes"`
 	// LocalDisks lists the QEMU block nodes whose content moves with the guest, at most MaxLocalDisks. The destination
 	// must have the same list. Shared disks are not included.
 	LocalDisks []string `json:"local_disks,omitempty"`
-	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the gateway waits for pending
-	// writes to them before COMMIT. QEMU does that itself.
+	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the migration process waits for
+	// pending writes to these disks before it commits the move. QEMU does that itself.
 	WrittenDisks []string `json:"written_disks,omitempty"`
 
-	// PauseAt is for tests. After reporting this phase, the gateway waits until it receives the command "on", the
-	// deadline passes, the move is aborted or the process is killed.
+	// PauseAt lets a test hold the move in one phase. After reporting that phase, the migration process waits until it
+	// receives the command "on", the deadline passes, the move is aborted or the process is killed.
 	PauseAt Phase `json:"pause_at,omitempty"`
-	// AskToStop makes the gateway wait for the command "go" before STOP.
+	// AskToStop makes the migration process wait for the daemon's command "go" before it stops the guest.
 	AskToStop bool `json:"ask_to_stop"`
-	// CommitAgain is true if the daemon repeats an unanswered COMMIT. The daemon then sends "runs" once the guest runs,
-	// or kills this process (migrate/DESIGN.md, "COMMIT is sent twice").
+	// CommitAgain is true if the daemon itself sends the COMMIT message again when the destination does not confirm it.
+	// The migration process then waits until the daemon either reports with the command "runs" that the guest runs at
+	// the destination, or kills the process (migrate/DESIGN.md, "COMMIT is sent twice").
 	CommitAgain bool `json:"commit_again"`
 }
 
@@ -111,8 +116,8 @@ func (c *SourceConfig) Defaults() error {
 	return nil
 }
 
-// DestinationConfig configures the destination's gateway. The destination's QEMU must have been started with
-// -S -incoming defer.
+// DestinationConfig configures the migration process on the destination host. The destination's QEMU must have been
+// started with -S -incoming defer.
 type DestinationConfig struct {
 	Move   string `json:"move"`
 	Guest  string `json:"guest"`
@@ -122,12 +127,12 @@ type DestinationConfig struct {
 	Interfaces []string   `json:"interfaces,omitempty"`
 	TLS        link.Files `json:"tls"`
 	Peer       string     `json:"peer"`   // name in the source's certificate
-	Listen     []string   `json:"listen"` // addresses, port 0 for any
+	Listen     []string   `json:"listen"` // addresses to listen on; port 0 selects any free port
 	// RAMBytes limits the RAM size that the source may announce; the default is 64 GiB.
 	RAMBytes uint64 `json:"ram_bytes"`
 	TimeoutS int    `json:"timeout_s"` // for the entire move; default 660
-	// ResumeLatencyMs is the time from the guest's resume on this host to its first frame, as measured in earlier
-	// moves. 0 means unknown.
+	// ResumeLatencyMs is the time from the guest's resume on this host to its first network frame, as measured in
+	// earlier moves. 0 means unknown.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
 	// LocalDisks must equal the source's list. The images must be empty and have the same sizes as the source's.
 	LocalDisks []string `json:"local_disks,omitempty"`
@@ -147,9 +152,9 @@ func (c *DestinationConfig) Defaults() {
 	}
 }
 
-// Prestart is an optional line that the daemon sends before a source's configuration, while the destination is not
-// listening yet. The gateway uses the time to find the pages that the guest keeps writing. It does nothing else and
-// can be killed at any time.
+// Prestart is an optional message that the daemon sends to the source's migration process before its configuration,
+// while the destination is not listening yet. The process uses the time to find the pages that the guest keeps writing.
+// Until it gets its configuration, it does nothing else and can safely be killed.
 type Prestart struct {
 	PID int `json:"expected_pid"` // process ID of the guest's QEMU
 }

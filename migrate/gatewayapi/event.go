@@ -14,19 +14,19 @@ const (
 	Loading    Phase = "load"
 	AtReady    Phase = "ready"
 	Committed  Phase = "commit"
-	Unanswered Phase = "unanswered" // the link broke after COMMIT
+	Unanswered Phase = "unanswered" // the move is committed, but the destination has not confirmed it
 	Running    Phase = "running"
 	Rollback   Phase = "rollback"
 	Resumed    Phase = "resumed" // the guest runs at the source again
 )
 
-// Event is a progress report from a gateway. AtMs is the time since the gateway started.
+// Event is a progress report from the migration process to its daemon. AtMs is the time since the move began.
 type Event struct {
 	Phase           Phase    `json:"phase"`
 	AtMs            float64  `json:"at_ms"`
 	Addresses       []string `json:"addresses,omitempty"`         // where the destination listens
 	Unreachable     string   `json:"unreachable,omitempty"`       // destination addresses that failed, with reasons
-	ResumeLatencyMs int      `json:"resume_latency_ms,omitempty"` // with Stopped: the part of the budget reserved
+	ResumeLatencyMs int      `json:"resume_latency_ms,omitempty"` // budget reserved for it; set in phase Stopped
 	Pass            *Pass    `json:"pass,omitempty"`
 	Result          *Result  `json:"result,omitempty"` // set in the last event
 }
@@ -34,9 +34,10 @@ type Event struct {
 // Pass holds the statistics of one pass over the guest's memory.
 type Pass struct {
 	Number uint32 `json:"number"`
-	// AllSentOnce is true if every page has been sent or is held back, and the destination has answered since then.
+	// AllSentOnce is true if every page has been sent or postponed by the policy, and the destination has confirmed the
+	// sent pages.
 	AllSentOnce bool `json:"all_sent_once"`
-	// FirstPassMs is the time from the start of the move until every page was sent or held back; 0 until then.
+	// FirstPassMs is the time from the start of the move until every page was sent or postponed; 0 until then.
 	FirstPassMs   float64 `json:"first_pass_ms,omitempty"`
 	Pages         int     `json:"pages"`
 	HeldBytes     int64   `json:"held_bytes"`
@@ -49,8 +50,8 @@ type Pass struct {
 	KeptBytesPerS float64 `json:"kept_bytes_per_s,omitempty"`
 }
 
-// Command is a line that the daemon sends to the gateway after the configuration.
+// Command is a line that the daemon sends to the migration process after the configuration.
 type Command struct {
-	Command string `json:"command"` // go, no, abort, runs; on, for tests
+	Command string `json:"command"` // "go" or "no" (to a request to stop the guest), "abort", "runs", or "on" (tests)
 	Reason  string `json:"reason"`
 }

@@ -2,16 +2,16 @@ package gatewayapi
 
 import "fmt"
 
-// The budget limits the blackout that the receivers of the guest's frames see. After a guest resumes at the
-// destination, it needs a moment to send its first frame, and a rollback is no longer possible. This resume latency,
-// as measured in earlier moves, is therefore reserved from the budget in addition to the margin. A rollback at the
-// source can use both reserves and needs little of them.
+// A guest's downtime budget limits the gap that the receivers of its network frames see. After the guest resumes at the
+// destination, it needs a moment to send its first frame, and the move can no longer be rolled back then. This resume
+// latency, as measured in earlier moves, is therefore subtracted from the budget in advance, in addition to the margin
+// for a rollback. If the move is rolled back, both reserves are available, which is ample.
 
 // MaxResumeLatencyMs is the largest resume latency that is accepted. It equals the longest configurable budget.
 const MaxResumeLatencyMs = 600_000
 
-// CheckResumeLatency returns a refusal if the guest would exceed its budget on host even with an instant switchover.
-// All values are in ms.
+// CheckResumeLatency refuses a move if the guest's resume latency on the destination host and the rollback margin alone
+// use up its downtime budget. All values are in ms.
 func CheckResumeLatency(host string, budget, margin, latency int) error {
 	if budget > margin+latency {
 		return nil

@@ -8,8 +8,9 @@ import (
 // The time that a hypervisor needs to load a guest's devices depends on the host and its load. The downtime estimate
 // is therefore corrected with the results of recent moves.
 
-// StopFactor returns the downtime without the page transfer, as a multiple of DevicesMs. If the move was rolled back
-// while the destination loaded the devices, the result is a lower bound. It returns 0 if the move gives no information.
+// StopFactor returns how many times longer than its nominal value (DevicesMs) the move's downtime was, not counting the
+// transfer of memory. If the move was rolled back while the destination loaded the devices, the result is a lower
+// bound. It returns 0 if the move gives no information.
 func (r Result) StopFactor() float64 {
 	p := r.Parts
 	if r.DevicesMs == 0 || r.Outcome != Moved && !r.Loading {
@@ -20,11 +21,12 @@ func (r Result) StopFactor() float64 {
 	return (r.StopMs - min(taken, foreseen)) / float64(r.DevicesMs)
 }
 
-// The expected stop factor is clamped to this range.
+// ExpectedStopFactor limits its result to this range.
 const leastFactor, mostFactor = 0.3, 20
 
-// ExpectedStopFactor returns the median StopFactor of a guest's recent successful moves. If there are none, it uses
-// the rollbacks, provided that there are at least two, because a single rollback may have had a transient cause.
+// ExpectedStopFactor returns the factor by which to scale a guest's nominal downtime for its next move. That is the
+// median StopFactor of its recent successful moves. If there are none, it uses the moves that were rolled back,
+// provided that there are at least two, because a single rollback may have had a transient cause.
 func ExpectedStopFactor(last []Result) (factor float64, known bool) {
 	var moved, back []float64
 	for _, r := range last {

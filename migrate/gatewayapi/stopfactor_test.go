@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// stopped returns the result of a move whose stop took ms apart from pages. The guest's DevicesMs is 20.
+// stopped returns the result of a move whose downtime was ms milliseconds, not counting the transfer of memory. The
+// nominal value for that time (DevicesMs) is 20.
 func stopped(outcome Outcome, ms float64) Result {
 	return Result{Outcome: outcome, Loading: outcome == RolledBack, StopMs: ms + 10, EstimateMs: 30, FixedMs: 20,
 		DevicesMs: 20,

@@ -111,7 +111,8 @@ func (c Conn) WriteAtOnce(b []byte) error {
 // Unsent returns the number of bytes in the kernel's send buffer that the peer has not acknowledged (SIOCOUTQ).
 func (c Conn) Unsent() int64 { return c.queuedBytes(unix.SIOCOUTQ) }
 
-// NotSent returns the number of bytes that the kernel has not sent yet (SIOCOUTQNSD). They show that the link is busy.
+// NotSent returns the number of bytes that the kernel has not sent yet (SIOCOUTQNSD). A large value shows that the link
+// is the bottleneck.
 func (c Conn) NotSent() int64 { return c.queuedBytes(unix.SIOCOUTQNSD) }
 
 // queuedBytes returns the byte count that the ioctl reports, or 0 if the connection is closed.
@@ -144,8 +145,8 @@ func (c Conn) RoundTrip() time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// Shrink lowers the limit on unsent data in the kernel. Pages that wait in user space instead can still be replaced by
-// newer contents.
+// Shrink lowers the limit on unsent data in the kernel, shortly before the guest is stopped. Pages then wait in the
+// migration process instead, where they can still be replaced by newer contents.
 func (c Conn) Shrink() error { return setNotSent(c.raw, notSentFinal) }
 
 // Client returns the source's side of a connection. The peer's certificate must be valid for peerName.
@@ -161,14 +162,15 @@ func Client(raw *net.TCPConn, config *tls.Config, peerName string, meter *Meter)
 			return verify(s)
 		}
 	}
-	// By default TLS sends small records after each idle second, which would slow down the final stop phase.
+	// By default TLS sends small records after each idle second, which would slow down the transfer while the guest is
+	// stopped.
 	config.DynamicRecordSizingDisabled = true
 	w := newWire(raw, meter)
 	return Conn{tls.Client(w, config), raw, w}, nil
 }
 
-// Server returns the destination's side of a connection. The peer's certificate must be valid for peerName, because
-// being a member of the site is not enough to hand over a guest.
+// Server returns the destination's side of a connection. The peer's certificate must be valid for peerName, so that
+// only the expected source host can send the guest, and not any other host of the site.
 func Server(raw *net.TCPConn, config *tls.Config, peerName string, meter *Meter) (Conn, error) {
 	if err := tune(raw); err != nil {
 		return Conn{}, err

@@ -198,7 +198,7 @@ func TestRoundTripTime(t *testing.T) {
 	}
 }
 
-// arrived is a fake connection whose data have all arrived already. It counts the reads.
+// arrived is a fake connection whose data can all be read without waiting. It counts the reads.
 type arrived struct {
 	net.Conn
 	data  *bytes.Reader

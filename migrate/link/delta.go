@@ -5,10 +5,12 @@ import (
 	"errors"
 )
 
-// maxDelta is the size limit of a delta in bytes. Above it, sending the compressed page is cheaper.
+// maxDelta is the size limit, in bytes, of a page that is encoded as a difference (delta) from its earlier content.
+// Above it, sending the compressed page is cheaper.
 const maxDelta = PageSize / 2
 
-// word is the number of bytes that a delta compares at a time. Encoding an unchanged run costs two to four bytes.
+// word is the granularity, in bytes, at which two versions of a page are compared. Smaller units would gain little,
+// because encoding an unchanged run costs two to four bytes.
 const word = 8
 
 // AppendDelta appends to b the delta from base to page, which both have PageSize bytes. The format is QEMU's XBZRLE

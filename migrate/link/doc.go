@@ -1,5 +1,5 @@
-// Package link is the transport between the two gateways of a move. It sends frames over parallel mutual-TLS
-// connections.
+// Package link is the network transport between the migration processes on the source and the destination of a move. It
+// sends frames over parallel mutual-TLS connections.
 //
 // Every frame is an 8-byte header and a body:
 //

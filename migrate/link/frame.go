@@ -7,8 +7,8 @@ import (
 	"io"
 )
 
-// Version is the protocol version, which is independent of the release. A peer with a different version is rejected in
-// Hello.
+// Version is the version of the migration protocol, which is independent of the release. A peer whose first message
+// (Hello) has a different version is rejected.
 const Version = 1
 
 // Type is the type of a frame.
@@ -18,18 +18,18 @@ type Type uint8
 const (
 	Hello    Type = iota + 1 // both: JSON, first on each connection
 	Config                   // S->D: the migration stream's header and machine type
-	Command                  // S->D: a command of the stream
+	Command                  // S->D: a command from QEMU's migration stream
 	RAMStart                 // S->D: the list of RAM blocks
 	Pages                    // S->D: a batch of pages
-	Barrier                  // S->D: u32 round
+	Barrier                  // S->D: all pages on this connection have been sent; the body is a u32 round number
 	Tail                     // S->D: device state
-	Digest                   // S->D: 16 bytes; the source has stopped and sent everything
-	Ready                    // D->S: 16 bytes, the destination's digest
+	Digest                   // S->D: 16-byte digest of the guest's memory; the source has sent everything
+	Ready                    // D->S: the guest is loaded; the body is the destination's 16-byte memory digest
 	Commit                   // S->D: start the guest
 	Running                  // D->S: the guest is running
 	Abort                    // both: the reason as text; Count is LinkBroke, Refusal or 0
-	Ping                     // S->D: u64, echoed
-	Pong                     // D->S
+	Ping                     // S->D: a u64 that the destination returns in Pong
+	Pong                     // D->S: the hypervisor has read all data that preceded the Ping
 )
 
 var names = [...]string{

@@ -12,16 +12,18 @@ import (
 // lowerEffort is DSCP 1 (Lower Effort, RFC 8622), shifted to its position in the IP header's TOS byte.
 const lowerEffort = 1 << 2
 
-// bulkPriority is TC_PRIO_BULK from linux/pkt_sched.h, which selects the last of the three bands of pfifo_fast and
-// prio. GOOSE and SV use sockets with the default priority or higher, and are sent first.
+// bulkPriority is TC_PRIO_BULK from linux/pkt_sched.h, which selects the lowest of the three queues of the pfifo_fast
+// and prio qdiscs. The protection traffic (GOOSE and Sampled Values) has the default priority or higher, so it is sent
+// before a move's packets.
 const bulkPriority = 2
 
 // setLowPriority gives the connection's packets the lowest priority, on this host and in the network.
 //
-// A switch that trusts DSCP puts Lower Effort into its lowest queue. If it does not know RFC 8622, it treats it as best
-// effort, because the first three bits equal CS0. A switch that uses VLAN priorities finds none here, and priority 4 in
-// GOOSE and SV frames (IEC 61850-8-1, annex C; 61850-9-2). A switch without priority queues ignores the mark, so only
-// pacing reliably protects other traffic.
+// The packets are marked with the DSCP value Lower Effort. A switch that trusts DSCP puts them into its lowest queue.
+// If it does not know RFC 8622, it treats them as best effort, because the first three bits equal CS0. A switch that
+// uses VLAN priorities prefers GOOSE and SV frames, which have priority 4 (IEC 61850-8-1, annex C; 61850-9-2), to these
+// packets, which have none. A switch without priority queues ignores the mark, so only a rate limit (Pace) reliably
+// protects other traffic.
 func setLowPriority(c *net.TCPConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {

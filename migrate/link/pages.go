@@ -9,7 +9,8 @@ import (
 // PageSize is the size of a guest memory page in bytes.
 const PageSize = 4096
 
-// MaxShortPages is the most Delta and Same pages in one batch. The receiver expands each of them to a full page.
+// MaxShortPages is the maximum number of pages in one batch that are sent as a difference from a cached page (Delta) or
+// as a reference to one (Same). The receiver needs a full page of memory for each.
 const MaxShortPages = 64
 
 // maxZeroPages is the most zero pages in one batch.
@@ -18,8 +19,9 @@ const maxZeroPages = 1024
 // Kind is the encoding of a page in a batch.
 type Kind uint8
 
-// The page encodings. Their values are part of the wire format. Keep and later kinds require that the peers have
-// negotiated a cache in HELLO. Same and later kinds also require that the peer has announced them there (LastKind).
+// The page encodings. Their values are part of the wire format. Keep and later encodings may be used only if both hosts
+// have agreed on a page cache in their HELLO messages. Same and later encodings also require that the peer has
+// announced its support there (LastKind).
 const (
 	Whole Kind = 0 // Data is the content
 	Zero  Kind = 1 // all zero
@@ -32,14 +34,14 @@ const (
 // LastKind is the highest Kind that this release supports.
 const LastKind = Zeros
 
-// Slotted reports whether a page of this kind stores its content in Slot.
+// Slotted reports whether both ends store the content of a page with this encoding in the cache slot Page.Slot.
 func (k Kind) Slotted() bool { return k == Keep || k == Delta }
 
 // Page is one page in a batch.
 type Page struct {
 	Block   uint8
 	Kind    Kind
-	Index   uint32 // in the block
+	Index   uint32 // page number within the RAM block
 	Version uint32
 	Slot    uint32 // cache slot, for Keep, Delta and Same
 	More    uint16 // number of further zero pages, for Zeros
@@ -79,7 +81,7 @@ func AppendPages(b []byte, pages []Page) []byte {
 // ReadPages decodes a batch of count pages. It reuses the memory of pages, and each page's Data points into body.
 func ReadPages(body []byte, count int, pages []Page) ([]Page, error) {
 	if count > maxZeroPages || len(body) < count*pageHead {
-		return nil, fmt.Errorf("read pages: %d pages in %d bytes", count, len(body))
+		return nil, fmt.Errorf("read pages: invalid batch of %d pages in %d bytes", count, len(body))
 	}
 	heads, data := body[:count*pageHead], body[count*pageHead:]
 	pages = pages[:0]

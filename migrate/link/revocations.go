@@ -19,10 +19,10 @@ type Revocations struct {
 	authority []*x509.Certificate
 
 	mu      sync.Mutex
-	size    int64 // of the file that was read
+	size    int64 // size of the file when it was last read
 	changed time.Time
 	serials map[string]bool
-	err     error // of the last reading
+	err     error // error from the last attempt to read the file
 }
 
 // maxRevocations is the size limit of a CRL file in bytes, enough for about 20,000 certificates.

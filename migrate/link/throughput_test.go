@@ -13,7 +13,8 @@ import (
 )
 
 // BenchmarkConnection measures one loopback connection with incompressible data and both ends in one process. It covers
-// TLS, copying and the kernel, but no gateway. It gives the best throughput and CPU cost that a move can reach.
+// TLS, copying and the kernel, but no processing of pages. It gives the best throughput and CPU cost that a move can
+// reach.
 func BenchmarkConnection(b *testing.B) {
 	const batch, total = 128 << 10, 512 << 20
 	site := linktest.NewSite(b)

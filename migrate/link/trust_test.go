@@ -88,7 +88,8 @@ func TestOnlySiteCertsAreAccepted(t *testing.T) {
 	}
 }
 
-// trusting returns a client configuration that accepts any server and always presents the stranger's certificate.
+// trusting returns a client configuration that accepts any server and always presents the certificate from stranger,
+// even if the server asks for one from another CA.
 func trusting(stranger, ours *tls.Config) *tls.Config {
 	c := stranger.Clone()
 	c.RootCAs, c.VerifyConnection = ours.RootCAs, nil

@@ -12,8 +12,9 @@ import (
 // larger. It always uses its fastest level.
 type packer struct{ encoder *zstd.Encoder }
 
-// newPacker returns a packer that uses one goroutine, because a move must not take cores from other guests. It writes
-// single-segment frames, because only then does a small frame declare its content size, which the peer requires.
+// newPacker returns a zstd compressor that uses one goroutine, because a move must not take cores from other guests. It
+// writes single-segment zstd frames, because only then does a small frame declare its uncompressed size, which the
+// receiver requires.
 func newPacker() (packer, error) {
 	e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
 		zstd.WithWindowSize(maxBatch), zstd.WithSingleSegment(true), zstd.WithEncoderCRC(false))

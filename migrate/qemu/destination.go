@@ -21,7 +21,7 @@ var errGone = errors.New("the destination's QEMU is gone")
 
 // Destination is a QEMU that was started with -S -incoming defer and waits for a guest.
 type Destination struct {
-	socket  string // path of the monitor socket reserved for gateways
+	socket  string // path of the QEMU monitor socket reserved for migrations
 	monitor *qmp.Client
 	pipe    *net.UnixConn
 	blocks  map[string]ramBlock // QEMU's RAM blocks by name; empty if unknown
@@ -78,7 +78,7 @@ func (d *Destination) startIncoming(ctx context.Context) error {
 		return err
 	}
 	d.pipe = ours
-	// A QEMU that does not read must not keep an abandoned move waiting.
+	// When the move is cancelled, unblock any write to a QEMU that has stopped reading.
 	context.AfterFunc(ctx, func() { _ = ours.SetWriteDeadline(time.Now()) }) // fails only if already closed
 	err = d.monitor.SendFD(ctx, "bumpless", int(theirs.Fd()))
 	theirs.Close()
@@ -88,7 +88,8 @@ func (d *Destination) startIncoming(ctx context.Context) error {
 	if err := d.monitor.Execute(ctx, "migrate-incoming", map[string]string{"uri": "fd:bumpless"}, nil); err != nil {
 		return err
 	}
-	// QEMU's messages on the return path must be read, but the monitor provides the same information.
+	// Discard what QEMU writes back on the migration socket. It must be read, but the monitor provides the same
+	// information.
 	go func() { _, _ = io.Copy(io.Discard, ours) }()
 	return nil
 }
@@ -168,10 +169,10 @@ func (d *Destination) Close() {
 	}
 }
 
-// RunLoaded starts a guest that is loaded and waits for COMMIT, after the destination's gateway has exited. The caller
-// must know that the source has committed, and that no decision made without regard to this instance can take effect
-// while the instance is alive. RunLoaded succeeds if the guest is already running. An error means that the guest is not
-// running, according to QEMU.
+// RunLoaded starts a guest that the destination's QEMU has loaded, after the migration process has exited without
+// starting it. To avoid running the guest twice, the caller must know that the source has committed the move, and that
+// the cluster cannot start the guest elsewhere while this QEMU is alive. RunLoaded succeeds if the guest is already
+// running. An error means that the guest is not running, according to QEMU.
 func RunLoaded(ctx context.Context, socket string) error {
 	q, err := qmp.Dial(ctx, socket)
 	if err != nil {
@@ -197,7 +198,7 @@ func RunLoaded(ctx context.Context, socket string) error {
 	if status, err = statusOf(ctx, q, "query-status"); err != nil || status != "running" {
 		return errors.Join(err, fmt.Errorf("the guest is %q after it was continued", status))
 	}
-	_ = announce(ctx, q) // best effort; the guest's own first frames have the same effect
+	_ = announce(ctx, q) // best effort; the switches also learn the location from the guest's own frames
 	return nil
 }
 

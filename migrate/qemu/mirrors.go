@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// mirrorBytes limits a mirror's data in flight, which QEMU's `stop` command waits for. At 200 Mbit/s, 1 MiB takes
-	// 40 ms, while QEMU's default of 16 MiB would take 0.7 s.
+	// mirrorBytes limits the data that a disk mirror has in flight, because QEMU's `stop` command waits until they have
+	// arrived. At 200 Mbit/s, 1 MiB takes 40 ms, while QEMU's default of 16 MiB would take 0.7 s.
 	mirrorBytes = 1 << 20
 	// mirrorGrain is the mirror's granularity in bytes. Writing a single byte causes this much to be sent.
 	mirrorGrain = 16 << 10
@@ -47,7 +47,7 @@ func pathForQEMU(pid int, socket string) string {
 			return filepath.Join("/proc/self/fd", filepath.Base(f), filepath.Base(socket))
 		}
 	}
-	return socket // a QEMU started by an earlier release, which runs as root
+	return socket // a QEMU started by an earlier release runs as root and can use the plain path
 }
 
 // AttachTarget creates a block node for the destination's image and checks its size.
@@ -66,7 +66,8 @@ func (s *Source) AttachTarget(ctx context.Context, node string) error {
 	return s.sameSize(ctx, node)
 }
 
-// sameSize rejects a target of a different size. QEMU accepts a larger target, so a move could enlarge the disk.
+// sameSize returns an error if the destination's disk image differs in size from the source's. QEMU accepts a larger
+// image, so a move could otherwise enlarge the disk.
 func (s *Source) sameSize(ctx context.Context, node string) error {
 	nodes, err := s.blockNodes(ctx)
 	if err != nil {
@@ -98,7 +99,8 @@ func (s *Source) blockNodes(ctx context.Context) (map[string]int64, error) {
 	return sizes, nil
 }
 
-// StartMirror starts a mirror job. The job is not dismissed automatically, so that its result can always be read.
+// StartMirror starts a QEMU job that copies a disk to the destination. QEMU keeps the job after it has ended, so that
+// its result can always be read.
 func (s *Source) StartMirror(ctx context.Context, node string) error {
 	mirror := map[string]any{
 		"job-id":          mirrorJob(node),
@@ -158,7 +160,8 @@ func (s *Source) InStep(ctx context.Context, nodes []string) (all bool, left int
 	return all, left, nil
 }
 
-// FinishMirrors completes the mirrors of a stopped guest and then continues QEMU's migration, which waits for them.
+// FinishMirrors completes the disk mirrors after the guest has been stopped. It then lets QEMU's migration, which has
+// paused for this step, send the device state.
 func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
 	for _, node := range nodes {
 		// For a mirror that is in sync, cancelling is the normal way to finish. QEMU sends the remaining data, flushes

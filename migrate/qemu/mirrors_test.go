@@ -17,8 +17,8 @@ import (
 	"bumpless/migrate/qmp/qmptest"
 )
 
-// script is a fake monitor that answers commands and records them as "name" or "name argument". It records only the
-// arguments that identify a job or node, and state and force.
+// script is a fake QEMU monitor that answers commands and records them as "name" or "name argument". It records only
+// the arguments that identify a job or block node, and the arguments "state" and "force".
 type script struct {
 	mu       sync.Mutex
 	commands []string
@@ -112,7 +112,7 @@ func TestInStep(t *testing.T) {
 func TestFinishNeedsCompletedMirror(t *testing.T) {
 	for _, c := range []struct {
 		name      string
-		concluded string // the jobs, once the mirror was cancelled
+		concluded string // reply to query-jobs after the mirror has been cancelled
 		migration string
 		want      string // in the error
 	}{

@@ -11,9 +11,9 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// populate makes QEMU allocate and map all of the guest's memory before the move begins. A memory shortage is then
-// detected early, and neither the gateway's writes nor the resumed guest's first accesses cause page faults. It takes
-// 16 ms for 160 MiB and 90 ms for 1 GiB.
+// populate makes the destination's QEMU allocate and map all of the guest's memory before the move begins. A memory
+// shortage is then detected early, and neither writing the received pages nor the resumed guest's first accesses cause
+// page faults. It takes 16 ms for 160 MiB and 90 ms for 1 GiB.
 func populate(ctx context.Context, q *qmp.Client) error {
 	var backends []struct {
 		ID       string `json:"id"`
@@ -35,8 +35,8 @@ func populate(ctx context.Context, q *qmp.Client) error {
 	return nil
 }
 
-// ramBlock is the current and the maximum size of one of QEMU's memory blocks: RAM, firmware, ROM or video memory. The
-// block accepts content of a different size only if most exceeds size.
+// ramBlock is the current size (size) and the maximum size (most) of one of QEMU's memory blocks: RAM, firmware, ROM or
+// video memory. QEMU can resize the block to match the source's only if most exceeds size.
 type ramBlock struct{ size, most uint64 }
 
 // queryBlocks returns QEMU's memory blocks by name, or nil if the reply has an unexpected format.
@@ -77,11 +77,11 @@ func parseBlocks(text string) map[string]ramBlock {
 	return blocks
 }
 
-// fits refuses the move if one of the source's blocks is missing here or has an incompatible size. QEMU would otherwise
-// exit while loading the block, and give the reason only in its own log.
+// fits refuses the move if one of the source's memory blocks is missing from the destination's QEMU or has an
+// incompatible size there. QEMU would otherwise exit while loading the block, and give the reason only in its own log.
 func fits(here map[string]ramBlock, source []stream.Block) error {
 	if len(here) == 0 {
-		return nil // not known
+		return nil // QEMU's list of blocks could not be parsed, so skip the check
 	}
 	for _, b := range source {
 		have, is := here[b.Name]

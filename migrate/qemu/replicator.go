@@ -11,8 +11,8 @@ import (
 // Replicator mirrors a guest's disks to their replicas for as long as the guest runs. Its jobs and nodes are named
 // differently from those of a move, so that they cannot be confused.
 //
-// The target must never fail (see package nbd). If the target is lost, QEMU holds the guest's writes until a server
-// answers on the target's socket again.
+// The NBD server that receives the writes must never return an error (see package nbd). If the connection to it is
+// lost, QEMU delays the guest's writes until a server answers on the same socket again.
 type Replicator struct{ source Source }
 
 // NewReplicator connects to the guest's QEMU. No other client may use the monitor socket until Close.
@@ -30,8 +30,8 @@ func (r *Replicator) Close() { _ = r.source.monitor.Close() } // no data can be 
 func replicaJob(node string) string    { return "replica-job-" + node }
 func replicaTarget(node string) string { return "replica-" + node }
 
-// reconnectS is how long QEMU holds writes for a lost target, in seconds. It exceeds any daemon outage that does not
-// reset the host.
+// reconnectS is how long QEMU delays the guest's writes while it cannot reach the NBD server of a disk's replica, in
+// seconds. It is longer than the daemon can be down without the host being reset.
 const reconnectS = 24 * 3600
 
 // Begin starts copying a disk, and then the guest's writes, to the NBD export at socket. The guest's writes do not wait
@@ -107,7 +107,8 @@ func (r *Replicator) Bind(ctx context.Context, nodes []string) error {
 	return nil
 }
 
-// Bound reports whether the replication of all disks is synchronous and no write exists on this host only.
+// Bound reports whether the replication of all disks is synchronous, and every completed write has reached the
+// replicas.
 func (r *Replicator) Bound(ctx context.Context, nodes []string) (bool, error) {
 	var list []struct {
 		ID     string `json:"device"`
@@ -134,8 +135,8 @@ func (r *Replicator) Size(ctx context.Context, node string) (int64, error) {
 	return sizes[node], err
 }
 
-// End removes all replication mirrors, including those of an earlier Replicator. Their targets must keep answering
-// until End returns.
+// End removes all mirror jobs that replicate the guest's disks, including those started by an earlier Replicator. The
+// NBD servers that they write to must keep answering until End returns.
 func (r *Replicator) End(ctx context.Context) error {
 	return r.source.remove(ctx, replicaJob(""), replicaTarget("d"))
 }

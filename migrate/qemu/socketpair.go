@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pipeBuffer is the size of the socket buffer between QEMU and the gateway, in bytes. A larger buffer is faster, but
-// its content has to be read while the guest is stopped, at memory speed.
+// pipeBuffer is the size of the socket buffer between QEMU and the migration process, in bytes. A larger buffer raises
+// the throughput, but also the downtime, because the data in it must still be read after the guest has been stopped.
 const pipeBuffer = 208 << 10
 
 func newSocketPair() (ours, theirs *os.File, err error) {
@@ -24,8 +24,8 @@ func newSocketPair() (ours, theirs *os.File, err error) {
 	return os.NewFile(uintptr(fds[0]), "migration"), os.NewFile(uintptr(fds[1]), "migration-qemu"), nil
 }
 
-// inPipe returns the bytes that QEMU has written and the gateway has not read. untaken returns the same for the other
-// direction, including kernel overhead (unix(7)). Both return 0 on error, so less data counts as stale or in flight.
+// inPipe returns the number of bytes that QEMU has written to the socket pair and this process has not read yet.
+// untaken returns the same for the other direction, including kernel overhead (unix(7)). Both return 0 on error.
 func inPipe(pipe *net.UnixConn) int64  { return queued(pipe, unix.TIOCINQ) }
 func untaken(pipe *net.UnixConn) int64 { return queued(pipe, unix.TIOCOUTQ) }
 
@@ -44,7 +44,7 @@ func queued(pipe *net.UnixConn, request uint) int64 {
 	return int64(n)
 }
 
-// socketPair returns the gateway's end of a new socket pair and the file to pass to QEMU.
+// socketPair returns this process's end of a new socket pair and the other end as a file to pass to QEMU.
 func socketPair() (*net.UnixConn, *os.File, error) {
 	ours, theirs, err := newSocketPair()
 	if err != nil {

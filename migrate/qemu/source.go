@@ -21,13 +21,14 @@ import (
 const (
 	// endTimeout is how long QEMU gets to cancel a migration and to resume the guest.
 	endTimeout = 10 * time.Second
-	// releaseTimeout is how long the source's QEMU gets to complete its migration after RUNNING.
+	// releaseTimeout is how long the source's QEMU gets to complete its migration once the guest runs at the
+	// destination.
 	releaseTimeout = 2 * time.Second
 )
 
 // Source is the QEMU that runs the guest.
 type Source struct {
-	socket  string // path of the monitor socket reserved for gateways
+	socket  string // path of the QEMU monitor socket reserved for migrations
 	monitor *qmp.Client
 	stream  *Stream
 	// unplugTimeout is how long the guest's operating system gets to release its passed-through network cards.
@@ -71,9 +72,9 @@ func (s *Source) Check(ctx context.Context) (err error) {
 //
 // Under TCG, QEMU (at least 9.0 to 10.0) tracks dirty pages only in the first backend. The cause is that
 // cpu_physical_memory_sync_dirty_bitmap passes tlb_reset_dirty_range_all an offset within the block instead of an
-// offset within all RAM. With two backends of 80 MiB, 6 pages of the second differed at READY, and the guest panicked
-// after it resumed. The digests cannot detect this, because they cover only what the stream delivered. Under KVM, the
-// kernel tracks the dirty pages.
+// offset within all RAM. With two backends of 80 MiB, 6 pages of the second were outdated at the destination, and the
+// guest panicked after it resumed. The move's memory digests cannot detect this, because they cover only the pages that
+// QEMU reported. Under KVM, the kernel tracks the dirty pages.
 func (s *Source) checkDirtyLog(ctx context.Context) error {
 	var kvm struct {
 		Enabled bool `json:"enabled"`
@@ -107,13 +108,14 @@ func (s *Source) Memory(started *memory.Scanner) (*memory.Scanner, error) {
 	return memory.ScannerOf(s.monitor.PeerPID(), started)
 }
 
-// Configure sets QEMU's migration parameters so that QEMU never starts its own switchover (see package stream). Only
-// Pause stops the guest.
+// Configure sets QEMU's migration parameters so that QEMU never stops the guest by itself to finish the migration (see
+// package stream). Only Pause stops the guest.
 func (s *Source) Configure(ctx context.Context, withDisks bool) error {
 	if err := configureMigration(ctx, s.monitor, map[string]bool{
 		"return-path": true, "events": true, "switchover-ack": true,
 		"xbzrle": false, "multifd": false, "auto-converge": false, "postcopy-ram": false,
-		// A mirror must be ended between the guest's stop and QEMU's switchover.
+		// With local disks, QEMU must pause after stopping the guest, so that the disk mirrors can be completed before
+		// it sends the device state.
 		"pause-before-switchover": withDisks,
 	}); err != nil {
 		return err
@@ -149,22 +151,25 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	}
 	s.stream = newStream(ours)
 	if err := s.unplugged(ctx); err != nil {
-		// QEMU accepts the cancellation at once, but ends the migration only when the guest has released its card, or
-		// after 30 s. The guest keeps running, and nothing has been sent.
+		// Cancel the migration. QEMU accepts that at once, but the migration ends only when the guest has released its
+		// passed-through network card, or after 30 s. The guest keeps running, and nothing has been sent.
 		s.closeStream()
 		return nil, errors.Join(err, s.monitor.Execute(context.WithoutCancel(ctx), "migrate_cancel", nil, nil))
 	}
 	return s.stream, nil
 }
 
-// Unplugged is the name prefix of the slots whose devices QEMU unplugs before a migration. They hold passed-through
-// network cards that have a virtio standby port (docs/system/virtio-net-failover.rst).
+// Unplugged is the prefix of the IDs of the PCI slots whose devices QEMU unplugs before a migration. These slots hold
+// passed-through network cards, which cannot be migrated. The guest uses a virtio standby port in the meantime (QEMU's
+// docs/system/virtio-net-failover.rst).
 const Unplugged = "unplugged"
 
-// unplugTimeout limits the wait for the guest to release its cards. Linux needs a second. QEMU would wait forever.
+// unplugTimeout limits the wait for the guest to release its passed-through network cards before a migration. Linux
+// needs a second. QEMU would wait forever.
 const unplugTimeout = 15 * time.Second
 
-// unplugged waits until the guest has released its passed-through cards, if any. It then uses their standby ports.
+// unplugged waits until the guest has released its passed-through network cards, if it has any. The guest then uses
+// their virtio standby ports.
 func (s *Source) unplugged(ctx context.Context) error {
 	var devices []struct {
 		Name string `json:"name"`
@@ -197,8 +202,8 @@ func (s *Source) Pause(ctx context.Context) error { return s.monitor.Execute(ctx
 // Yield does nothing, because QEMU never resumes a stopped guest by itself.
 func (s *Source) Yield(context.Context) error { return nil }
 
-// Release completes QEMU's migration by sending the SHUT message of a successful destination. It ignores errors,
-// because this instance is about to be killed.
+// Release lets the source's QEMU complete its migration, by sending it the message (SHUT) with which a destination QEMU
+// reports success. It ignores errors, because the source's QEMU is about to be killed.
 func (s *Source) Release() {
 	shut := stream.ReturnMessage{Type: stream.ReturnShut, Data: make([]byte, 4)}
 	if err := stream.WriteReturn(s.stream.pipe, shut); err != nil {

@@ -21,7 +21,8 @@ func newStream(pipe *net.UnixConn) *Stream {
 	return &Stream{stream.NewPassReader(stream.NewReader(pipe, streamBuffer), unread), pipe}
 }
 
-// Next returns the next record. It answers QEMU's PING itself instead of waiting for the real destination.
+// Next returns the next record of the migration stream. If the record is a PING for the destination's QEMU, Next
+// answers it at once on that QEMU's behalf.
 func (s *Stream) Next() (stream.Record, error) {
 	r, err := s.PassReader.Next()
 	if err == nil && r.Kind == stream.Command && r.Number == stream.CommandPing {
@@ -37,5 +38,5 @@ func (s *Stream) answerPing(raw []byte) error {
 	return stream.WriteReturn(s.pipe, stream.ReturnMessage{Type: stream.ReturnPong, Data: raw[5:9]})
 }
 
-// Close closes the gateway's end of the socket pair. QEMU's migration fails, and pending reads return an error.
+// Close closes this process's end of the socket pair. QEMU's migration fails, and pending reads return an error.
 func (s *Stream) Close() { s.pipe.Close() }

@@ -9,8 +9,9 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// withCard returns a fake QEMU whose guest must release a network card before a migration. The guest does so at the
-// letsGo-th query. If letsGo is 0, it never does, and a cancelled migration stays in the state "cancelling".
+// withCard returns a fake QEMU whose guest must release a passed-through network card before a migration. letsGo is the
+// number of status queries after which the guest does so. If it is 0, the guest never does, and a cancelled migration
+// stays in the state "cancelling".
 func withCard(t *testing.T, letsGo int) (*Source, *script) {
 	cancelled := false
 	return scripted(t, func(command string, nth int) string {

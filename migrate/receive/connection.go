@@ -9,31 +9,32 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// Connection receives the pages of one connection. It caches page contents in numbered slots that the sender chooses,
-// because later pages refer to them as the base of a delta or as identical content.
+// Connection receives the memory pages that arrive on one network connection. It caches page contents in numbered slots
+// that the sender chooses, because a later page may be sent as a difference (delta) from a cached content or as a
+// reference to it.
 //
-// Most slots have the same content as a page of the guest's memory. If that memory is readable, such a slot is "lent"
-// to the page: it only points to the page, and copies the content just before the page is overwritten. Copying every
-// slot would take up to half as much memory as the guest's RAM, and the move would wait for the allocation.
+// Most cached contents are also in the guest's memory. If that memory is readable, such a slot only points to the
+// guest's page, and the content is copied just before that page is overwritten. Copying every cached content would take
+// up to half as much memory as the guest's RAM, and allocating it would slow the move down.
 type Connection struct {
 	limit int
-	count int               // number of slots in use
-	fresh map[uint32][]byte // new contents of the slots that the current batch changes
+	count int               // number of cache slots in use
+	fresh map[uint32][]byte // contents that the current batch of pages puts into cache slots
 	whole [link.MaxShortPages]memory.Page
 
 	r     *Receiver // r.mu guards the fields below, which other connections also access
 	slots []kept
-	lent  []uint32 // for each RAM page, 1 + the slot that points to it; 0 if none
+	lent  []uint32 // for each guest page, 1 + the number of the cache slot that points to it; 0 if none
 	pool  memory.Pool
 }
 
-// kept is the content of a slot, stored either in its own buffer or in a page of the guest's RAM.
+// kept is a cached page content, stored either in its own buffer or in a page of the guest's RAM.
 type kept struct {
 	own *memory.Page // nil if the content is in the guest's RAM
 	to  uint64       // index of the RAM page that has the content
 }
 
-// NewConnection returns a Connection with a cache of the given number of slots.
+// NewConnection returns a Connection that caches up to the given number of received pages.
 func (r *Receiver) NewConnection(slots int) *Connection {
 	c := &Connection{limit: slots, fresh: map[uint32][]byte{}, r: r}
 	r.mu.Lock()
@@ -51,7 +52,8 @@ func (c *Connection) Write(pages []link.Page) error {
 	return c.r.apply(c, pages)
 }
 
-// restore expands deltas and references to full page contents, which stay valid until the next call.
+// restore reconstructs the full content of each page that was sent as a difference from a cached page or as a reference
+// to one. The contents stay valid until the next call.
 func (c *Connection) restore(pages []link.Page) error {
 	clear(c.fresh)
 	short := 0
@@ -65,8 +67,8 @@ func (c *Connection) restore(pages []link.Page) error {
 			c.fresh[p.Slot] = p.Data
 		case link.Delta, link.Same:
 			if int64(p.Slot) >= int64(c.count) || short == len(c.whole) {
-				return fmt.Errorf("page %d of block %d: it refers to slot %d, which is empty, "+
-					"or too many are in one batch", p.Index, p.Block, p.Slot)
+				return fmt.Errorf("page %d of block %d: it refers to cache slot %d, which is empty, "+
+					"or its batch has too many such references", p.Index, p.Block, p.Slot)
 			}
 			whole := c.whole[short][:]
 			if err := c.read(p.Slot, whole); err != nil {
@@ -85,16 +87,17 @@ func (c *Connection) restore(pages []link.Page) error {
 	return nil
 }
 
-// use validates a slot that the source writes to. New slots must be used consecutively, so that memory use grows with
-// the data received and not with a slot number that a frame claims.
+// use validates the number of the cache slot in which the source wants a page stored. New slots must be used
+// consecutively, so that a hostile source cannot cause a large allocation by naming a high slot number.
 func (c *Connection) use(p *link.Page) error {
 	switch at := int64(p.Slot); {
 	case at >= int64(c.limit):
-		return fmt.Errorf("page %d of block %d: slot %d, there are %d", p.Index, p.Block, p.Slot, c.limit)
+		return fmt.Errorf("page %d of block %d: it names cache slot %d, but there are only %d slots",
+			p.Index, p.Block, p.Slot, c.limit)
 	case at == int64(c.count):
 		c.count++
 	case at > int64(c.count):
-		return errors.New("slots are not used in order")
+		return errors.New("the source skipped a cache slot; new slots must be used consecutively")
 	}
 	return nil
 }
@@ -115,8 +118,8 @@ func (c *Connection) read(slot uint32, into []byte) error {
 	return nil
 }
 
-// put stores a page's content in its slot. If lend is true, the guest's RAM has the same content, so the slot may point
-// to it instead of copying it. The caller must hold the Receiver's mu.
+// put stores a page's content in its cache slot. lend is true if the guest's RAM now has the same content, in which
+// case the slot may point to that page instead of holding a copy. The caller must hold the Receiver's mu.
 func (c *Connection) put(p link.Page, lend bool) {
 	if int(p.Slot) == len(c.slots) {
 		c.slots = append(c.slots, kept{own: c.pool.Get()})
@@ -139,7 +142,7 @@ func (c *Connection) put(p link.Page, lend bool) {
 	copy(s.own[:], p.Data)
 }
 
-// lends returns 1 + the number of the slot that points to a RAM page, or 0 if there is none.
+// lends returns 1 + the number of the cache slot that points to the given page of guest RAM, or 0 if there is none.
 func (c *Connection) lends(page uint64) uint32 {
 	if c.lent == nil {
 		c.lent = make([]uint32, c.r.blocks[c.r.RAM.Block()].Pages())
@@ -147,8 +150,9 @@ func (c *Connection) lends(page uint64) uint32 {
 	return c.lent[page]
 }
 
-// preserve copies a RAM page that is about to be overwritten into the slots that point to it. It skips the given slot
-// of the connection but, which is about to get the new content. The caller must hold mu.
+// preserve must be called before a page of guest RAM is overwritten. Each cache slot that points to the page gets its
+// own copy of the old content. The slot identified by the arguments but and slot is skipped, because it is about to get
+// the new content. The caller must hold mu.
 func (r *Receiver) preserve(page uint64, but *Connection, slot uint32) error {
 	for _, c := range r.connections {
 		lent := c.lends(page)

@@ -90,7 +90,7 @@ func TestSlotsAreValidated(t *testing.T) {
 	}
 }
 
-// A slot must keep its content when the page that it points to is overwritten.
+// A cache slot that points to a page of guest memory must keep the old content when that page is overwritten.
 func TestSlotSurvivesPageOverwrite(t *testing.T) {
 	one, other := bytes.Repeat([]byte{1}, link.PageSize), bytes.Repeat([]byte{2}, link.PageSize)
 	keep := func(page, slot, version uint32, data []byte) link.Page {
@@ -123,7 +123,7 @@ func TestSlotSurvivesPageOverwrite(t *testing.T) {
 	}
 }
 
-// Until a page is overwritten, its slot points to the guest's memory and needs no buffer.
+// A cached page needs no buffer as long as the guest's memory still has the same content.
 func TestLentSlotNeedsNoBuffer(t *testing.T) {
 	g := newGuest(t, true)
 	defer g.close()

@@ -15,7 +15,7 @@ import (
 
 // Writer produces the stream from which the hypervisor loads the guest. For QEMU, it is a stream.Writer.
 type Writer interface {
-	// Raw passes on a record of the source's stream.
+	// Raw forwards a record of the source's migration stream to the hypervisor.
 	Raw(record []byte) error
 	// Start forwards the record that lists the guest's RAM blocks, and returns the blocks.
 	Start(record []byte) ([]stream.Block, error)
@@ -42,7 +42,7 @@ type Receiver struct {
 	sum         digest.Sum
 }
 
-// received is the version and tag of the newest content received for a page.
+// received is the version and the hash of the newest content received for a page.
 type received struct {
 	version uint32
 	newest  digest.Tag
@@ -85,7 +85,7 @@ func (r *Receiver) Start(record []byte, admit func(blocks []stream.Block) error)
 	return nil
 }
 
-// apply writes the pages that are newer than the versions received before, and updates the connection's slots.
+// apply writes the pages that are newer than the versions received before, and updates the connection's page cache.
 func (r *Receiver) apply(c *Connection, pages []link.Page) error {
 	tags := make([]digest.Tag, len(pages))
 	for i, p := range pages { // hash outside the lock, because it is the expensive part
@@ -129,8 +129,8 @@ func (r *Receiver) page(c *Connection, p link.Page, index uint64, t digest.Tag) 
 	return true, nil
 }
 
-// writeRAM writes a page to the guest's memory file. held is true if the page currently has non-zero content, in which
-// case slots may point to it.
+// writeRAM writes a page to the guest's memory file. held is true if the page currently has non-zero content, which a
+// connection's cache may point to and which must then be saved first.
 func (r *Receiver) writeRAM(c *Connection, p link.Page, index uint64, held bool) error {
 	if held {
 		slotted := c

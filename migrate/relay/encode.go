@@ -8,10 +8,11 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// encoder writes pages in the format of QEMU's migration stream (package stream), and sends them to the peer in pieces.
+// encoder writes pages in the format of QEMU's migration stream (package stream), and sends the output to the peer
+// relay in chunks (pieces) of up to trunk.PieceSize bytes.
 //
-// It opens a RAM section for the first page, and closes it before any other record. QEMU accepts XBZRLE pages even if
-// that capability is not set at the destination.
+// It opens a RAM section for the first page, and closes it before any other record. It may write a page as a delta in
+// QEMU's XBZRLE format, which QEMU accepts even if that capability is not set at the destination.
 type encoder struct {
 	send    func([]byte) error
 	piece   []byte
@@ -39,7 +40,7 @@ const (
 
 func newEncoder(send func([]byte) error) *encoder { return &encoder{send: send, block: -1} }
 
-// write appends b to the current piece, and sends each piece that is full.
+// write appends b to the output buffer, and sends the buffer to the peer relay whenever it is full.
 func (e *encoder) write(b []byte) error {
 	for len(b) > 0 {
 		if e.piece == nil {
@@ -56,7 +57,7 @@ func (e *encoder) write(b []byte) error {
 	return nil
 }
 
-// flush sends the current piece, even if it is not full.
+// flush sends the output buffer to the peer relay, even if it is not full.
 func (e *encoder) flush() error {
 	if len(e.piece) == 0 {
 		return nil
@@ -106,7 +107,8 @@ func (e *encoder) finishBatch() error {
 	return e.flush()
 }
 
-// end writes RAM END. Device state follows.
+// end writes the final RAM section of QEMU's migration stream, which marks the end of the guest's memory. The device
+// state follows.
 func (e *encoder) end() error {
 	if err := e.closeSection(); err != nil {
 		return err
@@ -178,8 +180,9 @@ func (e *encoder) delta(at pageID, delta []byte) error {
 	return e.write(delta)
 }
 
-// resume puts the output into the state of the source's stream, so that the source's bytes can follow unchanged.
-// inPages is true inside a RAM section, last is true in the final section, and block is the previous page's block.
+// resume prepares the output for forwarding the rest of the source's stream unchanged. It makes the destination's QEMU
+// expect the same context as the source's stream has at this point. inPages is true inside a RAM section, last is true
+// in the final RAM section, and block is the RAM block of the source's previous page.
 func (e *encoder) resume(inPages, last bool, block int) error {
 	if err := e.closeSection(); err != nil || !inPages {
 		return err
@@ -195,6 +198,7 @@ func (e *encoder) resume(inPages, last bool, block int) error {
 	if block < 0 || block == e.block {
 		return nil
 	}
-	// An empty delta sets the destination's current block without changing a page.
+	// The source's next page may omit the name of its RAM block. Select that block at the destination with an empty
+	// delta, which changes no page.
 	return e.write(append(e.head(newPageID(block, 0), flagDelta), deltaForm, 0, 0))
 }

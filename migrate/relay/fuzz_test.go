@@ -31,7 +31,7 @@ func FuzzSource(f *testing.F) {
 	})
 }
 
-// discard is a carrier that accepts and drops all data at once.
+// discard is a fake stream to the peer relay that accepts and drops all data at once.
 type discard struct{}
 
 func (discard) Send([]byte) error { return nil }

@@ -114,7 +114,8 @@ func TestEndlessGuestsStayInLimit(t *testing.T) {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	// Allow both relays' memory limits plus each guest's window at both ends, and 50 % more for buffers.
+	// The heap may hold both relays' memory limits, plus each stream's minimum flow-control window at both ends, and 50
+	// % more for buffers.
 	if limit := uint64(3 * (2*64<<20 + 2*guests*window) / 2); m.HeapInuse > limit {
 		t.Errorf("%d MiB are in use; want at most %d", m.HeapInuse>>20, limit>>20)
 	} else {

@@ -38,7 +38,7 @@ func (s *settings) install() (remove func() error, err error) {
 // removeRules removes the rules of the relay with the given intercept port. It succeeds if there are none.
 func removeRules(intercept int) error {
 	for _, f := range families {
-		for _, words := range f.routes(intercept) { // only routers have them
+		for _, words := range f.routes(intercept) { // only a relay on a router has these routes, so ignore errors
 			_ = command("", "ip", strings.Fields(strings.Replace(words, " add ", " del ", 1))...)
 		}
 	}
@@ -46,8 +46,8 @@ func removeRules(intercept int) error {
 		"nft", "-f", "-")
 }
 
-// RemoveRules removes the rules that killed relays have left behind. It keeps the rules of running relays, and returns
-// an error if those are the only rules.
+// RemoveRules removes the nftables rules that killed relays have left behind. It keeps the rules of running relays, and
+// returns an error if those are the only rules.
 func RemoveRules() error {
 	tables, err := output("", "nft", "list", "tables", "inet")
 	if err != nil {
@@ -104,7 +104,8 @@ type ruleCheck struct {
 // ruleCheckInterval is how long a check of the rule is cached. Another program may remove the rule at any time.
 const ruleCheckInterval = 2 * time.Second
 
-// intercepts describes the connections that reach the relay. missing is the reason if the nftables rule is not active.
+// intercepts returns a description of the connections that are redirected to the relay, for its status. If the relay's
+// nftables rule is not active, missing explains why.
 func (s *settings) intercepts(now time.Time) (what []string, missing string) {
 	for _, f := range s.forward {
 		what = append(what, "what connects to "+f.listen)

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// receiveBuffer is the socket receive buffer of intercepted connections, in bytes. It is small because data that wait
-// there when the guest stops add to the downtime.
+// receiveBuffer is the socket receive buffer for connections from the source hypervisor, in bytes. It is small because
+// data that wait there when the guest stops add to the downtime.
 const receiveBuffer = 512 << 10
 
 // interceptors returns the listeners for redirected connections. They listen on loopback, or on all addresses on a

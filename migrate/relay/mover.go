@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// carrier is the part of trunk.Stream that a mover uses.
+// carrier is the stream to the peer relay, reduced to the methods of trunk.Stream that a mover uses.
 type carrier interface {
 	Send(piece []byte) error
 	CopyFrom(io.Reader) error
@@ -34,14 +34,14 @@ type mover struct {
 	out   *encoder
 
 	passes atomic.Int64 // completed passes over the guest's memory
-	dirty  atomic.Int64 // page bytes in the last pass, an estimate for the next pass
+	dirty  atomic.Int64 // page bytes in the last pass over guest memory, an estimate for the next pass
 	read   int64        // page bytes in the current pass
-	// drained is true if almost everything that was read has been sent.
+	// drained is true if almost everything that was read from the source has been sent to the peer relay.
 	drained       atomic.Bool
 	last          int64     // pageID of the last page read, or -1
 	began         time.Time // start of the current pass
-	pages         int       // in the section so far
-	hasReturnPath bool      // the source has opened a return path
+	pages         int       // number of pages in the current RAM section so far
+	hasReturnPath bool      // the source's QEMU has opened a channel for the destination's replies
 }
 
 // readAhead is the read buffer for the source's stream, in bytes. Data in it when the guest stops add to the downtime.
@@ -129,7 +129,7 @@ const noLimit = "--max-stop was not enforced: the source uses no return path (as
 
 func (v *mover) page(r *stream.Reader, record stream.Record) error {
 	if _, last, _ := r.Place(); last {
-		v.stopped() // machine types before QEMU 10.0 send no SWITCHOVER_START
+		v.stopped() // before QEMU 10.0, the final RAM section is the only sign that the guest has stopped
 	}
 	at := newPageID(record.Block, record.Offset)
 	if int64(at) <= v.last {
@@ -149,12 +149,12 @@ func (v *mover) page(r *stream.Reader, record stream.Record) error {
 	return nil
 }
 
-// delta handles a page that the source has encoded as a delta. If the page's content is known, the delta is applied to
-// it. Otherwise the delta is forwarded.
+// delta handles a page that the source's QEMU has encoded as a difference from its previous content. If the relay has
+// that content, it applies the difference and queues the page. Otherwise it forwards the difference.
 func (v *mover) delta(at pageID, delta []byte) error {
 	content, known, err := v.store.known(at, delta)
 	if err == nil && !known {
-		v.store.flush() // the sender may be holding the page right now
+		v.store.flush() // the page may be in the middle of being sent, so wait and try again
 		content, known, err = v.store.known(at, delta)
 	}
 	if err == nil && known {
@@ -167,12 +167,13 @@ func (v *mover) delta(at pageID, delta []byte) error {
 	return v.out.delta(at, delta)
 }
 
-// minPassTime is the minimum duration of a pass while SWITCHOVER_ACK is held back. Without it, QEMU would scan for
-// dirty pages continuously, which slows the guest down.
+// minPassTime is the minimum duration of one of QEMU's passes over guest memory while the relay keeps QEMU from
+// stopping the guest. Without it, QEMU would scan for dirty pages continuously, which slows the guest down.
 const minPassTime = 30 * time.Millisecond
 
-// endPass ends a pass over the guest's memory. While SWITCHOVER_ACK is held back, it waits until the pass has crossed
-// the link. Pages that the guest rewrites in that time are then read only once.
+// endPass is called at the end of each of QEMU's passes over the guest's memory. While the relay keeps QEMU from
+// stopping the guest, it waits until the pages of that pass have crossed the link. A page that the guest rewrites
+// several times during the wait is then read only once.
 func (v *mover) endPass() {
 	v.dirty.Store(v.read)
 	v.read = 0
@@ -184,7 +185,8 @@ func (v *mover) endPass() {
 	v.began = time.Now()
 }
 
-// sectionEnd handles the end of a RAM section. A section without pages counts as a pass that found no dirty page.
+// sectionEnd handles the end of a RAM section in QEMU's migration stream. A section without pages counts as a pass over
+// guest memory that found no dirty page.
 func (v *mover) sectionEnd() {
 	if v.pages == 0 {
 		v.dirty.Store(v.read)
@@ -220,15 +222,17 @@ func (v *mover) sendPages() {
 // monitorInterval is how often the mover measures the link's speed and decides whether the guest may be stopped.
 const monitorInterval = 20 * time.Millisecond
 
-// linkTime limits the page queue, in transmission time, while SWITCHOVER_ACK is not held back. QEMU takes the relay's
-// read rate for the link's speed, and would otherwise stop the guest while the queue is still long.
+// linkTime limits the page queue to what the link can send in this time. It applies while QEMU is free to stop the
+// guest. QEMU assumes that the link is as fast as the relay reads, so with a longer queue it would stop the guest while
+// much is left to send.
 const linkTime = 25 * time.Millisecond
 
-// aheadTime limits the page queue, in transmission time, while SWITCHOVER_ACK is held back. A longer queue needs more
-// memory and sends older pages, which are more likely to be rewritten.
+// aheadTime limits the page queue to what the link can send in this time. It applies while the relay keeps QEMU from
+// stopping the guest. A longer queue needs more memory, and its pages are more likely to be rewritten before they are
+// sent.
 const (
 	aheadTime  = 200 * time.Millisecond
-	leastAhead = 4 << 20 // bytes
+	leastAhead = 4 << 20 // smallest limit for the page queue, in bytes
 )
 
 // busyFrom is the number of queued and in-flight bytes above which the link counts as busy.
@@ -271,8 +275,8 @@ func (v *mover) monitor(done <-chan struct{}) {
 	}
 }
 
-// stopTarget returns the longest predicted downtime at which the guest may be stopped once the prediction no longer
-// improves.
+// stopTarget returns the longest predicted downtime that the relay accepts once waiting no longer improves the
+// prediction. limit is the hard limit on the downtime (--max-stop), or 0 for none.
 func stopTarget(limit time.Duration) time.Duration {
 	if limit == 0 {
 		return 150 * time.Millisecond
@@ -300,7 +304,8 @@ func (v *mover) deviceState(r *stream.Reader) error {
 	return v.c.CopyFrom(r.Rest())
 }
 
-// asBytes forwards the rest of the stream unchanged after the parse error why. It fails for a read error.
+// asBytes handles the error why from reading the migration stream. If the stream could not be parsed, asBytes forwards
+// the rest of it unchanged. If the connection failed, it returns an error.
 func (v *mover) asBytes(r *stream.Reader, why error) error {
 	var broken *net.OpError
 	switch {

@@ -30,8 +30,8 @@ type Options struct {
 	Intercept int
 	// Hosts lists the addresses or networks of the hypervisors at the peer's site. The default is the peer's address.
 	Hosts []string
-	// Serve lists the addresses or networks at this site that the peer may connect to. The default is this host's own
-	// addresses.
+	// Serve lists the addresses or networks at this site to which the peer relay may forward migrations. The default is
+	// this host's own addresses.
 	Serve []string
 	// Ports lists the TCP ports of migrations, as ranges such as "49152-49215".
 	Ports []string
@@ -49,7 +49,8 @@ type Options struct {
 	RateMbitPerS int
 	// ReserveMbitPerS is the part of RateMbitPerS that is reserved for this host's other traffic.
 	ReserveMbitPerS int
-	// MaxStop is the hard limit on a guest's downtime. 0 means no limit. See switchover for the exceptions.
+	// MaxStop is the hard limit on a guest's downtime. 0 means no limit. The documentation of the type switchover lists
+	// the cases in which the limit cannot be enforced.
 	MaxStop time.Duration
 	// Status is the path of the socket for `bumpless relay status`. If it is empty, there is no socket.
 	Status string
@@ -96,8 +97,8 @@ type settings struct {
 	hosts    []netip.Prefix
 	serve    []netip.Prefix
 	forward  []forwarding
-	memory   *trunk.Memory // limit for pieces in flight
-	pages    *trunk.Memory // limit for queued pages and for the base pages of deltas
+	memory   *trunk.Memory // memory limit for data in flight between the relays
+	pages    *trunk.Memory // memory limit for queued pages and for cached contents of sent pages
 	journal  journal
 	rule     ruleCheck
 }

@@ -28,7 +28,7 @@ func TestReleaseNeedsShortDowntime(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		pauses []time.Duration // predicted downtimes, one every 100 ms
-		want   int             // index of the release, or -1 for never
+		want   int             // index of the prediction at which the guest may be stopped, or -1 for never
 	}{
 		"negligible": {[]time.Duration{400 * ms, 200 * ms, 15 * ms}, 2},
 		"short and steady": {append([]time.Duration{200 * ms, 100 * ms, 98 * ms},

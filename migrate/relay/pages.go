@@ -24,8 +24,9 @@ func (p pageID) offset() uint64 { return uint64(p) & (1<<48 - 1) * stream.PageSi
 // leastPages is how many pages a migration may queue even if memory is exhausted, so that it always makes progress.
 const leastPages = 64
 
-// pageStore is the FIFO queue of pages to send, each with its newest content. It also caches the contents that were
-// last sent (the bases). With them, an unchanged page is skipped and a slightly changed page is sent as a delta.
+// pageStore is the FIFO queue of pages to send, each with its newest content. It also caches the content that was last
+// sent for each page, called its base. A page that equals its base is skipped, and a slightly changed page is sent as
+// the difference from its base.
 type pageStore struct {
 	memory *trunk.Memory
 
@@ -87,7 +88,8 @@ func (s *pageStore) put(at pageID, data []byte) bool {
 	return true
 }
 
-// hasRoom reports whether the page can be queued, and if so reserves memory for it. It evicts bases when necessary.
+// hasRoom reports whether the page can be queued, and if so reserves memory for it. If memory is short, it evicts
+// cached contents of pages that were sent earlier.
 func (s *pageStore) hasRoom(at pageID, content bool) bool {
 	have, waits := s.waiting[at]
 	few := len(s.waiting) < leastPages
@@ -127,8 +129,8 @@ func (s *pageStore) release(p *page) {
 	}
 }
 
-// next dequeues the oldest page, with its base if there is one. The caller must return both buffers by calling sent.
-// ok is false if the queue is empty.
+// next dequeues the oldest page. base is the content that was last sent for that page, or nil if it is not cached. The
+// caller must return both buffers by calling sent. ok is false if the queue is empty.
 func (s *pageStore) next() (at pageID, data, base *page, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,10 +145,12 @@ func (s *pageStore) next() (at pageID, data, base *page, ok bool) {
 	return at, data, base, true
 }
 
-// keepBases is the fraction of memory that must be free for a sent page to be cached as a new base.
+// keepBases is the fraction of memory that must be free before another sent page is cached. The cached content lets the
+// page's next version be sent as a difference.
 const keepBases = 0.2
 
-// sent takes back the buffers that next returned, and caches data as the page's base if memory allows.
+// sent takes back the buffers that next returned. If memory allows, it caches data, so that the page's next version can
+// be sent as a difference from it.
 func (s *pageStore) sent(at pageID, data, base *page) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,7 +16,9 @@ import (
 )
 
 // managedPorts are libvirt's migration ports. libvirt starts the guest at the destination only after the source has
-// finished, so a late rollback is safe. Proxmox is not listed because it uses no return path. See switchover.
+// finished, so the relay can safely abort a migration on these ports even after the device state has been sent.
+// Proxmox's ports are not listed, because its source does not wait for the destination's confirmation. See the type
+// switchover.
 var managedPorts = []portRange{{49152, 49215}}
 
 func managed(address string) bool {
@@ -102,7 +104,7 @@ var signatures = []struct{ begins, kind, note string }{
 		"carried as bytes, not optimized: migrate without the hypervisor's TLS (--tls), so that the relay can " +
 			"send less; the relay encrypts the data itself",
 	},
-	{"\x00\x00\x00\x03", "NBD", ""}, // a disk; these are the client's flags, which follow the server's greeting
+	{"\x00\x00\x00\x03", "NBD", ""}, // a disk migration; these are the first bytes that an NBD client sends
 	{
 		"SSH-", "ssh",
 		"carried as bytes, and limited by ssh's window size: migrate without ssh; the relay encrypts the data itself",
@@ -150,7 +152,7 @@ func (r *relay) ended(e *entry, sw *switchover, err error) {
 	switch {
 	case errors.Is(err, errRolledBack):
 		state, note = RolledBack, err.Error()
-	case stopped: // errors after the handover do not matter
+	case stopped: // the destination has the guest, so later errors do not matter
 	case err != nil:
 		state, note = Failed, err.Error()
 	}
@@ -234,7 +236,8 @@ func (r *relay) connect(s *trunk.Stream) (*net.TCPConn, error) {
 	return c.(*net.TCPConn), nil
 }
 
-// allows returns an error if the peer may not make this relay connect to the address.
+// allows returns an error unless the address is one to which the peer relay may forward migrations (--serve and
+// --ports).
 func (s *settings) allows(to netip.AddrPort) error {
 	known := false
 	for _, p := range s.ports {

@@ -45,13 +45,13 @@ func (r *rate) takes(bytes int64) time.Duration {
 	return time.Duration(float64(bytes) / perS * 1e9)
 }
 
-// release decides when to pass SWITCHOVER_ACK on to QEMU, which then stops the guest. It does so when the predicted
-// downtime is negligible, or is within the target and no longer improves. It never releases just because time has
-// passed. Such a timeout once stopped a guest for 8.8 s on a lossy link.
+// release decides when QEMU may stop the guest, which the relay allows by forwarding the destination's SWITCHOVER_ACK
+// message. It does so when the predicted downtime is negligible, or is within the target and no longer improves. It
+// never does so just because time has passed. Such a timeout once stopped a guest for 8.8 s on a lossy link.
 type release struct {
 	target time.Duration
-	best   time.Duration // the shortest pause so far
-	since  time.Duration // when it was seen
+	best   time.Duration // the shortest predicted downtime so far
+	since  time.Duration // when best was predicted
 }
 
 const (

@@ -204,7 +204,8 @@ func TestStalledStreamsBlockNoOther(t *testing.T) {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	// Allow both relays' memory limits plus each stream's window at both ends, doubled for buffers.
+	// The heap may hold both relays' memory limits plus each stream's minimum flow-control window at both ends, doubled
+	// for buffers.
 	if limit := uint64(2 * (2*64<<20 + 2*2*each*window)); m.HeapInuse > limit {
 		t.Errorf("%d MiB are in use; want at most %d", m.HeapInuse>>20, limit>>20)
 	}

@@ -13,7 +13,7 @@ import (
 	"bumpless/migrate/relay/trunk"
 )
 
-// relay is one end of a pair.
+// relay is one of the two relays that carry migrations between two sites.
 type relay struct {
 	o        *settings
 	dialer   *trunk.Dialer

@@ -44,7 +44,7 @@ func (l *logged) String() string {
 	return l.text.String()
 }
 
-// pair is two relays on this host. What is sent to entry comes out at target.
+// pair is two connected relays on this host. Data sent to the address entry arrive at the address target.
 type pair struct {
 	entry, target string
 	near, far     Options
@@ -127,7 +127,7 @@ func newPairTo(t testing.TB, target int, change func(near, far *Options)) *pair 
 	return p
 }
 
-// await polls the near relay's status until ok returns true.
+// await polls the status of the relay on the source's side (near) until ok returns true.
 func (p *pair) await(t testing.TB, what string, ok func(Status) bool) Status {
 	t.Helper()
 	var s Status

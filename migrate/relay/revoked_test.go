@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// An attacker has a second certificate with the near relay's name. Revoking it must close the attacker's connections
-// and prevent new ones, without affecting the near relay's migration.
+// An attacker has a second certificate with the name of the source's relay. Revoking that certificate must close the
+// attacker's connections and prevent new ones, without affecting the real relay's migration.
 func TestRevokedCertIsDisconnected(t *testing.T) {
 	p := newPair(t, nil)
 	p.serve(t, digest)

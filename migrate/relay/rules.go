@@ -13,8 +13,9 @@ import (
 // relays of a host.
 const rulesTable = "bumpless_relay_"
 
-// Rules returns the input for `nft -f` that redirects this host's migrations to the peer's site into the relay. On a
-// router it redirects forwarded migrations instead, and lists the required routes as comments.
+// Rules returns the input for `nft -f` that redirects migrations into the relay if they go from this host to the peer's
+// site. For a relay on a router, the rules redirect the migrations that the router forwards, and the required routes
+// are listed as comments.
 func (o Options) Rules() (string, error) {
 	s, err := o.check()
 	if err != nil {
@@ -66,7 +67,8 @@ type family struct {
 	has               func(netip.Addr) bool
 }
 
-// routes returns the ip(8) arguments for packets with the mark. The routing table has the same number as the mark.
+// routes returns the ip(8) arguments that deliver packets with the given firewall mark locally. The routing table has
+// the same number as the mark.
 func (f family) routes(mark int) []string {
 	return []string{fmt.Sprintf("%s rule add fwmark %[2]d lookup %[2]d", f.option, mark),
 		fmt.Sprintf("%s route add local %s dev lo table %d", f.option, f.all, mark)}

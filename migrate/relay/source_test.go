@@ -18,7 +18,7 @@ import (
 // source generates the migration stream of a fake QEMU whose guest has two RAM blocks.
 type source struct {
 	bytes.Buffer
-	block  int // of the last page
+	block  int // RAM block of the last page written
 	memory [2][]byte
 	random *rand.Rand
 }
@@ -150,7 +150,7 @@ func loaded(in io.Reader) (memory [2][]byte, rest []byte, why error) {
 	}
 }
 
-// carried sends a stream through a pair, and returns what the destination gets.
+// carried sends a stream through a pair of relays, and returns what the destination receives.
 func carried(t *testing.T, p *pair, sent []byte) []byte {
 	t.Helper()
 	got := make(chan []byte, 1)

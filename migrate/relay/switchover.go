@@ -12,7 +12,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// switchover forwards QEMU's return path to the source, and enforces the limit on the guest's downtime.
+// switchover forwards the destination QEMU's replies (the return path) to the source QEMU, and enforces the limit on
+// the guest's downtime. The source stops the guest only after the reply SWITCHOVER_ACK.
 //
 //	RUNNING  the destination's SWITCHOVER_ACK is held back, so QEMU does not stop the guest
 //	AGREED   SWITCHOVER_ACK was passed on, so QEMU may stop the guest at any time
@@ -32,15 +33,15 @@ type switchover struct {
 
 	mu           sync.Mutex
 	parses       bool   // the stream is a QEMU stream that the relay can parse
-	buffer       []byte // an incomplete return-path message
-	kept         bool   // SWITCHOVER_ACK arrived before the release
+	buffer       []byte // an incomplete message from the destination's QEMU
+	kept         bool   // the destination's SWITCHOVER_ACK arrived before the relay allowed the guest to stop
 	released     bool
 	free         chan struct{} // closed when released becomes true
 	stopped      time.Time
 	ended        time.Time // when the destination loaded the guest, or the source was reset
 	timer        *time.Timer
 	noRollback   bool // a rollback is no longer allowed
-	noReturnPath bool // there is no return path
+	noReturnPath bool // the source's QEMU has opened no channel for the destination's replies
 	cut          bool
 }
 
@@ -48,7 +49,7 @@ func newSwitchover(c *net.TCPConn, limit time.Duration, managed bool) *switchove
 	return &switchover{c: c, limit: limit, managed: managed, free: make(chan struct{})}
 }
 
-// Write processes return-path data from the destination.
+// Write processes the data that the destination's QEMU sends back to the source.
 func (w *switchover) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -77,7 +78,8 @@ func (w *switchover) Write(b []byte) (int, error) {
 
 var errRolledBack = errors.New("the guest's downtime exceeded the limit; the guest keeps running at the source")
 
-// message forwards a return-path message, or holds it back if it is an early SWITCHOVER_ACK. The caller must hold w.mu.
+// message forwards a message from the destination's QEMU to the source. It holds back SWITCHOVER_ACK, which permits
+// stopping the guest, until release has been called. The caller must hold w.mu.
 func (w *switchover) message(m stream.ReturnMessage) error {
 	switch {
 	case m.Type == stream.ReturnSwitchoverAck && !w.released:
@@ -100,15 +102,16 @@ func (w *switchover) settle() {
 	}
 }
 
-// follow starts parsing the return path. No message can have been missed, because the destination only responds to
-// data from the source.
+// follow starts parsing the messages that the destination's QEMU sends back. None can have been missed, because the
+// destination only responds to data from the source, and none have been forwarded yet.
 func (w *switchover) follow() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.parses = true
 }
 
-// passAll stops parsing the return path, and forwards everything that was held back. The caller must hold w.mu.
+// passAll stops parsing the messages that the destination's QEMU sends back, and forwards everything that was held
+// back. The caller must hold w.mu.
 func (w *switchover) passAll() error {
 	w.parses = false
 	err := w.agree()
@@ -126,14 +129,15 @@ func (w *switchover) unfollow() error {
 	return w.passAll()
 }
 
-// holds reports whether SWITCHOVER_ACK is being held back.
+// holds reports whether the relay is keeping QEMU from stopping the guest, by holding back the destination's
+// SWITCHOVER_ACK message.
 func (w *switchover) holds() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.kept && !w.released
 }
 
-// sleepWhileHeld sleeps for up to d while SWITCHOVER_ACK is held back.
+// sleepWhileHeld sleeps for up to d, but only while the relay is keeping QEMU from stopping the guest.
 func (w *switchover) sleepWhileHeld(d time.Duration) {
 	if d <= 0 || !w.holds() {
 		return
@@ -144,7 +148,8 @@ func (w *switchover) sleepWhileHeld(d time.Duration) {
 	}
 }
 
-// agreed reports whether a SWITCHOVER_ACK that was held back has been passed on to QEMU.
+// agreed reports whether the relay has let QEMU stop the guest, by forwarding the SWITCHOVER_ACK message that it had
+// held back.
 func (w *switchover) agreed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -184,7 +189,8 @@ func (w *switchover) stop(rollBack func(error)) bool {
 	return true
 }
 
-// oneWay records that the source has no return path. It reports whether this disables a configured downtime limit.
+// oneWay records that the source's QEMU does not wait for replies from the destination, so that a rollback is never
+// safe. It reports whether a downtime limit is configured, which then cannot be enforced.
 func (w *switchover) oneWay() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -192,8 +198,8 @@ func (w *switchover) oneWay() bool {
 	return w.limit > 0
 }
 
-// closed records that the destination has closed its connection cleanly. Without a return path, this is the only sign
-// that it has loaded the guest.
+// closed records that the destination has closed its connection cleanly. If the migration has no channel for replies
+// (return path), this is the only sign that the destination has loaded the guest.
 func (w *switchover) closed() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -205,7 +211,8 @@ func (w *switchover) closed() {
 // startsLate is the delay from the guest's stop until the stream shows it. Measured values were 10 to 20 ms.
 const startsLate = 15 * time.Millisecond
 
-// final must be called before the device state is sent. Without libvirt, a rollback is impossible from then on.
+// final must be called before the guest's device state is sent. Unless libvirt manages the migration, the destination
+// starts the guest as soon as it has that state, so final forbids any later rollback.
 func (w *switchover) final() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -26,8 +26,8 @@ func managedPort(t *testing.T) int {
 	return 0
 }
 
-// destination returns a fake destination QEMU. It replies to the first command with SWITCHOVER_ACK, and sends SHUT when
-// shut is closed.
+// destination returns a fake destination QEMU. It permits the guest's stop (SWITCHOVER_ACK) right after the stream's
+// first command, and reports that it has loaded the guest (SHUT) when the channel shut is closed.
 func destination(shut <-chan struct{}) func(*net.TCPConn) {
 	return func(c *net.TCPConn) {
 		if _, err := io.ReadFull(c, make([]byte, 29)); err != nil {
@@ -42,7 +42,8 @@ func destination(shut <-chan struct{}) func(*net.TCPConn) {
 	}
 }
 
-// answers reads the return path. It delivers the type of each message, and finally the error that ends the connection.
+// answers reads the destination's replies, as the source's QEMU does. It delivers the type of each message, and finally
+// the error that ends the connection.
 func answers(c *net.TCPConn) (types <-chan uint16, end <-chan error) {
 	got, ended := make(chan uint16, 10), make(chan error, 1)
 	go func() {
@@ -65,7 +66,8 @@ func write(t *testing.T, c *net.TCPConn, s *source) {
 	s.Reset()
 }
 
-// iterate sends passes with few dirty pages, as QEMU does, until SWITCHOVER_ACK arrives.
+// iterate keeps sending a few dirty pages, as the source's QEMU does, until the permission to stop the guest
+// (SWITCHOVER_ACK) arrives.
 func iterate(t *testing.T, c *net.TCPConn, s *source, got <-chan uint16) {
 	t.Helper()
 	for range 1000 {
@@ -167,8 +169,8 @@ func TestRollbackOnlyWhenSafe(t *testing.T) {
 	}
 }
 
-// Proxmox runs QEMU without a return path. The source QEMU may finish the migration as soon as it has sent the last
-// byte, and a reset would then lose the guest.
+// Under Proxmox, the source's QEMU does not wait for replies from the destination, and may give up the guest as soon as
+// it has sent the last byte. The relay must not abort such a migration, because the guest would be lost.
 func TestNoReturnPathNoRollback(t *testing.T) {
 	const limit = 50 * time.Millisecond
 	p := newPairTo(t, managedPort(t), func(near, _ *Options) { near.MaxStop = limit })

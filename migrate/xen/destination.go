@@ -44,8 +44,9 @@ func (d *Destination) Prepare(ctx context.Context) (move.Sink, *memory.RAM, erro
 	}
 	defer theirOut.Close()
 	d.in, d.out = in, out
-	// xl writes a report to its standard output before it destroys a cancelled instance. If that pipe has no reader,
-	// xl leaves the paused instance behind. So xl inherits a read end, which stays open even if this process dies.
+	// xl writes a status report to its standard output before it destroys the guest of a cancelled move. If that pipe
+	// has no reader, the write fails and xl leaves the paused guest behind. So let xl inherit a read end of the pipe,
+	// which stays open even if this process dies.
 	reader, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", theirOut.Fd()))
 	if err != nil {
 		return nil, nil, fmt.Errorf("make a pipe for xl: %w", err)

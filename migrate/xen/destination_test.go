@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// slowToGiveUp is a fake xl that needs a moment to notice the end of its stream. Like the real one, it exits without
-// destroying the instance if it cannot write its report (tools/xl/xl_migrate.c, migrate_receive).
+// slowToGiveUp is a fake `xl migrate-receive` that needs a moment to notice the end of its input. Like the real one, it
+// exits without destroying the received guest if it cannot write its status report to standard output
+// (tools/xl/xl_migrate.c, migrate_receive).
 const slowToGiveUp = `#!/bin/sh
 trap '' PIPE
 printf 'xl migration receiver ready, send binary domain data.\n'

@@ -1,9 +1,10 @@
 package xen
 
-// Command is a command to the holder process of xl's pipes. The gateway sends it, or the daemon if the gateway has died.
+// Command is a command to the helper process that keeps the pipes of the source's `xl migrate` open (see Pipe). The
+// migration process sends it, or the daemon if the migration process has died.
 type Command string
 
-// The commands to the holder process. Each is sent as one line.
+// The commands to the helper process that keeps xl's pipes open. Each is sent as one line.
 const (
 	Begin  Command = "begin"  // xl may send the guest
 	Ready  Command = "ready"  // the destination has loaded the guest, so xl gives it up and waits
@@ -11,19 +12,19 @@ const (
 	Resume Command = "resume" // the guest does not run at the destination, so xl resumes the source's instance
 )
 
-// state is the handshake state of the source's xl.
+// state is how far the source's `xl migrate` has got in its exchange of messages with the receiver.
 type state int
 
 const (
-	waiting   state = iota // xl waits for the receiver's banner
-	sending                // xl sends the guest, and then waits for READY
-	yielding               // xl has received READY, and has not sent GO yet
-	returning              // like yielding, but xl must resume the guest after GO
-	yielded                // xl has sent GO
+	waiting   state = iota // xl waits for the receiver's greeting
+	sending                // xl sends the guest, and then waits until the receiver is ready
+	yielding               // xl knows that the receiver is ready, but has not given up the guest yet
+	returning              // like yielding, but the move has failed, so xl must then resume the guest
+	yielded                // xl has given up the guest, and waits to learn whether it runs at the destination
 	settled                // xl knows which host runs the guest
 )
 
-// event is an input to the holder process's state machine.
+// event is an input to the state machine of the helper process that keeps xl's pipes open.
 type event int
 
 const (
@@ -31,16 +32,16 @@ const (
 	gotReady
 	gotRuns
 	gotResume
-	hungUp    // the gateway has disconnected before committing
-	committed // the gateway has disconnected after committing
-	gotGo     // xl has sent GO
+	hungUp    // the migration process has disconnected before committing the move
+	committed // the migration process has disconnected after committing the move
+	gotGo     // xl has sent the message with which it gives up the guest
 	xlGone
 )
 
 // commandEvents maps each command to its event.
 var commandEvents = map[Command]event{Begin: gotBegin, Ready: gotReady, Runs: gotRuns, Resume: gotResume}
 
-// action is the holder process's response to an event.
+// action is what the helper process that keeps xl's pipes open does in response to an event.
 type action struct {
 	write  string // the message to write to xl
 	answer bool   // reply "ok" to the pending command
@@ -50,8 +51,9 @@ type action struct {
 // next returns the handshake's next state and the action to take. A command that is invalid in the current state gets
 // no reply. Its sender sees the connection close instead.
 //
-// Before GO, closing the pipes makes xl resume the guest. After GO, closing them would leave the guest suspended with
-// no way to resume it. So the pipes then stay open until a command decides where the guest runs.
+// Until xl has given up the guest with its GO message, closing its pipes makes it resume the guest. After GO, closing
+// them would leave the guest suspended with no way to resume it. So the pipes then stay open until a command reports
+// where the guest runs.
 func (s state) next(e event) (state, action) {
 	switch {
 	case e == xlGone:

@@ -106,8 +106,8 @@ ready: END -> settled
 	}
 }
 
-// For any sequence of events: after READY the pipes stay open until xl knows where the guest runs or has exited, and xl
-// gets at most one report.
+// The test checks two rules for every sequence of events. Once xl has learned that the destination is ready, its pipes
+// stay open until it knows where the guest runs or has exited. And xl gets at most one report of the move's outcome.
 func TestXLGetsExactlyOneReport(t *testing.T) {
 	all := []event{gotBegin, gotReady, gotRuns, gotResume, hungUp, committed, gotGo, xlGone}
 	var try func(s state, depth int, earlier string)
@@ -117,7 +117,7 @@ func TestXLGetsExactlyOneReport(t *testing.T) {
 		}
 		for _, e := range all {
 			if e == gotGo && s != yielding && s != returning {
-				continue // xl sends GO only once, after READY
+				continue // xl gives up the guest only once, after the destination is ready
 			}
 			next, a := s.next(e)
 			reports := earlier

@@ -17,8 +17,8 @@ type area struct {
 	Pages uint64 `json:"pages"`
 }
 
-// layout lists the areas of a guest's memory. The page table of a move has an entry for every frame of an area, so the
-// unused hole below 4 GiB is left out.
+// layout lists the address ranges of a guest's memory. A move keeps a table entry for every page in these ranges, so
+// the unused hole below 4 GiB is left out.
 type layout []area
 
 // Page frame numbers and counts of a PVH or HVM guest. Its RAM starts at 0, stops at a gap below 4 GiB, and continues
@@ -26,8 +26,8 @@ type layout []area
 const (
 	gapFrames  = 0x4000 // 64 MiB at the end of the gap
 	highFrame  = 1 << 20
-	lowFrames  = 0x80000 // 2 GiB: a larger guest has at least this much RAM below the gap
-	mostFrames = 0xf0000 // 3.75 GiB: the most RAM below the gap
+	lowFrames  = 0x80000 // 2 GiB: a larger guest has at least this much RAM below the address gap under 4 GiB
+	mostFrames = 0xf0000 // 3.75 GiB: the most RAM that fits below the address gap under 4 GiB
 	moreFrames = 1024    // video memory and firmware
 )
 
@@ -62,8 +62,8 @@ func (l layout) blocks() (b []stream.Block) {
 	return b
 }
 
-// nearEnd returns a frame that libxc reaches shortly before its first pass ends. That pass runs at least to the end of
-// the gap.
+// nearEnd returns the number of a page frame that Xen reaches shortly before the end of its first pass over the guest's
+// memory. That pass extends at least to the firmware area just below 4 GiB.
 func (l layout) nearEnd() uint64 {
 	near := uint64(highFrame - gapFrames)
 	if last := l[len(l)-1]; last.First == highFrame && lowFrames+last.Pages > mostFrames {

@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Notify sends Runs or Resume to the holder process of a move. The daemon calls it if the gateway has died after writing
-// the commit marker. Until then the source's instance stays suspended.
+// Notify informs the source's xl whether the guest runs at the destination (Runs) or must be resumed here (Resume). The
+// daemon calls it if the migration process has died after committing the move. Until then the guest stays suspended at
+// the source.
 func Notify(ctx context.Context, moveDir string, w Command) error {
 	c, err := net.Dial("unix", filepath.Join(moveDir, socketName))
 	if err != nil {
@@ -26,12 +27,13 @@ func Notify(ctx context.Context, moveDir string, w Command) error {
 	return sendCommand(ctx, c, w)
 }
 
-// IsOver reports whether an error from connecting to the holder process means that no xl is waiting.
+// IsOver reports whether an error from connecting to the helper process that keeps xl's pipes open means that this
+// process is not running, so that no xl is waiting for the move's outcome.
 func IsOver(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED)
 }
 
-// sendCommand sends a command to the holder process, and waits for its reply.
+// sendCommand sends a command to the helper process that keeps xl's pipes open, and waits for its reply.
 func sendCommand(ctx context.Context, c net.Conn, w Command) error {
 	err := c.SetReadDeadline(time.Time{})
 	stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) }) // fails only if c is closed

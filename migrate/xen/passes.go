@@ -2,24 +2,26 @@ package xen
 
 import "bumpless/migrate/libxc"
 
-// libxc's pre-copy policy (xg_sr_save.c, simple_precopy_policy). It is not configurable in Xen 4.17.
+// The rules by which Xen's migration library, libxc, ends its passes over a running guest's memory (xg_sr_save.c,
+// simple_precopy_policy). They are not configurable in Xen 4.17.
 const (
 	lastPass  = 5  // libxc suspends the guest after this pass
-	fewEnough = 50 // or after any pass but the first that has fewer pages than this
+	fewEnough = 50 // libxc also suspends the guest after a pass, other than the first, with fewer pages than this
 )
 
-// passes tracks libxc's passes over the guest's memory. The stream does not mark the end of a pass. It is inferred from
-// two facts: every record of a pass except the last is full, and frame numbers increase within a pass.
+// passes tracks the passes that Xen's migration library makes over the guest's memory. The stream does not mark the end
+// of a pass. It is inferred from two facts: every record of a pass except the last contains the maximum number of
+// pages, and page frame numbers increase within a pass.
 type passes struct {
 	number      int // from 1
 	pages       int // pages in the current pass
 	frame       uint64
 	closed      bool // the last record of the pass has been seen
-	endReported bool // PassEnd has been returned for the pass
+	endReported bool // the end of the pass has been reported to the stream's reader
 }
 
-// take processes one record. missed is true if the previous pass ended without a PassEnd, which happens when its last
-// record was full.
+// take updates the current pass for one record of pages. missed is true if the record begins a new pass although the
+// end of the previous pass was not reported. That happens if the previous pass ended with a record of the maximum size.
 func (p *passes) take(batch []libxc.Page) (missed bool) {
 	if p.number == 0 || p.closed || batch[0].Frame <= p.frame {
 		missed = p.number > 0 && !p.endReported
@@ -30,7 +32,7 @@ func (p *passes) take(batch []libxc.Page) (missed bool) {
 	return missed
 }
 
-// stops reports whether libxc suspends the guest after the current pass.
+// stops reports whether Xen suspends the guest after the current pass over its memory.
 func (p *passes) stops() bool {
 	return p.number >= lastPass || p.number > 1 && p.closed && p.pages < fewEnough
 }

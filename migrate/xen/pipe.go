@@ -18,15 +18,19 @@ import (
 const (
 	// PipeRole is the role of the process that holds the pipes of the source's xl.
 	PipeRole = "xen-pipe"
-	// socketName is the holder's socket in its working directory, which is the move's run directory.
+	// socketName is the socket on which the helper process that keeps xl's pipes open accepts commands. It is in the
+	// move's run directory, which is that process's working directory.
 	socketName = "xl.sock"
-	// pipeBytes is the initial pipe size, and thus how far xl can get ahead of its reader. One page is the minimum.
+	// pipeBytes is the initial size of the pipe that xl writes the guest to, and thus how far xl can get ahead of its
+	// reader. One page is the kernel's minimum.
 	pipeBytes = 4096
-	// beginTimeout is how long the holder waits for the first command from the gateway that started xl.
+	// beginTimeout is how long the helper process that keeps xl's pipes open waits for its first command from the
+	// migration process.
 	beginTimeout = 30 * time.Second
 )
 
-// holder holds the pipes of the source's xl.
+// holder is the state of the helper process that keeps the pipes of the source's `xl migrate` open, so that they
+// survive a crash of the migration process.
 type holder struct {
 	in, out *os.File // xl's stream, and the pipe for replies to xl
 	state   state
@@ -35,7 +39,7 @@ type holder struct {
 	events  chan notice
 }
 
-// client is a connection from a gateway or from the daemon.
+// client is a connection from the migration process or from the daemon.
 type client struct{ conn net.Conn }
 
 // notice is an event with the client that caused it. by is nil for an event from xl.
@@ -44,12 +48,13 @@ type notice struct {
 	by    *client
 }
 
-// Pipe is the main function of the holder process. It keeps in and out, the pipes of `xl migrate`, open until xl no
-// longer needs them. It returns the exit status, which is 0 for any outcome of the move, because xl goes by the
-// messages.
+// Pipe is the main function of the helper process that keeps in and out, the pipes of `xl migrate`, open until xl no
+// longer needs them. It returns the exit status. That is 0 for any outcome of the move, because xl learns the outcome
+// from the messages on its pipe.
 func Pipe(in, out *os.File) int {
 	h := &holder{in: in, out: out, events: make(chan notice)}
-	// With a larger buffer, xl could write the last pages of a pass and suspend the guest too early.
+	// Keep the pipe small. Otherwise xl could write all of its last pass over memory into the pipe's buffer, and
+	// suspend the guest before the move allows it.
 	if _, err := unix.FcntlInt(in.Fd(), unix.F_SETPIPE_SZ, pipeBytes); err != nil {
 		return 1
 	}
@@ -109,8 +114,8 @@ func (h *holder) handle(t notice) bool {
 	return a.end
 }
 
-// hasCommitted reports whether the gateway may have sent COMMIT. It returns false only if the commit marker is known
-// not to exist.
+// hasCommitted reports whether the migration process may have committed the move. It returns false only if the marker
+// file that precedes every commit is known not to exist.
 func hasCommitted() bool {
 	_, err := os.Lstat(gatewayapi.CommittedMarker)
 	return !errors.Is(err, fs.ErrNotExist)
@@ -140,7 +145,8 @@ func (h *holder) listen(c *client) {
 	h.events <- notice{hungUp, c}
 }
 
-// readGo waits for GO from xl, and then for xl to exit. It sends an event for each.
+// readGo waits for the message with which xl gives up the guest (goText), and then for xl to exit. It sends an event
+// for each.
 func (h *holder) readGo() {
 	b := make([]byte, len(goText))
 	if _, err := io.ReadFull(h.in, b); err == nil && string(b) == goText {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// If the holder kept the pipes open, xl would wait for its banner forever, and cancelling the move would hang.
+// If the migration process disconnects before its first command, the helper process that keeps xl's pipes open must
+// exit. Otherwise xl would wait forever for the receiver's greeting, and cancelling the move would hang.
 func TestHolderExitsOnEarlyHangup(t *testing.T) {
 	out, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	must(t, err)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pagesAtOnce is the most pages in one record to xl.
+// pagesAtOnce is the maximum number of pages in one record of the stream to the destination's xl.
 const pagesAtOnce = 256
 
 // sink writes the stream that the destination's xl loads the guest from.
@@ -25,7 +25,8 @@ func newSink(pipe *os.File, i Identity) *sink {
 	return &sink{pipe: pipe, out: libxc.NewWriter(pipe, pagesAtOnce), identity: i}
 }
 
-// Raw forwards the head of the stream, with the guest's names changed to those on this host.
+// Raw forwards the beginning of the migration stream, which contains the guest's configuration. It replaces the domain
+// and interface names there by those that the guest has on this host.
 func (s *sink) Raw(record []byte) error {
 	head, err := libxc.Configure(record, s.identity.apply)
 	if err != nil {
@@ -48,7 +49,7 @@ func (s *sink) Page(block int, offset uint64, data []byte) error {
 	return s.out.Page(s.layout[block].First+offset/libxc.PageSize, data)
 }
 
-// End writes the buffered pages after the guest's last page.
+// End is called after the guest's last page, and writes the pages that are still buffered.
 func (s *sink) End() error { return s.out.Flush() }
 
 // Tail writes the guest's device state.

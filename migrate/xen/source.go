@@ -23,7 +23,7 @@ import (
 const (
 	// EndTimeout is the timeout for xl to resume or destroy an instance at the end of a move.
 	EndTimeout = 15 * time.Second
-	// holderPoll is the interval between attempts to connect to the holder process.
+	// holderPoll is the interval between attempts to connect to the helper process that keeps xl's pipes open.
 	holderPoll = 20 * time.Millisecond
 )
 
@@ -95,7 +95,7 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 	return s.stream, sendCommand(ctx, s.holder, Begin)
 }
 
-// findHolder connects to the holder process, which xl starts as its transport.
+// findHolder connects to the helper process that keeps xl's pipes open. xl starts that process in place of ssh.
 func (s *Source) findHolder(ctx context.Context) error {
 	return timeout.Poll(ctx, holderPoll, "xl was starting a migration", func() (bool, error) {
 		select {
@@ -104,7 +104,7 @@ func (s *Source) findHolder(ctx context.Context) error {
 		default:
 		}
 		c, err := net.Dial("unix", filepath.Join(s.dir, socketName))
-		if IsOver(err) { // the holder is not listening yet
+		if IsOver(err) { // the helper process is not listening yet
 			return false, nil
 		}
 		s.holder = c
@@ -112,8 +112,8 @@ func (s *Source) findHolder(ctx context.Context) error {
 	})
 }
 
-// openPipe opens the holder's read end of xl's pipe through /proc. The holder keeps its own descriptor, so the pipe
-// survives a crash of this process.
+// openPipe opens the pipe to which xl writes the guest, through the helper process's descriptor in /proc. The helper
+// keeps its own descriptor, so the pipe survives a crash of this process.
 func (s *Source) openPipe() (*os.File, error) {
 	raw, err := s.holder.(*net.UnixConn).SyscallConn()
 	if err != nil {
@@ -133,11 +133,13 @@ func (s *Source) openPipe() (*os.File, error) {
 	return pipe, nil
 }
 
-// Pause does nothing: xl suspends the guest when the rest of its last pass is read.
+// Pause does nothing, because xl suspends the guest by itself once its last pass over memory has been read from the
+// stream.
 func (s *Source) Pause(context.Context) error { return nil }
 
-// Yield makes xl give up the guest. xl then waits for Runs or Resume, even if this process dies. Yield returns when the
-// guest's pending writes have reached its disks.
+// Yield makes xl give up the suspended guest. xl then waits, even if this process dies, until it learns whether the
+// guest runs at the destination or must be resumed. Yield returns when the guest's pending writes have reached its
+// disks.
 func (s *Source) Yield(ctx context.Context) error {
 	s.yielded = true
 	if err := sendCommand(ctx, s.holder, Ready); err != nil {
@@ -175,8 +177,8 @@ func (s *Source) Cancel() error {
 	return s.end(ctx)
 }
 
-// end closes the pipes, and checks that the guest runs. xl resumes the guest when its pipes break, unless it has sent
-// GO.
+// end closes the pipes to xl, and checks that the guest runs. xl resumes the guest when its pipes break, unless it has
+// already given up the guest (see Yield).
 func (s *Source) end(ctx context.Context) error {
 	s.Close()
 	if s.xl == nil {
@@ -196,7 +198,8 @@ func (s *Source) awaitEnd(ctx context.Context) {
 	}
 }
 
-// Close closes the stream and the connection to the holder process, which keeps running as long as xl needs it.
+// Close closes the stream and the connection to the helper process that keeps xl's pipes open. That process keeps
+// running as long as xl needs it.
 func (s *Source) Close() {
 	if s.stream != nil {
 		s.stream.Close()

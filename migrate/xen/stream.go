@@ -19,9 +19,10 @@ type Stream struct {
 	in     *libxc.Reader
 	width  width
 	layout layout
-	step   int // counts the calls to Next; the first two return the head and the layout
+	step   int // calls to Next so far; the first two return the stream's header and the memory layout
 	passes passes
-	// mayStop is true once PassEnd has been returned for the last live pass. Reading further suspends the guest.
+	// mayStop is true once Next has reported the end of Xen's last pass over the running guest's memory. Reading
+	// further lets Xen suspend the guest.
 	mayStop bool
 
 	batch    []libxc.Page // the remaining pages of the current record
@@ -34,8 +35,9 @@ func newStream(pipe *os.File, resize func(pages int) error) *Stream {
 	return &Stream{pipe: pipe, in: libxc.NewReader(pipe), width: newWidth(resize)}
 }
 
-// Next returns the next record. It returns PassEnd while the last pages of the pass are still in the pipe. Until they
-// are read, xl is blocked, and neither scans for dirty pages nor suspends the guest.
+// Next returns the next record. It reports the end of a pass over guest memory (PassEnd) early, while the last pages of
+// that pass are still in the pipe. Until the caller reads them, xl is blocked, and neither scans for dirty pages nor
+// suspends the guest.
 func (s *Stream) Next() (stream.Record, error) {
 	switch s.step++; s.step {
 	case 1:
@@ -76,10 +78,12 @@ func (s *Stream) head() (stream.Record, error) {
 	return stream.Record{Kind: stream.Config, Raw: head.Raw}, err
 }
 
-// endsLater reports whether the last pages of this pass must stay in the pipe until PassEnd has been returned.
+// endsLater reports whether the last pages of the current pass over guest memory must be left unread for now. They keep
+// xl blocked until Next has reported the end of the pass.
 func (s *Stream) endsLater() bool { return s.passes.closed && !s.passes.endReported && !s.mayStop }
 
-// passEnds reports whether only the pages that must stay in the pipe are left of this pass.
+// passEnds reports whether it is time to report the end of the current pass over guest memory. That is the case when
+// all its pages have been returned except those that are left in the pipe to keep xl blocked.
 func (s *Stream) passEnds() bool {
 	return s.endsLater() && len(s.read) == 0 && s.contents <= s.width.left()
 }
@@ -93,12 +97,13 @@ func (s *Stream) endPass() (stream.Record, error) {
 	return stream.Record{Kind: stream.PassEnd, Last: last, More: !last}, nil
 }
 
-// bulkIsOver reports whether the first pass is complete or nearly complete.
+// bulkIsOver reports whether Xen's first pass over the guest's memory is complete or nearly complete.
 func (s *Stream) bulkIsOver() bool {
 	return s.passes.number > 1 || s.passes.closed || s.passes.frame >= s.layout.nearEnd()
 }
 
-// next reads a record. ended is true after the guest's last page. missed is true if a pass ended without a PassEnd.
+// next reads the next record of pages. ended is true after the guest's last page. missed is true if a new pass over
+// guest memory has begun although the end of the previous one was not reported.
 func (s *Stream) next() (ended, missed bool, err error) {
 	if s.bulkIsOver() && !s.mayStop {
 		s.width.narrow()
@@ -109,7 +114,8 @@ func (s *Stream) next() (ended, missed bool, err error) {
 	}
 	before := s.passes.number
 	if missed = s.passes.take(batch); missed && before == lastPass {
-		return false, false, errSuspended // the last pass had only full records, so its end was not detected
+		// The last pass ended with a record of the maximum size, so its end went unnoticed.
+		return false, false, errSuspended
 	}
 	s.batch, s.contents = batch, 0
 	for _, p := range batch {
@@ -156,7 +162,8 @@ func (s *Stream) fill() error {
 	return s.in.Contents(s.read)
 }
 
-// Paused does nothing, because the pages in the pipe belong to the current pass.
+// Paused does nothing. Unlike QEMU, xl does not scan for dirty pages while the stream is not read, so the pipe holds no
+// outdated pass.
 func (s *Stream) Paused() {}
 
 // Tail returns the guest's device state.

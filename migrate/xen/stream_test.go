@@ -22,7 +22,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// written returns a Stream that reads the parts from a pipe. The first refusals attempts to shrink the pipe fail.
+// written returns a Stream that reads the given parts from a pipe. refusals is the number of attempts to shrink the
+// pipe that fail before one succeeds.
 func written(t *testing.T, refusals int, parts ...[]byte) *Stream {
 	t.Helper()
 	r, w, err := os.Pipe()
@@ -50,8 +51,8 @@ func record(first uint64, n int) []byte {
 	return libxctest.Pages(frames, contents...)
 }
 
-// shape reads the stream and returns one string per pass, with a "+" for every 100 pages and a "." for each further
-// page.
+// shape reads the stream and returns one string for each pass over guest memory. The string has a "+" for every 100
+// pages and a "." for each further page.
 func shape(t *testing.T, s *Stream) (passes []string, err error) {
 	t.Helper()
 	pages := 0
@@ -120,7 +121,8 @@ func TestEarlySuspendIsAnError(t *testing.T) {
 }
 
 func TestPipeShrinksBeforePassEnd(t *testing.T) {
-	// The end frames are from an observed first pass, and from xl's memory layout.
+	// The map gives, for each guest size in KiB, the page frame at which Xen's first pass over memory ends. The values
+	// come from an observed migration and from xl's memory layout.
 	for kib, end := range map[int]uint64{
 		128 << 10: 0xff000,
 		3 << 20:   0xff000,

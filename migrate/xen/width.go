@@ -9,10 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The sizes of xl's pipe, in pages. A wide pipe is faster, because xl and the gateway switch on a CPU each time the
-// pipe fills. With one page, the first pass takes five times as long on an emulated host. But only pages that do not
-// fit into the pipe can block xl at the end of a pass. So the pipe is wide for most of the first pass, narrow from the
-// second pass on, and wide again once the guest may be suspended.
+// The sizes of the pipe to which xl writes the guest, in pages. A wide pipe is faster, because every time the pipe
+// fills, the CPU switches between xl and its reader. With one page, the first pass over guest memory takes five times
+// as long on an emulated host. But the move delays xl at the end of a pass by not reading, which works only if the
+// remaining pages do not fit into the pipe. So the pipe is wide for most of the first pass, narrow from the second pass
+// on, and wide again once the guest may be suspended.
 const (
 	wide   = 16 // pages
 	narrow = 1  // the kernel's minimum
@@ -44,11 +45,12 @@ func (w *width) narrow() {
 	}
 }
 
-// left returns how many pages of a pass must stay unread to keep xl blocked. It is one more than the pipe holds.
+// left returns how many of the pages that xl writes must stay unread to keep xl blocked. It is one more than the pipe
+// holds.
 func (w *width) left() int { return w.pages + 1 }
 
-// holds reports whether the given number of unread pages blocks xl at the end of a pass. A narrow pipe always blocks
-// xl, because a guest dirties more than one page per pass.
+// holds reports whether leaving the given number of pages unread keeps xl blocked at the end of a pass over guest
+// memory. With the smallest pipe it always does, because a guest dirties more than one page per pass.
 func (w *width) holds(contents int) bool { return w.pages == narrow || contents > w.pages }
 
 // resizer returns a function that sets the pipe's size in pages.

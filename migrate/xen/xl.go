@@ -39,7 +39,7 @@ func (o *Output) Write(b []byte) (int, error) {
 func (o *Output) String() string { return o.text.String() }
 
 // startXL starts xl in its own session, so that it outlives this process. The package documentation describes what xl
-// does then.
+// does if this process dies.
 func startXL(prepare func(*exec.Cmd), args ...string) (*xl, error) {
 	x := &xl{cmd: exec.Command("xl", args...), gone: make(chan struct{})}
 	x.cmd.Stderr, x.cmd.WaitDelay = &x.stderr, OutputWait
@@ -67,7 +67,7 @@ type lastLine struct {
 }
 
 func (l *lastLine) Write(b []byte) (int, error) {
-	_, _ = os.Stderr.Write(b) // the gateway's log
+	_, _ = os.Stderr.Write(b) // standard error is the migration process's log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if lines := strings.FieldsFunc(string(b), func(r rune) bool { return r == '\n' || r == '\r' }); len(lines) > 0 {

@@ -1,4 +1,4 @@
-// Package pairtest connects the two gateways of a move over loopback, for tests.
+// Package pairtest connects the source and the destination of a move over loopback, for tests.
 package pairtest
 
 import (

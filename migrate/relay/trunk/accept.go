@@ -24,13 +24,13 @@ type Acceptor struct {
 	trunks map[string]*trunk
 }
 
-// Limits on a peer's concurrent trunks and connections. A peer has several trunks only after a restart, until the old
-// ones expire.
+// Limits on the peer relay's connections, and on its trunks, each of which is the set of connections of one relay
+// process. A peer has several trunks only after a restart, until the old ones expire.
 const (
 	maxTrunks  = 4
 	maxPending = 2 * MaxConnections
-	// maxJoined is the most connections of one trunk. It allows a second full set, because the old connections may
-	// not be known to be broken yet.
+	// maxJoined is the maximum number of connections from one peer relay process. It is twice the normal maximum,
+	// because the peer may reconnect before this side has noticed that the old connections are broken.
 	maxJoined = 2 * (MaxConnections + 1)
 )
 
@@ -73,7 +73,7 @@ func (a *Acceptor) serve(ctx context.Context, raw *net.TCPConn) {
 	}
 }
 
-// greet authenticates the peer, and finds the trunk that the connection belongs to.
+// greet authenticates the peer relay, and finds the set of connections (trunk) that the new connection belongs to.
 func (a *Acceptor) greet(ctx context.Context, raw *net.TCPConn) (t *trunk, c link.Conn, index int, err error) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
@@ -137,8 +137,9 @@ func (a *Acceptor) find(name string) (*trunk, error) {
 	return t, nil
 }
 
-// leave removes one connection from the trunk. A trunk without connections is dropped at once if it has no streams, and
-// otherwise after giveUpAfter.
+// leave removes a closed connection from its trunk, which is the set of connections from one peer relay. A trunk that
+// has lost all its connections is discarded at once if it carries no streams. Otherwise the peer gets giveUpAfter to
+// reconnect.
 func (a *Acceptor) leave(t *trunk) {
 	t.parted(func() { a.drop(t, maxStreams) })
 	a.drop(t, 0)

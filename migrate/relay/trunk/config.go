@@ -8,7 +8,8 @@ import (
 // MaxConnections is the maximum number of data connections.
 const MaxConnections = 64
 
-// Config configures one end of a trunk. Both ends use the same values, except for Peer, PeerName and TLS.
+// Config configures one end of the connections between two relays. Both ends use the same values, except for Peer,
+// PeerName and TLS.
 type Config struct {
 	Peer     string // host:port
 	PeerName string // the name that the peer's certificate must be valid for

@@ -30,7 +30,7 @@ type Dialer struct {
 
 	mu          sync.Mutex
 	instance    string
-	plainCC     bool // the lack of BBR was logged
+	plainCC     bool // the warning that BBR congestion control is not available has been logged
 	connectErrs connectErrors
 }
 

@@ -16,7 +16,7 @@ type kind uint8
 
 const (
 	helloFrame kind = iota + 1 // JSON, hello; first on each connection, from both ends
-	openFrame                  // JSON, Target: connect there for a new stream
+	openFrame                  // opens a stream; the body is the Target to connect to, as JSON
 	dataFrame                  // a piece of a stream, at offset
 	endFrame                   // the stream ends at offset
 	ackFrame                   // everything before offset was delivered; the body is the end of the send window, u64

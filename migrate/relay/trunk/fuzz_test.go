@@ -8,7 +8,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// FuzzFrames checks that no input from a peer causes a panic, or makes a stream hold more memory than its window.
+// FuzzFrames checks that no input from a peer causes a panic, or makes a stream buffer more data than it has allowed
+// the peer to send.
 func FuzzFrames(f *testing.F) {
 	open := appendFrame(nil, frame{kind: openFrame, stream: 1, body: []byte(`{"address":"127.0.0.1:1"}`)})
 	f.Add(open)

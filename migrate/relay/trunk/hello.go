@@ -11,7 +11,8 @@ import (
 // hello is the first message that each end sends on a connection.
 type hello struct {
 	Version int `json:"version"`
-	// Trunk is the name that the dialer uses on all its connections. Index is the number of this connection.
+	// Trunk is a random name that the dialing relay sends on all its connections, so that the acceptor can group them.
+	// Index is the number of this connection.
 	Trunk string `json:"trunk,omitempty"`
 	Index int    `json:"index,omitempty"`
 	// Instance identifies the accepting process. A changed ID means that it has restarted and lost all streams.
@@ -54,5 +55,6 @@ func readHello(c link.Conn) (h hello, err error) {
 	return h, nil
 }
 
-// randomName returns an unguessable name. Any authenticated client that knows a trunk's name can join the trunk.
+// randomName returns an unguessable name for a relay's set of connections (trunk). It must be unguessable because any
+// authenticated client that knows the name can add a connection to that set.
 func randomName() string { return rand.Text() }

@@ -2,8 +2,8 @@ package trunk
 
 import "sync/atomic"
 
-// Memory is a shared memory budget in bytes. Each stream also has minWindow bytes per direction outside the budget, so
-// that no stream can block another.
+// Memory is a limit, in bytes, on the buffers of all streams together. In addition, each stream may always use
+// minWindow bytes per direction, so that no stream can block another.
 type Memory struct {
 	limit int64
 	taken atomic.Int64
@@ -12,7 +12,8 @@ type Memory struct {
 // NewMemory returns a budget of limit bytes.
 func NewMemory(limit int64) *Memory { return &Memory{limit: limit} }
 
-// minWindow is the window, in bytes, that a stream has even when the shared budget is exhausted.
+// minWindow is the number of bytes that a stream may have in flight even when the memory that all streams share is
+// exhausted.
 const minWindow = 256 << 10
 
 // Take reserves up to n bytes, and returns how many it has reserved.

@@ -8,10 +8,11 @@ import (
 	"bumpless/migrate/link"
 )
 
-// paceInterval is how often the pacer measures the host's other traffic.
+// paceInterval is how often the host's other network traffic is measured, to adjust the rate left for migrations.
 const paceInterval = 50 * time.Millisecond
 
-// leastShare is the fraction of the rate that migrations always get, so that their connections do not time out.
+// leastShare is the fraction of the configured rate that migrations get however much other traffic there is, so that
+// their connections do not time out.
 const leastShare = 0.01
 
 // pacer divides the allowed rate among the data connections. From the configured rate it subtracts the reserve, or 1.25

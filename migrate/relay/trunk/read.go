@@ -66,7 +66,7 @@ func (t *trunk) handleFrame(f frame, z *link.Decompressor) error {
 		}
 		err := s.acknowledge(f.offset, min(binary.BigEndian.Uint64(f.body), math.MaxInt64))
 		if s.over() {
-			t.queueAck(s) // the control writer then removes the stream
+			t.queueAck(s) // the goroutine that sends the acknowledgement also removes the finished stream
 		}
 		return err
 	case resetFrame:
@@ -79,8 +79,8 @@ func (t *trunk) handleFrame(f frame, z *link.Decompressor) error {
 	return fmt.Errorf("unexpected frame of kind %d after HELLO", f.kind)
 }
 
-// refuse queues a reset for a stream that does not exist on this side. It returns an error, which closes the
-// connection, if the peer does not read its resets. The caller must hold t.mu.
+// refuse queues a reset frame for a stream that does not exist on this side. If too many such frames are queued because
+// the peer is not reading, it returns an error, which closes the connection. The caller must hold t.mu.
 func (t *trunk) refuse(stream uint32, why string) error {
 	if len(t.resets) >= maxResets {
 		return fmt.Errorf("the peer is not reading: %d stream resets are waiting to be sent", len(t.resets))

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// maxPieces is the most pieces that a stream may have in flight or waiting for reordering. It bounds the bookkeeping
-// overhead of tiny pieces.
+// maxPieces is the maximum number of chunks (pieces) that a stream may have in flight or waiting to be reordered. It
+// bounds the memory for bookkeeping if the chunks are tiny.
 const maxPieces = 4096
 
 // Target holds the address that the peer connects a stream to, and the address of the original client.
@@ -41,7 +41,7 @@ type Stream struct {
 	changed sync.Cond
 	err     error         // why it failed
 	failed  chan struct{} // closed when err is set
-	opened  bool          // the peer has answered OPEN
+	opened  bool          // the peer has acknowledged the stream, so the OPEN frame need not be sent again
 
 	out outgoing
 	in  incoming
@@ -62,7 +62,7 @@ func (o *outgoing) inFlight() int64 { return int64(o.next - o.acked) }
 // incoming is the state of a stream's receiving direction.
 type incoming struct {
 	next, granted uint64
-	held          map[uint64][]byte // pieces by their offset
+	held          map[uint64][]byte // received chunks that have not been delivered yet, by their offset
 	heldBytes     uint64
 	end           uint64 // offset of the stream's end; math.MaxUint64: not known yet
 	finished      bool   // all was delivered
@@ -105,8 +105,8 @@ func (s *Stream) Err() error {
 	return s.err
 }
 
-// Send sends body as one piece, and returns when a connection has accepted it. The caller must not modify body
-// afterwards.
+// Send sends body as one chunk of the stream, and returns when one of the connections has taken it for sending. The
+// caller must not modify body afterwards.
 func (s *Stream) Send(body []byte) error {
 	p, err := s.reserve(body)
 	if err != nil {
@@ -142,7 +142,8 @@ func (s *Stream) CopyFrom(in io.Reader) error {
 	}
 }
 
-// reserve waits until the peer and the memory have room for the piece.
+// reserve waits until the peer's receive window and this relay's memory limit allow sending body, and then assigns it
+// an offset in the stream.
 func (s *Stream) reserve(body []byte) (piece, error) {
 	p := piece{s: s, body: body}
 	n := p.length()
@@ -181,8 +182,9 @@ func (s *Stream) room(n uint64) bool {
 	return true
 }
 
-// Repeat resends overdue pieces on any free connection until done is closed. Call it while the guest is stopped. The
-// link is then idle, and TCP would detect the loss of a connection's last segment only after a timeout.
+// Repeat keeps resending data whose acknowledgement is overdue, on any free connection, until done is closed. Call it
+// while the guest is stopped. No further data follow the last segment then, so TCP would detect its loss only after a
+// timeout, which would lengthen the downtime.
 func (s *Stream) Repeat(done <-chan struct{}) {
 	wait := s.t.roundTrip()*5/4 + repeatMargin
 	ticker := time.NewTicker(wait)
@@ -202,8 +204,8 @@ func (s *Stream) Repeat(done <-chan struct{}) {
 	}
 }
 
-// repeatMargin is the time allowed for an acknowledgement in addition to the round trip. maxRepeated is the most pieces
-// that are resent at a time. The oldest are resent first, because they block all later pieces.
+// Stream.Repeat resends a chunk if its acknowledgement takes repeatMargin longer than a round trip should. It resends
+// at most maxRepeated chunks at a time, starting with the oldest, because those block the delivery of all later ones.
 const (
 	repeatMargin = 20 * time.Millisecond
 	maxRepeated  = 32
@@ -224,7 +226,8 @@ func (s *Stream) Content() int64 { return s.content.Load() }
 // LinkBytes returns the bytes sent on the data connections, after compression and without TLS and TCP overhead.
 func (s *Stream) LinkBytes() int64 { return s.wire.Load() }
 
-// acknowledge processes an ACK. delivered is the offset that the peer has consumed, and granted is its window's end.
+// acknowledge processes an acknowledgement from the peer. delivered is the offset up to which the peer has consumed the
+// stream, and granted is the offset up to which this side may send.
 func (s *Stream) acknowledge(delivered, granted uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -262,8 +265,8 @@ func (s *Stream) InFlight() int64 {
 	return s.out.inFlight()
 }
 
-// put stores a received piece. Pieces may arrive out of order or twice. An error means a protocol violation by the
-// peer.
+// put stores a received chunk of the stream. Chunks may arrive out of order or twice. An error means a protocol
+// violation by the peer.
 func (s *Stream) put(offset uint64, body []byte, end bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -336,7 +339,7 @@ func (s *Stream) await() ([]byte, error) {
 	return nil, s.err
 }
 
-// delivered records that n bytes were consumed. It acknowledges them and extends the peer's window.
+// delivered records that n received bytes were consumed. It acknowledges them and allows the peer to send more.
 func (s *Stream) delivered(n uint64) {
 	s.mu.Lock()
 	if s.err == nil {
@@ -349,7 +352,7 @@ func (s *Stream) delivered(n uint64) {
 	s.t.queueAck(s)
 }
 
-// Begin grants the peer its first window. Call it once the stream's target is connected.
+// Begin allows the peer to start sending on the stream. Call it once the stream's target is connected.
 func (s *Stream) Begin() {
 	s.mu.Lock()
 	s.grant()
@@ -357,7 +360,7 @@ func (s *Stream) Begin() {
 	s.t.queueAck(s)
 }
 
-// grant extends the peer's window as far as the memory budget allows. The caller must hold s.mu.
+// grant extends the offset up to which the peer may send, as far as the memory limit allows. The caller must hold s.mu.
 func (s *Stream) grant() {
 	if s.err != nil {
 		return

@@ -13,21 +13,22 @@ import (
 	"bumpless/migrate/link"
 )
 
-// maxStreams is the most concurrent streams per trunk. It allows 15 migrations with 16 multifd channels each.
+// maxStreams is the maximum number of hypervisor connections that a relay forwards to its peer at a time. It allows 15
+// migrations with 16 parallel (multifd) channels each.
 const maxStreams = 256
 
 // maxResets is the most stream resets that may be queued for the peer.
 const maxResets = 4 * maxStreams
 
-// giveUpAfter is how long a trunk may be without any connection. After that its streams are reset, and the guests keep
-// running at their source.
+// giveUpAfter is how long a relay may be without any connection to its peer. After that it aborts the migrations that
+// it carries, and the guests keep running at their source.
 const giveUpAfter = 15 * time.Second
 
 // trunk is the set of connections that one relay has made to its peer, with the streams that they carry. Connection 0
 // carries only control frames, so that they never wait behind data.
 type trunk struct {
 	cfg    *Config
-	name   string        // unguessable
+	name   string        // identifies this set of connections to the peer; unguessable
 	accept func(*Stream) // handles streams that the peer opens; nil on the dialing side
 
 	work         chan piece    // data for whichever connection is free
@@ -156,7 +157,8 @@ func (t *trunk) connections() int {
 	return t.live
 }
 
-// joined counts a new connection, and cancels the timer that parted starts when the last connection is lost.
+// joined counts a new connection to the peer. It cancels the timer that resets all streams if the relay stays
+// disconnected (see parted).
 func (t *trunk) joined() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

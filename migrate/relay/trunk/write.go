@@ -11,8 +11,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// writeData sends pieces on one data connection. When the connection breaks, its unacknowledged pieces are resent on
-// the others.
+// writeData sends chunks of all streams on one data connection. When the connection breaks, its unacknowledged chunks
+// are resent on the others.
 func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 	z, err := link.NewCompressor()
 	if err != nil {
@@ -35,7 +35,8 @@ func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 		case <-t.closed:
 			return nil
 		}
-		if len(sent) >= pruneAt { // prune by piece, so that one stalled stream does not pin all later pieces
+		// Check each chunk, because an old one of a stalled stream must not keep later ones listed.
+		if len(sent) >= pruneAt {
 			sent = slices.DeleteFunc(sent, piece.arrived)
 			pruneAt = max(leastSent, 2*len(sent))
 		}
@@ -51,7 +52,8 @@ func (t *trunk) writeData(c link.Conn, broken <-chan struct{}) error {
 	}
 }
 
-// leastSent is the length at which a connection first prunes acknowledged pieces from its list of sent pieces.
+// Each connection keeps a list of the chunks that it has sent. leastSent is the minimum length of that list at which
+// the acknowledged chunks are removed from it.
 const leastSent = 16
 
 // resend queues the unacknowledged pieces of list again, for any free connection.
@@ -69,8 +71,8 @@ func (t *trunk) resend(list []piece) {
 	}
 }
 
-// idle is the amount of unsent data, in bytes, below which the CPU limits a connection, not the link. Compression would
-// then slow the stream down.
+// If a connection has fewer than idle bytes waiting in the kernel, the CPU is the bottleneck, not the link. Data are
+// then sent uncompressed, because compression would slow the stream down.
 const idle = 16 << 10
 
 func effort(c link.Conn) link.Effort {

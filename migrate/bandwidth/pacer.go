@@ -47,8 +47,8 @@ type pacedLAN struct {
 	name          string // interface name
 	memory, disks []*paced
 	last          traffic
-	disksSent     int64   // bytes sent for disks up to the end of the last window
-	disksRate     float64 // bytes per second sent for disks during the last window
+	disksSent     int64   // bytes sent for disks up to the last measurement
+	disksRate     float64 // bytes per second sent for disks between the last two measurements
 	sampledAt     time.Time
 }
 
@@ -177,8 +177,8 @@ func (l *pacedLAN) paces(at Stage) (memory, disk float64) {
 	return divide(allowed, disksPart(at, l.disksRate/allowed), len(l.memory), len(l.disks))
 }
 
-// Limit returns the payload rate that memory may use on all LANs together, and the rate on the wire that is kept
-// free for other traffic. Both are in bytes per second. ok is false if there is no limit.
+// Limit returns the payload rate at which the guest's memory may be sent on all LANs together, and the rate on the wire
+// that is kept free for other traffic. Both are in bytes per second. ok is false if there is no limit.
 func (p *Pacer) Limit() (bytesPerS, kept float64, ok bool) {
 	if p == nil {
 		return 0, 0, false
@@ -193,8 +193,8 @@ func (p *Pacer) Limit() (bytesPerS, kept float64, ok bool) {
 	return bytesPerS, kept, !p.unpaced && len(p.lans) > 0
 }
 
-// sample ends a measurement window. If the counters cannot be read, it keeps the old values, because a LAN that has
-// disappeared carries no traffic at all.
+// sample measures the LAN's other traffic since the previous call. If the interface's counters cannot be read, it keeps
+// the old values. That is harmless, because an interface that has disappeared carries no traffic at all.
 func (l *pacedLAN) sample(now time.Time) {
 	table, err := os.ReadFile("/proc/thread-self/net/dev")
 	if err != nil {

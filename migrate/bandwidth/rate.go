@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// Rate estimates the throughput of the link. It applies exponential smoothing to the windows in which the link was
-// saturated, because an idle link does not reveal its speed.
+// Rate estimates the throughput of the link. It keeps a moving average of the measurement intervals in which the link
+// was fully used, because an idle link does not reveal its speed.
 type Rate struct {
 	mu       sync.Mutex
 	estimate float64 // bytes per second
-	last     int64   // bytes on the wire at the start of the window
+	last     int64   // total bytes sent at the last sample
 	at       time.Time
 }
 
-// smoothing is the weight of the newest window.
+// smoothing is the weight of the newest measurement in the moving average of the link's throughput.
 const smoothing = 0.3
 
-// Sample ends a measurement window. wire is the total number of bytes that have left the host.
+// Sample updates the estimate with the bytes sent since the previous call. wire is the total number of bytes that have
+// left the host. saturated is true if the link was fully used in that interval.
 func (r *Rate) Sample(now time.Time, wire int64, saturated bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -34,7 +35,7 @@ func (r *Rate) Sample(now time.Time, wire int64, saturated bool) {
 	case saturated:
 		r.estimate += smoothing * (measured - r.estimate)
 	case measured > r.estimate:
-		r.estimate = measured // even an unsaturated link exceeded the estimate
+		r.estimate = measured // the link was faster than estimated, even without being fully used
 	}
 }
 

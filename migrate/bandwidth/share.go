@@ -22,7 +22,7 @@ import (
 type share struct {
 	capacity, reserve float64 // bytes per second on the wire
 	service           float64 // other traffic, smoothed, in bytes per second on the wire
-	known             bool    // service was measured
+	known             bool    // the other traffic has been measured at least once
 }
 
 // Time constants for smoothing the other traffic. After this time, 63 % of a step up or down has taken effect.
@@ -31,7 +31,7 @@ const (
 	fallTime = 500 * time.Millisecond
 )
 
-// measured adds one window's rate of other traffic, in bytes per second, to the smoothed value.
+// measured adds one measurement of the other traffic's rate, in bytes per second, to its moving average.
 func (s *share) measured(elapsed time.Duration, service float64) {
 	if !s.known {
 		s.service, s.known = service, true
@@ -45,13 +45,16 @@ func (s *share) measured(elapsed time.Duration, service float64) {
 }
 
 const (
-	// headroom is the fraction of the other traffic's mean rate that is kept free for its bursts. The amount is
-	// capped at the reserve, so that two moves do not starve each other.
+	// headroom is the fraction of the other traffic's mean rate that is additionally kept free for its bursts. The
+	// amount is capped at the configured reserve. Otherwise two moves on one LAN, each of which counts the other as
+	// other traffic, would starve each other.
 	headroom = 0.25
-	// trickle is the fraction of the capacity that a move always gets. A starved move then fails because its
-	// estimated downtime is too long, and not because its link appears dead.
+	// trickle is the fraction of the LAN's capacity that a move gets however much other traffic there is. A move that
+	// gets too little bandwidth then fails with the accurate reason that its estimated downtime is too long, and not
+	// because its link appears dead.
 	trickle = 0.01
-	// unmeasured is the fraction of the capacity that is kept free until the first window has ended.
+	// unmeasured is the fraction of the LAN's capacity that is kept free for other traffic until that traffic has been
+	// measured.
 	unmeasured = 0.5
 	// payloadShare is the fraction of the bytes on the wire that is TCP payload: 1448 of every 1538 bytes, counting
 	// the preamble and the interframe gap.
@@ -78,21 +81,22 @@ type Stage int32
 const (
 	DisksFirst  Stage = iota // the mirrors copy the entire disks; memory waits
 	Together                 // memory is sent while the mirrors follow the guest's writes
-	HandingOver              // the guest is stopped; the mirrors finish while memory is sent
+	HandingOver              // the guest is stopped; the last disk writes and the last pages are sent
 	MemoryOnly               // the mirrors have ended
 )
 
 // Fractions of the allowed rate that go to the disks' connections.
 const (
-	leastPart = 1.0 / 16 // not zero, so that rising demand can be detected
+	leastPart = 1.0 / 16 // not zero, so that the pacer can see when the disks need more
 	mostPart  = 15.0 / 16
 	evenPart  = 0.5
-	// wantMore is the factor by which the disks' rate may grow from one window to the next.
+	// wantMore is the factor by which the disks' share of the bandwidth may exceed what they used in the last
+	// measurement interval.
 	wantMore = 1.5
 )
 
-// disksPart returns the fraction of the allowed rate that the disks get. used is the fraction that they used in the
-// last window.
+// disksPart returns the fraction of the move's bandwidth that goes to mirroring the disks. used is the fraction that
+// they used in the last measurement interval.
 func disksPart(at Stage, used float64) float64 {
 	switch at {
 	case DisksFirst:
@@ -129,9 +133,10 @@ const (
 	framingBytes = 4 + 8 + 12   // FCS, preamble and gap, which no interface counts
 )
 
-// service returns the bytes on the wire that other senders sent during a window. If the interface counts fewer
-// packets than TCP sent segments, it counts them before segmentation. The move's headers are then negligible and
-// count as other traffic.
+// service returns the bytes on the wire that senders other than this move sent in a measurement interval. It subtracts
+// the move's payload and packet headers from the interface's counters. With segmentation offload, the interface counts
+// fewer packets than TCP sent segments. The move's headers are then a negligible part of the counters and are not
+// subtracted.
 func (w traffic) service() float64 {
 	bytes, packets := w.bytes-w.ours, w.packets
 	if w.packets >= w.segments {

@@ -56,7 +56,8 @@ func TestRiseCountsSoonerThanFall(t *testing.T) {
 	}
 }
 
-// One window of 100 ms changes the estimate as much as two windows of 50 ms, so a late sample does not distort it.
+// One measurement over 100 ms changes the moving average as much as two measurements over 50 ms, so a late measurement
+// does not distort it.
 func TestSmoothingDependsOnTime(t *testing.T) {
 	once, twice := share{service: 10, known: true}, share{service: 10, known: true}
 	once.measured(100*time.Millisecond, 50)

@@ -49,7 +49,7 @@ func NewHasher(key []byte) (*Hasher, error) {
 	return &Hasher{aead, block}, nil
 }
 
-// Tag returns the tag of a page; nil is a page of zeros.
+// Tag returns the keyed hash of a page's content and address. data is nil for a page of zeros.
 func (h *Hasher) Tag(block int, index uint64, data []byte) (t Tag) {
 	if data == nil {
 		return Tag{}
@@ -76,10 +76,11 @@ func (h *Hasher) Content(block int, index uint64, t Tag) ContentHash {
 	}
 }
 
-// Sum is the sum of all tags modulo 2^128. Tags can be added in any sequence, and a page's old tag can be replaced.
+// Sum is the digest of a guest's memory: the sum of all pages' hashes (tags) modulo 2^128. Tags can be added in any
+// sequence, and a page's old tag can be replaced.
 type Sum struct{ high, low uint64 }
 
-// Replace subtracts a page's old tag (was) from the sum and adds its new tag (is).
+// Replace subtracts a page's old hash (was) from the sum and adds its new hash (is).
 func (d *Sum) Replace(was, is Tag) {
 	high, low := is.words()
 	var carry uint64

@@ -70,8 +70,8 @@ func (e *Exports) Missing() (n int) {
 	return n
 }
 
-// End revokes the source's access to the disks. It must be called before READY, because once the guest runs here,
-// only the guest may write to them.
+// End revokes the source's access to the disks. It must be called before the destination reports that it is ready to
+// run the guest, because once the guest runs here, only the guest may write to them.
 func (e *Exports) End(ctx context.Context) error {
 	if len(e.tunnels) == 0 {
 		return nil

@@ -91,7 +91,7 @@ func (m *Mirrors) Conns() (list []link.Conn) {
 // Copy starts mirroring every disk and returns when all mirrors are in sync, which takes as long as the link needs to
 // carry the disks' content. Copy calls check periodically and gives up if check returns an error.
 func (m *Mirrors) Copy(ctx context.Context, check func() error) error {
-	if err := m.guest.RemoveMirrors(ctx); err != nil { // left by a gateway that was killed
+	if err := m.guest.RemoveMirrors(ctx); err != nil { // a migration process that was killed may have left some
 		return err
 	}
 	if err := m.attachTargets(ctx); err != nil {
@@ -140,9 +140,9 @@ func (m *Mirrors) serve(l net.Listener, disk string, t *tunnel) {
 	m.fail(fmt.Errorf("the mirror of disk %s broke: %w", disk, err))
 }
 
-// Watch starts checking that the mirrors work and that the guest runs while memory is being sent. The second check is
-// needed because QEMU waits for the mirrors to end before its switchover. Its stream therefore does not end when
-// another client pauses the guest.
+// Watch starts checking periodically that the disk mirrors work and that the guest is running. Without local disks, a
+// move notices that another client has paused the guest because QEMU then finishes its migration stream. With local
+// disks, QEMU waits for the mirrors to end first, so the stream does not reveal the pause.
 func (m *Mirrors) Watch() {
 	if len(m.disks) > 0 {
 		m.watch = &watch{make(chan struct{}), make(chan struct{})}
@@ -170,7 +170,8 @@ func (m *Mirrors) keepWatching(w watch) {
 }
 
 func (m *Mirrors) check() error {
-	// Do not use the move's context, because cancelling it would close the monitor connection.
+	// Do not use the move's context, because cancelling it during a command would close the connection to QEMU's
+	// monitor, which the rollback needs.
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	if _, _, err := m.guest.InStep(ctx, m.disks); err != nil {
@@ -223,8 +224,8 @@ func (m *Mirrors) Finish(ctx context.Context) error {
 	return m.guest.FinishMirrors(ctx, m.disks)
 }
 
-// Cut closes the connections to the destination's disks immediately. A hypervisor that is blocked on one of these
-// connections would not accept commands.
+// Cut closes the connections to the destination's disks immediately. This unblocks a hypervisor that is waiting on one
+// of them and would otherwise not accept commands.
 func (m *Mirrors) Cut() {
 	m.finished.Store(true)
 	for _, t := range m.tunnels {

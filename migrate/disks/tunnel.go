@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stallTimeout is how long a mirror waits for an NBD reply before the move is aborted. QEMU's block layer may be
-// waiting for the same reply, for example during a disk reset.
+// stallTimeout is how long a disk mirror waits for an NBD reply before the move is aborted. The wait must be limited
+// because it can block QEMU's block layer too, for example during a disk reset.
 const stallTimeout = 5 * time.Second
 
-// tunnel forwards one disk's NBD traffic between the local hypervisor and the peer's gateway.
+// tunnel forwards one disk's NBD traffic between the local hypervisor and the migration process on the other host.
 type tunnel struct {
 	conn link.Conn
 	// sent and received are the times of the last byte from the hypervisor and from the peer, in ns after made.

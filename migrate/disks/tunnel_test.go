@@ -19,7 +19,7 @@ func must(t testing.TB, err error) {
 }
 
 // tunnelled returns a tunnel over loopback. local and qemu are the two ends of its connection to QEMU, and peer is the
-// other gateway's end.
+// other host's end of the tunnel.
 func tunnelled(t *testing.T) (tun *tunnel, local, qemu net.Conn, peer link.Conn) {
 	t.Helper()
 	c, peer, raw := pairtest.Connect(t)

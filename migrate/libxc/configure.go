@@ -6,14 +6,16 @@ import (
 	"fmt"
 )
 
-// Configure returns a copy of the stream's head (Head.Raw) in which change has rewritten the guest's configuration.
+// Configure rewrites the guest's configuration, which is embedded in the first part of Xen's migration stream. head is
+// that part (Head.Raw). Configure returns a copy of it in which the configuration is replaced by the result of change.
 func Configure(head []byte, change func(config []byte) ([]byte, error)) ([]byte, error) {
 	if len(head) < xlHeader+4 {
-		return nil, errors.New("the head of the stream is truncated")
+		return nil, errors.New("the header of Xen's migration stream is truncated")
 	}
 	n := binary.LittleEndian.Uint32(head[44:])
 	if n < 4 || uint64(n) > uint64(len(head)-xlHeader) {
-		return nil, fmt.Errorf("invalid configuration length %d in a stream head of %d bytes", n, len(head))
+		return nil, fmt.Errorf("the Xen migration stream declares an invalid length of %d bytes for the guest's "+
+			"configuration; the stream has %d bytes before its first memory page", n, len(head))
 	}
 	config, err := change(head[xlHeader+4 : xlHeader+n])
 	if err != nil {

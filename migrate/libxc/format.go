@@ -5,7 +5,8 @@ import "fmt"
 // PageSize is the size of a guest page in bytes.
 const PageSize = 4096
 
-// MaxBatch is the number of pages in a full PAGE_DATA record. Every record of a pass except the last is full.
+// MaxBatch is the maximum number of pages in a PAGE_DATA record of Xen's stream. In each pass over the guest's memory,
+// every record except the last has this many.
 const MaxBatch = 1024
 
 // Size limits for the parts of a stream, in bytes.
@@ -48,7 +49,7 @@ const xlMagic = "Xen saved domain, xl format\n \x00 \r"
 const (
 	xlHeader  = 48 // magic, byte order, mandatory and optional flags, length of what follows
 	byteOrder = 0x01020304
-	xlFlags   = 3 // the configuration is JSON, and the stream libxl's version 2
+	xlFlags   = 3 // the configuration is JSON, and the stream has libxl's format version 2
 
 	libxlHeader  = 16
 	libxlMagic   = "LibxlFmt"

@@ -22,7 +22,8 @@ func wholeStream() []byte {
 		libxctest.Tail())
 }
 
-// readAll reads a whole stream. It returns the head, the first byte of each frame's last content, and the tail.
+// readAll reads an entire stream. It returns the part before the pages, the first byte of each page's last content, and
+// the part after the pages.
 func readAll(r *Reader) (head Head, memory map[uint64]byte, tail []byte, err error) {
 	if head, err = r.Head(); err != nil {
 		return head, nil, nil, err

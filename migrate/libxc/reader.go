@@ -12,7 +12,7 @@ type Reader struct {
 	in     io.Reader
 	offset int64
 
-	next   record // its header has been read, its body has not
+	next   record // the record whose header has been read, but not its body
 	batch  []Page
 	left   int // page contents of the current batch that are not read yet
 	buffer [MaxBatch * 8]byte
@@ -200,7 +200,7 @@ func (r *Reader) opaque(raw []byte, most int) ([]byte, error) {
 // pages' contents with Contents. Batch returns nil after the guest's last page, and Tail must be called next.
 func (r *Reader) Batch() ([]Page, error) {
 	if r.left > 0 {
-		return nil, r.fail("page", fmt.Errorf("%d contents have not been read", r.left))
+		return nil, r.fail("page", fmt.Errorf("the contents of %d pages of the previous record have not been read", r.left))
 	}
 	if r.next.kind != pageData { // Head has already read the header of the first PAGE_DATA
 		if err := r.record(); err != nil {

@@ -6,8 +6,9 @@ import (
 	"io"
 )
 
-// Writer writes a migration stream for a destination xl. The head and the tail are passed through unchanged. Between
-// them, pages may come in any order, and the last content of each page wins.
+// Writer writes a migration stream for Xen's xl tool at the destination. The parts before the first page and after the
+// last page are passed through unchanged. Between them, pages may come in any order, and the last content of each page
+// wins.
 type Writer struct {
 	out      io.Writer
 	most     int // maximum pages per record
@@ -54,7 +55,8 @@ func (w *Writer) Flush() error {
 	return err
 }
 
-// Raw flushes the buffered pages and then writes b unchanged. It is used for the head and the tail.
+// Raw flushes the buffered pages and then writes b unchanged. It is used for the parts of the stream before the first
+// page and after the last page.
 func (w *Writer) Raw(b []byte) error {
 	if err := w.Flush(); err != nil {
 		return err

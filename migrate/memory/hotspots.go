@@ -28,7 +28,8 @@ func FindHotspots(memory *File) (*Hotspots, error) {
 	return h, err
 }
 
-// IsHot reports whether the guest is writing near a page that arrived in the first pass. data is nil for a zero page.
+// IsHot reports whether the guest is writing near the given page. data is the page's content from QEMU's first pass
+// over memory, or nil for a zero page. It is compared with the sample that FindHotspots took.
 func (h *Hotspots) IsHot(page uint64, data []byte) bool {
 	if h == nil {
 		return false

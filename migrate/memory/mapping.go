@@ -75,7 +75,8 @@ func (m *mapping) read(offset uint64, into []byte) error {
 	return nil
 }
 
-// MaxFirstUse is the longest time that the first access to a page may take for a mapping to be worthwhile.
+// MaxFirstUse is the longest time that the first access to a page of mapped guest memory may take. If it takes longer,
+// writing the memory with system calls is faster.
 const MaxFirstUse = time.Microsecond
 
 // firstUse measures how long the first access to a page takes. It returns the minimum of four samples, because the

@@ -36,8 +36,8 @@ func TestOnlySafeMemoryIsMapped(t *testing.T) {
 	}
 }
 
-// The cost of the first access to a page depends on the machine. It is 0.1 µs normally, and 6 µs under a hypervisor
-// with shadow page tables.
+// MapIfCheap maps the guest's memory only if the first access to a page is fast enough. That time depends on the
+// machine (0.1 µs normally, 6 µs under a hypervisor with shadow page tables), so the test uses extreme limits.
 func TestMapIfCheap(t *testing.T) {
 	file := memorytest.Shared(t, 1024*stream.PageSize)
 	r, err := OpenRAM(os.Getpid())
@@ -54,7 +54,8 @@ func TestMapIfCheap(t *testing.T) {
 	}
 }
 
-// Pages that have been accessed are mapped, so a second measurement must be fast even if the process is interrupted.
+// The first access to a page causes a page fault, but later ones do not. Measuring the access time a second time must
+// therefore give a small value, even if the process is interrupted.
 func TestMappedPagesAreCheap(t *testing.T) {
 	for _, pages := range []int{1, 15, 64, 1000} {
 		file := memorytest.Shared(t, pages*stream.PageSize)
@@ -100,7 +101,8 @@ func TestPageOutsideMappingIsError(t *testing.T) {
 	}
 }
 
-// A receiver may still write after the move has ended and closed the memory.
+// A connection's goroutine may still write pages after the move has ended and closed the guest's memory. Such a write
+// must fail with an error.
 func TestAccessAfterCloseFails(t *testing.T) {
 	r, file := mappedRAM(t, 16*stream.PageSize)
 	r.Close()

@@ -13,7 +13,7 @@ type Page [stream.PageSize]byte
 // Pool allocates and recycles page buffers.
 type Pool struct {
 	free  []*Page
-	chunk []Page // not handed out yet
+	chunk []Page // buffers of the latest allocation that have not been used yet
 	real  int    // number of buffers in chunk that are already backed by memory
 }
 
@@ -45,10 +45,11 @@ func (p *Pool) Get() *Page {
 // Put returns a page buffer to the pool.
 func (p *Pool) Put(c *Page) { p.free = append(p.free, c) }
 
-// prefault asks the kernel to prefault the next buffers with memory, and returns their number. A gateway fills 100 MiB
-// in half a second, and these buffers caused 80 % of its page faults: two each, because Go reads before it writes. Huge
-// pages are not used, because a kernel that has none free makes the move wait while it assembles them. In a virtual
-// machine whose host reclaims free memory, 200 MiB took 460 ms with huge pages and 70 ms with small pages.
+// prefault asks the kernel to back the next buffers with physical memory in one call, and returns their number. A move
+// fills 100 MiB of buffers in half a second, and without prefaulting they caused 80 % of its page faults: two each,
+// because Go reads before it writes. Huge pages are not used, because a kernel that has none free makes the move wait
+// while it assembles them. In a virtual machine whose host reclaims free memory, 200 MiB took 460 ms with huge pages
+// and 70 ms with small pages.
 func prefault(contents []Page) int {
 	n := min(len(contents), aheadBytes/len(Page{}))
 	b := unsafe.Slice((*byte)(unsafe.Pointer(&contents[0])), n*len(Page{}))

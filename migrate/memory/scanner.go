@@ -7,8 +7,8 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// scanInterval is how often a Scanner hashes the guest's memory. A page that was not written for
-// one to two intervals is not a hot spot.
+// scanInterval is how often a Scanner hashes a sample of the guest's pages. A page counts as frequently written if it
+// has changed within the last one to two intervals.
 const scanInterval = 500 * time.Millisecond
 
 // Scanner finds a guest's hot spots, the pages that it keeps writing, until its migration stream
@@ -39,8 +39,10 @@ func startScanner(pid int, every time.Duration) (*Scanner, error) {
 	return l, nil
 }
 
-// watch scans the memory until stop is closed, and returns the second-to-last scan. The last scan may be too recent to
-// reveal pages that are written only occasionally. In a much older scan, nearly every page would appear changed.
+// watch repeatedly hashes a sample of the guest's pages until stop is closed, and returns the second-to-last set of
+// hashes. Pages that differ from these hashes will count as frequently written. The last set may be too recent to
+// reveal pages that are written only occasionally. Compared with a much older set, nearly every page would appear
+// changed.
 func (l *Scanner) watch(every time.Duration) scanned {
 	var before, last scanned
 	for {
@@ -66,8 +68,8 @@ func (l *Scanner) end() (*Hotspots, error) {
 	return found.spots, found.err
 }
 
-// Find stops the Scanner, determines which of the guest's RAM blocks the memory file holds, and returns the file and
-// its hot spots. It returns nil if there is no file or the file matches no block.
+// Find stops the Scanner and determines which of the guest's RAM blocks the memory file holds. It returns the file, and
+// the samples that detect frequently written regions. It returns nil if there is no file or the file matches no block.
 func (l *Scanner) Find(blocks []stream.Block) (*File, *Hotspots, error) {
 	if l == nil {
 		return nil, nil, nil
@@ -92,7 +94,8 @@ func (l *Scanner) Discard() {
 	}
 }
 
-// ScannerOf returns expected if it scans the process pid. Otherwise it discards expected and starts a new Scanner.
+// ScannerOf returns a Scanner for the QEMU process pid. It reuses expected, a Scanner that was started in advance, if
+// that is for the same process. Otherwise it discards expected and starts a new Scanner.
 func ScannerOf(pid int, expected *Scanner) (*Scanner, error) {
 	if expected != nil && expected.pid == pid {
 		return expected, nil

@@ -20,8 +20,8 @@ func must(t testing.TB, err error) {
 // hotspotStride is the distance between the sampled pages of a small guest.
 const hotspotStride = 16
 
-// A Scanner may run for a long time, for example while local disks are mirrored. It must neither report old writes as
-// hot spots nor miss infrequent writes.
+// A Scanner may run for a long time, for example while local disks are mirrored. It must neither count pages that were
+// written long ago as frequently written, nor miss recent writes.
 func TestScannerFindsRecentWrites(t *testing.T) {
 	const pages, every = 4 * hotspotStride, 200 * time.Millisecond
 	file := memorytest.Shared(t, pages*stream.PageSize)

@@ -82,7 +82,7 @@ func negotiate(out io.Writer, in io.Reader, size uint64) error {
 			return err
 		}
 		if o.Magic != optionMagic || o.Length > maxOption {
-			return fmt.Errorf("option %d has the magic number %#x and %d bytes, want at most %d",
+			return fmt.Errorf("invalid NBD option %d: magic number %#x, length %d bytes (at most %d are allowed)",
 				o.Option, o.Magic, o.Length, maxOption)
 		}
 		if _, err := io.CopyN(io.Discard, in, int64(o.Length)); err != nil {

@@ -149,9 +149,9 @@ func (c *Client) read() {
 	}
 }
 
-// isDue reports whether r is the greeting or the reply to the pending command. QEMU may still send the reply to a
-// command of an earlier connection, if that command kept it from noticing the disconnect. A reply without an ID refers
-// to a command that QEMU could not parse.
+// isDue reports whether r is QEMU's greeting or the reply to the pending command. Other replies must be ignored: if an
+// earlier client disconnected during a slow command, QEMU sends that command's reply to this connection. A reply
+// without an ID refers to a command that QEMU could not parse, and counts as the pending command's reply.
 func (c *Client) isDue(r reply) bool {
 	due := c.awaited.Load()
 	return r.Greeting != nil || due != nil && (r.ID == "" || r.ID == *due)

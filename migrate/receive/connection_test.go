@@ -71,14 +71,14 @@ func TestSlotsAreValidated(t *testing.T) {
 		want  string
 	}{
 		"all is well":         {2, []link.Page{keep(0), keep(1), delta(0), keep(0)}, ""},
-		"past the limit":      {2, []link.Page{keep(0), keep(1), keep(2)}, "slot 2, there are 2"},
-		"nothing was granted": {0, []link.Page{keep(0)}, "slot 0, there are 0"},
-		"not in order":        {9, []link.Page{keep(1)}, "not used in order"},
-		"4 billion":           {9, []link.Page{keep(1<<32 - 1)}, "there are 9"},
-		"a delta to nothing":  {9, []link.Page{delta(0)}, "page 0 of block 0: it refers to slot 0, which is empty"},
+		"past the limit":      {2, []link.Page{keep(0), keep(1), keep(2)}, "slot 2, but there are only 2 slots"},
+		"nothing was granted": {0, []link.Page{keep(0)}, "slot 0, but there are only 0 slots"},
+		"not in order":        {9, []link.Page{keep(1)}, "must be used consecutively"},
+		"4 billion":           {9, []link.Page{keep(1<<32 - 1)}, "but there are only 9 slots"},
+		"a delta to nothing":  {9, []link.Page{delta(0)}, "page 0 of block 0: it refers to cache slot 0, which is empty"},
 		"the same as a slot":  {9, []link.Page{keep(0), same(7, 0), keep(0)}, ""},
 		"the same as nothing": {9, []link.Page{keep(0), same(7, 1)},
-			"page 7 of block 3: it refers to slot 1, which is empty"},
+			"page 7 of block 3: it refers to cache slot 1, which is empty"},
 		"a malformed delta":     {9, []link.Page{keep(0), {Kind: link.Delta, Data: []byte{0x80}}}, "malformed"},
 		"too many in one batch": {9, many, "too many"},
 	} {

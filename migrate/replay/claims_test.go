@@ -41,15 +41,16 @@ func TestMemoryPatternRefusesInTime(t *testing.T) {
 	}
 }
 
-// On every trace and link, the default policy moves each guest that any other policy moves. It sends fewer bytes than
-// precopy, and refuses within twice the duration of the first pass.
+// For every workload and link, the default policy must move each guest that any other policy can move. It must send
+// fewer bytes than the precopy policy. If it refuses a move, it must do so within twice the time needed to send all
+// memory once.
 func TestDefaultPolicyMovesMostGuests(t *testing.T) {
 	for _, name := range traces {
 		for _, s := range []Settings{settings(200e6, 300*time.Millisecond), settings(200e6, time.Second),
 			settings(1e9, 300*time.Millisecond)} {
 			ours := figuresOf(t, name, "bumpless", s)
 			precopy := figuresOf(t, name, "precopy", s)
-			// A precopy that was rolled back did only part of the work, so its bytes are not comparable.
+			// If the precopy move was rolled back, it did only part of the work, so its bytes are not comparable.
 			if precopy.Outcome != RolledBack && 5*ours.LinkBytes > 4*precopy.LinkBytes {
 				t.Errorf("%s at %d bits/s: %d bytes; want at most four fifths of precopy's %d", name, s.Link.BitsPerS,
 					ours.LinkBytes, precopy.LinkBytes)
@@ -67,14 +68,15 @@ func TestDefaultPolicyMovesMostGuests(t *testing.T) {
 	}
 }
 
-// While the link is idle, bumpless sends the hot pages that will stay unchanged for longest, so most of a hot set has
-// arrived when the guest stops. The budgets are large enough that neither variant must stop at its first chance.
+// While the link is idle, the default policy sends those frequently written pages that will stay unchanged for longest.
+// That must shorten the downtime compared with a variant that postpones all such pages until the stop. The budgets are
+// large enough that neither variant must stop the guest at its first chance.
 func TestIdleSendingShortensDowntime(t *testing.T) {
 	for _, c := range []struct {
 		trace  string
 		budget time.Duration
-		pause  time.Duration // limit, in percent of the downtime when the hot set is only held
-		bytes  int64         // percent
+		pause  time.Duration // limit for the downtime, in percent of that of the variant that postpones the pages
+		bytes  int64         // limit for the bytes sent, in percent of that variant's
 	}{{"ring16", time.Second, 60, 101}, {"bench-mix", time.Second, 50, 100}, {"bench-hot16", time.Second, 90, 90}} {
 		s := settings(200e6, c.budget)
 		sent, held := figuresOf(t, c.trace, "bumpless", s), figuresOf(t, c.trace, "bumpless/delayed", s)
@@ -86,7 +88,8 @@ func TestIdleSendingShortensDowntime(t *testing.T) {
 	}
 }
 
-// With read-ahead, a page that is rewritten before its first transfer is sent only once.
+// If pages are read from guest memory only when they are sent (ReadAhead), a page that is rewritten before its first
+// transfer is sent only once, which saves bytes.
 func TestReadAheadSavesBytes(t *testing.T) {
 	for _, c := range []struct {
 		trace string
@@ -102,7 +105,7 @@ func TestReadAheadSavesBytes(t *testing.T) {
 	}
 }
 
-// An estimate that is too low would stop the guest and then roll back.
+// No policy may underestimate the downtime so much that it stops the guest and then has to roll back.
 func TestNoPolicyRollsBack(t *testing.T) {
 	for _, l := range Loads() {
 		trace := l.Trace(2, 20*time.Second)

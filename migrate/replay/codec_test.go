@@ -20,7 +20,8 @@ func small() Trace {
 	}}
 }
 
-// smallFile is small() in format version 1. It must never change.
+// smallFile is the result of small(), encoded in file format version 1. It must never change, so that old recordings
+// stay readable.
 const smallFile = "BTRC\x01\xe8\x07\x03" + "\x00\x03\x00\x03\x02\x00\x01\x11\x80\x07\x64\x09" +
 	"\xc0\x9a\x0c\x00" + "\xc1\x9a\x0c\x03\x00\x01\x00\x00\x01\x01\xe5\x07\x01\x11"
 

@@ -6,7 +6,7 @@
 //
 //	trace -> guest's memory -> passes -> pages.Table -> policy -> link -> Figures
 //
-// The pages.Table is the same code that the gateway uses.
+// The pages.Table is the same code that the real migration process (the gateway) uses.
 //
 // # The model
 //
@@ -23,9 +23,10 @@
 //
 // The link carries batches at Link.BitsPerS minus the reserve. Its rate becomes known after 100 ms.
 //
-// The downtime lasts from STOP until the guest runs at the destination. It consists of sending or reading the pending
-// pages, whichever takes longer, the device state, the fixed Costs, and 1.5 round trips (the last byte, READY, COMMIT).
-// If READY would arrive later than the budget minus the margin and ResumeLatency, the move rolls back at that deadline.
+// The downtime lasts from the guest's stop until it runs at the destination. It consists of sending or reading the
+// pending pages, whichever takes longer, the device state, the fixed Costs, and 1.5 round trips (the last byte, the
+// destination's READY message, the source's COMMIT message). If READY would arrive later than the budget minus the
+// margin and ResumeLatency, the move rolls back at that deadline.
 //
 // The model omits packet loss, other traffic beyond the reserve, the CPU time of compression, deltas, pages with equal
 // contents, contents that return to an older value, and the gain from compressing 16 pages together.

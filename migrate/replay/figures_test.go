@@ -18,8 +18,9 @@ var update = flag.Bool("update", false, "regenerate testdata/figures.txt")
 
 const figuresFile = "testdata/figures.txt"
 
-// recordings maps names to traces of real guests on emulated QEMU 10, 4 s each. The protection guest was recorded by an
-// end-to-end test in appliance/testbed, and the benchmark's workloads by bench-migrate -record DIR.
+// recordings maps names to files with the memory writes of real guests on emulated QEMU 10, 4 s each. The protection
+// guest was recorded by an end-to-end test in appliance/testbed, and the benchmark's workloads by bench-migrate -record
+// DIR.
 var recordings = map[string]string{
 	"prot": "prot.trace", "bench-idle": "bench-idle.trace.gz", "bench-hot16": "bench-hot16.trace.gz",
 	"bench-hot48": "bench-hot48.trace.gz",
@@ -27,7 +28,7 @@ var recordings = map[string]string{
 	"bench-postgresql": "bench-postgresql.trace.gz", "bench-compile": "bench-compile.trace.gz",
 }
 
-// traces lists the rows of the table: first the synthetic traces, then the recordings.
+// traces lists the workloads in testdata/figures.txt: first the synthetic ones, then the recorded ones.
 var traces = []string{"idle", "hot8", "hot16", "ring16", "hot48", "mix", "ring", "prot",
 	"bench-idle", "bench-hot16", "bench-hot48", "bench-mix", "bench-redis", "bench-postgresql", "bench-compile"}
 
@@ -81,7 +82,7 @@ func settings(bitsPerS int64, budget time.Duration) Settings {
 	return s
 }
 
-// holding is the bumpless policy with another policy's Hold and Release.
+// holding is the default policy, except that another policy decides which pages to postpone and when to send them.
 type holding struct {
 	policy.Policy
 	rule policy.Policy
@@ -131,7 +132,7 @@ func figures(t testing.TB, trace Trace, name string, s Settings) Figures {
 	return f
 }
 
-// known caches the figures of named traces, because the tests need many of them repeatedly.
+// known caches the results of simulated moves, because the tests need many of them repeatedly.
 var known = map[string]Figures{}
 
 func figuresOf(t testing.TB, trace, name string, s Settings) Figures {

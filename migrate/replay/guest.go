@@ -11,7 +11,7 @@ type memory struct {
 	content []content
 	dirty   []uint64
 	written uint32        // counter that gives each new content a unique number
-	next    int           // pass of the trace that comes next
+	next    int           // index of the next entry of trace.Passes to apply
 	offset  time.Duration // added to the trace's times once the trace repeats
 }
 
@@ -21,7 +21,7 @@ type content struct {
 	packed uint16 // bytes when compressed
 }
 
-// newMemory returns a memory that holds the trace's first pass and has all pages dirty.
+// newMemory returns a simulated memory with the contents at the start of the trace, and with all pages marked dirty.
 func newMemory(t Trace) *memory {
 	m := &memory{trace: t, content: make([]content, t.Pages), dirty: make([]uint64, (t.Pages+63)/64)}
 	m.write(t.Passes[0])
@@ -48,7 +48,8 @@ func (m *memory) write(p Pass) {
 	}
 }
 
-// runTo applies the trace's writes up to the time now. When the trace ends, it repeats from its second pass.
+// runTo applies the guest's recorded writes up to the time now. When the recording ends, it repeats, except for its
+// first entry, which holds the initial memory contents.
 func (m *memory) runTo(now time.Duration) {
 	last := len(m.trace.Passes) - 1
 	for last > 0 && m.offset+m.trace.Passes[m.next].At <= now {

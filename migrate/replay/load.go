@@ -18,7 +18,7 @@ type Load struct {
 type Region struct {
 	MiB       uint32
 	PagesPerS int   // page writes per second
-	Class     Class // class of the contents; Zero means the same mix as the rest of the memory
+	Class     Class // compressibility of the contents; Zero means the same mix as the rest of the memory
 	Unchanged int   // percent of the writes that change nothing
 	Ring      bool  // written sequentially like a ring buffer; otherwise at random
 }
@@ -77,7 +77,7 @@ func (l Load) bulk(r *random) (p Pass) {
 	return p
 }
 
-// pass generates the writes of the tick that ends at the given time.
+// pass generates the guest's writes in the 25 ms interval (tick) that ends at the given time.
 func (l Load) pass(r *random, at time.Duration) Pass {
 	written := map[uint32]Class{}
 	first := l.UsedMiB*pagesPerMiB + unusedGap
@@ -135,8 +135,8 @@ func (r *random) next() uint64 {
 
 func (r *random) below(n uint64) uint64 { return r.next() % n }
 
-// class returns a random page class, distributed as in a freshly booted Debian guest. 22 % of the pages are
-// incompressible, and all pages together compress to about half.
+// class returns a random compressibility for a page, distributed as in a freshly booted Debian guest. 22 % of the pages
+// are incompressible, and all pages together compress to about half.
 func (r *random) class() Class {
 	if r.below(100) < 22 {
 		return Packed(PageSize)

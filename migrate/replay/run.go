@@ -9,21 +9,21 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// move is the state of one simulated move. The field now is its clock. The link has its own clock, which is ahead by
-// the batch that is being written.
+// move is the state of one simulated move. The field now is the simulated time. The link keeps a separate time,
+// wire.free, at which it will have sent the current batch of pages.
 type move struct {
 	Settings
 	policy    policy.Policy
 	guest     *memory
 	table     *pages.Table[content]
 	wire      *wire
-	spots     *pages.Hotspots[content] // nil if the policy does not read ahead
-	ahead     bool                     // contents are read when they are sent, and the reader does not wait
+	spots     *pages.Hotspots[content] // detects frequently written regions; nil if the policy does not read ahead
+	ahead     bool                     // pages are read from guest memory when sent, so a full queue blocks nothing
 	now       time.Duration
 	dirty     []uint32
 	scannedAt time.Duration    // time of QEMU's last scan of its dirty bitmap
-	found     [2]time.Duration // the scan that found this pass's pages, and the scan before it
-	waited    bool             // the reader waited before this pass
+	found     [2]time.Duration // times of the dirty-page scan that found this pass's pages, and of the scan before
+	waited    bool             // the move paused before this pass over guest memory
 	asked     time.Duration    // when permission to stop was requested; 0 if not yet
 	dirtied   policy.DirtyRate
 	out       Figures
@@ -81,11 +81,11 @@ func (s Settings) check() error {
 	return nil
 }
 
-// step simulates one pass and acts on the policy's decision.
+// step simulates one pass over the guest's modified pages, and acts on the policy's decision whether to stop the guest.
 func (m *move) step() {
 	started := m.now
 	m.read(false)
-	if m.waited { // the pages just read were found before the wait
+	if m.waited { // the pages just read were found before the pause, so scan again
 		m.scan()
 		m.read(false)
 	}
@@ -112,8 +112,8 @@ func (m *move) step() {
 	}
 }
 
-// wait advances the clock until the next pass is due or every page has been sent once. The previous pass ran from
-// started to ended.
+// wait advances the clock until the next pass over guest memory is due. While memory is being sent for the first time,
+// it returns as soon as that is done. The previous pass ran from started to ended.
 func (m *move) wait(started, ended time.Duration) {
 	if m.out.FirstPass > 0 {
 		m.now = max(m.now, started+policy.PassInterval(m.PassInterval, ended-started))
@@ -125,8 +125,8 @@ func (m *move) wait(started, ended time.Duration) {
 	m.send()
 }
 
-// allowed reports whether the daemon's permission to stop has arrived. It waits for a quick answer. Otherwise passes
-// continue until the answer arrives.
+// allowed reports whether the simulated daemon's permission to stop the guest has arrived. If the answer takes at most
+// policy.AskPatience, allowed waits for it. Otherwise the move keeps sending memory until the answer arrives.
 func (m *move) allowed() bool {
 	if m.asked == 0 {
 		m.asked = m.now
@@ -167,13 +167,15 @@ func (m *move) read(stopped bool) {
 	}
 }
 
-// readsAhead reports whether contents are read when they are sent.
+// readsAhead reports whether pages are read from guest memory when they are sent, instead of being buffered when QEMU
+// delivers them.
 func (m *move) readsAhead() bool {
 	m.ahead = m.ahead || m.policy.Traits().ReadAhead && !policy.InOrder(m.now, m.table.Seen(), m.table.Pages(), m.now)
 	return m.ahead
 }
 
-// send writes batches until the link's clock reaches now or no page is waiting.
+// send simulates sending batches of pages, until the link is busy beyond the current simulated time or no page is
+// waiting.
 func (m *move) send() {
 	for m.table.Waits() && m.wire.free <= m.now {
 		if b := m.fill(); b.pages > 0 {
@@ -248,7 +250,8 @@ func (m *move) switchover() {
 	}
 	m.idleUntilNow()
 	m.wire.put(frameBytes + tail)
-	ready := m.wire.free + m.Costs.Load + m.Link.RTT // half a round trip for the last byte, and half for READY
+	// Half a round trip for the last byte, and half for the destination's answer.
+	ready := m.wire.free + m.Costs.Load + m.Link.RTT
 	if deadline := t0 + m.Budget - m.Margin - m.ResumeLatency; ready > deadline {
 		m.now = deadline + m.Costs.Resume
 		m.out.Outcome, m.out.Reason, m.out.Pause = RolledBack, "the deadline passed", m.now-t0
@@ -258,5 +261,6 @@ func (m *move) switchover() {
 	m.out.Outcome, m.out.Pause = Moved, m.now-t0
 }
 
-// idleUntilNow advances an idle link's clock to now, so that it cannot use time that has already passed.
+// idleUntilNow marks a link that has been idle as free only from the current simulated time, so that new data are not
+// sent in the past.
 func (m *move) idleUntilNow() { m.wire.free = max(m.wire.free, m.now) }

@@ -86,7 +86,8 @@ func TestLargerReserveTakesLonger(t *testing.T) {
 	}
 }
 
-// The guest writes nothing during the first pass, and starts writing heavily between the decision and the stop.
+// The guest is idle while its memory is sent, and starts writing heavily after the policy has decided to stop it. The
+// move must roll back within the downtime budget.
 func TestSlowStopRollsBackInBudget(t *testing.T) {
 	s := Defaults()
 	s.Link = Link{BitsPerS: 800_000_000}

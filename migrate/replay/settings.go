@@ -13,31 +13,33 @@ type Link struct {
 	ReservePercent int64 // share of the capacity that is reserved for other traffic
 }
 
-// Costs are the costs of a switchover apart from the guest's pages. The defaults were measured with QEMU 10.
+// Costs are the parts of a move's downtime other than sending the guest's pages. The defaults were measured with QEMU
+// 10.
 type Costs struct {
-	StopToRAMEnd time.Duration // until the pages of the final scan can be read
+	StopToRAMEnd time.Duration // from stopping the guest until QEMU delivers its last modified pages
 	Load         time.Duration // to read and load the device state and start the guest
 	Resume       time.Duration // to resume the guest at the source in a rollback
-	TailBytes    int64         // device state
-	TailPacked   int64         // the same, compressed
+	TailBytes    int64         // size of the device state in bytes
+	TailPacked   int64         // compressed size of the device state in bytes
 }
 
-// Settings configures a replay. The fields correspond to the gateway's settings.
+// Settings configures a simulated move. The fields correspond to the settings of the real migration process.
 type Settings struct {
 	Link           Link
 	Costs          Costs
 	Budget, Margin time.Duration
 	ResumeLatency  time.Duration // reserved from the budget for the time until the guest's first frame
-	FixedEstimate  time.Duration // the gateway's estimate of the downtime without pages and round trips
+	FixedEstimate  time.Duration // the downtime that the policy assumes without pages and round trips
 	Ask            time.Duration // time until the daemon allows the stop
 	PassInterval   time.Duration
 	ReadPage       time.Duration // to read one page from QEMU
-	QueuePages     int           // queue length at which the reader blocks
-	HeldPages      int           // maximum number of pages that a policy may hold
+	QueuePages     int           // length of the send queue at which reading from QEMU pauses
+	HeldPages      int           // maximum number of pages that a policy may postpone
 	Timeout        time.Duration
 }
 
-// Defaults returns the gateway's default settings, with a link of 1 Gbit/s, a margin of 50 ms and no resume latency.
+// Defaults returns the default settings of the real migration process, with a link of 1 Gbit/s, a rollback margin of 50
+// ms and no resume latency.
 func Defaults() Settings {
 	return Settings{
 		Link: Link{BitsPerS: 1_000_000_000, RTT: 200 * time.Microsecond, ReservePercent: 5},
@@ -56,12 +58,12 @@ func (l Link) bytesPerS() int64 { return l.BitsPerS / 8 * (100 - l.ReservePercen
 // Outcome describes how a replayed move ended.
 type Outcome string
 
-// The outcomes of a replayed move. They correspond to the gateway's outcomes that the model can produce.
+// The outcomes of a simulated move. They correspond to those outcomes of a real move that the model can produce.
 const (
 	Moved      Outcome = "moved"
 	RolledBack Outcome = "rolled-back"
 	Refused    Outcome = "refused"
-	TimedOut   Outcome = "timed-out" // neither stopped nor refused in time
+	TimedOut   Outcome = "timed-out" // the policy neither stopped the guest nor refused the move in time
 )
 
 // Figures holds the results of a replayed move.
@@ -72,6 +74,6 @@ type Figures struct {
 	Passes    uint32
 	FirstPass time.Duration // until every page had been read once
 	Total     time.Duration // until the outcome was decided
-	Pause     time.Duration // from STOP until the guest runs on either host; 0 if never stopped
+	Pause     time.Duration // downtime, until the guest runs on either host; 0 if it was never stopped
 	Estimate  time.Duration // estimated downtime in the last decision
 }

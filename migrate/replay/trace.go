@@ -42,7 +42,8 @@ type Span struct {
 	Class Class
 }
 
-// Pass lists the pages that the guest dirtied between the previous pass and At, sorted by page number.
+// Pass lists the pages that the guest modified between the previous scan of its memory and the scan at time At, sorted
+// by page number.
 type Pass struct {
 	At    time.Duration // since the start of the first pass, in whole microseconds
 	Spans []Span
@@ -56,18 +57,20 @@ func (p Pass) Bytes() (sum int64) {
 	return sum
 }
 
-// Trace is a record of a guest's memory writes. Its first pass (the bulk) lists all non-zero pages.
+// Trace is a recording of a guest's memory writes. Its first Pass lists all non-zero pages, and each later one the
+// pages modified since.
 type Trace struct {
 	Pages  uint32 // total number of pages in all RAM blocks
 	Passes []Pass
 }
 
-// Limits of a trace. They allow a guest of 64 GiB and an hour at ten passes per second.
+// Limits on the size of a recording of memory writes. They allow a guest of 64 GiB and an hour at ten scans per second.
 const (
 	MaxPages  = 1 << 24
 	MaxPasses = 36_000
 	maxPassAt = 24 * time.Hour
-	// minLength is the minimum duration of a trace with more than one pass. It is needed because the trace repeats.
+	// minLength is the minimum duration of a recording that contains writes. A simulation repeats the recording when it
+	// ends, so its duration must not be close to zero.
 	minLength = 100 * time.Millisecond
 )
 

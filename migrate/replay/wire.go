@@ -71,7 +71,7 @@ func (w *wire) ratio() float64 {
 	return float64(w.packed) / float64(w.raw)
 }
 
-// rate returns the link's rate in bytes per second as the gateway would measure it, which is 0 for the first 100 ms.
+// rate returns the link's rate in bytes per second as a real move would measure it, which is 0 for the first 100 ms.
 func (w *wire) rate(now time.Duration) float64 {
 	if now < 100*time.Millisecond {
 		return 0

@@ -8,8 +8,8 @@ import (
 )
 
 // A disk's dirty bitmaps record what has changed since the last backup. They migrate with the guest if QEMU's
-// capability dirty-bitmaps is set, as Proxmox does. A section before the pages only announces them
-// (migration/block-dirty-bitmap.c). Their contents follow RAM END.
+// capability dirty-bitmaps is set, as Proxmox does. A section before the memory pages only announces them
+// (migration/block-dirty-bitmap.c), in the format below. Their contents follow the last memory section.
 //
 //	01 section id, "dirty-bitmap", versions | flags [node] [bitmap] granularity flags | … | 01 | footer
 const (

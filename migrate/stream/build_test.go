@@ -75,7 +75,7 @@ func tail(state string, json string) []byte {
 
 var testBlocks = []Block{{"pc.ram", 64 * PageSize}, {"vga.vram", 16 * PageSize}, {"/rom@etc/acpi/tables", 2 * PageSize}}
 
-// begun returns a stream up to and including RAM START.
+// begun returns the beginning of a stream, up to and including the list of RAM blocks.
 func begun() *build {
 	return new(build).header().command(CommandOpenReturnPath).command(CommandPing, 0, 0, 0, 1).ramStart(testBlocks...)
 }
@@ -85,7 +85,7 @@ func whole() *build {
 	b := begun()
 	b.section(0x02).page("pc.ram", 0, 1).more(PageSize, 2).zero("vga.vram", 0).page("/rom@etc/acpi/tables", PageSize,
 		3).endSection()
-	b.section(0x02).more(0, 4).endSection() // CONTINUE carries across sections
+	b.section(0x02).more(0, 4).endSection() // the flag for "same RAM block as before" also works across sections
 	b.section(0x02).endSection()
 	b.command(CommandSwitchoverStart)
 	b.section(0x03).page("pc.ram", 0, 5).endSection()

@@ -5,12 +5,14 @@ const (
 	// PassEnd means that QEMU has scanned for dirty pages again. The pages since the previous PassEnd are the result
 	// of the previous scan.
 	PassEnd Kind = -1 - iota
-	// StalePassEnd is a PassEnd that follows pages which QEMU found before the reader paused.
+	// StalePassEnd is like PassEnd, but QEMU found the preceding pages before the caller paused its reading. They do
+	// not include what the guest wrote during the pause.
 	StalePassEnd
 )
 
-// staleScans is the number of scans from before a pause that may end after the data that was in the pipe. The last
-// bytes in the pipe may belong to one scan, and QEMU may be blocked writing the result of the next.
+// staleScans is how many more of QEMU's dirty-page scans count as outdated once the data that were in the pipe during a
+// pause have been read. The last bytes in the pipe may belong to one scan, and QEMU may have been blocked writing the
+// result of the next.
 const staleScans = 2
 
 // PassReader is a Reader that also finds the ends of QEMU's passes over the guest's memory.
@@ -23,9 +25,9 @@ type PassReader struct {
 	*Reader
 	unread func() int64 // bytes that QEMU has written and the Reader has not read
 	walk   walk
-	next   Record // a page that is returned after the pass end that it revealed
+	next   Record // the first page of a new pass, to be returned after the end of the previous pass
 
-	stale      int   // number of scans that may still be stale
+	stale      int   // number of further scans that may date from before the last pause
 	staleUntil int64 // stream offset up to which all pages were found before the pause
 }
 

@@ -17,7 +17,7 @@ type Reader struct {
 	blocks  []Block
 	byName  map[string]int
 	section uint32 // id of the RAM section
-	block   int    // block of the last page; the CONTINUE flag refers to it, even across sections
+	block   int    // RAM block of the last page; a page with the CONTINUE flag is in the same block
 	inPages bool
 	last    bool
 	started bool
@@ -237,7 +237,7 @@ func (r *Reader) start() (Record, error) {
 	return Record{Kind: RAMStart, Raw: append(raw, footer...), Blocks: r.blocks}, err
 }
 
-var errSecondStart = errors.New("a second START section: only RAM may be iterated (block migration is not supported)")
+var errSecondStart = errors.New("a second START section: only RAM may be sent while the guest runs (block migration is not supported)")
 
 func (r *Reader) readBlocks(raw []byte) ([]byte, error) {
 	total, err := r.u64("RAM size")

@@ -21,7 +21,7 @@ const PageSize = 4096
 const (
 	MaxBlocks     = 64
 	MaxRAMBytes   = 1 << 44
-	MaxTailBytes  = 64 << 20 // device state; 171 KB was seen
+	MaxTailBytes  = 64 << 20 // device state; one guest was measured at 171 KB
 	maxCommand    = 64       // payload bytes; the largest known payload is PING's 4 bytes
 	maxMachine    = 256
 	streamVersion = 3

@@ -17,7 +17,7 @@ const (
 // maxReturn is the size limit for a message, in bytes. QEMU's longest message has 255 bytes and a header.
 const maxReturn = 512
 
-// ReturnMessage is one message on the return path.
+// ReturnMessage is one message on QEMU's return path, the channel from the destination back to the source.
 type ReturnMessage struct {
 	Type uint16
 	Data []byte

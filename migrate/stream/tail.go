@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// Tail reads the device state that follows RAM END. It cannot read until EOF, because the source keeps the connection
-// open while it waits for the destination.
+// Tail reads the device state that follows the guest's memory in the stream. It cannot read until EOF, because the
+// source keeps the connection open while it waits for the destination.
 //
 // Device sections have no length field, but the stream always ends with 00 06 <u32 length> {JSON}. Tail therefore stops
 // when the data received so far ends with such a description.

@@ -28,9 +28,10 @@ func (c *chunks) Read(b []byte) (int, error) {
 func TestTailEndsAtDescription(t *testing.T) {
 	json := `{"page_size":4096,"devices":[{"name":"timer"}]}`
 	plain := tail("\x04state", json)
-	// The state contains bytes that resemble a description, with a length that reaches into the real description.
+	// The stream ends with a JSON description of the devices. Here the device state contains bytes that resemble the
+	// start of that description, with a length that reaches into the real one.
 	decoy := tail("\x00\x06\x00\x00\x00\x05{a}", json)
-	// The state contains a complete description followed by more data, as a device's state could.
+	// Here the device state contains what appears to be the stream's final JSON description, followed by more data.
 	nested := tail(string(tail("x", "{}"))+"y}", json)
 	for _, c := range []struct {
 		name string

@@ -9,8 +9,8 @@ import (
 	"io"
 )
 
-// Writer produces a migration stream for the destination's QEMU. It forwards the configuration, commands and RAM START
-// unchanged. Pages may be written in any order, and the last version of a page wins.
+// Writer produces a migration stream for the destination's QEMU. It forwards the source's configuration, commands and
+// list of RAM blocks unchanged. Pages may be written in any order, and the last version of a page wins.
 type Writer struct {
 	out     *bufio.Writer
 	blocks  []Block
@@ -87,7 +87,7 @@ func (w *Writer) Page(block int, offset uint64, data []byte) error {
 	return err
 }
 
-// End writes RAM END, after which no page may be written.
+// End writes the section that marks the end of the guest's memory (RAM END). No page may be written afterwards.
 func (w *Writer) End() error {
 	if err := w.closeSection(); err != nil {
 		return err

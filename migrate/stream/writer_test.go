@@ -16,7 +16,7 @@ func mustDo(t *testing.T, errs ...error) {
 	}
 }
 
-// copyStream re-emits a stream as the destination's gateway does.
+// copyStream parses a stream and writes it again, as a move does for the destination's QEMU.
 func copyStream(t *testing.T, in []byte) []byte {
 	t.Helper()
 	var out bytes.Buffer

@@ -10,7 +10,7 @@ import (
 // comment.
 type Config struct {
 	Guest string
-	QMP   string // path of the monitor socket reserved for gateways
+	QMP   string // path of the QEMU monitor socket reserved for migrations
 	Path  string // file to which the trace is written at the end
 	// Ms is the length of the recording, counted from the end of the first pass over the guest's memory.
 	Ms         int

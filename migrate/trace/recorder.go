@@ -19,13 +19,13 @@ type recorder struct {
 	until      time.Duration // length of the recording
 	hasher     *digest.Hasher
 	compressor *link.Compressor
-	tags       []digest.Tag // tag of each page's newest content
+	tags       []digest.Tag // hash of each page's newest content
 	trace      replay.Trace
 	pass       replay.Pass
 	spans      int
 }
 
-// maxTraceSpans is the maximum number of spans in a trace, which then takes 48 MB of memory.
+// maxTraceSpans is the maximum number of page ranges in a recording, which then takes 48 MB of memory.
 const maxTraceSpans = 4 << 20
 
 var errLongTrace = errors.New("record the trace: the guest dirties too much for a trace of that length")
@@ -72,8 +72,8 @@ func (r *recorder) page(at int, data []byte) error {
 	return nil
 }
 
-// end finishes a pass whose pages were dirtied before the time found. If the recording is long enough, it writes the
-// trace file and returns true.
+// end completes the list of pages that one of QEMU's scans found at the time found. If the recording is long enough, it
+// writes the trace file and returns true.
 func (r *recorder) end(found, now time.Duration) (complete bool, err error) {
 	r.pass.At = found.Truncate(time.Microsecond)
 	r.trace.Passes = append(r.trace.Passes, r.pass)

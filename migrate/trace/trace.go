@@ -16,8 +16,8 @@ import (
 // connectTimeout limits all steps before the guest's first page arrives.
 const connectTimeout = 60 * time.Second
 
-// tracer records a trace by means of a migration that has no destination. It reads and discards the stream, never
-// allows the hypervisor's switchover, and finally cancels the migration. The guest is never stopped.
+// tracer records a guest's memory writes by means of a migration that has no destination. It reads and discards the
+// migration stream, never lets the hypervisor stop the guest, and finally cancels the migration.
 type tracer struct {
 	cfg      Config
 	guest    move.Source
@@ -140,8 +140,8 @@ func (t *tracer) start(blocks []stream.Block) (err error) {
 	return err
 }
 
-// endPass records the end of a pass and then sleeps for the interval. It does not sleep after a stale pass, whose pages
-// were found before the previous sleep.
+// endPass records the end of one of QEMU's passes over the modified pages, and then sleeps for the configured interval.
+// It does not sleep if the pass is stale, meaning that QEMU found its pages before the previous sleep.
 func (t *tracer) endPass(ctx context.Context, stale bool) (complete bool, err error) {
 	found := t.scannedAt
 	t.scannedAt = time.Now()

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Shared returns a memory file of size bytes that has some content and QEMU's seals. The test process plays the role
-// of QEMU.
+// Shared returns a memory file of size bytes that has some content and is sealed against resizing, like the file that
+// holds a QEMU guest's RAM. The test process plays the role of QEMU.
 func Shared(t testing.TB, size int) *os.File {
 	t.Helper()
 	file := Unsealed(t, size)

@@ -171,7 +171,7 @@ func (m *Mirrors) keepWatching(w watch) {
 
 func (m *Mirrors) check() error {
 	// Do not use the move's context, because cancelling it during a command would close the connection to QEMU's
-	// monitor, which the rollback needs.
+	// monitor, which the move still needs.
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
 	defer cancel()
 	if _, _, err := m.guest.InStep(ctx, m.disks); err != nil {

@@ -57,7 +57,8 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 			err = d.start(f)
 		case link.Tail, link.Digest, link.Commit, link.Abort:
 			if number != 0 {
-				return fmt.Errorf("received a %s frame on a connection other than the first, which carries all control frames", f.Type)
+				return fmt.Errorf("received a %s frame on a connection other than the first, "+
+					"which carries all control frames", f.Type)
 			}
 			var body []byte
 			if body, err = decompressor.Open(f); err != nil {

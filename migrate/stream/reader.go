@@ -237,7 +237,8 @@ func (r *Reader) start() (Record, error) {
 	return Record{Kind: RAMStart, Raw: append(raw, footer...), Blocks: r.blocks}, err
 }
 
-var errSecondStart = errors.New("a second START section: only RAM may be sent while the guest runs (block migration is not supported)")
+var errSecondStart = errors.New("a second START section: " +
+	"only RAM may be sent while the guest runs (block migration is not supported)")
 
 func (r *Reader) readBlocks(raw []byte) ([]byte, error) {
 	total, err := r.u64("RAM size")

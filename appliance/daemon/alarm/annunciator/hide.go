@@ -76,7 +76,9 @@ func inMaintenance(s replicated.State, e *Entry) bool {
 
 // withoutServer lists the alarms that follow when a server is missing, whichever host or guest they are about. An
 // earlier one hides the later ones.
-var withoutServer = []api.AlarmID{api.AlarmHostUnreachable, api.AlarmNoReplica}
+var withoutServer = []api.AlarmID{
+	api.AlarmGroupSharesHost, api.AlarmHostUnreachable, api.AlarmNoReplica, api.AlarmCannotLose,
+}
 
 // lacksServer reports whether cause and e both follow from a server that is unreachable or out of service, and cause
 // comes first in withoutServer.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -108,7 +107,11 @@ func merge(in Inputs) []Entry {
 	}
 	current = append(current, networkAlarms(in)...)
 
-	merged := map[replicated.AlarmKey]Entry{}
+	type text struct {
+		of replicated.AlarmKey
+		is string
+	}
+	merged, included := map[replicated.AlarmKey]Entry{}, map[text]bool{}
 	for i, a := range slices.Concat(current, unknown) {
 		e, known := merged[a.Key()]
 		switch outdated := i >= len(current); {
@@ -117,9 +120,10 @@ func merge(in Inputs) []Entry {
 			e.Unknown = outdated
 		case outdated:
 			continue
-		case a.ID.Type().SiteWide && !strings.Contains(e.Text, a.Text): // each host may know a part of the cause
+		case a.ID.Type().SiteWide && !included[text{a.Key(), a.Text}]: // each host may know a part of the cause
 			e.Text += "; " + a.Text
 		}
+		included[text{a.Key(), a.Text}] = true
 		e.Priority, e.SinceMs = higher(e.Priority, a.Priority), min(e.SinceMs, a.SinceMs)
 		e.Latched = a.ID.Type().Latched
 		if starts := e.Occurrence.StartsMs; len(starts) < replicated.MaxHosts {

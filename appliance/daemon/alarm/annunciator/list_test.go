@@ -186,6 +186,19 @@ func TestOneCauseGivesOneAlarm(t *testing.T) {
 			s.raise("b", api.AlarmBridgeDisconnected, api.Subject{Host: "b", Component: "br0"})
 			s.kill("b", 600)
 		}, "low host.unreachable b"},
+		{"maintenance with both partners on one server", func(s *site) {
+			s.drain("b")
+			s.place("main2", "bay", "a")
+			s.raise("aw", api.AlarmGroupSharesHost, bay)
+			s.raise("a", api.AlarmNoReplica, gateway)
+			s.kill("b", 600)
+		}, "high group.shares-host bay"},
+		{"the witness fails meanwhile", func(s *site) {
+			s.drain("b")
+			s.raise("ab", api.AlarmGroupSharesHost, bay)
+			s.raise("a", api.AlarmNoReplica, gateway)
+			s.kill("w", 11)
+		}, "high group.shares-host bay, high host.unreachable w"},
 		{"a cable", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 11) },
 			"high lan.path-lost b/lan-b"},
 		{"one of its paths times out first", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 9) },

@@ -129,14 +129,15 @@ func constants(t *testing.T, dir, typeName string) (rows [][]string) {
 
 func alarmReference(t *testing.T, p *page) {
 	p.text("# Alarms",
-		"An alarm is identified by its id and its subject: a host, a group, a guest or a component. Act on an `urgent` alarm\n"+
-			"now, on a `high` one today, and on a `low` one at the next visit. [Handle alarms](../howto/alarms.md) explains\n"+
-			"the behaviours.")
+		"An alarm is identified by its id and its subject: a host, a group, a guest or a component.\n"+
+			"Act on an `urgent` alarm now, on a `high` one today, and on a `low` one at the next visit.\n"+
+			"[Handle alarms](../howto/alarms.md) explains the behaviours.")
 	var rows [][]string
 	catalogue := slices.Clone(api.AlarmCatalogue)
 	slices.SortFunc(catalogue, func(a, b api.AlarmType) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	for _, a := range catalogue {
-		rows = append(rows, []string{code(a.ID), string(a.Priority), a.Title + " " + a.Consequence, a.Remedy, behaviour(a)})
+		rows = append(rows,
+			[]string{code(a.ID), string(a.Priority), a.Title + " " + a.Consequence, a.Remedy, behaviour(a)})
 	}
 	rows = append(rows, []string{"`hardware.RULE`", "high or low",
 		"A [health rule](health-rules.md) is violated. The priority is high if the component is failing, or if the rule is one of `" +

@@ -76,7 +76,7 @@ type Alarm struct {
 	// Latched is true if the alarm stands until it is acknowledged. Count is the number of its occurrences so far.
 	Latched bool `json:"latched,omitempty"`
 	Count   int  `json:"count,omitempty"`
-	// HiddenBy is the id and subject of the alarm that explains this one. Hides counts the alarms that this one explains.
+	// HiddenBy is the id and subject of the alarm that explains this one. Hides counts those that it explains.
 	HiddenBy     string `json:"hidden_by,omitempty"`
 	Hides        int    `json:"hides,omitempty"`
 	Acknowledged *Mark  `json:"acknowledged,omitempty"`
@@ -159,7 +159,7 @@ func defineAlarm(t AlarmType) AlarmID {
 	return t.ID
 }
 
-// Type returns the catalogue entry of id. An id that is not in the catalogue, such as one of a newer release, is urgent.
+// Type returns the catalogue entry of id. An id that is not in the catalogue, as from a newer release, is urgent.
 func (id AlarmID) Type() AlarmType {
 	if i := slices.IndexFunc(AlarmCatalogue, func(t AlarmType) bool { return t.ID == id }); i >= 0 {
 		return AlarmCatalogue[i]

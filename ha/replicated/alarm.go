@@ -39,7 +39,9 @@ type AlarmKey struct {
 
 // String returns the id and the subject, as in "bridge.disconnected host-a/br0".
 func (k AlarmKey) String() string {
-	subject := slices.DeleteFunc([]string{k.Host, k.Group, k.Guest, k.Component}, func(f string) bool { return f == "" })
+	subject := slices.DeleteFunc([]string{k.Host, k.Group, k.Guest, k.Component}, func(f string) bool {
+		return f == ""
+	})
 	return strings.TrimSpace(k.ID + " " + strings.Join(subject, "/"))
 }
 

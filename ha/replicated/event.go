@@ -83,7 +83,7 @@ const (
 
 	EventHostUnreachable   EventKind = "host-unreachable"   // a host has stopped answering on all LANs
 	EventHostReachable     EventKind = "host-reachable"     // an unreachable host answers again
-	EventAlarmLatched      EventKind = "alarm-latched"      // a host raised an alarm that stands until it is acknowledged
+	EventAlarmLatched      EventKind = "alarm-latched"      // a host raised a latched alarm
 	EventAlarmAcknowledged EventKind = "alarm-acknowledged" // a user acknowledged an alarm
 	EventAlarmShelved      EventKind = "alarm-shelved"      // a user shelved an alarm
 	EventAlarmUnshelved    EventKind = "alarm-unshelved"    // a user returned a shelved alarm to the list

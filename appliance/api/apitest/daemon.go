@@ -50,9 +50,10 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.ReportLockout, func(_ context.Context, by api.Caller, r api.Lockout) (api.Nothing, error) {
 		return api.Nothing{}, f.note("lockout", by, r)
 	})
-	api.Handle(mux, api.ListAlarms, func(_ context.Context, by api.Caller, r api.AlarmsRequest) (api.AlarmList, error) {
-		return api.AlarmList{Alarms: []api.Alarm{}}, f.note("alarms", by, r)
-	})
+	api.Handle(mux, api.ListAlarms,
+		func(_ context.Context, by api.Caller, r api.AlarmsRequest) (api.AlarmList, error) {
+			return api.AlarmList{Alarms: []api.Alarm{}}, f.note("alarms", by, r)
+		})
 	accepts(f, mux, "", api.RemoveGuest, api.UseReplica)
 	accepts(f, mux, "", api.StartGuest, api.StopGuest, api.RestartGuest, api.PauseGuest, api.UnpauseGuest)
 	accepts(f, mux, "", api.Init, api.Recover)

@@ -37,8 +37,8 @@ func (v *Runner) ackCommand() *cobra.Command {
 	var r api.MarkRequest
 	c := v.markCommand("ack", api.AcknowledgeAlarms, &r)
 	c.Short = "acknowledge an alarm"
-	c.Long = "A latched alarm ends when it is acknowledged. Any other alarm stays in the list until its condition is\n" +
-		"gone. The next occurrence is a new alarm. " + c.Long
+	c.Long = "A latched alarm ends when it is acknowledged. Any other alarm stays in the list until its\n" +
+		"condition is gone. The next occurrence is a new alarm. " + c.Long
 	c.Flags().BoolVar(&r.All, "all", false, "acknowledge every listed alarm")
 	return c
 }
@@ -50,10 +50,12 @@ func (v *Runner) shelveCommand() *cobra.Command {
 	c.Short = "take an alarm off the list for a limited time"
 	c.Long = "--for and --reason are required. The alarm returns when the time is over, when it becomes more\n" +
 		"pressing, or when it occurs again. " + c.Long
-	c.Flags().DurationVar(&limit, "for", 0, "how long to shelve the alarm: a `duration` such as 30m or 8h, at most 168h")
+	c.Flags().DurationVar(&limit, "for", 0,
+		"how long to shelve the alarm: a `duration` such as 30m or 8h, at most 168h")
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if r.ForMs = limit.Milliseconds(); r.ForMs <= 0 || r.Reason == "" {
-			return Misuse("shelve: pass a time limit and a reason, as in `%sshelve ID --for 8h --reason TEXT`", v.Prefix)
+			return Misuse("shelve: pass a time limit and a reason, as in `%sshelve ID --for 8h --reason TEXT`",
+				v.Prefix)
 		}
 		return nil
 	}

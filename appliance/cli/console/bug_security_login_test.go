@@ -22,7 +22,8 @@ func loginOfTwo(log io.Writer) *session {
 	}
 	return &session{
 		portSettings: portSettings{
-			login: NewLogin(config.NewLive(site), "host-a", new(apitest.Daemon).Conn(), slog.New(slog.NewTextHandler(log, nil))),
+			login: NewLogin(config.NewLive(site), "host-a", new(apitest.Daemon).Conn(),
+				slog.New(slog.NewTextHandler(log, nil))),
 		},
 	}
 }

@@ -118,8 +118,8 @@ func TestReportIsBounded(t *testing.T) {
 	}
 	r.Set("urgent", api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{}, "down"))
 	got := r.Reports()["host-a"]
-	if len(got.Alarms) != api.MaxReportedAlarms || got.Omitted != 3 || got.Alarms[0].ID != api.AlarmBridgeDisconnected ||
-		len(got.Alarms[1].Text) > api.MaxAlarmText {
+	if len(got.Alarms) != api.MaxReportedAlarms || got.Omitted != 3 ||
+		got.Alarms[0].ID != api.AlarmBridgeDisconnected || len(got.Alarms[1].Text) > api.MaxAlarmText {
 		t.Errorf("the report has %d alarms and omits %d; want the most pressing %d, with short texts", len(got.Alarms),
 			got.Omitted, api.MaxReportedAlarms)
 	}

@@ -66,7 +66,9 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 		if pong, err := m.ping(ctx, host); err == nil {
 			m.neighbours.recordPong(host, clock.Now(), pong)
 			others := m.Others()
-			maps.DeleteFunc(pong.Reports, func(of string, _ api.AgedReport) bool { return !slices.Contains(others, of) })
+			maps.DeleteFunc(pong.Reports, func(of string, _ api.AgedReport) bool {
+				return !slices.Contains(others, of)
+			})
 			m.Alarms.Receive(askedAt, pong.Reports)
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs

@@ -177,5 +177,7 @@ func (e *Entry) isOccurrence(marked replicated.Occurrence) bool {
 	if e.Occurrence.LatchIndex != 0 {
 		return e.Occurrence.LatchIndex == marked.LatchIndex
 	}
-	return slices.ContainsFunc(e.Occurrence.StartsMs, func(ms int64) bool { return slices.Contains(marked.StartsMs, ms) })
+	return slices.ContainsFunc(e.Occurrence.StartsMs, func(ms int64) bool {
+		return slices.Contains(marked.StartsMs, ms)
+	})
 }

@@ -201,7 +201,7 @@ func TestOneCauseGivesOneAlarm(t *testing.T) {
 		}, "high group.shares-host bay, high host.unreachable w"},
 		{"a cable", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 11) },
 			"high lan.path-lost b/lan-b"},
-		{"one of its paths times out first", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 9) },
+		{"one path times out first", func(s *site) { s.cut("a", "b", "lan-b", 11); s.cut("b", "w", "lan-b", 9) },
 			"high lan.path-lost b/lan-b"},
 		{"its port reports the cable", func(s *site) {
 			s.cut("a", "b", "lan-b", 11)

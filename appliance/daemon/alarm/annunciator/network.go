@@ -95,8 +95,8 @@ func (in Inputs) lanAlarms(lan string, paths []path) (alarms []api.Alarm) {
 		const cutOff = "host %s exchanges no answer with any host over %s: check its cable, its port and its address"
 		switch {
 		case len(connected) == 0:
-			raise(api.AlarmLANLost, "", "no host gets an answer over %s: check the switch, the cables and the addresses",
-				lan)
+			raise(api.AlarmLANLost, "",
+				"no host gets an answer over %s: check the switch, the cables and the addresses", lan)
 		case !connected[p.To]:
 			raise(api.AlarmLANPathLost, p.To, cutOff, p.To, lan)
 		case !connected[p.from]:

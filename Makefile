@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 TESTBED := ./appliance/testbed
 PARTS = @$(GO) build -o $(OUT)/test/parts $(TESTBED)/cmd/test && $(OUT)/test/parts
 
-.PHONY: build help install image demo check test test-long bench sim docs vulncheck deps guest clean
+.PHONY: build help install image demo acceptance check test test-long bench sim docs vulncheck deps guest clean
 
 build: ## compile out/bumpless
 	@$(GO) build -o $(OUT)/bumpless ./appliance
@@ -18,6 +18,7 @@ build: ## compile out/bumpless
 help: ## list the targets, and the parts that ONLY selects
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-10s %s\n", $$1, $$2}' Makefile
 	$(PARTS) -list
+	@$(GO) run $(TESTBED)/cmd/acceptance -list
 
 install: build ## install the program, its systemd units, shell completion and an example site file; DESTDIR, PREFIX
 	install -D -m 755 $(OUT)/bumpless $(DESTDIR)$(PREFIX)/bin/bumpless
@@ -42,7 +43,9 @@ image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=F
 release = $(GO) build -trimpath $(2) -ldflags '-s -w -buildid= -X main.release=$(VERSION)' -o $(OUT)/image/$(1) ./appliance
 MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) $(if $(SECURITY),-security $(SECURITY))
 
-demo: demo-$(or $(ONLY),site) ## run a site with real guests: out/demo.html; ONLY=debian imports a Debian guest, ONLY=image boots the image
+demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (5 min): out/demo.html; ONLY=debian imports a Debian guest
+
+acceptance: acceptance-$(or $(ON),package) ## run the demo's steps and more faults: out/acceptance.html; ONLY=STEPS, ON=image boots the appliance
 
 # The packages with a file that the tags knownbugs and faults exclude.
 WITHOUT_TAGS = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude-dir=$(OUT) '^//go:build !(knownbugs|faults)' .)))
@@ -84,20 +87,31 @@ clean: ## remove out/
 	rm -rf $(OUT)
 
 # The targets below are steps of those above.
-.PHONY: demo-site demo-debian demo-image other-qemu guest-userland debian-disk ceph-deps test-images
+.PHONY: demo-site demo-debian acceptance-package acceptance-image story other-qemu guest-userland debian-disk ceph-deps test-images
 
-demo-site: guest build
-	@$(GO) build -o $(OUT)/demo $(TESTBED)/cmd/demo
-	@$(OUT)/demo -out $(OUT) -binary $(OUT)/bumpless -cache $(CACHE)
+# story builds what the demo and the acceptance test need. It prints the details only if that fails.
+story:
+	@mkdir -p $(OUT)
+	@echo 'Installing packages and compiling. The first run takes some minutes; $(OUT)/prepare.log has the details.'
+	@{ $(MAKE) guest build && $(GO) build -o $(OUT)/story $(TESTBED)/cmd/acceptance; } >$(OUT)/prepare.log 2>&1 || { cat $(OUT)/prepare.log; exit 1; }
+
+STORY = @$(OUT)/story -out $(OUT) -binary $(OUT)/bumpless -cache $(CACHE) $(FLAGS)
+
+demo-site: story
+	$(STORY) -demo
+
+acceptance-package: story
+	@$(GO) build -ldflags '-X main.release=$(VERSION).next' -o $(OUT)/bumpless-next ./appliance
+	$(STORY) -only '$(ONLY)' -next $(OUT)/bumpless-next
+
+acceptance-image: story
+	@echo 'Building the appliance image and its next release; $(OUT)/prepare.log has the details.'
+	@$(MAKE) test-images >>$(OUT)/prepare.log 2>&1 || { cat $(OUT)/prepare.log; exit 1; }
+	$(STORY) -only '$(ONLY)' -image $(OUT)/image/bumpless.img -next $(OUT)/image/next/bumpless-$(VERSION).next.bundle
 
 demo-debian: debian-disk build
 	@$(GO) build -o $(OUT)/demo-debian $(TESTBED)/cmd/demo-debian
 	@mkdir -p $(OUT)/debian && $(OUT)/demo-debian -out $(OUT)/debian -binary $(OUT)/bumpless -cache $(CACHE)
-
-# UPDATE=BUNDLE also updates the site while the guest runs. VHOST=1 gives the guest's port vhost-net.
-demo-image: image guest build
-	@$(GO) build -o $(OUT)/demo-image $(TESTBED)/cmd/demo-image
-	@$(OUT)/demo-image -image $(OUT)/image/bumpless.img -binary $(OUT)/bumpless -cache $(CACHE) -out $(OUT)/boot-demo $(if $(UPDATE),-update $(UPDATE)) $(if $(VHOST),-vhost)
 
 # The test guest and a second point release of QEMU (60 MB).
 other-qemu: deps

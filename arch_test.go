@@ -90,6 +90,14 @@ var rules = []rule{
 		reason: "use the interfaces of package vm instead of the QEMU driver",
 	},
 	{
+		from: []string{"appliance/testbed/mergingunit", "appliance/testbed/observer", "appliance/testbed/protection"},
+		deny: []string{
+			"appliance/api", "appliance/audit", "appliance/config", "appliance/host", "appliance/stationbus",
+			"appliance/testbed.", "ha", "migrate", "watchdog",
+		},
+		reason: "the listener on the station bus must be independent of the product that it measures",
+	},
+	{
 		from:   []string{"appliance/cli/console"},
 		deny:   []string{"appliance/cli."},
 		reason: "package cli reads and writes files of the host, which users of the serial console must not do",

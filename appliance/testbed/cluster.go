@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed/mergingunit"
+	"bumpless/appliance/testbed/observer"
 	"bumpless/iec61850/ether"
 )
 
@@ -57,10 +58,16 @@ type ClusterOptions struct {
 	Off bool
 }
 
+// Sighting and Sightings are what a cluster's Observer records.
+type (
+	Sighting  = observer.Sighting
+	Sightings = observer.Sightings
+)
+
 // Cluster is a test bed whose hosts run the Bumpless daemon.
 type Cluster struct {
 	Bed      *Bed
-	Observer *Observer
+	Observer *observer.Observer
 
 	options  ClusterOptions
 	unit     *mergingunit.Unit
@@ -112,12 +119,12 @@ func (c *Cluster) build() error {
 	if err := os.WriteFile(c.SiteFile(), []byte(site), 0o600); err != nil {
 		return fmt.Errorf("write the site file: %w", err)
 	}
-	if c.Observer, err = NewObserver(nil); err != nil {
+	if c.Observer, err = observer.New(nil); err != nil {
 		return err
 	}
 	if len(c.options.Guests) > 0 && !c.options.NoSampledValues {
 		s := c.options.Guests[0].Settings
-		if c.unit, err = plugInMergingUnit(s.SvID, s.SvRatePerS); err != nil {
+		if c.unit, err = PlugInMergingUnit(s.SvID, s.SvRatePerS); err != nil {
 			return err
 		}
 	}

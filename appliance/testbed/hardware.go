@@ -1,7 +1,6 @@
 package testbed
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -18,8 +17,7 @@ func (c *Cluster) hardwareDir(host string) string {
 // makeHardware gives each host a healthy fake NVMe disk.
 func (c *Cluster) makeHardware() error {
 	for _, host := range c.options.Hosts {
-		if err := errors.Join(os.MkdirAll(filepath.Join(c.hardwareDir(host), "dev"), 0o755),
-			c.WarnOfDisk(host, 0)); err != nil {
+		if err := c.WarnOfDisk(host, 0); err != nil {
 			return fmt.Errorf("create the hardware fixture of %s: %w", host, err)
 		}
 	}
@@ -34,9 +32,17 @@ const (
 
 // WarnOfDisk sets the critical warning bits that the host's NVMe disk reports. 0 means healthy.
 func (c *Cluster) WarnOfDisk(host string, warnings byte) error {
+	return WriteDiskHealth(c.hardwareDir(host), warnings)
+}
+
+// WriteDiskHealth gives the hardware fixture in dir an NVMe disk that reports the critical warning bits.
+func WriteDiskHealth(dir string, warnings byte) error {
+	if err := os.MkdirAll(filepath.Join(dir, "dev"), 0o755); err != nil {
+		return err
+	}
 	page := make([]byte, 512)
 	page[0] = warnings
 	// Write atomically, because the daemon may be reading the file.
-	path := filepath.Join(c.hardwareDir(host), "dev/nvme0")
+	path := filepath.Join(dir, "dev/nvme0")
 	return atomicfile.Write(path, page, 0o644)
 }

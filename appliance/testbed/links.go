@@ -84,8 +84,8 @@ func (b *Bed) LinkBytes(host string) (int64, error) {
 // The two ends of the merging unit's veth pair. muPort is on the station bus; the unit sends on MergingUnitPort.
 const muPort, MergingUnitPort = "mu.bus", "mu"
 
-// plugInMergingUnit connects a merging unit to the station bus. It sends rate samples per second until closed.
-func plugInMergingUnit(svID string, rate uint16) (*mergingunit.Unit, error) {
+// PlugInMergingUnit connects a merging unit to the station bus. It sends rate samples per second until closed.
+func PlugInMergingUnit(svID string, rate uint16) (*mergingunit.Unit, error) {
 	if err := IP("link add", muPort, "type veth peer name", MergingUnitPort); err != nil {
 		return nil, err
 	}

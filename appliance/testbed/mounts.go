@@ -42,3 +42,23 @@ func physicalPorts() error {
 	}
 	return nil
 }
+
+// UseTmpfs puts temporary files, and so the hosts' disks, into memory: on a busy disk one fsync can take longer than
+// an election. The mount is private to the test bed; call Enter first. QEMU opens disks with O_DIRECT, which tmpfs
+// supports since Linux 6.6; on older kernels the files stay on the disk.
+func UseTmpfs() error {
+	dir := filepath.Join(os.TempDir(), "bl")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := unix.Mount("test", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777"); err != nil {
+		return fmt.Errorf("mount a tmpfs on %s: %w", dir, err)
+	}
+	probe, err := os.OpenFile(filepath.Join(dir, "probe"), os.O_CREATE|os.O_WRONLY|unix.O_DIRECT, 0o600)
+	if err != nil {
+		return unix.Unmount(dir, 0)
+	}
+	probe.Close()
+	return os.Setenv("TMPDIR", dir)
+}
+

@@ -30,6 +30,9 @@ const (
 	firmwareVars = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 )
 
+// Prompt is the console prompt of a host that is not set up yet.
+const Prompt = "setup> "
+
 // Options configures an emulated machine.
 type Options struct {
 	Name      string
@@ -40,6 +43,8 @@ type Options struct {
 	CPUs      int
 	// LANs that the machine is on, one for each network port.
 	LANs []*LAN
+	// Taps are existing tap devices, one for each further network port.
+	Taps []string
 	// MAC is the base address of the ports. Its last digit is replaced by the port number, starting at 1.
 	MAC string
 	// Drive is the path of an additional read-only disk, or "" for none.
@@ -201,13 +206,22 @@ func (m *Machine) arguments() []string {
 	if m.KernelOptions != "" && m.Direct == "" {
 		a = append(a, "-smbios", "type=11,value=io.systemd.stub.kernel-cmdline-extra="+m.KernelOptions)
 	}
-	for i, lan := range m.LANs {
-		id := fmt.Sprintf("n%d", i)
-		a = append(a, "-netdev", lan.Port(id, m.Name),
-			"-device", fmt.Sprintf("virtio-net-pci,romfile=,netdev=%s,mac=%s%x", id, m.MAC[:len(m.MAC)-1], i+1))
+	var netdevs []string
+	for _, lan := range m.LANs {
+		netdevs = append(netdevs, lan.Port(fmt.Sprintf("n%d", len(netdevs)), m.Name))
+	}
+	for _, tap := range m.Taps {
+		netdevs = append(netdevs, fmt.Sprintf("tap,id=n%d,ifname=%s,script=no,downscript=no", len(netdevs), tap))
+	}
+	for i, netdev := range netdevs {
+		a = append(a, "-netdev", netdev,
+			"-device", fmt.Sprintf("virtio-net-pci,romfile=,netdev=n%d,mac=%s", i, m.PortMAC(i)))
 	}
 	return a
 }
+
+// PortMAC returns the address of network port i, counting from 0.
+func (o Options) PortMAC(i int) string { return fmt.Sprintf("%s%x", o.MAC[:len(o.MAC)-1], i+1) }
 
 // connect connects to the serial port and starts recording its output.
 func (m *Machine) connect() (err error) {

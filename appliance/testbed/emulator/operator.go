@@ -18,13 +18,12 @@ const operatorRole = "operator-on-lan"
 // operatorAddress is the address of the operator's computer in LAN A.
 const operatorAddress = "10.77.1.99/24"
 
-// Operator returns a command that runs in its own network namespace, connected to the site's LAN A.
+// Operator returns a command that runs in its own network namespace, connected to the LAN.
 // The calling program must call BecomeOperator at its start.
-func (s *Site) Operator(command ...string) *exec.Cmd {
-	lan := s.LANs[LANA]
-	port := lan.path + "-operator"
-	lan.plug(port)
-	c := exec.Command("/proc/self/exe", append([]string{operatorRole, lan.path, port}, command...)...)
+func (l *LAN) Operator(command ...string) *exec.Cmd {
+	port := l.path + "-operator"
+	l.plug(port)
+	c := exec.Command("/proc/self/exe", append([]string{operatorRole, l.path, port}, command...)...)
 	c.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if uid := os.Getuid(); uid != 0 {
 		c.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER

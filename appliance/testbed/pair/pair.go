@@ -14,6 +14,7 @@ import (
 
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu"
@@ -39,7 +40,7 @@ type Pair struct {
 	Dir      string // directory for all files; keep it short, as a socket path is limited to 108 bytes
 	Binary   string // path of the bumpless program
 	Bed      *testbed.Bed
-	Observer *testbed.Observer
+	Observer *observer.Observer
 
 	Settings protection.Settings // the guest's settings
 	Runners  map[string]*qemu.Runner
@@ -64,7 +65,7 @@ func New(dir, binary string) (*Pair, error) {
 	for _, host := range Hosts {
 		ports[host] = testbed.Port(host, testbed.Bus)
 	}
-	p.Observer, err = testbed.NewObserver(ports)
+	p.Observer, err = observer.New(ports)
 	return p, errors.Join(err, p.certificates())
 }
 

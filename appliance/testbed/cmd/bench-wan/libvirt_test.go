@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/cli"
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/testbed/repo"
 	"bumpless/migrate/relay"
@@ -39,7 +40,7 @@ type site struct {
 	t        *testing.T
 	bed      *testbed.Bed
 	link     *link
-	observer *testbed.Observer
+	observer *observer.Observer
 	settings protection.Settings
 }
 
@@ -57,7 +58,7 @@ func newSite(t *testing.T, l line, relayFlags ...string) *site {
 	stop, err := s.bed.Through("host-a", testbed.LANA, s.link.carry)
 	must(t, err)
 	t.Cleanup(func() { _ = stop() })
-	s.observer, err = testbed.NewObserver(map[string]string{
+	s.observer, err = observer.New(map[string]string{
 		"host-a": testbed.Port("host-a", testbed.Bus),
 		"host-b": testbed.Port("host-b", testbed.Bus),
 	})

@@ -12,6 +12,7 @@ import (
 
 	"bumpless/appliance/pki"
 	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/migrate/qmp"
 )
@@ -23,7 +24,7 @@ type rig struct {
 	bed                *testbed.Bed
 	link               *link
 	unlink             func() error // removes the simulated link
-	observer           *testbed.Observer
+	observer           *observer.Observer
 	load               load
 	settings           protection.Settings
 	source             *qmp.Client
@@ -69,7 +70,7 @@ func (r *rig) build(ctx context.Context) (err error) {
 	if r.unlink, err = r.bed.Through("host-a", testbed.LANA, r.link.carry); err != nil {
 		return err
 	}
-	if r.observer, err = testbed.NewObserver(map[string]string{
+	if r.observer, err = observer.New(map[string]string{
 		"host-a": testbed.Port("host-a", testbed.Bus),
 		"host-b": testbed.Port("host-b", testbed.Bus),
 	}); err != nil {

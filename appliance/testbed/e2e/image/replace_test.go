@@ -77,6 +77,7 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	pki := filepath.Join(t.TempDir(), "pki")
 	program(t, "pki", "init", pki, "lost")
 	partner, witness := startHost(t, pki, "host-b", 2, lans), startHost(t, pki, "witness", 3, lans)
+	lanA, lanB, bus := lans[0], lans[1], lans[2]
 	// The new machine's ports are cabled in a different sequence than those of the other hosts.
 	newcomer := run(t, Options{
 		Name:      "new",
@@ -85,7 +86,7 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 		Direct:    imageFile(t, "bumpless.efi"),
 		DiskSize:  preparedSize,
 		MemoryMiB: 512,
-		LANs:      []*LAN{lans[StationBus], lans[LANB], lans[LANA]},
+		LANs:      []*LAN{bus, lanB, lanA},
 		MAC:       "52:54:00:77:09:00",
 	})
 	const prompt = "host-b> "

@@ -15,6 +15,7 @@ import (
 
 	"bumpless/appliance/pki"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu"
@@ -29,7 +30,7 @@ type rig struct {
 	dir      string
 	spec     vm.Spec
 	runners  map[string]*qemu.Runner
-	observer *Observer
+	observer *observer.Observer
 	settings protection.Settings
 	site     *pki.Authority
 	at       string // host of the running instance
@@ -87,7 +88,7 @@ func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {
 		}
 		ports[host] = "br-" + host
 	}
-	r.observer, err = NewObserver(ports)
+	r.observer, err = observer.New(ports)
 	must(t, err)
 	t.Cleanup(r.observer.Close)
 	t.Cleanup(func() {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	emulator.BecomeOperator() // the witness runs through emulator.Site.Operator
+	emulator.BecomeOperator() // the witness runs through emulator.LAN.Operator
 	os.Exit(m.Run())
 }
 

@@ -167,7 +167,7 @@ func (s *Site) startDaemons(ctx context.Context) error {
 	if out, err := setup.CombinedOutput(); err != nil {
 		return fmt.Errorf("set up the witness: %w: %s", err, out)
 	}
-	s.witness = (&emulator.Site{LANs: s.lans}).Operator(s.binary, "run", "--host-file", hostFile, "--host", witness)
+	s.witness = s.lans[0].Operator(s.binary, "run", "--host-file", hostFile, "--host", witness)
 	s.witness.Stdout, s.witness.Stderr = log, log
 	s.witness.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	if err := s.witness.Start(); err != nil {

@@ -1,4 +1,6 @@
-package testbed
+// Package observer is the independent listener on the station bus. It records the guests' GOOSE frames with the host
+// that sent them. It shares only the IEC 61850 codecs with the product, so it can check what the product reports.
+package observer
 
 import (
 	"errors"
@@ -17,7 +19,10 @@ import (
 type Sighting struct {
 	At     time.Time // the kernel's time stamp at the port
 	Source string    // name of the host that sent the frame
+	// Report is the frame's data. A frame of a trip stream sets only Report.Trip.
 	Report protection.Report
+	// StNum and SqNum are the frame's state and sequence numbers.
+	StNum, SqNum uint32
 }
 
 // Observer records every guest's GOOSE frames at the bus port of the sending host.
@@ -32,8 +37,8 @@ type Observer struct {
 // maxSightings limits the frames stored for each guest: 100 frames/s for half an hour.
 const maxSightings = 180_000
 
-// NewObserver starts an observer. ports maps each source name to the interface on which its frames arrive.
-func NewObserver(ports map[string]string) (*Observer, error) {
+// New starts an observer. ports maps each source name to the interface on which its frames arrive.
+func New(ports map[string]string) (*Observer, error) {
 	o := &Observer{seen: map[string][]Sighting{}}
 	for source, port := range ports {
 		if err := o.Watch(source, port); err != nil {
@@ -75,9 +80,12 @@ func (o *Observer) listen(c *ether.Conn, source string) {
 		}
 		report, err := protection.ParseReport(g.PDU.AllData)
 		if err != nil {
-			continue
+			if report.Trip, err = protection.ParseTrip(g.PDU.AllData); err != nil {
+				continue
+			}
 		}
-		o.add(g.PDU.GocbRef, Sighting{At: f.Received, Source: source, Report: report})
+		o.add(g.PDU.GocbRef,
+			Sighting{At: f.Received, Source: source, Report: report, StNum: g.PDU.StNum, SqNum: g.PDU.SqNum})
 	}
 }
 
@@ -97,6 +105,13 @@ func (o *Observer) Close() {
 	for _, c := range o.conns {
 		_ = c.Close() // closing twice is harmless
 	}
+}
+
+// Err returns the error that stopped the observer on one of its ports, or nil.
+func (o *Observer) Err() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.failed
 }
 
 // Frames returns the number of frames observed from all guests.

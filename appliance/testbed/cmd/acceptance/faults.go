@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"bumpless/appliance/testbed/mergingunit"
+	"bumpless/appliance/testbed/refsite"
+)
+
+// faultLength is how long a fault current flows, before scaling. A protection must trip within that time.
+const faultLength = 500 * time.Millisecond
+
+// inject makes the merging unit send a fault current, prints when each protection tripped, and returns the number of
+// protections that did. situation describes the state of the site.
+func (s *story) inject(situation string) (tripped int) {
+	s.injecting.Lock()
+	defer s.injecting.Unlock()
+	fault := period{from: time.Now()}
+	s.site.MergingUnit.SetFault(true)
+	time.Sleep(s.site.Scale(faultLength))
+	s.site.MergingUnit.SetFault(false)
+	fault.to = time.Now()
+	s.mu.Lock()
+	s.faults = append(s.faults, fault)
+	s.mu.Unlock()
+	time.Sleep(s.site.Scale(faultLength) / 2) // let the protections reset
+
+	c := s.capture()
+	var answers []string
+	for _, guest := range refsite.Protections {
+		answer := guest + " did not trip"
+		if trip, ok := c.trip(guest, fault); ok {
+			answer = fmt.Sprintf("%s on %s tripped after %d ms", guest, trip.Source, trip.At.Sub(fault.from).Milliseconds())
+			tripped++
+		}
+		answers = append(answers, answer)
+	}
+	s.say("FAULT of %d kA %s: %s", mergingunit.FaultA/1000, situation, strings.Join(answers, "; "))
+	return tripped
+}
+
+// fault injects a fault that at least the given number of protections must answer.
+func (s *story) fault(situation string, want int) error {
+	if got := s.inject(situation); got < want {
+		return fmt.Errorf("%d protections tripped for the fault %s; want %d", got, situation, want)
+	}
+	return nil
+}
+
+// injectDuringMoves injects a fault at the worst moment of each move of a protection: when its frames stop. It does
+// so until stop is called. The judge checks the trips.
+func (s *story) injectDuringMoves() (stop func()) {
+	hosts := map[string]string{}
+	for _, guest := range refsite.Protections {
+		hosts[guest] = s.hostOf(guest)
+	}
+	// A busy machine also delays frames. The pause lets the repetitions of a trip end, which a move waits for.
+	pause, next := s.site.Scale(4*time.Second), time.Now()
+	return s.every(s.site.Scale(2*time.Millisecond), func() {
+		for _, guest := range refsite.Protections {
+			last := s.last(guest)
+			silent := time.Since(last.At) > 3*s.site.Guest(guest).Settings.GoosePeriod
+			switch {
+			case last.Source != hosts[guest] && time.Now().After(next):
+				s.inject(fmt.Sprintf("as %s arrives on %s", guest, last.Source))
+			case silent && time.Now().After(next):
+				s.inject(fmt.Sprintf("while %s is paused", guest))
+			default:
+				hosts[guest] = last.Source
+				continue
+			}
+			hosts[guest], next = s.hostOf(guest), time.Now().Add(pause)
+		}
+	})
+}

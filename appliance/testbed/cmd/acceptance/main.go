@@ -1,0 +1,113 @@
+// Command acceptance operates the reference site (see package refsite) through a list of steps, and judges each step
+// by what an independent listener records on the station bus. With -demo it runs the shorter list of `make demo`.
+//
+// It writes NAME.json (see Result), NAME.html, the verified records and the hosts' logs, where NAME is demo or
+// acceptance. It exits with status 0 only if every step has passed.
+//
+// To add a step, write a method of story and add it to the list in steps.go.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/refsite"
+)
+
+// options holds the command's flags.
+type options struct {
+	*testbed.Tool
+	demo   bool
+	only   string
+	image  string
+	next   string
+	budget time.Duration
+}
+
+func main() {
+	var o options
+	o.Tool = testbed.NewTool("out", "the results")
+	flag.BoolVar(&o.demo, "demo", false, "run only the steps of the demo")
+	flag.StringVar(&o.only, "only", "", "comma-separated `names` of the steps to run; see -list")
+	flag.StringVar(&o.image, "image", "", "boot the hosts from this appliance image `file`")
+	flag.StringVar(&o.next, "next", "out/bumpless-next",
+		"`file` of the release to update to: a bumpless program, or with -image a bundle")
+	flag.DurationVar(&o.budget, "budget", 500*time.Millisecond, "downtime budget of each guest")
+	list := flag.Bool("list", false, "list the steps")
+	flag.Parse()
+	if *list {
+		listSteps(os.Stdout)
+		return
+	}
+	testbed.Enter()
+	// On a busy disk, one fsync can take longer than an election. Emulated machines do not flush their disks.
+	if o.image == "" {
+		if err := testbed.UseTmpfs(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
+	o.Main(o.name()+" failed", func(ctx context.Context, dir string) error { return run(ctx, o, dir) })
+}
+
+// name returns the base name of the result files.
+func (o options) name() string {
+	if o.demo {
+		return "demo"
+	}
+	return "acceptance"
+}
+
+func run(ctx context.Context, o options, dir string) (err error) {
+	selected, omitted, err := selectSteps(o.only, o.demo, o.image != "")
+	if err != nil {
+		return err
+	}
+	if o.next, err = filepath.Abs(o.next); err != nil {
+		return err
+	}
+	site, err := refsite.New(refsite.Options{Dir: dir, Binary: o.Binary, Cache: o.Cache, Image: o.image, Budget: o.budget})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, site.Close()) }()
+
+	s := newStory(ctx, site, o, os.Stdout)
+	failed := s.tell(selected)
+	result := s.result(failed)
+	base := filepath.Join(o.Out, o.name())
+	if err := errors.Join(result.writeJSON(base+".json"), s.writePage(base+".html", result), s.saveLogs(base)); err != nil {
+		return errors.Join(failed, err)
+	}
+	result.print(os.Stdout)
+	for _, st := range omitted {
+		fmt.Printf("Step %s was not run on the image: %s.\n", st.name, st.notOnImage)
+	}
+	if failed != nil {
+		return fmt.Errorf("%w\nThe timeline is in %s.html, and the hosts' logs are in %[2]s-HOST.log", failed, base)
+	}
+	fmt.Printf("\nAll %d steps passed. The timeline is in %s.html, the figures are in %[2]s.json,\n"+
+		"and the signed records are in %[2]s-records.html.\n", len(selected), base)
+	return nil
+}
+
+// saveLogs copies each host's log to BASE-HOST.log.
+func (s *story) saveLogs(base string) error {
+	var errs []error
+	for _, host := range refsite.Hosts {
+		log, err := os.ReadFile(s.site.Log(host))
+		if err == nil {
+			err = os.WriteFile(base+"-"+host+".log", log, 0o644)
+		}
+		if !errors.Is(err, os.ErrNotExist) { // the host may never have started
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
+}

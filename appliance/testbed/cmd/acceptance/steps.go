@@ -1,0 +1,414 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/testbed/observer"
+	. "bumpless/appliance/testbed/refsite"
+)
+
+// step is one part of the story. It begins with a healthy site. After run, the story waits until the site is healthy
+// again, and then judges the step by what the listener has recorded. Unless run sets story.allowed, every guest must
+// have kept running, with no blackout longer than its budget.
+type step struct {
+	name, title string
+	run         func(*story) error
+	demo        bool   // `make demo` runs it too
+	always      bool   // it runs whatever ONLY selects
+	readOnly    bool   // it does not change the site
+	notOnImage  string // why the step cannot run on the appliance image
+}
+
+// steps lists the steps in sequence.
+var steps = []step{{
+	name: "install", title: "install the site and add the vendors' guests",
+	run: (*story).install, demo: true, always: true,
+}, {
+	name: "maintenance", title: "take host-a out of service for maintenance, and return it",
+	run: (*story).maintenance, demo: true,
+}, {
+	name: "hung", title: "a protection hangs",
+	run: (*story).hung, demo: true,
+}, {
+	name: "panic", title: "a protection's kernel panics",
+	run: (*story).panicked,
+}, {
+	name: "disk", title: "a server's disk is failing",
+	run: (*story).failingDisk, demo: true,
+	notOnImage: "an emulated machine has no disk whose health the test can change",
+}, {
+	name: "power", title: "a server loses its power",
+	run: (*story).powerCut, demo: true,
+}, {
+	name: "drill", title: "a drill proves the restart of a protection",
+	run: (*story).drill, demo: true,
+}, {
+	name: "daemon", title: "a server's daemon is killed and stays down",
+	run:        (*story).daemonKilled,
+	notOnImage: "the appliance has no shell, and restarts its daemon",
+}, {
+	name: "lans", title: "both LANs are down",
+	run: (*story).lansDown,
+}, {
+	name: "blackout", title: "all hosts lose their power, and at first only host-a returns",
+	run: (*story).allPowerCut,
+}, {
+	name: "update", title: "update the whole site",
+	run: (*story).update,
+}, {
+	name: "records", title: "verify the signed records, and compare their figures with the listener's",
+	run: (*story).checkRecords, demo: true, always: true, readOnly: true,
+}}
+
+func listSteps(out io.Writer) {
+	fmt.Fprintln(out, "\nmake acceptance ONLY=STEP,STEP (* also in make demo; install and records always run)")
+	for _, st := range steps {
+		mark := " "
+		if st.demo {
+			mark = "*"
+		}
+		fmt.Fprintf(out, "%s %-15s %s\n", mark, st.name, st.title)
+	}
+}
+
+// selectSteps returns the steps to run, and those that are omitted because they cannot run on the image. only is a
+// comma-separated list of names; "" selects all steps, or all of the demo.
+func selectSteps(only string, demo, onImage bool) (selected, omitted []step, err error) {
+	names := strings.FieldsFunc(only, func(r rune) bool { return r == ',' })
+	for _, name := range names {
+		i := slices.IndexFunc(steps, func(st step) bool { return st.name == name })
+		if i < 0 {
+			return nil, nil, fmt.Errorf("there is no step %q; `make help` lists the steps", name)
+		}
+		if onImage && steps[i].notOnImage != "" {
+			return nil, nil, fmt.Errorf("step %s cannot run on the image: %s", name, steps[i].notOnImage)
+		}
+	}
+	for _, st := range steps {
+		switch wanted := st.always || slices.Contains(names, st.name) || len(names) == 0 && (st.demo || !demo); {
+		case wanted && onImage && st.notOnImage != "":
+			omitted = append(omitted, st)
+		case wanted:
+			selected = append(selected, st)
+		}
+	}
+	return selected, omitted, nil
+}
+
+func (s *story) install() error {
+	s.allowed = allowance{restarts: Guests, unprotected: true}
+	s.say("two servers and a witness are set up; the engineer's laptop has the vendors' qcow2 images, their")
+	s.say("libvirt XML and the station's SCD file")
+	stop := s.every(time.Second, s.reminder("the hosts to boot and be set up"))
+	err := errors.Join(s.site.Deliver(s.ctx), s.site.Install(s.ctx))
+	stop()
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(s.awaitDaemon(HostA), s.awaitDaemon(HostB), s.awaitDaemon(Witness), s.do("init")); err != nil {
+		return err
+	}
+	if err := s.awaitStatus("the hosts to form a cluster", healthy); err != nil {
+		return err
+	}
+	added := time.Now()
+	if err := s.site.AddGuests(s.ctx, s.do); err != nil {
+		return err
+	}
+	s.say("the guests boot through UEFI, under emulation")
+	for _, guest := range Guests {
+		if err := s.awaitBoot(guest, added); err != nil {
+			return err
+		}
+	}
+	return errors.Join(s.awaitStatus("the site to be healthy", healthy), s.do("status"))
+}
+
+// awaitDaemon waits until the host's daemon answers the laptop.
+func (s *story) awaitDaemon(host string) error {
+	return s.await("the daemon of "+host, 200*time.Millisecond, func() error {
+		_, err := s.site.Output(s.ctx, host, "guests")
+		return err
+	})
+}
+
+// healthy returns an error unless the site is fully redundant, every bay is protected and no alarm is active.
+func healthy(status api.Status) error {
+	if !status.Redundancy.Redundant {
+		return fmt.Errorf("the redundancy is %+v", status.Redundancy)
+	}
+	if len(status.Alarms) > 0 {
+		return fmt.Errorf("the alarms are %+v", status.Alarms)
+	}
+	return nil
+}
+
+// settle waits until the site is as every step finds it: all guests publish, the protections are on different servers,
+// and the site reports no problem. Both protections must then trip.
+func (s *story) settle() error {
+	if err := s.awaitApart(); err != nil {
+		return err
+	}
+	if err := s.awaitStatus("the site to be healthy again", healthy); err != nil {
+		return err
+	}
+	// A pass that is in progress may have begun before the step ended, so wait for the one after it.
+	before := map[string]observer.Sighting{}
+	for _, guest := range Guests {
+		before[guest] = s.last(guest)
+	}
+	if err := s.fault("on the healthy site", 2); err != nil {
+		return err
+	}
+	for _, guest := range Guests {
+		was := before[guest].Report
+		err := s.awaitBus(guest+" to verify its memory and its disk", guest, func(x observer.Sighting) bool {
+			diskWorks := x.Report.DiskPasses >= was.DiskPasses+2 && x.Report.DiskWritten > was.DiskWritten
+			return x.Report.VerifyPasses >= was.VerifyPasses+2 && (guest != Gateway || diskWorks)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitApart waits until the protections publish from different servers.
+func (s *story) awaitApart() error {
+	return s.awaitBus("the protections to be on different servers", Main1, func(x observer.Sighting) bool {
+		return x.Source != s.hostOf(Main2)
+	})
+}
+
+// moving calls the functions, which cause moves, and injects a fault into the blackout of each protection's move.
+func (s *story) moving(list ...func() error) error {
+	defer s.injectDuringMoves()()
+	return inSequence(list...)
+}
+
+// command returns a function that runs a bumpless command.
+func (s *story) command(args ...string) func() error { return func() error { return s.do(args...) } }
+
+// drain empties a host. The laptop connects to another host from then on.
+func (s *story) drain(host string) error {
+	s.via = other(host)
+	return s.moving(s.command("drain", host), func() error {
+		if left := s.guestsOn(host, Guests); len(left) > 0 {
+			return s.awaitOn(other(host), left...)
+		}
+		return nil
+	})
+}
+
+// resume returns a host to service, and waits until the site has separated the protections.
+func (s *story) resume(host string) error {
+	return s.moving(s.command("resume", host), s.awaitApart)
+}
+
+func (s *story) maintenance() error {
+	if err := s.do("drain", HostA, "--dry-run"); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := s.drain(HostA); err != nil {
+		return err
+	}
+	if err := s.awaitAlarm(began, "group.shares-host"); err != nil {
+		return err
+	}
+	s.say("%s is switched off for the work", HostA)
+	if err := errors.Join(s.site.PowerCut(HostA), s.fault("while "+HostA+" is off", 2)); err != nil {
+		return err
+	}
+	s.say("%s is switched on again", HostA)
+	if err := s.site.PowerOn(HostA); err != nil {
+		return err
+	}
+	if err := s.awaitDaemon(HostA); err != nil {
+		return err
+	}
+	return s.resume(HostA)
+}
+
+func (s *story) hung() error {
+	s.allowed.restarts = []string{Main2}
+	s.say("the application of %s hangs; its kernel and its QEMU keep running", Main2)
+	began := time.Now()
+	return inSequence(
+		func() error { return s.site.Hang(Main2) },
+		func() error { return s.awaitAlarm(began, "guest.silent", "stream.lost", "group.one-left") },
+		func() error { return s.fault("while "+Main2+" hangs", 1) },
+		s.command("status"),
+		func() error { return s.refused("stop", Main1) },
+		func() error { return s.awaitBoot(Main2, began) },
+	)
+}
+
+func (s *story) panicked() error {
+	s.allowed.restarts = []string{Main1}
+	s.say("the kernel of %s panics, and does not reboot by itself", Main1)
+	began := time.Now()
+	return inSequence(
+		func() error { return s.site.Panic(Main1) },
+		func() error { return s.awaitAlarm(began, "guest.down", "guest.panicked", "group.one-left") },
+		func() error { return s.fault("while "+Main1+" is down", 1) },
+		func() error { return s.awaitBoot(Main1, began) },
+	)
+}
+
+func (s *story) failingDisk() error {
+	host, packages := HostB, s.site.Machines.(*Packages)
+	s.via = other(host)
+	s.say("the NVMe disk of %s reports that it has become read-only; nobody types a command", host)
+	return s.moving(
+		func() error { return packages.SetDiskFailing(host, true) },
+		func() error { return s.awaitOn(other(host), Guests...) },
+		s.command("status"),
+		func() error {
+			s.say("%s is empty; its disk is repaired", host)
+			return packages.SetDiskFailing(host, false)
+		},
+		s.awaitApart,
+	)
+}
+
+func (s *story) powerCut() error {
+	host := s.hostOf(Gateway)
+	protection := s.guestsOn(host, Protections)[0]
+	s.via, s.allowed.restarts = other(host), []string{protection, Gateway}
+	s.say("%s loses its power; it runs %s and %s", host, protection, Gateway)
+	cut := time.Now()
+	if err := errors.Join(s.site.PowerCut(host), s.fault("just after the power cut", 1)); err != nil {
+		return err
+	}
+	s.say("after the failover delay, %s starts on %s from the replica of its disk", Gateway, other(host))
+	if err := errors.Join(s.awaitBoot(Gateway, cut), s.do("status")); err != nil {
+		return err
+	}
+	s.say("%s has power again, and starts its protection", host)
+	if err := s.site.PowerOn(host); err != nil {
+		return err
+	}
+	return s.awaitBoot(protection, cut)
+}
+
+func (s *story) drill() error {
+	s.allowed.restarts = []string{Main1}
+	began := time.Now()
+	return inSequence(
+		func() error { return s.moving(s.command("drill", "failover", Main1)) },
+		func() error { return s.awaitBoot(Main1, began) },
+	)
+}
+
+// outlast waits for twice the failover delay, by when every lease and every watchdog has expired. Both protections
+// must trip throughout.
+func (s *story) outlast(delay time.Duration, situation string) error {
+	for end := time.Now().Add(2 * delay); time.Now().Before(end) && s.ctx.Err() == nil; time.Sleep(delay / 4) {
+		if err := s.fault(situation, 2); err != nil {
+			return err
+		}
+	}
+	return s.ctx.Err()
+}
+
+func (s *story) failoverDelay() (time.Duration, error) {
+	status, err := s.status()
+	return time.Duration(status.FailoverDelayS * float64(time.Second)), err
+}
+
+func (s *story) daemonKilled() error {
+	host, packages := s.hostOf(Gateway), s.site.Machines.(*Packages)
+	s.via, s.allowed.restarts = other(host), []string{Gateway}
+	delay, err := s.failoverDelay()
+	if err != nil {
+		return err
+	}
+	s.say("the daemon of %s is killed; its protection must keep running, and %s must fail over", host, Gateway)
+	killed := time.Now()
+	return inSequence(
+		func() error { return packages.KillDaemon(host) },
+		func() error { return s.outlast(delay, "while the daemon is down") },
+		func() error { return s.awaitBoot(Gateway, killed) },
+		s.command("status"),
+		func() error {
+			s.say("the daemon of %s is started again", host)
+			return packages.StartDaemon(host)
+		},
+	)
+}
+
+func (s *story) lansDown() error {
+	s.allowed.restarts = []string{Gateway}
+	delay, err := s.failoverDelay()
+	if err != nil {
+		return err
+	}
+	s.say("no host reaches another; both protections must keep running, and %s stops when its lease ends", Gateway)
+	cut := time.Now()
+	if err := errors.Join(s.site.SetLANs(false), s.outlast(delay, "while both LANs are down")); err != nil {
+		return err
+	}
+	s.say("the LANs work again")
+	if err := s.site.SetLANs(true); err != nil {
+		return err
+	}
+	return s.awaitBoot(Gateway, cut)
+}
+
+func (s *story) allPowerCut() error {
+	s.via, s.allowed = HostA, allowance{restarts: Guests, unprotected: true}
+	first, second := s.guestsOn(HostA, Protections)[0], s.guestsOn(HostB, Protections)[0]
+	cut := time.Now()
+	if err := errors.Join(s.site.PowerCut(HostA), s.site.PowerCut(HostB), s.site.PowerCut(Witness)); err != nil {
+		return err
+	}
+	s.say("%s has power again; without a quorum it must start %s", HostA, first)
+	return inSequence(
+		func() error { return s.site.PowerOn(HostA) },
+		func() error { return s.awaitBoot(first, cut) },
+		func() error { return s.fault("while only "+HostA+" has power", 1) },
+		s.command("status"),
+		func() error {
+			s.say("%s and the witness have power again; %s must keep running", HostB, first)
+			returned := time.Now()
+			return inSequence(
+				func() error { return errors.Join(s.site.PowerOn(HostB), s.site.PowerOn(Witness)) },
+				func() error { return s.awaitBoot(second, cut) },
+				func() error { return s.awaitBoot(Gateway, cut) },
+				func() error { return s.capture().judgeGuest(first, period{returned, time.Now()}, false) },
+			)
+		},
+	)
+}
+
+func (s *story) update() error {
+	packages, ok := s.site.Machines.(*Packages)
+	if !ok {
+		return s.moving(s.command("update", s.options.next), s.awaitApart)
+	}
+	for _, host := range []string{Witness, HostA, HostB} {
+		err := inSequence(
+			func() error { return s.drain(host) },
+			func() error {
+				s.say("the new release is installed on %s, and its daemon is restarted", host)
+				return errors.Join(packages.ReplaceProgram(host, s.options.next), packages.StopDaemon(host))
+			},
+			func() error { return s.fault("while the daemon of "+host+" is stopped", 2) },
+			func() error { return packages.StartDaemon(host) },
+			func() error { return s.awaitDaemon(host) },
+			func() error { return s.resume(host) },
+			func() error { return s.awaitStatus("the site to be healthy before the next host", healthy) },
+		)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

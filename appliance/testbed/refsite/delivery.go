@@ -1,0 +1,134 @@
+package refsite
+
+import (
+	"context"
+	"embed"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"text/template"
+	"time"
+
+	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/protection"
+	"bumpless/iec61850/ether"
+)
+
+// Memory of each guest, and of each server for its guests, in MiB. One server can run all guests.
+const (
+	guestMiB  = 192
+	serverMiB = 4 * guestMiB
+)
+
+// Guest is one of the site's virtual machines, as its vendor has configured it.
+//
+// Each guest publishes a report with its counters at a short, fixed period (Settings.GocbRef). The listener measures
+// blackouts with it. A protection also publishes its trip (Settings.TripRef), which is the stream in the SCD file.
+type Guest struct {
+	Name     string
+	IED      string
+	Number   int // from 1
+	MAC      ether.Addr
+	Settings protection.Settings
+}
+
+// Guest returns the guest with the given name, which must be in Guests.
+func (s *Site) Guest(name string) Guest {
+	n := slices.Index(Guests, name) + 1
+	g := Guest{Name: name, IED: strings.ToUpper(name), Number: n, MAC: ether.Addr{0x52, 0x54, 0, 0, 1, byte(n)}}
+	// The load is light, because three emulated guests share this machine's CPUs.
+	g.Settings = protection.Settings{
+		GoosePeriod:  s.Scale(20 * time.Millisecond),
+		GooseAPPID:   uint16(0x1000 + n),
+		GooseDst:     ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, byte(n)},
+		GocbRef:      g.IED + "LD0/LLN0$GO$gcbReport",
+		SvRatePerS:   1600,
+		VerifyPassMs: int(s.Scale(time.Second).Milliseconds()),
+		Dirty:        []protection.Region{{Name: "hot", MiB: 1, PagesPerS: 100, WriteBytes: 64}},
+	}
+	if s.Image != "" {
+		g.Settings.SvRatePerS, g.Settings.Dirty[0].PagesPerS = 200, 5
+	}
+	if name == Gateway {
+		g.Settings.Disk, g.Settings.DiskMiB = "vda2", 1
+		g.Settings.DiskWritesPerS = max(1, int(10*time.Second/s.Scale(time.Second)))
+		return g
+	}
+	g.Settings.SvID = "MU01"
+	g.Settings.TripRef, g.Settings.TripMaxTime = g.IED+"LD0/LLN0$GO$gcbTrip", s.Scale(500*time.Millisecond)
+	return g
+}
+
+//go:embed delivery
+var deliveryFiles embed.FS
+
+// Deliver puts the vendors' files on the laptop: NAME.qcow2 and NAME.xml for each guest, and station.scd.
+func (s *Site) Deliver(ctx context.Context) error {
+	if err := s.describe(); err != nil {
+		return err
+	}
+	script, err := deliveryFiles.ReadFile("delivery/disk.sh")
+	if err != nil {
+		return err
+	}
+	for _, name := range Guests {
+		// With panic=0 a crashed kernel stays down, so only the site can bring the guest back.
+		cmdline := testbed.BootLine + " panic=0 " + s.Guest(name).Settings.CommandLine()
+		cmd := exec.CommandContext(ctx, "bash", "-c", string(script), "disk.sh", s.Laptop(name+".qcow2"),
+			filepath.Join(s.Cache, "guest-vmlinuz"), filepath.Join(s.Cache, "guest-initrd"), cmdline)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("create the disk image of %s: %w: %s", name, err, out)
+		}
+	}
+	return nil
+}
+
+// describe writes the libvirt XML files and the SCD file.
+func (s *Site) describe() error {
+	templates, err := template.New("").Funcs(template.FuncMap{
+		"bridge":      func() string { return testbed.BusBridge },
+		"memoryMiB":   func() int { return guestMiB },
+		"tripConfRev": func() int { return protection.TripConfRev },
+		"tripMinTime": func() time.Duration { return protection.TripMinTime },
+		"dashes":      func(a ether.Addr) string { return strings.ToUpper(strings.ReplaceAll(a.String(), ":", "-")) },
+	}).ParseFS(deliveryFiles, "delivery/*.tmpl")
+	if err != nil {
+		return err
+	}
+	write := func(file, name string, data any) error {
+		var text strings.Builder
+		if err := templates.ExecuteTemplate(&text, name, data); err != nil {
+			return err
+		}
+		return os.WriteFile(s.Laptop(file), []byte(text.String()), 0o644)
+	}
+	for _, name := range Guests {
+		if err := write(name+".xml", "domain.xml.tmpl", s.Guest(name)); err != nil {
+			return err
+		}
+	}
+	return write("station.scd", "station.scd.tmpl", []Guest{s.Guest(Main1), s.Guest(Main2)})
+}
+
+// AddGuests adds the delivered guests to the site. run runs a bumpless command on the laptop.
+func (s *Site) AddGuests(ctx context.Context, run func(args ...string) error) error {
+	// TEMPORARY
+	for i, name := range Guests {
+		g, host := s.Guest(name), Hosts[i%2]
+		if err := copyFile(s.Laptop(name+".qcow2"), s.Machines.(*Packages).disk(host, name+".qcow2"), 0o600); err != nil {
+			return err
+		}
+		text := fmt.Sprintf("name: %s\nmemory_mib: %d\nbudget_ms: %d\nmac: %s\npreferred_host: %s\ndisks: [{path: /run/disk/%[1]s.qcow2, kind: local, format: qcow2, size_mib: 24, replicate: %[6]v}]\n", name, guestMiB, s.Budget.Milliseconds(), g.MAC, host, name == Gateway)
+		if name != Gateway {
+			text += "redundancy_group: bay-1\nstreams: [{scd: station.scd, ied: " + g.IED + "}]\n"
+		}
+		os.WriteFile(s.Laptop(name+".yaml"), []byte(text), 0o644)
+		if err := run("guest", "add", name+".yaml"); err != nil {
+			return err
+		}
+	}
+	return nil
+}

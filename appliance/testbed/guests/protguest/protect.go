@@ -21,8 +21,21 @@ func startProtection(s protection.Settings, c *counters) error {
 	if err != nil {
 		return err
 	}
+	if s.TripRef != "" {
+		discardBacklog(conn, time.Now().Add(2*s.TripMaxTime))
+	}
 	go protect(conn, s, c)
 	return nil
+}
+
+// discardBacklog drops all frames until the deadline. The host has queued several seconds of samples during the boot.
+// The protection must not trip on them, nor claim to work while it lags behind.
+func discardBacklog(conn *ether.Conn, deadline time.Time) {
+	for {
+		if _, err := conn.Receive(deadline); err != nil {
+			return
+		}
+	}
 }
 
 // protect feeds the Sampled Values to the overcurrent element and publishes its trip. One loop does both, so the trip

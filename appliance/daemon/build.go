@@ -215,7 +215,7 @@ func (d *Daemon) buildGuests() {
 		Self:            d.self.Name,
 		Config:          d.config.Live,
 		Binary:          d.binary,
-		PrepareTimeout:  d.site.Timing.Agent().PrepareTimeout,
+		PrepareLimit:    func() time.Duration { return d.config.Current().Timing.Agent().PrepareLimit() },
 		TLS:             d.certs.forGateway,
 		Instances:       d.instances,
 		ResumeLatencies: resumeLatencies,

@@ -5,7 +5,7 @@ import "bumpless/ha/replicated"
 // This file holds this host's role as the source or the destination of a move. The package comment of replicated
 // describes the phases of a move. Each side acts as follows:
 //
-//	source       preparing: ExpectMove; wait for at most PrepareTimeout
+//	source       preparing: ExpectMove; wait for at most Timing.PrepareLimit
 //	             ready: RunMove, once, only if this daemon saw the move begin, and only after the claim is withdrawn
 //	             gateway exited, not committed: ResumeSource, FinishMove
 //	             gateway exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
@@ -56,8 +56,8 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	if m.Phase == replicated.Preparing && c.Status == Running {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
-	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareTimeout {
-		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareTimeout.String() +
+	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareLimit() {
+		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareLimit().String() +
 			": see the log of host " + m.To
 		if s.Claims(g.Name) {
 			why = "host " + m.From + " cannot remove its claim to the guest from its state directory: check its disk"

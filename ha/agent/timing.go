@@ -28,21 +28,27 @@ type Timing struct {
 	PetInterval time.Duration
 	// Election is the Raft election timeout. The agent itself does not use it.
 	Election time.Duration
-	// PrepareTimeout bounds how long the destination of a move may take to get ready.
+	// PrepareTimeout bounds how long the destination of a move may take to get ready. See PrepareLimit.
 	PrepareTimeout time.Duration
 	// RetryMin and RetryMax bound the back-off of automatic retries.
 	RetryMin, RetryMax time.Duration
 }
 
+const defaultLease = 3 * time.Second
+
 // DefaultTiming returns a timing for servers whose hardware watchdog has a resolution of 1 s.
 func DefaultTiming() Timing {
 	return Timing{
-		Lease: 3 * time.Second, LeaderLease: time.Second, DriftPPM: 500,
+		Lease: defaultLease, LeaderLease: time.Second, DriftPPM: 500,
 		WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second, PetInterval: 500 * time.Millisecond,
 		Election:       500 * time.Millisecond,
 		PrepareTimeout: 30 * time.Second, RetryMin: 5 * time.Second, RetryMax: 5 * time.Minute,
 	}
 }
+
+// PrepareLimit returns how long the destination of a move may take to get ready. It is PrepareTimeout, multiplied by
+// the number of default leases that fit into Lease, because a site with slow hosts has a long lease.
+func (t Timing) PrepareLimit() time.Duration { return t.PrepareTimeout * max(1, t.Lease/defaultLease) }
 
 // FailoverDelay returns how long the leader waits before it declares the instances of an unreachable host dead. The
 // delay counts from the last grant to that host or from the leader's election, whichever is later. It assumes the

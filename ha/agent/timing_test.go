@@ -81,3 +81,15 @@ func TestTheBackOffDoublesUpToItsBound(t *testing.T) {
 		}
 	}
 }
+
+func TestPrepareLimitGrowsWithTheLease(t *testing.T) {
+	for lease, want := range map[time.Duration]time.Duration{
+		time.Second: 30 * time.Second, 3 * time.Second: 30 * time.Second, time.Minute: 10 * time.Minute,
+	} {
+		timing := DefaultTiming()
+		timing.Lease = lease
+		if got := timing.PrepareLimit(); got != want {
+			t.Errorf("PrepareLimit() with a lease of %v = %v; want %v", lease, got, want)
+		}
+	}
+}

@@ -305,7 +305,7 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 // separates partners.
 func (w *World) Slack() time.Duration {
 	t := w.longestTiming()
-	return 8*time.Second + 2*t.Lease + t.PrepareTimeout + moveTimeout + runningWait + t.RetryMax + restoreAfter
+	return 8*time.Second + 2*t.Lease + t.PrepareLimit() + moveTimeout + runningWait + t.RetryMax + restoreAfter
 }
 
 // stableDuration is how long the cluster must stay in its desired state. It exceeds the longest message delay.

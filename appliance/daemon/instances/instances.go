@@ -17,7 +17,7 @@ import (
 
 // Timeouts of hypervisor operations. Each is far above the longest duration observed.
 const (
-	StartTimeout  = 30 * time.Second
+	startTimeout  = 30 * time.Second
 	killTimeout   = 10 * time.Second
 	resumeTimeout = 5 * time.Second
 )
@@ -75,7 +75,7 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 
 // StartIncoming starts the destination instance of a move. It refuses an incompatible guest before any memory is sent.
 func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
-	bounded, cancel := h.within(ctx, StartTimeout)
+	bounded, cancel := h.within(ctx, startTimeout)
 	defer cancel()
 	settings := settingsOf(h.Config.Current(), h.Self)
 	err := h.checkIncoming(bounded, m.Guest, m.From, settings.Accel)
@@ -93,7 +93,7 @@ func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter ti
 func (h *Host) start(
 	ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool,
 ) error {
-	ctx, cancel := h.within(ctx, StartTimeout)
+	ctx, cancel := h.within(ctx, startTimeout)
 	defer cancel()
 	if err := h.cleanUp(ctx, guest, epoch-1); err != nil {
 		return err

@@ -25,8 +25,8 @@ type Deps struct {
 	Self   string // name of this host
 	Config *config.Live
 	Binary string // path of this program, which also runs as the gateway
-	// PrepareTimeout is how long the agent waits for a destination to be ready.
-	PrepareTimeout  time.Duration
+	// PrepareLimit returns how long the agent waits for a destination to be ready.
+	PrepareLimit    func() time.Duration
 	TLS             func() link.Files
 	Instances       *instances.Host
 	ResumeLatencies *ResumeLatencies

@@ -73,7 +73,7 @@ func newTestHost(t *testing.T) *Host {
 			Loop:            l,
 			Self:            self,
 			Config:          cfg,
-			PrepareTimeout:  timing.PrepareTimeout,
+			PrepareLimit:    timing.PrepareLimit,
 			TLS:             func() link.Files { return link.Files{} },
 			ResumeLatencies: &ResumeLatencies{},
 			LastMoves:       func(func(string) bool, int) []gatewayapi.Result { return nil },

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -39,7 +38,7 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	h.beginning.Store(a.Move.ID, true)
 	defer h.beginning.Delete(a.Move.ID)
-	bounded, cancel := context.WithTimeout(ctx, instances.StartTimeout)
+	bounded, cancel := context.WithTimeout(ctx, h.PrepareLimit())
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)
 	if err == nil {

@@ -96,7 +96,7 @@ func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	}
 	poll := time.NewTicker(expectPoll)
 	defer poll.Stop()
-	givenUp := time.NewTimer(h.PrepareTimeout) // the agent gives up by then, whatever the cluster state shows
+	givenUp := time.NewTimer(h.PrepareLimit()) // the agent gives up by then, whatever the cluster state shows
 	defer givenUp.Stop()
 	for over := false; !over; {
 		select {

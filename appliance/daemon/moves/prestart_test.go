@@ -92,7 +92,7 @@ func TestPrestartedGatewayEndsWithMove(t *testing.T) {
 // The cluster state may not change for a long time, for example on an isolated host.
 func TestPrestartedGatewayEndsOnPrepareTimeout(t *testing.T) {
 	h, dir, _ := expecting(t)
-	h.PrepareTimeout = time.Second
+	h.PrepareLimit = func() time.Duration { return time.Second }
 	done := make(chan struct{})
 	go func() { defer close(done); h.ExpectMove(t.Context(), agent.ExpectMove{Move: coming, Epoch: 2}) }()
 	linesOf(t, filepath.Join(dir, "lines"), 1)

@@ -1,6 +1,7 @@
 package refsite
 
 import (
+	"bytes"
 	"context"
 	"embed"
 	"fmt"
@@ -113,22 +114,26 @@ func (s *Site) describe() error {
 	return write("station.scd", "station.scd.tmpl", []Guest{s.Guest(Main1), s.Guest(Main2)})
 }
 
-// AddGuests adds the delivered guests to the site. run runs a bumpless command on the laptop.
-func (s *Site) AddGuests(ctx context.Context, run func(args ...string) error) error {
-	// TEMPORARY
-	for i, name := range Guests {
-		g, host := s.Guest(name), Hosts[i%2]
-		if err := copyFile(s.Laptop(name+".qcow2"), s.Machines.(*Packages).disk(host, name+".qcow2"), 0o600); err != nil {
-			return err
-		}
-		text := fmt.Sprintf("name: %s\nmemory_mib: %d\nbudget_ms: %d\nmac: %s\npreferred_host: %s\ndisks: [{path: /run/disk/%[1]s.qcow2, kind: local, format: qcow2, size_mib: 24, replicate: %[6]v}]\n", name, guestMiB, s.Budget.Milliseconds(), g.MAC, host, name == Gateway)
-		if name != Gateway {
-			text += "redundancy_group: bay-1\nstreams: [{scd: station.scd, ied: " + g.IED + "}]\n"
-		}
-		os.WriteFile(s.Laptop(name+".yaml"), []byte(text), 0o644)
-		if err := run("guest", "add", name+".yaml"); err != nil {
-			return err
-		}
+// AddGuests adds the delivered guests to the site. run runs a bumpless command on the laptop, through the host via.
+func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...string) error) error {
+	budget := fmt.Sprint("--budget-ms=", s.Scale(s.Budget).Milliseconds())
+	if err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget); err != nil {
+		return err
 	}
-	return nil
+	if err := run("guest", "add", "gateway.xml", "--off", budget); err != nil {
+		return err
+	}
+	definition, err := s.Output(ctx, via, "guest", "export", Gateway)
+	if err != nil {
+		return err
+	}
+	fmt.Println(string(definition))
+	definition = bytes.Replace(definition, []byte("kind: local"), []byte("kind: local\n    replicate: true"), 1)
+	if err := os.WriteFile(s.Laptop("gateway.yaml"), definition, 0o644); err != nil {
+		return err
+	}
+	if err := run("guest", "edit", Gateway, "gateway.yaml"); err != nil {
+		return err
+	}
+	return run("start", Gateway)
 }

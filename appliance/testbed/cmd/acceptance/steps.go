@@ -118,7 +118,7 @@ func (s *story) install() error {
 		return err
 	}
 	added := time.Now()
-	if err := s.site.AddGuests(s.ctx, s.do); err != nil {
+	if err := s.site.AddGuests(s.ctx, s.via, s.do); err != nil {
 		return err
 	}
 	s.say("the guests boot through UEFI, under emulation")

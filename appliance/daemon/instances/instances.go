@@ -196,7 +196,10 @@ func (h *Host) PauseGuest(ctx context.Context, a agent.PauseGuest) {
 // ResumeSource resumes a guest after a failed move or after an unpause request.
 func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 	if a.Move == "" {
-		h.dropMissedFrames(a.Guest, a.Epoch)
+		if err := h.DropQueuedFrames(a.Guest, a.Epoch); err != nil {
+			h.Log.Warn("cannot drop queued frames; the guest may receive stale frames from its pause", "guest", a.Guest,
+				"error", err)
+		}
 	}
 	// Every attempt must end before NotAfter. Later, another move may be under way, and QEMU's `cont` command would
 	// resume a source that has already committed.
@@ -214,19 +217,18 @@ func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 	h.Observe(ctx)
 }
 
-// dropMissedFrames discards the frames that were queued while a guest was paused. The guest would treat them as new
-// and might trip on a fault that is long over. Xen's ports are not taps, and drop frames after 10 s by themselves.
-func (h *Host) dropMissedFrames(name string, epoch uint64) {
+// DropQueuedFrames discards the frames that are queued for an instance that is not running. The guest would treat them
+// as new and might trip on a fault that is long over. Xen's ports are not taps, and drop frames after 10 s by
+// themselves.
+func (h *Host) DropQueuedFrames(name string, epoch uint64) (err error) {
 	if h.Config.Host(h.Self).Hypervisor == config.XenHypervisor {
-		return
+		return nil
 	}
 	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no ports
 	for i := range spec.Ports {
-		if err := bridge.DropQueued(h.Hypervisor.Tap(name, epoch, i)); err != nil {
-			h.Log.Warn("cannot drop queued frames; the guest may receive stale frames from its pause", "guest", name,
-				"error", err)
-		}
+		err = errors.Join(err, bridge.DropQueued(h.Hypervisor.Tap(name, epoch, i)))
 	}
+	return err
 }
 
 // MarkIsolation records whether an instance may keep running without a lease.

@@ -95,22 +95,33 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 		f.listener.Close()
 		return err
 	}
+	waiting, endWaiting := context.WithCancel(ctx) // the destination instance waits for the source to stop
 	err = g.Begin(cfg, func(e gatewayapi.Event) {
 		if role == source {
 			f.guard.Observe(e)
 		} else {
+			if e.Phase == gatewayapi.Draining {
+				endWaiting()
+			}
 			arrives.Observe(e)
 			f.listener.OnEvent(e)
 		}
 		h.onGatewayEvent(ctx, m, role, e)
 	})
 	if err != nil {
+		endWaiting()
 		f.listener.Close()
 		return err
 	}
+	if role == destination {
+		h.tasks.Go(func(context.Context) { h.dropStaleFrames(waiting, m) })
+	}
 	g.arrival = arrives
 	h.gateways.add(m.ID, g)
-	h.tasks.Go(func(ctx context.Context) { h.followGateway(ctx, g, f) })
+	h.tasks.Go(func(ctx context.Context) {
+		defer endWaiting()
+		h.followGateway(ctx, g, f)
+	})
 	return nil
 }
 

@@ -181,7 +181,14 @@ func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	if last.Phase != "maintenance" {
 		t.Fatalf("the drain ended with %+v; want the host in maintenance", last)
 	}
-	c.verified(hostB)
+	after := c.verified(hostB)
+	// The destination's port has received the same samples as the source's since the start of the move.
+	before := c.since(from)[0]
+	samples := time.Duration(after.Report.SVReceived-before.Report.SVReceived) * time.Second /
+		time.Duration(c.settings.SvRatePerS)
+	if elapsed := after.At.Sub(before.At); samples > elapsed+e2e.Limit(100*time.Millisecond) {
+		t.Errorf("the guest received the samples of %v in %v; want no sample twice", samples, elapsed)
+	}
 	gap, _ := c.since(from).LargestGap()
 	t.Logf("largest gap %v", gap)
 	blackout := gap - c.settings.GoosePeriod

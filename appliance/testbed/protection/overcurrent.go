@@ -20,20 +20,28 @@ const (
 
 // Overcurrent is an instantaneous phase overcurrent element (ANSI 50, IEC 61850 PIOC). It computes each phase's RMS
 // current over the last cycle. It trips when one phase exceeds PickUpA, and resets when all are below DropOffA.
+// After a jump of the sample counter, it keeps its state until it has a complete cycle again.
 type Overcurrent struct {
-	squares [][phases]int64 // ring buffer of one cycle, in A²
-	next    int
-	sums    [phases]int64
-	trip    bool
+	ratePerS    int
+	count       int             // the expected smpCnt
+	consecutive int             // number of samples since the last jump, up to one cycle
+	squares     [][phases]int64 // ring buffer of one cycle, in A²
+	next        int
+	sums        [phases]int64
+	trip        bool
 }
 
 // NewOvercurrent returns an element for a 50 Hz stream with the given number of samples per second.
 func NewOvercurrent(ratePerS uint16) *Overcurrent {
-	return &Overcurrent{squares: make([][phases]int64, max(1, ratePerS/frequencyHz))}
+	return &Overcurrent{ratePerS: int(ratePerS), squares: make([][phases]int64, max(1, ratePerS/frequencyHz))}
 }
 
 // Sample processes the next sample and reports whether the element trips.
-func (o *Overcurrent) Sample(m [sv.Channels]sv.Measurement) bool {
+func (o *Overcurrent) Sample(smpCnt uint16, m [sv.Channels]sv.Measurement) bool {
+	if int(smpCnt) != o.count {
+		o.consecutive = 0
+	}
+	o.count, o.consecutive = (int(smpCnt)+1)%o.ratePerS, min(o.consecutive+1, len(o.squares))
 	var highest int64
 	for phase := range phases {
 		amperes := int64(m[phase].Value) / 1000
@@ -42,6 +50,9 @@ func (o *Overcurrent) Sample(m [sv.Channels]sv.Measurement) bool {
 		highest = max(highest, o.sums[phase])
 	}
 	o.next = (o.next + 1) % len(o.squares)
+	if o.consecutive < len(o.squares) {
+		return o.trip
+	}
 	limit := int64(PickUpA)
 	if o.trip {
 		limit = DropOffA

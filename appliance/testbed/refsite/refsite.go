@@ -188,6 +188,8 @@ func (s *Site) siteFile() string {
 		"site: " + siteName,
 		"qemu: {accel: tcg}",
 		fmt.Sprintf("links: {lan_a: {capacity_mbit_per_s: %[1]d}, lan_b: {capacity_mbit_per_s: %[1]d}}", linkMbitPerS),
+		// The site separates the protections after restore_after_s. Other guests stay where they are.
+		"automation: {restore: advise, restore_after_s: 3}",
 		// The latency of the disks depends on what else runs on this machine.
 		"health: {poll_s: 1, healthy_after_s: 3, thresholds: [{rule: disk_write, degraded: 0}]}",
 	}, s.settings()...)

@@ -57,16 +57,16 @@ func (s *story) injectDuringMoves() (stop func()) {
 		hosts[guest] = s.hostOf(guest)
 	}
 	// A busy machine also delays frames. The pause lets the repetitions of a trip end, which a move waits for.
-	pause, next := s.site.Scale(4*time.Second), time.Now()
+	pause, next := s.site.Scale(2*time.Second), time.Now()
 	return s.every(s.site.Scale(2*time.Millisecond), func() {
 		for _, guest := range refsite.Protections {
 			last := s.last(guest)
-			silent := time.Since(last.At) > 3*s.site.Guest(guest).Settings.GoosePeriod
+			silent := time.Since(last.At) > 4*s.site.Guest(guest).Settings.GoosePeriod
 			switch {
 			case last.Source != hosts[guest] && time.Now().After(next):
 				s.inject(fmt.Sprintf("as %s arrives on %s", guest, last.Source))
 			case silent && time.Now().After(next):
-				s.inject(fmt.Sprintf("while %s is paused", guest))
+				s.inject(fmt.Sprintf("while %s is silent", guest))
 			default:
 				hosts[guest] = last.Source
 				continue

@@ -143,6 +143,11 @@ func healthy(status api.Status) error {
 	if !status.Redundancy.Redundant {
 		return fmt.Errorf("the redundancy is %+v", status.Redundancy)
 	}
+	for _, g := range status.Groups {
+		if g.State != api.GroupProtected {
+			return fmt.Errorf("%s is %s: %s", g.Name, g.State, g.Reason)
+		}
+	}
 	if len(status.Alarms) > 0 {
 		return fmt.Errorf("the alarms are %+v", status.Alarms)
 	}

@@ -62,7 +62,7 @@ func protect(conn *ether.Conn, s protection.Settings, c *counters) {
 			}
 			loss.Receive(a.SmpCnt)
 			if m, err := sv.DecodePhsMeas(a.SeqData); err == nil {
-				trip = element.Sample(m)
+				trip = element.Sample(a.SmpCnt, m)
 			}
 		}
 		c.setTrip(trip)

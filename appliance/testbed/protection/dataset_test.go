@@ -44,7 +44,7 @@ func TestCommandLineRoundTrip(t *testing.T) {
 	s := Defaults()
 	s.DiskMiB, s.DiskWritesPerS = 3, 77
 	s.Disk, s.TripRef, s.TripMaxTime = "vda2", "MAIN1LD0/LLN0$GO$gcbTrip", 500*time.Millisecond
-	s.BootDelay, s.Mode, s.SvID = 20*time.Second, Silent, ""
+	s.BootDelay, s.WorkInterval, s.Mode, s.SvID = 20*time.Second, time.Second, Silent, ""
 	got, err := ParseCommandLine("quiet " + s.CommandLine())
 	if err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("ParseCommandLine() = %+v, %v; want %+v", got, err, s)

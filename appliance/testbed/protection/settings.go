@@ -21,6 +21,8 @@ type Settings struct {
 	SvRatePerS   uint16
 	VerifyPassMs int // one pass over all memory takes at least this long
 	Dirty        []Region
+	// WorkInterval is how often the memory and the disk are written and verified. 0 derives it from GoosePeriod.
+	WorkInterval time.Duration
 	// TripRef is the control block of the trip stream, or "" for no such stream. The stream goes to GooseDst.
 	// TripMaxTime is the interval between its frames while nothing changes.
 	TripRef     string
@@ -117,6 +119,9 @@ func (s Settings) CommandLine() string {
 	if s.TripRef != "" {
 		words = append(words, "trip_ref="+s.TripRef, fmt.Sprintf("trip_max_ms=%d", s.TripMaxTime.Milliseconds()))
 	}
+	if s.WorkInterval > 0 {
+		words = append(words, fmt.Sprintf("work_ms=%d", s.WorkInterval.Milliseconds()))
+	}
 	if s.BootDelay > 0 {
 		words = append(words, fmt.Sprintf("boot_delay_ms=%d", s.BootDelay.Milliseconds()))
 	}
@@ -176,6 +181,8 @@ func (s *Settings) set(name, value string) (err error) {
 		s.TripRef = value
 	case "trip_max_ms":
 		s.TripMaxTime, err = milliseconds(value, 10)
+	case "work_ms":
+		s.WorkInterval, err = milliseconds(value, 0)
 	case "boot_delay_ms":
 		s.BootDelay, err = milliseconds(value, 0)
 	case "mode":

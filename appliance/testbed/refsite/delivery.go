@@ -40,22 +40,24 @@ type Guest struct {
 func (s *Site) Guest(name string) Guest {
 	n := slices.Index(Guests, name) + 1
 	g := Guest{Name: name, IED: strings.ToUpper(name), Number: n, MAC: ether.Addr{0x52, 0x54, 0, 0, 1, byte(n)}}
-	// The load is light, because three emulated guests share this machine's CPUs.
+	// The load is light, because three emulated guests share this machine's CPUs. Under emulation, each wake-up of a
+	// guest costs 1 to 2 ms of CPU time.
 	g.Settings = protection.Settings{
-		GoosePeriod:  s.Scale(20 * time.Millisecond),
+		GoosePeriod:  s.Scale(40 * time.Millisecond),
 		GooseAPPID:   uint16(0x1000 + n),
 		GooseDst:     ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, byte(n)},
 		GocbRef:      g.IED + "LD0/LLN0$GO$gcbReport",
-		SvRatePerS:   1600,
-		VerifyPassMs: int(s.Scale(time.Second).Milliseconds()),
-		Dirty:        []protection.Region{{Name: "hot", MiB: 1, PagesPerS: 100, WriteBytes: 64}},
+		SvRatePerS:   400,
+		WorkInterval: s.Scale(200 * time.Millisecond),
+		VerifyPassMs: int(s.Scale(800 * time.Millisecond).Milliseconds()),
+		Dirty:        []protection.Region{{Name: "hot", MiB: 1, PagesPerS: 50, WriteBytes: 64}},
 	}
 	if s.Image != "" {
 		g.Settings.SvRatePerS, g.Settings.Dirty[0].PagesPerS = 200, 5
 	}
 	if name == Gateway {
 		g.Settings.Disk, g.Settings.DiskMiB = "vda2", 1
-		g.Settings.DiskWritesPerS = max(1, int(10*time.Second/s.Scale(time.Second)))
+		g.Settings.DiskWritesPerS = max(1, int(5*time.Second/s.Scale(time.Second)))
 		return g
 	}
 	g.Settings.SvID = "MU01"
@@ -76,8 +78,9 @@ func (s *Site) Deliver(ctx context.Context) error {
 		return err
 	}
 	for _, name := range Guests {
-		// With panic=0 a crashed kernel stays down, so only the site can bring the guest back.
-		cmdline := testbed.BootLine + " panic=0 " + s.Guest(name).Settings.CommandLine()
+		// With panic=0 a crashed kernel stays down, so only the site can bring the guest back. Coarse timers
+		// halve the number of wake-ups.
+		cmdline := testbed.BootLine + " panic=0 highres=off " + s.Guest(name).Settings.CommandLine()
 		cmd := exec.CommandContext(ctx, "bash", "-c", string(script), "disk.sh", s.Laptop(name+".qcow2"),
 			filepath.Join(s.Cache, "guest-vmlinuz"), filepath.Join(s.Cache, "guest-initrd"), cmdline)
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -127,7 +130,6 @@ func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...strin
 	if err != nil {
 		return err
 	}
-	fmt.Println(string(definition))
 	definition = bytes.Replace(definition, []byte("kind: local"), []byte("kind: local\n    replicate: true"), 1)
 	if err := os.WriteFile(s.Laptop("gateway.yaml"), definition, 0o644); err != nil {
 		return err

@@ -61,7 +61,7 @@ func (s *story) injectDuringMoves() (stop func()) {
 	return s.every(s.site.Scale(2*time.Millisecond), func() {
 		for _, guest := range refsite.Protections {
 			last := s.last(guest)
-			silent := time.Since(last.At) > 4*s.site.Guest(guest).Settings.GoosePeriod
+			silent := time.Since(last.At) > 3*s.site.Guest(guest).Settings.GoosePeriod
 			switch {
 			case last.Source != hosts[guest] && time.Now().After(next):
 				s.inject(fmt.Sprintf("as %s arrives on %s", guest, last.Source))

@@ -15,6 +15,9 @@ const slice = 5 * time.Millisecond
 // sliceOf returns the wake-up interval of the memory workers. A long GOOSE period implies a slow host, so it
 // lengthens the interval.
 func sliceOf(s protection.Settings) time.Duration {
+	if s.WorkInterval > 0 {
+		return s.WorkInterval
+	}
 	return min(max(slice, s.GoosePeriod/2), 10*slice)
 }
 

@@ -1,0 +1,164 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/audit"
+	"bumpless/appliance/testbed/observer"
+	"bumpless/appliance/testbed/protection"
+	. "bumpless/appliance/testbed/refsite"
+)
+
+const interval = 40 * time.Millisecond
+
+func at(ms int) time.Time { return time.UnixMilli(1_000_000 + int64(ms)) }
+
+// publishes returns the reports of one boot on one host, from one time up to another in milliseconds.
+func publishes(host string, boot uint32, from, to int) (seen observer.Sightings) {
+	for ms := from; ms <= to; ms += int(interval.Milliseconds()) {
+		report := protection.Report{BootID: boot, DiskPasses: 1, DiskWritten: uint64(ms)}
+		seen = append(seen, observer.Sighting{At: at(ms), Source: host, Report: report})
+	}
+	return seen
+}
+
+func tripAt(ms int, sqNum uint32) observer.Sightings {
+	return observer.Sightings{{At: at(ms), SqNum: sqNum, Report: protection.Report{Trip: true}}}
+}
+
+// goodCapture lasts 60 s. main1 moves at 20 s with a gap of 240 ms, and main2 trips for a fault in that gap.
+func goodCapture() capture {
+	return capture{
+		began: at(0), ended: at(60_000),
+		interval: interval, budget: 500 * time.Millisecond, faultLength: 500 * time.Millisecond,
+		reports: map[string]observer.Sightings{
+			Main1:   merge(publishes(HostA, 1, 0, 20_000), publishes(HostB, 1, 20_240, 60_000)),
+			Main2:   publishes(HostB, 2, 0, 60_000),
+			Gateway: publishes(HostA, 3, 0, 60_000),
+		},
+		trips:  map[string]observer.Sightings{Main2: tripAt(20_120, 0)},
+		faults: []period{{at(20_100), at(20_600)}},
+	}
+}
+
+// replace returns a change that replaces a guest's reports.
+func replace(guest string, before, after observer.Sightings) func(*capture) {
+	return func(c *capture) { c.reports[guest] = merge(before, after) }
+}
+
+func checkError(t *testing.T, name string, err error, want string) {
+	t.Helper()
+	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		t.Errorf("%s: error = %v; want %q", name, err, want)
+	}
+}
+
+func TestTheJudgeFindsEachBrokenPromise(t *testing.T) {
+	restart := replace(Gateway, publishes(HostA, 3, 0, 20_000), publishes(HostB, 4, 45_000, 60_000))
+	gatewayMayRestart := allowance{restarts: []string{Gateway}}
+	for _, test := range []struct {
+		name    string
+		change  func(*capture)
+		allowed allowance
+		want    string
+	}{
+		{"a move", func(*capture) {}, allowance{}, ""},
+		{"an allowed restart", restart, gatewayMayRestart, ""},
+		{"a restart", restart, allowance{}, "had been restarted"},
+		{"a slow move", replace(Main1, publishes(HostA, 1, 0, 20_000), publishes(HostB, 1, 20_600, 60_000)),
+			allowance{}, "its budget"},
+		{"a guest that never returns", replace(Main1, publishes(HostA, 1, 0, 20_000), nil), allowance{}, "its budget"},
+		{"two hosts", replace(Gateway, publishes(HostA, 3, 0, 30_000), publishes(HostB, 4, 29_000, 60_000)),
+			gatewayMayRestart, "2 instances"},
+		{"two boots on one host", replace(Gateway, publishes(HostA, 3, 0, 30_000), publishes(HostA, 4, 29_010, 60_000)),
+			gatewayMayRestart, "an old instance"},
+		{"a lost write", func(c *capture) {
+			restart(c)
+			c.reports[Gateway][firstFrom(c.reports[Gateway], at(45_000))].Report.DiskWritten = 19_999
+		}, gatewayMayRestart, "lost 1 acknowledged writes"},
+		{"a corrupt page", func(c *capture) { c.reports[Main2][900].Report.CorruptPages = 1 }, allowance{}, "corrupt"},
+		{"no trip", func(c *capture) { c.trips = nil }, allowance{}, "no protection tripped"},
+		{"a late trip", func(c *capture) { c.trips[Main2] = tripAt(20_700, 0) }, allowance{}, "no protection tripped"},
+		{"a repeated trip", func(c *capture) { c.trips[Main2] = tripAt(20_120, 3) }, allowance{}, "no protection tripped"},
+		{"a stale trip", func(c *capture) { c.trips[Main1] = tripAt(25_000, 0) }, allowance{}, "without a fault"},
+		{"an unprotected bay", func(c *capture) {
+			for boot, guest := range Protections {
+				host := c.reports[guest][0].Source
+				replace(guest, publishes(host, uint32(boot), 0, 30_000), publishes(host, 9, 31_000, 60_000))(c)
+			}
+		}, allowance{restarts: Protections}, "both protections were silent"},
+	} {
+		c := goodCapture()
+		test.change(&c)
+		checkError(t, test.name, c.judge(period{c.began, c.ended}, test.allowed), test.want)
+	}
+}
+
+// goodRecord describes the move in goodCapture.
+func goodRecord() audit.Record {
+	blackout := 200.0
+	r := audit.Record{
+		Kind: audit.Move, Outcome: "moved", BeganMs: at(16_000).UnixMilli(), EndedMs: at(28_000).UnixMilli(),
+		Before:  []audit.Place{{Guest: Main1, Host: HostA}},
+		After:   []audit.Place{{Guest: Main1, Host: HostB}},
+		Figures: []byte(`{"stop_ms": 80, "total_s": 3}`),
+		Limits:  audit.OnBus(Main1, 500),
+		Measured: []audit.Measurement{{
+			Host: HostA, Guest: Main1, Frames: 350, GapMs: 240, IntervalMs: 40, BlackoutMs: &blackout, Instances: 1,
+		}},
+	}
+	for i := range r.Limits {
+		r.Limits[i].Fill(nil, r.Measured)
+	}
+	return r
+}
+
+func TestTheJudgeFindsEachFalseFigureInARecord(t *testing.T) {
+	number := func(f float64) *float64 { return &f }
+	for want, change := range map[string]func(*audit.Record){
+		"":                          func(*audit.Record) {},
+		"gap_ms is 100.0":           func(r *audit.Record) { r.Measured[0].GapMs = 100 },
+		"gap_ms is 400.0":           func(r *audit.Record) { r.Measured[0].GapMs = 400 },
+		"interval_ms is 200.0":      func(r *audit.Record) { r.Measured[0].IntervalMs = 200 },
+		"frames is 5000.0":          func(r *audit.Record) { r.Measured[0].Frames = 5000 },
+		"lost_goose is 2.0":         func(r *audit.Record) { r.Measured[0].LostGOOSE = 2 },
+		"blackout_ms is 20.0":       func(r *audit.Record) { r.Limits[0].Measured = number(20) },
+		"blackout was not measured": func(r *audit.Record) { r.Limits[0].Measured = nil },
+		"instances is 2.0":          func(r *audit.Record) { r.Limits[1].Measured = number(2) },
+		"after: main1 is on":        func(r *audit.Record) { r.After[0].Host = HostA },
+		"stop_ms is 900.0":          func(r *audit.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
+		"did not change its host":   func(r *audit.Record) { r.BeganMs = at(27_000).UnixMilli() },
+		"the drill passed although": func(r *audit.Record) { r.Kind, r.Outcome, r.Limits[0].Max = audit.Drill, "passed", 100 },
+	} {
+		r := goodRecord()
+		change(&r)
+		checkError(t, want, goodCapture().judgeRecord(r), want)
+	}
+}
+
+func TestEachMoveNeedsARecord(t *testing.T) {
+	checkError(t, "with the record", goodCapture().allRecorded([]audit.Record{goodRecord()}), "")
+	checkError(t, "without it", goodCapture().allRecorded(nil), "no record shows that main1 came to host-b")
+}
+
+func TestSelectSteps(t *testing.T) {
+	names := func(list []step) (all []string) {
+		for _, st := range list {
+			all = append(all, st.name)
+		}
+		return all
+	}
+	selected, _, err := selectSteps("update,hung", false, false)
+	if want := []string{"install", "hung", "update", "records"}; err != nil || !slices.Equal(names(selected), want) {
+		t.Errorf("selectSteps(update,hung) = %v, %v; want %v", names(selected), err, want)
+	}
+	selected, omitted, err := selectSteps("", false, true)
+	if err != nil || len(selected)+len(omitted) != len(steps) || !slices.Contains(names(omitted), "disk") {
+		t.Errorf("selectSteps() on the image = %v, %v, %v; want every step in one list", names(selected), names(omitted), err)
+	}
+	_, _, err = selectSteps("nothing", false, false)
+	checkError(t, "an unknown step", err, `no step "nothing"`)
+}

@@ -170,16 +170,27 @@ func (s *Store) HasEvent(event string) bool {
 }
 
 // Newest returns the highest record number of each chain. If contiguous is set, it stops at the first gap in each
-// chain.
+// chain. The missing start of a chain is a gap too, unless the store is so full that it may have deleted those records.
 func (s *Store) Newest(contiguous bool) map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	full := len(s.known) > maxRecords/2 || s.bytes > maxStored/2
 	newest := map[string]int{}
-	for _, r := range s.List() {
+	for _, r := range s.list() {
 		n, begun := newest[r.Chain]
-		if !contiguous || !begun || r.Number == n+1 {
+		if !contiguous || full && !begun || r.Number == n+1 {
 			newest[r.Chain] = max(n, r.Number)
 		}
 	}
 	return newest
+}
+
+// LacksPrevious reports whether the record before r in its chain is missing from the store.
+func (s *Store) LacksPrevious(r Record) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, known := s.known[idOf(r.Chain, r.Number-1)]
+	return r.Number > 1 && !known
 }
 
 // After returns the IDs of the records that are newer than the given number of their chain, oldest first.

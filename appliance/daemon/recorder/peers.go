@@ -11,7 +11,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
-	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
 
@@ -80,6 +79,20 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 
 // Keep handles api.PeerStoreRecord.
 func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error) {
+	if err := r.keep(e); err != nil {
+		return api.Nothing{}, err
+	}
+	if rec, err := e.Record(); err == nil && r.Store.LacksPrevious(rec) {
+		select {
+		case r.gapFound <- struct{}{}:
+		default: // a search is already due
+		}
+	}
+	return api.Nothing{}, nil
+}
+
+// keep stores a record that its writer has signed.
+func (r *Recorder) keep(e audit.Envelope) error {
 	rec, err := e.Record()
 	if err == nil {
 		var by []string
@@ -88,9 +101,9 @@ func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error
 		}
 	}
 	if err != nil {
-		return api.Nothing{}, &api.Refusal{Code: "malformed", Text: err.Error()}
+		return &api.Refusal{Code: "malformed", Text: err.Error()}
 	}
-	return api.Nothing{}, r.Store.Add(e)
+	return r.Store.Add(e)
 }
 
 // maxAtOnce is the maximum number of records in one response. A record is 4 to 10 KB.
@@ -118,12 +131,23 @@ const (
 	gapSearchRounds = 180
 )
 
-// CatchUp asks the other hosts in turn for records that this one does not have, until ctx ends.
+// CatchUp asks the other hosts in turn for records that this one does not have, until ctx ends. It asks all
+// of them at once when a new record shows that earlier ones are missing.
 func (r *Recorder) CatchUp(ctx context.Context) {
 	c := catcher{r, map[string]int{}}
-	for n := 0; clock.Pause(ctx, catchUpInterval); n++ {
-		if others := r.Others(); len(others) > 0 {
-			c.ask(ctx, others[n%len(others)], n%gapSearchRounds < len(others))
+	for n, tick := 0, time.Tick(catchUpInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.gapFound:
+			for _, host := range r.Others() {
+				c.ask(ctx, host, true)
+			}
+		case <-tick:
+			if others := r.Others(); len(others) > 0 {
+				c.ask(ctx, others[n%len(others)], n%gapSearchRounds < len(others))
+			}
+			n++
 		}
 	}
 }
@@ -149,7 +173,7 @@ func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
 		return // the host is unreachable or runs an older release
 	}
 	for _, e := range list {
-		_, err := c.Keep(ctx, e)
+		err := c.keep(e)
 		if err == nil {
 			continue
 		}

@@ -48,11 +48,14 @@ type Recorder struct {
 
 	writing  sync.Mutex // serialises writes, because each record contains the previous one's hash
 	reported reportedSet
+	gapFound chan struct{} // signals CatchUp that records are missing
 	tasks    service.Tasks
 }
 
 // New returns a Recorder. It panics if a dependency is missing.
-func New(d Deps) *Recorder { return &Recorder{Deps: service.Require(d)} }
+func New(d Deps) *Recorder {
+	return &Recorder{Deps: service.Require(d), gapFound: make(chan struct{}, 1)}
+}
 
 const (
 	pollInterval = 250 * time.Millisecond

@@ -251,6 +251,37 @@ func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 	}
 }
 
+// A host that was off while a new leader began its chain must not export that chain without its start.
+func TestANewRecordMakesAHostFetchTheEarlierOnes(t *testing.T) {
+	h := newHosts(t)
+	writer, returned := h.all["host-a"], h.all["witness"]
+	var last audit.Envelope
+	for range 3 {
+		var err error
+		last, err = writer.Store.Write(audit.Record{Site: "north", Writer: writer.Self, Kind: audit.Move},
+			func(e audit.Envelope) []audit.Signature {
+				s, err := writer.Signer.Sign(e)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return []audit.Signature{s}
+			})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	returned.gapFound = make(chan struct{}, 1)
+	go returned.CatchUp(t.Context())
+	if _, err := returned.Keep(t.Context(), last); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(catchUpInterval * 3 / 4); len(returned.Store.List()) < 3; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("the host has %d records; want 3", len(returned.Store.List()))
+		}
+	}
+}
+
 func TestOnlyFramesOfTheNewInstanceRestoreAGuest(t *testing.T) {
 	const never = time.Hour
 	for _, c := range []struct {

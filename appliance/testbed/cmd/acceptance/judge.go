@@ -28,9 +28,10 @@ type capture struct {
 	reports, trips map[string]observer.Sightings
 	faults         []period
 
-	interval    time.Duration // between two reports of a guest
-	budget      time.Duration // the longest blackout of a guest that keeps running
-	faultLength time.Duration
+	interval     time.Duration // between two reports of a guest
+	tripInterval time.Duration // between two frames of a trip stream while nothing changes
+	budget       time.Duration // the longest blackout of a guest that keeps running
+	faultLength  time.Duration
 }
 
 // capture returns what the listener has recorded so far.
@@ -38,18 +39,20 @@ func (s *story) capture() capture {
 	s.mu.Lock()
 	faults := slices.Clone(s.faults)
 	s.mu.Unlock()
+	relay := s.site.Guest(refsite.Main1).Settings
 	c := capture{
-		began:       s.began,
-		ended:       time.Now(),
-		reports:     map[string]observer.Sightings{},
-		trips:       map[string]observer.Sightings{},
-		faults:      faults,
-		budget:      s.site.Scale(s.site.Budget),
-		faultLength: s.site.Scale(faultLength),
+		began:        s.began,
+		ended:        time.Now(),
+		reports:      map[string]observer.Sightings{},
+		trips:        map[string]observer.Sightings{},
+		faults:       faults,
+		budget:       s.site.Scale(s.site.Budget),
+		interval:     relay.GoosePeriod,
+		tripInterval: relay.TripMaxTime,
+		faultLength:  s.site.Scale(faultLength),
 	}
 	for _, guest := range refsite.Guests {
 		settings := s.site.Guest(guest).Settings
-		c.interval = settings.GoosePeriod
 		c.reports[guest] = s.site.Bus.Between(settings.GocbRef, c.began, c.ended)
 		c.trips[guest] = s.site.Bus.Between(settings.TripRef, c.began, c.ended)
 	}

@@ -97,45 +97,50 @@ func TestTheJudgeFindsEachBrokenPromise(t *testing.T) {
 	}
 }
 
-// goodRecord describes the move in goodCapture.
+// recordedCapture is goodCapture with a trip stream of main1 that has a frame for each report.
+func recordedCapture() capture {
+	c := goodCapture()
+	c.trips[Main1], c.tripInterval = c.reports[Main1], interval
+	return c
+}
+
+// goodRecord describes the move in recordedCapture.
 func goodRecord() audit.Record {
-	blackout := 200.0
-	r := audit.Record{
-		Kind: audit.Move, Outcome: "moved", BeganMs: at(16_000).UnixMilli(), EndedMs: at(28_000).UnixMilli(),
+	return audit.Record{
+		Kind: audit.Move, Outcome: audit.OutcomeMoved, BeganMs: at(16_000).UnixMilli(), EndedMs: at(28_000).UnixMilli(),
 		Before:  []audit.Place{{Guest: Main1, Host: HostA}},
 		After:   []audit.Place{{Guest: Main1, Host: HostB}},
 		Figures: []byte(`{"stop_ms": 80, "total_s": 3}`),
-		Limits:  audit.OnBus(Main1, 500),
+		Limits:  audit.WithinBudget(Main1, 500),
 		Measured: []audit.Measurement{{
-			Host: HostA, Guest: Main1, Frames: 350, GapMs: 240, IntervalMs: 40, BlackoutMs: &blackout, Instances: 1,
+			Host: HostA, Guest: Main1, FromUs: at(15_980).UnixMicro(), ToUs: at(28_020).UnixMicro(), Frames: 296,
+			GapMs: 240, GapFromUs: at(20_000).UnixMicro(), GapToUs: at(20_240).UnixMicro(),
+			IntervalMs: 40, BlackoutMs: new(200.0), Instances: 1,
 		}},
-	}
-	for i := range r.Limits {
-		r.Limits[i].Fill(nil, r.Measured)
-	}
-	return r
+	}.Evaluate()
 }
 
 func TestTheJudgeFindsEachFalseFigureInARecord(t *testing.T) {
-	number := func(f float64) *float64 { return &f }
 	for want, change := range map[string]func(*audit.Record){
-		"":                          func(*audit.Record) {},
-		"gap_ms is 100.0":           func(r *audit.Record) { r.Measured[0].GapMs = 100 },
-		"gap_ms is 400.0":           func(r *audit.Record) { r.Measured[0].GapMs = 400 },
-		"interval_ms is 200.0":      func(r *audit.Record) { r.Measured[0].IntervalMs = 200 },
-		"frames is 5000.0":          func(r *audit.Record) { r.Measured[0].Frames = 5000 },
-		"lost_goose is 2.0":         func(r *audit.Record) { r.Measured[0].LostGOOSE = 2 },
-		"blackout_ms is 20.0":       func(r *audit.Record) { r.Limits[0].Measured = number(20) },
-		"blackout was not measured": func(r *audit.Record) { r.Limits[0].Measured = nil },
-		"instances is 2.0":          func(r *audit.Record) { r.Limits[1].Measured = number(2) },
-		"after: main1 is on":        func(r *audit.Record) { r.After[0].Host = HostA },
-		"stop_ms is 900.0":          func(r *audit.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
-		"did not change its host":   func(r *audit.Record) { r.BeganMs = at(27_000).UnixMilli() },
-		"the drill passed although": func(r *audit.Record) { r.Kind, r.Outcome, r.Limits[0].Max = audit.Drill, "passed", 100 },
+		"":                        func(*audit.Record) {},
+		"gap_ms is 100.0":         func(r *audit.Record) { r.Measured[0].GapMs = 100 },
+		"gap_ms is 400.0":         func(r *audit.Record) { r.Measured[0].GapMs = 400 },
+		"gap_from_us":             func(r *audit.Record) { r.Measured[0].GapFromUs -= 2e6 },
+		"interval_ms is 60.0":     func(r *audit.Record) { r.Measured[0].IntervalMs = 60 },
+		"blackout_ms is 150.0":    func(r *audit.Record) { r.Measured[0].BlackoutMs = new(150.0) },
+		"frames is 297.0":         func(r *audit.Record) { r.Measured[0].Frames++ },
+		"lost_goose is 2.0":       func(r *audit.Record) { r.Measured[0].LostGOOSE = 2 },
+		"the value is 20.0":       func(r *audit.Record) { r.Limits[0].Measured = new(20.0) },
+		"it was not measured":     func(r *audit.Record) { r.Limits[0].Measured = nil },
+		"the limit is 100":        func(r *audit.Record) { r.Limits[0].Max = 100 },
+		"the value is 2.0":        func(r *audit.Record) { r.Limits[1].Measured = new(2.0) },
+		"after: main1 is on":      func(r *audit.Record) { r.After[0].Host = HostA },
+		"stop_ms is 900.0":        func(r *audit.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
+		"did not change its host": func(r *audit.Record) { r.BeganMs = at(27_000).UnixMilli() },
 	} {
 		r := goodRecord()
 		change(&r)
-		checkError(t, want, goodCapture().judgeRecord(r), want)
+		checkError(t, want, recordedCapture().judgeRecord(r), want)
 	}
 }
 

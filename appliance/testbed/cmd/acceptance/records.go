@@ -26,7 +26,7 @@ func (s *story) checkRecords() error {
 		if records, err = parseRecords(exported); err != nil {
 			return err
 		}
-		return s.capture().allRecorded(records)
+		return errors.Join(complete(records), s.capture().allRecorded(records))
 	})
 	base := filepath.Join(s.options.Out, s.options.name()+"-records")
 	if err := errors.Join(err, os.WriteFile(base+".jsonl", exported, 0o644)); err != nil {
@@ -77,13 +77,24 @@ func periodOf(r audit.Record) period {
 	return period{time.UnixMilli(r.BeganMs), time.UnixMilli(r.EndedMs)}
 }
 
+// complete returns an error if a chain has a hole. A host that was off fetches the records that it has missed.
+func complete(records []audit.Record) error {
+	for _, r := range records {
+		previous := func(x audit.Record) bool { return x.Chain == r.Chain && x.Number == r.Number-1 }
+		if r.Number > 1 && !slices.ContainsFunc(records, previous) {
+			return fmt.Errorf("the record before %s is missing", r.ID)
+		}
+	}
+	return nil
+}
+
 // allRecorded returns an error unless each move and each failover that the listener saw has a record.
 func (c capture) allRecorded(records []audit.Record) error {
 	for _, guest := range refsite.Guests {
 		for before, after := range changes(c.reports[guest]) {
 			describes := func(r audit.Record) bool {
-				about := slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Guest == guest })
-				return about && r.Kind != audit.Drain && periodOf(r).widen(c.interval).contains(after.At)
+				named := slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Guest == guest })
+				return named && r.Kind != audit.Drain && periodOf(r).widen(stateLag).contains(after.At)
 			}
 			if before.Source != after.Source && !slices.ContainsFunc(records, describes) {
 				return fmt.Errorf("no record shows that %s came to %s at %s", guest, after.Source, c.at(after.At))
@@ -94,11 +105,10 @@ func (c capture) allRecorded(records []audit.Record) error {
 }
 
 const (
-	// lookAround is how far beyond a record's period a host may measure: it includes some normal traffic before the
-	// event, and it measures after the record's end.
-	lookAround = 5 * time.Second
 	// portDelay is the largest difference between the times at which two ports see one frame.
 	portDelay = 10 * time.Millisecond
+	// stateLag is the largest difference between a change on the bus and the same change in the cluster state.
+	stateLag = time.Second
 )
 
 // judgeRecord returns an error for each figure of r that contradicts the capture.
@@ -106,18 +116,20 @@ func (c capture) judgeRecord(r audit.Record) error {
 	p := periodOf(r)
 	var errs []error
 	for _, m := range r.Measured {
-		if err := c.judgeMeasurement(m, p); err != nil {
+		if err := c.judgeMeasurement(m); err != nil {
 			errs = append(errs, fmt.Errorf("%s's measurement of %s: %w", m.Host, m.Guest, err))
 		}
 	}
 	for _, l := range r.Limits {
-		errs = append(errs, c.judgeLimit(l, r))
+		if err := c.judgeLimit(l, r); err != nil {
+			errs = append(errs, fmt.Errorf("the %s of %s: %w", l.Metric, l.Guest, err))
+		}
 	}
 	for _, place := range r.Before {
-		errs = append(errs, c.judgePlace("before", place, period{p.from.Add(-lookAround), p.from.Add(lookAround)}))
+		errs = append(errs, c.judgePlace("before", place, p.from))
 	}
 	for _, place := range r.After {
-		errs = append(errs, c.judgePlace("after", place, period{p.to, p.to}.widen(lookAround)))
+		errs = append(errs, c.judgePlace("after", place, p.to))
 	}
 	if (r.Kind == audit.Move || r.Kind == audit.Evacuation) && len(r.Limits) > 0 {
 		errs = append(errs, c.judgeMove(r, r.Limits[0].Guest))
@@ -125,24 +137,13 @@ func (c capture) judgeRecord(r audit.Record) error {
 	return errors.Join(errs...)
 }
 
-// frames returns all frames of a guest.
-func (c capture) frames(guest string) observer.Sightings {
-	return merge(c.reports[guest], c.trips[guest])
-}
-
-// gapRange returns the least and the most that a host can have measured as the guest's longest gap for an event
-// during p, in milliseconds.
-func (c capture) gapRange(guest string, p period) (least, most float64) {
-	frames, wide := c.frames(guest), p.widen(lookAround)
-	// A gap that ends in the measured period counts with its full length.
-	if i := firstFrom(frames, wide.from); i > 0 {
-		wide.from = frames[i-1].At
+// supervised returns the frames by which the site measures a guest, and their usual interval. For a protection, that
+// is the stream in the SCD file.
+func (c capture) supervised(guest string) (observer.Sightings, time.Duration) {
+	if slices.Contains(refsite.Protections, guest) {
+		return c.trips[guest], c.tripInterval
 	}
-	if wide.to.After(c.ended) {
-		wide.to = c.ended
-	}
-	return milliseconds(longestGap(frames, p).length() - portDelay),
-		milliseconds(longestGap(frames, wide).length() + portDelay)
+	return c.reports[guest], c.interval
 }
 
 // inRange returns an error unless a record's figure is within the range that the listener measured.
@@ -153,85 +154,123 @@ func inRange(figure string, value, least, most float64) error {
 	return nil
 }
 
-func (c capture) judgeBlackout(guest string, ms float64, p period) error {
-	least, most := c.gapRange(guest, p)
-	// A host subtracts the mean interval, which earlier pauses make somewhat longer than the nominal one.
-	return inRange("blackout_ms", ms, least-2*milliseconds(c.interval), most-milliseconds(c.interval)/2)
+// about returns an error unless a record's figure in milliseconds differs from want by at most tolerance.
+func about(figure string, ms float64, want, tolerance time.Duration) error {
+	return inRange(figure, ms, milliseconds(want-tolerance), milliseconds(want+tolerance))
 }
 
-func (c capture) judgeMeasurement(m audit.Measurement, p period) error {
-	wide := p.widen(lookAround)
-	least, most := c.gapRange(m.Guest, p)
+// gapsEnding returns the longest gap between two frames of which the second is in p.
+func gapsEnding(frames observer.Sightings, p period) period {
+	from, to := firstFrom(frames, p.from), firstFrom(frames, p.to)
+	if from >= to {
+		return period{}
+	}
+	length, began := frames[max(0, from-1):to].LargestGap()
+	return period{began, began.Add(length)}
+}
+
+// gapAt returns the gap between two frames that contains t. It ends at c.ended if no frame follows.
+func (c capture) gapAt(frames observer.Sightings, t time.Time) period {
+	gap, i := period{c.began, c.ended}, firstFrom(frames, t)
+	if i > 0 {
+		gap.from = frames[i-1].At
+	}
+	if i < len(frames) {
+		gap.to = frames[i].At
+	}
+	return gap
+}
+
+func (c capture) judgeMeasurement(m audit.Measurement) error {
+	if m.ToUs == 0 { // the host states that it did not listen
+		return inRange("frames", float64(m.Frames), 0, 0)
+	}
+	p := period{time.UnixMicro(m.FromUs), time.UnixMicro(m.ToUs)}
+	wide, narrow := p.widen(portDelay), p.widen(-portDelay)
+	frames, interval := c.supervised(m.Guest)
+	least := 0 // a host that states a problem may have missed frames
+	if m.Measurable() {
+		least = len(within(frames, narrow))
+	}
 	errs := []error{
-		inRange("frames", float64(m.Frames), 0, float64(len(within(c.frames(m.Guest), wide)))),
-		inRange("instances", float64(m.Instances), 0, float64(within(c.reports[m.Guest], wide).MaxInstances())),
-		inRange("lost_goose", float64(m.LostGOOSE), 0, float64(c.lostFrames(m.Guest, wide))),
+		inRange("frames", float64(m.Frames), float64(least), float64(len(within(frames, wide)))),
+		inRange("instances", float64(m.Instances), 0, float64(within(frames, wide).MaxInstances())),
+		inRange("lost_goose", float64(m.LostGOOSE), 0, float64(lostFrames(frames, wide))),
 		inRange("lost_sv", float64(m.LostSV), 0, 0), // the guests publish no Sampled Values
-		inRange("last_frame_ms", m.LastFrameMs, 0, most+milliseconds(c.interval)),
 	}
-	if m.BlackoutMs != nil { // otherwise the host states that it could not measure
-		errs = append(errs,
-			inRange("gap_ms", m.GapMs, least, most),
-			inRange("interval_ms", m.IntervalMs, milliseconds(c.interval)/2, 2*milliseconds(c.interval)),
-			c.judgeBlackout(m.Guest, *m.BlackoutMs, p))
+	if !m.Measurable() {
+		return errors.Join(errs...)
 	}
-	return errors.Join(errs...)
+	errs = append(errs, about("interval_ms", m.IntervalMs, interval, interval/10))
+	from := time.UnixMicro(m.GapFromUs)
+	if m.Ongoing {
+		silence := c.gapAt(frames, narrow.to)
+		return errors.Join(append(errs, about("gap_ms", m.GapMs, p.to.Sub(silence.from), portDelay))...)
+	}
+	stated := c.gapAt(frames, from.Add(time.UnixMicro(m.GapToUs).Sub(from)/2))
+	usual := time.Duration(m.IntervalMs * float64(time.Millisecond))
+	return errors.Join(append(errs,
+		inRange("gap_ms", m.GapMs, milliseconds(gapsEnding(frames, narrow).length()-portDelay),
+			milliseconds(gapsEnding(frames, wide).length()+portDelay)),
+		about("the gap at gap_from_us", m.GapMs, stated.length(), portDelay),
+		about("blackout_ms", *m.BlackoutMs, max(0, stated.length()-usual), portDelay))...)
 }
 
-// lostFrames returns the number of the guest's reports that did not reach the bus during p. Each report has the next
-// state number.
-func (c capture) lostFrames(guest string, p period) (lost int) {
-	seen := within(c.reports[guest], p)
-	for i := 1; i < len(seen); i++ {
-		if a, b := seen[i-1], seen[i]; a.Report.BootID == b.Report.BootID && b.StNum > a.StNum {
-			lost += int(b.StNum - a.StNum - 1)
+// lostFrames returns the number of frames that are missing from the state and sequence numbers during p.
+func lostFrames(frames observer.Sightings, p period) (lost int) {
+	for i := max(1, firstFrom(frames, p.from)); i < firstFrom(frames, p.to); i++ {
+		switch a, b := frames[i-1], frames[i]; {
+		case b.StNum > a.StNum:
+			lost += int(b.StNum - a.StNum - 1 + b.SqNum)
+		case b.StNum == a.StNum && b.SqNum > a.SqNum:
+			lost += int(b.SqNum - a.SqNum - 1)
 		}
 	}
 	return lost
 }
 
-// judgeLimit compares a limit's measured value with the capture. A limit on the station bus must have been measured.
+// judgeLimit compares a limit's value with the guest's reports, which are more frequent than its supervised stream.
 func (c capture) judgeLimit(l audit.Limit, r audit.Record) error {
-	p := periodOf(r)
-	var err error
-	switch {
-	case l.Metric != audit.Blackout && l.Metric != audit.Instances:
+	passed := r.Verdict == audit.Passed
+	if l.Measured == nil {
+		if passed {
+			return errors.New("it was not measured, but the verdict is passed")
+		}
 		return nil
-	case l.Measured == nil:
-		err = fmt.Errorf("%s was not measured", l.Metric)
-	case l.Metric == audit.Blackout:
-		err = c.judgeBlackout(l.Guest, *l.Measured, p)
-	default:
-		n := float64(within(c.reports[l.Guest], p.widen(lookAround)).MaxInstances())
-		err = inRange("instances", *l.Measured, n, n)
 	}
-	if err == nil && r.Kind == audit.Drill && r.Outcome == "passed" && *l.Measured > l.Max {
-		err = fmt.Errorf("the drill passed although %s is above %v", l.Metric, l.Max)
+	p, reports := periodOf(r).widen(stateLag), c.reports[l.Guest]
+	value := float64(within(reports, p).MaxInstances())
+	err := inRange("the value", *l.Measured, value, value)
+	if l.Metric == audit.Blackout {
+		// A host cannot tell when, between two frames of the supervised stream, the guest stopped or resumed.
+		_, interval := c.supervised(l.Guest)
+		blackout := max(0, gapsEnding(reports, p).length()-c.interval)
+		value, err = milliseconds(blackout), about("the value", *l.Measured, blackout, interval+2*c.interval)
 	}
-	if err != nil {
-		return fmt.Errorf("the limit of %s: %w", l.Guest, err)
+	if err == nil && passed && !l.NoMax && value > l.Max {
+		return fmt.Errorf("the listener measured %.1f and the limit is %v, but the verdict is passed", value, l.Max)
 	}
-	return nil
+	return err
 }
 
-// judgePlace returns an error if a guest published during p, but not from the host that a record names.
-func (c capture) judgePlace(field string, place audit.Place, p period) error {
+// judgePlace returns an error if a guest was publishing around time t, but not from the host that a record names.
+func (c capture) judgePlace(field string, place audit.Place, t time.Time) error {
+	p := period{t, t}.widen(stateLag + c.budget)
 	seen := within(c.reports[place.Guest], p)
-	there := func(x observer.Sighting) bool { return x.Source == place.Host }
-	if down := longestGap(c.reports[place.Guest], p).length() > c.budget+c.interval; down || len(seen) == 0 ||
-		slices.ContainsFunc(seen, there) {
+	down := len(seen) == 0 || longestGap(c.reports[place.Guest], p).length() > c.budget+c.interval
+	if down || slices.ContainsFunc(seen, func(x observer.Sighting) bool { return x.Source == place.Host }) {
 		return nil
 	}
 	return fmt.Errorf("%s: %s is on %q; it published from %s", field, place.Guest, place.Host, seen.Source())
 }
 
-// judgeMove compares the outcome and the gateway's figures of a move with the capture.
+// judgeMove compares the outcome and the migration process's figures of a move with the capture.
 func (c capture) judgeMove(r audit.Record, guest string) error {
-	p, moved := periodOf(r), false
-	for before, after := range changes(within(c.reports[guest], p.widen(c.budget))) {
+	p, moved := periodOf(r).widen(stateLag), false
+	for before, after := range changes(within(c.reports[guest], p)) {
 		moved = moved || before.Report.BootID == after.Report.BootID
 	}
-	if r.Outcome == "moved" && !moved {
+	if r.Outcome == audit.OutcomeMoved && !moved {
 		return errors.New("the outcome is moved, but the guest did not change its host")
 	}
 	if len(r.Figures) == 0 {
@@ -244,9 +283,9 @@ func (c capture) judgeMove(r audit.Record, guest string) error {
 	if err := json.Unmarshal(r.Figures, &figures); err != nil {
 		return err
 	}
-	// The gateway's stop also includes its requests to QEMU, during which the guest can still or already send.
-	_, most := c.gapRange(guest, p)
+	// The stop includes the requests to QEMU, during which the guest can still send or send again.
+	longest := max(gapsEnding(c.reports[guest], p).length(), c.budget)
 	return errors.Join(
-		inRange("stop_ms", figures.StopMs, 0, max(most, milliseconds(c.budget))),
-		inRange("total_s", figures.TotalS, figures.StopMs/1000, p.widen(lookAround).length().Seconds()))
+		inRange("stop_ms", figures.StopMs, 0, milliseconds(longest)),
+		inRange("total_s", figures.TotalS, figures.StopMs/1000, p.length().Seconds()))
 }

@@ -276,7 +276,7 @@ func (s *story) failingDisk() error {
 		func() error { return s.awaitOn(other(host), Guests...) },
 		s.command("status"),
 		func() error {
-			s.say("%s is empty; its disk is repaired", host)
+			s.say("%s is empty, and its disk is repaired; it reports a better health after at most 20 s", host)
 			return packages.SetDiskFailing(host, false)
 		},
 		s.awaitApart,

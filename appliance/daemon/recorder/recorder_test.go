@@ -258,7 +258,7 @@ func TestANewRecordMakesAHostFetchTheEarlierOnes(t *testing.T) {
 	var last audit.Envelope
 	for range 3 {
 		var err error
-		last, err = writer.Store.Write(audit.Record{Site: "north", Writer: writer.Self, Kind: audit.Move},
+		last, err = writer.Store.Write(audit.Record{Site: "north", Writer: writer.Self, Kind: audit.Move, EndedMs: 1},
 			func(e audit.Envelope) []audit.Signature {
 				s, err := writer.Signer.Sign(e)
 				if err != nil {

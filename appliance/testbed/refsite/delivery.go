@@ -117,7 +117,11 @@ func (s *Site) describe() error {
 	return write("station.scd", "station.scd.tmpl", []Guest{s.Guest(Main1), s.Guest(Main2)})
 }
 
-// AddGuests adds the delivered guests to the site. run runs a bumpless command on the laptop, through the host via.
+// restartWhenSilent is how long a protection may be silent before the site restarts it, before scaling.
+const restartWhenSilent = 6 * time.Second
+
+// AddGuests adds the delivered guests to the site. A protection is restarted when it hangs, and the gateway's disk is
+// replicated. run runs a bumpless command on the laptop, through the host via.
 func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...string) error) error {
 	budget := fmt.Sprint("--budget-ms=", s.Scale(s.Budget).Milliseconds())
 	if err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget); err != nil {
@@ -126,16 +130,25 @@ func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...strin
 	if err := run("guest", "add", "gateway.xml", "--off", budget); err != nil {
 		return err
 	}
-	definition, err := s.Output(ctx, via, "guest", "export", Gateway)
-	if err != nil {
-		return err
-	}
-	definition = bytes.Replace(definition, []byte("kind: local"), []byte("kind: local\n    replicate: true"), 1)
-	if err := os.WriteFile(s.Laptop("gateway.yaml"), definition, 0o644); err != nil {
-		return err
-	}
-	if err := run("guest", "edit", Gateway, "gateway.yaml"); err != nil {
-		return err
+	// libvirt's XML cannot express these settings.
+	restart := fmt.Sprintf("restart_when_silent_ms: %d\n", s.Scale(restartWhenSilent).Milliseconds())
+	for _, edit := range []struct{ guest, old, new string }{
+		{Main1, "budget_ms:", restart + "budget_ms:"},
+		{Main2, "budget_ms:", restart + "budget_ms:"},
+		{Gateway, "kind: local", "kind: local\n    replicate: true"},
+	} {
+		definition, err := s.Output(ctx, via, "guest", "export", edit.guest)
+		if err != nil {
+			return err
+		}
+		file := edit.guest + ".yaml"
+		definition = bytes.Replace(definition, []byte(edit.old), []byte(edit.new), 1)
+		if err := os.WriteFile(s.Laptop(file), definition, 0o644); err != nil {
+			return err
+		}
+		if err := run("guest", "edit", edit.guest, file); err != nil {
+			return err
+		}
 	}
 	return run("start", Gateway)
 }

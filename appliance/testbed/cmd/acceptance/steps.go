@@ -117,6 +117,7 @@ func (s *story) install() error {
 	if err := s.awaitStatus("the hosts to form a cluster", healthy); err != nil {
 		return err
 	}
+	s.say("the engineer adds the guests, lets the site restart a hung protection, and replicates the gateway's disk")
 	added := time.Now()
 	if err := s.site.AddGuests(s.ctx, s.via, s.do); err != nil {
 		return err
@@ -247,7 +248,7 @@ func (s *story) hung() error {
 	began := time.Now()
 	return inSequence(
 		func() error { return s.site.Hang(Main2) },
-		func() error { return s.awaitAlarm(began, "guest.silent", "stream.lost", "group.one-left") },
+		func() error { return s.awaitAlarm(began, api.AlarmGuestSilent) },
 		func() error { return s.fault("while "+Main2+" hangs", 1) },
 		s.command("status"),
 		func() error { return s.refused("stop", Main1) },
@@ -261,7 +262,7 @@ func (s *story) panicked() error {
 	began := time.Now()
 	return inSequence(
 		func() error { return s.site.Panic(Main1) },
-		func() error { return s.awaitAlarm(began, "guest.down", "guest.panicked", "group.one-left") },
+		func() error { return s.awaitAlarm(began, api.AlarmGuestPanicked) },
 		func() error { return s.fault("while "+Main1+" is down", 1) },
 		func() error { return s.awaitBoot(Main1, began) },
 	)

@@ -218,11 +218,11 @@ func (s *story) awaitStatus(what string, check func(api.Status) error) error {
 	})
 }
 
-// awaitAlarm waits until the site has one of the alarms, and prints it with the time since the cause.
-func (s *story) awaitAlarm(cause time.Time, ids ...api.AlarmID) error {
-	return s.awaitStatus(fmt.Sprint("the alarm ", ids), func(status api.Status) error {
+// awaitAlarm waits until the site has the alarm, and prints it with the time since the cause.
+func (s *story) awaitAlarm(cause time.Time, id api.AlarmID) error {
+	return s.awaitStatus("the alarm "+string(id), func(status api.Status) error {
 		for _, a := range status.Alarms {
-			if slices.Contains(ids, a.ID) {
+			if a.ID == id {
 				s.say("alarm %s after %.1f s: %s", a.ID, time.Since(cause).Seconds(), a.Text)
 				return nil
 			}

@@ -139,7 +139,7 @@ func (s *story) awaitDaemon(host string) error {
 	})
 }
 
-// healthy returns an error unless the site is fully redundant, every bay is protected and no alarm is active.
+// healthy returns an error unless the site is fully redundant, every bay is protected and only latched alarms stand.
 func healthy(status api.Status) error {
 	if !status.Redundancy.Redundant {
 		return fmt.Errorf("the redundancy is %+v", status.Redundancy)
@@ -149,10 +149,21 @@ func healthy(status api.Status) error {
 			return fmt.Errorf("%s is %s: %s", g.Name, g.State, g.Reason)
 		}
 	}
-	if len(status.Alarms) > 0 {
-		return fmt.Errorf("the alarms are %+v", status.Alarms)
+	for _, a := range status.Alarms {
+		if !a.Latched {
+			return fmt.Errorf("the alarm %s stands: %s", a.ID, a.Text)
+		}
 	}
 	return nil
+}
+
+// acknowledge shows and acknowledges the latched alarms, which report past events.
+func (s *story) acknowledge() error {
+	status, err := s.status()
+	if err != nil || !slices.ContainsFunc(status.Alarms, func(a api.Alarm) bool { return a.Latched }) {
+		return err
+	}
+	return inSequence(s.command("alarms"), s.command("ack", "--all"))
 }
 
 // settle waits until the site is as every step finds it: all guests publish, the protections are on different servers,
@@ -162,6 +173,9 @@ func (s *story) settle() error {
 		return err
 	}
 	if err := s.awaitStatus("the site to be healthy again", healthy); err != nil {
+		return err
+	}
+	if err := s.acknowledge(); err != nil {
 		return err
 	}
 	// A pass that is in progress may have begun before the step ended, so wait for the one after it.

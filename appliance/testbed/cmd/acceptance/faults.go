@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/testbed/mergingunit"
+	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
 )
 
@@ -49,29 +50,33 @@ func (s *story) fault(situation string, want int) error {
 	return nil
 }
 
-// injectDuringMoves injects a fault at the worst moment of each move of a protection: when its frames stop. It does
-// so until stop is called. The judge checks the trips.
+// injectDuringMoves injects a fault at the worst moment of each move or restart of a protection: when its frames stop.
+// It does so until stop is called. The judge checks the trips.
 func (s *story) injectDuringMoves() (stop func()) {
-	hosts := map[string]string{}
+	seen := map[string]observer.Sighting{} // each protection's last frame at the previous check
 	for _, guest := range refsite.Protections {
-		hosts[guest] = s.hostOf(guest)
+		seen[guest] = s.last(guest)
 	}
-	// A busy machine also delays frames. The pause lets the repetitions of a trip end, which a move waits for.
-	pause, next := s.site.Scale(2*time.Second), time.Now()
-	return s.every(s.site.Scale(2*time.Millisecond), func() {
+	var next time.Time // the earliest time of the next fault
+	silences := map[time.Time]bool{}
+	return s.every(s.site.Scale(4*time.Millisecond), func() {
 		for _, guest := range refsite.Protections {
-			last := s.last(guest)
+			before, last := seen[guest], s.last(guest)
+			seen[guest] = last
 			silent := time.Since(last.At) > 3*s.site.Guest(guest).Settings.GoosePeriod
 			switch {
-			case last.Source != hosts[guest] && time.Now().After(next):
+			case time.Now().Before(next):
+				continue
+			case last.Source != before.Source: // the blackout was too short to notice
 				s.inject(fmt.Sprintf("as %s arrives on %s", guest, last.Source))
-			case silent && time.Now().After(next):
+			case silent && !silences[last.At]:
+				silences[last.At] = true
 				s.inject(fmt.Sprintf("while %s is silent", guest))
 			default:
-				hosts[guest] = last.Source
 				continue
 			}
-			hosts[guest], next = s.hostOf(guest), time.Now().Add(pause)
+			// A busy machine also delays frames. The pause lets a trip's repetitions end, which a move waits for.
+			next = time.Now().Add(s.site.Scale(2 * time.Second))
 		}
 	})
 }

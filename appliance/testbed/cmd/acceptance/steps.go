@@ -239,7 +239,7 @@ func (s *story) maintenance() error {
 	if err := s.drain(HostA); err != nil {
 		return err
 	}
-	if err := s.awaitAlarm(began, "group.shares-host"); err != nil {
+	if err := s.awaitAlarm(began, api.AlarmGroupSharesHost); err != nil {
 		return err
 	}
 	s.say("%s is switched off for the work", HostA)

@@ -61,4 +61,3 @@ func UseTmpfs() error {
 	probe.Close()
 	return os.Setenv("TMPDIR", dir)
 }
-

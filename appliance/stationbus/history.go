@@ -158,12 +158,15 @@ func (g *guestHistory) interval() time.Duration {
 	return usual[(len(usual)-1)/2]
 }
 
-// measure returns the measurement of the period from the start of the second that contains from, up to to. All frames
-// before now have been added. offset is clock.Now minus the wall clock.
+// measure returns the measurement of the period from the start of the second that contains from, to the end of the
+// second that contains to. All frames before now have been added. offset is clock.Now minus the wall clock.
 func (g *guestHistory) measure(from, to, now, offset time.Duration) audit.Measurement {
 	unixUs := func(at time.Duration) int64 { return (at - offset).Microseconds() }
 	firstSecond := int64(from / time.Second)
-	m := audit.Measurement{FromUs: unixUs(time.Duration(firstSecond) * time.Second), ToUs: unixUs(to)}
+	m := audit.Measurement{
+		FromUs: unixUs(time.Duration(firstSecond) * time.Second),
+		ToUs:   unixUs(min(now, to.Truncate(time.Second)+time.Second)),
+	}
 	var gap, end time.Duration
 	regular := 0
 	for i := range g.seconds {

@@ -13,23 +13,23 @@ import (
 
 // event is a move, drain, failover or use of --force that needs a record. Its times are on the clock of clock.Now.
 type event struct {
-	key          string // identifies the event on every host
-	kind         audit.Kind
-	since        time.Duration // the last time at which the event was seen not to have begun
-	began        time.Duration
-	ended        time.Duration
-	until        time.Duration // if not 0, a later command may have interrupted one of the guests from then on
-	index        uint64        // State.Index at the end of the event
-	by           replicated.Requester
-	override     *replicated.Override
-	cause        plan.Cause
-	reason       string
-	guests       []string // the affected guests
-	hosts        []string // the hosts under test
-	before       []audit.Place
-	from         uint64          // Raft index of the first entry about the event
-	move         replicated.Move // set for a move
-	to, lostHost string          // for a failover, the guest's new host and its failed host
+	key           string // identifies the event on every host
+	kind          audit.Kind
+	since         time.Duration // the last time at which the event was seen not to have begun
+	began         time.Duration
+	ended         time.Duration
+	until         time.Duration // if not 0, a later command may have interrupted one of the guests from then on
+	index         uint64        // State.Index at the end of the event
+	by            replicated.Requester
+	override      *replicated.Override
+	cause         plan.Cause
+	reason        string
+	guests        []string // the affected guests
+	hosts         []string // the hosts under test
+	before, after []audit.Place
+	from          uint64          // Raft index of the first entry about the event
+	move          replicated.Move // set for a move
+	to, lostHost  string          // for a failover, the guest's new host and its failed host
 }
 
 // watch detects events by comparing successive cluster states.
@@ -70,7 +70,7 @@ func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 		list = nil
 	}
 	for i := range list {
-		list[i].index = s.Index
+		list[i].index, list[i].after = s.Index, places(s)
 		for _, x := range s.Events { // a later command may be in the same state
 			if x.Kind == replicated.EventMoveFinished && x.Move == list[i].move.ID {
 				list[i].index = x.Index

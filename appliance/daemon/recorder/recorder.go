@@ -136,7 +136,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	d.EndedMs, d.After = time.Now().UnixMilli(), places(r.Loop.State())
 	if e.until > 0 {
 		d.Until = began.Add(e.until - e.began)
-		d.EndedMs = max(d.BeganMs, d.Until.UnixMilli())
+		d.EndedMs, d.After = max(d.BeganMs, d.Until.UnixMilli()), e.after
 	}
 	return d
 }

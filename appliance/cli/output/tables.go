@@ -136,7 +136,9 @@ func PrintGuests(w io.Writer, s api.Status) {
 		owner := cmp.Or(g.Owner, "-")
 		if isUnreachable(s, g.Owner) {
 			owner += " (unreachable)"
-			waits = append(waits, g.Name)
+			if g.Condition != api.ConditionAble { // its streams may prove that it still runs
+				waits = append(waits, g.Name)
+			}
 		}
 		if g.StartError != "" {
 			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))

@@ -59,7 +59,7 @@ func (h *Host) StartAlone(ctx context.Context, a agent.StartAlone) {
 
 // startAlone starts an instance with the disks and the firmware state that its predecessor on this host left.
 func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Duration) error {
-	ctx, cancel := h.within(ctx, StartTimeout)
+	ctx, cancel := h.within(ctx, startTimeout)
 	defer cancel()
 	if err := h.cleanUp(ctx, c.Guest, c.Epoch); err != nil {
 		return err

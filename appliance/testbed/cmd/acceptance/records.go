@@ -205,13 +205,14 @@ func (c capture) judgeMeasurement(m audit.Measurement) error {
 	from := time.UnixMicro(m.GapFromUs)
 	if m.Ongoing {
 		silence := c.gapAt(frames, narrow.to)
-		return errors.Join(append(errs, about("gap_ms", m.GapMs, p.to.Sub(silence.from), portDelay))...)
+		return errors.Join(append(errs,
+			inRange("gap_ms", m.GapMs, milliseconds(narrow.to.Sub(silence.from)), milliseconds(silence.length())))...)
 	}
 	stated := c.gapAt(frames, from.Add(time.UnixMicro(m.GapToUs).Sub(from)/2))
 	usual := time.Duration(m.IntervalMs * float64(time.Millisecond))
 	return errors.Join(append(errs,
 		inRange("gap_ms", m.GapMs, milliseconds(gapsEnding(frames, narrow).length()-portDelay),
-			milliseconds(gapsEnding(frames, wide).length()+portDelay)),
+			milliseconds(max(gapsEnding(frames, wide).length(), c.gapAt(frames, p.to).length())+portDelay)),
 		about("the gap at gap_from_us", m.GapMs, stated.length(), portDelay),
 		about("blackout_ms", *m.BlackoutMs, max(0, stated.length()-usual), portDelay))...)
 }

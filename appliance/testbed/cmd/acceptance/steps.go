@@ -250,10 +250,24 @@ func (s *story) maintenance() error {
 	if err := s.site.PowerOn(HostA); err != nil {
 		return err
 	}
-	if err := s.awaitDaemon(HostA); err != nil {
+	if err := s.awaitLease(HostA); err != nil {
 		return err
 	}
 	return s.resume(HostA)
+}
+
+// awaitLease waits until a server that was just switched on has got a lease.
+func (s *story) awaitLease(host string) error {
+	on := time.Now()
+	return s.awaitStatus(host+" to rejoin the site", func(status api.Status) error {
+		age := time.Since(on).Seconds()
+		for _, h := range status.Hosts {
+			if h.Name == host && h.LastContactS != nil && *h.LastContactS < min(age, status.FailoverDelayS)/2 {
+				return nil
+			}
+		}
+		return fmt.Errorf("the hosts are %+v", status.Hosts)
+	})
 }
 
 func (s *story) hung() error {

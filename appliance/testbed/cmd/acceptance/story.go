@@ -123,7 +123,7 @@ func (s *story) do(args ...string) error {
 	cmd := s.site.Command(ctx, s.via, args...)
 	out := &commandOutput{story: s}
 	cmd.Stdout, cmd.Stderr = out, out
-	defer s.every(s.site.Scale(time.Second), s.reminder("the command"))()
+	defer s.every(s.site.Scale(time.Second), s.reminder("the command to finish"))()
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("bumpless %s: %w", strings.Join(args, " "), errors.Join(err, ctx.Err()))
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"bumpless/ha/plan"
 )
 
 // The cluster state stores the part of an alarm that must outlive a daemon: that a latched alarm has occurred, and
@@ -168,7 +170,7 @@ func (s *State) latch(key AlarmKey, atMs int64, text string) {
 func (s *State) alarmOn(e Event) {
 	switch e.Kind {
 	case EventGuestAssigned:
-		if e.Cause.Unplanned() {
+		if e.Cause.Unplanned() && e.Cause != plan.CausePanic { // a panic has a latched alarm of its own
 			s.latch(AlarmKey{ID: AlarmGuestRestarted, Guest: e.Guest}, e.By.AtMs,
 				fmt.Sprintf("guest %s was interrupted and started again on host %s (%s)", e.Guest, e.Host, e.Cause))
 		}

@@ -88,11 +88,10 @@ func TestE2EHungAndPanickedProtectionsAreReportedAndRestarted(t *testing.T) {
 	c.failGuest(hostB, guest2, protection.FakePanic)
 	c.awaitEvent(replicated.EventGuestPanicked, "")
 	c.awaitEvent(replicated.EventGuestAssigned, plan.CausePanic)
-	c.everyHostShows(api.GroupProtected, "running")
-	c.warns(hostB, "has panicked", false)
+	c.everyHostShows(api.GroupProtected, "running", api.AlarmGuestPanicked)
 
 	c.failGuest(hostB, guest2, protection.FakeWatchdog)
-	c.warns(hostB, "watchdog of guest prot2", false)
+	c.everyHostShows(api.GroupProtected, "running", api.AlarmGuestWatchdog)
 	c.awaitEvent(replicated.EventGuestWatchdog, "")
 	c.undisturbed(1, from)
 }

@@ -24,7 +24,7 @@ var (
 		Title: "A guest that is meant to fail over could not, although all hosts are in service. " +
 			"A replica or a partner that is missing has its own alarm.",
 		Consequence: "The guest would stay down if its server were lost.",
-		Remedy:      "Free memory or CPUs on another server, or repair the fence device. The alarm's text tells which.",
+		Remedy:      "Free memory or CPUs on another server, or repair the fence device. See the alarm's text.",
 	})
 	AlarmDrainStalled = defineAlarm(AlarmType{
 		ID:          "drain.stalled",

@@ -39,7 +39,7 @@ type Status struct {
 	Alarms        []Alarm `json:"alarms"`
 	HiddenAlarms  int     `json:"hidden_alarms,omitempty"`
 	ShelvedAlarms int     `json:"shelved_alarms,omitempty"`
-	// IfLost tells for each server what would happen to the guests if that server were lost now.
+	// IfLost lists for each server what would happen to the guests if that server were lost now.
 	IfLost []plan.Loss `json:"if_lost"`
 	// Redundancy must be full before a drill or an update takes a host out of service.
 	Redundancy Redundancy `json:"redundancy"`

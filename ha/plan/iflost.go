@@ -108,7 +108,7 @@ func (f Facts) clone() *Facts {
 	return &f
 }
 
-// without returns a copy of f in which the host is unreachable and takes part in no move.
+// without returns a copy of f in which the host is unreachable, and its guests have no instance elsewhere.
 func (f Facts) without(host string) *Facts {
 	after := f.clone()
 	for i := range after.Hosts {
@@ -159,8 +159,13 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	to := s.best(&g)
 	switch {
 	case to == nil:
-		others := slices.DeleteFunc(s.choose(&g).Candidates, func(c Candidate) bool { return c.Host == lost.Name })
-		return down(GapCapacity, s.noDestination(&g, others))
+		var reasons []string
+		for _, c := range s.choose(&g).Candidates {
+			if c.Host != lost.Name && s.places[c.Host].Server {
+				reasons = append(reasons, c.Host+": "+c.RuledOut)
+			}
+		}
+		return down(GapCapacity, "no other server can take it ("+strings.Join(reasons, "; ")+")")
 	case g.Failover == failoverPinned && g.FailoverFixed:
 		return down(GapByDesign, "it is pinned, so it starts elsewhere only after "+confirm)
 	case g.Failover == failoverPinned:

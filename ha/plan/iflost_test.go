@@ -53,12 +53,13 @@ func TestIfLost(t *testing.T) {
 		{"no replica is configured", reference(scada(func(g *Guest) { g.ReplicaHost, g.Replicated = "", false })),
 			"a", "design", covered + "scada stays down, because its disks are only on host a"},
 		{"no memory", reference(func(f *Facts) { f.host("b").MemoryMiB = 2000 }), "a", "capacity",
-			covered + "scada stays down, because cannot start scada: b: 976 MiB free, 1024 MiB needed"},
+			covered + "scada stays down, because no other server can take it (b: 976 MiB free, 1024 MiB needed)"},
 		{"memory for one of two guests", reference(func(f *Facts) {
 			f.host("b").MemoryMiB, f.guest("main1").Failover = 2048, "auto"
-		}), "a", "capacity", "main1 restarts on b within 13 s; scada stays down, because cannot start scada: b: 0 MiB"},
+		}), "a", "capacity",
+			"main1 restarts on b within 13 s; scada stays down, because no other server can take it (b: 0 MiB"},
 		{"the other server is drained", reference(service("b", "draining")), "a", "capacity",
-			covered + "scada stays down, because cannot start scada: b: out of service"},
+			covered + "scada stays down, because no other server can take it (b: out of service)"},
 		{"a device of its host", reference(scada(func(g *Guest) { g.Needs = []string{"card"} })), "a", "design",
 			covered + "scada stays down, because no other server has its hypervisor, devices and networks"},
 		{"no fence device", reference(fenced), "a", "design", covered + "scada stays down, because its host has no"},

@@ -65,7 +65,8 @@ func (s *site) separateNext() []Proposal {
 				return s.propose(Separate, g, to.Name, fmt.Sprintf(
 					"%s: it shares host %s with its partner, and host %s can take it", Separate, g.Owner, to.Name))
 			}
-			if p.cancelled() || g.Tries < separateTries && !slices.ContainsFunc(reasons, func(r Reason) bool { return !r.Transient }) {
+			lasting := slices.ContainsFunc(reasons, func(r Reason) bool { return !r.Transient })
+			if p.cancelled() || g.Tries < separateTries && !lasting {
 				break // wait for this guest, so that the partners do not exchange their hosts
 			}
 		}

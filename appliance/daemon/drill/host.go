@@ -166,23 +166,25 @@ func (d *drill) awaitRejoin(ctx context.Context, host string) error {
 	if err := d.awaitRestart(ctx, takeoverTime, waiting...); err != nil {
 		return err
 	}
-	s, err := d.Status(ctx)
-	if err != nil {
-		return err
-	}
 	guests, _ := guestsOn(d.status, host)
 	for _, g := range guests {
-		if now, _ := guest(s, g.Name); now.Owner == host {
-			continue
-		}
-		back := api.MoveRequest{Guest: g.Name, To: host, Force: d.request.Force, DryRun: true}
-		err := d.await(ctx, time.Minute, func(api.Status) string { // the host has only just booted and may not be ready
+		back, returned := api.MoveRequest{Guest: g.Name, To: host, Force: d.request.Force, DryRun: true}, false
+		err := d.await(ctx, time.Minute, func(s api.Status) string { // the host has just booted and may not be ready
+			now, _ := guest(s, g.Name)
+			if returned = now.Owner == host; returned {
+				return ""
+			}
+			if slices.ContainsFunc(s.Guests, func(p api.Guest) bool {
+				return p.Name != g.Name && p.Group != "" && p.Group == g.Group && p.Owner == now.Owner
+			}) {
+				return "the leader has not separated guest " + g.Name + " from its partner"
+			}
 			if _, err := d.Move(ctx, d.by, back); err != nil {
 				return err.Error()
 			}
 			return ""
 		})
-		if err == nil {
+		if err == nil && !returned {
 			err = d.move(ctx, g, host)
 		}
 		if err != nil {

@@ -195,7 +195,7 @@ func (o *Observations) of(g Guest) Ability {
 		return Ability{}
 	}
 	a, known := o.Guests[g.Name]
-	if !known || g.InstanceIndex > o.Index {
+	if !known || g.startIndex() > o.Index {
 		a.Obstacle, a.Unable = "it has only just been started or moved", false
 	}
 	return a

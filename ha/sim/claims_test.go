@@ -77,6 +77,21 @@ func TestGuestRunsWithoutQuorum(t *testing.T) {
 			w.after(20*time.Second, h.powerOn)
 			runsOn(w, 30*time.Second, other(w, h))
 		}},
+		{"an instance from a void claim is killed when the guest starts elsewhere", "", func(w *World, h *host) {
+			power := func(to replicated.Power) {
+				set := &replicated.SetPower{Guest: "main1", To: to}
+				w.log.leader.d.submit(replicated.Command{By: engineer, SetPower: set}, true,
+					func(bool, replicated.Result) {})
+			}
+			h.powerOff("power cut")
+			cutOff(w, h)
+			w.after(8*time.Second, func() { power(replicated.PowerOff) })
+			w.after(10*time.Second, func() { confirmOff(w, h) })
+			w.after(12*time.Second, h.powerOn)
+			runsOn(w, 22*time.Second, h)
+			w.after(22*time.Second, func() { power(replicated.PowerOn) })
+			runsOn(w, 32*time.Second, other(w, h))
+		}},
 		{"a clone of the disk starts nothing", "", func(w *World, h *host) {
 			for _, o := range w.hosts {
 				o.powerOff("blackout")

@@ -169,7 +169,7 @@ func (s *State) latch(key AlarmKey, atMs int64, text string) {
 // alarmOn latches the alarm that follows from event e, if there is one. It also drops the alarms of a removed subject.
 func (s *State) alarmOn(e Event) {
 	switch e.Kind {
-	case EventGuestAssigned:
+	case EventGuestAssigned, EventGuestAdopted:
 		if e.Cause.Unplanned() && e.Cause != plan.CausePanic { // a panic has a latched alarm of its own
 			s.latch(AlarmKey{ID: AlarmGuestRestarted, Guest: e.Guest}, e.By.AtMs,
 				fmt.Sprintf("guest %s was interrupted and started again on host %s (%s)", e.Guest, e.Host, e.Cause))

@@ -43,7 +43,7 @@ image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=F
 release = $(GO) build -trimpath $(2) -ldflags '-s -w -buildid= -X main.release=$(VERSION)' -o $(OUT)/image/$(1) ./appliance
 MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) $(if $(SECURITY),-security $(SECURITY))
 
-demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (5 min): out/demo.html; ONLY=debian imports a Debian guest
+demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (3 min): out/demo.html; ONLY=debian imports a Debian guest
 
 acceptance: acceptance-$(or $(ON),package) ## run the demo's steps and more faults: out/acceptance.html; ONLY=STEPS, ON=image boots the appliance
 

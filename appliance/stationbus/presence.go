@@ -269,6 +269,8 @@ func (p *Presence) between(from, to, now time.Duration, guests []string) (list [
 				problem = p.interruption
 			} else if now-p.processed > maxBehind {
 				problem = "it is too busy to listen"
+			} else { // the period begins at a full second, which may be before this host began to listen
+				m.FromUs = max(m.FromUs, (p.completeSince - p.offset).Microseconds())
 			}
 		}
 		if problem != "" {

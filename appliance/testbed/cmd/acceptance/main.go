@@ -38,7 +38,8 @@ func main() {
 	flag.StringVar(&o.image, "image", "", "boot the hosts from this appliance image `file`")
 	flag.StringVar(&o.next, "next", "out/bumpless-next",
 		"`file` of the release to update to: a bumpless program, or with -image a bundle")
-	flag.DurationVar(&o.budget, "budget", 500*time.Millisecond, "downtime budget of each guest")
+	// An emulated guest needs up to 400 ms after a move until QEMU has translated its code again.
+	flag.DurationVar(&o.budget, "budget", 800*time.Millisecond, "downtime budget of each guest")
 	list := flag.Bool("list", false, "list the steps")
 	flag.Parse()
 	if *list {

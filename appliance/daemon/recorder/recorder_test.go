@@ -252,7 +252,7 @@ func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 }
 
 // A host that was off while a new leader began its chain must not export that chain without its start.
-func TestANewRecordMakesAHostFetchTheEarlierOnes(t *testing.T) {
+func TestAHostFetchesTheRecordsBeforeAReceivedOne(t *testing.T) {
 	h := newHosts(t)
 	writer, returned := h.all["host-a"], h.all["witness"]
 	var last audit.Envelope

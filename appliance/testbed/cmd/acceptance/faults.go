@@ -38,7 +38,7 @@ func (s *story) inject(situation string) (tripped int) {
 		}
 		answers = append(answers, answer)
 	}
-	s.say("FAULT of %d kA %s: %s", mergingunit.FaultA/1000, situation, strings.Join(answers, "; "))
+	s.logf("FAULT of %d kA %s: %s", mergingunit.FaultA/1000, situation, strings.Join(answers, "; "))
 	return tripped
 }
 
@@ -51,7 +51,7 @@ func (s *story) fault(situation string, want int) error {
 }
 
 // injectDuringMoves injects a fault at the worst moment of each move or restart of a protection: when its frames stop.
-// It does so until stop is called. The judge checks the trips.
+// It does so until stop is called. The step fails if a fault has no trip.
 func (s *story) injectDuringMoves() (stop func()) {
 	seen := map[string]observer.Sighting{} // each protection's last frame at the previous check
 	for _, guest := range refsite.Protections {

@@ -1,4 +1,4 @@
-// Command acceptance operates the reference site (see package refsite) through a list of steps, and judges each step
+// Command acceptance operates the reference site (see package refsite) through a list of steps, and evaluates each step
 // by what an independent listener records on the station bus. With -demo it runs the shorter list of `make demo`.
 //
 // It writes NAME.json (see Result), NAME.html, the verified records and the hosts' logs, where NAME is demo or
@@ -80,7 +80,7 @@ func run(ctx context.Context, o options, dir string) (err error) {
 	defer func() { err = errors.Join(err, site.Close()) }()
 
 	s := newStory(ctx, site, o, os.Stdout)
-	failed := s.tell(selected)
+	failed := s.runSteps(selected)
 	result := s.result(failed)
 	base := filepath.Join(o.Out, o.name())
 	if err := errors.Join(result.writeJSON(base+".json"), s.writePage(base+".html", result), s.saveLogs(base)); err != nil {

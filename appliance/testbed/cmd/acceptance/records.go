@@ -15,8 +15,8 @@ import (
 	"bumpless/appliance/testbed/refsite"
 )
 
-// checkRecords exports the signed records, verifies them offline, and compares them with the listener's capture.
-func (s *story) checkRecords() error {
+// verifyRecords exports the signed records, verifies them offline, and compares them with the listener's capture.
+func (s *story) verifyRecords() error {
 	var exported []byte
 	var records []audit.Record
 	err := s.await("the last records to be signed", time.Second, func() (err error) {
@@ -33,10 +33,10 @@ func (s *story) checkRecords() error {
 		return err
 	}
 	if len(records) == 0 {
-		s.say("the selected steps leave no records")
+		s.logf("the selected steps leave no records")
 		return nil
 	}
-	s.say("$ bumpless records export > records.jsonl")
+	s.logf("$ bumpless records export > records.jsonl")
 	if err := os.WriteFile(s.site.Laptop("records.jsonl"), exported, 0o644); err != nil {
 		return err
 	}
@@ -47,13 +47,13 @@ func (s *story) checkRecords() error {
 	errs := []error{err, os.WriteFile(base+".html", page, 0o644)}
 	c := s.capture()
 	for _, r := range records {
-		if err := c.judgeRecord(r); err != nil {
+		if err := c.checkRecord(r); err != nil {
 			errs = append(errs, fmt.Errorf("record %s (%s): %w", r.ID, r.Text, err))
 		} else {
 			s.records++
 		}
 	}
-	s.say("%d of %d records agree with the listener in every figure", s.records, len(records))
+	s.logf("%d of %d records agree with the listener in every figure", s.records, len(records))
 	return errors.Join(errs...)
 }
 
@@ -111,28 +111,28 @@ const (
 	stateLag = time.Second
 )
 
-// judgeRecord returns an error for each figure of r that contradicts the capture.
-func (c capture) judgeRecord(r audit.Record) error {
+// checkRecord returns an error for each figure of r that contradicts the capture.
+func (c capture) checkRecord(r audit.Record) error {
 	p := periodOf(r)
 	var errs []error
 	for _, m := range r.Measured {
-		if err := c.judgeMeasurement(m); err != nil {
+		if err := c.checkMeasurement(m); err != nil {
 			errs = append(errs, fmt.Errorf("%s's measurement of %s: %w", m.Host, m.Guest, err))
 		}
 	}
 	for _, l := range r.Limits {
-		if err := c.judgeLimit(l, r); err != nil {
+		if err := c.checkLimit(l, r); err != nil {
 			errs = append(errs, fmt.Errorf("the %s of %s: %w", l.Metric, l.Guest, err))
 		}
 	}
 	for _, place := range r.Before {
-		errs = append(errs, c.judgePlace("before", place, p.from))
+		errs = append(errs, c.checkPlace("before", place, p.from))
 	}
 	for _, place := range r.After {
-		errs = append(errs, c.judgePlace("after", place, p.to))
+		errs = append(errs, c.checkPlace("after", place, p.to))
 	}
 	if (r.Kind == audit.Move || r.Kind == audit.Evacuation) && len(r.Limits) > 0 {
-		errs = append(errs, c.judgeMove(r, r.Limits[0].Guest))
+		errs = append(errs, c.checkMove(r, r.Limits[0].Guest))
 	}
 	return errors.Join(errs...)
 }
@@ -181,7 +181,7 @@ func (c capture) gapAt(frames observer.Sightings, t time.Time) period {
 	return gap
 }
 
-func (c capture) judgeMeasurement(m audit.Measurement) error {
+func (c capture) checkMeasurement(m audit.Measurement) error {
 	if m.ToUs == 0 { // the host states that it did not listen
 		return inRange("frames", float64(m.Frames), 0, 0)
 	}
@@ -230,8 +230,8 @@ func lostFrames(frames observer.Sightings, p period) (lost int) {
 	return lost
 }
 
-// judgeLimit compares a limit's value with the guest's reports, which are more frequent than its supervised stream.
-func (c capture) judgeLimit(l audit.Limit, r audit.Record) error {
+// checkLimit compares a limit's value with the guest's reports, which are more frequent than its supervised stream.
+func (c capture) checkLimit(l audit.Limit, r audit.Record) error {
 	passed := r.Verdict == audit.Passed
 	if l.Measured == nil {
 		if passed {
@@ -243,7 +243,7 @@ func (c capture) judgeLimit(l audit.Limit, r audit.Record) error {
 	value := float64(within(reports, p).MaxInstances())
 	err := inRange("the value", *l.Measured, value, value)
 	if l.Metric == audit.Blackout {
-		// A host cannot tell when, between two frames of the supervised stream, the guest stopped or resumed.
+		// A host cannot see at which time between two frames of the supervised stream the guest stopped.
 		_, interval := c.supervised(l.Guest)
 		blackout := max(0, gapsEnding(reports, p).length()-c.interval)
 		value, err = milliseconds(blackout), about("the value", *l.Measured, blackout, interval+2*c.interval)
@@ -254,8 +254,8 @@ func (c capture) judgeLimit(l audit.Limit, r audit.Record) error {
 	return err
 }
 
-// judgePlace returns an error if a guest was publishing around time t, but not from the host that a record names.
-func (c capture) judgePlace(field string, place audit.Place, t time.Time) error {
+// checkPlace returns an error if a guest was publishing around time t, but not from the host that a record names.
+func (c capture) checkPlace(field string, place audit.Place, t time.Time) error {
 	p := period{t, t}.widen(stateLag + c.budget)
 	seen := within(c.reports[place.Guest], p)
 	down := len(seen) == 0 || longestGap(c.reports[place.Guest], p).length() > c.budget+c.interval
@@ -265,8 +265,8 @@ func (c capture) judgePlace(field string, place audit.Place, t time.Time) error 
 	return fmt.Errorf("%s: %s is on %q; it published from %s", field, place.Guest, place.Host, seen.Source())
 }
 
-// judgeMove compares the outcome and the migration process's figures of a move with the capture.
-func (c capture) judgeMove(r audit.Record, guest string) error {
+// checkMove compares the outcome and the migration process's figures of a move with the capture.
+func (c capture) checkMove(r audit.Record, guest string) error {
 	p, moved := periodOf(r).widen(stateLag), false
 	for before, after := range changes(within(c.reports[guest], p)) {
 		moved = moved || before.Report.BootID == after.Report.BootID

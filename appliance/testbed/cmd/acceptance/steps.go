@@ -14,7 +14,7 @@ import (
 )
 
 // step is one part of the story. It begins with a healthy site. After run, the story waits until the site is healthy
-// again, and then judges the step by what the listener has recorded. Unless run sets story.allowed, every guest must
+// again, and then evaluates the step by what the listener has recorded. Unless run sets story.allowed, every guest must
 // have kept running, with no blackout longer than its budget.
 type step struct {
 	name, title string
@@ -63,7 +63,7 @@ var steps = []step{{
 	run: (*story).update,
 }, {
 	name: "records", title: "verify the signed records, and compare their figures with the listener's",
-	run: (*story).checkRecords, demo: true, always: true, readOnly: true,
+	run: (*story).verifyRecords, demo: true, always: true, readOnly: true,
 }}
 
 func listSteps(out io.Writer) {
@@ -103,8 +103,8 @@ func selectSteps(only string, demo, onImage bool) (selected, omitted []step, err
 
 func (s *story) install() error {
 	s.allowed = allowance{restarts: Guests, unprotected: true}
-	s.say("two servers and a witness are set up; the engineer's laptop has the vendors' qcow2 images, their")
-	s.say("libvirt XML and the station's SCD file")
+	s.logf("two servers and a witness are set up; the engineer's laptop has the vendors' qcow2 images, their")
+	s.logf("libvirt XML and the station's SCD file")
 	stop := s.every(time.Second, s.reminder("the hosts to boot and be set up"))
 	err := errors.Join(s.site.Deliver(s.ctx), s.site.Install(s.ctx))
 	stop()
@@ -117,12 +117,12 @@ func (s *story) install() error {
 	if err := s.awaitStatus("the hosts to form a cluster", healthy); err != nil {
 		return err
 	}
-	s.say("the engineer adds the guests, lets the site restart a hung protection, and replicates the gateway's disk")
+	s.logf("the engineer adds the guests, lets the site restart a hung protection, and replicates the gateway's disk")
 	added := time.Now()
 	if err := s.site.AddGuests(s.ctx, s.via, s.do); err != nil {
 		return err
 	}
-	s.say("the guests boot through UEFI, under emulation")
+	s.logf("the guests boot through UEFI, under emulation")
 	for _, guest := range Guests {
 		if err := s.awaitBoot(guest, added); err != nil {
 			return err
@@ -242,11 +242,11 @@ func (s *story) maintenance() error {
 	if err := s.awaitAlarm(began, api.AlarmGroupSharesHost); err != nil {
 		return err
 	}
-	s.say("%s is switched off for the work", HostA)
+	s.logf("%s is switched off for the work", HostA)
 	if err := errors.Join(s.site.PowerCut(HostA), s.fault("while "+HostA+" is off", 2)); err != nil {
 		return err
 	}
-	s.say("%s is switched on again", HostA)
+	s.logf("%s is switched on again", HostA)
 	if err := s.site.PowerOn(HostA); err != nil {
 		return err
 	}
@@ -272,7 +272,7 @@ func (s *story) awaitLease(host string) error {
 
 func (s *story) hung() error {
 	s.allowed.restarts = []string{Main2}
-	s.say("the application of %s hangs; its kernel and its QEMU keep running", Main2)
+	s.logf("the application of %s hangs; its kernel and its QEMU keep running", Main2)
 	began := time.Now()
 	return inSequence(
 		func() error { return s.site.Hang(Main2) },
@@ -286,7 +286,7 @@ func (s *story) hung() error {
 
 func (s *story) panicked() error {
 	s.allowed.restarts = []string{Main1}
-	s.say("the kernel of %s panics, and does not reboot by itself", Main1)
+	s.logf("the kernel of %s panics, and does not reboot by itself", Main1)
 	began := time.Now()
 	return inSequence(
 		func() error { return s.site.Panic(Main1) },
@@ -299,13 +299,13 @@ func (s *story) panicked() error {
 func (s *story) failingDisk() error {
 	host, packages := HostB, s.site.Machines.(*Packages)
 	s.via = other(host)
-	s.say("the NVMe disk of %s reports that it has become read-only; nobody types a command", host)
+	s.logf("the NVMe disk of %s reports that it has become read-only; nobody types a command", host)
 	return s.moving(
 		func() error { return packages.SetDiskFailing(host, true) },
 		func() error { return s.awaitOn(other(host), Guests...) },
 		s.command("status"),
 		func() error {
-			s.say("%s is empty, and its disk is repaired; it reports a better health after at most 20 s", host)
+			s.logf("%s is empty, and its disk is repaired; it reports a better health after at most 20 s", host)
 			return packages.SetDiskFailing(host, false)
 		},
 		s.awaitApart,
@@ -316,16 +316,16 @@ func (s *story) powerCut() error {
 	host := s.hostOf(Gateway)
 	protection := s.guestsOn(host, Protections)[0]
 	s.via, s.allowed.restarts = other(host), []string{protection, Gateway}
-	s.say("%s loses its power; it runs %s and %s", host, protection, Gateway)
+	s.logf("%s loses its power; it runs %s and %s", host, protection, Gateway)
 	cut := time.Now()
 	if err := errors.Join(s.site.PowerCut(host), s.fault("just after the power cut", 1)); err != nil {
 		return err
 	}
-	s.say("after the failover delay, %s starts on %s from the replica of its disk", Gateway, other(host))
+	s.logf("after the failover delay, %s starts on %s from the replica of its disk", Gateway, other(host))
 	if err := errors.Join(s.awaitBoot(Gateway, cut), s.do("status")); err != nil {
 		return err
 	}
-	s.say("%s has power again, and starts its protection", host)
+	s.logf("%s has power again, and starts its protection", host)
 	if err := s.site.PowerOn(host); err != nil {
 		return err
 	}
@@ -364,7 +364,7 @@ func (s *story) daemonKilled() error {
 	if err != nil {
 		return err
 	}
-	s.say("the daemon of %s is killed; its protection must keep running, and %s must fail over", host, Gateway)
+	s.logf("the daemon of %s is killed; its protection must keep running, and %s must fail over", host, Gateway)
 	killed := time.Now()
 	return inSequence(
 		func() error { return packages.KillDaemon(host) },
@@ -372,7 +372,7 @@ func (s *story) daemonKilled() error {
 		func() error { return s.awaitBoot(Gateway, killed) },
 		s.command("status"),
 		func() error {
-			s.say("the daemon of %s is started again", host)
+			s.logf("the daemon of %s is started again", host)
 			return packages.StartDaemon(host)
 		},
 	)
@@ -384,12 +384,12 @@ func (s *story) lansDown() error {
 	if err != nil {
 		return err
 	}
-	s.say("no host reaches another; both protections must keep running, and %s stops when its lease ends", Gateway)
+	s.logf("no host reaches another; both protections must keep running, and %s stops when its lease ends", Gateway)
 	cut := time.Now()
 	if err := errors.Join(s.site.SetLANs(false), s.outlast(delay, "while both LANs are down")); err != nil {
 		return err
 	}
-	s.say("the LANs work again")
+	s.logf("the LANs work again")
 	if err := s.site.SetLANs(true); err != nil {
 		return err
 	}
@@ -403,20 +403,20 @@ func (s *story) allPowerCut() error {
 	if err := errors.Join(s.site.PowerCut(HostA), s.site.PowerCut(HostB), s.site.PowerCut(Witness)); err != nil {
 		return err
 	}
-	s.say("%s has power again; without a quorum it must start %s", HostA, first)
+	s.logf("%s has power again; without a quorum it must start %s", HostA, first)
 	return inSequence(
 		func() error { return s.site.PowerOn(HostA) },
 		func() error { return s.awaitBoot(first, cut) },
 		func() error { return s.fault("while only "+HostA+" has power", 1) },
 		s.command("status"),
 		func() error {
-			s.say("%s and the witness have power again; %s must keep running", HostB, first)
+			s.logf("%s and the witness have power again; %s must keep running", HostB, first)
 			returned := time.Now()
 			return inSequence(
 				func() error { return errors.Join(s.site.PowerOn(HostB), s.site.PowerOn(Witness)) },
 				func() error { return s.awaitBoot(second, cut) },
 				func() error { return s.awaitBoot(Gateway, cut) },
-				func() error { return s.capture().judgeGuest(first, period{returned, time.Now()}, false) },
+				func() error { return s.capture().checkGuest(first, period{returned, time.Now()}, false) },
 			)
 		},
 	)
@@ -431,7 +431,7 @@ func (s *story) update() error {
 		err := inSequence(
 			func() error { return s.drain(host) },
 			func() error {
-				s.say("the new release is installed on %s, and its daemon is restarted", host)
+				s.logf("the new release is installed on %s, and its daemon is restarted", host)
 				return errors.Join(packages.ReplaceProgram(host, s.options.next), packages.StopDaemon(host))
 			},
 			func() error { return s.fault("while the daemon of "+host+" is stopped", 2) },

@@ -43,8 +43,8 @@ func newStory(ctx context.Context, site *refsite.Site, o options, out io.Writer)
 	return &story{ctx: ctx, site: site, options: o, out: out, began: time.Now(), via: refsite.HostA}
 }
 
-// tell runs the steps, and stops at the first one that fails.
-func (s *story) tell(steps []step) error {
+// runSteps runs the steps, and stops at the first one that fails.
+func (s *story) runSteps(steps []step) error {
 	for i, st := range steps {
 		s.print("")
 		s.print(fmt.Sprintf("== %d of %d: %s", i+1, len(steps), st.title))
@@ -55,7 +55,7 @@ func (s *story) tell(steps []step) error {
 			err = s.settle()
 		}
 		during := period{began, time.Now()}
-		err = errors.Join(err, s.site.Bus.Err(), s.capture().judge(during, s.allowed))
+		err = errors.Join(err, s.site.Bus.Err(), s.capture().check(during, s.allowed))
 		s.steps = append(s.steps, StepResult{
 			Name: st.name, Title: st.title, AtS: s.seconds(began), TookS: during.length().Seconds(), Passed: err == nil,
 		})
@@ -69,10 +69,10 @@ func (s *story) tell(steps []step) error {
 
 // diagnose prints the site's own view after a failure.
 func (s *story) diagnose() {
-	s.say("the step has failed; the site reports:")
+	s.logf("the step has failed; the site reports:")
 	for _, command := range []string{"status", "events"} {
 		if err := s.do(command); err != nil {
-			s.say("%v", err)
+			s.logf("%v", err)
 		}
 	}
 }
@@ -86,8 +86,8 @@ func (s *story) print(line string) {
 	fmt.Fprintln(s.out, line)
 }
 
-// say prints a line with the time since the start.
-func (s *story) say(format string, args ...any) {
+// logf prints a line with the time since the start.
+func (s *story) logf(format string, args ...any) {
 	s.print(fmt.Sprintf("%6.1f s  %s", s.seconds(time.Now()), fmt.Sprintf(format, args...)))
 }
 
@@ -109,7 +109,7 @@ func (c *commandOutput) Write(b []byte) (int, error) {
 	}
 }
 
-// Time limits, before scaling. They only end a run that is stuck; the judge has the limits that count.
+// Time limits, before scaling. They only end a run that is stuck; check.go has the limits that count.
 const (
 	commandTimeout = 3 * time.Minute
 	waitTimeout    = 2 * time.Minute
@@ -117,7 +117,7 @@ const (
 
 // do runs a bumpless command on the laptop, and prints it with its output.
 func (s *story) do(args ...string) error {
-	s.say("$ bumpless %s", strings.Join(args, " "))
+	s.logf("$ bumpless %s", strings.Join(args, " "))
 	ctx, cancel := context.WithTimeout(s.ctx, s.site.Scale(commandTimeout))
 	defer cancel()
 	cmd := s.site.Command(ctx, s.via, args...)
@@ -175,7 +175,7 @@ func (s *story) reminder(what string) func() {
 		quiet := time.Since(s.printed)
 		s.mu.Unlock()
 		if quiet > min(time.Minute, s.site.Scale(maxQuiet)) {
-			s.say("waiting for %s", what)
+			s.logf("waiting for %s", what)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func (s *story) awaitAlarm(cause time.Time, id api.AlarmID) error {
 	return s.awaitStatus("the alarm "+string(id), func(status api.Status) error {
 		for _, a := range status.Alarms {
 			if a.ID == id {
-				s.say("alarm %s after %.1f s: %s", a.ID, time.Since(cause).Seconds(), a.Text)
+				s.logf("alarm %s after %.1f s: %s", a.ID, time.Since(cause).Seconds(), a.Text)
 				return nil
 			}
 		}
@@ -279,7 +279,7 @@ func (s *story) awaitBoot(guest string, cause time.Time) error {
 	}
 	seen := s.site.Bus.Between(s.site.Guest(guest).Settings.GocbRef, cause, time.Now())
 	first := seen[slices.IndexFunc(seen, func(x observer.Sighting) bool { return x.Report.BootID != old })]
-	s.say("%s has booted and publishes from %s, after %.1f s", guest, first.Source, first.At.Sub(cause).Seconds())
+	s.logf("%s has booted and publishes from %s, after %.1f s", guest, first.Source, first.At.Sub(cause).Seconds())
 	return nil
 }
 

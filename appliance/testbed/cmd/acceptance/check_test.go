@@ -56,7 +56,7 @@ func checkError(t *testing.T, name string, err error, want string) {
 	}
 }
 
-func TestTheJudgeFindsEachBrokenPromise(t *testing.T) {
+func TestCheckFindsEachBrokenPromise(t *testing.T) {
 	restart := replace(Gateway, publishes(HostA, 3, 0, 20_000), publishes(HostB, 4, 45_000, 60_000))
 	gatewayMayRestart := allowance{restarts: []string{Gateway}}
 	for _, test := range []struct {
@@ -93,7 +93,7 @@ func TestTheJudgeFindsEachBrokenPromise(t *testing.T) {
 	} {
 		c := goodCapture()
 		test.change(&c)
-		checkError(t, test.name, c.judge(period{c.began, c.ended}, test.allowed), test.want)
+		checkError(t, test.name, c.check(period{c.began, c.ended}, test.allowed), test.want)
 	}
 }
 
@@ -120,7 +120,7 @@ func goodRecord() audit.Record {
 	}.Evaluate()
 }
 
-func TestTheJudgeFindsEachFalseFigureInARecord(t *testing.T) {
+func TestCheckRecordFindsEachFalseFigure(t *testing.T) {
 	for want, change := range map[string]func(*audit.Record){
 		"":                        func(*audit.Record) {},
 		"gap_ms is 100.0":         func(r *audit.Record) { r.Measured[0].GapMs = 100 },
@@ -140,7 +140,7 @@ func TestTheJudgeFindsEachFalseFigureInARecord(t *testing.T) {
 	} {
 		r := goodRecord()
 		change(&r)
-		checkError(t, want, recordedCapture().judgeRecord(r), want)
+		checkError(t, want, recordedCapture().checkRecord(r), want)
 	}
 }
 

@@ -65,11 +65,11 @@ type allowance struct {
 	unprotected bool     // both protections may be down at the same time
 }
 
-// judge returns an error for each promise that was broken during p.
-func (c capture) judge(p period, allowed allowance) error {
+// check returns an error for each promise that was broken during p.
+func (c capture) check(p period, allowed allowance) error {
 	var errs []error
 	for _, guest := range refsite.Guests {
-		if err := c.judgeGuest(guest, p, slices.Contains(allowed.restarts, guest)); err != nil {
+		if err := c.checkGuest(guest, p, slices.Contains(allowed.restarts, guest)); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", guest, err))
 		}
 	}
@@ -94,8 +94,8 @@ func (c capture) judge(p period, allowed allowance) error {
 	return errors.Join(errs...)
 }
 
-// judgeGuest returns an error for the first promise that was broken for one guest during p.
-func (c capture) judgeGuest(guest string, p period, mayRestart bool) error {
+// checkGuest returns an error for the first promise that was broken for one guest during p.
+func (c capture) checkGuest(guest string, p period, mayRestart bool) error {
 	all := c.reports[guest]
 	if n := within(all, p).MaxInstances(); n > 1 {
 		return fmt.Errorf("%d instances ran at the same time", n)

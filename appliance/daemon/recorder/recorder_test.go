@@ -275,7 +275,8 @@ func TestAHostFetchesTheRecordsBeforeAReceivedOne(t *testing.T) {
 	if _, err := returned.Keep(t.Context(), last); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(catchUpInterval * 3 / 4); len(returned.Store.List()) < 3; time.Sleep(10 * time.Millisecond) {
+	end := time.Now().Add(catchUpInterval * 3 / 4)
+	for ; len(returned.Store.List()) < 3; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("the host has %d records; want 3", len(returned.Store.List()))
 		}

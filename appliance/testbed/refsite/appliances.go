@@ -50,7 +50,8 @@ func (a *Appliances) install(ctx context.Context) error {
 	for _, host := range Hosts {
 		for _, network := range networks {
 			port := testbed.Port(host, network)
-			if err := errors.Join(testbed.IP("tuntap add mode tap name", port), a.site.Bed.Heal(host, network)); err != nil {
+			err := errors.Join(testbed.IP("tuntap add mode tap name", port), a.site.Bed.Heal(host, network))
+			if err != nil {
 				return err
 			}
 		}

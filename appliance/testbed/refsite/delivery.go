@@ -124,7 +124,8 @@ const restartWhenSilent = 6 * time.Second
 // replicated. run runs a bumpless command on the laptop, through the host via.
 func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...string) error) error {
 	budget := fmt.Sprint("--budget-ms=", s.Scale(s.Budget).Milliseconds())
-	if err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget); err != nil {
+	err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget)
+	if err != nil {
 		return err
 	}
 	if err := run("guest", "add", "gateway.xml", "--off", budget); err != nil {

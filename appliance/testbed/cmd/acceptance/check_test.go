@@ -82,7 +82,7 @@ func TestCheckFindsEachBrokenPromise(t *testing.T) {
 		{"a corrupt page", func(c *capture) { c.reports[Main2][900].Report.CorruptPages = 1 }, allowance{}, "corrupt"},
 		{"no trip", func(c *capture) { c.trips = nil }, allowance{}, "no protection tripped"},
 		{"a late trip", func(c *capture) { c.trips[Main2] = tripAt(20_700, 0) }, allowance{}, "no protection tripped"},
-		{"a repeated trip", func(c *capture) { c.trips[Main2] = tripAt(20_120, 3) }, allowance{}, "no protection tripped"},
+		{"an old trip", func(c *capture) { c.trips[Main2] = tripAt(20_120, 3) }, allowance{}, "no protection tripped"},
 		{"a stale trip", func(c *capture) { c.trips[Main1] = tripAt(25_000, 0) }, allowance{}, "without a fault"},
 		{"an unprotected bay", func(c *capture) {
 			for boot, guest := range Protections {
@@ -162,7 +162,8 @@ func TestSelectSteps(t *testing.T) {
 	}
 	selected, omitted, err := selectSteps("", false, true)
 	if err != nil || len(selected)+len(omitted) != len(steps) || !slices.Contains(names(omitted), "disk") {
-		t.Errorf("selectSteps() on the image = %v, %v, %v; want every step in one list", names(selected), names(omitted), err)
+		t.Errorf("selectSteps() on the image = %v, %v, %v; want every step in one list",
+			names(selected), names(omitted), err)
 	}
 	_, _, err = selectSteps("nothing", false, false)
 	checkError(t, "an unknown step", err, `no step "nothing"`)

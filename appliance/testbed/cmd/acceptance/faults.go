@@ -33,7 +33,8 @@ func (s *story) inject(situation string) (tripped int) {
 	for _, guest := range refsite.Protections {
 		answer := guest + " did not trip"
 		if trip, ok := c.trip(guest, fault); ok {
-			answer = fmt.Sprintf("%s on %s tripped after %d ms", guest, trip.Source, trip.At.Sub(fault.from).Milliseconds())
+			answer = fmt.Sprintf("%s on %s tripped after %d ms", guest, trip.Source,
+				trip.At.Sub(fault.from).Milliseconds())
 			tripped++
 		}
 		answers = append(answers, answer)

@@ -73,7 +73,9 @@ func run(ctx context.Context, o options, dir string) (err error) {
 	if o.next, err = filepath.Abs(o.next); err != nil {
 		return err
 	}
-	site, err := refsite.New(refsite.Options{Dir: dir, Binary: o.Binary, Cache: o.Cache, Image: o.image, Budget: o.budget})
+	site, err := refsite.New(refsite.Options{
+		Dir: dir, Binary: o.Binary, Cache: o.Cache, Image: o.image, Budget: o.budget,
+	})
 	if err != nil {
 		return err
 	}
@@ -83,7 +85,8 @@ func run(ctx context.Context, o options, dir string) (err error) {
 	failed := s.runSteps(selected)
 	result := s.result(failed)
 	base := filepath.Join(o.Out, o.name())
-	if err := errors.Join(result.writeJSON(base+".json"), s.writePage(base+".html", result), s.saveLogs(base)); err != nil {
+	err = errors.Join(result.writeJSON(base+".json"), s.writePage(base+".html", result), s.saveLogs(base))
+	if err != nil {
 		return errors.Join(failed, err)
 	}
 	result.print(os.Stdout)

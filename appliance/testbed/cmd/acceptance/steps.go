@@ -111,7 +111,12 @@ func (s *story) install() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.awaitDaemon(HostA), s.awaitDaemon(HostB), s.awaitDaemon(Witness), s.do("init")); err != nil {
+	for _, host := range Hosts {
+		if err := s.awaitDaemon(host); err != nil {
+			return err
+		}
+	}
+	if err := s.do("init"); err != nil {
 		return err
 	}
 	if err := s.awaitStatus("the hosts to form a cluster", healthy); err != nil {
@@ -299,7 +304,7 @@ func (s *story) panicked() error {
 func (s *story) failingDisk() error {
 	host, packages := HostB, s.site.Machines.(*Packages)
 	s.via = other(host)
-	s.logf("the NVMe disk of %s reports that it has become read-only; nobody types a command", host)
+	s.logf("the NVMe disk of %s reports that it has become read-only; the site reacts by itself", host)
 	return s.moving(
 		func() error { return packages.SetDiskFailing(host, true) },
 		func() error { return s.awaitOn(other(host), Guests...) },

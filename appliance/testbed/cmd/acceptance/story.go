@@ -259,8 +259,8 @@ func (s *story) awaitBus(what, guest string, ok func(observer.Sighting) bool) er
 // awaitOn waits until the guests publish from the host.
 func (s *story) awaitOn(host string, guests ...string) error {
 	for _, guest := range guests {
-		err := s.awaitBus(guest+" to publish from "+host, guest, func(x observer.Sighting) bool { return x.Source == host })
-		if err != nil {
+		there := func(x observer.Sighting) bool { return x.Source == host }
+		if err := s.awaitBus(guest+" to publish from "+host, guest, there); err != nil {
 			return err
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // These rules are part of the threat model. The table in SECURITY.md pins the exact roles.
 func TestRolesFitTheEffect(t *testing.T) {
 	all := append(slices.Clone(pki.Roles), HostRole)
-	// A daemon forwards these requests to another host.
-	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/"}
+	// A daemon forwards these requests to another host, or submits them in its host's name.
+	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/", "alarm/lockout"}
 	for _, r := range Routes() {
 		has := func(role string) bool { return slices.Contains(r.Roles, role) }
 		for _, role := range r.Roles {

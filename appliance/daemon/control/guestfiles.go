@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -36,4 +37,18 @@ func filesOf(g config.Guest) (list []string) {
 		list = append(list, file)
 	}
 	return list
+}
+
+// checkSupervision returns an error if a user other than an engineer changes the redundancy group of a guest that has
+// one, or the streams that prove its ability to trip. Such a change would pass the gate as --force does.
+func checkSupervision(by api.Caller, was, g config.Guest) error {
+	changed := g.RedundancyGroup != was.RedundancyGroup ||
+		len(was.Streams) > 0 && !reflect.DeepEqual(g.Streams, was.Streams) ||
+		was.HeartbeatMs > 0 && g.HeartbeatMs != was.HeartbeatMs
+	if by.Role == api.Engineer || was.RedundancyGroup == "" || !changed {
+		return nil
+	}
+	return refuse("permission-denied",
+		"%s has the role %s, but changing the redundancy group, streams or heartbeat of protection %s needs the role %s",
+		by.Name, by.Role, g.Name, api.Engineer)
 }

@@ -40,3 +40,26 @@ func TestOnlyEngineerMayAttachHostFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOperatorCannotEditAProtectionOutOfSupervision(t *testing.T) {
+	was := config.Guest{RedundancyGroup: "bay-1", HeartbeatMs: 10, Streams: []config.Stream{{GOOSE: "trip"}}}
+	for _, c := range []struct {
+		name    string
+		edit    func(*config.Guest)
+		refused bool
+	}{
+		{"budget", func(g *config.Guest) { g.BudgetMs = 500 }, false},
+		{"group", func(g *config.Guest) { g.RedundancyGroup = "" }, true},
+		{"streams", func(g *config.Guest) { g.Streams = nil }, true},
+		{"heartbeat", func(g *config.Guest) { g.HeartbeatMs = 0 }, true},
+	} {
+		g := was
+		c.edit(&g)
+		if err := checkSupervision(api.Caller{Role: api.Operator}, was, g); (err != nil) != c.refused {
+			t.Errorf("an operator changes the %s: checkSupervision() = %v; want refused %v", c.name, err, c.refused)
+		}
+		if err := checkSupervision(api.Caller{Role: api.Engineer}, was, g); err != nil {
+			t.Errorf("an engineer changes the %s: checkSupervision() = %v; want nil", c.name, err)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -128,7 +129,7 @@ func (b *Backend) admitGuest(
 ) ([]string, error) {
 	g, _ := next.Guest(define.Name)
 	was, known := old.Guest(g.Name)
-	if err := checkHostFiles(by, was, g); err != nil {
+	if err := cmp.Or(checkHostFiles(by, was, g), checkSupervision(by, was, g)); err != nil {
 		return nil, err
 	}
 	// The state does not know where the local disks of a stopped guest are if it gets them back, as in a rollback.

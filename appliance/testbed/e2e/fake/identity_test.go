@@ -36,7 +36,10 @@ func TestE2EClonedHostRunsNoSecondInstance(t *testing.T) {
 		image).CombinedOutput(); err != nil {
 		t.Fatal(err, string(out))
 	}
-	_, err := c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile,
+	// The spare has its own watchdog, at the path that the configuration names for host-a.
+	_, err := c.Bed.Host(spare).Exec(within(t), "mount", "--bind", c.Bed.StripSocket(spare), c.Bed.StripSocket(hostA))
+	must(t, err)
+	_, err = c.Bed.Host(spare).StartDaemon(within(t), c.Options().Binary, "run", "--host-file", HostFile,
 		"--host", hostA)
 	must(t, err)
 	time.Sleep(30 * time.Second)

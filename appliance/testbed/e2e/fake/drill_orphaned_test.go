@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 )
 
 // Two users request a drill at the same moment on two hosts, and only one drill runs. The host that runs it dies just
@@ -36,25 +37,22 @@ func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 			})
 		}()
 	}
-	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
+	drillRuns := func(s api.Status) bool {
+		return slices.ContainsFunc(s.Notes, func(n string) bool { return strings.HasPrefix(n, "drill ") })
+	}
+	// The link drill goes first. A power drill could switch off the leader before the other request has its answer.
 	begin(hostB, api.DrillRequest{Kind: "link", Target: hostB})
+	c.status(WitnessHost, "the link drill to start", drillRuns)
+	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
 	var refused *api.Refusal
 	if err := <-ended; !errors.As(err, &refused) || refused.Code != "busy" {
-		t.Fatalf("the first answer to two drills is %v; want one refused, as busy", err)
+		t.Fatalf("the answer to a second drill is %v; want a refusal with the code busy", err)
 	}
-	if strings.Contains(refused.Text, "power") {
-		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() &&
-			time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		}
-		must(t, c.Bed.PowerCut(WitnessHost))
-	} else { // the link drill won the race
-		must(t, <-ended)
-		begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
-		for end := time.Now().Add(30 * time.Second); c.Bed.Host(hostA).On() &&
-			time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		}
-		must(t, c.Bed.PowerCut(WitnessHost))
-	}
+	must(t, <-ended)
+	c.status(WitnessHost, "full redundancy", func(s api.Status) bool { return !drillRuns(s) && s.Redundancy.Redundant })
+	begin(WitnessHost, api.DrillRequest{Kind: "power", Target: hostA})
+	e2e.WaitFor(t, "host-a to be switched off", func() bool { return !c.Bed.Host(hostA).On() })
+	must(t, c.Bed.PowerCut(WitnessHost))
 	lost := time.Now()
 	t.Logf("%5.1f s  the drill's runner has no power; host-a is on: %v",
 		time.Since(from).Seconds(), c.Bed.Host(hostA).On())
@@ -79,9 +77,7 @@ func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
 		}
 	}
 	c.undisturbed(2, from)
-	if _, err := c.Wait(30*time.Second, "the drill's end", func(s api.Status) bool {
-		return !slices.ContainsFunc(s.Notes, func(n string) bool { return strings.HasPrefix(n, "drill ") })
-	}); err != nil {
+	if _, err := c.Wait(30*time.Second, "the drill's end", func(s api.Status) bool { return !drillRuns(s) }); err != nil {
 		t.Error(err)
 	}
 }

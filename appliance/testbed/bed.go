@@ -26,8 +26,9 @@ type Bed struct {
 	strip   *strip
 }
 
-// Names of the two LANs and the station bus. Each is a bridge in the fabric. LANA and LANB are also interface
-// names on the hosts, where the bus interface is bus0 and belongs to the bridge BusBridge.
+// Names of the two LANs and the station bus. Each is a bridge in the fabric, the network namespace that connects the
+// simulated hosts. LANA and LANB are also interface names on the hosts. A host's interface to the station bus is bus0,
+// which belongs to the host's bridge BusBridge.
 const (
 	LANA      = "lana"
 	LANB      = "lanb"
@@ -132,7 +133,8 @@ func Address(n int, lan string) string {
 	return fmt.Sprintf("10.77.%d.%d", map[string]int{LANA: 1, LANB: 2, Bus: 3}[lan], n)
 }
 
-// Port returns the name of the fabric interface that connects the host to the LAN.
+// Port returns the name of the switch port (an interface in the test bed's own network namespace) that connects the
+// host to the LAN.
 func Port(host, lan string) string { return host + "." + lan }
 
 // PowerCut kills all processes of a host at once. It also deletes the host's links, because the kernel is slow to
@@ -150,7 +152,7 @@ func (b *Bed) PowerCut(host string) error {
 func (b *Bed) cut(h *Host) error {
 	b.strip.disarm(h.Name)
 	err := h.PowerCut()
-	b.strip.disarm(h.Name) // a holder may have started meanwhile
+	b.strip.disarm(h.Name) // a process on the host may have armed the watchdog again before it was killed
 	for _, lan := range []string{Bus, LANA, LANB} {
 		_ = IP("link del", Port(h.Name, lan)) // the kernel may already have removed the veth pair
 	}
@@ -170,10 +172,10 @@ func (b *Bed) Close() error {
 	return errors.Join(errs...)
 }
 
-// IP runs the ip command in the fabric. It splits each argument at spaces.
+// IP runs the ip command in the test bed's own network namespace, outside all hosts. It splits each argument at spaces.
 func IP(words ...string) error { return Run("ip", words...) }
 
-// Run runs a program in the fabric. It splits each argument at spaces.
+// Run runs a program in the test bed's own network namespace, outside all hosts. It splits each argument at spaces.
 func Run(program string, words ...string) error {
 	args := strings.Fields(strings.Join(words, " "))
 	cmd := exec.Command(program, args...)

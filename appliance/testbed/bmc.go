@@ -9,8 +9,8 @@ import (
 	"bumpless/watchdog/fence/fakebmc"
 )
 
-// BMC simulates a server's baseboard management controller. It serves IPMI in LAN A, even while its host is off,
-// and switches the host's power. Its IP address belongs to the fabric.
+// BMC simulates a server's baseboard management controller. It serves IPMI in LAN A and switches the host's power. Its
+// IP address is in the test bed's own network namespace, so it answers even while its host is off.
 type BMC struct {
 	cluster *Cluster
 	host    string
@@ -42,7 +42,7 @@ func (b *BMC) PowerOn() bool {
 	return b.stuck || b.cluster.Bed.Host(b.host).On()
 }
 
-// Switch implements fakebmc.Chassis. A server boots after the BMC has answered.
+// Switch turns the host's power on or off, and implements fakebmc.Chassis. It does not wait for the host to boot.
 func (b *BMC) Switch(on bool) error {
 	b.mu.Lock()
 	b.requests++

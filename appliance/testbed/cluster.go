@@ -52,7 +52,8 @@ type ClusterOptions struct {
 	BeforeStart func(c *Cluster, host string) error
 	// CertificatesFrom is the start of the host certificates' validity. The default is now.
 	CertificatesFrom time.Time
-	// NoSampledValues leaves out the merging unit, which costs CPU time. Fake guests do not subscribe to it.
+	// NoSampledValues leaves out the simulated merging unit that sends Sampled Values, to save CPU time. Guests of the
+	// fake QEMU do not need these values.
 	NoSampledValues bool
 	// Off powers the hosts on without starting their daemons.
 	Off bool
@@ -245,8 +246,8 @@ func (c *Cluster) Socket(host string) string {
 	return fmt.Sprintf("/proc/%d/root%s/bumpless/api.sock", c.Bed.Host(host).PID(), RunDir)
 }
 
-// Wait polls the hosts' daemons until ok accepts the status of one of them, and returns that status.
-// It fails after limit, with what as the description of the awaited state.
+// Wait polls the hosts' daemons until ok accepts the status of one of them, and returns that status. If that takes
+// longer than limit, it returns an error that uses the text in what to describe the awaited state.
 func (c *Cluster) Wait(limit time.Duration, what string, ok func(api.Status) bool) (api.Status, error) {
 	var last api.Status
 	var lastErr error

@@ -21,8 +21,8 @@ func echoLease(_ context.Context, _ api.Caller, r api.LeaseRequest) (api.LeaseAn
 	return api.LeaseAnswer{Granted: true, Reason: r.Boot}, nil
 }
 
-// exchangeBed starts one host that serves the control API. It returns the test bed and a client in the fabric, which
-// has an address in each LAN.
+// exchangeBed starts one host that serves the control API. It returns the test bed and an API client that runs outside
+// the host and has an address in each LAN.
 func exchangeBed(t *testing.T) (*Bed, *rpc.Client) {
 	t.Helper()
 	dir, bed := t.TempDir(), newBed(t, Options{Hosts: []string{hostA}})

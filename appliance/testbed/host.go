@@ -39,7 +39,8 @@ const (
 	DiskDir = "/run/disk"
 )
 
-// request is a message to a host's supervisor. Requests and answers are sent as lines of JSON.
+// request is a message from the test bed to the init process of a simulated host. Requests and answers are sent as
+// lines of JSON.
 type request struct {
 	ID   int      `json:"id"`
 	Op   string   `json:"op"` // "exec" runs a command; "start", "stop" and "kill" control the daemon
@@ -54,7 +55,7 @@ type answer struct {
 	Error  string `json:"error,omitempty"`
 }
 
-// PowerOn starts the host's supervisor in new namespaces, with an empty run directory.
+// PowerOn starts the simulated host's init process in new namespaces, with an empty run directory.
 func (h *Host) PowerOn() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -123,7 +124,7 @@ func (h *Host) On() bool {
 	return h.cmd != nil
 }
 
-// PID returns the ID of the host's process 1 in the fabric, or 0 if the host is off.
+// PID returns the process ID of the host's init process as the test process sees it, or 0 if the host is off.
 func (h *Host) PID() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()

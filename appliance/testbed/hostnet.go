@@ -31,8 +31,9 @@ func (h *Host) InNetwork(f func() error) error {
 	}
 	ended := f()
 	if err := unix.Setns(int(ours.Fd()), unix.CLONE_NEWNET); err != nil {
-		// Keep the thread locked, so that no other goroutine runs in the host's network. Ending the thread instead
-		// would kill the hosts that it started, because they have a Pdeathsig.
+		// Lock the goroutine to its thread while the thread is in the host's network namespace, so that no other
+		// goroutine runs there. The thread must survive afterwards: if it exited, Pdeathsig would kill any simulated
+		// host that it had started.
 		return errors.Join(ended, fmt.Errorf("leave the network of %s: %w", h.Name, err))
 	}
 	runtime.UnlockOSThread()

@@ -30,7 +30,7 @@ func TestInNetworkUsesTheHostsNetwork(t *testing.T) {
 	if err := b.Host("host-a").InNetwork(dial); err != nil {
 		t.Error("host-a cannot connect to the listener on host-b:", err)
 	}
-	// The test process is back in the fabric, which has no address in the LAN.
+	// The test process is back in its own network namespace, which has no address in the LAN.
 	if err := dial(); err == nil {
 		t.Error("the bed reaches host-b as if it were a host")
 	}
@@ -42,7 +42,8 @@ func TestInNetworkUsesTheHostsNetwork(t *testing.T) {
 func TestHostsSurviveConcurrentInNetwork(t *testing.T) {
 	b := newBed(t, Options{Hosts: []string{"host-a", "host-b"}})
 	refused := errors.New("refused")
-	// Use more goroutines than threads, so that every thread is used and could be terminated by a bug.
+	// Use more goroutines than threads, so that InNetwork runs on every thread. If it wrongly ended the thread that
+	// started a host, the host would die.
 	done := make(chan error)
 	for range 64 {
 		go func() {

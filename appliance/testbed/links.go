@@ -15,8 +15,8 @@ func (b *Bed) SetLink(host, lan string, bitsPerS int64) error {
 	if bitsPerS == 0 {
 		return Run("tc", "qdisc replace dev", Port(host, lan), "root noqueue")
 	}
-	// A bucket of 4 ms, at least 16 KiB, so that short bursts pass and the
-	// rate holds over the tens of milliseconds that a switchover takes.
+	// Size the token bucket for 4 ms of traffic, and at least 16 KiB. Short bursts then pass, but the rate limit still
+	// holds over the tens of milliseconds for which a move stops a guest.
 	burst := max(16<<10, bitsPerS/8/250)
 	return Run("tc", "qdisc replace dev", Port(host, lan),
 		"root tbf rate", fmt.Sprint(bitsPerS), "burst", fmt.Sprint(burst), "latency 20ms")
@@ -53,8 +53,8 @@ func (b *Bed) Heal(host, lan string) error {
 // Cut unplugs the host's cable to the LAN. Both ends lose the carrier.
 func (b *Bed) Cut(host, lan string) error { return IP("link set", Port(host, lan), "down") }
 
-// LinkBytes returns how many bytes the host has sent over both LANs since it booted.
-// It counts complete frames of every protocol at the fabric's ports.
+// LinkBytes returns how many bytes the host has sent over both LANs since it booted. It counts complete frames of every
+// protocol at the simulated switch ports.
 func (b *Bed) LinkBytes(host string) (int64, error) {
 	// /proc/net shows this process's network namespace, whereas /sys shows a different one.
 	table, err := os.ReadFile("/proc/net/dev")

@@ -36,8 +36,8 @@ func (c *Cluster) ShowOwnLoads(cpus int) (end func()) {
 	return sync.OnceFunc(func() { close(stop); <-done })
 }
 
-// copyLoad writes the stat files of the host's processes, and a /proc/stat with their total CPU time, to the host's
-// hardware fixture. It ignores errors, which the test sees as an unknown load.
+// copyLoad copies the stat files of the host's processes into the folder that its daemon reads instead of /proc, and
+// adds a /proc/stat with their total CPU time. It ignores errors; the daemon then reports the load as unknown.
 func (c *Cluster) copyLoad(host string, pid, cpus int) {
 	proc := filepath.Join(c.hardwareDir(host), "proc")
 	processes, _ := filepath.Glob(fmt.Sprintf("/proc/%d/root/proc/[0-9]*/stat", pid))

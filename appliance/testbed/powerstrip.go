@@ -33,8 +33,8 @@ type outlet struct {
 	cuts     int           // number of power cuts caused by watchdog expiry
 }
 
-// StripSocket returns the path of the socket on which a host pets its watchdog. The path is the same in the fabric
-// and on the host.
+// StripSocket returns the path of the socket on which a host pets its simulated watchdog. The test process and the host
+// see the socket at the same path.
 func (b *Bed) StripSocket(host string) string {
 	return filepath.Join(b.options.Dir, host+".power")
 }
@@ -100,7 +100,8 @@ func (s *strip) serve(host string, c net.Conn) {
 	}
 }
 
-// handOver changes the user of an outlet, and pets the outlet if it is armed. It reports whether from was the user.
+// handOver replaces the connection that has the host's simulated watchdog open, and restarts the watchdog's timer if it
+// is running. It does nothing and returns false unless from is the current connection.
 func (s *strip) handOver(host string, from, to net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

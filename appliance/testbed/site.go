@@ -20,8 +20,8 @@ type GuestOptions struct {
 	DiskMiB   int // size of the local disk (see LocalDisk); 0 means no disk
 	// Replicate keeps a replica of the disk on the other server.
 	Replicate bool
-	// Streams declares the guest's GOOSE stream and a heartbeat in the configuration. The guest's partners may then
-	// move only while this guest is able to trip.
+	// Streams declares the guest's GOOSE stream and a heartbeat in the configuration, so that the hosts supervise them.
+	// The guest's redundant partner guests may then move only while this guest is able to trip.
 	Streams bool
 }
 
@@ -135,9 +135,10 @@ type Timing struct {
 	Lease, LeaderLease, Watchdog, Reset, Pet, Election time.Duration
 }
 
-// DefaultTiming returns timeouts that keep tests short but tolerate a busy machine, where processes sometimes stall
-// for 170 ms. The lease must outlast an isolated leader, an election, and the third of the lease that may have
-// passed already. With a 3 s lease and a 1.5 s election, a stall of 0.6 s once killed and restarted a guest.
+// DefaultTiming returns timeouts that keep tests short but tolerate a busy machine, where processes sometimes stall for
+// 170 ms. Up to a third of a lease has passed when it is renewed. The rest must be long enough for the hosts to notice
+// an isolated leader and elect a new one. With a 3 s lease and a 1.5 s election timeout, a stall of 0.6 s once killed
+// and restarted a guest.
 func DefaultTiming() Timing {
 	return Timing{Lease: 5 * time.Second, LeaderLease: time.Second, Watchdog: 4 * time.Second, Reset: time.Second,
 		Pet: 500 * time.Millisecond, Election: time.Second}

@@ -106,7 +106,8 @@ func (s *site) written(host string, from time.Time) testbed.Sighting {
 	return last
 }
 
-// longestWriteStall returns the longest time without an acknowledged write since the given sighting.
+// longestWriteStall returns the longest time in which the guest reported no completed disk write, starting from the
+// given GOOSE frame of the guest.
 func (s *site) longestWriteStall(since testbed.Sighting) (longest time.Duration) {
 	last := since
 	for _, x := range s.Observer.Between(s.ref, since.At, time.Now()) {

@@ -68,8 +68,9 @@ func enterGroup(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0o644)
 }
 
-// Tighten limits the group to the memory that cannot be reclaimed without swap, plus more bytes.
-// The kernel then evicts program code and cached files, and must read them from disk again on each use.
+// Tighten sets the cgroup's memory limit to the amount that cannot be reclaimed without swap, plus the number of bytes
+// in the argument more. The kernel then evicts program code and cached files, and must read them from disk again on
+// each use.
 func (g *MemoryGroup) Tighten(more int64) error {
 	now, err := g.stat()
 	if err != nil {

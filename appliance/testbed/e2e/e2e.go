@@ -66,7 +66,7 @@ func GuestFile(t *testing.T, name string) string {
 	return path
 }
 
-// NewBed builds a bed without daemons, and closes it when the test ends.
+// NewBed builds a test bed whose hosts run no daemons, and closes it when the test ends.
 func NewBed(t *testing.T, o testbed.Options) *testbed.Bed {
 	t.Helper()
 	o.Dir = t.TempDir()
@@ -137,7 +137,7 @@ func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine)
 	return last
 }
 
-// AwaitStream waits until the host reports that state for the guest's first stream.
+// AwaitStream waits until the host reports the given state for the first of the guest's supervised network streams.
 func AwaitStream(t *testing.T, c *testbed.Cluster, host, guest, state string) api.StreamStatus {
 	t.Helper()
 	var last []api.GuestStreams

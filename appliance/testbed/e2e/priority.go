@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Nice values. Daemons need little CPU time, but lose their leases if they get it late; real hosts give them a high
-// weight for the same reason. Guests come second, before all other programs of the machine. Only root can raise
-// priorities; for other users the functions below have no effect.
+// Nice values for the processes of a test. Daemons get the highest priority, as on real hosts: they need little CPU
+// time, but lose their leases if they have to wait for it. Guests come second, before all other programs of the
+// machine. Only root can raise priorities; for other users the functions below have no effect.
 const (
 	testNice  = -20
 	guestNice = -5
@@ -27,7 +27,8 @@ func raiseSession(pid, nice int) {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", pid), []byte(strconv.Itoa(nice)), 0)
 }
 
-// raiseGuests raises the sessions that the test with that process ID starts, until done is closed. Each QEMU has one.
+// raiseGuests raises the CPU priority of every session (setsid(2)) that the test process with the given ID starts,
+// until done is closed. Each QEMU runs in its own session.
 func raiseGuests(test int, done <-chan struct{}) {
 	raised := map[int]bool{test: true}
 	for tick := time.Tick(time.Second); ; {

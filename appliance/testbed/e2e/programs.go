@@ -23,7 +23,8 @@ var files = map[string]string{Bumpless: "bumpless", FakeQEMU: "fake-qemu", FakeX
 // Program returns the path of a program that the suite has built.
 func Program(name string) string { return repo.Path("out/test", files[name]) }
 
-// built is not guarded: tests call buildPrograms before they become parallel.
+// built holds the result of building each program. It needs no mutex, because tests call buildPrograms before they
+// start to run in parallel.
 var built = map[string]error{}
 
 func buildPrograms(names []string) error {

@@ -10,10 +10,12 @@ import (
 // outcomes and order, and passes on a busy machine.
 var SpeedChecks = os.Getenv("BUMPLESS_SPEED_CHECKS") == "1"
 
-// slack is longer than a busy machine delays a process.
+// slack is the time that tests add to their time limits on a busy machine. It is longer than such a machine delays a
+// process.
 const slack = 5 * time.Second
 
-// Limit returns the upper limit for a duration that is at most exact on an idle machine.
+// Limit returns the time limit that a test should apply to a step that takes no longer than the argument on an idle
+// machine. Unless SpeedChecks is set, it adds an allowance for a busy machine.
 func Limit(exact time.Duration) time.Duration {
 	if SpeedChecks {
 		return exact

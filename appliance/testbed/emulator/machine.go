@@ -49,8 +49,9 @@ type Options struct {
 	MAC string
 	// Drive is the path of an additional read-only disk, or "" for none.
 	Drive string
-	// Steady derives the machine's clocks from its instruction count. A busy host then does not slow the machine by its
-	// own clock, so no watchdog fires spuriously. The clocks of different machines drift apart.
+	// Steady derives the emulated machine's clocks from the number of instructions it has executed. The machine then
+	// notices no delay when the real computer is busy, so its watchdog does not fire spuriously. The clocks of
+	// different machines drift apart.
 	Steady bool
 	// TPM gives the machine a TPM 2.0. Its state is in the folder "tpm" in Dir; without that folder the TPM is blank.
 	TPM bool

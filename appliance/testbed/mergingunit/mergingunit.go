@@ -38,7 +38,7 @@ func New(port, svID string, rate uint16) (*Unit, error) {
 	return m, nil
 }
 
-// SetFault starts or ends a short circuit with the current FaultA.
+// SetFault starts or ends a simulated short circuit, during which the samples show a current of FaultA amperes.
 func (m *Unit) SetFault(on bool) { m.fault.Store(on) }
 
 // Close ends the stream.

@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// The fault begins at each possible point of the wave.
+// The test starts a short circuit at each possible point of the sine wave.
 func TestTheProtectionTripsWithinOneCycleOfAFaultAndResetsAfterIt(t *testing.T) {
 	for _, rate := range []int{200, 1600, 4000} {
 		cycle := rate / frequencyHz

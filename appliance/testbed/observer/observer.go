@@ -132,7 +132,8 @@ func (o *Observer) Last(gocbRef string) (Sighting, bool) {
 	return list[len(list)-1], true
 }
 
-// Between returns the guest's sightings in the given period, sorted by time and preceded by the last earlier one.
+// Between returns the guest's frames that were observed in the given period, sorted by time. The list starts with the
+// last frame before the period.
 func (o *Observer) Between(gocbRef string, from, to time.Time) Sightings {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -167,12 +168,14 @@ func (s Sightings) LargestGapUntil(end, now time.Time) (gap time.Duration, began
 	return gap, began
 }
 
-// presence is the longest gap between two frames of one source that still counts as a continuously running instance.
+// presence is the longest gap between two frames from one host for which the guest still counts as running there
+// without interruption.
 const presence = time.Second
 
-// MaxInstances returns the largest number of hosts that ran the guest at the same time. A host counts from its first
-// frame to its last, as long as no gap exceeds presence. The instances before and after a move never overlap,
-// however fast the move is. Two instances that really run together overlap within one GOOSE period.
+// MaxInstances returns the largest number of hosts that ran the guest at the same time. A host counts as running the
+// guest from its first frame to its last, unless a gap between them is longer than the constant presence. However fast
+// a move is, these periods do not overlap for its two hosts. If two instances really run together, the overlap shows
+// within one GOOSE period.
 func (s Sightings) MaxInstances() int {
 	type edge struct {
 		at    time.Time
@@ -217,7 +220,8 @@ func (s Sightings) Source() string {
 	return s[len(s)-1].Source
 }
 
-// Wait polls the guest's latest sighting until ok accepts it. It returns an error after limit.
+// Wait polls the guest's latest observed frame until ok accepts it. It returns an error if that takes longer than
+// limit.
 func (o *Observer) Wait(gocbRef string, limit time.Duration, ok func(Sighting) bool) (Sighting, error) {
 	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if s, seen := o.Last(gocbRef); seen && ok(s) {

@@ -10,7 +10,7 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// Gateway is a running `bumpless gateway ROLE` process, seen from the daemon's side.
+// Gateway is a running migration process (`bumpless gateway ROLE`), which the caller controls as the daemon would.
 type Gateway struct {
 	*supervise.Gateway
 
@@ -18,8 +18,8 @@ type Gateway struct {
 	addresses chan []string // receives the addresses on which a destination listens
 }
 
-// StartGateway starts a gateway in the host's network, with its log in dir.
-// It calls saw for each event in sequence; saw must not block.
+// StartGateway starts a migration process in the host's network, with its log in dir. It passes each event of the
+// process to the callback saw, which must not block.
 func (p *Pair) StartGateway(host, role, dir string, config any, saw func(gatewayapi.Event)) (*Gateway, error) {
 	g, err := p.spawn(host, role, dir)
 	if err != nil {

@@ -113,7 +113,7 @@ const (
 	KillWait   = 10 * time.Second
 	StartWait  = 30 * time.Second
 	BootWait   = 2 * time.Minute
-	RoundWait  = 5 * time.Minute // for the first round of a workload under emulation
+	RoundWait  = 5 * time.Minute // timeout for an emulated guest to complete its workload once
 	VerifyWait = 2 * time.Minute
 )
 
@@ -133,9 +133,9 @@ func (p *Pair) Kill(ctx context.Context, host string, upTo uint64) error {
 	return err
 }
 
-// Boot starts the guest on the first host. It waits until the guest has filled and verified its memory and any
-// writable disk. With a workload it also waits for the first round, so that servers and data are warmed up.
-// specs returns the guest's definition for each host, which must match settings.
+// Boot starts the guest on the first host. It waits until the guest has filled and verified its memory and any writable
+// disk. If the guest has a workload, Boot also waits until that has run once, so that its servers and data are warmed
+// up. specs returns the guest's definition for each host, which must match settings.
 func (p *Pair) Boot(ctx context.Context, settings protection.Settings, specs func(host string) vm.Spec) error {
 	if err := p.ShutDown(ctx); err != nil {
 		return err

@@ -37,13 +37,13 @@ func (p *Pair) Verify() (uint64, error) {
 	return found, nil
 }
 
-// Afterglow is how long QEMU's TCG spends retranslating the guest's code on the destination.
-// Gaps in that period count as blackout.
+// Afterglow is how long QEMU's CPU emulator (TCG) spends translating the guest's code again after a move. Gaps between
+// the guest's frames in that period count as part of the move's blackout.
 const Afterglow = time.Second
 
-// Blackout returns the blackout of a move from host from that started at began. It is the largest gap between GOOSE
-// frames, minus the GOOSE period. Gaps count until Afterglow after the guest's first frame from the other host,
-// or after end if the guest did not move.
+// Blackout returns the largest gap between the guest's GOOSE frames during a move, minus the normal GOOSE period. The
+// arguments give the source host and the times at which the move began and ended. Gaps count until Afterglow after the
+// guest's first frame from the other host, or after the end of the move if the guest stayed on the source.
 func (p *Pair) Blackout(from string, began, end time.Time) time.Duration {
 	now := time.Now()
 	seen := p.Observer.Between(p.Settings.GocbRef, began, now)

@@ -24,8 +24,8 @@ type Report struct {
 	LoadFailures uint64 // workload rounds that failed or gave a wrong result
 }
 
-// The number of members identifies the version of the data set. Version 3 added the workload counters.
-// ConfRev is the current version.
+// A receiver recognizes the version of the guest's GOOSE data set by its number of members. Version 3 added the
+// workload counters. ConfRev is the current version.
 const (
 	membersV2 = 10
 	members   = 12

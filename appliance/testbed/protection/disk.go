@@ -27,7 +27,7 @@ type Blocks struct {
 // BlockSize is the size of a disk block in bytes.
 const BlockSize = PageSize
 
-// diskPlace is set in a block's position, so that a block is never mistaken for a memory page.
+// diskPlace is a flag in the position field of every disk block, so that a block is never mistaken for a memory page.
 const diskPlace = 1 << 63
 
 // NewBlocks returns a Blocks for the first n blocks of a device. The buffer must be aligned as the device requires,

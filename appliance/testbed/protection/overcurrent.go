@@ -61,7 +61,7 @@ func (o *Overcurrent) Sample(smpCnt uint16, m [sv.Channels]sv.Measurement) bool 
 	return o.trip
 }
 
-// TripConfRev is the configuration revision of the trip stream.
+// TripConfRev is the configuration revision (confRev) of the GOOSE stream in which the guest publishes trips.
 const TripConfRev = 1
 
 // TripDataSet returns the data set of the trip stream: PTRC.Tr.general and its quality.

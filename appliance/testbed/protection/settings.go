@@ -33,14 +33,15 @@ type Settings struct {
 	Mode Mode
 	// DiskMiB is how much of its disk the guest overwrites, if it has one. DiskWritesPerS is the rate of block writes.
 	DiskMiB, DiskWritesPerS int
-	// Disk names that disk or partition, such as vda2. "" selects the first disk that holds no userland.
+	// Disk names the disk or partition that the guest overwrites, such as vda2. "" selects the first disk that does not
+	// hold the workload programs.
 	Disk string
-	// Load is a workload from Loads that runs from the userland on the first disk.
-	// "" means no workload and no userland.
+	// Load names a workload from Loads. Its programs are in a Debian file system on the guest's first disk. "" means
+	// that the guest has neither a workload nor that disk.
 	Load string
 }
 
-// TripMinTime is the interval between a change of the trip and its first repetition.
+// TripMinTime is the interval between the GOOSE frame that reports a new trip state and its first repetition.
 const TripMinTime = 4 * time.Millisecond
 
 // TripAPPID returns the APPID of the trip stream.

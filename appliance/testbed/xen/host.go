@@ -181,7 +181,7 @@ type Conn interface {
 	CloseWrite() error
 }
 
-// quote returns a multi-line text as a single-line bash string.
+// quote returns a multi-line text as a quoted bash string that fits on one line.
 func quote(text string) string {
 	return "$'" + strings.NewReplacer(`\`, `\\`, "'", `\'`, "\n", `\n`).Replace(text) + "'"
 }

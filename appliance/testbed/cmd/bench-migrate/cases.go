@@ -16,8 +16,8 @@ type load struct {
 	// program is the application that the guest runs in addition to the protection task. It is one of protection.Loads,
 	// or "" for none.
 	program string
-	// budgets are the budgets to test, in ms. The first is QEMU's default. The second, if any, is the time to send the
-	// hot set uncompressed at 200 Mbit/s, plus at least 20%.
+	// budgets are the downtime budgets to test, in ms. The first is QEMU's default. The second, if any, is the time to
+	// send the guest's constantly rewritten memory uncompressed at 200 Mbit/s, plus at least 20%.
 	budgets []int
 }
 
@@ -34,11 +34,11 @@ func (l load) memoryMiB() int {
 	return guestMiB
 }
 
-// checked is the self-verifying memory region of a guest that runs a program.
+// checked is the memory region that a guest writes and checks for corruption while it also runs an application.
 var checked = []protection.Region{{Name: "check", MiB: 4, PagesPerS: 100, WriteBytes: 64}}
 
-// readOnlyRegion is the self-verifying memory region of an idle guest. It is never written, but is verified as often as
-// any other region.
+// readOnlyRegion is the memory region that an idle guest checks for corruption. The guest never rewrites it, but checks
+// it as often as any other region.
 var readOnlyRegion = []protection.Region{{Name: "still", MiB: 4, WriteBytes: 64}}
 
 // loads lists the workloads. The programs run on one emulated CPU, at a lower priority than the protection task.
@@ -83,7 +83,7 @@ type cable struct {
 	name     string
 	bitsPerS int64 // 0: not shaped
 	rttMs    int   // added round-trip time
-	byName   bool  // used only if -only names it
+	byName   bool  // the link is benchmarked only if the -only flag names it
 }
 
 // links lists the simulated links. Both hosts share the cores of one machine, so 500 Mbit/s here is comparable to 1
@@ -142,7 +142,7 @@ var quick = selection{
 	methods: []string{nativePrefix + "precopy", nativePrefix + "multifd-zstd", defaultPolicy},
 }
 
-// trial is one run of the plan.
+// trial is one planned migration of the benchmark.
 type trial struct {
 	load     load
 	cable    cable
@@ -155,8 +155,8 @@ func (t trial) String() string {
 	return fmt.Sprintf("%s, %s, %d ms, %s, run %d", t.load.name, t.cable.name, t.budgetMs, t.method, t.run)
 }
 
-// plan returns the trials to run. Each load boots once. On each link the methods alternate, so that a gradual change in
-// machine speed affects all of them equally.
+// plan returns the migrations to measure, grouped by workload so that each workload's guest boots only once. On each
+// link the migration methods take turns, so that a gradual change in machine speed affects all of them equally.
 func plan(s selection, runs int, firstBudgetOnly bool) []trial {
 	var all []trial
 	for _, l := range loads {

@@ -12,7 +12,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// marginMs and connections are a site's defaults. resumeLatencyMs is the value for emulated guests.
+// Settings for the moves that Bumpless performs. marginMs and connections have the product's default values.
+// resumeLatencyMs is the time that an emulated guest needs to resume on the destination.
 const (
 	marginMs        = 30
 	resumeLatencyMs = testbed.ResumeLatencyMs
@@ -20,10 +21,10 @@ const (
 	ourLimitS       = 60 // the same time limit as for QEMU's methods
 )
 
-// end is the gateway at one end of a move, with its measurements.
+// end is the migration process (gateway) on the source or the destination of a move, with its measurements.
 type end struct {
 	*pair.Gateway
-	firstPass time.Duration // final once Done is closed
+	firstPass time.Duration // time to go through the guest's memory once; read it only after Done is closed
 }
 
 // expectMove creates a directory for the move and starts the source gateway. Like the daemon, it does so before the
@@ -40,7 +41,8 @@ func (g *rig) expectMove() (*end, string, error) {
 	return &end{Gateway: source}, dir, nil
 }
 
-// onEvent records the duration of the first pass from an event of the source gateway.
+// onEvent handles an event from the source's migration process. It records how long the first pass over the guest's
+// memory took.
 func (e *end) onEvent(event gatewayapi.Event) {
 	if event.Pass != nil {
 		e.firstPass = time.Duration(event.Pass.FirstPassMs * float64(time.Millisecond))
@@ -50,7 +52,8 @@ func (e *end) onEvent(event gatewayapi.Event) {
 // ramBytes returns an upper bound for the RAM size in the migration stream, including video memory, firmware and ROMs.
 func (g *rig) ramBytes() uint64 { return uint64(g.load.memoryMiB()+64) << 20 }
 
-// migrateOurs moves the guest through the Bumpless gateways. The source gateway is already waiting.
+// migrateOurs moves the guest with Bumpless's own migration processes (gateways) instead of QEMU's built-in migration.
+// The source's process must already have been started.
 func (g *rig) migrateOurs(
 	ctx context.Context, policy string, budgetMs int, source *end, dir string, m *measurement,
 ) error {
@@ -116,7 +119,7 @@ func await(ctx context.Context, ends ...*pair.Gateway) error {
 	return nil
 }
 
-// note copies the results of both gateways into the row.
+// note copies the results of the source's and the destination's migration process into the benchmark's result row.
 func (m *measurement) note(source, destination *end) {
 	m.row.GatewayCPUS = source.CPUSeconds() + destination.CPUSeconds()
 	m.row.FirstPassS = source.firstPass.Seconds()

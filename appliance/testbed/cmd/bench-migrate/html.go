@@ -15,7 +15,8 @@ var pageText string
 
 const pageName = "migrate.html"
 
-// Chart dimensions in pixels. Each scene is a row of panels, and each panel has one bar per method.
+// Chart dimensions in pixels. The page has one row of charts for each combination of workload, link and budget. Each
+// chart (panel) has one bar per migration method.
 const (
 	sceneWidth, nameWidth = 1140, 130
 	panels                = 4
@@ -36,7 +37,7 @@ type page struct {
 	Rows   []Row
 }
 
-// drawing is one scene, ready to be written as SVG.
+// drawing is the row of charts for one combination of workload, link and budget, ready to be written as SVG.
 type drawing struct {
 	Title         string
 	Width, Height int

@@ -17,8 +17,8 @@ type measurement struct {
 	g         *rig
 	row       Row
 	from, to  string
-	epoch     uint64 // epoch of the destination instance
-	committed bool   // the source gateway has committed the move
+	epoch     uint64 // identifies the guest's new instance on the destination
+	committed bool   // the source has handed the right to run the guest to the destination
 
 	preparing time.Time // when the preparation began
 	began     time.Time

@@ -15,14 +15,16 @@ import (
 	"bumpless/migrate/trace"
 )
 
-// The traces for migrate/replay/testdata can be short and coarse, because replay loops them and the choice of a policy
-// does not depend on tenths of a second.
+// Duration and resolution of the recordings of guest memory writes in migrate/replay/testdata. They can be short,
+// because package replay repeats them in a loop. They can be coarse, because tenths of a second do not decide which
+// migration policy is best.
 const (
 	recordMs         = 4000
 	recordIntervalMs = 150
 )
 
-// record boots each selected load and saves a trace of it in dir.
+// record boots a guest with each selected workload, records which memory pages it writes, and saves the recording in
+// dir.
 func (g *rig) record(ctx context.Context, s selection, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -71,7 +73,7 @@ func (g *rig) trace(ctx context.Context, path string) (gatewayapi.Result, error)
 	return r, pack(cfg.Path, path)
 }
 
-// pack compresses a file with gzip. A trace shrinks to a third or less.
+// pack compresses a file with gzip. A recording of memory writes shrinks to a third of its size or less.
 func pack(from, to string) error {
 	b, err := os.ReadFile(from)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// Row is one run, and an element of out/bench/migrate.json.
+// Row is the result of one measured migration, and an element of out/bench/migrate.json.
 type Row struct {
 	Load         string  `json:"load"`
 	LinkBitsPerS int64   `json:"link_bits_per_s"` // 0: not shaped
@@ -32,8 +32,9 @@ type Row struct {
 	LinkBytes    int64   `json:"link_bytes"`
 	GatewayCPUS  float64 `json:"gateway_cpu_s"` // sum of both gateways
 	CorruptPages uint64  `json:"corrupt_pages"` // found by the guest after the move
-	// The remaining fields are set only for Bumpless: the time until every page had been sent or held back once, the
-	// number of passes, and the breakdown of the stop time.
+	// The remaining fields are set only for moves by Bumpless. They give the duration of the first pass over the
+	// guest's memory (in which each page is sent or postponed), the number of passes, and the parts of the time for
+	// which the guest was stopped.
 	FirstPassS float64               `json:"first_pass_s,omitempty"`
 	Passes     uint32                `json:"passes,omitempty"`
 	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`

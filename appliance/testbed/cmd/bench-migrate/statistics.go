@@ -31,7 +31,8 @@ type scene struct {
 	budgetMs     int
 }
 
-// summary holds the statistics of one method in one scene. The times and byte counts cover only the successful runs.
+// summary holds the statistics of one migration method for one combination of workload, link and budget. The times and
+// byte counts cover only the successful migrations.
 type summary struct {
 	method     string
 	runs       []Row
@@ -40,7 +41,7 @@ type summary struct {
 	blackout   spread // ms
 	stop       spread // ms
 	linkBytes  spread
-	gatewayCPU spread // s; this and the following two fields cover all runs
+	gatewayCPU spread // in seconds; this field and the next two also cover failed migrations
 	tried      spread // s
 	corrupt    uint64
 }
@@ -58,13 +59,14 @@ func (s summary) outcome() string {
 	return moved
 }
 
-// comparison holds the results of all methods in one scene.
+// comparison holds the results of all migration methods for one combination of workload, link and budget.
 type comparison struct {
 	scene
 	methods []summary
 }
 
-// compare groups the rows by scene and method, sorted as in the plan.
+// compare groups the results by workload, link, budget and migration method, in the sequence in which the benchmark
+// runs them.
 func compare(rows []Row) []comparison {
 	var all []comparison
 	for _, r := range rows {

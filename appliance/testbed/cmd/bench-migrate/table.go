@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// print writes the medians, with their spread.
+// print writes the table of results, with the median, minimum and maximum of the measurements.
 func print(to io.Writer, rows []Row) {
 	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	line := func(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// warmBytes exceeds the memory that two gateways and a load allocate during a migration.
+// warmBytes is how much free memory the benchmark touches before it measures. It is more than both migration processes
+// and the guest's workload allocate during a migration.
 const warmBytes = 384 << 20
 
 // warm touches and releases warmBytes of free memory, to make the measurements repeatable. On a virtual machine with

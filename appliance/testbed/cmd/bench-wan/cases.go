@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// load is the memory workload of a guest with 384 MiB.
+// load describes how the benchmark's guest, which has 384 MiB, writes to its memory during a migration.
 type load struct {
 	name  string
 	dirty []protection.Region

@@ -5,16 +5,17 @@ import (
 	"slices"
 )
 
-// Performance goals for a pair of relays, relative to QEMU without relays on the same link.
+// Performance goals for a migration through two Bumpless relays, as ratios to a plain QEMU migration over the same
+// link.
 const (
-	longLineMs  = 50   // round-trip time from which mostOfStock applies
+	longLineMs  = 50   // the goal mostOfStock applies only to links with at least this round-trip time
 	mostOfStock = 0.5  // maximum total and stop time, relative to untuned pre-copy
 	mostOfBest  = 1.1  // maximum total and stop time, relative to the best method without relays
 	leastRate   = 0.75 // minimum data rate at 100 ms, relative to the rate at 1 ms
 )
 
-// goals returns one line per goal and link, stating whether pre-copy through the relays reaches that goal. It omits
-// goals that lack a measurement.
+// goals returns one line of text per performance goal and link, stating whether a pre-copy migration through the relays
+// reaches that goal. It omits goals that lack a measurement.
 func goals(medians []row) (list []string) {
 	find := func(load, line, method string) (row, bool) {
 		i := slices.IndexFunc(medians, func(r row) bool {

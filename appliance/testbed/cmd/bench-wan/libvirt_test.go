@@ -169,7 +169,7 @@ func (s *site) intactOn(host string) {
 	}
 }
 
-// relayed returns the last migration in the status of host-a's relay.
+// relayed returns what host-a's relay reports about the last migration that it forwarded.
 func (s *site) relayed() relay.Migration { return s.relayedBy("host-a") }
 
 func (s *site) relayedBy(host string) relay.Migration {

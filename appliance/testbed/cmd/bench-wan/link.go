@@ -23,7 +23,8 @@ func (l line) queueBytes() float64 {
 	return max(2e6, l.BitsPerS/8*l.OneWay.Seconds())
 }
 
-// link forwards frames between two hosts with the delay, rate and loss of a line. Tests can change or stall it.
+// link is a simulated WAN link. It forwards frames between two hosts with a given delay, rate and packet loss. Tests
+// can change these values or stall the link.
 type link struct {
 	line    atomic.Pointer[line]
 	stalled atomic.Bool
@@ -92,7 +93,7 @@ func preciseSleep(d time.Duration) {
 	}
 }
 
-// part is a surviving piece of a frame, with its length on the wire in bytes.
+// part is a piece of a large TCP frame that the simulated link did not drop, with its length on the wire in bytes.
 type part struct {
 	frame  []byte
 	onWire int

@@ -32,8 +32,9 @@ type choice struct {
 	methods []method
 }
 
-// plan returns the trials, most informative first: all loads on the links of the first rank, then those of the next
-// rank. The methods alternate, so that they all run under the same machine conditions.
+// plan returns the migrations to measure. It starts with all workloads on the most informative links (lowest rank), and
+// continues with the links of the next rank. The migration methods take turns, so that they all run under the same
+// machine conditions.
 func (c choice) plan(count int) (list []trial) {
 	for rank := range ranks {
 		for _, load := range c.loads {

@@ -224,9 +224,9 @@ func (r *rig) intact(t *testing.T) {
 	}
 }
 
-// A guest with a local disk is moved as Proxmox would move it. Without a return path, the source QEMU considers the
-// guest gone once the last byte is passed to the kernel. So an unachievable --max-stop must not cause the loss of the
-// guest.
+// The test moves a guest with a local disk as Proxmox would. Proxmox does not enable QEMU's return path, so the source
+// QEMU gets no confirmation and considers the guest gone once it has passed the last byte to the kernel. The guest must
+// not be lost even if the relays cannot keep the downtime limit that --max-stop sets.
 func TestE2EProxmoxsSequenceGoesThroughThePair(t *testing.T) {
 	r := newProxmox(t, onLANA, "--max-stop", "20ms")
 	r.goesThroughThePair(t)

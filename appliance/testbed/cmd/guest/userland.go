@@ -16,7 +16,7 @@ import (
 // make.
 var userlandPackages = []string{"redis-server", "redis-tools", "postgresql", "gcc", "make", "libc6-dev", "dash"}
 
-// userlandName is the file name of the image in the cache.
+// userlandName is the file name, in the cache folder, of the disk image with the benchmark's workload programs.
 const userlandName = "guest-userland.img"
 
 // unwanted lists the folders that are removed from the image because nothing reads them.

@@ -32,7 +32,8 @@ const (
 	secondLAN     = 200 * time.Millisecond
 )
 
-// listen accepts COMMIT requests on the destination host and answers each with the result of settle.
+// listen plays the destination's daemon. It accepts the COMMIT message, which hands the guest over, when the source's
+// daemon sends it again. It answers each message with the result of settle.
 func (d *daemons) listen(host *testbed.Host, addresses []string, settle func() string) error {
 	for _, address := range addresses {
 		var l net.Listener
@@ -63,8 +64,8 @@ const (
 	itRuns     = "it runs"
 )
 
-// commit sends COMMIT from the source host over each LAN, with staggered starts. It returns the first response, or the
-// reason why there was none.
+// commit sends the COMMIT message, which hands the guest over, to the destination's daemon. It tries each LAN, starting
+// one shortly after the other. It returns the first response, or the reason why there was none.
 func (d *daemons) commit(host *testbed.Host) string {
 	type answer struct {
 		text string
@@ -114,14 +115,15 @@ func (d *daemons) close() {
 	}
 }
 
-// commitResponse is the response to a repeated COMMIT, with its latency.
+// commitResponse is the destination daemon's answer to a resent COMMIT message, and how long the answer took.
 type commitResponse struct {
 	text  string
 	after time.Duration
 }
 
-// sendCommitAgain repeats COMMIT as the source daemon would, but only if the commit marker exists. It reports whether
-// the guest runs at the destination.
+// sendCommitAgain resends the COMMIT message to the destination, as the source's daemon would. It does so only if the
+// commit marker file shows that the source has given up the guest. It reports whether the guest runs at the
+// destination.
 func (s *switchover) sendCommitAgain() (runs bool) {
 	if _, err := os.Lstat(filepath.Join(s.dir, gatewayapi.CommittedMarker)); err != nil {
 		return false
@@ -132,7 +134,8 @@ func (s *switchover) sendCommitAgain() (runs bool) {
 	return text == itRuns
 }
 
-// onCommitTimeout is called by the source's stop timer if RUNNING does not arrive after COMMIT.
+// onCommitTimeout is called when the source has handed the guest over with the COMMIT message, and the destination has
+// not confirmed in time that the guest is running.
 func (s *switchover) onCommitTimeout() {
 	if s.again.Answered() {
 		s.source.Send("runs")
@@ -141,8 +144,8 @@ func (s *switchover) onCommitTimeout() {
 	}
 }
 
-// settleCommit simulates the destination daemon when it learns of a COMMIT, from the source daemon or the cluster
-// state.
+// settleCommit does what the destination's daemon does when it learns that the source has handed the guest over. A real
+// daemon learns that from the source's daemon or from the cluster state.
 func (s *switchover) settleCommit() string {
 	if !s.arrival.Commit() {
 		return "too late"

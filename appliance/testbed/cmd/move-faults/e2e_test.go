@@ -22,15 +22,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// The test uses four times the demo's budget and margin, because a process on a shared machine may wait that long for a
-// CPU. The full run uses the demo's values.
+// The test uses four times the downtime budget and safety margin of the demo, because a process on a shared machine may
+// wait that long for a CPU. The move-faults command itself uses the demo's values.
 const (
 	testBudgetMs = 1200
 	testMarginMs = 120
 )
 
-// The test injects each fault once. The day of the year selects the phases, so all are covered over time. The logged
-// seed reproduces a run.
+// The test injects each kind of fault into one move. The phase of the move in which a fault strikes depends on the day
+// of the year, so all phases are covered over time. Use the logged seed to reproduce a run.
 func TestE2EEachFaultLeavesTheGuestInOnePlaceWithinItsBudget(t *testing.T) {
 	cache, err := filepath.Abs(repo.Root() + "/out/cache")
 	must(t, err)

@@ -5,14 +5,15 @@ import (
 	"strings"
 )
 
-// stopMs returns the longer of the stop times that the gateway and QEMU have reported.
+// stopMs returns how long the guest was stopped, in ms. The migration process and QEMU each report this time, and
+// stopMs takes the longer one.
 func (r Row) stopMs() float64 { return max(r.StopMs, r.QEMUStopMs) }
 
 // overrun reports whether the stop time or the blackout exceeded the budget. The blackout counts too, because the
 // guest's subscribers do not care why its frames are missing.
 func (r Row) overrun() bool { return max(r.stopMs(), r.BlackoutMs) > float64(r.BudgetMs) }
 
-// evaluate checks a switchover against the guarantees and records any violations in r.
+// evaluate checks the result of one move against the guarantees that Bumpless gives, and records any violations in r.
 func (r *Row) evaluate() {
 	broken := func(format string, a ...any) { r.Violations = append(r.Violations, fmt.Sprintf(format, a...)) }
 	if r.Instances != 1 {

@@ -100,7 +100,7 @@ func (h *harness) boot(ctx context.Context) error {
 	return nil
 }
 
-// all runs the plan. It stops after most switchovers, unless most is 0.
+// all runs the planned moves. The argument most limits their number; 0 means no limit.
 func (h *harness) all(ctx context.Context, p plan, seed uint64, most int, r *rows.File[Row], logf func(string)) error {
 	began := time.Now()
 	for n := 0; most == 0 || n < most; n++ {

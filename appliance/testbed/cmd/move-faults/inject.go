@@ -11,7 +11,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// onBothLANs calls harm for both links of the destination, and registers heal for the cleanup.
+// onBothLANs applies the fault harm to the destination's links to LAN A and LAN B, and arranges for heal to remove it
+// after the move.
 func (s *switchover) onBothLANs(harm, heal func(host, lan string) error) error {
 	var errs []error
 	for _, lan := range lans {
@@ -41,7 +42,7 @@ func (s *switchover) resetConnections() error {
 	return errors.Join(errs...)
 }
 
-// connectionDelay is how far the delayed connection lags behind the other.
+// connectionDelay is the delay that the test adds to one of the two migration connections.
 const connectionDelay = 40 * time.Millisecond
 
 // delayOneConnection delays one of the two connections, so that frames arrive out of sequence. It alternates between

@@ -10,7 +10,7 @@ import (
 type fault struct {
 	name   string
 	phases []gatewayapi.Phase // the phases in which to inject the fault
-	// relayed is true if the fault needs the gateways' connections to go through test relays.
+	// relayed is true if the migration's connections must go through the test's TCP proxies, which inject this fault.
 	relayed bool
 	inject  func(s *switchover) error
 }
@@ -22,8 +22,8 @@ var (
 	beforeItRuns = allPhases[:len(allPhases)-1]
 )
 
-// faults lists all faults of the matrix. It omits the death of the destination QEMU after the guest has resumed there,
-// because that is a host failure, not a move failure.
+// faults lists all faults that this program injects into moves. It omits the death of the destination QEMU after the
+// guest has resumed there, because that is a host failure, not a move failure.
 var faults = []fault{
 	{"link-stalled", allPhases, false, (*switchover).stallLink},
 	{"link-cut", allPhases, false, (*switchover).cutLink},
@@ -46,7 +46,8 @@ var faults = []fault{
 // connection.
 const linkFaultPrefix = "link-"
 
-// trial is the fault and phase for one switchover. A nil fault means a normal switchover.
+// trial is one planned move: the fault to inject, and the phase of the move in which to inject it. A nil fault means an
+// undisturbed move.
 type trial struct {
 	fault *fault
 	phase gatewayapi.Phase
@@ -62,8 +63,8 @@ func (t trial) name() string {
 // plain is the fault name of a switchover without a fault.
 const plain = "none"
 
-// deck returns all combinations of fault and phase, shuffled by the seed. If quick is true, it picks one phase per
-// fault.
+// deck returns all combinations of a fault and a phase of the move, shuffled by the seed. If quick is true, it picks
+// one phase per fault.
 func deck(seed uint64, quick bool) (all []trial) {
 	random := rand.New(rand.NewPCG(seed, 0))
 	for i := range faults {
@@ -80,18 +81,18 @@ func deck(seed uint64, quick bool) (all []trial) {
 	return all
 }
 
-// plan determines the next trial from the results so far.
+// plan decides which fault to inject into the next move, based on the results so far.
 type plan struct {
 	deck    []trial
 	count   int // number of switchovers to run
-	faulted int // faulted out of every of switchovers must have an injected fault
+	faulted int // the fraction faulted/of is the share of moves that must have an injected fault
 	of      int
-	// stopped excludes from the count any move that ended before its guest was stopped.
+	// If stopped is true, a move counts only if it got as far as stopping the guest.
 	stopped bool
 }
 
-// missesPerTry is how many misses count as one completed try. A trial whose phase was not reached is retried, but must
-// not block the other trials forever.
+// A move can end before the phase in which its fault was to be injected. That fault is then tried again. After
+// missesPerTry such misses it counts as tried once, so that it cannot block the other faults forever.
 const missesPerTry = 3
 
 // next returns the trial that follows the given rows, or false if the plan is complete.
@@ -139,7 +140,7 @@ func (t trial) pausedSide() string {
 	}
 	switch t.phase {
 	case gatewayapi.Streaming, gatewayapi.AskingStop:
-		return "" // streaming lasts long enough, and AskingStop already waits for the daemon
+		return "" // no pause needed: Streaming is long, and in AskingStop the source waits for its daemon
 	case gatewayapi.Loading, gatewayapi.Running:
 		return destination
 	case gatewayapi.AtReady:
@@ -150,10 +151,10 @@ func (t trial) pausedSide() string {
 		switch t.fault.name {
 		case "destination-qemu-killed", "destination-memory-exhausted", "destination-gateway-killed",
 			"destination-gateway-frozen", "cont-refused":
-			return destination // after it has received COMMIT and before it sends `cont`
+			return destination // pause after the destination has received COMMIT, before it resumes the guest
 		}
 	}
-	return source // for Committed: after it has created the marker and before it sends COMMIT
+	return source // in phase Committed, it pauses between writing the commit marker file and sending COMMIT
 }
 
 const (

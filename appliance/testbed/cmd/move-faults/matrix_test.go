@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// simulate runs the plan without a guest. reached reports whether switchover n reaches the phase of its fault.
+// simulate runs the plan without a real guest. The callback reached decides whether move number n gets as far as the
+// phase in which its fault is to be injected.
 func simulate(p plan, reached func(n int) bool) (rows []Row) {
 	for len(rows) < 10*p.count {
 		t, more := p.next(rows)

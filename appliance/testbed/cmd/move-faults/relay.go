@@ -105,8 +105,9 @@ type chunk struct {
 	data []byte
 }
 
-// A relay buffers no more than a real link would, because the source considers buffered data as sent. Only a delayed
-// direction holds more, up to 16 MiB. At 1 Gbit/s, a delay of 40 ms needs 5 MB.
+// Buffer sizes of the test's TCP proxy. It buffers no more than a real link would, because the migration's source
+// considers buffered data as sent. Only while it simulates a delay does it hold more, up to 16 MiB. At 1 Gbit/s, a
+// delay of 40 ms needs 5 MB.
 const (
 	relayBuffer = 64 << 10
 	maxChunks   = 256
@@ -144,7 +145,7 @@ func carry(from, to net.Conn, w *direction) {
 		}
 		if err != nil {
 			if drop && errors.Is(err, io.EOF) {
-				<-ended // a link that drops data also drops the FIN
+				<-ended // if the link drops data, the other side must not see the close (TCP FIN) either
 			}
 			return
 		}

@@ -6,26 +6,27 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// Row is one switchover, and an element of out/move-faults/faults.json.
+// Row is the result of one move, and an element of out/move-faults/faults.json.
 type Row struct {
 	N     int    `json:"n"` // from 1
 	Seed  uint64 `json:"seed"`
 	Fault string `json:"fault"` // "none" for a plain switchover
 	Phase string `json:"phase,omitempty"`
-	// Injected is true if the move reached the phase and the fault was injected. A move that ended earlier (refused or
-	// rolled back) counts as having no fault.
+	// Injected is true if the move reached the phase chosen for its fault, and the fault was injected. A move that
+	// ended earlier (refused or rolled back) counts as having no fault.
 	Injected bool   `json:"struck"`
 	From     string `json:"from"`
 	// Outcome is the result that the source gateway reported, or "no-word" if it died without one.
 	Outcome   string `json:"outcome"`
 	Reason    string `json:"reason,omitempty"`
-	Committed bool   `json:"committed"` // the commit marker was created
-	// Unanswered is true if COMMIT was sent and neither the gateway nor its daemon received RUNNING, so the cluster
-	// state decides. Combined with a link fault, this is the only permitted overrun of the budget.
+	Committed bool   `json:"committed"` // the source recorded that it had given up the guest
+	// Unanswered is true if the source handed the guest over (COMMIT) but got no confirmation (RUNNING) from the
+	// destination. The cluster state then decides where the guest runs. Only such a move, and only with a link fault,
+	// may exceed the downtime budget.
 	Unanswered bool   `json:"unanswered,omitempty"`
 	RunsAt     string `json:"runs_at"` // source or destination: where the guest is afterwards
-	// StopMs is the time from the stop command until the guest ran again, as reported by the source gateway. It is 0 if
-	// the gateway never stopped the guest, died, or is in doubt.
+	// StopMs is the time from the stop command until the guest ran again, as reported by the source's migration
+	// process. It is 0 if that process never stopped the guest, died, or does not know where the guest runs.
 	StopMs float64 `json:"stop_ms"`
 	// QEMUStopMs is the time from the source QEMU's STOP event to the first RESUME event of either QEMU.
 	QEMUStopMs float64 `json:"qemu_stop_ms"`
@@ -43,7 +44,7 @@ type Row struct {
 	// LockedAt is the host whose instance is the only holder of the disk lock. It is "" if the disk is not locked, and
 	// "others" if any other process holds a lock.
 	LockedAt string `json:"locked_at"`
-	// Exception explains why an overrun is permitted.
+	// Exception explains why this move was allowed to exceed the downtime budget.
 	Exception  string                `json:"exception,omitempty"`
 	Violations []string              `json:"violations,omitempty"`
 	Parts      *gatewayapi.StopParts `json:"parts,omitempty"`

@@ -21,7 +21,7 @@ type switchover struct {
 	trial    trial
 	row      Row
 	from, to string
-	incoming uint64 // epoch of the destination instance
+	incoming uint64 // identifies the guest's new instance on the destination
 	dir      string // run directory of the move
 	began    time.Time
 	killed   atomic.Int64 // Unix time in µs at which the stop timer killed the source gateway, or 0
@@ -36,7 +36,7 @@ type switchover struct {
 	arrival             *supervise.Completion
 	// closed once the destination gateway has exited and its result is handled
 	arrived    chan struct{}
-	again      *supervise.CommitRetry         // repeats COMMIT through the daemons
+	again      *supervise.CommitRetry         // resends the COMMIT message over the daemons' connection
 	answer     atomic.Pointer[commitResponse] // response to the repeated COMMIT, or nil
 	heal       []func() error                 // undoes the fault
 	unlockDisk func()                         // releases the disk lock of takeDisk, or nil
@@ -53,7 +53,7 @@ type gatewayEvent struct {
 const (
 	moveTimeout        = time.Minute
 	exitTimeout        = 2 * time.Second // for the destination gateway to exit after a successful move
-	abortGrace         = time.Second     // the same value as in the daemon
+	abortGrace         = time.Second     // time for a gateway to exit before it is killed, as in the daemon
 	transientFaultTime = time.Second     // how long a fault lasts in a phase without a deadline
 	resumeTimeout      = 2 * time.Second // for resuming a paused guest
 )
@@ -199,8 +199,8 @@ func (s *switchover) configs() (gatewayapi.SourceConfig, gatewayapi.DestinationC
 	return sc, dc
 }
 
-// addresses returns the addresses for the source gateway to dial, one per LAN. If the fault needs relays, it starts
-// them and returns their addresses instead of the destination's.
+// addresses returns the addresses that the source's migration process must dial, one per LAN. If the fault is injected
+// by TCP proxies, it starts them and returns their addresses instead of the destination's.
 func (s *switchover) addresses() ([]string, error) {
 	list, err := s.destination.Addresses()
 	if err != nil || s.trial.fault == nil || !s.trial.fault.relayed {
@@ -217,7 +217,8 @@ func (s *switchover) addresses() ([]string, error) {
 	return list, nil
 }
 
-// follow handles the gateways' events until the source gateway exits. It approves the stop and injects the fault.
+// follow handles the events of both migration processes until the source's process exits. It permits the source to stop
+// the guest, as the daemon would, and injects the fault.
 func (s *switchover) follow(ctx context.Context) error {
 	for {
 		select {
@@ -281,15 +282,16 @@ func (s *switchover) waitsIn(e gatewayEvent) bool {
 	return s.trial.pausedSide() == e.side && e.Phase == s.trial.phase
 }
 
-// isTransient reports whether the trial's phase has no deadline, in which case the fault must be removed after a while.
+// isTransient reports whether the test must remove the fault after a while. That is so if the fault is injected in a
+// phase of the move that has no deadline.
 func (s *switchover) isTransient() bool {
 	return s.trial.phase == gatewayapi.Streaming || s.trial.phase == gatewayapi.AskingStop
 }
 
-// settle simulates the daemons and the cluster after the source gateway has exited (appliance/daemon/moves,
-// commitretry.go; ha/agent, moves.go). The source instance resumes unless the move was committed. After a commit,
-// COMMIT is repeated, first by the daemon and then through the cluster state. If the destination instance still does
-// not run, it is killed before the source resumes.
+// settle decides where the guest runs after the source's migration process has exited, as the daemons would
+// (appliance/daemon/moves, commitretry.go; ha/agent, moves.go). If the source has not handed the guest over, the guest
+// resumes there. Otherwise settle resends the COMMIT message that lets the destination run the guest. If the
+// destination's instance still does not run, settle kills it and then resumes the guest on the source.
 func (s *switchover) settle(ctx context.Context) error {
 	s.noteResult()
 	times := map[string][2]time.Time{}
@@ -327,8 +329,8 @@ func (s *switchover) settle(ctx context.Context) error {
 	return err
 }
 
-// commitLate repeats COMMIT for a committed move that did not succeed. The move is in doubt unless the destination
-// daemon confirms that the guest is running.
+// commitLate handles a move in which the source handed the guest over but got no confirmation. It resends the COMMIT
+// message. Unless the destination's daemon answers that the guest is running, the move is in doubt.
 func (s *switchover) commitLate() {
 	if !s.row.Committed || s.row.Outcome == string(gatewayapi.Moved) {
 		return
@@ -340,12 +342,14 @@ func (s *switchover) commitLate() {
 	}
 	if !runs {
 		s.row.Unanswered = true
-		// The cluster state marks the move as in doubt, which makes the destination daemon act.
+		// On a real site the cluster state would now mark the move as in doubt, and the destination's daemon would
+		// learn from it that the guest was handed over.
 		s.row.Reason += "; after the move was marked as in doubt, the destination daemon reported: " + s.settleCommit()
 	}
 }
 
-// decide keeps one instance and kills the other, as the cluster would. there is true if the destination is running.
+// decide keeps one instance of the guest and kills the other, as the cluster would. The value named "there" is true if
+// the guest is running on the destination.
 func (s *switchover) decide(ctx context.Context, there bool, times map[string][2]time.Time) error {
 	switch {
 	case there && !s.row.Committed:
@@ -440,8 +444,8 @@ func (s *switchover) qemuStopMs(times map[string][2]time.Time) float64 {
 	return milliseconds(first.Sub(stopped))
 }
 
-// running counts the running instances on both hosts, including any that should have exited. there is true if the
-// destination instance is running.
+// running counts the guest's running instances on both hosts, including any that should have exited. It also reports
+// whether the destination's instance is running.
 func (s *switchover) running(ctx context.Context) (n int, there bool, err error) {
 	for host, runner := range s.h.Runners {
 		instances, err := runner.Find()
@@ -460,7 +464,7 @@ func (s *switchover) running(ctx context.Context) (n int, there bool, err error)
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// undo removes the fault and ignores errors. cleanUp repeats it and reports them.
+// undo removes the injected fault. It ignores errors, because cleanUp later removes the fault again and reports them.
 func (s *switchover) undo() {
 	for _, f := range s.heal {
 		_ = f()

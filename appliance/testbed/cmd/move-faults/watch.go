@@ -10,8 +10,8 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// watcher records when an instance's QEMU stops and resumes. It occupies the daemon's QMP socket, so nothing else can
-// query the instance until it is closed.
+// watcher records when QEMU stops and resumes a guest. It occupies the QMP socket that the daemon would use, so nothing
+// else can query that QEMU until the watcher is closed.
 type watcher struct {
 	q    *qmp.Client
 	done chan struct{}

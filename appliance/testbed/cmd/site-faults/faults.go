@@ -12,7 +12,8 @@ import (
 	"bumpless/appliance/testbed"
 )
 
-// fault is a failure to inject. do injects it, removes it again, and returns its permitted impact.
+// fault is a failure to inject into the site. Its function do injects the failure, removes it again, and returns which
+// interruptions of guests the failure was allowed to cause.
 type fault struct {
 	name string
 	do   func(s *site, r *rand.Rand) (impact, error)
@@ -135,7 +136,7 @@ var faults = []fault{
 	}},
 }
 
-// pick returns the fault of that name, or all.
+// pick returns the fault with the given name, or all faults if no name is given.
 func pick(only string) ([]fault, error) {
 	if only == "" {
 		return faults, nil

@@ -117,7 +117,8 @@ func (s *site) checkResets(row *Row) error {
 	return nil
 }
 
-// settleTime is the wait for delayed effects of a fault before the evaluation. It covers a lease and its grace period.
+// settleTime is how long to wait after a fault before checking its effects. It is long enough for a host's lease and
+// the grace period after it to expire.
 const settleTime = 5500 * time.Millisecond
 
 // drill injects one fault and evaluates its effects.

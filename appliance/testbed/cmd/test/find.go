@@ -11,7 +11,7 @@ import (
 
 // test is a top-level test function.
 type test struct {
-	dir      string // of its package, relative to the repository
+	dir      string // folder of the test's package, relative to the repository
 	name     string
 	knownBug bool // its file has the build tag knownbugs
 }
@@ -50,7 +50,8 @@ func findTests(root string) (tests []test, err error) {
 	return tests, err
 }
 
-// assign returns the tests of each part, by the part's name. A test belongs to the first part that matches it.
+// assign sorts the tests into the groups (parts) that parts.go defines, and returns them by group name. A test belongs
+// to the first group that matches it.
 func assign(tests []test) map[string][]test {
 	assigned := map[string][]test{}
 	for _, t := range tests {
@@ -63,7 +64,7 @@ func assign(tests []test) map[string][]test {
 	return assigned
 }
 
-// owner returns the part that a test belongs to.
+// owner returns the group of tests (part) that a test belongs to.
 func owner(t test) part {
 	var rest part
 	for _, p := range parts {

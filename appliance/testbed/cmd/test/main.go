@@ -50,7 +50,8 @@ func run(ctx context.Context, t tier, only string) error {
 	return summarize(os.Stdout, runParts(ctx, chosen, assign(tests)))
 }
 
-// choose returns the named parts of a tier, or its regular parts if only is empty.
+// choose returns the groups of tests (parts) that a make target must run: those named in only, or all that are not
+// optional if only is empty.
 func choose(t tier, only string) ([]part, error) {
 	var chosen []part
 	var known []string
@@ -75,14 +76,14 @@ func choose(t tier, only string) ([]part, error) {
 	return chosen, nil
 }
 
-// result is the outcome of one part.
+// result is the outcome of running one group of tests or one script.
 type result struct {
 	name string
 	took time.Duration
 	err  error
 }
 
-// summarize prints one line for each part. It returns an error that names the parts that failed.
+// summarize prints one result line for each group of tests. It returns an error that names the groups that failed.
 func summarize(out io.Writer, results []result) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "\nPART\tTIME\tRESULT")

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// tier is the make target that runs a part.
+// tier is the make target (test, test-long or bench) that runs a group of tests.
 type tier string
 
 const (
@@ -15,11 +15,11 @@ const (
 	bench tier = "bench"
 )
 
-// part is a group of tests, or a script, that ONLY can name.
+// part is a group of tests, or a script, that a user can select with the make variable ONLY.
 type part struct {
 	name     string
 	tier     tier
-	optional bool   // it runs only if ONLY names it
+	optional bool   // runs only if the make variable ONLY names it
 	about    string // for `make help`
 	needs    string // make targets to build first
 
@@ -33,7 +33,7 @@ type part struct {
 	env     []string
 }
 
-// Parts that assign and owner treat specially.
+// Names of the test groups for which the functions assign and owner have special rules.
 const (
 	speedPart     = "speed"      // also repeats the tests of `make test`
 	restPart      = "other"      // has the tests that no part matches
@@ -66,7 +66,7 @@ func program(name, flags string) string {
 	return "go build -o out/" + name + ".bin ./" + testbed + "cmd/" + name + "; exec out/" + name + ".bin " + flags
 }
 
-// parts lists all parts. They match tests, and run, in this sequence.
+// parts lists all groups of tests in the sequence in which they run. A test belongs to the first group that matches it.
 var parts = []part{
 	{
 		name:    "fake",

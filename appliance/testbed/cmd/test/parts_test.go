@@ -34,7 +34,8 @@ func TestEveryPartHasAUniqueNameAndSomethingToRun(t *testing.T) {
 	}
 }
 
-// A main path that is renamed would otherwise move to `make test-long` unnoticed.
+// `make test` selects its real-QEMU tests by the names in mainPaths. Without this check, a renamed test would silently
+// run only in `make test-long`.
 func TestAllMainPathsExist(t *testing.T) {
 	tests := repositoryTests(t)
 	for _, name := range mainPaths {

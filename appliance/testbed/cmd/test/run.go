@@ -14,8 +14,8 @@ import (
 	"bumpless/appliance/testbed/repo"
 )
 
-// runParts prepares and runs the parts one after the other, so that no compiler and no other part takes CPU time from
-// a running site.
+// runParts builds and runs the groups of tests one after the other, so that neither the compiler nor another group
+// takes CPU time from a running test cluster.
 func runParts(ctx context.Context, chosen []part, tests map[string][]test) (results []result) {
 	for _, p := range chosen {
 		fmt.Printf("=== %s: %s\n", p.name, p.about)
@@ -29,7 +29,7 @@ func runParts(ctx context.Context, chosen []part, tests map[string][]test) (resu
 	return results
 }
 
-// prepare installs and builds what the part needs, and compiles its tests.
+// prepare installs and builds what a group of tests needs, and compiles the tests.
 func (p part) prepare(ctx context.Context, tests []test) error {
 	if p.needs != "" {
 		if err := p.command(ctx, "sh", "-ec", "${MAKE:-make} --no-print-directory "+p.needs).Run(); err != nil {
@@ -83,7 +83,8 @@ func (p part) command(ctx context.Context, name string, args ...string) *exec.Cm
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = repo.Root()
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	// ONLY selects parts here. It must not reach a nested make, which would read it from MAKEFLAGS.
+	// The make variable ONLY is meant for this program. Hide it from any make that this program starts, which would
+	// otherwise inherit it through MAKEFLAGS.
 	cmd.Env = append(os.Environ(), "ONLY=", "MAKEFLAGS=")
 	cmd.Env = append(cmd.Env, p.env...)
 	return cmd

@@ -44,7 +44,7 @@ func main() {
 	}
 }
 
-// record writes a trace of the guest to cfg.Path.
+// record records which memory pages the guest writes, and saves the recording in cfg.Path.
 func record(ctx context.Context, cfg trace.Config) error {
 	r, err := trace.Run(ctx, cfg, qemu.NewSource(cfg.QMP), func(gatewayapi.Event) {})
 	if err == nil && r.Outcome != trace.Recorded {
@@ -53,12 +53,13 @@ func record(ctx context.Context, cfg trace.Config) error {
 	return err
 }
 
-// run calls record and prints a summary. It leaves a complete trace in cfg.Path, or no new file.
+// run records the guest's memory writes and prints a summary. It leaves either a complete recording in cfg.Path or no
+// new file.
 func run(ctx context.Context, cfg trace.Config, record func(context.Context, trace.Config) error, out io.Writer) error {
 	if err := cfg.Defaults(); err != nil {
 		return err
 	}
-	// Create the file first, so that a wrong path does not load the guest.
+	// Create the output file before recording, so that a wrong path is noticed before the recording slows the guest.
 	f, err := os.OpenFile(cfg.Path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err

@@ -14,7 +14,8 @@ import (
 	"bumpless/migrate/trace"
 )
 
-// recorded returns a trace of one second: 100 pages that are not zero, and 50 dirtied.
+// recorded returns an encoded recording of a guest's memory writes. The guest starts with 100 non-zero pages, and has
+// written to 50 pages one second later.
 func recorded(t *testing.T) []byte {
 	t.Helper()
 	b, err := replay.Trace{

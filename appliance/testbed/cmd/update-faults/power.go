@@ -35,7 +35,7 @@ func (d *device) cut(n int, cache bool, random *rand.Rand) error {
 		return err
 	}
 	d.done = last
-	lossy := random.IntN(2) == 0 // in half of the cuts, the disk does not reorder writes
+	lossy := random.IntN(2) == 0 // in half of the power cuts, the disk does not reorder writes
 	for i := last; i < n; i++ {
 		w := d.stream.writes[i]
 		if lossy && !w.fua && random.IntN(2) == 0 {

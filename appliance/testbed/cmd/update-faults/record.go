@@ -13,15 +13,16 @@ import (
 	"bumpless/appliance/testbed/emulator"
 )
 
-// The files of a recording. They are stored next to the files of the emulated machine.
+// Names of the files in which the writes of an update are recorded. They are stored next to the files of the emulated
+// machine.
 const (
 	diskBefore, flashBefore = "disk-before.img", "vars-before.fd"
 	kernelAfter             = "update.efi"
 	marksFile               = "marks.json"
 )
 
-// marks are positions in the write logs, in bytes. An update writes the flash, then the disk, then the flash again, and
-// waits for each step to finish.
+// marks holds the sizes, in bytes, that the logs of disk writes and firmware flash writes had at certain moments of an
+// update. An update writes the flash, then the disk, then the flash again, and waits for each step to finish.
 type marks struct {
 	DiskBegan, FlashBegan int64 // when the install command was typed
 	FlashMiddle           int64 // sampled while the update was writing the disk
@@ -95,7 +96,8 @@ func record(image, bundle, out string, logf func(string, ...any)) error {
 	return os.WriteFile(filepath.Join(out, marksFile), text, 0o644)
 }
 
-// rootWriteThreshold is a number of bytes that only the writing of the new root file system can exceed.
+// rootWriteThreshold is an amount of disk writes, in bytes, that the machine exceeds only when an update writes the new
+// root file system.
 const rootWriteThreshold = 10 << 20
 
 func size(out, file string) int64 {

@@ -22,8 +22,9 @@ type stream struct {
 type recording struct {
 	dir         string
 	disk, flash stream
-	// diskBegan and flashBegan mark the install command. diskWritten follows the last write to the boot partition or a
-	// root partition. flashMiddle follows the first change of the EFI variables.
+	// diskBegan and flashBegan are the numbers of writes to the disk and to the firmware flash before the install
+	// command. diskWritten is the position just after the last write to the boot partition or a root partition.
+	// flashMiddle is the position just after the first change of the EFI variables.
 	diskBegan, diskWritten, flashBegan, flashMiddle int
 }
 
@@ -86,8 +87,9 @@ var phases = []struct {
 	share float64
 }{{"first change of the variables", 0.1}, {"disk", 0.6}, {"second change of the variables", 0.3}}
 
-// draw returns a random cut and the name of its phase. It normally picks a random write. In the disk phase it picks a
-// random byte half of the time, because a few writes carry nearly all the data.
+// draw picks a random moment of the update for a power cut, and returns it with the name of the update's phase.
+// Normally each write is equally likely. While the update writes the disk, half of the picks are weighted by the size
+// of the writes, because a few writes carry nearly all the data.
 func (r *recording) draw(random *rand.Rand) (cut, string) {
 	at := random.Float64()
 	i := 0

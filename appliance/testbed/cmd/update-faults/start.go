@@ -153,7 +153,8 @@ func mtools(name string, args ...string) ([]byte, error) {
 	return out, err
 }
 
-// intact reports whether one of the slots contains this root file system without any damage.
+// intact reports whether one of the disk's root partitions (slots) contains this release's root file system without any
+// damage.
 func (m machine) intact(root disk.Root) (bool, error) {
 	for _, slot := range []string{disk.RootA, disk.RootB} {
 		partition := section{m.disk, disk.Start(slot)}

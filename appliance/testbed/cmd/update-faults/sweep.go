@@ -49,7 +49,8 @@ func (r *recording) cutAll(count, boots int, random *rand.Rand, logf func(string
 		cuts[i], name = r.draw(random)
 		names[cuts[i]] = name
 	}
-	// both counts only ever increase
+	// Sort the power cuts by time. The numbers of disk writes and flash writes both only grow, so their sum gives the
+	// sequence.
 	slices.SortFunc(cuts, func(a, b cut) int { return a.disk + a.flash - b.disk - b.flash })
 	for i, c := range cuts {
 		if err := errors.Join(disk.cut(c.disk, true, random), flash.cut(c.flash, false, random)); err != nil {
@@ -100,7 +101,7 @@ func (r *recording) simulateBoot(disk, flash *os.File, releases map[string]relea
 	return m.start()
 }
 
-// boot starts an emulated machine from the disk after the cut, and checks that it runs the version want.
+// boot starts an emulated machine from the disk as a power cut left it, and checks that it runs the expected version.
 func (r *recording) boot(want string, logf func(string, ...any)) error {
 	dir := filepath.Join(r.dir, "booted")
 	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o755)); err != nil {

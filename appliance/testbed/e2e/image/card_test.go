@@ -106,8 +106,9 @@ func newCardBed(t *testing.T) *cardBed {
 	return b
 }
 
-// Suffixes of a server's two LAN port names. cardCable belongs to the SR-IOV card, and portCable to the bridge with
-// the guest's standby port.
+// Each emulated server has two cables to the LAN, named by these suffixes. cardCable is plugged into the SR-IOV card
+// that is passed through to the guest. portCable carries the traffic of the guest's virtio port, which stands in while
+// the card is unplugged.
 const (
 	cardCable = ""
 	portCable = "-port"
@@ -126,7 +127,8 @@ func (b *cardBed) awaitFrame(host *cardHost, cable string) time.Time {
 	return time.Time{}
 }
 
-// usesItsCard waits until the guest has started and has sent only through the card for 2 s.
+// usesItsCard waits until the guest has started and, for 2 s, has sent frames only through its passed-through network
+// card.
 func (b *cardBed) usesItsCard(host *cardHost) {
 	b.t.Helper()
 	host.expect("protguest: READY")
@@ -164,7 +166,8 @@ func (b *cardBed) boot(name string) *cardHost {
 	socket := filepath.Join(b.dir, name+".line")
 	// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 	const options = "console=ttyS0 quiet mitigations=off panic=1 tsc=reliable no_timer_check setcpuid=constant_tsc"
-	// The second CPU runs everything except the guest. Without it the guest takes too long to release its card.
+	// Give the server a second CPU for everything except the guest. With one CPU the guest takes too long to release
+	// its network card when the card is unplugged.
 	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max,+svm,+npt", "-smp", "2",
 		"-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
 		"-device", "intel-iommu,intremap=on", "-device", "pcie-root-port,id=port0", "-netdev", b.lan.Port("bus", name),
@@ -187,7 +190,8 @@ func (b *cardBed) boot(name string) *cardHost {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { h.line.Close() })
-	// Drain the connection. It fills up after 278 characters, and then every print in the server blocks forever.
+	// Read and discard the output of the server's serial port. Otherwise the connection fills up after 278 characters,
+	// and every print in the server blocks forever.
 	go func() { _, _ = io.Copy(io.Discard, h.line) }()
 	return h
 }

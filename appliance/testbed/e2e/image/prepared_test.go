@@ -19,8 +19,9 @@ const (
 	dataSize     = 1 << 30
 )
 
-// prepared starts a new machine with the "next" release, which supports fault injection. It has the same setup as
-// after setUpAlone, but the files are written directly to its disk, which saves an emulated boot.
+// prepared starts a new emulated machine with the test release "next", which supports fault injection. The machine is
+// configured as a single-server site, as by setUpAlone. The configuration is written directly to its disk, which saves
+// one emulated boot.
 func prepared(t *testing.T) *Machine {
 	t.Helper()
 	dir := t.TempDir()

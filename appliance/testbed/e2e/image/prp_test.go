@@ -41,7 +41,8 @@ const prpNetwork = `
 20 link set a2-sw nomaster
 `
 
-// The image's kernel reports which nodes each leg of a PRP pair receives, so the sensor can detect a dead leg.
+// PRP sends every frame over two LANs. The image's kernel reports which nodes it sees on each of them, so the health
+// check can detect a LAN that carries no frames.
 func TestE2EDeadPRPLegIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	console := bootPRPMachine(t, dir)

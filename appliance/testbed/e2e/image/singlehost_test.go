@@ -93,7 +93,8 @@ func TestE2EApplianceAppliesPastedConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The console belongs to the machine process, not to the daemon. It asks for a login once it has users.
+	// The serial console is served by the process that manages the machine, not by the daemon. It asks for a login as
+	// soon as user accounts exist.
 	withUser := alone + "users:\n  - name: ann\n    role: VIEWER\n    password:\n      " + hash + "\n"
 	if out, err := m.Paste("host-a login: ", "apply-config", withUser, patience); err != nil {
 		t.Fatalf("apply-config = %s, %v; want a login prompt", out, err)

@@ -27,7 +27,8 @@ func busyGuests(n int) (list []GuestOptions) {
 	return list
 }
 
-// balanced is how long a site must stay balanced. It is several times the smoothing period of the loads.
+// balanced is how long no guest may move for the site to count as balanced. It is several times the period over which
+// the CPU loads are averaged.
 const balanced = 40 * time.Second
 
 // Automatic moves spread busy guests over the servers, and the guests then stay where they are.

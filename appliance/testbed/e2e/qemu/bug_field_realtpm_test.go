@@ -20,8 +20,8 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// storageKey returns part of the storage key that the guest's TPM state on a host derives from its seed.
-// Data that the guest has sealed can be unsealed only with the same key.
+// storageKey returns part of the storage key that the guest's virtual TPM derives from its state on the given host. If
+// this key changes, the guest can no longer decrypt data that it has sealed with the TPM.
 func (l *diskLab) storageKey(host string) string {
 	l.t.Helper()
 	dir, err := os.MkdirTemp("", "tpm")

@@ -32,7 +32,7 @@ type diskLab struct {
 	began time.Time
 }
 
-// labDir is where each server has its own images; labDisk is the usual one.
+// labDir is the folder in which each server keeps its own disk images. labDisk is the image that most tests use.
 const (
 	labDir   = DiskDir + "/vm"
 	labDisk  = labDir + "/vm.img"
@@ -46,7 +46,8 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 	folders := func(o *ClusterOptions) {
 		for _, host := range []string{hostA, hostB} {
 			own := filepath.Join(o.Dir, "fs-"+host)
-			// DISKLAB_A, DISKLAB_B: a folder on another disk.
+			// The environment variables DISKLAB_A and DISKLAB_B can name a folder on another disk for a server's
+			// images.
 			if base := os.Getenv("DISKLAB_" + strings.ToUpper(host[5:])); base != "" {
 				var err error
 				own, err = os.MkdirTemp(base, "fs-")
@@ -158,7 +159,7 @@ func (l *diskLab) file(text string) string {
 	return f.Name()
 }
 
-// becomes reports whether the guest's status on a host satisfies so within the limit.
+// becomes reports whether, within the time limit, the guest's status on a host meets the given condition.
 func (l *diskLab) becomes(host, name string, limit time.Duration, so func(api.Guest) bool) (last api.Guest, is bool) {
 	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -211,7 +212,7 @@ func (l *diskLab) instanceDir(host, name string) string {
 func (l *diskLab) monitor(host, name, command string, arguments, result any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	// This monitor is unused except during a move.
+	// The test can use this QMP socket, because Bumpless needs it only during a move.
 	q, err := qmp.Dial(ctx, filepath.Join(l.instanceDir(host, name), "move.sock"))
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ func TestE2EAMoveDoesNotDestroyTheCopyThatIsInSync(t *testing.T) {
 	l.replicated(64, 64)
 	const last = 63 << 20
 	l.wrote(hostA, "vm", last, 0x22)
-	for _, lan := range []string{LANA, LANB} { // so that a small disk takes a while
+	for _, lan := range []string{LANA, LANB} { // slow the links, so that even a small disk takes a while to transfer
 		must(t, l.Bed.SetLink(hostB, lan, 50_000_000))
 	}
 	_, err := api.Move.Call(within(t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB})

@@ -100,7 +100,7 @@ func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 			blank++
 		}
 	}
-	if blank > 0 { // the next boot would rewrite and count them
+	if blank > 0 { // check now, because the guest's next boot would rewrite blank blocks
 		t.Errorf("%d blocks of the in-sync replica are blank, although the guest wrote them", blank)
 	}
 	l.keptItsWrites(ref, last)
@@ -149,7 +149,8 @@ func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 			}
 		}},
 		{"DestinationDiesWhileTheDiskIsSent", func(l *diskLab) {
-			for _, lan := range []string{LANA, LANB} { // so that a small disk takes a while
+			// slow the links, so that even a small disk takes a while to transfer
+			for _, lan := range []string{LANA, LANB} {
 				must(l.t, l.Bed.SetLink(hostB, lan, 50_000_000))
 			}
 			if _, err := api.Move.Call(within(l.t), l.Client(hostA),

@@ -94,14 +94,15 @@ func TestE2EMoveIsRefusedIfGuestKeepsItsCard(t *testing.T) {
 	}
 }
 
-// A guest with a passed-through card uses its standby port during a move, and the destination's card afterwards.
+// A guest with a passed-through network card sends through a virtio standby port during a move, and through the
+// destination's card afterwards.
 func TestE2EGuestWithPassthroughCardMoves(t *testing.T) {
 	c := newCardCluster(t)
 	c.movesWithoutTheCard(hostA, hostB)
 	c.movesWithoutTheCard(hostB, hostA)
 }
 
-// movesWithoutTheCard moves the guest, and measures how long it has no card.
+// movesWithoutTheCard moves the guest, and measures how long its passed-through network card is unplugged.
 func (c *testCluster) movesWithoutTheCard(host, to string) {
 	t, from := c.t, time.Now()
 	t.Helper()
@@ -143,7 +144,7 @@ func (c *testCluster) usesTheCard(host string) {
 	c.t.Fatalf("the guest does not send by the card of %s", host)
 }
 
-// sentByCard counts the guest's frames at the host's cards.
+// sentByCard returns how many frames the guest has sent through the passed-through network cards of the host.
 func (c *testCluster) sentByCard(host string) (frames int) {
 	out, err := c.Bed.Host(host).Exec(within(c.t), "cat", "/proc/net/dev")
 	if err != nil {

@@ -20,8 +20,9 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// testBudget is the guests' downtime budget. With speed checks it is four times the demo's, since even an idle
-// machine may not schedule a process for 170 ms. Without them it is long enough for a busy machine.
+// testBudget is the guests' downtime budget. If the tests check exact time limits (SpeedChecks), it is four times the
+// demo's budget, since even an idle machine may not schedule a process for 170 ms. Otherwise it is long enough for a
+// busy machine.
 var testBudget = min(e2e.Limit(1200*time.Millisecond), 3*time.Second)
 
 // testCluster is a cluster whose guest prot1 runs on host-a and has verified
@@ -195,7 +196,8 @@ func TestE2EADrainedHostsGuestMovesWithinItsBudget(t *testing.T) {
 	if blackout > e2e.Limit(testBudget) {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
-	// The destination measures the resume latency, to plan the budget of the next move.
+	// The destination measures the time from resuming the guest to the guest's first frame. The next move reserves that
+	// time in its downtime budget.
 	latency := c.loggedResumeLatency(hostB)
 	t.Logf("resume latency on the destination: %v", latency)
 	if slack := e2e.Limit(20 * time.Millisecond); (e2e.SpeedChecks && latency < time.Millisecond) ||
@@ -244,7 +246,8 @@ func TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget(t *testing.T) {
 	c.verified(hostA)
 	gap, _ := c.since(from).LargestGap()
 	t.Logf("largest gap %v", gap)
-	// The stop lasts nearly the whole budget, so a busy machine that delays the guest exceeds it.
+	// In this move the guest is stopped for nearly its whole downtime budget, so any delay on a busy machine exceeds
+	// the budget.
 	if blackout := gap - c.settings.GoosePeriod; blackout > e2e.Limit(testBudget) {
 		t.Errorf("blackout = %v; the budget is %v", blackout, testBudget)
 	}
@@ -277,7 +280,7 @@ func TestE2EFailoverWaitsForTheFailoverDelay(t *testing.T) {
 	must(t, err)
 	back, err := c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool { return s.Source == hostB })
 	must(t, err)
-	// The last grant may be a third of a lease old when the power goes.
+	// When the power is cut, up to a third of the host's lease may have passed since its last renewal.
 	took, least := back.At.Sub(cut).Seconds(), st.FailoverDelayS-DefaultTiming().Lease.Seconds()/3
 	t.Logf("back after %.1f s; failover delay %.1f s", took, st.FailoverDelayS)
 	if took < least {
@@ -292,7 +295,7 @@ func TestE2EFailoverWaitsForTheFailoverDelay(t *testing.T) {
 		}
 	}
 
-	// When host-a returns, the guest stays on host-b and no second instance starts.
+	// When host-a returns, the guest stays on host-b and no second instance of it starts.
 	must(t, c.PowerOn(hostA))
 	_, err = c.Wait(time.Minute, "host-a to have a lease again", func(s api.Status) bool {
 		return s.Host == hostA && s.LeaseLeftS > 0
@@ -420,7 +423,8 @@ func TestE2EImpossibleRequestsAreRefusedWithReason(t *testing.T) {
 	c.verified(hostB)
 }
 
-// With a 3 s lease and a 1.5 s election, this scenario killed the guest in about one run of eight.
+// This test is sensitive to timing. With a 3 s lease and a 1.5 s election timeout, the guest was killed in about one
+// run of eight.
 func TestE2EBrieflyIsolatedLeaderStopsNoGuest(t *testing.T) {
 	c := newTestCluster(t)
 	before, _ := c.Observer.Last(c.settings.GocbRef)

@@ -64,7 +64,7 @@ func TestE2ELocalDiskMovesAndIsRequiredToStart(t *testing.T) {
 		t.Errorf("explain prints %q; want it to name the disk and its host", reason)
 	}
 
-	// The host is back: the guest starts there, and every block is as it was.
+	// The failed host is back. The guest must start there, with every disk block unchanged.
 	must(t, c.PowerOn(hostB))
 	after := c.diskVerified(hostB)
 	if after.Report.BootID == before.Report.BootID {
@@ -126,7 +126,8 @@ func TestE2EMoveOfReplicatedGuestRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-// A resized guest moves with the sizes that it was started with, and after its restart with the new ones.
+// After its size is changed in the configuration, a running guest still moves with its old size. Once restarted, it
+// moves with the new size.
 func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
 	c := newDiskCluster(t)
 	c.diskVerified(hostA)

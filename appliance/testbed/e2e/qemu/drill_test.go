@@ -44,7 +44,7 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 		t.Fatalf("the drill ends with %+v", last)
 	}
 	c.since(from) // checks that only one instance ran
-	// The moves have records of their own, which the leader writes a little later.
+	// Each move in the drill also gets its own signed record, which the leader writes a little later.
 	var report audit.Report
 	for end := time.Now().Add(30 * time.Second); len(report.Records) < 3 &&
 		time.Now().Before(end); time.Sleep(time.Second) {
@@ -69,7 +69,8 @@ func TestE2EMoveDrillAndPowerDrillPass(t *testing.T) {
 func (c *testCluster) losesPower() {
 	c.t.Helper()
 	request := api.DrillRequest{Kind: "power", Target: hostA, Force: true, DryRun: true}
-	// Until the fence device is known to be the host's.
+	// Repeat a dry run of the drill until it is accepted. The site must first verify that the configured BMC belongs to
+	// this host.
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
 		err := request.Endpoint().Call(within(c.t), c.Client(WitnessHost), request, func(api.DrillLine) {})
 		if err == nil {

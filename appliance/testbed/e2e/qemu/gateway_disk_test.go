@@ -186,7 +186,7 @@ func TestE2ESharedDiskLockIsHandedOverAtCommit(t *testing.T) {
 	checkImage(t, disk.Path)
 }
 
-// noMirrorLeft checks that a move has left nothing in the source's QEMU.
+// noMirrorLeft checks that a move has removed everything that it added to the source's QEMU to mirror the disk.
 func (r *rig) noMirrorLeft() {
 	r.t.Helper()
 	q := r.monitor(r.at, r.epoch)
@@ -241,7 +241,8 @@ func TestE2ELocalDiskSurvivesRollbacksAndMoves(t *testing.T) {
 	r.checkDisk(srcHost)
 	r.noMirrorLeft()
 
-	// The budget must hold even though `stop` and the end of the mirror job wait for a stalled link.
+	// The move must keep its downtime budget even if the link stalls, which blocks both QEMU's `stop` command and the
+	// completion of the disk mirror job.
 	m = r.begin(func(s *gatewayapi.SourceConfig, _ *gatewayapi.DestinationConfig) { s.AskToStop = true })
 	if e := m.source.phase(gatewayapi.AskingStop); e == nil || e.Result != nil {
 		t.Fatalf("the source's gateway ended before the stop: %+v", e)
@@ -300,7 +301,8 @@ func TestE2EBrokenMirrorDoesNotHarmTheGuest(t *testing.T) {
 			if took > 10*time.Second {
 				t.Errorf("the move ended after %v", took)
 			}
-			m.runsOnlyOn(srcHost) // the disk is checked at the end, because the corruption count persists
+			// one disk check after the last case is enough, as the guest keeps counting corrupt blocks
+			m.runsOnlyOn(srcHost)
 			t.Logf("after %v: %+v", took, result)
 		})
 	}

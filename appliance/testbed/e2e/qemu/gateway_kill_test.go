@@ -7,8 +7,9 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// killBudgetMs is long enough to kill a process during a phase. A gateway that is paused in a phase notices nothing
-// else, so the move ends only when the budget expires.
+// killBudgetMs is the downtime budget in these tests. It leaves enough time to kill a process in a chosen phase of the
+// move. The test pauses a migration process in that phase; as the paused process notices nothing, the move ends only
+// when the budget expires.
 const killBudgetMs = 1500
 
 // killCase is a test case that kills one process during one phase of a move.
@@ -17,10 +18,11 @@ type killCase struct {
 	pausing string           // the gateway that pauses in the phase
 	phase   gatewayapi.Phase // the phase in which to kill the process
 	outcome gatewayapi.Outcome
-	to      bool // RUNNING was reached: the guest is at the destination
+	to      bool // the guest must end up on the destination, which has already resumed it
 }
 
-// If any process dies before RUNNING, the destination's instance never runs and the guest continues on the source.
+// If any process of a move dies before the destination has resumed the guest (phase RUNNING), the guest must continue
+// on the source and never run on the destination.
 var killCases = []killCase{
 	{"source gateway", "source", gatewayapi.Streaming, "", false},
 	{"source gateway", "source", gatewayapi.Stopped, "", false},
@@ -65,7 +67,8 @@ func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 			if source != nil {
 				outcome = source.Outcome
 			}
-			// After RUNNING the killed gateway may or may not have reported its result.
+			// If a migration process is killed after the guest has resumed on the destination, it may or may not have
+			// reported its result.
 			if outcome != f.outcome && !f.to {
 				t.Errorf("the source reports %+v; want outcome %q", source, f.outcome)
 			}
@@ -74,7 +77,8 @@ func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 				where = m.to
 			}
 			m.runsOnlyOn(where)
-			// The blackout after a kill is short, because either the other gateway or the daemon notices it.
+			// Killing a process causes only a short blackout of the guest, because the other host's migration process
+			// or the daemon notices the death.
 			seen := m.observer.Between(m.settings.GocbRef, injected, time.Now())
 			if gap, _ := seen.LargestGap(); gap > resumeWait {
 				t.Errorf("the guest was out for %v; want at most %v", gap, resumeWait)
@@ -83,7 +87,8 @@ func TestE2EGuestRunsOnceAfterAnyKill(t *testing.T) {
 	}
 }
 
-// killInPhase waits for the phase and kills the victim. It returns false if the move ended before that phase.
+// killInPhase waits until the move reaches the test case's phase, and kills the process that the case names. It returns
+// false if the move ended before that phase.
 func (m *move) killInPhase(f killCase) bool {
 	m.t.Helper()
 	side := map[string]*side{"source": m.source, "destination": m.destination}[f.pausing]

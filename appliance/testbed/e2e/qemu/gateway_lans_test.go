@@ -8,8 +8,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// over moves the guest with one connection in each of the LANs. It returns the result and whether the guest was
-// stopped. If during is not nil, it is called when the first pass begins.
+// over moves the guest with one connection in each of the given LANs. It returns the result and whether the guest was
+// stopped. If the callback during is not nil, it is called when the transfer of memory begins.
 func (r *serviceRig) over(lans []string, during func()) (result *gatewayapi.Result, stopped bool) {
 	r.t.Helper()
 	m := r.begin(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
@@ -61,8 +61,8 @@ func TestE2EAMoveOverTwoLANsTakesHalfTheTime(t *testing.T) {
 	}
 }
 
-// One of two LANs stops forwarding, without losing its carrier, while memory is being sent.
-// The other LAN would soon have delivered all but a few pages.
+// One of the two LANs stops forwarding while memory is being sent, but its link stays up. By itself, the other LAN
+// would soon deliver everything except the few pages that are stuck in the failed LAN.
 func TestE2EALANThatDiesDoesNotStopTheGuest(t *testing.T) {
 	r := newServiceRig(t)
 	r.boot()

@@ -23,8 +23,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// rig simulates two hosts without daemons. Each has a runner, a gateway and a station bus.
-// It tests the mechanics of a move, not the daemons' decision to allow one.
+// rig simulates two hosts without daemons. Each host can run QEMU and a migration process (gateway), and has a station
+// bus. The rig tests the mechanics of a move, not the daemons' decision to allow one.
 type rig struct {
 	t        *testing.T
 	dir      string
@@ -135,7 +135,7 @@ func (r *rig) within(d time.Duration) context.Context {
 	return ctx
 }
 
-// side is a gateway process, seen from the daemon's side of its pipes.
+// side is the migration process on one host of a move. The test controls it through its pipes, as the daemon would.
 type side struct {
 	t      *testing.T
 	name   string
@@ -190,7 +190,7 @@ func (r *rig) start(role string, config any) *side {
 	return s
 }
 
-// until returns the first event that ok accepts; nil when the process ended.
+// until returns the first event of the migration process for which ok returns true, or nil if the process exits first.
 func (s *side) until(what string, ok func(gatewayapi.Event) bool) *gatewayapi.Event {
 	s.t.Helper()
 	limit := time.After(2 * time.Minute)
@@ -308,9 +308,10 @@ const budgetMs = 300
 // a guest whose gateway died.
 const resumeWait = 2 * time.Second
 
-// settle waits for both gateways to exit, then resolves the move as the daemons would (see package ha/agent).
-// If the source did not commit, its instance continues. Otherwise the destination's instance wins if it is running.
-// If it is not, it is killed before the source's instance continues.
+// settle waits for both migration processes to exit, then decides where the guest runs, as the daemons would (see
+// package ha/agent). If the source has not handed the guest over, the guest continues there. Otherwise the guest stays
+// on the destination if it is running there. If it is not, settle kills the destination's instance and then resumes the
+// guest on the source.
 func (m *move) settle() (source, destination *gatewayapi.Result) {
 	m.t.Helper()
 	source, destination = m.source.result(), m.destination.result()
@@ -378,7 +379,7 @@ func (m *move) runsOnlyOn(host string) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	// Wait for two passes, because only the second is certain to have started on this host.
+	// Wait until the guest has verified its memory twice. The first verification may have started before the move.
 	_, err = m.observer.Wait(m.settings.GocbRef, time.Minute, func(s Sighting) bool {
 		return s.Report.VerifyPasses >= start.Report.VerifyPasses+2
 	})
@@ -416,8 +417,8 @@ func (m *move) handover() time.Duration {
 	return 0
 }
 
-// afterglow is how long QEMU's TCG spends retranslating the guest's code on the destination.
-// Gaps in that period count as blackout.
+// afterglow is how long QEMU's CPU emulator (TCG) spends translating the guest's code again after a move. Gaps between
+// the guest's frames in that period count as part of the move's blackout.
 const afterglow = time.Second
 
 // blackout returns the largest gap from the start of the move until afterglow after the guest's arrival, minus the

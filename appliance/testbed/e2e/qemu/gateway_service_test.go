@@ -16,8 +16,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// serviceLink is the rate of the LAN in these tests, in Mbit/s. The link has a 20 ms FIFO queue.
-// serviceReserve is the part reserved for the service's GOOSE and SV streams, which use 5 Mbit/s.
+// serviceLink is the rate of the LAN in these tests, in Mbit/s. The link has a 20 ms FIFO queue. serviceReserve is the
+// part of that rate that a move must leave free for GOOSE and Sampled Values traffic, which uses 5 Mbit/s.
 const (
 	serviceLink    = 200
 	serviceReserve = 10
@@ -51,10 +51,11 @@ func newServiceRig(t *testing.T) *serviceRig {
 	return r
 }
 
-// served holds the loss and latency of the service's SV and GOOSE streams.
+// served holds the loss and latency of the Sampled Values and GOOSE streams that share the LAN with a move.
 type served struct{ samples, states Crossing }
 
-// serve sends a service's streams from the guest's host to the other host while f runs, and measures them.
+// serve sends GOOSE and Sampled Values streams from the guest's host to the other host while f runs, and measures their
+// loss and latency.
 func (r *serviceRig) serve(what string, f func()) (s served) {
 	r.t.Helper()
 	service, err := NewService(r.bed.Host(r.at), r.bed.Host(other(r.at)), LANA)
@@ -71,8 +72,8 @@ func (r *serviceRig) serve(what string, f func()) (s served) {
 	return s
 }
 
-// moveOver moves the guest over LAN A. It returns the result and the bandwidth that the last pass left to the service,
-// in Mbit/s. A capacity of 0 disables the reserve.
+// moveOver moves the guest over LAN A. It returns the result and the bandwidth, in Mbit/s, that the move left free for
+// other traffic during its last pass over the memory. With a link capacity of 0, the move reserves no bandwidth.
 func (r *serviceRig) moveOver(policy string, capacity int) (result *gatewayapi.Result, keptMbit float64) {
 	r.t.Helper()
 	for try := 1; try <= 3; try++ {
@@ -99,14 +100,15 @@ func (r *serviceRig) moveOver(policy string, capacity int) (result *gatewayapi.R
 	return nil, 0
 }
 
-// Limits on the delay that a move may add to the service. The LAN's queue holds 20 ms. The test machine itself stalls
-// for milliseconds, so the limits are relative to the sender's own gaps and to a measurement without a move.
+// Limits on the delay that a move may add to GOOSE and Sampled Values frames on the same LAN. The LAN's queue holds 20
+// ms. The test machine itself stalls for milliseconds, so the limits are relative to the sender's own gaps and to a
+// measurement without a move.
 const (
 	onTheWay = 5 * time.Millisecond // extra transit time at the 99.9th percentile
 	moreGap  = 10 * time.Millisecond
 )
 
-// leftAlone checks that nothing was lost and that no period was missed.
+// leftAlone checks that the GOOSE and Sampled Values streams lost no frame and missed no sending period.
 func (s served) leftAlone(t *testing.T, what string, quiet served) {
 	t.Helper()
 	for _, c := range []struct {
@@ -127,7 +129,8 @@ func (s served) leftAlone(t *testing.T, what string, quiet served) {
 	}
 }
 
-// harmed reports whether the service lost frames or was delayed. It shows that the test can detect interference.
+// harmed reports whether GOOSE or Sampled Values frames were lost or delayed. Tests use it to prove that they can
+// detect interference from a move.
 func (s served) harmed() bool { return s.samples.Lost > 0 || s.samples.Median > moreGap }
 
 func TestE2EAMoveLeavesTheServiceOnItsLinkAlone(t *testing.T) {
@@ -143,7 +146,8 @@ func TestE2EAMoveLeavesTheServiceOnItsLinkAlone(t *testing.T) {
 	}
 }
 
-// The gateway measures a service that sends six times its reserve, and leaves it that bandwidth.
+// Other traffic on the LAN uses six times the bandwidth that is reserved for it. The migration process must measure
+// that traffic and leave enough bandwidth for it.
 func TestE2EAServiceLargerThanItsReserveIsLeftAloneToo(t *testing.T) {
 	r := newServiceRig(t)
 	r.boot()

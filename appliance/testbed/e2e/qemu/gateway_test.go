@@ -13,8 +13,9 @@ import (
 	"bumpless/migrate/policy"
 )
 
-// tcgNoise is the factor by which a blackout may exceed the budget under emulation. After a move, TCG must translate
-// the guest's code again. The product's own policy does not get this allowance.
+// tcgNoise is the factor by which a blackout may exceed the downtime budget in these tests, because QEMU's CPU emulator
+// (TCG) must translate the guest's code again after a move. Moves with the migration policy "bumpless" do not get this
+// allowance.
 const tcgNoise = 4
 
 func TestE2EABusyGuestMovesThereAndBackWithinItsBudget(t *testing.T) {
@@ -123,7 +124,8 @@ func TestE2EAHotSetThatIsTooLargeIsRefusedAndTheGuestNeverStops(t *testing.T) {
 	}
 	m.runsOnlyOn(m.from)
 	t.Logf("%+v", *result)
-	// The guest rewrites 12 MB/s under TCG: that alone makes gaps of 280 ms.
+	// The guest was never stopped, but allow for gaps between its frames. An emulated guest that rewrites 12 MB/s of
+	// memory has gaps of 280 ms even without a move.
 	if b := m.blackout(); b > budgetMs*tcgNoise*time.Millisecond {
 		t.Errorf("blackout = %v although the guest never stopped", b)
 	}

@@ -93,7 +93,8 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	c.seesScreen("prot2")
 
 	c.supervises("prot2", s.GocbRef)
-	// New streams clear the history of frames, from which a blackout is measured.
+	// Adding a stream to the guest's definition makes the hosts forget its earlier frames. Let the guest send for 3 s,
+	// so that they have frames to measure the next blackout against.
 	known := time.Now().Add(3 * time.Second)
 	_, err = c.Observer.Wait(s.GocbRef, time.Minute, func(x Sighting) bool { return x.At.After(known) })
 	must(t, err)

@@ -10,8 +10,8 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// Main 1 and Main 2 run on the only two servers. Neither is restarted by a cancelled drain, a drain and its return,
-// or a move drill.
+// Two redundant protection guests (Main 1 and Main 2) run on the site's only two servers. Neither guest may be
+// restarted when a drain is cancelled, when a server is drained and returned to service, or during a move drill.
 func TestE2EMaintenanceOnTwoServers(t *testing.T) {
 	var guests []GuestOptions
 	for i, host := range []string{hostA, hostB} {

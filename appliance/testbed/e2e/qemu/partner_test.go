@@ -11,7 +11,8 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// publishAs sets the publishing mode of the guest with the given MAC address, using a control frame.
+// publishAs sends a control frame that changes how the guest with the given MAC address publishes GOOSE, for example
+// not at all or in test mode.
 func publishAs(t *testing.T, c *Cluster, mac string, mode protection.Mode) {
 	t.Helper()
 	bus, err := ether.Open(Bus)
@@ -24,7 +25,7 @@ func publishAs(t *testing.T, c *Cluster, mac string, mode protection.Mode) {
 	must(t, bus.Send(ether.Frame{Dst: to, EtherType: protection.ResetEtherType, Payload: payload}))
 }
 
-// beats waits until the guest's heartbeat is on time at its own host.
+// beats waits until the guest's host reports that it receives the guest's heartbeat on time.
 func beats(t *testing.T, c *Cluster, host, guest string) {
 	t.Helper()
 	var last []api.GuestStreams
@@ -43,7 +44,8 @@ func beats(t *testing.T, c *Cluster, host, guest string) {
 		host, last, guest)
 }
 
-// Main 1 and main 2 protect the same line. Each may move only while the other is able to trip.
+// Two redundant protection guests (Main 1 and Main 2) protect the same power line. Each may move only while the other
+// is able to trip the breaker.
 func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 	var guests []GuestOptions
 	for i, host := range []string{hostA, hostB} {
@@ -88,7 +90,7 @@ func TestE2EAGuestStaysWhileItsPartnerIsNotAbleToTrip(t *testing.T) {
 		publishAs(t, c, partner, protection.Publishes)
 		awaitStream(t, c, hostA, guest2, "on-time")
 	}
-	// The partner can also stop publishing late in the move, after the guest's memory has been sent.
+	// The partner guest stops publishing GOOSE late in the move, after the moving guest's memory has been sent.
 	silenced, err := c.BeforeStop(within(t), func() error {
 		publishAs(t, c, partner, protection.Silent)
 		time.Sleep(time.Second) // until the partner's stream is overdue

@@ -37,7 +37,7 @@ func TestE2EAPausedGuestIsSilentUntilItIsUnpaused(t *testing.T) {
 	must(t, IP("link set", MergingUnitPort, "down")) // no new samples
 	c.mustRun(WitnessHost, "unpause", guest1)
 	after := c.verified(hostB)
-	// Some were already in the guest's memory.
+	// Allow a few samples, because some had reached the guest's memory before it was paused.
 	if old := after.Report.SVReceived - last.Report.SVReceived; old > uint64(c.settings.SvRatePerS)/2 {
 		t.Errorf("the guest received %d samples that were sent during its pause", old)
 	}

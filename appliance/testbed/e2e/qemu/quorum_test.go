@@ -40,10 +40,11 @@ func (c *testCluster) signalDaemon(host, pid, signal string) error {
 	return err
 }
 
-// An isolated host must not stop its guest for a move once its lease no longer covers the full budget. With a budget
-// of 2.5 s, that point is at 3 s left of the 5 s lease, so the lease can still be renewed before the guest is killed.
-// Three outcomes are valid, depending on milliseconds. The move continues under the new lease, or it is refused because
-// the destination was unreachable too long, or the gateway notices the broken link first and the move is retried.
+// A host that is cut off from the others may stop its guest for a move only while its remaining lease covers the whole
+// downtime budget. With a budget of 2.5 s it must refuse once 3 s of the 5 s lease are left, so there is still time to
+// renew the lease before the guest is killed. The test then restores the links, and accepts three outcomes. The move
+// continues under the renewed lease; or it is refused because the destination was unreachable too long; or the
+// migration process notices the broken link first and the move is retried.
 func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 	c := newClusterWith(t, 2500*time.Millisecond, DefaultTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
@@ -57,7 +58,7 @@ func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 		_, err := c.Wait(10*time.Second, "host-a's lease to run short", func(s api.Status) bool {
 			return s.Host == hostA && s.LeaseLeftS < 2.8
 		})
-		// Healed again below, in case this is late.
+		// Restore host-a's links in 300 ms. The test restores them again further down, in case this timer fires late.
 		time.AfterFunc(300*time.Millisecond, func() { _ = everyLink(hostA, c.Bed.Heal) })
 		return err
 	})
@@ -88,17 +89,18 @@ func TestE2EGuestIsNotStoppedForMoveWithoutQuorum(t *testing.T) {
 	c.verified(other)
 }
 
-// patientTiming returns a timing with a 9 s lease, so that no host kills its guest in these tests. The lease must cover
-// its own elapsed third, 1.8 s without a quorum, and an election of up to 4 s on a busy machine.
-// A 5 s lease once proved too short.
+// patientTiming returns timeouts with a 9 s lease, so that no host loses its lease and kills its guest in these tests.
+// Up to 3 s may have passed since the last renewal, the tests remove the quorum for 1.8 s, and an election takes up to
+// 4 s on a busy machine. A 5 s lease once proved too short.
 func patientTiming() Timing {
 	t := DefaultTiming()
 	t.Lease = 9 * time.Second
 	return t
 }
 
-// The quorum is lost just after the stop was allowed. No step from STOP to RUNNING needs a quorum. If the gateways stay
-// connected, the move completes. If the source loses all links, it is rolled back. The result is committed later.
+// The cluster loses its quorum just after the source was allowed to stop the guest. The rest of the move needs no
+// quorum. If the two migration processes stay connected, the move completes. If the source loses all links, the move is
+// rolled back. The result is written to the Raft log later.
 func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 	c := newClusterWith(t, testBudget, patientTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
@@ -122,7 +124,8 @@ func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		healed := make(chan error, 1)
 		asked, err := c.BeforeStop(ctx, func() error {
-			// The outage is longer than the stop, but shorter than the lease and the watchdog timeout.
+			// The network outage lasts longer than the guest is stopped for the move, but ends before a lease or a
+			// watchdog expires.
 			time.AfterFunc(1800*time.Millisecond, func() { healed <- loss.heal() })
 			return loss.lose()
 		})
@@ -162,8 +165,8 @@ func TestE2EQuorumLossAfterStopKeepsBudget(t *testing.T) {
 	}
 }
 
-// committed waits for the commit marker of a move that is not in known. At that point the source has given up its
-// right to run the guest, and is sending COMMIT.
+// committed waits until a move that is not listed in known has created its commit marker file. At that point the source
+// has given up its right to run the guest, and is sending the COMMIT message to the destination.
 func (c *testCluster) committed(ctx context.Context, source string, known map[string]bool) error {
 	pattern := fmt.Sprintf("/proc/%d/root%s/bumpless/moves/*/%s",
 		c.Bed.Host(source).PID(), RunDir, gatewayapi.CommittedMarker)
@@ -182,8 +185,9 @@ func (c *testCluster) committed(ctx context.Context, source string, known map[st
 	return ctx.Err()
 }
 
-// The quorum is lost a few milliseconds after COMMIT. RUNNING may or may not have arrived, and the cluster state does
-// not have the result yet. The guest must never run twice, and the state must show its host once the hosts reconnect.
+// The cluster loses its quorum a few milliseconds after the source has handed the guest over to the destination. The
+// source may not have received the destination's confirmation, and the cluster state does not have the result yet. The
+// guest must never run twice, and the cluster state must show its host once the hosts reconnect.
 func TestE2EQuorumLossAfterCommitLeavesOneInstance(t *testing.T) {
 	c := newClusterWith(t, testBudget, patientTiming())
 	before, _ := c.Observer.Last(c.settings.GocbRef)
@@ -224,7 +228,8 @@ func TestE2EQuorumLossAfterCommitLeavesOneInstance(t *testing.T) {
 		}
 		gap, _ := c.since(began).LargestGap()
 		t.Logf("%v lost after COMMIT: the guest, which was on %s, runs on %s; largest gap %v", lost, from, where, gap)
-		// The gateways' link failed together with the quorum. A move in doubt can stay unresolved until the hosts reconnect.
+		// The fault that removed the quorum also cut the link between the two migration processes. So the outcome of
+		// the move may stay unknown until the hosts reconnect.
 		if limit := testBudget + 1800*time.Millisecond + 2*time.Second; gap > limit {
 			t.Errorf("%v lost: the guest was out for %v; want at most %v", lost, gap, limit)
 		}

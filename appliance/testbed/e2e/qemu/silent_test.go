@@ -16,7 +16,8 @@ import (
 // docs/explanation/measurements.md.
 func TestE2EASilentGuestMovesWithoutAnAlarm(t *testing.T) {
 	c := newTestCluster(t, func(o *testbed.ClusterOptions) {
-		// With IPv6, the guest's kernel sends router solicitations.
+		// Disable IPv6 in the guest. Its kernel would otherwise send router solicitations, and the guest must be
+		// silent.
 		o.EditSite = func(site string) string {
 			return strings.Replace(site, testbed.BootLine, testbed.BootLine+" ipv6.disable=1", 1)
 		}

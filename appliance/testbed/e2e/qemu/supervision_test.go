@@ -12,7 +12,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// The bay stays protected during a move. A real kernel panic of the moved guest then leads to a restart.
+// The hosts must not report a loss of protection while a guest moves. When the moved guest's kernel later panics, the
+// guest must be restarted.
 func TestE2EMoveIsNoFaultButAPanicIs(t *testing.T) {
 	s := protection.Defaults()
 	s.GoosePeriod = 500 * time.Millisecond
@@ -64,7 +65,7 @@ func TestE2EMoveIsNoFaultButAPanicIs(t *testing.T) {
 	if last := (&testCluster{Cluster: c, t: t, settings: s}).move(hostB); last.Outcome != "moved" {
 		t.Fatalf("the move is %s (%s); want moved", last.Outcome, last.Reason)
 	}
-	time.Sleep(6 * time.Second) // until no host makes allowance for the move
+	time.Sleep(6 * time.Second) // until the hosts no longer excuse missing frames because of the move
 	stop()
 	<-watched
 

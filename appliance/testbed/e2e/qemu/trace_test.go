@@ -15,7 +15,7 @@ import (
 	"bumpless/migrate/trace"
 )
 
-// bumpless runs a command line on a host, as its root would.
+// bumpless runs the bumpless program on a host as root, with the given arguments, and returns its output.
 func (c *testCluster) bumpless(host string, words ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -56,7 +56,7 @@ func TestE2ETracingDoesNotDisturbTheGuest(t *testing.T) {
 		}
 	}
 
-	// The guest can move after a trace.
+	// Recording the guest's memory writes must not prevent a later live migration, so move the guest to host-b now.
 	if last := c.move(hostB); last.Outcome != "moved" {
 		t.Errorf("the move ended %q (%s); want moved", last.Outcome, last.Reason)
 	}

@@ -71,7 +71,7 @@ var onHostDisk = strings.NewReplacer(
 	"/srv/guests", testbed.DiskDir+"/srv/guests",
 )
 
-// save writes a file on the PC.
+// save writes a file on the simulated PC of the tutorial's reader.
 func (r tutorialReader) save(name, text string) {
 	text = onHostDisk.Replace(text)
 	if name == "site.yaml" {

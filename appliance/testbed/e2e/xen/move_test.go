@@ -57,7 +57,7 @@ func (l *beatLog) gap(since time.Time) (longest, at time.Duration) {
 	return longest, at
 }
 
-// mover moves a guest between two hosts, by gateways as the daemons start them.
+// mover moves a guest between two Xen hosts. It starts the migration processes (gateways) itself, as the daemons would.
 type mover struct {
 	t     *testing.T
 	files map[*Host]link.Files
@@ -66,7 +66,8 @@ type mover struct {
 	n     int
 }
 
-// killed is a pseudo outcome for a move in which the test kills the source's gateway at READY.
+// killed stands for the outcome of a move in which the test kills the source's migration process once the destination
+// has reported that it is ready to run the guest.
 const killed gatewayapi.Outcome = "killed"
 
 func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.SourceConfig),

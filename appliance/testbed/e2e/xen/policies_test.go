@@ -12,12 +12,12 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// policyLoad is the kind of workload that the published policies were designed for. It has one region that is written
-// constantly, one that is written in rotation, and 100 MiB of idle memory.
+// policyLoad is the kind of memory workload that the migration policies from the research literature were designed for.
+// It has one region that is written constantly, one that is written in rotation, and 100 MiB of idle memory.
 const policyLoad = "bumpless.goose_period_us=50000 bumpless.dirty=hot:1:200:4096,warm:8:100:64"
 
-// This benchmark moves the same guest over the same LAN with each published policy and with plain xl.
-// It prints a table of the bytes sent, the total time and the blackout.
+// This benchmark moves the same guest over the same LAN with each migration policy from the research literature, and
+// with plain `xl migrate`. It prints a table of the bytes sent, the total time and the blackout.
 func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 	lan, err := NewLAN()
 	if err != nil {
@@ -57,7 +57,7 @@ func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
 	t.Log("\n" + strings.Join(rows, "\n"))
 }
 
-// byXL moves a guest with plain `xl migrate`, which stops the guest after five passes.
+// byXL moves a guest with plain `xl migrate`, which stops the guest after five passes over its memory.
 func (m *mover) byXL(from, to *Host, guest string) {
 	m.t.Helper()
 	out, err := from.Run(m.t.Context(),

@@ -68,7 +68,7 @@ func (v siteTest) verified(host string, last protection.Report) protection.Repor
 			v.t.Fatalf("%v\n%s", err, v.Logs())
 		}
 		if want == 1 && r.BootID == last.BootID {
-			want = r.VerifyPasses + 2 // the pass that the move interrupted, and a complete one
+			want = r.VerifyPasses + 2 // the memory check that the move interrupted, plus a complete one
 		}
 		if r.CorruptPages > 0 {
 			v.t.Fatalf("the guest found %d corrupt pages on %s", r.CorruptPages, host)

@@ -54,7 +54,8 @@ func awaitBeat(t *testing.T, h *Host, guest string, last Beat, wait time.Duratio
 	var b Beat
 	var err error
 	for end := time.Now().Add(wait); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
-		// For each of the two regions, wait for the current pass and one complete pass.
+		// The guest checks its two memory regions in separate passes. For each region, wait for the pass in progress
+		// and for one complete pass.
 		if b, err = h.LastBeat(t.Context(), guest); err == nil && b.Passes >= last.Passes+4 {
 			return b
 		}

@@ -49,7 +49,7 @@ func openDisks(args []string) error {
 		"--nbd-server", "addr.type=unix,addr.path="+diskSocket,
 		"--export", "type=nbd,id=e,node-name=d0,name=d0,writable=on",
 		"--monitor", "chardev=c")...)
-	// The daemon inherits the instance's folder.
+	// qemu-storage-daemon inherits this process's working directory, which is the folder of the guest's instance.
 	c.Stderr, c.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := c.Start(); err != nil {
 		return err

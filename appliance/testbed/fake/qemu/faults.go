@@ -11,8 +11,9 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// obeySignals makes the guest fail when a test sends one of the signals of package protection. Like QEMU, it reports
-// a panic or a watchdog's expiry only if args have the device.
+// obeySignals makes the fake guest hang, panic or miss its watchdog when a test sends the matching signal (see
+// protection.FakeHang). Like QEMU, it reports a panic or a watchdog expiry only if the command line args define the
+// device for that.
 func (m *monitor) obeySignals(args []string) {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, protection.FakeHang, protection.FakePanic, protection.FakeWatchdog)

@@ -23,9 +23,10 @@ type death struct {
 	runs   string // where the guest must run afterwards; "" for either host
 }
 
-// Before COMMIT the guest continues on the source. After COMMIT the destination's xl runs it, whichever process dies.
-// If the destination's gateway dies before the guest is stopped, the source assumes a LAN failure and retries the move
-// over the other LAN.
+// Each case kills one process of a move. Until the source hands the guest over with the COMMIT message, the guest must
+// continue on the source. After that it must run on the destination, whichever process dies. If the destination's
+// migration process dies before the guest is stopped, the source assumes a LAN failure and retries the move over the
+// other LAN.
 var deaths = []death{
 	{source, starting, source},
 	{source, firstPass, source},
@@ -65,10 +66,11 @@ func (d death) restartsGuest() bool {
 	return d.of == pipes && d.in == yielding || d.of == sourceXL && d.in == lastPass
 }
 
-// committing is the step in which the source has committed, but the destination's gateway has not received COMMIT.
+// committing is the step of a move in which the source has given up the guest, but its COMMIT message has not reached
+// the destination's migration process.
 const committing = "committing"
 
-// stepAt returns the side of the move whose xl reaches the step.
+// stepAt returns the side (source or destination) whose xl process performs the given step of a migration.
 func stepAt(step string) string {
 	if slices.Contains([]string{receiving, loading, resuming, reporting}, step) {
 		return destination
@@ -132,7 +134,8 @@ func (s *site) requestMove(to string) {
 	s.Fatal(err)
 }
 
-// moveAndKill requests a move and kills the process of d in the step of d.
+// moveAndKill requests a move. When the move reaches the step that the test case d names, it kills the process that d
+// names.
 func (s *site) moveAndKill(from, to string, d death) {
 	s.Helper()
 	hosts := map[string]string{source: from, destination: to, pipes: from, sourceXL: from}

@@ -168,7 +168,8 @@ func (h host) receive() error {
 		return err
 	}
 	reach(reporting)
-	time.Sleep(300 * time.Millisecond) // longer than a move's margin, as measured on an emulated host
+	// longer than a move's safety margin, like the delay measured on an emulated Xen host
+	time.Sleep(300 * time.Millisecond)
 	_, err = os.Stdout.WriteString(report + "\x00")
 	return err
 }

@@ -21,7 +21,7 @@ const (
 	releasing   = "releasing"    // source: the guest runs elsewhere, but the old domain still exists
 )
 
-// passSteps are the steps within the six passes.
+// passSteps names the steps at which a test can pause xl during its six passes over the guest's memory.
 var passSteps = [6]string{0: firstPass, 3: laterPass, 5: lastPass}
 
 // Files through which a test controls and observes the fake xl.
@@ -31,7 +31,8 @@ const (
 	journalFile = "/run/xen-journal"
 )
 
-// reach blocks for as long as the test holds xl at the given step.
+// reach is called when xl gets to a step of the migration. If the test has asked xl to pause at that step, it blocks
+// until the test lets xl continue.
 func reach(step string) {
 	for held := false; holds(step); time.Sleep(2 * time.Millisecond) {
 		if !held {
@@ -45,7 +46,7 @@ func holds(step string) bool {
 	return err == nil && string(text) == step
 }
 
-// gone is the journal's state for a destroyed domain.
+// gone is the state that the fake xl writes to its journal file when a domain is destroyed.
 const gone = "gone"
 
 // note appends a domain's new state to the journal.

@@ -11,7 +11,7 @@ import (
 	"bumpless/migrate/qemu"
 )
 
-const epoch = 1 // epoch of the guest's only instance
+const epoch = 1 // number that identifies the guest's only instance
 
 // commands maps the names of the serial port's commands to their handlers.
 var commands = map[string]func(h *host, words []string) error{
@@ -34,7 +34,8 @@ var commands = map[string]func(h *host, words []string) error{
 	// "realtime" starts the guest as a real-time guest without a card. "threads" prints the threads of its QEMU.
 	"realtime": func(h *host, _ []string) error { return h.startRealtime() },
 	"threads":  func(h *host, _ []string) error { return h.printThreads() },
-	// "take" unplugs the card as a move does. "give" returns it as a cancelled move does.
+	// The command "take" unplugs the guest's network card, as the start of a move does. "give" plugs it in again, as a
+	// cancelled move does.
 	"take": func(h *host, _ []string) error { return h.take() },
 	"give": func(h *host, _ []string) error { return h.source.Cancel() },
 }

@@ -34,7 +34,7 @@ func (c *counters) report() protection.Report {
 		LoadRounds: c.loadRounds.Load(), LoadFailures: c.loadFailures.Load()}
 }
 
-// currentMode returns the publishing mode. It never returns once the guest hangs.
+// currentMode returns how the guest should publish GOOSE. If a test has made the guest hang, it blocks forever.
 func (c *counters) currentMode() protection.Mode {
 	mode := protection.Modes[c.mode.Load()]
 	for mode == protection.Hung {

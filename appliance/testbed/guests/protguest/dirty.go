@@ -12,8 +12,8 @@ import (
 // slice is how often the writers and the verifiers wake up.
 const slice = 5 * time.Millisecond
 
-// sliceOf returns the wake-up interval of the memory workers. A long GOOSE period implies a slow host, so it
-// lengthens the interval.
+// sliceOf returns the interval at which the goroutines that write and verify memory wake up. Tests choose a long GOOSE
+// period for slow hosts, so a long period also lengthens this interval.
 func sliceOf(s protection.Settings) time.Duration {
 	if s.WorkInterval > 0 {
 		return s.WorkInterval
@@ -52,7 +52,8 @@ func write(pages *protection.Pages, r protection.Region, every time.Duration, c 
 	}
 }
 
-// verify checks all regions in an endless loop. Each pass takes about length.
+// verify checks all memory regions for corruption in an endless loop. The argument length is about how long one pass
+// over them takes.
 func verify(all []*protection.Pages, every, length time.Duration, c *counters) {
 	total := 0
 	for _, p := range all {

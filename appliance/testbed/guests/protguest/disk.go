@@ -13,8 +13,8 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// diskDevice returns the path of the test disk. The default is the first virtio disk, or the second if the first
-// holds the userland.
+// diskDevice returns the path of the disk that the guest writes and verifies. The default is the first virtio disk, or
+// the second if the first holds the workload programs.
 func diskDevice(s protection.Settings) string {
 	if s.Disk != "" {
 		return "/dev/" + s.Disk

@@ -14,15 +14,16 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-// load is a workload of real programs. Its optional server runs continuously. Once the server responds, the prepare
-// commands run once, and then the round commands run in a loop.
+// load is a workload of real programs. It may have a server, which runs continuously. Once the server responds, the
+// commands in prepare run once, and then the commands in round are repeated forever.
 type load struct {
 	setUp   func() error
 	server  []string
 	answers []string // command that succeeds once the server responds
 	prepare [][]string
 	round   [][]string
-	// result returns a round's output, which must be the same each time. If nil, only the exit status is checked.
+	// result returns the output of one repetition of the workload, which must be the same each time. If result is nil,
+	// only the exit status is checked.
 	result func() ([]byte, error)
 }
 
@@ -70,7 +71,8 @@ var loads = map[string]func() load{
 	},
 }
 
-// newest returns the last path in the userland that matches the pattern, relative to the userland's root.
+// newest returns the last path that matches the pattern in the workloads' Debian file system, relative to the root of
+// that file system.
 func newest(pattern string) string {
 	found, err := filepath.Glob(userlandDir + pattern)
 	if err != nil || len(found) == 0 {
@@ -138,7 +140,8 @@ func (l load) awaitServer() error {
 	}
 }
 
-// rounds repeats the round until it fails. A result that differs from the first one indicates memory corruption.
+// rounds repeats the workload's commands until they fail. A result that differs from the first one indicates memory
+// corruption.
 func (l load) rounds(c *counters) error {
 	var first []byte
 	for {

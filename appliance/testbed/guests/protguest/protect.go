@@ -101,7 +101,8 @@ func (t *tripStream) publish(trip bool, mode protection.Mode) time.Time {
 		t.publisher.Set(protection.TripDataSet(trip, inTest), now, timestamp())
 	}
 	if frame, due := t.publisher.Poll(now); due && mode != protection.Silent {
-		// An emulated guest can be late by more than the few milliseconds that the first repetitions would allow.
+		// The first repetitions of a GOOSE frame are only a few milliseconds apart, and an emulated guest can be later
+		// than that. So advertise a time to live of at least the longest repetition interval.
 		frame.PDU.TimeAllowedToLiveMs = max(frame.PDU.TimeAllowedToLiveMs,
 			uint32(t.settings.TripMaxTime.Milliseconds()))
 		send(t.conn, t.settings, frame)

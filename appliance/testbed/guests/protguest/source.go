@@ -13,7 +13,7 @@ const (
 	fileFunctions = 16
 )
 
-// writeSources makes /tmp/source in the userland.
+// writeSources generates the C files for the compile workload, in /tmp/source of the workloads' file system.
 func writeSources() error {
 	dir := filepath.Join(userlandDir, "tmp/source")
 	if err := os.MkdirAll(dir, 0o777); err != nil {

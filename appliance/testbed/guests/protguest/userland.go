@@ -17,7 +17,8 @@ const (
 	userlandDir    = "/userland"
 	// loadUser is the UID of the userland's user "load". PostgreSQL refuses to run as root.
 	loadUser = 1000
-	// loadNice is the workload's nice value. It gives priority to the relay functions and to verification.
+	// loadNice is the workload's nice value. It makes the workload yield the CPU to the guest's protection functions
+	// and memory checks.
 	loadNice = 10
 )
 

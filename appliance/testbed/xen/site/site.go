@@ -152,7 +152,7 @@ func (s *Site) each(do func(i int, name string) error) error {
 const (
 	// DaemonLog is the path of the daemon's log in dom0.
 	DaemonLog = "/var/log/bumpless"
-	// Bumpless is the prefix of a bumpless command line in dom0.
+	// Bumpless is the start of a shell command that runs the bumpless program in dom0. Append the arguments to it.
 	Bumpless = "bumpless "
 )
 

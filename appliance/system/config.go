@@ -13,7 +13,7 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// configFile is the machine file. The setup console stores the host's name and network ports in it.
+// configFile is the path of the machine file, in which the setup console stores this host's name and network ports.
 const configFile = configDir + "/machine.json"
 
 // configVersion is the format version of the machine file.
@@ -54,7 +54,7 @@ func readConfig(path string) (c machineConfig, err error) {
 
 func parseConfig(b []byte) (c machineConfig, err error) {
 	if len(b) > maxConfig {
-		return c, fmt.Errorf("machine file: %d bytes, at most %d are allowed", len(b), maxConfig)
+		return c, fmt.Errorf("machine file: the file has %d bytes, but at most %d are allowed", len(b), maxConfig)
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
@@ -67,7 +67,7 @@ func parseConfig(b []byte) (c machineConfig, err error) {
 // check returns an error that names the first invalid field.
 func (c machineConfig) check() error {
 	if c.Version != configVersion {
-		return fmt.Errorf("machine file: version %d, this release reads %d", c.Version, configVersion)
+		return fmt.Errorf("machine file: format version %d, this release reads %d", c.Version, configVersion)
 	}
 	if err := config.HostName(c.Name); err != nil {
 		return fmt.Errorf("machine file: name: %w", err)

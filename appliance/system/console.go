@@ -122,7 +122,7 @@ func (m *machine) siteConsole(site config.Site, host config.Host, who config.Use
 	}
 	a.Commands = append(m.setupCommands(p, caller), console.Command{
 		Use:   "replace HOST CODE",
-		Short: "replace a lost host with a new machine, whose console shows CODE",
+		Short: "replace a lost host with the new machine whose console shows pairing CODE",
 		Run:   m.replaceHost(a.Backend, caller),
 	},
 		console.Command{

@@ -14,8 +14,8 @@ import (
 	"bumpless/appliance/config"
 )
 
-// The daemon authorizes --force and disruptive drills, and writes the events and the signed records. So it must know
-// which user is logged in at the appliance's console.
+// The daemon must know which user is logged in at the appliance's console. It needs the user to authorize --force and
+// disruptive drills, and to write the events and the signed audit records.
 func TestConsolePassesUserToDaemon(t *testing.T) {
 	dir, err := os.MkdirTemp("", "bl-")
 	if err != nil {

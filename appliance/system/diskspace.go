@@ -47,7 +47,7 @@ func freeSpace(dir string, free func(string) (int64, error)) (removed []string, 
 			return removed, err
 		}
 		if len(files) == 0 {
-			return removed, fmt.Errorf("%d MB are free, %d are needed; the largest file is %s",
+			return removed, fmt.Errorf("only %d MB are free, but %d MB are needed; the largest file is %s",
 				n>>20, minFreeBytes>>20, largest(dir))
 		}
 		if os.Remove(files[0]) == nil {

@@ -56,7 +56,7 @@ func killForever() error {
 
 func hang() error { return signalProcess(daemonCommand, unix.SIGSTOP) }
 
-// freeze stops the daemon and the watchdog's holder, so that neither replaces the other.
+// freeze suspends both the daemon and the helper process that pets the watchdog, so that neither can restart the other.
 func freeze() error { return errors.Join(hang(), signalProcess("watchdog-holder", unix.SIGSTOP)) }
 
 // starve limits the daemon to 1 ms of CPU time per second (see cpu.max in Documentation/admin-guide/cgroup-v2.rst).

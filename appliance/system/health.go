@@ -20,8 +20,8 @@ var healthTimeout = 5 * time.Minute
 
 const healthPoll = 2 * time.Second
 
-// markGood waits until the running version is healthy and then marks it as good in the EFI variables. If a version on
-// trial does not become healthy in time, markGood reboots into the previous version.
+// markGood waits until the running version is healthy and then marks it as good in the EFI variables. If a newly
+// installed version does not become healthy in time, markGood reboots into the previous version.
 func (m *machine) markGood(ctx context.Context) {
 	running := runningVersion()
 	state, err := efivars.Load(efivars.Dir)
@@ -31,7 +31,8 @@ func (m *machine) markGood(ctx context.Context) {
 	}
 	trial := state.Trial == running
 	if trial {
-		m.log.Info("the running version is on trial", "version", running, "good", state.Good)
+		m.log.Info("the running version is new and must pass a health check to be kept",
+			"version", running, "good", state.Good)
 	}
 	for end := time.Now().Add(healthTimeout); ; {
 		problem := m.healthProblem(ctx, trial)
@@ -57,8 +58,9 @@ func (m *machine) markGood(ctx context.Context) {
 		state.Ended, "error", err)
 }
 
-// healthProblem returns why the running version is unhealthy, or "" if it is healthy. A version on trial must also
-// rejoin its site. A good version need not, because the other hosts may be down.
+// healthProblem returns why the running version is unhealthy, or "" if it is healthy. A newly installed version (trial
+// is true) must also rejoin its site. A version that is already marked as good need not, because the other hosts may be
+// down.
 func (m *machine) healthProblem(ctx context.Context, trial bool) string {
 	if trial && m.problem != nil { // the previous version may be able to open the data partition
 		return "data partition: " + m.problem.Error()

@@ -27,8 +27,9 @@ const (
 // installing prevents concurrent installations from the console and the API.
 var installing sync.Mutex
 
-// install writes the bundle to the inactive slot and marks it for a single trial boot. It never modifies the running
-// version, so a power cut is safe at any time. again allows a version that has failed a trial before.
+// install writes an update bundle to the unused root partition, and marks the new version to be booted once on trial.
+// It never modifies the running version, so a power cut is safe at any time. If again is true, it accepts a version
+// that has failed a trial boot before.
 func install(file io.ReaderAt, again bool) (version string, err error) {
 	if !installing.TryLock() {
 		return "", errors.New("another version is being installed; wait until that has finished")
@@ -65,7 +66,8 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 	if err := checkBootable(b); err != nil {
 		return version, err
 	}
-	// The inactive slot is about to be overwritten, so remove its version from the boot state first.
+	// The unused root partition is about to be overwritten, so first remove the version that it holds from the boot
+	// state.
 	state.Trial, state.Previous, after.Previous = "", "", ""
 	if err := efivars.Save(efivars.Dir, state); err != nil {
 		return version, err
@@ -137,7 +139,7 @@ func removeKernels(running string) error {
 	return nil
 }
 
-// writeRoot writes the bundle's root file system to the inactive slot.
+// writeRoot writes the update bundle's root file system to the root partition that is not in use.
 func writeRoot(b *bundle.Bundle) error {
 	free, err := freeSlot("/sys/class/block")
 	if err != nil {
@@ -145,7 +147,7 @@ func writeRoot(b *bundle.Bundle) error {
 	}
 	root, size := b.File(bundle.Root)
 	if size > disk.RootSize {
-		return fmt.Errorf("the root file system has %d bytes, but a slot holds only %d", size, disk.RootSize)
+		return fmt.Errorf("the root file system has %d bytes, but a root partition holds only %d", size, disk.RootSize)
 	}
 	f, err := os.OpenFile(free.Device(), os.O_RDWR|unix.O_EXCL, 0)
 	if err != nil {

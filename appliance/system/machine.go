@@ -77,8 +77,8 @@ type machine struct {
 	ports    []*consolePort
 	rescuing sync.Mutex // held while a port waits for the power button
 
-	// On a machine that is not set up, code is the pairing code on its console, and stopPairing stops waiting for a
-	// partner.
+	// While the machine is not set up, code is the pairing code that its console shows. An existing host can use that
+	// code to set the machine up over the LAN. stopPairing stops listening for such a host.
 	code        replace.Code
 	stopPairing context.CancelFunc
 	// replacing is the new machine that this host is setting up, or nil.

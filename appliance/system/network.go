@@ -106,7 +106,7 @@ func (n *networks) set(c machineConfig, vlans []vlan) {
 func (n *networks) rename(name, mac string) bool {
 	now, ok := portWith(mac, n.ports)
 	if !ok {
-		n.problems = errors.Join(n.problems, fmt.Errorf("no port has the address %s of %s; "+
+		n.problems = errors.Join(n.problems, fmt.Errorf("no port has the MAC address %s that is configured for %s; "+
 			"if the network card was replaced, set the port again at the console", mac, name))
 		return false
 	}
@@ -131,7 +131,8 @@ func (n *networks) lan(name string, p port) {
 const prpMTU = 1506
 
 // prp combines two ports into one redundant PRP device. The kernel's PRP device sends with its own MAC address, so
-// guests cannot be bridged to it directly. They connect to its interlink port instead, as they would to a RedBox.
+// guests cannot be bridged to it directly. They connect to its interlink port instead, which forwards frames for other
+// MAC addresses like a PRP redundancy box (RedBox).
 func (n *networks) prp(b bus) {
 	a, second := n.rename(busAName, b.MAC), n.rename(busBName, b.MACB)
 	if !a || !second {

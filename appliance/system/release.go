@@ -32,7 +32,8 @@ func trustedKeys() (keys []ed25519.PublicKey, err error) {
 	return keys, nil
 }
 
-// securityLevel returns the security level of the running release. Bundles with a lower level are refused.
+// securityLevel returns the security level of the running release, a number that prevents downgrades. Update bundles
+// with a lower number are refused.
 func securityLevel() int {
 	b, _ := os.ReadFile(securityFile)
 	level, _ := strconv.Atoi(strings.TrimSpace(string(b))) // a missing file means level 0

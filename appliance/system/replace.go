@@ -29,12 +29,13 @@ type replacement struct {
 	partner *replace.Partner
 }
 
-// replaceHost returns a console command that replaces a lost host with the new machine that shows the given code. It
-// sends and changes nothing until it has found the machine and a dry run of the replacement has succeeded.
+// replaceHost returns the console command that replaces a lost host with a new machine. The operator identifies that
+// machine by the pairing code on its console. The command sends and changes nothing until it has found the machine and
+// a dry run of the replacement has succeeded.
 func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) < 2 {
-			return errors.New("usage: `replace HOST CODE`; the new machine's console shows the code")
+			return errors.New("usage: `replace HOST CODE`; CODE is the pairing code on the new machine's console")
 		}
 		site, _, err := loadSite()
 		if err != nil {
@@ -126,8 +127,8 @@ func placeFor(
 // foundPorts lists the ports of a new machine by the network on which they answered.
 type foundPorts struct{ lanA, lanB, bus []replace.PortInfo }
 
-// successorConfig returns the machine file for the machine that replaces host. It takes the prefix lengths from here,
-// the local machine file.
+// successorConfig returns the local settings (name, ports and addresses) for the new machine that replaces host. It
+// takes the network prefix lengths from this machine's own settings, which the argument here holds.
 func successorConfig(here machineConfig, host config.Host, found foundPorts) (machineConfig, error) {
 	c := machineConfig{Version: configVersion, Name: host.Name}
 	for _, l := range []struct {
@@ -140,7 +141,7 @@ func successorConfig(here machineConfig, host config.Host, found foundPorts) (ma
 			continue
 		}
 		if len(l.found) != 1 {
-			return c, fmt.Errorf("%s reaches %d ports of the new machine instead of one; "+
+			return c, fmt.Errorf("network %s reaches %d ports of the new machine instead of one; "+
 				"check that the networks are not connected to each other", l.name, len(l.found))
 		}
 		network, err := netip.ParsePrefix(l.here.Address)
@@ -195,8 +196,8 @@ func subject(text string) string {
 	return cert.Subject.CommonName
 }
 
-// startPairing lets the partner of a lost host set up this machine over the LAN. It does nothing if the machine already
-// belongs to a site.
+// startPairing lets an existing host set up this new machine over the LAN, as the replacement of a lost host. It does
+// nothing if this machine already belongs to a site.
 func (m *machine) startPairing(ctx context.Context) {
 	ctx, m.stopPairing = context.WithCancel(ctx)
 	if _, _, err := loadSite(); err == nil || m.problem != nil {
@@ -216,7 +217,8 @@ func (m *machine) startPairing(ctx context.Context) {
 	}()
 }
 
-// pairingHint returns the line of the console greeting that shows the pairing code, or "" if there is no code.
+// pairingHint returns the line of the console greeting that shows the pairing code with which another host can set up
+// this machine, or "" if there is no such code.
 func (m *machine) pairingHint() string {
 	if m.code == "" {
 		return ""
@@ -225,7 +227,7 @@ func (m *machine) pairingHint() string {
 		"run `replace HOST %s` at the console of its partner.", m.code)
 }
 
-// newcomer implements replace.Machine, through which a partner sets up this machine.
+// newcomer implements replace.Machine, through which an existing host sets up this new machine over the LAN.
 type newcomer struct{ m *machine }
 
 func (n newcomer) Take(p replace.Place) (string, error) {
@@ -243,7 +245,8 @@ func (n newcomer) Take(p replace.Place) (string, error) {
 	if err := pki.CheckCertificate(configDir+"/pki", "ca", []byte(p.CA)); err != nil {
 		return "", err
 	}
-	n.m.log.Warn("received a lost host's configuration from its partner", "site", site.Site, "host", c.Name)
+	n.m.log.Warn("another host has sent this machine the configuration of the lost host that it replaces",
+		"site", site.Site, "host", c.Name)
 	if err := errors.Join(atomicfile.Write(configDir+"/pki/ca.crt", []byte(p.CA), 0o644), writeConfig(configFile, c),
 		config.Setup(config.DefaultHostFile, site, true)); err != nil {
 		return "", err
@@ -264,6 +267,7 @@ func (n newcomer) Certify(certificate string) (string, error) {
 	if err := checkSetup(&message); err != nil {
 		return "", err
 	}
-	time.AfterFunc(responseDelay, n.m.applySetup) // send the response first, because starting takes the ports down
+	// send the response first, because applying the setup takes the network ports down
+	time.AfterFunc(responseDelay, n.m.applySetup)
 	return message.String(), nil
 }

@@ -119,7 +119,8 @@ func (s *service) WriteBundle(_ context.Context, r api.BundlePart) (none api.Not
 		return none, err
 	}
 	if r.Offset < 0 || r.Offset > size || r.Offset+int64(len(r.Data)) > maxBundle {
-		return none, fmt.Errorf("bundle part at offset %d does not fit the %d bytes received so far", r.Offset, size)
+		return none, fmt.Errorf("the uploaded part of the update at offset %d does not fit the %d bytes received so far",
+			r.Offset, size)
 	}
 	_, err = f.WriteAt(r.Data, r.Offset)
 	return none, err

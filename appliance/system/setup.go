@@ -15,7 +15,8 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// draft returns the machine file as set up so far, even if it is incomplete.
+// draft returns the host name and network ports that the operator has entered at the setup console so far, even if they
+// are incomplete.
 func draft() machineConfig {
 	c, _ := readConfig(configFile) // validation fails until the setup is complete
 	c.Version = configVersion
@@ -152,7 +153,7 @@ func checkSetup(out io.Writer) error {
 	}
 	for _, name := range []string{"ca.crt", c.Name + ".crt", c.Name + ".key"} {
 		if _, err := os.Stat(configDir + "/pki/" + name); err != nil {
-			return fmt.Errorf("%s is missing: see `ca`, `csr` and `certificate`", name)
+			return fmt.Errorf("file %s is missing: create it with the command `ca`, `csr` or `certificate`", name)
 		}
 	}
 	if err := showRecoveryKeyOnce(out); err != nil {

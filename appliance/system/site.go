@@ -43,8 +43,9 @@ func loadSite() (site config.Site, host config.Host, err error) {
 	return saved.Site, host, nil
 }
 
-// setSite returns a console command that saves a pasted site file as the initial configuration. On a
-// member of a cluster it needs mayForce, because the file names the users of the console and their roles.
+// setSite returns a console command that saves a pasted site file as the initial configuration. If the host already
+// belongs to a cluster, this is allowed only if mayForce is true, because the file defines the console's users and
+// their roles.
 func setSite(mayForce bool) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		force := len(args) == 2 && args[0] == "force"
@@ -115,9 +116,10 @@ func (m *machine) siteSettings(c machineConfig) []siteSetting {
 	}}
 }
 
-// followSite applies the settings before it returns. Until ctx ends, it applies each one again when its
-// value changes. load returns the configuration. While load fails, the settings stay as they are; at the
-// start they are applied with zero values, so that a host without a configuration can reach its peers.
+// followSite applies the appliance's settings from the configuration once before it returns. Until ctx ends, it then
+// applies each setting again when its value changes. The function load returns the configuration. While load fails, the
+// settings stay as they are. If it fails at the start, they are applied with zero values, so that a host without a
+// configuration can still reach the other hosts.
 func followSite(ctx context.Context, load func() (config.Site, config.Host, error), settings []siteSetting) {
 	values := make([]any, len(settings))
 	stops := make([]context.CancelFunc, len(settings))

@@ -10,20 +10,20 @@ import (
 	"bumpless/appliance/vm/compat"
 )
 
-// Capabilities describes what a host can run. Admission compares the capabilities of two hosts, so that an
+// Capabilities describes what a host can run. Before a move, the capabilities of both hosts are compared, so that an
 // impossible move is rejected before any data is sent.
 type Capabilities struct {
 	// QEMUVersion is the version of the QEMU binary that new instances start with. It is "" on a Xen host.
 	QEMUVersion string `json:"qemu_version"`
 	XenVersion  string `json:"xen_version,omitempty"`
-	// SwitchoverMs is the expected blackout of a Xen move in ms, excluding the transfer of pages. It is derived
-	// from the speed of xl on this host; see DevicesMs.
+	// SwitchoverMs is the expected blackout of a Xen move in ms, excluding the transfer of memory pages. It is
+	// estimated from how fast Xen's tool xl runs on this host; see DevicesMs.
 	SwitchoverMs int      `json:"switchover_ms,omitempty"`
 	Machines     []string `json:"machines"`
 	// GuestVersions maps each guest to the version of its running QEMU process, which a package update does not
 	// change. The version is "" if QEMU did not answer. Daemons of earlier releases send nil.
 	GuestVersions map[string]string `json:"guest_versions"`
-	// Tested lists the tests of moves between QEMU point releases that this host knows of.
+	// Tested lists the known results of test moves between QEMU point releases, such as 10.0.2 and 10.0.13.
 	Tested []compat.Record `json:"tested,omitempty"`
 	CPUs   CPUs            `json:"cpus"`
 	// FreeMiB is the kernel's estimate of the host's available memory. PromisedMiB is the part of it that is
@@ -45,10 +45,11 @@ func (s Spec) NeedMiB() int {
 	return s.MemoryMiB + OverheadMiB
 }
 
-// CheckOutgoing returns an error if this host has too little free memory to move the guest away. It ignores
-// PromisedMiB, because the move frees memory.
+// CheckOutgoing returns an error if this host has too little free memory to move the guest away. The move may use
+// memory that is reserved for other guests (PromisedMiB), because it frees the guest's memory when it ends.
 func (a Capabilities) CheckOutgoing(s Spec) error {
-	if need := s.DeltaCacheMiB; a.XenVersion == "" && a.FreeMiB < need { // Xen's free memory is not available to dom0
+	// skip Xen hosts: dom0, where the migration process runs, cannot use Xen's free memory
+	if need := s.DeltaCacheMiB; a.XenVersion == "" && a.FreeMiB < need {
 		return fmt.Errorf(
 			"the migration process for guest %s needs %d MiB, %d MiB are free: stop or move a smaller guest first",
 			s.Name, need, a.FreeMiB)
@@ -61,7 +62,8 @@ func (a Capabilities) CheckOutgoing(s Spec) error {
 func (a Capabilities) CheckIncoming(s Spec, sourceVersion string, tested []compat.Record) error {
 	switch {
 	case a.XenVersion == "" && !slices.Contains(a.Machines, s.Machine):
-		return fmt.Errorf("QEMU %s here has no machine type %s, which guest %s needs", a.QEMUVersion, s.Machine, s.Name)
+		return fmt.Errorf("QEMU %s on this host has no machine type %s, which guest %s needs",
+			a.QEMUVersion, s.Machine, s.Name)
 	case sourceVersion != "" && sourceVersion != a.QEMUVersion:
 		if err := a.checkVersion(s, sourceVersion, tested); err != nil {
 			return err

@@ -52,7 +52,8 @@ func TestVersionFallsBackToBinary(t *testing.T) {
 	}
 }
 
-// A compatibility record counts whether the source or the destination has it.
+// A successful test of two QEMU versions permits the move, whether the source or the destination has the record of that
+// test.
 func TestPointReleaseMoveNeedsATest(t *testing.T) {
 	spec := Spec{Name: "main1", Machine: "pc-q35-10.0", Accel: "kvm"}
 	here := Capabilities{QEMUVersion: "10.0.13", Machines: []string{"pc-q35-10.0", "q35"}, FreeMiB: OverheadMiB}

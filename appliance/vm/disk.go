@@ -128,8 +128,8 @@ func ImageTool(qemu string) string {
 	return "qemu-img"
 }
 
-// Fits returns an error unless the file system has room for the disk's full size. Images are sparse, and a guest
-// must not run into a full file system later.
+// Fits returns an error unless the file system has room for the disk's full size. An image is sparse and starts small,
+// so without this check the file system could fill up later, while the guest is writing.
 func Fits(d Disk) error {
 	var fsys unix.Statfs_t
 	if err := unix.Statfs(existing(d.Path), &fsys); err != nil {
@@ -141,7 +141,7 @@ func Fits(d Disk) error {
 		free += old.Blocks * 512 // the existing image's blocks will be freed or reused
 	}
 	if free>>20 < int64(d.SizeMiB) {
-		return fmt.Errorf("%d MiB are free in %s: free some space, or move the guest elsewhere", free>>20,
+		return fmt.Errorf("only %d MiB are free in folder %s: free some space, or move the guest elsewhere", free>>20,
 			filepath.Dir(d.Path))
 	}
 	return nil

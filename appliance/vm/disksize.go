@@ -30,7 +30,8 @@ func ImageBytes(path, format string) (int64, error) {
 		return 0, err
 	}
 	if format == "qcow2" {
-		// docs/interop/qcow2.txt: magic, version, backing file (16 bytes), cluster bits, size.
+		// A qcow2 header starts with the magic, the version, the backing file's location and the cluster size, followed
+		// by the disk size (QEMU, docs/interop/qcow2.txt).
 		var head [32]byte
 		if _, err := f.ReadAt(head[:], 0); err != nil || string(head[:4]) != "QFI\xfb" {
 			return 0, fmt.Errorf("%s is not a qcow2 image", path)

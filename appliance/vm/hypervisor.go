@@ -14,8 +14,8 @@ type Hypervisor interface {
 	Watch(ctx context.Context, guest string, epoch uint64, handle func(Event)) error
 	// Start creates an instance. If it returns an error, the instance is not running and never will.
 	Start(ctx context.Context, guest string, epoch uint64, incoming bool) error
-	// Kill stops the guest's instances with epochs up to upTo and waits until they are gone. It returns the
-	// hypervisor's last output, for logging.
+	// Kill stops the guest's instances whose epoch (the number that identifies an instance) is at most upTo, and waits
+	// until they are gone. It returns the hypervisor's last output, for logging.
 	Kill(ctx context.Context, guest string, upTo uint64) (output string, err error)
 	// ShutDown asks the guest's operating system to shut down. Pause halts its vCPUs, and Continue resumes them.
 	ShutDown(ctx context.Context, guest string, epoch uint64) error
@@ -60,7 +60,7 @@ type Instance struct {
 	// Arrived is true if the instance was created by a move.
 	Arrived bool
 	CPU     string // CPU model and options that the instance was started with
-	// State is set if Find already knows the state. If it is "", call Look.
+	// State is set if Hypervisor.Find already knows the instance's run state. If it is "", call Hypervisor.State.
 	State State
 }
 
@@ -76,7 +76,7 @@ const (
 	Panicked State = "panicked" // halted because the guest's kernel has reported a panic
 )
 
-// Event is something that happens inside an instance.
+// Event is something that happens inside a running guest, such as a kernel panic or a reset.
 type Event string
 
 // The events of an instance.

@@ -29,8 +29,9 @@ func (s Spec) PCIAddresses() (list []PCIAddress) {
 // and skips Reserve further numbers after Bus.
 type RootPort struct{ Bus, Reserve int }
 
-// RootPorts returns the fewest root ports that provide the buses of the addresses, sorted by bus. Each root port
-// lengthens the blackout of a move, so unused buses are reserved instead.
+// RootPorts returns the fewest PCI Express root ports that give the guest the bus numbers in the addresses, sorted by
+// bus. Each root port lengthens the blackout of a move, so unused bus numbers are skipped by reserving them instead of
+// adding root ports.
 func RootPorts(addresses []PCIAddress) (ports []RootPort) {
 	for _, a := range addresses {
 		if a.Bus > 0 {

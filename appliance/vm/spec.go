@@ -36,7 +36,7 @@ type Spec struct {
 	Windows    bool     // the guest gets Hyper-V's CPU flags
 	// DeviceAddresses maps entries of Devices to their addresses in the guest.
 	DeviceAddresses map[string]PCIAddress
-	// The following fields are as in config.Guest.
+	// The following fields have the same meaning as those of config.Guest.
 	Topology         config.Topology
 	PreferredCPUs    []int
 	RealtimePriority int
@@ -45,8 +45,8 @@ type Spec struct {
 	OEMStrings       []string
 	Clock            string
 	Disable          []string
-	// DeltaCacheMiB is the size of each gateway's page cache during a move. If a cached page must be sent again,
-	// only its changes are sent.
+	// DeltaCacheMiB is the size of the cache in which each migration process keeps recently transferred memory pages.
+	// If a cached page must be sent again, only its changes are sent.
 	DeltaCacheMiB int
 	// Heartbeat is true if the guest has a heartbeat port (qemu.HeartbeatPort).
 	Heartbeat bool

@@ -13,7 +13,7 @@ import (
 
 // Destroyer finds and kills the instances on this host from outside the daemon. It needs no guest definitions.
 type Destroyer interface {
-	// Starting reports whether a process holds the start lock. See Store.LockStart.
+	// Starting reports whether some process is currently creating a guest instance on this host. See Store.LockStart.
 	Starting() (bool, error)
 	// Find is like Hypervisor.Find.
 	Find() ([]Instance, error)
@@ -21,8 +21,9 @@ type Destroyer interface {
 	Destroy(context.Context, Instance) error
 }
 
-// LockStart takes the start lock, which announces that an instance is being created. Several starts can hold it. It
-// ends with unlock or with the process. A child that has not yet executed its program keeps it.
+// LockStart takes a shared file lock that shows other processes that a guest instance is being created. Several callers
+// can hold it at once. It is released by unlock, or when the process exits. A forked child also holds it until the
+// child calls exec.
 func (s *Store) LockStart(ctx context.Context) (unlock func(), err error) {
 	for {
 		f, err := s.tryStartLock(unix.LOCK_SH)
@@ -30,20 +31,20 @@ func (s *Store) LockStart(ctx context.Context) (unlock func(), err error) {
 			return func() { f.Close() }, nil
 		}
 		if !errors.Is(err, unix.EWOULDBLOCK) || ctx.Err() != nil {
-			return nil, fmt.Errorf("take the start lock: %w", err)
+			return nil, fmt.Errorf("take the lock for starting a guest: %w", err)
 		}
-		time.Sleep(time.Millisecond) // Starting holds the lock for microseconds
+		time.Sleep(time.Millisecond) // the method Starting holds the lock exclusively, but only for microseconds
 	}
 }
 
-// Starting reports whether a process holds the start lock.
+// Starting reports whether some process is currently creating a guest instance, that is, holds the lock of LockStart.
 func (s *Store) Starting() (bool, error) {
 	f, err := s.tryStartLock(unix.LOCK_EX)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return true, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("test the start lock: %w", err)
+		return false, fmt.Errorf("check whether a guest is being started: %w", err)
 	}
 	return false, f.Close()
 }

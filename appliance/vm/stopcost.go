@@ -15,8 +15,9 @@ const (
 	tpmUs  = 4_800
 )
 
-// DevicesMs estimates the blackout of a move in ms, excluding the transfer of pages. The estimate is for the machine
-// on which the model was measured. Actual moves provide a correction (gatewayapi.Result.StopFactor).
+// DevicesMs estimates the part of a move's blackout, in ms, that does not come from transferring memory pages. The
+// estimate holds for the machine on which the constants above were measured. Real moves provide a correction factor for
+// other machines (gatewayapi.Result.StopFactor).
 func (s Spec) DevicesMs() int {
 	n := s.pciFunctions()
 	us := stopUs + pciUs*n*n

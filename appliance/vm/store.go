@@ -87,8 +87,9 @@ func (s *Store) MarkIncoming(guest string, epoch uint64) error {
 	return os.WriteFile(filepath.Join(s.Dir(guest, epoch), IncomingFlag), nil, 0o600)
 }
 
-// MarkAlone marks the new instance in dir as started without a quorum, if its spec asks for that. Call it before the
-// instance exists, because an instance without the marker is killed if the host has no lease.
+// MarkAlone creates a marker file in the instance directory dir if the spec has Alone set, which means that the host
+// starts the guest without a quorum. Call it before starting the instance, because a host without a lease kills
+// instances that lack the marker.
 func MarkAlone(s Spec, dir string) error {
 	if !s.Alone {
 		return nil
@@ -97,7 +98,8 @@ func MarkAlone(s Spec, dir string) error {
 		os.WriteFile(filepath.Join(dir, aloneFlag), nil, 0o600))
 }
 
-// MarkRan records that the instance has run, by removing its incoming marker.
+// MarkRan records that an instance that was created to receive a move has now run. It removes the marker file that
+// MarkIncoming created.
 func (s *Store) MarkRan(guest string, epoch uint64) error {
 	err := os.Remove(filepath.Join(s.Dir(guest, epoch), IncomingFlag))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -147,7 +149,7 @@ func (s *Store) AgentSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), AgentSocket)
 }
 
-// MoveSocket returns the path of the instance's QMP socket that is reserved for a migration gateway.
+// MoveSocket returns the path of the instance's QMP socket that is reserved for the migration process.
 func (s *Store) MoveSocket(guest string, epoch uint64) string {
 	return filepath.Join(s.Dir(guest, epoch), MoveSocket)
 }

@@ -35,8 +35,9 @@ func (l *Log) handleQuery(peer string, q query) answer {
 		return a
 	}
 	if slices.Contains(l.State().Site.Replaced, q.Site) {
-		// Recover removes all other members. A host that is a member has joined since, and reports the former site ID
-		// only until it has applied the entry that replaces it.
+		// The sender reports a site ID that Recover has replaced. Its Raft log is outdated only if it is not a member.
+		// Recover removed all other members, so a member has joined since, and has merely not yet applied the entry
+		// with the new site ID.
 		a.Renewed = suffrage(r.servers(), store.Member(q.Join)) == absent
 		return a
 	}
@@ -59,7 +60,7 @@ func (l *Log) handleQuery(peer string, q query) answer {
 func (r *replica) lastTerm() uint64 {
 	var entry raft.Log
 	if r.store.GetLog(r.raft.LastIndex(), &entry) != nil {
-		return 0 // the last entry is in a snapshot; callers compare the index instead
+		return 0 // the last entry is in a snapshot, so its term is unknown; callers compare the index instead
 	}
 	return entry.Term
 }
@@ -136,7 +137,8 @@ func (l *Log) promote(r *replica, m store.Member, applied uint64) (joined string
 	return "it is a voter"
 }
 
-// reachable reports whether exactly this member ID, not just its host, answers a term query within one second.
+// reachable reports whether the Raft member answers a request for its current term within one second. An answer from
+// the same host under another member ID does not count.
 func (l *Log) reachable(m store.Member) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

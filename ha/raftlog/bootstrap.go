@@ -23,7 +23,7 @@ type bootstrapState struct {
 	now         bool
 	unconfirmed []string // hosts that have not confirmed that they run no guests
 	known       bool     // unconfirmed is valid
-	renews      bool     // the site gets a new ID
+	renews      bool     // a recovery assigns a new site ID
 }
 
 // BeginOptions are the options of Begin and Recover.
@@ -150,8 +150,9 @@ func (l *Log) clearNeedsNewSiteID() {
 	l.mu.Unlock()
 }
 
-// newSite returns the first command of a new Raft log. If the daemon restarted after Begin, it no longer knows which
-// hosts answered, so all other hosts count as unconfirmed.
+// newSite returns the first command of a new Raft log. The command lists the hosts that have not confirmed that they
+// run no guests. If the daemon restarted after Begin, it no longer knows which hosts answered, and lists all other
+// hosts.
 func (l *Log) newSite() replicated.BeginSite {
 	var id [8]byte
 	rand.Read(id[:]) // documented never to fail
@@ -167,7 +168,8 @@ func (l *Log) newSite() replicated.BeginSite {
 	}
 	c := replicated.BeginSite{ID: hex.EncodeToString(id[:]), Unconfirmed: b.unconfirmed, Replaces: l.State().Site.ID}
 	if len(b.unconfirmed) == 0 {
-		c.Level = replicated.MaxLevel // a host with an older release reports that it needs an update
+		// start at this release's highest feature level; older hosts report that they need an update
+		c.Level = replicated.MaxLevel
 	}
 	return c
 }
@@ -209,7 +211,7 @@ func (l *Log) Recover(ctx context.Context, o BeginOptions) (unconfirmed []string
 	if o.DryRun {
 		return unconfirmed, nil
 	}
-	// entries may be lost, so all other hosts count as unconfirmed
+	// Log entries may have been lost, so assume that any other host may be running guests.
 	l.setBootstrap(bootstrapState{now: true, renews: true})
 	defer l.setBootstrap(bootstrapState{})
 	failed := make(chan error, 1)

@@ -27,9 +27,9 @@ const (
 	confirmWrite = 3 * time.Second
 )
 
-// Confirm proves that this host is the leader at some moment after the call. The cluster state at the returned
-// replicated.State.Index contains everything that was committed by that moment. Confirm returns ErrNotLeader if a
-// quorum does not agree before ctx ends.
+// Confirm proves that this host is still the Raft leader at some moment after the call began. It returns the index of a
+// cluster state (replicated.State.Index) that contains everything that was committed by that moment. It returns
+// ErrNotLeader if a quorum does not confirm the leadership before ctx ends.
 func (l *Log) Confirm(ctx context.Context) (index uint64, err error) {
 	r := l.running()
 	term, barrier := r.leads()
@@ -126,7 +126,8 @@ func exchangeNonce(conn net.Conn) (uint64, error) {
 	return binary.BigEndian.Uint64(answer[nonceSize:]), nil
 }
 
-// serveConfirms answers a peer's term queries until the peer disconnects or the local replica fails.
+// serveConfirms answers a peer's requests for this host's current Raft term, with which a leader confirms its
+// leadership. It returns when the peer disconnects or the local Raft instance fails.
 func serveConfirms(conn net.Conn, called *layer) {
 	for {
 		var answer [answerSize]byte
@@ -147,9 +148,10 @@ func serveConfirms(conn net.Conn, called *layer) {
 	}
 }
 
-// waitApplied waits until the state machine has applied the Raft index commit. Every entry above the barrier is a
-// command or a configuration, so the state machine's own index is exact. Raft's AppliedIndex is unsuitable, because it
-// also counts entries that are only queued.
+// waitApplied waits until the state machine has applied the Raft entry with the index commit. It can rely on the state
+// machine's own index, because every entry since this host became the leader and ran its barrier is a command or a
+// membership change, and the state machine sees both kinds. Raft's AppliedIndex is unsuitable, because it also counts
+// entries that are only queued.
 func (r *replica) waitApplied(ctx context.Context, commit, barrier uint64) (uint64, error) {
 	for {
 		applied, changed := r.fsm.progress()

@@ -18,8 +18,8 @@ func (l *Log) reportDiskFailure(err error) {
 	l.cfg.Logger.Error("cannot store the Raft log on disk", "dir", l.cfg.Dir, "error", err)
 }
 
-// handleProbe updates Health with the result of a disk probe. A full disk is only reported, because the Raft log has
-// reserved space. After any other error, a leader transfers its leadership.
+// handleProbe updates Health with the result of a test write to the disk. A full disk is only reported, because the
+// Raft log has preallocated space. After any other error, a leader transfers its leadership to another host.
 func (l *Log) handleProbe(r *replica, err error) {
 	var slow *store.SlowError
 	switch {
@@ -47,7 +47,8 @@ func (l *Log) diskText(err error) string {
 	return fmt.Sprintf("the disk under %s is not writable: %v", l.cfg.Dir, err)
 }
 
-// backToDisk opens a replica on disk. If that succeeds, it closes old, the in-memory replica.
+// backToDisk starts a Raft instance that stores its log on disk again. If that succeeds, it closes old, the instance
+// that kept the log in memory while the disk was broken.
 func (l *Log) backToDisk(old *replica) {
 	r, err := l.openOnDisk(l.damaged)
 	if err != nil {

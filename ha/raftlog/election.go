@@ -27,8 +27,9 @@ func (l *Log) SetElection(election time.Duration) {
 	}
 }
 
-// needsRestart reports whether r should be restarted now to take the current election timeout. A restart may cause
-// an election, so it waits until the hosts' leases can outlast one: a lease is at least four election timeouts.
+// needsRestart reports whether the Raft instance r should be restarted now to pick up a changed election timeout. A
+// restart may cause an election, during which no lease is renewed. So it waits for four election timeouts after the
+// change, until the hosts hold leases that are long enough to outlast an election.
 func (l *Log) needsRestart(r *replica) bool {
 	election := l.stream.timeouts.election()
 	l.mu.Lock()

@@ -12,7 +12,8 @@ func TestTheElectionTimeoutChangesWhileTheLogRuns(t *testing.T) {
 	s := newStartedSite(t)
 	const election = 600 * time.Millisecond
 	for id, l := range s.logs {
-		// The replica started with 500 ms, so Raft rejects a timeout below its leader lease of 250 ms.
+		// Raft was started with an election timeout of 500 ms, which fixes its leader lease timeout at 250 ms. A
+		// running Raft instance rejects any election timeout below that.
 		for _, tt := range [][2]time.Duration{{100 * time.Millisecond, 250 * time.Millisecond}, {election, election}} {
 			l.SetElection(tt[0])
 			if got := l.running().raft.ReloadableConfig().HeartbeatTimeout; got != tt[1] {
@@ -45,7 +46,8 @@ func TestALaggingFollowerReceivesTheLargestConfigurations(t *testing.T) {
 		for _, p := range s.peers {
 			c.Hosts = append(c.Hosts, replicated.HostSpec{Name: p.ID, Role: replicated.Server})
 		}
-		s.propose(replicated.Command{SetConfig: &c}) // a repetition after an election is refused as stale
+		// if an election makes the test propose this twice, the duplicate is refused as stale
+		s.propose(replicated.Command{SetConfig: &c})
 	}
 	s.open("witness")
 	s.eventually("the witness has the last revision", func() bool {

@@ -18,7 +18,7 @@ type fsm struct {
 	state   replicated.State
 	applied uint64        // raft index of the newest command or configuration
 	changed chan struct{} // closed and replaced whenever applied increases
-	stopped error         // non-nil if this release does not support the site's feature level
+	stopped error         // non-nil if the cluster uses features that this release does not support
 }
 
 func newFSM(h *hub) *fsm {
@@ -45,9 +45,9 @@ func (f *fsm) levelError() error {
 	return f.stopped
 }
 
-// Apply applies one committed entry. An entry that cannot be decoded is applied as an empty command, which every host
-// rejects in the same way. If the site's feature level is too high for this release, Apply applies nothing, because the
-// state would diverge from the other hosts.
+// Apply applies one committed Raft entry. An entry that cannot be decoded is applied as an empty command, which every
+// host rejects in the same way. If the cluster uses newer features than this release supports, Apply applies nothing,
+// because this host's state would diverge from that of the other hosts.
 func (f *fsm) Apply(entry *raft.Log) any {
 	c, err := replicated.DecodeCommand(entry.Data)
 	f.mu.Lock()
@@ -86,7 +86,7 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 }
 
 // Snapshot returns the current state, which is immutable and need not be copied. It fails if the state machine has
-// stopped at an unsupported feature level.
+// stopped because the cluster uses features that this release does not support.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.levelError(); err != nil {
 		return nil, err

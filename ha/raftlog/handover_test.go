@@ -31,7 +31,8 @@ func TestHandOverToDeadHostDoesNotBlock(t *testing.T) {
 	}
 }
 
-// If a leader removed itself, the other hosts could not renew their leases until the election timeout.
+// A leader that is to be removed must hand over its leadership first. If it removed itself, the other hosts could not
+// renew their leases until the election timeout had passed.
 func TestALeaderThatIsRemovedHandsOverFirst(t *testing.T) {
 	t.Parallel()
 	s := newStartedSite(t)

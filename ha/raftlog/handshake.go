@@ -46,11 +46,13 @@ func (g greeting) encode() []byte {
 
 func decodeGreeting(b []byte) (greeting, error) {
 	if len(b) != greetingSize {
-		return greeting{}, fmt.Errorf("greeting has %d bytes, want %d", len(b), greetingSize)
+		return greeting{}, fmt.Errorf("the first message of the Raft connection has %d bytes, want %d",
+			len(b), greetingSize)
 	}
 	n := int(binary.BigEndian.Uint16(b[1:]))
 	if n > maxGreeting {
-		return greeting{}, fmt.Errorf("greeting text has %d bytes, want at most %d", n, maxGreeting)
+		return greeting{}, fmt.Errorf("the text in the connection's first message has %d bytes, want at most %d",
+			n, maxGreeting)
 	}
 	return greeting{b[0], string(b[3 : 3+n])}, nil
 }

@@ -9,11 +9,11 @@ import (
 )
 
 const (
-	// fastRejoinPeriod is how long a host sends join requests at a higher rate after it dropped out of the cluster. Its
-	// lease has expired by then, so there is no more reason to hurry.
+	// fastRejoinPeriod is how long a host sends join requests at a higher rate after it dropped out of the Raft
+	// cluster. It hurries in the hope of renewing its lease. After this period the lease has expired anyway.
 	fastRejoinPeriod = 10 * time.Second
-	// memberCheckInterval is how often an active member queries the other hosts. This detects that Recover has replaced
-	// the Raft log on a host that was unreachable.
+	// memberCheckInterval is how often an active Raft member queries the other hosts. That way it finds out if an
+	// operator has recovered the site on another host (see Recover) while the two could not reach each other.
 	memberCheckInterval = 10 * time.Second
 )
 
@@ -48,7 +48,8 @@ func (l *Log) joinLoop() {
 	}
 }
 
-// isActiveMember reports whether a leader is known and r is a voter or, if r is in memory only, a non-voter.
+// isActiveMember reports whether the Raft instance r knows a leader and is a member in the role that it should have: a
+// voter, or a non-voter if it keeps its log only in memory.
 func (r *replica) isActiveMember() bool {
 	has := suffrage(r.servers(), r.self)
 	return r.leader() != "" && (has == voter || has == nonVoter && r.self.Volatile())
@@ -104,7 +105,8 @@ func (l *Log) noteLeader(a answer) {
 	l.mu.Unlock()
 }
 
-// rejoin quarantines the local Raft log and starts a new one, after Recover has replaced the log on the given host.
+// rejoin moves the local Raft log aside and starts a new, empty one. It is called when an operator has recovered the
+// site on the given host, which makes the local log obsolete.
 func (l *Log) rejoin(r *replica, host string) {
 	if r.self.Volatile() {
 		return

@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// layer implements raft.StreamLayer for one replica. After Close, the replica cannot send anything to other hosts, even
-// if its Raft instance is still running.
+// layer implements raft.StreamLayer, the network connections of one Raft instance. After Close, that instance cannot
+// send anything to other hosts, even if it is still running.
 type layer struct {
 	stream   *stream
 	self     store.Member

@@ -17,8 +17,8 @@ func (r *replica) leads() (term, barrier uint64) {
 	return r.ready, r.barrier
 }
 
-// watchLeadership notifies subscribers of leadership changes. It announces a gain after a Raft barrier and a loss
-// immediately.
+// watchLeadership notifies subscribers when this host gains or loses the Raft leadership. It announces a loss
+// immediately, but a gain only after the host has applied all entries of earlier leaders.
 func (r *replica) watchLeadership() {
 	changes := r.raft.LeaderCh()
 	retry := time.NewTimer(0)
@@ -34,8 +34,8 @@ func (r *replica) watchLeadership() {
 		case <-changes:
 		case <-retry.C:
 		}
-		// LeaderCh keeps only the newest value, so a loss followed by a gain can arrive as a single true. Compare the
-		// terms to detect that case.
+		// Raft's LeaderCh keeps only the newest value, so losing and regaining the leadership can arrive as a single
+		// true. Compare the Raft terms to detect that case.
 		leading := r.raft.State() == raft.Leader
 		if term, _ := r.leads(); term != 0 && (!leading || r.raft.CurrentTerm() != term) {
 			r.announceLoss()
@@ -56,8 +56,8 @@ func (r *replica) announceLoss() {
 	}
 }
 
-// becomeReady applies all entries of earlier leaders and then announces the leadership. Propose rejects commands until
-// then, so the last Raft index at that point is the index of the barrier.
+// becomeReady runs a Raft barrier, which applies all entries of earlier leaders, and then announces that this host is
+// the leader. Propose rejects commands until then, so the barrier is the last entry in the Raft log at that point.
 func (r *replica) becomeReady() bool {
 	term := r.raft.CurrentTerm()
 	if err := r.raft.Barrier(4 * r.log.stream.timeouts.election()).Error(); err != nil {

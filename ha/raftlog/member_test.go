@@ -99,7 +99,8 @@ func TestHostRejoinsAfterRecover(t *testing.T) {
 	if got := s.logs["host-b"].Health().SetAside; got == "" {
 		t.Error("host-b does not report that its log was quarantined")
 	}
-	// While it catches up, a new member has the state from before the recovery, with the former site ID.
+	// A host that joins after a recovery replays the Raft log from the start. Until it has caught up, its state has the
+	// site ID from before the recovery.
 	q := query{Join: string(s.logs["host-b"].running().self), Site: s.logs["host-a"].State().Site.Replaced[0]}
 	if s.logs["host-a"].handleQuery("host-b", q).Renewed {
 		t.Error("handleQuery() returned Renewed to a member that joined after the recovery")
@@ -170,8 +171,8 @@ func TestLANsMayBeSwappedHostByHost(t *testing.T) {
 	}
 }
 
-// An operator who declares a running host absent creates a second site. The hosts cannot repair that automatically, but
-// they must report it.
+// An operator who bootstraps a host and wrongly declares a running host absent creates a second, independent cluster.
+// The hosts cannot repair that automatically, but they must report it.
 func TestTwoLogsOfOneSiteAreReported(t *testing.T) {
 	s := newSite(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -76,8 +76,8 @@ func (l *Log) Propose(ctx context.Context, c replicated.Command) (replicated.Res
 // notLeaderError returns a NotLeaderError that names the current leader.
 func (l *Log) notLeaderError() error { return &NotLeaderError{l.otherLeader(), len(l.peers())} }
 
-// otherLeader returns the leader's name, or "" if this host is the leader but is not ready yet. Otherwise the host
-// would forward requests to itself in a loop.
+// otherLeader returns the name of the Raft leader, or "" if this host is the leader but does not accept commands yet.
+// Returning this host's own name would make it forward requests to itself in a loop.
 func (l *Log) otherLeader() string {
 	if id := l.Leader(); id != l.cfg.ID {
 		return id

@@ -44,7 +44,8 @@ type answer struct {
 	Bootstrapping bool `json:"bootstrapping,omitempty"`
 	// Guests lists the guests that have a process on the host.
 	Guests []string `json:"guests,omitempty"`
-	// Renewed is true if Recover has replaced the Raft log that the sender of the query still uses.
+	// Renewed is true if an operator has recovered the site (see Recover), so that the Raft log of the query's sender
+	// is obsolete.
 	Renewed bool `json:"renewed,omitempty"`
 	// Joined describes the progress of a join request. Refused is the reason why the leader rejected it.
 	Joined  string `json:"joined,omitempty"`

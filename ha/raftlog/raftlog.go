@@ -45,8 +45,8 @@ type Config struct {
 	// Guests returns the guests that have a process on this host. Other hosts refuse to bootstrap a site while there
 	// are any. Nil means that this host cannot run guests.
 	Guests func() ([]string, error)
-	// Hardware lists the MAC addresses of this machine, which identify it. A Raft log that was written on another
-	// machine keeps its entries but gets a new member ID.
+	// Hardware lists the MAC addresses of this machine, which identify it. If the Raft log on disk was written on
+	// another machine, this host keeps its entries but joins under a new Raft member ID.
 	Hardware []string
 }
 
@@ -78,9 +78,9 @@ type Log struct {
 	done sync.WaitGroup
 	// damaged is true if a write failed because raft.db is corrupt. Only the superviseDisk goroutine accesses it.
 	damaged bool
-	// whileClosed receives functions that must run while no replica is open; see Recover.
+	// whileClosed receives functions that must run while no Raft instance has the log open; see Recover.
 	whileClosed chan func()
-	// changed signals that the replica has been replaced.
+	// changed signals that the Raft instance has been replaced by a new one.
 	changed chan struct{}
 	// admitting serializes membership changes.
 	admitting sync.Mutex
@@ -180,7 +180,7 @@ func (l *Log) peers() []Peer {
 	return list
 }
 
-// use makes r the current replica and routes incoming connections to it.
+// use makes r this host's current Raft instance and routes incoming connections to it.
 func (l *Log) use(r *replica) {
 	l.mu.Lock()
 	l.replica = r
@@ -222,7 +222,7 @@ func (l *Log) Term() uint64 {
 	return term
 }
 
-// Close stops the replica and releases its store and ports.
+// Close stops this host's Raft instance and releases its files and network ports.
 func (l *Log) Close() error {
 	l.end()
 	l.done.Wait()

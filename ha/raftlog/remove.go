@@ -78,8 +78,8 @@ func (l *Log) countReachable(servers []raft.Server) int {
 }
 
 // pruneMembers removes from the Raft configuration the hosts that an operator has removed or replaced. It also removes
-// sleeping hosts as long as enough other members remain. The leader calls it periodically, because the host that
-// accepted the request may have lost the leadership since.
+// hosts that are switched off to save energy, as long as enough other members remain. The leader calls it periodically,
+// because the host that accepted the operator's request may have lost the leadership since.
 func (l *Log) pruneMembers(r *replica) {
 	if term, _ := r.leads(); term == 0 || !l.admitting.TryLock() {
 		return
@@ -89,7 +89,7 @@ func (l *Log) pruneMembers(r *replica) {
 	others := slices.DeleteFunc(slices.Clone(r.servers()),
 		func(s raft.Server) bool { return store.Member(s.ID) == r.self })
 	for _, s := range append(others, r.self.Server()) {
-		// remove this host last, so that the next leader is a host that stays
+		// The loop reaches this host last, so that the other departing hosts are gone before a new leader is chosen.
 		h := hosts[store.Member(s.ID).Name()]
 		givenUp := h.Service == replicated.Removed || slices.Contains(h.RetiredIDs, string(s.ID))
 		if h.HasVote() && !givenUp || !givenUp && len(r.servers()) <= replicated.LeastVoters {

@@ -36,14 +36,14 @@ type replica struct {
 	disconnected atomic.Bool // a write has failed, so the replica must not act for this host
 
 	mu sync.Mutex
-	// ready is the term in which this replica is the leader and has applied all entries of earlier leaders, or 0.
+	// ready is the Raft term in which this instance is the leader and has applied all entries of earlier leaders, or 0.
 	ready uint64
-	// barrier is the Raft index up to which entries had been applied when ready was set.
+	// barrier is the Raft index up to which entries had been applied when this instance began to act as the leader.
 	barrier uint64
 }
 
-// openReplica starts a replica on the store in dir. If it returns store.ErrDamaged, the caller must quarantine the log.
-// Any other error means that the disk is currently unusable.
+// openReplica starts a Raft instance on the log in dir. If it returns store.ErrDamaged, the caller must move the log
+// aside. Any other error means that the disk is currently unusable.
 func (l *Log) openReplica(dir string) (*replica, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -121,8 +121,8 @@ func raftConfig(self store.Member, election time.Duration) *raft.Config {
 	return rc
 }
 
-// fail disconnects the replica from all other hosts. The store calls it on a Raft goroutine before the failed write
-// returns.
+// fail disconnects this Raft instance from all other hosts after a disk write has failed, so that it cannot acknowledge
+// data that it has not stored. The store calls it on a Raft goroutine before the failed write returns.
 func (r *replica) fail(cause error) {
 	r.disconnected.Store(true)
 	_ = r.layer.Close() // never fails

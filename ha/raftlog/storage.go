@@ -19,7 +19,7 @@ type Health struct {
 	SetAside string
 	// OtherSite names the hosts whose Raft log belongs to another site.
 	OtherSite string
-	// Release is set if this release is too old for the site's feature level.
+	// Release is set if this release is too old for the features that the cluster uses.
 	Release string
 }
 
@@ -40,7 +40,8 @@ func (l *Log) setHealth(change func(*Health)) {
 	l.mu.Unlock()
 }
 
-// openAny opens a replica on disk. If the disk fails or hangs, it opens one in memory instead.
+// openAny starts a Raft instance that stores its log on disk. If the disk fails or hangs, it starts one that keeps the
+// log in memory instead.
 func (l *Log) openAny() (*replica, error) {
 	type result struct {
 		r   *replica
@@ -59,7 +60,7 @@ func (l *Log) openAny() (*replica, error) {
 		l.reportDiskFailure(o.err)
 	case <-time.After(store.HungWrite):
 		l.reportDiskFailure(fmt.Errorf("no response for %v", store.HungWrite))
-		go func() { // discard a late result; the next successful probe reopens the log
+		go func() { // close the log if it opens late after all; it is reopened once a test write succeeds
 			if o := <-opened; o.err == nil {
 				_ = o.r.close()
 			}
@@ -98,7 +99,7 @@ func (l *Log) quarantine(reason string) error {
 // probeInterval is how often store.Probe tests the disk.
 const probeInterval = 5 * time.Second
 
-// superviseDisk switches to an in-memory replica when the disk fails, and back to the disk when it works again.
+// superviseDisk moves this host's Raft log into memory when the disk fails, and back to the disk when it works again.
 func (l *Log) superviseDisk() {
 	probed := make(chan error, 1)
 	probing := false
@@ -117,7 +118,7 @@ func (l *Log) superviseDisk() {
 			if l.needsRestart(r) {
 				l.restart(r, func() {})
 			}
-			if !probing { // the previous probe may be blocked on a dead disk
+			if !probing { // start no second test write while the previous one may be blocked on a dead disk
 				probing = true
 				go func() { probed <- store.Probe(l.cfg.Dir) }()
 			}
@@ -128,8 +129,9 @@ func (l *Log) superviseDisk() {
 	}
 }
 
-// fallBackToMemory immediately replaces the failed replica r with an in-memory one, because this host must know the
-// leader to renew its lease. The next probe tests the disk again.
+// fallBackToMemory immediately replaces the Raft instance r, whose disk has failed, with one that keeps its log in
+// memory. The host must stay in the cluster, because it has to know the leader to renew its lease. The disk is tested
+// again later.
 func (l *Log) fallBackToMemory(r *replica, cause error) {
 	l.reportDiskFailure(cause)
 	next, err := l.openInMemory()
@@ -147,7 +149,8 @@ func (l *Log) fallBackToMemory(r *replica, cause error) {
 	}()
 }
 
-// restart closes r, runs the function between while no replica is open, and then opens a new replica.
+// restart closes the Raft instance r, runs the callback between while the log is closed, and then starts a new
+// instance.
 func (l *Log) restart(r *replica, between func()) {
 	if err := r.close(); err != nil {
 		l.cfg.Logger.Warn("cannot close the Raft log", "error", err)
@@ -156,7 +159,8 @@ func (l *Log) restart(r *replica, between func()) {
 	l.reopen()
 }
 
-// reopen opens a new replica, in memory if necessary. It retries until it succeeds or the Log is closed.
+// reopen starts a new Raft instance, with its log in memory if the disk is unusable. It retries until it succeeds or
+// the Log is closed.
 func (l *Log) reopen() {
 	for {
 		r, err := l.openAny()

@@ -17,8 +17,8 @@ import (
 // maxHandshakes limits the number of incoming connections that are not yet authenticated.
 const maxHandshakes = 32
 
-// stream connects the site's hosts over mutual TLS 1.3. It outlives individual replicas and routes each incoming Raft
-// connection to the current one.
+// stream connects the site's hosts over mutual TLS 1.3. It stays open when this host's Raft instance is restarted, and
+// routes each incoming Raft connection to the current instance.
 type stream struct {
 	name      string
 	timeouts  timeouts
@@ -109,7 +109,8 @@ func closedByPeer(err error) bool {
 	return false
 }
 
-// handleConn authenticates an incoming connection and dispatches it by the kind of its greeting.
+// handleConn authenticates an incoming connection and dispatches it by the purpose that the client states in its first
+// message.
 func (s *stream) handleConn(raw net.Conn) {
 	conn := tls.Server(raw, s.config)
 	kind, peer, to, err := s.identify(conn)
@@ -146,8 +147,8 @@ func (s *stream) withConn(conn net.Conn, f func()) {
 	conn.Close()
 }
 
-// identify performs the server side of the handshake. It returns the connection's kind, the peer's name and the layer
-// of the current replica.
+// identify performs the server side of the handshake. It returns the connection's purpose, the peer's name and the
+// network layer of the current Raft instance.
 func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, err error) {
 	if err := conn.SetDeadline(time.Now().Add(s.timeouts.handshake())); err != nil {
 		return 0, "", nil, err
@@ -174,7 +175,8 @@ func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, er
 		conn.SetDeadline(time.Time{}))
 }
 
-// refusalReason returns why this host cannot accept the greeting, or "" if it can.
+// refusalReason returns why this host must refuse a connection that begins with the given first message (greeting), or
+// "" if it can accept it.
 func (s *stream) refusalReason(g greeting, to *layer) string {
 	switch g.kind {
 	case kindQuery:

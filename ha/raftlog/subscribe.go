@@ -30,8 +30,8 @@ type hub struct {
 	subs   map[*mailbox]bool
 }
 
-// mailbox queues the updates for one subscriber. Merging bounds the queue to one loss of leadership, one gain, and one
-// state before and after each.
+// mailbox queues the updates for one subscriber. Newer updates replace undelivered ones, so the queue holds at most one
+// loss of leadership, one gain of leadership, and one cluster state before and after each.
 type mailbox struct {
 	pending []Update
 	wake    chan struct{}
@@ -113,7 +113,7 @@ func (h *hub) state(s replicated.State) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !s.Supersedes(h.last) {
-		return // a reopened replica is replaying older entries
+		return // skip the state, because a restarted Raft instance is replaying older entries
 	}
 	h.last = s
 	for m := range h.subs {
@@ -139,8 +139,8 @@ func (h *hub) leader(leads Leadership) {
 	}
 }
 
-// forgetLeadership drops the undelivered leadership changes. The caller is about to queue a loss, which supersedes
-// them.
+// forgetLeadership drops the leadership changes that the subscriber has not received yet. The caller is about to queue
+// a loss of leadership, which supersedes them.
 func (m *mailbox) forgetLeadership() {
 	var kept []Update
 	for _, u := range m.pending {

@@ -44,7 +44,8 @@ func (t timeouts) survey() time.Duration { return t.atLeast(3*time.Second, 3) }
 // join returns how long Begin waits for the other hosts to become voters. Each of them needs two join requests.
 func (t timeouts) join() time.Duration { return t.atLeast(10*time.Second, 3) }
 
-// reportedLeader returns how long a leader name from another host stays valid. It lasts until the next query.
+// reportedLeader returns how long this host trusts another host's statement about who the leader is. That is until the
+// next query.
 func (t timeouts) reportedLeader() time.Duration { return t.atLeast(3*time.Second, 3) }
 
 // joinInterval returns the time between the join requests of a host that is not an active member. fastJoinInterval

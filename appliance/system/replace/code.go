@@ -25,7 +25,7 @@ const (
 	codeAlphabet = "ABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 )
 
-// NewCode returns a random code.
+// NewCode returns a random pairing code for a new machine to show on its console.
 func NewCode() Code {
 	random := make([]byte, codeLength)
 	_, _ = rand.Read(random) // never fails
@@ -43,24 +43,28 @@ func grouped(characters string) Code {
 	return Code(strings.Join(groups, "-"))
 }
 
-// ParseCode parses a code that a user has typed. It ignores case, spaces and hyphens.
+// ParseCode parses a pairing code that a user has copied from a new machine's console. It ignores case, spaces and
+// hyphens.
 func ParseCode(typed string) (Code, error) {
 	characters := strings.NewReplacer("-", "", " ", "").Replace(strings.ToUpper(typed))
 	if len(characters) != codeLength {
-		return "", fmt.Errorf("a code has %d characters, such as ABCD-EFGH-JKLM-NPQR; this has %d",
+		return "", fmt.Errorf("a pairing code has %d characters, such as ABCD-EFGH-JKLM-NPQR; you typed %d",
 			codeLength, len(characters))
 	}
 	if i := strings.IndexFunc(characters, func(r rune) bool { return !strings.ContainsRune(codeAlphabet, r) }); i >= 0 {
-		return "", fmt.Errorf("a code contains no %q; it uses the digits 2 to 9 and all letters except I and O",
+		return "", fmt.Errorf("a pairing code cannot contain %q; "+
+			"it uses the digits 2 to 9 and all letters except I and O",
 			characters[i:i+1])
 	}
 	return grouped(characters), nil
 }
 
-// rounds is the PBKDF2 iteration count. It makes each guess of a code cost about 50 ms of CPU time.
+// rounds is the PBKDF2 iteration count for deriving keys from a pairing code. It makes each attempt to guess the code
+// cost about 50 ms of CPU time.
 const rounds = 200_000
 
-// keys holds the two private keys that are derived from a code, one for each end of the connection.
+// keys holds the two TLS private keys that are derived from a pairing code: one for the new machine, and one for the
+// host that sets it up.
 type keys struct{ machine, partner ed25519.PrivateKey }
 
 func (c Code) keys() (k keys, err error) {
@@ -71,12 +75,13 @@ func (c Code) keys() (k keys, err error) {
 	return keys{ed25519.NewKeyFromSeed(seeds[:ed25519.SeedSize]), ed25519.NewKeyFromSeed(seeds[ed25519.SeedSize:])}, nil
 }
 
-// errOtherCode means that the peer derived its key from a different code.
-var errOtherCode = errors.New("the peer uses another code")
+// errOtherCode means that the other end of the connection derived its TLS key from a different pairing code.
+var errOtherCode = errors.New("the other machine uses a different pairing code")
 
-// tlsConfig returns a TLS configuration that authenticates with the key own and accepts only a peer with the key other.
+// tlsConfig returns a TLS configuration that authenticates with the first key and accepts only a peer that has the
+// second key.
 func tlsConfig(own, other ed25519.PrivateKey) (*tls.Config, error) {
-	// Only the public key is verified. The certificate is just its container.
+	// TLS needs a certificate, but the peer verifies only the public key in it.
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1),
 		Subject:      pkix.Name{CommonName: "successor"},

@@ -44,8 +44,8 @@ const maxBody = 1 << 20
 // requestTimeout limits each HTTP request.
 const requestTimeout = 30 * time.Second
 
-// Serve lets a partner that knows the code set up m. It listens on all interfaces until ctx ends, and answers only
-// link-local addresses.
+// Serve lets an existing host set up the new machine m, if that host knows the pairing code on m's console. It listens
+// on all interfaces until ctx ends, and answers only link-local addresses.
 func Serve(ctx context.Context, code Code, version string, m Machine) error {
 	k, err := code.keys()
 	if err != nil {
@@ -81,7 +81,8 @@ func Serve(ctx context.Context, code Code, version string, m Machine) error {
 	return nil
 }
 
-// question and reply are the discovery packets. They have the same length, which prevents amplification attacks.
+// question and reply are the UDP packets with which a host finds a new machine on a LAN. They have the same length,
+// which prevents amplification attacks.
 var question, reply = []byte("bumpless successor 1?"), []byte("bumpless successor 1!")
 
 func answer(udp *net.UDPConn) {
@@ -92,12 +93,12 @@ func answer(udp *net.UDPConn) {
 			return
 		}
 		if err == nil && bytes.Equal(b[:n], question) && from.IP.IsLinkLocalUnicast() {
-			_, _ = udp.WriteToUDP(reply, from) // the partner retries if the reply is lost
+			_, _ = udp.WriteToUDP(reply, from) // the searching host asks again if the reply is lost
 		}
 	}
 }
 
-// maxConnections limits concurrent connections. A partner needs only one.
+// maxConnections limits the concurrent connections to a new machine. The host that sets it up needs only one.
 const maxConnections = 16
 
 // localListener accepts only connections from link-local addresses, and limits how many are open at once.
@@ -190,5 +191,5 @@ func respond(w http.ResponseWriter, v any, err error) {
 		w.WriteHeader(http.StatusConflict)
 		v = err.Error()
 	}
-	_ = json.NewEncoder(w).Encode(v) // if the write fails, the partner gets an error too
+	_ = json.NewEncoder(w).Encode(v) // if the write fails, the client gets an error too
 }

@@ -16,7 +16,8 @@ import (
 // discardLog suppresses the HTTP server's messages about failed handshakes, which any machine on the LAN can cause.
 var discardLog = log.New(io.Discard, "", 0)
 
-// findTimeout limits the search of one LAN. searchInterval is the time between discovery requests.
+// findTimeout limits how long a host searches one LAN for a new machine. searchInterval is the time between its
+// discovery requests.
 const findTimeout, searchInterval = 10 * time.Second, time.Second
 
 // maxFound is the maximum number of addresses that a search of one LAN returns.
@@ -28,7 +29,8 @@ type Partner struct {
 	at   string // base URL of the new machine, set by Find
 }
 
-// NewPartner returns a client for the machine that shows the given code.
+// NewPartner returns a client with which this host sets up a new machine. code is the pairing code that the new machine
+// shows on its console; both sides derive their TLS keys from it.
 func NewPartner(code Code) (*Partner, error) {
 	k, err := code.keys()
 	if err != nil {
@@ -52,7 +54,7 @@ func (p *Partner) Find(ctx context.Context, lan string) (ports []PortInfo, err e
 		return nil, fmt.Errorf("search %s: %w", lan, err)
 	}
 	problem := errors.New("no new machine answers on this LAN; " +
-		"check that its cable is plugged in and its console shows a code")
+		"check that its cable is plugged in and its console shows a pairing code")
 	for _, a := range addresses {
 		at := fmt.Sprintf("https://%s", a)
 		var own PortInfo
@@ -61,7 +63,7 @@ func (p *Partner) Find(ctx context.Context, lan string) (ports []PortInfo, err e
 			p.at, ports = at, append(ports, own)
 		case errors.Is(err, errOtherCode):
 			problem = errors.New("a new machine answers on this LAN, but has another code; " +
-				"compare your code with the one on its console")
+				"compare the pairing code that you typed with the one on its console")
 		default:
 			problem = err
 		}

@@ -62,8 +62,8 @@ func setCookedMode(fd int) error {
 	return unix.IoctlSetTermios(fd, unix.TCSETS, t)
 }
 
-// hangUpWhenIdle sends SIGHUP to the shell after Idle without input or output. It uses the port's time stamps, which
-// the kernel updates with a resolution of 8 s.
+// hangUpWhenIdle sends SIGHUP to the shell once the serial port has had no input or output for the duration Idle. It
+// uses the port's time stamps, which the kernel updates with a resolution of 8 s.
 func hangUpWhenIdle(tty *os.File, shell *os.Process, ended <-chan struct{}) {
 	for began := time.Now(); ; {
 		select {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// outlet is a fake watchdog. It accepts pets like the test bed's power strip, and measures the longest gap between
-// them.
+// outlet is a fake watchdog that listens on a socket. It measures the longest gap between two pets (keep-alive
+// messages).
 type outlet struct {
 	mu      sync.Mutex
 	last    time.Time

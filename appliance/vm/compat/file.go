@@ -19,10 +19,10 @@ import (
 //go:embed published.json
 var published []byte
 
-// Published returns the records that are built into the program.
+// Published returns the QEMU compatibility records that are built into the program.
 func Published() ([]Record, error) { return Parse(published) }
 
-// file is the JSON format of both the built-in records and a host's own records.
+// file is the JSON format of a list of QEMU compatibility records, both the built-in ones and a host's own.
 type file struct {
 	Version int      `json:"version"`
 	Records []Record `json:"records"`
@@ -61,7 +61,8 @@ func Parse(b []byte) ([]Record, error) {
 	return f.Records, nil
 }
 
-// FileIn returns the path of a host's own records file in its state directory.
+// FileIn returns the path of the file, in a host's state directory, that holds the host's own QEMU compatibility
+// records.
 func FileIn(stateDir string) string { return filepath.Join(stateDir, "qemu-point-releases.json") }
 
 // Known returns the built-in records merged with the records in the file at path, which need not exist. On an
@@ -90,8 +91,8 @@ func read(path string) ([]Record, error) {
 	return list, nil
 }
 
-// Add writes records to the file at path, replacing older records of the same pairs. An unreadable file is
-// overwritten, since its tests can be repeated.
+// Add writes QEMU compatibility records to the file at path, replacing older records for the same QEMU versions,
+// machine type and accelerator. An unreadable file is overwritten, since its tests can be repeated.
 func Add(path string, fresh []Record) error {
 	if err := add(path, fresh); err != nil {
 		return fmt.Errorf("save QEMU compatibility records: %w", err)
@@ -118,7 +119,8 @@ func add(path string, fresh []Record) error {
 	return atomicfile.Write(path, append(b, '\n'), 0o600)
 }
 
-// Learn stores new records that another host has sent, so that later moves do not depend on that host.
+// Learn stores the QEMU compatibility records that another host has sent, so that later moves can use them without
+// asking that host.
 func Learn(path string, received []Record) error {
 	known, _ := Known(path) // if the file is unreadable, the records are stored again
 	fresh := slices.DeleteFunc(slices.Clone(received), func(r Record) bool {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Pair identifies a tested combination. It has a direction, because the reverse move loads another QEMU's state.
+// Pair identifies what a compatibility test covers: a source and a destination QEMU version, a machine type and an
+// accelerator. The reverse direction is a different Pair and needs its own test.
 type Pair struct {
 	From    string `json:"from"`    // QEMU version on the source
 	To      string `json:"to"`      // QEMU version on the destination
@@ -15,7 +16,7 @@ type Pair struct {
 	Accel   string `json:"accel"`   // kvm or tcg, whose CPU state differs
 }
 
-// Record is the result of testing moves for one Pair.
+// Record is the result of moving a test guest from one QEMU version to another.
 type Record struct {
 	Pair
 	Moves   int       `json:"moves"` // number of consecutive successful moves
@@ -24,7 +25,7 @@ type Record struct {
 	Release string    `json:"release"` // Bumpless release that ran the test
 }
 
-// valid reports whether r describes a testable pair and has a result.
+// valid reports whether r has a test result and names QEMU versions and a machine type that can be tested.
 func (r Record) valid() bool {
 	return Comparable(r.From, r.To) && Versioned(r.Machine) && (r.Accel == "kvm" || r.Accel == "tcg") &&
 		(r.Moves > 0 || r.Failed != "") && len(r.Failed) <= maxFailed
@@ -51,8 +52,8 @@ func Tested(records []Record, p Pair) bool {
 
 var version = regexp.MustCompile(`^(\d{1,4}\.\d{1,4})\.\d{1,4}$`)
 
-// Comparable reports whether two QEMU versions differ at most in their point release. Other pairs are never tested,
-// because a minor version changes more than a small test guest can exercise.
+// Comparable reports whether two QEMU versions differ at most in their third number, like 10.0.2 and 10.0.13. Moves
+// between other versions are never tested, because they differ in more than a small test guest can exercise.
 func Comparable(a, b string) bool {
 	m, n := version.FindStringSubmatch(a), version.FindStringSubmatch(b)
 	return m != nil && n != nil && m[1] == n[1]
@@ -69,7 +70,8 @@ func Command(machine string) string {
 	return "bumpless qemu test --machine " + machine + " PROGRAM"
 }
 
-// merge combines lists into one sorted list that has the newest record of each pair.
+// merge combines lists of compatibility records into one sorted list. If a combination was tested more than once, it
+// keeps only the newest record.
 func merge(lists ...[]Record) (list []Record) {
 	all := slices.Concat(lists...)
 	for _, r := range all {

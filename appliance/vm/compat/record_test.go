@@ -143,7 +143,8 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 	}
 }
 
-// FuzzParse checks that Parse never panics and returns only pairs of point releases.
+// FuzzParse checks that Parse never panics, and accepts only records whose two QEMU versions differ in nothing but the
+// point release.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"version": 1, "records": [{"from": "10.0.2", "to": "10.0.13", "machine": "pc-q35-10.0", "accel": "kvm", "moves": 3, "at": "2026-01-02T03:04:05Z", "release": "1"}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// `guest edit` can change the firmware from uefi to uefi-secure. Without a platform key, OVMF boots unsigned code.
+// `guest edit` can change a guest's firmware from uefi to uefi-secure. The guest's existing UEFI variables then lack a
+// Secure Boot platform key, and without that key the firmware (OVMF) boots unsigned code.
 func TestSecureBootThatIsSwitchedOnLaterHasKeys(t *testing.T) {
 	dir := t.TempDir()
 	if err := MakeVariables(UEFI, dir); err != nil {

@@ -14,7 +14,7 @@ import (
 // Kind is the type of firmware that boots a guest from its disks.
 type Kind string
 
-// Kinds of firmware. A guest with a kernel has none.
+// Kinds of firmware. A guest that boots a kernel file directly has no firmware kind.
 const (
 	BIOS       Kind = "bios"
 	UEFI       Kind = "uefi"
@@ -27,8 +27,8 @@ type flash struct{ code, variables string }
 // dirs are the OVMF directories of Debian and Ubuntu, and of Fedora and its derivatives.
 var dirs = []string{"/usr/share/OVMF", "/usr/share/edk2/ovmf"}
 
-// flashes lists the images for each kind of UEFI. Only 4 MiB images are used, because the 2 MiB images are no
-// longer built and both ends of a move need the same size.
+// flashes lists the firmware files for each kind of UEFI. Only the 4 MiB builds of OVMF are used, because the 2 MiB
+// builds are discontinued and both hosts of a move need the same size.
 var flashes = map[Kind]flash{
 	UEFI:       {"OVMF_CODE_4M.fd", "OVMF_VARS_4M.fd"},
 	UEFISecure: {"OVMF_CODE_4M.secboot.fd", "OVMF_VARS_4M.ms.fd"},
@@ -104,7 +104,8 @@ func Arguments(kind Kind, dir string) ([]string, error) {
 	a := []string{"-drive", "if=pflash,unit=0,format=raw,readonly=on,file=" + comma(code),
 		"-drive", "if=pflash,unit=1,format=raw,auto-read-only=off,file=" + comma(filepath.Join(dir, VariablesFile))}
 	if kind == UEFISecure {
-		// SMM keeps the guest's operating system from writing the variables without going through the firmware.
+		// System Management Mode (SMM) keeps the guest's operating system from writing the UEFI variables without going
+		// through the firmware.
 		a = append(a, "-machine", "smm=on", "-global", "driver=cfi.pflash01,property=secure,value=on")
 	}
 	return a, nil

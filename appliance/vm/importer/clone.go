@@ -12,9 +12,9 @@ import (
 	"bumpless/appliance/host/rbd"
 )
 
-// Clone returns the definition of a guest like was, with a new name. Settings that must be unique to one guest are
-// regenerated or omitted, and the notes list them. The caller must create the disks that Copies lists. The error
-// names each disk that cannot be copied.
+// Clone returns a guest definition that equals the given one but has a new name. Settings that must be unique to one
+// guest are regenerated or omitted, and the result's notes list them. The caller must copy the disks that the result
+// lists in Copies. The error names each disk that cannot be copied.
 func Clone(was config.Guest, name string) (Imported, error) {
 	i := &importer{Imported: Imported{Guest: was}}
 	g := &i.Guest
@@ -46,7 +46,8 @@ func (i *importer) dropUniqueSettings() {
 	g := &i.Guest
 	if g.RedundancyGroup != "" {
 		i.note("redundancy_group", "left out: the clone has no partner")
-		g.RedundancyGroup, g.Failover = "", "" // the policy was chosen for a guest with partners
+		// the failover policy was chosen for a redundancy group, which the clone is not in
+		g.RedundancyGroup, g.Failover = "", ""
 	}
 	if len(g.Streams) > 0 || g.HeartbeatMs > 0 {
 		i.note("streams", "left out, as is heartbeat_ms: both describe the original guest")

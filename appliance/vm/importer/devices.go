@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-// devices imports the devices of the domain d.
+// devices imports the devices of the libvirt domain d.
 func (i *importer) devices(d *node) {
 	all := d.find("devices").take()
 	buses := i.guestBuses(all)
@@ -41,7 +41,8 @@ func (i *importer) devices(d *node) {
 	}
 }
 
-// noPTPStatus explains the missing shared folder of ABB's SSC600 SW.
+// noPTPStatus is the note for the operator when the importer omits the shared folder from which ABB's SSC600 SW reads
+// its host's PTP status.
 const noPTPStatus = "the host's PTP status folder is left out, because a shared folder prevents moves: " +
 	"the guest cannot read its host's synchronisation state, so check its time source"
 
@@ -58,7 +59,7 @@ func (i *importer) guestBuses(devices *node) map[int]int {
 			continue
 		}
 		if c.find("address") == nil {
-			return nil // libvirt has yet to place the controllers, and will do that by index
+			return nil // the XML has no controller addresses yet; libvirt will assign them in index sequence
 		}
 		bridges = append(bridges, bridge{
 			index:    peekInteger(c, "@index"),
@@ -86,7 +87,8 @@ func (i *importer) guestBuses(devices *node) map[int]int {
 	return buses
 }
 
-// peekInteger returns the number at a path below n without marking it, or 0 if there is no valid number.
+// peekInteger returns the number at a path below the XML node n, or 0 if there is no valid number. It does not mark the
+// value as imported.
 func peekInteger(n *node, path string) (value int) {
 	_, _ = fmt.Sscanf(n.peek(path), "%v", &value)
 	return value
@@ -208,7 +210,7 @@ func (i *importer) bus(element string, d *node) string {
 	name := d.peek("target/@dev")
 	bus := cmp.Or(d.get("target/@bus"),
 		map[string]string{"vd": "virtio", "sd": "scsi"}[name[:min(2, len(name))]], "ide")
-	builtIn := config.BusSATA // the controller that config.BusSATA stands for
+	builtIn := config.BusSATA // the machine's built-in disk controller, which the configuration calls sata
 	if strings.Contains(i.Guest.Machine, "i440fx") {
 		builtIn = "ide"
 	}
@@ -221,7 +223,7 @@ func (i *importer) bus(element string, d *node) string {
 	return config.BusSATA
 }
 
-// scsiControllers refuses a SCSI controller other than virtio if the guest has SCSI disks.
+// scsiControllers rejects the import if the guest has SCSI disks and a SCSI controller other than virtio-scsi.
 func (i *importer) scsiControllers(devices *node) {
 	if !slices.ContainsFunc(i.Guest.Disks, func(d config.Disk) bool { return d.Bus == config.BusSCSI }) {
 		return
@@ -250,7 +252,7 @@ func (i *importer) hostDevice(h *node, buses map[int]int) string {
 	}
 	name := i.pciDevice(h.name, i.integer(a.take(), "@domain"), i.integer(a, "@bus"), i.integer(a, "@slot"),
 		i.integer(a, "@function"))
-	if h.find("teaming") != nil { // such a card has a hot-pluggable slot of its own
+	if h.find("teaming") != nil { // a card with a standby port gets its own hot-pluggable slot, not its old address
 		return name
 	}
 	if address := i.guestAddress(h, buses); address != "" {
@@ -262,7 +264,7 @@ func (i *importer) hostDevice(h *node, buses map[int]int) string {
 // libvirtPorts imports the network interfaces. Some are passed-through host cards, which may have a standby port
 // (<teaming>).
 func (i *importer) libvirtPorts(list []*node, buses map[int]int) {
-	cards := map[string]*node{} // by the alias of their standby port
+	cards := map[string]*node{} // passed-through cards, keyed by the libvirt alias of their standby port
 	names := map[*node]string{}
 	for _, p := range list {
 		if p.is("@type", "hostdev") {
@@ -281,7 +283,8 @@ func (i *importer) libvirtPorts(list []*node, buses map[int]int) {
 			port.StandbyFor = names[card]
 			p.find("teaming").takeAll()
 			card.find("teaming").takeAll()
-			// The card gets the MAC address and the VLAN of its standby port.
+			// The passed-through card gets the MAC address and the VLAN of the virtual port that replaces it
+			// during moves.
 			card.is("mac/@address", p.peek("mac/@address"))
 			card.is("vlan/tag/@id", p.peek("vlan/tag/@id"))
 		}

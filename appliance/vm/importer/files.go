@@ -18,7 +18,7 @@ type Copy struct {
 	From string
 }
 
-// pendingImage is the image name of a disk whose Copy has not been uploaded yet.
+// pendingImage is the placeholder image name of a disk whose content has not been uploaded to the servers yet.
 const pendingImage = "to-be-uploaded"
 
 // findFile returns the first of the paths that is a regular file, or "". Relative paths start at Options.Folder.
@@ -34,8 +34,9 @@ func (i *importer) findFile(paths ...string) string {
 	return ""
 }
 
-// locate returns the file on this machine that the imported file calls path, or "". A server prefers the path itself,
-// which libvirt has used. Any other machine prefers the file of the same name next to the imported file.
+// locate returns where a path that the imported XML or inventory mentions is found on this machine, or "". On a server
+// of the site it tries the path itself first. On any other machine it first tries a file of the same name next to the
+// imported file.
 func (i *importer) locate(path string) string {
 	if _, err := os.Stat(path); err == nil && i.OnServer && filepath.IsAbs(path) {
 		return path // may be a block device
@@ -55,7 +56,8 @@ func (i *importer) disk(d config.Disk) {
 	i.Guest.Disks = append(i.Guest.Disks, d)
 }
 
-// findImage completes d from its image on this machine. It adds a Copy unless all servers have the image already.
+// findImage fills in the disk d from its image file on this machine. It also lists the image for upload, unless all
+// servers have it already.
 func (i *importer) findImage(d *config.Disk) error {
 	if d.Kind == config.DiskShared {
 		return nil
@@ -102,8 +104,9 @@ func (i *importer) findImage(d *config.Disk) error {
 	return nil
 }
 
-// Relocate gives each disk that must be uploaded a path in dir, and removes the other disks from m.Copies. here is
-// true if this machine is the server on which the guest starts. A local disk that is at its path then stays there.
+// Relocate gives each disk that must be uploaded a path in dir, and removes the other disks from m.Copies. The argument
+// here is true if this machine is the server on which the guest will start. In that case a local disk whose file is
+// already at the right path needs no upload.
 func (m *Imported) Relocate(dir string, here bool) {
 	m.Guest.Disks = slices.Clone(m.Guest.Disks)
 	m.Copies = slices.DeleteFunc(slices.Clone(m.Copies), func(c Copy) bool {
@@ -135,7 +138,7 @@ func (i *importer) variables(path string) {
 // swtpmDir is where libvirt keeps the TPM state of its guests, by their UUIDs.
 const swtpmDir = "/var/lib/libvirt/swtpm"
 
-// tpmState imports the state of the guest's TPM. name and uuid are the guest's in libvirt. source is the directory
+// tpmState imports the state of the guest's TPM. name and uuid identify the guest in libvirt. source is the directory
 // that the imported file names for the state, or "".
 func (i *importer) tpmState(name, uuid, source string) {
 	file := filepath.Base(firmware.TPMFile)
@@ -153,7 +156,8 @@ func (i *importer) tpmState(name, uuid, source string) {
 	i.note("tpm", "%s; to keep the old TPM, copy its %s to %s", newTPM, file, filepath.Join(i.Folder, paths[0]))
 }
 
-// readState reads a firmware file. from is "" if path is "" or if the element was rejected.
+// readState reads a file with UEFI variables or TPM state, and returns its content and its path. The returned path is
+// "" if no path was given or if the file was rejected.
 func (i *importer) readState(element, path string) (content []byte, from string) {
 	if path == "" {
 		return nil, ""

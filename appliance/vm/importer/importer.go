@@ -50,7 +50,7 @@ type Note struct {
 
 func (n Note) String() string { return n.Element + ": " + n.Text }
 
-// Notes about state that is not imported or cloned with a guest.
+// Notes for the operator, for when a guest is imported or cloned without its UEFI variables or its TPM state.
 const (
 	newVariables = "the guest starts with new UEFI variables: if its operating system is not found, " +
 		"select it once in the firmware's menu, or install its loader as EFI/BOOT/BOOTX64.EFI"
@@ -114,8 +114,9 @@ func (i *importer) portNames() {
 	}
 }
 
-// ownCPUs sets the guest's CPUs to cpus (config.CPUsDedicated or CPUsRealtime) if every server has enough guest
-// CPUs. Otherwise it adds a note. preferred lists the host CPUs of the vCPUs, and priority is 0 or their priority.
+// ownCPUs gives each vCPU its own host CPU, in the mode cpus (config.CPUsDedicated or CPUsRealtime), if every server
+// reserves enough CPUs for guests. Otherwise it adds a note for the operator. preferred lists the host CPUs that the
+// vCPUs should use. priority is their real-time priority, or 0.
 func (i *importer) ownCPUs(element, cpus string, preferred []int, priority int) {
 	g := &i.Guest
 	for _, h := range i.Site.Hosts {

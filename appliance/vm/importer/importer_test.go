@@ -125,7 +125,8 @@ func TestImageSizeAndKind(t *testing.T) {
 	}
 }
 
-// Otherwise an untrusted image could expose any file of the host to its guest.
+// The importer must reject a qcow2 image that has a backing file. Otherwise an untrusted image could expose any file of
+// the host to its guest.
 func TestBackingFileIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stranger.qcow2")
 	for what, change := range map[string]func(head []byte){

@@ -18,7 +18,7 @@ type group struct {
 	hosts    map[string]map[string]any // variables, by host
 	vars     map[string]any
 	children []string
-	depth    int // of the deepest definition; variables of deeper groups take precedence
+	depth    int // deepest nesting level at which the group appears; variables of deeper groups take precedence
 }
 
 // inventory holds the groups of an Ansible inventory, by name.
@@ -64,8 +64,8 @@ func (v inventory) members(name string) (hosts []string) {
 	return slices.Compact(hosts)
 }
 
-// variables returns the variables of a virtual machine, with Ansible's precedence. general lists those that come from
-// a group that is not restricted to virtual machines.
+// variables returns the Ansible variables of a virtual machine, with Ansible's precedence. The result general lists the
+// variables that the machine inherits from a group that also contains other kinds of hosts.
 func (v inventory) variables(machine string) (all map[string]any, general map[string]bool) {
 	all, general = map[string]any{}, map[string]bool{}
 	names := slices.SortedFunc(maps.Keys(v), func(a, b string) int {

@@ -52,13 +52,13 @@ func FromLibvirt(text []byte, o Options) (Imported, error) {
 // windowsID matches the libosinfo ID of Windows, which virt-install writes into <metadata>.
 var windowsID = regexp.MustCompile(`https?://microsoft\.com/win`)
 
-// rejectNode refuses a node with everything below it.
+// rejectNode fails the import because of the XML node, and marks the node and its descendants as handled.
 func (i *importer) rejectNode(n *node, format string, args ...any) {
 	i.apply(forbid("", fmt.Sprintf(format, args...)), n.element(), n.line)
 	n.takeAll()
 }
 
-// noteNode reports a node with everything below it.
+// noteNode adds a note for the operator about the XML node, and marks the node and its descendants as handled.
 func (i *importer) noteNode(n *node, format string, args ...any) {
 	i.apply(report("", fmt.Sprintf(format, args...)), n.element(), n.line)
 	n.takeAll()
@@ -81,13 +81,15 @@ func (i *importer) integer(n *node, path string) int {
 	return int(value)
 }
 
-// state returns whether the value at a path below n is on or yes. set is false unless it is on, off, yes or no.
+// state reports whether the XML value at a path below n is "on" or "yes". The result set is false unless the value is
+// "on", "off", "yes" or "no".
 func state(n *node, path string) (on, set bool) {
 	on = n.is(path, "on", "yes")
 	return on, on || n.is(path, "off", "no")
 }
 
-// isOff reports whether the value at a path below n is off or no. It also takes on and yes.
+// isOff reports whether the XML value at a path below n is "off" or "no". It marks the value as imported, also if it is
+// "on" or "yes".
 func isOff(n *node, path string) bool {
 	on, set := state(n, path)
 	return set && !on
@@ -96,7 +98,7 @@ func isOff(n *node, path string) bool {
 // identity imports the UUID and the SMBIOS strings.
 func (i *importer) identity(d *node) {
 	i.uuid(d.get("uuid"))
-	i.uuid(d.get("hwuuid")) // what the guest sees, if it differs from libvirt's own
+	i.uuid(d.get("hwuuid")) // <hwuuid> overrides <uuid> as the UUID that the guest sees
 	info := d.where("sysinfo", "@type", "smbios")
 	if d.is("os/smbios/@mode", "emulate"); info == nil {
 		d.is("os/smbios/@mode", "sysinfo")
@@ -172,7 +174,8 @@ var (
 	// stockUEFI and stockBIOS match the paths of the firmware that distributions ship.
 	stockUEFI = regexp.MustCompile(`(?i)ovmf|edk2`)
 	stockBIOS = regexp.MustCompile(`(?i)seabios|/bios(-256k)?\.bin$`)
-	// withKeys matches the names of the variable templates in which distributions have enrolled Secure Boot keys.
+	// withKeys matches the file names of those UEFI variable templates in which distributions have enrolled Secure Boot
+	// keys.
 	withKeys = regexp.MustCompile(`[._-](ms|secboot|suse|opensuse|snakeoil)[._-]`)
 )
 
@@ -194,7 +197,8 @@ func (i *importer) firmware(os *node) {
 	if on, _ := state(os.find("firmware").where("feature", "@name", "secure-boot"), "@enabled"); on {
 		capable = true
 	}
-	// Without keys, a firmware that is capable of Secure Boot starts any system.
+	// Secure Boot is in effect only if keys are enrolled. Without keys, even a firmware that supports it boots any
+	// system.
 	keys, set := state(os.find("firmware").where("feature", "@name", "enrolled-keys"), "@enabled")
 	if template := os.peek("nvram/@template"); !set {
 		keys = template == "" || withKeys.MatchString(path.Base(template))
@@ -203,7 +207,8 @@ func (i *importer) firmware(os *node) {
 		i.variables(file)
 	}
 	i.Guest.Firmware = config.FirmwareUEFI
-	if capable && (keys || len(i.Firmware) > 0) { // imported variables have the guest's own keys, or none
+	// imported UEFI variables bring the guest's own Secure Boot keys, if it had any
+	if capable && (keys || len(i.Firmware) > 0) {
 		i.Guest.Firmware = config.FirmwareUEFISecure
 	}
 }
@@ -396,7 +401,8 @@ func (i *importer) clock(c *node) {
 	}
 }
 
-// power imports the sleep states, and the actions that match what every guest does.
+// power imports the guest's sleep states. It also accepts libvirt's actions for power-off, reboot and crash if they
+// match how Bumpless treats every guest.
 func (i *importer) power(d *node) {
 	pm := d.find("pm").take()
 	if isOff(pm, "suspend-to-mem/@enabled") {

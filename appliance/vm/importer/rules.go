@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// rule sets how parts of a file that the importer has not taken are handled: they are reported or refused.
+// rule decides what happens to parts of an imported file that the importer has not used. They are either left out with
+// a note for the operator, or they make the import fail.
 type rule struct {
 	// paths lists the patterns that the rule covers, with everything below them. In a pattern, a name that ends in *
 	// matches every name with that prefix.
@@ -15,7 +16,8 @@ type rule struct {
 	refuses bool
 }
 
-// report returns a rule that reports paths, which are patterns separated by spaces.
+// report returns a rule that leaves the matching parts of a file out of the import, with a note for the operator. paths
+// holds patterns separated by spaces.
 func report(paths, reason string) rule {
 	r := rule{reason: reason}
 	for pattern := range strings.FieldsSeq(paths) {
@@ -24,21 +26,22 @@ func report(paths, reason string) rule {
 	return r
 }
 
-// forbid is like report, but the rule refuses the paths.
+// forbid returns a rule that fails the import if the file has a part that matches one of the patterns in paths.
 func forbid(paths, reason string) rule {
 	r := report(paths, reason)
 	r.refuses = true
 	return r
 }
 
-// noEffect is the reason for parts that concern only libvirt, Ansible or the former host.
+// noEffect is the note for omitted parts of a file that concern only libvirt, Ansible or the guest's former host.
 const noEffect = "left out, without an effect on the guest"
 
-// unknown handles each part for which there is no other rule.
+// unknown is the default rule. It fails the import for any part of the file that no other rule covers.
 var unknown = forbid("", "not supported by this release: remove it if the guest does not need it")
 
-// libvirtRules lists the rules for a libvirt domain. The first match applies. A part is refused if the guest could
-// fail to start, lose data, or reach a network that it must not reach without it.
+// libvirtRules lists the rules for the parts of a libvirt domain that the importer does not use. The first match
+// applies. A part makes the import fail if omitting it could keep the guest from starting, lose data, or let the guest
+// reach a network that it must not reach.
 var libvirtRules = []rule{
 	forbid("maxMemory devices/memory",
 		"memory cannot be added to a running guest: put all the memory that it needs into <memory>, and remove this"),
@@ -135,7 +138,8 @@ var libvirtRules = []rule{
 		"left out: the TPM has the CRB interface, and a new TPM has swtpm's default settings"),
 }
 
-// ruleFor returns the first rule that covers the path, or unknown and false.
+// ruleFor returns the first rule that covers the XML path. If there is none, it returns the default rule (unknown) and
+// false.
 func ruleFor(rules []rule, at string) (_ rule, found bool) {
 	names := strings.Split(at, "/")
 	matches := func(pattern, name string) bool {
@@ -152,7 +156,8 @@ func ruleFor(rules []rule, at string) (_ rule, found bool) {
 	return unknown, false
 }
 
-// apply reports or refuses an element. Elements that are reported for the same reason share one note.
+// apply handles an unused element of the imported file as the rule specifies: it adds a note for the operator, or fails
+// the import. Elements that are left out for the same reason share one note.
 func (i *importer) apply(r rule, element string, line int) {
 	if r.refuses && line > 0 {
 		element = fmt.Sprintf("%s (line %d)", element, line)
@@ -169,7 +174,8 @@ func (i *importer) apply(r rule, element string, line int) {
 	}
 }
 
-// account reports or refuses every node below n that has not been taken.
+// account applies the rules to every XML node below n that the importer has not used. Each such node gets a note for
+// the operator or fails the import.
 func (i *importer) account(n *node) {
 	for _, c := range n.children {
 		if c.taken {
@@ -186,7 +192,7 @@ func (i *importer) account(n *node) {
 	}
 }
 
-// refusesBelow reports whether a rule refuses a descendant of n.
+// refusesBelow reports whether any descendant of the XML node n matches a rule that fails the import.
 func refusesBelow(n *node) bool {
 	return slices.ContainsFunc(n.children, func(c *node) bool {
 		r, _ := ruleFor(libvirtRules, c.path())
@@ -194,7 +200,7 @@ func refusesBelow(n *node) bool {
 	})
 }
 
-// hasRulesBelow reports whether a pattern starts with the path.
+// hasRulesBelow reports whether any rule has a pattern that starts with the given XML path.
 func hasRulesBelow(at string) bool {
 	names := strings.Split(at, "/")
 	return slices.ContainsFunc(libvirtRules, func(r rule) bool {

@@ -113,10 +113,12 @@ func render(n *node) string {
 	return "<" + n.name + attributes + ">" + content + "</" + n.name + ">"
 }
 
-// Each path of libvirt's schema is set to a new value, in a minimal domain and in one with many devices. That must
-// change the definition or a note, or be refused, unless a note already names an ancestor.
+// The importer must not silently ignore any part of libvirt's XML. The test sets each element and attribute of the
+// schema to a new value, in a minimal domain and in one with many devices. Each change must alter the guest definition
+// or a note, or fail the import, unless a note already covers a parent element.
 func TestEveryPathOfLibvirtsSchemaIsAccountedFor(t *testing.T) {
-	// Every guest has these features. The other values only select or sort parts.
+	// Changing these paths need not change the import. The first ones are features that every guest has anyway, and the
+	// others only select or sort parts of the domain.
 	same := []string{"features/acpi", "features/pae", "memoryBacking/nosharepages", "memoryBacking/locked",
 		"cputune/vcpusched/@vcpus", "devices/disk/target/@dev", "devices/disk/boot/@order"}
 	paths := slices.Compact(slices.Sorted(slices.Values(schemaPaths(reflect.TypeFor[libvirtxml.Domain](), "", nil))))
@@ -157,7 +159,8 @@ func TestEveryPathOfLibvirtsSchemaIsAccountedFor(t *testing.T) {
 	}
 }
 
-// A mistyped pattern would refuse what it should report.
+// Every pattern in the rules must exist in libvirt's schema. With a mistyped pattern, an element that deserves only a
+// note would fail the import.
 func TestRulesMatchTheSchema(t *testing.T) {
 	paths := schemaPaths(reflect.TypeFor[libvirtxml.Domain](), "", nil)
 	for _, r := range libvirtRules {

@@ -11,8 +11,8 @@ import (
 	"bumpless/appliance/config"
 )
 
-// seapathRules lists the rules for the variables of a virtual machine that the importer has not taken. The meanings
-// come from SEAPATH's role deploy_vms_cluster and its templates.
+// seapathRules lists the rules for the inventory variables of a virtual machine that the importer does not use. Their
+// meanings come from SEAPATH's Ansible role deploy_vms_cluster and its templates.
 var seapathRules = []rule{
 	forbid("xml_path", "the machine is defined by that libvirt XML file: import that file instead"),
 	forbid("pinned_host", "set preferred_host instead, and `failover: pinned` in the guest's definition"),
@@ -30,7 +30,7 @@ var seapathRules = []rule{
 	report("nb_cpu", "left out: cpuset sets the number of vCPUs"),
 }
 
-// variables holds the variables that have not been taken yet, by name.
+// variables holds the inventory variables that the importer has not used yet, by name.
 type variables map[string]any
 
 // take removes a variable and returns its value, or nil if it is not set.
@@ -39,7 +39,8 @@ func (v variables) take(name string) any {
 	return v[name]
 }
 
-// accountFor reports or refuses the variables that are left. parent is the variable that contains them, or "".
+// accountFor applies the rules to the inventory variables that the importer has not used. Each gets a note for the
+// operator or fails the import. parent is the variable that contains them, or "".
 func (i *importer) accountFor(parent string, left variables) {
 	for _, name := range slices.Sorted(maps.Keys(left)) {
 		at := strings.TrimPrefix(parent+"/"+strings.ReplaceAll(name, "/", "_"), "/")
@@ -53,7 +54,8 @@ const standardTemplate = "guest.xml.j2"
 
 var ssc600Templates = []string{"ssc600sw.xml.j2", "ssc600.xml.j2"}
 
-// fromVariables imports one virtual machine. general lists the variables that also apply to other hosts.
+// fromVariables imports one virtual machine from its inventory variables. general lists the variables that it shares
+// with hosts that are not virtual machines.
 func fromVariables(machine string, of variables, general map[string]bool, o Options) (Imported, error) {
 	i := &importer{Options: o}
 	g := &i.Guest
@@ -216,7 +218,8 @@ func (i *importer) besidePlaybooks(path string) string {
 	return path
 }
 
-// entries calls read for each mapping in a list variable, and then accounts for the keys that read has left.
+// entries calls read for each mapping in a list variable of the inventory. Keys that read has not used then get a note
+// for the operator or fail the import.
 func (i *importer) entries(of variables, name, want string, read func(variables)) {
 	for _, one := range value[[]any](i, name, of.take(name), aList) {
 		if entry := maps.Clone(value[map[string]any](i, name, one, want)); entry != nil {
@@ -237,7 +240,7 @@ func (i *importer) passthrough(of variables) {
 	})
 }
 
-// inventoryPorts imports the ports in the sequence of the templates.
+// inventoryPorts imports the guest's network ports, in the sequence in which SEAPATH's libvirt templates create them.
 func (i *importer) inventoryPorts(of variables) {
 	for _, kind := range []struct{ list, source string }{
 		{"direct_interfaces", "source"}, {"bridges", "name"}, {"ovs", "ovs_port"}, {"sv_interfaces", "name"},

@@ -91,7 +91,7 @@ func (n *node) element() string {
 	return fmt.Sprintf("%.120s", strings.TrimSuffix(n.path(), "/"+textName))
 }
 
-// take marks n and its ancestors, and returns n.
+// take marks the XML node n and its ancestors as used by the import, and returns n.
 func (n *node) take() *node {
 	for at := n; at != nil; at = at.parent {
 		at.taken = true
@@ -99,7 +99,8 @@ func (n *node) take() *node {
 	return n
 }
 
-// takeAll marks n with all its descendants. Call it for a part that has been reported or refused as a whole.
+// takeAll marks the XML node n and all its descendants as handled. Call it when a note or an error already covers the
+// whole subtree.
 func (n *node) takeAll() {
 	if n.take() != nil {
 		for _, c := range n.children {
@@ -108,7 +109,7 @@ func (n *node) takeAll() {
 	}
 }
 
-// list returns the children with the given name, without marking them.
+// list returns the child nodes with the given name. It does not mark them as used by the import.
 func (n *node) list(name string) (found []*node) {
 	if n != nil {
 		for _, c := range n.children {
@@ -120,7 +121,7 @@ func (n *node) list(name string) (found []*node) {
 	return found
 }
 
-// find returns the first node at a path below n, or nil, without marking it.
+// find returns the first XML node at a path below n, or nil. It does not mark the node as used by the import.
 func (n *node) find(path string) *node {
 	for name := range strings.SplitSeq(path, "/") {
 		found := n.list(name)
@@ -140,7 +141,8 @@ func (n *node) leaf() *node {
 	return n
 }
 
-// peek returns the value of the attribute or the text of the element at a path, or "", without marking it.
+// peek returns the value of the attribute or the text of the element at a path, or "". It does not mark the value as
+// used by the import.
 func (n *node) peek(path string) string {
 	if found := n.find(path).leaf(); found != nil {
 		return found.value
@@ -148,18 +150,20 @@ func (n *node) peek(path string) string {
 	return ""
 }
 
-// get is like peek, but marks the value.
+// get returns the value of the attribute or the text of the element at a path, and marks it as used by the import.
 func (n *node) get(path string) string {
 	n.find(path).leaf().take()
 	return n.peek(path)
 }
 
-// is reports whether the path exists and has one of the values. It marks the value only in that case.
+// is reports whether the XML path exists and has one of the given values. Only in that case does it mark the value as
+// used by the import.
 func (n *node) is(path string, values ...string) bool {
 	return slices.Contains(values, n.peek(path)) && n.find(path).leaf().take() != nil
 }
 
-// where returns the first child with the given name whose attribute has the value, and marks that attribute.
+// where returns the first child with the given name whose attribute has the given value, and marks that attribute as
+// used by the import.
 func (n *node) where(name, attribute, value string) *node {
 	for _, c := range n.list(name) {
 		if c.is(attribute, value) {

@@ -19,8 +19,8 @@ import (
 	"bumpless/migrate/qmp"
 )
 
-// cpuQueryTimeout is the timeout for a machine-less QEMU to start and answer the CPU queries. It allows for a busy
-// host.
+// cpuQueryTimeout is how long a temporary QEMU without a guest may take to start and list its CPU models. It allows for
+// a busy host.
 const cpuQueryTimeout = 20 * time.Second
 
 // cpuSource is the cache key for CPU flags. Until the host reboots, a model's flags depend only on these fields.
@@ -70,7 +70,7 @@ func (r *Runner) learnCPUs(ctx context.Context, version string, instances map[st
 
 // queryCPUs starts a temporary QEMU without a machine, queries its CPU models, and kills it.
 func (r *Runner) queryCPUs(ctx context.Context, accel string, models []string) (c vm.CPUs, err error) {
-	// Finish even if the caller gives up, because the result is cached for the next caller.
+	// Finish the query even if the caller's context is cancelled, because the result is cached for the next caller.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cpuQueryTimeout)
 	defer cancel()
 	if err := os.MkdirAll(r.RunDir, 0o700); err != nil {

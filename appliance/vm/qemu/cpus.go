@@ -100,7 +100,7 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 	}
 	isolated := parseCPUs(string(text))
 	own := s.Processors == vm.Dedicated || s.Processors == vm.Realtime
-	r.pinning.Lock() // hold until the new affinities are visible to the next pin
+	r.pinning.Lock() // keep the lock until the vCPUs are pinned, so that the next guest sees which CPUs are taken
 	defer r.pinning.Unlock()
 	used, err := r.pinned()
 	if err != nil {
@@ -190,7 +190,8 @@ func leastUsed(cpus []int, used map[int]int) int {
 	return slices.MinFunc(cpus, func(a, b int) int { return used[a] - used[b] })
 }
 
-// keepOthersOff frees a CPU for dedicated use, by removing it from every instance thread that may use several CPUs.
+// keepOthersOff reserves a host CPU for one vCPU. It removes that CPU from the affinity of every QEMU thread that may
+// run on several CPUs.
 func (r *Runner) keepOthersOff(cpu int) error {
 	return r.eachInstanceThread(func(thread int, set unix.CPUSet) error {
 		if set.Count() < 2 || !set.IsSet(cpu) {

@@ -77,8 +77,8 @@ func TestQEMUAcceptsEveryDevice(t *testing.T) {
 	}
 }
 
-// A card with a standby port is on the command line of a newly started guest. An incoming instance has the same
-// slot, but gets the card only after it resumes.
+// A newly started guest has its passed-through network card on QEMU's command line. An instance that receives a move
+// has the same PCI slot, but the card is plugged in only after the guest resumes.
 func TestCardIsPluggedInAfterMove(t *testing.T) {
 	const card, other = "0000:07:10.0", "0000:08:00.0"
 	s := vm.Spec{

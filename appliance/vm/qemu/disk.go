@@ -91,7 +91,8 @@ func diskArguments(i int, d vm.Disk) ([]string, error) {
 // protocolNode returns the options of the QEMU block node that accesses the file, block device or Ceph image.
 func protocolNode(d vm.Disk) (map[string]any, error) {
 	if d.Ceph != nil {
-		return d.Ceph.File(), nil // the Ceph lock passes to the client that writes; see package rbd
+		// no file lock is needed: Ceph gives its own lock to the client that writes (package rbd)
+		return d.Ceph.File(), nil
 	}
 	driver := "file"
 	if device, err := vm.IsDevice(d.Path); err != nil {

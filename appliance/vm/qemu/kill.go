@@ -12,8 +12,8 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Kill stops every instance of the guest with an epoch up to upTo, and waits until they are gone. It returns QEMU's
-// last output, for logging.
+// Kill stops every instance of the guest whose epoch (the number that identifies an instance) is at most upTo, and
+// waits until they are gone. It returns QEMU's last output, for logging.
 func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (output string, err error) {
 	instances, err := r.Find()
 	if err != nil {

@@ -54,7 +54,8 @@ func awaitCommandLine(t *testing.T, pid int) {
 	t.Fatalf("process %d has no command line", pid)
 }
 
-// After SIGKILL, Ceph would keep the image locked against the guest's next host for 30 s.
+// A QEMU with a Ceph disk must get time to close it. If it were killed at once, Ceph would keep the image locked for 30
+// s, and the guest's next host could not write to it.
 func TestKillLetsCephDisksClose(t *testing.T) {
 	r := &Runner{Store: vm.Store{
 		RunDir: t.TempDir(),

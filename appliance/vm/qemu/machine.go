@@ -115,7 +115,7 @@ func withFixedAddresses(s vm.Spec, words []string) []string {
 		}
 	}
 	for _, p := range vm.RootPorts(s.PCIAddresses()) {
-		// The chassis numbers from 1 belong to hostDevices.
+		// Each root port needs a unique chassis number. Start at 128, because hostDevices uses the numbers from 1.
 		port := fmt.Sprintf("pcie-root-port,id=%s%d,chassis=%d", rootPortPrefix, p.Bus, 128+p.Bus)
 		if p.Reserve > 0 {
 			port += fmt.Sprintf(",bus-reserve=%d", p.Reserve)
@@ -125,8 +125,8 @@ func withFixedAddresses(s vm.Spec, words []string) []string {
 	return append(front, rest...)
 }
 
-// setLinksDown shows the guest that its unplugged ports have no link. Their taps are on no bridge, so no frame
-// passes before that.
+// setLinksDown makes QEMU report "no link" to the guest for each port that is configured as down. The taps of these
+// ports are on no bridge, so they pass no frames even before this call.
 func setLinksDown(ctx context.Context, dir string, s vm.Spec) error {
 	if !slices.ContainsFunc(s.AllPorts(), func(p vm.Port) bool { return p.LinkDown }) {
 		return nil

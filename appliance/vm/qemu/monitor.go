@@ -56,7 +56,8 @@ var events = map[string]vm.Event{
 	"WATCHDOG":          vm.EventWatchdog,
 }
 
-// Watch calls handle for each event of an instance, until ctx or the instance ends. It uses a monitor of its own.
+// Watch calls handle for each event of an instance, until ctx or the instance ends. It uses a separate QMP socket, so
+// it does not block other commands.
 func (r *Runner) Watch(ctx context.Context, guest string, epoch uint64, handle func(vm.Event)) error {
 	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), vm.EventSocket))
 	if err != nil {

@@ -14,8 +14,9 @@ import (
 
 // virtioNet is the virtio network device, with VIRTIO_NET_F_GUEST_ANNOUNCE disabled to avoid a QEMU crash. With that
 // feature, QEMU frees the device's announcement timer when it loads a guest with announce-rounds 0. The next device
-// reset, by a reboot, a watchdog or a driver, uses the freed timer and causes SIGSEGV. The gateway announces the
-// guest on all ports after COMMIT with `announce-self`, which does not need the feature.
+// reset, by a reboot, a watchdog or a driver, uses the freed timer and causes SIGSEGV. After a move, the migration
+// process announces the guest's new location to the switches with QEMU's `announce-self`, which does not need the
+// feature.
 const virtioNet = "virtio-net-pci,guest_announce=off"
 
 // firstTap is the file descriptor number of the first port's tap in the QEMU process (os/exec, Cmd.ExtraFiles).
@@ -62,7 +63,8 @@ func assignCards(s vm.Spec) error {
 	return nil
 }
 
-// releaseCards undoes assignCards after the guest's last instance on this host has stopped.
+// releaseCards removes the guest's MAC address and VLAN from its passed-through network cards, after its last instance
+// on this host has stopped.
 func releaseCards(s vm.Spec) error {
 	var problems error
 	for _, p := range s.Ports {
@@ -85,7 +87,8 @@ func closeAll(files []*os.File) {
 	}
 }
 
-// standbyPort returns the index of the standby port for the PCI device at address, or -1 if there is none.
+// standbyPort returns the index of the virtual port that replaces the passed-through card at the PCI address during a
+// move, or -1 if there is none.
 func standbyPort(s vm.Spec, address string) int {
 	return slices.IndexFunc(s.AllPorts(), func(p vm.Port) bool { return p.StandbyFor == address })
 }

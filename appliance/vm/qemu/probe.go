@@ -67,8 +67,8 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 }
 
 // promisedMiB returns the memory that this host's instances need but have not allocated yet. The kernel still counts
-// that memory as free, so admission subtracts it. This affects instances that are starting or arriving, and machine
-// types whose memory is allocated on first use (see memory).
+// that memory as free, so it must be subtracted before the host accepts another guest. This affects instances that are
+// starting or arriving, and machine types whose memory is allocated on first use (see the function memory).
 func (r *Runner) promisedMiB() (int, error) {
 	instances, err := r.Find()
 	if err != nil {

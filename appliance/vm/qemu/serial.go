@@ -34,8 +34,9 @@ type SerialLine struct {
 const (
 	lineKept     = 64 << 10
 	readInterval = 50 * time.Millisecond // minimum interval between reads of QEMU's ring buffer
-	// inputIdleTimeout is the idle time after which the input connection is closed. QEMU accepts only one connection,
-	// and its holder must keep draining the guest's output.
+	// inputIdleTimeout is how long the connection for typing at a guest's console stays open without input. It is
+	// closed because QEMU accepts only one such connection, and the guest's output must be read from it for as long as
+	// it is open.
 	inputIdleTimeout = 5 * time.Second
 )
 

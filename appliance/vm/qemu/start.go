@@ -111,7 +111,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 		return nil, err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("this epoch was used already: %w", err)
+		return nil, fmt.Errorf("an instance of the guest with this epoch number was started before: %w", err)
 	}
 	if err := vm.MarkAlone(s, dir); err != nil {
 		return nil, err
@@ -252,8 +252,9 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	}
 	a = append(append(a, disks...), deviceArguments(s, dir, incoming)...)
 	a = append(a, heartbeatArguments(s, dir)...)
-	// The ISA device has no PCI function and no state, so it adds nothing to the blackout of a move. A panicked guest
-	// stays halted, so that a daemon that was not running at the time still finds it.
+	// The guest reports kernel panics through the pvpanic device. Its ISA variant has no PCI function and no state, so
+	// it adds nothing to the blackout of a move. A panicked guest stays halted, so that a daemon that was not running
+	// at the time still notices the panic.
 	a = append(a, "-device", "pvpanic", "-action", "panic=pause")
 	if incoming {
 		a = append(a, "-S", "-incoming", "defer")

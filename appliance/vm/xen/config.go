@@ -65,7 +65,8 @@ func configuration(s vm.Spec, domain string, ports []port) (string, error) {
 	if len(s.CPUs) > 0 {
 		text("cpus", strings.Trim(strings.ReplaceAll(fmt.Sprint(s.CPUs), " ", ","), "[]"))
 	}
-	// Destroy the domain however it ends, because only the daemon may restart a guest.
+	// Make Xen destroy the domain after a shutdown, reboot or crash instead of restarting it, because only the daemon
+	// may restart a guest.
 	for _, event := range []string{"on_poweroff", "on_reboot", "on_crash", "on_watchdog", "on_soft_reset"} {
 		text(event, "destroy")
 	}

@@ -60,7 +60,7 @@ func (r *Runner) makeDir(name string, epoch uint64) error {
 		return err
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return fmt.Errorf("this epoch was used already: %w", err)
+		return fmt.Errorf("an instance of the guest with this epoch number was started before: %w", err)
 	}
 	spec, _ := r.Spec(name) // the caller has checked the name
 	return os.WriteFile(filepath.Join(dir, disksFile), []byte(strings.Join(spec.WrittenDisks(), "\n")), 0o600)

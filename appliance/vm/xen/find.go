@@ -33,7 +33,8 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 			r.clear(ctx, d, c)
 			continue
 		}
-		// check this before neverRan, because a start removes its marker before it ends
+		// Check for a start in progress before calling neverRan. A start removes its "unstarted" marker file before it
+		// ends, so in the reverse sequence a domain that has just started could look abandoned.
 		starting := r.isStarting(d.name)
 		if c.State == vm.Paused && r.neverRan(c) {
 			if !starting {
@@ -54,7 +55,7 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 	return append(instances, others...), nil
 }
 
-// State returns the state that Find recorded in c.
+// State returns the run state that Find has already stored in the instance c. It does not query Xen.
 func (r *Runner) State(_ context.Context, c vm.Instance) vm.State { return c.State }
 
 // Watch waits until ctx ends. Xen reports no events: it ends a domain that crashes, reboots or lets its watchdog
@@ -74,7 +75,8 @@ func (r *Runner) clear(ctx context.Context, d domain, c vm.Instance) {
 	}
 }
 
-// noteRan removes the markers of an instance that had not run yet. On failure, the next Find tries again.
+// noteRan records that an instance has run, by removing the marker files that show it as incoming or unstarted. If that
+// fails, the next Find tries again.
 func (r *Runner) noteRan(c vm.Instance) {
 	if c.Incoming {
 		_ = r.MarkRan(c.Guest, c.Epoch)

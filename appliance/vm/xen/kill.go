@@ -44,7 +44,8 @@ func (r *Runner) Destroy(ctx context.Context, c vm.Instance) error {
 	return err
 }
 
-// endStarts cancels the starts of the domains that condemned selects, and waits until they have cleaned up.
+// endStarts cancels the start of every domain for whose name condemned returns true, and waits until those starts have
+// cleaned up.
 func (r *Runner) endStarts(ctx context.Context, condemned func(domain string) bool) error {
 	r.mu.Lock()
 	var ending []*start
@@ -59,13 +60,13 @@ func (r *Runner) endStarts(ctx context.Context, condemned func(domain string) bo
 		select {
 		case <-s.done:
 		case <-ctx.Done():
-			return fmt.Errorf("wait for the cancelled start: %w", ctx.Err())
+			return fmt.Errorf("wait until the guest's cancelled start has ended: %w", ctx.Err())
 		}
 	}
 	return nil
 }
 
-// destroyAll destroys the domains that condemned selects, and retries until xl lists none of them.
+// destroyAll destroys every domain for whose name condemned returns true, and retries until xl lists none of them.
 func (r *Runner) destroyAll(ctx context.Context, condemned func(domain string) bool) error {
 	var last error
 	for {

@@ -52,7 +52,8 @@ func TestShutDownDomainIsDestroyed(t *testing.T) {
 	}
 }
 
-// If the crashed instance still counted as incoming, the agent would wait forever and never restart the guest.
+// A guest that crashes just after a move must no longer count as waiting for that move. Otherwise the HA agent would
+// wait forever and never restart it.
 func TestCrashedIncomingDomainIsGone(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 4, true); err != nil {
@@ -64,7 +65,8 @@ func TestCrashedIncomingDomainIsGone(t *testing.T) {
 	}
 }
 
-// A daemon that exits just after it unpauses a domain leaves the "unstarted" marker behind.
+// A daemon that exits just after it unpauses a new domain leaves the marker file "unstarted" behind, although the
+// domain is running.
 func TestStaleMarkerKeepsTheDomain(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {
@@ -146,7 +148,7 @@ func TestXLOutputIsLimited(t *testing.T) {
 	}
 }
 
-// The source's xl renames and resumes the domain only after it has replied.
+// When asked to resume a guest, the xl process of its move replies first, and only then renames and resumes the domain.
 func TestContinueWaitsForResume(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 3, false); err != nil {

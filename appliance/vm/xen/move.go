@@ -23,8 +23,8 @@ func (r *Runner) Domain(name string, epoch uint64) (domain string, interfaces []
 // PlugIn does nothing, because Xen guests cannot have passed-through network cards yet.
 func (r *Runner) PlugIn(context.Context, string, uint64) error { return nil }
 
-// await prepares an incoming instance by creating its directory. The gateway's xl creates the domain later, and
-// until then only the directory represents the instance.
+// await prepares an instance that will receive a move, by creating its directory. The migration process later runs xl
+// to create the domain. Until then only the directory represents the instance.
 func (r *Runner) await(name string, epoch uint64) error {
 	if err := r.makeDir(name, epoch); err != nil {
 		return err
@@ -32,8 +32,8 @@ func (r *Runner) await(name string, epoch uint64) error {
 	return r.MarkIncoming(name, epoch)
 }
 
-// withoutDomain returns the instances that are missing from found because they have no domain. These are incoming
-// instances whose domain does not exist yet, and destroyed instances whose disk writes are still in flight.
+// withoutDomain returns the instances that have a directory but no Xen domain, and so are not in the list found. These
+// are instances that still wait for a move, and destroyed instances whose disk writes are still in flight.
 func (r *Runner) withoutDomain(found []vm.Instance) (instances []vm.Instance, err error) {
 	dirs, err := os.ReadDir(filepath.Dir(r.Dir("", 0)))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -95,7 +95,7 @@ func (r *Runner) endMoves(ctx context.Context, condemned func(domain string) boo
 // isAbandoned reports whether a suspended domain can never resume, because the xl process of its move has exited.
 func (r *Runner) isAbandoned(ctx context.Context, d domain) bool {
 	moves := r.movesOf(func(name string) bool { return name == d.name || name+leaving == d.name })
-	// with no known move, another program is migrating the domain
+	// If no move of ours is known for the domain, another program is migrating it.
 	if len(moves) == 0 || slices.ContainsFunc(moves, xen.XLRunning) {
 		return false
 	}

@@ -22,7 +22,8 @@ const Program = "xl"
 type Runner struct {
 	vm.Store
 	Binary string // name or path of xl
-	// Outside is true in a process other than the daemon. It cannot know which domains the daemon is starting.
+	// Outside is true if the Runner is used by a process other than the daemon. Such a process cannot know which
+	// domains the daemon is starting.
 	Outside bool
 	// isWriting reports whether block devices have writes in flight. If it is nil, xen.Writing is used.
 	isWriting func(devices []string) (bool, error)

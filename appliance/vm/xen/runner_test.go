@@ -192,7 +192,8 @@ vif = ["mac=52:54:00:00:00:01,bridge=br-bus,vifname=tap1"]
 	}
 }
 
-// The gateway's xl, not Start, creates the domain of an incoming instance.
+// For an instance that receives a move, Start creates no domain. The xl that the migration process runs creates it
+// later.
 func TestIncomingIsFoundWithoutDomain(t *testing.T) {
 	r, dir := testRunner(t)
 	if err := r.Start(t.Context(), "g", 4, true); err != nil {
@@ -233,7 +234,8 @@ func TestIncomingIsFoundWithoutDomain(t *testing.T) {
 	}
 }
 
-// Otherwise the old instance's pending writes could change the disk under a new instance on another host.
+// A destroyed instance must count as alive until its pending disk writes have finished. Otherwise they could change the
+// disk under a new instance on another host.
 func TestInstanceLivesUntilWritesEnd(t *testing.T) {
 	r, dir := testRunner(t)
 	g := r.Specs["g"]

@@ -12,7 +12,8 @@ type speed struct {
 	last []time.Duration // newest last
 }
 
-// maxSamples is the number of `xl list` durations to keep. The shortest is assumed to be free of CPU contention.
+// maxSamples is how many recent durations of `xl list` are kept. The shortest one serves as the measure of xl's speed,
+// because it was least delayed by other processes.
 const maxSamples = 16
 
 func (s *speed) listed(took time.Duration) {
@@ -22,8 +23,9 @@ func (s *speed) listed(took time.Duration) {
 	s.last = s.last[max(0, len(s.last)-maxSamples):]
 }
 
-// switchoverLists is the time that xl needs to load, hand over and resume a guest, as a multiple of the duration of
-// `xl list`. Emulated hosts measured 3.5 to 4.6. On other hosts, the first moves correct the estimate.
+// switchoverLists estimates the time that xl needs to load, hand over and resume a guest, as a multiple of the duration
+// of `xl list`. On emulated hosts the factor was 3.5 to 4.6. On other hosts, the measurements of the first moves
+// correct the estimate.
 const switchoverLists = 4
 
 // switchover returns xl's expected share of a move's blackout, or 0 if `xl list` has not been timed yet.

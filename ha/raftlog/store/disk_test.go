@@ -25,7 +25,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// The term must not reach another host before it is on disk, and raft must not panic.
+// When a new Raft term cannot be written to disk, the host must be disconnected before it can send that term to another
+// host, and hashicorp/raft must not panic.
 func TestHungWriteStopsReplica(t *testing.T) {
 	dir := t.TempDir()
 	st, _, err := Open(dir, "host-a", nil)

@@ -16,8 +16,8 @@ import (
 // twice in a term or be counted for entries that it lost.
 type Member string
 
-// memoryPrefix starts the incarnation of a member that keeps its log in memory because the disk is not writable. Such a
-// member never votes.
+// memoryPrefix starts the part after the slash in the ID of a Raft member that keeps its log in memory because the disk
+// is not writable. Such a member never votes.
 const memoryPrefix = "memory-"
 
 // NewMember returns a new member ID for the named host. kept is false for a log that is in memory only.

@@ -16,7 +16,8 @@ func TestALogOnAnotherMachineHasNoVote(t *testing.T) {
 	if got := open("52:54:00:00:00:02"); got != first {
 		t.Errorf("with one port changed the member is %s; want %s", got, first)
 	}
-	if got := open("52:54:00:00:00:01"); got != first { // each time, the driver of a different port loaded late
+	// still the same machine, although a different one of its MAC addresses is missing each time
+	if got := open("52:54:00:00:00:01"); got != first {
 		t.Errorf("with the first port again the member is %s; want %s", got, first)
 	}
 	if got := open("52:54:00:00:00:99"); got == first {

@@ -186,7 +186,7 @@ func (s *Store) load(name string, hardware []string) (Member, error) {
 	}
 	if before := s.hardware(); !sameMachine(before, hardware) {
 		self = NewMember(name, true)
-	} else { // keep the known addresses too: a port is missing if its driver loads late
+	} else { // keep the stored MAC addresses too, because a port is missing now if its driver loads late
 		hardware = slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, hardware))))
 	}
 	if err := errors.Join(s.disk.Set(keyMember, []byte(self)),
@@ -277,9 +277,9 @@ func (s *Store) Set(key, value []byte) error {
 	return s.write(func() error { return s.disk.Set(key, value) }, func() error { return s.InmemStore.Set(key, value) })
 }
 
-// SetUint64 stores the current term or the term of the last vote. If the write fails, the error makes Raft withhold its
-// vote. For the current term it returns nil instead, because Raft would panic. That is safe, because the replica is
-// already disconnected.
+// SetUint64 stores the current Raft term or the term of the last vote. If writing the vote fails, the error makes Raft
+// withhold that vote. If writing the current term fails, SetUint64 returns nil, because Raft would panic on an error.
+// That is safe, because the failure has already disconnected this Raft instance from the other hosts.
 func (s *Store) SetUint64(key []byte, value uint64) error {
 	err := s.write(func() error { return s.disk.SetUint64(key, value) }, func() error {
 		return s.InmemStore.SetUint64(key, value)
@@ -290,7 +290,8 @@ func (s *Store) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// write calls disk and, if that succeeds, memory. A write that fails or hangs stops the replica.
+// write performs a write with the callback disk and, if that succeeds, with the callback memory. A disk write that
+// fails or hangs stops this host's Raft instance.
 func (s *Store) write(disk, memory func() error) error {
 	if s.disk == nil {
 		return memory()
@@ -320,7 +321,8 @@ func (s *Store) failure() error {
 	return s.failed
 }
 
-// Fail stops the replica and returns after OnFailure has finished. Only the first error is recorded.
+// Fail stops the Raft instance that uses this store, and returns after OnFailure has finished. Only the first error is
+// recorded.
 func (s *Store) Fail(err error) {
 	s.ending.Do(func() {
 		s.OnFailure(err)

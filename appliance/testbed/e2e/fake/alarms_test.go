@@ -134,7 +134,7 @@ func TestE2ERestartOfTheLeaderRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-// The switch returns host-a's frames to it, so they also seem to come from a second instance.
+// The switch sends host-a's frames back to host-a, so it looks as if a second instance of the guest were sending them.
 func TestE2ESecondSenderIsLatchedAndCannotBeShelved(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)

@@ -22,7 +22,8 @@ func (c *fakeCluster) network(host, commands string) {
 	}
 }
 
-// warns waits until one of the site's alarms, hidden or not, contains text or, if not is set, until none does.
+// warns waits until one of the site's alarms, including hidden ones, contains text. If the argument not is true, it
+// waits until none does.
 func (c *fakeCluster) warns(host, text string, not bool) {
 	c.t.Helper()
 	var got []string

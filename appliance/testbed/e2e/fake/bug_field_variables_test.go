@@ -57,7 +57,7 @@ func (c *fakeCluster) withSealedKey(more string) {
 // The guest's server returns with a new system disk. The manual promises that the operator has nothing to do.
 func TestE2EGuestKeepsItsTPMAfterDiskReplacement(t *testing.T) {
 	c := withoutSwtpm(t)
-	c.withSealedKey("failover: fenced\n") // the default of main 1 and main 2 on two servers
+	c.withSealedKey("failover: fenced\n") // the default policy for redundant guests on two servers
 	must(t, c.Bed.PowerCut(hostA))
 	c.awaitFrame(hostB, 1)
 	must(t, os.RemoveAll(filepath.Join(c.Options().Dir, hostA, "state")))
@@ -75,7 +75,8 @@ func TestE2EGuestKeepsItsTPMAfterDiskReplacement(t *testing.T) {
 	}
 }
 
-// State that a guest writes in its last seconds must survive. Installers and updates write just before a shutdown.
+// UEFI variables or TPM state that a guest writes in its last seconds must survive, because installers and updates
+// write just before a shutdown.
 func TestE2EAStoppedGuestsLastFirmwareWritesAreKept(t *testing.T) {
 	c := withoutSwtpm(t)
 	c.withSealedKey("")

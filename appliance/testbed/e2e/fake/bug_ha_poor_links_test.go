@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-// Both tests depend on chance. Run them with -count 3.
+// The tests in this file do not trigger their bug on every run. Run them with -count 3.
 
 package fake
 

@@ -35,7 +35,8 @@ func TestE2EConfirmOffIsRefusedWhileGuestSendsFrames(t *testing.T) {
 	c.undisturbed(1, from)
 }
 
-// An isolated host kills a guest 5 s after its last lease renewal, but confirm-off is accepted after only 3 s.
+// An isolated host kills its guest only 5 s after its last lease renewal. But `confirm-off`, which lets the guest start
+// elsewhere, is accepted after only 3 s.
 func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
 	c.awaitFrame(hostB, 1)
@@ -54,7 +55,8 @@ func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	}
 }
 
-// host-b keeps running, voting and responding. Its fence device starts to report "off", and the leader changes.
+// host-b keeps running, voting and responding, but its BMC wrongly starts to report that it is off. Then the leader
+// changes.
 func TestE2EAHostThatAnswersIsNotProvedOffByItsDevice(t *testing.T) {
 	var lies string
 	c := newFakeCluster(t, func(o *ClusterOptions) {
@@ -68,7 +70,7 @@ func TestE2EAHostThatAnswersIsNotProvedOffByItsDevice(t *testing.T) {
 		}
 	})
 	c.awaitFrame(hostB, 1)
-	time.Sleep(12 * time.Second) // every daemon has read "on"
+	time.Sleep(12 * time.Second) // until every daemon has seen the BMC report "on"
 	from := time.Now()
 	must(t, os.WriteFile(lies, nil, 0o600))
 	for range 4 {

@@ -13,8 +13,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// inFrontOf starts a proxy for a BMC that does not know the BMC's password. It forwards all datagrams until lies is
-// set. From then on it replies to each request with the forged answers.
+// inFrontOf starts an attacker's proxy in front of a BMC. The proxy does not know the BMC's password. It forwards all
+// datagrams until the flag lies is set, and from then on replies to each request with the forged answers.
 func inFrontOf(t *testing.T, own, bmc string, lies *atomic.Bool, answers [][]byte) {
 	between, err := net.ListenPacket("udp", own)
 	must(t, err)
@@ -53,7 +53,7 @@ func inFrontOf(t *testing.T, own, bmc string, lies *atomic.Bool, answers [][]byt
 	}()
 }
 
-// behindALiar starts a site that reaches host-a's BMC through the proxy of inFrontOf.
+// behindALiar starts a site whose requests to host-a's BMC go through a proxy that can forge the answers.
 func behindALiar(t *testing.T, isolated string, answers [][]byte) (*fakeCluster, *atomic.Bool) {
 	var lies atomic.Bool
 	return fencedCluster(t, func(o *ClusterOptions) {
@@ -71,7 +71,7 @@ func behindALiar(t *testing.T, isolated string, answers [][]byte) (*fakeCluster,
 }
 
 func TestE2EAForgedAnswerOfABMCStartsNoSecondCopy(t *testing.T) {
-	var off [][]byte // without session, encryption or integrity code
+	var off [][]byte // forged "power is off" replies, without an IPMI session, encryption or integrity code
 	for sequence := range byte(64) {
 		for _, message := range [][]byte{
 			{0x81, 4, 0, 0x20, sequence << 2, 1, 0, 0, 0, 0, 0},

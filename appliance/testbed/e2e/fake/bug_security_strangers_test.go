@@ -18,7 +18,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// holdIdleConnections keeps each connections open to every address without sending data, until ctx ends.
+// holdIdleConnections keeps idle connections open to every address until ctx ends. The argument each is their number
+// per address.
 func holdIdleConnections(ctx context.Context, from string, addresses []string, each int) (made int64) {
 	var count atomic.Int64
 	var all sync.WaitGroup
@@ -46,8 +47,8 @@ func holdIdleConnections(ctx context.Context, from string, addresses []string, e
 	return count.Load()
 }
 
-// A device without a certificate opens 40 idle connections to each host's Raft port, in one network only.
-// The other networks are healthy, so all guests must keep running. With 24 connections they do.
+// A device without a certificate opens 40 idle connections to each host's Raft port, in one network only. The other
+// networks are healthy, so all guests must keep running. They already do if the device opens only 24 connections.
 func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 	for _, tt := range []struct {
 		name, lan, at string // the attacker is in network lan and dials the hosts' addresses in network at
@@ -57,7 +58,7 @@ func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 		{"AFewInLANB", LANB, LANB, false, 24},
 		{"InLANB", LANB, LANB, false, 40},
 		{"OnTheStationBus", Bus, Bus, true, 40},
-		// The bridge has an address that the configuration omits.
+		// In this case the station bus bridge has an IP address that the configuration does not list.
 		{"OnTheStationBusWithoutBusAddress", Bus, LANA, false, 40},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -78,7 +79,7 @@ func TestE2ESilentConnectionsOfAStrangerStopNoGuest(t *testing.T) {
 			defer cancel()
 			made := holdIdleConnections(ctx, Address(200, tt.lan), addresses, tt.each)
 			t.Logf("%d connections in 15 s", made)
-			for number := range 3 { // the third one needs a lease
+			for number := range 3 { // guest 3 has no partner, so it runs only while its host has a lease
 				c.undisturbed(number+1, from)
 			}
 		})
@@ -90,7 +91,8 @@ func daemonPID(c *fakeCluster, host string) string {
 		`for p in /proc/[0-9]*; do if [ "$(tr '\0' '\n' < $p/cmdline | sed -n 2p)" = run ]; then basename $p; fi; done 2>/dev/null`)
 }
 
-// SECURITY.md: "bounds on unfinished handshakes".
+// SECURITY.md promises a limit on the number of unfinished TLS handshakes. The test checks that limit at the control
+// API.
 func TestE2EUnfinishedHandshakesAtTheControlAPIAreBounded(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()
@@ -122,7 +124,8 @@ func TestE2EUnfinishedHandshakesAtTheControlAPIAreBounded(t *testing.T) {
 	}
 }
 
-// An appliance keeps 32 MiB of log. That log is the only record of logins and of use of the rescue shell.
+// An attacker must not be able to flood the log. An appliance keeps only 32 MiB of it, and it is the only record of
+// logins and of use of the rescue shell.
 func TestE2EAStrangerDoesNotFillTheLog(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()

@@ -16,7 +16,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// The partners run on the only two servers, so a stopped guest stays down until its own host is back.
+// The two redundant guests run on the site's only two servers, so a stopped guest stays down until its own host is
+// back.
 func TestE2EDrillStopsAndRestoresAPartneredGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
@@ -44,7 +45,8 @@ func TestE2EDrillStopsAndRestoresAPartneredGuest(t *testing.T) {
 	}
 }
 
-// The drill's figure agrees with the test bed's own listener, and every view shows the same verdict.
+// The outage that the drill reports must agree with what the test bed saw on the station bus, and every view of the
+// drill must show the same verdict.
 func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 	const boot = 5 * time.Second
 	c := newFakeCluster(t, func(o *ClusterOptions) {
@@ -77,7 +79,7 @@ func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 		t.Errorf("the record has %+v (%s); the listener saw a gap of %v from %d", l.Result, l, gap, began.UnixMicro())
 	}
 
-	// For the drill, a guest that needs longer than its boot time never boots.
+	// If a guest takes longer to boot than its boot_timeout_s, the drill treats it as not having come back.
 	definition := c.expect("name: prot1", hostA, "guest", "export", guest1)
 	definition = regexp.MustCompile(`(?m)^boot_timeout_s:.*\n`).ReplaceAllString(definition, "") + "boot_timeout_s: 1\n"
 	definition = strings.Replace(definition, "boot_delay_ms=5000", "boot_delay_ms=3600000", 1)

@@ -12,8 +12,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// fencedCluster starts a cluster with BMCs. It waits until all fences have been usable for long enough that the hosts
-// trust a BMC that reports "off".
+// fencedCluster starts a cluster whose servers have BMCs. It waits until the BMCs have been reachable for long enough
+// that the hosts trust one that reports "off".
 func fencedCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 	t.Helper()
 	c := newFakeCluster(t, append([]func(*ClusterOptions){func(o *ClusterOptions) { o.Fences = true }}, more...)...)
@@ -49,8 +49,8 @@ func (c *fakeCluster) fencesUsable() {
 	}
 }
 
-// proved polls the events on host asked until one reports that host is proved stopped.
-// It returns the time of that observation and the event's text.
+// proved polls the events on the host named asked, until one states that the other given host has certainly stopped
+// running guests. It returns when it saw that event, and the event's text.
 func (c *fakeCluster) proved(asked, host string, after uint64) (time.Time, string) {
 	c.t.Helper()
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -96,7 +96,8 @@ func TestE2EWithAFenceFailoverBeginsWithinTwoSeconds(t *testing.T) {
 	}
 }
 
-// The server is dead but its BMC reports "on", so only the failover delay can prove that it has stopped.
+// The server is dead but its BMC reports "on". So the cluster must wait for the full failover delay before it can be
+// sure that the guest has stopped.
 func TestE2EStuckBMCFallsBackToFailoverDelay(t *testing.T) {
 	c := fencedCluster(t)
 	st, err := api.GetStatus.Call(within(t), c.Client(hostB), api.Nothing{})
@@ -107,7 +108,7 @@ func TestE2EStuckBMCFallsBackToFailoverDelay(t *testing.T) {
 	begun, proof := c.proved(hostB, hostA, st.Index)
 	t.Logf("the failover began after %v, %d requests to the BMC; %s",
 		begun.Sub(cut).Round(time.Millisecond), c.BMC(hostA).PowerRequests(), proof)
-	// The last lease may have been granted up to a third of a lease before the cut.
+	// When the power is cut, up to a third of the host's lease may have passed since its last renewal.
 	if least := time.Duration(st.FailoverDelayS*1e9) - 2*ShippedTiming().Lease/3; begun.Sub(cut) < least ||
 		!strings.Contains(proof, string(replicated.DelayElapsed)) {
 		t.Errorf("the failover began after %v by %s; want the failover delay, at least %v",
@@ -116,7 +117,7 @@ func TestE2EStuckBMCFallsBackToFailoverDelay(t *testing.T) {
 	c.awaitFrame(hostB, 1)
 }
 
-// An isolated host kills its guest, is switched off by its fence, and rejoins without an operator's help.
+// An isolated host kills its guest, is switched off through its BMC, and later rejoins without an operator's help.
 func TestE2EAnIsolatedHostIsFencedAndComesBack(t *testing.T) {
 	c := fencedCluster(t)
 	from := time.Now()
@@ -137,7 +138,8 @@ func TestE2EAnIsolatedHostIsFencedAndComesBack(t *testing.T) {
 	must(t, err)
 }
 
-// Without a fence, only an operator can confirm that a guest with `failover: fenced` has stopped.
+// A guest with `failover: fenced` fails over only when its host is known to be off. Without a BMC, an operator must
+// confirm that.
 func TestE2EConfirmOffAllowsFailover(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string {

@@ -18,7 +18,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// supervisedPartners configures two partners with streams. Each takes the given time to boot.
+// supervisedPartners configures two redundant guests whose GOOSE streams the hosts supervise. Each takes the given time
+// to boot.
 func supervisedPartners(boot1, boot2 time.Duration) func(*ClusterOptions) {
 	return func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}
@@ -61,7 +62,8 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 	var all sync.WaitGroup
 	var drilling sync.Mutex // a host checks one drill at a time
 	for _, route := range api.Routes() {
-		if !route.Gated || route == api.Revoke.Route { // a certificate in use needs --force anyway; see below
+		// revoking a certificate that is in use always needs --force, so it is tested separately below
+		if !route.Gated || route == api.Revoke.Route {
 			continue
 		}
 		if requests[route] == nil {

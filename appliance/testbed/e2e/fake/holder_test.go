@@ -46,7 +46,7 @@ func (c *fakeCluster) neverReset() {
 	}
 }
 
-// The daemons stay down, as they would with a broken file.
+// The guests must keep running while the daemons stay down, as they would with a broken configuration file.
 func TestE2EDaemonsThatStayDownCostNoProtection(t *testing.T) {
 	c := newFakeCluster(t, partners)
 	c.awaitFrame(hostA, 1)
@@ -68,7 +68,8 @@ func TestE2EDaemonsThatStayDownCostNoProtection(t *testing.T) {
 	}
 }
 
-// host-a runs main 1 and a guest without a partner, and is isolated. Its daemon restarts just after the lease expires.
+// host-a runs two guests, one with a redundant partner and one without, and is cut off from the other hosts. Its daemon
+// restarts just after its lease expires.
 func TestE2ERestartInTheGraceCostsOnlyTheGuestThatNeedsALease(t *testing.T) {
 	c := newFakeCluster(t, partners)
 	c.awaitFrame(hostA, 1)
@@ -94,7 +95,8 @@ func TestE2EDaemonAndHolderReplaceEachOther(t *testing.T) {
 		old := c.shell(hostA, findHolder)
 		c.shell(hostA, "kill -"+signal+" "+old)
 		c.awaitShell(hostA, "test ! -e /proc/"+old+" && "+findHolder)
-		time.Sleep(ShippedTiming().Watchdog) // the host is reset unless the new holder pets
+		// the host is reset in this time unless the new watchdog process pets the watchdog
+		time.Sleep(ShippedTiming().Watchdog)
 	}
 	c.undisturbed(3, from)
 

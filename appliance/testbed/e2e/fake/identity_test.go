@@ -52,8 +52,9 @@ func TestE2EClonedHostRunsNoSecondInstance(t *testing.T) {
 	}
 }
 
-// After a power cut the daemon starts before the network driver has loaded. A pinned guest may
-// start only with proof that the previous boot has ended. Recognizing the same machine by its ports is that proof.
+// After a power cut the daemon starts before the network driver has loaded. A guest that is pinned to the host may
+// start only when the cluster knows that its old instance is gone. That is certain if the same machine has rebooted,
+// which the cluster recognizes by the MAC addresses of its ports.
 func TestE2EMachineIsRecognizedDespiteLatePorts(t *testing.T) {
 	c := newFakeCluster(t, partners)
 	c.awaitFrame(hostA, 1)

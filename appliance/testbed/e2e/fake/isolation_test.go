@@ -28,8 +28,8 @@ func (c *fakeCluster) healAll() {
 	}
 }
 
-// partners configures main 1 and main 2 as a redundancy group on the two servers, so neither can fail over.
-// It adds a third guest without a partner.
+// partners configures two guests as a redundancy group, one on each of the two servers, so neither can fail over. It
+// adds a third guest that is in no group.
 func partners(o *ClusterOptions) {
 	main1, main2 := FakeGuest(1, hostA), FakeGuest(2, hostB)
 	main1.Group, main2.Group = "main", "main"
@@ -52,7 +52,7 @@ func TestE2EProtectionSurvivesRestartOfBothSwitches(t *testing.T) {
 		time.Sleep(outage)
 		c.healAll()
 		time.Sleep(2 * ShippedTiming().Lease)
-		for number := range 3 { // also the guest that needs a lease
+		for number := range 3 { // including guest 3, which runs only while its host has a lease
 			c.undisturbed(number+1, from)
 		}
 	}
@@ -69,7 +69,8 @@ func TestE2EProtectionSurvivesRestartOfBothSwitches(t *testing.T) {
 	}
 }
 
-// The station bus is a third path for lease renewals, so even a guest that needs a lease keeps running.
+// With both LANs down, the hosts can still renew their leases over the station bus. So even a guest that runs only
+// under a lease keeps running.
 func TestE2EWhenBothSwitchesAreDownTheStationBusCarriesLeases(t *testing.T) {
 	c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.BusAddresses = true })
 	c.awaitFrame(hostA, 1)

@@ -41,7 +41,7 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 	c.expect("host-b is in service", hostA, "cancel", hostB)
 	shareHost("maintenance")
 
-	// A partner that is started while its own server is drained joins the other.
+	// If a guest is started while its own server is drained, it starts on the server that runs its redundant partner.
 	c.expect("", hostA, "stop", "prot2")
 	c.waitFor("has stopped", "prot2", func(g api.Guest) bool { return g.State() == "stopped" })
 	c.expect("can be switched off", hostA, "drain", hostB)

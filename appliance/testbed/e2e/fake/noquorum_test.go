@@ -14,13 +14,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// claimFile returns the path of the host's claim to prot1.
+// claimFile returns the path of the file that allows the host to start the guest prot1 without a quorum.
 func (c *fakeCluster) claimFile(host string) string {
 	return filepath.Join(c.Options().Dir, host, "state", "claims", "prot1.json")
 }
 
-// After a total power failure only one server returns. No other host may start main 1 without an operator, so the
-// server starts it alone, restarts it after a crash, and keeps it when the quorum returns.
+// After a total power failure only one server returns. No other host may start its guest without an operator, so the
+// server starts the guest without a quorum. It restarts the guest after a crash, and keeps it running when the quorum
+// returns.
 func TestE2EAfterABlackoutOneServerStartsItsOwnProtection(t *testing.T) {
 	c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.Guests = o.Guests[:2] })
 	c.awaitFrame(hostA, 1)
@@ -58,8 +59,9 @@ func TestE2EAfterABlackoutOneServerStartsItsOwnProtection(t *testing.T) {
 	c.undisturbed(1, from)
 }
 
-// confirm-off leaves the claim on the host's disk. The host then boots without its LANs, and at first without the
-// station bus.
+// An operator confirms that a host is off, but its disk still has the file that allows it to start its guest without a
+// quorum. The host then boots without its LANs, and at first without the station bus. It must not start a second
+// instance.
 func TestE2EHostThatReturnsAfterConfirmOffStartsNoSecondInstance(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string {

@@ -44,7 +44,8 @@ func (c *pathCluster) partition(a, b, lan string) {
 	must(c.t, c.Bed.DropOneWay(b, a, lan))
 }
 
-// flap repeatedly stalls a host's link for the time out and restores it for the time in, until total has passed.
+// flap repeatedly stalls a host's link and restores it. The arguments out and in are the durations of the two states,
+// and total is the duration of the whole fault.
 func (c *pathCluster) flap(host, lan string, out, in, total time.Duration) {
 	c.t.Helper()
 	for end := time.Now().Add(total); time.Now().Before(end); {
@@ -55,7 +56,8 @@ func (c *pathCluster) flap(host, lan string, out, in, total time.Duration) {
 	}
 }
 
-// faultDuration is longer than the failover delay.
+// faultDuration is how long each network fault lasts. It is longer than the failover delay, so a wrong failover would
+// show.
 const faultDuration = 15 * time.Second
 
 // noGuestStops checks that no guest is stopped or restarted by a fault that leaves some path between the hosts.

@@ -11,7 +11,7 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// The cluster state keeps the partner assigned to its dead host until that host is proved to be off.
+// When a guest's host dies, the cluster state keeps the guest assigned to that host until the host is known to be off.
 func TestE2EAGuestIsNotPausedWhileItsPartnersHostIsDead(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Guests = []GuestOptions{FakeGuest(1, hostA), FakeGuest(2, hostB)}

@@ -9,8 +9,8 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// `init --recover --absent HOST` asserts that the host is off, as `confirm-off` does. A false assertion causes split
-// brain, so both need the role ENGINEER.
+// With `init --recover --absent HOST`, as with `confirm-off`, the operator asserts that the host is off. If that is
+// false, a guest can run twice, so both commands need the role ENGINEER.
 func TestE2EAnOperatorCannotRecoverAnIsolatedHost(t *testing.T) {
 	c := newFakeCluster(t)
 	c.settled()

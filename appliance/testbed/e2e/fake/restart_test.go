@@ -23,7 +23,8 @@ func (c *fakeCluster) startCauses(host, guest string) (causes []plan.Cause) {
 	return causes
 }
 
-// With a crash back-off, the last of these restarts would take minutes.
+// A restart that an operator requests must not count as a crash. If it did, the growing delay after each crash would
+// make the last restart in this test take minutes.
 func TestE2ERequestedRestartsAreNotCrashes(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)

@@ -101,7 +101,8 @@ func TestE2EGuestThatIsCutOffTheBusIsNotRestarted(t *testing.T) {
 		return site + "    restart_when_silent_ms: 2000\n"
 	}))
 	c.everyHostShows(api.GroupProtected, "running")
-	// Host-b then misses prot1 too, which must not count against prot1.
+	// Unplug host-b from the station bus. It then no longer receives the frames of prot1 either, but prot1 must not be
+	// treated as faulty for that.
 	must(t, c.Bed.Cut(hostB, Bus))
 	c.everyHostShows(api.GroupDegraded, "silent")
 	time.Sleep(5 * time.Second)
@@ -112,7 +113,7 @@ func TestE2EGuestThatIsCutOffTheBusIsNotRestarted(t *testing.T) {
 	}
 }
 
-// Main 2 runs but publishes nothing, so the bay has only one protection left.
+// The second of two redundant guests runs but publishes no GOOSE, so the bay has only one working protection left.
 func TestE2EProtectionThatNeverPublishesIsAnAlarm(t *testing.T) {
 	c := newFakeCluster(t, supervisedBay(func(site string) string {
 		return strings.ReplaceAll(site, "_ms: 60000", "_ms: 100")

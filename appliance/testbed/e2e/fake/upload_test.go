@@ -14,7 +14,8 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// vendorDevices are the disks and the TPM of both partners. No machine has these paths.
+// vendorDevices defines the disks and the TPM of the two redundant guests in this test. The paths in it do not exist on
+// any machine.
 const vendorDevices = `<devices>
   <disk type="file" device="disk">
     <driver type="qcow2"/><source file="/vendor/images/relay.qcow2"/><target dev="vda" bus="virtio"/>
@@ -24,7 +25,8 @@ const vendorDevices = `<devices>
   </disk>
   <tpm model="tpm-crb"><backend type="emulator" version="2.0"/></tpm>`
 
-// An engineer adds two partners from a machine that is no server. A refusal of one partner adds neither.
+// An engineer adds two redundant guests from a computer that is not one of the servers. If either guest is refused,
+// neither is added.
 func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
 	tools := t.TempDir() // the fake QEMU listens on the TPM's socket itself
 	must(t, os.WriteFile(filepath.Join(tools, "swtpm"), []byte("#!/bin/sh\n"), 0o755))
@@ -72,7 +74,7 @@ func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
 		qemuImg("compare", "-U", raw, disk(host, guest))
 		e2e.AwaitStream(t, c.Cluster, hostA, guest, "on-time")
 		_, err := os.Stat(filepath.Join(c.Options().Dir, host, "state/disks/prot2.disk2.raw"))
-		must(t, err) // each server has the disc
+		must(t, err) // the CD image must exist on every server
 	}
 	_, err := os.Stat(disk(hostB, "prot3") + ".old")
 	must(t, err)

@@ -24,7 +24,8 @@ type state struct {
 	health
 }
 
-// record stores the result of a check. It calls count after a success, and otherwise keeps the first error.
+// record stores the result of one of the test guest's self-checks. After a success it calls the callback count. After a
+// failure it stores the error, unless an earlier error is stored.
 func (s *state) record(count func(*health), wrong error) {
 	s.Lock()
 	defer s.Unlock()

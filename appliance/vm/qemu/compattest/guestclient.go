@@ -21,8 +21,8 @@ type health struct {
 	Wrong   string            `json:"wrong,omitempty"` // the first failed check
 }
 
-// beyond reports whether every check has succeeded at least twice since before. One success is not enough, because
-// that check may have started earlier.
+// beyond reports whether each of the test guest's self-checks has succeeded at least twice since the earlier status
+// given as before. One success is not enough, because that check may have started before the earlier status was taken.
 func (h health) beyond(before health) bool {
 	for disk, n := range before.Disks {
 		if h.Disks[disk] < n+2 {

@@ -14,7 +14,8 @@ import (
 
 const (
 	moveTimeout = time.Minute
-	// downtimeMs is generous so that the migration completes on a busy host. This is not a speed test.
+	// downtimeMs is the downtime limit for QEMU's migration of the test guest. It is generous so that the migration
+	// completes on a busy host.
 	downtimeMs = 5000
 )
 
@@ -63,7 +64,8 @@ func migrate(ctx context.Context, source, destination string) error {
 		return fmt.Errorf("connect the two QEMUs: %w", err)
 	}
 	for i, q := range []*qmp.Client{to, from} {
-		// The return path lets the source detect whether the destination loaded the guest.
+		// Enable QEMU's return path, a channel from the destination back to the source, so that the source learns
+		// whether the destination loaded the guest.
 		back := map[string]any{"capability": "return-path", "state": true}
 		err := q.Execute(ctx, "migrate-set-capabilities", map[string]any{"capabilities": []any{back}}, nil)
 		if err == nil {
@@ -105,7 +107,7 @@ func completed(ctx context.Context, q *qmp.Client) error {
 		case "completed":
 			return nil
 		case "failed", "cancelled":
-			return fmt.Errorf("QEMU's migration has %s: %s", m.Status, m.Error)
+			return fmt.Errorf("QEMU's migration ended with status %s: %s", m.Status, m.Error)
 		}
 		if sleep(ctx, pause); ctx.Err() != nil {
 			return fmt.Errorf("QEMU's migration is still %q after %v", m.Status, moveTimeout)

@@ -42,10 +42,11 @@ type Options struct {
 type trial struct {
 	Options
 	sides [2]side
-	// at is the index of the side that runs the guest, and epoch the instance's epoch. Epoch 0 means no instance.
+	// at is the index of the QEMU version that currently runs the test guest. epoch identifies the guest's instance,
+	// and is 0 if there is none.
 	at    int
 	epoch uint64
-	end   func() // stops the echo on the guest's tap
+	end   func() // stops echoing the test guest's network frames
 }
 
 // side is one of the two QEMU versions under test.
@@ -54,7 +55,7 @@ type side struct {
 	version string
 }
 
-// direction holds the results of the moves from one side to the other.
+// direction holds the results of the test moves from one of the two QEMU versions to the other.
 type direction struct {
 	compat.Record
 	from int
@@ -136,7 +137,7 @@ func (t *trial) prepare(ctx context.Context) error {
 			"machine type %s has no version, so it can differ between QEMU versions: use a type such as pc-q35-10.0",
 			t.Machine)
 	case a == b:
-		return fmt.Errorf("both are QEMU %s: guests can move between them without a test", a)
+		return fmt.Errorf("both programs are QEMU %s: guests can move between them without a test", a)
 	case !compat.Comparable(a, b):
 		return fmt.Errorf(
 			"QEMU %s and %s are not point releases of one version: a running guest cannot move between them", a, b)
@@ -176,8 +177,8 @@ func (t *trial) run(ctx context.Context) (records []compat.Record, err error) {
 	return records, err
 }
 
-// next returns the next direction to test, or nil if none is left. It prefers the direction from the guest's
-// current side.
+// next returns the direction (from one QEMU version to the other) of the next test move, or nil if the test is
+// complete. It prefers the direction that starts at the QEMU that runs the guest now.
 func (t *trial) next(directions [2]*direction) *direction {
 	for _, i := range []int{t.at, 1 - t.at} {
 		if d := directions[i]; d.err == nil && d.Moves < t.Moves {
@@ -187,20 +188,21 @@ func (t *trial) next(directions [2]*direction) *direction {
 	return nil
 }
 
-// try performs one move, and first starts a guest on the source if none runs there. A failed start is not recorded
-// as a failure of the version pair.
+// try performs one test move, and first starts a guest under the source QEMU if none runs there. If that start fails,
+// the two QEMU versions are not recorded as incompatible.
 func (t *trial) try(ctx context.Context, d *direction) {
 	if t.epoch == 0 || t.at != d.from {
 		t.clear()
 		t.Progress(fmt.Sprintf("start a guest under QEMU %s", d.From))
 		if err := t.start(ctx, d.from); err != nil {
-			d.err = fmt.Errorf("start a %s under QEMU %s: %w", t.Machine, d.From, err)
+			d.err = fmt.Errorf("start a guest of machine type %s under QEMU %s: %w", t.Machine, d.From, err)
 			return
 		}
 	}
 	t.Progress(fmt.Sprintf("move %d of %d from QEMU %s to %s", d.Moves+1, t.Moves, d.From, d.To))
 	if err := t.move(ctx); err != nil {
-		d.err = fmt.Errorf("move %d of a %s from QEMU %s to %s: %w", d.Moves+1, t.Machine, d.From, d.To, err)
+		d.err = fmt.Errorf("test move %d with machine type %s from QEMU %s to %s: %w",
+			d.Moves+1, t.Machine, d.From, d.To, err)
 		text := strings.Join(strings.Fields(err.Error()), " ") // collapse to one line
 		d.Failed = strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 		return
@@ -211,7 +213,7 @@ func (t *trial) try(ctx context.Context, d *direction) {
 // maxText is the maximum length of the failure text that a test stores in a record, in bytes.
 const maxText = 300
 
-// start starts the test guest on the given side and waits until it has booted.
+// start starts the test guest under the given one of the two QEMU versions, and waits until it has booted.
 func (t *trial) start(ctx context.Context, at int) error {
 	r := t.sides[at].runner
 	if err := r.Start(ctx, name, 1, false); err != nil {
@@ -227,7 +229,7 @@ func (t *trial) start(ctx context.Context, at int) error {
 	return nil
 }
 
-// connect starts the echo on the tap of the running instance.
+// connect starts echoing the frames that the running test guest sends, which its network self-check expects.
 func (t *trial) connect() (err error) {
 	t.end()
 	t.end = func() {}
@@ -247,7 +249,8 @@ func (t *trial) clear() {
 	t.end, t.epoch = func() {}, 0
 	ctx, cancel := context.WithTimeout(context.Background(), clearTimeout)
 	defer cancel()
-	if _, err := t.sides[0].runner.Kill(ctx, name, ^uint64(0)); err != nil { // this finds the instances of both sides
+	// this also kills the instances under the other QEMU version
+	if _, err := t.sides[0].runner.Kill(ctx, name, ^uint64(0)); err != nil {
 		t.Progress("could not stop a test guest: " + err.Error())
 	}
 }

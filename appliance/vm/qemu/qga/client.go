@@ -23,7 +23,8 @@ const (
 	maxSkip   = 1 << 20 // stale replies to an earlier connection that Sync may discard
 )
 
-// delimiter precedes the reply to guest-sync-delimited. Sending it makes the agent discard a partial command.
+// delimiter is the byte that precedes the guest agent's reply to the command guest-sync-delimited. Sending this byte
+// makes the agent discard a partly received command.
 const delimiter = 0xff
 
 // Client is a connection to a guest agent. QEMU serves one client at a time, and other clients wait.

@@ -63,7 +63,7 @@ func TestExistingDevicesAreKept(t *testing.T) {
 
 func TestAReplacedCardIsNamedAndTheOtherLANComesUp(t *testing.T) {
 	got, err := lines(validConfig(), nil, ports(t, "eth0 52:54:00:00:00:09", "eth1 52:54:00:77:01:02"))
-	if err == nil || !strings.Contains(err.Error(), "52:54:00:77:01:01 of lan-a") {
+	if err == nil || !strings.Contains(err.Error(), "52:54:00:77:01:01 that is configured for lan-a") {
 		t.Errorf("lines() = %v; want LAN A's port named", err)
 	}
 	if !strings.Contains(got, "link set dev lan-b up") {

@@ -136,8 +136,8 @@ func TestListenerLimitsConnections(t *testing.T) {
 
 func TestParseCode(t *testing.T) {
 	for typed, want := range map[string]string{
-		"ABCD-EFGH-JKLM-NPQR": "", "abcdefgh jklm npqr": "", "ABCD-EFGH-JKLM": "this has 12",
-		"ABCD-EFGH-JKLM-NPQ0": `no "0"`, "": "this has 0",
+		"ABCD-EFGH-JKLM-NPQR": "", "abcdefgh jklm npqr": "", "ABCD-EFGH-JKLM": "you typed 12",
+		"ABCD-EFGH-JKLM-NPQ0": `cannot contain "0"`, "": "you typed 0",
 	} {
 		got, err := ParseCode(typed)
 		if want == "" && (err != nil || got != "ABCD-EFGH-JKLM-NPQR") || want != "" &&

@@ -33,20 +33,23 @@ var (
 	})
 )
 
-// AlarmsRequest asks for the site's alarms. All includes the hidden and the shelved ones.
+// AlarmsRequest asks for the site's alarms. All includes those that are hidden as a consequence of another alarm, and
+// those that a user has shelved (suppressed for a time).
 type AlarmsRequest struct {
 	All bool `json:"all,omitempty"`
 }
 
-// AlarmList holds the site's alarms, the most pressing first. Hidden and Shelved count those that were left out.
+// AlarmList holds the site's alarms, highest priority first. Hidden and Shelved count the alarms that were left out
+// because another alarm explains them, or because a user has suppressed them for a time.
 type AlarmList struct {
 	Alarms  []Alarm `json:"alarms"`
 	Hidden  int     `json:"hidden"`
 	Shelved int     `json:"shelved"`
 }
 
-// MarkRequest acknowledges, shelves or unshelves the alarms with an ID. Subject, if set, is the whole subject or one of
-// its parts. All acknowledges every listed alarm instead. Shelving needs ForMs and Reason.
+// MarkRequest acknowledges the alarms with the given ID, shelves them (suppresses them for a time), or unshelves them.
+// Subject, if set, selects only the alarms about that host, group, guest or component, or with that full subject. All
+// acknowledges every listed alarm instead. Shelving needs ForMs and Reason.
 type MarkRequest struct {
 	ID      AlarmID `json:"id,omitempty"`
 	Subject string  `json:"subject,omitempty"`
@@ -73,10 +76,12 @@ type Alarm struct {
 
 	// Unknown is true if the host that reported the condition no longer answers, so the condition may be over.
 	Unknown bool `json:"unknown,omitempty"`
-	// Latched is true if the alarm stands until it is acknowledged. Count is the number of its occurrences so far.
+	// Latched is true if the alarm stays listed until a user acknowledges it. Count is how often it has occurred so
+	// far.
 	Latched bool `json:"latched,omitempty"`
 	Count   int  `json:"count,omitempty"`
-	// HiddenBy is the id and subject of the alarm that explains this one. Hides counts those that it explains.
+	// HiddenBy is the id and subject of the alarm of which this one is a consequence. Hides counts the alarms that are
+	// hidden as consequences of this one.
 	HiddenBy     string `json:"hidden_by,omitempty"`
 	Hides        int    `json:"hides,omitempty"`
 	Acknowledged *Mark  `json:"acknowledged,omitempty"`
@@ -136,15 +141,16 @@ type AlarmType struct {
 	// On is how long the condition must last before the alarm is raised. Off is how long it must be gone before the
 	// alarm is cleared.
 	On, Off time.Duration
-	// Latched marks an event, such as a restart. The alarm stands until a user acknowledges it.
+	// Latched is set for alarms about an event, such as a restart. They stay listed until a user acknowledges them.
 	Latched bool
-	// Essential alarms are never hidden and cannot be shelved.
+	// Essential alarms are always shown. No other alarm hides them, and users cannot shelve (suppress) them.
 	Essential bool
 	// SiteWide alarms are about the whole site. Their subject names no host, so the hosts' reports merge into one.
 	SiteWide bool
-	// HiddenBy lists the alarms that explain this one. Such an alarm hides this one if it is about the whole site, or
-	// about a host, guest or group that this one concerns. An alarm about a guest also concerns the guest's group and,
-	// unless its subject names a host, the guest's host. An alarm about a group also concerns the members.
+	// HiddenBy lists the kinds of alarm that can be the cause of this one. While such a cause is active, this alarm is
+	// hidden, provided that the cause is about the whole site, or about a host, guest or group that this alarm
+	// concerns. An alarm about a guest also concerns the guest's group and, unless its subject names a host, the
+	// guest's host. An alarm about a group also concerns the group's guests.
 	HiddenBy []AlarmID
 	// Title states the condition, Consequence its effect on the protection, and Remedy what the operator should do.
 	Title, Consequence, Remedy string
@@ -184,13 +190,14 @@ func NewAlarm(id AlarmID, subject Subject, text string) Alarm {
 
 const hardwarePrefix = "hardware."
 
-// hardwareCauses holds AlarmType.HiddenBy of the hardware alarms.
+// hardwareCauses lists, for hardware alarms, the other alarms that can cause and therefore hide them. See
+// AlarmType.HiddenBy.
 var hardwareCauses = map[AlarmID][]AlarmID{
 	"hardware.lan_link": {AlarmLANLost},
 	"hardware.bus_link": {AlarmBridgeDisconnected},
 }
 
-// HighPriorityRules lists the health rules whose degraded state already has high priority.
+// HighPriorityRules lists the hardware checks whose alarm has high priority even if the component is only degraded.
 var HighPriorityRules = []string{"lan_link", "prp_nodes", "bus_link", "ptp_source", "ptp_offset", "disk_failed"}
 
 // HardwareAlarm returns the alarm "hardware.RULE" for a health finding that is not OK.
@@ -215,8 +222,8 @@ func (s Status) Alarm(id AlarmID) (Alarm, bool) {
 	return Alarm{}, false
 }
 
-// HostReport is what a host observes. It travels with the pings between the hosts, so it needs no quorum.
-// Every field has a bound, because a report is sent twice a second.
+// HostReport is what a host observes. It is sent with the pings between the hosts, so it needs no quorum. Every field
+// is limited in size, because a report is sent twice a second.
 type HostReport struct {
 	Boot   string `json:"boot"`             // changes each time the host boots
 	Leader string `json:"leader,omitempty"` // the Raft leader that the host knows

@@ -66,9 +66,9 @@ var (
 	})
 )
 
-// ClaimCheck is a host's answer to PeerCheckClaim.
+// ClaimCheck is a host's answer when another host asks whether it may start a guest without a quorum (PeerCheckClaim).
 type ClaimCheck struct {
-	// Objection is the host's evidence that the claim is void, or "" if it has none.
+	// Objection is the reason why the asking host must not start the guest, or "" if the answering host knows of none.
 	Objection string `json:"objection,omitempty"`
 }
 
@@ -81,9 +81,10 @@ type GuestRequest struct {
 	File       string `json:"file,omitempty"`
 	// PrevIndex is the GuestDefinition.Index of the definition that the user edited.
 	PrevIndex uint64 `json:"prev_index,omitempty"`
-	// Firmware is a new guest's NewGuest.Firmware.
+	// Firmware holds a new guest's first UEFI variables and TPM state. See NewGuest.Firmware.
 	Firmware []byte `json:"firmware,omitempty"`
-	// CloneOf names a guest whose UEFI variables and TPM state the new guest gets instead. It needs the role ENGINEER.
+	// CloneOf names a guest whose UEFI variables and TPM state the new guest gets instead of those in Firmware. It
+	// needs the role ENGINEER.
 	CloneOf string `json:"clone_of,omitempty"`
 	// More lists further guests to add in the same revision. Either all guests are added, or none.
 	More []NewGuest `json:"more,omitempty"`

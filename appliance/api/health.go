@@ -16,13 +16,13 @@ var (
 	})
 )
 
-// AcceptRequest names the hardware finding to accept.
+// AcceptRequest names a known hardware problem (a finding) that the user accepts.
 type AcceptRequest struct {
 	Host      string `json:"host"`
 	Component string `json:"component"`
-	// Rule selects one of several findings of the component. It may be "" if there is only one.
+	// Rule names the check that found the problem. It may be "" if the component has only one problem.
 	Rule string `json:"rule,omitempty"`
-	// Withdraw makes an accepted finding count again.
+	// Withdraw revokes an earlier acceptance, so that the problem affects the host's health again.
 	Withdraw bool   `json:"withdraw,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 	DryRun   bool   `json:"dry_run,omitempty"`

@@ -1,6 +1,7 @@
 package api
 
-// Endpoints for an appliance's software. The daemon authorises the requests and forwards them to MachineSocket.
+// Endpoints for an appliance's software. The daemon authorises the requests and forwards them to the process that
+// manages the appliance, at MachineSocket.
 var (
 	GetVersions = endpoint[Nothing, Versions](Route{
 		Name: "machine/versions", Effect: EffectRead, Roles: everyone,
@@ -24,8 +25,8 @@ var (
 	})
 )
 
-// MachineSocket is the unix socket of an appliance's machine process. It does not exist on a host that was installed by
-// hand.
+// MachineSocket is the unix socket of the process that manages an appliance's software. It does not exist on a host
+// that was installed by hand.
 const MachineSocket = "/run/machine.sock"
 
 // MachineNotes is the file with the notes that `status` prints about an appliance, one on each line.
@@ -51,7 +52,7 @@ type Versions struct {
 	Boot string `json:"boot"`
 }
 
-// MarkUpdatingRequest records that the update to Version is working on this host. An empty Version clears the record.
+// MarkUpdatingRequest records that this host is being updated to Version. An empty Version clears the record.
 type MarkUpdatingRequest struct {
 	Version string `json:"version"`
 }

@@ -15,7 +15,8 @@ import (
 // CallTimeout bounds the handler of an Endpoint. Watches and streams have no time limit.
 const CallTimeout = 30 * time.Second
 
-// frequentLogInterval is the shortest time between two log records of a Frequent route for the same caller.
+// frequentLogInterval is the minimum time between two log records for the same caller of a route that is marked
+// Frequent, such as keystrokes.
 const frequentLogInterval = time.Minute
 
 // Mux dispatches requests to their handlers. Every request passes through it, from the network or from a front end
@@ -28,7 +29,8 @@ type Mux struct {
 	lastLogged map[*Route]logMark // of Frequent routes
 }
 
-// handler has exactly one of call, watch and accept, according to the type of the declaration.
+// handler handles one route. Exactly one of call, watch and accept is set, depending on whether the route is an
+// Endpoint, a Watch or a Stream.
 type handler struct {
 	route  *Route
 	call   func(context.Context, Caller, []byte) ([]byte, error)
@@ -93,7 +95,7 @@ func (m *Mux) Unhandled() (names []string) {
 	return names
 }
 
-// Kind is the type of a declaration.
+// Kind states whether a route is an Endpoint, a Watch or a Stream.
 type Kind int
 
 // Kinds of declarations.
@@ -142,7 +144,7 @@ func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine fu
 	return s.gate(ctx, r, KindWatch, request, func(h handler) error {
 		started := false
 		return h.watch(ctx, s.caller, request, func(line []byte) error {
-			if !started { // a watch can last for hours, or end with the daemon
+			if !started { // log the start too, because a watch can last for hours, or never return if the daemon exits
 				started = true
 				s.record(ctx, r, request, "started", nil)
 			}
@@ -244,8 +246,8 @@ func (s *Session) record(ctx context.Context, r *Route, request []byte, result s
 	s.mux.log.Log(ctx, level, "request "+result, attrs...)
 }
 
-// loggedRecently reports whether the last record of r has the same caller and subject and is younger than
-// frequentLogInterval. If not, it notes that a record is written now.
+// loggedRecently reports whether route r was last logged for the same caller and subject, and less than
+// frequentLogInterval ago. If not, it remembers the current request as the last one logged.
 func (m *Mux) loggedRecently(r *Route, c Caller, about subject) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

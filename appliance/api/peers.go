@@ -53,8 +53,8 @@ type LeaseRequest struct {
 
 // Pong is the response to a ping between hosts.
 type Pong struct {
-	// RequestsLeases is true if the host is a server that requests leases. Unanswered is how long no leader has decided
-	// on those requests, beyond the usual interval between two of them.
+	// RequestsLeases is true if the host is a server that requests leases. Unanswered is for how long no leader has
+	// granted or refused one of its requests, minus the usual interval between two requests.
 	RequestsLeases bool          `json:"requests_leases"`
 	Unanswered     time.Duration `json:"unanswered_ns"`
 	// Reachable lists the other hosts that this host can exchange requests with.
@@ -91,8 +91,8 @@ type ProposeAnswer struct {
 	Reason      string          `json:"reason,omitempty"`
 }
 
-// CommitRequest notifies a move's destination that the source has committed the move. The source sends it when it gets
-// no response through the gateways.
+// CommitRequest notifies a move's destination that the source has given up the guest, so the destination may run it.
+// The source's daemon sends it when the migration processes get no confirmation from the destination.
 type CommitRequest struct {
 	Move string `json:"move"`
 }

@@ -42,7 +42,8 @@ type Event struct {
 	Move  string     `json:"move,omitempty"`
 	From  string     `json:"from,omitempty"`
 	To    string     `json:"to,omitempty"`
-	// Outcome is set for a finished move, Proof for a host that is gone, and Health for a change of health.
+	// Outcome is set for a finished move, and Health for a change of a host's health. Proof is set when a host is
+	// declared to be off, and states how that is known.
 	Outcome replicated.Outcome `json:"outcome,omitempty"`
 	Proof   replicated.Proof   `json:"proof,omitempty"`
 	Health  plan.HealthState   `json:"health,omitempty"`
@@ -64,9 +65,10 @@ type Progress struct {
 	From  string `json:"from,omitempty"`
 	To    string `json:"to,omitempty"`
 	Phase string `json:"phase"`
-	// Pass holds the statistics of the latest pass over the guest's memory. It is nil between passes.
+	// Pass holds the statistics of the latest round of copying the guest's memory. It is nil in lines between such
+	// rounds.
 	Pass *Pass `json:"pass,omitempty"`
-	// Outcome and Reason are set when the move has finished. Result holds the gateway's measurements.
+	// Outcome and Reason are set when the move has finished. Result holds the measurements of the migration process.
 	Outcome string          `json:"outcome,omitempty"`
 	Reason  string          `json:"reason,omitempty"`
 	Result  json.RawMessage `json:"result,omitempty"`
@@ -78,15 +80,15 @@ type Progress struct {
 // FirstFrame reports whether a moved guest has sent a frame to the station bus from its new host.
 type FirstFrame struct {
 	Received bool `json:"received"`
-	// AfterMs is the time from COMMIT until the first frame left the new host, in milliseconds. If no frame was
-	// received, it is how long the host waited.
+	// AfterMs is the time from the handover of the guest (the move's COMMIT message) until its first frame left the new
+	// host, in milliseconds. If no frame was received, it is how long the host waited.
 	AfterMs int `json:"after_ms"`
 	// IdleBefore is true if the guest also sent nothing from its old host during the move. Many guests never send on
 	// the station bus.
 	IdleBefore bool `json:"idle_before,omitempty"`
 }
 
-// Pass holds the statistics of one pass of a live migration over the guest's memory.
+// Pass holds the statistics of one round in which a live migration copies the guest's changed memory.
 type Pass struct {
 	Number        uint32  `json:"number"`
 	Pages         int     `json:"pages"`

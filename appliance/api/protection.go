@@ -32,7 +32,7 @@ const (
 	GroupProtected   GroupState = "protected"   // every member is able to trip
 	GroupDegraded    GroupState = "degraded"    // some members are able to trip, but not all
 	GroupUnprotected GroupState = "unprotected" // every member is known to be unable to trip
-	GroupUnknown     GroupState = "unknown"     // no member is proved able to trip, but one may be
+	GroupUnknown     GroupState = "unknown"     // no member is known to be able to trip, but one may be
 )
 
 // String returns the state in one line, such as "bay-1: PROTECTED (2 of 2)".
@@ -49,17 +49,17 @@ type Condition string
 
 // The conditions of a guest.
 const (
-	ConditionAble        Condition = "able"         // it runs, and its streams and its heartbeat are in order
+	ConditionAble        Condition = "able"         // the guest runs, and its streams and heartbeat are in order
 	ConditionImpaired    Condition = "impaired"     // a stream is late, lost or invalid, or a heartbeat is missing
-	ConditionSilent      Condition = "silent"       // none of its streams reaches the station bus
-	ConditionStarting    Condition = "starting"     // it is booting and has not published yet
-	ConditionPanicked    Condition = "panicked"     // its kernel has reported a panic
-	ConditionHalted      Condition = "halted"       // its vCPUs have stopped although no user paused it
-	ConditionDown        Condition = "down"         // it should run, but it has no instance
-	ConditionStartFailed Condition = "start-failed" // its host cannot start it
-	ConditionPaused      Condition = "paused"       // a user has paused it
-	ConditionStopped     Condition = "stopped"      // a user has stopped it, or it is shutting down
-	ConditionUnknown     Condition = "unknown"      // no server can observe it
+	ConditionSilent      Condition = "silent"       // none of the guest's streams reaches the station bus
+	ConditionStarting    Condition = "starting"     // the guest is booting and has not sent its streams yet
+	ConditionPanicked    Condition = "panicked"     // the guest's kernel has reported a panic
+	ConditionHalted      Condition = "halted"       // the guest's vCPUs have stopped although no user paused it
+	ConditionDown        Condition = "down"         // the guest should run, but has no instance
+	ConditionStartFailed Condition = "start-failed" // the guest's host cannot start it
+	ConditionPaused      Condition = "paused"       // a user has paused the guest
+	ConditionStopped     Condition = "stopped"      // a user has stopped the guest, or it is shutting down
+	ConditionUnknown     Condition = "unknown"      // no server can observe the guest
 )
 
 // GuestsReport is what one server observes of the site's guests. It is part of a HostReport, so that a

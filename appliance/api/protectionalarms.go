@@ -2,7 +2,8 @@ package api
 
 import "time"
 
-// The alarms about groups, guests and streams. Their Off delay keeps a fault that comes and goes in one alarm.
+// The alarms about groups, guests and streams. Each is cleared only after its Off delay, so that an intermittent fault
+// raises one alarm instead of many.
 var (
 	AlarmGroupUnprotected = defineAlarm(AlarmType{
 		ID:          "group.unprotected",

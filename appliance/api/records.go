@@ -125,8 +125,8 @@ type MeasureAnswer struct {
 	Measured []audit.Measurement `json:"measured"`
 }
 
-// MissedRequest asks for the audit records that the caller lacks. Newest maps each record chain to the highest record
-// number that the caller has.
+// MissedRequest asks for the audit records that the caller lacks. Records are numbered within hash chains, and Newest
+// maps each chain to the highest record number that the caller has.
 type MissedRequest struct {
 	Newest map[string]int `json:"newest"`
 }

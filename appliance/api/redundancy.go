@@ -9,8 +9,9 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Redundancy reports whether the site is as redundant as its configuration provides for: every host, LAN and guest is
-// in place, and Status.IfLost shows no gap that could be closed. The zero value means that it is not.
+// Redundancy reports whether the site is as redundant as its configuration allows. That is the case if every host, LAN
+// and guest works, and the loss of any one server would cause no avoidable outage (see Status.IfLost). The zero value
+// means that the site is not redundant.
 type Redundancy struct {
 	Redundant bool `json:"redundant"`
 	// Reasons lists what is missing. It is empty if Redundant is true.
@@ -96,7 +97,7 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 			r.add(RedundancyGuestDown, subject, "guest %s does not run", g.Name)
 		}
 	}
-	if len(r.Reasons) == 0 { // otherwise the gaps would only repeat the reasons above
+	if len(r.Reasons) == 0 { // otherwise the effects of losing a server would only repeat the reasons above
 		r.addGaps(s.IfLost)
 	}
 	r.Redundant = len(r.Reasons) == 0
@@ -151,7 +152,7 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration
 	if to == nil {
 		return
 	}
-	// A witness has no lease, so only its paths show that it is missing.
+	// A witness has no lease, so only the state of the network paths to it shows that it is unreachable.
 	if !to.Answers(lease) {
 		r.add(RedundancyHostUnreachable, subject, "no answer from host %s", h.Name)
 		return

@@ -69,13 +69,16 @@ type Route struct {
 	// Summary is one line for the reference page.
 	Summary string
 
-	// Gated requests can interrupt a guest, so they are refused unless its partner is able to trip. The handler gets
-	// that check from the Raft command that it submits; see replicated.State.Gate.
+	// Gated marks a request that can interrupt a guest. Such a request is refused unless the guest's redundant partner
+	// is able to trip, so that the bay stays protected. The handler need not check this itself, because the check is
+	// made for the Raft command that it submits; see replicated.State.Gate.
 	Gated bool
-	// Urgent requests use their own connections, because a delay can cost a host its guests.
+	// Urgent marks requests that use their own connections, because a delay could make a host lose its lease and its
+	// guests.
 	Urgent bool
-	// LargeResponse keeps the response out of the cache for duplicates. A duplicate of the request is handled again,
-	// so the handler must not change anything.
+	// LargeResponse marks a request whose response is too large to cache. Clients may send the same request over both
+	// LANs, and the server normally answers the second from a cache. With LargeResponse it runs the handler again, so
+	// the handler must not change anything.
 	LargeResponse bool
 	// Frequent requests come in bursts, such as keystrokes. The Mux logs one success a minute for the same caller.
 	Frequent bool

@@ -58,7 +58,8 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 	}
 }
 
-// ungated gives the reason why each request that changes the site cannot take a protection away.
+// ungated lists the requests that change the site without checking that a guest's redundant partner works. For each, it
+// gives the reason why the request cannot leave a bay unprotected.
 var ungated = map[string]string{
 	"alarm/*":               "it changes only the list of alarms",
 	"cluster/init":          "there is no cluster state yet",

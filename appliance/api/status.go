@@ -34,14 +34,16 @@ type Status struct {
 	LeaseLeftS float64 `json:"lease_left_s"`
 	// Groups has the state of each bay.
 	Groups []GroupStatus `json:"groups"`
-	// Alarms are the conditions on the whole site that need an operator, the most pressing first. HiddenAlarms and
-	// ShelvedAlarms count those that only ListAlarms returns.
+	// Alarms are the conditions on the whole site that need an operator, highest priority first. HiddenAlarms and
+	// ShelvedAlarms count the alarms that are left out because another alarm explains them or a user has suppressed
+	// them. ListAlarms returns those too.
 	Alarms        []Alarm `json:"alarms"`
 	HiddenAlarms  int     `json:"hidden_alarms,omitempty"`
 	ShelvedAlarms int     `json:"shelved_alarms,omitempty"`
 	// IfLost lists for each server what would happen to the guests if that server were lost now.
 	IfLost []plan.Loss `json:"if_lost"`
-	// Redundancy must be full before a drill or an update takes a host out of service.
+	// Redundancy states whether the site is fully redundant, which it must be before a drill or an update takes a host
+	// out of service.
 	Redundancy Redundancy `json:"redundancy"`
 	// FailoverDelayS is the time until the guests of an unreachable host are started elsewhere, in seconds.
 	// FailoverDelay shows the terms of that sum as text.

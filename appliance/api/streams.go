@@ -16,7 +16,7 @@ type StreamsRequest struct {
 // GuestStreams lists the streams that a guest publishes, as the answering host receives them on the station bus.
 type GuestStreams struct {
 	Guest string `json:"guest"`
-	// ReadyToTrip is true if the guest is proved able to trip. Its partners may then be moved.
+	// ReadyToTrip is true if the guest is known to be able to trip. Its redundant partners may then be moved.
 	ReadyToTrip bool           `json:"ready_to_trip"`
 	Streams     []StreamStatus `json:"streams"`
 	// VCPUWaitPercent is the share of the last few seconds in which the guest's vCPUs were runnable but had no host
@@ -27,7 +27,7 @@ type GuestStreams struct {
 // StreamStatus is the state of one GOOSE or Sampled Values stream. Its counters start at 0 when the daemon starts.
 type StreamStatus struct {
 	Kind string `json:"kind"` // goose or sv; also heartbeat on the guest's own host
-	Ref  string `json:"ref"`  // gocbRef, svID, or the cycle
+	Ref  string `json:"ref"`  // the gocbRef or svID of a stream, or the cycle time of a heartbeat
 	// OfPartner is true if the publisher is the guest's partner outside the site, not the guest itself.
 	OfPartner bool `json:"of_partner,omitempty"`
 	// State is on-time, late, lost, test, simulated, invalid or unknown. Reason gives details for every state except

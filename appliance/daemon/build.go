@@ -102,7 +102,7 @@ func (d *Daemon) buildCluster() error {
 		return errors.Join(err, d.raft.Close())
 	}
 	d.watchdog = fencing.NewWatchdog(fencing.HolderOf(d.self, d.site.RunDir), d.config.Live, d.alarms, d.log)
-	// The agent gets its other settings from applyConfig, before its first cluster state.
+	// The agent gets its other settings from applyConfig, before it receives the first cluster state.
 	d.loop = loop.New(agent.New(agent.Config{
 		Self:   d.self.Name,
 		Role:   role,
@@ -147,7 +147,7 @@ func (d *Daemon) buildCluster() error {
 	return nil
 }
 
-// buildSupervisor constructs the parts that find out whether the guests are able to trip.
+// buildSupervisor constructs the parts that monitor whether each guest's protection function works ("is able to trip").
 func (d *Daemon) buildSupervisor() {
 	d.streams = stationbus.NewMonitor(d.config.Live, d.self.Name, d.log)
 	d.heartbeats = monitor.NewHeartbeats(d.config.Live, d.observed, d.hypervisor.HeartbeatSocket,
@@ -302,7 +302,7 @@ func (d *Daemon) buildControl() {
 	})
 }
 
-// observed returns the instances on this host as of the last observation.
+// observed returns the guest instances that were found on this host when they were last listed.
 func (d *Daemon) observed() []agent.Observed { return d.loop.View().Instances }
 
 // mayStop returns nil once the guest may be stopped for the move. It may wait for some seconds.
@@ -316,7 +316,7 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.
 func (d *Daemon) propose(ctx context.Context, key string, c replicated.Command) {
 	if r := c.ReportReplica; r != nil && r.InSync && d.loop.Snapshot().Claims(r.Guest) {
-		return // an instance that is started from the claim would not write to the replica
+		return // an instance started without a quorum, from its claim, would not write to the disk replica
 	}
 	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{
 		Name: d.self.Name,

@@ -21,7 +21,8 @@ func certificatesOf(s config.Site, host string) *certificates {
 	return &certificates{files: link.Files{Cert: file(host + ".crt"), Key: file(host + ".key"), CA: file("ca.crt")}}
 }
 
-// forGateway returns the TLS files plus the revoked serial numbers, because a gateway cannot read the cluster state.
+// forGateway returns the TLS files for a migration process (gateway). It includes the revoked serial numbers, because
+// that process cannot read the cluster state.
 func (c *certificates) forGateway() link.Files {
 	f := c.files
 	for _, r := range c.revocations() {

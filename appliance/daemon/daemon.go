@@ -32,7 +32,8 @@ import (
 // Daemon holds the parts of one host's daemon.
 type Daemon struct {
 	config *siteconfig.Store
-	// site and self are the configuration at the start. Use them only for settings that cannot change.
+	// site and self are the configuration as it was when the daemon started. Use them only for settings that cannot
+	// change.
 	site    config.Site
 	self    config.Host
 	log     *slog.Logger
@@ -109,7 +110,8 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 		return err
 	}
 	defer server.close()
-	// This comes last: from here on, the holder kills a daemon that sends no permits.
+	// Arm the watchdog last. From here on, the process that holds the watchdog kills this daemon unless the daemon
+	// keeps sending it permits to pet.
 	if err := d.armIdle(); err != nil {
 		return err
 	}
@@ -127,12 +129,12 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 const (
 	// handOverTimeout bounds the transfer of the leadership. The lease is still renewed meanwhile.
 	handOverTimeout = time.Second
-	// stopTimeout bounds the wait for the services. The lease is no longer renewed, so the wait also ends after half
-	// of the watchdog's timeout: a restart of the daemon must not cost a guest.
+	// stopTimeout bounds the wait for the services at shutdown. The lease is no longer renewed then, so the wait also
+	// ends after half of the watchdog's timeout. Otherwise a restart of the daemon could get the guests killed.
 	stopTimeout = 2 * time.Second
 )
 
-// handOver transfers the leadership, so that the other hosts need no election.
+// handOver transfers the Raft leadership to another host before shutdown, so that the others need no election.
 func (d *Daemon) handOver() {
 	if d.raft.Leader() != d.self.Name {
 		return

@@ -11,7 +11,8 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Hold is the main function of the watchdog's holder process. See package holder.
+// Hold is the main function of the separate process that keeps the watchdog device open and pets it. See package
+// holder.
 func Hold(o holder.Options) error {
 	_ = fencing.LockMemory() // the daemon already reports this failure
 	guests := instances.NewDestroyer(o.Hypervisor, o.RunDir)
@@ -21,8 +22,9 @@ func Hold(o holder.Options) error {
 	return holder.Run(o, guests)
 }
 
-// xenDestroyer ends the gateways before it destroys an incoming instance. Under Xen a gateway creates the domain, so
-// it could otherwise do that after the holder has found the host empty.
+// xenDestroyer ends the migration processes (gateways) before it destroys the destination instance of a move. Under Xen
+// a migration process creates the domain, so it could otherwise create one after the watchdog process has concluded
+// that the host has no guests.
 type xenDestroyer struct {
 	vm.Destroyer
 	runDir string

@@ -55,7 +55,8 @@ func (d *Daemon) followLog(ctx context.Context) {
 				if d.certs.setRevoked(u.State.Revocations) {
 					d.raft.Reconnect() // existing connections may use the revoked certificate
 				}
-				d.config.Follow(*u.State) // first: the actions for this state need its configuration
+				// apply the configuration first, because the agent's actions for this state need it
+				d.config.Follow(*u.State)
 				if s := d.config.Current(); s != applied {
 					applied = s
 					d.applyConfig(ctx, s)

@@ -48,7 +48,7 @@ func thisMachine(runDir string) (machine, error) {
 func networkPorts(sysfs string) (addresses []string) {
 	ports, err := net.Interfaces()
 	if err != nil {
-		return nil // as on a machine without ports, boots are then distinguished only by timing
+		return nil // without MAC addresses, only timing distinguishes a reboot from a cloned machine
 	}
 	for _, p := range ports {
 		dir := filepath.Join(sysfs, p.Name)

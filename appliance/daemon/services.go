@@ -38,7 +38,8 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
 		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
-		// The first reading waits until the host has replayed its Raft log, which shows what is already latched.
+		// Delay the first check until the host has replayed its Raft log, which shows the alarms that were already
+		// raised.
 		{
 			Name: "rollbacks",
 			Run: d.poll(rollbacks, alarm.Schedule{
@@ -47,7 +48,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 				Timeout:  10 * time.Second,
 			}),
 		},
-		// The first comparison waits, because the guests need the CPUs when the daemon starts.
+		// Delay the first comparison of the servers' CPUs, because the guests need the CPU time when the daemon starts.
 		{
 			Name: "cpu-models",
 			Run: d.poll(d.cpus, alarm.Schedule{

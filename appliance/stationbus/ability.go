@@ -23,7 +23,8 @@ type Evidence struct {
 	State replicated.State
 	// Reports holds the current report of each server, including this host. It omits unreachable servers.
 	Reports map[string]Report
-	// Moved is the set of guests that are being moved, or whose move ended so recently that a report may show it.
+	// Moved is the set of guests that are being moved, or were moved so recently that a server's report may still show
+	// the move's blackout.
 	Moved map[string]bool
 }
 
@@ -33,28 +34,31 @@ type Report struct {
 	Age time.Duration
 }
 
-// Ability states whether a guest is able to trip.
+// Ability states whether a guest is able to trip, which means that its protection function could open a breaker now.
 type Ability struct {
 	Condition api.Condition
 	// Reason explains every condition except ConditionAble. It does not name the guest.
 	Reason string
 	// Faults lists the streams and the heartbeat that make the guest silent or impaired.
 	Faults []api.StreamFault
-	// Doubt is set if this host sees a fault that is too young to change Condition, or cannot verify the streams.
+	// Doubt is set if this host sees a fault that has not yet lasted long enough to change Condition, or if it cannot
+	// verify the guest's streams.
 	Doubt string
 }
 
 // Able reports whether the guest counts as a working protection.
 func (a Ability) Able() bool { return a.Condition == api.ConditionAble }
 
-// Obstacle returns the reason why the guest must not be left as the only protection of its bay now, or "" if it may
-// be. It is stricter than Able, because a request can wait for a doubt to pass.
+// Obstacle returns the reason why the guest cannot be relied on as the only protection of its bay now, or "" if it can.
+// Unlike Able, it also objects to a fault that is only suspected, because the request that asks can wait until that is
+// resolved.
 func (a Ability) Obstacle() string { return cmp.Or(a.Reason, a.Doubt) }
 
 const (
 	// holdOff is how long a fault of a stream must last before it changes the guest's condition.
 	holdOff = 250 * time.Millisecond
-	// unknownHoldOff is how long a server may be too busy to listen before it has no opinion.
+	// unknownHoldOff is how long a server may be too busy to listen to the station bus before its view of the streams
+	// counts as unknown.
 	unknownHoldOff = time.Second
 	// maxQuiet is how long after its last frame a server still counts as receiving the station bus.
 	maxQuiet = 5 * time.Second
@@ -80,7 +84,7 @@ func (e Evidence) Ability(guest string) Ability {
 	}
 	_, ownerReports := e.Reports[g.Owner]
 	moving := e.Moved[guest] && e.State.Moves[guest].Phase != replicated.InDoubt
-	// unproved is set if only the guest's streams can show that it runs.
+	// unproved is set if no host reports a running instance, so that only the guest's streams can show that it runs.
 	unproved := ""
 	switch {
 	case instance.Status == agent.Running:
@@ -142,7 +146,7 @@ func (e Evidence) running(def config.Guest, host string, instance api.GuestRepor
 	return a
 }
 
-// withHeartbeat returns a, changed by a heartbeat that is not on time.
+// withHeartbeat returns a, downgraded if the guest's heartbeat is not on time.
 func withHeartbeat(a Ability, beat api.StreamFault, blackout time.Duration) Ability {
 	switch {
 	case !counts(beat, blackout):
@@ -167,16 +171,15 @@ func (e Evidence) ExternalPartner(guest string) (a Ability, ok bool) {
 	return e.onBus("", 0, func(r Report) api.StreamsReport { return r.Guests[guest].Partner }), true
 }
 
-// onBus combines the servers' opinions on one publisher's streams. sender is the server through whose port the
-// frames leave, or "". blackout is how long the publisher may be interrupted.
-//
-// A fault that any server sees counts. But a server that receives nothing at all cannot know whether the publisher or
-// its own port has failed. Its opinion is replaced by that of another server that does receive the station bus.
+// onBus combines what the servers report about one publisher's streams. sender is the server through whose port the
+// frames leave, or "". blackout is how long the publisher may be interrupted. A fault that any server sees counts, with
+// one exception. A server that receives nothing at all cannot know whether the publisher or its own port has failed, so
+// the report of another server that does receive the station bus is used instead.
 func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) api.StreamsReport) Ability {
 	result := Ability{Condition: api.ConditionUnknown, Reason: "no server that receives the station bus answers"}
 	var satisfied []Report      // the servers that see no fault
-	var quietHost string        // a server that misses the streams, but receives nothing else either
-	var missedFor time.Duration // how long that server has missed them
+	var quietHost string        // a server that receives neither these streams nor any other frames
+	var missedFor time.Duration // for how long quietHost has not received the streams
 	var doubt, quietFault string
 	for _, host := range e.servers(sender) {
 		r := e.Reports[host]
@@ -239,7 +242,7 @@ func (r Report) receivedWithin(d time.Duration) bool {
 	return quiet < maxQuiet && r.Age+quiet < d
 }
 
-// servers returns the hosts that have a report: first if it has one, then the others by name.
+// servers returns the hosts that have sent a report, sorted by name, except that the host named first leads the list.
 func (e Evidence) servers(first string) []string {
 	hosts := slices.Sorted(maps.Keys(e.Reports))
 	if i := slices.Index(hosts, first); i > 0 {
@@ -248,8 +251,9 @@ func (e Evidence) servers(first string) []string {
 	return hosts
 }
 
-// instance returns the report on the guest's newest instance, and the server that has it. It ignores instances that
-// wait for a move, and those that are older than the given epoch unless the guest has just moved.
+// instance returns the report on the guest's newest instance, and the server that has it. It ignores the destination
+// instance of an unfinished move. Unless the guest has just moved, it also ignores instances older than the given
+// epoch.
 func (e Evidence) instance(guest string, epoch uint64) (host string, newest api.GuestReport) {
 	for _, name := range e.servers("") {
 		r := e.Reports[name].Guests[guest]

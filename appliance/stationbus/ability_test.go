@@ -14,7 +14,7 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// bay builds Evidence. It starts as a healthy site with main1 on server a and main2 on server b.
+// bay builds the Evidence for a test. It starts as a healthy site with guest main1 on server a and main2 on server b.
 type bay struct{ Evidence }
 
 func newBay() *bay {
@@ -58,7 +58,7 @@ func (b *bay) main2(change func(*replicated.Guest)) {
 	b.State.Guests["main2"] = g
 }
 
-// miss makes the given servers miss all streams of a guest for ms.
+// miss makes the given servers report that none of a guest's streams has arrived for ms milliseconds.
 func (b *bay) miss(hosts, guest string, ms int64) {
 	for _, host := range strings.Split(hosts, "") {
 		r, lost := b.Reports[host].Guests[guest], api.StreamFault{Ref: "trip", State: deadline.Lost, Overdue: true}
@@ -85,7 +85,7 @@ func (b *bay) withoutStreams() {
 	}
 }
 
-// alarms returns the ids of the alarms after the evidence has stood for d.
+// alarms returns the ids of the alarms that are raised once the bay's state has been unchanged for the duration d.
 func (b *bay) alarms(d time.Duration) string {
 	var t AlarmTracker
 	t.Alarms(b.Evidence, 0)

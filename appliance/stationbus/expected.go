@@ -13,7 +13,7 @@ type expected struct {
 	deadline.Expected
 	address *ether.Addr // destination address; nil accepts any
 	confRev *uint32     // nil accepts the confRev of the first frame
-	members []int       // positions in the data set whose quality counts, from 1; nil means all
+	members []int       // positions, from 1, of the data set members whose quality flags are checked; nil means all
 }
 
 // expect returns the streams that a guest publishes or, if ofPartner is set, the streams of its partner outside the

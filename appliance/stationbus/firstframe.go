@@ -15,23 +15,25 @@ import (
 // FrameListener measures the time from an incoming instance's resume to its first frame on the station bus. It
 // listens at the bridge's uplink. An instance sends nothing while it waits for the move.
 type FrameListener struct {
-	guest     *bridge.Listener
-	former    *bridge.Listener     // frames from the source instance, which queue up in this socket
-	report    func(api.FirstFrame) // called once, after COMMIT
-	committed chan time.Time       // receives the time of COMMIT, at most once
+	guest  *bridge.Listener
+	former *bridge.Listener     // frames from the source instance, which queue up in this socket
+	report func(api.FirstFrame) // called once, after COMMIT
+	// receives, at most once, the time of the move's COMMIT message, which lets the guest resume here
+	committed chan time.Time
 	closed    chan struct{}
 }
 
 const (
-	FirstFrameTimeout = 5 * time.Second        // how long to wait for the first frame after COMMIT
+	FirstFrameTimeout = 5 * time.Second        // how long to wait for the guest's first frame after a move
 	streamWindow      = 500 * time.Millisecond // how long to sample frames to learn the guest's sending period
 	streamFrames      = 8                      // with fewer frames, the period is too uncertain to measure a latency
 	enoughFrames      = 64                     // stop after this many frames, to leave the CPU to the guest
 )
 
-// ListenFor starts a FrameListener for an incoming instance with the given MAC address, on the bridge bus. After
-// COMMIT, it calls report once with whether a frame arrived. If the guest sends often enough, it also calls measured
-// with the first frame's delay beyond the guest's sending period, in ms. spawn runs the listener in a goroutine.
+// ListenFor starts a FrameListener for an incoming instance with the given MAC address, on the bridge bus. After the
+// move's COMMIT message has let the guest resume, it calls report once with whether a frame arrived. If the guest sends
+// often enough, it also calls measured with the first frame's delay beyond the guest's sending period, in ms. spawn
+// runs the listener in a goroutine.
 func ListenFor(
 	spawn func(func(context.Context)), bus, mac string, report func(api.FirstFrame), measured func(ms int),
 ) (*FrameListener, error) {
@@ -65,7 +67,8 @@ func ListenFor(
 	return l, nil
 }
 
-// OnEvent passes an event of the destination's gateway to the listener. Only COMMIT has an effect. l may be nil.
+// OnEvent passes an event of the destination's migration process to the listener. Only the COMMIT event, after which
+// the guest resumes, has an effect. l may be nil.
 func (l *FrameListener) OnEvent(event gatewayapi.Event) {
 	if l == nil || event.Phase != gatewayapi.Committed {
 		return
@@ -76,8 +79,8 @@ func (l *FrameListener) OnEvent(event gatewayapi.Event) {
 	}
 }
 
-// Close stops a listener that is still waiting for COMMIT. Call it once, when the gateway has exited. A listener that
-// has seen COMMIT finishes by itself.
+// Close stops the listener if the guest was never handed over to this host (no COMMIT message). Otherwise the listener
+// finishes by itself. Call Close once, when the migration process has exited.
 func (l *FrameListener) Close() {
 	if l != nil {
 		close(l.closed)
@@ -90,7 +93,7 @@ func (l *FrameListener) listen(ctx context.Context) (ms int, ok bool) {
 	case since = <-l.committed:
 	case <-l.closed:
 		select {
-		case since = <-l.committed: // COMMIT and Close arrived together, and COMMIT wins
+		case since = <-l.committed: // the move was committed just as Close was called, so still measure
 		default:
 			return 0, false
 		}

@@ -30,7 +30,7 @@ func follow(e expected, now time.Duration) *followed {
 
 // receiveGOOSE processes a GOOSE frame of the stream's control block.
 func (f *followed) receiveGOOSE(at time.Duration, g goose.Frame) {
-	f.goose.Tick(at) // expire the stream first, so that Last reports whether it is alive
+	f.goose.Tick(at) // first check whether the stream has timed out, so that Last reports correctly whether it is alive
 	if _, alive := f.goose.Last(); !f.known || f.expected.confRev == nil && !alive {
 		f.goose.ConfRev, f.known = g.PDU.ConfRev, true // no confRev is configured, so accept the publisher's
 	}

@@ -29,7 +29,9 @@ func (m *Monitor) published(publisher string) []deadline.Result {
 		r := f.Evaluate(m.processed)
 		if blind != "" {
 			if r.State != deadline.OnTime {
-				r.For = deadline.Forever // a fault must not disappear while this host is busy
+				// treat the state as long-standing, so that a fault does not disappear while this host is too busy to
+				// listen
+				r.For = deadline.Forever
 			}
 			r.State, r.Why, r.Overdue, r.For = deadline.Unknown, blind, false, max(r.For, blindFor)
 		}
@@ -53,8 +55,9 @@ func (m *Monitor) unknownReason() (string, time.Duration) {
 	return "", 0
 }
 
-// Observations returns the Ability of every guest in the form that the gate of ha/replicated takes. A guest whose
-// server's report is older than maxAge is not proved able, because that server may have failed since.
+// Observations returns whether each guest is able to trip, in the form that ha/replicated needs to decide whether a
+// guest may be interrupted. A guest does not count as able if its server's report is older than maxAge, because that
+// server may have failed since.
 func (e Evidence) Observations(maxAge time.Duration) replicated.Observations {
 	o := replicated.Observations{Index: e.State.Index, Guests: map[string]replicated.Ability{}}
 	for name, g := range e.State.Guests {
@@ -91,15 +94,16 @@ func (m *Monitor) burst(guest string, stop time.Duration) string {
 }
 
 const (
-	// gateTimeout is how long a move waits for a briefly late partner, or for the retransmissions of an event to end.
-	// Meanwhile the guest keeps running and the move keeps copying memory.
+	// gateTimeout is how long a move waits before it pauses the guest, if the frames of the guest's redundant partner
+	// are briefly late or a GOOSE event is still being retransmitted. Meanwhile the guest keeps running and the move
+	// keeps copying memory.
 	gateTimeout  = 5 * time.Second
 	gateInterval = 10 * time.Millisecond
 )
 
-// MayStop waits until the guest may be paused for the duration stop. A partner must be proved able to trip, unless
-// force is set, and it must not be retransmitting a protection event. After 5 s, MayStop returns the obstacle as an
-// error.
+// MayStop waits until the guest may be paused for the duration stop. That requires that a redundant partner is known to
+// be able to trip, unless force is set, and that no protection event is being retransmitted. If that is not the case
+// within 5 s, MayStop returns the reason as an error.
 func (m *Monitor) MayStop(
 	ctx context.Context, evidence func() Evidence, guest string, force bool, stop time.Duration,
 ) error {

@@ -12,7 +12,7 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// member is one protection of a redundancy group.
+// member is one member of a redundancy group: a guest, or a protection relay outside the site.
 type member struct {
 	Ability
 	guest    string
@@ -37,7 +37,8 @@ func (m member) problem() string {
 	return name + " cannot trip: " + m.Reason
 }
 
-// members returns the protections by redundancy group, each sorted by name. Those without a group are under "".
+// members returns the guests and external relays by redundancy group, sorted by name. Those without a group are under
+// "".
 func (e Evidence) members() map[string][]member {
 	groups, external := map[string][]member{}, map[string]bool{}
 	byName := func(a, b config.Guest) int { return strings.Compare(a.Name, b.Name) }
@@ -122,7 +123,8 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 		for _, m := range groups[name] {
 			b, condition := before[m.String()], m.Condition
 			if condition == api.ConditionStartFailed {
-				condition = api.ConditionDown // a guest alternates between the two while its host retries
+				// treat a failed start as down, because the guest alternates between the two while its host retries
+				condition = api.ConditionDown
 			}
 			if b.condition != condition {
 				b = began{condition, now}

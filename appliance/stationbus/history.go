@@ -15,9 +15,9 @@ import (
 // presenceKept is the length of a guest's history in seconds. It is longer than any move or drill.
 const presenceKept = 3600
 
-// sameTime is the window for detecting two instances that send concurrently. That is the case if a frame of one
-// instance falls between two frames of the other that are less than sameTime apart. After a move, the source instance
-// never sends again.
+// sameTime is the threshold for detecting two instances of a guest that send concurrently. They do if a frame of one
+// instance falls between two frames of the other that are less than sameTime apart. A move does not look like that,
+// because the source instance never sends again.
 const sameTime = time.Second
 
 // guestHistory is the history of one guest's frames. All times are on the clock of clock.Now. See audit.Measurement
@@ -25,7 +25,7 @@ const sameTime = time.Second
 type guestHistory struct {
 	name      string
 	streams   map[string]bool // the gocbRef or svID of each stream that the guest's definition names
-	publishes bool            // only GOOSE and Sampled Values count
+	publishes bool            // the guest publishes GOOSE or Sampled Values, so its other frames are ignored
 	paused    bool            // an operator has paused the guest
 	// Every frame between first and last is in the history. Both are 0 before the first frame.
 	first, last time.Duration
@@ -50,10 +50,10 @@ type secondStats struct {
 	lostStates, lostSamples int // lost GOOSE frames and samples, according to their sequence numbers
 }
 
-// forget makes the next frame the first one, so that it ends no gap.
+// forget discards the time of the last frame, so that the time until the next frame is not counted as a gap.
 func (g *guestHistory) forget() { g.first, g.last, g.numbers = 0, 0, lossTracker{} }
 
-// setStreams selects the frames that count from the streams of the guest's definition.
+// setStreams takes the streams from the guest's definition. They determine which of its frames are recorded.
 func (g *guestHistory) setStreams(streams []config.Stream) {
 	names := map[string]bool{}
 	for _, s := range streams {
@@ -67,13 +67,13 @@ func (g *guestHistory) setStreams(streams []config.Stream) {
 	g.streams, g.publishes = names, g.publishes || len(names) > 0
 }
 
-// clear drops the history, because other frames count from now on.
+// clear drops the history. It is called when the set of frames that are recorded has changed.
 func (g *guestHistory) clear() {
 	g.forget()
 	g.seconds = [presenceKept]secondStats{}
 }
 
-// add records frame f, which passed at the given time, if it counts.
+// add records frame f, which was seen at the given time, unless it is of a kind that is ignored for this guest.
 func (g *guestHistory) add(at time.Duration, f ether.Frame) {
 	published := f.EtherType == goose.EtherType || f.EtherType == sv.EtherType
 	if g.publishes && !published || len(g.streams) > 0 && !g.isNamed(f) {
@@ -127,13 +127,14 @@ func (g *guestHistory) receive(at time.Duration, leaving bool) *secondStats {
 const (
 	// minFrames is the minimum number of frames for estimating a guest's usual interval between frames.
 	minFrames = 8
-	// slowGap is the gap from which the mean of a second is no guide to the interval: a guest may send the frames of
-	// several slow streams at once.
+	// slowGap is the gap between frames above which the mean gap within a second no longer shows a guest's sending
+	// interval. Such a guest may send the frames of several slow streams at once, which lowers the mean.
 	slowGap = 100 * time.Millisecond
-	// regularSeconds is the number of seconds before the period in each of which a guest without GOOSE and Sampled
-	// Values must have sent a frame. Occasional traffic does not reveal a blackout.
+	// regularSeconds applies to a guest without GOOSE and Sampled Values. Its blackout is measured only if it sent a
+	// frame in each of this many seconds before the measured period, because occasional traffic does not reveal a
+	// blackout.
 	regularSeconds = 3
-	// silentAfter is how long after twice its usual interval a guest counts as silent.
+	// A guest counts as silent once it has sent nothing for twice its usual interval between frames plus silentAfter.
 	silentAfter = time.Second
 )
 
@@ -214,7 +215,7 @@ func (g *guestHistory) measure(from, to, now, offset time.Duration) audit.Measur
 	return m
 }
 
-// withoutBlackout returns m with the given problem, and without the figures about gaps.
+// withoutBlackout returns measurement m without its figures about gaps, and with the reason why they are missing.
 func withoutBlackout(m audit.Measurement, problem string) audit.Measurement {
 	m.Problem, m.BlackoutMs, m.Ongoing = problem, nil, false
 	m.GapMs, m.GapFromUs, m.GapToUs, m.IntervalMs = 0, 0, 0, 0

@@ -53,8 +53,9 @@ type Monitor struct {
 
 	cutOff       string        // why this host has no working port to the station bus; "" if it has one
 	lastIncoming time.Duration // when a frame of any publisher last arrived from the station bus
-	// inputs holds, by svID, when a probe last found each Sampled Values stream that no guest publishes. probed is
-	// when the last complete round of probes began.
+	// inputs holds the Sampled Values streams that come from outside the site, such as from merging units, with the
+	// time at which each svID was last seen. This host only listens for them briefly from time to time (see Probe).
+	// probed is when the last complete round of that began.
 	inputs map[string]time.Duration
 	probed time.Duration
 }
@@ -71,14 +72,14 @@ func (f streamFilter) equal(g streamFilter) bool {
 
 var errNotListening = errors.New("the listener has not started")
 
-// NewMonitor returns the Monitor of the named host. Until Run listens, no guest with streams is proved able
+// NewMonitor returns the Monitor of the named host. Until Run has begun to listen, no guest with streams counts as able
 // to trip.
 func NewMonitor(cfg *config.Live, host string, log *slog.Logger) *Monitor {
 	return &Monitor{config: cfg, host: host, log: log, start: time.Now(), listenErr: errNotListening,
 		lastIncoming: -deadline.Forever, inputs: map[string]time.Duration{}}
 }
 
-// lock locks m.mu and applies the current configuration. A stream therefore counts from the moment at which
+// lock locks m.mu and applies the current configuration. A new stream is therefore supervised from the moment at which
 // it is configured, even if the listener has not run since.
 func (m *Monitor) lock() {
 	m.mu.Lock()
@@ -243,7 +244,7 @@ func (m *Monitor) listen(ctx context.Context, name string) error {
 	return ctx.Err()
 }
 
-// begin marks the start of listening. The time without a listener does not count against any stream.
+// begin marks the start of listening. No stream is considered late because of the time in which nothing listened.
 func (m *Monitor) begin() {
 	m.lock()
 	defer m.mu.Unlock()
@@ -260,8 +261,9 @@ func (m *Monitor) starve(d time.Duration) {
 	}
 }
 
-// recordIdle records that no frame was queued at from, and that none has arrived since. If the listener woke up late,
-// the kernel's receive path may have been starved too, so that delay does not count against any stream.
+// recordIdle records that no frame was queued at the time from, and that none has arrived since. If the listener woke
+// up late, the kernel may have lacked the CPU time to receive frames too, so no stream is considered late because of
+// that delay.
 func (m *Monitor) recordIdle(from time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

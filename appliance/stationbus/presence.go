@@ -40,7 +40,8 @@ type Presence struct {
 	interruption  string
 }
 
-// NewPresence returns the Presence of the named host. It knows each guest by its first port on the station bus.
+// NewPresence returns the Presence of the named host. It recognises each guest's frames by the MAC address of the
+// guest's first port on the station bus.
 func NewPresence(cfg *config.Live, host string, log *slog.Logger) *Presence {
 	return &Presence{host: host, config: cfg, log: log, notListening: "it has no port to the station bus"}
 }
@@ -72,7 +73,7 @@ func (p *Presence) lock() {
 	}
 }
 
-// stations returns the addresses of the guests, and the Snapshot that they are from.
+// stations returns the MAC addresses of the guests, and the version of the configuration that they come from.
 func (p *Presence) stations() ([]ether.Addr, *config.Snapshot) {
 	p.lock()
 	defer p.mu.Unlock()
@@ -198,8 +199,8 @@ func (p *Presence) idle(at time.Duration) {
 // clockStep is the threshold for detecting a step of the wall clock. It exceeds what slewing can change in a second.
 const clockStep = 20 * time.Millisecond
 
-// checkComplete updates the offset to the wall clock. It interrupts the measurement if that clock was stepped, or if
-// the kernel has dropped frames.
+// checkComplete updates the offset between clock.Now and the wall clock. If the wall clock was stepped, or the kernel
+// has dropped frames, it marks the recording as interrupted, so that the resulting gap is not taken for a blackout.
 func (p *Presence) checkComplete(dropped int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -238,8 +239,8 @@ func (p *Presence) receive(f ether.Frame) {
 	}
 }
 
-// Since returns this host's measurement of each of the guests for the period that began ago and ended endedAgo before
-// now. It extends the period by up to 1 s at either end.
+// Since returns this host's measurement of each guest's frames for a past period. The durations ago and endedAgo are
+// the times since the start and the end of that period. The period is extended by up to 1 s at either end.
 func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []audit.Measurement {
 	p.lock()
 	defer p.mu.Unlock()
@@ -247,7 +248,7 @@ func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []audit.M
 	return p.between(now-ago, now-endedAgo, now, guests)
 }
 
-// maxBehind is how far the listener may lag behind the frames and still report a blackout.
+// maxBehind is how far the processing of received frames may lag before this host no longer reports a blackout.
 const maxBehind = 5 * time.Second
 
 func (p *Presence) between(from, to, now time.Duration, guests []string) (list []audit.Measurement) {

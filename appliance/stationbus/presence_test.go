@@ -57,7 +57,8 @@ func TestGapAfterThePeriodDoesNotCount(t *testing.T) {
 	}
 }
 
-// The frames of slow streams that are sent together, and the bursts after events, do not shorten the usual interval.
+// The estimate of a guest's usual interval between frames must not shrink because several slow streams send together,
+// or because a GOOSE event causes a burst.
 func TestSlowStreamsHaveNoBlackout(t *testing.T) {
 	var g guestHistory
 	for at := 1_000; at < 30_000; at += 1_000 {

@@ -14,13 +14,16 @@ import (
 )
 
 const (
-	// probeInterval is the time between two probes while all streams arrive. Otherwise it is probeTick.
+	// probeInterval is how often this host briefly listens to all publishers while all streams arrive. While a stream
+	// is missing, it does so every probeTick.
 	probeInterval = 2 * time.Second
 	probeTick     = 100 * time.Millisecond
-	// A probe ends after probeWindow or after probeFrames incoming frames, whichever comes first.
+	// Each brief period of listening (a probe) ends after probeWindow or after probeFrames incoming frames, whichever
+	// comes first.
 	probeWindow = 200 * time.Millisecond
 	probeFrames = 256
-	// inputMemory is how long after the loss of its samples a guest may fall silent because of it.
+	// inputMemory is how long after a merging unit's Sampled Values stop that loss can still explain why a guest falls
+	// silent.
 	inputMemory = 30 * time.Second
 	// portInterval is the time between two checks of the uplink while all streams arrive.
 	portInterval = 500 * time.Millisecond
@@ -80,7 +83,7 @@ func (m *Monitor) anyOverdue() bool {
 func (m *Monitor) sample(uplink string, bus bool) {
 	conn, err := ether.OpenStreams(uplink, nil, goose.EtherType, sv.EtherType)
 	if err != nil {
-		return // the host then counts as receiving nothing
+		return // without a listener, this host is treated as receiving nothing from the station bus
 	}
 	defer conn.Close()
 	for n, end := 0, time.Now().Add(probeWindow); n < probeFrames; {

@@ -18,7 +18,7 @@ func (q quality) or(p quality) quality {
 	return quality{max(q.validity, p.validity), q.test || p.test, q.blocked || p.blocked}
 }
 
-// gooseQuality returns the flaw of a GOOSE data set, or "". See worstMember.
+// gooseQuality returns the worst problem in the quality flags of a GOOSE data set, or "". See worstMember.
 func gooseQuality(data []goose.Data, members []int) (flaw deadline.State, reason string) {
 	return worstMember(len(data), members, func(i int) (quality, bool) {
 		q, ok := qualityIn(data[i])
@@ -63,8 +63,9 @@ func svQuality(seqData []byte, members []int) (flaw deadline.State, reason strin
 	})
 }
 
-// worstMember returns the worst flaw among the n members of a data set, or "" if there is none. members lists the
-// positions that count, from 1; nil means all. of returns the quality at an index, and whether there is one.
+// worstMember returns the worst problem in the quality flags of the n members of a data set, or "" if there is none.
+// members lists the positions to check, from 1; nil means all. The callback of returns the quality at an index, and
+// whether there is one.
 func worstMember(n int, members []int, of func(i int) (quality, bool)) (flaw deadline.State, reason string) {
 	count := len(members)
 	if members == nil {

@@ -9,7 +9,8 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// A partner counts as able to trip only if its streams are "on time, with good quality, not in test" (promise 4).
+// A guest's redundant partner counts as able to trip only if its streams are on time, have good quality and are not in
+// test mode.
 func TestSampledValuesOfBadQualityProveNothing(t *testing.T) {
 	for name, quality := range map[string]uint32{"invalid": 0x1, "test": 0x800} {
 		var channels [sv.Channels]sv.Measurement

@@ -16,9 +16,9 @@ import (
 const tapTimeout = 100 * time.Millisecond
 
 // WatchTap listens at a guest's own interface, where neither the bridge nor the station bus can lose a frame. It calls
-// sent for each GOOSE or Sampled Values frame of the guest, and idle for each 100 ms in which the interface was up and
-// the guest sent none. A listener that is starved of CPU calls idle less often. WatchTap returns when ctx ends or the
-// interface disappears.
+// the callback sent for each GOOSE or Sampled Values frame of the guest, and the callback idle for each 100 ms in which
+// the interface was up and the guest sent none. If it is starved of CPU, it calls idle less often. WatchTap returns
+// when ctx ends or the interface disappears.
 func WatchTap(ctx context.Context, tap string, sent func(), idle func(time.Duration)) error {
 	conn, err := ether.Open(tap, goose.EtherType, sv.EtherType)
 	if err != nil {

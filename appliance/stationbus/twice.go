@@ -9,12 +9,14 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// alternation counts how often a guest's frames change between leaving this host and arriving from the station bus.
-// A move or a failover causes one change. Two instances that run at the same time cause ever more.
+// alternation detects a guest that runs twice. It counts how often the guest's frames switch between leaving this host
+// and arriving from the station bus. A move or a failover causes one switch. Two instances that run at the same time
+// cause them continually.
 type alternation struct {
 	epoch   uint64
-	leaving bool          // direction of the newest frame
-	changes int           // since the epoch began, or since the last pause of alternationPause
+	leaving bool // direction of the newest frame
+	// changes of direction since the guest's newest instance began, or since none occurred for alternationPause
+	changes int
 	last    time.Duration // time of the newest change
 }
 

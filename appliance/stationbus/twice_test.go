@@ -7,8 +7,9 @@ import (
 
 func TestOnlyTwoSendersAlternate(t *testing.T) {
 	for _, tt := range []struct {
-		name   string
-		frames string // o leaves this host, i arrives, m is a new epoch, . is a pause of 20 s
+		name string
+		// o: a frame leaves this host; i: a frame arrives; m: the guest gets a new instance; .: a pause of 20 s
+		frames string
 		want   bool
 	}{
 		{"one instance", "oooooooooo", false},

@@ -76,7 +76,8 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.ApproveDrill, f.ApproveDrill)
 }
 
-// accepts registers handlers that record each request under its route name. plan is a line of the response.
+// accepts registers handlers that accept each request and record it under its route name. plan is returned as a line of
+// each response's plan.
 func accepts[In any](f *Daemon, mux *api.Mux, plan string, endpoints ...api.Endpoint[In, api.Accepted]) {
 	for _, e := range endpoints {
 		api.Handle(mux, e, func(_ context.Context, by api.Caller, r In) (api.Accepted, error) {
@@ -95,7 +96,8 @@ func (f *Daemon) Mux() *api.Mux {
 	return mux
 }
 
-// Conn returns a connection to the fake for an engineer without a name. Asked omits the role of that caller.
+// Conn returns a connection to the fake daemon for an unnamed caller with the role ENGINEER. The requests of this
+// caller are recorded in Asked without a role.
 func (f *Daemon) Conn() api.Conn { return f.Mux().As(api.Caller{Role: api.Engineer}) }
 
 func (f *Daemon) note(name string, by api.Caller, r any) error {
@@ -363,7 +365,7 @@ func (f *Daemon) Type(_ context.Context, by api.Caller, r api.TypeRequest) (api.
 	return api.Nothing{}, f.note("type", by, r)
 }
 
-// MovedResult is the JSON result that a gateway reports for a successful move.
+// MovedResult is the JSON result that the migration process reports for a successful move.
 const MovedResult = `{"outcome":"moved","policy":"bumpless","budget_ms":300,"estimate_ms":28.5,"stop_ms":31.25,` +
 	`"total_s":4.5,"link_bytes":12300000,"ram_bytes":2147483648,"digest_equal":true,"passes":3,"parts":{}}`
 
@@ -401,7 +403,7 @@ func Drained() []api.Progress {
 	})
 }
 
-// RefusedMove returns the progress lines of a move that the gateway refused.
+// RefusedMove returns the progress lines of a move that the migration process refused.
 func RefusedMove() []api.Progress {
 	return []api.Progress{{
 		AtMs:    1,
@@ -416,7 +418,8 @@ func RefusedMove() []api.Progress {
 	}}
 }
 
-// EndedMove returns the progress lines of a move with the given outcome, reason and JSON gateway result.
+// EndedMove returns the progress lines of a move with the given outcome, reason and JSON result of the migration
+// process.
 func EndedMove(outcome, reason, result string) []api.Progress {
 	p := RefusedMove()
 	p[0].Outcome, p[0].Reason, p[0].Result = outcome, reason, json.RawMessage(result)

@@ -30,8 +30,8 @@ const (
 	// hedgeAfter is how long the client waits for a response before it sends a duplicate over the next path. A working
 	// LAN responds in a few milliseconds, or in 100 ms if the host's CPUs are busy.
 	hedgeAfter = 200 * time.Millisecond
-	// attemptsPerPath limits the duplicates of a request. The later attempts help on flapping links: TCP backs off its
-	// retransmissions, but a new connection starts immediately.
+	// attemptsPerPath limits how often one request is sent over the same network path. Repeats help on flapping links:
+	// TCP backs off its retransmissions, but a new connection starts immediately.
 	attemptsPerPath = 4
 )
 
@@ -114,7 +114,7 @@ func (c *Client) Uses(serial string) bool {
 	})
 }
 
-// preferredPaths returns the paths, starting with those whose last exchange completed.
+// preferredPaths returns the network paths to the host, starting with those whose last request got a complete response.
 func (c *Client) preferredPaths() (list []*path) {
 	var suspected []*path
 	for _, p := range c.paths {

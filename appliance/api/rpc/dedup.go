@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// responseCacheTTL is how long a response is cached for duplicates of its request. No client sends duplicates for
-	// longer.
+	// responseCacheTTL is how long a response is kept in case the same request arrives again, for example over the
+	// other LAN. No client repeats a request for longer.
 	responseCacheTTL = 2 * api.CallTimeout
 	// maxCachedResponses limits the number of cached responses. Hosts send about ten requests a second.
 	maxCachedResponses = 4096

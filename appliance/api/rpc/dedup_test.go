@@ -10,7 +10,8 @@ import (
 	"bumpless/appliance/api"
 )
 
-// The server caches responses for duplicate requests. 4096 responses of 8 MiB would take the guests' memory.
+// The server caches responses in case a request arrives again over the other LAN. Large ones must not be cached: 4096
+// responses of 8 MiB would use up the memory that the guests need.
 func TestLargeResponsesAreNotCached(t *testing.T) {
 	s := NewServer("host-a", new(fake).mux(discard), discard)
 	ask := func(name, role, body string) {

@@ -7,8 +7,8 @@ import (
 	"bumpless/migrate/link"
 )
 
-// Pace limits the send rate of a connection to another host's control port, so that each LAN keeps its reserve and the
-// bandwidth of its other traffic. The caller must close the Pacer with the connection.
+// Pace limits the send rate of a connection to another host's control port, so that it leaves room on each LAN for the
+// configured reserve and for other traffic. The caller must close the Pacer with the connection.
 func Pace(c link.Conn, to config.Host, links config.Links) *bandwidth.Pacer {
 	return bandwidth.NewPacer(lan.WithPort(to.Addresses(), to.APIPort), Limits(links), nil, []link.Conn{c})
 }

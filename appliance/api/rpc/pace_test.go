@@ -8,7 +8,8 @@ import (
 	"bumpless/migrate/bandwidth"
 )
 
-// The gateway matches limits to addresses by position, and a destination lists its LAN A address first.
+// The migration process matches bandwidth limits to addresses by position, and a destination lists
+// its LAN A address first.
 func TestLimitsListLANAFirst(t *testing.T) {
 	links := config.Links{
 		LanA: config.Link{CapacityMbitPerS: 1000, ReserveMbitPerS: 100},

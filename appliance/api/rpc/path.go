@@ -46,7 +46,8 @@ type answer struct {
 	serial string // of the daemon's certificate; "" over a unix socket
 }
 
-// requestID is the HTTP header whose value all duplicates of a request share. See responseCache.
+// requestID is the HTTP header that identifies a request. It has the same value each time a client sends that request
+// again, for example over the other LAN. See responseCache.
 const requestID = "Bumpless-Request"
 
 // callerHeader names the user for whom root sends a request over the unix socket, as a URL-encoded name and role.
@@ -71,7 +72,7 @@ func newPath(address string, config *tls.Config) *path {
 	return &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{
 		Address: address,
 	},
-		// watches and streams are never duplicated
+		// a watch or a stream is sent over one path only, never again over the other LAN
 		http: client(connsPerPath), urgent: client(connsPerPath), longLived: client(0)}
 }
 
@@ -148,8 +149,9 @@ func (p *path) exchange(ctx context.Context, route *api.Route, id string, body [
 	return answer{}, err
 }
 
-// lingerFactor is how many hedge intervals an abandoned request stays open. Cancelling a request closes its connection,
-// and the handshakes of new connections keep a slow host slow.
+// lingerFactor is how long a request stays open after the client has stopped waiting for it, as a multiple of the delay
+// before a request is resent. Cancelling it at once would close its connection, and the TLS handshakes of new
+// connections keep a slow host slow.
 const lingerFactor = 3
 
 // readResponse sends a request and reads the response body, up to maxResponse bytes.
@@ -169,9 +171,9 @@ func (p *path) readResponse(ctx context.Context, route *api.Route, id string, bo
 	return a, err
 }
 
-// recordOutcome records the outcome of an exchange that started at began. silent means that the caller gave up,
-// possibly too early: the path then loses preference but is not reported as down. A late response does not restore the
-// preference.
+// recordOutcome records the outcome of a request over this path that started at began. silent means that the caller
+// stopped waiting, possibly too early. Other paths are then tried first, even if the response arrives later, but this
+// path is not reported as down.
 func (p *path) recordOutcome(began time.Time, a answer, err error, silent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -188,9 +190,9 @@ func (p *path) recordOutcome(began time.Time, a answer, err error, silent bool) 
 	}
 }
 
-// hedgeDelay returns how long to wait for a response before sending a duplicate. It grows if the last response was
-// slow, because duplicates need new connections, which add load to a busy host. It is capped, because a slow path may
-// have failed since, and a lease request must reach the other LAN in time.
+// hedgeDelay returns how long to wait for a response before the request is also sent over another path. The delay grows
+// if the last response was slow, because resending needs new connections, which add load to a busy host. It is capped,
+// because a slow path may have failed since, and a lease request must reach the other LAN in time.
 func (p *path) hedgeDelay() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -224,7 +224,8 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	switch kind {
 	case api.KindEndpoint:
 		response, err := s.responses.once(duplicateKey(caller, route, r), func() ([]byte, error) {
-			// The handler outlives this connection: a duplicate of the request may wait for its response.
+			// Do not cancel the handler if this connection closes. The same request may have arrived over the other LAN
+			// too, and be waiting for the same response.
 			return session.Call(context.WithoutCancel(r.Context()), route, request)
 		})
 		if err != nil {
@@ -252,7 +253,8 @@ func readRequest(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return request, nil
 }
 
-// duplicateKey returns the key that all duplicates of a request share, or "" if its response is not cached.
+// duplicateKey returns the key under which the response is cached in case the same request arrives again, or "" if the
+// response is not cached.
 func duplicateKey(c api.Caller, route *api.Route, r *http.Request) string {
 	id := r.Header.Get(requestID)
 	if id == "" || route.LargeResponse {

@@ -88,7 +88,8 @@ func problemOf(name string) error {
 	return nil
 }
 
-// progress fails before its first line according to r.Host, and after it according to r.Move.
+// progress is a fake handler that streams lines. r.Host selects an error before the first line, and r.Move an error
+// after it.
 func progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
 	if err := problemOf(r.Host); err != nil {
 		return err

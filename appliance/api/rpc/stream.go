@@ -91,7 +91,8 @@ func OpenOverLAN[In any](ctx context.Context, c *Client, s api.Stream[In], in In
 	return c.openStream(ctx, s.Route, request, lans)
 }
 
-// openStream tries the first lans paths, starting with those whose last exchange completed.
+// openStream opens a stream over one of the host's first lans addresses. It starts with those whose last request got a
+// complete response.
 func (c *Client) openStream(ctx context.Context, route *api.Route, body []byte, lans int) (ByteStream, error) {
 	var errs []error
 	for _, p := range c.preferredPaths() {

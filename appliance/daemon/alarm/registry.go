@@ -53,7 +53,7 @@ func (r *Registry) Set(source string, alarms ...api.Alarm) {
 	r.update()
 }
 
-// Latch raises a latched alarm for an event that is already over.
+// Latch raises an alarm for an event that is already over. The alarm is latched: it stays although no condition holds.
 func (r *Registry) Latch(a api.Alarm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +61,7 @@ func (r *Registry) Latch(a api.Alarm) {
 	r.update()
 }
 
-// update passes the conditions of all sources, and those in more, to the delays. r.mu must be held.
+// update recomputes the alarms from the conditions of all sources and the extra conditions in more. r.mu must be held.
 func (r *Registry) update(more ...api.Alarm) {
 	for _, source := range slices.Sorted(maps.Keys(r.bySource)) {
 		more = append(more, r.bySource[source]...)
@@ -83,7 +83,7 @@ func (r *Registry) List() []api.Alarm {
 	return r.delays.Alarms()
 }
 
-// Saved records that the cluster state has latched a, which is an element of List.
+// Saved records that the latched alarm a is now stored in the cluster state. a must be an element of List.
 func (r *Registry) Saved(a api.Alarm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

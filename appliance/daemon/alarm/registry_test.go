@@ -133,7 +133,7 @@ func TestRelayedReportKeepsAging(t *testing.T) {
 		for range 5 {
 			for _, pair := range [][2]*Registry{{b, a}, {a, b}} {
 				askedAt, reports := time.Now(), pair[1].Reports()
-				time.Sleep(time.Second) // the ping waits for a dead LAN
+				time.Sleep(time.Second) // simulates a ping that is delayed by a failed LAN
 				pair[0].Receive(askedAt, reports)
 			}
 		}

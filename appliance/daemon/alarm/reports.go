@@ -22,8 +22,9 @@ func (r *Registry) Contribute(add func(*api.HostReport)) {
 	r.contributors = append(r.contributors, add)
 }
 
-// Receive stores the reports of other hosts, unless newer ones are known. askedAt is when the request for them
-// was sent. Ages count from then, so a report that hosts pass back and forth never becomes younger.
+// Receive stores the reports of other hosts, unless newer ones are known. askedAt is when the request for them was
+// sent. Each report's age is counted back from askedAt, so a report that hosts pass back and forth never appears newer
+// than it is.
 func (r *Registry) Receive(askedAt time.Time, reports map[string]api.AgedReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -57,7 +58,7 @@ func (r *Registry) Reports() map[string]api.AgedReport {
 	return reports
 }
 
-// bounded returns the report cut to the bounds of api.HostReport.
+// bounded returns the report truncated to the size limits of api.HostReport.
 func bounded(r api.HostReport) api.HostReport {
 	n := min(len(r.Alarms), api.MaxReportedAlarms)
 	r.Omitted += len(r.Alarms) - n

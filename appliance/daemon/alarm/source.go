@@ -36,7 +36,7 @@ func (r *Registry) Watch(ctx context.Context, s Source, t Schedule) {
 			last = slices.DeleteFunc(last, func(a api.Alarm) bool { return a.ID == api.AlarmSourceUnreadable })
 			r.Set(s.Name(), append(last, unreadable(s, fmt.Sprintf("it has not answered within %v", t.Timeout)))...)
 			select {
-			case last = <-reading: // a late reading is still valid
+			case last = <-reading: // the result of a Read call is used even if it arrives after the timeout
 			case <-ctx.Done():
 			}
 		case <-ctx.Done():

@@ -29,7 +29,8 @@ func TestClaimsSurviveTheDaemon(t *testing.T) {
 	}
 }
 
-// The agent must learn of a damaged claim, so that it removes the file before it lets the guest go.
+// A claim file lets this host start a guest without a quorum. The agent must also learn of a damaged claim file, so
+// that it removes the file before it gives the guest up.
 func TestDamagedClaimGivesNoRight(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(dirOf(dir), 0o700); err != nil {
@@ -55,7 +56,8 @@ func TestListenTimeCoversTheFastestStream(t *testing.T) {
 	}
 }
 
-// FuzzClaim checks that any content of a claim's file gives a claim to that guest or no right.
+// FuzzClaim checks that decoding any content of a guest's claim file gives either a claim to that same guest, or an
+// empty claim that does not allow a start.
 func FuzzClaim(f *testing.F) {
 	f.Add([]byte(`{"version":1,"guest":"main1","epoch":1,"policy":"pinned"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

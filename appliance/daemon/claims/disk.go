@@ -19,7 +19,8 @@ import (
 const (
 	version = 1
 	suffix  = ".json"
-	// maxFileBytes has room for a definition in which JSON escapes every byte.
+	// maxFileBytes is the size limit of a claim file. It is enough for a guest definition in which JSON escapes every
+	// byte.
 	maxFileBytes = 8 * replicated.MaxDefinition
 )
 
@@ -38,7 +39,8 @@ func Load(stateDir string) (list []agent.Claim, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	// The previous daemon may have exited between a removal and its sync. A power cut must not bring that claim back.
+	// The previous daemon may have deleted a claim file and exited before it synced the directory. Sync now, so that a
+	// power cut cannot bring the file back.
 	if err = errors.Join(err, syncDir(dir)); err != nil {
 		return nil, fmt.Errorf("read this host's claims: %w", err)
 	}

@@ -34,13 +34,14 @@ type Deps struct {
 	Peer   func(host string) *rpc.Client
 }
 
-// Keeper carries out the agent's actions on claims.
+// Keeper stores, removes and checks this host's claims on behalf of the agent. A claim is the right to start a guest
+// without a quorum.
 type Keeper struct{ Deps }
 
 // New returns a Keeper. It panics if a dependency is missing.
 func New(d Deps) *Keeper { return &Keeper{service.Require(d)} }
 
-// Register adds the handler of other hosts' probes to mux.
+// Register adds to mux the handler that answers other hosts when they check whether their claim to a guest is valid.
 func (k *Keeper) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerCheckClaim, api.IgnoreCaller(func(_ context.Context, c agent.Claim) (api.ClaimCheck, error) {
 		return api.ClaimCheck{Objection: k.Loop.Snapshot().Objection(c)}, nil
@@ -88,7 +89,7 @@ func (k *Keeper) Probe(ctx context.Context, a agent.Probe) {
 	case !c.StoredBy(result.Hardware):
 		err = errors.New("this machine lacks the network ports of the machine that stored the claim")
 	}
-	// A claim that was replaced meanwhile gets no further probe, which would clear the alarm.
+	// Stop checking a claim that has been replaced in the meantime, because another check would clear the alarm.
 	if k.Loop.Snapshot().Probes(c.Guest) {
 		k.report(c.Guest, "cannot be started without a quorum", errorText(err))
 	}
@@ -102,8 +103,9 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// findRival listens on the station bus and asks the other hosts. It returns the first evidence that c is void, or ""
-// after the guest's listenTime. It returns an error if it could not listen for that long.
+// findRival looks for evidence that claim c is no longer valid, such as the guest running elsewhere. It listens on the
+// station bus and asks the other hosts. It returns the first evidence, or "" if there is none after the guest's
+// listenTime. It returns an error if it could not listen for that long.
 func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (string, error) {
 	g, err := k.Config.Current().ParseGuest("claim", []byte(c.Definition), nil)
 	if err != nil {
@@ -139,7 +141,8 @@ func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (string, error) {
 	return rival, errors.Join(err, ctx.Err())
 }
 
-// minListenTime covers guests that send about once a second, and the time that a host needs to reach a quorum.
+// minListenTime is the minimum time to listen for another running instance of a guest. It is long enough for guests
+// that send about once a second, and for a host to reach a quorum.
 const minListenTime = 3 * time.Second
 
 // listenTime returns how long a running instance of g needs to send at least two frames.

@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// partnerTimeout is how long a request waits for a partner that is briefly late, in addition to two pings.
+	// partnerTimeout is how long a request to interrupt a guest waits for the guest's redundant partner to recover, if
+	// the partner's frames are briefly late. The time for two pings is added to it.
 	partnerTimeout = time.Second
 	partnerPoll    = 20 * time.Millisecond
 )
 
-// Check returns the error that Submit would return for c in the given state. If c passes the gate only because of
-// c.Force, note is a clause for the user that states what is overridden.
+// Check returns the error that Submit would return for command c in the given state. If only c.Force lets c pass the
+// check that protects redundancy (the gate), note states for the user what is overridden.
 func (m *Member) Check(ctx context.Context, state replicated.State, c replicated.Command) (note string, err error) {
 	c = m.observed(ctx, state, c)
 	if err := replicated.Check(state, c).Err(); err != nil {
@@ -27,13 +28,14 @@ func (m *Member) Check(ctx context.Context, state replicated.State, c replicated
 	return note, nil
 }
 
-// observed returns c with this host's observations of the guests, if c must pass the gate of ha/replicated. Submit
-// calls it for every command, so that no endpoint can interrupt a guest without them.
+// observed adds this host's observations of the guests' health to c, if ha/replicated needs them to decide whether c
+// may interrupt a guest. Submit calls it for every command, so that no endpoint can skip that check.
 func (m *Member) observed(ctx context.Context, state replicated.State, c replicated.Command) replicated.Command {
 	if !state.Gated(c) {
 		return c
 	}
-	// Only a report that arrives after the request shows that the partner's server has not just failed.
+	// Use only reports that arrive after the request. An older one cannot show that the server of the guest's redundant
+	// partner is still up.
 	for began := time.Now(); ; {
 		c.Observations = new(m.Observe(state, time.Since(began)))
 		override, refused := state.Gate(c)

@@ -50,8 +50,8 @@ func TestLeaseAnswerWithoutWaiterIsDropped(t *testing.T) {
 	}
 }
 
-// The agent allows a stop only if the lease lasts for the budget plus agent.StopWithin (mayStop in ha/agent).
-// The gateway must not rely on that permission for any longer.
+// The agent allows a move to stop a guest only if the host's lease lasts for the guest's blackout budget plus
+// agent.StopWithin (mayStop in ha/agent). The migration process must not rely on that permission for any longer.
 func TestLeaseCoversGatewayStopPermission(t *testing.T) {
 	if covers := agent.StopWithin; move.LeaseCovers > covers {
 		t.Errorf("the gateway uses a stop permission for %v, but the lease covers only %v", move.LeaseCovers, covers)

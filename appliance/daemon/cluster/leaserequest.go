@@ -15,8 +15,8 @@ import (
 // A reachable leader responds within milliseconds, or later on slow hosts (see election_ms).
 const relayAfter = 300 * time.Millisecond
 
-// AskLease requests this host's lease and posts the response to the agent. If there is no response, it posts nothing.
-// The agent then retries, and each lease counts from the time of its own request.
+// AskLease asks the leader for this host's lease and posts the response to the agent. If there is no response, it posts
+// nothing, and the agent sends a new request. A lease runs from the time at which its request was sent.
 func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	if m.WatchdogErr() != nil {
 		return // a host without a watchdog must not run guests; the watchdog has reported the fault
@@ -133,7 +133,7 @@ func (d leaseRoutes) lease(ctx context.Context, r api.LeaseRequest) (api.LeaseAn
 			case refusal == nil || a.Decided:
 				refusal = &a.LeaseAnswer
 			}
-			relay() // also after a refusal: another host may know a newer leader
+			relay() // ask the other hosts even after a refusal, because one of them may know a newer leader
 		case <-wait.C:
 			relay()
 		}

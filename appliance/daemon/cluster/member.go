@@ -17,7 +17,8 @@ import (
 
 // Deps are the dependencies of a Member.
 type Deps struct {
-	// Observe returns whether each guest of the given state is able to trip, by reports of at most maxAge.
+	// Observe returns whether the protection function of each guest in the given state works. It uses only host reports
+	// that are at most maxAge old.
 	Observe func(s replicated.State, maxAge time.Duration) replicated.Observations
 
 	Log    *slog.Logger

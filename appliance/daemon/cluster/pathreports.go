@@ -8,8 +8,9 @@ import (
 	"bumpless/appliance/daemon/alarm/annunciator"
 )
 
-// PathTimeout returns how long a path must be unresponsive before an alarm is raised. By default that is 10 s, which is
-// shorter than the restart of a switch but longer than brief frame loss. It covers two of the slowest pings.
+// PathTimeout returns how long a network path must be unresponsive before an alarm is raised. By default that is 10 s,
+// which is shorter than the restart of a switch but longer than brief frame loss. It is long enough for two pings at
+// their slowest.
 func (m *Member) PathTimeout() time.Duration {
 	t := m.timing()
 	return max(10*time.Second, 2*(t.Lease/3+t.PetInterval))

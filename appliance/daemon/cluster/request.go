@@ -32,8 +32,9 @@ func (m *Member) Submit(ctx context.Context, c replicated.Command) error {
 	return nil
 }
 
-// acrossElection calls submit until the command has reached a leader's log, for up to leaderTimeout. A user's
-// request therefore survives a change of the leader. A command whose fate is unknown is never repeated.
+// acrossElection calls submit until the command has been appended to a leader's Raft log, for up to leaderTimeout. A
+// user's request therefore survives a change of the leader. A command that may already have been appended is never
+// repeated.
 func acrossElection(ctx context.Context, submit func() (replicated.Result, error)) (replicated.Result, error) {
 	const retryInterval = 50 * time.Millisecond
 	for end := time.Now().Add(leaderTimeout); ; {

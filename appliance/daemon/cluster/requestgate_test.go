@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// fakeLeader is an commandGate backed by an in-memory state machine that takes 10 ms to apply a command.
+// fakeLeader is a commandGate backed by an in-memory state machine that takes 10 ms to apply a command.
 type fakeLeader struct {
 	commandGate
 	mu        sync.Mutex

@@ -90,7 +90,8 @@ func (b *Backend) markAlarms(
 	}
 }
 
-// needsQuorum explains a refusal for the lack of a leader. It returns other errors unchanged.
+// needsQuorum adds an explanation for the user if err is a refusal because the cluster has no leader. It returns other
+// errors unchanged.
 func needsQuorum(action replicated.MarkAction, err error) error {
 	var refusal *api.Refusal
 	if !errors.As(err, &refusal) || refusal.Code != "no-leader" {
@@ -100,7 +101,7 @@ func needsQuorum(action replicated.MarkAction, err error) error {
 		"cannot %s an alarm without a quorum; `bumpless alarms` still lists them: %s", action, refusal.Text)}
 }
 
-// selectAlarms returns the command for the alarms in list that r names.
+// selectAlarms returns the Raft command that marks those alarms in list that the request r names.
 func selectAlarms(
 	list []annunciator.Entry, action replicated.MarkAction, r api.MarkRequest,
 ) (replicated.MarkAlarms, error) {
@@ -134,13 +135,13 @@ func selectAlarms(
 	return c, nil
 }
 
-// SaveAlarms proposes this host's latched alarms, until ctx ends. On the leader, it also records which hosts have
-// stopped answering. A failed proposal is repeated in the next round.
+// SaveAlarms stores this host's latched alarms in the cluster state, until ctx ends. On the leader, it also records
+// which hosts have stopped answering. If a Raft proposal fails, it is tried again later.
 func (b *Backend) SaveAlarms(ctx context.Context) {
 	submit := func(c replicated.Command) error {
 		c.Version, c.By = replicated.CommandVersion, requester(api.Caller{Name: b.Self, Role: api.HostRole})
 		if refused := replicated.Check(b.Loop.State(), c).Err(); refused != nil {
-			return refused // repeating it would fill the Raft log
+			return refused // proposing a rejected command again and again would fill the Raft log
 		}
 		return b.Cluster.Submit(ctx, c)
 	}

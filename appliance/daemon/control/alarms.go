@@ -14,7 +14,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// alarmInterval bounds the error in the start time of an alarm that follows from the cluster state.
+// alarmInterval is how often alarms are derived from the cluster state. Their start times can be late by this much.
 const alarmInterval = 500 * time.Millisecond
 
 // WatchAlarms updates the alarms that follow from the lease, the Raft log and the cluster state, and logs each change

@@ -76,7 +76,7 @@ func TestSelectAlarms(t *testing.T) {
 	for _, tt := range []struct {
 		action  replicated.MarkAction
 		request api.MarkRequest
-		want    string // the subjects, or the code of the refusal
+		want    string // the expected subjects of the alarms, or the expected error code
 	}{
 		{replicated.Acknowledge, api.MarkRequest{All: true}, "bay a"},
 		{replicated.Acknowledge, api.MarkRequest{ID: delays}, "a b"},

@@ -41,7 +41,7 @@ type Deps struct {
 	StreamMonitor *stationbus.Monitor // observes the guests' streams on the station bus
 	VCPUs         *monitor.VCPUWait   // measures how long local vCPUs wait for a CPU
 	Heartbeats    *monitor.Heartbeats
-	Supervisor    *monitor.Supervisor // knows whether each guest is able to trip
+	Supervisor    *monitor.Supervisor // knows whether each guest's protection function works
 }
 
 // Backend handles users' requests, from the local socket and from the network API.
@@ -49,7 +49,7 @@ type Backend struct {
 	Deps
 
 	alarmsMu sync.Mutex                // serialises refreshAlarms, and guards setAside
-	setAside string                    // the raftlog.Health.SetAside that was last latched
+	setAside string                    // the value of raftlog.Health.SetAside for which an alarm was last raised
 	checked  atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
 }
 

@@ -59,8 +59,8 @@ func (b *Backend) Cancel(ctx context.Context, by api.Caller, r api.CancelRequest
 	return api.Accepted{Text: "the drain is cancelled, and host " + r.Name + " is in service", Plan: lines}, nil
 }
 
-// cancellation returns the command for a request. For a guest that is not being moved, it refuses with the outcome of
-// the guest's last move.
+// cancellation returns the Raft command that cancels the requested move. If the guest is not being moved, it returns an
+// error that states the outcome of the guest's last move.
 func cancellation(s replicated.State, r api.CancelRequest) (replicated.Cancel, error) {
 	if m, moving := s.Moves[r.Name]; moving {
 		return replicated.Cancel{Move: m.ID, Reason: r.Reason}, nil

@@ -15,7 +15,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// configEdit is a change of the configuration. Every request that changes settings or guests is one.
+// configEdit is a change of the configuration. Every request that changes settings or guests is expressed as one.
 type configEdit struct {
 	// apply returns the new configuration, given the newest state and its configuration.
 	apply func(replicated.State, config.Site) (config.Site, error)
@@ -67,7 +67,7 @@ func (b *Backend) prepareEdit(
 	if err != nil {
 		return c, r, err
 	}
-	// Every host parses the canonical form, so that is the text that must be valid.
+	// Validate the configuration in its canonical form, because that is the text that every host will parse.
 	if next, err = config.Parse("after the change", next.YAML()); err != nil {
 		return c, r, refuse(replicated.Malformed, "%v", config.WithoutPositions(err))
 	}
@@ -78,8 +78,8 @@ func (b *Backend) prepareEdit(
 	if err := siteconfig.Check(state, old, next); err != nil {
 		return c, r, refuse(replicated.NotAllowed, "%v", err)
 	}
-	// This daemon still uses the addresses of its start, as its peers may: two changes in a row, without
-	// restarts in between, must not replace all of a host's addresses either.
+	// A daemon keeps using the host addresses that it was started with. So also compare the new addresses with those:
+	// two changes in a row, without a restart in between, must not replace all of a host's addresses.
 	if err := next.CheckAddresses(b.Config.Current().Site, state.IsMember); err != nil {
 		return c, r, refuse(replicated.NotAllowed, "restart the daemons for the previous change of addresses first: %v",
 			err)
@@ -145,8 +145,8 @@ func (b *Backend) checkBinary(ctx context.Context, old, next config.Site) error 
 	return nil
 }
 
-// budgetNotes returns a note for each guest that cannot be moved within its budget under next, unless neither
-// the guest nor the reason has changed.
+// budgetNotes returns a note for each guest that cannot be moved within its blackout budget under the configuration
+// next. It omits a guest that is unchanged and already had the same problem.
 func budgetNotes(old, next config.Site) (notes []string) {
 	for _, g := range next.Guests {
 		was, _ := old.Guest(g.Name)

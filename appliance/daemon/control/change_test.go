@@ -18,7 +18,7 @@ func TestConfigChangeNotesItsConsequences(t *testing.T) {
 	}
 	for _, c := range []struct {
 		edit func(*config.Site)
-		want string // in the notes; "" for none
+		want string // text expected in the notes; "" if no note is expected
 	}{
 		{func(s *config.Site) { s.Move.Connections++ }, ""},
 		{func(s *config.Site) { s.Move.ResumeLatencyMs = 290 },

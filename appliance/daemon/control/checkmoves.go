@@ -10,7 +10,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checkMovesInterval is how soon automatic moves take an updated QEMU or a replaced CPU into account.
+// checkMovesInterval is how often the leader asks the hosts which moves they would refuse. An updated QEMU or a
+// replaced CPU affects automatic moves after at most this time.
 const checkMovesInterval = time.Minute
 
 // CheckMoves periodically asks the hosts which moves they would refuse, so that automatic moves choose a destination

@@ -68,7 +68,9 @@ func (b *Backend) rollbackConfig(
 	if err != nil {
 		return api.ConfigResult{}, err
 	}
-	if r.Revision == 0 { // pin the base, so that a concurrent change cannot alter which revision is "the previous one"
+	// read the current revision number once, so that a concurrent change cannot alter which revision is the previous
+	// one
+	if r.Revision == 0 {
 		r.Base = cmp.Or(r.Base, int(state.Config.Revision))
 		if r.Base == 1 {
 			return api.ConfigResult{}, refuse(replicated.NotFound,

@@ -25,7 +25,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	// The leader repeats this check, unless it runs an older release.
+	// The leader makes the same check, but a leader that runs an older release does not.
 	if refused := replicated.Admit(state, b.Cluster.UnreachableServers(ctx, b.Raft.Leader()), c); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}

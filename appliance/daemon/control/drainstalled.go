@@ -12,7 +12,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// stallCheckInterval is the interval at which an idle drain is checked for a stall.
+// stallCheckInterval is how often a drain with no move in progress is checked for guests that cannot leave the host.
 const stallCheckInterval = 500 * time.Millisecond
 
 // stalled returns the reason why none of the guests left on a draining host can move. It returns "" if a guest may
@@ -48,8 +48,8 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 		strings.Join(left, ", "), again, host)
 }
 
-// outlook returns a function that fetches the leader's explanation for a guest. The function reports false without a
-// leader, because only the leader knows which hosts are reachable.
+// outlook returns a function that asks the leader why a guest is or is not moving. The function reports false if there
+// is no leader, because only the leader knows which hosts are reachable.
 func (b *Backend) outlook(ctx context.Context) func(guest string) (plan.Explanation, bool) {
 	return func(guest string) (plan.Explanation, bool) {
 		list, err := b.explain(ctx, guest)

@@ -20,7 +20,7 @@ func TestOnlyEngineerMayAttachHostFiles(t *testing.T) {
 	for _, c := range []struct {
 		name, role string
 		was, g     config.Guest
-		want       string // in the refusal; "" for none
+		want       string // text expected in the error; "" if no error is expected
 	}{
 		{"an operator changes the memory", api.Operator, had, with(disk), ""},
 		{"an operator removes the disk", api.Operator, had, with(), ""},

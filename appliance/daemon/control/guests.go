@@ -132,7 +132,8 @@ func (b *Backend) admitGuest(
 	if err := cmp.Or(checkHostFiles(by, was, g), checkSupervision(by, was, g)); err != nil {
 		return nil, err
 	}
-	// The state does not know where the local disks of a stopped guest are if it gets them back, as in a rollback.
+	// A change such as a rollback can give a stopped guest its local disks back. The cluster state then does not know
+	// which host has them.
 	gainsDisks := define.LocalDisk && !instances.HasLocalDisk(was) && state.Guests[g.Name].Owner == ""
 	ask := api.CheckGuestRequest{Definition: define.Definition, New: !known || gainsDisks, DisksPending: e.dryRun}
 	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {

@@ -72,7 +72,8 @@ func unknownHealth(host, reason string) api.HostHealth {
 	}
 }
 
-// acceptFinding handles api.AcceptFinding. The acceptance is part of the configuration, so it has a history.
+// acceptFinding handles api.AcceptFinding, with which a user accepts a known hardware problem. The acceptance is stored
+// in the configuration, so it appears in the configuration's history.
 func (b *Backend) acceptFinding(ctx context.Context, by api.Caller, r api.AcceptRequest) (api.Accepted, error) {
 	var accepted []config.AcceptedFinding
 	text := fmt.Sprintf("the findings of %s on %s count again", r.Component, r.Host)
@@ -108,7 +109,7 @@ func (b *Backend) acceptFinding(ctx context.Context, by api.Caller, r api.Accept
 	return api.Accepted{Text: text}, nil
 }
 
-// findingFor returns the one active finding that r names.
+// findingFor returns the active hardware problem that the request r names. Exactly one must match.
 func (b *Backend) findingFor(ctx context.Context, r api.AcceptRequest) (health.Finding, error) {
 	if r.Host == "" {
 		return health.Finding{}, refuse(replicated.Malformed, "the request names no host")

@@ -11,12 +11,12 @@ import (
 	"bumpless/ha/plan"
 )
 
-// observed is what this daemon knows about the site in addition to its agent's facts.
+// observed holds what this daemon has observed about the site, beyond what its agent knows.
 type observed struct {
 	site   config.Site
 	self   string
 	leader string
-	// lastContacts is the leader's time since each server's last lease, in seconds. It is nil if no leader answers.
+	// lastContacts holds the seconds since the leader last granted each server a lease. It is nil if no leader answers.
 	lastContacts map[string]float64
 	paths        []api.HostPaths
 	votes        map[string]bool
@@ -40,7 +40,7 @@ func (b *Backend) facts(a agent.Agent, leader string, lastContacts map[string]fl
 	return o.complete(a.Facts(clock.Now()))
 }
 
-// complete adds the observations to f, which it modifies.
+// complete adds this daemon's observations to the planner's input f, which it modifies.
 func (o observed) complete(f plan.Facts) plan.Facts {
 	if f.Leader = ""; o.lastContacts != nil {
 		f.Leader = o.leader

@@ -9,7 +9,8 @@ import (
 	"bumpless/appliance/api/rpc"
 )
 
-// Machine forwards the requests about an appliance to its machine process, which listens at Socket.
+// Machine forwards API requests about the appliance itself to the separate process that manages the machine. That
+// process listens at Socket.
 type Machine struct{ Socket string }
 
 // Register adds the handlers of the appliance to mux.

@@ -48,8 +48,8 @@ func overdueAlarms(s replicated.State, now time.Time) (alarms []api.Alarm) {
 	return alarms
 }
 
-// cannotLoseAlarms returns an alarm for each server whose loss would keep a guest down. It omits the gaps that are
-// intended, and those that a move, maintenance or another alarm explains.
+// cannotLoseAlarms returns an alarm for each server whose failure would leave a guest unable to restart elsewhere. It
+// omits cases in which that is intended, or is explained by a move, by maintenance or by another alarm.
 func cannotLoseAlarms(f plan.Facts) (alarms []api.Alarm) {
 	if len(f.Moves) > 0 || slices.ContainsFunc(f.Hosts, func(h plan.Host) bool {
 		return h.Service != "removed" && h.Sleep != "asleep" && (h.Service != "" || !h.Contact)

@@ -12,7 +12,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// referenceFacts returns the reference site. main1 and the gateway run on host a, and main2 on host b.
+// referenceFacts returns a typical site. The guests named main1 and gateway run on host a, and main2 on host b.
 func referenceFacts() plan.Facts {
 	host := func(name string) plan.Host {
 		return plan.Host{Name: name, Server: name != "w", Contact: true, Votes: true, MemoryMiB: 4096}

@@ -55,7 +55,8 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 		done += fmt.Sprintf(". No guest is started before the failover delay of %v is over",
 			b.Loop.Snapshot().TimingBound().FailoverDelay().Round(time.Second))
 	}
-	// A script's next command needs the first revision of the configuration, which the leader commits.
+	// Wait for the leader to commit the first revision of the configuration, because the next command in a user's
+	// script may need it.
 	wait, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(cluster.ProposeTimeout))
 	defer cancel()
 	for !r.DryRun && b.Loop.State().Config.Revision == 0 && clock.Pause(wait, 10*time.Millisecond) {
@@ -104,7 +105,8 @@ func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRe
 	})
 }
 
-// changeMembers checks and proposes the command that fill completes. fill returns the text of the response.
+// changeMembers checks and proposes a Raft command that changes the site's hosts. The callback fill sets the command's
+// fields and returns the text of the response.
 func (b *Backend) changeMembers(
 	ctx context.Context, by api.Caller, r api.MemberRequest,
 	fill func(replicated.State, *replicated.Command) (string, error),

@@ -82,7 +82,8 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 	}, nil
 }
 
-// sharingNote describes the consequences of a user's move of g to its partner's host. It is "" for any other move.
+// sharingNote describes the consequences if a user moves guest g to the host on which its redundant partner runs. It
+// returns "" for any other move.
 func (b *Backend) sharingNote(s replicated.State, g replicated.Guest, to string) string {
 	partner := s.PartnerOn(to, g)
 	if partner == "" {

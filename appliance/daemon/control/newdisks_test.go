@@ -13,7 +13,7 @@ func TestNewGuestWithUnusableDisksIsRefused(t *testing.T) {
 		name   string
 		check  api.GuestCheck
 		starts bool
-		want   string // in the refusal; "" for none
+		want   string // text expected in the error; "" if no error is expected
 	}{
 		{"the disks are not in use", api.GuestCheck{HasDisks: true}, true, ""},
 		{"libvirt runs it", api.GuestCheck{DisksInUse: busy}, true, "virsh shutdown g"},

@@ -13,15 +13,17 @@ import (
 )
 
 // preflight runs the hosts' checks for a move before the move is proposed: QEMU, memory, station bus and resume
-// latency. It queries each host once. Memory that one move needs is subtracted for the following moves.
+// latency. It queries each host once. When it checks several moves, the memory that one needs on its destination counts
+// as used for the later ones.
 type preflight struct {
 	ask      func(host string) (instances.Capabilities, error)
 	specs    map[string]vm.Spec
 	servers  []string
 	marginMs int
-	fixedMs  func(guest string, at vm.Capabilities) int // blackout time other than sending pages
-	timing   agent.Timing
-	answers  map[string]answer
+	// estimates the part of the blackout, in ms, that is not spent sending memory pages
+	fixedMs func(guest string, at vm.Capabilities) int
+	timing  agent.Timing
+	answers map[string]answer
 }
 
 type answer struct {
@@ -106,7 +108,7 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	return resumeLatencyMs, nil
 }
 
-// needMs returns the part of a guest's budget that a move to the host needs in addition to the memory transfer.
+// needMs returns how many ms of the guest's blackout budget a move to the host needs besides the memory transfer.
 func (p *preflight) needMs(guest string, there answer) int {
 	return p.marginMs + there.ResumeLatencyMs[guest] + p.fixedMs(guest, there.Capabilities.Capabilities)
 }

@@ -137,7 +137,7 @@ func TestDryRunShowsResumeLatency(t *testing.T) {
 	}
 }
 
-// An unreachable host is a temporary condition, so it is not listed.
+// Moves to an unreachable host are not listed as refused, because that condition is temporary.
 func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 	hosts := twoHosts()
 	a, b := hosts["host-a"], hosts["host-b"]

@@ -11,7 +11,7 @@ import (
 
 const (
 	pollInterval = 50 * time.Millisecond
-	// lineBacklog is the number of buffered progress lines. A slow client blocks its connection, not the gateway.
+	// lineBacklog is the number of buffered progress lines, so that a slow client does not block the migration process.
 	lineBacklog = 256
 	// resultTimeout is how long to wait for the source host's statistics after the cluster state shows the outcome.
 	resultTimeout = time.Second
@@ -88,7 +88,8 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, send func(a
 			is, ok := b.Loop.State().FindMove(m.ID)
 			if ok && is.Phase != phase {
 				phase = is.Phase
-				// The Ready phase is not reported, because the source's gateway sends its own progress next.
+				// The move's Ready phase is not reported, because the migration process on the source sends its own
+				// progress next.
 				if phase == replicated.Preparing || phase == replicated.InDoubt {
 					send(line(string(phase)))
 				}
@@ -130,7 +131,7 @@ func (b *Backend) firstFrame(ctx context.Context, m replicated.Move) (first *api
 	return first
 }
 
-// linesOf returns a function that streams the progress of a move from the gateway on the given host.
+// linesOf returns a function that streams the progress of a move from the migration process on the given host.
 func (b *Backend) linesOf(host string) func(context.Context, api.ProgressRequest, func(api.Progress)) error {
 	if host == b.Self {
 		return b.Moves.LocalProgress
@@ -140,7 +141,7 @@ func (b *Backend) linesOf(host string) func(context.Context, api.ProgressRequest
 	}
 }
 
-// sourceLines sends the progress lines of the move's source gateway, local or remote, to lines.
+// sourceLines sends the progress of the migration process on the move's source to lines. The source may be any host.
 func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan<- api.Progress) {
 	err := b.linesOf(m.From)(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
 		select {

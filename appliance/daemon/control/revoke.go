@@ -27,7 +27,8 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 		Version:           replicated.CommandVersion,
 		By:                requester(by),
 		RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Host: host, Reason: r.Reason},
-		Force:             r.Force && by.Role == api.Engineer, // a SECADM may cost a host its lease, but not a bay
+		// only an engineer may force this: a security administrator must not leave a bay without protection
+		Force: r.Force && by.Role == api.Engineer,
 	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {

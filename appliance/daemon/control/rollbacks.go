@@ -10,18 +10,18 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Rollbacks is the alarm.Source of the versions that an appliance has rolled back.
+// Rollbacks is the alarm.Source that reports firmware updates that this appliance has rolled back.
 type Rollbacks struct {
 	Self   string
-	Socket string // of the machine process; a host that was installed by hand has none
+	Socket string // socket of the process that manages the appliance; a host that was installed by hand has none
 	State  func() replicated.State
 }
 
 // Name implements alarm.Source.
 func (Rollbacks) Name() string { return "installed versions" }
 
-// Read implements alarm.Source. An appliance keeps its list of refused versions, so Read returns only those that the
-// cluster state has not latched yet.
+// Read implements alarm.Source. An appliance keeps listing the firmware versions that it has rolled back, so Read
+// returns only those for which the cluster state has no alarm yet.
 func (r Rollbacks) Read(ctx context.Context) ([]api.Alarm, error) {
 	if _, err := os.Stat(r.Socket); err != nil {
 		return nil, nil

@@ -24,7 +24,8 @@ import (
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	leader := b.Raft.Leader()
 	lastContacts := b.Cluster.LastContacts(ctx, leader)
-	agent := b.Loop.Snapshot() // taken after Silences, which is slow if the leader is unreachable
+	// taken after asking the leader for its last contacts, which is slow if the leader is unreachable
+	agent := b.Loop.Snapshot()
 	view, state := agent.View(clock.Now()), agent.State()
 	hosts, guests := statusLists(state, view, lastContacts)
 	evidence := b.Supervisor.Evidence()
@@ -64,7 +65,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	return s, nil
 }
 
-// machineNotes returns the status notes of an appliance. Other hosts do not have the file and get no notes.
+// machineNotes reads the status notes that an appliance keeps in a file. It returns none on a host without that file.
 func machineNotes(path string) []string {
 	b, _ := os.ReadFile(path)
 	return strings.FieldsFunc(string(b), func(c rune) bool { return c == '\n' })
@@ -193,8 +194,8 @@ func (b *Backend) startError(ctx context.Context, r api.ExplainRequest, g replic
 	return ""
 }
 
-// xenBudget explains which part of a Xen guest's budget is guaranteed and how much of it xl needs. last holds the
-// hosts' latest capabilities, or is nil.
+// xenBudget explains which part of a Xen guest's blackout budget is guaranteed, and how much of the budget Xen's xl
+// tool needs. last holds the hosts' latest capabilities, or is nil.
 func xenBudget(g replicated.Guest, last *preflight) string {
 	text := "under Xen, a move verifies the guest's memory and sends COMMIT within the budget, or is rolled back; " +
 		"the time that xl then takes to resume the guest is not bounded"

@@ -20,7 +20,8 @@ type Site interface {
 	// Hold takes the site-wide drill lock until end is called. If the lock is lost, held is cancelled with ErrLost
 	// and another host finishes the drill.
 	Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error)
-	// Check returns the error that Hold would return now. forced is a clause that states what r.Force overrides.
+	// Check returns the error that Hold would return now, without taking the lock. forced states which
+	// objection r.Force overrides.
 	Check(ctx context.Context, by api.Caller, r api.DrillRequest) (forced string, err error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
 	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
@@ -39,7 +40,7 @@ type Site interface {
 // plan describes what a drill will do and its pass criteria. It is fixed before the drill starts.
 type plan struct {
 	text   string   // what happens, in a sentence
-	claim  string   // the promise that the drill tests
+	claim  string   // the guarantee of the product that the drill tests
 	hosts  []string // the hosts under test
 	guests []string // the guests to measure
 	down   []string // the guests that the drill stops
@@ -67,7 +68,7 @@ type drill struct {
 	status  api.Status // the site's status when the drill was planned
 	onLine  func(api.DrillLine)
 	steps   []audit.Step
-	forced  bool // the drill passes the gate only because of --force
+	forced  bool // the drill would be refused for lack of redundancy without --force
 	// unmeasurable holds the guests whose blackout no host could measure when the drill was planned.
 	unmeasurable map[string]bool
 }
@@ -218,7 +219,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed",
 			len(d.request.Reason), audit.MaxNote)
 	}
-	// The gate comes first, because its refusal names the partner.
+	// Check the guests' redundant partners first, because that refusal is more specific: it names the partner.
 	forced, err := d.Check(ctx, d.by, d.request)
 	if err != nil {
 		return plan{}, err
@@ -239,7 +240,7 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	return p, nil
 }
 
-// Status returns the site's status, with the redundancy that applies to this drill.
+// Status returns the site's status, with its redundancy evaluated for this particular drill.
 func (d *drill) Status(ctx context.Context) (api.Status, error) {
 	s, err := d.Site.Status(ctx)
 	if d.forced {
@@ -257,7 +258,8 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 		if d.status, err = d.Status(ctx); err != nil {
 			return err
 		}
-		redundancy := d.status.Redundancy.IgnoringPartners() // Check and Hold have the rule for partners
+		// Check and Hold already verify the guests' redundant partners
+		redundancy := d.status.Redundancy.IgnoringPartners()
 		if redundancy.Redundant {
 			return nil
 		}

@@ -27,7 +27,7 @@ type fakeSite struct {
 	written    []audit.Record
 }
 
-// paths returns the paths to a host, given the seconds since the last contact on each LAN.
+// paths returns the status of the network paths to a host, given the seconds since the last contact on each LAN.
 func paths(host string, silentS ...float64) api.HostPaths {
 	p := api.HostPaths{Host: host}
 	for i := range silentS {
@@ -97,7 +97,7 @@ func (s site) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	return s.sign(ctx, s, d)
 }
 
-// sign completes a draft with the measurements of from, as the recorder does.
+// sign completes a draft audit record with the measurements of from, as the real recorder does.
 func (f *fakeSite) sign(ctx context.Context, from Site, d audit.Draft) (audit.Record, error) {
 	d.ID = "w-abcd-1"
 	d.Hosts, d.Measured = from.Measurements(ctx, time.Since(d.Since), d.Guests)

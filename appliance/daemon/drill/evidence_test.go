@@ -14,13 +14,13 @@ import (
 
 const never = 1000 * time.Hour
 
-// bootingSite has one guest that sends a frame every 10 ms. Every fault and every move costs it its instance. The new
-// instance is silent for the time boot.
+// bootingSite is a fake site with one guest that sends a frame every 10 ms. Every fault and every move kills the
+// guest's instance. The new instance sends nothing until the duration boot has passed.
 type bootingSite struct {
 	site
 	boot      time.Duration
 	listening bool
-	// The old instance sent its last frame at killed, and the new one starts at started on the host owner.
+	// killed is when the old instance sent its last frame. started is when the new instance starts, on the host owner.
 	killed, started time.Time
 	owner           string
 	hostBack        time.Time // when host a answers again
@@ -32,7 +32,7 @@ func (s *bootingSite) kill(downFor time.Duration, owner string) {
 	}
 }
 
-// loseHost takes host a away for 40 s. A pinned guest waits for it.
+// loseHost makes host a unreachable for 40 s. A guest that is pinned to that host restarts only when it is back.
 func (s *bootingSite) loseHost() {
 	s.hostBack = time.Now().Add(40 * time.Second)
 	if s.Guests[0].Failover == "pinned" {
@@ -81,7 +81,8 @@ func (s *bootingSite) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (
 	return api.Accepted{Move: "g-2"}, nil
 }
 
-// Measurements extends the period by 1 s, as a host may. It can then contain frames of the old instance.
+// Measurements measures over a period that is 1 s longer than requested, as a real host may. The period can then
+// contain frames that the guest sent before its restart.
 func (s *bootingSite) Measurements(
 	_ context.Context, ago time.Duration, _ []string,
 ) ([]audit.Host, []audit.Measurement) {
@@ -109,7 +110,7 @@ func (s *bootingSite) Write(ctx context.Context, d audit.Draft) (audit.Record, e
 	return s.sign(ctx, s, d)
 }
 
-// drillOn runs a drill on a bootingSite. It checks that the user sees the verdict that is signed.
+// drillOn runs a drill on a bootingSite. It checks that the user sees the same verdict as the signed audit record has.
 func drillOn(t *testing.T, s *bootingSite, kind string) (r audit.Record) {
 	s.Paths = []api.HostPaths{paths("a", 0, 0), paths("b", 0, 0)}
 	request := api.DrillRequest{Kind: kind, Target: "a", Force: true}

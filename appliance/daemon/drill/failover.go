@@ -42,8 +42,8 @@ func planFailover(_ context.Context, d *drill) (plan, error) {
 	}, nil
 }
 
-// awaitRestart waits up to limit until the guests, as they were before the drill, have new instances. It then waits
-// for a frame of each new instance, for as long as the guest may take to boot.
+// awaitRestart waits up to limit until each of the given guests has a newer instance than before the drill. It then
+// waits for a frame from each new instance, for as long as the guest may take to boot.
 func (d *drill) awaitRestart(ctx context.Context, limit time.Duration, guests ...api.Guest) error {
 	err := d.await(ctx, limit, func(s api.Status) string {
 		for _, g := range guests {
@@ -56,7 +56,8 @@ func (d *drill) awaitRestart(ctx context.Context, limit time.Duration, guests ..
 	if err != nil {
 		return err
 	}
-	// An instance gets its epoch only when the previous one is dead, so every later frame is from the new instance.
+	// The cluster assigns a new instance number (epoch) only when the previous instance is dead. So every frame from
+	// now on comes from the new instance.
 	started := time.Now()
 	for _, g := range guests {
 		if d.unmeasurable[g.Name] {

@@ -94,7 +94,8 @@ func planLoss(d *drill, text string) (plan, error) {
 	return p, nil
 }
 
-// await polls the site's status until missing returns "". On timeout, the error contains the last result of missing.
+// await polls the site's status until the callback missing, which describes what is still awaited, returns "". On
+// timeout, the error contains the last description.
 func (d *drill) await(ctx context.Context, limit time.Duration, missing func(api.Status) string) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -116,7 +117,8 @@ func (d *drill) takeoverLimit() time.Duration {
 	return time.Duration(d.status.FailoverDelayS*float64(time.Second)) + takeoverTime
 }
 
-// guestsOfLost returns the guests of the host that other hosts take over, and those that wait for the host's return.
+// guestsOfLost splits the guests of a failed host into those that fail over to other hosts and those that wait for the
+// host's return.
 func (d *drill) guestsOfLost(host string) (takenOver, waiting []api.Guest) {
 	guests, _ := guestsOn(d.status, host)
 	for _, g := range guests {

@@ -33,8 +33,8 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 			}
 			return d.move(ctx, g, g.Owner)
 		},
-		// If the guest exceeded its budget or failed to move back, do not interrupt it again. An operator should
-		// investigate first.
+		// If the guest exceeded its blackout budget or failed to move back, do not interrupt it with another move. An
+		// operator should investigate first.
 		restore: func(ctx context.Context, d *drill) error { return d.checkOwner(ctx, g.Name, g.Owner) },
 	}, nil
 }

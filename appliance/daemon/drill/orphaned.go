@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/host/clock"
 )
 
-// Orphaned is a drill whose runner failed before the drill finished.
+// Orphaned is a drill that was left unfinished because the host or daemon that ran it failed.
 type Orphaned struct {
 	Kind, Target string
 	By           api.Caller // the user who requested the drill
@@ -24,8 +24,8 @@ const (
 	powerRetryDelay = 5 * time.Second
 )
 
-// End finishes an orphaned drill. It undoes the injected fault and writes the record. Guests stay where they are,
-// because their original placement was lost with the runner.
+// End finishes a drill whose host or daemon has failed. It undoes the injected fault and writes the audit record.
+// Guests stay where they are, because only the failed daemon knew where they ran before the drill.
 func (l Orphaned) End(ctx context.Context, s Site) error {
 	d := &drill{Site: s, by: l.By, onLine: func(api.DrillLine) {}}
 	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Runner)
@@ -75,7 +75,7 @@ func (d *drill) undoFault(ctx context.Context, l Orphaned) error {
 		}
 		d.step("host %s is switched on", l.Target)
 	}
-	// Wait only for the drill's target. The host that ran the drill may stay down for longer.
+	// Wait only for the host on which the fault was injected. The host that ran the drill may stay down for longer.
 	err := d.await(ctx, rejoinTimeout, func(s api.Status) string {
 		for _, reason := range s.Redundancy.Reasons {
 			if reason.Subject.Host == l.Target {

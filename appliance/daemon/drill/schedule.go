@@ -7,7 +7,8 @@ import (
 	"bumpless/appliance/config"
 )
 
-// early is how far ahead of its due time a drill may run, so that it does not miss today's window.
+// early is how long before its due time a scheduled drill may run. Without it, a drill that falls due just after its
+// permitted time of day would be a day late.
 const early = 12 * time.Hour
 
 // Name returns the name under which a drill appears in records.

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/audit"
 )
 
-// freshS is the age, in seconds, up to which a contact proves that a host or a LAN works.
+// freshS is the maximum age, in seconds, of the last answer from a host or over a LAN that still counts as working.
 const freshS = 3.0
 
 // LANMayFail reports whether a host would still reach a majority of the site without the given LAN (0 is LAN A).

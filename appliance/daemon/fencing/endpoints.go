@@ -6,7 +6,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// Register adds the handlers of power saving to mux.
+// Register adds to mux the handler with which the leader asks this host to switch itself off to save power.
 func (f *Fences) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerSleep, func(context.Context, api.Caller, api.Nothing) (api.Nothing, error) {
 		return api.Nothing{}, f.Sleep()

@@ -46,14 +46,15 @@ type Fences struct {
 	FencesDeps
 
 	mu       sync.Mutex
-	snapshot *config.Snapshot        // the configuration that opened was built from
+	snapshot *config.Snapshot        // the configuration from which the devices in the field opened were created
 	opened   map[string]*fenceDevice // by host; replaced, never modified
 }
 
 // NewFences returns a Fences. It panics if a dependency is missing.
 func NewFences(d FencesDeps) *Fences { return &Fences{FencesDeps: service.Require(d)} }
 
-// fenceDevice is one host's fence device, with the readings that show whether it really controls that host.
+// fenceDevice is the device that switches one host's power, such as a BMC. It also holds the power readings that show
+// whether the device really controls that host.
 type fenceDevice struct {
 	host   config.Host
 	device fence.Device
@@ -80,9 +81,9 @@ const (
 // one is left for operators and sensors. In a larger site, only the leader keeps its session open.
 const maxSessions = 3
 
-// devices returns the fence devices of the current configuration, by host. A device whose settings have changed is
-// a new device: it proves nothing until it has read "on" while its host answered. A device that cannot be opened is
-// left out, so the failover delay applies to its host.
+// devices returns the fence devices of the current configuration, by host. A device whose settings have changed must be
+// verified again: its readings are not trusted until it has read "on" while its host answered. A device that cannot be
+// opened is left out, so its host's guests fail over only after the full failover delay.
 func (fs *Fences) devices() map[string]*fenceDevice {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -191,8 +192,8 @@ func (fs *Fences) Usable(host string) bool {
 	return ok && d.usable.Load()
 }
 
-// pause waits until the next poll of the device. The wait is short while the device is unverified, for example
-// after its host was switched off.
+// pause waits until the next poll of the fence device. The wait is short while it is not yet verified that the device
+// controls its host, for example after the host was switched off.
 func (fs *Fences) pause(ctx context.Context, d *fenceDevice, usable bool) {
 	for waited := time.Duration(0); ctx.Err() == nil && waited < pollInterval; waited += fastPollInterval {
 		select {
@@ -224,7 +225,8 @@ func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
 	}
 }
 
-// ReadPower executes agent.ReadPower. It reports the host as off only if a verified device reads "off".
+// ReadPower executes agent.ReadPower. It reports the host as off only if the fence device reads "off" and is verified
+// to control that host.
 func (fs *Fences) ReadPower(ctx context.Context, a agent.ReadPower) {
 	d, ok := fs.devices()[a.Host]
 	if !ok {
@@ -243,7 +245,8 @@ func (d *fenceDevice) reads(tookMs float64) string {
 	return fmt.Sprintf("its %s device %s reads \"off\" (in %.0f ms)", d.host.Fence.Kind, d.host.Fence.Address, tookMs)
 }
 
-// Fence switches a host off. It does nothing if the device is unverified, because it might control another machine.
+// Fence switches a host off through its fence device. It does nothing unless the device is verified to control that
+// host, because it might switch off another machine.
 func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 	d, ok := fs.devices()[a.Host]
 	if !ok || !d.verified() {

@@ -199,7 +199,7 @@ func TestFenceFromEarlierTermIsCancelled(t *testing.T) {
 	}
 }
 
-// Many BMCs have four sessions. Five hosts that keep one each would lock one another out.
+// Many BMCs allow only four sessions. If five hosts kept one open each, they would lock one another out.
 func TestOnlyLeaderKeepsSessionInLargeSite(t *testing.T) {
 	for _, c := range []struct {
 		hosts int

@@ -68,7 +68,7 @@ func sendMagic(port string, to net.HardwareAddr) error {
 		return err
 	}
 	defer c.Close()
-	// Broadcast, because switches have forgotten the sleeping port.
+	// Broadcast the packet, because the switches no longer know the port of a host that is switched off.
 	broadcast := ether.Addr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	return c.Send(ether.Frame{
 		Dst:       broadcast,
@@ -97,7 +97,8 @@ func (fs *Fences) askToSleep(ctx context.Context, a agent.PowerDown) {
 // powerOffDelay delays the power-off, so that the response to the leader is sent first.
 const powerOffDelay = time.Second
 
-// Sleep switches this host off after the leader has emptied it. It refuses if the host could not be woken again.
+// Sleep switches this host off to save power, after the leader has moved its guests away. It refuses if the host could
+// not be woken again.
 func (fs *Fences) Sleep() error {
 	if err := fs.maySleep(); err != nil {
 		return &api.Refusal{Code: "busy", Text: fmt.Sprintf("host %s stays on: %v", fs.Self, err)}

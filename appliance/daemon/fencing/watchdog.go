@@ -16,7 +16,8 @@ import (
 	"bumpless/ha/agent"
 )
 
-// Renewer sends a permit to the watchdog's holder. See holder.Client.Renew.
+// Renewer sends the agent's permission to pet the watchdog to the separate process that holds the watchdog device. See
+// holder.Client.Renew.
 type Renewer func(p agent.Permit, hang string) (holder.Status, error)
 
 // HolderOf returns the Renewer of a host's watchdog, or nil if the host has none.
@@ -27,18 +28,17 @@ func HolderOf(self config.Host, runDir string) Renewer {
 	return holder.NewClient(holder.Options{RunDir: runDir, Hypervisor: self.Hypervisor, Watchdog: self.Watchdog}).Renew
 }
 
-// Watchdog passes the agent's permits to the holder on its own goroutine, because the holder may block. Permits are
-// not queued. Only the newest one is sent.
-//
-// A host starts no guest before its first successful pet. While the watchdog or its holder is broken, the host
-// requests no lease, so its guests are killed in time even if the device was never armed.
+// Watchdog passes the agent's permits, which allow petting the watchdog for a limited time, to the process that holds
+// the device (the holder). It uses its own goroutine, because the holder may block, and sends only the newest permit. A
+// host starts no guest before its first successful pet. While the device or the holder is broken, the host requests no
+// lease, so its guests are killed in time even if the device was never armed.
 type Watchdog struct {
 	renew  Renewer // nil: this host has no watchdog
 	config *config.Live
 	alarms *alarm.Registry
 	log    *slog.Logger
 	wake   chan struct{}
-	first  chan struct{} // closed by the first pet
+	first  chan struct{} // closed when the watchdog is petted for the first time
 	last   holder.Status // the last status that was logged
 
 	mu     sync.Mutex
@@ -46,11 +46,12 @@ type Watchdog struct {
 	// kept is the device's actual timeout if it differs from the requested one, and otherwise 0. allowed is the
 	// most recent non-zero MaxTimeout of a permit.
 	kept, allowed time.Duration
-	broken        error  // why the holder or the device failed last time, or nil
+	broken        error  // the last error of the watchdog device or of the process that holds it, or nil
 	hangReason    string // if set, a drill has permanently stopped the petting for this reason
 }
 
-// NewWatchdog returns a Watchdog that reaches the holder through renew. It sends nothing until ArmIdle or Run.
+// NewWatchdog returns a Watchdog that calls renew to reach the process that holds the device. It sends nothing until
+// ArmIdle or Run is called.
 func NewWatchdog(renew Renewer, cfg *config.Live, alarms *alarm.Registry, log *slog.Logger) *Watchdog {
 	return &Watchdog{
 		renew:  renew,
@@ -98,8 +99,8 @@ func (p *Watchdog) MayStart(ctx context.Context) error {
 		"this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Err())
 }
 
-// Err returns why this host must not ask for a lease, or nil: the holder or the device has failed, or the device keeps
-// a timeout that no lease would allow.
+// Err returns why this host must not ask for a lease, or nil. Either the watchdog device or the process that holds it
+// has failed, or the device keeps a timeout that is too long for any lease.
 func (p *Watchdog) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,7 +111,7 @@ func (p *Watchdog) Err() error {
 	return p.broken
 }
 
-// Submit submits a permit without blocking. It replaces any permit that has not been sent yet.
+// Submit queues the agent's permission to pet the watchdog, without blocking. It replaces any that is still unsent.
 func (p *Watchdog) Submit(permit agent.Permit) {
 	p.mu.Lock()
 	p.newest = permit
@@ -124,14 +125,16 @@ func (p *Watchdog) Submit(permit agent.Permit) {
 	}
 }
 
-// Hang makes the holder stop petting and killing for good, as on a host that hangs. The watchdog then resets the host.
+// Hang simulates a host that hangs. The process that holds the watchdog permanently stops petting it, and kills
+// nothing. The watchdog then resets the host.
 func (p *Watchdog) Hang(reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.hangReason = reason
 }
 
-// Run sends permits until ctx ends. It calls post with each new agent.WatchdogPetted.
+// Run sends the agent's permits to the process that pets the watchdog, until ctx ends. It calls post with each new
+// agent.WatchdogPetted.
 func (p *Watchdog) Run(ctx context.Context, post func(context.Context, agent.Event)) {
 	var posted agent.WatchdogPetted
 	for {
@@ -147,7 +150,8 @@ func (p *Watchdog) Run(ctx context.Context, post func(context.Context, agent.Eve
 	}
 }
 
-// sendNewest sends the newest permit. A host without a watchdog, such as a witness, confirms it at once.
+// sendNewest sends the newest permit to the process that pets the watchdog. On a host without a watchdog, such as a
+// witness, it reports success at once.
 func (p *Watchdog) sendNewest() agent.WatchdogPetted {
 	p.mu.Lock()
 	permit := p.newest
@@ -160,7 +164,8 @@ func (p *Watchdog) sendNewest() agent.WatchdogPetted {
 	return agent.WatchdogPetted{NotAfter: s.Guards, Timeout: s.Timeout}
 }
 
-// ask sends a permit and logs the holder's notes. It returns the error of the holder or of the device.
+// ask sends a permit to the process that pets the watchdog, and logs the notes in its reply. It returns the error of
+// that process or of the device.
 func (p *Watchdog) ask(permit agent.Permit) (holder.Status, error) {
 	p.mu.Lock()
 	hang := p.hangReason
@@ -178,7 +183,7 @@ func (p *Watchdog) ask(permit agent.Permit) (holder.Status, error) {
 	return s, err
 }
 
-// record keeps the holder's status, and updates the log and the alarms.
+// record stores the status reported by the process that holds the watchdog, and updates the log and the alarms.
 func (p *Watchdog) record(s holder.Status, err error) {
 	var kept time.Duration
 	var alarms []api.Alarm

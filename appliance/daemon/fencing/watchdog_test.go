@@ -20,7 +20,7 @@ const testTimeout = 4 * time.Second
 
 var leased = agent.Permit{Until: time.Hour, Timeout: testTimeout, MaxTimeout: testTimeout}
 
-// fakeHolder answers every permit with its status.
+// fakeHolder replaces the process that holds the watchdog. It answers every request with a preset status.
 type fakeHolder struct {
 	status holder.Status
 	err    error
@@ -45,7 +45,7 @@ func newTestWatchdog(renew Renewer, log *bytes.Buffer) *Watchdog {
 		alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.NewTextHandler(log, nil)))
 }
 
-// give submits a permit and sends it synchronously.
+// give submits a permit to pet the watchdog, and sends it before it returns.
 func give(p *Watchdog, permit agent.Permit) agent.WatchdogPetted {
 	p.Submit(permit)
 	return p.sendNewest()

@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// startTimeout is how long a new holder may take to listen. It was measured at 10 ms.
+	// startTimeout is how long a newly started holder process may take to listen on its socket. 10 ms were measured.
 	startTimeout = 2 * time.Second
 	pollInterval = 5 * time.Millisecond
 )
 
-// Client is the daemon's connection to the holder. Its methods must not be called concurrently.
+// Client is the daemon's connection to the holder, the process that keeps the watchdog device open and pets it. Its
+// methods must not be called concurrently.
 type Client struct {
 	options Options
 	holder  *connection  // nil while not connected
-	device  *os.File     // a duplicate of the holder's device, or nil
+	device  *os.File     // a duplicate of the holder process's file descriptor for the watchdog, or nil
 	permit  agent.Permit // the holder's last permit
 	notes   []string
 }
@@ -56,7 +57,9 @@ func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
 			err = errors.New("it is another version of this program")
 			_ = c.holder.process.Kill() // the next attempt shows whether it is gone
 		case c.device != nil:
-			_ = c.holder.process.Kill() // without a duplicate of the device, its exit would pet the watchdog
+			// Kill the holder only while this process also has the device open. Otherwise the holder's exit would
+			// close the device, which pets the watchdog.
+			_ = c.holder.process.Kill()
 		}
 		c.notes = append(c.notes[:min(len(c.notes), maxNotes)], "is being replaced: "+err.Error())
 		c.holder.Close()
@@ -65,8 +68,8 @@ func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
 	return Status{}, fmt.Errorf("watchdog %s: its holder process: %w", r.Device, err)
 }
 
-// exchange sends a request, and waits for the reply for half of the watchdog's timeout. It waits in two parts, so that
-// a stall of this process is not taken for a stall of the holder.
+// exchange sends a request to the holder process, and waits for the reply for half of the watchdog's timeout. The wait
+// is split into two timeouts, so that a single stall of this process is not mistaken for a stall of the holder.
 func (c *Client) exchange(r request) (s Status, err error) {
 	part := r.Permit.Timeout / 4
 	if err := c.holder.SetWriteDeadline(time.Now().Add(4 * part)); err != nil {
@@ -83,7 +86,7 @@ func (c *Client) exchange(r request) (s Status, err error) {
 		if device, err = receive(c.holder.UnixConn, &s); errors.Is(err, os.ErrDeadlineExceeded) {
 			continue
 		}
-		if err == nil || device != nil { // follow the holder, which closes an unusable device
+		if err == nil || device != nil { // keep the watchdog device open only while the holder process does
 			closeFile(c.device)
 			c.device = device
 		}

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// lockWait is how long a new holder waits for a killed one to exit.
+	// lockWait is how long a new holder process waits for its killed predecessor to exit and release the lock.
 	lockWait = time.Second
 	// retryTimeoutAfter is the delay before a timeout that the device did not accept is requested again.
 	retryTimeoutAfter = 10 * time.Second
@@ -34,8 +34,8 @@ const (
 	maxNotes, maxNote = 8, 300
 )
 
-// holder is the state of the holder process. One goroutine owns it. Scans and kills run beside that goroutine, because
-// they may block.
+// holder is the state of the process that holds the watchdog. One goroutine owns it. Listing and killing guest
+// instances may block, so they run on other goroutines.
 type holder struct {
 	options Options
 	program string
@@ -65,7 +65,7 @@ type connection struct {
 	process *os.Process
 }
 
-// packet is a request, or the end of a connection.
+// packet is a request from a daemon, or the notice that a daemon's connection has closed.
 type packet struct {
 	from    *connection
 	closed  bool
@@ -125,7 +125,7 @@ func run(o Options, d device.Device, guests vm.Destroyer, stop <-chan os.Signal)
 			return nil
 		}
 	}
-	// This process has the lock, so an existing socket was left by a dead holder.
+	// This process has the lock, so an existing socket was left by a previous holder process that has died.
 	if err := os.Remove(socket.Name); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -139,7 +139,7 @@ func run(o Options, d device.Device, guests vm.Destroyer, stop <-chan os.Signal)
 	return nil
 }
 
-// accept serves the socket until it is closed. No other error ends the holder.
+// accept accepts connections until the socket is closed. It continues after any other error.
 func (h *holder) accept(l *net.UnixListener) {
 	for {
 		c, err := l.AcceptUnix()
@@ -227,7 +227,7 @@ func (h *holder) loop(stop <-chan os.Signal) {
 	}
 }
 
-// receive takes over a packet, and reports whether it has changed what the holder must do.
+// receive applies a packet from a daemon to the holder's state. It reports whether the holder must now act differently.
 func (h *holder) receive(p packet) (changed bool) {
 	r, before := p.request, h.state.Permit
 	if p.closed || r.Program != h.program || r.Device != h.options.Watchdog.Path || r.Permit.Timeout <= 0 ||
@@ -259,13 +259,14 @@ func (h *holder) receive(p packet) (changed bool) {
 func (h *holder) reply(to *connection) {
 	s := h.status
 	s.Program, s.Device, s.Permit, s.Timeout = h.program, h.options.Watchdog.Path, h.state.Permit, h.state.Timeout
-	// The write blocks only if the daemon does not read. A daemon that misses a reply replaces this holder.
+	// The write blocks only if the daemon does not read. A daemon that gets no reply replaces this process with a new
+	// one.
 	if to.SetWriteDeadline(time.Now().Add(50*time.Millisecond)) == nil && send(to.UnixConn, s, h.device.File()) == nil {
 		h.status.Notes, h.lastNote = nil, ""
 	}
 }
 
-// step pets the watchdog and kills the daemon as the verdict demands, and returns the verdict.
+// step decides whether to pet the watchdog and whether to kill the daemon, does so, and returns the decision.
 func (h *holder) step() agent.Verdict {
 	v := h.state.Decide(clock.Now())
 	if h.hang != "" {
@@ -302,7 +303,7 @@ func (h *holder) needsArming() bool {
 		h.state.Timeout != want && since > retryTimeoutAfter
 }
 
-// arm opens the device if necessary, and requests the timeout of the permit.
+// arm opens the watchdog device if necessary, and sets its timeout to the value in the daemon's latest permit.
 func (h *holder) arm() {
 	h.asked, h.askedAt = h.state.Permit.Timeout, clock.Now()
 	timeout, err := h.device.Arm(h.asked, h.state.Timeout == 0 && h.askedAt > h.state.Permit.Until)
@@ -317,7 +318,8 @@ func (h *holder) arm() {
 	}
 }
 
-// scan runs on its own goroutine. It must test the start lock before it lists the instances.
+// scan lists the guest instances on this host, on its own goroutine. It must first test the lock that the daemon holds
+// while it starts an instance, so that it does not miss an instance that is being started.
 func (h *holder) scan() {
 	s := scan{Scan: agent.Scan{At: clock.Now()}}
 	if s.Starting, s.err = h.guests.Starting(); s.err == nil {
@@ -329,7 +331,8 @@ func (h *holder) scan() {
 	h.scans <- s
 }
 
-// kill starts to kill the listed instances, all at once. A later scan shows the result.
+// kill begins to kill the listed guest instances in parallel, without waiting. A later scan shows whether they are
+// gone.
 func (h *holder) kill(list []agent.Observed, found []vm.Instance) {
 	for _, c := range found {
 		if !slices.ContainsFunc(list, func(o agent.Observed) bool { return o.Guest == c.Guest && o.Epoch == c.Epoch }) {

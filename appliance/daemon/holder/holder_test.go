@@ -20,7 +20,7 @@ import (
 	"bumpless/ha/agent"
 )
 
-// TestMain lets the test binary run as the holder that a Client starts.
+// TestMain lets the test binary act as the holder process when a Client starts it.
 func TestMain(m *testing.M) {
 	o, ok := ParseArgs(os.Args[1:])
 	if !ok {
@@ -60,7 +60,7 @@ func (g *fileGuests) Destroy(_ context.Context, c vm.Instance) error {
 	return os.RemoveAll(c.Dir)
 }
 
-// bench is a host with a power strip. The test is its daemon.
+// bench is a test host whose watchdog is a fake power strip. The test plays the part of the host's daemon.
 type bench struct {
 	*fileGuests
 	t           *testing.T
@@ -103,7 +103,8 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// permit returns a permit whose grace is long over. Its timeout is so long that the holder never kills the test.
+// permit returns a permit to pet the watchdog whose grace period ended long ago. Its timeout is so long that the holder
+// process never kills the test for failing to renew it.
 func permit(until time.Duration) agent.Permit {
 	return agent.Permit{
 		Until:       until,
@@ -114,7 +115,7 @@ func permit(until time.Duration) agent.Permit {
 	}
 }
 
-// await renews p until the holder's status satisfies ok.
+// await sends the permit p to the holder process repeatedly, until the status in the reply satisfies ok.
 func (b *bench) await(p agent.Permit, what string, ok func(Status) bool) Status {
 	b.t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(pollInterval) {

@@ -16,10 +16,10 @@ import (
 	"bumpless/ha/agent"
 )
 
-// Command is the subcommand that runs the holder. Users do not run it.
+// Command is the subcommand that runs the process that holds the watchdog. Users do not run it.
 const Command = "watchdog-holder"
 
-// Options describes the host of a holder.
+// Options describes the host on which the holder process runs.
 type Options struct {
 	RunDir     string
 	Hypervisor string
@@ -42,8 +42,8 @@ func (o Options) socket() *net.UnixAddr {
 	return &net.UnixAddr{Name: filepath.Join(o.RunDir, "watchdog.sock"), Net: "unixpacket"}
 }
 
-// program identifies the running program file and the hypervisor. A holder with another value might not recognize the
-// daemon's instances.
+// program returns a string that identifies the running executable and the hypervisor. A holder process whose string
+// differs from the daemon's might not recognize the daemon's guest instances.
 func (o Options) program() (string, error) {
 	var st unix.Stat_t
 	if err := unix.Stat("/proc/self/exe", &st); err != nil {
@@ -55,14 +55,15 @@ func (o Options) program() (string, error) {
 // maxPacket is the size limit of a request or a reply, in bytes.
 const maxPacket = 8192
 
-// request is the daemon's packet. A holder follows it only if Program and Device are its own.
+// request is what the daemon sends to the holder process. The holder obeys it only if Program and Device match its own.
 type request struct {
 	Program string       `json:"program"`
 	Device  string       `json:"device"`
 	Permit  agent.Permit `json:"permit"`
-	// Inherited is the permit of the previous holder.
+	// Inherited is the permit to pet the watchdog that the previous holder process had.
 	Inherited agent.Permit `json:"inherited"`
-	// Hang, if not empty, is the reason to stop petting and killing for good.
+	// Hang, if not empty, makes the holder simulate a hung host: it permanently stops petting the watchdog and kills
+	// nothing. The value is the reason to report.
 	Hang string `json:"hang,omitempty"`
 }
 
@@ -74,7 +75,7 @@ type Status struct {
 	Permit  agent.Permit `json:"permit"`
 	// Timeout is the timeout that the watchdog runs with, or 0 if it is not armed.
 	Timeout time.Duration `json:"timeout_ns"`
-	// Guards is the latest agent.Verdict.Guards of a successful pet.
+	// Guards is the value that agent.Verdict.Guards had when the watchdog was last petted successfully.
 	Guards time.Duration `json:"guards_ns"`
 	// Petting is true if the holder pets the watchdog. Otherwise Why is the reason.
 	Petting bool   `json:"petting"`

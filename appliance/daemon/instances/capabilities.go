@@ -54,8 +54,8 @@ func (h *Host) checkIncoming(ctx context.Context, name, from, accel string) erro
 // Capabilities describes what a host's hypervisor supports and what its daemon has measured.
 type Capabilities struct {
 	vm.Capabilities
-	// ResumeLatencyMs is the part of each guest's budget that is reserved for resuming on this host. Older releases
-	// omit it.
+	// ResumeLatencyMs is the part of each guest's blackout budget that is reserved for the time from its resume on this
+	// host to its first frame. Older releases omit it.
 	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
 	// Accels maps each guest to the accelerator of its local instance, or the one that a new instance would use.
 	Accels map[string]string `json:"accels,omitempty"`

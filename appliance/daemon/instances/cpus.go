@@ -8,7 +8,8 @@ import (
 )
 
 // KeepsCPU returns an error if a move would change the guest's accelerator or remove CPU flags that it was started
-// with. advice supplies the remedy for the message. Xen is skipped, because it compares CPUs before accepting memory.
+// with. advice supplies the remedy for the message. Xen guests are not checked, because Xen itself compares the CPUs
+// before it accepts the guest's memory.
 func KeepsCPU(spec vm.Spec, from, to Capabilities, advice func() string) error {
 	if to.XenVersion != "" {
 		return nil

@@ -27,7 +27,8 @@ type Deps struct {
 	MayStart func(context.Context) error
 	// ReleaseDisks stops all replication into this host's replicas of the guest's disks.
 	ReleaseDisks func(guest string) error
-	// ResumeLatencyMs returns the part of the guest's budget that is reserved for resuming on this host.
+	// ResumeLatencyMs returns the part of the guest's blackout budget that is reserved for the time from its resume on
+	// this host to its first frame.
 	ResumeLatencyMs func(guest string) int
 	// Propose proposes a Raft command in this host's name. key identifies the proposal while it is in flight.
 	Propose func(ctx context.Context, key string, c replicated.Command)

@@ -44,7 +44,8 @@ func NewHypervisor(cfg *config.Live, host string, log *slog.Logger) vm.Hyperviso
 	}
 }
 
-// NewDestroyer returns the part of a hypervisor that the watchdog's holder needs.
+// NewDestroyer returns the part of a hypervisor that lists and kills instances, for the process that holds the
+// watchdog.
 func NewDestroyer(hypervisor, runDir string) vm.Destroyer {
 	if hypervisor == config.XenHypervisor {
 		return &xen.Runner{Store: vm.Store{RunDir: runDir}, Binary: xen.Program, Outside: true}

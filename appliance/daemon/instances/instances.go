@@ -57,7 +57,8 @@ func (h *Host) StartAlone(ctx context.Context, a agent.StartAlone) {
 	h.Observe(ctx)
 }
 
-// startAlone starts an instance with the disks and the firmware state that its predecessor on this host left.
+// startAlone starts an instance without a quorum. It uses the disks and the firmware state that the guest's previous
+// instance left on this host.
 func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Duration) error {
 	ctx, cancel := h.within(ctx, startTimeout)
 	defer cancel()
@@ -107,7 +108,8 @@ func (h *Host) start(
 	if !incoming {
 		h.growDisks(ctx, guest)
 	}
-	// The lock comes before the clock. A holder that finds it free after the lease can rely on the check below.
+	// Take the start lock before checking the time. If the watchdog process finds the lock free after the lease has
+	// expired, it then knows that any later start fails the check below.
 	unlock, err := h.Hypervisor.LockStart(ctx)
 	if err != nil {
 		return err
@@ -201,8 +203,8 @@ func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 				"error", err)
 		}
 	}
-	// Every attempt must end before NotAfter. Later, another move may be under way, and QEMU's `cont` command would
-	// resume a source that has already committed.
+	// Every attempt to resume must end before NotAfter. After that, another move may have handed the guest to its
+	// destination, and QEMU's `cont` command would make it run on both hosts.
 	left := min(resumeTimeout, a.NotAfter-clock.Now())
 	if left <= 0 {
 		return

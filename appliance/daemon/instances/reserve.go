@@ -34,7 +34,8 @@ func (h *Host) Reserve(ctx context.Context) error {
 	return nil
 }
 
-// reserveInSystemd sets the limits of other programs. restricted is true if an earlier call has taken CPUs from them.
+// reserveInSystemd sets systemd's limits on the CPUs and memory of programs other than guests. restricted is true if an
+// earlier call has taken CPUs from them.
 func (h *Host) reserveInSystemd(ctx context.Context, memoryMiB int, cpus []int, restricted bool) {
 	if _, err := cgroup.Own(); err != nil {
 		return // `bumpless doctor` reports it

@@ -31,8 +31,8 @@ type hostSettings struct {
 	Networks  map[string]string `json:"networks"`
 	Devices   map[string]string `json:"devices"`
 	GuestCPUs []int             `json:"guest_cpus"`
-	// Claimed is the guest's definition if the instance is started from a claim. A host without a quorum may have no
-	// other, or an outdated one.
+	// Claimed is the guest's definition if the instance is started without a quorum, from the claim that this host has
+	// stored. The host's configuration may then lack the guest, or be outdated.
 	Claimed string `json:"claimed,omitempty"`
 }
 
@@ -57,11 +57,11 @@ type startedWith struct {
 
 type started struct {
 	hostSettings
-	// at is when the start ended. An observation that began earlier may have missed the instance.
+	// at is when the instance finished starting. A listing of the instances that began earlier may have missed it.
 	at time.Duration
 }
 
-// starting is the value of started.at until the start has ended.
+// starting is the value of started.at while the instance is still being started.
 const starting = time.Duration(1<<63 - 1)
 
 func (h *Host) settingsDir() string { return filepath.Join(h.Config.Current().RunDir, "settings") }
@@ -84,7 +84,8 @@ func (h *Host) loadSettings() {
 	}
 }
 
-// keepSettings fixes the settings of the guest's next instance. Call done when its start has ended.
+// keepSettings records the current settings as those of the guest's next instance. Call done when the attempt to start
+// it has ended.
 func (h *Host) keepSettings(guest string, hs hostSettings) (done func()) {
 	h.started.mu.Lock()
 	h.started.guests[guest] = started{hs, starting}
@@ -104,7 +105,8 @@ func (h *Host) keepSettings(guest string, hs hostSettings) (done func()) {
 	}
 }
 
-// releaseSettings forgets the settings of guests without an instance in an observation that began at asked.
+// releaseSettings forgets the settings of the guests that had no instance when the instances were listed. asked is when
+// that listing began.
 func (h *Host) releaseSettings(asked time.Duration, instances []agent.Observed) {
 	h.started.mu.Lock()
 	defer h.started.mu.Unlock()

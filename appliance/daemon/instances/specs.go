@@ -135,7 +135,7 @@ func ownCPUs(g config.Guest) int {
 	return 0
 }
 
-// needs returns the replicated.GuestSpec.Needs of g.
+// needs returns what guest g requires of a host, in the form of replicated.GuestSpec.Needs.
 func needs(g config.Guest) string {
 	var networks []string
 	for _, p := range g.AllPorts() {
@@ -144,7 +144,7 @@ func needs(g config.Guest) string {
 	return resources(g.Devices, networks)
 }
 
-// Offers returns the replicated.Host.Offers of h.
+// Offers returns what host h provides to guests, in the form of replicated.Host.Offers.
 func Offers(h config.Host) string {
 	networks := slices.Collect(maps.Keys(h.Networks))
 	if h.BusBridge != "" {

@@ -30,7 +30,7 @@ func NewBridges(names func() []string, bus func() string, guests func(bridge str
 // bridgesInterval is the time between two checks for new bridges.
 const bridgesInterval = time.Second
 
-// Keep rejoins guests that have lost their bridge, until ctx ends.
+// Keep reattaches the ports of guests that have been detached from their network bridge, until ctx ends.
 func (b *Bridges) Keep(ctx context.Context) error {
 	service.ForEach(ctx, bridgesInterval, b.names, func(ctx context.Context, name string) {
 		report := func(problems []bridge.Problem) { b.reportBridge(name, problems) }
@@ -74,7 +74,8 @@ func (b *Bridges) reportBridge(name string, problems []bridge.Problem) {
 	var alarms []api.Alarm
 	for _, p := range problems {
 		text := p.String()
-		if p.Severity == bridge.Silences { // this alarm hides those of the guests, so it names them
+		// this alarm hides the alarms about the affected guests, so its text names those guests
+		if p.Severity == bridge.Silences {
 			for _, g := range b.guests(name) {
 				text += "; guest " + g.Name + " is cut off"
 			}

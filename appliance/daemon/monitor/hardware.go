@@ -33,8 +33,8 @@ type Hardware struct {
 	at     time.Time // time of the last poll; zero before the first
 }
 
-// NewHardware returns the Hardware of the named host, with what an earlier daemon of the same boot knew.
-// onHealth receives the result of each poll.
+// NewHardware returns the hardware monitor of the named host. It restores the history that an earlier daemon saved
+// since the last boot. onHealth receives the result of each poll.
 func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Context, plan.Health)) *Hardware {
 	site := cfg.Current()
 	o := sensors.Options{
@@ -78,7 +78,8 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 	r := h.poll(ctx)
 	facts := plan.Health{State: plan.HealthState(r.State)}
 	for _, f := range r.Findings {
-		// The finding leaves out the measured value, so that it changes in the Raft log only when its cause does.
+		// Leave the measured value out of the problem's description. Otherwise every new measurement would cause an
+		// entry in the Raft log.
 		finding := plan.Finding{
 			Source:    f.Source,
 			Rule:      f.Rule,

@@ -18,24 +18,27 @@ type instance struct {
 	answered   agent.Status
 	answeredAt time.Duration
 
-	// booting is true from a start or a reset until the guest has published, or its boot time has passed.
+	// booting is true from a start or a reset until the guest has sent a frame on the station bus, or its boot time has
+	// passed.
 	booting  bool
 	bootedAt time.Duration
-	// adopted is true if the boot began before this daemon did, so that the guest may have published long ago.
+	// adopted is true if the guest began to boot before this daemon started. It may then have finished booting long
+	// ago.
 	adopted bool
-	// watchedAt is when this daemon last saw the instance appear or boot. alive is true if the guest has given every
-	// sign of life since. Until then, the guest is not restarted within its boot time from watchedAt.
+	// watchedAt is when this daemon last saw the instance appear or boot. alive is true once the guest has shown all
+	// expected signs of life (frames, heartbeat) since then. While alive is false, the guest gets its full boot time,
+	// counted from watchedAt, before it may be restarted for being silent.
 	watchedAt time.Duration
 	alive     bool
 
-	taps      map[string]time.Duration // by interface: for how long the guest is proved to have sent nothing
+	taps      map[string]time.Duration // by network interface: for how long the guest is known to have sent nothing
 	silentAt  time.Duration            // when the current silence was first seen; 0 if there is none
-	excusedAt time.Duration            // when the silence last had an explanation outside the guest
+	excusedAt time.Duration            // when the guest's silence could last be explained by something outside the guest
 }
 
 // signs are the signs of life of an instance at one moment.
 type signs struct {
-	streams []deadline.Result // as the uplink of this host sees them
+	streams []deadline.Result // whether the guest's streams are on time, as seen at this host's station bus port
 	beat    *deadline.Result  // nil if the instance has no heartbeat
 	// blackout is how long a recent move may have interrupted the guest.
 	blackout time.Duration
@@ -44,7 +47,8 @@ type signs struct {
 }
 
 const (
-	// maxUnclear is how long a hypervisor may fail to answer before that is reported. A busy monitor is no fault.
+	// maxUnclear is how long a hypervisor may fail to answer before that is reported. A QEMU monitor that is briefly
+	// busy is not a fault.
 	maxUnclear = 5 * time.Second
 	// minSilence is how long a stream or a heartbeat must be overdue before the guest counts as silent.
 	minSilence = 500 * time.Millisecond
@@ -95,7 +99,8 @@ func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time
 	if s.beat != nil {
 		all = append(slices.Clip(all), *s.beat)
 	}
-	// A frame from before the boot proves nothing, although its stream is on time until its deadline.
+	// Ignore frames from before the boot. They can make a stream look on time, but do not show that the guest works
+	// now.
 	if (def.HeartbeatMs == 0 || s.beat != nil) && !slices.ContainsFunc(all, func(r deadline.Result) bool {
 		return r.Frames == 0 || r.Overdue || r.Silence >= now-in.watchedAt
 	}) {
@@ -131,13 +136,13 @@ func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time
 	}
 }
 
-// silence describes the guest's silence, or returns "" if it is not silent. quiet is for how long the silence is
-// proved at the guest's own ports.
+// silence describes which of the guest's frames or heartbeats are missing, or returns "" if the guest is not silent.
+// quiet is for how long the guest's own network ports are known to have sent nothing.
 func (in *instance) silence(def config.Guest, s signs) (detail string, quiet time.Duration) {
 	sends := func(r deadline.Result) bool { return !r.Overdue || r.For < minSilence+s.blackout }
 	if len(s.streams) > 0 && !slices.ContainsFunc(s.streams, sends) {
 		detail = stationbus.FaultOf(s.streams[0]).String()
-		// A guest with a network card of its own may publish through that.
+		// A guest with a pass-through network card may send its frames through that card instead of its virtual ports.
 		if ports := len(def.AllPorts()); len(def.Devices) == 0 && ports > 0 && len(in.taps) >= ports {
 			quiet = deadline.Forever
 			for _, idle := range in.taps {
@@ -149,7 +154,8 @@ func (in *instance) silence(def config.Guest, s signs) (detail string, quiet tim
 		if detail == "" {
 			detail = stationbus.FaultOf(*s.beat).String()
 		}
-		// A guest that publishes but has never sent a heartbeat works; its definition is wrong.
+		// If a guest sends frames but has never sent a heartbeat, assume that it works and that its definition wrongly
+		// demands a heartbeat.
 		if s.beat.Frames > 0 || len(s.streams) == 0 {
 			quiet = max(quiet, s.beat.For)
 		}

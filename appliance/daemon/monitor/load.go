@@ -38,7 +38,8 @@ func NewLoad(
 	return &Load{config: cfg, host: host, guests: guests, report: report}
 }
 
-// interval returns the time between two samples. The leader gets about 30 before it may move a guest.
+// interval returns the time between two load samples. The leader gets about 30 samples before it may move a guest
+// because of load.
 func (l *Load) interval() time.Duration {
 	return min(10*time.Second, time.Duration(l.config.Current().Automation.SustainedLoadS)*time.Second/30)
 }

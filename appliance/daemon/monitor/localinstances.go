@@ -49,7 +49,8 @@ func (s *Supervisor) silences() (list []agent.SilenceObserved) {
 		def, _ := site.Guest(c.Guest)
 		in := s.instanceOf(c, def)
 		if a.State().Guests[c.Guest].Paused() {
-			in.reboot(def, clock.Now()) // after a pause, too, the guest needs time to publish again
+			// after a pause, as after a boot, the guest needs time before it sends frames again
+			in.reboot(def, clock.Now())
 		}
 		signs := signs{streams: s.Streams.Guest(c.Guest), inputsFailed: s.Streams.InputsFailed}
 		if _, moved := s.movedAt[c.Guest]; moved {
@@ -65,7 +66,8 @@ func (s *Supervisor) silences() (list []agent.SilenceObserved) {
 	return list
 }
 
-// faultAlarmTime is how long the condition of a panic or a watchdog's expiry is reported. The alarm is latched.
+// faultAlarmTime is how long a guest's kernel panic or watchdog expiry is reported as an active condition. The alarm is
+// latched, so it stays listed afterwards.
 const faultAlarmTime = 3 * time.Second
 
 // faultAlarms returns the alarms for the recent panics and watchdog expiries on this host.
@@ -97,7 +99,7 @@ type source struct {
 // interfaces of each guest that is restarted when it is silent.
 func (s *Supervisor) Listen(ctx context.Context) error {
 	service.ForEach(ctx, 2*superviseInterval, s.sources, func(ctx context.Context, from source) {
-		// An error means that the instance has ended. If it has not, ForEach tries again.
+		// An error usually means that the instance has ended. If it still runs, ForEach calls this function again.
 		if from.tap == "" {
 			_ = s.Hypervisor.Watch(ctx, from.guest, from.epoch, func(e vm.Event) { s.handle(ctx, from, e) })
 			return

@@ -57,7 +57,8 @@ func NewSupervisor(d SupervisorDeps) *Supervisor {
 
 const (
 	superviseInterval = 100 * time.Millisecond
-	// sampleMemory is how long a Sampled Values stream counts the samples that a move has cost.
+	// sampleMemory is how long the samples that were lost during a move stay in the statistics of a Sampled Values
+	// stream.
 	sampleMemory = 2 * time.Second
 )
 

@@ -24,16 +24,16 @@ func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 		h.Log.Warn("the move may not stop the guest; the guest keeps running here", "move", m.ID, "error", err)
 		if g := h.gateways.get(m.ID); g != nil {
 			g.blocked.Store(passes)
-			g.Refuse(err.Error()) // if the gateway has died, followGateway reports that
+			g.Refuse(err.Error()) // if the migration process has died, followGateway reports that
 		}
 		return
 	}
 	h.Loop.Post(ctx, agent.MoveAsksToStop{Move: m.ID})
 }
 
-// blocked returns the outcome of a move that is temporarily blocked by a partner or a protection event. An automatic
-// move counts as failed, so that it is retried after a delay. A refused move would not be retried until there is a
-// new request or a host or guest changes.
+// blocked returns the outcome of a move that is temporarily blocked by the guest's redundant partner or by a protection
+// event. For an automatic move the outcome is "failed" rather than "refused", because a failed move is retried after a
+// delay. A refused move is retried only after a new request or a change of a host or guest.
 func blockedOutcome(m replicated.Move) replicated.Outcome {
 	if m.By.Role == replicated.RoleHost {
 		return replicated.Failed

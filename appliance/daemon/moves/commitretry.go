@@ -34,8 +34,9 @@ const (
 	commitGrace   = 2 * time.Second // timeout for handling the entire request
 )
 
-// resendCommit resends COMMIT through the destination daemon and reports whether the guest runs there. This is safe
-// only if the commit marker definitely exists, so any error in reading the marker prevents it.
+// resendCommit sends the COMMIT message, which lets the destination run the guest, again through the destination's
+// daemon. It reports whether the guest runs there. This is safe only if the marker file shows that the source has given
+// up the guest, so nothing is sent if that file cannot be read.
 func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 	if _, err := os.Lstat(filepath.Join(string(h.moveDir(m.ID)), gatewayapi.CommittedMarker)); err != nil {
 		return false
@@ -52,8 +53,8 @@ func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 	return answer.Running
 }
 
-// Commit handles api.PeerCommit, which the source of a move sends when it has committed but the gateways have not
-// confirmed that the guest runs.
+// Commit handles api.PeerCommit on the destination of a move. The source sends it if it has given up the guest, but the
+// migration processes have not confirmed that the guest runs here.
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
 	if !ok || m.From != host || m.To != h.Self {
@@ -62,7 +63,7 @@ func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (ap
 			Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self),
 		}
 	}
-	if h.underXen(m) { // xl may be resuming the guest, and destroys it if the gateway is killed
+	if h.underXen(m) { // Xen's xl may be resuming the guest, and destroys it if the migration process is killed
 		return api.CommitAnswer{
 			Running: h.ran(m),
 			Reason:  "under Xen only the migration process can resume the guest; the leader will resolve the move",
@@ -91,8 +92,8 @@ func (h *Host) ran(m replicated.Move) bool {
 	})
 }
 
-// runIncoming resumes the incoming instance instead of its gateway. It checks the lease again right now, because
-// this process may have been descheduled for a long time.
+// runIncoming resumes the destination instance of a move, which the migration process normally does. It checks the
+// lease again right before that, because this process may have been descheduled for a long time.
 func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
 	if h.Loop.View().LeaseLeft <= 0 {
 		return fmt.Errorf("host %s holds no lease", h.Self)

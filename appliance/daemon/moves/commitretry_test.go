@@ -50,7 +50,7 @@ func (c *fakeInstance) answer(command qmptest.Command) (string, error) {
 	return "", nil
 }
 
-// arriving is a destination host with an incoming move. A shell script acts as its gateway.
+// arriving is a destination host with an incoming move. A shell script acts as its migration process.
 type arriving struct {
 	*Host
 	instance *fakeInstance
@@ -128,7 +128,7 @@ func (a *arriving) result(t *testing.T) agent.MoveResult {
 	}
 }
 
-// loaded waits until the gateway has reported that it is ready.
+// loaded waits until the migration process has reported that the guest is ready to resume.
 func (a *arriving) loaded(t *testing.T) {
 	t.Helper()
 	g := a.gateways.get(a.move.ID)
@@ -202,7 +202,8 @@ func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 	}
 }
 
-// Under Xen, only the incoming marker distinguishes an instance that crashed on arrival from one still to arrive.
+// Under Xen, an instance that crashed on arrival looks like one that has yet to arrive. Only the marker file for
+// incoming instances distinguishes them.
 func TestMovedInstanceIsNoLongerIncoming(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)
 	store := &a.Instances.Hypervisor.(*qemu.Runner).Store
@@ -283,7 +284,7 @@ func TestCommitIsNotResentWithoutMarker(t *testing.T) {
 	if err := os.MkdirAll(filepath.Dir(string(dir)), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	// A file instead of the directory makes the marker unreadable.
+	// Put a file in place of the move's directory, so that the commit marker file in it cannot be read.
 	if err := os.WriteFile(string(dir), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}

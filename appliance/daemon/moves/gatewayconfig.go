@@ -9,8 +9,8 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// deltaCacheMiB returns the guest's delta cache size for the gateways. It returns -1 for no cache, because the
-// gateways treat 0 as their default size.
+// deltaCacheMiB returns the size of the cache that lets the migration process send only the changed parts of a page. It
+// returns -1 for no cache, because the migration process treats 0 as its default size.
 func (h *Host) deltaCacheMiB(name string) int {
 	if m := h.Instances.Hypervisor.AllSpecs()[name].DeltaCacheMiB; m > 0 {
 		return m
@@ -37,8 +37,8 @@ func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig
 	}
 }
 
-// sourceConfig returns the configuration of the source gateway. here holds this host's capabilities. The instance's
-// epoch comes from the action, because the cluster state may have advanced since.
+// sourceConfig returns the configuration of the migration process on the source. here holds this host's capabilities.
+// The instance's number (epoch) comes from the agent's action, because the cluster state may have changed since.
 func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.SourceConfig {
 	m, move := a.Move, h.Config.Current().Move
 	domain, _ := h.Instances.Hypervisor.Domain(m.Guest, a.Epoch)

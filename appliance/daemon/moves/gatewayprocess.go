@@ -10,8 +10,8 @@ import (
 	"bumpless/migrate/supervise"
 )
 
-// gatewayProcess is the gateway process of one move. It stays in the daemon's session. If the daemon exits, the
-// gateway aborts the move only if it has not committed yet.
+// gatewayProcess is this host's migration process for one move. It stays in the daemon's session. If the daemon exits,
+// the process aborts the move, unless the guest has already been handed over to the destination.
 type gatewayProcess struct {
 	*supervise.Gateway
 	// arrival tracks whether the incoming guest has resumed. It is nil on the source.
@@ -20,7 +20,7 @@ type gatewayProcess struct {
 	blocked atomic.Bool
 }
 
-// spawnGateway starts a gateway process, which then waits for its configuration.
+// spawnGateway starts a migration process, which then waits for its configuration.
 func spawnGateway(binary, role, moveDir string) (*gatewayProcess, error) {
 	g, err := supervise.Start(binary, role, moveDir, nil)
 	if err != nil {

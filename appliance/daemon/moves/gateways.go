@@ -4,7 +4,7 @@ import (
 	"sync"
 )
 
-// gateways is the set of gateway processes that this daemon runs.
+// gateways is the set of migration processes that this daemon runs.
 type gateways struct {
 	mu   sync.Mutex
 	live map[string]*gatewayProcess // by move
@@ -31,7 +31,8 @@ func (r *gateways) remove(id string) {
 	delete(r.live, id)
 }
 
-// abandon closes the standard input of all gateways. A gateway that has not committed then rolls back its move.
+// abandon closes the standard input of all migration processes. Each then rolls back its move, unless the guest has
+// already been handed over to the destination.
 func (r *gateways) abandon() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

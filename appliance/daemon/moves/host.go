@@ -24,20 +24,20 @@ type Deps struct {
 	Loop   *loop.Loop
 	Self   string // name of this host
 	Config *config.Live
-	Binary string // path of this program, which also runs as the gateway
+	Binary string // path of this program, which also runs as the migration process
 	// PrepareLimit returns how long the agent waits for a destination to be ready.
 	PrepareLimit    func() time.Duration
 	TLS             func() link.Files
 	Instances       *instances.Host
 	ResumeLatencies *ResumeLatencies
-	// MayStop returns nil once the guest may be stopped for the move, which means that its partners are able to trip
-	// and no protection event is being retransmitted. It may block for several seconds.
+	// MayStop returns nil once the guest may be stopped for the move. That requires that its redundant partners work,
+	// and that no protection event is being retransmitted on the station bus. It may block for several seconds.
 	MayStop func(context.Context, replicated.Move) error
 	// LastMoves returns the results of the last n moves of the matching guests, from the audit records.
 	LastMoves func(of func(guest string) bool, n int) []gatewayapi.Result
 	// EndReplica stops the replication of the guest's disks, because a move mirrors the disks itself.
 	EndReplica func(ctx context.Context, guest string) error
-	// Latch raises a latched alarm.
+	// Latch raises an alarm for an event that is already over.
 	Latch func(api.Alarm)
 	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
@@ -45,7 +45,7 @@ type Deps struct {
 	Submit func(context.Context, replicated.Command) error
 }
 
-// Host runs the gateways of this host's moves.
+// Host runs the migration processes (gateways) for the moves from and to this host.
 type Host struct {
 	Deps
 
@@ -59,15 +59,17 @@ type Host struct {
 // New returns a Host. It panics if a dependency is missing.
 func New(d Deps) *Host { return &Host{Deps: service.Require(d)} }
 
-// Run waits until ctx ends, and then ends the goroutines that follow gateways. The gateways are not affected.
+// Run waits until ctx ends, and then ends the goroutines that supervise migration processes. The processes keep
+// running.
 func (h *Host) Run(ctx context.Context) error { return h.tasks.Run(ctx) }
 
-// Abandon detaches from all gateways at shutdown. A gateway that has not committed rolls back its move.
+// Abandon detaches from all migration processes at shutdown. Each then rolls back its move, unless the guest has
+// already been handed over to the destination.
 func (h *Host) Abandon() { h.gateways.abandon() }
 
 // AllowStop carries out agent.AllowStop.
 func (h *Host) AllowStop(a agent.AllowStop) {
 	if g := h.gateways.get(a.Move); g != nil {
-		g.Send("go") // if the gateway has died, followGateway reports that
+		g.Send("go") // if the migration process has died, followGateway reports that
 	}
 }

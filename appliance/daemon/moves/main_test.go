@@ -57,7 +57,8 @@ func startIdleProcess(t *testing.T, args ...string) (pid int, ended <-chan struc
 	return c.Process.Pid, done
 }
 
-// newTestHost returns a Host without peers or a Raft log. Use configure to add guests and runs to set its gateway.
+// newTestHost returns a Host without peers or a Raft log. Call configure to add guests, and the helper runs to set its
+// migration program.
 func newTestHost(t *testing.T) *Host {
 	dir, err := os.MkdirTemp("", "mv") // a socket path is limited to 108 bytes
 	if err != nil {
@@ -96,7 +97,7 @@ func newTestHost(t *testing.T) *Host {
 	return h
 }
 
-// runs makes the host use the shell script as its gateway program.
+// runs makes the host run the given shell script in place of the migration process.
 func (h *Host) runs(t *testing.T, script string) {
 	t.Helper()
 	h.Binary = filepath.Join(t.TempDir(), "gateway")

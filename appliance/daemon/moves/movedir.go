@@ -50,14 +50,15 @@ func (d moveDir) create() error {
 	return nil
 }
 
-// committed reports whether the source sent, or was about to send, COMMIT. If the marker cannot be read, it reports
-// true, because not resuming the source is the safe choice.
+// committed reports whether the source has sent, or was about to send, the COMMIT message that lets the destination run
+// the guest. If the marker file for that cannot be read, it reports true, because not resuming the guest on the source
+// is the safe choice.
 func (d moveDir) committed(marker string) bool {
 	_, err := os.Lstat(filepath.Join(string(d), marker))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// EndDestinations kills every destination gateway on this host and waits until they have exited.
+// EndDestinations kills the migration process of every move to this host, and waits until they have exited.
 func EndDestinations(ctx context.Context, runDir string) error {
 	dirs, err := os.ReadDir(filepath.Join(runDir, "moves"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -69,7 +70,7 @@ func EndDestinations(ctx context.Context, runDir string) error {
 	return err
 }
 
-// endStray kills a gateway left by an earlier daemon and waits until the process has exited.
+// endStray kills a migration process left by an earlier daemon, and waits until it has exited.
 func (d moveDir) endStray(ctx context.Context, role string) error {
 	text, err := os.ReadFile(filepath.Join(string(d), role+".pid"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,8 +86,8 @@ func (d moveDir) endStray(ctx context.Context, role string) error {
 	return endGateway(ctx, pid)
 }
 
-// endGateway kills the process and waits for it to exit, but only if it is a gateway, because the PID may have been
-// reused. The pidfd is opened before the check, so the process that is checked is the one that is killed.
+// endGateway kills the process and waits for it to exit, but only if it is a migration process, because the PID may
+// have been reused. The pidfd is opened before the check, so the process that is checked is the one that is killed.
 func endGateway(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {
@@ -100,7 +101,7 @@ func endGateway(ctx context.Context, pid int) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH):
 		return nil
-	case err != nil: // the process may be a gateway that could still commit
+	case err != nil: // it may be a migration process that could still hand the guest over
 		return fmt.Errorf("stop migration process %d: %w", pid, err)
 	case !strings.Contains(string(command), "\x00gateway\x00"):
 		return nil

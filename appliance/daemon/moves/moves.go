@@ -16,12 +16,12 @@ const (
 	source      = "source"
 	destination = "destination"
 	abortGrace  = time.Second
-	// abortTimeout is how long to wait for the gateway of a previous daemon to exit.
+	// abortTimeout is how long to wait for a migration process that a previous daemon started to exit.
 	abortTimeout = 10 * time.Second
 )
 
-// PrepareIncoming starts the destination instance and its gateway. It refuses an incompatible guest before any
-// memory is sent.
+// PrepareIncoming starts the destination instance of a move and its migration process. It refuses an incompatible guest
+// before any memory is sent.
 func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
 	err := h.Instances.StartIncoming(ctx, m, a.NotAfter)
@@ -34,7 +34,7 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	}
 }
 
-// RunMove runs the source's gateway.
+// RunMove runs the migration process on the source of a move.
 func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	h.beginning.Store(a.Move.ID, true)
 	defer h.beginning.Delete(a.Move.ID)
@@ -42,7 +42,7 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)
 	if err == nil {
-		// The moves of a drain have not been through the checks of a user's move request.
+		// Check here too, because the moves of a drain skip the checks that are made when a user requests a move.
 		if err := here.CheckOutgoing(h.Instances.Hypervisor.AllSpecs()[a.Move.Guest]); err != nil {
 			h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Refused, Why: err.Error()})
 			return
@@ -68,7 +68,7 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	}
 }
 
-// runGateway starts a gateway and follows it to its end. ctx must last as long as the move.
+// runGateway starts a migration process and supervises it until it exits. ctx must last as long as the move.
 func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, cfg any) error {
 	dir := h.moveDir(m.ID)
 	if err := dir.create(); err != nil {
@@ -78,7 +78,7 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	f.again = supervise.NewCommitRetry(func() bool { return h.resendCommit(ctx, m) })
 	onTimeout := func() { h.onCommitTimeout(m, f.again) }
 	if h.underXen(m) {
-		onTimeout = func() {} // COMMIT cannot be resent under Xen; see Commit
+		onTimeout = func() {} // under Xen, the message that hands the guest over cannot be resent; see Commit
 	}
 	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.killHungGateway(m) },
 		onTimeout)
@@ -130,7 +130,7 @@ func (h *Host) underXen(m replicated.Move) bool {
 	return domain != ""
 }
 
-// gatewayOf returns an idle gateway for the move. It reuses the prestarted gateway if there is one.
+// gatewayOf returns an idle migration process for the move. It uses the one that ExpectMove started early, if any.
 func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error) {
 	if role == source {
 		if g := h.expected.begin(m.ID); g != nil && g.Alive() {
@@ -140,7 +140,7 @@ func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error
 	return spawnGateway(h.Binary, role, string(h.moveDir(m.ID)))
 }
 
-// supervision holds the state that the daemon needs to supervise one gateway.
+// supervision holds the state that the daemon needs to supervise one migration process.
 type supervision struct {
 	move     replicated.Move
 	role     string
@@ -149,21 +149,22 @@ type supervision struct {
 	listener *stationbus.FrameListener // used on the destination; may be nil
 }
 
-// onCommitTimeout handles a source gateway that has waited too long for RUNNING. It resends COMMIT through the daemons.
-// If that fails too, it kills the gateway, so that the leader can resolve the move.
+// onCommitTimeout is called when the source's migration process has handed the guest over (COMMIT message) and has
+// waited too long for the destination's confirmation (RUNNING message). It resends COMMIT through the daemons. If that
+// fails too, it kills the process, so that the leader can resolve the move.
 func (h *Host) onCommitTimeout(m replicated.Move, again *supervise.CommitRetry) {
 	runs, g := again.Answered(), h.gateways.get(m.ID)
 	switch {
 	case g == nil:
 	case runs:
-		g.Send("runs") // if the gateway has died, followGateway reports that
+		g.Send("runs") // if the migration process has died, followGateway reports that
 	default:
 		g.Kill()
 	}
 }
 
-// killHungGateway kills a source gateway that has kept its guest stopped for the entire budget, or that does not
-// exit although the guest runs on the destination. followGateway then reports the exit to the agent.
+// killHungGateway kills the source's migration process if it has kept the guest stopped for the entire blackout budget,
+// or does not exit although the guest runs on the destination. followGateway then reports the exit to the agent.
 func (h *Host) killHungGateway(m replicated.Move) {
 	if g := h.gateways.get(m.ID); g != nil {
 		g.Kill() // kill before logging, so that a blocked logger cannot keep the guest stopped
@@ -171,12 +172,12 @@ func (h *Host) killHungGateway(m replicated.Move) {
 	}
 }
 
-// followGateway waits for the gateway to exit and reports the outcome of the move to the agent.
+// followGateway waits for the migration process to exit and reports the outcome of the move to the agent.
 func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervision) {
 	select {
 	case <-g.Done:
 	case <-ctx.Done():
-		return // the gateway outlives the daemon
+		return // the daemon is shutting down, and the migration process keeps running
 	}
 	f.guard.Ended()
 	f.listener.Close()
@@ -202,8 +203,9 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervisi
 	h.gateways.remove(f.move.ID)
 	h.expected.ended(f.move.ID)
 	stays := f.role == source && !r.Committed && r.Outcome != replicated.Moved
-	// The agent needs an observation made after the gateway's exit. Skip it if the guest stays here: the guest may
-	// still be stopped, and an observation takes seconds if a QEMU is unresponsive.
+	// List the instances again, because the agent needs their state from after the migration process exited. Skip this
+	// if the guest stays on this host: it may still be stopped and waiting to be resumed, and the listing takes seconds
+	// if any QEMU is unresponsive.
 	if !stays {
 		h.Instances.Observe(ctx)
 	}
@@ -251,24 +253,25 @@ var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
 	gatewayapi.InDoubt:    replicated.Failed,
 }
 
-// AbortMove stops this host's gateway of the move. It checks the commit marker only afterwards, because a live
-// gateway could still commit.
+// AbortMove stops this host's migration process for the move. Only then does it check the marker file that shows
+// whether the guest was handed over, because a running process could still hand it over.
 func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 	if _, beginning := h.beginning.Load(a.Move); beginning {
-		return // RunMove is about to start the gateway; the agent retries
+		return // RunMove is about to start the migration process; the agent repeats the abort
 	}
 	bounded, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()
 	h.Log.Info("aborting the move", "move", a.Move, "reason", a.Why)
 	if g := h.gateways.get(a.Move); g != nil {
 		if g.arrival != nil && h.inDoubt(a.Move) {
-			// The cluster state shows that the source has committed, so there is no need to wait for the gateway.
+			// The cluster state shows that the source has given up the guest, so there is no need to wait for the
+			// migration process.
 			g.arrival.Commit()
 			g.Kill()
 		}
 		grace := abortGrace
 		if m, known := h.Loop.State().FindMove(a.Move); known && h.underXen(m) {
-			grace = abortTimeout / 2 // xl resumes the guest meanwhile
+			grace = abortTimeout / 2 // gives Xen's xl time to resume the guest
 		}
 		g.Abort(bounded, grace, a.Why) // followGateway reports the outcome
 		return

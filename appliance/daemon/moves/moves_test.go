@@ -14,7 +14,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// hangs is a gateway script that reports that it has stopped the guest and then hangs.
+// hangs is a script for a fake migration process that reports that it has stopped the guest and then hangs.
 const hangs = `read config
 echo '{"phase":"stop","at_ms":1}'
 exec sleep 60
@@ -49,8 +49,8 @@ func TestHungGatewayIsKilledWithinBudget(t *testing.T) {
 	t.Fatal("the gateway still keeps its guest stopped")
 }
 
-// Regression test: if a gateway died while its guest was stopped, the guest was resumed only after the daemon had
-// polled all local instances, including an unresponsive one.
+// Regression test: if a migration process died while its guest was stopped, the guest was resumed only after the daemon
+// had polled all local instances, including an unresponsive one.
 func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 	h := newTestHost(t)
 	monitor := filepath.Join(h.Config.Current().RunDir, "g", "h.1", "qmp.sock")
@@ -102,7 +102,8 @@ func TestBeforeStopErrorIsOneLine(t *testing.T) {
 	}
 }
 
-// A drain's move is retried when the partner is back. A user's move is refused with the reason and not retried.
+// While the guest's redundant partner is down, the guest must not move. A drain retries its move when the partner is
+// back. A user's move is refused with the reason and not retried.
 func TestPartnerBlockRetriesOnlyAutomaticMoves(t *testing.T) {
 	for role, want := range map[string]replicated.Outcome{
 		replicated.RoleHost: replicated.Failed,

@@ -11,16 +11,16 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// expected holds the source gateways that were started while their move's destination is being prepared. They use
-// that time to learn which pages the guest writes (gatewayapi.Prestart). Once a move has begun, a late ExpectMove
-// action for it is ignored.
+// expected holds the migration processes that were started early on this source host, while their move's destination is
+// still being prepared. They use that time to learn which pages the guest writes (gatewayapi.Prestart). Once a move has
+// begun, a late ExpectMove action for it is ignored.
 type expected struct {
 	mu    sync.Mutex
 	live  map[string]*gatewayProcess // by move
-	begun map[string]bool            // moves that have begun and whose gateway has not exited
+	begun map[string]bool            // moves that have begun and whose migration process has not exited
 }
 
-// start prestarts the move's gateway. It returns nil if the move has begun or already has a gateway.
+// start starts the move's migration process early. It returns nil if the move has begun or already has a process.
 func (e *expected) start(move string, start func() (*gatewayProcess, error)) (*gatewayProcess, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -38,7 +38,7 @@ func (e *expected) start(move string, start func() (*gatewayProcess, error)) (*g
 	return g, nil
 }
 
-// begin marks the move as begun and returns its prestarted gateway, or nil.
+// begin marks the move as begun, and returns the migration process that was started early for it, or nil.
 func (e *expected) begin(move string) *gatewayProcess {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -51,7 +51,7 @@ func (e *expected) begin(move string) *gatewayProcess {
 	return g
 }
 
-// drop removes the prestarted gateway g and reports whether it was still waiting for its move.
+// drop forgets the migration process g, which was started early. It reports whether g was still waiting for its move.
 func (e *expected) drop(move string, g *gatewayProcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -62,14 +62,14 @@ func (e *expected) drop(move string, g *gatewayProcess) bool {
 	return waits
 }
 
-// ended forgets a move whose gateway has exited.
+// ended forgets a move whose migration process has exited.
 func (e *expected) ended(move string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.begun, move)
 }
 
-// waits reports whether the prestarted gateway g is still waiting for its move to begin.
+// waits reports whether the migration process g, which was started early, is still waiting for its move to begin.
 func (e *expected) waits(move string, g *gatewayProcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -79,12 +79,12 @@ func (e *expected) waits(move string, g *gatewayProcess) bool {
 // expectPoll is the interval at which ExpectMove checks whether its move is still pending.
 const expectPoll = 200 * time.Millisecond
 
-// ExpectMove starts a move's source gateway early, and stops it if the move ends before it begins. Failure is
-// harmless. The move then only has less information about the guest's writes.
+// ExpectMove starts the source's migration process early, so that it can learn which pages the guest writes. It stops
+// the process if the move is called off. A failure is harmless: the move then runs without that information.
 func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	move := a.Move.ID
 	if domain, _ := h.Instances.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
-		return // Xen's gateways cannot read the guest's memory
+		return // under Xen, the migration process cannot read the guest's memory
 	}
 	g, err := h.expected.start(move, func() (*gatewayProcess, error) { return h.spawnExpected(a) })
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// notes is a gateway script that records its PID and its input lines in files.
+// notes is a script for a fake migration process that records its PID and its input lines in files.
 const notes = `echo $$ >>%[1]s/pids
 while read line; do echo "$$ $line" >>%[1]s/lines; done
 `
@@ -28,8 +28,8 @@ var coming = replicated.Move{
 	BudgetMs: 300,
 }
 
-// expecting returns a host with an instance of guest g and a pending move of it. Its gateways write to dir, and pid
-// is the instance's process ID.
+// expecting returns a host with an instance of guest g and a pending move of it. Its fake migration processes write
+// their files to dir, and pid is the instance's process ID.
 func expecting(t *testing.T) (h *Host, dir string, pid int) {
 	t.Helper()
 	h, dir = newTestHost(t), t.TempDir()
@@ -108,7 +108,8 @@ func ends(t *testing.T, done <-chan struct{}) {
 	}
 }
 
-// A move is not affected by a prestarted gateway that has died, or by a late ExpectMove action.
+// A move still works if the migration process that was started early for it has died, or if the ExpectMove action
+// arrives late.
 func TestMoveWorksWithoutPrestartedGateway(t *testing.T) {
 	h, dir, _ := expecting(t)
 	dead, err := spawnGateway("/bin/true", source, dir)

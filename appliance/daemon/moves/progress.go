@@ -22,7 +22,7 @@ const (
 	keptLines      = 256
 )
 
-// ProgressHub distributes the gateways' progress lines to all watchers.
+// ProgressHub distributes the progress lines of the migration processes to all clients that watch them.
 type ProgressHub struct {
 	mu       sync.Mutex
 	watchers map[chan api.Progress]bool
@@ -75,7 +75,7 @@ func (h *ProgressHub) keep(p api.Progress) {
 	}
 }
 
-// LocalProgress handles api.PeerProgress. It streams the progress of this host's gateway until the move ends.
+// LocalProgress handles api.PeerProgress. It streams the progress of this host's migration process until the move ends.
 func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, onLine func(api.Progress)) error {
 	past, more, stop := h.Progress.watch(r.Move)
 	defer stop()
@@ -98,7 +98,7 @@ func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, onLine 
 	}
 }
 
-// onGatewayEvent handles one event from a gateway.
+// onGatewayEvent handles one event from a migration process.
 func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role string, e gatewayapi.Event) {
 	switch {
 	case role == destination:

@@ -90,7 +90,8 @@ func (w *ResumeLatencies) read(r io.Reader) error {
 	return nil
 }
 
-// Keep returns how many ms of the guest's budget to reserve for its resume. standard is the configured default.
+// Keep returns how many ms of the guest's blackout budget to reserve for the time from its resume to its first frame.
+// standard is the configured default.
 func (w *ResumeLatencies) Keep(guest string, standard int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,12 +8,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// dropInterval bounds the age of the frames that a moved guest can find queued if the last drop comes too late.
+// dropInterval is how often the frames queued for a move's destination instance are discarded. It limits the age of the
+// frames that the guest receives if it resumes before the final discard.
 const dropInterval = 50 * time.Millisecond
 
-// dropStaleFrames keeps the ports of a move's destination instance empty until ctx ends, and empties them once more
-// then. The ports receive the bus's multicast frames from the start of the move, and the source instance handles the
-// same frames. A protection that got them again after the switchover would trip on a fault that is long over.
+// dropStaleFrames repeatedly discards the frames queued for a move's destination instance, and a last time when ctx
+// ends. That instance receives the station bus's multicast frames from the start of the move, while the source instance
+// still processes them. If the guest processed them again after the move, its protection would trip on a fault that is
+// long over.
 func (h *Host) dropStaleFrames(ctx context.Context, m replicated.Move) {
 	for last := false; !last; {
 		last = !clock.Pause(ctx, dropInterval)

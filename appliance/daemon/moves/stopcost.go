@@ -7,7 +7,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// learnFrom is the number of recent moves from which a guest's stop time is estimated.
+// learnFrom is the number of recent moves that FixedMs uses to estimate a guest's blackout.
 const learnFrom = 5
 
 // FixedMs estimates the part of a guest's blackout that does not depend on its memory pages, in ms. It scales the

@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// AlarmsOf returns the latched alarms that follow from a record: a drill that did not pass, and a move whose
+// AlarmsOf returns the alarms to raise for an audit record: for a drill that did not pass, and for a move whose
 // measured blackout exceeded the budget.
 func AlarmsOf(r audit.Record) (alarms []api.Alarm) {
 	switch r.Kind {

@@ -13,13 +13,14 @@ import (
 
 // event is a move, drain, failover or use of --force that needs a record. Its times are on the clock of clock.Now.
 type event struct {
-	key           string // identifies the event on every host
-	kind          audit.Kind
-	since         time.Duration // the last time at which the event was seen not to have begun
-	began         time.Duration
-	ended         time.Duration
-	until         time.Duration // if not 0, a later command may have interrupted one of the guests from then on
-	index         uint64        // State.Index at the end of the event
+	key   string // identifies the event on every host
+	kind  audit.Kind
+	since time.Duration // the last time at which the event had not begun yet
+	began time.Duration
+	ended time.Duration
+	// if not 0, the time from which a later command may have interrupted one of the event's guests
+	until         time.Duration
+	index         uint64 // State.Index at the end of the event
 	by            replicated.Requester
 	override      *replicated.Override
 	cause         plan.Cause
@@ -71,7 +72,7 @@ func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	}
 	for i := range list {
 		list[i].index, list[i].after = s.Index, places(s)
-		for _, x := range s.Events { // a later command may be in the same state
+		for _, x := range s.Events { // the same state may already contain a later command
 			if x.Kind == replicated.EventMoveFinished && x.Move == list[i].move.ID {
 				list[i].index = x.Index
 			}
@@ -163,7 +164,7 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 		switch {
 		case !g.WantRunning:
 			delete(w.runs, name)
-		case g.Owner == "": // lost, and not started yet
+		case g.Owner == "": // the guest has lost its instance, and no new one has been started yet
 		default:
 			w.runs[name] = g
 			if ran && g.Instance != was.Instance && g.LastMove == "" && g.StartCause.Unplanned() {
@@ -187,7 +188,7 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 	return list
 }
 
-// forced returns an event for each command that has passed the gate with --force.
+// forced returns an event for each command that overrode the redundancy check with --force.
 func (w *watch) forced(s replicated.State, now time.Duration) (list []event) {
 	for _, e := range s.Events {
 		if e.Kind == replicated.EventGateForced && e.Index > w.index {
@@ -205,7 +206,8 @@ func (w *watch) forced(s replicated.State, now time.Duration) (list []event) {
 	return list
 }
 
-// interruptions are the kinds of events with which a command begins to interrupt a guest.
+// interruptions lists the kinds of entries in the cluster's history that show that a command begins to interrupt a
+// guest.
 var interruptions = []replicated.EventKind{
 	replicated.EventMoveBegun,
 	replicated.EventStopRequested,
@@ -213,8 +215,8 @@ var interruptions = []replicated.EventKind{
 	replicated.EventPauseRequested,
 }
 
-// limit sets e.until if s has a later command that interrupts a guest of e, so that its blackout is not attributed to
-// a move or a drain. The previous state was seen at the time last.
+// limit ends the period that is measured for event e (e.until) if state s shows a later command that interrupts one of
+// e's guests. The blackout from that command is then not blamed on e. last is when the previous state was seen.
 func (e *event) limit(s replicated.State, last time.Duration) {
 	if e.until == 0 && e.kind != audit.Failover && slices.ContainsFunc(s.Events, func(x replicated.Event) bool {
 		return x.Index > e.index && slices.Contains(interruptions, x.Kind) && slices.Contains(e.guests, x.Guest)

@@ -14,7 +14,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// reportedSet holds the measurements that this host has recently reported. It refuses to sign any others as its own.
+// reportedSet holds the measurements that this host has recently reported. The host refuses to sign an audit record
+// that attributes any other measurements to it.
 type reportedSet struct {
 	mu   sync.Mutex
 	list []audit.Measurement
@@ -85,13 +86,13 @@ func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error
 	if rec, err := e.Record(); err == nil && r.Store.LacksPrevious(rec) {
 		select {
 		case r.gapFound <- struct{}{}:
-		default: // a search is already due
+		default: // a search for missing records is already pending
 		}
 	}
 	return api.Nothing{}, nil
 }
 
-// keep stores a record that its writer has signed.
+// keep stores an audit record that was signed by the host that wrote it.
 func (r *Recorder) keep(e audit.Envelope) error {
 	rec, err := e.Record()
 	if err == nil {
@@ -127,7 +128,8 @@ func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envel
 
 const (
 	catchUpInterval = 20 * time.Second
-	// gapSearchRounds is the number of catch-up rounds between searches for gaps inside the chains.
+	// gapSearchRounds is how many times CatchUp fetches only the newest audit records before it also looks for older
+	// ones that are missing.
 	gapSearchRounds = 180
 )
 
@@ -152,15 +154,16 @@ func (r *Recorder) CatchUp(ctx context.Context) {
 	}
 }
 
-// catcher fetches records that this host has missed. refused holds the highest rejected record number of each chain.
-// Rejected records are not requested again, because they would block all later ones.
+// catcher fetches the audit records that this host has missed. Each writing host numbers its records in a hash chain,
+// and refused holds the highest number in each chain that this host has rejected. Rejected records are not requested
+// again, because they would block all later ones.
 type catcher struct {
 	*Recorder
 	refused map[string]int
 }
 
-// ask fetches the records that are newer than the local ones from a host. If fillGaps is set, it starts at the first
-// gap.
+// ask fetches from a host the audit records that are newer than the local ones. If fillGaps is set, it starts at the
+// first record that is missing locally.
 func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
 	newest := c.Store.Newest(fillGaps)
 	for chain, n := range c.refused {

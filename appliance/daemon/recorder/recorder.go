@@ -86,7 +86,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 		})
 		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settleTime {
 			e := pending[0]
-			// A failover's record waits for the guest to boot.
+			// The audit record of a failover is written only after the guest has had time to boot.
 			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) })
 			pending = pending[1:]
 		}
@@ -170,12 +170,12 @@ func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 	slices.SortStableFunc(d.Steps, func(a, b audit.Step) int { return int(a.AtMs - b.AtMs) })
 }
 
-// progressTimeout is the timeout for fetching the gateways' progress lines of a finished move.
+// progressTimeout is the timeout for fetching the progress lines of a finished move from its migration processes.
 const progressTimeout = 10 * time.Second
 
 func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 	d.Text = "host " + e.hosts[0] + " is taken out of service"
-	for _, p := range places(r.Loop.State()) { // the guests' new hosts are also under test
+	for _, p := range places(r.Loop.State()) { // the record also lists the guests' new hosts as hosts under test
 		if slices.Contains(e.guests, p.Guest) && !slices.Contains(d.UnderTest, p.Host) {
 			d.UnderTest = append(d.UnderTest, p.Host)
 		}
@@ -200,8 +200,9 @@ func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 		})
 }
 
-// awaitRestored waits up to limit for a frame of a guest's new instance, and returns the outcome of the failover.
-// The previous instance was known to be dead at the time dead. measure returns the measurements over the last ago.
+// awaitRestored waits up to limit for a frame from a guest's new instance, and returns the outcome of the failover. The
+// argument dead is a time at which the previous instance was known to be dead. measure returns the measurements for the
+// period from the duration ago until now.
 func awaitRestored(
 	ctx context.Context, dead time.Time, limit time.Duration, measure func(ago time.Duration) []audit.Measurement,
 ) (outcome, reason string) {
@@ -234,5 +235,5 @@ func steps(s replicated.State, e event) (list []audit.Step) {
 	return list
 }
 
-// maxSteps keeps a record below audit.MaxBytes, given that one step has up to 1 KiB.
+// maxSteps limits the steps in an audit record, so that it stays below audit.MaxBytes. One step has up to 1 KiB.
 const maxSteps = 64

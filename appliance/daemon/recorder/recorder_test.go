@@ -146,7 +146,8 @@ func (h *hosts) write(by string) audit.Record {
 	return r
 }
 
-// A record written by a host under test is also signed by the host that measured, and reaches every host.
+// If the host that writes an audit record is itself under test, the host that measured the blackout signs the record
+// too. The record then reaches every host.
 func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 	h := newHosts(t)
 	first, second := h.write("host-a"), h.write("host-a")

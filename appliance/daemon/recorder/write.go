@@ -17,8 +17,8 @@ import (
 // peerTimeout is the timeout of a request to another host.
 const peerTimeout = 3 * time.Second
 
-// Measurements collects every host's measurements of the guests over the last ago. An unreachable host appears in
-// hosts with only its name.
+// Measurements collects every host's measurements of the guests, for the period from the duration ago until now. An
+// unreachable host appears in hosts with only its name.
 func (r *Recorder) Measurements(
 	ctx context.Context, ago time.Duration, guests []string,
 ) ([]audit.Host, []audit.Measurement) {
@@ -58,7 +58,8 @@ func (r *Recorder) collect(
 }
 
 const (
-	// recentFrame is the age up to which a frame shows that its guest still sends. Events end longer ago than that.
+	// recentFrame is the maximum age of a frame that shows that its guest is still sending. A record is written later
+	// than this after its event, so such a frame was sent after the event.
 	recentFrame = time.Second
 	// slowFrameTimeout is how long to wait for the next frame of a guest that sends seldom.
 	slowFrameTimeout = 2 * time.Minute

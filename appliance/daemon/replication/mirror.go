@@ -43,7 +43,8 @@ var errGuestGone = errors.New("the guest no longer runs on this host, or is bein
 // daemon context ends, run leaves the mirror jobs in place for the next daemon.
 func (m *mirror) run(ctx, daemon context.Context) error {
 	g := m.keeper.State().Guests[m.guest]
-	m.claimed = claim{g.Epoch, g.Replica.Index} // a previous daemon's report may still be in flight
+	// a report of the replica's status that a previous daemon proposed may still be committed
+	m.claimed = claim{g.Epoch, g.Replica.Index}
 	inSync := g.Replica.InSync && g.Replica.Host == m.to
 	if err := m.listen(ctx, inSync); err != nil {
 		return err
@@ -273,8 +274,9 @@ func (m *mirror) dropTargets() {
 	}
 }
 
-// end stops the mirror jobs. It first marks the replica out of sync. Until that is committed, no write may complete
-// that the replica lacks. There is nothing to stop if the guest's QEMU has exited or the guest has run elsewhere.
+// end stops QEMU's mirror jobs. It first marks the replica as out of sync in the cluster state. Until that is
+// committed, the guest must not complete a write that the replica lacks, because a failover would lose it. There is
+// nothing to stop if the guest's QEMU has exited or the guest has run elsewhere.
 func (m *mirror) end(ctx context.Context) {
 	if !m.keeper.runs(m.guest, m.epoch) || !m.reportStatus(ctx, false) {
 		return

@@ -178,8 +178,9 @@ func (k *Keeper) keep(ctx, daemon context.Context, m *mirror, r *running) {
 		"error", err, "next_in", r.pause)
 }
 
-// alarm returns the condition of the instance's replica, if it needs one and has none that is in sync. The catalogue's
-// delays keep the usual synchronisation after a move or a daemon's restart from becoming an alarm.
+// alarm returns an alarm if the instance needs a disk replica and has none that is in sync. The alarm is shown only
+// after a delay (see the alarm catalogue), so the usual resynchronisation after a move or a restart of the daemon does
+// not raise it.
 func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -209,9 +210,9 @@ func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 		" is not in sync, so it cannot fail over; see the log of host "+k.Self+" for the cause")
 }
 
-// place chooses the server for a guest's replica, or returns "". It prefers the current replica's server, and uses
-// the server where replication has just failed only as a last resort. It uses a partner's server only if there is no
-// other, and if the site lets partners share a server.
+// place chooses the server for a guest's disk replica, or returns "". It prefers the current replica's server, and uses
+// the server where replication has just failed only as a last resort. It uses the server of the guest's redundant
+// partner only if there is no other, and if the site lets partners share a server.
 func place(s replicated.State, self string, g replicated.Guest, failed string) string {
 	var able, shared []string
 	for name, h := range s.Hosts {

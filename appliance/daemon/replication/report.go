@@ -7,11 +7,11 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// claim identifies an "in sync" report that this host has proposed and that may still be committed. The report is
-// valid only for the guest epoch and replica index that it was based on.
+// claim identifies a Raft command, proposed by this host and possibly still to be committed, that reports a replica as
+// in sync. The command takes effect only while the guest's epoch and the replica's index have these values.
 type claim struct{ epoch, was uint64 }
 
-// open reports whether the claimed report could still be committed.
+// open reports whether the proposed "replica is in sync" command could still take effect.
 func (c claim) open(g replicated.Guest) bool { return c.epoch == g.Epoch && c.was == g.Replica.Index }
 
 // statusCommitted reports whether the cluster state shows the desired replica status, and no pending report can

@@ -31,7 +31,8 @@ var (
 // retryPause is the delay between two connection attempts.
 const retryPause = 50 * time.Millisecond
 
-// target is the local NBD socket that a disk's mirror job writes to. It always responds eventually.
+// target is the local NBD socket to which QEMU's mirror job writes a disk's data. It forwards the data to the replica's
+// host, and eventually answers every request even if that host is lost.
 type target struct {
 	listener net.Listener
 	size     uint64

@@ -83,8 +83,8 @@ func Check(state replicated.State, old, next config.Site) error {
 					"use the command line on a machine that has the file", g.Name, s.SCD)
 			}
 		}
-		// An instance keeps the definition that it was started with, and must be able to move with it.
-		// No other guest may get its disks or MAC addresses.
+		// A running instance keeps the definition that it was started with, and must be able to move with that
+		// definition. So no other guest may get the disks or MAC addresses in it.
 		if was := state.Guests[g.Name]; len(was.MayRun) > 0 {
 			if _, err := next.ParseGuest("running instance", []byte(was.Runs()), next.Guests); err != nil {
 				return fmt.Errorf("guest %[1]s still runs with a definition that conflicts with the new "+

@@ -175,8 +175,8 @@ func (s *Store) apply(state replicated.State) {
 	}
 }
 
-// publish combines the applied settings with the guests' definitions in state. The agent acts on that
-// state, so a guest's instances must never be made from the definition of another revision.
+// publish publishes a configuration made of the applied site settings and the guest definitions in state. The agent
+// acts on that state, so a guest must never be started with a definition from another revision.
 func (s *Store) publish(state replicated.State) {
 	applied := s.saved()
 	next := &config.Snapshot{

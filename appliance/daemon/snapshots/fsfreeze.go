@@ -51,8 +51,8 @@ func (s *Service) withFrozenFS(
 	return time.Since(began), freezeErr, err
 }
 
-// thaw retries until the guest agent confirms that the file systems are thawed, or the instance is gone. A guest
-// that has moved away is thawed by its new host.
+// thaw retries until the guest agent confirms that the file systems are thawed, or the instance is gone. If the guest
+// has moved away, its new host thaws them.
 func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epoch uint64) {
 	for {
 		err := errors.New("no agent")

@@ -10,8 +10,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Delays turns the conditions on one host into alarms. It applies the on and off delays of the catalogue, and holds
-// each latched alarm until the cluster state has it. The zero value has no alarms. Methods never modify the receiver.
+// Delays turns the fault conditions on one host into alarms. The alarm catalogue defines how long a condition must last
+// before its alarm is raised (on delay), and be absent before it is cleared (off delay). A latched alarm, which
+// outlasts its condition, is kept until it is saved in the cluster state. The zero value has no alarms. Methods never
+// modify the receiver.
 type Delays struct {
 	timers map[replicated.AlarmKey]timer
 }
@@ -21,7 +23,7 @@ type timer struct {
 	alarm   api.Alarm
 	present bool      // the condition exists now
 	changed time.Time // when present last changed
-	raised  bool      // the on delay has elapsed
+	raised  bool      // the condition has lasted long enough to raise its alarm
 	unsaved bool      // the alarm is latched, and the cluster state does not have it yet
 }
 
@@ -60,7 +62,7 @@ func (d Delays) Update(now time.Time, conditions []api.Alarm) Delays {
 	return next
 }
 
-// at returns t with the delays applied that have elapsed by now.
+// at returns t as of now: its alarm is raised or cleared if the delay for that has elapsed.
 func (t timer) at(now time.Time) timer {
 	kind, elapsed := t.alarm.ID.Type(), now.Sub(t.changed)
 	switch {
@@ -72,8 +74,8 @@ func (t timer) at(now time.Time) timer {
 	return t
 }
 
-// Alarms returns the alarms as of the last Update, the most pressing first. Latched is set in those that the cluster
-// state does not have yet. The result is never nil.
+// Alarms returns the alarms as of the last Update, highest priority first. The Latched field is set in the alarms that
+// must still be saved in the cluster state. The result is never nil.
 func (d Delays) Alarms() []api.Alarm {
 	list := []api.Alarm{}
 	for _, t := range d.timers {
@@ -86,7 +88,7 @@ func (d Delays) Alarms() []api.Alarm {
 	return list
 }
 
-// Saved returns the state after the cluster state has latched a, which is an element of Alarms.
+// Saved returns the delays with alarm a marked as saved in the cluster state. a must be an element of Alarms.
 func (d Delays) Saved(a api.Alarm) Delays {
 	d.timers = maps.Clone(d.timers)
 	if t, ok := d.timers[a.Key()]; ok && t.alarm.SinceMs == a.SinceMs {

@@ -11,7 +11,7 @@ func TestDelays(t *testing.T) {
 	type step struct {
 		atS     int64
 		present bool
-		sinceS  int64 // of the alarm; 0 for no alarm
+		sinceS  int64 // expected start time of the alarm in seconds; 0 if no alarm is expected
 	}
 	for id, steps := range map[api.AlarmID][]step{
 		// On 5 s.

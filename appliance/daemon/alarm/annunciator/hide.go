@@ -7,8 +7,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// hide marks each alarm that another one explains. The alarm that remains takes the priority of its most pressing
-// consequence, so hiding never makes a fault seem less pressing.
+// hide marks each alarm as hidden that is a consequence of another alarm in the list. The alarm for the root cause
+// takes the highest priority among its consequences, so hiding never makes a fault seem less urgent.
 func hide(s replicated.State, list []Entry) {
 	causes := make([]int, len(list)) // index of the alarm that explains each one, or -1
 	for i := range list {
@@ -30,7 +30,7 @@ func hide(s replicated.State, list []Entry) {
 	}
 }
 
-// explains reports whether cause hides e.
+// explains reports whether alarm e is a consequence of the alarm cause, and should therefore be hidden.
 func explains(s replicated.State, cause, e *Entry) bool {
 	kind := e.ID.Type()
 	switch {
@@ -69,13 +69,13 @@ func concerns(s replicated.State, subject, cause api.Subject) bool {
 	return true
 }
 
-// inMaintenance reports whether e is about a host that was drained and then switched off.
+// inMaintenance reports whether alarm e is about a host that was drained and then switched off.
 func inMaintenance(s replicated.State, e *Entry) bool {
 	return e.ID == api.AlarmHostUnreachable && s.Hosts[e.Subject.Host].Service == replicated.Maintenance
 }
 
-// withoutServer lists the alarms that follow when a server is missing, whichever host or guest they are about. An
-// earlier one hides the later ones.
+// withoutServer lists the types of alarm that are raised as a consequence of a missing server, whichever host or guest
+// they are about. An alarm earlier in the list hides the later ones.
 var withoutServer = []api.AlarmID{
 	api.AlarmGroupSharesHost, api.AlarmHostUnreachable, api.AlarmNoReplica, api.AlarmCannotLose,
 }

@@ -13,7 +13,7 @@ import (
 
 // Inputs are the values from which List computes the site's alarms.
 type Inputs struct {
-	NowMs int64 // wall clock, since 1970; it only ends a shelving
+	NowMs int64 // wall clock in ms since 1970; used only to decide whether a shelved alarm is due to reappear
 	// Reports holds the newest report of each host of the site, by host.
 	Reports map[string]api.AgedReport
 	// Voters holds the Raft voters. They are expected to answer.
@@ -23,8 +23,9 @@ type Inputs struct {
 	PathTimeout time.Duration
 }
 
-// Suspect returns the silence after which a path counts as down and a report as outdated. It is shorter than
-// pathTimeout, so that all effects of a fault are known when its first alarm is raised.
+// Suspect returns how long a host may fail to answer before the network path to it counts as down and its report as
+// outdated. The result is shorter than pathTimeout, so that all effects of a fault are known when its first alarm is
+// raised.
 func Suspect(pathTimeout time.Duration) time.Duration { return pathTimeout * 6 / 10 }
 
 // current reports whether the host has a report that is not outdated.
@@ -43,13 +44,14 @@ func (in Inputs) hasLeader() bool {
 	return false
 }
 
-// Entry is an alarm of the site, with the identity of its occurrence for a replicated.MarkAlarms command.
+// Entry is an alarm of the site. It also identifies this occurrence of the alarm, which a replicated.MarkAlarms command
+// needs in order to acknowledge or shelve it.
 type Entry struct {
 	api.Alarm
 	Occurrence replicated.Occurrence
 }
 
-// past reports whether the alarm stands only because it is latched.
+// past reports whether the alarm's condition is over, so that the alarm is listed only because it is latched.
 func (e *Entry) past() bool { return len(e.Occurrence.StartsMs) == 0 }
 
 // List returns all alarms of the site, including the hidden and the shelved ones, the most pressing first.
@@ -96,7 +98,8 @@ func merge(in Inputs) []Entry {
 		}
 		for _, a := range alarms {
 			switch {
-			case a.ID == api.AlarmNoLeader && in.hasLeader(): // only that host is affected, and raft.waiting reports it
+			// only the reporting host lacks a leader, and the raft.waiting alarm covers that
+			case a.ID == api.AlarmNoLeader && in.hasLeader():
 			case in.current(host):
 				current = append(current, a)
 			case in.State.Hosts[host].Service == replicated.Removed:
@@ -152,11 +155,12 @@ func hostOf(s replicated.State, subject api.Subject) string {
 	return cmp.Or(subject.Host, s.Guests[subject.Guest].Owner)
 }
 
-// clockTolerance is how far the requester's clock may be ahead of this host's, in milliseconds. A shelving that begins
-// later than that does not apply, so that a wrong clock cannot extend it.
+// clockTolerance is how far, in milliseconds, the clock of the host that shelved (temporarily suppressed) an alarm may
+// be ahead of this host's. A shelving that begins further in the future is ignored, so that a wrong clock cannot
+// suppress an alarm for longer.
 const clockTolerance = 10 * 60_000
 
-// mark sets the marks of r that apply to e.
+// mark marks alarm e as acknowledged or shelved, if r records that a user has done so.
 func (e *Entry) mark(r replicated.AlarmRecord, nowMs int64) {
 	e.Occurrence.Priority = string(e.Priority)
 	if m := r.Acknowledged; e.isOccurrence(m.Occurrence) {
@@ -168,8 +172,8 @@ func (e *Entry) mark(r replicated.AlarmRecord, nowMs int64) {
 	}
 }
 
-// isOccurrence reports whether e is still the occurrence that a user has marked. That is the case while one host
-// reports the condition without a break, and the alarm has not become more pressing.
+// isOccurrence reports whether e is still the occurrence of the alarm that a user has acknowledged or shelved. That is
+// the case while one host reports the condition without a break, and the alarm's priority has not risen.
 func (e *Entry) isOccurrence(marked replicated.Occurrence) bool {
 	if rank(e.Priority) < rank(api.Priority(marked.Priority)) {
 		return false

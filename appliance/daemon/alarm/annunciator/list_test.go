@@ -11,8 +11,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// site is a healthy site with the servers a and b and the witness w. The partners main1 and main2 run on a and b, and
-// the gateway runs on a.
+// site is a healthy site with the servers a and b and the witness w. The redundant guests main1 and main2 run on a and
+// b, and the guest named gateway runs on a.
 type site struct{ Inputs }
 
 var hosts = []string{"a", "b", "w"}
@@ -48,20 +48,20 @@ func (s *site) place(guest, group, host string) {
 	s.State.Guests[guest] = replicated.Guest{GuestSpec: replicated.GuestSpec{Name: guest, Group: group}, Owner: host}
 }
 
-// setPath changes what from reports about its path.
+// setPath changes what the host named from reports about one of its network paths.
 func (s *site) setPath(from, to, lan string, up bool, seconds time.Duration) {
 	paths := s.Reports[from].Paths
 	i := slices.IndexFunc(paths, func(p api.PathReport) bool { return p.To == to && p.LAN == lan })
 	paths[i].Up, paths[i].For, paths[i].SinceMs = up, seconds*time.Second, int64(from[0])
 }
 
-// cut takes a path down in both directions.
+// cut takes a network path between two hosts down in both directions.
 func (s *site) cut(one, other, lan string, seconds time.Duration) {
 	s.setPath(one, other, lan, false, seconds)
 	s.setPath(other, one, lan, false, seconds)
 }
 
-// kill makes a host silent.
+// kill simulates a host that has stopped answering.
 func (s *site) kill(host string, seconds time.Duration) {
 	s.Reports[host] = api.AgedReport{HostReport: s.Reports[host].HostReport, Age: seconds * time.Second}
 	for _, from := range hosts {
@@ -103,7 +103,7 @@ func (s *site) apply(t *testing.T, c replicated.Command) {
 	}
 }
 
-// markAll marks every alarm. A shelving lasts one hour.
+// markAll applies a user's mark, such as acknowledged or shelved, to every alarm. Alarms are shelved for one hour.
 func (s *site) markAll(t *testing.T, action replicated.MarkAction) {
 	t.Helper()
 	c := replicated.MarkAlarms{Action: action, ForMs: time.Hour.Milliseconds(), Reason: "known"}
@@ -249,7 +249,7 @@ func TestLastReportOfUnreachableHostBecomesUnknown(t *testing.T) {
 	s := newSite()
 	s.raise("a", api.AlarmBridgeDisconnected, bridgeA)
 	s.raise("a", api.AlarmGuestOldSettings, gateway)
-	s.raise("a", api.AlarmStreamLate, main2) // the other hosts know better
+	s.raise("a", api.AlarmStreamLate, main2) // the other hosts' reports contradict this alarm
 	s.kill("a", 11)
 	s.want(t, "a is dead", "urgent bridge.disconnected a/br0 unknown, high host.unreachable a, "+
 		"low guest.old-settings gateway unknown")

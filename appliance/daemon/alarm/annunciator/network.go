@@ -44,7 +44,8 @@ func networkAlarms(in Inputs) (alarms []api.Alarm) {
 	return alarms
 }
 
-// expected reports whether the host should answer: it votes, or it is a member that has run and is not asleep.
+// expected reports whether the host should answer pings. That is true of a Raft voter, and of a member of the site that
+// has been up before and is not switched off to save power.
 func (in Inputs) expected(host string) bool {
 	h := in.State.Hosts[host]
 	return in.Voters[host] || h.HasVote() && (h.Boot != "" || h.WitnessBoot != "")

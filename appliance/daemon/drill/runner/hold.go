@@ -11,8 +11,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Hold takes the site-wide drill lock in the cluster state. held is cancelled with drill.ErrLost if this host cannot
-// renew the lock in time. The leader then finishes the drill.
+// Hold takes the lock in the cluster state that allows only one drill at a time in the site, and keeps renewing it. If
+// a renewal does not succeed in time, the returned context held is cancelled with drill.ErrLost. The Raft leader then
+// takes over: it undoes the drill's fault and writes its audit record.
 func (c drillSite) Hold(
 	ctx context.Context, by api.Caller, r api.DrillRequest,
 ) (held context.Context, end func(), err error) {
@@ -35,7 +36,7 @@ func (c drillSite) Check(ctx context.Context, by api.Caller, r api.DrillRequest)
 	return c.Cluster.Check(ctx, state, c.begin(state, by, r))
 }
 
-// begin returns the command that begins the requested drill.
+// begin returns the Raft command that begins the requested drill.
 func (c drillSite) begin(state replicated.State, by api.Caller, r api.DrillRequest) replicated.Command {
 	return c.asHost(replicated.Command{Force: r.Force, HoldDrill: &replicated.HoldDrill{
 		Number:      state.Drill.Number + 1,
@@ -138,7 +139,7 @@ func (c *Runner) EndOrphanedDrills(ctx context.Context) {
 }
 
 func (c *Runner) endOrphaned(ctx context.Context) {
-	// A restarted daemon sees outdated states while it replays the Raft log.
+	// Check again with the newest state, because a restarted daemon sees outdated states while it replays the Raft log.
 	state, err := c.Cluster.StateForRequest(ctx)
 	d := state.Drill
 	switch {
@@ -176,8 +177,8 @@ func (c *Runner) endOrphaned(ctx context.Context) {
 	}
 }
 
-// returnPower switches on the target of a running power drill while the site has no leader. Without a leader no host
-// can take over the drill, and the target's vote may be the one that is missing.
+// returnPower switches a host on again that a running drill has switched off, if the site has no leader. Without a
+// leader no host can take over the drill, and that host's vote may be needed to elect one.
 func (c *Runner) returnPower(ctx context.Context) {
 	if d := c.Loop.State().Drill; d.On() && d.Kind == "power" && d.Target != c.Self {
 		err := c.Power.Switch(ctx, d.Target, true)

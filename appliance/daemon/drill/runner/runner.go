@@ -61,7 +61,7 @@ type Runner struct {
 	tasks     service.Tasks
 	approvals drill.Approvals
 	drilling  sync.Mutex // held while a drill runs on this host; guards concluded
-	concluded uint64     // number of the last drill that this host ran to completion
+	concluded uint64     // number of the last drill that this host ran to its end
 }
 
 // New returns a Runner. It panics if a dependency is missing.
@@ -207,7 +207,8 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 	return api.Nothing{}, errors.New("unknown fault " + r.Fault)
 }
 
-// takeLANDown disables one LAN. It first waits for the other LAN to work, since the drill may have just restored it.
+// takeLANDown disables one of this host's two LANs. It first waits until the other LAN works, since the drill may only
+// just have enabled that one again.
 func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, seconds int) error {
 	hosts := c.Loop.State().Hosts
 	mayFail := func() bool {

@@ -14,11 +14,12 @@ import (
 
 const (
 	scheduleInterval = time.Minute
-	// retryDelay is the delay before a refused drill is retried. The cause may be gone before its window closes.
+	// retryDelay is the delay before a scheduled drill that was refused is tried again. The cause of the refusal may
+	// disappear within the time of day in which the drill is allowed.
 	retryDelay = 10 * time.Minute
 )
 
-// RunSchedule runs the configured drills at the host that leads, until ctx ends.
+// RunSchedule runs the scheduled drills of the configuration while this host is the Raft leader, until ctx ends.
 func (c *Runner) RunSchedule(ctx context.Context) {
 	var previous []config.Drill
 	for pause := scheduleInterval; clock.Pause(ctx, pause); {

@@ -40,8 +40,8 @@ type RefuseLease struct {
 }
 
 // StartGuest creates an instance of the guest, unless the clock has passed NotAfter (the end of the lease) or another
-// process of the guest exists on this host. The daemon reads the clock while it holds the start lock (see Scan). It
-// always responds with GuestStarted.
+// process of the guest exists on this host. The daemon reads the clock while it holds the lock by which the watchdog
+// process sees that a start is in progress (see Scan). It always responds with GuestStarted.
 type StartGuest struct {
 	Guest    string
 	Epoch    uint64
@@ -49,7 +49,7 @@ type StartGuest struct {
 }
 
 // KillGuest sends SIGKILL to every process of the guest on this host whose epoch is at most Epoch, regardless of its
-// status, and to its gateway. A later GuestsObserved confirms the result.
+// status, and to the guest's migration process. A later GuestsObserved confirms the result.
 type KillGuest struct {
 	Guest string
 	Epoch uint64
@@ -58,8 +58,8 @@ type KillGuest struct {
 	Fault replicated.FaultKind
 }
 
-// PrepareIncoming creates the incoming instance and its gateway on the destination of a move, unless the clock has
-// passed NotAfter. The daemon responds with GuestStarted, followed by IncomingReady or MoveResult.
+// PrepareIncoming creates the incoming instance and its migration process on the destination of a move, unless the
+// clock has passed NotAfter. The daemon responds with GuestStarted, followed by IncomingReady or MoveResult.
 type PrepareIncoming struct {
 	Move     replicated.Move
 	NotAfter time.Duration
@@ -72,27 +72,27 @@ type ExpectMove struct {
 	Epoch uint64 // epoch of the instance that runs on this host
 }
 
-// RunMove starts the source gateway for the instance with the given epoch and connects it to Move.Addresses. The
-// daemon responds with MoveAsksToStop and MoveResult.
+// RunMove starts the source's migration process for the instance with the given epoch and connects it to
+// Move.Addresses. The daemon responds with MoveAsksToStop and MoveResult.
 type RunMove struct {
 	Move  replicated.Move
 	Epoch uint64
 }
 
-// AllowStop permits the source gateway to stop the guest. It is the response to MoveAsksToStop.
+// AllowStop permits the source's migration process to stop the guest. It is the response to MoveAsksToStop.
 type AllowStop struct{ Move string }
 
-// AbortMove terminates this host's gateway for the move, if there is one. The daemon must wait until the gateway
-// process has exited and only then check for the commit marker, because a live gateway could still commit.
-// The daemon always responds with MoveResult.
+// AbortMove terminates this host's migration process for the move, if there is one. The daemon must wait until that
+// process has exited, and only then check the marker file that shows whether the guest was handed over, because a
+// running process could still hand it over. The daemon always responds with MoveResult.
 type AbortMove struct {
 	Move string
 	Why  string
 }
 
-// ResumeSource resumes (QMP `cont`) the paused instance with the given epoch. The agent emits it only if no gateway of
-// the move is alive on this host and the instance is allowed to run. The daemon must check the clock before every
-// attempt and give up after NotAfter, because by then the next move of the instance may have started.
+// ResumeSource resumes (QMP `cont`) the paused instance with the given epoch. The agent emits it only if no migration
+// process of the move is alive on this host and the instance is allowed to run. The daemon must check the clock before
+// every attempt and give up after NotAfter, because by then the next move of the instance may have started.
 type ResumeSource struct {
 	Guest    string
 	Epoch    uint64

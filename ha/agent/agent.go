@@ -17,7 +17,8 @@ type Config struct {
 	Timing Timing
 	// Boot is the ID of this machine's current boot. See replicated.AdmitBoot.
 	Boot string
-	// Claims are the claims on this host's disk. A claim that could not be read has only its Guest set.
+	// Claims are the rights to start guests without a quorum that are stored on this host's disk. A claim that could
+	// not be read has only its Guest set.
 	Claims []Claim
 	// Fences is true if the site has fence devices. Only then does a Fence action produce a FenceResult.
 	Fences bool
@@ -58,7 +59,7 @@ type Agent struct {
 // leaseView is the state of this host's lease, which permits the host to run guests.
 type leaseView struct {
 	until time.Duration // the lease is valid while now < until
-	// timing and maxWatchdogTimeout are the terms of the lease that ends at until.
+	// timing and maxWatchdogTimeout are the conditions under which the current lease was granted.
 	timing             Timing
 	maxWatchdogTimeout time.Duration
 	lastAsk            time.Duration
@@ -66,10 +67,11 @@ type leaseView struct {
 	counted            time.Duration // duration of the most recently granted lease
 	asked              bool
 	granted            bool // true if this daemon has been granted at least one lease
-	// bootIndex is the State.Index in this daemon's first grant. A previous daemon on this host may already have
-	// acted on Raft commands up to that index.
+	// bootIndex is the State.Index that the leader sent with this daemon's first lease. A previous daemon on this host
+	// may already have acted on Raft commands up to that index.
 	bootIndex uint64
-	// needIndex is the highest State.Index in any grant. The host starts no guest before it has applied that index.
+	// needIndex is the highest State.Index that a leader has sent with a lease. The host starts no guest before it has
+	// applied the Raft log up to that index.
 	needIndex uint64
 	// lapsed is true if the lease was lost while instances were alive. The agent kills every instance that needs a
 	// lease, and a new lease has no effect until all of them are dead.
@@ -85,11 +87,12 @@ type localView struct {
 	instances []Observed
 	starting  map[string]start  // by guest: pending starts, whose process may already exist
 	used      map[string]uint64 // by guest: highest epoch that was started here or must never be
-	// ran holds, by guest, the highest epoch that was seen running on this host, even if the host did not yet know
-	// of the move. Once the destination has run, the source's memory is stale, even if the destination later dies.
+	// ran holds, by guest, the highest epoch that was seen running on this host, even if the host did not yet know of
+	// the move that brought it. Such a move must not be rolled back: once the guest has run on the destination, its
+	// memory on the source is outdated.
 	ran      map[string]uint64
 	tries    map[string]tries   // by guest: consecutive start attempts
-	gateways map[string]gateway // by move ID: the gateways that this daemon started
+	gateways map[string]gateway // by move ID: the migration processes that this daemon started
 	moveSeen map[string]time.Duration
 	marks    map[string]marking   // by guest
 	claims   map[string]claimView // by guest
@@ -117,13 +120,13 @@ type tries struct {
 	why    string
 }
 
-// gateway is the state of a gateway process that this daemon runs, or ran, for a move.
+// gateway is the state of a migration process that this daemon runs, or ran, for a move.
 type gateway struct {
 	started   bool
 	addresses []string
-	asks      bool // true while its request to stop the guest, made at asksAt, is unanswered
+	asks      bool // the process asked at asksAt to stop the guest, and has no answer yet
 	asksAt    time.Duration
-	allowed   bool // true once it may stop the guest; a cancellation then no longer interrupts it
+	allowed   bool // the process may stop the guest; a cancellation no longer interrupts it
 	ended     bool
 	endedAt   time.Duration
 	result    MoveResult
@@ -135,20 +138,21 @@ type leaderView struct {
 	term      uint64
 	since     time.Duration
 	lastGrant map[string]time.Duration
-	// pendingGone holds, by host, a HostGone command that was proposed but not yet applied. Meanwhile the host gets
-	// no lease, because it could start an instance that the proof does not cover.
+	// pendingGone holds, by host, a HostGone command that was proposed but not yet applied. Meanwhile the host gets no
+	// lease, because it could start an instance while the command declares its instances dead.
 	pendingGone  map[string]replicated.HostGone
 	moveEnded    map[string]time.Duration // by move ID: when this leader first saw the move as finished
 	healthySince map[string]time.Duration // by host: since when this leader has seen the host healthy
 	loads        map[string]loadView      // by host
 	guestLoads   map[string]plan.Load     // by guest: its load on the host where it last ran
-	// off holds, for each host that was proved to be powered off, the time of the power query. See knownOff.
-	off        map[string]time.Duration
-	booting    map[string]replicated.AdmitBoot // by host: proposed but not yet applied; blocks leases
-	levelSince time.Duration                   // since when all hosts support a higher feature level
+	// off holds, for each host that is known to be powered off, the time of the power query. See knownOff.
+	off map[string]time.Duration
+	// by host: a new boot ID that is proposed but not yet applied; the host gets no lease meanwhile
+	booting    map[string]replicated.AdmitBoot
+	levelSince time.Duration // since when all hosts support a higher feature level
 	drill      drillView
-	// boundUsed is the latest time at which a lease may have been granted that needs more than the current timing.
-	// settling reports whether a SettleTiming of the current revision was proposed.
+	// boundUsed is the latest time at which a lease may have been granted with an earlier timing that is longer than
+	// the configured one. settling is true if a SettleTiming command was proposed for the current revision.
 	boundUsed time.Duration
 	settling  bool
 	waking    map[string]time.Duration // by host: when this leader started to wake it
@@ -321,7 +325,7 @@ func (a Agent) anyInstance(guest string) bool {
 	return false
 }
 
-// gatewayAlive reports whether this daemon started a gateway for the move that has not yet exited.
+// gatewayAlive reports whether this daemon started a migration process for the move that has not yet exited.
 func (a Agent) gatewayAlive(move string) bool {
 	g, ok := a.local.gateways[move]
 	return ok && g.started && !g.ended

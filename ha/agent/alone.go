@@ -8,9 +8,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// StartAlone creates an instance from a claim, unless the clock has passed NotAfter or another process of the guest
-// exists on this host. It needs neither a lease nor the watchdog. The daemon must set the markers Observed.RunsIsolated
-// and Observed.StartedAlone before the process exists. It always responds with GuestStarted.
+// StartAlone creates an instance without a quorum, on the strength of the Claim stored on this host's disk. It does
+// nothing if the clock has passed NotAfter or another process of the guest exists on this host. It needs neither a
+// lease nor the watchdog. The daemon must set the markers Observed.RunsIsolated and Observed.StartedAlone before the
+// process exists. It always responds with GuestStarted.
 type StartAlone struct {
 	Claim    Claim
 	NotAfter time.Duration
@@ -19,10 +20,11 @@ type StartAlone struct {
 // Key implements Action.
 func (a StartAlone) Key() string { return key("start-alone", a.Claim.Guest, a.Claim.Epoch) }
 
-// Probe looks for evidence that a claim from an earlier boot is void. That is the case after an operator's confirm-off,
-// after a recovery of the cluster, and if the disk was restored from a backup. The daemon listens on the station bus
-// for another instance of the guest, and asks each host that it reaches for Agent.Objection. It always responds with
-// Probed. The agent probes before it starts the guest, and then continuously until it has reached a quorum.
+// Probe looks for evidence that this host's right to start a guest without a quorum (a Claim), stored before a reboot,
+// is no longer valid. That is the case after an operator's confirm-off, after a recovery of the cluster, and if the
+// disk was restored from a backup. The daemon listens on the station bus for another instance of the guest, and asks
+// each host that it reaches for Agent.Objection. It always responds with Probed. The agent probes before it starts the
+// guest, and then continuously until it has reached a quorum.
 type Probe struct {
 	Claim  Claim
 	Number uint64 // as in StoreClaim
@@ -38,7 +40,7 @@ type Probed struct {
 	At time.Duration
 	// Hardware identifies this machine. See replicated.AdmitBoot.
 	Hardware []string
-	// Rival describes the evidence that was found, or is "".
+	// Rival describes the evidence that this host must not run the guest, or is "" if none was found.
 	Rival string
 	// Err is the reason why the daemon could not listen for the whole time, or "".
 	Err string
@@ -46,7 +48,8 @@ type Probed struct {
 
 func (Probed) event() {}
 
-// Objection returns this host's evidence that a claim is void, or "" if it has none. It needs no quorum.
+// Objection returns the reason why another host must not start a guest on the strength of its stored Claim, or "" if
+// this host knows of none. It needs no quorum.
 func (a Agent) Objection(c Claim) string {
 	runs := slices.ContainsFunc(a.local.instances, func(o Observed) bool {
 		return o.Guest == c.Guest && o.Status == Running
@@ -57,7 +60,7 @@ func (a Agent) Objection(c Claim) string {
 	return c.contradictedBy(a.state)
 }
 
-// contradictedBy returns the reason why a later cluster state rules c out, or "".
+// contradictedBy returns the reason why a newer cluster state shows that claim c is no longer valid, or "".
 func (c Claim) contradictedBy(s replicated.State) string {
 	g := s.Guests[c.Guest]
 	_, may := g.MayRun[c.Host]
@@ -74,7 +77,7 @@ func (c Claim) contradictedBy(s replicated.State) string {
 	return ""
 }
 
-// useClaims starts the guests that this host has a claim to, if it has no quorum.
+// useClaims runs when this host has no quorum. It starts the guests for which the host has stored a right to do so.
 func (s *step) useClaims() {
 	for _, name := range sortedKeys(s.local.claims) {
 		v := s.local.claims[name]
@@ -83,7 +86,8 @@ func (s *step) useClaims() {
 		switch {
 		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != replicated.Pinned:
 		case s.rivalOf(name) != "":
-			if !s.anyInstance(name) { // until then, the claim makes a restarted daemon probe again
+			// keep the claim while an instance exists, so that a restarted daemon checks again for a second instance
+			if !s.anyInstance(name) {
 				s.storeClaim(Claim{Guest: name})
 			}
 		default:
@@ -97,8 +101,9 @@ func (s *step) useClaims() {
 	}
 }
 
-// mayStartAloneUntil returns the time until which this host may start the guest from its claim, or 0. The host must
-// have finally lost its lease. With a lease, it proposes a new instance instead. See restart.
+// mayStartAloneUntil returns the time until which this host may start the guest without a quorum, or 0 if it may not.
+// That requires that the host's lease and the grace period after it have ended. A host with a lease proposes a new
+// instance through Raft instead. See restart.
 func (s *step) mayStartAloneUntil(guest string) time.Duration {
 	switch v := s.local.claims[guest]; {
 	case v.unsure || v.claim.Epoch == 0 || !s.lease.lapsed || s.leased(s.now):
@@ -109,8 +114,8 @@ func (s *step) mayStartAloneUntil(guest string) time.Duration {
 	return s.now + s.cfg.Timing.Lease
 }
 
-// rivalOf returns the evidence that this host's claim to the guest is void, or "". A host that has caught up needs no
-// evidence, because it follows the cluster state.
+// rivalOf returns the evidence that this host has lost its right to start the guest without a quorum, or "". A host
+// whose cluster state is up to date needs no such evidence, because it follows that state.
 func (s *step) rivalOf(guest string) string {
 	v := s.local.claims[guest]
 	switch {
@@ -122,7 +127,8 @@ func (s *step) rivalOf(guest string) string {
 	return v.claim.contradictedBy(s.state)
 }
 
-// rivalKillReason returns the reason to kill an instance that was started from a void claim of an earlier boot, or "".
+// rivalKillReason returns the reason to kill an instance that was started without a quorum after a reboot, if the
+// host's right to do so has turned out to be invalid. Otherwise it returns "".
 func (s *step) rivalKillReason(c Observed) string {
 	if !c.StartedAlone || !s.Probes(c.Guest) {
 		return ""
@@ -130,7 +136,7 @@ func (s *step) rivalKillReason(c Observed) string {
 	return s.rivalOf(c.Guest)
 }
 
-// Probes reports whether the agent still needs the results of probes for the guest.
+// Probes reports whether the daemon should keep looking for another instance of the guest. See Probe.
 func (a Agent) Probes(guest string) bool {
 	c := a.local.claims[guest].claim
 	return c.Epoch != 0 && c.Boot != a.cfg.Boot
@@ -162,7 +168,8 @@ func (s *step) probed(e Probed) {
 	s.local.claims[e.Guest] = v
 }
 
-// startAlone starts the instance that c names, unless it exists. If the guest keeps crashing, it backs off first.
+// startAlone starts the instance that claim c names without a quorum, unless it exists. If the guest keeps crashing, it
+// backs off first.
 func (s *step) startAlone(c Claim, notAfter time.Duration) {
 	if s.anyInstance(c.Guest) {
 		return

@@ -6,8 +6,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Host a rebooted twice. A lease request from the earlier boot was delayed in the network, so the leader admitted that
-// boot in place of the current boot.
+// Host a rebooted twice. A lease request from the earlier boot was delayed in the network, so the leader recorded that
+// boot's ID as the host's current one.
 func TestLateRequestDoesNotLockOutHost(t *testing.T) {
 	l := site(t)
 	b := newBench(t, l, "w")

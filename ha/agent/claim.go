@@ -23,13 +23,14 @@ import (
 type Claim struct {
 	Guest string `json:"guest"`
 	Host  string `json:"host"`
-	// Epoch is the epoch of the instance. The host uses it again for each start without a quorum.
+	// Epoch is the epoch (number) of the guest's instance. The host reuses it for each start without a quorum.
 	Epoch uint64 `json:"epoch"`
-	// Policy is Fenced or Pinned. A fenced claim ends with Boot.
+	// Policy is the guest's failover policy, Fenced or Pinned. With Fenced, the claim is valid only until the host
+	// reboots.
 	Policy replicated.Failover `json:"policy"`
 	// Definition is the text that the instance is started from.
 	Definition string `json:"definition"`
-	// Site and Index identify the cluster state that gave the right.
+	// Site and Index identify the cluster state from which the host derived this claim.
 	Site  string `json:"site"`
 	Index uint64 `json:"index"`
 	// Boot and Hardware identify the machine that stored the claim. See replicated.AdmitBoot.
@@ -37,8 +38,9 @@ type Claim struct {
 	Hardware []string `json:"hardware"`
 }
 
-// StoredBy reports whether hardware identifies the machine that stored c. That needs more than half of its addresses,
-// because a port may have failed, and because two machines may have one virtual port in common.
+// StoredBy reports whether the MAC addresses in hardware belong to the machine that stored c. More than half of the
+// addresses must match. All would be too strict, because a port may have failed, and one too lax, because two machines
+// may have one virtual port in common.
 func (c Claim) StoredBy(hardware []string) bool {
 	found := 0
 	for _, address := range c.Hardware {
@@ -65,9 +67,9 @@ type ClaimStored struct{ Guest, Err string }
 
 func (ClaimStored) event() {}
 
-// claimView is what this daemon knows about its claim to one guest.
+// claimView is what this daemon knows about its stored right (claim) to start one guest without a quorum.
 type claimView struct {
-	// claim is the content of the disk, unless unsure is true. In that case claim is being written, or the write failed.
+	// claim is the claim as stored on disk. If unsure is true, it is still being written, or the write failed.
 	claim   Claim
 	unsure  bool
 	writing bool
@@ -78,9 +80,10 @@ type claimView struct {
 
 	probing bool
 	probeAt time.Duration // earliest time of the next probe
-	// clearUntil is the time until which the last probe allows a start.
+	// clearUntil is the time until which the guest may be started, because the last search for another instance found
+	// none.
 	clearUntil time.Duration
-	// rival is the evidence that the claim is void, or "".
+	// rival is the evidence that the claim is no longer valid, or "".
 	rival string
 }
 
@@ -93,16 +96,18 @@ func loadClaims(claims []Claim) map[string]claimView {
 	return views
 }
 
-// Claims reports whether this host's disk may hold a claim to the guest.
+// Claims reports whether this host's disk may hold a right to start the guest without a quorum.
 func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, replicated.Auto) }
 
-// claimsMore reports whether this host's disk may hold a claim to the guest with more rights than policy gives.
+// claimsMore reports whether this host's disk may hold a claim that lets it do more with the guest, without a quorum,
+// than the given failover policy allows.
 func (a Agent) claimsMore(guest string, policy replicated.Failover) bool {
 	v := a.local.claims[guest]
 	return v.unsure || v.claim.Epoch != 0 && v.claim.Policy.Exceeds(policy)
 }
 
-// keepClaims brings the stored claims in line with the cluster state. The host must have caught up.
+// keepClaims updates the stored rights to start guests without a quorum, so that they match the cluster state. The
+// host's cluster state must be up to date.
 func (s *step) keepClaims() {
 	for _, name := range sortedKeys(s.local.claims) {
 		if _, known := s.state.Guests[name]; !known {
@@ -128,8 +133,9 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 	if m, moving := s.state.Moves[g.Name]; moving && !s.neverCommits(m) {
 		return none
 	}
-	// A previous daemon may have reported the instance as stopped, and that report may yet be committed. A live
-	// instance rules that out. So does an earlier claim, which that daemon would have withdrawn first.
+	// Do not store a claim if a previous daemon may have reported the instance as stopped, because that report may yet
+	// be committed. There is no such report if the instance is alive, or if a claim is still on disk, since that daemon
+	// would have withdrawn the claim first.
 	_, alive := s.observed(g.Name, g.Instance)
 	held := v.claim.Epoch != 0 && !v.unsure && v.claim.Site == s.state.Site.ID &&
 		(v.claim.Boot == s.cfg.Boot || v.claim.StoredBy(self.Hardware))
@@ -149,7 +155,7 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 	}
 }
 
-// neverCommits reports whether this host, the source of m, has given the move up without sending COMMIT.
+// neverCommits reports whether this host, the source of m, has given the move up without handing the guest over.
 func (s *step) neverCommits(m replicated.Move) bool {
 	gt := s.local.gateways[m.ID]
 	return gt.ended && !gt.result.Committed && gt.result.Outcome != replicated.Moved
@@ -184,8 +190,8 @@ func (s *step) claimStored(e ClaimStored) {
 	s.local.claims[e.Guest] = v
 }
 
-// release gives up this host's right to start the guest with an epoch up to the given one. It reports whether the
-// claim is durably gone.
+// release gives up this host's right to start the guest with an epoch up to the given one. It reports whether that
+// right has been durably removed from the disk.
 func (s *step) release(guest string, epoch uint64) bool {
 	v := s.local.claims[guest]
 	v.released = max(v.released, epoch)

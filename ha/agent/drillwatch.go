@@ -6,14 +6,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// drillView records when this leader last saw the drill's runner renew its hold.
+// drillView records when this leader last saw the host that runs a drill renew its lock on the drill.
 type drillView struct {
 	number, renewed uint64
 	at              time.Duration
 }
 
-// watchDrill takes over a drill whose runner has failed. Such a drill may have left a host powered off, and it blocks
-// other drills until it ends.
+// watchDrill takes over a drill if the host that runs it has failed. Such a drill may have left a host powered off, and
+// it blocks other drills until it ends.
 func (s *step) watchDrill() {
 	d := s.state.Drill
 	if !d.On() || d.Runner == s.cfg.Self && !d.Displaced {

@@ -47,9 +47,9 @@ type LeaseReply struct {
 	Terms   Terms  // set if the lease was granted
 }
 
-// WatchdogPetted reports that the holder has petted the watchdog.
+// WatchdogPetted reports that the process that holds the watchdog has petted it.
 type WatchdogPetted struct {
-	NotAfter time.Duration // the latest Verdict.Guards of a successful pet, or 0
+	NotAfter time.Duration // end of the latest lease under which the watchdog was petted (Verdict.Guards), or 0
 	// Timeout is the timeout that the watchdog now uses.
 	Timeout time.Duration
 }
@@ -93,23 +93,24 @@ type GuestStarted struct {
 	Err   string
 }
 
-// IncomingReady is the response to PrepareIncoming once the destination gateway is listening.
+// IncomingReady is the response to PrepareIncoming once the destination's migration process is listening.
 type IncomingReady struct {
 	Move      string
 	Addresses []string
 }
 
-// MoveAsksToStop reports that the source gateway requests permission to stop the guest for the switchover.
+// MoveAsksToStop reports that the source's migration process requests permission to stop the guest for the switchover.
 type MoveAsksToStop struct{ Move string }
 
-// MoveResult reports that a source or destination gateway on this host has finished. It is also the response to
-// AbortMove. The daemon sends it only after the gateway process has exited.
+// MoveResult reports that a migration process on this host, on either side of a move, has finished. It is also the
+// response to AbortMove. The daemon sends it only after the process has exited.
 type MoveResult struct {
 	Move string
-	// Outcome is Moved if the source received RUNNING or the destination resumed the guest. Otherwise it is
+	// Outcome is Moved if the destination has resumed the guest, or has confirmed that to the source. Otherwise it is
 	// RolledBack, Refused or Failed.
 	Outcome replicated.Outcome
-	// Committed is true if the move's commit marker exists. It is set only on the source.
+	// Committed is true if the marker file exists that the source writes before it hands the guest over. It is set only
+	// on the source.
 	Committed bool
 	Why       string
 }

@@ -8,8 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// NotLeader is the name of the plan.Term that marks an explanation from a follower, which does not know which hosts
-// are reachable.
+// NotLeader is the name of a plan.Term that marks an explanation as incomplete. It is added by a host that is not the
+// Raft leader, and so does not know which hosts are reachable.
 const NotLeader = "not-leader"
 
 // Explain returns the host that the guest would be placed on now, the cost of every host, and anything that delays an

@@ -42,7 +42,7 @@ func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off",
 			"attempt 2 follows after a delay"},
 		{"a move in progress", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving",
-			"move scada-2 to b is preparing"},
+			"the guest is being moved to host b (move scada-2, phase preparing)"},
 		{"an unreachable host", site(t).place("scada", "a"), []string{"b"}, "failover-delay", "host a is unreachable"},
 	}
 	for _, tt := range tests {

@@ -137,9 +137,9 @@ func (s *step) fenceResult(e FenceResult) {
 	}
 }
 
-// provedOff declares the instances of a host dead, given proof that the host was off at some time after askedAt.
-// It ignores the proof if the host has been granted a lease since askedAt, because the host may be on again.
-// Fence devices can be slow, so each response is checked against the time of its own query.
+// provedOff declares the instances of a host dead, given evidence that the host was powered off at some time after
+// askedAt. It ignores the evidence if the host has been granted a lease since askedAt, because the host may be on
+// again. Fence devices can be slow, so each response is checked against the time of its own query.
 func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Duration, detail string) {
 	if _, pending := s.leader.pendingGone[host]; pending || !s.leader.leads || askedAt < s.leader.since {
 		return
@@ -153,15 +153,16 @@ func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Durat
 	}
 }
 
-// knownOff reports whether the host was proved to be powered off and has been granted no lease since.
+// knownOff reports whether a fence device or an operator has confirmed that the host is powered off, and the host has
+// been granted no lease since.
 func (a Agent) knownOff(host string) bool {
 	at, off := a.leader.off[host]
 	return off && a.leader.lastGrant[host] < at
 }
 
-// switchOn restores redundancy by powering on the hosts that this daemon fenced, even if it is no longer the leader.
-// It waits until the cluster state lists no instance on the host that the fence could release. A host that an
-// operator has meanwhile taken out of service stays off.
+// switchOn restores redundancy by powering on the hosts that this daemon has fenced, even if it is no longer the
+// leader. It first waits until the cluster state has recorded as stopped every instance for which the power-off is
+// sufficient evidence. A host that an operator has meanwhile taken out of service stays off.
 func (s *step) switchOn() {
 	for _, host := range sortedKeys(s.restore) {
 		switch {

@@ -10,9 +10,10 @@ import (
 type Permit struct {
 	// Until is the end of the lease, or 0 if this daemon has had none.
 	Until time.Duration `json:"until_ns"`
-	// KillAt is the end of the lease's grace.
+	// KillAt is the end of the grace period after the lease. Instances that need a lease are killed then.
 	KillAt time.Duration `json:"kill_at_ns"`
-	// Timeout is the timeout to set on the watchdog. MaxTimeout is the longest timeout that the lease covers.
+	// Timeout is the timeout to set on the watchdog. MaxTimeout is the longest watchdog timeout that the leader has
+	// allowed with this lease.
 	Timeout    time.Duration `json:"timeout_ns"`
 	MaxTimeout time.Duration `json:"max_timeout_ns"`
 	// PetInterval is the longest time between two pets.
@@ -22,11 +23,11 @@ type Permit struct {
 // Key implements Action.
 func (Permit) Key() string { return "watchdog" }
 
-// Permit returns the permit that the agent emits on its next tick, unless the lease changes.
+// Permit returns the permission to pet the watchdog that the agent emits on its next tick, unless the lease changes.
 func (a Agent) Permit() Permit { return a.watchdog.permit }
 
-// Merge returns the permit that applies after p and next: the one whose lease ends later. A restarted daemon therefore
-// neither ends the lease of its predecessor nor postpones the end of the grace.
+// Merge returns whichever of the permits p and next has the later end of lease. A restarted daemon, which has no lease
+// yet, therefore neither cuts short its predecessor's lease nor postpones the killing of instances after it.
 func (p Permit) Merge(next Permit) Permit {
 	if next.Until < p.Until {
 		return p
@@ -37,7 +38,8 @@ func (p Permit) Merge(next Permit) Permit {
 	return next
 }
 
-// Scan is what the holder found on its host. It first tests the start lock and then lists the instances.
+// Scan is what the watchdog's holder process found on its host. The process first tests the lock that the daemon holds
+// while it starts an instance, and then lists the instances.
 type Scan struct {
 	At time.Duration // when the scan began
 	// Starting is true if the start lock was held. The daemon holds it from before it compares the clock with
@@ -62,10 +64,12 @@ type Holder struct {
 	Timeout time.Duration
 
 	connected bool          // a daemon is connected
-	renewedAt time.Duration // time of its last permit
-	patience  time.Duration // how long it may be silent
+	renewedAt time.Duration // time of the daemon's last permit
+	patience  time.Duration // how long the daemon may go without sending a permit
 	scan      Scan          // the last scan
-	clearAt   time.Duration // start of the last scan that proved case 2, or 0 if a later scan has disproved it
+	// start of the last scan that found no start in progress and no instance that needs a lease; 0 if a later scan
+	// found one
+	clearAt time.Duration
 }
 
 // Renew returns the state after the daemon has sent a permit at time now.
@@ -96,7 +100,7 @@ func (h Holder) bound() []Observed {
 	return slices.DeleteFunc(slices.Clone(h.scan.Instances), func(c Observed) bool { return c.RunsIsolated })
 }
 
-// Verdict is what the holder must do now.
+// Verdict is what the process that holds the watchdog must do now.
 type Verdict struct {
 	// Arm allows opening the watchdog and setting Permit.Timeout, which both pet it. Afterwards the holder updates
 	// Holder.Timeout and calls Decide again.
@@ -104,9 +108,10 @@ type Verdict struct {
 	// Pet allows a pet. If it is false, Why is the reason.
 	Pet bool
 	Why string
-	// Guards is the end of the lease that covers this pet, or 0. The daemon reports it as WatchdogPetted.NotAfter.
+	// Guards is the end of the lease under which the watchdog is petted this time, or 0 for a pet without a lease. The
+	// daemon reports it as WatchdogPetted.NotAfter.
 	Guards time.Duration
-	// Scan asks for a scan, unless one is in progress.
+	// Scan asks for a new listing of the host's instances, unless one is in progress.
 	Scan bool
 	// Kill lists the instances to kill.
 	Kill []Observed
@@ -118,10 +123,9 @@ type Verdict struct {
 	Next time.Duration
 }
 
-// Decide returns what the holder must do at time now.
-//
-// The watchdog is not petted during the grace, so half of its timeout remains for the kills. A responsive daemon gets
-// the first eighth of the timeout to kill the instances itself, because it also releases their disks and network cards.
+// Decide returns what the process that holds the watchdog must do at time now. The watchdog is not petted during the
+// grace period after the lease, which leaves half of its timeout for killing the instances. A responsive daemon gets
+// the first eighth of the timeout to kill them itself, because it also releases their disks and network cards.
 func (h Holder) Decide(now time.Duration) Verdict {
 	p := h.Permit
 	v := Verdict{Next: min(p.PetInterval/2, p.Timeout/16)}

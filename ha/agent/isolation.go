@@ -30,9 +30,10 @@ type marking struct {
 	at   time.Duration
 }
 
-// followPolicy keeps the marker of an instance in line with this host's rights, and accepts a changed failover policy.
-// It accepts a loss of rights only once the marker and the claim certainly agree, and only while it holds a lease.
-// Without a lease, the failover delay might already have elapsed while the instance is still alive.
+// followPolicy sets or clears the marker that lets an instance run without a lease, as the guest's failover policy
+// demands, and accepts a changed policy. If the new policy lets this host do less, the host accepts it only once the
+// marker and the stored claim certainly match it, and only while it holds a lease. Without a lease, the failover delay
+// might already have elapsed while the instance is still alive.
 func (s *step) followPolicy(c Observed) {
 	g, known := s.state.Guests[c.Guest]
 	if !known || g.MayRun[s.cfg.Self] != c.Epoch {
@@ -58,7 +59,7 @@ func (s *step) isolationMarked(e IsolationMarked) {
 	s.local.marks[e.Guest] = marking{at: s.now}
 }
 
-// mayContinue reports whether the local instance of g, paused by a move that did not commit, may resume now.
+// mayContinue reports whether the local instance of g may resume now, after a move paused it but did not hand it over.
 func (s *step) mayContinue(g replicated.Guest) bool {
 	c, there := s.observed(g.Name, g.Instance)
 	return s.leased(s.now) && !s.lease.lapsed || there && c.RunsIsolated

@@ -53,7 +53,7 @@ func (a Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
 	return now - last
 }
 
-// contact reports whether the host holds an unexpired lease from this leader and has not been proved off since.
+// contact reports whether the host holds an unexpired lease from this leader, and has not been found powered off since.
 func (a Agent) contact(now time.Duration, host string) bool {
 	at, ok := a.leader.lastGrant[host]
 	return ok && now-at < a.TimingBound().Lease && !a.knownOff(host)
@@ -90,7 +90,7 @@ func (s *step) instancesOn(host string) map[string]uint64 {
 	return instances
 }
 
-// provedBy returns the instances on the host for which proof is sufficient.
+// provedBy returns the instances on the host that the given kind of evidence is enough to declare dead.
 func (s *step) provedBy(proof replicated.Proof, host string) map[string]uint64 {
 	instances := s.instancesOn(host)
 	maps.DeleteFunc(instances, func(guest string, _ uint64) bool {

@@ -6,12 +6,11 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checkLease sets lapsed when the lease is finally lost. It clears lapsed when the host has a lease again and every
-// instance that needed the old lease is dead.
-//
-// A daemon that has held a lease waits for Timing.Grace after its expiry. A daemon that has never held one waits for
-// one lease duration before it kills the instances of the previous daemon (see the package comment). Either the saved
-// timing or the replayed state may be outdated, so the longer lease of the two applies.
+// checkLease sets the flag lapsed, which makes the agent kill its instances, once the lease has expired and was not
+// renewed in time. It clears the flag when the host has a lease again and every instance that needed the old lease is
+// dead. A daemon that has held a lease waits for Timing.Grace after its expiry. A daemon that has never held one waits
+// for one lease duration before it kills the instances of the previous daemon (see the package comment). Either the
+// saved timing or the replayed state may be outdated, so the longer lease of the two applies.
 func (s *step) checkLease() {
 	end := s.startedAt + max(s.cfg.Timing.Lease, s.siteTiming().Lease)
 	if s.lease.granted {
@@ -66,8 +65,9 @@ func (s *step) leaseReply(e LeaseReply) {
 	}
 }
 
-// renewPermit emits the Permit on every tick, which shows the holder that the daemon is alive, and whenever it changes.
-// It holds a lease back until the first scan, and while instances that lost an earlier lease are alive.
+// renewPermit emits the Permit to pet the watchdog whenever it changes, and on every tick, which shows the watchdog's
+// holder process that the daemon is alive. The Permit omits a new lease until the instances have been listed once, and
+// while instances that lost an earlier lease are alive.
 func (s *step) renewPermit(tick bool) {
 	p, t := s.watchdog.permit, s.lease.timing
 	if s.leased(s.now) && !s.lease.lapsed && s.local.seen {

@@ -8,7 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// The holder may pet without a lease as soon as the lease that it knows has ended.
+// Once the last lease that the watchdog's holder process knows of has ended, that process may pet the watchdog without
+// a lease.
 func TestStartEndsWithTheLeaseThatTheHolderKnows(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})
@@ -25,7 +26,8 @@ func TestStartEndsWithTheLeaseThatTheHolderKnows(t *testing.T) {
 	}
 }
 
-// asksToStop returns a source host with a lease from 1 s whose gateway asks, at time at, to stop the guest.
+// asksToStop returns the source host of a move, with a lease from 1 s. At the time at, its migration process asks for
+// permission to stop the guest.
 func asksToStop(t *testing.T, budgetMs int, at time.Duration, change func(*Timing)) *bench {
 	l := site(t)
 	spec := l.state.Guests["scada"].GuestSpec
@@ -56,7 +58,8 @@ func TestShortLeaseIsRenewedForStop(t *testing.T) {
 	}
 }
 
-// Even with a short pet interval, the lease must cover the full time in which the gateway may act on AllowStop.
+// Even with a short interval between watchdog pets, the lease must cover the full time in which the migration process
+// may act on its permission to stop the guest (AllowStop).
 func TestLeaseCoversLateStop(t *testing.T) {
 	quick := func(timing *Timing) { timing.PetInterval = 100 * time.Millisecond }
 	b := asksToStop(t, 300, 3300*time.Millisecond, quick) // 700 ms are left
@@ -95,8 +98,8 @@ func TestMoveAbortsWithoutNewLease(t *testing.T) {
 	}
 }
 
-// A leader with a broken watchdog requests no lease, and no other host declares the leader stopped. It must therefore
-// release its guests itself.
+// A leader with a broken watchdog requests no lease, and no other host declares the leader's guests stopped. It must
+// therefore report them as stopped itself, so that they can start elsewhere.
 func TestUnleasedLeaderReleasesGuests(t *testing.T) {
 	l := site(t).place("scada", "a").place("main1", "b").place("main2", "c")
 	b := newBench(t, l, "a")

@@ -18,8 +18,8 @@ type SilenceObserved struct {
 	At    time.Duration // time of the observation
 	// Detail describes the silence to operators.
 	Detail string
-	// Quiet is for how long the silence is proved to be the guest's own. It excludes any time in which the daemon,
-	// the network, the guest's inputs or a test could have caused it.
+	// Quiet is for how long the guest has been silent with no possible cause outside the guest. It excludes any time in
+	// which the daemon, the network, the guest's inputs or a test could have caused the silence.
 	Quiet time.Duration
 	// RestartAfter is the silence after which the guest's definition asks for a restart, or 0 for never.
 	RestartAfter time.Duration
@@ -62,7 +62,7 @@ type liveness struct {
 const (
 	// silenceValidity is how long after its observation a silence may lead to a kill.
 	silenceValidity = time.Second
-	// faultGap is the time without a silence after which the next one is a new event.
+	// faultGap is how long a guest must not have been silent before its next silence is recorded as a new event.
 	faultGap = 10 * time.Second
 	// The first failed instance is killed at once. The second is killed no sooner than minKillInterval after the
 	// first, and the interval doubles up to maxKillInterval. After killMemory without a kill, the count starts over.
@@ -71,7 +71,7 @@ const (
 	killMemory      = time.Hour
 )
 
-// watchLiveness updates the record of instance c, and dooms c if it has panicked.
+// watchLiveness updates the record of instance c, and marks c to be killed if it has panicked.
 func (s *step) watchLiveness(c Observed) {
 	l, known := s.local.liveness[c.Guest]
 	if !known || l.gone || l.epoch != c.Epoch || l.pid != c.PID {
@@ -145,7 +145,7 @@ func (l *liveness) note(now time.Duration, kind replicated.FaultKind, detail str
 	case same && l.fault.Kind == kind:
 		l.fault.At = now
 	case same && l.fault.Kind == replicated.FaultWatchdog && !kind.Fatal():
-		// The expiry explains the silence.
+		// Do not record the silence as a separate fault: the expiry of the guest's watchdog explains it.
 	default:
 		l.fault = LocalFault{replicated.Fault{Epoch: l.epoch, Kind: kind, ID: now.Milliseconds()}, now, detail}
 	}

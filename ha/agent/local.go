@@ -159,8 +159,8 @@ func (s *step) leaveUnfit(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: "it could not be started here: " + why, StartFailed: true})
 }
 
-// leave reports that this host has no instance of g and will not create one. It waits while a process or a claim
-// exists.
+// leave reports to the cluster that this host has no instance of g and will not create one. It waits while the guest
+// has a process here, or the host still has a stored right to start it without a quorum.
 func (s *step) leave(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: why})
 }
@@ -199,7 +199,8 @@ func (s *step) resume(g replicated.Guest, m replicated.Move) {
 }
 
 // resuming reports whether an attempt to resume the instance of g may still be in progress. No move may start
-// meanwhile, because QMP `cont` would also resume a source that has committed.
+// meanwhile, because a late QMP `cont` would resume the guest here even after the move has handed it to the
+// destination.
 func (s *step) resuming(g replicated.Guest) bool {
 	at, ok := s.sent[ResumeSource{Guest: g.Name, Epoch: g.Instance}.Key()]
 	return ok && s.now <= at+resumeTimeout

@@ -84,7 +84,8 @@ func (l *log) setTiming(change func(*Timing)) *log {
 // terms returns the terms of a lease under the site's timing.
 func (l *log) terms() Terms { return DefaultTiming().With(l.state.Config.Timing).Terms() }
 
-// stepAndPet calls Step and then confirms each pet and each claim, like a watchdog and a disk that respond immediately.
+// stepAndPet calls Step, and then confirms each watchdog pet and each write of a claim file that the agent has asked
+// for, as if the hardware responded immediately.
 func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
 	a, actions := Step(a, now, e)
 	for _, p := range find[Permit](actions) {

@@ -27,11 +27,12 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 	case m.Cancelled != "" && s.gatewayAlive(m.ID) && !gt.allowed:
 		s.emitThrottled(AbortMove{Move: m.ID, Why: m.Cancelled})
 	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) || !there:
-		// Wait for the gateway's result or for a change of the cluster state.
+		// Wait for the result of the migration process, or for a change of the cluster state.
 	case known && gt.ended:
 		s.sourceEnded(g, m, gt)
 	case m.Index <= s.lease.bootIndex:
-		// A previous daemon may have started a gateway. Terminate it and find out whether it committed.
+		// A previous daemon may have started a migration process. Terminate it and find out whether it handed the guest
+		// over.
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the daemon on the source host was restarted"})
 	case m.Cancelled != "":
 		s.abandon(m, replicated.Refused, m.Cancelled)
@@ -66,8 +67,9 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	}
 }
 
-// abandon ends a move whose source gateway has not started. The decision is permanent: FinishMove may be committed at
-// any time from now on, and a gateway that started later could commit a move that has already finished.
+// abandon ends a move whose migration process has not started on the source. The decision is permanent: the FinishMove
+// command may take effect at any time from now on, and a process that started later could hand the guest over in a move
+// that has already finished.
 func (s *step) abandon(m replicated.Move, outcome replicated.Outcome, why string) {
 	result := MoveResult{Move: m.ID, Outcome: outcome, Why: why}
 	s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: result}
@@ -134,8 +136,9 @@ func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
 	return may
 }
 
-// incomingKillReason returns the reason why the destination instance must be killed, or "". The instance must have been
-// observed as not running after its gateway exited, because until then the gateway could resume it on COMMIT.
+// incomingKillReason returns the reason why the destination instance of a move must be killed, or "". The instance must
+// have been observed as not running after its migration process exited, because until then that process could still
+// resume it.
 func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.Move) string {
 	gt, known := s.local.gateways[m.ID]
 	observedAfterExit := known && gt.ended && gt.endedAt <= s.local.seenAt
@@ -148,7 +151,7 @@ func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.M
 	return "the move ended before the destination instance ran" + because(gt.result.Why)
 }
 
-// endStrayGateways terminates gateways whose move is finished in the cluster state.
+// endStrayGateways terminates the migration processes whose move is finished in the cluster state.
 func (s *step) endStrayGateways() {
 	for _, id := range sortedKeys(s.local.gateways) {
 		if m, ok := s.state.FindMove(id); ok && m.Phase == replicated.Finished && s.gatewayAlive(id) {
@@ -157,8 +160,8 @@ func (s *step) endStrayGateways() {
 	}
 }
 
-// moveResult records the exit of a gateway. It resumes a source that did not commit immediately, because the
-// guest's downtime budget is running.
+// moveResult records the exit of a migration process. If this host is the source and has not handed the guest over, it
+// resumes the guest immediately, because the guest's blackout lasts until then.
 func (s *step) moveResult(e MoveResult) {
 	gt := s.local.gateways[e.Move]
 	if gt.ended {
@@ -176,7 +179,7 @@ func (s *step) moveResult(e MoveResult) {
 	}
 }
 
-// moveAsksToStop records the source gateway's request to stop the guest. mayStop responds to it.
+// moveAsksToStop records that the source's migration process asks to stop the guest. mayStop responds to it.
 func (s *step) moveAsksToStop(e MoveAsksToStop) {
 	if !s.gatewayAlive(e.Move) {
 		s.emit(AbortMove{Move: e.Move, Why: notReady})
@@ -189,7 +192,7 @@ func (s *step) moveAsksToStop(e MoveAsksToStop) {
 
 const notReady = "the move is not in the ready phase"
 
-// answerStops responds to the gateways that are waiting for permission to stop their guests.
+// answerStops responds to the migration processes that are waiting for permission to stop their guests.
 func (s *step) answerStops() {
 	for _, id := range sortedKeys(s.local.gateways) {
 		if gt := s.local.gateways[id]; gt.asks && !gt.ended && s.mayStop(id, gt) {
@@ -200,9 +203,9 @@ func (s *step) answerStops() {
 	}
 }
 
-// mayStop responds to a source gateway's request to stop the guest, and reports whether it has responded. It permits
-// the stop only if the lease covers the full budget, so that lease expiry cannot interrupt the switchover. If the
-// lease is too short, it requests a new lease, and the gateway continues its pre-copy passes meanwhile.
+// mayStop responds to a migration process that asks to stop the guest for the switchover, and reports whether it has
+// responded. It permits the stop only if the lease lasts for the guest's whole blackout budget, so that it cannot
+// expire during the switchover. Otherwise it requests a new lease, and the process keeps copying memory meanwhile.
 func (s *step) mayStop(id string, gt gateway) bool {
 	m, ok := s.state.FindMove(id)
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]

@@ -31,8 +31,8 @@ func (s *step) pausing(g replicated.Guest) bool {
 	return ok && s.now <= at+repeatInterval
 }
 
-// unpause resumes an instance whose pause was lifted. The caller must ensure that no move in progress has started a
-// gateway on this host.
+// unpause resumes an instance after a user has ended its pause. The caller must ensure that no move in progress has
+// started a migration process on this host.
 func (s *step) unpause(g replicated.Guest, c Observed) {
 	if g.Unpaused() && c.Status == Paused && !s.gatewayAlive(g.LastMove) && s.mayStart(s.now) {
 		s.resume(g, replicated.Move{})

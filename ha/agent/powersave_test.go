@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// saved returns a leader in whose state host c has gone through the given sleep states.
+// saved returns a leader in whose cluster state host c has gone through the given power-saving states.
 func saved(t *testing.T, to ...replicated.Sleep) *bench {
 	b := leading(t, site(t), "a", "b")
 	b.agent.cfg.Wakes = map[string]bool{"c": true}

@@ -180,7 +180,8 @@ func (s *step) guestsObserved(e GuestsObserved) {
 	if s.local.seen && e.Asked < s.local.seenAt {
 		return
 	}
-	s.checkLease() // an instance that the holder has killed did not crash
+	// check the lease first: an instance that the watchdog process killed for a lost lease is not a crash
+	s.checkLease()
 	s.local.seen, s.local.seenAt = true, e.Asked
 	s.local.instances = slices.Clone(e.Instances)
 	s.noteGone()

@@ -64,8 +64,8 @@ func TestStepDoesNotModifyOldAgent(t *testing.T) {
 	}
 }
 
-// A message from a gateway or QEMU may be too long or invalid UTF-8. Apply refuses such text, so the agent must clip
-// it for the move to finish.
+// A message from a migration process or QEMU may be too long or invalid UTF-8. Apply refuses such text, so the agent
+// must clip it, or the move would never finish.
 func TestGatewayMessagesAreClipped(t *testing.T) {
 	for name, why := range map[string]string{
 		"long": strings.Repeat("x", 5000), "cut inside a rune": strings.Repeat("ä", 5000),
@@ -156,7 +156,8 @@ func TestLateFenceResultIsIgnored(t *testing.T) {
 	}
 }
 
-// QMP `cont` resumes a source even after COMMIT, so no resume attempt may be pending when the next move starts.
+// QMP `cont` resumes the guest on the source even after it was handed to the destination. So no attempt to resume it
+// may be pending when the next move starts.
 func TestNoMoveDuringPendingResume(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
@@ -182,8 +183,8 @@ func TestNoMoveDuringPendingResume(t *testing.T) {
 	}
 }
 
-// A proposed FinishMove may be committed at any time. A gateway that started after the proposal could commit a move
-// that has already finished.
+// Once the FinishMove command is proposed, it may take effect at any time. A migration process that started after the
+// proposal could hand the guest over in a move that has already finished.
 func TestAbandonedMoveNeverStarts(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")

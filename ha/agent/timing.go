@@ -46,8 +46,8 @@ func DefaultTiming() Timing {
 	}
 }
 
-// PrepareLimit returns how long the destination of a move may take to get ready. It is PrepareTimeout, multiplied by
-// the number of default leases that fit into Lease, because a site with slow hosts has a long lease.
+// PrepareLimit returns how long the destination of a move may take to get ready. It is PrepareTimeout, scaled up by the
+// ratio of Lease to the default lease, because a long lease indicates slow hosts.
 func (t Timing) PrepareLimit() time.Duration { return t.PrepareTimeout * max(1, t.Lease/defaultLease) }
 
 // FailoverDelay returns how long the leader waits before it declares the instances of an unreachable host dead. The
@@ -83,13 +83,14 @@ func (t Timing) AskInterval() time.Duration { return askInterval(t.Lease) }
 func (t Timing) ExplainFailoverDelay() string {
 	return fmt.Sprintf(
 		"failover delay %v = lease %v + leader lease %v + watchdog %v + reset %v + drift %v (2 x %d ppm); "+
-			"the guests of an unreachable host start elsewhere after this delay, or as soon as the host is proved off",
+			"the guests of an unreachable host start elsewhere after this delay, "+
+			"or as soon as a fence device or an operator confirms that the host is off",
 		t.FailoverDelay().Round(time.Millisecond), t.Lease, t.LeaderLease, t.WatchdogTimeout, t.ResetTime,
 		t.drift().Round(time.Millisecond), t.DriftPPM)
 }
 
-// StopWithin is how long after AllowStop the source gateway may still stop the guest. The lease covers a full budget
-// of downtime that starts this late.
+// StopWithin is how long after AllowStop the source's migration process may still stop the guest. The lease must last
+// for this time plus the guest's whole blackout budget.
 const StopWithin = 500 * time.Millisecond
 
 // leaseRoundTrip is the time allowed for requesting a lease and getting it confirmed by a quorum.
@@ -132,7 +133,7 @@ func (t Timing) Validate() error {
 		t.WatchdogTimeout, t.PetInterval)
 	must(t.DriftPPM >= 0 && t.DriftPPM <= 100_000, "clock drift %d ppm must be within 0 to 100000", t.DriftPPM)
 	must(t.RetryMin > 0 && t.RetryMax >= t.RetryMin,
-		"back-off %v to %v must be above 0 and ascending", t.RetryMin, t.RetryMax)
+		"the minimum retry delay %v must be above 0 and at most the maximum %v", t.RetryMin, t.RetryMax)
 	must(t.undrifted() < time.Hour, "the failover delay must be below one hour")
 	if len(bad) == 0 {
 		return nil

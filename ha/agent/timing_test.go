@@ -56,7 +56,7 @@ func TestValidateListsViolations(t *testing.T) {
 		{"a watchdog as quick as the petting", func(t *Timing) { t.WatchdogTimeout = t.PetInterval },
 			"one late pet resets the host"},
 		{"a drift of 20 %", func(t *Timing) { t.DriftPPM = 200_000 }, "0 to 100000"},
-		{"a descending back-off", func(t *Timing) { t.RetryMax = t.RetryMin - 1 }, "ascending"},
+		{"a descending back-off", func(t *Timing) { t.RetryMax = t.RetryMin - 1 }, "minimum retry delay"},
 		{"a wait of hours", func(t *Timing) { t.Lease = 2 * time.Hour }, "below one hour"},
 	}
 	for _, tt := range tests {

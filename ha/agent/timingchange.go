@@ -82,8 +82,8 @@ func (a Agent) TickInterval() time.Duration {
 	return pet / 2
 }
 
-// terms (at the leader) returns the terms of a lease for a host whose watchdog runs with the given timeout, 0 if the
-// host does not know it.
+// terms runs on the leader. It returns the conditions of a lease for a host whose watchdog has the given timeout. The
+// timeout is 0 if the host does not know it.
 func (s *step) terms(armed time.Duration) Terms {
 	terms, longest := s.siteTiming().Terms(), s.TimingBound().WatchdogTimeout
 	lags := armed == 0 || armed > terms.MaxWatchdogTimeout
@@ -93,8 +93,9 @@ func (s *step) terms(armed time.Duration) Terms {
 	return terms
 }
 
-// settleTiming lowers the timing bound once no lease depends on it. It runs on the leader. The proposal may be
-// committed at any later time in this term, so from then on no grant may use the bound.
+// settleTiming runs on the leader after a timing value was lowered. Once no lease with the old, longer timing can still
+// be held, it proposes to compute the failover delay from the new timing. The proposal may be committed at any later
+// time in this term, so from then on no lease may be granted that needs the old timing.
 func (s *step) settleTiming() {
 	c := s.state.Config
 	if c.TimingBound == c.Timing || s.now-s.leader.boundUsed < s.TimingBound().FailoverDelay() {
@@ -110,8 +111,8 @@ func (s *step) settleTiming() {
 type watchdogView struct {
 	// timeout is the timeout that the watchdog last reported, or 0 before its first report.
 	timeout time.Duration
-	// guards is the end of the latest lease under which the holder has petted the watchdog. After that time, the holder
-	// may pet without a lease, and with a timeout that no lease covers.
+	// guards is the end of the latest lease under which the watchdog was petted. After that time, the process that
+	// holds the watchdog may pet it without a lease, and with a timeout that the leader has not allowed for.
 	guards time.Duration
 	// permit is the last Permit that was emitted.
 	permit Permit

@@ -69,7 +69,7 @@ func TestAShorterLeaseDoesNotEndALongerOne(t *testing.T) {
 	}
 }
 
-// Without a lease the watchdog was petted with the host's saved timeout, which no grant covers.
+// Before its first lease, the host petted the watchdog with its saved timeout, which no leader has allowed for.
 func TestNoStartBeforeLeasedPet(t *testing.T) {
 	l := site(t).place("scada", "a")
 	spec := l.state.Guests["main1"].GuestSpec

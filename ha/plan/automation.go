@@ -41,7 +41,8 @@ type Automation struct {
 // DefaultRestoreAfter is the default of Automation.RestoreAfter. It is long enough for firmware to boot a host twice.
 const DefaultRestoreAfter = 10 * time.Minute
 
-// Mode returns the mode for situation s. Placing a guest and an operator's drain are never deferred.
+// Mode returns whether the leader acts, advises or does nothing in situation s. It always acts to place a guest that
+// has no host, and to carry out an operator's drain.
 func (a Automation) Mode(s Situation) Mode {
 	if m, set := a.Modes[s]; set {
 		return m

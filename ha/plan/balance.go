@@ -87,7 +87,8 @@ func (s *site) spreadNext() []Proposal {
 		Spread, from.Name, from.guests, 100*from.memoryShare(0), best.h.Name, best.h.guests, 100*best.h.memoryShare(0)))
 }
 
-// squares returns the sum of the host's squared utilizations after adding guest more or removing guest less.
+// squares returns the sum of the host's squared utilizations if the guest in the argument more is added, or the guest
+// in the argument less is removed.
 func (h *place) squares(more, less *Guest) float64 {
 	load, mib := Load{}, 0
 	if more != nil {
@@ -119,7 +120,7 @@ func (s *site) movable(h *place) (list []*Guest) {
 	return list
 }
 
-// mayShift reports whether the host is an acceptable destination for an optional move of the guest.
+// mayShift reports whether the host is an acceptable destination for a move that only improves the placement.
 func (p pair) mayShift() bool {
 	return p.h.Name != p.g.Owner && p.h.Health.State == OK && p.h.busy(p.g.Load) <= fillTo &&
 		p.departures[[2]string{p.g.Name, p.h.Name}] == 0 && p.takesApart()

@@ -90,7 +90,7 @@ func spreadOf(list []float64) (mean, deviation float64) {
 	return mean, math.Sqrt(deviation)
 }
 
-// greedy repeatedly makes the move that lowers the score most, until goesOn returns false.
+// greedy repeatedly makes the move that lowers the imbalance score most, until the callback goesOn returns false.
 func greedy(f *Facts, score func(*Facts) float64, goesOn func(now, next float64) bool) (moves int) {
 	for {
 		now, best, guest, to := score(f), math.Inf(1), "", ""

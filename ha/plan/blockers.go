@@ -63,7 +63,10 @@ var guestRules = []rule{
 	}},
 	{"moving", func(p pair) bool { return p.moving[p.g.Name] != nil }, func(p pair) Reason {
 		m := p.moving[p.g.Name]
-		return Reason{Text: fmt.Sprintf("move %s to %s is %s", m.ID, m.To, m.Phase), Transient: true}
+		return Reason{
+			Text:      fmt.Sprintf("the guest is being moved to host %s (move %s, phase %s)", m.To, m.ID, m.Phase),
+			Transient: true,
+		}
 	}},
 	{"not-running", func(p pair) bool {
 		return p.moving[p.g.Name] == nil && p.g.WantRunning && len(p.g.On) > 0 && !p.g.Settled
@@ -214,7 +217,8 @@ func (p pair) movingPartner() *Move {
 	return nil
 }
 
-// stoppedPartner returns a partner that does not run if no other partner does, unless the guest's drain was forced.
+// stoppedPartner returns one of the guest's redundant partners if none of them runs. It returns nil if the drain of the
+// guest's host was forced.
 func (p pair) stoppedPartner() *Guest {
 	runs := func(o *Guest) bool {
 		return o.WantRunning && slices.Contains(o.On, o.Owner) && !o.Paused && !o.Restarting

@@ -13,7 +13,8 @@ const (
 	// wakeAt is the utilization of any awake server at which a sleeping server is powered on. It is well below the
 	// overload threshold (hot), because booting takes minutes.
 	wakeAt = 0.5
-	// restsFor is how long a server must be in service before it may sleep again, in units of Automation.LoadOver.
+	// restsFor is how long a server must be in service before it may be switched off again to save power, as a multiple
+	// of Automation.LoadOver.
 	restsFor = 12
 )
 

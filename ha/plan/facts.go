@@ -38,8 +38,8 @@ type Host struct {
 	Service string
 	// ServiceIndex is the index in the Raft log of the latest request to drain or resume the host.
 	ServiceIndex uint64
-	// Contact is true if the host holds an unexpired lease from this leader. Off is true if it is proved powered off.
-	// A witness holds no lease, so a caller of IfLost must set its Contact.
+	// Contact is true if the host holds an unexpired lease from this leader. Off is true if the host is known to be
+	// powered off. A witness holds no lease, so a caller of IfLost must set its Contact.
 	Contact, Off bool
 	Votes        bool // the host counts towards the quorum
 	// HasFence is true if the host has a fence device, and FenceUsable if that device works. Only IfLost reads them.
@@ -76,7 +76,7 @@ type Guest struct {
 	// instance on Owner.
 	On      []string
 	Settled bool
-	// Arrived is the index in the Raft log at which the current instance was decided.
+	// Arrived is the Raft log index of the command that started the guest's current instance or moved it to its host.
 	Arrived uint64
 	// DiskHost is the host that has the current data of the guest's local disk, or "". A move transfers the disk.
 	DiskHost string
@@ -98,7 +98,8 @@ type Guest struct {
 	Tied, Restarting bool
 	Paused           bool     // a user has paused the guest
 	Unfit            []string // hosts on which the guest failed to start
-	// Forced is true if an ENGINEER has forced the drain of the guest's host, so that it moves without a partner.
+	// Forced is true if an ENGINEER has forced the drain of the guest's host. The guest then moves even if its
+	// redundant partner is down.
 	Forced bool
 	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string

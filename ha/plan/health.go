@@ -19,7 +19,7 @@ const (
 	OK       HealthState = "ok"
 	Degraded HealthState = "degraded" // the host keeps its guests, and takes others only if they must move
 	Failing  HealthState = "failing"  // the host is evacuated
-	Unknown  HealthState = "unknown"  // no recent measurement, which triggers nothing; "" means the same
+	Unknown  HealthState = "unknown"  // no recent measurement; this causes no move; "" means the same
 )
 
 // Finding is one measurement that contributes to a host's health state.

@@ -11,7 +11,7 @@ import (
 // Loss is the answer to the question whether the site can lose a host now.
 type Loss struct {
 	Host string `json:"host"`
-	// Tolerated is true if the loss would cause no Gap.
+	// Tolerated is true if the site would keep its quorum and no guest's Fate has a Gap.
 	Tolerated bool `json:"tolerated"`
 	// Gap and Reason are set if the loss would cost the quorum, or if the consequences are unknown.
 	Gap    Gap    `json:"gap,omitempty"`
@@ -30,7 +30,7 @@ type Fate struct {
 	WithinS int `json:"within_s,omitempty"`
 	// Partner is the partner that is able to trip while the guest is down.
 	Partner string `json:"partner,omitempty"`
-	// Gap is set if the site cannot tolerate this fate.
+	// Gap is set if what happens to this guest is not acceptable. It gives the kind of reason.
 	Gap Gap `json:"gap,omitempty"`
 	// Reason explains why the guest does not restart, or why its restart is not enough.
 	Reason string `json:"reason,omitempty"`
@@ -58,7 +58,7 @@ const (
 	GapPartner  Gap = "partner"  // no other protection of the guest's bay would be able to trip
 	GapReplica  Gap = "replica"  // the replica of the guest's disks is not in sync
 	GapCapacity Gap = "capacity" // no other server can take the guest now
-	GapProof    Gap = "proof"    // nothing would prove that the guest has stopped
+	GapProof    Gap = "proof"    // nothing could confirm that the guest has stopped on the lost host
 	GapByDesign Gap = "design"   // the configuration does not provide for a failover of the guest
 )
 
@@ -194,8 +194,8 @@ func (f *Facts) failoverS(host string) int {
 	return int(math.Ceil((f.FailoverDelay + steps*max(f.Lease, minStep)).Seconds()))
 }
 
-// cover completes the fate of a protection that the loss interrupts. Its bay needs a partner that keeps running and
-// is able to trip, even if the protection restarts.
+// cover completes the prediction for a protection guest that the loss of a host interrupts. Its bay needs a redundant
+// partner that keeps running and is able to trip, even if the guest itself restarts.
 func (s *site) cover(fate *Fate, loss Loss) {
 	if fate.Verdict != Restarts && fate.Verdict != StaysDown {
 		return

@@ -80,7 +80,7 @@ func (h HostLoad) Plausible() bool {
 // Utilization thresholds, from 0 to 1, for the busiest resource of a host.
 const (
 	hot    = 0.85 // overloaded: a guest may have to wait for a CPU, or a move for the link
-	fillTo = 0.70 // highest utilization that an optional move may cause on its destination
+	fillTo = 0.70 // highest utilization of its destination that a load-balancing move may cause
 	cold   = 0.25
 )
 

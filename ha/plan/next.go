@@ -89,8 +89,8 @@ func (s *site) placeNext() []Proposal {
 	return nil
 }
 
-// gathering reports whether this leader is new and still waiting for contact with a server. Placing guests now would
-// put all of them on the first host that requests a lease.
+// gathering reports whether this leader was just elected and some server has not contacted it yet. Placing guests now
+// would put all of them on the first host that requests a lease.
 func (s *site) gathering() bool {
 	return s.LeaderFor <= 2*s.Lease && slices.ContainsFunc(s.Hosts, func(h Host) bool {
 		return h.Server && h.Service == "" && !h.Contact && !h.Off
@@ -173,8 +173,8 @@ func (s *site) byEvacuationPriority(a, b *Guest) int {
 	return cmp.Or(cmp.Compare(alone(a), alone(b)), cmp.Compare(a.MemoryMiB, b.MemoryMiB))
 }
 
-// commonFault returns the cause of a failing host's findings if every other server in service reports it too, or "".
-// No move protects a guest from such a site-wide fault, for example heat or a mains failure.
+// commonFault returns the cause of a failing host's hardware problems if every other server in service reports the same
+// cause, or "". No move protects a guest from such a site-wide fault, for example heat or a mains failure.
 func (s *site) commonFault(h *place) string {
 	for _, f := range h.Health.Findings {
 		if f.State != Failing || f.Cause == "" {

@@ -25,7 +25,7 @@ func two(change ...func(*Facts)) Facts {
 	return f
 }
 
-// three returns the site of two, plus a third server c.
+// three returns the same site as the function two, plus a third server c.
 func three(change ...func(*Facts)) Facts {
 	f := two()
 	f.Hosts = slices.Insert(f.Hosts, 2, Host{
@@ -296,7 +296,8 @@ func TestRefusedEvacuationIsRetried(t *testing.T) {
 	}
 }
 
-// A server that has just returned may refuse the first move. The partners must not stay together because of that.
+// Two redundant partners share a host, and a server that has just returned refuses the first move that would separate
+// them. The move must be retried.
 func TestRefusedSeparationIsRetried(t *testing.T) {
 	for ago, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
 		f := two(joined(CauseDrain), came("main1", "b", CauseSeparate, ago))

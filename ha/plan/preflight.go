@@ -4,7 +4,8 @@ package plan
 type Route struct{ Guest, From, To string }
 
 // refuses returns the reason why the hosts' daemons would refuse the move, or "" if no reason is known. The obstacle
-// may clear at any moment, so it only adds a cost if the guest must leave. It excludes the host for an optional move.
+// may clear at any moment. So if the guest must leave its host, such a destination only gets a higher cost. For a move
+// that merely improves the placement, the destination is excluded.
 func (p pair) refuses() string {
 	if p.g.Owner == "" || p.g.Owner == p.h.Name {
 		return ""

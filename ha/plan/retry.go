@@ -16,7 +16,8 @@ func (p pair) last() *Move {
 	return m
 }
 
-// prepareTries is the number of consecutive moves after which a destination that cannot prepare counts as refusing.
+// prepareTries is how many moves in a row may fail while the destination prepares, before that is treated as a lasting
+// refusal.
 const prepareTries = 3
 
 func (p pair) refusedBefore() bool {
@@ -42,7 +43,8 @@ func (p pair) cancelled() bool {
 	return m.Cause.Automatic() && m.EndSeen && p.Now-m.Ended < p.Automation.restoreAfter()
 }
 
-// exposed reports whether the guest's host is failing, or is in service and also runs a partner of the guest.
+// exposed reports whether it is risky to leave the guest where it is: its host is failing, or is in service and also
+// runs the guest's redundant partner.
 func (p pair) exposed() bool {
 	owner := p.places[p.g.Owner]
 	return owner != nil &&

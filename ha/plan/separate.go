@@ -37,7 +37,7 @@ func (s *site) sharing() (list []Shared) {
 	return list
 }
 
-// separateTries is the number of unsuccessful moves after which the guest's partner is moved instead.
+// separateTries is how many moves of a guest off its partner's host may fail before the partner is moved instead.
 const separateTries = 3
 
 // separateNext proposes to move a guest off its partner's host, as soon as another server can take it.
@@ -106,9 +106,9 @@ func (s *site) byClaimToHost(a, b *Guest) int {
 // flapWindow is the time within which a second evacuation shows that a host's health alternates.
 const flapWindow = time.Hour
 
-// recovered reports whether the host has recovered from the evacuations that the guest's group took part in. A host
-// whose health has become unknown has not. After a repeated evacuation, the host must be healthy for
-// Automation.RestoreAfter, so that alternating health does not move protections back and forth.
+// recovered reports whether the host is healthy again after guests of this redundancy group were evacuated from it.
+// Unknown health does not count as healthy. After a repeated evacuation, the host must have been healthy for
+// Automation.RestoreAfter, so that alternating health does not move guests back and forth.
 func (p pair) recovered() bool {
 	lately, evacuated := 0, false
 	for i := range p.Past {

@@ -115,7 +115,7 @@ func (p pair) freeMiB() int {
 	return free
 }
 
-// freeCPUs returns the number of the host's guest CPUs that no other guest has for itself.
+// freeCPUs returns how many of the host's guest CPUs are not dedicated to another guest.
 func (p pair) freeCPUs() int {
 	free := p.h.CPUs - p.h.ownCPUs
 	if known := p.guests[p.g.Name]; known != nil && known.isOn(p.h.Name) {

@@ -2,8 +2,9 @@ package replicated
 
 import "fmt"
 
-// AdoptInstance is the report of a guest's host that it has started the guest without a quorum. The new process has
-// the epoch of the instance that it replaced, so the cluster state allows it already. The command records the start.
+// AdoptInstance is a host's report that it has started its guest while it had no quorum. The new process reuses the
+// epoch (instance number) of the instance that it replaced, so the cluster state already allows it to run. The command
+// only records the start.
 type AdoptInstance struct {
 	Guest    string `json:"guest"`
 	Instance uint64 `json:"instance"`
@@ -33,7 +34,7 @@ func (s *State) adoptInstance(c AdoptInstance, by Requester) *Refusal {
 		return nil
 	}
 	g.StartCause, g.Adopted = s.lossCause(g, by.Name), Adoption{Process: c.Process, Index: s.Index}
-	g.Epoch++ // a restart that the host proposed before it lost the quorum is now stale
+	g.Epoch++ // invalidates any restart that the host proposed before it lost the quorum
 	s.Guests[c.Guest] = g
 	s.Generation++
 	s.note(by, Event{

@@ -8,8 +8,9 @@ import (
 	"bumpless/ha/plan"
 )
 
-// The cluster state stores the part of an alarm that must outlive a daemon: that a latched alarm has occurred, and
-// that a user has acknowledged or shelved an alarm. No decision about a guest reads it.
+// The cluster state stores what must outlive a daemon about an alarm: that an event has raised an alarm that stays
+// until it is acknowledged (a latched alarm), and that a user has acknowledged an alarm or suppressed it for a time
+// (shelved it). No decision about a guest depends on this.
 
 // Bounds on the alarms in the cluster state.
 const (
@@ -21,7 +22,7 @@ const (
 	maxAlarmPart    = 200 // bytes of a field of an AlarmKey
 )
 
-// The ids of the alarms that the state latches itself, in the command that causes them.
+// The ids of the alarms that Apply raises itself, while it applies the command that causes them.
 const (
 	AlarmGuestRestarted = "guest.restarted"
 	AlarmHostRestarted  = "host.restarted"
@@ -58,7 +59,7 @@ func (k AlarmKey) check() *Refusal {
 // AlarmRecord is what the cluster state stores about one alarm.
 type AlarmRecord struct {
 	Key AlarmKey `json:"key"`
-	// Latch is the occurrence that waits for an acknowledgement. It is zero if there is none.
+	// Latch describes the occurrences of the alarm that no user has acknowledged yet. It is zero if there are none.
 	Latch        Latch `json:"latch,omitzero"`
 	Acknowledged Mark  `json:"acknowledged,omitzero"`
 	Shelved      Mark  `json:"shelved,omitzero"`
@@ -92,7 +93,7 @@ type Occurrence struct {
 	Priority   string `json:"priority,omitempty"`
 }
 
-// LatchAlarm is a host's report of an event that must stand as an alarm until a user acknowledges it.
+// LatchAlarm is a host's report of an event that must stay listed as an alarm until a user acknowledges it.
 type LatchAlarm struct {
 	Key  AlarmKey `json:"key"`
 	AtMs int64    `json:"at_ms"`
@@ -124,8 +125,9 @@ type MarkedAlarm struct {
 	Occurrence
 }
 
-// ReportContact is the leader's report that a host has stopped answering, or answers again. It records an event and
-// proves nothing about the host's guests; see HostGone. Boot is the boot ID of a witness that answers, or "".
+// ReportContact is the leader's report that a host has stopped answering, or answers again. It only records an event.
+// Unlike HostGone, it does not allow the host's guests to start elsewhere. Boot is the boot ID of a witness that
+// answers, or "".
 type ReportContact struct {
 	Host        string `json:"host"`
 	Unreachable bool   `json:"unreachable,omitempty"`
@@ -156,7 +158,7 @@ func (s *State) putAlarm(r AlarmRecord) {
 	s.Alarms = append(s.Alarms, r)
 }
 
-// latch records a new occurrence of an alarm, which ends the marks of the earlier ones.
+// latch records a new occurrence of an alarm. An acknowledgement or shelving of earlier occurrences no longer applies.
 func (s *State) latch(key AlarmKey, atMs int64, text string) {
 	l := s.Alarm(key).Latch
 	if l.Index == 0 {
@@ -166,7 +168,8 @@ func (s *State) latch(key AlarmKey, atMs int64, text string) {
 	s.putAlarm(AlarmRecord{Key: key, Latch: l, LastMs: atMs})
 }
 
-// alarmOn latches the alarm that follows from event e, if there is one. It also drops the alarms of a removed subject.
+// alarmOn raises the alarm that follows from event e, if there is one. If e removes a host or a guest, it drops the
+// alarms about it.
 func (s *State) alarmOn(e Event) {
 	switch e.Kind {
 	case EventGuestAssigned, EventGuestAdopted:
@@ -209,7 +212,7 @@ func (s *State) latchAlarm(c LatchAlarm, by Requester) *Refusal {
 	return nil
 }
 
-// event returns an event about the alarm. what continues the sentence.
+// event returns an event about the alarm. The argument what is the part of the event's text that states what happened.
 func (k AlarmKey) event(kind EventKind, what string) Event {
 	return Event{Kind: kind, Host: k.Host, Guest: k.Guest, Text: "alarm " + k.String() + what}
 }

@@ -26,7 +26,7 @@ func (l *log) boot(host, id string) {
 	l.do(asHost("w"), Command{AdmitBoot: &AdmitBoot{Host: host, Boot: id, PrevIndex: l.state.Hosts[host].BootIndex}})
 }
 
-// marking returns a command for the current occurrence of an alarm.
+// marking returns a command that acknowledges, shelves or unshelves the current occurrence of an alarm.
 func (l *log) marking(action MarkAction, key AlarmKey) *MarkAlarms {
 	seen := Occurrence{LatchIndex: l.state.Alarm(key).Latch.Index}
 	return &MarkAlarms{Action: action, Alarms: []MarkedAlarm{{key, seen}}, ForMs: 1000, Reason: "known"}

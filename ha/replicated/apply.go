@@ -28,7 +28,8 @@ func Apply(s State, c Command) (State, Result) {
 	return next, Result{Version: CommandVersion, Index: next.Index, Epoch: epoch}
 }
 
-// ApplyEntry is like Apply for a Raft entry of the given term. It refuses a command that is bound to another term.
+// ApplyEntry is like Apply for a Raft entry of the given term. It refuses a command whose Term field names another
+// term.
 func ApplyEntry(s State, c Command, term uint64) (State, Result) {
 	if c.Term == 0 || c.Term == term {
 		return Apply(s, c)
@@ -137,7 +138,7 @@ func refuse(code Code, format string, args ...any) *Refusal {
 }
 
 // Clip converts text into valid UTF-8 of at most MaxText bytes, as commands require. Use it for untrusted text such as
-// messages from QEMU or a gateway.
+// messages from QEMU or a migration process.
 func Clip(text string) string { return ClipTo(MaxText, text) }
 
 // ClipTo is like Clip, with a limit of most bytes.

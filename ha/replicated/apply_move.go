@@ -8,8 +8,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// roleMayForce is the role that may override safety checks, for example to move a guest whose partner is not proved
-// to be running. In IEC 62351-8 an ENGINEER may change settings that affect protection, and an OPERATOR may not.
+// roleMayForce is the role that may override safety checks, for example to move a guest whose redundant partner is not
+// known to be running. In IEC 62351-8 an ENGINEER may change settings that affect protection, and an OPERATOR may not.
 const roleMayForce = "ENGINEER"
 
 func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
@@ -87,7 +87,8 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	if cause == plan.CauseSeparate && s.PartnerOn(g.Owner, g) == "" {
 		return 0, refuse(Stale, "guest %s no longer shares host %s with a partner", g.Name, g.Owner)
 	}
-	// A user may move a guest to any host. The leader uses a degraded host only if the guest must leave its own.
+	// A user may move a guest to any host. The leader moves a guest to a host with degraded hardware only if the guest
+	// cannot stay where it is.
 	h := s.Hosts[c.To]
 	if by.Role == RoleHost && (h.Health.State == plan.Failing || h.Health.Bad() && cause.Optional()) {
 		return 0, refuse(Unhealthy, "cannot move %s automatically: host %s is %s", g.Name, c.To, h.Health)
@@ -225,8 +226,9 @@ func (s *State) finishMove(c FinishMove, by Requester) *Refusal {
 		if m.Phase == InDoubt {
 			return refuse(Stale, "move %s was committed, so its outcome depends on the destination", c.ID)
 		}
-		// A host that rebooted has lost its commit marker along with its instance. Its report that it sent no COMMIT
-		// is therefore valid only while the instance exists.
+		// A source host knows from a marker file whether it has handed the guest over (sent the COMMIT message). A
+		// reboot erases that file along with the instance. So accept its report that there was no handover only while
+		// its instance exists.
 		if _, there := s.Guests[m.Guest].MayRun[m.From]; !there {
 			return refuse(Stale, "source %s of move %s has lost its instance, so the destination decides the outcome",
 				m.From, c.ID)
@@ -291,15 +293,17 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 		outcome, why = Cancelled, m.Cancelled
 	}
 	if outcome == Moved {
-		// The source sent COMMIT, so its instance never resumes on its own.
+		// The source has handed the guest over (sent the COMMIT message), so its instance never resumes on its own.
 		g.Owner, g.Instance, g.InstanceIndex = m.To, m.Epoch, m.Index
-		if g.Running == "" || g.RunningLocalDisk { // a disk that only a pending definition adds is not moved
+		// a local disk that is only in a definition awaiting a restart has not been moved
+		if g.Running == "" || g.RunningLocalDisk {
 			g.diskIsOn(m.To)
 		}
 		delete(g.MayRun, m.From)
 		g.FailedMoves, g.PendingCause = 0, ""
 	} else {
-		// Either COMMIT was never sent or the destination is proved dead, so the destination instance never runs.
+		// The destination instance never runs: either the source never handed the guest over (no COMMIT message), or
+		// that instance is known to be dead.
 		delete(g.MayRun, m.To)
 		g.FailedMoves++
 	}

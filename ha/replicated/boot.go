@@ -11,8 +11,9 @@ const (
 	maxFormerBoots = 8
 )
 
-// AdmitBoot selects the boot of a host that may hold leases from now on. Only the leader proposes it, and it is never
-// forwarded, because it depends on the leases that this leader has granted.
+// AdmitBoot records which boot of a host, identified by its random boot ID, may hold leases from now on. This keeps two
+// machines with the same host name from both running guests. Only the leader proposes it, and it is never forwarded,
+// because it depends on the leases that this leader has granted.
 type AdmitBoot struct {
 	Host string `json:"host"`
 	// Boot is a random ID that a machine generates after each power-on.
@@ -25,13 +26,14 @@ type AdmitBoot struct {
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 }
 
-// SameMachine reports whether hardware identifies the machine that is admitted as h. See AdmitBoot.Hardware.
+// SameMachine reports whether the network port addresses in hardware belong to the machine that the cluster has
+// accepted as host h. See AdmitBoot.Hardware.
 func (h Host) SameMachine(hardware []string) bool {
 	return slices.ContainsFunc(h.Hardware, func(address string) bool { return slices.Contains(hardware, address) })
 }
 
-// checkBoot refuses a command from a machine that is not the admitted boot of the host that it claims to be.
-// Witnesses are exempt, because they request no leases and so never have an admitted boot.
+// checkBoot refuses a command whose boot ID differs from the one that the cluster has accepted for the proposing host
+// (see AdmitBoot). Witnesses are exempt, because they request no leases and so never have an accepted boot ID.
 func (s *State) checkBoot(c Command) *Refusal {
 	h := s.Hosts[c.By.Name]
 	admitted := h.Boot
@@ -59,7 +61,8 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 		others := slices.DeleteFunc(slices.Clone(h.PreviousBoots), func(boot string) bool { return boot == c.Boot })
 		h.PreviousBoots = append(others, h.Boot)
 		h.PreviousBoots = h.PreviousBoots[max(0, len(h.PreviousBoots)-maxFormerBoots):]
-		h.Level = 0 // unknown until the host reports it, because it may have booted another release
+		// the host's feature level is unknown until it reports it, because it may have booted another release
+		h.Level = 0
 	}
 	if s.Drill.Runner == c.Host && !h.SameMachine(c.Hardware) {
 		s.Drill.Displaced = true

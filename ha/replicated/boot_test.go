@@ -4,7 +4,8 @@ import (
 	"testing"
 )
 
-// A spare with host a's disk runs as host a. The previous machine returns and finds no instance on itself.
+// A spare machine with host a's disk has taken over as host a. The previous machine returns and finds that it runs no
+// guest. Its report of that must not count.
 func TestOnlyAdmittedBootMayPropose(t *testing.T) {
 	l := site(t)
 	l.do(asHost("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "spare"}})
@@ -38,8 +39,8 @@ func TestALateAdmissionOfABootIsStale(t *testing.T) {
 	}
 }
 
-// Host a changed from a server to a witness. A witness requests no lease, so its boot is never admitted. It must still
-// be able to place guests as the leader.
+// Host a changed from a server to a witness. A witness requests no lease, so the cluster never records its new boot ID.
+// Its commands must still be accepted, so that it can place guests as the leader.
 func TestFormerServerMayPropose(t *testing.T) {
 	l := site(t)
 	l.do(asHost("b"), Command{AdmitBoot: &AdmitBoot{Host: "a", Boot: "server"}})

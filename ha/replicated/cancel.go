@@ -6,10 +6,10 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Cancel cancels the move with the ID Move, or, if Move is "", the drain of Host together with its moves.
-//
-// Only the source of a move knows whether it has sent COMMIT. So a move that has left the phase Preparing is only
-// marked, and its source ends it. If the source has already let the guest be stopped, the move runs to its end.
+// Cancel cancels the move with the ID Move, or, if Move is "", the drain of Host together with its moves. Only the
+// source of a move knows whether it has handed the guest over to the destination. So a move that has left the phase
+// Preparing is only marked as cancelled, and its source ends it. If the source has already let the guest be stopped,
+// the move runs to its end.
 type Cancel struct {
 	Move   string `json:"move,omitempty"`
 	Host   string `json:"host,omitempty"`
@@ -66,7 +66,7 @@ func (s *State) cancelMove(m Move, reason string, by Requester) {
 	s.Moves[m.Guest] = m
 	s.note(by, m.event(EventMoveCancelled, fmt.Sprintf("move %s: %s", m.ID, m.Cancelled)))
 	if _, there := s.Guests[m.Guest].MayRun[m.From]; there && m.Phase == Preparing {
-		s.endMove(m, Refused, m.Cancelled, false, by) // the source gateway has not started
+		s.endMove(m, Refused, m.Cancelled, false, by) // the source's migration process has not started yet
 	}
 }
 

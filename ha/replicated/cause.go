@@ -41,8 +41,8 @@ func (s *State) noteHostLost(g Guest) {
 	s.Guests[g.Name] = g
 }
 
-// stops reports whether d is in progress and is meant to stop the current instance of g.
-// The loss of an instance that was created during the drill is a real failure.
+// stops reports whether drill d is in progress and is meant to stop the current instance of g. That excludes an
+// instance that was created during the drill, whose loss is a real failure.
 func (d Drill) stops(g Guest) bool {
 	if !d.On() || g.startIndex() > d.Index {
 		return false

@@ -22,18 +22,20 @@ type Requester struct {
 	AtMs int64 `json:"at_ms,omitempty"`
 }
 
-// Command is an entry in the Raft log. Exactly one of its pointer fields is set. Epochs and move IDs guard the
-// commands, so that a duplicate or late command does no harm.
+// Command is an entry in the Raft log. Exactly one of its pointer fields is set. Commands name the guest's epoch or the
+// move ID that they are meant for, so that a duplicate or late command does no harm.
 type Command struct {
 	Version int       `json:"version"`
 	By      Requester `json:"by"`
 	// Term, if not 0, is the only Raft term in which the command may be appended. It is set on commands that depend
 	// on the knowledge of one leader.
 	Term uint64 `json:"term,omitempty"`
-	// Boot, if not "", is the boot ID of the proposing host. Only the admitted boot may act for a host. Otherwise a
-	// second machine with the same name and certificate could report instances as stopped that run on the first.
+	// Boot, if not "", is the boot ID of the proposing host. It must be the one that AdmitBoot has recorded for that
+	// host. Otherwise a second machine with the same name and certificate could report instances as stopped that run on
+	// the first.
 	Boot string `json:"boot,omitempty"`
-	// Observations are for the gate; see State.Gate. Force passes the gate, and the quorum check of Admit. It needs the
+	// Observations states which guests the proposing host saw as able to trip. State.Gate uses it to refuse a command
+	// that would leave a bay unprotected. Force overrides that refusal, and the quorum check of Admit. It needs the
 	// role ENGINEER.
 	Observations *Observations `json:"observations,omitempty"`
 	Force        bool          `json:"force,omitempty"`
@@ -99,8 +101,9 @@ type Assign struct {
 	To     string `json:"to"`
 	Epoch  uint64 `json:"epoch"`
 	Reason string `json:"reason"`
-	// BesidePartner is true if the proposer chose the host of a partner, because no other server can take the guest.
-	// Only the leader can know that, because the state does not show which servers are reachable.
+	// BesidePartner is true if the proposer chose the host on which the guest's redundant partner runs, because no
+	// other server can take the guest. Only the leader can know that, because the state does not show which servers are
+	// reachable.
 	BesidePartner bool `json:"beside_partner,omitempty"`
 }
 
@@ -114,30 +117,32 @@ type BeginMove struct {
 	Cause  plan.Cause `json:"cause,omitempty"`
 	Retry  bool       `json:"retry,omitempty"`
 	Reason string     `json:"reason"`
-	// Generation is the State.Generation on which the leader based its decision, or 0 for a user's request. An entry
-	// can wait uncommitted on a partitioned leader until that host leads again. By then the drain may be over and
-	// the move no longer needed.
+	// Generation is the State.Generation on which the leader based its decision to move, or 0 for a user's request. It
+	// detects an outdated decision: an entry can wait uncommitted on a partitioned leader until that host leads again,
+	// and by then the drain may be over.
 	Generation uint64 `json:"generation,omitempty"`
 }
 
 // MoveID returns the ID of the move that takes a guest to the given epoch. The ID is unique across all hosts.
 func MoveID(guest string, epoch uint64) string { return fmt.Sprintf("%s-%d", guest, epoch) }
 
-// DestinationReady is the destination's report that its incoming instance exists and its gateway listens on Addresses.
+// DestinationReady is the report of a move's destination that its incoming instance exists and that its migration
+// process listens on Addresses.
 type DestinationReady struct {
 	ID        string   `json:"id"`
 	Addresses []string `json:"addresses"`
 }
 
-// FinishMove ends a move. Either side may report Moved once the destination runs. Only the source may report another
-// outcome, and only if it has not sent COMMIT.
+// FinishMove ends a move. Either host may report Moved once the guest runs on the destination. Only the source may
+// report another outcome, and only if it has not handed the guest over (sent the COMMIT message).
 type FinishMove struct {
 	ID      string  `json:"id"`
 	Outcome Outcome `json:"outcome"`
 	Reason  string  `json:"reason"`
 }
 
-// MoveInDoubt is the source's report that it sent COMMIT and did not receive RUNNING.
+// MoveInDoubt is the report of a move's source that it has handed the guest over (COMMIT message) but has received no
+// confirmation that the guest runs on the destination (RUNNING message).
 type MoveInDoubt struct {
 	ID     string `json:"id"`
 	Reason string `json:"reason"`
@@ -164,9 +169,10 @@ const (
 	ConfirmedOff Proof = "confirmed-by-user"
 )
 
-// HostGone removes a host from Guest.MayRun, based on a Proof. Instances holds, by guest, the highest epoch that the
-// proof covers; newer instances are not affected. Only the leader proposes the command, and it is never forwarded,
-// because the proof holds only while that leader withholds the host's lease.
+// HostGone declares that the guest instances on a host are dead, based on a Proof, and so removes the host from
+// Guest.MayRun. Instances holds, by guest, the highest epoch that is declared dead; newer instances are not affected.
+// Only the leader proposes the command, and it is never forwarded, because the proof holds only while that leader
+// grants the host no lease.
 type HostGone struct {
 	Host      string            `json:"host"`
 	Proof     Proof             `json:"proof"`
@@ -186,8 +192,8 @@ const (
 	NotInService          Code = "not-in-service"         // the host takes no guests
 	AntiAffinity          Code = "anti-affinity"          // a partner of the redundancy group is on that host
 	PartnerMoving         Code = "partner-moving"         // a partner is being moved
-	PartnerDown           Code = "partner-down"           // a partner is not proved to be running
-	MayStillRun           Code = "may-still-run"          // another host has not been proved stopped
+	PartnerDown           Code = "partner-down"           // a partner is not known to be running
+	MayStillRun           Code = "may-still-run"          // the guest may still be running on another host
 	NotRunning            Code = "not-running"            // the guest does not run, so it cannot be moved
 	InsufficientResources Code = "insufficient-resources" // not enough memory or CPUs for guests
 	WrongHypervisor       Code = "wrong-hypervisor"       // the guest needs a different hypervisor

@@ -24,8 +24,9 @@ type Config struct {
 	Settings string `json:"settings,omitempty"`
 	// Timing is the timing section of Settings, with its defaults filled in.
 	Timing Timing `json:"timing,omitzero"`
-	// TimingBound has, for each field, the largest value under which a lease may still be held. It equals Timing
-	// except from a change that lowers a field until the next SettleTiming.
+	// TimingBound has, for each field, the largest value with which a lease that is still valid may have been granted.
+	// It equals Timing, except after a field was lowered: it then keeps the old value until a SettleTiming command
+	// confirms that the old leases have ended.
 	TimingBound Timing `json:"timing_bound,omitzero"`
 	// KeepApart is true if Settings forbid partners to share a host.
 	KeepApart bool `json:"keep_apart,omitempty"`
@@ -49,15 +50,18 @@ type HostSpec struct {
 // SetConfig changes the configuration atomically: if any part is refused, nothing changes. A command that changes
 // nothing succeeds and does not raise Config.Revision.
 type SetConfig struct {
-	// Base is the Config.Revision that the change was made against. Any other is refused as Stale.
+	// Base is the Config.Revision that the change was made against. If that is no longer the current revision, the
+	// command is refused as Stale.
 	Base uint64 `json:"base"`
 	// Settings replaces Config.Settings; "" keeps them, and Timing, KeepApart and Hosts are then ignored. The first
 	// revision needs settings.
 	Settings  string `json:"settings,omitempty"`
 	Timing    Timing `json:"timing,omitzero"`
 	KeepApart bool   `json:"keep_apart,omitempty"`
-	// Hosts lists every host in Settings. The first revision makes all of them members. Later revisions update the
-	// members and must list all of them; a new name becomes a member through AddHost.
+	// Hosts lists every host that Settings configures. A configured host belongs to the cluster only once it is a
+	// member, which means that it has an entry in State.Hosts. In the first revision, all listed hosts become members.
+	// A later revision must list every existing member, and updates their settings. A host that it newly lists becomes
+	// a member only through a separate AddHost command.
 	Hosts []HostSpec `json:"hosts,omitempty"`
 	// Define adds or changes guests. Guests that are named neither here nor in Remove stay as they are.
 	Define []DefineGuest `json:"define,omitempty"`
@@ -239,7 +243,7 @@ func duplicate(names []string) (name string, found bool) {
 	return "", false
 }
 
-// setHosts brings the members in line with the hosts of new settings.
+// setHosts updates the hosts in the cluster state to match the hosts that the new settings list.
 func (s *State) setHosts(specs []HostSpec, by Requester) *Refusal {
 	for _, name := range sortedKeys(s.Hosts) {
 		listed := slices.ContainsFunc(specs, func(h HostSpec) bool { return h.Name == name })
@@ -277,7 +281,7 @@ func (h HostSpec) check() *Refusal {
 	return nil
 }
 
-// setHost adds a member or updates one.
+// setHost adds a host to the cluster state, or updates its settings there.
 func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 	if refusal := spec.check(); refusal != nil {
 		return refusal

@@ -21,8 +21,8 @@ type DefineGuest struct {
 	Definition string `json:"definition"`
 	// WantRunning applies only to a new guest. An existing guest keeps the state that the operator last requested.
 	WantRunning bool `json:"want_running"`
-	// SameHardwareAs is a definition with the same virtual hardware as Definition, or "". If the guest's
-	// instances were made from it, no restart is pending.
+	// SameHardwareAs is the text of an earlier definition with the same virtual hardware as Definition, or "". If the
+	// guest was started with that definition, it needs no restart for the new one.
 	SameHardwareAs string `json:"same_hardware_as,omitempty"`
 	// DiskHost is the only host that has the guest's local disks. It is ignored if Guest.DiskHost is already set.
 	DiskHost string `json:"disk_host,omitempty"`
@@ -49,7 +49,7 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	former := g
 	switch {
 	case g.Running == c.Definition || c.SameHardwareAs == g.Runs():
-		former.useLatestDefinition() // no change is pending, or the pending one is undone
+		former.useLatestDefinition() // the running instance matches the new definition, so no restart is pending
 	case g.Running == "" && len(g.MayRun) > 0 && g.Definition != c.Definition:
 		former.Running, former.RunningMiB = g.Definition, g.MemoryMiB
 		former.RunningDevice, former.RunningLocalDisk = g.HostDevice, g.LocalDisk

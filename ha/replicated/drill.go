@@ -12,8 +12,9 @@ import (
 //	TakeDrill   the leader has seen no renewal for DrillSilence, and takes over to clean up
 //	EndDrill    the site has been restored
 
-// Timing of a runner's hold on a drill. The runner renews the hold every DrillRenewal and stops acting if it has
-// failed to do so for DrillHold. The leader takes over after DrillSilence, which it counts from a later moment.
+// The host that runs a drill holds a site-wide lock. It renews the lock every DrillRenewal, and stops the drill if it
+// has failed to do so for DrillHold. The leader takes the drill over once it has seen no renewal for DrillSilence. The
+// leader starts counting later than that host, so the two never act at the same time.
 const (
 	DrillRenewal = 5 * time.Second
 	DrillHold    = 20 * time.Second
@@ -36,20 +37,21 @@ type Drill struct {
 	Target string `json:"target,omitempty"`
 	// Runner is the host that runs the drill, or "" if the drill has ended.
 	Runner string `json:"runner,omitempty"`
-	// Orphaned is the original runner, if that host failed during the drill. The new runner only restores the site.
+	// Orphaned names the host that began the drill, if that host failed during it. The host that has taken over only
+	// restores the site.
 	Orphaned string `json:"orphaned,omitempty"`
-	// Displaced reports whether another machine was admitted under the name Runner during the drill. The former
-	// machine may still run it, so the drill can be neither renewed nor ended until the leader takes it over.
+	// Displaced is true if another machine has taken over the host name in Runner during the drill. The former machine
+	// may still be running the drill, so the drill can be neither renewed nor ended until the leader takes it over.
 	Displaced bool `json:"displaced,omitempty"`
 	// RequestedBy is the user who requested the drill, with the time at which it began.
 	RequestedBy Requester `json:"requested_by,omitzero"`
 	// Approved is the second user who approved the drill, if the site requires approval.
 	Approved Requester `json:"approved,omitzero"`
-	// Override is set if the drill has passed the gate with --force.
+	// Override is set if the drill needed --force because it leaves a bay without protection.
 	Override *Override `json:"override,omitempty"`
 	// Index is State.Index when the drill began.
 	Index uint64 `json:"index,omitempty"`
-	// Renewed is State.Index when the runner last renewed its hold.
+	// Renewed is the State.Index at which the host that runs the drill last renewed its lock on it.
 	Renewed uint64 `json:"renewed,omitempty"`
 }
 
@@ -59,8 +61,8 @@ func (d Drill) On() bool { return d.Runner != "" }
 // String returns the drill's kind and target, as they appear in drill records.
 func (d Drill) String() string { return d.Kind + " " + d.Target }
 
-// HoldDrill starts a drill or renews the runner's hold on it. For a new drill, Number must be the previous drill's
-// number plus 1, so that a late command cannot start a drill.
+// HoldDrill starts a drill, or renews the site-wide lock of the host that runs it. For a new drill, Number must be the
+// previous drill's number plus 1, so that a late command cannot start a drill.
 type HoldDrill struct {
 	Number      uint64    `json:"number"`
 	Kind        string    `json:"kind"`
@@ -70,7 +72,7 @@ type HoldDrill struct {
 	Approved Requester `json:"approved,omitzero"`
 }
 
-// TakeDrill makes the leader the runner of a drill whose previous runner, From, has failed.
+// TakeDrill makes the leader responsible for a drill after the host that ran it, From, has failed.
 type TakeDrill struct {
 	Number uint64 `json:"number"`
 	From   string `json:"from"`

@@ -32,7 +32,7 @@ type EventKind string
 // The kinds of events.
 const (
 	EventConfigChanged      EventKind = "config-changed"      // a new revision of the configuration was committed
-	EventTimingSettled      EventKind = "timing-settled"      // a shorter timing has taken effect
+	EventTimingSettled      EventKind = "timing-settled"      // a lowered timing value now also shortens the failover delay
 	EventLevelRaised        EventKind = "level-raised"        // the cluster's feature level was raised
 	EventSiteBootstrapped   EventKind = "site-bootstrapped"   // `init` created the cluster
 	EventSiteRecovered      EventKind = "site-recovered"      // `init --recover` restored the quorum
@@ -58,7 +58,7 @@ const (
 	EventRestartRequested EventKind = "restart-requested" // a user requested a restart
 	EventPauseRequested   EventKind = "pause-requested"   // a user requested a pause
 	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
-	EventGateForced       EventKind = "gate-forced"       // an ENGINEER interrupted a guest without an able partner
+	EventGateForced       EventKind = "gate-forced"       // an ENGINEER interrupted a guest whose partner could not trip
 	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
 	EventGuestAdopted     EventKind = "guest-adopted"     // a host has started a guest without a quorum
 	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
@@ -71,7 +71,7 @@ const (
 	EventMoveBegun     EventKind = "move-begun"     // a move began
 	EventMoveReady     EventKind = "move-ready"     // the destination is ready to receive
 	EventMoveCancelled EventKind = "move-cancelled" // a user asked to cancel a move
-	EventMoveInDoubt   EventKind = "move-in-doubt"  // a move's commit got no answer
+	EventMoveInDoubt   EventKind = "move-in-doubt"  // a move's destination did not confirm that it runs the guest
 	EventMoveFinished  EventKind = "move-finished"  // a move ended; see its outcome
 
 	EventReplicaInSync            EventKind = "replica-in-sync"            // a replica is in sync
@@ -89,11 +89,11 @@ const (
 	EventAlarmUnshelved    EventKind = "alarm-unshelved"    // a user returned a shelved alarm to the list
 
 	EventDrillBegun    EventKind = "drill-begun"    // a drill began
-	EventDrillOrphaned EventKind = "drill-orphaned" // a drill's runner was lost
+	EventDrillOrphaned EventKind = "drill-orphaned" // the host that ran a drill has failed
 	EventDrillEnded    EventKind = "drill-ended"    // a drill ended
 )
 
-// note appends e to the ring of events, and latches the alarm that follows from it.
+// note appends e to the bounded list of recent events, and raises the alarm that follows from it, if any.
 func (s *State) note(by Requester, e Event) {
 	e.Index, e.By, e.Text = s.Index, by, Clip(e.Text)
 	s.Events = append(s.Events, e)

@@ -5,19 +5,21 @@ import (
 	"slices"
 )
 
-// Failover is a guest's failover policy. It selects who may start the guest. Another host may take a guest over
-// without its host's consent, or its host may start it without a quorum, but never both.
+// Failover is a guest's failover policy. It selects who may start the guest when its host is cut off. Either another
+// host may take the guest over without its host's consent, or its host may start it without a quorum. No policy allows
+// both.
 type Failover string
 
-// The failover policies. Each gives the guest's host more rights than the one before, and the other hosts fewer.
+// The failover policies. With each further one, the guest's host may do more without a quorum, and the other hosts need
+// stronger evidence before they may start the guest.
 const (
 	// Auto stops the guest when its host's lease ends. Another host starts it after the failover delay.
 	Auto Failover = "auto"
 	// Fenced keeps the guest running without a lease, and lets its host restart it after a crash. Another host starts
 	// it only after a fence device or an operator has confirmed that its host is off.
 	Fenced Failover = "fenced"
-	// Pinned is like Fenced, but the guest's host also starts it after a reboot. A fence device therefore proves
-	// nothing, because the host may be switched on again.
+	// Pinned is like Fenced, but the guest's host also starts it after a reboot, even without a quorum. A fence device
+	// that reads "off" therefore does not allow a failover, because the host may be switched on again.
 	Pinned Failover = "pinned"
 )
 
@@ -26,14 +28,16 @@ const maxResources = 16 << 10
 
 var failovers = []Failover{Auto, Fenced, Pinned}
 
-// Exceeds reports whether f gives a guest's host more rights than other does. "" counts as Auto.
+// Exceeds reports whether policy f lets a guest's host do more without a quorum than policy other does. "" counts as
+// Auto.
 func (f Failover) Exceeds(other Failover) bool {
 	return slices.Index(failovers, f) > max(0, slices.Index(failovers, other))
 }
 
-// AcceptPolicy puts Guest.WantedPolicy in force. Only the guest's host proposes it. If the host loses rights, it
-// confirms that it has durably given them up. If it gains rights, it uses them only after the command is applied.
-// So the policy of a guest never changes while its host is unreachable.
+// AcceptPolicy puts a guest's new failover policy, Guest.WantedPolicy, in force. Only the guest's host proposes it, so
+// the policy never changes while that host is unreachable. If the new policy lets the host do less without a quorum,
+// the command confirms that the host has durably recorded that. If it lets the host do more, the host waits until the
+// command is applied.
 type AcceptPolicy struct {
 	Host  string `json:"host"`
 	Guest string `json:"guest"`
@@ -44,7 +48,8 @@ type AcceptPolicy struct {
 // OutlivesWaiting reports whether an instance of g may still be alive after the failover delay has elapsed.
 func (g Guest) OutlivesWaiting() bool { return g.Policy.Exceeds(Auto) }
 
-// Rights returns the policy by which the guest's host may act: the lesser of Policy and WantedPolicy.
+// Rights returns the failover policy by which the guest's host may act. Of Policy and WantedPolicy, that is the one
+// that lets the host do less without a quorum.
 func (g Guest) Rights() Failover {
 	if g.Policy.Exceeds(g.WantedPolicy) {
 		return g.WantedPolicy
@@ -52,7 +57,8 @@ func (g Guest) Rights() Failover {
 	return g.Policy
 }
 
-// Proves reports whether proof shows that host has stopped guest g and does not start it again.
+// Proves reports whether the given kind of evidence is enough to conclude that host has stopped guest g and will not
+// start it again.
 func (s State) Proves(proof Proof, host string, g Guest) bool {
 	switch proof {
 	case DelayElapsed:
@@ -128,8 +134,9 @@ func (s State) couldTakeOver(h Host, g Guest) bool {
 	return (h.MemoryMiB == 0 || free >= g.MemoryMiB) && (g.OwnCPUs == 0 || cpus >= g.OwnCPUs)
 }
 
-// settlePolicies updates the WantedPolicy of every guest. The policy is in force at once if no host has rights to
-// the guest yet: it has no instance, or this command has assigned it to a new host.
+// settlePolicies recomputes the failover policy that each guest should have (WantedPolicy). Normally the guest's host
+// must accept a new policy. It is in force at once if no host can have acted on the old one: the guest has no instance,
+// or this command has just assigned it to a new host.
 func (s *State) settlePolicies(before State) {
 	for name, g := range s.Guests {
 		if wanted, _ := s.FailoverOf(g); wanted != g.WantedPolicy {

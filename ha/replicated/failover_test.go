@@ -2,7 +2,7 @@ package replicated
 
 import "testing"
 
-// accept applies the owner's acceptance of the guest's wanted policy.
+// accept applies the command with which the guest's host accepts the guest's new failover policy.
 func (l *log) accept(guest string) *log {
 	l.t.Helper()
 	g := l.state.Guests[guest]
@@ -76,7 +76,8 @@ func TestProofsThatReleaseAGuest(t *testing.T) {
 	} {
 		for _, proof := range []Proof{DelayElapsed, FencedOff, ConfirmedOff} {
 			l := site(t).changeSpec("scada", func(g *GuestSpec) { g.Failover = policy }).place("scada", "a")
-			// A change that the lost host has not accepted has no effect, in either direction.
+			// A change of the failover policy has no effect if the guest's host was lost before it accepted the change.
+			// That holds whether the new policy is stricter or more lenient.
 			l.changeSpec("scada", func(g *GuestSpec) { g.Failover = map[Failover]Failover{Auto: Pinned}[policy] })
 			l.do(asHost("w"), Command{HostGone: &HostGone{Host: "a", Proof: proof, Instances: map[string]uint64{"scada": 1}}})
 			if got := len(l.state.Guests["scada"].MayRun) == 0; got != want[proof] {

@@ -11,10 +11,10 @@ type FaultKind string
 
 // The kinds of faults.
 const (
-	FaultSilent   FaultKind = "silent"   // its streams or its heartbeat have stopped
-	FaultWatchdog FaultKind = "watchdog" // its own watchdog device has expired
-	FaultHung     FaultKind = "hung"     // it has been silent for so long that its host restarts it
-	FaultPanic    FaultKind = "panic"    // its kernel has panicked, so its host restarts it
+	FaultSilent   FaultKind = "silent"   // the guest's streams or heartbeat have stopped
+	FaultWatchdog FaultKind = "watchdog" // the guest's own watchdog device has expired
+	FaultHung     FaultKind = "hung"     // the guest has been silent for so long that its host restarts it
+	FaultPanic    FaultKind = "panic"    // the guest's kernel has panicked, so its host restarts it
 )
 
 // faultKinds gives each kind of fault its event, and the cause of the next start if the host ends the instance.

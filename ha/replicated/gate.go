@@ -7,33 +7,36 @@ import (
 	"strings"
 )
 
-// The gate keeps every bay protected: Apply refuses a command that interrupts a guest unless a partner of that guest
-// is able to trip. The proposing host adds its Observations to the command, because the state does not know whether a
-// guest works. Apply combines them with the state, so of two concurrent commands against two partners only the first
-// passes. A command without Observations is checked against the state alone.
+// The gate is the check that keeps every bay protected: Apply refuses a command that interrupts a guest unless a
+// redundant partner of that guest is able to trip. The cluster state does not know whether a guest works, so the
+// proposing host adds its Observations to the command. Apply also checks the state, so if two concurrent commands would
+// each interrupt one of two partners, only the first passes. A command without Observations is checked against the
+// state alone.
 
 // Observations are what one host knew about the guests when it proposed a command.
 type Observations struct {
-	// Index is the State.Index that the host had applied. They do not describe instances that are newer.
+	// Index is the State.Index that the observing host had applied. The observations do not apply to instances that
+	// were created later.
 	Index  uint64             `json:"index"`
 	Guests map[string]Ability `json:"guests"`
 }
 
 // Ability describes whether a guest is able to trip.
 type Ability struct {
-	// Obstacle is the reason why the guest is not proved able to trip, or "" if it is.
+	// Obstacle is the reason why the guest is not known to be able to trip, or "" if it is known to be able.
 	Obstacle string `json:"obstacle,omitempty"`
-	// Unable is true if the guest is proved unable to trip. Interrupting it then takes no protection away.
+	// Unable is true if the guest is known to be unable to trip. Interrupting it then takes no protection away.
 	Unable bool `json:"unable,omitempty"`
 	// External is true if the guest has a partner outside the site. ExternalObstacle is the Obstacle of that partner.
 	External         bool   `json:"external,omitempty"`
 	ExternalObstacle string `json:"external_obstacle,omitempty"`
 }
 
-// Override records that an ENGINEER has passed the gate with --force. It is never modified.
+// Override records that an ENGINEER has used --force to interrupt guests although no redundant partner was known to
+// protect their bay. It is never modified.
 type Override struct {
 	By Requester `json:"by"`
-	// Guests lists the guests that the gate would have kept running. Text gives the reasons.
+	// Guests lists the guests that could not have been interrupted without --force. Text gives the reasons.
 	Guests []string `json:"guests"`
 	Text   string   `json:"text"`
 }
@@ -48,11 +51,11 @@ type interruption struct {
 	// brief is true if each guest is interrupted for no longer than its budget, and one at a time. Otherwise all are
 	// interrupted at once.
 	brief bool
-	// needsPartner is true if guests outside redundancy groups are refused too.
+	// needsPartner is true if the command is also refused for a guest that is in no redundancy group.
 	needsPartner bool
 }
 
-// interruption is the one list of the commands that interrupt guests.
+// interruption returns which guests a command interrupts, and how. It is the only place that lists such commands.
 func (s State) interruption(c Command) interruption {
 	of := func(verb, guest string, brief bool) interruption {
 		return interruption{action: verb + " " + guest, guests: []string{guest}, brief: brief}
@@ -94,7 +97,7 @@ func (s State) guestsOn(host string) []string {
 	return slices.DeleteFunc(sortedKeys(s.Guests), func(g string) bool { return s.Guests[g].Owner != host })
 }
 
-// Gated reports whether c must pass the gate, and so needs Observations.
+// Gated reports whether c can interrupt a guest. Such a command is checked by State.Gate, and so needs Observations.
 func (s State) Gated(c Command) bool { return s.interruption(c).action != "" }
 
 // Gate returns a refusal if c would leave a bay without a protection that is able to trip. If c.Force overrides that,
@@ -146,8 +149,8 @@ func (c Command) mayForce(by Requester) *Refusal {
 	return nil
 }
 
-// Unprotected returns the reason why the guest must not be interrupted now, even within its budget, or "". The source
-// of a move calls it once more before it stops the guest.
+// Unprotected returns the reason why interrupting the guest now, even briefly, would leave its bay unprotected, or "".
+// The source of a move calls it once more before it stops the guest.
 func (s State) Unprotected(guest string, seen Observations) string {
 	if r := s.unprotected(s.Guests[guest], interruption{brief: true}, &seen); r != nil {
 		return r.Text
@@ -155,8 +158,8 @@ func (s State) Unprotected(guest string, seen Observations) string {
 	return ""
 }
 
-// unprotected returns a refusal unless a partner protects the bay while i interrupts g, or g protects nothing anyway.
-// seen may be nil.
+// unprotected returns a refusal if the interruption i of guest g would leave its bay unprotected. It returns nil if a
+// redundant partner protects the bay meanwhile, or if g protects nothing anyway. seen may be nil.
 func (s State) unprotected(g Guest, i interruption, seen *Observations) *Refusal {
 	own := seen.of(g)
 	if !g.hasInstance() || g.Paused() || own.Unable || own.External && own.ExternalObstacle == "" {
@@ -201,7 +204,8 @@ func (o *Observations) of(g Guest) Ability {
 	return a
 }
 
-// unavailable returns the reason why the state alone shows that p cannot be relied on, or "".
+// unavailable returns the reason why the redundant partner p cannot be relied on, judging by the cluster state alone,
+// or "".
 func (s State) unavailable(p Guest) string {
 	m, moving := s.Moves[p.Name]
 	switch {
@@ -221,7 +225,8 @@ func (s State) unavailable(p Guest) string {
 	return ""
 }
 
-// keepOverride records the override with which command c has passed the gate. o may be nil.
+// keepOverride records that command c has used --force to interrupt guests without a working partner. o is nil if it
+// has not.
 func (s *State) keepOverride(c Command, o *Override) {
 	if o == nil {
 		return

@@ -83,7 +83,8 @@ func containsAll(text string, parts ...string) bool {
 	return true
 }
 
-// Both hosts have seen two able protections, and their commands are committed one after the other.
+// Two hosts each see that both partners are able to trip, and each proposes to interrupt one. Their commands are
+// committed one after the other.
 func TestConcurrentCommandsDoNotInterruptBothPartners(t *testing.T) {
 	for _, first := range []string{"move", "stop", "restart", "pause", "drill move", "drill failover", "drill power"} {
 		for then := range runningPartners(t).interrupting("main2", "b") {

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// MaxLevel is the highest feature level that this release supports. Every new kind of command and every changed rule
-// in Apply needs a new level. Otherwise hosts of different releases would compute different states from the same Raft
-// log, and disagree about which host may run a guest.
+// MaxLevel is the highest feature level that this release supports. A feature level is a version number for the rules
+// of Apply: every new kind of command and every changed rule needs a new level. Otherwise hosts of different releases
+// would compute different states from the same Raft log, and disagree about which host may run a guest.
 const MaxLevel = 1
 
 // kindsOfCommand lists each kind of command with the feature level that it requires. Below that level every host
@@ -82,7 +82,8 @@ func (s *State) levelAllows(c Command) *Refusal {
 // Until then a host can roll back to the previous release.
 const LevelRaiseDelay = 10 * time.Minute
 
-// NewSiteLevelRaiseDelay is the shorter delay for a new site. It is just long enough to register all configured hosts.
+// NewSiteLevelRaiseDelay replaces LevelRaiseDelay for a newly created site. It is just long enough to register all
+// configured hosts.
 const NewSiteLevelRaiseDelay = 3 * time.Second
 
 // ReportLevel is a host's report of the highest feature level that its release supports.
@@ -133,7 +134,8 @@ func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 		return refuse(NotAllowed, "host %s supports only feature level %d: update it before the site is raised to %d",
 			host, least, c.Level)
 	}
-	// LeastLevel ignores a leader that was removed from the site, but that host still leads and applies commands.
+	// Check the proposing leader separately. LeastLevel ignores a host that was removed from the site, but such a host
+	// may still lead and apply commands.
 	if own, known := s.Hosts[by.Name]; known && own.Level < c.Level {
 		return refuse(NotAllowed, "host %s supports only feature level %d and cannot propose a higher level",
 			by.Name, own.Level)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// newRelease makes FinishMove a kind that came with feature level 2 until the test ends.
+// newRelease pretends, until the test ends, that the FinishMove command was introduced with feature level 2.
 func newRelease(t *testing.T) {
 	for i, k := range kindsOfCommand {
 		if k.set(Command{FinishMove: &FinishMove{}}) {

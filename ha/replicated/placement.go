@@ -7,9 +7,9 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Partners run on different hosts whenever they can. Two protections on one server are still better than one, so a
-// guest may join its partner if no other server can take it, unless Config.KeepApart forbids that. Package plan
-// separates the partners again.
+// Redundant partners run on different hosts whenever they can. Two protections on one server are still better than one,
+// so a guest may be placed on its partner's host if no other server can take it, unless Config.KeepApart forbids that.
+// Package plan later separates the partners again.
 
 // canStart returns a refusal unless a new instance of g may start on the host that c names.
 func (s State) canStart(g Guest, c Assign) *Refusal {
@@ -92,7 +92,8 @@ func (s State) hasMemory(h Host, g Guest) *Refusal {
 	return nil
 }
 
-// freeCPUs returns the number of a host's guest CPUs that no guest has for itself, not counting the guest named except.
+// freeCPUs returns how many of a host's guest CPUs are not dedicated to a guest. The CPUs of the guest named except
+// count as free.
 func (s State) freeCPUs(host, except string) int {
 	free := s.Hosts[host].CPUs
 	for _, g := range s.Guests {
@@ -103,8 +104,8 @@ func (s State) freeCPUs(host, except string) int {
 	return free
 }
 
-// mayMoveBeside returns a refusal if a partner of g is on host to and the move has no need to go there. The leader
-// needs a source that is draining or failing. A user needs a site in which no other server can take the guest.
+// mayMoveBeside returns a refusal if a move would needlessly put g on the host of its redundant partner. The leader may
+// do that only if g's current host is draining or failing. A user may do it only if no other server can take the guest.
 func (s State) mayMoveBeside(g Guest, to string, by Requester) *Refusal {
 	partner := s.PartnerOn(to, g)
 	if partner == "" {

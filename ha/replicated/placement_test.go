@@ -78,7 +78,8 @@ func TestPlacementOfPartners(t *testing.T) {
 	}
 }
 
-// A site may forbid sharing while partners share a host. That must not keep a crashed partner down.
+// The configuration may be changed to forbid partners on one host while two partners already share one. If one of them
+// crashes, it must still be restarted there.
 func TestPartnerRestartsOnSharedHost(t *testing.T) {
 	l := site(t).place("main2", "b")
 	l.do(asHost("w"), Command{Assign: &Assign{Guest: "main1", To: "b", BesidePartner: true}})

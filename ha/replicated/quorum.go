@@ -74,7 +74,7 @@ func (s State) quorumWithout(host string, unreachable []string) quorum {
 
 func (q quorum) enough() bool { return q.inService >= q.needed }
 
-// circumstance describes which hosts would be unavailable. It returns the first part of a refusal.
+// circumstance describes which hosts would be unavailable, for the start of an error message.
 func (q quorum) circumstance(host string) string {
 	var parts []string
 	if len(q.out) > 0 {

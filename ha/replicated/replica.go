@@ -118,8 +118,9 @@ func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 	}
 	for _, host := range sortedKeys(g.MayRun) {
 		return refuse(MayStillRun,
-			"guest %s may still run on host %s: its outdated replica can be used only after that host is proved off",
-			c.Guest, host)
+			"guest %s may still run on host %s: before you use its outdated replica, "+
+				"switch that host off and run `bumpless confirm-off %s`",
+			c.Guest, host, host)
 	}
 	if !g.Replica.Consistent || g.DiskHost == "" || g.DiskHost == g.Replica.Host {
 		return refuse(DiskElsewhere, "no other host has a complete replica of guest %s's disks: bring host %s back",

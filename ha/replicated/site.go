@@ -26,7 +26,8 @@ type BeginSite struct {
 	ID          string   `json:"id"`
 	Unconfirmed []string `json:"unconfirmed,omitempty"`
 	Replaces    string   `json:"replaces,omitempty"`
-	// Level is the initial feature level of a new site, whose hosts all run the same release. 0 keeps the default.
+	// Level is the initial feature level (see MaxLevel) of a new site, whose hosts all run the same release. 0 keeps
+	// the default.
 	Level int `json:"level,omitempty"`
 }
 

@@ -52,7 +52,8 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	case c.To == "" && h.Sleep != Asleep:
 		h.Service, what = InService, "is back in service"
 	default:
-		return refuse(Stale, "host %s is %s, %s: its sleep state cannot change to %q", c.Host, h.Service, h.Sleep, c.To)
+		return refuse(Stale, "host %s has service state %s and sleep state %q: its sleep state cannot change to %q",
+			c.Host, h.Service, h.Sleep, c.To)
 	}
 	h.Sleep, h.By = c.To, by
 	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", c.Host, what), c.Reason, by)
@@ -76,7 +77,7 @@ func (s *State) overruleSleep(h Host, c SetMaintenance, by Requester) {
 	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", h.Name, what), c.Reason, by)
 }
 
-// serviceEvent returns the kind of the event that brought h into its current state of service and sleep.
+// serviceEvent returns the kind of event that describes the current service state and power-saving state of h.
 func (h Host) serviceEvent() EventKind {
 	switch {
 	case h.Sleep == Asleep:

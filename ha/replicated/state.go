@@ -36,7 +36,7 @@ type Service string
 const (
 	InService   Service = "in-service"
 	Draining    Service = "draining"    // out of service, but still has guests
-	Maintenance Service = "maintenance" // out of service and proved empty
+	Maintenance Service = "maintenance" // out of service, and known to run no guest
 	Removed     Service = "removed"     // not a member of the site; has no lease and no vote
 )
 
@@ -89,7 +89,8 @@ type Host struct {
 	By Requester `json:"by"`
 	// ServiceIndex is State.Index of the latest request to drain or resume the host.
 	ServiceIndex uint64 `json:"service_index,omitempty"`
-	// Override is set during a drain that has passed the gate with --force. It applies to the moves off the host.
+	// Override is set during a drain that needed --force because a guest's redundant partner was not able to trip. It
+	// also applies to the moves off the host.
 	Override *Override `json:"override,omitempty"`
 	// LogAddresses and APIAddresses are the Raft and API addresses ("ip:port", one per LAN) of a host that was added
 	// with AddHost.
@@ -99,14 +100,15 @@ type Host struct {
 	RetiredIDs []string `json:"retired_ids,omitempty"`
 	// Level is the highest feature level that the host's release supports, at least 1.
 	Level int `json:"level"`
-	// Boot is the ID of the boot that may hold leases, and Hardware lists the network addresses of its machine.
-	// PreviousBoots lists the boots that it superseded. See AdmitBoot.
+	// Boot is the ID of the host's current boot, the only one that may hold leases. Hardware lists the MAC addresses of
+	// that machine. PreviousBoots lists the host's earlier boot IDs. See AdmitBoot.
 	Boot          string   `json:"boot,omitempty"`
 	Hardware      []string `json:"hardware,omitempty"`
 	PreviousBoots []string `json:"previous_boots,omitempty"`
-	// BootIndex is State.Index when Boot was admitted, 0 before the first one.
+	// BootIndex is the State.Index at which Boot was recorded, or 0 if the host has no boot ID yet.
 	BootIndex uint64 `json:"boot_index,omitempty"`
-	// Unreachable and WitnessBoot are the leader's last ReportContact. They only prevent repeated events.
+	// Unreachable and WitnessBoot store what the leader last reported about the host with ReportContact. They serve
+	// only to avoid recording the same event twice.
 	Unreachable bool   `json:"unreachable,omitempty"`
 	WitnessBoot string `json:"witness_boot,omitempty"`
 	// Sleep is the host's power-saving state, or "" if the host is awake.
@@ -122,18 +124,21 @@ type Guest struct {
 	WantRunning bool `json:"want_running"`
 	// Owner is the host that runs the guest or is about to start it, or "" if there is none.
 	Owner string `json:"owner"`
-	// Epoch is the highest epoch allocated for this guest. It never decreases.
+	// Epoch is the highest number allocated to an instance of this guest. Each start or move allocates a higher one,
+	// and it never decreases.
 	Epoch uint64 `json:"epoch"`
 	// Instance is the epoch of the instance that should run on Owner.
 	Instance uint64 `json:"instance"`
 	// InstanceIndex is the State.Index of the Assign or BeginMove command that allocated Instance. A daemon that
-	// started after that command does not create the instance, because a previous daemon may have done so.
+	// started after that command does not create the instance, because the previous daemon on its host may already have
+	// done so.
 	InstanceIndex uint64 `json:"instance_index"`
-	// Adopted is the last start of the guest without a quorum.
+	// Adopted records the last time that the guest's host started it without a quorum.
 	Adopted Adoption `json:"adopted,omitzero"`
-	// StartCause is the cause of the last Assign or AdoptInstance.
+	// StartCause is why the guest was last started, as recorded by Assign or AdoptInstance.
 	StartCause plan.Cause `json:"start_cause,omitempty"`
-	// PendingCause is the cause of the next Assign, if the guest was stopped or its host was lost.
+	// PendingCause is the cause to record for the guest's next start. It is set when the guest is stopped or its host
+	// is lost.
 	PendingCause plan.Cause `json:"pending_cause,omitempty"`
 	// MayRun maps each host on which an instance may exist to the highest epoch that the instance may have.
 	MayRun map[string]uint64 `json:"may_run"`
@@ -146,8 +151,9 @@ type Guest struct {
 	DiskHost string `json:"disk_host,omitempty"`
 	// Replica is the state of the replica of the guest's local disks on another host.
 	Replica Replica `json:"replica,omitzero"`
-	// Policy is the failover policy in force. WantedPolicy is the result of State.FailoverOf, which last changed at
-	// PolicyIndex. The two differ until the guest's host has accepted the change. See AcceptPolicy.
+	// Policy is the failover policy in force. WantedPolicy is the policy that the guest should have (see
+	// State.FailoverOf), and PolicyIndex is the State.Index of its last change. The two policies differ until the
+	// guest's host has accepted the change. See AcceptPolicy.
 	Policy       Failover `json:"policy,omitempty"`
 	WantedPolicy Failover `json:"wanted_policy,omitempty"`
 	PolicyIndex  uint64   `json:"policy_index,omitempty"`
@@ -207,9 +213,10 @@ type Phase string
 
 const (
 	Preparing Phase = "preparing" // the destination is creating its instance
-	Ready     Phase = "ready"     // the source may run its gateway
-	InDoubt   Phase = "in-doubt"  // COMMIT was sent, RUNNING did not come back
-	Finished  Phase = "finished"
+	Ready     Phase = "ready"     // the source may start to transfer the guest
+	// the source has handed the guest over, but the destination has not confirmed that it runs
+	InDoubt  Phase = "in-doubt"
+	Finished Phase = "finished"
 )
 
 // Outcome is the result of a finished move.
@@ -235,7 +242,7 @@ type Move struct {
 	Index    uint64 `json:"index"`
 	BudgetMs int    `json:"budget_ms"`
 	Phase    Phase  `json:"phase"`
-	// Addresses are the listening addresses of the destination gateway. They are set from phase Ready on.
+	// Addresses are where the destination's migration process listens. They are set from phase Ready on.
 	Addresses []string   `json:"addresses,omitempty"`
 	Cause     plan.Cause `json:"cause"`
 	// Retry is true if the move repeats one that a LAN failure ended.
@@ -243,13 +250,13 @@ type Move struct {
 	// Reason is the user's comment or the leader's explanation. No code reads it.
 	Reason string    `json:"reason"`
 	By     Requester `json:"by"`
-	// Override is set if the move, or its drain, has passed the gate with --force. The source host then does not check
-	// the partners again before it stops the guest.
+	// Override is set if the move, or its drain, needed --force because the guest's redundant partner was not able to
+	// trip. The source host then does not check the partners again before it stops the guest.
 	Override *Override `json:"override,omitempty"`
 	// Cancelled names the user who has asked to cancel the move, and the reason. It is "" if no user has. See Cancel.
 	Cancelled string `json:"cancelled,omitempty"`
-	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move was in doubt after
-	// COMMIT, which means that the budget was exceeded.
+	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move went through the phase
+	// InDoubt, which means that the guest's blackout exceeded its budget.
 	Outcome       Outcome `json:"outcome,omitempty"`
 	OutcomeReason string  `json:"outcome_reason,omitempty"`
 	Late          bool    `json:"late,omitempty"`

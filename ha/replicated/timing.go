@@ -59,10 +59,12 @@ func (t Timing) Max(u Timing) Timing {
 	}
 }
 
-// SettleTiming lowers Config.TimingBound to Config.Timing. Only a leader proposes it, to its own log and bound to its
-// term, because it rests on the leases that this leader has granted.
+// SettleTiming declares that no lease with an earlier, longer timing is still held. It lowers Config.TimingBound, from
+// which the failover delay is computed, to Config.Timing. It depends on the leases that one leader has granted, so only
+// that leader proposes it, and it is valid only in that leader's term.
 type SettleTiming struct {
-	// Revision is the Config.Revision that the leader's proof is about. Any other is refused as Stale.
+	// Revision is the Config.Revision whose timing the leader has checked. If that is no longer the current revision,
+	// the command is refused as Stale.
 	Revision uint64 `json:"revision"`
 }
 

@@ -81,7 +81,7 @@ func (d *daemon) do(a agent.Action) {
 		d.h.w.maybeDelayStart(d)
 		d.job(key, func(end func()) { d.prepare(a, end) })
 	case agent.ExpectMove:
-		// The real daemon only starts an idle gateway here, which does not affect the move yet.
+		// The real daemon only starts an idle migration process here, which does not affect the move yet.
 	case agent.RunMove:
 		d.job(key, func(end func()) { d.runMove(a, end) })
 	case agent.AllowStop:
@@ -131,7 +131,8 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 	}
 }
 
-// fork calls create and then done, while the daemon holds the start lock. The daemon may stall before it forks.
+// fork simulates the creation of a guest's process. It calls create and then done, while the daemon holds the lock that
+// shows a start in progress. The daemon may stall before it forks.
 func (d *daemon) fork(create, done func()) {
 	h, w, boot := d.h, d.h.w, d.h.boots
 	d.starts++

@@ -95,27 +95,30 @@ type Stats struct {
 	Steps, Starts, Faults, Elections            int
 	Moves, RolledBack, Refused, Failed, InDoubt int
 	Cancelled, CancelledTooLate                 int // cancelled moves, and moves that succeeded although they were cancelled
-	SecondCommits                               int // guests that a daemon resumed after a repeated COMMIT
-	HolderKills, DaemonsKilled                  int // instances and daemons that a holder killed
-	HoldersReplaced                             int // holders that a daemon killed because they did not respond
-	Failovers, Resets                           int
+	// guests that a daemon resumed after a move's COMMIT message was resent
+	SecondCommits              int
+	HolderKills, DaemonsKilled int // instances and daemons that a watchdog holder process killed
+	// watchdog holder processes that a daemon killed because they did not respond
+	HoldersReplaced   int
+	Failovers, Resets int
 	// NeededStops and NeedlessStops count healthy guests that were stopped because of a lost lease. A stop was needed
 	// if the leader also declared the instance stopped.
 	NeededStops, NeedlessStops  int
 	RanIsolated                 int // guests that kept running long after their lease expired
 	RestartedAlone, BootedAlone int // starts without a quorum, after a crash and after a reboot
-	Rivals                      int // probes that found a claim to be void
+	// probes that found that a host had lost its right to start a guest without a quorum
+	Rivals                      int
 	Relayed                     int // leases that were relayed by another host
 	LostLogs, Joined, Spares    int
 	ShutDowns, Removed          int // guests that shut down gracefully, and removed guests
 	Pauses                      int // pauses that an operator requested
 	HangRestarts, PanicRestarts int // instances that were killed because they had failed
 	Evacuations, Restores       int // moves caused by a host's health
-	Shares, Separations         int // guests that joined their partner, and moves that separated partners
+	Shares, Separations         int // guests placed on their partner's host, and moves that separated partners
 	// PredictedRestarts and PredictedOutages count the answers of plan.IfLost that were compared with a real loss.
 	PredictedRestarts, PredictedOutages int
 	TimingChanges, TimingsSettled       int
-	LaggingWatchdogs                    int // pets under a lease with a longer timeout than the lease asks for
+	LaggingWatchdogs                    int // watchdog pets with a longer timeout than the current lease asks for
 	Drills, Slept                       int // drills, and hosts that were switched off to save power
 }
 

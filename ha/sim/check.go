@@ -10,8 +10,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checker verifies the cluster's invariants. It uses the simulated processes and true time, and reads the cluster
-// state only to learn what was decided. It never reads an Agent.
+// checker verifies the cluster's invariants. It uses the simulated processes and the simulator's global clock ("true
+// time"), and reads the cluster state only to learn what was decided. It never reads an Agent.
 type checker struct {
 	w         *World
 	violation error
@@ -25,7 +25,8 @@ type checker struct {
 	highest map[string]uint64        // by guest: the highest epoch that has run
 	barred  map[[2]string]uint64     // by guest and host: highest epoch that must never run again
 	wanted  map[string]time.Duration // by guest: since when it should be running
-	stops   map[instanceID]string    // host of each instance stopped for a lost lease, until classified
+	// host of each instance that was stopped for a lost lease, until it is known whether that was necessary
+	stops map[instanceID]string
 
 	leaseBook
 	claimBook
@@ -33,7 +34,7 @@ type checker struct {
 	restartBook
 	share map[[2]string]bool // by guest and host: the guest was allowed onto its partner's host
 
-	restored time.Duration // true time at which the last restoring command was applied, or 0
+	restored time.Duration // simulated time of the last command that brought a host or guest back into service, or 0
 	drilled  time.Duration // latest true time at which a drill was in progress
 	settled  time.Duration // true time since which the cluster has been in its desired state
 }
@@ -131,8 +132,8 @@ func (c *checker) running(guest string) (list []*proc) {
 	return list
 }
 
-// applied checks an applied Raft entry. An instance that the entry removes from MayRun must not be running and must
-// never run again, regardless of who proposed the entry and with what proof.
+// applied checks an applied Raft entry. If the entry declares an instance stopped (removes it from MayRun), that
+// instance must not be running and must never run again, regardless of who proposed the entry and with what evidence.
 func (c *checker) applied(before, after replicated.State, cmd replicated.Command, r replicated.Result) {
 	c.count(before, after, cmd)
 	c.countDrill(before, after)
@@ -274,8 +275,8 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 			continue
 		}
 		end, _ := after.FindMove(m.ID)
-		// The source's memory is stale once the destination has run. A destination that has seen its instance run
-		// must therefore not cause a rollback.
+		// Once the guest has run on a move's destination, its memory on the source is outdated. A destination that has
+		// seen the guest run must therefore not cause a rollback to the source.
 		d := c.w.host(m.To).d
 		if end.Outcome == replicated.RolledBack && cmd.ReportStopped != nil && d != nil &&
 			d.saw[instanceID{guest, m.Epoch}] {

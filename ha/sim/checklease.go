@@ -36,9 +36,9 @@ func newLeaseBook() leaseBook {
 // rounding is the tolerance for rounding errors in a host's clock.
 const rounding = 10 * time.Microsecond
 
-// free reports whether instance p may exist without a lease. That is true if its guest is fenced or pinned.
-// It is also true for a marked instance that was moved away without its host's knowledge. The method runs checks that
-// such an instance never runs again.
+// free reports whether instance p may exist without a lease. That is true if its guest's failover policy is fenced or
+// pinned. It is also true for an instance that is marked to run without a lease, if its guest was moved away without
+// its host's knowledge. checker.runs verifies that such an instance never runs again.
 func (c *checker) free(p *proc) bool {
 	g := c.w.log.state().Guests[p.guest]
 	return g.OutlivesWaiting() || p.marked && g.MayRun[p.h.name] != p.epoch
@@ -74,7 +74,8 @@ func (c *checker) pet(h *host) {
 	}
 }
 
-// guarded checks that the watchdog of a host with a bound instance runs out no later than the host's leases allow.
+// guarded checks the watchdog of a host with an instance that needs a lease. The watchdog must expire no later than the
+// host's leases allow.
 func (c *checker) guarded(h *host) {
 	if p := c.bound(h); p != nil && h.dog.expires > c.expiry[h.machine]+rounding {
 		c.fail("%s lives on %s, whose watchdog runs until %.4f s; its leases allow %.4f s",
@@ -148,8 +149,8 @@ func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	c.covered(h, c.w.log.state().Config)
 }
 
-// learned records a timing that a daemon has read from its disk or from the log. Until its first lease, the daemon
-// must keep guests alive for one lease of its saved or its applied timing, whichever is longer.
+// learned records a timing that a daemon has read from its disk or from the Raft log. Until it gets its first lease,
+// the daemon must keep guests alive for one lease duration. Of the two timings, the one with the longer lease applies.
 func (c *checker) learned(d *daemon, t agent.Timing) {
 	d.longestLease = max(d.longestLease, t.Lease)
 	if c.holder[d.h.machine] != d && (d.keepsUntil == 0 || c.w.now < d.keepsUntil) {
@@ -157,9 +158,8 @@ func (c *checker) learned(d *daemon, t agent.Timing) {
 	}
 }
 
-// held reports whether h has a lease that its daemon must honor. A lease ends with the daemon that received it, and
-// the next daemon cannot know its length. That makes a difference only if the lease was granted under a longer
-// timing than the next daemon has.
+// held reports whether h has a lease during which its daemon must keep the guests alive. A restarted daemon does not
+// know how long its predecessor's lease was, so that lease counts only as far as the new daemon's own timing allows.
 func (c *checker) held(h *host) bool {
 	return c.w.now < c.lease[h.machine] && (h.d == nil || c.w.now < h.d.keepsUntil)
 }
@@ -219,7 +219,8 @@ func (c *checker) sample(h *host) {
 	}
 }
 
-// killedByHolder checks that the holder kills no marked instance, and none before the end of the lease's grace.
+// killedByHolder checks a kill by the process that holds the watchdog. It must not kill an instance that is marked to
+// run without a lease, nor any instance before the grace period after the lease has ended.
 func (c *checker) killedByHolder(p *proc) {
 	h := p.h
 	c.w.Stats.HolderKills++
@@ -287,7 +288,8 @@ func (c *checker) stopped(p *proc) {
 // answerWithin is the time allowed for getting a lease over a working path. It covers one lost message and a retry.
 const answerWithin = 2 * time.Second
 
-// contact records the time if the host has no working path to a working leader, directly or through one other host.
+// contact records the current time if the host cannot reach a working leader, either directly or through one other
+// host.
 func (c *checker) contact(h *host) {
 	l := &c.w.log
 	leader := l.leader
@@ -318,7 +320,8 @@ func (c *checker) ends(h *host, why string) {
 	}
 }
 
-// classifyStops classifies each recorded stop as needed or needless, once the instance has left MayRun.
+// classifyStops counts each guest that was stopped for a lost lease as a needed or a needless stop, once the cluster
+// state no longer lists its instance as possibly running.
 func (c *checker) classifyStops(after replicated.State, cmd replicated.Command) {
 	for id, host := range c.stops {
 		if after.Guests[id.guest].MayRun[host] == id.epoch {

@@ -9,11 +9,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// storedClaim is a claim on a host's disk.
+// storedClaim is a host's right to start a guest without a quorum, as stored on its disk.
 type storedClaim struct {
 	agent.Claim
-	// void is true if an operator has confirmed that the host is off. The operator must then keep the host off until
-	// it can reach a quorum, but the simulated operator does not. Only the probe protects the guest in that case.
+	// void is true if an operator has confirmed that the host is off, which invalidates the claim. A real operator must
+	// then keep the host off until it can reach a quorum, but the simulated one does not. Only the host's search for
+	// another instance (agent.Probe) then keeps the guest from running twice.
 	void bool
 }
 
@@ -49,7 +50,7 @@ func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
 // listenTime is how long a daemon listens on the station bus, in true time.
 const listenTime = 2 * time.Second
 
-// probe listens on the station bus and asks the other hosts.
+// probe looks for another instance of a guest. It listens on the station bus and asks the other hosts.
 func (d *daemon) probe(a agent.Probe, end func()) {
 	h, w := d.h, d.h.w
 	result, began := agent.Probed{Guest: a.Claim.Guest, Hardware: []string{h.machine}}, w.now
@@ -85,7 +86,7 @@ func (d *daemon) probe(a agent.Probe, end func()) {
 	listen()
 }
 
-// startAlone creates an instance from a claim.
+// startAlone creates an instance without a quorum, on the strength of the host's stored claim.
 func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 	h, w, c := d.h, d.h.w, a.Claim
 	answer := func(err string) {
@@ -174,7 +175,8 @@ func readOnlyDisk(w *World, h *host) {
 	h.readOnly = max(h.readOnly, w.now+w.between(time.Second, 20*time.Second))
 }
 
-// claimBook is the checker's record of claims. Its maps are keyed by machine and guest, and hold true times.
+// claimBook is the checker's record of the hosts' rights to start guests without a quorum. Its maps are keyed by
+// machine and guest, and hold times on the simulator's global clock.
 type claimBook struct {
 	idle      map[[2]string]time.Duration // since when a host could have started a guest from its claim
 	unclaimed map[[2]string]time.Duration // since when a host could have stored a claim
@@ -185,8 +187,9 @@ func newClaimBook() claimBook {
 	return claimBook{map[[2]string]time.Duration{}, map[[2]string]time.Duration{}, map[[2]string]time.Duration{}}
 }
 
-// createdAlone checks a start without a quorum. The machine must have stored the claim itself, and the cluster state
-// must still give the host that right. A void claim must not be used while the guest has long been running elsewhere.
+// createdAlone checks a start without a quorum. The machine must itself have stored the right to that start (the
+// claim), and the cluster state must still grant that right. A claim that an operator's confirm-off has invalidated
+// must not be used while the guest has long been running elsewhere.
 func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 	rebooted := claim.Boot != p.h.boot()
 	if rebooted {
@@ -208,8 +211,8 @@ func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 	}
 }
 
-// claimHolds checks that the cluster state counts every claim that a host could use after a reboot. Otherwise the
-// guest could run twice, even if this run never reboots the host.
+// claimHolds checks every stored right (claim) with which a host could start a guest after a reboot: the cluster state
+// must allow for that start. Otherwise the guest could run twice, even if this run never reboots the host.
 func (c *checker) claimHolds(h *host, claim storedClaim) {
 	usable := claim.Policy == replicated.Pinned || h.on && claim.Boot == h.boot()
 	if claim.void || !usable || !slices.Contains(claim.Hardware, h.machine) {

@@ -18,7 +18,8 @@ func TestGuestRunsWithoutQuorum(t *testing.T) {
 			}
 		})
 	}
-	// adopted checks that the instance that runs on h after d still runs when the cluster has converged.
+	// adopted checks that the instance that runs on h after the duration d is not replaced: it must still run when the
+	// cluster has recovered.
 	adopted := func(w *World, d time.Duration, h *host) {
 		runsOn(w, d, h)
 		w.after(d, func() {

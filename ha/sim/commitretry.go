@@ -8,15 +8,19 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// This file models the retry of COMMIT in appliance/daemon/moves and migrate/supervise. A source that has committed
-// never resumes on its own, so COMMIT can be repeated safely. If no RUNNING arrives, the source's daemon notifies the
-// destination's daemon, which terminates its gateway and resumes the instance itself.
+// This file models how appliance/daemon/moves and migrate/supervise resend COMMIT, the message with which a move's
+// source hands the guest over. The source never resumes the guest on its own after that, so the message can be repeated
+// safely. If the destination's confirmation (RUNNING) does not arrive, the source's daemon notifies the destination's
+// daemon, which terminates its migration process and resumes the instance itself.
 
 const (
-	retryWait   = time.Second            // timeout for the response of the destination's daemon
-	answerWait  = 2 * time.Second        // timeout for the destination's decision
-	commitWait  = 250 * time.Millisecond // how long COMMIT is accepted after a loaded gateway has exited
-	runningSoon = 10 * time.Millisecond  // time in which RUNNING usually follows COMMIT
+	retryWait  = time.Second     // timeout for the response of the destination's daemon
+	answerWait = 2 * time.Second // timeout for the destination's decision
+	// how long the source's COMMIT message is still accepted after a migration process that received all memory has
+	// exited
+	commitWait = 250 * time.Millisecond
+	// usual time from the source's COMMIT message to the destination's RUNNING message
+	runningSoon = 10 * time.Millisecond
 	reportWait  = 100 * time.Millisecond // how long the source waits for the response before it reports
 	runWait     = time.Second            // timeout for resuming the instance
 )
@@ -24,9 +28,9 @@ const (
 // arrival is the state of an incoming guest on the destination's daemon.
 type arrival struct {
 	loaded    bool // the instance has all of its memory
-	committed bool // COMMIT has arrived, through the gateway or the daemon
+	committed bool // the source's COMMIT message has arrived, through the migration process or the daemon
 	ran       bool
-	closed    bool // the gateway exited before COMMIT, so a later COMMIT is ignored
+	closed    bool // the migration process exited before the COMMIT message, so a later one is ignored
 	decided   bool
 	onDecided []func()
 	onCommit  []func()
@@ -47,8 +51,8 @@ func runAll(list *[]func()) {
 	}
 }
 
-// progress delivers a progress line from a destination gateway to its daemon. The line is lost if the gateway exits
-// before the daemon reads it.
+// progress delivers a progress line from the destination's migration process to its daemon. The line is lost if the
+// process exits before the daemon reads it.
 func (d *daemon) progress(g *gateway, p phase) {
 	a := d.arrivals[g.move.ID]
 	if a == nil {
@@ -67,8 +71,8 @@ func (d *daemon) progress(g *gateway, p phase) {
 	})
 }
 
-// decide determines, after the gateway has exited, whether its instance runs. If COMMIT has arrived, it resumes the
-// instance.
+// decide determines, after the destination's migration process has exited, whether the guest runs there. It resumes the
+// guest if the source has handed it over (the COMMIT message has arrived).
 func (d *daemon) decide(g *gateway, moved bool, then func(runs bool)) {
 	a := d.arrivals[g.move.ID]
 	end := func(ran bool) {
@@ -102,7 +106,7 @@ func (d *daemon) decide(g *gateway, moved bool, then func(runs bool)) {
 	d.after(commitWait, run)
 }
 
-// runIncoming resumes the incoming instance after its gateway has exited.
+// runIncoming resumes the destination instance of a move after its migration process has exited.
 func (d *daemon) runIncoming(g *gateway, end func(bool)) {
 	if d.agent.View(d.h.clock()).LeaseLeft <= 0 {
 		end(false)
@@ -125,7 +129,8 @@ func (d *daemon) runIncoming(g *gateway, end func(bool)) {
 	})
 }
 
-// commitAgain handles a repeated COMMIT from the source's daemon on the destination's daemon.
+// commitAgain runs on the destination's daemon. It handles the COMMIT message, which hands the guest over, when the
+// source's daemon resends it.
 func (d *daemon) commitAgain(from string, move string, answer func(runs bool)) {
 	m, ok := d.agent.State().FindMove(move)
 	if !ok || m.From != from || m.To != d.h.name {
@@ -165,14 +170,15 @@ func (d *daemon) hasRun(m replicated.Move) bool {
 	})
 }
 
-// retry is the state of the repeated COMMIT that the source sends to the destination's daemon, once per move.
+// retry is the state of the source's attempt to resend the COMMIT message to the destination's daemon. There is one
+// attempt per move.
 type retry struct {
 	done, runs bool
 	waiting    []func()
 }
 
-// retryCommit notifies the destination's daemon that the move has committed, and passes the response to then. It waits
-// for at most wait, or indefinitely if wait is 0.
+// retryCommit notifies the destination's daemon that the source has handed the guest over, and passes the response to
+// the callback then. It waits for at most wait, or indefinitely if wait is 0.
 func (d *daemon) retryCommit(m replicated.Move, wait time.Duration, then func(runs bool)) {
 	r := d.retries[m.ID]
 	if r == nil {
@@ -214,7 +220,7 @@ func (d *daemon) askDestination(m replicated.Move, r *retry) {
 	d.after(retryWait, func() { done(false) })
 }
 
-// superviseCommit repeats COMMIT when no RUNNING follows within the margin.
+// superviseCommit resends the source's COMMIT message if the destination does not confirm in time that the guest runs.
 func (d *daemon) superviseCommit(g *gateway) {
 	d.after(margin, func() {
 		if !g.alive || g.phase != committed {

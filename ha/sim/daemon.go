@@ -22,7 +22,7 @@ type daemon struct {
 	frozen  bool
 	held    []func()
 	saw     map[instanceID]bool // instances that the daemon saw running; used by the checker
-	rivals  map[string]bool     // guests for which a probe found a rival; used by the checker
+	rivals  map[string]bool     // guests of which this daemon found another instance; used by the checker
 	awake   time.Duration       // true time since which it has not been frozen
 
 	// For the checker: the true time until which this daemon must keep guests alive, and the longest lease of the

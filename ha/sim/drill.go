@@ -15,7 +15,7 @@ type drillRunner struct {
 // longestDrill is the longest duration of a drill whose runner has no faults.
 const longestDrill = 15 * time.Second
 
-// runsDrill reports whether this daemon currently holds a drill and may act on it.
+// runsDrill reports whether this daemon currently holds the site-wide lock for a drill, and so may carry the drill out.
 func (d *daemon) runsDrill() bool {
 	return d.drill.number > 0 && d.h.clock() < d.drill.held+replicated.DrillHold
 }
@@ -31,7 +31,7 @@ func (d *daemon) beginDrill() {
 	d.after(d.h.w.between(time.Second, longestDrill), func() { d.endDrill(known.Number + 1) })
 }
 
-// renewDrill renews the hold on the drill periodically until the drill ends.
+// renewDrill periodically renews this daemon's site-wide lock for the drill, until the drill ends.
 func (d *daemon) renewDrill(number uint64) {
 	if d.drill.number != number {
 		return

@@ -239,15 +239,15 @@ func staleLeader(w *World, _ *host) {
 	})
 }
 
-// onEdge makes every operation with a deadline on this host happen just before that deadline.
+// onEdge injects a fault that delays every operation with a deadline on this host until just before that deadline.
 func onEdge(w *World, h *host) {
 	t := w.between(3*time.Second, 20*time.Second)
 	h.edge = w.now + t
 	w.logf(h.name, "runs every operation just before its deadline for %v", t.Round(time.Millisecond))
 }
 
-// lastMoment hangs a daemon at the very end of its lease, usually on a partitioned host. Only the holder or the
-// watchdog can then stop the guests.
+// lastMoment hangs a daemon at the very end of its lease, usually on a partitioned host. Only the watchdog, or the
+// process that holds it, can then stop the guests.
 func lastMoment(w *World, h *host) {
 	if len(h.procs) == 0 || h.d == nil {
 		return

@@ -13,7 +13,7 @@ const (
 	destination = "destination"
 )
 
-// phase is the progress of a gateway. The phases follow the sequence in migrate/gatewayapi.
+// phase is the progress of a migration process. The phases follow the sequence in migrate/gatewayapi.
 type phase string
 
 const (
@@ -24,7 +24,7 @@ const (
 	draining   phase = "drain"
 	loading    phase = "load"
 	atReady    phase = "ready"
-	marked     phase = "marked" // the commit marker exists, but COMMIT is not sent yet
+	marked     phase = "marked" // the source has recorded the handover in a file, but not yet sent its COMMIT message
 	committed  phase = "commit"
 	running    phase = "running"
 	rollback   phase = "rollback"
@@ -40,7 +40,7 @@ const (
 	margin      = 20 * time.Millisecond
 )
 
-// gateway simulates one gateway process. It lives until it finishes, is killed, or its host is powered off. It may
+// gateway simulates one migration process. It lives until it finishes, is killed, or its host is powered off. It may
 // outlive the daemon that started it.
 type gateway struct {
 	h     *host
@@ -58,7 +58,8 @@ type gateway struct {
 	deadline time.Duration
 }
 
-// later calls do after d, unless the gateway has exited by then. If the host's CPUs are halted, it waits for them.
+// later calls do after d, unless the migration process has exited by then. If the host's CPUs are halted, it waits
+// until they run again.
 func (g *gateway) later(d time.Duration, do func()) {
 	g.h.w.after(d, func() {
 		switch {
@@ -71,7 +72,7 @@ func (g *gateway) later(d time.Duration, do func()) {
 	})
 }
 
-// enter records a new phase and reports whether the gateway is still alive.
+// enter records a new phase and reports whether the migration process is still alive.
 func (g *gateway) enter(p phase) bool {
 	g.phase = p
 	g.h.w.logf(g.h.name, "%s gateway of %s: %s", g.role, g.move.ID, p)
@@ -86,7 +87,7 @@ func (g *gateway) enter(p phase) bool {
 	return true
 }
 
-// vanish terminates the gateway abruptly, as SIGKILL or a power loss does.
+// vanish terminates the migration process abruptly, as SIGKILL or a power loss does.
 func (g *gateway) vanish() {
 	if g.alive {
 		g.h.w.logf(g.h.name, "%s gateway of %s is killed in %s", g.role, g.move.ID, g.phase)
@@ -146,7 +147,8 @@ func (g *gateway) begin() {
 	}
 }
 
-// abort simulates an abort request on the gateway's standard input, or its closing. It has no effect after COMMIT.
+// abort simulates an abort request on the migration process's standard input, or the closing of that input. It has no
+// effect once the guest has been handed over to the destination.
 func (g *gateway) abort(why string) {
 	switch {
 	case !g.alive || g.phase == marked || g.phase == committed || g.phase == running || g.phase == rollback:
@@ -172,7 +174,7 @@ func (g *gateway) linkBroke() {
 	}
 }
 
-// giveUp ends the move before COMMIT and resumes the guest if it was stopped.
+// giveUp ends a move before the guest is handed over, and resumes the guest on the source if it was stopped.
 func (g *gateway) giveUp(o replicated.Outcome, why string) {
 	if g.phase != stopped && g.phase != draining && g.phase != atReady {
 		g.finish(o, why)
@@ -192,7 +194,7 @@ func (g *gateway) giveUp(o replicated.Outcome, why string) {
 	})
 }
 
-// listen starts the destination gateway.
+// listen starts the migration process on the destination.
 func (g *gateway) listen() {
 	if !g.enter(connecting) {
 		return
@@ -210,7 +212,7 @@ func (g *gateway) listen() {
 	})
 }
 
-// connect starts the source gateway.
+// connect starts the migration process on the source.
 func (g *gateway) connect() {
 	w := g.h.w
 	if !g.enter(connecting) {
@@ -285,7 +287,7 @@ func (g *gateway) stop() {
 	})
 }
 
-// load runs on the destination when it has received the complete stream.
+// load runs on the destination when it has received all of the guest's memory and state.
 func (g *gateway) load() {
 	if g.phase != streaming || !g.enter(loading) {
 		return
@@ -307,7 +309,8 @@ func (g *gateway) load() {
 	})
 }
 
-// ready runs on the source when READY arrives. It creates the commit marker and then sends COMMIT.
+// ready runs on the source when the destination's READY message reports that it has the whole guest. It records the
+// handover in a marker file, and then sends the COMMIT message, which lets the destination run the guest.
 func (g *gateway) ready() {
 	w := g.h.w
 	if g.phase != draining {
@@ -347,7 +350,7 @@ func (g *gateway) ready() {
 	})
 }
 
-// commit runs on the destination when COMMIT arrives.
+// commit runs on the destination when the source's COMMIT message, which lets it run the guest, arrives.
 func (g *gateway) commit() {
 	w := g.h.w
 	if g.phase != atReady || !g.enter(committed) {
@@ -376,7 +379,7 @@ func (g *gateway) commit() {
 	})
 }
 
-// confirmed runs on the source when RUNNING arrives.
+// confirmed runs on the source when the destination's RUNNING message confirms that the guest runs there.
 func (g *gateway) confirmed() {
 	if g.phase == committed && g.enter(running) {
 		g.later(g.h.w.often(10*time.Millisecond, 2*time.Second), func() { g.finish(replicated.Moved, "") })

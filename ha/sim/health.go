@@ -36,7 +36,8 @@ func (d *daemon) measuring() {
 	d.after(d.h.w.between(500*time.Millisecond, 1500*time.Millisecond), d.measuring)
 }
 
-// refused returns simulated preflight refusals. As an arbitrary rule, hosts of unknown health refuse every guest.
+// refused returns the moves that the simulated hosts would refuse when asked in advance. As an arbitrary rule, hosts of
+// unknown health refuse every guest.
 func (d *daemon) refused() map[plan.Route]string {
 	list := map[plan.Route]string{}
 	for name, g := range d.agent.State().Guests {

@@ -11,7 +11,7 @@ import (
 type holder struct {
 	h      *host
 	state  agent.Holder
-	guards time.Duration // the latest Verdict.Guards of a successful pet
+	guards time.Duration // end of the latest lease under which the watchdog was petted (Verdict.Guards)
 	timers int           // sequence number of the current timer
 
 	frozen    bool
@@ -21,10 +21,10 @@ type holder struct {
 	scannedAt time.Duration // true time at which the last scan listed the processes
 }
 
-// works reports whether the holder exists and is not stalled.
+// works reports whether the process that holds the watchdog exists and is not stalled.
 func (k *holder) works() bool { return k != nil && !k.frozen && k.h.w.now >= k.slowUntil }
 
-// after calls do after t, unless the holder has exited. It defers do while the holder is frozen.
+// after calls do after t, unless the watchdog's holder process has exited. It defers do while that process is frozen.
 func (k *holder) after(t time.Duration, do func()) {
 	k.h.w.after(t, func() {
 		switch {
@@ -45,7 +45,8 @@ func (k *holder) thaw() {
 	}
 }
 
-// step carries out the verdict, and schedules the next step. scanned is true directly after a scan.
+// step carries out what agent.Holder decides, such as a pet or a kill, and schedules the next step. scanned is true
+// directly after the host's processes were listed.
 func (k *holder) step(scanned bool) {
 	h, w := k.h, k.h.w
 	v := k.state.Decide(h.clock())
@@ -82,7 +83,8 @@ func (k *holder) step(scanned bool) {
 	})
 }
 
-// scan tests the start lock, lists the processes, and delivers the result. Each of the three takes time.
+// scan tests the lock that shows a guest's start in progress, lists the processes, and delivers the result. Each of the
+// three steps takes simulated time.
 func (k *holder) scan() {
 	if k.scanning {
 		return
@@ -109,7 +111,7 @@ func (k *holder) scan() {
 	})
 }
 
-// holderClient is the daemon's side of the holder (appliance/daemon/fencing).
+// holderClient is the daemon's connection to the process that holds the watchdog. It models appliance/daemon/fencing.
 type holderClient struct {
 	newest      agent.Permit // the agent's last permit
 	permit      agent.Permit // the holder's last permit, which a new holder inherits
@@ -121,8 +123,8 @@ type holderClient struct {
 	starts      int           // starts that hold the start lock
 }
 
-// renew simulates the goroutine that sends the newest permit to the holder. It starts a holder if none runs, and
-// replaces one that does not respond.
+// renew simulates the goroutine that sends the newest permit to the process that holds the watchdog. It starts that
+// process if none runs, and replaces one that does not respond.
 func (d *daemon) renew(p agent.Permit) {
 	h, w := d.h, d.h.w
 	if d.newest = p; p.MaxTimeout != 0 {

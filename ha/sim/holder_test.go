@@ -9,8 +9,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A fault of the daemon or of the holder costs no guest that runs without a lease. The watchdog resets a host only if
-// both have failed, or if an instance that needs a lease does not die.
+// A fault of the daemon, or of the process that holds the watchdog, must not stop a guest that may run without a lease.
+// The watchdog resets a host only if both have failed, or if an instance that needs a lease does not die.
 func TestWatchdogIsTheLastResort(t *testing.T) {
 	const long = 30 * time.Second
 	down := func(_ *World, h *host) { h.endDaemon() }

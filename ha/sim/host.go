@@ -10,7 +10,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// host simulates a machine with its processes, gateways and watchdog.
+// host simulates a machine with its guest processes, migration processes and watchdog.
 type host struct {
 	w    *World
 	name string
@@ -20,23 +20,24 @@ type host struct {
 	spare   bool // see spares.go
 	release int  // highest feature level that the installed release supports
 
-	on           bool
-	health       plan.Health   // what the sensors report
-	boots        int           // number of the current boot
-	booted       time.Duration // true time
-	ended        time.Duration // true time of the last power off
-	rate         float64       // speed of the host's clock relative to true time
-	edge         time.Duration // true time until which operations run as late as allowed
-	asleep       time.Duration // true time until which the CPUs are halted
-	slept        time.Duration // total time with halted CPUs during this boot
-	stalledStart time.Duration // true time at which a start that stalled after its check of the clock went on
+	on     bool
+	health plan.Health   // what the sensors report
+	boots  int           // number of the current boot
+	booted time.Duration // true time
+	ended  time.Duration // true time of the last power off
+	rate   float64       // speed of the host's clock relative to true time
+	edge   time.Duration // true time until which operations run as late as allowed
+	asleep time.Duration // true time until which the CPUs are halted
+	slept  time.Duration // total time with halted CPUs during this boot
+	// simulated time at which a guest's start continued, after it had checked the lease and then stalled
+	stalledStart time.Duration
 	busDownUntil time.Duration // true time until which the host cannot listen on the station bus
 	readOnly     time.Duration // true time until which its claims cannot be changed
 	messageDelay time.Duration // maximum extra delay of incoming messages
 
 	procs    []*proc
 	gateways []*gateway
-	marks    map[string]bool // commit markers by move ID; lost on reboot
+	marks    map[string]bool // by move ID: the files that record that this host has handed a guest over; lost on reboot
 	dog      dog
 	d        *daemon // nil while none runs
 	holder   *holder // nil while none runs
@@ -76,7 +77,7 @@ func (h *host) boot() string { return h.machine + "-" + strconv.Itoa(h.boots) }
 // onEdge reports whether this host's timers, responses and jobs currently take as long as they are allowed to.
 func (h *host) onEdge() bool { return h.w.now < h.edge }
 
-// trueTime converts a duration on this host's clock to true time.
+// trueTime converts a duration on this host's drifting clock to a duration on the simulator's global clock.
 func (h *host) trueTime(d time.Duration) time.Duration { return time.Duration(float64(d) / h.rate) }
 
 func (h *host) powerOn() {
@@ -128,7 +129,8 @@ func (h *host) startDaemon() {
 	h.d.begin()
 }
 
-// endDaemon terminates the daemon. Guests and gateways survive, and the gateways see their standard input close.
+// endDaemon terminates the daemon. Guests and migration processes survive, and the latter see their standard input
+// close.
 func (h *host) endDaemon() {
 	if h.d == nil {
 		return

@@ -8,8 +8,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Some runs end with a test of plan.IfLost. The converged site is varied, the leader is asked what the loss of a host
-// would do, that host loses its power, and the checker compares the answer with what happens.
+// Some runs end with a test of the predictions of plan.IfLost. Once the cluster has recovered from the faults, the
+// site's settings are varied at random, and the leader is asked what the loss of a host would do. That host then loses
+// its power, and the checker compares the answer with what happens.
 
 // testsIfLost reports whether this run ends with a test of plan.IfLost.
 func (w *World) testsIfLost() bool { return w.Script == nil && w.Seed%3 == 0 }

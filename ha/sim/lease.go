@@ -43,7 +43,8 @@ func (d *daemon) askLease(a agent.AskLease, end func()) {
 	}
 }
 
-// leaseAnswered delivers a lease response to the agent. During an onEdge fault it waits until the lease nearly ends.
+// leaseAnswered delivers a lease response to the agent. While the fault onEdge delays this host's operations, it holds
+// the response back until the lease has nearly ended.
 func (d *daemon) leaseAnswered(r agent.LeaseReply) {
 	d.granted = d.granted || r.Granted
 	pause := time.Duration(0)
@@ -109,7 +110,7 @@ func (d *daemon) answerLease(host string, r agent.LeaseReply) {
 	}
 }
 
-// question is a leadership confirmation that a leader has in progress.
+// question is a leader's pending request to the other hosts to confirm that it is still the leader.
 type question struct {
 	nonce, term uint64
 	agree       map[string]bool

@@ -12,7 +12,8 @@ const (
 	restartWhenSilent = time.Second
 	// bootTime is how long a guest is silent after a cold start.
 	bootTime = 2 * time.Second
-	// maxGuestFailures limits the hangs and panics of a run, so that the rate limit cannot outlast the run.
+	// maxGuestFailures limits the guest hangs and panics in a run. Otherwise the agent's growing delay between restarts
+	// could last beyond the end of the run.
 	maxGuestFailures = 3
 )
 

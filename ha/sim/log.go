@@ -130,7 +130,8 @@ func (l *raftLog) elect(h *host) {
 	l.becomeReady(h, h.d, l.term)
 }
 
-// becomeReady announces the leadership to the agent once a quorum has committed the barrier.
+// becomeReady announces the leadership to the agent once a quorum has committed the new leader's first entry (the Raft
+// barrier).
 func (l *raftLog) becomeReady(h *host, d *daemon, term uint64) {
 	d.after(l.w.often(50*time.Millisecond, time.Second), func() {
 		if l.leader != h || l.term != term {

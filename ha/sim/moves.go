@@ -10,7 +10,7 @@ import (
 
 // moves holds a daemon's state of the moves in progress. It models appliance/daemon/moves.
 type moves struct {
-	gates    map[string]*gateway // by move ID: the gateways that this daemon started
+	gates    map[string]*gateway // by move ID: the migration processes that this daemon started
 	ended    map[*gateway]bool
 	arrivals map[string]*arrival // at the destination
 	retries  map[string]*retry   // at the source
@@ -73,8 +73,9 @@ func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) {
 	g.later(d.h.w.often(20*time.Millisecond, time.Second), g.begin)
 }
 
-// gatewayEnded models followGateway. It checks the commit marker after the process has exited, and delivers a process
-// scan to the agent before the MoveResult.
+// gatewayEnded models the real daemon's followGateway. After the migration process has exited, it checks the marker
+// file that shows whether the guest was handed over. It delivers a list of the host's processes to the agent before the
+// MoveResult.
 func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
 	d.ended[g] = true
 	r.Move = g.move.ID
@@ -101,7 +102,8 @@ func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
 	}
 }
 
-// abort terminates this host's gateway for the move, and only then checks the commit marker.
+// abort terminates this host's migration process for the move. Only then does it check the marker file that shows
+// whether the guest was handed over.
 func (d *daemon) abort(a agent.AbortMove, end func()) {
 	if g := d.gates[a.Move]; g != nil {
 		if m, ok := d.agent.State().FindMove(a.Move); ok && m.Phase == replicated.InDoubt && g.role == destination {

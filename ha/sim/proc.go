@@ -25,16 +25,17 @@ type proc struct {
 	marked       bool          // may keep running without a lease; see agent.MarkIsolation
 	markedAt     time.Duration // true time of the last change of marked
 	alone        bool          // was started without a quorum
-	void         bool          // was started from a void claim, and not adopted since
-	pid          int           // distinguishes the processes that were started without a quorum
-	resumed      time.Duration // true time at which the vCPUs last began to run
-	ranOn        bool          // counted in Stats.RanIsolated
-	markKnown    time.Duration // true time since which the daemon has seen the marker, or 0
-	arrived      bool          // the process was created for a move
-	hung         bool          // the guest has hung or panicked
-	doomed       bool          // a daemon has decided to kill the process because of a fault
-	lastSign     time.Duration // when the guest was last seen working
-	loaded       bool          // the process has all of the guest's memory
+	// was started without a quorum although the host had lost that right, and the cluster has not accepted it since
+	void      bool
+	pid       int           // distinguishes the processes that were started without a quorum
+	resumed   time.Duration // true time at which the vCPUs last began to run
+	ranOn     bool          // counted in Stats.RanIsolated
+	markKnown time.Duration // true time since which the daemon has seen the marker, or 0
+	arrived   bool          // the process was created for a move
+	hung      bool          // the guest has hung or panicked
+	doomed    bool          // a daemon has decided to kill the process because of a fault
+	lastSign  time.Duration // when the guest was last seen working
+	loaded    bool          // the process has all of the guest's memory
 }
 
 func (h *host) find(guest string, epoch uint64) *proc {

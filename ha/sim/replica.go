@@ -27,7 +27,8 @@ func applyAs(release int, s replicated.State, e *entry) (replicated.State, repli
 	return replicated.ApplyEntry(s, c, e.term)
 }
 
-// entriesAfterSnapshot is the number of entries that a host applies on its own to show that its snapshot was complete.
+// entriesAfterSnapshot is how many Raft entries a host applies to its own state after it restored a snapshot. An
+// incomplete snapshot then shows as a difference from the other hosts' state.
 const entriesAfterSnapshot = 30
 
 // follow applies entries to a host's own state, which was restored from a snapshot, using the host's release.

@@ -21,8 +21,8 @@ func (w *World) machines(name string) (list []*host) {
 	return list
 }
 
-// fenced returns the machine that the host's fence device controls. That is the admitted machine, as if the device
-// had been moved along with the disk.
+// fenced returns the machine that the host's fence device controls, which may be the host or its spare. It is the one
+// that the cluster currently accepts under that name, as if the device had been moved along with the disk.
 func (w *World) fenced(name string) *host {
 	for _, h := range w.machines(name) {
 		if slices.Contains(w.log.state().Hosts[name].Hardware, h.machine) {

@@ -50,7 +50,8 @@ func (w *World) anyTiming() agent.Timing {
 // timingBound returns the timing that determines how long the leader should now wait for an unreachable host.
 func (w *World) timingBound() agent.Timing { return w.Timing.With(w.log.state().Config.TimingBound) }
 
-// changeTiming requests another timing, and schedules the next change: before this one has settled, or after.
+// changeTiming requests another lease timing, and schedules the next change. That may come before or after this one has
+// taken full effect.
 func (w *World) changeTiming() {
 	if w.faultsEnded {
 		return
@@ -131,7 +132,8 @@ func (c *checker) configured(before, after replicated.Config) {
 	}
 }
 
-// covered checks that a leader that is elected at this moment would wait long enough for all leases of a host.
+// covered checks that a leader elected at this moment would not fail a host's guests over before all of that host's
+// leases have ended.
 func (c *checker) covered(h *host, config replicated.Config) {
 	b := c.w.Timing.With(config.TimingBound)
 	waits := c.longest(b.Lease + b.LeaderLease + b.WatchdogTimeout + b.ResetTime)

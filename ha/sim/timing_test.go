@@ -58,7 +58,8 @@ func TestTimingChangeStopsNoGuest(t *testing.T) {
 	}
 }
 
-// The host misses the change, its guests cannot be killed, and the leader changes. Only the watchdog stops the guests.
+// A host misses a change of the timing, its guests cannot be killed, and the leader changes. Only the watchdog stops
+// the guests.
 func TestLeaderWaitsForHostWithOldTiming(t *testing.T) {
 	for n := uint64(1); n <= 20; n++ {
 		w := New(shipped(n, func(w *World) {

@@ -33,7 +33,7 @@ type Options struct {
 func ForSeed(seed uint64) Options {
 	o := Options{Seed: seed, Fences: seed%4 == 0}
 	if o.TimingChanges = seed%7 == 0; o.TimingChanges {
-		o.Faults = 100 * time.Second // a shorter timing takes up to 30 s to settle
+		o.Faults = 100 * time.Second // a shortened lease timing needs up to 30 s to take full effect
 	}
 	return o
 }
@@ -87,11 +87,12 @@ type World struct {
 	replaced         *host // the host that a spare has impersonated, if any
 	// isolated is the configured failover policy of each guest.
 	isolated map[string]replicated.Failover
-	eager    float64 // chance of a fault at a step of weight 1
-	pace     float64 // scales the intervals between random faults
-	daemon   int     // ID of the most recently started daemon
-	pids     int     // number of processes that were started without a quorum
-	Stats    Stats
+	// probability of a fault at a critical moment, such as a step of a move, before that moment's weight is applied
+	eager  float64
+	pace   float64 // scales the intervals between random faults
+	daemon int     // ID of the most recently started daemon
+	pids   int     // number of processes that were started without a quorum
+	Stats  Stats
 }
 
 // New creates a simulated cluster whose hosts power on during the first second of true time.

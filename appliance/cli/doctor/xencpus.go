@@ -42,7 +42,7 @@ func evaluateXenCPUs(guests, there []int) Finding {
 		return Finding{
 			Severity: Critical,
 			Summary:  fmt.Sprintf("guest_cpus names CPUs %v, which Xen does not have for guests", missing),
-			Impact:   "a guest that is assigned only those CPUs does not start here",
+			Impact:   "a guest does not start on this host if Xen has none of the CPUs that are assigned to it",
 			Remedy:   fmt.Sprintf("choose guest_cpus from %v", there),
 		}
 	}

@@ -18,6 +18,7 @@ type host struct {
 	// machine identifies the hardware. A different machine may have the same host name and disk contents.
 	machine string
 	spare   bool // see spares.go
+	dead    bool // cannot be powered on, not even by its fence device
 	release int  // highest feature level that the installed release supports
 
 	on     bool
@@ -81,7 +82,7 @@ func (h *host) onEdge() bool { return h.w.now < h.edge }
 func (h *host) trueTime(d time.Duration) time.Duration { return time.Duration(float64(d) / h.rate) }
 
 func (h *host) powerOn() {
-	if h.on || h.spare && h.w.faultsEnded {
+	if h.on || h.dead || h.spare && h.w.faultsEnded {
 		return
 	}
 	p := float64(h.w.Timing.DriftPPM) / 1e6

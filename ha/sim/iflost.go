@@ -84,6 +84,7 @@ func (c *checker) askAndCut() {
 	loss := plan.IfLost(f, lost.name)
 	w.logf(leader.name, "if %s is lost: %s", lost.name, loss.Consequences())
 	lost.powerOff("lost after the question")
+	lost.dead = true
 	end := c.longest(f.FailoverDelay) + 10*time.Second
 	for _, fate := range loss.Guests {
 		at := end

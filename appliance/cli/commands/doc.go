@@ -25,6 +25,7 @@
 //	event         Event            of `events --follow`, one on each line
 //	fences        [Fence]          of `fence`
 //	health        [HostHealth]     of `health`
+//	alarms        [Alarm]          of `alarms`
 //	streams       [GuestStreams]   of `streams`
 //	accepted      Accepted         of a request that changes the site; the only line with --dry-run or --no-wait
 //	progress      Progress         of a move or drain, one on each line; of `drill`: DrillLine

@@ -25,7 +25,7 @@ const jsonHelp = `With --json everything on standard output is JSON, one object 
 
 KIND depends on the command:
 
-  status, guests, health, streams, latency, check, help
+  status, alarms, guests, health, streams, latency, check, help
                      the name of the command
   explain            explanations
   advise             advice

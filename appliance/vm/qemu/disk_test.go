@@ -29,8 +29,8 @@ func TestDiskIsLockedAndReportsErrors(t *testing.T) {
 		`{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":{"cache":{"direct":true,"no-flush":false},` +
 			`"discard":"unmap","driver":"file","filename":"` + path + `","locking":"on"},"node-name":"d0"}`,
 		"-device", "virtio-blk-pci,id=disk0,drive=d0,werror=report,rerror=report"}
-	if got := words[len(words)-4:]; !slices.Equal(got, want) {
-		t.Errorf("arguments() end with %q; want %q", got, want)
+	if i := slices.Index(words, want[0]); i < 0 || !slices.Equal(words[i:min(i+len(want), len(words))], want) {
+		t.Errorf("arguments() = %q; want them to contain %q", words, want)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// Two users request a drill at the same moment on two hosts, and only one drill runs. The host that runs it dies just
+// Two users request drills on two hosts, and only one drill runs at a time. The host that runs a power drill dies just
 // after switching another host off, which leaves the site without a leader. That other host must still be switched on
 // again, and the drill must get a record.
 func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {

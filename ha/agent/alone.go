@@ -15,10 +15,11 @@ import (
 type StartAlone struct {
 	Claim    Claim
 	NotAfter time.Duration
+	Number   uint64 // as in StoreClaim
 }
 
 // Key implements Action.
-func (a StartAlone) Key() string { return key("start-alone", a.Claim.Guest, a.Claim.Epoch) }
+func (a StartAlone) Key() string { return key("start-alone", a.Claim.Guest, a.Number) }
 
 // Probe looks for evidence that this host's right to start a guest without a quorum (a Claim), stored before a reboot,
 // is no longer valid. That is the case after an operator's confirm-off, after a recovery of the cluster, and if the
@@ -185,5 +186,8 @@ func (s *step) startAlone(c Claim, notAfter time.Duration) {
 	s.local.tries[c.Guest] = t
 	s.markEpochUsed(c.Guest, c.Epoch)
 	s.local.starting[c.Guest] = start{epoch: c.Epoch, alone: true}
-	s.emit(StartAlone{Claim: c, NotAfter: notAfter})
+	v := s.local.claims[c.Guest]
+	v.actions++
+	s.local.claims[c.Guest] = v
+	s.emit(StartAlone{Claim: c, NotAfter: notAfter, Number: v.actions})
 }

@@ -74,7 +74,7 @@ type claimView struct {
 	unsure  bool
 	writing bool
 	retryAt time.Duration // earliest time of the next write
-	actions uint64        // number of StoreClaim and Probe actions so far
+	actions uint64        // number of StoreClaim, Probe and StartAlone actions so far
 	// released is the highest epoch that this daemon is about to report as stopped.
 	released uint64
 

@@ -85,3 +85,18 @@ func TestRestartSkipsCrashBackOff(t *testing.T) {
 		t.Errorf("a restart during the back-off leaves the guest off for %v; want no delay", took)
 	}
 }
+
+// The daemon drops an action while a job with the same key is running, and the job of a failed start is still running
+// when its response arrives. The agent would wait forever for the response to a dropped start.
+func TestRepeatedStartWithoutQuorumHasNewKey(t *testing.T) {
+	claim := Claim{Guest: "main1", Host: "a", Epoch: 1, Policy: replicated.Pinned}
+	a := New(Config{Self: "a", Role: replicated.Server, Timing: DefaultTiming(), Claims: []Claim{claim}}, 0)
+	first := find[StartAlone](a.Advance(time.Minute, GuestsObserved{Asked: time.Minute}))
+	second := find[StartAlone](a.Advance(time.Minute, GuestStarted{Guest: "main1", Epoch: 1, Err: "no such bridge"}))
+	if len(first) != 1 || len(second) != 1 {
+		t.Fatalf("the agent emitted %d starts, and %d after a failure; want 1 and 1", len(first), len(second))
+	}
+	if key := first[0].Key(); key == second[0].Key() {
+		t.Errorf("both starts have the key %q; want different keys", key)
+	}
+}

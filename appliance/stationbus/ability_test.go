@@ -240,3 +240,39 @@ func TestExternalPartnerIsOneMember(t *testing.T) {
 		t.Errorf("Groups() = %q; want %q", got, want)
 	}
 }
+
+// A protection with one faulty stream may still trip, so the gate keeps it while its partner is down.
+func TestGateKeepsAnImpairedLastProtection(t *testing.T) {
+	lost := api.StreamFault{State: deadline.Lost, Overdue: true, ForMs: 1000}
+	missBeat := func(b *bay) {
+		beat := lost
+		beat.Kind = deadline.Heartbeat
+		b.report("b", func(r *api.GuestReport) { r.Heartbeat = &beat })
+	}
+	for _, tt := range []struct {
+		name    string
+		change  func(*bay)
+		refused bool
+	}{
+		{"one of two streams is lost", func(b *bay) { b.fault("ab", lost) }, true},
+		{"only the other server sees a fault", func(b *bay) {
+			b.fault("a", api.StreamFault{State: deadline.Late, ForMs: 1000})
+		}, true},
+		{"the streams are on time, the heartbeat is lost", missBeat, true},
+		{"all streams are lost", func(b *bay) { b.miss("ab", "main2", 1000) }, false},
+		{"the heartbeat is its only sign of life", func(b *bay) { b.withoutStreams(); missBeat(b) }, false},
+	} {
+		b := newBay()
+		main1 := b.State.Guests["main1"]
+		main1.WantRunning = false
+		b.State.Guests["main1"] = main1
+		tt.change(b)
+		_, refusal := b.State.Gate(replicated.Command{
+			SetPower:     &replicated.SetPower{Guest: "main2", To: replicated.PowerOff},
+			Observations: new(b.Observations(time.Second)),
+		})
+		if (refusal != nil) != tt.refused {
+			t.Errorf("%s: Gate(stop main2) = %v; want refused = %v", tt.name, refusal, tt.refused)
+		}
+	}
+}

@@ -65,10 +65,13 @@ func (e Evidence) Observations(maxAge time.Duration) replicated.Observations {
 		if e.Reports[g.Owner].Age > maxAge {
 			a.Doubt = cmp.Or(a.Doubt, "its server "+g.Owner+" does not answer")
 		}
+		// An impaired guest that still publishes cannot be relied on, but it may trip.
+		mayTrip := a.Able() || a.Condition == api.ConditionUnknown ||
+			a.Condition == api.ConditionImpaired && e.definition(name).Publishes()
 		relay, external := e.ExternalPartner(name)
 		o.Guests[name] = replicated.Ability{
 			Obstacle:         replicated.Clip(a.Obstacle()),
-			Unable:           !a.Able() && a.Condition != api.ConditionUnknown,
+			Unable:           !mayTrip,
 			External:         external,
 			ExternalObstacle: replicated.Clip(relay.Obstacle()),
 		}

@@ -62,7 +62,7 @@ func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequ
 
 // isLeftover reports whether path is an uploaded disk that no guest uses.
 func (s *Service) isLeftover(path string) bool {
-	site := s.Config.Current()
+	site, path := s.Config.Current(), filepath.Clean(path)
 	return filepath.Dir(path) == site.DiskDir() && !slices.ContainsFunc(site.Guests, func(g config.Guest) bool {
 		return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return filepath.Clean(d.Path) == path })
 	})
@@ -97,8 +97,8 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageReques
 		return nil
 	case !r.Replace:
 		return refuse("already-exists", "disk %s on host %s has the data of a removed guest: "+
-			"pass --replace-disks to rename it to %s.old, or give the new guest another name",
-			d.Path, s.Self, filepath.Base(d.Path))
+			"pass --replace-disks to rename it to %s, or give the new guest another name",
+			d.Path, s.Self, filepath.Base(oldName(d.Path)))
 	default:
 		setAside = true
 	}
@@ -134,7 +134,7 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageReques
 		break
 	}
 	if err == nil && setAside {
-		err = os.Rename(d.Path, d.Path+".old")
+		err = os.Rename(d.Path, oldName(d.Path))
 	}
 	if err == nil {
 		err = os.Rename(fresh, d.Path)
@@ -143,6 +143,17 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageReques
 		return errors.Join(fmt.Errorf("create disk %s from image %s: %w", d.Path, i.Name, err), os.RemoveAll(fresh))
 	}
 	return nil
+}
+
+// oldName returns the first of PATH.old, PATH.old2, PATH.old3 and so on that no file has.
+func oldName(path string) string {
+	name := path + ".old"
+	for n := 2; ; n++ {
+		if _, err := os.Lstat(name); err != nil { // the rename reports any error other than a missing file
+			return name
+		}
+		name = fmt.Sprintf("%s.old%d", path, n)
+	}
 }
 
 func imageTool(ctx context.Context, steps [][]string) error {

@@ -32,7 +32,7 @@ var networks = []string{testbed.LANA, testbed.LANB, testbed.Bus}
 
 func (a *Appliances) settings() []string {
 	return []string{
-		"timing: {lease_ms: 60000, watchdog_timeout_ms: 60000, pet_interval_ms: 2000, election_ms: 10000}",
+		"timing: {lease_ms: 60000, watchdog_timeout_ms: 60000, pet_interval_ms: 2000, election_ms: 4000}",
 		fmt.Sprintf("move: {margin_ms: 600, resume_latency_ms: %d}", testbed.ResumeLatencyMs*imageScale),
 	}
 }

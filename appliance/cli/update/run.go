@@ -151,8 +151,17 @@ func (r *Run) All(ctx context.Context) error {
 	}
 	var last Step
 	since, reportedAt := time.Now(), time.Now()
+	drained := map[string]bool{} // the hosts that this run has seen being drained
 	for {
-		step := Next(r.Survey(ctx))
+		site := r.Survey(ctx)
+		for _, h := range site.Hosts {
+			drained[h.Name] = drained[h.Name] || h.Service == draining || h.Service == maintenance
+		}
+		step := Next(site)
+		if step.Action == Drain && drained[step.Host] {
+			return fmt.Errorf("a user has returned %s to service before it was updated; "+
+				"run the update again to continue", step.Host)
+		}
 		if step.Action == Drain {
 			step = r.checkDrain(ctx, step)
 		}

@@ -34,6 +34,7 @@ type world struct {
 	// immovable makes a dry run predict that the guest stays. apart is when the partners are separated after a resume.
 	immovable bool
 	apart     time.Time
+	onStep    func(Step) // called for each reported step, if set
 }
 
 type appliance struct {
@@ -189,11 +190,16 @@ func newWorld(t *testing.T) *world {
 // update runs one `bumpless update` command against the world.
 func (w *world) update() error {
 	r := &Run{
-		Clients:     map[string]api.Conn{},
-		Bundle:      bytes.NewReader([]byte("a bundle")),
-		Version:     "2",
-		Force:       w.force,
-		OnStep:      func(s Step) { w.steps = append(w.steps, s) },
+		Clients: map[string]api.Conn{},
+		Bundle:  bytes.NewReader([]byte("a bundle")),
+		Version: "2",
+		Force:   w.force,
+		OnStep: func(s Step) {
+			w.steps = append(w.steps, s)
+			if w.onStep != nil {
+				w.onStep(s)
+			}
+		},
 		StepTimeout: 10 * time.Minute,
 	}
 	for _, name := range []string{"a", "b", "w"} {
@@ -238,6 +244,21 @@ func TestUpdateReportsBlockedDrain(t *testing.T) {
 		want := Step{Wait, "b", "its guests are being moved away; no host can take guest g"}
 		if n := len(w.steps); !slices.Contains(w.steps, want) || n > 20 {
 			t.Errorf("reported %d steps: %v; want %v among them", n, w.steps, want)
+		}
+	})
+}
+
+func TestCancellingTheDrainStopsTheUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.owner, w.stays = "b", time.Now().Add(3*time.Minute)
+		w.onStep = func(s Step) {
+			if s.Action == Wait && w.hosts["b"].service == draining {
+				w.hosts["b"].service = inService
+			}
+		}
+		if err := w.update(); err == nil || !strings.Contains(err.Error(), "returned b to service") {
+			t.Errorf("update() = %v; want it to stop after the drain of b was cancelled", err)
 		}
 	})
 }

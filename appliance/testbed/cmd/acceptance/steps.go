@@ -194,6 +194,9 @@ func (s *story) settle() error {
 	for _, guest := range Guests {
 		was := before[guest].Report
 		err := s.awaitBus(guest+" to verify its memory and its disk", guest, func(x observer.Sighting) bool {
+			if x.Report.BootID != was.BootID {
+				return true // the counters have restarted; the step's check reports the boot
+			}
 			diskWorks := x.Report.DiskPasses >= was.DiskPasses+2 && x.Report.DiskWritten > was.DiskWritten
 			return x.Report.VerifyPasses >= was.VerifyPasses+2 && (guest != Gateway || diskWorks)
 		})

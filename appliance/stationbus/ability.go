@@ -176,7 +176,10 @@ func (e Evidence) ExternalPartner(guest string) (a Ability, ok bool) {
 // one exception. A server that receives nothing at all cannot know whether the publisher or its own port has failed, so
 // the report of another server that does receive the station bus is used instead.
 func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) api.StreamsReport) Ability {
-	result := Ability{Condition: api.ConditionUnknown, Reason: "no server that receives the station bus answers"}
+	result := Ability{
+		Condition: api.ConditionUnknown,
+		Reason:    "none of the servers on the station bus is responding",
+	}
 	var satisfied []Report      // the servers that see no fault
 	var quietHost string        // a server that receives neither these streams nor any other frames
 	var missedFor time.Duration // for how long quietHost has not received the streams

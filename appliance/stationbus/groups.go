@@ -26,7 +26,7 @@ func (m member) String() string { return publisher(m.guest, m.external) }
 func (m member) problem() string {
 	name := m.guest
 	if m.external {
-		name = "the external partner of " + m.guest
+		name = "the relay outside this site that backs up " + m.guest
 	}
 	switch m.Condition {
 	case api.ConditionSilent, api.ConditionImpaired:

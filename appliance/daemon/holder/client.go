@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// startTimeout is how long a newly started holder process may take to listen on its socket. 10 ms were measured.
-	startTimeout = 2 * time.Second
+	// startTimeout is how long a newly started holder process may take to listen on its socket. 10 ms were measured
+	// on an idle machine, and more than 2 s on an overloaded one.
+	startTimeout = 10 * time.Second
 	pollInterval = 5 * time.Millisecond
 )
 
@@ -125,8 +126,9 @@ func (c *Client) connect() error {
 	return nil
 }
 
-// start starts the holder in its own session, so that it outlives the daemon. It runs the daemon's own program, even
-// if an update has replaced the file. Its log file is next to its socket.
+// start starts the holder process in its own process group, so that signals for the daemon do not reach it. It stays in
+// the daemon's session, because a new session would lose the daemon's CPU priority (autogroups, sched(7)). It runs the
+// daemon's own program, even if an update has replaced the file. Its log file is next to its socket.
 func (c *Client) start() error {
 	log, err := os.OpenFile(c.options.socket().Name+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -134,7 +136,7 @@ func (c *Client) start() error {
 	}
 	defer log.Close()
 	cmd := exec.Command("/proc/self/exe", c.options.args()...)
-	cmd.Args[0], cmd.Stderr, cmd.SysProcAttr = os.Args[0], log, &syscall.SysProcAttr{Setsid: true}
+	cmd.Args[0], cmd.Stderr, cmd.SysProcAttr = os.Args[0], log, &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return err
 	}

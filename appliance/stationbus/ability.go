@@ -14,8 +14,8 @@ import (
 	"bumpless/watchdog/deadline"
 )
 
-// Evidence is everything that one host knows about the guests at one moment. Its methods are pure. Hosts that have
-// the same reports get the same results.
+// Evidence is everything that one host knows about the guests at one moment. The methods of Evidence depend only on its
+// fields, so hosts that have received the same reports get the same results.
 type Evidence struct {
 	Self   string
 	Guests []config.Guest
@@ -37,7 +37,8 @@ type Report struct {
 // Ability states whether a guest is able to trip, which means that its protection function could open a breaker now.
 type Ability struct {
 	Condition api.Condition
-	// Reason explains every condition except ConditionAble. It does not name the guest.
+	// Reason explains why the guest is not able to trip. It is empty for ConditionAble, and does not contain the
+	// guest's name.
 	Reason string
 	// Faults lists the streams and the heartbeat that make the guest silent or impaired.
 	Faults []api.StreamFault
@@ -50,8 +51,8 @@ type Ability struct {
 func (a Ability) Able() bool { return a.Condition == api.ConditionAble }
 
 // Obstacle returns the reason why the guest cannot be relied on as the only protection of its bay now, or "" if it can.
-// Unlike Able, it also objects to a fault that is only suspected, because the request that asks can wait until that is
-// resolved.
+// Unlike Able, Obstacle also counts a fault that is only suspected, because a request to interrupt the other protection
+// can wait until the suspicion is resolved.
 func (a Ability) Obstacle() string { return cmp.Or(a.Reason, a.Doubt) }
 
 const (
@@ -60,7 +61,8 @@ const (
 	// unknownHoldOff is how long a server may be too busy to listen to the station bus before its view of the streams
 	// counts as unknown.
 	unknownHoldOff = time.Second
-	// maxQuiet is how long after its last frame a server still counts as receiving the station bus.
+	// maxQuiet is how long a server still counts as connected to the station bus after it last received a frame from
+	// the bus.
 	maxQuiet = 5 * time.Second
 )
 
@@ -146,7 +148,7 @@ func (e Evidence) running(def config.Guest, host string, instance api.GuestRepor
 	return a
 }
 
-// withHeartbeat returns a, downgraded if the guest's heartbeat is not on time.
+// withHeartbeat returns the Ability a, with a worse condition if the guest's heartbeat is not on time.
 func withHeartbeat(a Ability, beat api.StreamFault, blackout time.Duration) Ability {
 	switch {
 	case !counts(beat, blackout):
@@ -162,8 +164,8 @@ func withHeartbeat(a Ability, beat api.StreamFault, blackout time.Duration) Abil
 	return a
 }
 
-// ExternalPartner reports whether a guest's partner outside the site is able to trip. ok is false if the guest has no
-// such partner.
+// ExternalPartner reports whether the relay outside the site that backs up a guest is able to trip. ok is false if the
+// guest has no such relay as its redundant partner.
 func (e Evidence) ExternalPartner(guest string) (a Ability, ok bool) {
 	if !slices.ContainsFunc(e.definition(guest).Streams, func(s config.Stream) bool { return s.OfPartner }) {
 		return Ability{}, false
@@ -226,8 +228,8 @@ func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) a
 	return result
 }
 
-// counts reports whether a fault has lasted long enough to change a guest's condition, and is not explained by an
-// interruption of the given length.
+// counts reports whether a stream's fault should change a guest's condition. The fault must have lasted long enough,
+// and longer than a planned interruption of the given length would explain.
 func counts(f api.StreamFault, blackout time.Duration) bool {
 	lasted, missing := time.Duration(f.ForMs)*time.Millisecond, time.Duration(f.MissingMs)*time.Millisecond
 	switch {

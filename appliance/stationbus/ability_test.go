@@ -241,7 +241,8 @@ func TestExternalPartnerIsOneMember(t *testing.T) {
 	}
 }
 
-// A protection with one faulty stream may still trip, so the gate keeps it while its partner is down.
+// A protection guest with one faulty stream may still be able to trip, so commands that would interrupt it are refused
+// while its redundant partner is down.
 func TestGateKeepsAnImpairedLastProtection(t *testing.T) {
 	lost := api.StreamFault{State: deadline.Lost, Overdue: true, ForMs: 1000}
 	missBeat := func(b *bay) {

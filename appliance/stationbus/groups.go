@@ -16,7 +16,7 @@ import (
 type member struct {
 	Ability
 	guest    string
-	external bool // the member is the guest's partner outside the site
+	external bool // the member is a protection relay outside the site, not a guest
 }
 
 // String returns the member's name for operators.
@@ -95,7 +95,7 @@ func (e Evidence) group(name string, members []member) api.GroupStatus {
 	return g
 }
 
-// These conditions occur briefly on a healthy site, so they raise an alarm only after a delay.
+// A healthy guest may briefly be in an unknown state or down, so these conditions raise an alarm only after a delay.
 const (
 	unknownDelay = time.Second     // a report is late, or a server is busy
 	downDelay    = 5 * time.Second // the guest is being started
@@ -104,7 +104,7 @@ const (
 // AlarmTracker turns a sequence of Evidence into the alarms about groups, guests and streams. The zero value is ready
 // to use.
 type AlarmTracker struct {
-	// since holds, by member, the condition and the time at which it began.
+	// since maps each member of a redundancy group to its current condition and the time at which that condition began.
 	since map[string]began
 }
 
@@ -123,7 +123,8 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 		for _, m := range groups[name] {
 			b, condition := before[m.String()], m.Condition
 			if condition == api.ConditionStartFailed {
-				// treat a failed start as down, because the guest alternates between the two while its host retries
+				// Treat a guest that failed to start as down. While its host retries, the guest alternates between
+				// "failed" and "down", which would otherwise restart the alarm's delay.
 				condition = api.ConditionDown
 			}
 			if b.condition != condition {

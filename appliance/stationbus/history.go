@@ -12,7 +12,8 @@ import (
 	"bumpless/iec61850/sv"
 )
 
-// presenceKept is the length of a guest's history in seconds. It is longer than any move or drill.
+// presenceKept is the number of seconds for which statistics about a guest's frames are kept. It is longer than any
+// move or drill.
 const presenceKept = 3600
 
 // sameTime is the threshold for detecting two instances of a guest that send concurrently. They do if a frame of one
@@ -127,8 +128,9 @@ func (g *guestHistory) receive(at time.Duration, leaving bool) *secondStats {
 const (
 	// minFrames is the minimum number of frames for estimating a guest's usual interval between frames.
 	minFrames = 8
-	// slowGap is the gap between frames above which the mean gap within a second no longer shows a guest's sending
-	// interval. Such a guest may send the frames of several slow streams at once, which lowers the mean.
+	// slowGap selects how a guest's sending interval is estimated. If the longest gap between frames in a second
+	// exceeds slowGap, that gap is used instead of the mean gap. Such a guest may send the frames of several slow
+	// streams at once, which makes the mean too low.
 	slowGap = 100 * time.Millisecond
 	// regularSeconds applies to a guest without GOOSE and Sampled Values. Its blackout is measured only if it sent a
 	// frame in each of this many seconds before the measured period, because occasional traffic does not reveal a
@@ -138,8 +140,9 @@ const (
 	silentAfter = time.Second
 )
 
-// interval returns the usual time between two of the guest's frames, or 0 if too few frames are known. It is the
-// median over the seconds of the history, each of which contributes its mean gap, or its longest gap if that is slow.
+// interval returns the usual time between two of the guest's frames, or 0 if too few frames are known. The result is
+// the median of one value for each recorded second: the mean gap between frames in that second, or the longest gap if
+// it exceeds slowGap.
 func (g *guestHistory) interval() time.Duration {
 	var usual []time.Duration
 	frames := 0

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// probeInterval is how often this host briefly listens to all publishers while all streams arrive. While a stream
-	// is missing, it does so every probeTick.
+	// probeInterval is how often this host briefly listens to all publishers on the station bus, as long as no expected
+	// stream is missing. While a stream is missing, the host listens every probeTick.
 	probeInterval = 2 * time.Second
 	probeTick     = 100 * time.Millisecond
 	// Each brief period of listening (a probe) ends after probeWindow or after probeFrames incoming frames, whichever
 	// comes first.
 	probeWindow = 200 * time.Millisecond
 	probeFrames = 256
-	// inputMemory is how long after a merging unit's Sampled Values stop that loss can still explain why a guest falls
-	// silent.
+	// inputMemory is how long the loss of a merging unit's Sampled Values is remembered. A guest that falls silent
+	// within this time may have done so because it lost those inputs.
 	inputMemory = 30 * time.Second
 	// portInterval is the time between two checks of the uplink while all streams arrive.
 	portInterval = 500 * time.Millisecond
@@ -98,7 +98,7 @@ func (m *Monitor) sample(uplink string, bus bool) {
 	}
 }
 
-// sampled records a frame that a probe has received.
+// sampled records a frame that arrived during one of the brief periods in which this host listens to all publishers.
 func (m *Monitor) sampled(f ether.Frame, bus bool) {
 	m.lock()
 	defer m.mu.Unlock()

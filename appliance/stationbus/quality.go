@@ -47,10 +47,9 @@ func qualityIn(d goose.Data) (q quality, ok bool) {
 	return q, ok
 }
 
-// svQuality returns the flaw of one sample, or "". See worstMember.
-//
-// In IEC 61869-9 and "9-2LE", each channel has 32 bits of value and 32 bits of quality, of which the upper 16 are 0.
-// A data set with another layout has no quality that can be read.
+// svQuality returns the worst problem in the quality flags of one Sampled Values sample, or "". See worstMember. In IEC
+// 61869-9 and "9-2LE", each channel has 32 bits of value and 32 bits of quality, of which the upper 16 are 0. The
+// quality cannot be read from a data set with another layout.
 func svQuality(seqData []byte, members []int) (flaw deadline.State, reason string) {
 	word := func(channel int) uint32 { return binary.BigEndian.Uint32(seqData[8*channel+4:]) }
 	channels, readable := len(seqData)/8, len(seqData)%8 == 0

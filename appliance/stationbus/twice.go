@@ -15,9 +15,10 @@ import (
 type alternation struct {
 	epoch   uint64
 	leaving bool // direction of the newest frame
-	// changes of direction since the guest's newest instance began, or since none occurred for alternationPause
+	// changes counts how often the guest's frames switched between outgoing and incoming. The count restarts with each
+	// new instance of the guest, and after alternationPause without a switch.
 	changes int
-	last    time.Duration // time of the newest change
+	last    time.Duration // time of the latest switch between outgoing and incoming frames
 }
 
 const (
@@ -42,7 +43,7 @@ func (a *alternation) receive(at time.Duration, leaving bool) {
 	a.leaving, a.changes, a.last = leaving, a.changes+1, at
 }
 
-// twice reports whether two instances are sending.
+// twice reports whether two instances of the guest are sending frames at the same time.
 func (a *alternation) twice(now time.Duration) bool {
 	return a.changes >= minAlternations && now-a.last <= alternationPause
 }

@@ -8,7 +8,8 @@ import (
 func TestOnlyTwoSendersAlternate(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		// o: a frame leaves this host; i: a frame arrives; m: the guest gets a new instance; .: a pause of 20 s
+		// Each character of a test case is one event: "o" is a frame that leaves this host, "i" a frame that arrives,
+		// "m" a new instance of the guest, and "." a pause of 20 s.
 		frames string
 		want   bool
 	}{

@@ -8,10 +8,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// StartAlone creates an instance without a quorum, on the strength of the Claim stored on this host's disk. It does
-// nothing if the clock has passed NotAfter or another process of the guest exists on this host. It needs neither a
-// lease nor the watchdog. The daemon must set the markers Observed.RunsIsolated and Observed.StartedAlone before the
-// process exists. It always responds with GuestStarted.
+// StartAlone asks the daemon to start a guest while this host has no quorum. The permission to do so (a Claim) is
+// stored on this host's disk. The daemon starts nothing if the clock has passed NotAfter or another process of the
+// guest exists on this host. The start needs neither a lease nor the watchdog. The daemon must set the markers
+// Observed.RunsIsolated and Observed.StartedAlone before the process exists, and always responds with GuestStarted.
 type StartAlone struct {
 	Claim    Claim
 	NotAfter time.Duration
@@ -34,7 +34,7 @@ type Probe struct {
 // Key implements Action.
 func (a Probe) Key() string { return key("probe", a.Claim.Guest, a.Number) }
 
-// Probed is the response to Probe.
+// Probed is the daemon's response to a Probe action: the result of searching for another instance of the guest.
 type Probed struct {
 	Guest string
 	// At is when the daemon stopped listening.
@@ -49,8 +49,8 @@ type Probed struct {
 
 func (Probed) event() {}
 
-// Objection returns the reason why another host must not start a guest on the strength of its stored Claim, or "" if
-// this host knows of none. It needs no quorum.
+// Objection returns the reason why another host must no longer use its stored permission (Claim) to start a guest
+// without a quorum, or "" if this host knows of no such reason. Objection itself works without a quorum.
 func (a Agent) Objection(c Claim) string {
 	runs := slices.ContainsFunc(a.local.instances, func(o Observed) bool {
 		return o.Guest == c.Guest && o.Status == Running
@@ -61,7 +61,8 @@ func (a Agent) Objection(c Claim) string {
 	return c.contradictedBy(a.state)
 }
 
-// contradictedBy returns the reason why a newer cluster state shows that claim c is no longer valid, or "".
+// contradictedBy returns the reason why a newer cluster state shows that c, a stored permission to start a guest
+// without a quorum, is no longer valid. Otherwise it returns "".
 func (c Claim) contradictedBy(s replicated.State) string {
 	g := s.Guests[c.Guest]
 	_, may := g.MayRun[c.Host]
@@ -78,7 +79,8 @@ func (c Claim) contradictedBy(s replicated.State) string {
 	return ""
 }
 
-// useClaims runs when this host has no quorum. It starts the guests for which the host has stored a right to do so.
+// useClaims runs when this host has no quorum. It starts each guest that the host has stored permission to start
+// without a quorum.
 func (s *step) useClaims() {
 	for _, name := range sortedKeys(s.local.claims) {
 		v := s.local.claims[name]
@@ -87,7 +89,8 @@ func (s *step) useClaims() {
 		switch {
 		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != replicated.Pinned:
 		case s.rivalOf(name) != "":
-			// keep the claim while an instance exists, so that a restarted daemon checks again for a second instance
+			// Keep the stored permission to start the guest while an instance exists, so that a restarted daemon checks
+			// again whether the guest also runs on another host.
 			if !s.anyInstance(name) {
 				s.storeClaim(Claim{Guest: name})
 			}
@@ -115,7 +118,7 @@ func (s *step) mayStartAloneUntil(guest string) time.Duration {
 	return s.now + s.cfg.Timing.Lease
 }
 
-// rivalOf returns the evidence that this host has lost its right to start the guest without a quorum, or "". A host
+// rivalOf returns the evidence that this host is no longer permitted to start the guest without a quorum, or "". A host
 // whose cluster state is up to date needs no such evidence, because it follows that state.
 func (s *step) rivalOf(guest string) string {
 	v := s.local.claims[guest]
@@ -128,8 +131,8 @@ func (s *step) rivalOf(guest string) string {
 	return v.claim.contradictedBy(s.state)
 }
 
-// rivalKillReason returns the reason to kill an instance that was started without a quorum after a reboot, if the
-// host's right to do so has turned out to be invalid. Otherwise it returns "".
+// rivalKillReason returns the reason to kill an instance that this host started without a quorum after a reboot, if the
+// host's stored permission for that start has turned out to be invalid. Otherwise it returns "".
 func (s *step) rivalKillReason(c Observed) string {
 	if !c.StartedAlone || !s.Probes(c.Guest) {
 		return ""
@@ -158,7 +161,7 @@ func (s *step) probed(e Probed) {
 	v := s.local.claims[e.Guest]
 	v.probing, v.clearUntil = false, 0
 	switch {
-	case !s.Probes(e.Guest): // the claim was confirmed or withdrawn meanwhile
+	case !s.Probes(e.Guest): // the permission to start the guest was confirmed or withdrawn during the search
 	case e.Rival != "":
 		v.rival = e.Rival
 	case e.Err != "" || !v.claim.StoredBy(e.Hardware):
@@ -169,8 +172,8 @@ func (s *step) probed(e Probed) {
 	s.local.claims[e.Guest] = v
 }
 
-// startAlone starts the instance that claim c names without a quorum, unless it exists. If the guest keeps crashing, it
-// backs off first.
+// startAlone starts the guest named in c without a quorum, unless the guest already has an instance on this host. If
+// the guest keeps crashing, the start is delayed.
 func (s *step) startAlone(c Claim, notAfter time.Duration) {
 	if s.anyInstance(c.Guest) {
 		return

@@ -19,28 +19,30 @@ import (
 //
 // An operator's confirm-off is the exception, because it leaves the claim on the host's disk. See Probe.
 
-// Claim is the right of Host to start an instance of Guest without a quorum. The zero Epoch means no right.
+// Claim is the stored permission for Host to start an instance of Guest without a quorum. A Claim whose Epoch is 0
+// permits nothing.
 type Claim struct {
 	Guest string `json:"guest"`
 	Host  string `json:"host"`
 	// Epoch is the epoch (number) of the guest's instance. The host reuses it for each start without a quorum.
 	Epoch uint64 `json:"epoch"`
-	// Policy is the guest's failover policy, Fenced or Pinned. With Fenced, the claim is valid only until the host
-	// reboots.
+	// Policy is the guest's failover policy, Fenced or Pinned. With Fenced, the permission to start the guest without a
+	// quorum ends when the host reboots.
 	Policy replicated.Failover `json:"policy"`
 	// Definition is the text that the instance is started from.
 	Definition string `json:"definition"`
-	// Site and Index identify the cluster state from which the host derived this claim.
+	// Site and Index identify the cluster state that gave the host permission to start the guest without a quorum.
 	Site  string `json:"site"`
 	Index uint64 `json:"index"`
-	// Boot and Hardware identify the machine that stored the claim. See replicated.AdmitBoot.
+	// Boot and Hardware are the boot ID and the MAC addresses of the machine that wrote this record. See
+	// replicated.AdmitBoot.
 	Boot     string   `json:"boot"`
 	Hardware []string `json:"hardware"`
 }
 
 // StoredBy reports whether the MAC addresses in hardware belong to the machine that stored c. More than half of the
-// addresses must match. All would be too strict, because a port may have failed, and one too lax, because two machines
-// may have one virtual port in common.
+// addresses must match. Requiring all of them would be too strict, because a port may have failed. A single match would
+// be too lax, because two machines may have a virtual port with the same address.
 func (c Claim) StoredBy(hardware []string) bool {
 	found := 0
 	for _, address := range c.Hardware {
@@ -51,31 +53,35 @@ func (c Claim) StoredBy(hardware []string) bool {
 	return 2*found > len(c.Hardware)
 }
 
-// StoreClaim durably replaces this host's claim to a guest, or removes it if Claim.Epoch is 0. The daemon always
-// responds with ClaimStored. The next daemon passes the stored claims to New.
+// StoreClaim asks the daemon to write to disk this host's permission to start a guest without a quorum, or to delete
+// that permission if Claim.Epoch is 0. The daemon always responds with ClaimStored. After a restart, the daemon passes
+// the stored permissions to New.
 type StoreClaim struct {
 	Claim Claim
-	// Number counts the actions for the guest, so that the daemon never drops one as a duplicate.
+	// Number is a sequence number for each guest. It makes every action distinct, so that the daemon never drops an
+	// action as a duplicate.
 	Number uint64
 }
 
 // Key implements Action.
 func (a StoreClaim) Key() string { return key("claim", a.Claim.Guest, a.Number) }
 
-// ClaimStored is the response to StoreClaim. If Err is not "", the disk may hold the old claim or the new one.
+// ClaimStored reports that the daemon has finished the disk write that StoreClaim asked for. If Err is not "", the
+// write failed, and the disk may hold either the old or the new Claim.
 type ClaimStored struct{ Guest, Err string }
 
 func (ClaimStored) event() {}
 
-// claimView is what this daemon knows about its stored right (claim) to start one guest without a quorum.
+// claimView is what this daemon knows about the host's stored permission to start one guest without a quorum.
 type claimView struct {
-	// claim is the claim as stored on disk. If unsure is true, it is still being written, or the write failed.
+	// claim is the permission to start the guest without a quorum, as stored on disk. If unsure is true, the write is
+	// still in progress or has failed.
 	claim   Claim
 	unsure  bool
 	writing bool
 	retryAt time.Duration // earliest time of the next write
 	actions uint64        // number of StoreClaim, Probe and StartAlone actions so far
-	// released is the highest epoch that this daemon is about to report as stopped.
+	// released is the highest instance number (epoch) of the guest that this daemon is about to report as stopped.
 	released uint64
 
 	probing bool
@@ -83,11 +89,12 @@ type claimView struct {
 	// clearUntil is the time until which the guest may be started, because the last search for another instance found
 	// none.
 	clearUntil time.Duration
-	// rival is the evidence that the claim is no longer valid, or "".
+	// rival is the evidence that this host may no longer start the guest without a quorum, or "".
 	rival string
 }
 
-// loadClaims returns the views of the claims that a new daemon found on disk.
+// loadClaims builds a claimView for each permission to start a guest without a quorum that the daemon found on disk at
+// startup.
 func loadClaims(claims []Claim) map[string]claimView {
 	views := map[string]claimView{}
 	for _, c := range claims {
@@ -96,18 +103,18 @@ func loadClaims(claims []Claim) map[string]claimView {
 	return views
 }
 
-// Claims reports whether this host's disk may hold a right to start the guest without a quorum.
+// Claims reports whether this host's disk may hold a permission to start the guest without a quorum.
 func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, replicated.Auto) }
 
-// claimsMore reports whether this host's disk may hold a claim that lets it do more with the guest, without a quorum,
-// than the given failover policy allows.
+// claimsMore reports whether this host's disk may hold a permission to start the guest without a quorum that goes
+// beyond what the given failover policy allows.
 func (a Agent) claimsMore(guest string, policy replicated.Failover) bool {
 	v := a.local.claims[guest]
 	return v.unsure || v.claim.Epoch != 0 && v.claim.Policy.Exceeds(policy)
 }
 
-// keepClaims updates the stored rights to start guests without a quorum, so that they match the cluster state. The
-// host's cluster state must be up to date.
+// keepClaims updates this host's stored permissions to start guests without a quorum, so that they match the cluster
+// state. The host's cluster state must be up to date.
 func (s *step) keepClaims() {
 	for _, name := range sortedKeys(s.local.claims) {
 		if _, known := s.state.Guests[name]; !known {
@@ -119,7 +126,7 @@ func (s *step) keepClaims() {
 	}
 }
 
-// rightTo returns the claim to g that this host should have on disk.
+// rightTo returns the permission to start g without a quorum that this host should have on disk.
 func (s *step) rightTo(g replicated.Guest) Claim {
 	none := Claim{Guest: g.Name}
 	v, self := s.local.claims[g.Name], s.state.Hosts[s.cfg.Self]
@@ -133,9 +140,9 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 	if m, moving := s.state.Moves[g.Name]; moving && !s.neverCommits(m) {
 		return none
 	}
-	// Do not store a claim if a previous daemon may have reported the instance as stopped, because that report may yet
-	// be committed. There is no such report if the instance is alive, or if a claim is still on disk, since that daemon
-	// would have withdrawn the claim first.
+	// Do not store permission to start the guest without a quorum if an earlier run of the daemon may have reported the
+	// instance as stopped, because that report may yet be committed. No such report exists if the instance is alive.
+	// Nor does one exist if the permission is still on disk, because a daemon deletes the permission before it reports.
 	_, alive := s.observed(g.Name, g.Instance)
 	held := v.claim.Epoch != 0 && !v.unsure && v.claim.Site == s.state.Site.ID &&
 		(v.claim.Boot == s.cfg.Boot || v.claim.StoredBy(self.Hardware))
@@ -161,7 +168,8 @@ func (s *step) neverCommits(m replicated.Move) bool {
 	return gt.ended && !gt.result.Committed && gt.result.Outcome != replicated.Moved
 }
 
-// storeClaim writes c unless the disk has it already. At most one write for each guest is in progress.
+// storeClaim writes c, a permission to start a guest without a quorum, unless the disk already holds it. At most one
+// write for each guest is in progress.
 func (s *step) storeClaim(c Claim) {
 	v := s.local.claims[c.Guest]
 	if v.writing || s.now < v.retryAt || !v.unsure && sameRight(v.claim, c) {
@@ -173,7 +181,7 @@ func (s *step) storeClaim(c Claim) {
 	s.emit(StoreClaim{Claim: c, Number: v.actions})
 }
 
-// sameRight reports whether two claims to one guest differ at most in their Index.
+// sameRight reports whether two permissions to start a guest without a quorum are equal, ignoring their Index.
 func sameRight(a, b Claim) bool {
 	if a.Epoch != b.Epoch || a.Epoch == 0 {
 		return a.Epoch == b.Epoch
@@ -190,8 +198,8 @@ func (s *step) claimStored(e ClaimStored) {
 	s.local.claims[e.Guest] = v
 }
 
-// release gives up this host's right to start the guest with an epoch up to the given one. It reports whether that
-// right has been durably removed from the disk.
+// release gives up this host's permission to start the guest without a quorum, for all instance numbers up to epoch. It
+// reports whether that permission has been durably removed from the disk.
 func (s *step) release(guest string, epoch uint64) bool {
 	v := s.local.claims[guest]
 	v.released = max(v.released, epoch)

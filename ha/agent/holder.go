@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Permit passes this host's lease to the holder, the process that pets the watchdog. The agent emits it on every tick
-// and whenever it changes. The daemon responds with WatchdogPetted when Verdict.Guards or the device's timeout changes.
+// Permit passes the end time of this host's lease to the watchdog holder, the process that pets the watchdog. The
+// agent emits a Permit on every tick and whenever the values change. The daemon responds with WatchdogPetted when
+// Verdict.Guards or the watchdog's timeout changes.
 type Permit struct {
 	// Until is the end of the lease, or 0 if this daemon has had none.
 	Until time.Duration `json:"until_ns"`
@@ -16,7 +17,7 @@ type Permit struct {
 	// allowed with this lease.
 	Timeout    time.Duration `json:"timeout_ns"`
 	MaxTimeout time.Duration `json:"max_timeout_ns"`
-	// PetInterval is the longest time between two pets.
+	// PetInterval is the longest allowed time between two pets (keep-alive writes) of the watchdog.
 	PetInterval time.Duration `json:"pet_interval_ns"`
 }
 
@@ -26,8 +27,9 @@ func (Permit) Key() string { return "watchdog" }
 // Permit returns the permission to pet the watchdog that the agent emits on its next tick, unless the lease changes.
 func (a Agent) Permit() Permit { return a.watchdog.permit }
 
-// Merge returns whichever of the permits p and next has the later end of lease. A restarted daemon, which has no lease
-// yet, therefore neither cuts short its predecessor's lease nor postpones the killing of instances after it.
+// Merge returns whichever of p and next has the lease that ends later. A restarted daemon has no lease yet. Merge keeps
+// such a daemon from cutting short the lease from before the restart, and from postponing the time at which guests are
+// killed after that lease.
 func (p Permit) Merge(next Permit) Permit {
 	if next.Until < p.Until {
 		return p
@@ -38,12 +40,12 @@ func (p Permit) Merge(next Permit) Permit {
 	return next
 }
 
-// Scan is what the watchdog's holder process found on its host. The process first tests the lock that the daemon holds
-// while it starts an instance, and then lists the instances.
+// Scan is the result of one check for guest instances by the process that pets the watchdog. That process first tests
+// the lock that the daemon holds while starting an instance, and then lists the host's instances.
 type Scan struct {
 	At time.Duration // when the scan began
-	// Starting is true if the start lock was held. The daemon holds it from before it compares the clock with
-	// StartGuest.NotAfter until the instance exists.
+	// Starting is true if the daemon was starting a guest, as shown by a lock. The daemon takes the lock before it
+	// checks the deadline StartGuest.NotAfter, and releases the lock once the instance exists.
 	Starting  bool
 	Instances []Observed // only Guest, Epoch and RunsIsolated are set
 }
@@ -64,27 +66,29 @@ type Holder struct {
 	Timeout time.Duration
 
 	connected bool          // a daemon is connected
-	renewedAt time.Duration // time of the daemon's last permit
-	patience  time.Duration // how long the daemon may go without sending a permit
+	renewedAt time.Duration // when the daemon last sent its lease status (a Permit)
+	patience  time.Duration // how long the daemon may go without sending its lease status
 	scan      Scan          // the last scan
-	// start of the last scan that found no start in progress and no instance that needs a lease; 0 if a later scan
-	// found one
+	// clearAt is the start time of the last process scan that found neither a guest being started nor a guest that
+	// needs a lease. It is 0 if a later scan found either.
 	clearAt time.Duration
 }
 
-// Renew returns the state after the daemon has sent a permit at time now.
+// Renew returns the state of the watchdog holder process after the daemon has sent it the lease status (a Permit) at
+// time now.
 func (h Holder) Renew(now time.Duration, p Permit) Holder {
 	h.Permit, h.connected, h.renewedAt, h.patience = h.Permit.Merge(p), true, now, p.Timeout
 	return h
 }
 
-// Disconnect returns the state after the daemon has exited or was killed.
+// Disconnect returns the state of the watchdog holder process after the daemon has exited or was killed.
 func (h Holder) Disconnect() Holder {
 	h.connected = false
 	return h
 }
 
-// Scanned returns the state after a successful scan. A scan that fails changes nothing.
+// Scanned returns the state of the watchdog holder process after it has listed the host's guest instances. A listing
+// that fails changes nothing.
 func (h Holder) Scanned(s Scan) Holder {
 	h.scan = s
 	if len(h.bound()) > 0 {
@@ -95,21 +99,21 @@ func (h Holder) Scanned(s Scan) Holder {
 	return h
 }
 
-// bound returns the instances of the last scan that need a lease.
+// bound returns those guest instances from the last process scan that may run only while the host has a lease.
 func (h Holder) bound() []Observed {
 	return slices.DeleteFunc(slices.Clone(h.scan.Instances), func(c Observed) bool { return c.RunsIsolated })
 }
 
 // Verdict is what the process that holds the watchdog must do now.
 type Verdict struct {
-	// Arm allows opening the watchdog and setting Permit.Timeout, which both pet it. Afterwards the holder updates
-	// Holder.Timeout and calls Decide again.
+	// Arm allows the caller to open the watchdog device and set its timeout to Permit.Timeout. Both steps also pet the
+	// watchdog. Afterwards the caller updates Holder.Timeout and calls Decide again.
 	Arm bool
-	// Pet allows a pet. If it is false, Why is the reason.
+	// Pet is true if the watchdog may be petted now. If Pet is false, Why is the reason.
 	Pet bool
 	Why string
-	// Guards is the end of the lease under which the watchdog is petted this time, or 0 for a pet without a lease. The
-	// daemon reports it as WatchdogPetted.NotAfter.
+	// Guards is the end time of the lease that allows the watchdog to be petted now, or 0 if it is petted without a
+	// lease. The daemon reports this time to the agent as WatchdogPetted.NotAfter.
 	Guards time.Duration
 	// Scan asks for a new listing of the host's instances, unless one is in progress.
 	Scan bool
@@ -124,8 +128,9 @@ type Verdict struct {
 }
 
 // Decide returns what the process that holds the watchdog must do at time now. The watchdog is not petted during the
-// grace period after the lease, which leaves half of its timeout for killing the instances. A responsive daemon gets
-// the first eighth of the timeout to kill them itself, because it also releases their disks and network cards.
+// grace period after the lease, so half of the watchdog's timeout remains for killing the guest instances. A responsive
+// daemon is given one eighth of the timeout to kill the instances first, because the daemon also releases their disks
+// and network cards.
 func (h Holder) Decide(now time.Duration) Verdict {
 	p := h.Permit
 	v := Verdict{Next: min(p.PetInterval/2, p.Timeout/16)}
@@ -140,7 +145,8 @@ func (h Holder) Decide(now time.Duration) Verdict {
 		v.Arm, v.Why = true, "its timeout is "+h.Timeout.String()+", but the lease covers only "+p.MaxTimeout.String()
 	case now <= p.Until:
 		v.Arm, v.Pet, v.Guards = true, true, p.Until
-		if last := p.Until - now - v.Next/16; last > v.Next/16 { // a pet just before the end leaves more time to kill
+		// petting the watchdog just before the lease ends leaves more time to kill the guests before a reset
+		if last := p.Until - now - v.Next/16; last > v.Next/16 {
 			v.Next = min(v.Next, last)
 		}
 	case h.clearAt > p.Until:

@@ -18,8 +18,8 @@ type SilenceObserved struct {
 	At    time.Duration // time of the observation
 	// Detail describes the silence to operators.
 	Detail string
-	// Quiet is for how long the guest has been silent with no possible cause outside the guest. It excludes any time in
-	// which the daemon, the network, the guest's inputs or a test could have caused the silence.
+	// Quiet is how long the guest has sent nothing through its own fault. It excludes any time in which the daemon, the
+	// network, the guest's inputs or a test could have caused the silence.
 	Quiet time.Duration
 	// RestartAfter is the silence after which the guest's definition asks for a restart, or 0 for never.
 	RestartAfter time.Duration
@@ -50,22 +50,24 @@ type liveness struct {
 	pid      int
 	gone     bool          // the instance has ended
 	answered Status        // the instance's last status other than Unclear
-	calm     time.Duration // since when nothing but the instance itself could have made it silent
+	calm     time.Duration // since when the instance has had no excuse for being silent, such as a pause or a move
 	doomed   bool          // the instance is being killed because of a fault
 
 	fault LocalFault
-	// kills counts the instances that were killed because of a fault, each soon after the one before.
+	// kills counts how many instances of this guest were killed in quick succession because of a fault.
 	kills    int
 	killedAt time.Duration
 }
 
 const (
-	// silenceValidity is how long after its observation a silence may lead to a kill.
+	// silenceValidity is the maximum age of a report that a guest is silent. An older report does not get the guest
+	// killed.
 	silenceValidity = time.Second
-	// faultGap is how long a guest must not have been silent before its next silence is recorded as a new event.
+	// faultGap is how long a guest must show signs of life again before a further silence is recorded as a new event.
 	faultGap = 10 * time.Second
-	// The first failed instance is killed at once. The second is killed no sooner than minKillInterval after the
-	// first, and the interval doubles up to maxKillInterval. After killMemory without a kill, the count starts over.
+	// These constants limit how often a hung or panicked guest is killed. The first kill happens at once, and the
+	// second no sooner than minKillInterval later. The interval then doubles up to maxKillInterval, and is reset after
+	// killMemory without a kill.
 	minKillInterval = 5 * time.Second
 	maxKillInterval = 10 * time.Minute
 	killMemory      = time.Hour
@@ -97,8 +99,8 @@ func (s *step) watchLiveness(c Observed) {
 	s.local.liveness[c.Guest] = l
 }
 
-// noteGone records which instances have ended. A Xen domain has no process ID that would distinguish it from the next
-// one with the same epoch.
+// noteGone records which guest instances have ended. This is needed for Xen, where no process ID distinguishes an
+// instance from a restarted instance with the same instance number (epoch).
 func (s *step) noteGone() {
 	for guest, l := range s.local.liveness {
 		if _, there := s.observed(guest, l.epoch); !there {
@@ -120,7 +122,7 @@ func (s *step) silenceObserved(e SilenceObserved) {
 	}
 	quiet := min(e.Quiet, e.At-l.calm)
 	hung := e.RestartAfter > 0 && quiet >= e.RestartAfter && s.now-e.At <= silenceValidity
-	// A silent guest is kept unless this host can replace it, because it may still recover.
+	// Kill a silent guest only if this host can start it again. Otherwise leave it running, because it may recover.
 	if hung && l.mayKill(s.now) && (s.mayStart(s.now) || s.now < s.mayStartAloneUntil(e.Guest)) {
 		l.note(s.now, replicated.FaultHung, fmt.Sprintf("no sign of life for %.1f s", quiet.Seconds()))
 		l.doom(s.now)
@@ -132,7 +134,7 @@ func (s *step) silenceObserved(e SilenceObserved) {
 
 func (s *step) guestWatchdogExpired(e GuestWatchdogExpired) {
 	if l, known := s.local.liveness[e.Guest]; known && l.epoch == e.Epoch && !l.doomed {
-		l.fault = LocalFault{} // each expiry is an event
+		l.fault = LocalFault{} // record every expiry of the guest's watchdog as a separate event
 		l.note(s.now, replicated.FaultWatchdog, "")
 		s.local.liveness[e.Guest] = l
 	}
@@ -151,7 +153,7 @@ func (l *liveness) note(now time.Duration, kind replicated.FaultKind, detail str
 	}
 }
 
-// mayKill reports whether the rate limit allows another kill.
+// mayKill reports whether enough time has passed since the last kill of this guest to kill it again for a fault.
 func (l *liveness) mayKill(now time.Duration) bool {
 	return l.kills == 0 || now-l.killedAt >= min(maxKillInterval, minKillInterval<<min(l.kills-1, 10))
 }
@@ -174,7 +176,8 @@ func (s *step) killFailed(c Observed) bool {
 	return l.doomed
 }
 
-// reportFault proposes the latest fault of g, which this host owns, and reports whether the cluster state lacks it.
+// reportFault proposes a Raft command that records the latest fault of g, a guest of this host. It reports whether the
+// cluster state still lacks that fault.
 func (s *step) reportFault(g replicated.Guest) bool {
 	f := s.local.liveness[g.Name].fault
 	if f.Kind == "" || !g.LacksFault(f.Fault) {

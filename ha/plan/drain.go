@@ -13,9 +13,9 @@ type Drained struct {
 	After Facts
 }
 
-// IfDrained predicts a drain of the host that a user requests now. It assumes that transient obstacles pass.
-// refuses returns the reason why the hosts' daemons would refuse a move, or "". IfDrained calls it for the moves in
-// the sequence in which they would run, and counts each move that it does not refuse as made.
+// IfDrained predicts the result of moving all guests off the host (a drain), if a user requested that now. It assumes
+// that temporary obstacles go away. The callback refuses returns the reason why the hosts' daemons would refuse a move,
+// or "". IfDrained calls it for each move in sequence, and treats every move that is not refused as completed.
 func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
 	var d Drained
 	after := f.clone()

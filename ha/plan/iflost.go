@@ -11,50 +11,53 @@ import (
 // Loss is the answer to the question whether the site can lose a host now.
 type Loss struct {
 	Host string `json:"host"`
-	// Tolerated is true if the site would keep its quorum and no guest's Fate has a Gap.
+	// Tolerated is true if the site would keep its quorum without the host, and the outcome for every guest is
+	// acceptable (no Fate has a Gap).
 	Tolerated bool `json:"tolerated"`
-	// Gap and Reason are set if the loss would cost the quorum, or if the consequences are unknown.
+	// Gap and Reason explain why the site cannot tolerate losing the host. They are set if the site would lose its
+	// quorum, or if the consequences are unknown.
 	Gap    Gap    `json:"gap,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	// Guests has an entry for each guest that should run, sorted by name. It is empty if the consequences are unknown.
 	Guests []Fate `json:"guests"`
 }
 
-// Fate is what would happen to one guest.
+// Fate is what would happen to one guest if a given host failed.
 type Fate struct {
 	Guest   string  `json:"guest"`
 	Verdict Verdict `json:"verdict"`
 	// Host is the host on which the guest keeps running or restarts.
 	Host string `json:"host,omitempty"`
-	// WithinS is the longest time from the loss until the restart, in seconds. The guest's boot time is not included.
+	// WithinS is the longest time from the host's failure until the guest is restarted, in seconds. The guest's boot
+	// time is not included.
 	WithinS int `json:"within_s,omitempty"`
-	// Partner is the partner that is able to trip while the guest is down.
+	// Partner names the redundant protection that can still trip the breaker while this guest is down.
 	Partner string `json:"partner,omitempty"`
-	// Gap is set if what happens to this guest is not acceptable. It gives the kind of reason.
+	// Gap classifies why the outcome for this guest is not acceptable. It is "" if the outcome is acceptable.
 	Gap Gap `json:"gap,omitempty"`
 	// Reason explains why the guest does not restart, or why its restart is not enough.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Verdict is the kind of a Fate.
+// Verdict classifies what would happen to a guest if a host failed.
 type Verdict string
 
 // The verdicts.
 const (
 	KeepsRunning Verdict = "keeps-running" // the loss does not interrupt the guest
 	Restarts     Verdict = "restarts"      // another host starts the guest without an operator
-	Covered      Verdict = "covered"       // the guest stays down, but its partner is able to trip
+	Covered      Verdict = "covered"       // the guest stays down, but its redundant partner still protects the bay
 	StaysDown    Verdict = "stays-down"    // the guest stays down until the host returns or an operator acts
 	AlreadyDown  Verdict = "already-down"  // the guest does not run now, or its host is unreachable
 )
 
-// Gap is the kind of reason why the site cannot tolerate a loss.
+// Gap classifies the reason why the site cannot tolerate the failure of a host.
 type Gap string
 
 // The gaps.
 const (
 	GapUnknown  Gap = "unknown"  // there is no leader, so the reachable hosts are unknown
-	GapQuorum   Gap = "quorum"   // the other hosts are no quorum
+	GapQuorum   Gap = "quorum"   // the remaining hosts would not form a quorum
 	GapPartner  Gap = "partner"  // no other protection of the guest's bay would be able to trip
 	GapReplica  Gap = "replica"  // the replica of the guest's disks is not in sync
 	GapCapacity Gap = "capacity" // no other server can take the guest now
@@ -124,7 +127,7 @@ func (f Facts) without(host string) *Facts {
 	return after
 }
 
-// quorum returns a Gap and its reason if the reachable hosts are no quorum.
+// quorum returns a Gap and an explanation if the reachable hosts do not form a quorum.
 func (f *Facts) quorum() (Gap, string) {
 	voters, left := 0, 0
 	for _, h := range f.Hosts {
@@ -139,8 +142,9 @@ func (f *Facts) quorum() (Gap, string) {
 	return GapQuorum, fmt.Sprintf("%d of %d voting hosts would be left, which is no quorum", left, voters)
 }
 
-// failOver returns the fate of guest number i, whose host is lost. If the guest restarts, failOver places it in f, so
-// that the following guests compete with it. The leader, too, places guests one at a time and sorted by name.
+// failOver predicts what happens to f.Guests[i] after its host has failed. If the guest restarts on another host,
+// failOver records that in f, so that fewer resources remain for the following guests. This mirrors the leader, which
+// also places guests one at a time, sorted by name.
 func (f *Facts) failOver(i int, lost *Host) Fate {
 	s, g := newSite(f), f.Guests[i]
 	down := func(gap Gap, reason string) Fate {
@@ -185,17 +189,19 @@ func (h *Host) suits(g *Guest) bool {
 	return h.Server && h.Service != "removed" && h.Hypervisor == g.Hypervisor && h.lacks(g) == ""
 }
 
-// minStep is the least time that is allowed for an election, and for committing and executing a start.
+// minStep is the minimum time that the failover estimate assumes for each of two steps: electing a leader, and
+// committing and executing a guest's start.
 const minStep = 3 * time.Second
 
 // failoverS returns the longest time from the loss of a host until its guests are started elsewhere, in seconds.
 func (f *Facts) failoverS(host string) int {
-	steps := time.Duration(1 + btoi(host == f.Leader)) // the start, and an election
+	// one step to start the guest, plus an election if the leader is lost
+	steps := time.Duration(1 + btoi(host == f.Leader))
 	return int(math.Ceil((f.FailoverDelay + steps*max(f.Lease, minStep)).Seconds()))
 }
 
-// cover completes the prediction for a protection guest that the loss of a host interrupts. Its bay needs a redundant
-// partner that keeps running and is able to trip, even if the guest itself restarts.
+// cover completes the prediction for a protection guest that a host's failure would interrupt. Even if the guest
+// restarts, the guest's bay needs a second, redundant protection that keeps running and can trip the breaker.
 func (s *site) cover(fate *Fate, loss Loss) {
 	if fate.Verdict != Restarts && fate.Verdict != StaysDown {
 		return
@@ -233,7 +239,7 @@ func (s *site) cover(fate *Fate, loss Loss) {
 	}
 }
 
-// String describes the fate to an operator.
+// String describes to an operator what would happen to the guest if the host failed.
 func (f Fate) String() string {
 	switch f.Verdict {
 	case KeepsRunning:
@@ -252,7 +258,8 @@ func (f Fate) String() string {
 	return text
 }
 
-// Of returns the fate of the named guest. It is the zero Fate if the guest should not run or the fate is unknown.
+// Of returns what the host's failure would do to the named guest. It returns the zero Fate if the guest should not run
+// or the outcome is unknown.
 func (l Loss) Of(guest string) Fate {
 	if i := slices.IndexFunc(l.Guests, func(f Fate) bool { return f.Guest == guest }); i >= 0 {
 		return l.Guests[i]
@@ -260,7 +267,7 @@ func (l Loss) Of(guest string) Fate {
 	return Fate{}
 }
 
-// Consequences describes in one line what the loss would change.
+// Consequences describes in one line what the failure of the host would change.
 func (l Loss) Consequences() string {
 	var texts []string
 	if l.Reason != "" {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// reference returns the reference site: pinned partners on two servers, and scada with a replicated disk on host a.
+// reference returns a typical site. Two redundant protection guests are each pinned to one of two servers, and the
+// guest scada runs on host a with a replicated disk.
 func reference(change ...func(*Facts)) Facts {
 	return two(append([]func(*Facts){func(f *Facts) {
 		f.Leader, f.FailoverDelay = "w", 10*time.Second

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// Shared describes partners that run on one host.
+// Shared describes guests of one redundancy group that run on the same host.
 type Shared struct {
 	Group, Host string
 	Guests      []string // sorted; at least two
 }
 
-// Sharing returns the partners that share a host, sorted by host.
+// Sharing returns the guests that share a host with another guest of their redundancy group, sorted by host.
 func Sharing(f Facts) []Shared { return newSite(&f).sharing() }
 
 func (s *site) sharing() (list []Shared) {
@@ -37,10 +37,12 @@ func (s *site) sharing() (list []Shared) {
 	return list
 }
 
-// separateTries is how many moves of a guest off its partner's host may fail before the partner is moved instead.
+// separateTries applies when both guests of a redundant pair run on one host. After this many failed attempts to move
+// one guest away, the other guest is moved instead.
 const separateTries = 3
 
-// separateNext proposes to move a guest off its partner's host, as soon as another server can take it.
+// separateNext looks for a redundant pair of guests on one host, and proposes to move one of the two away as soon as
+// another server can take it.
 func (s *site) separateNext() []Proposal {
 	for _, shared := range s.sharing() {
 		if !s.places[shared.Host].Contact {
@@ -67,7 +69,8 @@ func (s *site) separateNext() []Proposal {
 			}
 			lasting := slices.ContainsFunc(reasons, func(r Reason) bool { return !r.Transient })
 			if p.cancelled() || g.Tries < separateTries && !lasting {
-				break // wait for this guest, so that the partners do not exchange their hosts
+				// wait until this guest can move, so that the two redundant guests do not swap their hosts
+				break
 			}
 		}
 	}
@@ -85,8 +88,9 @@ func (s *site) sharesByRequest(g *Guest) bool {
 		m.Cause == CauseUser && m.EndSeen && s.Now-m.Ended < s.Automation.restoreAfter()
 }
 
-// byClaimToHost compares two partners on one host. The partner that should leave comes first: the one that prefers
-// another host, else the one that was moved there, else the one that was started last.
+// byClaimToHost sorts two redundant guests that share a host, so that the guest that should leave comes first. That is
+// the guest that prefers another host, otherwise the guest that was moved there, otherwise the guest that was started
+// last.
 func (s *site) byClaimToHost(a, b *Guest) int {
 	prefers := func(g *Guest) int {
 		return btoi(g.Preferred == g.Owner) - btoi(g.Preferred != "" && g.Preferred != g.Owner)
@@ -103,7 +107,8 @@ func (s *site) byClaimToHost(a, b *Guest) int {
 		cmp.Compare(b.Arrived, a.Arrived))
 }
 
-// flapWindow is the time within which a second evacuation shows that a host's health alternates.
+// flapWindow detects unstable hosts. A host that is evacuated twice within this time is treated as alternating between
+// healthy and failing.
 const flapWindow = time.Hour
 
 // recovered reports whether the host is healthy again after guests of this redundancy group were evacuated from it.

@@ -12,10 +12,10 @@ type AdoptInstance struct {
 	Process string `json:"process"`
 }
 
-// Adoption records the last AdoptInstance command of a guest.
+// Adoption records the last time that a host reported having started this guest without a quorum (see AdoptInstance).
 type Adoption struct {
 	Process string `json:"process"`
-	// Index is State.Index of the command.
+	// Index is the State.Index at which the AdoptInstance command was applied.
 	Index uint64 `json:"index"`
 }
 

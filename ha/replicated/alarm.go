@@ -8,9 +8,9 @@ import (
 	"bumpless/ha/plan"
 )
 
-// The cluster state stores what must outlive a daemon about an alarm: that an event has raised an alarm that stays
-// until it is acknowledged (a latched alarm), and that a user has acknowledged an alarm or suppressed it for a time
-// (shelved it). No decision about a guest depends on this.
+// The cluster state stores the facts about alarms that must survive a daemon's restart. It stores alarms that stay
+// raised until a user acknowledges them (latched alarms). It also stores that a user has acknowledged an alarm, or has
+// suppressed it for a time (shelved it). No decision about a guest depends on these records.
 
 // Bounds on the alarms in the cluster state.
 const (
@@ -63,7 +63,8 @@ type AlarmRecord struct {
 	Latch        Latch `json:"latch,omitzero"`
 	Acknowledged Mark  `json:"acknowledged,omitzero"`
 	Shelved      Mark  `json:"shelved,omitzero"`
-	// LastMs is the time of the newest latched occurrence. It identifies a repeated LatchAlarm command.
+	// LastMs is the time of the alarm's newest recorded occurrence. It is used to recognize a duplicate LatchAlarm
+	// command.
 	LastMs int64 `json:"last_ms,omitempty"`
 }
 
@@ -86,9 +87,11 @@ type Mark struct {
 
 // Occurrence identifies one occurrence of an alarm, as a user saw it.
 type Occurrence struct {
-	// StartsMs holds the start time that each reporting host gave the condition. It has at most MaxHosts entries.
+	// StartsMs holds, for each host that reports the alarm, the start time of the alarm as seen by that host. It has at
+	// most MaxHosts entries.
 	StartsMs []int64 `json:"starts_ms,omitempty"`
-	// LatchIndex is Latch.Index, or 0 if the alarm was not latched.
+	// LatchIndex is the State.Index at which the occurrence was recorded (Latch.Index). It is 0 unless the alarm stays
+	// raised until a user acknowledges it.
 	LatchIndex uint64 `json:"latch_index,omitempty"`
 	Priority   string `json:"priority,omitempty"`
 }
@@ -110,8 +113,8 @@ const (
 	Unshelve    MarkAction = "unshelve"
 )
 
-// MarkAlarms acknowledges, shelves or unshelves alarms. Shelve needs a Reason, and lasts ForMs milliseconds from the
-// requester's time.
+// MarkAlarms is the command that acknowledges alarms, suppresses them for a time (Shelve), or ends that suppression.
+// Shelve needs a Reason, and lasts ForMs milliseconds from the time of the request.
 type MarkAlarms struct {
 	Action MarkAction    `json:"action"`
 	Alarms []MarkedAlarm `json:"alarms"`
@@ -147,8 +150,8 @@ func (s *State) dropAlarms(match func(AlarmKey) bool) {
 	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(r AlarmRecord) bool { return match(r.Key) })
 }
 
-// putAlarm stores r as the newest record. If there is no room, it drops the oldest record that is not latched, or else
-// the oldest of all.
+// putAlarm stores r as the newest alarm record. If the list is full, it drops the oldest record that has no
+// unacknowledged occurrence, or the oldest record of all if there is no such record.
 func (s *State) putAlarm(r AlarmRecord) {
 	s.dropAlarms(func(k AlarmKey) bool { return k == r.Key })
 	if len(s.Alarms) >= MaxAlarmRecords {
@@ -168,12 +171,12 @@ func (s *State) latch(key AlarmKey, atMs int64, text string) {
 	s.putAlarm(AlarmRecord{Key: key, Latch: l, LastMs: atMs})
 }
 
-// alarmOn raises the alarm that follows from event e, if there is one. If e removes a host or a guest, it drops the
-// alarms about it.
+// alarmOn raises the alarm that event e calls for, if any. If e is the removal of a host or a guest, alarmOn drops the
+// alarms about that host or guest.
 func (s *State) alarmOn(e Event) {
 	switch e.Kind {
 	case EventGuestAssigned, EventGuestAdopted:
-		if e.Cause.Unplanned() && e.Cause != plan.CausePanic { // a panic has a latched alarm of its own
+		if e.Cause.Unplanned() && e.Cause != plan.CausePanic { // a guest's kernel panic raises a separate alarm
 			s.latch(AlarmKey{ID: AlarmGuestRestarted, Guest: e.Guest}, e.By.AtMs,
 				fmt.Sprintf("guest %s was interrupted and started again on host %s (%s)", e.Guest, e.Host, e.Cause))
 		}

@@ -6,10 +6,10 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Cancel cancels the move with the ID Move, or, if Move is "", the drain of Host together with its moves. Only the
-// source of a move knows whether it has handed the guest over to the destination. So a move that has left the phase
-// Preparing is only marked as cancelled, and its source ends it. If the source has already let the guest be stopped,
-// the move runs to its end.
+// Cancel is the command that cancels the move with the ID Move. If Move is "", it cancels the drain of Host together
+// with the drain's moves. Only the source host of a move knows whether it has handed the guest over to the destination.
+// So a move that has left the phase Preparing is only marked as cancelled, and the source host then ends the move. If
+// the source host has already allowed the guest to be paused for the switchover, the move runs to its end.
 type Cancel struct {
 	Move   string `json:"move,omitempty"`
 	Host   string `json:"host,omitempty"`

@@ -14,7 +14,7 @@ func TestCancelMove(t *testing.T) {
 		name    string
 		before  func(*log)
 		code    Code
-		reports Outcome // what the source reports afterwards, if anything
+		reports Outcome // the outcome that the move's source host reports after the cancellation, if any
 		want    Outcome
 		owner   string
 	}{

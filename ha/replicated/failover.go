@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Failover is a guest's failover policy. It selects who may start the guest when its host is cut off. Either another
-// host may take the guest over without its host's consent, or its host may start it without a quorum. No policy allows
-// both.
+// Failover is a guest's failover policy. It selects who may start the guest when the guest's host is cut off from the
+// cluster. Either another host may start the guest without the consent of the cut-off host, or the cut-off host may
+// start the guest without a quorum. No policy allows both.
 type Failover string
 
-// The failover policies. With each further one, the guest's host may do more without a quorum, and the other hosts need
-// stronger evidence before they may start the guest.
+// The failover policies. Each policy in this list lets the guest's host do more without a quorum than the policy before
+// it. In return, the other hosts need stronger evidence that the guest has stopped before they may start it.
 const (
 	// Auto stops the guest when its host's lease ends. Another host starts it after the failover delay.
 	Auto Failover = "auto"
@@ -34,22 +34,23 @@ func (f Failover) Exceeds(other Failover) bool {
 	return slices.Index(failovers, f) > max(0, slices.Index(failovers, other))
 }
 
-// AcceptPolicy puts a guest's new failover policy, Guest.WantedPolicy, in force. Only the guest's host proposes it, so
-// the policy never changes while that host is unreachable. If the new policy lets the host do less without a quorum,
-// the command confirms that the host has durably recorded that. If it lets the host do more, the host waits until the
-// command is applied.
+// AcceptPolicy puts a guest's new failover policy, Guest.WantedPolicy, in force. Only the guest's host proposes this
+// command, so the policy never changes while that host is unreachable. If the new policy lets the host do less without
+// a quorum, the host records the restriction on disk before it proposes the command. If the new policy lets the host do
+// more, the host keeps to the old policy until the command is applied.
 type AcceptPolicy struct {
 	Host  string `json:"host"`
 	Guest string `json:"guest"`
-	// Index is Guest.PolicyIndex as the host knew it.
+	// Index is the value of Guest.PolicyIndex that the proposing host saw. It identifies the policy change being
+	// accepted.
 	Index uint64 `json:"index"`
 }
 
 // OutlivesWaiting reports whether an instance of g may still be alive after the failover delay has elapsed.
 func (g Guest) OutlivesWaiting() bool { return g.Policy.Exceeds(Auto) }
 
-// Rights returns the failover policy by which the guest's host may act. Of Policy and WantedPolicy, that is the one
-// that lets the host do less without a quorum.
+// Rights returns the failover policy that the guest's host must follow now. It is whichever of the current policy
+// (Policy) and the pending policy (WantedPolicy) lets the host do less without a quorum.
 func (g Guest) Rights() Failover {
 	if g.Policy.Exceeds(g.WantedPolicy) {
 		return g.WantedPolicy
@@ -64,14 +65,15 @@ func (s State) Proves(proof Proof, host string, g Guest) bool {
 	case DelayElapsed:
 		return !g.OutlivesWaiting()
 	case FencedOff:
-		// The destination of a move gains the right to start the guest only after the move has finished.
+		// The destination host of a move may start the guest without a quorum only after the move has finished.
 		return g.Policy != Pinned || s.Moves[g.Name].To == host
 	}
 	return true
 }
 
-// FailoverOf returns the policy that g should have in this state, and the reason. Without a configured policy, that
-// is Auto if another server could take the guest, and otherwise Pinned, because stopping the guest would gain nothing.
+// FailoverOf returns the failover policy that guest g should have in this state, and the reason. If no policy is
+// configured, the result is Auto if another server could take the guest. Otherwise it is Pinned, because stopping a
+// guest that can run nowhere else would gain nothing.
 func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
 	if g.Failover != "" {
 		return g.Failover, "its definition sets it"
@@ -99,7 +101,7 @@ func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
 	switch {
 	case servers < 2:
 		return Pinned, "no other server runs its hypervisor"
-	case members >= servers: // also while partners share a server
+	case members >= servers: // this also applies while two guests of the redundancy group share a server
 		return Pinned, "its partners need all other servers"
 	case voters < 3:
 		return Pinned, "the other hosts are no quorum without its host"

@@ -17,7 +17,8 @@ const (
 	FaultPanic    FaultKind = "panic"    // the guest's kernel has panicked, so its host restarts it
 )
 
-// faultKinds gives each kind of fault its event, and the cause of the next start if the host ends the instance.
+// faultKinds maps each kind of guest fault to the event that records it, and to the cause that is recorded for the
+// restart if the host kills the guest for that fault.
 var faultKinds = map[FaultKind]struct {
 	event EventKind
 	text  string
@@ -50,7 +51,7 @@ type ReportFault struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-// LacksFault reports whether a ReportFault with f would be recorded for g.
+// LacksFault reports whether fault f is still missing from g's record, so that a ReportFault command would add it.
 func (g Guest) LacksFault(f Fault) bool {
 	return f.Epoch == g.Instance && f != g.Fault && (f.Replaced || g.faultCause() == "")
 }

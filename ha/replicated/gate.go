@@ -13,7 +13,8 @@ import (
 // each interrupt one of two partners, only the first passes. A command without Observations is checked against the
 // state alone.
 
-// Observations are what one host knew about the guests when it proposed a command.
+// Observations records whether the guests were able to trip their breakers, as seen by a host when it proposed a
+// command.
 type Observations struct {
 	// Index is the State.Index that the observing host had applied. The observations do not apply to instances that
 	// were created later.
@@ -21,13 +22,14 @@ type Observations struct {
 	Guests map[string]Ability `json:"guests"`
 }
 
-// Ability describes whether a guest is able to trip.
+// Ability describes whether a protection guest is able to trip, that is, to open its circuit breaker on a fault.
 type Ability struct {
-	// Obstacle is the reason why the guest is not known to be able to trip, or "" if it is known to be able.
+	// Obstacle explains why the guest cannot be relied on to trip its breaker. It is "" if the guest is known to work.
 	Obstacle string `json:"obstacle,omitempty"`
 	// Unable is true if the guest is known to be unable to trip. Interrupting it then takes no protection away.
 	Unable bool `json:"unable,omitempty"`
-	// External is true if the guest has a partner outside the site. ExternalObstacle is the Obstacle of that partner.
+	// External is true if the guest's redundant partner is a relay outside the site. ExternalObstacle explains why that
+	// relay cannot be relied on to trip, or is "".
 	External         bool   `json:"external,omitempty"`
 	ExternalObstacle string `json:"external_obstacle,omitempty"`
 }
@@ -48,8 +50,8 @@ func (o *Override) Covers(guest string) bool { return o != nil && slices.Contain
 type interruption struct {
 	action string // such as "stop main1"; "" for a command that never interrupts a guest
 	guests []string
-	// brief is true if each guest is interrupted for no longer than its budget, and one at a time. Otherwise all are
-	// interrupted at once.
+	// brief is true if the command interrupts the guests one at a time, each for no longer than its downtime budget.
+	// Otherwise the command interrupts all of them at once.
 	brief bool
 	// needsPartner is true if the command is also refused for a guest that is in no redundancy group.
 	needsPartner bool
@@ -80,7 +82,8 @@ func (s State) interruption(c Command) interruption {
 			action: "revoke the certificate of " + host,
 			guests: slices.DeleteFunc(s.guestsOn(host), func(g string) bool { return s.Guests[g].OutlivesWaiting() }),
 		}
-	case c.HoldDrill != nil && !s.Drill.On(): // otherwise the command renews a hold, or is refused
+	// only the start of a drill interrupts guests; during a drill, the command is a renewal or is refused
+	case c.HoldDrill != nil && !s.Drill.On():
 		d := Drill{Kind: c.HoldDrill.Kind, Target: c.HoldDrill.Target}
 		i := interruption{action: "run drill " + d.String(), guests: s.guestsOn(d.Target)}
 		if d.Kind == DrillMove || d.Kind == DrillFailover {
@@ -97,7 +100,8 @@ func (s State) guestsOn(host string) []string {
 	return slices.DeleteFunc(sortedKeys(s.Guests), func(g string) bool { return s.Guests[g].Owner != host })
 }
 
-// Gated reports whether c can interrupt a guest. Such a command is checked by State.Gate, and so needs Observations.
+// Gated reports whether command c can interrupt a guest. State.Gate checks that such a command leaves every bay
+// protected, so the proposing host must attach what it has observed about the guests (Observations).
 func (s State) Gated(c Command) bool { return s.interruption(c).action != "" }
 
 // Gate returns a refusal if c would leave a bay without a protection that is able to trip. If c.Force overrides that,
@@ -118,7 +122,8 @@ func (s State) Gate(c Command) (*Override, *Refusal) {
 			continue
 		}
 		r := s.unprotected(g, i, c.Observations)
-		if c.SetMaintenance != nil { // the leader's moves will have no Observations
+		// check the drain's moves now, because the leader proposes them later without observations of the guests
+		if c.SetMaintenance != nil {
 			r = cmp.Or(r, s.unprotected(g, i, nil))
 		}
 		if r == nil {
@@ -149,8 +154,8 @@ func (c Command) mayForce(by Requester) *Refusal {
 	return nil
 }
 
-// Unprotected returns the reason why interrupting the guest now, even briefly, would leave its bay unprotected, or "".
-// The source of a move calls it once more before it stops the guest.
+// Unprotected returns the reason why interrupting the guest now, even briefly, would leave the guest's bay unprotected,
+// or "". The source host of a move repeats this check just before it pauses the guest.
 func (s State) Unprotected(guest string, seen Observations) string {
 	if r := s.unprotected(s.Guests[guest], interruption{brief: true}, &seen); r != nil {
 		return r.Text
@@ -192,7 +197,8 @@ func (s State) unprotected(g Guest, i interruption, seen *Observations) *Refusal
 	return nil
 }
 
-// of returns what was observed of the current instance of g. If o is nil, the result has no obstacle.
+// of returns whether the current instance of guest g was observed to be able to trip. If o is nil, the result reports
+// no problem.
 func (o *Observations) of(g Guest) Ability {
 	if o == nil {
 		return Ability{}
@@ -225,8 +231,8 @@ func (s State) unavailable(p Guest) string {
 	return ""
 }
 
-// keepOverride records that command c has used --force to interrupt guests without a working partner. o is nil if it
-// has not.
+// keepOverride records that command c has used --force to interrupt guests that have no working redundant partner. o is
+// nil if the command did not need --force.
 func (s *State) keepOverride(c Command, o *Override) {
 	if o == nil {
 		return
@@ -246,7 +252,7 @@ func (s *State) keepOverride(c Command, o *Override) {
 	s.note(o.By, Event{Kind: EventGateForced, Guest: o.Guests[0], Text: o.Text})
 }
 
-// check refuses Observations that exceed the bounds of the state. o may be nil.
+// check returns a refusal if o is too large to be stored in the cluster state. o may be nil.
 func (o *Observations) check() *Refusal {
 	if o == nil {
 		return nil

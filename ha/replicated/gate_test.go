@@ -26,7 +26,7 @@ func (l *log) interrupting(guest, host string) map[string]Command {
 	}
 }
 
-// observing returns c as the user's command, with observations of main1 and main2 in the current state.
+// observing returns c as a command from the given user, with Observations of the guests main1 and main2 attached.
 func (l *log) observing(c Command, by Requester, main1, main2 Ability) Command {
 	c.Observations = &Observations{Index: l.state.Index, Guests: map[string]Ability{"main1": main1, "main2": main2}}
 	if c.HoldDrill != nil {
@@ -83,8 +83,8 @@ func containsAll(text string, parts ...string) bool {
 	return true
 }
 
-// Two hosts each see that both partners are able to trip, and each proposes to interrupt one. Their commands are
-// committed one after the other.
+// Two hosts each see that both guests of a redundant pair are able to trip, and each host proposes to interrupt one of
+// the guests. The two commands are committed one after the other.
 func TestConcurrentCommandsDoNotInterruptBothPartners(t *testing.T) {
 	for _, first := range []string{"move", "stop", "restart", "pause", "drill move", "drill failover", "drill power"} {
 		for then := range runningPartners(t).interrupting("main2", "b") {

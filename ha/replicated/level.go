@@ -134,8 +134,9 @@ func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 		return refuse(NotAllowed, "host %s supports only feature level %d: update it before the site is raised to %d",
 			host, least, c.Level)
 	}
-	// Check the proposing leader separately. LeastLevel ignores a host that was removed from the site, but such a host
-	// may still lead and apply commands.
+	// Also check that the leader that proposed this command supports the new feature level. The check above covers only
+	// current members of the site, but a host that was removed from the site may still be the Raft leader and apply
+	// commands.
 	if own, known := s.Hosts[by.Name]; known && own.Level < c.Level {
 		return refuse(NotAllowed, "host %s supports only feature level %d and cannot propose a higher level",
 			by.Name, own.Level)
@@ -145,7 +146,8 @@ func (s *State) setLevel(c SetLevel, by Requester) *Refusal {
 	return nil
 }
 
-// LeastLevel returns the highest feature level that all members support, and a member that supports no higher level.
+// LeastLevel returns the highest feature level that every host of the site supports, and the name of a host that
+// supports no higher feature level.
 func (s State) LeastLevel() (level int, host string) {
 	for _, name := range sortedKeys(s.Hosts) {
 		if h := s.Hosts[name]; h.Service != Removed && (host == "" || h.Level < level) {

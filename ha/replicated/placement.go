@@ -7,9 +7,9 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Redundant partners run on different hosts whenever they can. Two protections on one server are still better than one,
-// so a guest may be placed on its partner's host if no other server can take it, unless Config.KeepApart forbids that.
-// Package plan later separates the partners again.
+// The two guests of a redundant pair (partners) run on different hosts whenever they can. Two protections on one server
+// are still better than a single protection. So a guest may be placed on its partner's host if no other server can take
+// the guest, unless Config.KeepApart forbids that. Package plan later moves the two guests apart again.
 
 // canStart returns a refusal unless a new instance of g may start on the host that c names.
 func (s State) canStart(g Guest, c Assign) *Refusal {
@@ -26,8 +26,8 @@ func (s State) canStart(g Guest, c Assign) *Refusal {
 	return nil
 }
 
-// canRestartOn returns a refusal unless host may replace its instance of g. A partner on the host is no obstacle.
-// A draining host restarts the guest only if no other server could start it.
+// canRestartOn returns a refusal unless host may restart guest g locally. The restart is allowed even if g's redundant
+// partner runs on the same host. A draining host restarts the guest only if no other server could start it.
 func (s State) canRestartOn(host string, g Guest) *Refusal {
 	h := s.Hosts[host]
 	if h.Service != Draining || s.startsElsewhere(g, host) {
@@ -38,7 +38,8 @@ func (s State) canRestartOn(host string, g Guest) *Refusal {
 	return s.hasMemory(h, g)
 }
 
-// startsElsewhere reports whether the state allows g to start on a host other than but.
+// startsElsewhere reports whether the cluster state allows g to start on any host except the host named by the argument
+// but.
 func (s State) startsElsewhere(g Guest, but string) bool {
 	for name, h := range s.Hosts {
 		if name != but && h.offers(g) && g.diskAllows(name) == nil && s.canTake(name, g) == nil {
@@ -49,7 +50,8 @@ func (s State) startsElsewhere(g Guest, but string) bool {
 }
 
 // canTake returns a refusal unless host is a server in service that has the hypervisor, the memory and the CPUs for g.
-// If the site keeps partners apart, the host must not run a partner of g.
+// If the configuration forbids redundant guests on one host, the host must not run another guest of g's redundancy
+// group.
 func (s State) canTake(host string, g Guest) *Refusal {
 	h, ok := s.Hosts[host]
 	if !ok {
@@ -128,7 +130,8 @@ func (s State) mayMoveBeside(g Guest, to string, by Requester) *Refusal {
 	return nil
 }
 
-// PartnerOn returns the name of a partner of g that may have an instance on the host, or "" if there is none.
+// PartnerOn returns the name of another guest of g's redundancy group that may have an instance on the host, or "" if
+// there is none.
 func (s State) PartnerOn(host string, g Guest) string {
 	for _, p := range s.partners(g) {
 		if _, there := p.MayRun[host]; there {

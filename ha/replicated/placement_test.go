@@ -78,8 +78,8 @@ func TestPlacementOfPartners(t *testing.T) {
 	}
 }
 
-// The configuration may be changed to forbid partners on one host while two partners already share one. If one of them
-// crashes, it must still be restarted there.
+// The configuration may be changed to forbid both guests of a redundant pair on one host while such a pair already
+// shares a host. If one of the two guests crashes, it must still be restarted on that host.
 func TestPartnerRestartsOnSharedHost(t *testing.T) {
 	l := site(t).place("main2", "b")
 	l.do(asHost("w"), Command{Assign: &Assign{Guest: "main1", To: "b", BesidePartner: true}})

@@ -9,12 +9,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// storedClaim is a host's right to start a guest without a quorum, as stored on its disk.
+// storedClaim is a host's permission to start a guest without a quorum, as stored on the host's disk.
 type storedClaim struct {
 	agent.Claim
-	// void is true if an operator has confirmed that the host is off, which invalidates the claim. A real operator must
-	// then keep the host off until it can reach a quorum, but the simulated one does not. Only the host's search for
-	// another instance (agent.Probe) then keeps the guest from running twice.
+	// void is true if an operator has confirmed that the host is off, which invalidates the host's permission to start
+	// the guest. A real operator must then keep the host off until it can reach a quorum, but the simulated operator
+	// does not. Only the host's search for another instance (agent.Probe) then keeps the guest from running twice.
 	void bool
 }
 
@@ -25,7 +25,8 @@ func (h *host) loadClaims() (list []agent.Claim) {
 	return list
 }
 
-// storeClaim writes or removes a claim. A failed write may have reached the disk or not.
+// storeClaim simulates writing or deleting a host's permission to start a guest without a quorum. A failed write may or
+// may not have reached the disk.
 func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
 	h, w := d.h, d.h.w
 	d.after(w.often(10*time.Millisecond, 2*time.Second), func() {
@@ -47,7 +48,8 @@ func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
 	})
 }
 
-// listenTime is how long a daemon listens on the station bus, in true time.
+// listenTime is how long a daemon listens on the station bus for another instance of a guest, measured on the
+// simulator's global clock.
 const listenTime = 2 * time.Second
 
 // probe looks for another instance of a guest. It listens on the station bus and asks the other hosts.
@@ -86,7 +88,7 @@ func (d *daemon) probe(a agent.Probe, end func()) {
 	listen()
 }
 
-// startAlone creates an instance without a quorum, on the strength of the host's stored claim.
+// startAlone simulates starting a guest on a host that has no quorum but has stored permission for such a start.
 func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 	h, w, c := d.h, d.h.w, a.Claim
 	answer := func(err string) {
@@ -120,7 +122,8 @@ func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 	}
 }
 
-// voidClaims records that an operator has confirmed that the named host is off.
+// voidClaims invalidates the named host's stored permissions to start guests without a quorum, because an operator has
+// confirmed that the host is off.
 func (w *World) voidClaims(name string) {
 	for _, h := range w.hosts {
 		for guest, c := range h.claims {
@@ -131,7 +134,7 @@ func (w *World) voidClaims(name string) {
 	}
 }
 
-// blackout cuts the power of all hosts. h returns first, and the others much later.
+// blackout cuts the power of all hosts. Host h boots again first, and the other hosts much later.
 func blackout(w *World, h *host) {
 	for _, o := range w.hosts {
 		o.powerOff("blackout")
@@ -170,26 +173,29 @@ func busDown(w *World, h *host) {
 	h.busDownUntil = max(h.busDownUntil, w.now+w.between(time.Second, 20*time.Second))
 }
 
-// readOnlyDisk makes a host's disk reject changes of its claims for a while.
+// readOnlyDisk injects a disk fault: for a while, the host cannot change its stored permissions to start guests without
+// a quorum.
 func readOnlyDisk(w *World, h *host) {
 	h.readOnly = max(h.readOnly, w.now+w.between(time.Second, 20*time.Second))
 }
 
-// claimBook is the checker's record of the hosts' rights to start guests without a quorum. Its maps are keyed by
-// machine and guest, and hold times on the simulator's global clock.
+// claimBook holds the timers with which the checker verifies that hosts start guests without a quorum in time. Its maps
+// are keyed by machine and guest, and hold times on the simulator's global clock.
 type claimBook struct {
-	idle      map[[2]string]time.Duration // since when a host could have started a guest from its claim
-	unclaimed map[[2]string]time.Duration // since when a host could have stored a claim
-	twice     map[[2]string]time.Duration // since when a host could have noticed that its instance is a second one
+	idle map[[2]string]time.Duration // since when a host could have started the guest without a quorum
+	// since when a host could have stored its permission to start the guest without a quorum
+	unclaimed map[[2]string]time.Duration
+	// since when a host could have noticed that the guest also runs on another host
+	twice map[[2]string]time.Duration
 }
 
 func newClaimBook() claimBook {
 	return claimBook{map[[2]string]time.Duration{}, map[[2]string]time.Duration{}, map[[2]string]time.Duration{}}
 }
 
-// createdAlone checks a start without a quorum. The machine must itself have stored the right to that start (the
-// claim), and the cluster state must still grant that right. A claim that an operator's confirm-off has invalidated
-// must not be used while the guest has long been running elsewhere.
+// createdAlone checks that a host was allowed to start a guest without a quorum. The same machine must have stored the
+// permission for that start, and the cluster state must still grant the permission. If an operator's confirm-off
+// command has invalidated the permission, the host must not use it while the guest has long been running elsewhere.
 func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 	rebooted := claim.Boot != p.h.boot()
 	if rebooted {
@@ -211,8 +217,9 @@ func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 	}
 }
 
-// claimHolds checks every stored right (claim) with which a host could start a guest after a reboot: the cluster state
-// must allow for that start. Otherwise the guest could run twice, even if this run never reboots the host.
+// claimHolds checks that the cluster state still grants every stored permission with which a host could start a guest
+// without a quorum after a reboot. An outdated permission could make the guest run twice, so it is an error even if
+// this simulation never reboots the host.
 func (c *checker) claimHolds(h *host, claim storedClaim) {
 	usable := claim.Policy == replicated.Pinned || h.on && claim.Boot == h.boot()
 	if claim.void || !usable || !slices.Contains(claim.Hardware, h.machine) {
@@ -240,7 +247,7 @@ func (c *checker) claims(h *host) {
 	works := h.up() && c.w.now > h.edge+t.Lease && h.d.slow == 0 &&
 		c.w.now > max(h.d.holds, h.busDownUntil, h.readOnly)
 	leased := c.w.now < c.lease[h.machine]
-	const slack = 8 * time.Second // for the slowest jobs, scans and writes, and a repetition
+	const slack = 8 * time.Second // allows for the slowest simulated jobs, process scans and disk writes, and one retry
 	for _, name := range siteGuests {
 		within := func(book map[[2]string]time.Duration, due bool, limit time.Duration, what string) {
 			k := [2]string{h.machine, name}

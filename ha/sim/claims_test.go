@@ -7,9 +7,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Each script runs on two servers and a witness, where main1 is pinned by default. h is the host of main1.
+// Each scenario runs on two servers and a witness, where the guest main1 has the failover policy "pinned" by default. h
+// is the host of main1.
 func TestGuestRunsWithoutQuorum(t *testing.T) {
-	// runsOn checks after d that main1 runs exactly on the given machines.
+	// runsOn checks, after the duration d, that the guest main1 runs on the given machines and on no others.
 	runsOn := func(w *World, d time.Duration, hosts ...*host) {
 		w.after(d, func() {
 			list := w.check.running("main1")
@@ -104,7 +105,8 @@ func TestGuestRunsWithoutQuorum(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			for _, seed := range []uint64{2, 4, 6, 8} { // these sites let partners share a server
+			// these seeds generate sites that allow both guests of a redundant pair on one server
+			for _, seed := range []uint64{2, 4, 6, 8} {
 				w := New(Options{Seed: seed, Servers: 2, Fences: true, Script: func(w *World) {
 					w.isolated["main1"] = tt.policy
 					w.after(15*time.Second, func() { tt.script(w, w.check.running("main1")[0].h) })

@@ -17,8 +17,8 @@ type holder struct {
 	frozen    bool
 	held      []func()
 	scanning  bool
-	slowUntil time.Duration // true time until which a scan is delayed
-	scannedAt time.Duration // true time at which the last scan listed the processes
+	slowUntil time.Duration // time on the simulator's global clock until which listing the processes is delayed
+	scannedAt time.Duration // time on the simulator's global clock at which the processes were last listed
 }
 
 // works reports whether the process that holds the watchdog exists and is not stalled.
@@ -45,8 +45,8 @@ func (k *holder) thaw() {
 	}
 }
 
-// step carries out what agent.Holder decides, such as a pet or a kill, and schedules the next step. scanned is true
-// directly after the host's processes were listed.
+// step runs the simulated watchdog holder process once: it pets the watchdog or kills guests as agent.Holder decides,
+// and schedules the next step. scanned is true directly after the host's processes were listed.
 func (k *holder) step(scanned bool) {
 	h, w := k.h, k.h.w
 	v := k.state.Decide(h.clock())
@@ -113,18 +113,20 @@ func (k *holder) scan() {
 
 // holderClient is the daemon's connection to the process that holds the watchdog. It models appliance/daemon/fencing.
 type holderClient struct {
-	newest      agent.Permit // the agent's last permit
-	permit      agent.Permit // the holder's last permit, which a new holder inherits
-	petted      agent.WatchdogPetted
-	unanswered  time.Duration // true time of the oldest permit without a response, or 0
+	newest agent.Permit // the agent's last permit
+	// the lease status last sent to the watchdog holder process; a replacement process inherits it
+	permit agent.Permit
+	petted agent.WatchdogPetted
+	// global simulator time of the oldest lease status that the watchdog holder process has not answered, or 0
+	unanswered  time.Duration
 	allowed     time.Duration // the longest watchdog timeout that the last lease allowed
 	keptTimeout time.Duration // the timeout that the watchdog kept instead of the requested one, or 0
-	hasDevice   bool          // the daemon keeps the watchdog open, so it may kill the holder
-	starts      int           // starts that hold the start lock
+	hasDevice   bool          // the daemon also has the watchdog device open, so it may safely kill the watchdog holder process
+	starts      int           // number of guest starts in progress, each of which holds the start lock
 }
 
-// renew simulates the goroutine that sends the newest permit to the process that holds the watchdog. It starts that
-// process if none runs, and replaces one that does not respond.
+// renew simulates the daemon's goroutine that sends the newest lease status (agent.Permit) to the process that holds
+// the watchdog. It starts that process if none is running, and replaces the process if it does not respond.
 func (d *daemon) renew(p agent.Permit) {
 	h, w := d.h, d.h.w
 	if d.newest = p; p.MaxTimeout != 0 {
@@ -180,14 +182,15 @@ func stallHolderFor(w *World, h *host, t time.Duration) {
 	}
 }
 
-// daemonStaysDown ends a daemon for longer than the failover delay, as a broken file would.
+// daemonStaysDown injects a fault: it kills the daemon of host h and restarts it only 10 to 25 seconds later, which is
+// longer than the failover delay. This simulates a daemon that cannot start, for example because of a corrupt file.
 func daemonStaysDown(w *World, h *host) {
 	h.endDaemon()
 	w.after(w.between(10*time.Second, 25*time.Second), h.startDaemon)
 }
 
-// maybeStallStart sometimes partitions a host whose daemon has checked the lease for a start. It returns how long the
-// start then stalls before it creates the process.
+// maybeStallStart sometimes injects a fault between the daemon's check of its lease and the creation of a guest's
+// process: the host is cut off from the network, and the start stalls. It returns the duration of the stall.
 func (w *World) maybeStallStart(d *daemon) time.Duration {
 	if !w.faulty() || !w.chance(w.eager) {
 		return 0

@@ -33,7 +33,8 @@ func (c *checker) testIfLost() {
 
 var engineer = replicated.Requester{Name: "engineer", Role: "ENGINEER"}
 
-// varySite gives the servers little memory, and the guests random failover policies and local disks.
+// varySite changes the simulated site at random: the servers get little memory, and the guests get random failover
+// policies and local disks.
 func (w *World) varySite() {
 	state := w.log.state()
 	c := w.settings(state.Config.Revision, w.Timing)
@@ -67,12 +68,13 @@ func (w *World) varyReplicas() {
 	}
 }
 
-// askAndCut asks the leader about a random host, cuts that host's power, and schedules the comparisons.
+// askAndCut asks the leader to predict the effect of losing a random host. It then cuts that host's power, and
+// schedules checks that compare the prediction with what happens.
 func (c *checker) askAndCut() {
 	w, lost := c.w, pick(c.w, c.w.hosts)
 	leader, before := w.log.leader, w.log.state()
 	if leader == nil || leader.d == nil || len(before.Moves) > 0 {
-		c.done = true // the outcome of a move in progress depends on the moment of the loss
+		c.done = true // skip the test: the outcome of a move in progress depends on exactly when the host fails
 		return
 	}
 	f := leader.d.agent.Facts(leader.clock())
@@ -100,7 +102,8 @@ func (c *checker) askAndCut() {
 	w.after(end, func() { c.done = true })
 }
 
-// compareFate checks a guest against its predicted fate. asked is State.Index at the time of the prediction.
+// compareFate checks that a host's failure affected a guest as plan.IfLost predicted. asked is State.Index at the time
+// of the prediction.
 func (c *checker) compareFate(fate plan.Fate, lost string, asked uint64) {
 	state := c.w.log.state()
 	startedOn := ""

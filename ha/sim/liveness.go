@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// restartWhenSilent is the silence after which every simulated guest is restarted.
+	// restartWhenSilent is how long a simulated guest may give no sign of life before its host restarts it.
 	restartWhenSilent = time.Second
 	// bootTime is how long a guest is silent after a cold start.
 	bootTime = 2 * time.Second

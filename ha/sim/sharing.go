@@ -7,9 +7,9 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// checkSharing checks an accepted command that brings a guest to its partner's host. The site must allow that, and
-// there must be a need: the leader chose that host for a start, the guest's host is draining or failing, or a user
-// has no other server to move the guest to.
+// checkSharing checks an accepted command that puts both guests of a redundant pair on one host. The configuration must
+// allow that, and one of three reasons must apply: the leader chose that host for a start, the guest's current host is
+// draining or failing, or a user has no other server to move the guest to.
 func (c *checker) checkSharing(before replicated.State, cmd replicated.Command) {
 	var g replicated.Guest
 	to, needed := "", false
@@ -37,8 +37,8 @@ func (c *checker) checkSharing(before replicated.State, cmd replicated.Command) 
 	c.w.Stats.Shares++
 }
 
-// notSeparated describes partners that run on one host, or returns "". After the last fault, at least two healthy
-// servers are in service, so partners must end up apart.
+// notSeparated describes a redundant pair of guests that runs on one host, or returns "" if there is none. After the
+// last injected fault, at least two healthy servers are in service, so every pair must end up on different hosts.
 func (c *checker) notSeparated() string {
 	for _, h := range c.w.hosts {
 		seen := map[string]string{} // by group

@@ -79,7 +79,8 @@ func (e Evidence) Observations(maxAge time.Duration) replicated.Observations {
 	return o
 }
 
-// Unable returns the reason why no partner protects the guest's bay while the guest is paused for a move, or "".
+// Unable returns the reason why the guest's bay would have no working redundant protection while the guest is paused
+// for a move, or "" if it would have one.
 func (e Evidence) Unable(guest string) string {
 	return e.State.Unprotected(guest, e.Observations(deadline.Forever))
 }

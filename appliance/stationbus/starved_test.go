@@ -83,8 +83,8 @@ func ip(t *testing.T, commands string) {
 	}
 }
 
-// A host with all cores busy may report a partner's state as unknown, but it must never report a punctual partner as
-// late. `make test-long ONLY=speed` runs this test for a minute.
+// A host with all cores busy may report the streams of a guest's redundant partner as unknown, but it must never report
+// streams as late that are on time. `make test-long ONLY=speed` runs this test for a minute.
 func TestSpeedStarvedIsNotDead(t *testing.T) {
 	ip(t, `link add br0 type bridge stp_state 0 forward_delay 0
 		link set br0 up

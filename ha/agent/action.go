@@ -28,7 +28,8 @@ type GrantLease struct {
 	Host    string
 	AskedAt time.Duration
 	Index   uint64
-	// Terms must reach the requesting host as LeaseReply.Terms.
+	// Terms are the conditions of the granted lease. The daemon must deliver them to the requesting host as
+	// LeaseReply.Terms.
 	Terms Terms
 }
 

@@ -17,8 +17,8 @@ type Config struct {
 	Timing Timing
 	// Boot is the ID of this machine's current boot. See replicated.AdmitBoot.
 	Boot string
-	// Claims are the rights to start guests without a quorum that are stored on this host's disk. A claim that could
-	// not be read has only its Guest set.
+	// Claims are the permissions to start guests without a quorum that are stored on this host's disk. An entry that
+	// could not be read from the disk has only its Guest set.
 	Claims []Claim
 	// Fences is true if the site has fence devices. Only then does a Fence action produce a FenceResult.
 	Fences bool

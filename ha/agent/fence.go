@@ -118,8 +118,8 @@ func (a Agent) StillFenced(f Fence) bool {
 	return a.leader.leads && f.Term == a.leader.term && f.AskedAt >= a.leader.since && !(granted && at >= f.AskedAt)
 }
 
-// waitsForProof reports whether g could start elsewhere, or its move could finish, if its instance on an unreachable
-// host were proved dead.
+// waitsForProof reports whether guest g is blocked only because its instance on an unreachable host may still be alive.
+// With proof that the instance is dead, g could start elsewhere, or g's move could finish.
 func (s *step) waitsForProof(g replicated.Guest) bool {
 	if _, moving := s.state.Moves[g.Name]; moving {
 		return true

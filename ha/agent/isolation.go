@@ -31,9 +31,9 @@ type marking struct {
 }
 
 // followPolicy sets or clears the marker that lets an instance run without a lease, as the guest's failover policy
-// demands, and accepts a changed policy. If the new policy lets this host do less, the host accepts it only once the
-// marker and the stored claim certainly match it, and only while it holds a lease. Without a lease, the failover delay
-// might already have elapsed while the instance is still alive.
+// demands, and accepts a changed policy. A policy that lets this host do less is accepted only once the marker and the
+// stored permission to start the guest without a quorum are known to match that policy. The host must also hold a
+// lease. Without a lease, the failover delay might already have elapsed while the instance is still alive.
 func (s *step) followPolicy(c Observed) {
 	g, known := s.state.Guests[c.Guest]
 	if !known || g.MayRun[s.cfg.Self] != c.Epoch {

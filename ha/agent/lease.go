@@ -65,9 +65,9 @@ func (s *step) leaseReply(e LeaseReply) {
 	}
 }
 
-// renewPermit emits the Permit to pet the watchdog whenever it changes, and on every tick, which shows the watchdog's
-// holder process that the daemon is alive. The Permit omits a new lease until the instances have been listed once, and
-// while instances that lost an earlier lease are alive.
+// renewPermit sends this host's lease status (a Permit) to the process that pets the watchdog. It does so whenever the
+// status changes, and on every tick to show that the daemon is alive. A new lease is withheld until the guest instances
+// have been listed once, and for as long as instances from an expired lease are still alive.
 func (s *step) renewPermit(tick bool) {
 	p, t := s.watchdog.permit, s.lease.timing
 	if s.leased(s.now) && !s.lease.lapsed && s.local.seen {

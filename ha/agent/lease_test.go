@@ -8,8 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// Once the last lease that the watchdog's holder process knows of has ended, that process may pet the watchdog without
-// a lease.
+// The process that pets the watchdog may pet it without a lease, but only after the end of the last lease that the
+// daemon has passed to that process.
 func TestStartEndsWithTheLeaseThatTheHolderKnows(t *testing.T) {
 	b := newBench(t, site(t), "a")
 	b.step(1*s, GuestsObserved{Asked: 1 * s})

@@ -159,8 +159,8 @@ func (s *step) leaveUnfit(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: "it could not be started here: " + why, StartFailed: true})
 }
 
-// leave reports to the cluster that this host has no instance of g and will not create one. It waits while the guest
-// has a process here, or the host still has a stored right to start it without a quorum.
+// leave reports to the cluster that this host has no instance of g and will not create one. The report is delayed while
+// the guest has a process here, or while the host still has stored permission to start the guest without a quorum.
 func (s *step) leave(g replicated.Guest, why string) {
 	s.reportStopped(g, replicated.ReportStopped{Reason: why})
 }

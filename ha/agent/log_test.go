@@ -22,8 +22,8 @@ var (
 	engineer = replicated.Requester{Name: "emil", Role: "ENGINEER"}
 )
 
-// site returns a site with the witness w and the servers a, b and c, each with memory for four guests. The guests
-// main1 and main2 are partners. No guest runs yet.
+// site returns a site with the witness w and the servers a, b and c, each with memory for four guests. The guests main1
+// and main2 form a redundant pair. No guest runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: replicated.NewState()}
 	l.configure(replicated.SetConfig{
@@ -81,10 +81,10 @@ func (l *log) setTiming(change func(*Timing)) *log {
 	return l
 }
 
-// terms returns the terms of a lease under the site's timing.
+// terms returns the conditions of a lease that is granted under the site's current timing settings.
 func (l *log) terms() Terms { return DefaultTiming().With(l.state.Config.Timing).Terms() }
 
-// stepAndPet calls Step, and then confirms each watchdog pet and each write of a claim file that the agent has asked
+// stepAndPet calls Step, and then confirms each watchdog pet and each disk write (StoreClaim) that the agent has asked
 // for, as if the hardware responded immediately.
 func stepAndPet(a Agent, now time.Duration, e Event) (Agent, []Action) {
 	a, actions := Step(a, now, e)

@@ -204,8 +204,9 @@ func (s *step) answerStops() {
 }
 
 // mayStop responds to a migration process that asks to stop the guest for the switchover, and reports whether it has
-// responded. It permits the stop only if the lease lasts for the guest's whole blackout budget, so that it cannot
-// expire during the switchover. Otherwise it requests a new lease, and the process keeps copying memory meanwhile.
+// responded. The stop is allowed only if the host's lease outlasts the guest's whole blackout budget, so that the lease
+// cannot expire during the switchover. Otherwise mayStop requests a new lease, and the migration process keeps copying
+// memory meanwhile.
 func (s *step) mayStop(id string, gt gateway) bool {
 	m, ok := s.state.FindMove(id)
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]

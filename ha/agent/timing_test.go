@@ -30,8 +30,9 @@ func TestFailoverDelayCoversDrift(t *testing.T) {
 		for _, lease := range []time.Duration{3 * time.Second, time.Second + 1} {
 			timing := Timing{Lease: lease, WatchdogTimeout: 4 * time.Second, ResetTime: 2 * time.Second, DriftPPM: ppm}
 			slow, fast := 1-float64(ppm)/1e6, 1+float64(ppm)/1e6
-			dead := float64(timing.undrifted()) / slow       // true time until the last instance is dead
-			waited := float64(timing.FailoverDelay()) / fast // true time that the leader waits
+			// real time, as opposed to a host's drifting clock, until the last guest instance is dead
+			dead := float64(timing.undrifted()) / slow
+			waited := float64(timing.FailoverDelay()) / fast // real time that the leader waits before a failover
 			if waited < dead*(1-1e-12) {
 				t.Errorf("at %d ppm the leader waits %v, but instances may live %v",
 					ppm, time.Duration(waited), time.Duration(dead))

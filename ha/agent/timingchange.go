@@ -29,7 +29,8 @@ type Terms struct {
 	MaxWatchdogTimeout time.Duration `json:"max_watchdog_timeout_ns"`
 }
 
-// Terms returns the terms of a lease under t for a host whose watchdog follows t.
+// Terms returns the conditions of a lease under the timing settings t, for a host whose watchdog already has the
+// timeout that t specifies.
 func (t Timing) Terms() Terms {
 	return Terms{Timing: t.Replicated(), MaxWatchdogTimeout: t.WatchdogTimeout}
 }
@@ -114,7 +115,7 @@ type watchdogView struct {
 	// guards is the end of the latest lease under which the watchdog was petted. After that time, the process that
 	// holds the watchdog may pet it without a lease, and with a timeout that the leader has not allowed for.
 	guards time.Duration
-	// permit is the last Permit that was emitted.
+	// permit is the lease status that the agent last sent to the process that pets the watchdog.
 	permit Permit
 }
 

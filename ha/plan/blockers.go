@@ -14,7 +14,8 @@ type Reason struct {
 	Text string `json:"text"`
 	// Help describes what the operator can do. It is "" if no action is needed.
 	Help string `json:"help,omitempty"`
-	// Transient is true if the obstacle clears without operator action, for example a partner's move.
+	// Transient is true if the obstacle to a move goes away without operator action. An example is a move of the
+	// guest's redundant partner that is still in progress.
 	Transient bool `json:"transient,omitempty"`
 	// Overridable is true if an explicit request to move this guest to this host overrides the reason.
 	Overridable bool `json:"overridable,omitempty"`
@@ -217,8 +218,8 @@ func (p pair) movingPartner() *Move {
 	return nil
 }
 
-// stoppedPartner returns one of the guest's redundant partners if none of them runs. It returns nil if the drain of the
-// guest's host was forced.
+// stoppedPartner returns another guest of this guest's redundancy group if no other guest of the group is running. It
+// returns nil if the drain of the guest's host was forced.
 func (p pair) stoppedPartner() *Guest {
 	runs := func(o *Guest) bool {
 		return o.WantRunning && slices.Contains(o.On, o.Owner) && !o.Paused && !o.Restarting

@@ -13,7 +13,7 @@ const (
 const (
 	CauseDrain      Cause = "drain"      // the guest's host is being taken out of service
 	CauseEvacuation Cause = "evacuation" // the guest's host is failing
-	CauseSeparate   Cause = "separate"   // the guest shares its host with a partner
+	CauseSeparate   Cause = "separate"   // the guest is moved because its redundant partner runs on the same host
 	CauseRestore    Cause = "restore"    // the guest returns after a drain or an evacuation
 	CauseRelieve    Cause = "relieve"    // the guest's host is overloaded
 	CauseSpread     Cause = "spread"     // the load is evened out between hosts

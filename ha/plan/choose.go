@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// Weights of the terms in a host's cost. The package comment explains their ranking.
+// The weights that add up to the cost of placing a guest on a host. The package comment explains their ranking.
 const (
 	costFailing      = 10_000
 	costUnfit        = 5_000 // the guest failed to start on the host
 	costRefuses      = 5_000 // the host's daemon would refuse the move
-	costShared       = 3_000 // a partner of the guest runs on the host
+	costShared       = 3_000 // another guest of the same redundancy group runs on the host
 	costDegraded     = 1_000
 	costNotPreferred = 100
 	costUnknown      = 40 // the host's health is unknown

@@ -20,7 +20,7 @@ type Facts struct {
 	// If it is nil, there is no delay.
 	RetryPause func(tries int) time.Duration
 	Automation Automation
-	// KeepApart is true if the site forbids partners to share a host.
+	// KeepApart is true if the configuration forbids running two guests of one redundancy group on the same host.
 	KeepApart bool
 	// Leader is the name of the leader, which cannot power itself off. It is "" if no leader is known.
 	Leader string
@@ -116,7 +116,8 @@ type Guest struct {
 	Replicated bool
 	// Unable is the reason why the guest is not able to trip, or "" if it is.
 	Unable string
-	// Outside is true if the guest has a partner outside the site. OutsideUnable is like Unable for that partner.
+	// Outside is true if the guest's redundant partner is a relay outside the site. OutsideUnable is the reason why
+	// that relay cannot be relied on to trip, or "".
 	Outside       bool
 	OutsideUnable string
 }

@@ -16,7 +16,7 @@ type Proposal struct {
 	To        string    `json:"to"`
 	// Reason explains the proposal to operators.
 	Reason string `json:"reason"`
-	// BesidePartner is true if a partner from the guest's redundancy group runs on To.
+	// BesidePartner is true if the destination host, To, already runs another guest of the same redundancy group.
 	BesidePartner bool `json:"beside_partner,omitempty"`
 	// Mode is Act if the leader carries out the proposal, and Advise if an operator decides.
 	Mode Mode `json:"mode"`
@@ -159,8 +159,8 @@ func (s *site) mustEmpty(h *place) (why Situation, text string) {
 	return Evacuate, fmt.Sprintf("%s: host %s is %s", Evacuate, h.Name, h.Health.String())
 }
 
-// byEvacuationPriority compares two guests of a failing host. Guests without a running partner come
-// first, then guests with less memory, which move faster.
+// byEvacuationPriority determines the sequence in which two guests leave a failing host. Guests without a running
+// redundant partner come first, then guests with less memory, which move faster.
 func (s *site) byEvacuationPriority(a, b *Guest) int {
 	alone := func(g *Guest) int {
 		for _, o := range s.groups[g.Group] {

@@ -140,7 +140,8 @@ func down(guest string) func(*Facts) {
 	return func(f *Facts) { g := f.guest(guest); g.Owner, g.On, g.Settled = "", nil, false }
 }
 
-// ownCPUs gives both partners CPUs of their own, and every host the given number of guest CPUs.
+// ownCPUs gives dedicated CPUs to both guests of the redundant pair, and gives every host the given number of CPUs for
+// guests.
 func ownCPUs(guest, host int) func(*Facts) {
 	return func(f *Facts) {
 		f.guest("main1").OwnCPUs, f.guest("main2").OwnCPUs = guest, guest

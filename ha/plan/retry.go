@@ -43,8 +43,8 @@ func (p pair) cancelled() bool {
 	return m.Cause.Automatic() && m.EndSeen && p.Now-m.Ended < p.Automation.restoreAfter()
 }
 
-// exposed reports whether it is risky to leave the guest where it is: its host is failing, or is in service and also
-// runs the guest's redundant partner.
+// exposed reports whether it is risky to leave the guest on its current host. That is so if the host is failing, or if
+// the host is in service and also runs the guest's redundant partner.
 func (p pair) exposed() bool {
 	owner := p.places[p.g.Owner]
 	return owner != nil &&

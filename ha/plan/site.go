@@ -124,12 +124,12 @@ func (p pair) freeCPUs() int {
 	return free
 }
 
-// takesApart reports whether the host can take the guest now and runs none of its partners.
+// takesApart reports whether the host can take the guest now and runs no other guest of the same redundancy group.
 func (p pair) takesApart() bool {
 	return p.partner() == nil && p.refuses() == "" && !p.blocked(hostRules)
 }
 
-// partner returns a partner of the guest that is on the host, or nil.
+// partner returns another guest of the same redundancy group that is on the candidate host, or nil.
 func (p pair) partner() *Guest {
 	if p.g.Group == "" {
 		return nil

@@ -157,7 +157,7 @@ func (s *State) canLeave(g Guest, c BeginMove) *Refusal {
 	if g.Paused() {
 		return isPaused(g)
 	}
-	// Two partners never move at the same time, even with --force.
+	// Two guests of one redundancy group never move at the same time, even with --force.
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {
 			return refuse(PartnerMoving,

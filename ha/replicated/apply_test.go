@@ -21,8 +21,8 @@ var (
 	engineer = Requester{Name: "emil", Role: "ENGINEER"}
 )
 
-// site returns a site with the witness w and the servers a, b and c, each with memory for four guests. The guests
-// main1 and main2 are partners. No guest runs yet.
+// site returns a site with the witness w and the servers a, b and c, each with memory for four guests. The guests main1
+// and main2 form a redundant pair. No guest runs yet.
 func site(t testing.TB) *log {
 	l := &log{t: t, state: NewState()}
 	l.configure(settings("site", server("a"), server("b"), server("c"), HostSpec{Name: "w", Role: Witness}))

@@ -61,7 +61,8 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 		others := slices.DeleteFunc(slices.Clone(h.PreviousBoots), func(boot string) bool { return boot == c.Boot })
 		h.PreviousBoots = append(others, h.Boot)
 		h.PreviousBoots = h.PreviousBoots[max(0, len(h.PreviousBoots)-maxFormerBoots):]
-		// the host's feature level is unknown until it reports it, because it may have booted another release
+		// The host may have booted another release, so its feature level is unknown until the host reports the level
+		// again.
 		h.Level = 0
 	}
 	if s.Drill.Runner == c.Host && !h.SameMachine(c.Hardware) {

@@ -190,9 +190,9 @@ const (
 	AlreadyExists         Code = "already-exists"         // the guest already runs on that host
 	Moving                Code = "moving"                 // the guest is being moved
 	NotInService          Code = "not-in-service"         // the host takes no guests
-	AntiAffinity          Code = "anti-affinity"          // a partner of the redundancy group is on that host
-	PartnerMoving         Code = "partner-moving"         // a partner is being moved
-	PartnerDown           Code = "partner-down"           // a partner is not known to be running
+	AntiAffinity          Code = "anti-affinity"          // another guest of the same redundancy group is on that host
+	PartnerMoving         Code = "partner-moving"         // the guest's redundant partner is being moved
+	PartnerDown           Code = "partner-down"           // the guest's redundant partner is not known to be running
 	MayStillRun           Code = "may-still-run"          // the guest may still be running on another host
 	NotRunning            Code = "not-running"            // the guest does not run, so it cannot be moved
 	InsufficientResources Code = "insufficient-resources" // not enough memory or CPUs for guests

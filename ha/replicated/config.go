@@ -28,7 +28,7 @@ type Config struct {
 	// It equals Timing, except after a field was lowered: it then keeps the old value until a SettleTiming command
 	// confirms that the old leases have ended.
 	TimingBound Timing `json:"timing_bound,omitzero"`
-	// KeepApart is true if Settings forbid partners to share a host.
+	// KeepApart is true if Settings forbid running two guests of one redundancy group on the same host.
 	KeepApart bool `json:"keep_apart,omitempty"`
 	// History holds the latest changes, oldest first and without gaps. It is never modified in place.
 	History []ConfigChange `json:"history,omitempty"`
@@ -312,7 +312,8 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 	return nil
 }
 
-// addRevision makes change the newest revision and drops the oldest history beyond the bounds.
+// addRevision records change as the newest revision of the configuration, and drops the oldest revisions if the history
+// exceeds its size limits.
 func (s *State) addRevision(change ConfigChange) {
 	slices.SortFunc(change.Guests, func(a, b GuestChange) int { return strings.Compare(a.Name, b.Name) })
 	history := s.Config.History

@@ -18,7 +18,7 @@ type Event struct {
 	Cause plan.Cause `json:"cause,omitempty"`
 	// Outcome is set in EventMoveFinished.
 	Outcome Outcome `json:"outcome,omitempty"`
-	// Proof is set in EventHostGone.
+	// Proof is the kind of evidence that the host's guests have stopped. It is set only in an EventHostGone.
 	Proof Proof `json:"proof,omitempty"`
 	// Health is set in EventHostHealth.
 	Health plan.HealthState `json:"health,omitempty"`
@@ -58,15 +58,16 @@ const (
 	EventRestartRequested EventKind = "restart-requested" // a user requested a restart
 	EventPauseRequested   EventKind = "pause-requested"   // a user requested a pause
 	EventUnpauseRequested EventKind = "unpause-requested" // a user ended a pause
-	EventGateForced       EventKind = "gate-forced"       // an ENGINEER interrupted a guest whose partner could not trip
-	EventGuestAssigned    EventKind = "guest-assigned"    // a host was chosen to start a guest
-	EventGuestAdopted     EventKind = "guest-adopted"     // a host has started a guest without a quorum
-	EventGuestStopped     EventKind = "guest-stopped"     // a host reported that an instance has stopped
-	EventGuestSilent      EventKind = "guest-silent"      // a guest's streams or its heartbeat stopped
-	EventGuestHung        EventKind = "guest-hung"        // a silent guest is killed, to be restarted
-	EventGuestPanicked    EventKind = "guest-panicked"    // a guest's kernel panicked
-	EventGuestWatchdog    EventKind = "guest-watchdog"    // a guest's own watchdog expired
-	EventPolicyChanged    EventKind = "policy-changed"    // a guest's failover policy changed
+	// an ENGINEER used --force to interrupt a guest whose redundant partner could not trip
+	EventGateForced    EventKind = "gate-forced"
+	EventGuestAssigned EventKind = "guest-assigned" // a host was chosen to start a guest
+	EventGuestAdopted  EventKind = "guest-adopted"  // a host has started a guest without a quorum
+	EventGuestStopped  EventKind = "guest-stopped"  // a host reported that an instance has stopped
+	EventGuestSilent   EventKind = "guest-silent"   // a guest's streams or its heartbeat stopped
+	EventGuestHung     EventKind = "guest-hung"     // a silent guest is killed, to be restarted
+	EventGuestPanicked EventKind = "guest-panicked" // a guest's kernel panicked
+	EventGuestWatchdog EventKind = "guest-watchdog" // a guest's own watchdog expired
+	EventPolicyChanged EventKind = "policy-changed" // a guest's failover policy changed
 
 	EventMoveBegun     EventKind = "move-begun"     // a move began
 	EventMoveReady     EventKind = "move-ready"     // the destination is ready to receive
@@ -83,7 +84,7 @@ const (
 
 	EventHostUnreachable   EventKind = "host-unreachable"   // a host has stopped answering on all LANs
 	EventHostReachable     EventKind = "host-reachable"     // an unreachable host answers again
-	EventAlarmLatched      EventKind = "alarm-latched"      // a host raised a latched alarm
+	EventAlarmLatched      EventKind = "alarm-latched"      // a host raised an alarm that stays until a user acknowledges it
 	EventAlarmAcknowledged EventKind = "alarm-acknowledged" // a user acknowledged an alarm
 	EventAlarmShelved      EventKind = "alarm-shelved"      // a user shelved an alarm
 	EventAlarmUnshelved    EventKind = "alarm-unshelved"    // a user returned a shelved alarm to the list

@@ -66,7 +66,8 @@ type State struct {
 	PastMoves []Move `json:"past_moves"`
 	// Drill is the drill in progress, or the most recent drill.
 	Drill Drill `json:"drill,omitzero"`
-	// Alarms holds the latched, acknowledged and shelved alarms, oldest first, at most MaxAlarmRecords.
+	// Alarms holds a record for each alarm that awaits acknowledgement, was acknowledged, or is suppressed for a time.
+	// It has at most MaxAlarmRecords entries, oldest first.
 	Alarms []AlarmRecord `json:"alarms,omitempty"`
 	// Events holds the newest MaxEvents events, oldest first.
 	Events []Event `json:"events"`
@@ -100,8 +101,8 @@ type Host struct {
 	RetiredIDs []string `json:"retired_ids,omitempty"`
 	// Level is the highest feature level that the host's release supports, at least 1.
 	Level int `json:"level"`
-	// Boot is the ID of the host's current boot, the only one that may hold leases. Hardware lists the MAC addresses of
-	// that machine. PreviousBoots lists the host's earlier boot IDs. See AdmitBoot.
+	// Boot is the boot ID of the host's running system. Leases are granted only to a daemon with this boot ID. Hardware
+	// lists the MAC addresses of that machine. PreviousBoots lists the host's earlier boot IDs. See AdmitBoot.
 	Boot          string   `json:"boot,omitempty"`
 	Hardware      []string `json:"hardware,omitempty"`
 	PreviousBoots []string `json:"previous_boots,omitempty"`

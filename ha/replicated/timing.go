@@ -2,11 +2,11 @@ package replicated
 
 import "fmt"
 
-// A change of the timing takes effect in two steps. Leases are granted under the new timing at once, but leases that
-// were granted before are still held, and a host's watchdog may still run with its former timeout. Leaders therefore
-// wait for an unreachable host according to Config.TimingBound, which covers the new timing and all earlier ones.
-// A leader lowers the bound with SettleTiming once it has proved that nothing depends on an earlier timing.
-// Package agent has the proof.
+// A change of the timing settings takes effect in two steps. New leases use the new settings at once, but older leases
+// are still valid, and a host's watchdog may still run with its former timeout. Leaders therefore compute the failover
+// delay from Config.TimingBound, which is the maximum of the new settings and all earlier ones. A leader lowers that
+// maximum with the SettleTiming command once no lease or watchdog can depend on earlier settings. Package agent
+// explains why this is safe.
 
 // Timing holds the site's lease timing. Package agent documents the effect of each field.
 type Timing struct {

@@ -106,7 +106,7 @@ type Stats struct {
 	NeededStops, NeedlessStops  int
 	RanIsolated                 int // guests that kept running long after their lease expired
 	RestartedAlone, BootedAlone int // starts without a quorum, after a crash and after a reboot
-	// probes that found that a host had lost its right to start a guest without a quorum
+	// the number of times that a host found that it was no longer permitted to start a guest without a quorum
 	Rivals                      int
 	Relayed                     int // leases that were relayed by another host
 	LostLogs, Joined, Spares    int
@@ -114,7 +114,8 @@ type Stats struct {
 	Pauses                      int // pauses that an operator requested
 	HangRestarts, PanicRestarts int // instances that were killed because they had failed
 	Evacuations, Restores       int // moves caused by a host's health
-	Shares, Separations         int // guests placed on their partner's host, and moves that separated partners
+	// how often a redundant pair was placed on one host, and how often it was moved apart
+	Shares, Separations int
 	// PredictedRestarts and PredictedOutages count the answers of plan.IfLost that were compared with a real loss.
 	PredictedRestarts, PredictedOutages int
 	TimingChanges, TimingsSettled       int

@@ -32,11 +32,11 @@ type checker struct {
 	claimBook
 	healthBook
 	restartBook
-	share map[[2]string]bool // by guest and host: the guest was allowed onto its partner's host
+	share map[[2]string]bool // by guest and host: the guest was allowed to join its redundant partner on that host
 
 	restored time.Duration // simulated time of the last command that brought a host or guest back into service, or 0
-	drilled  time.Duration // latest true time at which a drill was in progress
-	settled  time.Duration // true time since which the cluster has been in its desired state
+	drilled  time.Duration // latest simulated time at which a drill was in progress
+	settled  time.Duration // simulated time since which the cluster has been in its desired state
 }
 
 type instanceID struct {
@@ -302,8 +302,8 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 }
 
 // Slack returns the time that the cluster may take to recover after the last fault, in addition to the failover delay.
-// It covers a boot (5 s), an election (3 s), two leases, one complete move with its retry, and the move that
-// separates partners.
+// It covers a boot (5 s), an election (3 s), two leases, one complete move with its retry, and one more move to put a
+// redundant pair of guests back on different hosts.
 func (w *World) Slack() time.Duration {
 	t := w.longestTiming()
 	return 8*time.Second + 2*t.Lease + t.PrepareLimit() + moveTimeout + runningWait + t.RetryMax + restoreAfter

@@ -8,7 +8,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// leaseBook is the checker's record of leases and watchdogs. All maps are keyed by machine, and times are true time.
+// leaseBook is the checker's record of leases and watchdogs. All maps are keyed by machine, and all times are on the
+// simulator's global clock.
 type leaseBook struct {
 	lease       map[string]time.Duration // end of the machine's lease
 	terms       map[string]agent.Timing  // timing of that lease
@@ -117,7 +118,7 @@ func (c *checker) proposed(cmd replicated.Command) {
 	}
 }
 
-// leased records that the host has received a lease that it requested at true time asked.
+// leased records that the host has received a lease. asked is the time of the request on the simulator's global clock.
 func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	t := c.w.Timing.With(terms.Timing)
 	end := asked + h.trueTime(t.Lease)
@@ -164,7 +165,8 @@ func (c *checker) held(h *host) bool {
 	return c.w.now < c.lease[h.machine] && (h.d == nil || c.w.now < h.d.keepsUntil)
 }
 
-// longest returns the true time that passes while the slowest possible clock advances by d.
+// longest returns how much time passes on the simulator's global clock while the slowest possible host clock advances
+// by d.
 func (c *checker) longest(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / (1 - float64(c.w.Timing.DriftPPM)/1e6))
 }
@@ -210,7 +212,8 @@ func (c *checker) expired(h *host) {
 // sample records whether the host's watchdog may expire now. It is called at least every 100 ms.
 func (c *checker) sample(h *host) {
 	unleased := c.w.now+100*time.Millisecond > c.lease[h.machine]
-	attended := h.up() && h.d.slow == 0 && h.d.hasDevice && !unleased // the daemon replaces a holder in time
+	// such a daemon replaces a failed watchdog holder process before the watchdog expires
+	attended := h.up() && h.d.slow == 0 && h.d.hasDevice && !unleased
 	slow := h.dog.timeout != c.terms[h.machine].WatchdogTimeout && (h.dog.stubborn || c.w.Break == KeepsTimeout)
 	stuck := h.forks > 0 || slices.ContainsFunc(h.procs, func(p *proc) bool { return p.stuck && !p.marked })
 	if !h.holder.works() && !attended || c.w.now < h.asleep || h.onEdge() || h.dog.broken || slow ||
@@ -219,8 +222,9 @@ func (c *checker) sample(h *host) {
 	}
 }
 
-// killedByHolder checks a kill by the process that holds the watchdog. It must not kill an instance that is marked to
-// run without a lease, nor any instance before the grace period after the lease has ended.
+// killedByHolder checks that the process that pets the watchdog was allowed to kill a guest instance. That process must
+// not kill an instance that is marked to run without a lease. Nor may it kill any instance until the lease and the
+// grace period after the lease have ended.
 func (c *checker) killedByHolder(p *proc) {
 	h := p.h
 	c.w.Stats.HolderKills++

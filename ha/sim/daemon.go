@@ -23,19 +23,20 @@ type daemon struct {
 	held    []func()
 	saw     map[instanceID]bool // instances that the daemon saw running; used by the checker
 	rivals  map[string]bool     // guests of which this daemon found another instance; used by the checker
-	awake   time.Duration       // true time since which it has not been frozen
+	awake   time.Duration       // simulated time since which the daemon has not been frozen
 
-	// For the checker: the true time until which this daemon must keep guests alive, and the longest lease of the
-	// configurations that it has known.
+	// These fields are for the checker. They hold the simulated time until which this daemon must keep guests alive,
+	// and the longest lease duration in any configuration that the daemon has seen.
 	keepsUntil, longestLease time.Duration
 
-	events   []agent.Event
-	busy     bool            // an iteration of the event loop is scheduled
-	slow     time.Duration   // extra delay for each iteration of the event loop
-	jobs     map[string]bool // in flight, by key
-	pause    time.Duration   // extra delay before the next job
-	holds    time.Duration   // true time until which a job, possibly a start, is delayed
-	scanning bool            // a process scan is in progress
+	events []agent.Event
+	busy   bool            // an iteration of the event loop is scheduled
+	slow   time.Duration   // extra delay for each iteration of the event loop
+	jobs   map[string]bool // in flight, by key
+	pause  time.Duration   // extra delay before the next job
+	// simulated time until which a background job of the daemon, such as a guest's start, is delayed
+	holds    time.Duration
+	scanning bool // a process scan is in progress
 	again    []func()
 
 	leases

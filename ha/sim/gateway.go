@@ -44,12 +44,12 @@ const (
 // outlive the daemon that started it.
 type gateway struct {
 	h     *host
-	d     *daemon // the daemon that supervises the gateway
+	d     *daemon // the daemon that supervises this migration process
 	move  replicated.Move
 	role  string
 	epoch uint64 // epoch of the instance on this side of the move
 	phase phase
-	dieAt phase // phase in which an injected fault kills the gateway; "" for none
+	dieAt phase // phase in which an injected fault kills this migration process; "" for none
 	alive bool
 
 	listens  bool

@@ -25,15 +25,16 @@ type host struct {
 	health plan.Health   // what the sensors report
 	boots  int           // number of the current boot
 	booted time.Duration // true time
-	ended  time.Duration // true time of the last power off
-	rate   float64       // speed of the host's clock relative to true time
-	edge   time.Duration // true time until which operations run as late as allowed
-	asleep time.Duration // true time until which the CPUs are halted
+	ended  time.Duration // simulated time at which the host last lost power
+	rate   float64       // speed of the host's clock relative to the simulator's global clock
+	edge   time.Duration // simulated time until which the host's operations run as late as allowed
+	asleep time.Duration // simulated time until which the host's CPUs are halted
 	slept  time.Duration // total time with halted CPUs during this boot
 	// simulated time at which a guest's start continued, after it had checked the lease and then stalled
 	stalledStart time.Duration
-	busDownUntil time.Duration // true time until which the host cannot listen on the station bus
-	readOnly     time.Duration // true time until which its claims cannot be changed
+	busDownUntil time.Duration // simulated time until which the host cannot listen on the station bus
+	// simulated time until which the host cannot change its stored permissions to start guests
+	readOnly     time.Duration
 	messageDelay time.Duration // maximum extra delay of incoming messages
 
 	procs    []*proc
@@ -55,7 +56,7 @@ type dog struct {
 	broken   bool // rejects pets
 	stubborn bool // rejects a new timeout while it is armed
 	timeout  time.Duration
-	expires  time.Duration // latest true time at which it expires
+	expires  time.Duration // latest simulated time at which the watchdog expires
 	pets     int
 }
 

@@ -10,10 +10,11 @@ import (
 // leases holds a daemon's state for requesting leases and serving lease requests.
 type leases struct {
 	pendingLeases map[string][]func(agent.LeaseReply) // requests that wait for the agent's answer
-	asked         map[time.Duration]time.Duration     // own clock -> true time of lease requests
-	granted       bool                                // the leader granted the last request
-	questions     []*question
-	nonces        uint64
+	// maps the time of each lease request on the host's clock to the time on the simulator's global clock
+	asked     map[time.Duration]time.Duration
+	granted   bool // the leader granted the last request
+	questions []*question
+	nonces    uint64
 }
 
 func newLeases() leases {

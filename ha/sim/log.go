@@ -19,8 +19,8 @@ type raftLog struct {
 	leader  *host              // leader of that term; nil if there is none
 	ready   bool
 	pending []*entry
-	stalled time.Duration // true time until which disk writes are stalled
-	without time.Duration // true time since which there has been no leader with a quorum
+	stalled time.Duration // simulated time until which disk writes are stalled
+	without time.Duration // simulated time since which there has been no leader with a quorum
 }
 
 type entry struct {

@@ -11,7 +11,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// groups maps each guest to its redundancy group. main1 and main2 are partners.
+// groups maps each guest to its redundancy group. The guests main1 and main2 form a redundant pair.
 var groups = map[string]string{"main1": "protection", "main2": "protection", "scada": "", "gateway": ""}
 
 var siteGuests = slices.Sorted(maps.Keys(groups))

@@ -23,14 +23,15 @@ type proc struct {
 	lapsedExpiry time.Duration // latest watchdog expiry that the lost lease allowed
 	lapsedBy     *daemon       // the daemon that lost that lease
 	marked       bool          // may keep running without a lease; see agent.MarkIsolation
-	markedAt     time.Duration // true time of the last change of marked
+	markedAt     time.Duration // simulated time at which the field marked last changed
 	alone        bool          // was started without a quorum
 	// was started without a quorum although the host had lost that right, and the cluster has not accepted it since
-	void      bool
-	pid       int           // distinguishes the processes that were started without a quorum
-	resumed   time.Duration // true time at which the vCPUs last began to run
-	ranOn     bool          // counted in Stats.RanIsolated
-	markKnown time.Duration // true time since which the daemon has seen the marker, or 0
+	void    bool
+	pid     int           // distinguishes the processes that were started without a quorum
+	resumed time.Duration // simulated time at which the vCPUs last began to run
+	ranOn   bool          // counted in Stats.RanIsolated
+	// simulated time since which the daemon has known that the guest may run without a lease, or 0
+	markKnown time.Duration
 	arrived   bool          // the process was created for a move
 	hung      bool          // the guest has hung or panicked
 	doomed    bool          // a daemon has decided to kill the process because of a fault

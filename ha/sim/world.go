@@ -95,7 +95,7 @@ type World struct {
 	Stats  Stats
 }
 
-// New creates a simulated cluster whose hosts power on during the first second of true time.
+// New creates a simulated cluster whose hosts power on during the first simulated second.
 func New(o Options) *World {
 	w := &World{Options: o, rng: rand.New(rand.NewPCG(o.Seed, 0x6275_6d70_6c65_7373))}
 	if w.Servers == 0 {
@@ -162,7 +162,7 @@ func (w *World) Run() error {
 	return w.check.violation
 }
 
-// after runs do when d has passed, in true time.
+// after schedules the function do to run once d has passed on the simulator's global clock.
 func (w *World) after(d time.Duration, do func()) {
 	w.count++
 	w.queue.push(timer{at: w.now + d, sequence: w.count, do: do})

@@ -107,9 +107,9 @@ func build(root, dir string, list []mutant) (program string, err error) {
 
 func (v verdict) String() string {
 	if !v.Found {
-		return fmt.Sprintf("%-74s not found in %d  %6.1f s CPU", v.Name, v.Seeds, v.CPUSeconds)
+		return fmt.Sprintf("%-110s not found in %d  %6.1f s CPU", v.Name, v.Seeds, v.CPUSeconds)
 	}
-	return fmt.Sprintf("%-74s %6d seeds  %6.1f s CPU  %.90s", v.Name, v.Seeds, v.CPUSeconds, v.Violation)
+	return fmt.Sprintf("%-110s %6d seeds  %6.1f s CPU  %.90s", v.Name, v.Seeds, v.CPUSeconds, v.Violation)
 }
 
 // detect runs seeds against one mutant until a seed detects it.

@@ -171,11 +171,11 @@ func (e Envelope) Signers(authority *x509.CertPool) (hosts []string, err error) 
 	return hosts, nil
 }
 
-// verifyTime is the fixed time at which certificates are verified; see dateless.
+// verifyTime is the fixed time at which certificates are verified, so that their expiry is ignored.
 var verifyTime = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// withoutExpiry returns a copy of c that is valid at the time always. Expiry is ignored because records outlive the
-// certificates that signed them, and because a host's clock may be wrong.
+// withoutExpiry returns a copy of the certificate c that is valid at verifyTime. Expiry is ignored because audit
+// records outlive the certificates that signed them, and because a host's clock may be wrong.
 func withoutExpiry(c *x509.Certificate) *x509.Certificate {
 	copied := *c
 	copied.NotBefore, copied.NotAfter = verifyTime, verifyTime

@@ -70,13 +70,14 @@ type Record struct {
 	RequestedBy User   `json:"requested_by"`
 	// ApprovedBy is the second user who approved the request, if the site requires approval.
 	ApprovedBy *User `json:"approved_by,omitempty"`
-	// Override is set if the operation has passed the check of the partners with --force.
+	// Override is set if a user passed --force to skip the check that a redundant partner can take over from the guest.
 	Override *Override `json:"override,omitempty"`
 	// Cause is the plan.Cause of the move or start. Reason is free text.
 	Cause  string `json:"cause,omitempty"`
 	Reason string `json:"reason,omitempty"`
 
-	// Claim is the promise that was tested. Limits are its pass criteria, which were set before the test began.
+	// Claim is a sentence that states what the test was meant to prove. Limits are the pass criteria, which were set
+	// before the test began.
 	Claim  string  `json:"claim,omitempty"`
 	Limits []Limit `json:"limits,omitempty"`
 
@@ -84,7 +85,7 @@ type Record struct {
 	Before   []Place       `json:"before,omitempty"`
 	Steps    []Step        `json:"steps,omitempty"`
 	Measured []Measurement `json:"measured,omitempty"`
-	// Figures are the statistics of a move, as measured by the gateway on the source host.
+	// Figures are the statistics of a move, as measured by the migration process on the source host.
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
 
@@ -105,7 +106,8 @@ type User struct {
 	Role string `json:"role,omitempty"`
 }
 
-// Override states who has passed --force, and what the check of the partners had found.
+// Override records which user passed --force, and the problem that the check of the guest's redundant partners had
+// found.
 type Override struct {
 	By   User   `json:"by"`
 	Text string `json:"text"`
@@ -119,7 +121,7 @@ type Host struct {
 	Release  string `json:"release,omitempty"`
 	Program  string `json:"program_sha256,omitempty"`
 	SiteFile string `json:"site_file_sha256,omitempty"`
-	// UnderTest is true if the event involved this host. Measurements from other hosts are then preferred.
+	// UnderTest is true if the event involved this host. Measurements from uninvolved hosts are preferred as evidence.
 	UnderTest bool `json:"under_test,omitempty"`
 }
 
@@ -145,14 +147,15 @@ type Measurement struct {
 	Guest string `json:"guest"`
 	// Problem is the reason why the host cannot measure the blackout, such as frames that it has missed.
 	Problem string `json:"problem,omitempty"`
-	// FromUs and ToUs are the ends of the period. They are 0 if the host does not listen.
+	// FromUs and ToUs are the start and the end of the measured period, as Unix times in microseconds. They are 0 if
+	// the host does not listen for the guest's frames.
 	FromUs int64 `json:"from_us"`
 	ToUs   int64 `json:"to_us"`
 	// Frames is the number of frames in the period.
 	Frames int `json:"frames"`
-	// GapMs is the longest time between two consecutive frames, of the gaps that overlap the period. GapFromUs and
-	// GapToUs are the times of those frames. If Ongoing is true, the guest fell silent before the period ended and is
-	// still silent. GapMs is then the time since its last frame, and GapToUs is 0.
+	// GapMs is the longest gap between two consecutive frames of the guest that overlaps the measured period. GapFromUs
+	// and GapToUs are the times of those two frames. If Ongoing is true, the guest stopped sending before the period
+	// ended and has not resumed. GapMs is then the time since the guest's last frame, and GapToUs is 0.
 	GapMs     float64 `json:"gap_ms"`
 	GapFromUs int64   `json:"gap_from_us,omitempty"`
 	GapToUs   int64   `json:"gap_to_us,omitempty"`
@@ -171,7 +174,8 @@ type Measurement struct {
 	LostSV    int `json:"lost_sv"`
 }
 
-// Measurable reports whether the host has either measured the blackout or seen that it still lasts.
+// Measurable reports whether the host has either measured how long the guest sent no frames, or seen that the guest has
+// not resumed sending.
 func (m Measurement) Measurable() bool { return m.BlackoutMs != nil || m.Ongoing }
 
 // SentWithin reports whether the host has received a frame of the guest in the last period d.
@@ -192,7 +196,7 @@ func (m Measurement) String() string {
 		m.Frames, m.GapMs, at(m.GapFromUs), at(m.GapToUs), m.IntervalMs, m.LostGOOSE, m.LostSV)
 }
 
-// chainName matches the name of a chain: a host name and four random characters.
+// chainName matches the name of a hash chain of audit records: the writing host's name and four random characters.
 var chainName = regexp.MustCompile(`^[a-z0-9-]{1,32}-[a-z2-7]{4}$`)
 
 // ValidID reports whether id is a well-formed record ID. A valid ID is safe to use as a file name.

@@ -32,7 +32,8 @@ type Store struct {
 	mu    sync.Mutex
 	known map[string]entry // by ID
 	bytes int64
-	// highest is the highest record number seen in each chain, including damaged files, so that no number is reused.
+	// highest is the highest record number seen in each hash chain of records. Damaged files count too, so that no
+	// number is reused.
 	highest map[string]int
 	damaged []string
 }
@@ -169,8 +170,9 @@ func (s *Store) HasEvent(event string) bool {
 	return false
 }
 
-// Newest returns the highest record number of each chain. If contiguous is set, it stops at the first gap in each
-// chain. The missing start of a chain is a gap too, unless the store is so full that it may have deleted those records.
+// Newest returns the highest record number in each hash chain of audit records. If contiguous is set, it returns the
+// last number before the first missing record instead. Records missing at the start of a chain count as missing too,
+// unless the store is so full that it may have deleted them.
 func (s *Store) Newest(contiguous bool) map[string]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,7 +195,8 @@ func (s *Store) LacksPrevious(r Record) bool {
 	return r.Number > 1 && !known
 }
 
-// After returns the IDs of the records that are newer than the given number of their chain, oldest first.
+// After returns the IDs of the audit records whose number is higher than the number given for their hash chain, oldest
+// first.
 func (s *Store) After(numbers map[string]int) (ids []string) {
 	for _, r := range s.List() {
 		if r.Number > numbers[r.Chain] {
@@ -251,7 +254,8 @@ func (s *Store) evictOldest() {
 	}
 }
 
-// next assigns r its ID and predecessor in the writer's most recent chain, or starts a new chain.
+// next gives record r the next ID in the writing host's most recent hash chain, and links r to the previous record. It
+// starts a new chain if the host has none.
 func (s *Store) next(r *Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,7 +47,8 @@ type Limit struct {
 	// NoMax is true if the metric must be measured, but any value is accepted.
 	NoMax bool   `json:"no_max,omitempty"`
 	Unit  string `json:"unit,omitempty"`
-	// Planned is true if the guest is not meant to stop. A blackout that had begun before is then not measured.
+	// Planned is true for an operation in which the guest should keep running, such as a move. If the guest had already
+	// stopped sending before the operation, the blackout then counts as not measured.
 	Planned bool `json:"planned,omitempty"`
 	Result
 }
@@ -59,7 +60,8 @@ type Result struct {
 	Reason   string   `json:"reason,omitempty"`
 	// By is the host whose Measurement decides the verdict.
 	By string `json:"by,omitempty"`
-	// FromUs and ToUs are the GapFromUs and GapToUs of a blackout's Measurement.
+	// For a blackout limit, FromUs and ToUs are the times of the guest's last frame before the blackout and its first
+	// frame after it, as Unix times in microseconds.
 	FromUs  int64   `json:"from_us,omitempty"`
 	ToUs    int64   `json:"to_us,omitempty"`
 	Verdict Verdict `json:"verdict,omitempty"`
@@ -123,8 +125,8 @@ func (r Record) result(l Limit) Result {
 	return Result{Verdict: NotMeasured, Reason: "the metric is unknown"}
 }
 
-// compareBlackouts ranks measurements by their weight as evidence: first those that state a gap, of those the ones
-// from a host that is not under test, and of those the worst.
+// compareBlackouts ranks the hosts' measurements of a blackout by their value as evidence. It prefers a measurement
+// that has a result, then one from a host that was not involved in the event, and then the longest blackout.
 func (r Record) compareBlackouts(a, b Measurement) int {
 	rank := func(m Measurement) []int {
 		tested := slices.ContainsFunc(r.Hosts, func(h Host) bool { return h.Name == m.Host && h.UnderTest })
@@ -137,8 +139,8 @@ func (r Record) compareBlackouts(a, b Measurement) int {
 	return cmp.Or(slices.Compare(rank(a), rank(b)), cmp.Compare(a.GapMs, b.GapMs))
 }
 
-// silentBeforeMs is how long a guest's frame must be overdue when the period begins, so that the blackout is not
-// attributed to a planned operation.
+// silentBeforeMs is a threshold in ms. If a guest's next frame is already overdue by this much when a planned operation
+// begins, the blackout is not blamed on that operation.
 const silentBeforeMs = 1000
 
 func (l Limit) blackout(m Measurement) Result {

@@ -15,8 +15,8 @@ import (
 type Checked struct {
 	Record
 	SignedBy []string `json:"signed_by"`
-	// Problem explains why the record is not valid evidence, or is empty. A verdict other than Passed is not a
-	// problem of the record.
+	// Problem explains why the record is not valid evidence, such as a bad signature. It is empty for a valid record,
+	// even if the record documents a failed test.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -81,7 +81,8 @@ func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
 	return c
 }
 
-// unsignedLimit describes the first limit whose measuring host has not signed the record, or returns "".
+// unsignedLimit checks that every host whose measurement decides a pass criterion has signed the record. It describes
+// the first violation, or returns "".
 func unsignedLimit(r Record, signedBy []string) string {
 	for _, l := range r.Limits {
 		if l.By != "" && !slices.Contains(signedBy, l.By) {

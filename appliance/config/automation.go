@@ -109,9 +109,9 @@ func (s Site) serversOf(hypervisor string) (names []string) {
 	return names
 }
 
-// Stranded returns, by redundancy group, the guests that cannot leave a drained or failing host because their
-// partners occupy every other server with their hypervisor. The result is empty unless ShareHost is never.
-// It excludes the guests that OnOneServer returns.
+// Stranded returns, by redundancy group, the guests that cannot leave a drained or failing host because every other
+// server with the same hypervisor runs one of their redundant partners. The result is empty unless ShareHost is
+// "never". It excludes the guests that OnOneServer returns.
 func (s Site) Stranded() map[string][]string {
 	groups := map[string][]string{}
 	if s.Automation.ShareHost != ShareNever {

@@ -195,7 +195,8 @@ users:
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
 `
 
-// indexOf returns the index of the field's line in full. It finds each component of the path in turn.
+// indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
+// component of the field's path in turn.
 func indexOf(t *testing.T, field string) int {
 	t.Helper()
 	lines := strings.Split(full, "\n")
@@ -210,7 +211,8 @@ func indexOf(t *testing.T, field string) int {
 	return at
 }
 
-// put returns full with a new value for one field, and the 1-based position of that value.
+// put returns the test configuration named full with one field set to a new value, and the 1-based position of that
+// value.
 func put(t *testing.T, field, value string) (text string, line, column int) {
 	lines := strings.Split(full, "\n")
 	at := indexOf(t, field)

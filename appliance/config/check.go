@@ -253,7 +253,8 @@ func (c *checker) watchdog(at string, h Host) {
 	if h.Role != Server {
 		kinds = append(kinds, "", WatchdogNone)
 	}
-	// The message does not suggest the test bed's power-strip kind, which cannot protect a real server.
+	// The error message deliberately omits the watchdog kind power-strip, which exists only in the test bed and cannot
+	// protect a real server.
 	c.must(slices.Contains(kinds, h.Watchdog.Kind), at+".kind",
 		"%.60q, want %s: a server without a watchdog could run a guest twice", h.Watchdog.Kind, WatchdogDevice)
 	c.path(at+".path", h.Watchdog.Path, maxSocket)
@@ -296,8 +297,8 @@ func isUnicast(a netip.Addr) bool {
 	return !a.IsUnspecified() && !a.IsMulticast()
 }
 
-// mayServe reports whether h is a server or has an invalid role. Treating an invalid role as a server means that
-// the checks report only the role, and no errors that follow from it.
+// mayServe reports whether host h is a server or has an invalid role. A host with an invalid role is checked as a
+// server, so that the user sees one error about the role and no follow-on errors.
 func mayServe(h Host) bool { return h.Role != Witness }
 
 // maxGuestMemory returns the highest memory_for_guests_mib of all servers.
@@ -311,7 +312,8 @@ func maxGuestMemory(s Site) int {
 	return most
 }
 
-// groups checks that no redundancy group has more guests than there are servers, since partners never share a host.
+// groups checks that no redundancy group has more guests than there are servers, because the guests of a group must run
+// on different servers.
 func (c *checker) groups(s Site) {
 	servers := 0
 	for _, h := range s.Hosts {

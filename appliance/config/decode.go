@@ -169,8 +169,8 @@ func (d *document) fillStruct(v reflect.Value, n ast.Node, path string) *Error {
 	return nil
 }
 
-// placeOf returns the position to report for a field. That is the position of the value if it is a scalar, and
-// otherwise the position of the key, because a list or mapping starts on another line.
+// placeOf returns the position in the YAML file to report in an error about a field. For a scalar, it is the position
+// of the value. For a list or mapping, which starts on another line, it is the position of the key.
 func placeOf(key *ast.StringNode, value ast.Node) *token.Position {
 	if _, simple := value.(ast.ScalarNode); simple {
 		return value.GetToken().Position

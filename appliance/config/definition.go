@@ -23,7 +23,7 @@ func (s Site) ParseGuest(name string, b []byte, others []Guest) (Guest, error) {
 	seen := map[string]string{}
 	for _, o := range others {
 		if o.Name == g.Name {
-			continue // the cluster decides how to handle a guest of the same name
+			continue // skip a guest with the same name, because the cluster decides how to handle that conflict
 		}
 		for _, p := range o.AllPorts() {
 			seen["mac "+strings.ToLower(p.MAC)] = "guest " + o.Name

@@ -98,7 +98,8 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 			flatten(v.Index(i), path+"["+item+"]", fields)
 		}
 	case reflect.Pointer:
-		if !v.IsNil() && v.Elem().IsZero() { // autostart, which is true unless it is set to false
+		// an optional field that is explicitly false, such as autostart, differs from an unset one
+		if !v.IsNil() && v.Elem().IsZero() {
 			fields[path] = "no"
 		}
 	default:
@@ -106,13 +107,14 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 	}
 }
 
-// SameHardware reports whether an instance that was started as g is also an instance of other. The two
-// may differ in the fields that only the cluster reads, such as the streams and the budget.
+// SameHardware reports whether the guest definitions g and other describe the same virtual machine. They may differ in
+// fields that do not affect the running instance, such as the monitored streams and the downtime budget.
 func (g Guest) SameHardware(other Guest) bool {
 	hardware := func(g Guest) string {
 		g.Streams, g.BudgetMs, g.RedundancyGroup, g.Failover, g.PreferredHost, g.Autostart = nil, 0, "", "", "", nil
 		g.BootTimeoutS, g.RestartWhenSilentMs = 0, 0
-		g.HeartbeatMs = min(g.HeartbeatMs, 1) // the port is hardware, its cycle time is not
+		// only the presence of the heartbeat port affects the virtual hardware, not the cycle time
+		g.HeartbeatMs = min(g.HeartbeatMs, 1)
 		return string(g.YAML())
 	}
 	return hardware(g) == hardware(other)

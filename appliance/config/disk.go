@@ -96,8 +96,9 @@ func (c *checker) disks(at string, g Guest, seen map[string]string) {
 	}
 }
 
-// replicas checks that all local disks of g are replicated or none, and that a guest with replicated disks stops
-// when its host is isolated. Writes during isolation could not reach the replica.
+// replicas checks that either all local disks of guest g are replicated or none is. It also checks that a guest with
+// replicated disks is configured to stop when its host is cut off from the cluster, because further writes could not
+// reach the replica.
 func (c *checker) replicas(at string, g Guest) {
 	local, replicated := 0, 0
 	for _, d := range g.Disks {

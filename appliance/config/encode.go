@@ -50,7 +50,8 @@ func (g Guest) YAML() []byte {
 	return encode(explicit(reflect.ValueOf(g), reflect.ValueOf(Guest{})))
 }
 
-// Join returns the site file that consists of the results of SettingsYAML and of Guest.YAML, by name.
+// Join builds a complete configuration file from the output of SettingsYAML and the output of Guest.YAML for each
+// guest, keyed by guest name.
 func Join(revision int, settings string, guests map[string]string) []byte {
 	var b bytes.Buffer
 	if revision > 0 {
@@ -73,8 +74,8 @@ func Join(revision int, settings string, guests map[string]string) []byte {
 func encode(fields yaml.MapSlice) []byte {
 	b, err := yaml.MarshalWithOptions(fields, yaml.IndentSequence(true))
 	if err != nil {
-		// explicit returns only strings, numbers, booleans and containers of those. The comment
-		// makes the document empty, so that every parser of it reports an error.
+		// This error cannot occur, because explicit returns only strings, numbers, booleans and containers of those. If
+		// it does, return only a YAML comment, so that parsing the result fails.
 		return fmt.Appendf(nil, "# cannot encode: %q\n", err)
 	}
 	return b

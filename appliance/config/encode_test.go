@@ -16,7 +16,8 @@ func mustParse(t testing.TB, text []byte) Site {
 	return s
 }
 
-// edited returns the example site with pairs of old and new text replaced.
+// edited parses the example configuration after replacing text in it. The arguments in oldNew alternate between a
+// string to find and its replacement.
 func edited(t *testing.T, oldNew ...string) Site {
 	t.Helper()
 	text := string(Example)

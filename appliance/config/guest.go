@@ -334,7 +334,7 @@ func (c *checker) knownDevices(field string, g Guest, s Site) {
 // ownCPUs checks that every server has enough guest CPUs for a guest with dedicated or realtime CPUs.
 func (c *checker) ownCPUs(field string, g Guest, s Site) {
 	c.oneOf(field, g.CPUs, CPUsShared, CPUsDedicated, CPUsRealtime)
-	// the Xen check rejects realtime
+	// another check rejects realtime CPUs for a Xen guest
 	if g.CPUs == CPUsShared || g.CPUs == CPUsRealtime && g.Hypervisor == XenHypervisor {
 		return
 	}
@@ -390,7 +390,7 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 // standbyPort checks the standby_for field of the guest's i-th port.
 func (c *checker) standbyPort(field string, i int, g Guest) {
 	device := g.Ports[i].StandbyFor
-	if device == "" || g.Hypervisor == XenHypervisor { // the Xen check rejects standby_for
+	if device == "" || g.Hypervisor == XenHypervisor { // another check rejects standby_for for a Xen guest
 		return
 	}
 	field += ".standby_for"

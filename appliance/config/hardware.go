@@ -114,7 +114,8 @@ func ParsePCIAddress(machine, address string) (bus, slot int, err error) {
 	return bus, slot, nil
 }
 
-// maxBus leaves bus numbers free for the hot-pluggable slots of devices with a standby port.
+// maxBus is the highest PCI bus number that a guest definition may use. Higher numbers are kept free for hot-pluggable
+// slots, which hold the passed-through network cards that are unplugged during a move.
 const maxBus = 0x7f
 
 // Bounds of a guest's SMBIOS strings.
@@ -178,7 +179,7 @@ func (c *checker) chipset(at string, g Guest) {
 	for i, function := range g.Disable {
 		c.oneOf(fmt.Sprintf("%s.disable[%d]", at, i), function, HPET, S3, S4, VMPort)
 	}
-	if g.Hypervisor == XenHypervisor { // the Xen check rejects PCI addresses
+	if g.Hypervisor == XenHypervisor { // another check rejects PCI addresses for a Xen guest
 		return
 	}
 	seen := map[string]string{}

@@ -105,8 +105,8 @@ func (c *checker) health(h Health) {
 	}
 }
 
-// healthFixture allows a fixture only in the test bed. On a real host it would hide hardware faults, or evacuate
-// a healthy host.
+// healthFixture checks that a directory of simulated sensor files is configured only in the test bed. On a real host,
+// such files would hide hardware faults, or cause guests to be moved off a healthy host.
 func (c *checker) healthFixture(at string, h Host, s Site) {
 	if h.HealthFixture == "" {
 		return

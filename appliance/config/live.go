@@ -16,8 +16,9 @@ type Snapshot struct {
 	Running map[string]Guest
 }
 
-// Instances returns every guest with the definition that its instances have: the older one while a
-// restart is pending, otherwise the newest. Both ends of a move need this virtual hardware.
+// Instances returns the definition that each guest's instances use: the older definition if the guest was changed while
+// running and has not been restarted yet, and otherwise the newest. The source and the destination of a move must both
+// use this definition, so that their virtual hardware matches.
 func (s *Snapshot) Instances() []Guest {
 	guests := slices.Clone(s.Guests)
 	for i, g := range guests {
@@ -54,7 +55,7 @@ func (l *Live) Set(s *Snapshot) {
 	l.current.Store(s)
 	for w := range l.watchers {
 		select {
-		case <-w: // the watcher has not read the previous one
+		case <-w: // discard the previous snapshot, which the watcher has not read yet
 		default:
 		}
 		w <- s

@@ -42,8 +42,8 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s:%d:%d: %s: %s", file, e.Line, e.Column, e.Field, e.Problem)
 }
 
-// WithoutPositions removes the file and the position from each *Error in err. Use it for a text that the
-// user has not seen.
+// WithoutPositions removes the file name and the position from each *Error in err. Use it if the YAML text was
+// generated, because its line numbers would mean nothing to the user.
 func WithoutPositions(err error) error {
 	var problems []error
 	all := []error{err}
@@ -183,8 +183,8 @@ func (c *checker) must(ok bool, field, format string, args ...any) {
 	c.found = append(c.found, e)
 }
 
-// missing rewords a problem with the empty value of a field that was not written. A problem with a
-// default value stays as it is.
+// missing rewords a validation message about an empty value for the case that the user has omitted the field. A message
+// about a default value is returned unchanged.
 func missing(problem string) string {
 	for _, empty := range []string{`"", `, `"": `, "0, "} {
 		if rest, ok := strings.CutPrefix(problem, empty); ok {

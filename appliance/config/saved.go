@@ -73,8 +73,9 @@ func (l Local) KeepAsLastGood(path string) error {
 type Saved struct {
 	// Site is the configuration. Its Revision is 0 if it came from `bumpless setup`.
 	Site Site
-	// LogID identifies the Raft log that Site came from, and ReplacedLogs the logs that this log
-	// replaced in quorum recoveries. Revisions of different logs cannot be compared.
+	// LogID identifies the Raft log that the configuration came from. ReplacedLogs identifies the earlier Raft logs
+	// that were discarded when the cluster was recovered after a loss of quorum. Revision numbers from different logs
+	// cannot be compared.
 	LogID        string
 	ReplacedLogs []string
 }

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// KeepStartupSettings returns s with the startup-only settings of host self's daemon taken from started, the
-// configuration that the daemon started with. Those settings are the addresses and ports of the hosts in started,
-// and self's role, hypervisor, watchdog and health fixture. A running daemon cannot safely replace its listeners or
-// its watchdog. All other settings take effect at once.
+// KeepStartupSettings returns a copy of s in which the settings that need a daemon restart keep their values from
+// started, the configuration that the daemon on host self started with. Those settings are the hosts' addresses and
+// ports, and self's role, hypervisor, watchdog and health fixture. A running daemon cannot safely replace its listeners
+// or its watchdog. All other settings take effect at once.
 func (s Site) KeepStartupSettings(started Site, self string) Site {
 	s.Hosts = slices.Clone(s.Hosts)
 	for i := range s.Hosts {
@@ -41,8 +41,8 @@ func (s Site) NeedRestart(old Site) (hosts []string) {
 	return hosts
 }
 
-// NeedsReboot reports whether a change from old to s replaces the watchdog of a server. The holder keeps the old
-// watchdog until the host shuts down.
+// NeedsReboot reports whether changing the configuration from old to s replaces a server's watchdog device. That needs
+// a reboot, because the process that pets the watchdog keeps the old device open until the host shuts down.
 func (s Site) NeedsReboot(old Site, host string) bool {
 	was, _ := old.Host(host)
 	h, ok := s.Host(host)
@@ -68,8 +68,8 @@ func (s Site) CheckChange(old Site, isMember func(host string) bool) error {
 	return errors.Join(append(errs, s.CheckAddresses(old, isMember))...)
 }
 
-// CheckAddresses returns an error if a daemon that uses the addresses of old could not reach a member
-// that has its addresses from s.
+// CheckAddresses returns an error if changing the configuration from old to s would disconnect the cluster: a daemon
+// that still uses the old addresses must be able to reach each member that already uses the new ones.
 func (s Site) CheckAddresses(old Site, isMember func(host string) bool) error {
 	var errs []error
 	for _, h := range s.Hosts {

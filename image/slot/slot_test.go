@@ -25,7 +25,7 @@ func (h *host) start(watchdogFired bool) string {
 		}
 		h.once = ""
 		if running == "" {
-			running = "1" // the only one on a new disk
+			running = "1" // a newly installed disk contains only version 1
 		}
 		if h.broken[running] {
 			watchdogFired = false

@@ -10,8 +10,9 @@ import "fmt"
 // MaxResumeLatencyMs is the largest resume latency that is accepted. It equals the longest configurable budget.
 const MaxResumeLatencyMs = 600_000
 
-// CheckResumeLatency refuses a move if the guest's resume latency on the destination host and the rollback margin alone
-// use up its downtime budget. All values are in ms.
+// CheckResumeLatency refuses a move that cannot fit into the guest's downtime budget. The budget must exceed the sum of
+// latency, the time that the resumed guest needs on the destination host to send its first frame, and margin, the time
+// reserved for a rollback. All values are in ms.
 func CheckResumeLatency(host string, budget, margin, latency int) error {
 	if budget > margin+latency {
 		return nil

@@ -142,7 +142,8 @@ func TestResultHasHowLongAFaultHasLasted(t *testing.T) {
 	}
 }
 
-// The timeAllowedToLive values are those of a simulator's burst, measured on the wire.
+// These timeAllowedToLive values were captured from a simulator, during the rapid GOOSE repetitions that follow an
+// event.
 func TestBurstDelaysPause(t *testing.T) {
 	s := streamWithFrames(gooseEvery(time.Second), time.Second, 10*time.Second, Frame{Lives: 3 * time.Second})
 	event := 10*time.Second + 300*ms

@@ -30,7 +30,7 @@ type Expected struct {
 
 // Frame holds the properties of one received frame that matter for monitoring.
 type Frame struct {
-	// Lives is the frame's timeAllowedToLive.
+	// Lives is the frame's timeAllowedToLive, the time for which subscribers wait for the next frame.
 	Lives time.Duration
 	// NewState is true if an event has changed the data. A burst of repetitions follows.
 	NewState bool
@@ -38,8 +38,8 @@ type Frame struct {
 	Restarted bool
 	// Missed is the number of frames or samples that were lost before this frame.
 	Missed int
-	// Flaw is InTest, Simulated or Invalid if the frame does not show a healthy publisher even though it is on
-	// time. Why then gives the reason. Flaw is empty for a good frame.
+	// Flaw is InTest, Simulated or Invalid if the frame's content shows that the publisher is not operating normally,
+	// even if the frame is on time. The field Why then gives the reason. Flaw is empty for a good frame.
 	Flaw State
 	Why  string
 }
@@ -68,8 +68,8 @@ type Stream struct {
 	between  time.Duration // interval between the last two frames
 	steady   time.Duration // the longest timeAllowedToLive since the publisher began
 	event    time.Duration // time of the last state change
-	flawed   time.Duration // arrival time of the first of the latest frames that all have a flaw
-	lossFrom time.Duration // when too many samples began to be missing
+	flawed   time.Duration // when the current run of frames marked as test, simulated or invalid began
+	lossFrom time.Duration // when the number of missing samples first exceeded the limit
 	window   window
 
 	frames, missed, lates, restarts uint64
@@ -186,7 +186,7 @@ type Result struct {
 	For time.Duration
 	// Missing is the time that the missing samples cover, if they are the reason why the stream is late.
 	Missing time.Duration
-	// Flaw is the flaw of the last frame, even if the stream has been silent since.
+	// Flaw is InTest, Simulated or Invalid if the last frame was marked that way, even if no frame has arrived since.
 	Flaw State
 	// These counters start when monitoring starts: received frames, missed frames or samples, exceeded deadlines,
 	// and restarts of the publisher.
@@ -246,8 +246,8 @@ func (s *Stream) state(silence time.Duration) (State, string) {
 	return OnTime, ""
 }
 
-// lossy reports whether too many of the samples in the window are missing. A window that is shorter than a second has
-// the allowance of a second.
+// lossy reports whether too many samples are missing in the current counting window. A window shorter than one second
+// may lose as many samples as a full second.
 func (s *Stream) lossy() bool {
 	due := max(s.RatePerS, s.window.now.due+s.window.earlier.due)
 	return s.Kind == SV && s.window.missing()*1000 > due*svLostPerMille

@@ -11,8 +11,9 @@ import (
 
 // Device is a watchdog. Its methods must not be called concurrently.
 type Device interface {
-	// Arm opens the device if necessary, and requests a timeout. Both steps may pet it. Arm returns the timeout that
-	// the device runs with. If idle is true, no guest relies on the device, and an unusable one is disarmed.
+	// Arm opens the watchdog device if necessary, and requests a timeout. Either step may restart the countdown. Arm
+	// returns the timeout that the device really uses. If idle is true, no guest relies on the watchdog, so Arm disarms
+	// a device that turns out to be unusable.
 	Arm(timeout time.Duration, idle bool) (time.Duration, error)
 	// Pet restarts the countdown. Arm must have succeeded.
 	Pet() error
@@ -81,11 +82,11 @@ func (w *Linux) open() (err error) {
 	return nil
 }
 
-// giveUp disarms an unusable device. Otherwise the host would be reset again and again.
+// giveUp disarms a watchdog device that cannot be used. Otherwise the watchdog would reset the host after every boot.
 func (w *Linux) giveUp() error {
 	err := w.driver(w.file).setOptions(unix.WDIOS_DISABLECARD)
 	if isUnsupported(err) {
-		err = nil // closing the device disarms a driver that has no magic close
+		err = nil // a driver without the "magic close" feature is disarmed by simply closing the device
 	}
 	if err != nil {
 		err = fmt.Errorf("watchdog %s stays armed, this host will be reset: %w", w.path, err)

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// driver is the set of ioctls that the holder uses on an open watchdog. Tests use a fake.
+// driver is the set of ioctl calls on an open watchdog device. Tests use a fake.
 type driver interface {
 	// options returns the WDIOF_ bits of WDIOC_GETSUPPORT.
 	options() (uint32, error)
@@ -88,8 +88,9 @@ func (a attributes) staysArmed(device string, options uint32) error {
 		"or write 1 to /sys/class/watchdog/watchdogN/nowayout before the daemon starts", device)
 }
 
-// checkUnopened rejects an unsuitable driver without opening the device, which would arm it. Kernels before 6.4 lack
-// the necessary attribute, and always pass.
+// checkUnopened uses sysfs to reject a watchdog driver that would stop the countdown when the device is closed. It does
+// not open the device, which would arm the watchdog. Kernels before 6.4 lack the sysfs attribute, and always pass the
+// check.
 func (a attributes) checkUnopened(device string) error {
 	options, ok := a.number("options")
 	if !ok {
@@ -98,8 +99,8 @@ func (a attributes) checkUnopened(device string) error {
 	return a.staysArmed(device, uint32(options))
 }
 
-// ready makes sure that the open watchdog is armed and stays so. It returns the timeout that the driver runs with,
-// which may differ from want. It pets only when the driver's timeout has to be changed.
+// ready makes sure that the open watchdog is armed and stays armed if the device is closed. It returns the timeout that
+// the driver really uses, which may differ from want. It restarts the countdown only if the timeout has to be changed.
 func (a attributes) ready(device string, d driver, want time.Duration) (time.Duration, error) {
 	options, err := d.options()
 	if err != nil {
@@ -112,7 +113,7 @@ func (a attributes) ready(device string, d driver, want time.Duration) (time.Dur
 	if err != nil {
 		return 0, err
 	}
-	// Enable a device that giveUp has stopped. For an enabled device this has no effect.
+	// Re-enable the watchdog in case giveUp has disarmed it earlier. This has no effect on an enabled watchdog.
 	err = d.setOptions(unix.WDIOS_ENABLECARD)
 	if err != nil && !isUnsupported(err) {
 		return 0, fmt.Errorf("arm watchdog %s: %w", device, err)
@@ -120,9 +121,10 @@ func (a attributes) ready(device string, d driver, want time.Duration) (time.Dur
 	return timeout, nil
 }
 
-// setTimeout asks the driver for want, rounded up to whole seconds because firing early would reset a healthy host.
-// It returns the timeout that the driver runs with. A driver may reject want, or round it up. If it rounds up beyond
-// its previous timeout, that is restored: no lease may cover the longer one.
+// setTimeout asks the watchdog driver for the timeout want, rounded up to whole seconds because firing early would
+// reset a healthy host. It returns the timeout that the driver really uses. A driver may reject want, or round it up
+// further. If the rounded value exceeds the previous timeout, the previous timeout is restored, because the longer one
+// might not reset the host before its guests are started elsewhere.
 func setTimeout(device string, d driver, want time.Duration) (time.Duration, error) {
 	seconds := int((want + time.Second - 1) / time.Second)
 	previous, err := d.timeout()

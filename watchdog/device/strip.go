@@ -47,7 +47,7 @@ func (p *PowerStrip) Pet() error {
 	if _, err := fmt.Fprintf(p.file, "pet %d\n", p.timeout.Milliseconds()); err != nil {
 		return fmt.Errorf("pet the power strip: %w", err)
 	}
-	answer := make([]byte, 256) // also takes the late answers to earlier pets
+	answer := make([]byte, 256) // large enough to also consume late replies to earlier pets
 	n, err := p.file.Read(answer)
 	if err != nil {
 		return fmt.Errorf("pet the power strip: read its answer: %w", err)

@@ -65,7 +65,7 @@ func within(t *testing.T, limit time.Duration) context.Context {
 	return ctx
 }
 
-// device opens a device whose session is old enough for its readings to be trusted.
+// device opens a fence device and backdates its session, because readings of "off" are distrusted in a new session.
 func device(t *testing.T, c Config) Device {
 	t.Helper()
 	d, err := Open(c)
@@ -80,7 +80,7 @@ func device(t *testing.T, c Config) Device {
 	return d
 }
 
-// age makes a device's session older than settleTime.
+// age backdates a fence device's session by more than settleTime, so that its readings of "off" are trusted.
 func age(d Device) {
 	switch d := d.(type) {
 	case *ipmi:

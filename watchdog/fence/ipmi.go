@@ -98,8 +98,9 @@ func (d *ipmi) control(ctx context.Context, action chassis.ChassisControl) error
 	})
 }
 
-// ipmiMayMiss is how many consecutive calls may go unanswered before the session is considered dead. A single miss
-// may be packet loss, and a new session is costly because its readings are distrusted for settleTime.
+// ipmiMayMiss is how many consecutive calls to the BMC may go unanswered before the IPMI session is considered dead. A
+// single miss may be packet loss. Opening a new session delays fencing, because readings of "off" are then distrusted
+// for settleTime.
 const ipmiMayMiss = 1
 
 // do runs one IPMI command. It retries in a new session if the BMC seems to have dropped the current session.

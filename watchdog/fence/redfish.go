@@ -114,9 +114,9 @@ func (d *redfishBMC) do(ctx context.Context, work func(*redfish.ComputerSystem) 
 	return work(s)
 }
 
-// fetchSystem fetches the ComputerSystem resource. It ends the session only if the BMC rejects it or no longer has the
-// resource. It keeps the session if the BMC is busy or unreachable, because a BMC allows only a few sessions, and a new
-// session's readings are distrusted for settleTime.
+// fetchSystem fetches the ComputerSystem resource from the BMC. It ends the login session only if the BMC rejects the
+// session or no longer has the resource. It keeps the session if the BMC is busy or unreachable, because a BMC allows
+// only a few sessions, and readings of "off" in a new session are distrusted for settleTime.
 func (d *redfishBMC) fetchSystem(ctx context.Context) (*redfish.ComputerSystem, error) {
 	if err := d.open(ctx); err != nil {
 		return nil, explainRedfish(d.config, err)

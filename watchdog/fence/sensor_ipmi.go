@@ -11,7 +11,7 @@ import (
 	"github.com/bougou/go-ipmi/pkg/types"
 )
 
-// ipmiBoard reads sensors over the LAN, in the session that the fence uses too.
+// ipmiBoard reads a BMC's sensors by IPMI over the LAN. It uses the same session as the power commands.
 type ipmiBoard struct {
 	*ipmi
 	sensors sensorTable
@@ -110,7 +110,8 @@ func sensorRecords(ctx context.Context, c *client.Client) ([]record, error) {
 			return nil, fmt.Errorf("read the list of sensors: %w", err)
 		}
 		if r, ok := recordOf(sdr); ok {
-			// The name must stay the same while an earlier sensor of that name has no reading.
+			// Sensors with the same name are numbered. A sensor must keep its number even if an earlier sensor of that
+			// name has no reading.
 			if slices.ContainsFunc(list, func(other record) bool { return other.name == r.name }) {
 				r.name = fmt.Sprintf("%s (sensor %d)", r.name, r.number)
 			}

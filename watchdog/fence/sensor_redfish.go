@@ -57,7 +57,8 @@ func sensorsOf(c *redfish.Chassis) (list []Sensor, err error) {
 	return append(list, temperatures...), err
 }
 
-// coldBelow is the temperature in degrees C below which a sensor without lower thresholds is not reporting heat.
+// coldBelow is a temperature in degrees C. If a sensor without lower thresholds reports a fault below this temperature,
+// the fault is taken to be cold, not heat.
 const coldBelow = 15
 
 // temperaturesOf reads the temperatures of a Thermal resource. It omits sensors without a reading, such as that of a
@@ -81,7 +82,8 @@ func temperaturesOf(c common.Client, path string) (list []Sensor, err error) {
 	}
 	names := map[string]int{}
 	for _, t := range thermal.Temperatures {
-		// The name must stay the same while an earlier sensor of that name has no reading.
+		// Sensors with the same name are numbered. A sensor must keep its number even if an earlier sensor of that name
+		// has no reading.
 		if names[t.Name]++; names[t.Name] > 1 {
 			t.Name = fmt.Sprintf("%s #%d", t.Name, names[t.Name])
 		}

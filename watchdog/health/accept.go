@@ -4,12 +4,14 @@ import (
 	"slices"
 )
 
-// Acceptance is an operator's decision to tolerate one finding as it is. It stops applying when the finding gets worse.
+// Acceptance is an operator's decision to tolerate one hardware problem at its current severity. It no longer applies
+// once the problem gets worse.
 type Acceptance struct {
 	Rule, Component string
 	// State is the worst state that is tolerated.
 	State State
-	// Count is the highest tolerated value of a rule that counts damage. Other rules ignore it.
+	// Count is the highest tolerated value for a health rule that counts damage, such as errors or bad sectors. Other
+	// rules ignore it.
 	Count int
 }
 
@@ -30,7 +32,8 @@ func (a Acceptance) covers(f Finding) bool {
 		Accept(f).Count <= a.Count
 }
 
-// Tolerating returns r with the findings that the list covers moved to Accepted, and with the resulting State.
+// Tolerating returns a copy of the health report in which the findings that operators have accepted in list are moved
+// to Accepted. It recomputes State without them.
 func (r Report) Tolerating(list []Acceptance) Report {
 	if len(r.Findings) == 0 {
 		return r

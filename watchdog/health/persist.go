@@ -33,7 +33,8 @@ type savedTrack struct {
 	Before   float64   `json:"before,omitempty"`
 }
 
-// Save encodes the state that the next daemon of this boot needs. It omits healthy components without history.
+// Save encodes the tracker's state, so that the daemon can restore it after a restart within the same boot. It omits
+// healthy components that have no history.
 func (t *Tracker) Save(boot string, now time.Time) ([]byte, error) {
 	m := savedState{Version: savedStateVersion, Boot: boot, At: now, Tracks: []savedTrack{}}
 	for k, s := range t.tracks {
@@ -51,7 +52,8 @@ func (t *Tracker) Save(boot string, now time.Time) ([]byte, error) {
 	return json.Marshal(m)
 }
 
-// Restore restores the state that Remember encoded. It ignores a state from another boot or from a later time than now.
+// Restore loads a tracker state that Save has encoded. It ignores a state that was saved during another boot or at a
+// time after now.
 func (t *Tracker) Restore(b []byte, boot string, now time.Time) error {
 	if len(b) > MaxSavedBytes {
 		return fmt.Errorf("restore the hardware health state: %d bytes exceed the limit of %d", len(b), MaxSavedBytes)

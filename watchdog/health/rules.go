@@ -17,8 +17,8 @@ type Rule struct {
 	Below bool
 	// Window, if not 0, marks the value as a counter. The thresholds then apply to its increase within Window.
 	Window time.Duration
-	// OfDaemon is true if the source counts from the daemon's start, while the thresholds apply to the count since
-	// boot.
+	// OfDaemon is true if the sensor's counter restarts at 0 with each start of the daemon. The thresholds then apply
+	// to the sum of the counts since the host booted.
 	OfDaemon bool
 	// Degraded and Failing are the thresholds at which these states begin. 0 disables a threshold.
 	Degraded, Failing float64

@@ -30,8 +30,9 @@ func NewTracker(rules []Rule, wellAfter time.Duration) *Tracker {
 	return &Tracker{rules: rules, wellAfter: cmp.Or(wellAfter, DefaultWellAfter), tracks: map[key]*track{}}
 }
 
-// SetRules replaces the rules and wellAfter of NewTracker. What was read so far is kept, except for rules that are
-// no longer in the list. A state that a new threshold lowers is still held for wellAfter.
+// SetRules replaces the health rules and the recovery delay wellAfter. It keeps the history of readings, except for
+// rules that are no longer in the list. If a new threshold makes a component healthy, its state improves only after
+// wellAfter.
 func (t *Tracker) SetRules(rules []Rule, wellAfter time.Duration) {
 	t.rules, t.wellAfter = rules, cmp.Or(wellAfter, DefaultWellAfter)
 	for k, s := range t.tracks {
@@ -50,7 +51,8 @@ type track struct {
 	degraded, failed level
 	counts           []count // samples of a counter within the rule's window
 	seen             time.Time
-	// value is the last value read. before is the count of earlier daemons, for a rule with OfDaemon.
+	// value is the last value read. before is the total that earlier runs of the daemon have counted, for a counter
+	// that restarts with the daemon (Rule.OfDaemon).
 	value, before float64
 }
 
@@ -100,7 +102,7 @@ func (t *Tracker) Evaluate(readings []Reading, now time.Time) Report {
 			continue
 		}
 		if silent[k.source] && track.finding.State == OK {
-			continue // the source has failed, so the OK is out of date
+			continue // the sensor source cannot be read, so the component's last healthy reading is out of date
 		}
 		all = append(all, track.finding)
 	}
@@ -199,7 +201,8 @@ func (s *track) unknown(what, shown string, now time.Time) {
 	}
 }
 
-// missing marks the components that r no longer contains as Unknown. A source that has failed gets a single finding.
+// missing marks as Unknown the components that were read earlier but are absent from reading r. If the whole sensor
+// source has failed, it records a single finding for the source.
 func (t *Tracker) missing(r Reading, now time.Time) {
 	whole := key{source: r.Source}
 	if r.Failed != "" {
@@ -241,8 +244,8 @@ func (s *track) grown(last, value float64, now time.Time) float64 {
 			s.counts[i].Value -= last
 		}
 	}
-	// One sample for each part of the window is enough; the newest value is compared with the
-	// oldest one that is still inside.
+	// To bound memory, keep only one counter sample for each fraction of the time window. That is enough, because the
+	// increase is computed from the newest value and the oldest sample within the window.
 	if n := len(s.counts); n == 0 || now.Sub(s.counts[n-1].At) >= s.rule.Window/mostCounts {
 		s.counts = append(s.counts, count{now, value})
 	}

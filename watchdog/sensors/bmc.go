@@ -82,7 +82,8 @@ func (b *remoteBMC) Read(ctx context.Context) (_ []health.Observation, err error
 	return readBoard(ctx, b.board)
 }
 
-// bmcObservations converts a BMC's sensors. Cold is reported under its own rule, so that it never counts as heat.
+// bmcObservations converts a BMC's sensor readings to health observations. Temperatures that are too low get their own
+// health rule, so that they are never reported as overheating.
 func bmcObservations(sensors []fence.Sensor) (list []health.Observation) {
 	cold := health.Observation{Rule: "bmc_cold", Component: "temperatures"}
 	temperatures := false

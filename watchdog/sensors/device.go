@@ -155,8 +155,8 @@ func readSMARTPage(fd uintptr, subcommand byte, into []byte) error {
 	return nil
 }
 
-// predictsFailure reports whether the disk's own verdict is FAILED. It returns false if a bridge does not pass the
-// verdict on; the attributes and their thresholds then decide.
+// predictsFailure reports whether the disk's SMART self-assessment is FAILED. It returns false if an adapter between
+// the host and the disk does not pass that result on. The SMART attributes and their thresholds then decide.
 func predictsFailure(fd uintptr) bool {
 	_, sense, err := sendSMART(fd, smartReturnStatus, nil)
 	return err == nil && thresholdExceeded(sense)

@@ -81,7 +81,8 @@ func (c chip) temperature(at string) (o health.Observation, ok bool) {
 		return 0
 	}
 	o.Degraded, o.Failing = limit("_max"), limit("_crit")
-	if o.Failing > 0 && o.Degraded >= o.Failing { // Intel's CPUs have one value for both
+	// Intel CPUs report the same temperature for the warning and the critical threshold
+	if o.Failing > 0 && o.Degraded >= o.Failing {
 		o.Degraded = 0
 	}
 	return o, true
@@ -91,8 +92,9 @@ func (c chip) input(at string) string {
 	return c.name + " " + cmp.Or(text(at+"_label"), filepath.Base(at))
 }
 
-// fan reads one fan input. It returns false for an empty header: an input that has no minimum speed and has never
-// turned. Mainboard chips raise the alarm of every input whose minimum speed is 0, so such an alarm is ignored.
+// fan reads one fan input. It returns false if no fan is connected, which is assumed if the input has no minimum speed
+// and has never shown rotation. Mainboard sensor chips set the alarm flag of every input whose minimum speed is 0, so
+// that flag is ignored for such inputs.
 func (c chip) fan(at string, turned map[string]bool) (o health.Observation, ok bool) {
 	speed, ok := number(at + "_input")
 	if !ok {

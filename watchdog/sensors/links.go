@@ -25,7 +25,8 @@ type links struct {
 	prp  prp
 }
 
-// newLinks returns the source for the given root. A fixture has no kernel, and thus no PRP node table.
+// newLinks returns the sensor source for the network links below the given root directory. With a test fixture as the
+// root, it does not query the kernel's table of PRP nodes.
 func newLinks(at root, used func() []Link) *links {
 	l := &links{root: at, used: used}
 	if at == "" {
@@ -92,8 +93,8 @@ func (l *links) carrier(rule, use, dir string) []health.Observation {
 	return []health.Observation{condition(rule, use+" ("+filepath.Base(dir)+")", why)}
 }
 
-// details returns a port's CRC error count. For a PRP, HSR or bonded interface it also checks each leg, because one
-// leg may be down while the interface has a link.
+// details returns a port's CRC error count. For a PRP, HSR or bonded interface it also checks each underlying port,
+// because one of them may be down while the interface still has a link.
 func (l *links) details(use, dir string) (list []health.Observation) {
 	if n, ok := number(dir, "statistics/rx_crc_errors"); ok {
 		list = append(list, health.Observation{

@@ -7,8 +7,8 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// A host with LAN A on a PRP pair whose leg B is dead, and a station bus bridge with one
-// uplink and a guest.
+// In this test, the host reaches LAN A through a redundant PRP pair of ports, and port B of the pair is dead. The
+// host's station bus bridge has one uplink and one guest port.
 const prpHost = `
 -- sys/class/net/prp0/carrier --
 1

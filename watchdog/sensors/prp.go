@@ -10,12 +10,12 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// nodeSilent is the time without a frame after which a node counts as lost on a leg. Every PRP node sends a
-// supervision frame every 2 s (IEC 62439-3, LifeCheckInterval).
+// nodeSilent is the time without a frame after which another PRP node counts as lost on one of the two redundant LANs.
+// Every PRP node sends a supervision frame every 2 s (IEC 62439-3, LifeCheckInterval).
 const nodeSilent = 10 * time.Second
 
-// prp remembers which nodes have been seen on each leg. A node may be attached to one LAN only, and is then not
-// missed on the other.
+// prp remembers which nodes have been seen on each of PRP's two redundant LANs (legs). A node that is attached to only
+// one LAN is then not reported as lost on the other.
 type prp struct {
 	seen map[nodeOnLeg]bool
 	// nodes returns the node table of a PRP interface. Tests replace it.
@@ -27,8 +27,8 @@ type nodeOnLeg struct {
 	node        string
 }
 
-// silent returns, for each leg, the nodes that were seen on it before and are now seen only on the other leg. known
-// counts, for each leg, the live nodes that have ever been seen on it.
+// silent returns, for each of PRP's two redundant LANs, the nodes that were seen on that LAN before and are now seen
+// only on the other. known counts, for each LAN, the live nodes that have ever been seen on it.
 func (p *prp) silent(device int, nodes []prpNode) (silent map[int][]string, known map[int]int) {
 	silent, known = map[int][]string{}, map[int]int{}
 	seen := map[nodeOnLeg]bool{} // without the nodes that the kernel has forgotten
@@ -56,7 +56,8 @@ func (p *prp) silent(device int, nodes []prpNode) (silent map[int][]string, know
 // named is the maximum number of lost nodes that a message lists.
 const named = 3
 
-// prpNodesOf returns, for each leg of a PRP or HSR interface, the percentage of nodes that the leg has lost.
+// prpNodesOf returns, for each of the two ports of a PRP or HSR interface, the percentage of the other nodes that are
+// no longer seen through that port.
 func (l *links) prpNodesOf(use, dir string) (list []health.Observation) {
 	device, ok := number(dir, "ifindex")
 	if !ok || l.prp.nodes == nil {

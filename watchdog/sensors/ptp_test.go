@@ -39,7 +39,7 @@ logMinDelayReqInterval -3
 	return c
 }
 
-// The offset of a clock that has lost its grandmaster looks as good as before.
+// After losing its grandmaster, ptp4l keeps reporting the last clock offset, which still looks healthy.
 func TestPTPNoticesThatTheGrandmasterHasGone(t *testing.T) {
 	dir := t.TempDir()
 	master := startPTP4L(t, filepath.Join(dir, "master"), 1, 0)

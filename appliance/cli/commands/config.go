@@ -116,8 +116,9 @@ func (f *ConfigFlags) Add(c *cobra.Command) {
 	c.Flags().StringVar(&f.Comment, "comment", "", "`text` for the configuration's history")
 }
 
-// ChangeConfig shows what a change would do, asks for confirmation at a terminal, and commits exactly the
-// change that it has shown. send submits the request. prepare, if not nil, runs before the commit.
+// ChangeConfig shows what a configuration change would do, asks for confirmation at a terminal, and then commits
+// exactly the change that was shown. The function send submits the request. The function prepare, if not nil, runs
+// before the commit.
 func (v *Runner) ChangeConfig(ctx context.Context, f ConfigFlags, prepare func(context.Context) error,
 	send func(context.Context, api.Conn, api.ConfigOptions) (api.ConfigResult, error)) error {
 	var result api.ConfigResult

@@ -100,7 +100,8 @@ func (v *Runner) WatchImage(ctx context.Context, e imageEndpoint, r api.ImageReq
 // ShowTransfer updates the progress line of a file transfer.
 func (v *Runner) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
-		v.Screen.Live(fmt.Sprint(what, host, bytes == total), // the last line has its own key, so that it is shown
+		// a separate key keeps the rate limit from dropping the final progress line
+		v.Screen.Live(fmt.Sprint(what, host, bytes == total),
 			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))
 	}
 }

@@ -41,7 +41,8 @@ func (v *Runner) unpauseCommand() *cobra.Command {
 	return v.powerCommand("unpause GUEST", "let a paused guest continue", api.UnpauseGuest)
 }
 
-// confirmPause asks the user to confirm a pause, because a paused protection seems present but cannot trip.
+// confirmPause asks the user to confirm pausing a guest, because a paused protection guest appears to be present but
+// cannot trip a circuit breaker.
 func (v *Runner) confirmPause(ctx context.Context, r api.PowerRequest) error {
 	if v.Ask == nil || v.JSON {
 		return Misuse("pause needs confirmation: pass --yes to stop guest %s from working until `%sunpause %s`",

@@ -126,8 +126,8 @@ func (v *Runner) cancelCommand() *cobra.Command {
 	return c
 }
 
-// Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Order
-// then prints the progress until the operation ends.
+// Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Send then
+// prints the progress until the operation ends.
 func (v *Runner) Send(
 	ctx context.Context, command string, o RequestFlags,
 	send func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error),

@@ -17,7 +17,8 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-// Root returns the tree of commands. more adds commands, also to families that exist: see merge.
+// Root returns the tree of CLI commands, extended by the commands in more. A command in more may also add subcommands
+// to an existing command; see merge.
 func (v *Runner) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "bumpless",
@@ -102,7 +103,7 @@ func (v *Runner) Execute(ctx context.Context, root *cobra.Command, args []string
 	}
 	// Parsing may have stopped at an invalid flag before it reached --json.
 	v.JSON = v.JSON || slices.Contains(args, "--json")
-	// An error has the same command name as a result: "config" for `config apply`.
+	// JSON output labels an error with the top-level command's name, as it does a result: "config" for `config apply`.
 	for c.HasParent() && c.Parent().HasParent() {
 		c = c.Parent()
 	}

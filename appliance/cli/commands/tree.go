@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Group is a task under which the overview of help lists commands. Its value is the heading.
+// Group is a heading in the help overview, under which the commands for one task are listed.
 type Group string
 
 // Groups of commands.
@@ -46,8 +46,9 @@ func (v *Runner) commands() []*cobra.Command {
 	)
 }
 
-// merge adds c below parent. If parent already has a family of that name, the subcommands of c are merged into that
-// family, and the help of c replaces the family's unless it is empty. Any other command of that name is replaced.
+// merge adds command c below parent. If parent already has a command of that name that only groups subcommands, c's
+// subcommands are added to it, and c's help text, if any, replaces the existing text. Any other command of that name is
+// replaced by c.
 func merge(parent, c *cobra.Command) {
 	i := slices.IndexFunc(parent.Commands(), func(other *cobra.Command) bool { return other.Name() == c.Name() })
 	if i < 0 {

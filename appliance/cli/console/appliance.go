@@ -110,7 +110,8 @@ func (a Appliance) find(name string) (Command, bool) {
 
 func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
 	c, ok := a.find(words[0])
-	// A machine command without arguments does not hide a site command that has some: `start` and `start GUEST`.
+	// If the user has typed arguments that the appliance's own command does not take, run the site's command of the
+	// same name. For example, `start` and `start GUEST` are different commands.
 	if ok && c.Use == c.name() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
 		ok = false
 	}

@@ -42,7 +42,8 @@ func TestOnesOwnPasswordGivesNoNewTriesAtAnothers(t *testing.T) {
 	}
 }
 
-// A user who is one prompt ahead types the password as the name. Every role can run `log` on an appliance.
+// A user may type the password at the name prompt by mistake. It must not be logged, because every role can read the
+// log on an appliance.
 func TestAPasswordThatIsTypedForTheNameIsNotLogged(t *testing.T) {
 	var log strings.Builder
 	loginOfTwo(&log).check(io.Discard, "correct horse", "alice")

@@ -21,11 +21,13 @@ type echoGuard struct {
 }
 
 const (
-	// outputBudget is the output budget in bytes. It allows about 40 mistyped lines in a row.
+	// outputBudget is how many bytes the console may print without a valid command before it assumes an echo loop and
+	// mutes itself. It allows about 40 mistyped lines in a row.
 	outputBudget = 4096
-	// resumeBudget is the output budget in bytes after the console has resumed.
+	// resumeBudget replaces outputBudget after a console that muted itself because of an echo loop has resumed.
 	resumeBudget = 1024
-	// quietTime is longer than the gaps in a machine's output, and no longer than a user waits before retrying.
+	// quietTime is how long the input must pause before a muted console resumes. It is longer than the pauses in
+	// another machine's output, and no longer than a user waits before retrying.
 	quietTime = time.Second
 )
 
@@ -45,7 +47,8 @@ func (c *echoGuard) filterInput(now time.Time, input []byte) (counts []byte, wak
 	return input[pressed+1:], true
 }
 
-// countOutput counts n bytes of output and reports whether they have just exhausted the budget.
+// countOutput counts n bytes of output, and reports whether they have just reached the limit at which the console
+// assumes an echo loop and mutes itself.
 func (c *echoGuard) countOutput(n int) (last bool) {
 	c.sent += n
 	last = !c.muted && c.sent > outputBudget
@@ -53,10 +56,11 @@ func (c *echoGuard) countOutput(n int) (last bool) {
 	return last
 }
 
-// reset resets the budget after a valid command.
+// reset clears the count of output bytes after a valid command, which shows that the input is not an echo.
 func (c *echoGuard) reset() { c.sent = 0 }
 
-// countOutput counts n bytes of output against the budget, and prints a notice if that mutes the console.
+// countOutput counts n bytes of output towards the limit that detects an echo loop. It prints a notice if the console
+// mutes itself as a result.
 func (s *session) countOutput(n int) {
 	if s.guard.countOutput(n) {
 		_, _ = io.WriteString(s.out,
@@ -65,8 +69,8 @@ func (s *session) countOutput(n int) {
 	}
 }
 
-// accountCommand updates the output budget after a command has ended: only the output of a usage error counts against
-// it.
+// accountCommand updates the detection of echo loops after a command has ended. Only the output of a usage error counts
+// towards the limit at which the console mutes itself.
 func (s *session) accountCommand() {
 	if s.status == commands.Misused {
 		s.countOutput(s.written)
@@ -75,7 +79,7 @@ func (s *session) accountCommand() {
 	s.markActive()
 }
 
-// markActive records that a user is active: it resets the output budget and the idle time.
+// markActive records that a user is active. It resets the idle time and the byte count that detects echo loops.
 func (s *session) markActive() {
 	s.guard.reset()
 	s.active = time.Now()

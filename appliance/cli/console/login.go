@@ -12,8 +12,8 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Login authenticates users before a port accepts their commands. It outlives the port's sessions, so unplugging the
-// cable does not reset the count of failed attempts.
+// Login authenticates users before a serial port accepts their commands. One Login serves all sessions on the port, so
+// unplugging the cable does not reset the count of failed attempts.
 type Login struct {
 	config *config.Live
 	host   string

@@ -45,8 +45,8 @@ func (o *outbox) run(port io.Writer) {
 	}
 }
 
-// writeAll writes all of b, retrying partial writes, and reports whether to continue. It never uses the port after
-// stop, because the file descriptor may have been closed and reused.
+// writeAll writes all of b to the serial port, retrying partial writes, and reports whether the caller should keep
+// writing. It never uses the port after stop was called, because the file descriptor may have been closed and reused.
 func (o *outbox) writeAll(port io.Writer, b []byte) bool {
 	if o.evenParity.Load() {
 		for i, c := range b {

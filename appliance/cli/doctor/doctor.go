@@ -83,8 +83,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return r, ctx.Err()
 }
 
-// forRole downgrades critical findings on a witness to warnings. A witness runs no guests, so its faults cost only a
-// vote.
+// forRole downgrades critical findings on a witness to warnings. A witness runs no guests, so its failure only removes
+// one vote from the Raft quorum.
 func forRole(role string, list []Finding) []Finding {
 	for i := range list {
 		if role == config.Witness && list[i].Severity == Critical {
@@ -94,7 +94,8 @@ func forRole(role string, list []Finding) []Finding {
 	return list
 }
 
-// dropRepeated removes the daemon's alarms about a topic on which another check has found a problem.
+// dropRepeated removes the findings that come from the daemon's alarms if one of the doctor's own checks has reported
+// the same kind of problem.
 func dropRepeated(list []Finding) []Finding {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool {
 		return f.Check == daemonCheck && f.topic != "" &&
@@ -106,7 +107,8 @@ const certificateTopic = "certificate"
 
 func bridgeTopic(name string) string { return "bridge " + name }
 
-// alarmTopic returns the topic of a, or "" if no check examines the same condition.
+// alarmTopic returns the topic that links alarm a to the doctor's check for the same problem, or "" if there is no such
+// check.
 func alarmTopic(a api.Alarm) string {
 	switch a.ID {
 	case api.AlarmBridgeDisconnected, api.AlarmBridgeDelays, api.AlarmBridgeLosesFrames:

@@ -68,7 +68,8 @@ func fine(format string, args ...any) Finding {
 	return Finding{Severity: OK, Summary: fmt.Sprintf(format, args...)}
 }
 
-// notChecked returns a finding that what could not be checked because of cause. do is the remedy.
+// notChecked returns a finding that a check could not run. The argument what names the thing to check, cause is the
+// reason, and do is the remedy.
 func notChecked(what string, cause error, do string) Finding {
 	return Finding{Severity: NotChecked, Summary: what, Impact: oneLine(cause), Remedy: do}
 }

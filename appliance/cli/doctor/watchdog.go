@@ -41,7 +41,8 @@ func noWatchdog(err error, do string) Finding {
 }
 
 func evaluateWatchdog(d device.Description, timeout time.Duration, users []devusers.Process) (found []Finding) {
-	// The device can be opened only once. If the holder has it, any other user is the daemon, which shares it.
+	// The watchdog device can be opened only once. So if the watchdog holder process has it open, any other process
+	// that has it must be the daemon, which shares the same file descriptor.
 	if !slices.ContainsFunc(users, func(p devusers.Process) bool { return slices.Contains(p.Words, "watchdog-holder") }) {
 		for _, p := range users {
 			found = append(found, Finding{

@@ -10,8 +10,8 @@ import (
 
 // Result is the final outcome of a move or a drain.
 type Result struct {
-	// Outcome is the outcome of the move. For a drain, it is "maintenance" if the host is empty, and otherwise why the
-	// host is not.
+	// Outcome is the result of a move or a drain. For a drain, it is "maintenance" if all guests have left the host,
+	// and otherwise the reason why some remain.
 	Outcome string  `json:"outcome"`
 	Reason  string  `json:"reason,omitempty"`
 	Moves   []Moved `json:"moves"`
@@ -71,8 +71,8 @@ func (f *Follower) show(p api.Progress) {
 	}
 }
 
-// phaseText describes the phase of p. Both the cluster state and the gateway have a phase "ready"; the cluster's comes
-// before the gateways connect.
+// phaseText describes the phase of the move in p. The cluster state and the migration process each have a phase named
+// "ready". The phase in the cluster state is the earlier one, before the two migration processes connect.
 func (f *Follower) phaseText(p api.Progress) string {
 	if before := f.phase[p.Move]; p.Phase == "ready" && (before == "" || before == "preparing") {
 		return "destination is prepared"

@@ -101,8 +101,8 @@ func lastSeen(h api.HostStatus) string {
 	return fmt.Sprintf("%.1f s", *h.LastContactS)
 }
 
-// lastSeenUnknown reports whether the status lacks the time of a server's last lease, so that the server may be dead.
-// Daemons of earlier releases report -1 in that case.
+// lastSeenUnknown reports whether the status lacks the time of a server's last lease renewal, in which case the
+// server may be dead. Daemons of earlier releases report -1 for an unknown time.
 func lastSeenUnknown(h api.HostStatus) bool {
 	return h.Role == "server" && (h.LastContactS == nil || *h.LastContactS < 0)
 }
@@ -116,7 +116,7 @@ func leaderAdvice(s api.Status) string {
 }
 
 // isUnreachable reports whether the host has missed more than one lease renewal and may be dead. A host renews three
-// times in each lease, and the failover delay is longer than a lease.
+// times per lease period, and the failover delay is longer than that period.
 func isUnreachable(s api.Status, host string) bool {
 	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
 		return h.Name == host && h.LastContactS != nil && *h.LastContactS > s.FailoverDelayS/3
@@ -136,7 +136,7 @@ func PrintGuests(w io.Writer, s api.Status) {
 		owner := cmp.Or(g.Owner, "-")
 		if isUnreachable(s, g.Owner) {
 			owner += " (unreachable)"
-			if g.Condition != api.ConditionAble { // its streams may prove that it still runs
+			if g.Condition != api.ConditionAble { // the guest's network traffic may show that it is still running
 				waits = append(waits, g.Name)
 			}
 		}

@@ -136,7 +136,7 @@ func (h Host) inProgress(target string) bool {
 		h.Versions.Trial == target || h.Versions.Installing
 }
 
-// resumed reports whether the updated host is in service again but its UpdatingTo mark is not cleared yet.
+// resumed reports whether the updated host is back in service but is still marked as being updated (UpdatingTo).
 func (h Host) resumed(target string) bool {
 	return h.Versions.Good == target && h.Service == inService && h.Versions.UpdatingTo != ""
 }

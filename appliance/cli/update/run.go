@@ -22,14 +22,15 @@ type Run struct {
 	Version string
 	// Retry also installs the version on hosts that have rolled it back before.
 	Retry bool
-	// Force drains a server even if the partner of one of its guests is not able to trip.
+	// Force drains a server even if one of its guests has a redundant partner that cannot take over the protection.
 	Force bool
 	// OnStep is called when a step starts.
 	OnStep func(Step)
 	// StepTimeout is the timeout of a single step.
 	StepTimeout time.Duration
 
-	// retrying holds the hosts whose earlier rollback is ignored until their new trial starts.
+	// retrying holds the hosts that have rolled this version back before. That rollback is ignored until the host boots
+	// the version again.
 	retrying map[string]bool
 }
 
@@ -99,7 +100,8 @@ func (r *Run) drainBlockers(ctx context.Context, s Site) string {
 	return strings.Join(why, "; ")
 }
 
-// hideOldRollbacks hides the rollbacks that h did before this update started, if Retry is set.
+// hideOldRollbacks removes from host h's state any rollback from before this update, so that the version is installed
+// again. It does so only if Retry is set.
 func (r *Run) hideOldRollbacks(h *Host) {
 	if r.retrying == nil {
 		r.retrying = map[string]bool{}
@@ -115,8 +117,9 @@ func (r *Run) hideOldRollbacks(h *Host) {
 	}
 }
 
-// CheckPartners returns the gate's refusal if a server that is still to be updated could not be drained, because a
-// partner is not able to trip. It returns nil while a host is out of service, so that its update can continue.
+// CheckPartners returns the daemon's refusal if a server that still needs the update cannot be drained, because a
+// guest's redundant partner could not take over the protection. It returns nil while any host is out of service, so
+// that the update of that host can continue.
 func (r *Run) CheckPartners(ctx context.Context, s Site) error {
 	if slices.ContainsFunc(s.Hosts, func(h Host) bool { return h.inProgress(s.Target) }) {
 		return nil
@@ -198,8 +201,9 @@ func (r *Run) All(ctx context.Context) error {
 	}
 }
 
-// checkDrain returns a Wait instead of the drain if a guest would stay. The host then remains in service, which is
-// better than a drain that cannot finish. If the dry run fails, the drain itself reports the error.
+// checkDrain replaces a drain step by a Wait step if a dry run shows that a guest could not leave the host. The host
+// then remains in service, which is better than a drain that cannot finish. If the dry run fails, the real drain
+// reports the error.
 func (r *Run) checkDrain(ctx context.Context, drain Step) Step {
 	a, err := r.tryDrain(ctx, drain.Host)
 	if partnerDown(err) {

@@ -17,8 +17,8 @@ import (
 	"bumpless/ha/plan"
 )
 
-// world simulates three appliances and one guest. The call with the number fails (counted from 1) returns an error:
-// before it takes effect, or afterwards if late is set.
+// world simulates three appliances and one guest. The field fails selects one API call, counted from 1, that returns an
+// error. That call has no effect, unless late is set.
 type world struct {
 	t     *testing.T
 	hosts map[string]*appliance
@@ -29,9 +29,11 @@ type world struct {
 	stays time.Time // the guest cannot be moved before this time
 	log   []string
 	steps []Step
-	// partnerDown makes the gate refuse the drain of the guest's host. force is the flag --force.
+	// partnerDown makes the drain of the guest's host fail, as if the guest's redundant partner were down. force is the
+	// flag --force.
 	partnerDown, force bool
-	// immovable makes a dry run predict that the guest stays. apart is when the partners are separated after a resume.
+	// immovable makes a dry run of a drain predict that the guest cannot leave its host. apart is the time at which the
+	// redundant guests run on separate hosts again after a host has returned to service.
 	immovable bool
 	apart     time.Time
 	onStep    func(Step) // called for each reported step, if set

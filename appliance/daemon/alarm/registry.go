@@ -83,14 +83,15 @@ func (r *Registry) List() []api.Alarm {
 	return r.delays.Alarms()
 }
 
-// Saved records that the latched alarm a is now stored in the cluster state. a must be an element of List.
+// Saved records that alarm a, which must outlast its fault condition, is now stored in the cluster state. a must come
+// from the result of List.
 func (r *Registry) Saved(a api.Alarm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.delays = r.delays.Saved(a)
 }
 
-// Log logs the differences between the site's alarms and those of the previous call.
+// Log logs how the site's alarms have changed since the previous call.
 func (r *Registry) Log(list []annunciator.Entry) {
 	active := map[replicated.AlarmKey]api.Alarm{}
 	for _, e := range list {

@@ -29,8 +29,8 @@ func TestClaimsSurviveTheDaemon(t *testing.T) {
 	}
 }
 
-// A claim file lets this host start a guest without a quorum. The agent must also learn of a damaged claim file, so
-// that it removes the file before it gives the guest up.
+// A claim file records this host's right to start a guest without a quorum. Load must also report a damaged claim file,
+// so that the agent removes the file before it hands the guest over to another host.
 func TestDamagedClaimGivesNoRight(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(dirOf(dir), 0o700); err != nil {
@@ -56,8 +56,8 @@ func TestListenTimeCoversTheFastestStream(t *testing.T) {
 	}
 }
 
-// FuzzClaim checks that decoding any content of a guest's claim file gives either a claim to that same guest, or an
-// empty claim that does not allow a start.
+// FuzzClaim decodes arbitrary claim files, which record the right to start a guest without a quorum. The result must
+// always name the expected guest, and must be either a valid claim or an empty one that allows no start.
 func FuzzClaim(f *testing.F) {
 	f.Add([]byte(`{"version":1,"guest":"main1","epoch":1,"policy":"pinned"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

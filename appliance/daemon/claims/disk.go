@@ -24,7 +24,8 @@ const (
 	maxFileBytes = 8 * replicated.MaxDefinition
 )
 
-// file is the content of a claim's file. Each claim has its own file, so that a full disk cannot prevent a removal.
+// file is the stored form of a claim, the right to start one guest without a quorum. Each claim has its own file, so
+// that removing a claim needs no free disk space.
 type file struct {
 	Version int `json:"version"`
 	agent.Claim
@@ -32,7 +33,8 @@ type file struct {
 
 func dirOf(stateDir string) string { return filepath.Join(stateDir, "claims") }
 
-// Load returns the claims in a host's state directory. A claim that cannot be read has only its Guest set.
+// Load reads a host's claims (rights to start a guest without a quorum) from its state directory. For an unreadable
+// file, it returns a claim in which only the Guest field is set.
 func Load(stateDir string) (list []agent.Claim, err error) {
 	dir := dirOf(stateDir)
 	entries, err := os.ReadDir(dir)
@@ -61,7 +63,8 @@ func read(path, guest string) agent.Claim {
 	return decode(f, guest)
 }
 
-// decode returns the claim to guest that r contains. If r contains anything else, the claim has only its Guest set.
+// decode reads from r a claim, which is the right to start the guest without a quorum. If the content is invalid or
+// names another guest, only the Guest field of the result is set.
 func decode(r io.Reader, guest string) agent.Claim {
 	var f file
 	err := json.NewDecoder(io.LimitReader(r, maxFileBytes)).Decode(&f)
@@ -71,12 +74,13 @@ func decode(r io.Reader, guest string) agent.Claim {
 	return f.Claim
 }
 
-// save durably writes c, or removes the guest's claim if c.Epoch is 0.
+// save durably stores c, this host's right to start a guest without a quorum. If c.Epoch is 0, it deletes the guest's
+// claim file instead.
 func save(stateDir string, c agent.Claim) error {
 	dir := dirOf(stateDir)
 	path := filepath.Join(dir, c.Guest+suffix)
 	if c.Epoch == 0 {
-		// A read-only file system refuses to remove even a file that does not exist.
+		// Check first that the file exists, because on a read-only file system even removing a missing file fails.
 		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 			if err := os.Remove(path); err != nil {
 				return err
@@ -91,7 +95,8 @@ func save(stateDir string, c agent.Claim) error {
 	return atomicfile.Write(path, b, 0o600)
 }
 
-// syncDir makes the changes of a directory durable. A directory that is missing or read-only has none.
+// syncDir flushes a directory's entries to disk. A missing or read-only directory is not an error, because it has no
+// changes to flush.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err == nil {

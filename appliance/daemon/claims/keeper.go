@@ -41,7 +41,8 @@ type Keeper struct{ Deps }
 // New returns a Keeper. It panics if a dependency is missing.
 func New(d Deps) *Keeper { return &Keeper{service.Require(d)} }
 
-// Register adds to mux the handler that answers other hosts when they check whether their claim to a guest is valid.
+// Register adds to mux the handler that other hosts call to check whether they still have the right to start a guest
+// without a quorum.
 func (k *Keeper) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerCheckClaim, api.IgnoreCaller(func(_ context.Context, c agent.Claim) (api.ClaimCheck, error) {
 		return api.ClaimCheck{Objection: k.Loop.Snapshot().Objection(c)}, nil
@@ -66,7 +67,8 @@ func (k *Keeper) Store(ctx context.Context, a agent.StoreClaim) {
 	k.Loop.Post(ctx, done)
 }
 
-// report raises the alarm of a guest's claim, or clears it if cause is "".
+// report raises an alarm about a problem with this host's right to start the guest without a quorum. It clears the
+// alarm if cause is "".
 func (k *Keeper) report(guest, problem, cause string) {
 	var alarms []api.Alarm
 	if cause != "" {
@@ -89,7 +91,8 @@ func (k *Keeper) Probe(ctx context.Context, a agent.Probe) {
 	case !c.StoredBy(result.Hardware):
 		err = errors.New("this machine lacks the network ports of the machine that stored the claim")
 	}
-	// Stop checking a claim that has been replaced in the meantime, because another check would clear the alarm.
+	// Report the result only if the agent still wants to start this guest without a quorum. Otherwise no later check
+	// would clear the alarm.
 	if k.Loop.Snapshot().Probes(c.Guest) {
 		k.report(c.Guest, "cannot be started without a quorum", errorText(err))
 	}
@@ -103,9 +106,10 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// findRival looks for evidence that claim c is no longer valid, such as the guest running elsewhere. It listens on the
-// station bus and asks the other hosts. It returns the first evidence, or "" if there is none after the guest's
-// listenTime. It returns an error if it could not listen for that long.
+// findRival looks for evidence that this host has lost c, its right to start a guest without a quorum, for example
+// because the guest runs elsewhere. It listens on the station bus and asks the other hosts. It returns the first
+// evidence, or "" if there is none after the guest's listenTime. It returns an error if it could not listen for that
+// long.
 func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (string, error) {
 	g, err := k.Config.Current().ParseGuest("claim", []byte(c.Definition), nil)
 	if err != nil {

@@ -77,8 +77,9 @@ const (
 	pollInterval     = time.Minute
 )
 
-// maxSessions is the maximum number of sessions that the hosts keep open on one device. Many BMCs allow four, and
-// one is left for operators and sensors. In a larger site, only the leader keeps its session open.
+// maxSessions is the maximum number of login sessions that the hosts keep open on one fence device. Many BMCs allow
+// four sessions, and one must stay free for operators and sensors. In a site with more hosts, only the Raft leader
+// keeps a session open.
 const maxSessions = 3
 
 // devices returns the fence devices of the current configuration, by host. A device whose settings have changed must be
@@ -122,10 +123,11 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 	return opened
 }
 
-// Any reports whether some host has a fence device.
+// Any reports whether any host has a fence device, which switches that host's power.
 func (fs *Fences) Any() bool { return len(fs.devices()) > 0 }
 
-// Run polls the devices until ctx ends. It first asks the agent to switch on hosts that an earlier daemon left off.
+// Run polls the fence devices until ctx ends. It first asks the agent to switch on the hosts that a previous run of the
+// daemon has left switched off.
 func (fs *Fences) Run(ctx context.Context) error {
 	fs.restore(ctx)
 	devices := func() []*fenceDevice { return slices.Collect(maps.Values(fs.devices())) }
@@ -136,7 +138,8 @@ func (fs *Fences) Run(ctx context.Context) error {
 	return nil
 }
 
-// read returns the device's power state, and whether a reading of "off" can be trusted as proof.
+// read returns the host's power state as the fence device reports it, and whether a reading of "off" can be trusted as
+// proof that the host is off.
 func (d *fenceDevice) read(ctx context.Context) api.Fence {
 	ctx, cancel := context.WithTimeout(ctx, readPowerTimeout)
 	defer cancel()
@@ -166,7 +169,7 @@ func (d *fenceDevice) verified() bool {
 	return d.record.Proves()
 }
 
-// poll polls a device until ctx ends, and raises an alarm while the device is unusable.
+// poll polls a fence device until ctx ends, and raises an alarm while the device is unusable.
 func (fs *Fences) poll(ctx context.Context, d *fenceDevice) {
 	defer d.device.Close()
 	for ctx.Err() == nil {

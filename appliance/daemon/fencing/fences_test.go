@@ -187,8 +187,9 @@ func TestListIncludesHostsWithoutDevice(t *testing.T) {
 	}
 }
 
-// This host led in term 2, was replaced without noticing, and leads again in term 4. The leader of term 3 may have
-// granted leases, so a fencing decision from term 2 is no longer safe.
+// This host was the Raft leader in term 2, was replaced without noticing, and is the leader again in term 4. The leader
+// of term 3 may have allowed the target host to run guests again, so a decision from term 2 to switch that host off is
+// no longer safe.
 func TestFenceFromEarlierTermIsCancelled(t *testing.T) {
 	fences, d := newTestFences(t, &fakeFence{})
 	fences.Confirm = func(context.Context) (uint64, error) { return 9, nil }

@@ -19,7 +19,7 @@ func (fs *Fences) PowerDown(ctx context.Context, a agent.PowerDown) {
 		fs.askToSleep(ctx, a)
 		return
 	case !d.verified():
-		return // the agent retries, and the unverified device already raises an alarm
+		return // the agent retries; an alarm already reports that the fence device is not verified
 	}
 	bounded, cancel := context.WithTimeout(ctx, fenceTimeout)
 	defer cancel()

@@ -12,7 +12,8 @@ import (
 // restarts while the host is off, the next daemon switches the host on.
 func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 	d, ok := fs.devices()[host]
-	if !ok || !on && !d.verified() { // switching the wrong machine on is harmless
+	// only switching off needs a verified fence device, because switching the wrong machine on is harmless
+	if !ok || !on && !d.verified() {
 		return fmt.Errorf("host %s has no fence device that can be used", host)
 	}
 	ctx, cancel := context.WithTimeout(ctx, fenceTimeout)

@@ -20,7 +20,8 @@ import (
 // holder.Client.Renew.
 type Renewer func(p agent.Permit, hang string) (holder.Status, error)
 
-// HolderOf returns the Renewer of a host's watchdog, or nil if the host has none.
+// HolderOf returns a connection to the separate process that pets the host's watchdog, or nil if the host has no
+// watchdog.
 func HolderOf(self config.Host, runDir string) Renewer {
 	if self.Watchdog.Kind != config.WatchdogDevice && self.Watchdog.Kind != config.WatchdogPowerStrip {
 		return nil
@@ -43,8 +44,8 @@ type Watchdog struct {
 
 	mu     sync.Mutex
 	newest agent.Permit
-	// kept is the device's actual timeout if it differs from the requested one, and otherwise 0. allowed is the
-	// most recent non-zero MaxTimeout of a permit.
+	// kept is the timeout that the watchdog device really uses if that differs from the requested timeout, and
+	// otherwise 0. allowed is the longest safe timeout, as the agent last stated it (agent.Permit.MaxTimeout).
 	kept, allowed time.Duration
 	broken        error  // the last error of the watchdog device or of the process that holds it, or nil
 	hangReason    string // if set, a drill has permanently stopped the petting for this reason
@@ -67,8 +68,8 @@ func (p *Watchdog) configuredTimeout() time.Duration {
 	return config.Ms(p.config.Current().Timing.WatchdogTimeoutMs)
 }
 
-// ArmIdle arms the watchdog of a host without guests, before Run. It returns an error if the device is unusable. It
-// waits for the first pet for at most half of the permit's timeout.
+// ArmIdle arms the watchdog of a host that has no guests yet. Call it before Run. It waits up to half of the watchdog
+// timeout for the first pet, and returns an error if the device is unusable.
 func (p *Watchdog) ArmIdle(permit agent.Permit) error {
 	if p.renew == nil {
 		return nil
@@ -99,8 +100,8 @@ func (p *Watchdog) MayStart(ctx context.Context) error {
 		"this host's watchdog is not armed: nothing would stop the guest when the host hangs"), p.Err())
 }
 
-// Err returns why this host must not ask for a lease, or nil. Either the watchdog device or the process that holds it
-// has failed, or the device keeps a timeout that is too long for any lease.
+// Err returns the reason why this host must not request a lease (the right to run guests), or nil. Either the watchdog
+// device or the process that pets it has failed, or the device's timeout is too long to reset the host in time.
 func (p *Watchdog) Err() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,8 +134,8 @@ func (p *Watchdog) Hang(reason string) {
 	p.hangReason = reason
 }
 
-// Run sends the agent's permits to the process that pets the watchdog, until ctx ends. It calls post with each new
-// agent.WatchdogPetted.
+// Run forwards the agent's permissions to pet the watchdog to the separate process that does the petting, until ctx
+// ends. It calls post with each new agent.WatchdogPetted.
 func (p *Watchdog) Run(ctx context.Context, post func(context.Context, agent.Event)) {
 	var posted agent.WatchdogPetted
 	for {
@@ -150,8 +151,8 @@ func (p *Watchdog) Run(ctx context.Context, post func(context.Context, agent.Eve
 	}
 }
 
-// sendNewest sends the newest permit to the process that pets the watchdog. On a host without a watchdog, such as a
-// witness, it reports success at once.
+// sendNewest sends the agent's newest permission to pet the watchdog to the process that does the petting. On a host
+// without a watchdog, such as a witness, it reports success at once.
 func (p *Watchdog) sendNewest() agent.WatchdogPetted {
 	p.mu.Lock()
 	permit := p.newest
@@ -164,8 +165,8 @@ func (p *Watchdog) sendNewest() agent.WatchdogPetted {
 	return agent.WatchdogPetted{NotAfter: s.Guards, Timeout: s.Timeout}
 }
 
-// ask sends a permit to the process that pets the watchdog, and logs the notes in its reply. It returns the error of
-// that process or of the device.
+// ask sends a permission to pet the watchdog to the process that does the petting, and logs the lines in the reply. It
+// returns an error if that process or the watchdog device has failed.
 func (p *Watchdog) ask(permit agent.Permit) (holder.Status, error) {
 	p.mu.Lock()
 	hang := p.hangReason

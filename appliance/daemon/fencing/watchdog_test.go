@@ -45,7 +45,7 @@ func newTestWatchdog(renew Renewer, log *bytes.Buffer) *Watchdog {
 		alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)), slog.New(slog.NewTextHandler(log, nil)))
 }
 
-// give submits a permit to pet the watchdog, and sends it before it returns.
+// give submits a permission to pet the watchdog, and delivers it synchronously to the fake watchdog process.
 func give(p *Watchdog, permit agent.Permit) agent.WatchdogPetted {
 	p.Submit(permit)
 	return p.sendNewest()

@@ -32,8 +32,8 @@ type Client struct {
 // NewClient returns a client that is not connected yet.
 func NewClient(o Options) *Client { return &Client{options: o} }
 
-// Renew sends a permit to the holder and returns its status. It starts or replaces the holder if necessary. If hang is
-// not empty, the holder stops petting and killing for good, and reports hang as the reason.
+// Renew sends p, a permission to pet the watchdog, to the watchdog holder process, which it starts or replaces if
+// necessary. It returns the holder's status. A non-empty hang simulates a hung host for good, and gives the reason.
 //
 // After the first call, the holder kills this process unless Renew is called at least once per p.Timeout.
 func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
@@ -41,7 +41,7 @@ func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
 	if r.Program, err = c.options.program(); err != nil {
 		return s, err
 	}
-	for range 3 { // a holder that was just killed may still accept a connection
+	for range 3 { // retry, because a watchdog holder process that was just killed may still accept a connection
 		if err = c.connect(); err != nil {
 			break
 		}
@@ -56,10 +56,11 @@ func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
 			return s, nil
 		case err == nil:
 			err = errors.New("it is another version of this program")
-			_ = c.holder.process.Kill() // the next attempt shows whether it is gone
+			_ = c.holder.process.Kill() // the next connection attempt shows whether the process has exited
 		case c.device != nil:
-			// Kill the holder only while this process also has the device open. Otherwise the holder's exit would
-			// close the device, which pets the watchdog.
+			// The separate process that pets the watchdog has failed to reply. Killing it is safe because this daemon
+			// also has the watchdog device open. Otherwise the kill would close the device, which counts as a pet and
+			// delays a reset.
 			_ = c.holder.process.Kill()
 		}
 		c.notes = append(c.notes[:min(len(c.notes), maxNotes)], "is being replaced: "+err.Error())
@@ -69,8 +70,9 @@ func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
 	return Status{}, fmt.Errorf("watchdog %s: its holder process: %w", r.Device, err)
 }
 
-// exchange sends a request to the holder process, and waits for the reply for half of the watchdog's timeout. The wait
-// is split into two timeouts, so that a single stall of this process is not mistaken for a stall of the holder.
+// exchange sends a request to the watchdog holder process, and waits up to half of the watchdog's timeout for the
+// reply. The wait is split in two, so that a single stall of this daemon is not mistaken for a stall of the other
+// process.
 func (c *Client) exchange(r request) (s Status, err error) {
 	part := r.Permit.Timeout / 4
 	if err := c.holder.SetWriteDeadline(time.Now().Add(4 * part)); err != nil {
@@ -99,7 +101,7 @@ func (c *Client) exchange(r request) (s Status, err error) {
 	return s, err
 }
 
-// connect connects to the holder, or starts one and waits until it listens.
+// connect connects to the watchdog holder process. If none is running, it starts one and waits for its socket.
 func (c *Client) connect() error {
 	socket, started := c.options.socket(), false
 	for end := time.Now().Add(startTimeout); c.holder == nil; time.Sleep(pollInterval) {

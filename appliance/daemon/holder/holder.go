@@ -22,15 +22,17 @@ import (
 )
 
 const (
-	// lockWait is how long a new holder process waits for its killed predecessor to exit and release the lock.
+	// lockWait is how long a new watchdog holder process waits for the previous one, which has been killed, to exit and
+	// release the lock file.
 	lockWait = time.Second
-	// retryTimeoutAfter is the delay before a timeout that the device did not accept is requested again.
+	// retryTimeoutAfter is how long to wait before trying again to set a timeout that the watchdog device has rejected.
 	retryTimeoutAfter = 10 * time.Second
-	// retryArmAfter is the delay before a device that could not be armed is tried again.
+	// retryArmAfter is how long to wait before trying again to arm the watchdog device after a failure.
 	retryArmAfter = 500 * time.Millisecond
-	// killTimeout bounds one attempt to kill an instance.
+	// killTimeout is the time limit of one attempt to kill a guest instance.
 	killTimeout = 10 * time.Second
-	// maxNotes and maxNote bound Status.Notes, so that a reply fits into a packet.
+	// maxNotes and maxNote limit the number and the length of the log lines in Status.Notes, so that a reply to the
+	// daemon fits into one packet.
 	maxNotes, maxNote = 8, 300
 )
 
@@ -46,9 +48,9 @@ type holder struct {
 	status Status
 	daemon *connection // sender of the last valid request; nil after it has exited
 	hang   string      // see request.Hang
-	// stopping is true after SIGTERM, until another daemon connects.
+	// stopping is true after this process has received SIGTERM, until a new daemon connects to it.
 	stopping bool
-	// asked is the timeout last requested from the device, and askedAt is the time of that request.
+	// asked is the timeout that was last requested from the watchdog device, and askedAt is the time of that request.
 	asked, askedAt time.Duration
 
 	packets  chan packet
@@ -79,13 +81,14 @@ type scan struct {
 	err   error
 }
 
-// Run is the main function of the holder process. It returns nil if another holder is running, and after it has
-// released the watchdog for a shutdown.
+// Run is the main function of the separate process that keeps the watchdog device open and pets it. Run returns nil if
+// such a process is already running, or after it has released the watchdog for a shutdown.
 func Run(o Options, guests vm.Destroyer) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGHUP)
-	// Both are best effort. The first exempts the process from the OOM killer, and needs privileges.
+	// Exempt this process from the OOM killer, which needs privileges, and set its process name. Errors are ignored
+	// because the process works without either.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
 	_ = os.WriteFile("/proc/self/comm", []byte(Command), 0)
 	var d device.Device = device.NewLinux(o.Watchdog.Path)
@@ -125,7 +128,7 @@ func run(o Options, d device.Device, guests vm.Destroyer, stop <-chan os.Signal)
 			return nil
 		}
 	}
-	// This process has the lock, so an existing socket was left by a previous holder process that has died.
+	// This process has the lock file, so any existing socket was left by an earlier process that has died.
 	if err := os.Remove(socket.Name); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -154,7 +157,7 @@ func (h *holder) accept(l *net.UnixListener) {
 	}
 }
 
-// read passes the packets of one connection to the loop.
+// read forwards the packets that arrive on one daemon's connection to the main loop.
 func (h *holder) read(c *net.UnixConn) {
 	defer c.Close()
 	process, err := peer(c)
@@ -169,7 +172,7 @@ func (h *holder) read(c *net.UnixConn) {
 	}
 }
 
-// loop runs until the watchdog has been released.
+// loop handles the daemon's requests and pets the watchdog, until the watchdog has been released for a shutdown.
 func (h *holder) loop(stop <-chan os.Signal) {
 	timer := time.NewTimer(0)
 	for {
@@ -227,7 +230,8 @@ func (h *holder) loop(stop <-chan os.Signal) {
 	}
 }
 
-// receive applies a packet from a daemon to the holder's state. It reports whether the holder must now act differently.
+// receive applies a packet from the daemon to the state of the watchdog holder process. It reports whether the packet
+// has changed the permission to pet the watchdog.
 func (h *holder) receive(p packet) (changed bool) {
 	r, before := p.request, h.state.Permit
 	if p.closed || r.Program != h.program || r.Device != h.options.Watchdog.Path || r.Permit.Timeout <= 0 ||
@@ -303,7 +307,8 @@ func (h *holder) needsArming() bool {
 		h.state.Timeout != want && since > retryTimeoutAfter
 }
 
-// arm opens the watchdog device if necessary, and sets its timeout to the value in the daemon's latest permit.
+// arm opens the watchdog device if necessary, and sets the device's timeout to the value that the daemon has last
+// requested.
 func (h *holder) arm() {
 	h.asked, h.askedAt = h.state.Permit.Timeout, clock.Now()
 	timeout, err := h.device.Arm(h.asked, h.state.Timeout == 0 && h.askedAt > h.state.Permit.Until)
@@ -359,8 +364,8 @@ func failure(err error) string {
 	return "; the kill failed: " + err.Error()
 }
 
-// note keeps a line for the daemon's log. While no daemon runs, it keeps the first maxNotes lines, and also writes them
-// to the standard error.
+// note queues a log line, which the next reply passes to the daemon. At most maxNotes lines are queued. While no daemon
+// is connected, the line is also written to the standard error.
 func (h *holder) note(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	text = text[:min(len(text), maxNote)]

@@ -20,7 +20,7 @@ import (
 	"bumpless/ha/agent"
 )
 
-// TestMain lets the test binary act as the holder process when a Client starts it.
+// TestMain lets the test binary act as the watchdog holder process when a Client starts it as a subprocess.
 func TestMain(m *testing.M) {
 	o, ok := ParseArgs(os.Args[1:])
 	if !ok {
@@ -32,8 +32,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// fileGuests is a hypervisor whose instances are directories. An instance does not die while the file "stuck" exists,
-// and Find fails while the file "blind" exists.
+// fileGuests is a fake hypervisor that represents each guest instance by a directory. Killing an instance has no effect
+// while the file "stuck" exists, and Find fails while the file "blind" exists.
 type fileGuests struct{ vm.Store }
 
 func (g *fileGuests) has(name string) bool {
@@ -103,8 +103,8 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// permit returns a permit to pet the watchdog whose grace period ended long ago. Its timeout is so long that the holder
-// process never kills the test for failing to renew it.
+// permit returns a permission to pet the watchdog whose grace period ended long ago. The watchdog timeout in it is very
+// long, so that the watchdog holder process never kills the test process for failing to send a renewal.
 func permit(until time.Duration) agent.Permit {
 	return agent.Permit{
 		Until:       until,
@@ -115,7 +115,8 @@ func permit(until time.Duration) agent.Permit {
 	}
 }
 
-// await sends the permit p to the holder process repeatedly, until the status in the reply satisfies ok.
+// await repeatedly sends p, a permission to pet the watchdog, to the watchdog holder process, until the status in the
+// reply satisfies ok.
 func (b *bench) await(p agent.Permit, what string, ok func(Status) bool) Status {
 	b.t.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(pollInterval) {

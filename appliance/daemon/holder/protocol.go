@@ -19,7 +19,7 @@ import (
 // Command is the subcommand that runs the process that holds the watchdog. Users do not run it.
 const Command = "watchdog-holder"
 
-// Options describes the host on which the holder process runs.
+// Options holds the host's settings that the watchdog holder process needs.
 type Options struct {
 	RunDir     string
 	Hypervisor string
@@ -30,7 +30,7 @@ func (o Options) args() []string {
 	return []string{Command, o.RunDir, o.Hypervisor, o.Watchdog.Kind, o.Watchdog.Path}
 }
 
-// ParseArgs returns the options in the program's arguments, and whether they are those of a holder.
+// ParseArgs parses the command line of the watchdog holder process. It returns false if args is any other command.
 func ParseArgs(args []string) (Options, bool) {
 	if len(args) != 5 || args[0] != Command {
 		return Options{}, false
@@ -42,8 +42,9 @@ func (o Options) socket() *net.UnixAddr {
 	return &net.UnixAddr{Name: filepath.Join(o.RunDir, "watchdog.sock"), Net: "unixpacket"}
 }
 
-// program returns a string that identifies the running executable and the hypervisor. A holder process whose string
-// differs from the daemon's might not recognize the daemon's guest instances.
+// program returns a string that identifies the running executable and the hypervisor. The daemon replaces a watchdog
+// holder process that reports a different string, because that process might not recognize the daemon's guest
+// instances.
 func (o Options) program() (string, error) {
 	var st unix.Stat_t
 	if err := unix.Stat("/proc/self/exe", &st); err != nil {
@@ -55,34 +56,37 @@ func (o Options) program() (string, error) {
 // maxPacket is the size limit of a request or a reply, in bytes.
 const maxPacket = 8192
 
-// request is what the daemon sends to the holder process. The holder obeys it only if Program and Device match its own.
+// request is the message that the daemon sends to the watchdog holder process. That process obeys it only if it runs
+// the same Program and uses the same Device.
 type request struct {
 	Program string       `json:"program"`
 	Device  string       `json:"device"`
 	Permit  agent.Permit `json:"permit"`
-	// Inherited is the permit to pet the watchdog that the previous holder process had.
+	// Inherited is the last permission to pet the watchdog that the previous watchdog holder process had. A newly
+	// started process continues from it.
 	Inherited agent.Permit `json:"inherited"`
-	// Hang, if not empty, makes the holder simulate a hung host: it permanently stops petting the watchdog and kills
-	// nothing. The value is the reason to report.
+	// Hang, if not empty, makes the watchdog holder process simulate a hung host: it permanently stops petting the
+	// watchdog, and kills neither guests nor the daemon. The value is the reason to report.
 	Hang string `json:"hang,omitempty"`
 }
 
-// Status is the holder's reply to every request. A later version of the daemon reads Program, Device and Permit from
-// the holder that it replaces, so these fields must keep their meaning.
+// Status is the reply of the watchdog holder process to every request. After an update, the new daemon reads Program,
+// Device and Permit from the old version's process, so these fields must keep their meaning.
 type Status struct {
 	Program string       `json:"program"`
 	Device  string       `json:"device"`
 	Permit  agent.Permit `json:"permit"`
 	// Timeout is the timeout that the watchdog runs with, or 0 if it is not armed.
 	Timeout time.Duration `json:"timeout_ns"`
-	// Guards is the value that agent.Verdict.Guards had when the watchdog was last petted successfully.
+	// Guards is the end of the latest host lease under which the watchdog was petted successfully. See
+	// agent.Verdict.Guards.
 	Guards time.Duration `json:"guards_ns"`
-	// Petting is true if the holder pets the watchdog. Otherwise Why is the reason.
+	// Petting is true if the watchdog is being petted. If it is false, Why gives the reason.
 	Petting bool   `json:"petting"`
 	Why     string `json:"why,omitempty"`
-	// Err is the error of the device, if its last use failed.
+	// Err is the error from the last operation on the watchdog device, or "" if that operation succeeded.
 	Err string `json:"error,omitempty"`
-	// Notes lists what the holder has done since its last reply, for the daemon's log.
+	// Notes holds log lines about what the watchdog holder process has done since its last reply. The daemon logs them.
 	Notes []string `json:"notes,omitempty"`
 }
 
@@ -104,7 +108,8 @@ func send(c *net.UnixConn, v any, device *os.File) error {
 	return errors.Join(failed, err)
 }
 
-// receive reads one packet into v. It returns the device that the packet carries, if any, even with an error.
+// receive reads one JSON packet into v. If the packet carries a file descriptor of the watchdog device, receive returns
+// that file, even together with an error.
 func receive(c *net.UnixConn, v any) (device *os.File, err error) {
 	packet, oob := make([]byte, maxPacket), make([]byte, unix.CmsgSpace(4))
 	n, oobn, _, _, err := c.ReadMsgUnix(packet, oob)
@@ -121,7 +126,7 @@ func receive(c *net.UnixConn, v any) (device *os.File, err error) {
 	return device, json.Unmarshal(packet[:n], v)
 }
 
-// closeFile closes a duplicate of the device, if there is one.
+// closeFile closes f, a duplicated descriptor of the watchdog device, unless f is nil.
 func closeFile(f *os.File) {
 	if f != nil {
 		_ = f.Close() // nothing was written to it

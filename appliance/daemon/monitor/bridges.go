@@ -11,7 +11,8 @@ import (
 	"bumpless/appliance/host/bridge"
 )
 
-// Bridges keeps the guests of this host on their bridges, and raises alarms about the bridges.
+// Bridges keeps the ports of this host's guests attached to their Linux network bridges, and raises alarms about the
+// bridges.
 type Bridges struct {
 	names  func() []string
 	bus    func() string
@@ -62,7 +63,7 @@ func (b *Bridges) Listen(ctx context.Context) error {
 	return nil
 }
 
-// bridgeAlarms maps severities to alarms.
+// bridgeAlarms maps the severity of a network bridge's problem to the alarm to raise.
 var bridgeAlarms = map[bridge.Severity]api.AlarmID{
 	bridge.Notice:   api.AlarmBridgeNotChecked,
 	bridge.Warning:  api.AlarmBridgeLosesFrames,
@@ -74,7 +75,8 @@ func (b *Bridges) reportBridge(name string, problems []bridge.Problem) {
 	var alarms []api.Alarm
 	for _, p := range problems {
 		text := p.String()
-		// this alarm hides the alarms about the affected guests, so its text names those guests
+		// The alarm about the bridge hides the separate alarms about the affected guests, so its text must name those
+		// guests.
 		if p.Severity == bridge.Silences {
 			for _, g := range b.guests(name) {
 				text += "; guest " + g.Name + " is cut off"

@@ -36,7 +36,7 @@ func (c *Certificates) Name() string { return "certificates" }
 func (c *Certificates) Read(context.Context) (list []api.Alarm, err error) {
 	now := time.Now()
 	if c.reminded.IsZero() {
-		c.reminded = now // the registry logs new alarms
+		c.reminded = now // no log line is needed now, because the alarm registry logs each new alarm
 	}
 	remind := now.Sub(c.reminded) >= remindInterval
 	if remind {

@@ -41,7 +41,7 @@ func NewHeartbeats(cfg *config.Live, instances func() []agent.Observed, socket f
 	}
 }
 
-// heartbeat identifies an instance and the cycle time that its guest's newest definition demands.
+// heartbeat identifies a guest instance and the heartbeat cycle time that the guest's current definition requires.
 type heartbeat struct {
 	guest string
 	epoch uint64
@@ -58,7 +58,8 @@ const (
 	heartbeatsInterval = 200 * time.Millisecond // interval at which new instances are detected
 	// maxMissedCycles is the number of consecutive missed cycles after which a guest has missed its deadline.
 	maxMissedCycles = 3
-	// readTimeout is the read timeout. It lets the reader notice when it was itself scheduled late.
+	// readTimeout is the timeout of one read from a guest's heartbeat port. It lets the reading goroutine notice when
+	// it was itself scheduled late, which is not the guest's fault.
 	readTimeout = 50 * time.Millisecond
 )
 
@@ -128,8 +129,9 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives ti
 	}
 }
 
-// sendClock answers a guest's "clock" query with one line. The state is sent only on request, because unrequested
-// lines would be stale when read. If the guest does not read its answers, further ones are dropped.
+// sendClock writes one line with the state of this host's clock to a guest that has asked for it. The line is sent only
+// on request, because an unrequested line would be stale when read. If the guest does not read the answers, later
+// answers are dropped.
 func (h *Heartbeats) sendClock(ctx context.Context, guest net.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()

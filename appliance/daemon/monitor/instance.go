@@ -22,8 +22,8 @@ type instance struct {
 	// passed.
 	booting  bool
 	bootedAt time.Duration
-	// adopted is true if the guest began to boot before this daemon started. It may then have finished booting long
-	// ago.
+	// adopted is true if the guest began to boot before this daemon started, so the daemon may have missed the end of
+	// the boot.
 	adopted bool
 	// watchedAt is when this daemon last saw the instance appear or boot. alive is true once the guest has shown all
 	// expected signs of life (frames, heartbeat) since then. While alive is false, the guest gets its full boot time,
@@ -42,7 +42,8 @@ type signs struct {
 	beat    *deadline.Result  // nil if the instance has no heartbeat
 	// blackout is how long a recent move may have interrupted the guest.
 	blackout time.Duration
-	// inputsFailed reports whether the station bus or a merging unit may have failed around the given time ago.
+	// inputsFailed reports whether the guest's inputs (the station bus, or a merging unit that sends it samples) may
+	// have failed about the given duration ago.
 	inputsFailed func(ago time.Duration) bool
 }
 
@@ -54,7 +55,8 @@ const (
 	minSilence = 500 * time.Millisecond
 )
 
-// newInstance returns the record of c. startedAt is when its process started. cold is false if it arrived by a move.
+// newInstance returns the monitoring state for the guest instance c, whose process started at startedAt. cold is true
+// if the guest booted here, and false if it arrived by live migration.
 func newInstance(c agent.Observed, def config.Guest, cold bool, startedAt, now time.Duration) *instance {
 	return &instance{
 		epoch:      c.Epoch,
@@ -68,7 +70,7 @@ func newInstance(c agent.Observed, def config.Guest, cold bool, startedAt, now t
 	}
 }
 
-// is reports whether in describes c. in may be nil.
+// is reports whether in is the monitoring state of the guest instance c. in may be nil.
 func (in *instance) is(c agent.Observed) bool {
 	return in != nil && in.epoch == c.Epoch && in.pid == c.PID
 }
@@ -90,7 +92,8 @@ func (in *instance) status(c agent.Observed, now time.Duration) agent.Status {
 // isBooting reports whether the guest is shown as starting.
 func (in *instance) isBooting() bool { return in.booting && (!in.adopted || in.silentAt > 0) }
 
-// update processes the signs of life at time now. It returns an observation for the agent if the guest is silent.
+// update processes the guest's signs of life (frames and heartbeat) at time now. If they have stopped, it returns an
+// observation that reports this to the agent.
 func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time.Duration) *agent.SilenceObserved {
 	if c.Status != agent.Unclear {
 		in.answered, in.answeredAt = c.Status, now
@@ -99,8 +102,8 @@ func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time
 	if s.beat != nil {
 		all = append(slices.Clip(all), *s.beat)
 	}
-	// Ignore frames from before the boot. They can make a stream look on time, but do not show that the guest works
-	// now.
+	// Ignore the frames that the guest sent before its latest boot. They can make a stream look on time, but do not
+	// show that the guest works now.
 	if (def.HeartbeatMs == 0 || s.beat != nil) && !slices.ContainsFunc(all, func(r deadline.Result) bool {
 		return r.Frames == 0 || r.Overdue || r.Silence >= now-in.watchedAt
 	}) {

@@ -16,7 +16,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// instanceOf returns the record of c, which it creates if necessary. s.mu must be held.
+// instanceOf returns the monitoring state of the guest instance c, and creates that state if necessary. s.mu must be
+// held.
 func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
 	if in := s.instances[c.Guest]; in.is(c) {
 		return in
@@ -34,7 +35,8 @@ func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
 	return in
 }
 
-// silences updates the record of each instance on this host, and returns an observation for each silent one.
+// silences updates the monitoring state of each guest instance on this host. It returns an observation for each
+// instance that has stopped sending frames or heartbeats.
 func (s *Supervisor) silences() (list []agent.SilenceObserved) {
 	site, a := s.Config.Current(), s.Loop.Snapshot()
 	observed := a.View(clock.Now()).Instances
@@ -87,7 +89,8 @@ func faultAlarms(faults map[string]agent.LocalFault, host string, now time.Durat
 	return alarms
 }
 
-// source identifies one thing to listen to: the hypervisor of an instance or, if tap is set, one of its interfaces.
+// source identifies where signs of life come from: the hypervisor of a guest instance or, if tap is set, one of the
+// instance's network interfaces.
 type source struct {
 	guest string
 	epoch uint64
@@ -95,8 +98,8 @@ type source struct {
 	tap   string
 }
 
-// Listen receives the hypervisor's events of the instances on this host until ctx ends. It also listens at the
-// interfaces of each guest that is restarted when it is silent.
+// Listen receives the hypervisor's events for the guest instances on this host until ctx ends. If a guest is configured
+// to be restarted when it stops sending, Listen also watches that guest's network interfaces for frames.
 func (s *Supervisor) Listen(ctx context.Context) error {
 	service.ForEach(ctx, 2*superviseInterval, s.sources, func(ctx context.Context, from source) {
 		// An error usually means that the instance has ended. If it still runs, ForEach calls this function again.
@@ -125,7 +128,7 @@ func (s *Supervisor) sources() (list []source) {
 	return list
 }
 
-// change calls f with the record of the source's instance, if there is one.
+// change calls f with the monitoring state of the guest instance that the source belongs to, if that state exists.
 func (s *Supervisor) change(of source, f func(*instance)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

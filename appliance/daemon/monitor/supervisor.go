@@ -79,8 +79,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	return nil
 }
 
-// reportLife returns how long another server's report is used. It covers two pings, each of which may wait for a
-// failed LAN.
+// reportLife returns how long another server's report about its guests stays valid. The time is long enough for two
+// pings between the hosts, even if each is delayed by a failed LAN.
 func reportLife(site *config.Snapshot) time.Duration {
 	return config.Ms(2*site.Timing.LeaseMs/3 + 3*site.Timing.PetIntervalMs)
 }

@@ -15,7 +15,8 @@ import (
 
 const (
 	costsInterval = 10 * time.Second
-	// movesPerCost is the number of recent moves per guest that are used. Older moves may reflect a different workload.
+	// movesPerCost is the number of a guest's recent moves from which the cost of its next move is estimated. Older
+	// moves may reflect a different workload.
 	movesPerCost = 5
 )
 

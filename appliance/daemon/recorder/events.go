@@ -18,7 +18,8 @@ type event struct {
 	since time.Duration // the last time at which the event had not begun yet
 	began time.Duration
 	ended time.Duration
-	// if not 0, the time from which a later command may have interrupted one of the event's guests
+	// If not 0, this is the time from which a later command may have interrupted one of the guests. Measurements for
+	// this event's audit record end there.
 	until         time.Duration
 	index         uint64 // State.Index at the end of the event
 	by            replicated.Requester
@@ -49,7 +50,8 @@ type beginning struct {
 	at     time.Duration
 	index  uint64
 	before []audit.Place
-	// For a drain, guests are the guests on the host, and override is its latest use of --force.
+	// These fields are set for a drain. guests lists the guests on the drained host, and override is the latest use of
+	// --force for that drain.
 	guests   []string
 	override *replicated.Override
 }
@@ -156,8 +158,8 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 	return list
 }
 
-// restarted returns an event for each guest that was started again after the unplanned loss of its instance.
-// A requested restart is no failover, and a drill writes its own record.
+// restarted returns an event for each guest that was started again after the unplanned loss of its instance. It omits
+// restarts that a user requested, and those of a drill, which writes its own audit record.
 func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) {
 	for name, g := range s.Guests {
 		was, ran := w.runs[name]
@@ -188,7 +190,8 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 	return list
 }
 
-// forced returns an event for each command that overrode the redundancy check with --force.
+// forced returns an event for each command in which a user passed --force to interrupt a guest although no redundant
+// partner could take over.
 func (w *watch) forced(s replicated.State, now time.Duration) (list []event) {
 	for _, e := range s.Events {
 		if e.Kind == replicated.EventGateForced && e.Index > w.index {

@@ -51,8 +51,9 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 	return a, nil
 }
 
-// Sign handles api.PeerSignRecord. This host's signature certifies that the record belongs to this site, that the
-// caller wrote it, that it contains this host's measurements unchanged, and that its verdict follows from them.
+// Sign handles another host's request to co-sign an audit record (api.PeerSignRecord). The signature certifies that the
+// record belongs to this site, was written by the caller, contains this host's measurements unchanged, and has a
+// verdict that follows from the measurements.
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
 	rec, err := e.Record()
 	refuse := func(format string, args ...any) (audit.Signature, error) {

@@ -59,13 +59,14 @@ func New(d Deps) *Recorder {
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// settleTime is how long after a move a blackout is still attributed to it, because the guest's caches are cold.
+	// settleTime is how long after a move a gap in the guest's frames is still attributed to that move. The guest may
+	// run slowly at first, because its caches are cold on the new host.
 	settleTime = 3 * time.Second
 	// startTime is how long to wait for a restarted guest's first frame, in addition to its boot time.
 	startTime = 15 * time.Second
 	// maxEventAge is the age at which an event is dropped if no leader has written its record.
 	maxEventAge = 10 * time.Minute
-	// applyLag is how much earlier than this host another host may act on a change of the cluster state.
+	// applyLag is how long this host may lag behind other hosts in seeing a change of the cluster state.
 	applyLag = 500 * time.Millisecond
 )
 
@@ -100,7 +101,7 @@ func (r *Recorder) record(ctx context.Context, e event) {
 	}
 }
 
-// draft returns the record of an event, without its measurements.
+// draft returns the audit record for an event, without the hosts' measurements, which are added later.
 func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
@@ -141,7 +142,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	return d
 }
 
-// Override returns o in the form of a record, or nil if o is nil.
+// Override converts o, the details of a use of --force, to the form used in audit records. It returns nil if o is nil.
 func Override(o *replicated.Override) *audit.Override {
 	if o == nil {
 		return nil
@@ -175,7 +176,7 @@ const progressTimeout = 10 * time.Second
 
 func (r *Recorder) drainDraft(d *audit.Draft, e event) {
 	d.Text = "host " + e.hosts[0] + " is taken out of service"
-	for _, p := range places(r.Loop.State()) { // the record also lists the guests' new hosts as hosts under test
+	for _, p := range places(r.Loop.State()) { // the audit record marks the guests' new hosts as involved in the event
 		if slices.Contains(e.guests, p.Guest) && !slices.Contains(d.UnderTest, p.Host) {
 			d.UnderTest = append(d.UnderTest, p.Host)
 		}

@@ -146,8 +146,8 @@ func (h *hosts) write(by string) audit.Record {
 	return r
 }
 
-// If the host that writes an audit record is itself under test, the host that measured the blackout signs the record
-// too. The record then reaches every host.
+// If the host that writes an audit record was itself involved in the event, the host that measured the guest's blackout
+// signs the record too. The record then reaches every host.
 func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 	h := newHosts(t)
 	first, second := h.write("host-a"), h.write("host-a")
@@ -252,7 +252,8 @@ func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 	}
 }
 
-// A host that was off while a new leader began its chain must not export that chain without its start.
+// Each leader numbers its audit records in a hash chain. A host that was off when a new leader wrote its first records
+// must fetch them, so that it does not export a chain whose start is missing.
 func TestAHostFetchesTheRecordsBeforeAReceivedOne(t *testing.T) {
 	h := newHosts(t)
 	writer, returned := h.all["host-a"], h.all["witness"]

@@ -58,15 +58,15 @@ func (r *Recorder) collect(
 }
 
 const (
-	// recentFrame is the maximum age of a frame that shows that its guest is still sending. A record is written later
-	// than this after its event, so such a frame was sent after the event.
+	// recentFrame is the maximum age of a frame that shows that its guest is still sending. An audit record is written
+	// more than recentFrame after the event that it describes, so such a frame was sent after the event.
 	recentFrame = time.Second
 	// slowFrameTimeout is how long to wait for the next frame of a guest that sends seldom.
 	slowFrameTimeout = 2 * time.Minute
 )
 
-// finalMeasurements returns the measurements for a draft. It first waits until each guest has either sent a frame after
-// the event or counts as silent, because a guest that sends seldom may have died since its last frame.
+// finalMeasurements returns the measurements for a draft audit record. It first waits until each guest has either sent
+// a frame after the event or counts as silent, because a guest that sends seldom may have died since its last frame.
 func (r *Recorder) finalMeasurements(ctx context.Context, d audit.Draft) ([]audit.Host, []audit.Measurement) {
 	for ended := cmp.Or(d.Until, time.Now().Add(-recentFrame)); ; {
 		wait, request := time.Since(ended), api.MeasureRequest{AgoMs: time.Since(d.Since).Milliseconds(), Guests: d.Guests}
@@ -142,8 +142,8 @@ func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.R
 	return list
 }
 
-// cosigners returns the other hosts that can sign the record, best first: hosts whose measurements are used, then
-// hosts that are not under test, then the rest.
+// cosigners returns the other hosts that can sign the audit record, in order of preference: hosts whose measurements
+// the record uses, then hosts that were not involved in the event, then the rest.
 func cosigners(rec audit.Record, self string) (hosts []string) {
 	for _, l := range rec.Limits {
 		if l.By != "" && !slices.Contains(hosts, l.By) {

@@ -18,7 +18,7 @@ type Delays struct {
 	timers map[replicated.AlarmKey]timer
 }
 
-// timer is the state of one condition.
+// timer tracks one fault condition, to decide when its alarm is raised or cleared.
 type timer struct {
 	alarm   api.Alarm
 	present bool      // the condition exists now
@@ -27,8 +27,9 @@ type timer struct {
 	unsaved bool      // the alarm is latched, and the cluster state does not have it yet
 }
 
-// Update returns the state at now, given all conditions that exist from now on. Conditions with the same id and subject
-// become one. A condition starts at now, unless its SinceMs is set, and keeps that start until its alarm is cleared.
+// Update returns the alarm state at time now, given the complete list of current fault conditions. Conditions with the
+// same id and subject are merged. A new condition starts at now, unless its SinceMs is set, and keeps that start time
+// until its alarm is cleared.
 func (d Delays) Update(now time.Time, conditions []api.Alarm) Delays {
 	present := map[replicated.AlarmKey]api.Alarm{}
 	for _, a := range conditions {
@@ -62,7 +63,7 @@ func (d Delays) Update(now time.Time, conditions []api.Alarm) Delays {
 	return next
 }
 
-// at returns t as of now: its alarm is raised or cleared if the delay for that has elapsed.
+// at returns a copy of t in which the alarm is raised or cleared if the configured delay has elapsed by now.
 func (t timer) at(now time.Time) timer {
 	kind, elapsed := t.alarm.ID.Type(), now.Sub(t.changed)
 	switch {
@@ -107,5 +108,5 @@ func compare(a, b api.Alarm) int {
 // rank returns the index of p in api.Priorities. An unknown priority ranks first.
 func rank(p api.Priority) int { return max(0, slices.Index(api.Priorities, p)) }
 
-// higher returns the more pressing priority.
+// higher returns the more urgent of two alarm priorities.
 func higher(a, b api.Priority) api.Priority { return api.Priorities[min(rank(a), rank(b))] }

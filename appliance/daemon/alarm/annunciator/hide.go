@@ -46,7 +46,8 @@ func explains(s replicated.State, cause, e *Entry) bool {
 	return lacksServer(s, cause, e)
 }
 
-// concerns reports whether an alarm about subject concerns the subject of cause. See api.AlarmType.HiddenBy.
+// concerns reports whether an alarm about subject (such as a host or a guest) is related to the subject of the alarm
+// cause, so that cause may hide it. See api.AlarmType.HiddenBy.
 func concerns(s replicated.State, subject, cause api.Subject) bool {
 	if subject.Group != "" && subject.Guest == "" && subject.Host == "" {
 		for _, g := range s.Guests {
@@ -61,7 +62,7 @@ func concerns(s replicated.State, subject, cause api.Subject) bool {
 	case cause.Group != "":
 		return cause.Group == subject.Group || cause.Group == s.Guests[subject.Guest].Group
 	case cause.Host != "" && subject.Guest != "" && hostOf(s, subject) == "":
-		// The guest waits for a host, so any missing server is a cause.
+		// The guest is waiting for a host to run on, so an alarm about any missing server explains the guest's alarm.
 		return cause.Component == "" && s.Hosts[cause.Host].Role == replicated.Server
 	case cause.Host != "":
 		return cause.Host == hostOf(s, subject)
@@ -80,8 +81,8 @@ var withoutServer = []api.AlarmID{
 	api.AlarmGroupSharesHost, api.AlarmHostUnreachable, api.AlarmNoReplica, api.AlarmCannotLose,
 }
 
-// lacksServer reports whether cause and e both follow from a server that is unreachable or out of service, and cause
-// comes first in withoutServer.
+// lacksServer reports whether the alarms cause and e both result from a server that is unreachable or out of service,
+// and cause should hide e because it comes earlier in the list withoutServer.
 func lacksServer(s replicated.State, cause, e *Entry) bool {
 	first := slices.Index(withoutServer, cause.ID)
 	if first < 0 || first >= slices.Index(withoutServer, e.ID) {

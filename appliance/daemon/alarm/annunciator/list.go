@@ -16,7 +16,7 @@ type Inputs struct {
 	NowMs int64 // wall clock in ms since 1970; used only to decide whether a shelved alarm is due to reappear
 	// Reports holds the newest report of each host of the site, by host.
 	Reports map[string]api.AgedReport
-	// Voters holds the Raft voters. They are expected to answer.
+	// Voters lists the hosts that vote in the Raft cluster. These hosts are expected to answer pings.
 	Voters map[string]bool
 	State  replicated.State
 	// PathTimeout is how long a network path must be down before it is an alarm.
@@ -51,10 +51,12 @@ type Entry struct {
 	Occurrence replicated.Occurrence
 }
 
-// past reports whether the alarm's condition is over, so that the alarm is listed only because it is latched.
+// past reports whether the alarm's fault condition has ended. Such an alarm is listed only because it is latched, which
+// means that it outlasts its condition.
 func (e *Entry) past() bool { return len(e.Occurrence.StartsMs) == 0 }
 
-// List returns all alarms of the site, including the hidden and the shelved ones, the most pressing first.
+// List returns all alarms of the site, most urgent first. It includes the alarms that are hidden as consequences of
+// other alarms, and those that a user has temporarily suppressed (shelved).
 func List(in Inputs) []Entry {
 	list := merge(in)
 	for i, e := range list {
@@ -71,7 +73,8 @@ func List(in Inputs) []Entry {
 	return list
 }
 
-// partnerCanTrip reports whether the guest has a partner, and list does not show their group as unprotected.
+// partnerCanTrip reports whether the guest has a redundant partner that still protects the substation, which is assumed
+// unless list has an alarm that their group is unprotected.
 func partnerCanTrip(s replicated.State, list []Entry, guest string) bool {
 	group := s.Guests[guest].Group
 	for _, g := range s.Guests {
@@ -84,7 +87,7 @@ func partnerCanTrip(s replicated.State, list []Entry, guest string) bool {
 	return false
 }
 
-// merge returns one entry for each id and subject in the reports and in the cluster state.
+// merge combines the alarms from the hosts' reports and from the cluster state into one entry for each id and subject.
 func merge(in Inputs) []Entry {
 	var current, unknown []api.Alarm
 	for _, host := range slices.Sorted(maps.Keys(in.Reports)) {

@@ -9,15 +9,15 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// path is one host's report of its path to another host.
+// path is what one host reports about its network connection to another host.
 type path struct {
 	from string
 	api.PathReport
 }
 
-// networkAlarms attributes the lost paths in the current reports to their causes: a host that is unreachable, a LAN
-// that is lost to all hosts, a host that is cut off from one LAN, or a single path. It returns an alarm once for each
-// host that reports it.
+// networkAlarms turns the failed network paths that the hosts report into alarms that name the cause: an unreachable
+// host, a LAN that all hosts have lost, a host that is cut off from one LAN, or a single path. It returns an alarm once
+// for each host that reports it.
 func networkAlarms(in Inputs) (alarms []api.Alarm) {
 	byLAN := map[string][]path{}
 	for _, from := range slices.Sorted(maps.Keys(in.Reports)) {
@@ -70,7 +70,8 @@ func unreachable(h replicated.Host, name string, paths []api.PathReport) api.Ala
 
 // lanAlarms returns the alarms for the paths over one LAN between hosts whose reports are current.
 func (in Inputs) lanAlarms(lan string, paths []path) (alarms []api.Alarm) {
-	// A path that one end has just found working is recovering, although the other end still reports it as down.
+	// If the host at one end has just found the network path working, treat the path as recovering, even though the
+	// other host still reports it as down.
 	down := func(p path) bool {
 		i := slices.IndexFunc(paths, func(q path) bool { return q.from == p.To && q.To == p.from })
 		if i >= 0 && p.Up != paths[i].Up {
@@ -111,8 +112,8 @@ func (in Inputs) lanAlarms(lan string, paths []path) (alarms []api.Alarm) {
 	return alarms
 }
 
-// Contacts returns the commands that bring the cluster state up to date with the reports: which hosts are unreachable,
-// and which boot each witness runs.
+// Contacts returns the Raft commands that record in the cluster state what the hosts have reported: which hosts are
+// unreachable, and the current boot of each witness.
 func Contacts(in Inputs) (commands []replicated.ReportContact) {
 	alarms := networkAlarms(in)
 	for _, name := range slices.Sorted(maps.Keys(in.State.Hosts)) {

@@ -22,9 +22,11 @@ type stream struct {
 type recording struct {
 	dir         string
 	disk, flash stream
-	// diskBegan and flashBegan are the numbers of writes to the disk and to the firmware flash before the install
-	// command. diskWritten is the position just after the last write to the boot partition or a root partition.
-	// flashMiddle is the position just after the first change of the EFI variables.
+	// These fields divide the recorded writes into the phases of the update, so that a power cut can be simulated in
+	// each phase. Each is a count of writes from the start of the recording. diskBegan and flashBegan count the writes
+	// to the disk and to the firmware flash before the update began. diskWritten counts the disk writes until the boot
+	// and root partitions were complete. flashMiddle counts the flash writes until the first change of the EFI
+	// variables was complete.
 	diskBegan, diskWritten, flashBegan, flashMiddle int
 }
 

@@ -183,7 +183,7 @@ func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) a
 		Reason:    "none of the servers on the station bus is responding",
 	}
 	var satisfied []Report      // the servers that see no fault
-	var quietHost string        // a server that receives neither these streams nor any other frames
+	var quietHost string        // a server that receives no frames at all from the station bus
 	var missedFor time.Duration // for how long quietHost has not received the streams
 	var doubt, quietFault string
 	for _, host := range e.servers(sender) {

@@ -18,7 +18,7 @@ type alternation struct {
 	// changes counts how often the guest's frames switched between outgoing and incoming. The count restarts with each
 	// new instance of the guest, and after alternationPause without a switch.
 	changes int
-	last    time.Duration // time of the latest switch between outgoing and incoming frames
+	last    time.Duration // when the frames last changed direction, from outgoing to incoming or back
 }
 
 const (

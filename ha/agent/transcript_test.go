@@ -74,8 +74,8 @@ type player struct {
 	pet   string // the last watchdog line in the output
 }
 
-// play returns the transcript with the agent's actions. The test's site forbids both guests of a redundant pair on one
-// host.
+// play runs the scenario in text, and returns it with the agent's actions added. The test's configuration forbids
+// running both guests of a redundant pair on one host.
 func play(t *testing.T, text string) string {
 	p := &player{log: site(t)}
 	p.state.Config.KeepApart = true

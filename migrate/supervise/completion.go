@@ -26,8 +26,8 @@ const (
 	// waits this long for a COMMIT message from the source's daemon. Giving up is safe, because a source that has not
 	// committed resumes the guest by itself.
 	commitTimeout = 250 * time.Millisecond
-	// contTimeout is how long the daemon, on learning that the source has committed, waits for its migration process to
-	// start the guest before it kills that process. A healthy process may have only just received the COMMIT message.
+	// contTimeout is how long the local migration process has to start the guest after the source has committed. The
+	// daemon then kills the process. The wait is needed because the COMMIT message may have only just arrived.
 	contTimeout = 10 * time.Millisecond
 )
 

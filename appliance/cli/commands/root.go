@@ -67,7 +67,7 @@ var expectedValues = map[string]string{
 	"ParseBool": "want true or false",
 }
 
-// flagProblem returns the text of a flag error, with strconv's wording replaced for operators.
+// flagProblem returns the text of a flag error, with strconv's parse errors reworded in plain language.
 func flagProblem(err error) string {
 	m := strconvError.FindStringSubmatch(err.Error())
 	if m == nil {

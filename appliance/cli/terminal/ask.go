@@ -27,7 +27,7 @@ func Asker(in io.Reader, show func(question string)) func(context.Context, strin
 	}
 }
 
-// readLine returns the next line of in, of at most maxResponse bytes. It may consume input after that line.
+// readLine returns the next line of in, of at most maxAnswer bytes. It may consume input after that line.
 func readLine(ctx context.Context, in io.Reader) (string, error) {
 	return Interruptible(ctx, func() (string, error) {
 		return bufio.NewReader(io.LimitReader(in, maxAnswer)).ReadString('\n')

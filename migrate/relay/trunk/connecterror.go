@@ -15,7 +15,7 @@ type connectErrors struct {
 	once   bool            // a connection has succeeded at least once
 }
 
-// maxLogged is the most distinct reasons that are logged between two successful connections.
+// maxLogged limits how many different connection errors are logged between two successful connections.
 const maxLogged = 10
 
 // ConnectError returns the reason for the latest connection failure, or "" if a connection has succeeded since.

@@ -10,7 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/testbed/observer"
-	. "bumpless/appliance/testbed/refsite"
+	"bumpless/appliance/testbed/refsite"
 )
 
 // step is one part of the story. It begins with a healthy site. After run, the story waits until the site is healthy
@@ -102,7 +102,7 @@ func selectSteps(only string, demo, onImage bool) (selected, omitted []step, err
 }
 
 func (s *story) install() error {
-	s.allowed = allowance{restarts: Guests, unprotected: true}
+	s.allowed = allowance{restarts: refsite.Guests, unprotected: true}
 	s.logf("two servers and a witness are set up; the engineer's laptop has the vendors' qcow2 images, their")
 	s.logf("libvirt XML and the station's SCD file")
 	stop := s.every(time.Second, s.reminder("the hosts to boot and be set up"))
@@ -111,7 +111,7 @@ func (s *story) install() error {
 	if err != nil {
 		return err
 	}
-	for _, host := range Hosts {
+	for _, host := range refsite.Hosts {
 		if err := s.awaitDaemon(host); err != nil {
 			return err
 		}
@@ -128,7 +128,7 @@ func (s *story) install() error {
 		return err
 	}
 	s.logf("the guests boot through UEFI, under emulation")
-	for _, guest := range Guests {
+	for _, guest := range refsite.Guests {
 		if err := s.awaitBoot(guest, added); err != nil {
 			return err
 		}
@@ -185,20 +185,20 @@ func (s *story) settle() error {
 	}
 	// A pass that is in progress may have begun before the step ended, so wait for the one after it.
 	before := map[string]observer.Sighting{}
-	for _, guest := range Guests {
+	for _, guest := range refsite.Guests {
 		before[guest] = s.last(guest)
 	}
 	if err := s.fault("on the healthy site", 2); err != nil {
 		return err
 	}
-	for _, guest := range Guests {
+	for _, guest := range refsite.Guests {
 		was := before[guest].Report
 		err := s.awaitBus(guest+" to verify its memory and its disk", guest, func(x observer.Sighting) bool {
 			if x.Report.BootID != was.BootID {
 				return true // the counters have restarted; the step's check reports the boot
 			}
 			diskWorks := x.Report.DiskPasses >= was.DiskPasses+2 && x.Report.DiskWritten > was.DiskWritten
-			return x.Report.VerifyPasses >= was.VerifyPasses+2 && (guest != Gateway || diskWorks)
+			return x.Report.VerifyPasses >= was.VerifyPasses+2 && (guest != refsite.Gateway || diskWorks)
 		})
 		if err != nil {
 			return err
@@ -209,8 +209,8 @@ func (s *story) settle() error {
 
 // awaitApart waits until the protections publish from different servers.
 func (s *story) awaitApart() error {
-	return s.awaitBus("the protections to be on different servers", Main1, func(x observer.Sighting) bool {
-		return x.Source != s.hostOf(Main2)
+	return s.awaitBus("the protections to be on different servers", refsite.Main1, func(x observer.Sighting) bool {
+		return x.Source != s.hostOf(refsite.Main2)
 	})
 }
 
@@ -227,7 +227,7 @@ func (s *story) command(args ...string) func() error { return func() error { ret
 func (s *story) drain(host string) error {
 	s.via = other(host)
 	return s.moving(s.command("drain", host), func() error {
-		if left := s.guestsOn(host, Guests); len(left) > 0 {
+		if left := s.guestsOn(host, refsite.Guests); len(left) > 0 {
 			return s.awaitOn(other(host), left...)
 		}
 		return nil
@@ -240,28 +240,28 @@ func (s *story) resume(host string) error {
 }
 
 func (s *story) maintenance() error {
-	if err := s.do("drain", HostA, "--dry-run"); err != nil {
+	if err := s.do("drain", refsite.HostA, "--dry-run"); err != nil {
 		return err
 	}
 	began := time.Now()
-	if err := s.drain(HostA); err != nil {
+	if err := s.drain(refsite.HostA); err != nil {
 		return err
 	}
 	if err := s.awaitAlarm(began, api.AlarmGroupSharesHost); err != nil {
 		return err
 	}
-	s.logf("%s is switched off for the work", HostA)
-	if err := errors.Join(s.site.PowerCut(HostA), s.fault("while "+HostA+" is off", 2)); err != nil {
+	s.logf("%s is switched off for the work", refsite.HostA)
+	if err := errors.Join(s.site.PowerCut(refsite.HostA), s.fault("while "+refsite.HostA+" is off", 2)); err != nil {
 		return err
 	}
-	s.logf("%s is switched on again", HostA)
-	if err := s.site.PowerOn(HostA); err != nil {
+	s.logf("%s is switched on again", refsite.HostA)
+	if err := s.site.PowerOn(refsite.HostA); err != nil {
 		return err
 	}
-	if err := s.awaitLease(HostA); err != nil {
+	if err := s.awaitLease(refsite.HostA); err != nil {
 		return err
 	}
-	return s.resume(HostA)
+	return s.resume(refsite.HostA)
 }
 
 // awaitLease waits until a server that was just switched on has got a lease.
@@ -279,38 +279,38 @@ func (s *story) awaitLease(host string) error {
 }
 
 func (s *story) hung() error {
-	s.allowed.restarts = []string{Main2}
-	s.logf("the application of %s hangs; its kernel and its QEMU keep running", Main2)
+	s.allowed.restarts = []string{refsite.Main2}
+	s.logf("the application of %s hangs; its kernel and its QEMU keep running", refsite.Main2)
 	began := time.Now()
 	return inSequence(
-		func() error { return s.site.Hang(Main2) },
+		func() error { return s.site.Hang(refsite.Main2) },
 		func() error { return s.awaitAlarm(began, api.AlarmGuestSilent) },
-		func() error { return s.fault("while "+Main2+" hangs", 1) },
+		func() error { return s.fault("while "+refsite.Main2+" hangs", 1) },
 		s.command("status"),
-		func() error { return s.refused("stop", Main1) },
-		func() error { return s.awaitBoot(Main2, began) },
+		func() error { return s.refused("stop", refsite.Main1) },
+		func() error { return s.awaitBoot(refsite.Main2, began) },
 	)
 }
 
 func (s *story) panicked() error {
-	s.allowed.restarts = []string{Main1}
-	s.logf("the kernel of %s panics, and does not reboot by itself", Main1)
+	s.allowed.restarts = []string{refsite.Main1}
+	s.logf("the kernel of %s panics, and does not reboot by itself", refsite.Main1)
 	began := time.Now()
 	return inSequence(
-		func() error { return s.site.Panic(Main1) },
+		func() error { return s.site.Panic(refsite.Main1) },
 		func() error { return s.awaitAlarm(began, api.AlarmGuestPanicked) },
-		func() error { return s.fault("while "+Main1+" is down", 1) },
-		func() error { return s.awaitBoot(Main1, began) },
+		func() error { return s.fault("while "+refsite.Main1+" is down", 1) },
+		func() error { return s.awaitBoot(refsite.Main1, began) },
 	)
 }
 
 func (s *story) failingDisk() error {
-	host, packages := HostB, s.site.Machines.(*Packages)
+	host, packages := refsite.HostB, s.site.Machines.(*refsite.Packages)
 	s.via = other(host)
 	s.logf("the NVMe disk of %s reports that it has become read-only; the site reacts by itself", host)
 	return s.moving(
 		func() error { return packages.SetDiskFailing(host, true) },
-		func() error { return s.awaitOn(other(host), Guests...) },
+		func() error { return s.awaitOn(other(host), refsite.Guests...) },
 		s.command("status"),
 		func() error {
 			s.logf("%s is empty, and its disk is repaired; it reports a better health after at most 20 s", host)
@@ -321,16 +321,16 @@ func (s *story) failingDisk() error {
 }
 
 func (s *story) powerCut() error {
-	host := s.hostOf(Gateway)
-	protection := s.guestsOn(host, Protections)[0]
-	s.via, s.allowed.restarts = other(host), []string{protection, Gateway}
-	s.logf("%s loses its power; it runs %s and %s", host, protection, Gateway)
+	host := s.hostOf(refsite.Gateway)
+	protection := s.guestsOn(host, refsite.Protections)[0]
+	s.via, s.allowed.restarts = other(host), []string{protection, refsite.Gateway}
+	s.logf("%s loses its power; it runs %s and %s", host, protection, refsite.Gateway)
 	cut := time.Now()
 	if err := errors.Join(s.site.PowerCut(host), s.fault("just after the power cut", 1)); err != nil {
 		return err
 	}
-	s.logf("after the failover delay, %s starts on %s from the replica of its disk", Gateway, other(host))
-	if err := errors.Join(s.awaitBoot(Gateway, cut), s.do("status")); err != nil {
+	s.logf("after the failover delay, %s starts on %s from the replica of its disk", refsite.Gateway, other(host))
+	if err := errors.Join(s.awaitBoot(refsite.Gateway, cut), s.do("status")); err != nil {
 		return err
 	}
 	s.logf("%s has power again, and starts its protection", host)
@@ -341,11 +341,11 @@ func (s *story) powerCut() error {
 }
 
 func (s *story) drill() error {
-	s.allowed.restarts = []string{Main1}
+	s.allowed.restarts = []string{refsite.Main1}
 	began := time.Now()
 	return inSequence(
-		func() error { return s.moving(s.command("drill", "failover", Main1)) },
-		func() error { return s.awaitBoot(Main1, began) },
+		func() error { return s.moving(s.command("drill", "failover", refsite.Main1)) },
+		func() error { return s.awaitBoot(refsite.Main1, began) },
 	)
 }
 
@@ -366,18 +366,18 @@ func (s *story) failoverDelay() (time.Duration, error) {
 }
 
 func (s *story) daemonKilled() error {
-	host, packages := s.hostOf(Gateway), s.site.Machines.(*Packages)
-	s.via, s.allowed.restarts = other(host), []string{Gateway}
+	host, packages := s.hostOf(refsite.Gateway), s.site.Machines.(*refsite.Packages)
+	s.via, s.allowed.restarts = other(host), []string{refsite.Gateway}
 	delay, err := s.failoverDelay()
 	if err != nil {
 		return err
 	}
-	s.logf("the daemon of %s is killed; its protection must keep running, and %s must fail over", host, Gateway)
+	s.logf("the daemon of %s is killed; its protection must keep running, and %s must fail over", host, refsite.Gateway)
 	killed := time.Now()
 	return inSequence(
 		func() error { return packages.KillDaemon(host) },
 		func() error { return s.outlast(delay, "while the daemon is down") },
-		func() error { return s.awaitBoot(Gateway, killed) },
+		func() error { return s.awaitBoot(refsite.Gateway, killed) },
 		s.command("status"),
 		func() error {
 			s.logf("the daemon of %s is started again", host)
@@ -387,12 +387,12 @@ func (s *story) daemonKilled() error {
 }
 
 func (s *story) lansDown() error {
-	s.allowed.restarts = []string{Gateway}
+	s.allowed.restarts = []string{refsite.Gateway}
 	delay, err := s.failoverDelay()
 	if err != nil {
 		return err
 	}
-	s.logf("no host reaches another; both protections must keep running, and %s stops when its lease ends", Gateway)
+	s.logf("no host reaches another; both protections must keep running, and %s stops when its lease ends", refsite.Gateway)
 	cut := time.Now()
 	if err := errors.Join(s.site.SetLANs(false), s.outlast(delay, "while both LANs are down")); err != nil {
 		return err
@@ -401,29 +401,29 @@ func (s *story) lansDown() error {
 	if err := s.site.SetLANs(true); err != nil {
 		return err
 	}
-	return s.awaitBoot(Gateway, cut)
+	return s.awaitBoot(refsite.Gateway, cut)
 }
 
 func (s *story) allPowerCut() error {
-	s.via, s.allowed = HostA, allowance{restarts: Guests, unprotected: true}
-	first, second := s.guestsOn(HostA, Protections)[0], s.guestsOn(HostB, Protections)[0]
+	s.via, s.allowed = refsite.HostA, allowance{restarts: refsite.Guests, unprotected: true}
+	first, second := s.guestsOn(refsite.HostA, refsite.Protections)[0], s.guestsOn(refsite.HostB, refsite.Protections)[0]
 	cut := time.Now()
-	if err := errors.Join(s.site.PowerCut(HostA), s.site.PowerCut(HostB), s.site.PowerCut(Witness)); err != nil {
+	if err := errors.Join(s.site.PowerCut(refsite.HostA), s.site.PowerCut(refsite.HostB), s.site.PowerCut(refsite.Witness)); err != nil {
 		return err
 	}
-	s.logf("%s has power again; without a quorum it must start %s", HostA, first)
+	s.logf("%s has power again; without a quorum it must start %s", refsite.HostA, first)
 	return inSequence(
-		func() error { return s.site.PowerOn(HostA) },
+		func() error { return s.site.PowerOn(refsite.HostA) },
 		func() error { return s.awaitBoot(first, cut) },
-		func() error { return s.fault("while only "+HostA+" has power", 1) },
+		func() error { return s.fault("while only "+refsite.HostA+" has power", 1) },
 		s.command("status"),
 		func() error {
-			s.logf("%s and the witness have power again; %s must keep running", HostB, first)
+			s.logf("%s and the witness have power again; %s must keep running", refsite.HostB, first)
 			returned := time.Now()
 			return inSequence(
-				func() error { return errors.Join(s.site.PowerOn(HostB), s.site.PowerOn(Witness)) },
+				func() error { return errors.Join(s.site.PowerOn(refsite.HostB), s.site.PowerOn(refsite.Witness)) },
 				func() error { return s.awaitBoot(second, cut) },
-				func() error { return s.awaitBoot(Gateway, cut) },
+				func() error { return s.awaitBoot(refsite.Gateway, cut) },
 				func() error { return s.capture().checkGuest(first, period{returned, time.Now()}, false) },
 			)
 		},
@@ -431,11 +431,11 @@ func (s *story) allPowerCut() error {
 }
 
 func (s *story) update() error {
-	packages, ok := s.site.Machines.(*Packages)
+	packages, ok := s.site.Machines.(*refsite.Packages)
 	if !ok {
 		return s.moving(s.command("update", s.options.next), s.awaitApart)
 	}
-	for _, host := range []string{Witness, HostA, HostB} {
+	for _, host := range []string{refsite.Witness, refsite.HostA, refsite.HostB} {
 		err := inSequence(
 			func() error { return s.drain(host) },
 			func() error {

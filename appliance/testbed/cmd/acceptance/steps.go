@@ -408,7 +408,9 @@ func (s *story) allPowerCut() error {
 	s.via, s.allowed = refsite.HostA, allowance{restarts: refsite.Guests, unprotected: true}
 	first, second := s.guestsOn(refsite.HostA, refsite.Protections)[0], s.guestsOn(refsite.HostB, refsite.Protections)[0]
 	cut := time.Now()
-	if err := errors.Join(s.site.PowerCut(refsite.HostA), s.site.PowerCut(refsite.HostB), s.site.PowerCut(refsite.Witness)); err != nil {
+	if err := errors.Join(
+		s.site.PowerCut(refsite.HostA), s.site.PowerCut(refsite.HostB), s.site.PowerCut(refsite.Witness),
+	); err != nil {
 		return err
 	}
 	s.logf("%s has power again; without a quorum it must start %s", refsite.HostA, first)

@@ -91,7 +91,10 @@ var helpEntry = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) +(.*)$`)
 // inspect calls f for each syntax node of the product files in dir.
 func inspect(t *testing.T, dir string, f func(ast.Node)) {
 	t.Helper()
-	files, _ := filepath.Glob(filepath.Join(dir, "*.go"))
+	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found no Go files in %s: %v", dir, err)
+	}
 	for _, path := range files {
 		if strings.HasSuffix(path, "_test.go") {
 			continue

@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// Checked is a record together with the result of verifying it. Its verdict is the one that Verify has computed.
+// Checked is a record together with the result of verifying it. Verify recomputes the verdict.
 type Checked struct {
 	Record
 	SignedBy []string `json:"signed_by"`

@@ -125,7 +125,7 @@ func partnerHosts(site config.Site, status api.Status, guests []importer.Importe
 	}
 	for k, other := range guests {
 		// Redundant partners must start on different servers. A partner that comes later in the list counts only if it
-		// prefers a different server than this guest; otherwise that partner is the one that gets another server.
+		// prefers a different server than this guest; otherwise the partner is placed elsewhere.
 		if other.Guest.RedundancyGroup == g.RedundancyGroup && (k < n || other.Guest.PreferredHost != g.PreferredHost) {
 			hosts = append(hosts, other.Guest.PreferredHost)
 		}

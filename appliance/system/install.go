@@ -121,7 +121,7 @@ func writeVersion(b *bundle.Bundle, running string) (err error) {
 	return writeKernel(filepath.Join(kernelsDir, disk.KernelFile(b.Manifest.Version)), kernel)
 }
 
-// removeKernels removes all kernel files except that of the running version. This includes partial files from a power
+// removeKernels removes all kernel files except the running version's file. This includes partial files from a power
 // cut.
 func removeKernels(running string) error {
 	entries, err := os.ReadDir(kernelsDir)

@@ -33,7 +33,7 @@ func (c *Cluster) writeHook() error {
 }
 
 // BeforeStop arranges for act to be called just before the next move stops its guest.
-// The returned channel receives the error of act, or that of ctx if ctx ends first.
+// The returned channel receives act's error, or ctx.Err() if ctx ends first.
 func (c *Cluster) BeforeStop(ctx context.Context, act func() error) (<-chan error, error) {
 	flag := func(name string) string { return filepath.Join(c.options.Dir, "hook-"+name) }
 	for _, name := range []string{"asked", "answered"} {

@@ -47,7 +47,7 @@ func (f *fsm) levelError() error {
 
 // Apply applies one committed Raft entry. An entry that cannot be decoded is applied as an empty command, which every
 // host rejects in the same way. If the cluster uses newer features than this release supports, Apply applies nothing,
-// because this host's state would diverge from that of the other hosts.
+// because this host's state would diverge from the other hosts' state.
 func (f *fsm) Apply(entry *raft.Log) any {
 	c, err := replicated.DecodeCommand(entry.Data)
 	f.mu.Lock()

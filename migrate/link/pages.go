@@ -27,7 +27,7 @@ const (
 	Zero  Kind = 1 // all zero
 	Keep  Kind = 2 // Data is the content, which both ends cache in this connection's Slot
 	Delta Kind = 3 // Data is a delta against Slot, and the result replaces Slot
-	Same  Kind = 4 // the content equals that of Slot
+	Same  Kind = 4 // the page has the content that is stored in Slot
 	Zeros Kind = 5 // this page and the next More pages are all zero, with this Version
 )
 

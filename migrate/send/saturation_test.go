@@ -6,7 +6,7 @@ import (
 )
 
 // The link counts as the bottleneck while most batches in each measurement find it still busy. The recorded start time
-// is that of the first measurement in the unbroken series.
+// comes from the first measurement in the unbroken series.
 func TestSaturation(t *testing.T) {
 	for _, c := range []struct {
 		name    string

@@ -12,7 +12,7 @@ import (
 )
 
 // Sensors implements Board. It returns the power supplies, fans, temperatures and redundancy of each chassis. It also
-// returns the overall health of the system and of each chassis, which may be worse than that of any listed part.
+// returns the overall health of the system and of each chassis, which may be worse than every listed part.
 func (d *redfishBMC) Sensors(ctx context.Context) (list []Sensor, err error) {
 	err = d.do(ctx, func(s *redfish.ComputerSystem) error {
 		list = append(list, sensorOf(cmp.Or(s.Name, "system"), SensorOther, s.Status, ""))

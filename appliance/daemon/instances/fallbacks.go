@@ -32,7 +32,7 @@ func (f Fallbacks) Read(context.Context) (alarms []api.Alarm, _ error) {
 }
 
 // fallbacks returns the alarms for the guest's process, whose folder in /proc is proc. A process that cannot be
-// inspected, such as one that has just ended, has none.
+// inspected, for example because it has just exited, has none.
 func fallbacks(guest string, spec vm.Spec, proc string) (alarms []api.Alarm) {
 	own, _ := os.Readlink("/proc/self/ns/uts")
 	if its, err := os.Readlink(proc + "/ns/uts"); err == nil && its == own {

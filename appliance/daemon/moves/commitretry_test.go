@@ -202,7 +202,7 @@ func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 	}
 }
 
-// Under Xen, an instance that crashed on arrival looks like one that has yet to arrive. Only the marker file for
+// Under Xen, a crash on arrival and a pending arrival look the same. Only the marker file for
 // incoming instances distinguishes them.
 func TestMovedInstanceIsNoLongerIncoming(t *testing.T) {
 	a := newArriving(t, replicated.InDoubt, readyThenHangs)

@@ -106,7 +106,7 @@ func (h *Host) runs(t *testing.T, script string) {
 	}
 }
 
-// setMove replaces the host's cluster state with one that contains only the move m.
+// setMove makes m the only move in the host's cluster state.
 func (h *Host) setMove(m replicated.Move) {
 	h.Loop.Step(agent.StateChanged{
 		State: replicated.State{

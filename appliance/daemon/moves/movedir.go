@@ -87,7 +87,7 @@ func (d moveDir) endStray(ctx context.Context, role string) error {
 }
 
 // endGateway kills the process and waits for it to exit, but only if it is a migration process, because the PID may
-// have been reused. The pidfd is opened before the check, so the process that is checked is the one that is killed.
+// have been reused. The pidfd is opened before the check, so the check and the kill reach the same process.
 func endGateway(ctx context.Context, pid int) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if errors.Is(err, unix.ESRCH) {

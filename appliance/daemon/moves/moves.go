@@ -130,7 +130,7 @@ func (h *Host) underXen(m replicated.Move) bool {
 	return domain != ""
 }
 
-// gatewayOf returns an idle migration process for the move. It uses the one that ExpectMove started early, if any.
+// gatewayOf returns an idle migration process for the move. If ExpectMove has started a process early, it is used.
 func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error) {
 	if role == source {
 		if g := h.expected.begin(m.ID); g != nil && g.Alive() {

@@ -53,7 +53,7 @@ func EnterMemoryGroup() (*MemoryGroup, error) {
 
 const memoryGroupPrefix = "bumpless-test-"
 
-// removeOldGroups removes cgroups left by killed test runs. The kernel refuses to remove one that has processes.
+// removeOldGroups removes cgroups left by killed test runs. The kernel keeps a cgroup that still has processes.
 func removeOldGroups(parent string) {
 	old, _ := filepath.Glob(filepath.Join(parent, memoryGroupPrefix+"*")) // the pattern is valid
 	for _, dir := range old {

@@ -115,7 +115,7 @@ func (s *Site) connect() (err error) {
 		return err
 	}
 	for _, lan := range []string{testbed.LANA, testbed.LANB} {
-		// A bridge without an address of its own takes that of a port, and changes it when the port's host is cut off.
+		// A bridge without its own address borrows a port's address, and changes it when the port's host is cut off.
 		if err := testbed.IP("link set", lan, "address", testbed.PortMAC(laptopNumber, lan).String()); err != nil {
 			return err
 		}

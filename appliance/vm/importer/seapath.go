@@ -78,7 +78,7 @@ func fromVariables(machine string, of variables, general map[string]bool, o Opti
 		return Imported{}, fmt.Errorf("vm_template: %.80s is not SEAPATH's %s or %s: deploy the machine once, "+
 			"and import the output of `virsh dumpxml`", template, standardTemplate, ssc600Templates[0])
 	}
-	i.note("vm_template", "the machine is that of SEAPATH's own %s: if you have changed the template, "+
+	i.note("vm_template", "the hardware follows SEAPATH's stock %s: if you have changed the template, "+
 		"import the output of `virsh dumpxml` instead", template)
 	g.Disable = []string{config.VMPort, config.HPET, config.S3, config.S4} // as in all templates
 	i.inventoryDisks(of)

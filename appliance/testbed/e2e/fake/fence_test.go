@@ -13,7 +13,7 @@ import (
 )
 
 // fencedCluster starts a cluster whose servers have BMCs. It waits until the BMCs have been reachable for long enough
-// that the hosts trust one that reports "off".
+// that the hosts trust a BMC that reports "off".
 func fencedCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 	t.Helper()
 	c := newFakeCluster(t, append([]func(*ClusterOptions){func(o *ClusterOptions) { o.Fences = true }}, more...)...)

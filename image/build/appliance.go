@@ -49,7 +49,7 @@ var validVersion = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+-]{0,63}$`)
 
 // rootPackages are the Debian packages that supply the root file system. apt adds their dependencies.
 var rootPackages = []string{"qemu-system-x86", "qemu-utils", "ovmf", "iproute2", "linuxptp", "e2fsprogs", "dosfstools",
-	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox"}
+	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox", "swtpm"}
 
 // applianceKernel is the appliance's kernel meta package. kernelParts matches those of its dependencies that are
 // unpacked.
@@ -60,7 +60,8 @@ var kernelParts = regexp.MustCompile(`^linux-(binary|modules|base)-[0-9]`)
 // rootFiles are the files to copy from the packages into the root file system. Their shared libraries are added
 // automatically. The firmware files are for QEMU's x86 machines.
 var rootFiles = []string{
-	"usr/bin/qemu-system-x86_64", "usr/bin/qemu-img", "usr/bin/kmod", "usr/bin/ip", "usr/bin/busybox",
+	"usr/bin/qemu-system-x86_64", "usr/bin/qemu-img", "usr/bin/qemu-nbd", "usr/bin/swtpm",
+	"usr/bin/kmod", "usr/bin/ip", "usr/bin/busybox",
 	"usr/sbin/ptp4l", "usr/sbin/phc2sys", "usr/sbin/pmc", "usr/sbin/mke2fs", "usr/sbin/e2fsck", "usr/sbin/resize2fs",
 	"usr/sbin/fsck.fat", "usr/sbin/cryptsetup",
 	"usr/share/seabios/bios-256k.bin", "usr/share/seabios/vgabios-stdvga.bin",

@@ -113,16 +113,26 @@ func (r *rootfs) libraries(path string) error {
 	if err := r.add(interpreter); err != nil {
 		return err
 	}
+	// A program may have private libraries in the folders of its run path, as swtpm does.
+	runPaths, err := f.DynString(elf.DT_RUNPATH)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	var dirs []string
+	for _, dir := range filepath.SplitList(strings.Join(runPaths, ":")) {
+		dirs = append(dirs, strings.TrimPrefix(usrMerged(dir), "/"))
+	}
 	for _, name := range needed {
-		if err := r.library(name); err != nil {
+		if err := r.library(name, append(dirs, libraryDirs...)); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
 	return nil
 }
 
-func (r *rootfs) library(name string) error {
-	i := slices.IndexFunc(libraryDirs, func(dir string) bool {
+// library adds the named library from the first of dirs that has it.
+func (r *rootfs) library(name string, dirs []string) error {
+	i := slices.IndexFunc(dirs, func(dir string) bool {
 		_, err := os.Lstat(filepath.Join(r.from, dir, name))
 		return err == nil
 	})
@@ -132,5 +142,5 @@ func (r *rootfs) library(name string) error {
 		}
 		return fmt.Errorf("no package provides the required library %s", name)
 	}
-	return r.add(filepath.Join(libraryDirs[i], name))
+	return r.add(filepath.Join(dirs[i], name))
 }

@@ -77,6 +77,14 @@ var parts = []part{
 		timeout: 15 * time.Minute,
 	},
 	{
+		name:    "storage",
+		tier:    short,
+		about:   "full, slow, old and lost disks on real QEMU",
+		needs:   "guest",
+		match:   in(testbed + "e2e/storage"),
+		timeout: 15 * time.Minute,
+	},
+	{
 		name:    "main-paths",
 		tier:    short,
 		about:   "boot, move, roll-back, drain, failover, replicated disk and import on real QEMU",

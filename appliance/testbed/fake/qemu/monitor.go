@@ -71,10 +71,6 @@ func (m *monitor) serve(c net.Conn) {
 		if json.Unmarshal(lines.Bytes(), &q) != nil {
 			return
 		}
-		if answer, is := diskCommand(lines.Bytes()); is {
-			fmt.Fprintf(c, `{%s, "id": %s}`+"\n", answer, q.ID)
-			continue
-		}
 		fmt.Fprintf(c, `{"return": %s, "id": %s}`+"\n", m.answer(q.Execute), q.ID)
 	}
 }

@@ -2,7 +2,7 @@
 
 // These tests use real QEMU and a booted guest that writes to its disk and counts the acknowledged writes.
 
-package qemu
+package storage
 
 import (
 	"bytes"
@@ -17,62 +17,11 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-func realQEMU(o *ClusterOptions) { o.QEMU = "" }
-
-// addWriter adds the protection guest as "vm" on host-a. After booting, the guest writes each blank block in the first
-// usedMiB of its disk once. It then writes and flushes 50 blocks per second.
-func (l *diskLab) addWriter(usedMiB int, more string) (ref string) {
-	s := protection.Defaults()
-	s.DiskMiB, s.Dirty, s.VerifyPassMs = usedMiB, nil, 20_000
-	l.do(hostA, "guest", "add",
-		l.file(fmt.Sprintf(
-			"name: vm\nmemory_mib: 160\nbudget_ms: 1200\nkernel: %s\ninitrd: %s\ncmdline: %q\n"+
-				"mac: 52:54:00:00:03:01\npreferred_host: host-a\n%s\n",
-			guestFile(l.t, "guest-vmlinuz"), guestFile(l.t, "guest-initrd"), BootLine+" "+s.CommandLine(), more)))
-	return s.GocbRef
-}
-
-// writersImage creates an image that is blank where the guest writes and filled with 0x11 elsewhere.
-func (l *diskLab) writersImage(path string, sizeMiB, usedMiB int) {
-	l.image(hostA, path, sizeMiB, sizeMiB, 0x11)
-	f, err := os.OpenFile(l.on(hostA, path), os.O_WRONLY, 0)
-	must(l.t, err)
-	defer f.Close()
-	_, err = f.Write(make([]byte, usedMiB<<20))
-	must(l.t, err)
-}
-
-// writing waits until the guest reports writes to its disk.
-func (l *diskLab) writing(ref string) Sighting {
-	l.t.Helper()
-	from := time.Now()
-	s, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {
-		return s.At.After(from) && s.Report.DiskWritten > 0
-	})
-	must(l.t, err)
-	l.logf("boot %x on %s: %d writes, %d errors", s.Report.BootID, s.Source, s.Report.DiskWritten, s.Report.DiskCorrupt)
-	return s
-}
-
-// keptItsWrites checks that the guest's next boot finds all writes that were acknowledged before.
-func (l *diskLab) keptItsWrites(ref string, before Sighting) {
-	l.t.Helper()
-	back, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {
-		return s.At.After(before.At) && s.Report.BootID != before.Report.BootID && s.Report.DiskWritten > 0
-	})
-	must(l.t, err)
-	l.logf("%d writes were acknowledged on %s; the next boot, on %s, counts %d",
-		before.Report.DiskWritten, before.Source, back.Source, back.Report.DiskWritten)
-	if back.Report.DiskWritten < before.Report.DiskWritten {
-		l.t.Errorf("at least %d acknowledged writes are lost", before.Report.DiskWritten-back.Report.DiskWritten)
-	}
-}
-
 // The file system of the replica's server is full while the guest writes blocks that the sparse replica has not
 // allocated. The guest must keep running, and a replica that is later reported in sync must have every write.
 func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 	const sizeMiB = 32
-	l := newDiskLab(t, map[string]int{hostB: 80}, realQEMU)
+	l := newDiskLab(t, map[string]int{hostB: 80})
 	l.image(hostA, labDisk, sizeMiB, 0, 0)
 	ref := l.addWriter(sizeMiB, "disks: ["+labLocal(sizeMiB, true)+"]")
 	before := l.await(hostA, "vm", "has a replica in sync", labInSync)
@@ -109,7 +58,7 @@ func TestE2EABootedGuestOutlivesAFullDiskOfTheOtherServer(t *testing.T) {
 // The guest's server dies during a move to the server with the in-sync replica.
 func TestE2EABootedGuestIsTakenOverWhenItsServerDiesInAMoveToItsCopy(t *testing.T) {
 	const sizeMiB, usedMiB = 256, 4
-	l := newDiskLab(t, nil, realQEMU)
+	l := newDiskLab(t, nil)
 	l.writersImage(labDisk, sizeMiB, usedMiB)
 	ref := l.addWriter(usedMiB, "disks: ["+labLocal(sizeMiB, true)+"]")
 	l.writing(ref)
@@ -164,7 +113,7 @@ func TestE2EABootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			l := newDiskLab(t, nil, realQEMU)
+			l := newDiskLab(t, nil)
 			path := filepath.Join(l.Options().Dir, "nfs.img") // the test bed's hosts see the same folders
 			l.writersImage(path, sizeMiB, usedMiB)
 			ref := l.addWriter(usedMiB, fmt.Sprintf("disks: [{path: %s, kind: local, size_mib: %d}]", path, sizeMiB))

@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-package qemu
+package storage
 
 import (
 	"testing"
@@ -47,8 +47,5 @@ func TestE2EACopyThatLacksLittleGetsLittle(t *testing.T) {
 	costs("links lost for 1 s", hostA, loss(time.Second))
 	costs("links lost for 6 s", hostA, loss(6*time.Second))
 	costs("restart", hostA, func() { l.do(hostA, "restart", "vm", "--now") })
-	if l.Options().QEMU != "" {
-		return // the fake QEMU cannot move a guest
-	}
 	costs("move", hostB, func() { l.do(hostA, "move", "vm", hostB) })
 }

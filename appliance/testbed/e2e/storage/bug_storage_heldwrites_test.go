@@ -1,6 +1,6 @@
 //go:build knownbugs
 
-package qemu
+package storage
 
 import (
 	"fmt"

@@ -2,7 +2,7 @@
 
 // These tests pass. They document the storage guarantees that already hold.
 
-package qemu
+package storage
 
 import (
 	"os"

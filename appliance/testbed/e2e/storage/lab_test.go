@@ -1,8 +1,4 @@
-//go:build knownbugs
-
-// This file has the helpers for the other bug_storage_*_test.go files.
-
-package qemu
+package storage
 
 import (
 	"bytes"
@@ -46,14 +42,6 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 	folders := func(o *ClusterOptions) {
 		for _, host := range []string{hostA, hostB} {
 			own := filepath.Join(o.Dir, "fs-"+host)
-			// The environment variables DISKLAB_A and DISKLAB_B can name a folder on another disk for a server's
-			// images.
-			if base := os.Getenv("DISKLAB_" + strings.ToUpper(host[5:])); base != "" {
-				var err error
-				own, err = os.MkdirTemp(base, "fs-")
-				must(t, err)
-				t.Cleanup(func() { os.RemoveAll(own) })
-			}
 			must(t, os.MkdirAll(own, 0o700))
 			must(t, os.MkdirAll(filepath.Join(o.Dir, host), 0o700))
 			must(t, os.Symlink(own, filepath.Join(o.Dir, host, "vm")))
@@ -71,7 +59,6 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 		MarginMs:        100,
 		ResumeLatencyMs: ResumeLatencyMs,
 	}
-	o.QEMU = os.Getenv("DISKLAB_QEMU") // for example the fake QEMU with disks; qemu-img must be in the same folder
 	o.EditSite = func(site string) string { return strings.TrimSuffix(site, "guests:\n") }
 	return &diskLab{startCluster(t, o, append([]func(*ClusterOptions){folders}, more...)...), t, began}
 }
@@ -248,6 +235,9 @@ func (l *diskLab) io(host, name, command string, limit time.Duration) (answer st
 	return "no answer", time.Since(began)
 }
 
+// writeLimit is how long a test waits for a write that must succeed.
+const writeLimit = 20 * time.Second
+
 // write writes a block as the guest would, and reports whether the write was acknowledged within the limit.
 func (l *diskLab) write(host, name string, offset int64, fill byte, limit time.Duration) bool {
 	l.t.Helper()
@@ -258,7 +248,7 @@ func (l *diskLab) write(host, name string, offset int64, fill byte, limit time.D
 
 func (l *diskLab) wrote(host, name string, offset int64, fill byte) {
 	l.t.Helper()
-	if !l.write(host, name, offset, fill, 20*time.Second) {
+	if !l.write(host, name, offset, fill, writeLimit) {
 		l.t.Fatal("the write was not acknowledged")
 	}
 }

@@ -2,7 +2,7 @@
 
 // These tests use real QEMU, a booted guest and swtpm.
 
-package qemu
+package storage
 
 import (
 	"encoding/binary"
@@ -63,7 +63,7 @@ func (l *diskLab) storageKey(host string) string {
 func TestE2EABootedGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 	for _, disk := range []string{"SameDisk", "NewDisk"} {
 		t.Run(disk, func(t *testing.T) {
-			l := newDiskLab(t, nil, realQEMU)
+			l := newDiskLab(t, nil)
 			ref := l.addWriter(1, "tpm: true\nfailover: fenced")
 			keyOn := func(host string) string {
 				from := time.Now()

@@ -1,0 +1,59 @@
+package storage
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/protection"
+)
+
+// addWriter adds the protection guest as "vm" on host-a. After booting, the guest writes each blank block in the first
+// usedMiB of its disk once. It then writes and flushes 50 blocks per second.
+func (l *diskLab) addWriter(usedMiB int, more string) (ref string) {
+	s := protection.Defaults()
+	s.DiskMiB, s.Dirty, s.VerifyPassMs = usedMiB, nil, 20_000
+	l.do(hostA, "guest", "add",
+		l.file(fmt.Sprintf(
+			"name: vm\nmemory_mib: 160\nbudget_ms: 1200\nkernel: %s\ninitrd: %s\ncmdline: %q\n"+
+				"mac: 52:54:00:00:03:01\npreferred_host: host-a\n%s\n",
+			guestFile(l.t, "guest-vmlinuz"), guestFile(l.t, "guest-initrd"), BootLine+" "+s.CommandLine(), more)))
+	return s.GocbRef
+}
+
+// writersImage creates an image that is blank where the guest writes and filled with 0x11 elsewhere.
+func (l *diskLab) writersImage(path string, sizeMiB, usedMiB int) {
+	l.image(hostA, path, sizeMiB, sizeMiB, 0x11)
+	f, err := os.OpenFile(l.on(hostA, path), os.O_WRONLY, 0)
+	must(l.t, err)
+	defer f.Close()
+	_, err = f.Write(make([]byte, usedMiB<<20))
+	must(l.t, err)
+}
+
+// writing waits until the guest reports writes to its disk.
+func (l *diskLab) writing(ref string) Sighting {
+	l.t.Helper()
+	from := time.Now()
+	s, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {
+		return s.At.After(from) && s.Report.DiskWritten > 0
+	})
+	must(l.t, err)
+	l.logf("boot %x on %s: %d writes, %d errors", s.Report.BootID, s.Source, s.Report.DiskWritten, s.Report.DiskCorrupt)
+	return s
+}
+
+// keptItsWrites checks that the guest's next boot finds all writes that were acknowledged before.
+func (l *diskLab) keptItsWrites(ref string, before Sighting) {
+	l.t.Helper()
+	back, err := l.Observer.Wait(ref, 90*time.Second, func(s Sighting) bool {
+		return s.At.After(before.At) && s.Report.BootID != before.Report.BootID && s.Report.DiskWritten > 0
+	})
+	must(l.t, err)
+	l.logf("%d writes were acknowledged on %s; the next boot, on %s, counts %d",
+		before.Report.DiskWritten, before.Source, back.Source, back.Report.DiskWritten)
+	if back.Report.DiskWritten < before.Report.DiskWritten {
+		l.t.Errorf("at least %d acknowledged writes are lost", before.Report.DiskWritten-back.Report.DiskWritten)
+	}
+}

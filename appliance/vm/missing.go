@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 
 	"bumpless/appliance/host/passthrough"
+	"bumpless/appliance/host/programs"
 	"bumpless/appliance/vm/firmware"
 )
 
@@ -33,8 +33,8 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 	if lacks := missingHuge(s); lacks != "" {
 		list = append(list, lacks)
 	}
-	if _, err := exec.LookPath("swtpm"); s.TPM && err != nil {
-		list = append(list, "the guest's TPM needs swtpm: install that package")
+	for _, err := range MissingPrograms(s.TPM, len(s.LocalNodes()) > 0) {
+		list = append(list, err.Error())
 	}
 	if err := LacksVhost(s); err != nil {
 		list = append(list, err.Error())
@@ -72,6 +72,17 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 		}
 	}
 	return list, hasDisks
+}
+
+// MissingPrograms returns an error for each program that this host lacks for a guest with a TPM or with local disks.
+func MissingPrograms(tpm, localDisks bool) (list []error) {
+	if err := programs.TPM.Check(); tpm && err != nil {
+		list = append(list, fmt.Errorf("for the guest's TPM, %w", err))
+	}
+	if err := programs.NBDServer.Check(); localDisks && err != nil {
+		list = append(list, fmt.Errorf("to replicate and move the guest's local disks, %w", err))
+	}
+	return list
 }
 
 // missingHuge returns a message if the host has reserved too few huge pages for the guest, and otherwise "".

@@ -418,3 +418,15 @@ func TestEvaluateWakeOnLAN(t *testing.T) {
 		expect(t, []Finding{evaluateWake(mac, c.port, c.err)}, c.want)
 	}
 }
+
+func TestMissingProgramsOfAGuestAreReported(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	if found := checkPrograms(config.Guest{Name: "plain"}); len(found) != 0 {
+		t.Errorf("checkPrograms(plain) = %v; want none", found)
+	}
+	found := checkPrograms(config.Guest{Name: "hmi", TPM: true, Disks: []config.Disk{{Kind: config.DiskLocal}}})
+	if len(found) != 2 || !strings.Contains(found[0].Summary, "package swtpm") ||
+		!strings.Contains(found[1].Summary, "qemu-nbd is missing: install the package qemu-utils") {
+		t.Errorf("checkPrograms(hmi) = %v; want swtpm and qemu-nbd, with their packages", found)
+	}
+}

@@ -63,6 +63,7 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 				})
 			}
 		}
+		found = append(found, checkPrograms(g)...)
 		found = append(found, evaluateUser(g)...)
 		for _, d := range g.Disks {
 			if d.ReadOnly() {
@@ -91,6 +92,20 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 		})
 	}
 	return ifNone(found, fine("the files of all guests are present (%d)", len(m.site.Guests)))
+}
+
+// checkPrograms reports the programs that the guest needs and this host lacks.
+func checkPrograms(g config.Guest) (found []Finding) {
+	local := slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
+	for _, err := range vm.MissingPrograms(g.TPM, local) {
+		found = append(found, Finding{
+			Severity: Critical,
+			Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
+			Impact:   "this host cannot take the guest over, and the guest cannot be moved to it",
+			Remedy:   "install that package with `apt install`",
+		})
+	}
+	return found
 }
 
 // evaluateUser warns about a guest whose QEMU cannot run as an unprivileged user (see vm/qemu/user.go).

@@ -1,0 +1,55 @@
+// Package programs lists the external programs that Bumpless runs. A test of package image/build compares the list with
+// the calls in the source code, and with the content of the appliance's image.
+package programs
+
+import (
+	"fmt"
+	"os/exec"
+)
+
+// Program is an external program.
+type Program struct {
+	Name    string // the name in $PATH
+	Package string // the Debian package that contains it
+	// NotInImage states why an appliance needs no such program. It is "" for a program that the image contains.
+	NotInImage string
+}
+
+// Programs that only some guests need.
+var (
+	NBDServer = Program{Name: "qemu-nbd", Package: "qemu-utils"}
+	TPM       = Program{Name: "swtpm", Package: "swtpm"}
+)
+
+const (
+	noXen      = "an appliance has no Xen, and `guest add` refuses a guest that is made for another hypervisor"
+	noQEMUTest = "the console of an appliance has no `qemu test`, which downloads or unpacks another QEMU"
+)
+
+// All lists every program that Bumpless runs, except for itself and for those that the user names.
+var All = []Program{
+	NBDServer,
+	TPM,
+	{Name: "qemu-system-x86_64", Package: "qemu-system-x86"},
+	{Name: "qemu-img", Package: "qemu-utils"},
+	{Name: "ip", Package: "iproute2"},
+	{Name: "modprobe", Package: "kmod"},
+	{Name: "ptp4l", Package: "linuxptp"},
+	{Name: "phc2sys", Package: "linuxptp"},
+	{Name: "mke2fs", Package: "e2fsprogs"},
+	{Name: "e2fsck", Package: "e2fsprogs"},
+	{Name: "cryptsetup", Package: "cryptsetup-bin"},
+	{Name: "busybox", Package: "busybox"},
+	{Name: "xl", Package: "xen-utils-common", NotInImage: noXen},
+	{Name: "dpkg-deb", Package: "dpkg", NotInImage: noQEMUTest},
+	{Name: "nft", Package: "nftables", NotInImage: "the console of an appliance has no `relay`, which serves libvirt"},
+	{Name: "systemctl", Package: "systemd", NotInImage: "the daemon runs it only if it is a systemd service"},
+}
+
+// Check returns an error that names the package to install if this host lacks the program.
+func (p Program) Check() error {
+	if _, err := exec.LookPath(p.Name); err != nil {
+		return fmt.Errorf("the program %s is missing: install the package %s", p.Name, p.Package)
+	}
+	return nil
+}

@@ -257,6 +257,7 @@ func (d *Daemon) buildDisks() {
 		Cluster:      d.cluster,
 		State:        d.loop.State,
 		Instances:    d.observed,
+		Propose:      d.propose,
 		ClockIsRight: snapshots.ClockIsRight,
 	})
 }

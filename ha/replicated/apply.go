@@ -129,6 +129,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.useReplica(*c.UseReplica, c.By)
 	case c.RequestSnapshot != nil:
 		return 0, s.requestSnapshot(*c.RequestSnapshot, c.By)
+	case c.EndSnapshot != nil:
+		return 0, s.endSnapshot(*c.EndSnapshot, c.By)
 	}
 	return 0, refuse(Malformed, "the command is empty, or of a kind that this release does not know: update this host")
 }

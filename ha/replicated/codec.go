@@ -233,6 +233,8 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.UseReplica.Guest}
 	case c.RequestSnapshot != nil:
 		names = []string{c.RequestSnapshot.Guest, c.RequestSnapshot.Name}
+	case c.EndSnapshot != nil:
+		names = []string{c.EndSnapshot.Guest}
 	case c.RevokeCertificate != nil:
 		texts = append(texts, text{"the name in the certificate", c.RevokeCertificate.Name},
 			text{"the certificate's host", c.RevokeCertificate.Host},

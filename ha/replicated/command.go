@@ -79,6 +79,7 @@ type Command struct {
 	ReportReplica   *ReportReplica   `json:"report_replica,omitempty"`
 	UseReplica      *UseReplica      `json:"use_replica,omitempty"`
 	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
+	EndSnapshot     *EndSnapshot     `json:"end_snapshot,omitempty"`
 
 	LatchAlarm    *LatchAlarm    `json:"latch_alarm,omitempty"`
 	MarkAlarms    *MarkAlarms    `json:"mark_alarms,omitempty"`

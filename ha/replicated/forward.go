@@ -27,6 +27,6 @@ func MayForward(s State, host string, c Command) bool {
 		return may && c.Assign.To == host
 	}
 	return c.AcceptPolicy != nil || c.AdoptInstance != nil || c.ReportHealth != nil || c.ReportLevel != nil ||
-		c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil ||
+		c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil || c.EndSnapshot != nil ||
 		c.ReportFault != nil || c.HoldDrill != nil || c.EndDrill != nil || c.LatchAlarm != nil
 }

@@ -225,6 +225,8 @@ func (s State) unavailable(p Guest) string {
 		return "it does not run"
 	case p.Paused():
 		return "a user has paused it"
+	case p.TakesSnapshot():
+		return "a snapshot of its disks is being taken"
 	case s.Drill.stops(p), s.Drill.On() && s.Drill.Kind == DrillMove && s.Drill.Target == p.Name:
 		return "drill " + s.Drill.String() + " interrupts it"
 	}

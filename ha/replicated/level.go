@@ -50,6 +50,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.ReportReplica != nil }},
 	{1, func(c Command) bool { return c.UseReplica != nil }},
 	{1, func(c Command) bool { return c.RequestSnapshot != nil }},
+	{1, func(c Command) bool { return c.EndSnapshot != nil }},
 	{1, func(c Command) bool { return c.ReportFault != nil }},
 	{1, func(c Command) bool { return c.SetPause != nil }},
 }

@@ -20,6 +20,40 @@ const (
 	RemoveSnapshot  SnapshotChange = "remove"
 )
 
+// RunningSnapshot identifies a snapshot of a running guest, from its request until the guest's host reports that the
+// guest is no longer interrupted by it.
+type RunningSnapshot struct {
+	Instance uint64 `json:"instance"` // epoch of the instance
+	Index    uint64 `json:"index"`    // State.Index of the request
+}
+
+// EndSnapshot is the report of a guest's host that the snapshot with the given RunningSnapshot.Index no longer
+// interrupts the guest, and never will again.
+type EndSnapshot struct {
+	Guest string `json:"guest"`
+	Index uint64 `json:"index"`
+}
+
+// TakesSnapshot reports whether a snapshot may be interrupting the guest's current instance.
+func (g Guest) TakesSnapshot() bool {
+	return g.Snapshot.Index != 0 && g.Snapshot.Instance == g.Instance && g.hasInstance()
+}
+
+func (s *State) endSnapshot(c EndSnapshot, by Requester) *Refusal {
+	g, ok := s.Guests[c.Guest]
+	switch {
+	case !ok:
+		return UnknownGuest(c.Guest)
+	case by.Name != g.Owner:
+		return refuse(NotAllowed, "%s cannot end the snapshot of guest %s: only the guest's host can", by.Name, c.Guest)
+	case c.Index != g.Snapshot.Index:
+		return refuse(Stale, "the snapshot of guest %s has already ended", c.Guest)
+	}
+	g.Snapshot = RunningSnapshot{}
+	s.Guests[c.Guest] = g
+	return nil
+}
+
 func (s *State) requestSnapshot(c RequestSnapshot, by Requester) *Refusal {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
@@ -33,6 +67,13 @@ func (s *State) requestSnapshot(c RequestSnapshot, by Requester) *Refusal {
 	switch c.Change {
 	case TakeSnapshot:
 		what = "snapshot %s of guest %s's disks requested"
+		if g.TakesSnapshot() {
+			return refuse(Busy, "another snapshot of guest %s is being taken: try again in a few seconds", c.Guest)
+		}
+		if g.hasInstance() {
+			g.Snapshot = RunningSnapshot{Instance: g.Instance, Index: s.Index}
+			s.Guests[c.Guest] = g
+		}
 	case RemoveSnapshot:
 		what = "removal of snapshot %s of guest %s's disks requested"
 	case RestoreSnapshot:

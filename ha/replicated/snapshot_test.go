@@ -31,3 +31,35 @@ func TestRestoreNeedsStoppedGuest(t *testing.T) {
 		t.Errorf("last event = %+v; want the requester and the operation", last)
 	}
 }
+
+func TestRunningSnapshotProtectsThePartner(t *testing.T) {
+	for verb := range runningPartners(t).interrupting("main2", "b") {
+		l := runningPartners(t)
+		try := func() Result {
+			return l.try(operator, l.observing(l.interrupting("main2", "b")[verb], operator, Ability{}, Ability{}))
+		}
+		l.do(operator, l.interrupting("main1", "a")["snapshot"])
+		if r := try(); r.OK() || !containsAll(r.Text, "main1", "a snapshot") {
+			t.Errorf("%s during the partner's snapshot = %+v; want it refused", verb, r)
+		}
+		index := l.state.Guests["main1"].Snapshot.Index
+		for host, index := range map[string]uint64{"b": index, "a": index - 1} {
+			end := Command{EndSnapshot: &EndSnapshot{Guest: "main1", Index: index}}
+			if r := l.try(Requester{Name: host, Role: RoleHost}, end); r.OK() {
+				t.Errorf("host %s ended the snapshot with index %d; want it refused", host, index)
+			}
+		}
+		l.do(Requester{Name: "a", Role: RoleHost}, Command{EndSnapshot: &EndSnapshot{Guest: "main1", Index: index}})
+		if r := try(); !r.OK() {
+			t.Errorf("%s after the partner's snapshot = %+v; want it accepted", verb, r)
+		}
+	}
+}
+
+func TestSnapshotEndsWithItsInstance(t *testing.T) {
+	l := runningPartners(t)
+	l.do(operator, l.interrupting("main1", "a")["snapshot"])
+	if l.gone("a"); l.state.Guests["main1"].TakesSnapshot() {
+		t.Error("TakesSnapshot() = true after the guest's host was lost; want false")
+	}
+}

@@ -33,6 +33,7 @@ func (s *Service) Run(ctx context.Context) error {
 			return s.tasks.Run(ctx)
 		case <-ticker.C:
 		}
+		s.endLeftTurns()
 		for _, c := range s.Instances() {
 			if spec, _ := s.Hypervisor.Spec(c.Guest); spec.Agent && c.Status == agent.Running &&
 				seen[c.Guest] != c.Epoch {

@@ -37,6 +37,8 @@ type Deps struct {
 	Cluster    *cluster.Member
 	State      func() replicated.State
 	Instances  func() []agent.Observed // returns the instances on this host
+	// Propose proposes a Raft command in this host's name.
+	Propose func(ctx context.Context, key string, c replicated.Command)
 	// ClockIsRight reports whether this host's clock is synchronised.
 	ClockIsRight func() bool
 }
@@ -45,14 +47,15 @@ type Deps struct {
 type Service struct {
 	Deps
 
-	mu   sync.Mutex
-	held map[string]bool // guests with a snapshot operation in progress on this host
+	mu    sync.Mutex
+	held  map[string]bool  // guests with a snapshot operation in progress on this host
+	turns map[string]*turn // by guest
 
 	tasks service.Tasks
 }
 
 // New returns a Service. It panics if a dependency is missing.
-func New(d Deps) *Service { return &Service{Deps: service.Require(d)} }
+func New(d Deps) *Service { return &Service{Deps: service.Require(d), turns: map[string]*turn{}} }
 
 // validName matches valid snapshot names. They start with a letter, because qemu-img treats a number as a snapshot ID.
 var validName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
@@ -228,6 +231,11 @@ func (s *Service) take(
 	if epoch == 0 {
 		return do()
 	}
+	endTurn, err := s.beginTurn(ctx, r.Guest, epoch)
+	if err != nil {
+		return err
+	}
+	defer endTurn()
 	state := s.State()
 	if _, moving := state.Moves[r.Guest]; moving {
 		return refuse(replicated.Moving, "guest %s is being moved: try again when the move has ended", r.Guest)
@@ -235,7 +243,6 @@ func (s *Service) take(
 	freezeErr := fmt.Errorf("the guest has no port for a guest agent: set `agent: true` (`bumpless guest edit %s`)",
 		r.Guest)
 	var held time.Duration
-	var err error
 	if spec, _ := s.Hypervisor.Spec(r.Guest); spec.Agent {
 		held, freezeErr, err = s.withFrozenFS(ctx, r.Guest, epoch, config.Ms(state.Guests[r.Guest].BudgetMs), do)
 	} else {

@@ -241,7 +241,7 @@ var (
 		Priority:    PriorityHigh,
 		Title:       "The host cannot store, remove or use its claim to a fenced or pinned guest.",
 		Consequence: "The guest does not start without a quorum, or cannot leave the host.",
-		Remedy:      "Check the host's disk and its connection to the station bus.",
+		Remedy:      "Check the host's disk, its connection to the station bus, and who else uses the guest's address.",
 	})
 	AlarmConfigNotApplied = defineAlarm(AlarmType{
 		ID:          "config.not-applied",

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -26,6 +27,9 @@ func (a StartAlone) Key() string { return key("start-alone", a.Claim.Guest, a.Nu
 // disk was restored from a backup. The daemon listens on the station bus for another instance of the guest, and asks
 // each host that it reaches for Agent.Objection. It always responds with Probed. The agent probes before it starts the
 // guest, and then continuously until it has reached a quorum.
+//
+// An objection is authenticated, and removes the claim. Anybody on the station bus can forge a frame, so a frame only
+// delays a start. Sustained frames also kill the local instance, and mark the claim as contested.
 type Probe struct {
 	Claim  Claim
 	Number uint64 // as in StoreClaim
@@ -41,13 +45,25 @@ type Probed struct {
 	At time.Duration
 	// Hardware identifies this machine. See replicated.AdmitBoot.
 	Hardware []string
-	// Rival describes the evidence that this host must not run the guest, or is "" if none was found.
+	// Rival is another host's objection to the claim, or "".
 	Rival string
+	// Heard is true if a frame from one of the guest's addresses arrived from the station bus.
+	Heard bool
+	// BootTime is the longest silence of a guest that another host is restarting. Only a longer silence shows that the
+	// sender of earlier frames has gone.
+	BootTime time.Duration
 	// Err is the reason why the daemon could not listen for the whole time, or "".
 	Err string
 }
 
 func (Probed) event() {}
+
+// Frames from a guest's addresses are sustained once sustainedSightings probes have received a frame. The agent waits
+// for sightingInterval after each of these probes, so that a burst counts once.
+const (
+	sustainedSightings = 5
+	sightingInterval   = 500 * time.Millisecond
+)
 
 // Objection returns the reason why another host must no longer use its stored permission (Claim) to start a guest
 // without a quorum, or "" if this host knows of no such reason. Objection itself works without a quorum.
@@ -87,6 +103,8 @@ func (s *step) useClaims() {
 		c := v.claim
 		rebooted := c.Boot != s.cfg.Boot
 		switch {
+		case c.Contested && v.unsure && !s.caughtUp():
+			s.storeClaim(c) // the write may have failed
 		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != replicated.Pinned:
 		case s.rivalOf(name) != "":
 			// Keep the stored permission to start the guest while an instance exists, so that a restarted daemon checks
@@ -94,6 +112,9 @@ func (s *step) useClaims() {
 			if !s.anyInstance(name) {
 				s.storeClaim(Claim{Guest: name})
 			}
+		case rebooted && v.sightings >= sustainedSightings && !c.Contested && !s.caughtUp():
+			c.Contested = true
+			s.storeClaim(c)
 		default:
 			if rebooted {
 				s.probe(c)
@@ -132,10 +153,13 @@ func (s *step) rivalOf(guest string) string {
 }
 
 // rivalKillReason returns the reason to kill an instance that this host started without a quorum after a reboot, if the
-// host's stored permission for that start has turned out to be invalid. Otherwise it returns "".
+// host's stored permission for that start has turned out to be invalid or is contested. Otherwise it returns "".
 func (s *step) rivalKillReason(c Observed) string {
 	if !c.StartedAlone || !s.Probes(c.Guest) {
 		return ""
+	}
+	if s.local.claims[c.Guest].sightings >= sustainedSightings {
+		return "another station keeps sending from the guest's address on the station bus"
 	}
 	return s.rivalOf(c.Guest)
 }
@@ -144,6 +168,13 @@ func (s *step) rivalKillReason(c Observed) string {
 func (a Agent) Probes(guest string) bool {
 	c := a.local.claims[guest].claim
 	return c.Epoch != 0 && c.Boot != a.cfg.Boot
+}
+
+// Contested reports whether frames of another station keep this host from starting the guest without a quorum.
+func (a Agent) Contested(guest string) bool {
+	v := a.local.claims[guest]
+	runs := slices.ContainsFunc(a.local.instances, func(o Observed) bool { return o.Guest == guest })
+	return v.claim.Contested && v.clearUntil == 0 && !runs
 }
 
 func (s *step) probe(c Claim) {
@@ -164,10 +195,20 @@ func (s *step) probed(e Probed) {
 	case !s.Probes(e.Guest): // the permission to start the guest was confirmed or withdrawn during the search
 	case e.Rival != "":
 		v.rival = e.Rival
+	case e.Heard:
+		v.sightings++
+		v.quietSince, v.probeAt = 0, s.now+sightingInterval
 	case e.Err != "" || !v.claim.StoredBy(e.Hardware):
-		v.probeAt = s.now + repeatInterval
+		v.quietSince, v.probeAt = 0, s.now+repeatInterval
 	default:
-		v.clearUntil = e.At + s.cfg.Timing.Lease
+		v.quietSince = cmp.Or(v.quietSince, e.At)
+		gone := e.At-v.quietSince >= e.BootTime
+		if gone {
+			v.sightings = 0
+		}
+		if gone || !v.claim.Contested {
+			v.clearUntil = e.At + s.cfg.Timing.Lease
+		}
 	}
 	s.local.claims[e.Guest] = v
 }

@@ -38,6 +38,9 @@ type Claim struct {
 	// replicated.AdmitBoot.
 	Boot     string   `json:"boot"`
 	Hardware []string `json:"hardware"`
+	// Contested is true if another station has kept sending from the guest's addresses since the host rebooted. The
+	// host then starts the guest only after a long silence. See Probed.BootTime.
+	Contested bool `json:"contested,omitempty"`
 }
 
 // StoredBy reports whether the MAC addresses in hardware belong to the machine that stored c. More than half of the
@@ -91,6 +94,10 @@ type claimView struct {
 	clearUntil time.Duration
 	// rival is the evidence that this host may no longer start the guest without a quorum, or "".
 	rival string
+	// sightings counts the probes that have received a frame from the guest's addresses since the last long silence.
+	sightings int
+	// quietSince is the end of the first probe in the current series of probes that received no such frame, or 0.
+	quietSince time.Duration
 }
 
 // loadClaims builds a claimView for each permission to start a guest without a quorum that the daemon found on disk at

@@ -35,11 +35,12 @@ func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
 			done.Err = "I/O error"
 		}
 		if done.Err == "" || w.now >= h.readOnly && w.chance(0.5) {
+			void := a.Claim.Contested && h.claims[a.Claim.Guest].void // no quorum has confirmed a contested claim
 			delete(h.claims, a.Claim.Guest)
 			if a.Claim.Epoch != 0 {
-				h.claims[a.Claim.Guest] = storedClaim{Claim: a.Claim}
+				h.claims[a.Claim.Guest] = storedClaim{a.Claim, void}
 			}
-			if p := h.find(a.Claim.Guest, a.Claim.Epoch); p != nil {
+			if p := h.find(a.Claim.Guest, a.Claim.Epoch); p != nil && !a.Claim.Contested {
 				p.void = false
 			}
 		}
@@ -52,10 +53,14 @@ func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
 // simulator's global clock.
 const listenTime = 2 * time.Second
 
+// restartSilence is the simulated value of agent.Probed.BootTime.
+const restartSilence = 8 * time.Second
+
 // probe looks for another instance of a guest. It listens on the station bus and asks the other hosts.
 func (d *daemon) probe(a agent.Probe, end func()) {
 	h, w := d.h, d.h.w
 	result, began := agent.Probed{Guest: a.Claim.Guest, Hardware: []string{h.machine}}, w.now
+	result.BootTime = restartSilence
 	for _, o := range w.hosts {
 		if o.name != h.name && !o.spare {
 			w.net.call(d, o, func(there *daemon, back func(func())) {
@@ -72,12 +77,14 @@ func (d *daemon) probe(a agent.Probe, end func()) {
 		case began < h.busDownUntil:
 			result.Err = "the station bus is down"
 		case slices.ContainsFunc(w.check.running(a.Claim.Guest), elsewhere):
-			result.Rival = "another instance sends"
+			result.Heard = true
+		case began < h.forgedUntil:
+			result.Heard = true
 		case result.Rival == "" && w.now < began+listenTime:
 			d.after(200*time.Millisecond, listen)
 			return
 		}
-		if result.Rival != "" {
+		if result.Rival != "" || result.Heard {
 			w.Stats.Rivals++
 			d.rivals[a.Claim.Guest] = true
 		}
@@ -173,6 +180,11 @@ func busDown(w *World, h *host) {
 	h.busDownUntil = max(h.busDownUntil, w.now+w.between(time.Second, 20*time.Second))
 }
 
+// forgeFrames sends frames from the addresses of all guests to a host: a single frame, or frames for a while.
+func forgeFrames(w *World, h *host) {
+	h.forgedUntil = max(h.forgedUntil, w.now+pick(w, []time.Duration{0, w.between(time.Second, 10*time.Second)}))
+}
+
 // readOnlyDisk injects a disk fault: for a while, the host cannot change its stored permissions to start guests without
 // a quorum.
 func readOnlyDisk(w *World, h *host) {
@@ -245,7 +257,7 @@ func (c *checker) claimHolds(h *host, claim storedClaim) {
 func (c *checker) claims(h *host) {
 	state, t := c.w.log.state(), c.w.longestTiming()
 	works := h.up() && c.w.now > h.edge+t.Lease && h.d.slow == 0 &&
-		c.w.now > max(h.d.holds, h.busDownUntil, h.readOnly)
+		c.w.now > max(h.d.holds, h.busDownUntil, h.forgedUntil, h.readOnly)
 	leased := c.w.now < c.lease[h.machine]
 	const slack = 8 * time.Second // allows for the slowest simulated jobs, process scans and disk writes, and one retry
 	for _, name := range siteGuests {
@@ -273,8 +285,11 @@ func (c *checker) claims(h *host) {
 
 		usable := has && !claim.void && slices.Contains(claim.Hardware, h.machine) &&
 			(claim.Policy == replicated.Pinned || claim.Boot == h.boot())
-		within(c.idle, owed && usable && !leased && !h.anyOf(name),
-			c.longest(t.Lease+t.Grace()+t.RetryMax)+listenTime+slack, "started")
+		startTime := c.longest(t.Lease+t.Grace()+t.RetryMax) + listenTime + slack
+		if claim.Contested {
+			startTime += c.longest(restartSilence) + listenTime
+		}
+		within(c.idle, owed && usable && !leased && !h.anyOf(name) && len(c.running(name)) == 0, startTime, "started")
 
 		second := slices.ContainsFunc(h.procs, func(p *proc) bool { return p.guest == name && p.void && !p.stuck })
 		within(c.twice, second && len(c.running(name)) > 1, slack, "killed its second instance of")

@@ -94,6 +94,32 @@ func TestGuestRunsWithoutQuorum(t *testing.T) {
 			w.after(22*time.Second, func() { power(replicated.PowerOn) })
 			runsOn(w, 32*time.Second, other(w, h))
 		}},
+		{"a forged frame and a burst of them kill no guest", "", func(w *World, h *host) {
+			returnsAlone(w, h)
+			adopted(w, 12*time.Second, h)
+			w.after(14*time.Second, func() { h.forgedUntil = w.now })
+			w.after(18*time.Second, func() { h.forgedUntil = w.now + time.Second })
+		}},
+		{"a forged frame only delays a start", "", func(w *World, h *host) {
+			returnsAlone(w, h)
+			h.forgedUntil = w.now + 2500*time.Millisecond
+			adopted(w, 13*time.Second, h)
+		}},
+		{"a guest yields to sustained frames, and starts again after a long silence", "", func(w *World, h *host) {
+			returnsAlone(w, h)
+			runsOn(w, 12*time.Second, h)
+			w.after(12*time.Second, func() { h.forgedUntil = w.now + 5*time.Second })
+			runsOn(w, 17*time.Second)
+			runsOn(w, 16*time.Second+restartSilence)
+			adopted(w, 26*time.Second+restartSilence, h)
+		}},
+		{"a reboot does not shorten the silence that a contested claim needs", "", func(w *World, h *host) {
+			returnsAlone(w, h)
+			h.forgedUntil = w.now + 12*time.Second
+			w.after(12*time.Second, func() { returnsAlone(w, h) })
+			runsOn(w, 13*time.Second+restartSilence)
+			runsOn(w, 24*time.Second+restartSilence, h)
+		}},
 		{"a clone of the disk starts nothing", "", func(w *World, h *host) {
 			for _, o := range w.hosts {
 				o.powerOff("blackout")

@@ -16,7 +16,7 @@ var kinds = [][]fault{
 	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {guestFails}, {hungMonitor},
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
 	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
-	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown}, {readOnlyDisk},
+	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown, forgeFrames}, {readOnlyDisk},
 }
 
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.

@@ -33,6 +33,8 @@ type host struct {
 	// simulated time at which a guest's start continued, after it had checked the lease and then stalled
 	stalledStart time.Duration
 	busDownUntil time.Duration // simulated time until which the host cannot listen on the station bus
+	// forgedUntil is the simulated time until which the host receives forged frames from the addresses of all guests.
+	forgedUntil time.Duration
 	// simulated time until which the host cannot change its stored permissions to start guests
 	readOnly     time.Duration
 	messageDelay time.Duration // maximum extra delay of incoming messages

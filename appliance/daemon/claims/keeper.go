@@ -56,6 +56,8 @@ func (k *Keeper) Store(ctx context.Context, a agent.StoreClaim) {
 	switch err := save(k.Config.Current().StateDir, c); {
 	case err == nil && c.Epoch == 0:
 		k.Log.Info("removed the claim to a guest", "guest", c.Guest)
+	case err == nil && c.Contested:
+		k.Log.Warn("another station keeps sending from the address of a guest", "guest", c.Guest)
 	case err == nil:
 		k.Log.Info("stored the claim to a guest", "guest", c.Guest, "epoch", c.Epoch, "policy", c.Policy)
 	case c.Epoch == 0:
@@ -81,15 +83,18 @@ func (k *Keeper) report(guest, problem, cause string) {
 // Probe carries out agent.Probe.
 func (k *Keeper) Probe(ctx context.Context, a agent.Probe) {
 	c := a.Claim
-	rival, err := k.findRival(ctx, c)
-	result := agent.Probed{Guest: c.Guest, At: clock.Now(), Hardware: k.Hardware(), Rival: rival}
+	result, err := k.findRival(ctx, c)
+	result.Guest, result.At, result.Hardware = c.Guest, clock.Now(), k.Hardware()
 	switch {
-	case rival != "":
-		k.Log.Warn("this host's claim to a guest is void", "guest", c.Guest, "reason", rival)
+	case result.Rival != "":
+		k.Log.Warn("this host's claim to a guest is void", "guest", c.Guest, "reason", result.Rival)
 	case err != nil:
 		result.Err = err.Error()
 	case !c.StoredBy(result.Hardware):
 		err = errors.New("this machine lacks the network ports of the machine that stored the claim")
+	case k.Loop.Snapshot().Contested(c.Guest):
+		err = fmt.Errorf("another station has kept sending from its address; the guest starts when the quorum returns, "+
+			"or %v after that station's last frame", result.BootTime)
 	}
 	// Report the result only if the agent still wants to start this guest without a quorum. Otherwise no later check
 	// would clear the alarm.
@@ -107,13 +112,12 @@ func errorText(err error) string {
 }
 
 // findRival looks for evidence that this host has lost c, its right to start a guest without a quorum, for example
-// because the guest runs elsewhere. It listens on the station bus and asks the other hosts. It returns the first
-// evidence, or "" if there is none after the guest's listenTime. It returns an error if it could not listen for that
-// long.
-func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (string, error) {
+// because the guest runs elsewhere. It listens on the station bus and asks the other hosts. It returns at the
+// first evidence, or after the guest's listenTime. It returns an error if it could not listen for that long.
+func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (agent.Probed, error) {
 	g, err := k.Config.Current().ParseGuest("claim", []byte(c.Definition), nil)
 	if err != nil {
-		return "", err
+		return agent.Probed{}, err
 	}
 	var stations []ether.Addr
 	for _, p := range g.AllPorts() {
@@ -124,25 +128,23 @@ func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (string, error) {
 	window, cancel := context.WithTimeout(ctx, listenTime(g))
 	defer cancel()
 	var first sync.Once
-	rival := ""
-	found := func(why string) { first.Do(func() { rival = why; cancel() }) }
+	result := agent.Probed{BootTime: g.BootTimeout()}
 	var asking sync.WaitGroup
 	for _, host := range k.Others() {
 		asking.Go(func() {
 			if answer, err := api.PeerCheckClaim.Call(window, k.Peer(host), c); err == nil && answer.Objection != "" {
-				found(answer.Objection)
+				first.Do(func() { result.Rival = answer.Objection; cancel() })
 			}
 		})
 	}
 	if len(stations) > 0 {
-		var received bool
-		if received, err = bridge.Receives(window, k.Config.Host(k.Self).BusBridge, stations); received {
-			found("another instance of the guest sends on the station bus")
+		if result.Heard, err = bridge.Receives(window, k.Config.Host(k.Self).BusBridge, stations); result.Heard {
+			cancel()
 		}
 	}
 	<-window.Done()
 	asking.Wait()
-	return rival, errors.Join(err, ctx.Err())
+	return result, errors.Join(err, ctx.Err())
 }
 
 // minListenTime is the minimum time to listen for another running instance of a guest. It is long enough for guests

@@ -85,7 +85,8 @@ func TestE2EHostThatReturnsAfterConfirmOffStartsNoSecondInstance(t *testing.T) {
 	must(t, c.StartDaemon(hostA))
 	c.status(hostA, "the alarm that it cannot listen", warned("no working port to the station bus"))
 	must(t, c.Bed.Heal(hostA, Bus))
-	c.awaitShell(hostA, "test ! -e "+c.claimFile(hostA))
+	c.status(hostA, "the alarm about the other instance", warned("has kept sending from its address"))
+	c.awaitShell(hostA, "grep -q contested "+c.claimFile(hostA))
 	if log := c.logOf(hostA); strings.Contains(log, "started without a quorum\"") {
 		t.Errorf("host-a started the guest:\n%s", log)
 	}

@@ -85,6 +85,8 @@ type Record struct {
 	Before   []Place       `json:"before,omitempty"`
 	Steps    []Step        `json:"steps,omitempty"`
 	Measured []Measurement `json:"measured,omitempty"`
+	// Stops has one entry for each planned move that the record covers.
+	Stops []Stop `json:"stops,omitempty"`
 	// Figures are the statistics of a move, as measured by the migration process on the source host.
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
@@ -137,6 +139,24 @@ type Step struct {
 	Text string `json:"text"`
 }
 
+// Stop is the time from stopping a guest until it ran again, as measured by the migration process of one move.
+type Stop struct {
+	Guest string   `json:"guest"`
+	Move  string   `json:"move"`
+	Ms    *float64 `json:"ms"` // nil if the migration process has reported no figure
+}
+
+// StopOf returns the Stop of a move, given its statistics in the form of Record.Figures, which may be empty.
+func StopOf(guest, move string, figures []byte) Stop {
+	var f struct {
+		StopMs *float64 `json:"stop_ms"`
+	}
+	if json.Unmarshal(figures, &f) != nil {
+		f.StopMs = nil
+	}
+	return Stop{Guest: guest, Move: move, Ms: f.StopMs}
+}
+
 // Measurement is what one host observed of a guest's frames at its port to the station bus, during one period.
 //
 // Only the frames from the guest's first station bus port count. If the guest's definition names streams, only the
@@ -160,10 +180,11 @@ type Measurement struct {
 	GapFromUs int64   `json:"gap_from_us,omitempty"`
 	GapToUs   int64   `json:"gap_to_us,omitempty"`
 	Ongoing   bool    `json:"ongoing,omitempty"`
-	// IntervalMs is the usual time between two frames. BlackoutMs is GapMs minus IntervalMs, but at least 0. It is nil
-	// if there is a Problem or the gap is Ongoing.
-	IntervalMs float64  `json:"interval_ms"`
-	BlackoutMs *float64 `json:"blackout_ms"`
+	// IntervalMs is the usual time between two frames. The guest may have stopped at any time between two frames, so its
+	// blackout is between MinBlackoutMs and GapMs. MinBlackoutMs is GapMs minus IntervalMs, but at least 0. It is nil if
+	// there is a Problem or the gap is Ongoing.
+	IntervalMs    float64  `json:"interval_ms"`
+	MinBlackoutMs *float64 `json:"min_blackout_ms"`
 	// LastFrameMs is the age of the guest's last frame at the time of the measurement.
 	LastFrameMs float64 `json:"last_frame_ms"`
 	// Instances is the highest number of instances that were sending at the same time; 2 means two or more. A host
@@ -176,7 +197,7 @@ type Measurement struct {
 
 // Measurable reports whether the host has either measured how long the guest sent no frames, or seen that the guest has
 // not resumed sending.
-func (m Measurement) Measurable() bool { return m.BlackoutMs != nil || m.Ongoing }
+func (m Measurement) Measurable() bool { return m.MinBlackoutMs != nil || m.Ongoing }
 
 // SentWithin reports whether the host has received a frame of the guest in the last period d.
 func (m Measurement) SentWithin(d time.Duration) bool {

@@ -153,7 +153,7 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 			Writer:   "host-a",
 			Kind:     Move,
 			Outcome:  OutcomeMoved,
-			Measured: []Measurement{{Host: by, Guest: "g", BlackoutMs: &value, Instances: 1}},
+			Measured: []Measurement{{Host: by, Guest: "g", MinBlackoutMs: &value, Instances: 1}},
 			Limits:   WithinBudget("g", 300),
 		}.Evaluate()
 	}
@@ -244,7 +244,7 @@ func TestPageShowsProblemsAndEscapesHTML(t *testing.T) {
 				Outcome: OutcomeMoved,
 				Limits:  WithinBudget("g", 300),
 				Measured: []Measurement{
-					{Host: "witness", Guest: "g", GapMs: 422, BlackoutMs: &value},
+					{Host: "witness", Guest: "g", GapMs: 422, MinBlackoutMs: &value},
 					{Host: "host-a", Guest: "g", Problem: "its clock was set"},
 				},
 			}.Evaluate()},
@@ -257,8 +257,8 @@ func TestPageShowsProblemsAndEscapesHTML(t *testing.T) {
 	for _, want := range []string{
 		"record x is missing",
 		"missing or invalid",
-		"412 ms",
-		"Verdict: failed: blackout of guest g: 412 ms, at most 300 ms",
+		"412 to 422 ms",
+		"Verdict: failed: blackout of guest g: 412 to 422 ms, at most 300 ms",
 		"Signed by host-a, witness",
 		"&lt;script&gt;",
 		"no blackout measured: its clock was set",

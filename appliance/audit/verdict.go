@@ -36,12 +36,13 @@ var successes = []string{OutcomeMoved, OutcomeEmptied, OutcomeRestored, OutcomeR
 // The metrics that are measured on the station bus; see Measurement.
 const (
 	Blackout  = "blackout"  // time in ms for which the guest sent no frames
+	Delay     = "delay"     // time in ms by which the longest gap between the guest's frames exceeded their usual interval
 	Instances = "instances" // number of instances of the guest that were sending at the same time
 )
 
 // Limit is an upper bound on a metric, together with its Result.
 type Limit struct {
-	Metric string  `json:"metric"` // Blackout or Instances
+	Metric string  `json:"metric"` // Blackout, Delay or Instances
 	Guest  string  `json:"guest"`
 	Max    float64 `json:"max"`
 	// NoMax is true if the metric must be measured, but any value is accepted.
@@ -55,9 +56,13 @@ type Limit struct {
 
 // Result is what Record.Evaluate derives for one limit.
 type Result struct {
-	// Measured is nil if no host could measure the metric. Reason then explains why.
+	// Measured is nil if no host could measure the metric. For a blackout, it is the longest Stop of the guest, raised
+	// or lowered to lie within Bounds. Without a Stop it is the upper bound. Reason explains why Measured is nil, or
+	// why it does not decide the verdict.
 	Measured *float64 `json:"measured"`
 	Reason   string   `json:"reason,omitempty"`
+	// Bounds are the shortest and the longest blackout that fit the gap on the station bus.
+	Bounds *[2]float64 `json:"bounds,omitempty"`
 	// By is the host whose Measurement decides the verdict.
 	By string `json:"by,omitempty"`
 	// For a blackout limit, FromUs and ToUs are the times of the guest's last frame before the blackout and its first
@@ -72,6 +77,13 @@ func WithinBudget(guest string, budgetMs int) []Limit {
 	return onBus(guest, Limit{Max: float64(budgetMs), Planned: true})
 }
 
+// Undisturbed returns the limits of a guest that is never stopped: no frame is more than ms late, and one instance.
+func Undisturbed(guest string, ms int) []Limit {
+	limits := WithinBudget(guest, ms)
+	limits[0].Metric = Delay
+	return limits
+}
+
 // RestartedWithin returns the limits of a guest that is restarted: a blackout of at most ms, and one instance.
 // If ms is 0, the blackout may have any length.
 func RestartedWithin(guest string, ms int64) []Limit {
@@ -84,7 +96,7 @@ func onBus(guest string, blackout Limit) []Limit {
 }
 
 // Evaluate returns r with the Result of each limit and with its verdict. It is the only source of verdicts, and
-// depends only on the record's kind, outcome, bounds, hosts and measurements. Note and Forced have no verdict.
+// depends only on the record's kind, outcome, limits, hosts, measurements and stops. Note and Forced have no verdict.
 func (r Record) Evaluate() Record {
 	r.Limits, r.Verdict, r.VerdictReason = slices.Clone(r.Limits), "", ""
 	if r.Kind == Note || r.Kind == Forced {
@@ -113,8 +125,8 @@ func (r Record) result(l Limit) Result {
 	switch {
 	case len(measured) == 0:
 		return Result{Verdict: NotMeasured, Reason: "no host has reported on the guest"}
-	case l.Metric == Blackout:
-		return l.blackout(slices.MaxFunc(measured, r.compareBlackouts))
+	case l.Metric == Blackout || l.Metric == Delay:
+		return l.interruption(slices.MaxFunc(measured, r.compareBlackouts), r.longestStop(l.Guest))
 	case l.Metric == Instances:
 		m := slices.MaxFunc(measured, func(a, b Measurement) int { return cmp.Compare(a.Instances, b.Instances) })
 		if m.Instances == 0 {
@@ -143,7 +155,22 @@ func (r Record) compareBlackouts(a, b Measurement) int {
 // begins, the blackout is not blamed on that operation.
 const silentBeforeMs = 1000
 
-func (l Limit) blackout(m Measurement) Result {
+// longestStop returns the longest Stop of the guest in ms. It returns nil if there is none, or if one lacks its figure.
+func (r Record) longestStop(guest string) (ms *float64) {
+	for _, s := range r.Stops {
+		switch {
+		case s.Guest != guest:
+		case s.Ms == nil:
+			return nil
+		case ms == nil || *s.Ms > *ms:
+			ms = s.Ms
+		}
+	}
+	return ms
+}
+
+// interruption returns the result of a limit on a blackout or a delay. stopMs may be nil.
+func (l Limit) interruption(m Measurement, stopMs *float64) Result {
 	r := Result{Verdict: NotMeasured}
 	switch {
 	case !m.Measurable():
@@ -156,13 +183,29 @@ func (l Limit) blackout(m Measurement) Result {
 			r.Verdict = Failed
 		}
 	default:
-		r = Result{
-			Measured: m.BlackoutMs,
-			By:       m.Host,
-			FromUs:   m.GapFromUs,
-			ToUs:     m.GapToUs,
-			Verdict:  l.verdict(*m.BlackoutMs),
+		r = Result{Measured: m.MinBlackoutMs, Verdict: l.verdict(*m.MinBlackoutMs)}
+		if l.Metric == Blackout {
+			r = l.blackout(*m.MinBlackoutMs, max(*m.MinBlackoutMs, m.GapMs), stopMs)
 		}
+		r.By, r.FromUs, r.ToUs = m.Host, m.GapFromUs, m.GapToUs
+	}
+	return r
+}
+
+// blackout returns the result for a blackout that the station bus shows to be between least and most ms. A lower bound
+// can only prove a failure. To pass, the limit needs the upper bound or the migration process's figure stopMs, and
+// stopMs must not contradict the station bus.
+func (l Limit) blackout(least, most float64, stopMs *float64) Result {
+	value := most
+	if stopMs != nil {
+		value = min(max(*stopMs, least), most)
+	}
+	r := Result{Measured: &value, Bounds: &[2]float64{least, most}, Verdict: l.verdict(value)}
+	switch {
+	case stopMs == nil && l.verdict(least) != r.Verdict:
+		r.Verdict, r.Reason = NotMeasured, "the guest's frames are too far apart to tell"
+	case stopMs != nil && r.Verdict == Passed && l.verdict(*stopMs) == Failed:
+		r.Verdict, r.Reason = NotMeasured, "the migration process measured "+l.quantity(*stopMs)
 	}
 	return r
 }
@@ -198,12 +241,22 @@ func (l Limit) Bound() string {
 	return "at most " + l.quantity(l.Max)
 }
 
-// Value describes the result of the limit, such as "12.5 ms".
+// Value describes the result of the limit, such as "12.5 ms (2.5 to 22.5 ms on the station bus)".
 func (l Limit) Value() string {
-	if l.Measured == nil {
+	switch {
+	case l.Measured == nil:
 		return "not measured (" + l.Reason + ")"
+	case l.Bounds == nil:
+		return l.quantity(*l.Measured)
 	}
-	return l.quantity(*l.Measured)
+	text := strconv.FormatFloat(l.Bounds[0], 'f', -1, 64) + " to " + l.quantity(l.Bounds[1])
+	switch {
+	case l.Reason != "":
+		return text + " (" + l.Reason + ")"
+	case *l.Measured < l.Bounds[1]:
+		return l.quantity(*l.Measured) + " (" + text + " on the station bus)"
+	}
+	return text
 }
 
 func (l Limit) quantity(f float64) string {

@@ -214,13 +214,13 @@ func (g *guestHistory) measure(from, to, now, offset time.Duration) audit.Measur
 	if gap > 0 {
 		m.GapMs, m.GapFromUs, m.GapToUs = milliseconds(gap), unixUs(end-gap), unixUs(end)
 	}
-	m.BlackoutMs = new(milliseconds(max(0, gap-usual)))
+	m.MinBlackoutMs = new(milliseconds(max(0, gap-usual)))
 	return m
 }
 
 // withoutBlackout returns measurement m without its figures about gaps, and with the reason why they are missing.
 func withoutBlackout(m audit.Measurement, problem string) audit.Measurement {
-	m.Problem, m.BlackoutMs, m.Ongoing = problem, nil, false
+	m.Problem, m.MinBlackoutMs, m.Ongoing = problem, nil, false
 	m.GapMs, m.GapFromUs, m.GapToUs, m.IntervalMs = 0, 0, 0, 0
 	return m
 }

@@ -30,8 +30,8 @@ func TestBlackoutIsGapMinusInterval(t *testing.T) {
 	g.play(true, 10_000, 13_000, 10)
 	g.play(false, 13_200, 16_000, 10) // the guest has moved to another host
 	m := g.since(11*time.Second, 16*time.Second)
-	if m.GapMs != 210 || m.IntervalMs < 9.5 || m.IntervalMs > 10.5 || m.BlackoutMs == nil || *m.BlackoutMs < 199 ||
-		*m.BlackoutMs > 201 || m.Instances != 1 || m.Frames != 480 {
+	if m.GapMs != 210 || m.IntervalMs < 9.5 || m.IntervalMs > 10.5 || m.MinBlackoutMs == nil || *m.MinBlackoutMs < 199 ||
+		*m.MinBlackoutMs > 201 || m.Instances != 1 || m.Frames != 480 {
 		t.Errorf("since() = %+v; want one instance, 480 frames, a gap of 210 ms and a blackout of 200 ms", m)
 	}
 	if m := g.since(14*time.Second, 16*time.Second); m.GapMs != 10 {
@@ -40,7 +40,7 @@ func TestBlackoutIsGapMinusInterval(t *testing.T) {
 	if m.GapFromUs != 12_990_000 || m.GapToUs != 13_200_000 || m.FromUs != 11_000_000 || m.ToUs != 16_000_000 {
 		t.Errorf("since() = %+v; want a gap from 12.99 s to 13.2 s in the period from 11 s to 16 s", m)
 	}
-	if m := g.since(11*time.Second, 20*time.Second); !m.Ongoing || m.GapMs != 4010 || m.BlackoutMs != nil {
+	if m := g.since(11*time.Second, 20*time.Second); !m.Ongoing || m.GapMs != 4010 || m.MinBlackoutMs != nil {
 		t.Errorf("while the guest is silent, since() = %+v; want an ongoing gap of 4010 ms and no blackout", m)
 	}
 }
@@ -67,7 +67,7 @@ func TestSlowStreamsHaveNoBlackout(t *testing.T) {
 			g.play(true, at+4, at+100, 4)
 		}
 	}
-	if m := g.since(20*time.Second, 30*time.Second); m.BlackoutMs == nil || *m.BlackoutMs != 0 {
+	if m := g.since(20*time.Second, 30*time.Second); m.MinBlackoutMs == nil || *m.MinBlackoutMs != 0 {
 		t.Errorf("since() = %+v; want a blackout of 0 ms", m)
 	}
 }
@@ -130,7 +130,7 @@ func TestOnlyTheGuestsOwnStreamsEndABlackout(t *testing.T) {
 			t.Errorf("%s: while the guest boots, the measurement is %+v; want an ongoing gap", name, m)
 		}
 		b.send("trip", 30_000, 32_000)
-		if m := b.measure(10*time.Second, 32*time.Second); m.BlackoutMs == nil || *m.BlackoutMs != 19_900 {
+		if m := b.measure(10*time.Second, 32*time.Second); m.MinBlackoutMs == nil || *m.MinBlackoutMs != 19_900 {
 			t.Errorf("%s: the measurement is %+v; want a blackout of 19900 ms", name, m)
 		}
 	}
@@ -178,15 +178,15 @@ func TestMixedFramesMeanTwoInstances(t *testing.T) {
 func TestBlackoutNeedsEnoughFrames(t *testing.T) {
 	var g guestHistory
 	g.play(true, 1_000, 5_000, 1_000)
-	if m := g.since(time.Second, 5*time.Second); m.BlackoutMs != nil || m.Frames != 4 {
+	if m := g.since(time.Second, 5*time.Second); m.MinBlackoutMs != nil || m.Frames != 4 {
 		t.Errorf("since() = %+v; want 4 frames and no blackout", m)
 	}
 	g.play(true, 5_000, 60_000, 1_000)
 	g.play(false, 60_100, 64_000, 1_000)
-	if m := g.since(58*time.Second, 64*time.Second); m.BlackoutMs == nil || *m.BlackoutMs < 90 || *m.BlackoutMs > 110 {
+	if m := g.since(58*time.Second, 64*time.Second); m.MinBlackoutMs == nil || *m.MinBlackoutMs < 90 || *m.MinBlackoutMs > 110 {
 		t.Errorf("with one frame per second, since() = %+v; want a blackout of 100 ms", m)
 	}
-	if m := (&guestHistory{}).since(0, time.Second); m.Instances != 0 || m.BlackoutMs != nil {
+	if m := (&guestHistory{}).since(0, time.Second); m.Instances != 0 || m.MinBlackoutMs != nil {
 		t.Errorf("without any frames, since() = %+v; want no instance", m)
 	}
 }

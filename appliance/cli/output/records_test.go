@@ -14,7 +14,7 @@ func TestEveryViewOfARecordShowsItsVerdict(t *testing.T) {
 			Kind:     audit.Drill,
 			Outcome:  audit.OutcomeCompleted,
 			Limits:   audit.WithinBudget("scada", 300)[:1],
-			Measured: []audit.Measurement{{Host: "witness", Guest: "scada", BlackoutMs: blackoutMs}},
+			Measured: []audit.Measurement{{Host: "witness", Guest: "scada", MinBlackoutMs: blackoutMs}},
 		}.Evaluate()
 		var list, details, verified bytes.Buffer
 		PrintRecords(&list, []audit.Record{r})

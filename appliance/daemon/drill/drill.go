@@ -68,7 +68,8 @@ type drill struct {
 	status  api.Status // the site's status when the drill was planned
 	onLine  func(api.DrillLine)
 	steps   []audit.Step
-	forced  bool // the drill would be refused for lack of redundancy without --force
+	stops   []audit.Stop // of the moves of a move drill
+	forced  bool         // the drill would be refused for lack of redundancy without --force
 	// unmeasurable holds the guests whose blackout no host could measure when the drill was planned.
 	unmeasurable map[string]bool
 }
@@ -134,6 +135,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 			Before:        places(d.status),
 			After:         places(after),
 			Steps:         d.steps,
+			Stops:         d.stops,
 			Outcome:       outcome,
 			OutcomeReason: reason,
 		},
@@ -166,7 +168,7 @@ func (d *drill) checkMeasurable(ctx context.Context, p plan, phase string) {
 		r := audit.Record{Limits: p.limits}
 		r.Hosts, r.Measured = d.Measurements(ctx, 0, p.guests)
 		missing = slices.DeleteFunc(r.Evaluate().Limits, func(l audit.Limit) bool {
-			return l.Metric != audit.Blackout || l.By != ""
+			return l.Metric == audit.Instances || l.By != ""
 		})
 		if len(missing) == 0 || time.Now().After(end) || !clock.Pause(ctx, pollInterval) {
 			break

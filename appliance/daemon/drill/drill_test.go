@@ -87,7 +87,7 @@ func (s site) Progress(_ context.Context, _ api.ProgressRequest, send func(api.P
 
 func (s site) Measurements(context.Context, time.Duration, []string) ([]audit.Host, []audit.Measurement) {
 	return []audit.Host{{Name: "w"}}, []audit.Measurement{
-		{Host: "w", Guest: "g", BlackoutMs: &s.blackoutMs, Instances: 1, Frames: 100},
+		{Host: "w", Guest: "g", MinBlackoutMs: &s.blackoutMs, Instances: 1, Frames: 100},
 	}
 }
 

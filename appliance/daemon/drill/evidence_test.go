@@ -95,13 +95,13 @@ func (s *bootingSite) Measurements(
 	m := audit.Measurement{Host: "w", Guest: "g", FromUs: from.UnixMicro(), Frames: 100, IntervalMs: 10, Instances: 1}
 	switch {
 	case s.killed.IsZero() || booted.Before(from):
-		m.GapMs, m.GapFromUs, m.BlackoutMs = 10, m.FromUs, new(0.0)
+		m.GapMs, m.GapFromUs, m.MinBlackoutMs = 10, m.FromUs, new(0.0)
 	case now.Before(booted):
 		m.GapMs, m.GapFromUs, m.Ongoing = float64(now.Sub(s.killed).Milliseconds()), s.killed.UnixMicro(), true
 		m.Frames, m.LastFrameMs = max(0, int(s.killed.Sub(from)/(10*time.Millisecond))), m.GapMs
 	default:
 		m.GapMs, m.GapFromUs = float64(booted.Sub(s.killed).Milliseconds()), s.killed.UnixMicro()
-		m.BlackoutMs = new(m.GapMs - 10)
+		m.MinBlackoutMs = new(m.GapMs - 10)
 	}
 	return hosts, []audit.Measurement{m}
 }
@@ -135,11 +135,11 @@ func TestDrillWaitsForFramesOfTheNewInstance(t *testing.T) {
 		kind, policy string
 		wantMs       float64 // the blackout of a guest that boots in 20 s, or 0 if the drill allows no restart
 	}{
-		{"failover", "auto", 20_990},
-		{"power", "auto", 29_990},
-		{"hang", "auto", 29_990},
-		{"power", "pinned", 60_990},
-		{"hang", "pinned", 60_990},
+		{"failover", "auto", 21_000},
+		{"power", "auto", 30_000},
+		{"hang", "auto", 30_000},
+		{"power", "pinned", 61_000},
+		{"hang", "pinned", 61_000},
 		{"move", "auto", 0},
 		{"link", "pinned", 0},
 	} {

@@ -31,7 +31,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 	}
 	for _, g := range guests {
 		p.guests = append(p.guests, g.Name)
-		p.limits = append(p.limits, audit.WithinBudget(g.Name, g.BudgetMs)...)
+		p.limits = append(p.limits, audit.Undisturbed(g.Name, g.BudgetMs)...)
 	}
 	p.run = func(ctx context.Context, d *drill) error {
 		for _, lan := range []string{"lan_a", "lan_b"} {

@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/host/clock"
+	"bumpless/ha/replicated"
 )
 
 func planMove(ctx context.Context, d *drill) (plan, error) {
@@ -67,14 +68,24 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 		return err
 	}
 	var last api.Progress
-	if err := d.Progress(ctx, api.ProgressRequest{Move: a.Move}, func(p api.Progress) { last = p }); err != nil {
+	var figures []byte
+	err = d.Progress(ctx, api.ProgressRequest{Move: a.Move}, func(p api.Progress) {
+		if last = p; len(p.Result) > 0 {
+			figures = p.Result
+		}
+	})
+	stop := audit.StopOf(g.Name, a.Move, figures)
+	if d.request.Kind == replicated.DrillMove {
+		d.stops = append(d.stops, stop)
+	}
+	if err != nil {
 		return fmt.Errorf("follow move %s: %w", a.Move, err)
 	}
 	if last.Outcome != audit.OutcomeMoved {
 		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Move, g.Name, to, last.Outcome, last.Reason)
 	}
 	clock.Pause(ctx, settleTime)
-	r := audit.Record{Outcome: last.Outcome, Limits: audit.WithinBudget(g.Name, g.BudgetMs)}
+	r := audit.Record{Outcome: last.Outcome, Limits: audit.WithinBudget(g.Name, g.BudgetMs), Stops: []audit.Stop{stop}}
 	r.Hosts, r.Measured = d.Measurements(ctx, time.Since(began), []string{g.Name})
 	r = r.Evaluate()
 	if blackout := r.Limits[0]; blackout.By != "" && blackout.Measured == nil {

@@ -29,9 +29,10 @@ type event struct {
 	guests        []string // the affected guests
 	hosts         []string // the hosts under test
 	before, after []audit.Place
-	from          uint64          // Raft index of the first entry about the event
-	move          replicated.Move // set for a move
-	to, lostHost  string          // for a failover, the guest's new host and its failed host
+	from          uint64            // Raft index of the first entry about the event
+	move          replicated.Move   // set for a move
+	moves         []replicated.Move // for a drain, the moves that have stopped a guest
+	to, lostHost  string            // for a failover, the guest's new host and its failed host
 }
 
 // watch detects events by comparing successive cluster states.
@@ -54,6 +55,7 @@ type beginning struct {
 	// --force for that drain.
 	guests   []string
 	override *replicated.Override
+	moves    []replicated.Move // the finished moves that have stopped one of those guests
 }
 
 // update returns the events that have finished since the previous state. The first state produces no events.
@@ -116,10 +118,19 @@ func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
 			move:     m,
 		})
 		delete(w.moves, m.ID)
+		for host, drain := range w.empty {
+			if stopped(m) && slices.Contains(drain.guests, m.Guest) {
+				drain.moves = append(drain.moves, m)
+				w.empty[host] = drain
+			}
+		}
 	}
 	w.past = past
 	return list
 }
+
+// stopped reports whether the finished move m may have stopped its guest.
+func stopped(m replicated.Move) bool { return m.Outcome != replicated.Refused }
 
 func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 	for name, h := range s.Hosts {
@@ -151,6 +162,7 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 				hosts:    []string{name},
 				before:   b.before,
 				from:     b.index,
+				moves:    b.moves,
 				to:       string(h.Service),
 			})
 		}

@@ -3,7 +3,6 @@ package recorder
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -48,6 +47,7 @@ type Recorder struct {
 
 	writing  sync.Mutex // serialises writes, because each record contains the previous one's hash
 	reported reportedSet
+	progress progressCache
 	gapFound chan struct{} // signals CatchUp that records are missing
 	tasks    service.Tasks
 }
@@ -78,7 +78,12 @@ func (r *Recorder) Run(ctx context.Context) error {
 	for clock.Pause(ctx, pollInterval) {
 		now := clock.Now()
 		s, last := r.Loop.State(), w.last
-		pending = append(pending, w.update(s, now)...)
+		for _, e := range w.update(s, now) {
+			if pending = append(pending, e); e.move.ID != "" {
+				// Fetch the statistics at once, because a drained source may be switched off before the record is due.
+				r.tasks.Go(func(ctx context.Context) { r.progressOf(ctx, e.move.ID) })
+			}
+		}
 		for i := range pending {
 			pending[i].limit(s, last)
 		}
@@ -128,7 +133,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	case audit.Forced:
 		d.Text = e.override.Text
 	case audit.Drain:
-		r.drainDraft(&d, e)
+		r.drainDraft(ctx, &d, e)
 	case audit.Failover:
 		r.failoverDraft(ctx, &d, e)
 	default:
@@ -155,26 +160,16 @@ func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {
 	d.Text = fmt.Sprintf("guest %s moves from %s to %s", m.Guest, m.From, m.To)
 	d.Claim = "a planned move interrupts the guest for no longer than its budget, and only one instance runs"
 	d.Outcome, d.OutcomeReason = string(m.Outcome), m.OutcomeReason
-	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
-	defer cancel()
-	err := r.Progress(ctx, api.ProgressRequest{Move: m.ID}, func(p api.Progress) {
-		if len(p.Result) > 0 {
-			d.Figures = json.RawMessage(p.Result)
-		}
-		if p.Pass == nil && !p.Final {
-			d.Steps = append(d.Steps, audit.Step{AtMs: p.AtMs, Text: p.Phase})
-		}
-	})
-	if err != nil {
-		r.Log.Info("cannot get the statistics of a move for its audit record", "move", m.ID, "error", err)
-	}
+	p := r.progressOf(ctx, m.ID)
+	d.Figures, d.Steps = p.figures, append(d.Steps, p.steps...)
+	d.Stops = []audit.Stop{audit.StopOf(m.Guest, m.ID, p.figures)}
 	slices.SortStableFunc(d.Steps, func(a, b audit.Step) int { return int(a.AtMs - b.AtMs) })
 }
 
-// progressTimeout is the timeout for fetching the progress lines of a finished move from its migration processes.
-const progressTimeout = 10 * time.Second
-
-func (r *Recorder) drainDraft(d *audit.Draft, e event) {
+func (r *Recorder) drainDraft(ctx context.Context, d *audit.Draft, e event) {
+	for _, m := range e.moves {
+		d.Stops = append(d.Stops, audit.StopOf(m.Guest, m.ID, r.progressOf(ctx, m.ID).figures))
+	}
 	d.Text = "host " + e.hosts[0] + " is taken out of service"
 	for _, p := range places(r.Loop.State()) { // the audit record marks the guests' new hosts as involved in the event
 		if slices.Contains(e.guests, p.Guest) && !slices.Contains(d.UnderTest, p.Host) {

@@ -46,11 +46,11 @@ func (b backend) Measure(ctx context.Context, q api.MeasureRequest) (api.Measure
 	silence := 42.125 // in this test, only the witness receives frames
 	for _, g := range q.Guests {
 		a.Measured = append(a.Measured, audit.Measurement{
-			Host:       "witness",
-			Guest:      g,
-			Frames:     100,
-			BlackoutMs: &silence,
-			Instances:  1,
+			Host:          "witness",
+			Guest:         g,
+			Frames:        100,
+			MinBlackoutMs: &silence,
+			Instances:     1,
 		})
 	}
 	b.r.reported.note(a.Measured)
@@ -307,7 +307,7 @@ func TestOnlyFramesOfTheNewInstanceRestoreAGuest(t *testing.T) {
 				case down < c.boot: // the period still contains the last frames of the old instance
 					return []audit.Measurement{{Frames: 50, LastFrameMs: float64(down.Milliseconds() + 1), Ongoing: true}}
 				}
-				return []audit.Measurement{{Frames: 51, BlackoutMs: new(20000.0)}}
+				return []audit.Measurement{{Frames: 51, MinBlackoutMs: new(20000.0)}}
 			})
 			if got != c.want || time.Since(dead) != c.after {
 				t.Errorf("%s: awaitRestored() = %q after %v; want %q after %v", c.name, got, time.Since(dead), c.want,

@@ -74,7 +74,7 @@ func (r *Recorder) finalMeasurements(ctx context.Context, d audit.Draft) ([]audi
 			request.EndedAgoMs = wait.Milliseconds()
 		}
 		hosts, measured := r.collect(ctx, request)
-		undecided := func(m audit.Measurement) bool { return m.BlackoutMs != nil && !m.SentWithin(wait) }
+		undecided := func(m audit.Measurement) bool { return m.MinBlackoutMs != nil && !m.SentWithin(wait) }
 		if !slices.ContainsFunc(measured, undecided) {
 			return hosts, measured
 		}

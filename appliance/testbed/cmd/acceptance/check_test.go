@@ -115,28 +115,31 @@ func goodRecord() audit.Record {
 		Measured: []audit.Measurement{{
 			Host: HostA, Guest: Main1, FromUs: at(15_980).UnixMicro(), ToUs: at(28_020).UnixMicro(), Frames: 296,
 			GapMs: 240, GapFromUs: at(20_000).UnixMicro(), GapToUs: at(20_240).UnixMicro(),
-			IntervalMs: 40, BlackoutMs: new(200.0), Instances: 1,
+			IntervalMs: 40, MinBlackoutMs: new(200.0), Instances: 1,
 		}},
 	}.Evaluate()
 }
 
 func TestCheckRecordFindsEachFalseFigure(t *testing.T) {
 	for want, change := range map[string]func(*audit.Record){
-		"":                        func(*audit.Record) {},
-		"gap_ms is 100.0":         func(r *audit.Record) { r.Measured[0].GapMs = 100 },
-		"gap_ms is 400.0":         func(r *audit.Record) { r.Measured[0].GapMs = 400 },
-		"gap_from_us":             func(r *audit.Record) { r.Measured[0].GapFromUs -= 2e6 },
-		"interval_ms is 60.0":     func(r *audit.Record) { r.Measured[0].IntervalMs = 60 },
-		"blackout_ms is 150.0":    func(r *audit.Record) { r.Measured[0].BlackoutMs = new(150.0) },
-		"frames is 297.0":         func(r *audit.Record) { r.Measured[0].Frames++ },
-		"lost_goose is 2.0":       func(r *audit.Record) { r.Measured[0].LostGOOSE = 2 },
-		"the value is 20.0":       func(r *audit.Record) { r.Limits[0].Measured = new(20.0) },
-		"it was not measured":     func(r *audit.Record) { r.Limits[0].Measured = nil },
-		"the limit is 100":        func(r *audit.Record) { r.Limits[0].Max = 100 },
-		"the value is 2.0":        func(r *audit.Record) { r.Limits[1].Measured = new(2.0) },
-		"after: main1 is on":      func(r *audit.Record) { r.After[0].Host = HostA },
-		"stop_ms is 900.0":        func(r *audit.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
-		"did not change its host": func(r *audit.Record) { r.BeganMs = at(27_000).UnixMilli() },
+		"":                         func(*audit.Record) {},
+		"gap_ms is 100.0":          func(r *audit.Record) { r.Measured[0].GapMs = 100 },
+		"gap_ms is 400.0":          func(r *audit.Record) { r.Measured[0].GapMs = 400 },
+		"gap_from_us":              func(r *audit.Record) { r.Measured[0].GapFromUs -= 2e6 },
+		"interval_ms is 60.0":      func(r *audit.Record) { r.Measured[0].IntervalMs = 60 },
+		"blackout_ms is 150.0":     func(r *audit.Record) { r.Measured[0].MinBlackoutMs = new(150.0) },
+		"frames is 297.0":          func(r *audit.Record) { r.Measured[0].Frames++ },
+		"lost_goose is 2.0":        func(r *audit.Record) { r.Measured[0].LostGOOSE = 2 },
+		"the value is 20.0":        func(r *audit.Record) { r.Limits[0].Measured = new(20.0) },
+		"it was not measured":      func(r *audit.Record) { r.Limits[0].Measured = nil },
+		"the lower bound is 20.0":  func(r *audit.Record) { r.Limits[0].Bounds[0] = 20 },
+		"the upper bound is 100.0": func(r *audit.Record) { r.Limits[0].Bounds[1] = 100 },
+		"stop_ms is 800.0":         func(r *audit.Record) { r.Stops = []audit.Stop{{Guest: Main1, Ms: new(800.0)}} },
+		"the limit is 100":         func(r *audit.Record) { r.Limits[0].Max = 100 },
+		"the value is 2.0":         func(r *audit.Record) { r.Limits[1].Measured = new(2.0) },
+		"after: main1 is on":       func(r *audit.Record) { r.After[0].Host = HostA },
+		"stop_ms is 900.0":         func(r *audit.Record) { r.Figures = []byte(`{"stop_ms": 900, "total_s": 3}`) },
+		"did not change its host":  func(r *audit.Record) { r.BeganMs = at(27_000).UnixMilli() },
 	} {
 		r := goodRecord()
 		change(&r)

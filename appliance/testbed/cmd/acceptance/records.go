@@ -125,6 +125,11 @@ func (c capture) checkRecord(r audit.Record) error {
 			errs = append(errs, fmt.Errorf("the %s of %s: %w", l.Metric, l.Guest, err))
 		}
 	}
+	for _, s := range r.Stops {
+		if s.Ms != nil {
+			errs = append(errs, c.checkStop(s.Guest, *s.Ms, p.widen(stateLag)))
+		}
+	}
 	for _, place := range r.Before {
 		errs = append(errs, c.checkPlace("before", place, p.from))
 	}
@@ -214,7 +219,7 @@ func (c capture) checkMeasurement(m audit.Measurement) error {
 		inRange("gap_ms", m.GapMs, milliseconds(gapsEnding(frames, narrow).length()-portDelay),
 			milliseconds(max(gapsEnding(frames, wide).length(), c.gapAt(frames, p.to).length())+portDelay)),
 		about("the gap at gap_from_us", m.GapMs, stated.length(), portDelay),
-		about("blackout_ms", *m.BlackoutMs, max(0, stated.length()-usual), portDelay))...)
+		about("min_blackout_ms", *m.MinBlackoutMs, max(0, stated.length()-usual), portDelay))...)
 }
 
 // lostFrames returns the number of frames that are missing from the state and sequence numbers during p.
@@ -242,16 +247,33 @@ func (c capture) checkLimit(l audit.Limit, r audit.Record) error {
 	p, reports := periodOf(r).widen(stateLag), c.reports[l.Guest]
 	value := float64(within(reports, p).MaxInstances())
 	err := inRange("the value", *l.Measured, value, value)
-	if l.Metric == audit.Blackout {
-		// A host cannot see at which time between two frames of the supervised stream the guest stopped.
-		_, interval := c.supervised(l.Guest)
+	if l.Metric != audit.Instances {
 		blackout := max(0, gapsEnding(reports, p).length()-c.interval)
-		value, err = milliseconds(blackout), about("the value", *l.Measured, blackout, interval+2*c.interval)
+		value, err = milliseconds(blackout), c.checkBlackout(l, blackout)
 	}
 	if err == nil && passed && !l.NoMax && value > l.Max {
 		return fmt.Errorf("the listener measured %.1f and the limit is %v, but the verdict is passed", value, l.Max)
 	}
 	return err
+}
+
+// checkBlackout compares the value and the bounds of a measured blackout or delay with the listener's blackout.
+func (c capture) checkBlackout(l audit.Limit, blackout time.Duration) error {
+	// A host cannot see at which time between two frames of the supervised stream the guest stopped.
+	_, interval := c.supervised(l.Guest)
+	tolerance := interval + 2*c.interval
+	if l.Bounds == nil {
+		return about("the value", *l.Measured, blackout, tolerance)
+	}
+	least, most := l.Bounds[0], l.Bounds[1]
+	errs := []error{
+		about("the lower bound", least, blackout, tolerance),
+		inRange("the upper bound", most, milliseconds(blackout-2*c.interval), milliseconds(blackout+interval+tolerance)),
+	}
+	if *l.Measured != most {
+		errs = append(errs, about("the value", *l.Measured, blackout, tolerance))
+	}
+	return errors.Join(errs...)
 }
 
 // checkPlace returns an error if a guest was publishing around time t, but not from the host that a record names.
@@ -284,9 +306,13 @@ func (c capture) checkMove(r audit.Record, guest string) error {
 	if err := json.Unmarshal(r.Figures, &figures); err != nil {
 		return err
 	}
-	// The stop includes the requests to QEMU, during which the guest can still send or send again.
-	longest := max(gapsEnding(c.reports[guest], p).length(), c.budget)
 	return errors.Join(
-		inRange("stop_ms", figures.StopMs, 0, milliseconds(longest)),
+		c.checkStop(guest, figures.StopMs, p),
 		inRange("total_s", figures.TotalS, figures.StopMs/1000, p.length().Seconds()))
+}
+
+// checkStop compares a migration process's figure for a stop of the guest during p with the capture.
+func (c capture) checkStop(guest string, ms float64, p period) error {
+	// The stop includes the requests to QEMU, during which the guest can still send or send again.
+	return inRange("stop_ms", ms, 0, milliseconds(max(gapsEnding(c.reports[guest], p).length(), c.budget)))
 }

@@ -87,7 +87,7 @@ func TestE2ELibvirtGuestIsSupervisedWithoutDaemonRestart(t *testing.T) {
 	c.awaitFrame(hostA, 2)
 	r := c.awaitRecord(hostA, audit.Failover)
 	if !slices.ContainsFunc(r.Measured, func(m audit.Measurement) bool {
-		return m.Host == hostA && m.Guest == "prot2" && m.BlackoutMs != nil && *m.BlackoutMs > 1000
+		return m.Host == hostA && m.Guest == "prot2" && m.MinBlackoutMs != nil && *m.MinBlackoutMs > 1000
 	}) {
 		t.Errorf("the record of the failover has the measurements %+v; want a blackout of prot2 of more than 1000 ms",
 			r.Measured)

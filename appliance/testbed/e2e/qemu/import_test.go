@@ -134,7 +134,7 @@ func (c *testCluster) supervises(guest, gocbRef string) {
 // recordsBlackout waits for the signed record of a move with the measured blackout of the guest.
 func (c *testCluster) recordsBlackout(guest string) {
 	c.t.Helper()
-	measured := func(m audit.Measurement) bool { return m.Guest == guest && m.Frames > 0 && m.BlackoutMs != nil }
+	measured := func(m audit.Measurement) bool { return m.Guest == guest && m.Frames > 0 && m.MinBlackoutMs != nil }
 	e2e.WaitFor(c.t, "the record of a move with the blackout of "+guest, func() bool {
 		list, err := api.ListRecords.Call(within(c.t), c.Client(hostA), api.RecordsRequest{})
 		must(c.t, err)

@@ -118,6 +118,10 @@ type tries struct {
 	// failed counts consecutive starts that created no instance. why is the error of the last failed start.
 	failed int
 	why    string
+	// neverRan is the epoch of the last instance, if that is known never to have run. diskFault is set if an image was
+	// the cause.
+	neverRan  uint64
+	diskFault *replicated.DiskFault
 }
 
 // gateway is the state of a migration process that this daemon runs, or ran, for a move.

@@ -226,7 +226,7 @@ func (s *step) startAlone(c Claim, notAfter time.Duration) {
 	if s.now-t.last > s.cfg.Timing.RetryMax {
 		t.count = 0
 	}
-	t.count, t.last = t.count+1, s.now
+	t.count, t.last, t.neverRan = t.count+1, s.now, 0
 	s.local.tries[c.Guest] = t
 	s.markEpochUsed(c.Guest, c.Epoch)
 	s.local.starting[c.Guest] = start{epoch: c.Epoch, alone: true}

@@ -31,6 +31,8 @@ type Claim struct {
 	Policy replicated.Failover `json:"policy"`
 	// Definition is the text that the instance is started from.
 	Definition string `json:"definition"`
+	// Disks identifies the images that the instance may start on. See replicated.Disks.MayStart.
+	Disks replicated.Disks `json:"disks,omitzero"`
 	// Site and Index identify the cluster state that gave the host permission to start the guest without a quorum.
 	Site  string `json:"site"`
 	Index uint64 `json:"index"`
@@ -162,6 +164,7 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 		Epoch:      g.Instance,
 		Policy:     g.Rights(),
 		Definition: g.Runs(),
+		Disks:      replicated.Disks{List: g.Disks.List, Generation: g.Disks.Generation},
 		Site:       s.state.Site.ID,
 		Index:      s.state.Index,
 		Boot:       s.cfg.Boot,

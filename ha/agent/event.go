@@ -91,6 +91,10 @@ type GuestStarted struct {
 	Guest string
 	Epoch uint64
 	Err   string
+	// NeverRan is true if the start failed before the guest could execute an instruction.
+	NeverRan bool
+	// DiskFault is set if the start failed because the host cannot use an image. It implies NeverRan.
+	DiskFault *replicated.DiskFault
 }
 
 // IncomingReady is the response to PrepareIncoming once the destination's migration process is listening.

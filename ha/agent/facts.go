@@ -99,10 +99,15 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Unfit:         g.StartFailedOn,
 		Hypervisor:    g.Hypervisor,
 	}
-	if g.Replica.InSync {
+	if g.Replica.Proved {
 		p.ReplicaHost = g.Replica.Host
 	} else if g.Replica.Consistent {
-		p.StaleReplicaHost, p.OldSinceMs = g.Replica.Host, g.Replica.AtMs
+		p.StaleReplicaHost, p.OldSinceMs, p.Unproved = g.Replica.Host, g.Replica.AtMs, g.Replica.InSync
+	}
+	for _, f := range g.Disks.Faults {
+		if g.FaultAgainst(f.Host) != nil {
+			p.DiskFaults = append(p.DiskFaults, plan.DiskFault{Host: f.Host, Text: f.Error(), Help: f.Remedy(g.Name)})
+		}
 	}
 	tag, there := g.MayRun[g.Owner]
 	p.Settled = there && tag == g.Instance && len(g.MayRun) == 1

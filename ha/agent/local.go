@@ -132,6 +132,11 @@ func (s *step) restart(g replicated.Guest) {
 		return
 	}
 	t := s.local.tries[g.Name]
+	neverRan := t.neverRan == g.Instance
+	if neverRan && t.diskFault != nil && t.diskFault.Kind != replicated.ImageIOError {
+		s.leaveUnfit(g, t.why)
+		return
+	}
 	crashed := s.state.NextStartCause(g, s.cfg.Self).Unplanned()
 	if crashed && t.count > 1 && s.now-t.last < s.cfg.Timing.backOff(t.count-1) {
 		return
@@ -139,15 +144,16 @@ func (s *step) restart(g replicated.Guest) {
 	if !s.mayStart(s.now) {
 		return
 	}
-	if t.failed >= startsBeforeLeaving && g.DiskHost == "" {
+	if t.failed >= startsBeforeLeaving && (g.DiskHost == "" || neverRan && g.DisksAllowAnotherHost()) {
 		s.leaveUnfit(g, t.why)
 		return
 	}
 	s.propose(key("restart", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{
-		Guest:  g.Name,
-		To:     s.cfg.Self,
-		Epoch:  g.Epoch,
-		Reason: "its previous instance on this host has ended",
+		Guest:    g.Name,
+		To:       s.cfg.Self,
+		Epoch:    g.Epoch,
+		Reason:   "its previous instance on this host has ended",
+		NeverRan: neverRan && !s.Claims(g.Name), // with a claim, the instance could run before this is committed
 	}})
 }
 
@@ -171,6 +177,9 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 		return
 	}
 	s.markEpochUsed(g.Name, tag)
+	if t := s.local.tries[g.Name]; t.neverRan == tag {
+		c.NeverRan, c.DiskFault = true, t.diskFault
+	}
 	c.Host, c.Guest, c.Epoch, c.Reason = s.cfg.Self, g.Name, tag, replicated.Clip(c.Reason)
 	s.propose(key("stopped", g.Name, tag), replicated.Command{ReportStopped: &c})
 }

@@ -109,7 +109,10 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 		s.sourceMayRun(g, m):
 		s.prepare(g, m)
 	case !s.gatewayAlive(m.ID):
-		s.leave(g, "the destination instance never ran and no longer exists"+because(gt.result.Why))
+		s.reportStopped(g, replicated.ReportStopped{
+			Reason:   "the destination instance never ran and no longer exists" + because(gt.result.Why),
+			NeverRan: m.Index > s.lease.bootIndex, // an earlier daemon may have seen it run
+		})
 	default:
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance has exited"})
 	}

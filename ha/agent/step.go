@@ -207,6 +207,9 @@ func (s *step) guestStarted(e GuestStarted) {
 		delete(s.local.starting, e.Guest)
 		t := s.local.tries[e.Guest]
 		t.failed, t.why = t.failed+1, e.Err
+		if (e.NeverRan || e.DiskFault != nil) && !st.alone { // a start without a quorum reuses an epoch
+			t.neverRan, t.diskFault = e.Epoch, e.DiskFault
+		}
 		s.local.tries[e.Guest] = t
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Reason explains why a guest cannot go to a host, or cannot move now.
@@ -151,21 +150,13 @@ var hostRules = []rule{
 		func(p pair) Reason {
 			return Reason{Text: "the host lacks " + p.h.lacks(p.g), Help: "add it to the host's configuration"}
 		}},
+	{"disk-fault", func(p pair) bool { return p.g.Owner == "" && p.g.diskFault(p.h.Name) != nil }, func(p pair) Reason {
+		f := p.g.diskFault(p.h.Name)
+		return Reason{Text: f.Text, Help: f.Help}
+	}},
 	{"disk-elsewhere", func(p pair) bool {
 		return p.g.Owner == "" && p.g.DiskHost != "" && p.g.DiskHost != p.h.Name && p.g.ReplicaHost != p.h.Name
-	}, func(p pair) Reason {
-		r := Reason{
-			Text: "the current data of the guest's local disk is only on host " + p.g.DiskHost,
-			Help: "bring that host back",
-		}
-		if p.g.StaleReplicaHost == p.h.Name {
-			r.Text = fmt.Sprintf("its replica of the guest's local disk dates from %s; newer data is only on host %s",
-				time.UnixMilli(p.g.OldSinceMs).UTC().Format("2006-01-02 15:04:05 MST"), p.g.DiskHost)
-			r.Help += fmt.Sprintf("; if it is permanently lost, run `bumpless guest use-replica %s` to use the old data",
-				p.g.Name)
-		}
-		return r
-	}},
+	}, pair.diskElsewhere},
 	{"not-in-service", func(p pair) bool { return p.h.Service != "" }, func(p pair) Reason {
 		help := "run `bumpless resume " + p.h.Name + "`"
 		if p.h.Service == "removed" {

@@ -85,6 +85,11 @@ type Guest struct {
 	ReplicaHost      string
 	StaleReplicaHost string
 	OldSinceMs       int64
+	// Unproved is true if the replica on StaleReplicaHost was last reported as in sync, but the guest's host may have
+	// written without it since.
+	Unproved bool
+	// DiskFaults lists the hosts on which the guest cannot start because of an image.
+	DiskFaults []DiskFault
 	// LastMove is the ID of the guest's latest finished move. Tries counts its consecutive unsuccessful moves.
 	LastMove string
 	Tries    int

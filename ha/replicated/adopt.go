@@ -35,6 +35,10 @@ func (s *State) adoptInstance(c AdoptInstance, by Requester) *Refusal {
 	}
 	g.StartCause, g.Adopted = s.lossCause(g, by.Name), Adoption{Process: c.Process, Index: s.Index}
 	g.Epoch++ // invalidates any restart that the host proposed before it lost the quorum
+	if g.RunsWithLocalDisk() {
+		g.Disks.BeforeStart = nil
+		g.markReplicaStale(s.Index, by)
+	}
 	s.Guests[c.Guest] = g
 	s.Generation++
 	s.note(by, Event{

@@ -127,6 +127,12 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.reportReplica(*c.ReportReplica, c.By)
 	case c.UseReplica != nil:
 		return 0, s.useReplica(*c.UseReplica, c.By)
+	case c.ConfirmDisks != nil:
+		return 0, s.confirmDisks(*c.ConfirmDisks, c.By)
+	case c.ReportDiskFault != nil:
+		return 0, s.reportDiskFault(*c.ReportDiskFault, c.By)
+	case c.AdoptDisks != nil:
+		return 0, s.adoptDisks(*c.AdoptDisks, c.By)
 	case c.RequestSnapshot != nil:
 		return 0, s.requestSnapshot(*c.RequestSnapshot, c.By)
 	case c.EndSnapshot != nil:
@@ -180,11 +186,8 @@ func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
 			c.Name, c.Name)
 	}
 	g.GuestSpec, g.StartFailedOn = c, nil
-	if g.DiskHost == "" || !g.LocalDisk {
-		g.diskIsOn(g.Owner)
-	}
-	if !g.LocalDisk {
-		g.Replica = Replica{}
+	if g.DiskHost == "" && g.LocalDisk {
+		g.DiskHost = g.Owner
 	}
 	s.Guests[c.Name] = g
 	s.Generation++
@@ -249,8 +252,19 @@ func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 	delete(g.MayRun, c.Host)
 	if c.StartFailed && !slices.Contains(g.StartFailedOn, c.Host) {
 		g.StartFailedOn = append(slices.Clone(g.StartFailedOn), c.Host)
-		s.Guests[c.Guest] = g
 	}
+	if m, moving := s.Moves[c.Guest]; c.NeverRan && moving && m.To == c.Host {
+		m.NeverRan = true
+		s.Moves[c.Guest] = m
+	} else if c.NeverRan && !moving {
+		g.undoStart(s.Index)
+	}
+	if c.DiskFault != nil {
+		if refusal := s.setDiskFault(&g, c.Host, c.DiskFault, by); refusal != nil {
+			return refusal
+		}
+	}
+	s.Guests[c.Guest] = g
 	text := fmt.Sprintf("guest %s is stopped on host %s: %s", c.Guest, c.Host, c.Reason)
 	s.note(by, Event{Kind: EventGuestStopped, Guest: c.Guest, Host: c.Host, Text: text})
 	s.lostSide(c.Guest, c.Host, c.Reason, by)

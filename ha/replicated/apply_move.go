@@ -44,8 +44,10 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	}
 	g.StartCause, g.PendingCause = s.NextStartCause(g, c.To), ""
 	g.Epoch++
-	g.replicaAtStart(c.To, s.Index, by)
-	g.diskIsOn(c.To)
+	if c.NeverRan && len(g.MayRun) > 0 {
+		g.undoStart(s.Index)
+	}
+	g.disksAtStart(c.To, s.Index, by)
 	g.Owner, g.Instance, g.InstanceIndex = c.To, g.Epoch, s.Index
 	g.MayRun = map[string]uint64{c.To: g.Instance}
 	g.LastMove, g.FailedMoves = "", 0
@@ -94,7 +96,7 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 		return 0, refuse(Unhealthy, "cannot move %s automatically: host %s is %s", g.Name, c.To, h.Health)
 	}
 	g.Epoch++
-	g.replicaAtStart(c.To, s.Index, by)
+	g.Disks.BeforeStart = nil
 	g.MayRun[c.To] = g.Epoch
 	s.Guests[c.Guest] = g
 	m := Move{
@@ -295,10 +297,7 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 	if outcome == Moved {
 		// The source has handed the guest over (sent the COMMIT message), so its instance never resumes on its own.
 		g.Owner, g.Instance, g.InstanceIndex = m.To, m.Epoch, m.Index
-		// a local disk that is only in a definition awaiting a restart has not been moved
-		if g.Running == "" || g.RunningLocalDisk {
-			g.diskIsOn(m.To)
-		}
+		g.disksAfterMove(m, s.Index, by)
 		delete(g.MayRun, m.From)
 		g.FailedMoves, g.PendingCause = 0, ""
 	} else {
@@ -306,6 +305,9 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 		// that instance is known to be dead.
 		delete(g.MayRun, m.To)
 		g.FailedMoves++
+		if late || len(g.MayRun) == 0 && m.Phase != Preparing {
+			g.disksAfterLostMove(m, s.Index, by)
+		}
 	}
 	if outcome == Moved || outcome == Failed {
 		s.Generation++

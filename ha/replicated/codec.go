@@ -231,6 +231,12 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.ReportReplica.Host, c.ReportReplica.Guest, c.ReportReplica.To}
 	case c.UseReplica != nil:
 		names = []string{c.UseReplica.Guest}
+	case c.ConfirmDisks != nil:
+		names = []string{c.ConfirmDisks.Host, c.ConfirmDisks.Guest}
+	case c.ReportDiskFault != nil:
+		names = []string{c.ReportDiskFault.Host, c.ReportDiskFault.Guest}
+	case c.AdoptDisks != nil:
+		names, texts = []string{c.AdoptDisks.Guest, c.AdoptDisks.Host}, append(texts, text{theReason, c.AdoptDisks.Reason})
 	case c.RequestSnapshot != nil:
 		names = []string{c.RequestSnapshot.Guest, c.RequestSnapshot.Name}
 	case c.EndSnapshot != nil:

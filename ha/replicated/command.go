@@ -80,6 +80,9 @@ type Command struct {
 	UseReplica      *UseReplica      `json:"use_replica,omitempty"`
 	RequestSnapshot *RequestSnapshot `json:"request_snapshot,omitempty"`
 	EndSnapshot     *EndSnapshot     `json:"end_snapshot,omitempty"`
+	ConfirmDisks    *ConfirmDisks    `json:"confirm_disks,omitempty"`
+	ReportDiskFault *ReportDiskFault `json:"report_disk_fault,omitempty"`
+	AdoptDisks      *AdoptDisks      `json:"adopt_disks,omitempty"`
 
 	LatchAlarm    *LatchAlarm    `json:"latch_alarm,omitempty"`
 	MarkAlarms    *MarkAlarms    `json:"mark_alarms,omitempty"`
@@ -106,6 +109,8 @@ type Assign struct {
 	// other server can take the guest. Only the leader can know that, because the state does not show which servers are
 	// reachable.
 	BesidePartner bool `json:"beside_partner,omitempty"`
+	// NeverRan is true if To restarts the guest, and is certain that its previous instance has never run.
+	NeverRan bool `json:"never_ran,omitempty"`
 }
 
 // BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it.
@@ -158,6 +163,10 @@ type ReportStopped struct {
 	Reason string `json:"reason"`
 	// StartFailed is true if the guest failed to start on that host.
 	StartFailed bool `json:"start_failed,omitempty"`
+	// NeverRan is true if the host is certain that the instance with the given epoch has never run.
+	NeverRan bool `json:"never_ran,omitempty"`
+	// DiskFault is set if the start failed because of an image. See ReportDiskFault.
+	DiskFault *DiskFault `json:"disk_fault,omitempty"`
 }
 
 // Proof is the kind of evidence that a host's instances are dead when the host cannot report that itself.

@@ -26,6 +26,10 @@ type DefineGuest struct {
 	SameHardwareAs string `json:"same_hardware_as,omitempty"`
 	// DiskHost is the only host that has the guest's local disks. It is ignored if Guest.DiskHost is already set.
 	DiskHost string `json:"disk_host,omitempty"`
+	// Disks lists the paths of the local disks in Definition, at most MaxDisks.
+	Disks []string `json:"disks,omitempty"`
+	// NewImages is true if the images of a new guest do not continue those of a removed guest. See RemovedDisks.
+	NewImages bool `json:"new_images,omitempty"`
 	// Variables is the first value of Guest.Variables, for a guest that was imported. It applies only to a new guest.
 	Variables []byte `json:"variables,omitempty"`
 }
@@ -41,6 +45,9 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	if len(c.Variables) > MaxVariables {
 		return refuse(Malformed, "the UEFI variables and TPM state of guest %s have %d bytes when compressed: "+
 			"want at most %d", c.Name, len(c.Variables), MaxVariables)
+	}
+	if refusal := c.checkDisks(); refusal != nil {
+		return refusal
 	}
 	g, known := s.Guests[c.Name]
 	if known && g.Definition == c.Definition && g.GuestSpec == c.GuestSpec {
@@ -64,12 +71,15 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	}
 	if !known {
 		g.Variables = c.Variables
+		s.recallDisks(&g, c)
 	}
 	if c.LocalDisk && g.DiskHost == "" {
 		g.DiskHost = c.DiskHost
 	}
 	g.Running, g.RunningMiB = former.Running, former.RunningMiB
 	g.RunningDevice, g.RunningLocalDisk = former.RunningDevice, former.RunningLocalDisk
+	s.defineDisks(&g, c.Disks)
+	g.forgetDetachedDisks()
 	s.Guests[c.Name] = g
 	what := fmt.Sprintf("guest %s defined, budget %d ms", c.Name, c.BudgetMs)
 	if changed && g.Running != "" {
@@ -95,6 +105,7 @@ func (s *State) removeGuest(name string, by Requester) *Refusal {
 	// A later guest with the same name must not start at epoch 1 again, or an old instance could be mistaken for
 	// an instance of the new guest.
 	s.RemovedEpoch = max(s.RemovedEpoch, g.Epoch)
+	s.rememberDisks(g)
 	delete(s.Guests, name)
 	s.Generation++
 	s.note(by, Event{
@@ -112,6 +123,7 @@ func (g Guest) HoldsMiB() int { return max(g.MemoryMiB, g.RunningMiB) }
 // useLatestDefinition forgets the previous instance's definition, so that the next instance uses Definition.
 func (g *Guest) useLatestDefinition() {
 	g.Running, g.RunningMiB, g.RunningDevice, g.RunningLocalDisk = "", 0, false, false
+	g.forgetDetachedDisks()
 }
 
 // Tied reports whether the guest's current instance uses a device of its host.

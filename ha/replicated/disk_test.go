@@ -4,12 +4,14 @@ import (
 	"testing"
 )
 
+const diskPath = "/disks/scada.img"
+
 // withDisk gives the guest a local disk.
 func (l *log) withDisk(guest string) *log {
 	l.t.Helper()
 	spec := l.state.Guests[guest].GuestSpec
-	spec.LocalDisk = true
-	l.setSpec(spec)
+	spec.LocalDisk, spec.Replicate = true, true
+	l.configure(SetConfig{Define: []DefineGuest{{GuestSpec: spec, Definition: guest, Disks: []string{diskPath}}}})
 	return l
 }
 

@@ -78,6 +78,9 @@ const (
 	EventReplicaInSync            EventKind = "replica-in-sync"            // a replica is in sync
 	EventReplicaOutOfSync         EventKind = "replica-out-of-sync"        // a replica fell behind
 	EventReplicaPromoted          EventKind = "replica-promoted"           // a replica became the guest's disk
+	EventDiskFault                EventKind = "disk-fault"                 // a host cannot use its image of a disk
+	EventDiskUsable               EventKind = "disk-usable"                // a host can use its images again
+	EventDisksAdopted             EventKind = "disks-adopted"              // restored images became a guest's disks
 	EventSnapshotRequested        EventKind = "snapshot-requested"         // a user requested a snapshot
 	EventSnapshotRestoreRequested EventKind = "snapshot-restore-requested" // a user requested a restore
 	EventSnapshotRemovalRequested EventKind = "snapshot-removal-requested" // a user requested a snapshot's removal

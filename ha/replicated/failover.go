@@ -105,7 +105,7 @@ func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
 		return Pinned, "its partners need all other servers"
 	case voters < 3:
 		return Pinned, "the other hosts are no quorum without its host"
-	case g.LocalDisk && !g.Replica.InSync:
+	case g.LocalDisk && !(g.Replicate && g.Replica.InSync):
 		return Pinned, "no other server has the current data of its local disk"
 	case takers == 0, takers == 1 && g.Owner == "":
 		return Pinned, "no other server in service has the memory, CPUs, devices and networks for it"
@@ -168,6 +168,10 @@ func (s *State) acceptPolicy(c AcceptPolicy, by Requester) *Refusal {
 		return nil
 	}
 	g.Policy = g.WantedPolicy
+	if g.Replica.Host != "" {
+		// Void the reports that the host made under the old policy: it may have written alone since.
+		g.Replica.Proved, g.Replica.Index = false, s.Index
+	}
 	s.Guests[c.Guest] = g
 	_, reason := s.FailoverOf(g)
 	s.note(by, Event{

@@ -10,7 +10,7 @@ func MayForward(s State, host string, c Command) bool {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil || c.Cancel != nil ||
 			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil ||
-			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil
+			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil
 	}
 	if c.By.Name != host {
 		return false
@@ -28,5 +28,6 @@ func MayForward(s State, host string, c Command) bool {
 	}
 	return c.AcceptPolicy != nil || c.AdoptInstance != nil || c.ReportHealth != nil || c.ReportLevel != nil ||
 		c.DestinationReady != nil || c.FinishMove != nil || c.MoveInDoubt != nil || c.EndSnapshot != nil ||
-		c.ReportFault != nil || c.HoldDrill != nil || c.EndDrill != nil || c.LatchAlarm != nil
+		c.ReportFault != nil || c.HoldDrill != nil || c.EndDrill != nil || c.LatchAlarm != nil ||
+		c.ConfirmDisks != nil || c.ReportDiskFault != nil
 }

@@ -51,6 +51,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 			return nil
 		}
 		g.WantRunning, g.StartFailedOn, kind, what = true, nil, EventStartRequested, "start"
+		g.Disks.Faults = nil
 	case PowerOff:
 		if !g.WantRunning && g.GraceMs == c.GraceMs {
 			return nil

@@ -14,8 +14,18 @@ func (l *log) replicaReport(to string, inSync bool) Command {
 	g := l.state.Guests["scada"]
 	return Command{
 		ReportReplica: &ReportReplica{Host: g.Owner, Guest: "scada", To: to, InSync: inSync, Epoch: g.Epoch,
-			PrevIndex: g.Replica.Index},
+			PrevIndex: g.Replica.Index, Generation: g.Disks.Issued},
 	}
+}
+
+// synced reports the replica on host b as in sync, accepts the policy that follows, and proves the replica.
+func (l *log) synced() *log {
+	l.t.Helper()
+	l.do(asHost("a"), l.replicaReport("b", true))
+	l.do(asHost("a"), Command{AcceptPolicy: &AcceptPolicy{Host: "a", Guest: "scada",
+		Index: l.state.Guests["scada"].PolicyIndex}})
+	l.do(asHost("a"), l.replicaReport("b", true))
+	return l
 }
 
 func (l *log) assigns(to string) Result {
@@ -31,9 +41,12 @@ func TestFailoverNeedsInSyncReplica(t *testing.T) {
 		want bool
 	}{
 		{"being made", func(*log) {}, false},
-		{"in sync", func(l *log) { l.do(asHost("a"), l.replicaReport("b", true)) }, true},
-		{"lost again", func(l *log) {
+		{"in sync", func(l *log) { l.synced() }, true},
+		{"in sync, but reported under a policy that lets the host write alone", func(l *log) {
 			l.do(asHost("a"), l.replicaReport("b", true))
+		}, false},
+		{"lost again", func(l *log) {
+			l.synced()
 			l.do(asHost("a"),
 				l.replicaReport("b", false))
 		}, false},
@@ -45,18 +58,18 @@ func TestFailoverNeedsInSyncReplica(t *testing.T) {
 			}
 		}, false},
 		{"in sync, and the guest was restarted on its host", func(l *log) {
-			l.do(asHost("a"), l.replicaReport("b", true))
+			l.synced()
 			l.do(asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a", Epoch: l.state.Guests["scada"].Epoch}})
 		}, false},
 		{"in sync, and a move to that host has begun and failed", func(l *log) {
-			l.do(asHost("a"), l.replicaReport("b", true))
+			l.synced()
 			late := l.replicaReport("b", true)
 			l.move("scada", "b").ready("scada")
 			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Failed}})
 			if r := l.try(asHost("a"), late); r.Code != Stale {
 				t.Errorf("a report from before the move = %+v; want it refused as stale", r)
 			}
-		}, false},
+		}, true},
 	} {
 		l := replicated(t)
 		c.do(l)
@@ -69,7 +82,7 @@ func TestFailoverNeedsInSyncReplica(t *testing.T) {
 
 func TestFailoverPromotesReplica(t *testing.T) {
 	l := replicated(t)
-	l.do(asHost("a"), l.replicaReport("b", true))
+	l.synced()
 	l.gone("a")
 	if r := l.assigns("b"); !r.OK() {
 		t.Fatalf("Assign to b = %+v", r)
@@ -89,7 +102,7 @@ func TestEngineerMayUseStaleReplica(t *testing.T) {
 	engineer := Requester{Name: "eve", Role: roleMayForce}
 	use := Command{UseReplica: &UseReplica{Guest: "scada"}}
 	l := replicated(t)
-	l.do(asHost("a"), l.replicaReport("b", true))
+	l.synced()
 	l.do(asHost("a"), l.replicaReport("b", false))
 	if r := l.try(engineer, use); r.Code != MayStillRun {
 		t.Errorf("while the guest may run = %+v; want it refused", r)

@@ -48,6 +48,7 @@ func (s *State) beginSite(c BeginSite, by Requester) *Refusal {
 	if c.Replaces != "" {
 		replaced = append(replaced, c.Replaces)
 		replaced = replaced[max(0, len(replaced)-maxReplaced):]
+		s.disksAfterRecovery(by)
 		kind, what = EventSiteRecovered, "the cluster was recovered on host "+by.Name+" alone"
 	}
 	if len(c.Unconfirmed) > 0 {

@@ -60,6 +60,9 @@ type State struct {
 	Revocations []Revocation `json:"revocations,omitempty"`
 	// RemovedEpoch is the highest epoch of any removed guest. The epochs of a new guest start above it.
 	RemovedEpoch uint64 `json:"removed_epoch,omitempty"`
+	// RemovedDisks holds the disks of the last MaxGuests removed guests that had local disks, oldest first. It is never
+	// modified in place.
+	RemovedDisks []RemovedDisks `json:"removed_disks,omitempty"`
 	// Moves holds the moves in progress, by guest.
 	Moves map[string]Move `json:"moves"`
 	// PastMoves holds finished moves, oldest first, at most MaxPastMoves.
@@ -148,8 +151,10 @@ type Guest struct {
 	// FailedMoves counts consecutive moves whose outcome was not Moved.
 	FailedMoves int `json:"failed_moves"`
 	// DiskHost is the host that has the current data of the guest's local disk. It is "" if the guest has no local
-	// disk or has never run.
+	// disk or has never run. A start on another host changes it, unless the start fails before the guest has run.
 	DiskHost string `json:"disk_host,omitempty"`
+	// Disks identifies that data.
+	Disks Disks `json:"disks,omitzero"`
 	// Replica is the state of the replica of the guest's local disks on another host.
 	Replica Replica `json:"replica,omitzero"`
 	// Policy is the failover policy in force. WantedPolicy is the policy that the guest should have (see
@@ -201,6 +206,8 @@ type GuestSpec struct {
 	Preferred string `json:"preferred"`
 	// LocalDisk is true if the guest writes to a disk that only its own host can access.
 	LocalDisk bool `json:"local_disk,omitempty"`
+	// Replicate is true if the local disks should have a replica.
+	Replicate bool `json:"replicate,omitempty"`
 	// HostDevice is true if the guest uses a device of its host, and so cannot move while it runs.
 	HostDevice bool `json:"host_device,omitempty"`
 	// Failover is the configured failover policy, or "" for the default. Guest.Policy is the policy in force.
@@ -258,6 +265,8 @@ type Move struct {
 	Override *Override `json:"override,omitempty"`
 	// Cancelled names the user who has asked to cancel the move, and the reason. It is "" if no user has. See Cancel.
 	Cancelled string `json:"cancelled,omitempty"`
+	// NeverRan is true if the destination has reported that its instance ended without having run.
+	NeverRan bool `json:"never_ran,omitempty"`
 	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move went through the phase
 	// InDoubt, which means that the guest's blackout exceeded its budget.
 	Outcome       Outcome `json:"outcome,omitempty"`

@@ -115,7 +115,7 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 		MayRun:      []string{},
 	}
 	if r := g.Replica; r.Host != "" {
-		line.Replica = &api.Replica{Host: r.Host, InSync: r.InSync, SinceMs: r.AtMs}
+		line.Replica = &api.Replica{Host: r.Host, InSync: g.ReplicaReady(), SinceMs: r.AtMs}
 	}
 	for host := range g.MayRun {
 		line.MayRun = append(line.MayRun, host)

@@ -39,7 +39,9 @@ func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 		h.Log.Info("guest started", "guest", a.Guest, "epoch", a.Epoch)
 	}
 	h.failed.set(a.Guest, a.Epoch, err)
-	h.Loop.Post(ctx, agent.GuestStarted{Guest: a.Guest, Epoch: a.Epoch, Err: errorText(err)})
+	started := agent.GuestStarted{Guest: a.Guest, Epoch: a.Epoch, Err: errorText(err)}
+	errors.As(err, &started.DiskFault)
+	h.Loop.Post(ctx, started)
 	h.Observe(ctx)
 }
 

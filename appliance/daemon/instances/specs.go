@@ -120,6 +120,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 		BudgetMs:   g.BudgetMs,
 		Preferred:  g.PreferredHost,
 		LocalDisk:  HasLocalDisk(g),
+		Replicate:  slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Replicate }),
 		HostDevice: tied(g),
 		Failover:   replicated.Failover(g.Failover),
 		Needs:      needs(g),
@@ -184,6 +185,16 @@ func LogName(hypervisor string) string {
 // HasLocalDisk reports whether the guest has a local disk, which ties its start to the host where it last ran.
 func HasLocalDisk(g config.Guest) bool {
 	return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
+}
+
+// LocalDiskPaths returns the paths of the guest's local disks.
+func LocalDiskPaths(g config.Guest) (paths []string) {
+	for _, d := range g.Disks {
+		if d.Kind == config.DiskLocal {
+			paths = append(paths, d.Path)
+		}
+	}
+	return paths
 }
 
 // CheckSpec returns what this host lacks to run the guest under the settings of site.

@@ -262,6 +262,9 @@ func (m *mirror) watch(ctx context.Context) error {
 		if !m.keeper.runs(m.guest, m.epoch) {
 			return errGuestGone
 		}
+		if m.keeper.State().Guests[m.guest].AwaitsSyncReport(m.to) && !m.reportStatus(ctx, true) {
+			return errGuestGone
+		}
 		if service := m.keeper.State().Hosts[m.to].Service; service != replicated.InService {
 			return fmt.Errorf("host %s is out of service", m.to)
 		}

@@ -18,7 +18,7 @@ func (c claim) open(g replicated.Guest) bool { return c.epoch == g.Epoch && c.wa
 // overturn it.
 func statusCommitted(g replicated.Guest, to string, inSync bool, c claim) bool {
 	if inSync {
-		return g.Replica.InSync && g.Replica.Host == to
+		return !g.AwaitsSyncReport(to)
 	}
 	return !g.Replica.InSync && !c.open(g)
 }

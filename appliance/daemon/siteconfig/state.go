@@ -37,6 +37,7 @@ func Command(old, next config.Site) *replicated.SetConfig {
 			c.Define = append(c.Define, replicated.DefineGuest{
 				GuestSpec:   instances.Registration(g),
 				Definition:  string(g.YAML()),
+				Disks:       instances.LocalDiskPaths(g),
 				WantRunning: g.Starts(),
 			})
 		}

@@ -1,0 +1,50 @@
+package plan
+
+import (
+	"fmt"
+	"time"
+)
+
+// DiskFault is the reason why Host cannot use its image of a guest's local disk, and the remedy.
+type DiskFault struct{ Host, Text, Help string }
+
+// diskFault returns the fault of the guest's image on host, or nil.
+func (g *Guest) diskFault(host string) *DiskFault {
+	for i := range g.DiskFaults {
+		if g.DiskFaults[i].Host == host {
+			return &g.DiskFaults[i]
+		}
+	}
+	return nil
+}
+
+// mirrorsTo reports whether host has the guest's disks, as far as is known, so that a move there copies no disk data.
+func (g *Guest) mirrorsTo(host string) bool {
+	return g.DiskHost == host || g.ReplicaHost == host || g.Unproved && g.StaleReplicaHost == host
+}
+
+// diskElsewhere explains why the guest cannot start on a host that lacks the current data of its local disk.
+func (p pair) diskElsewhere() Reason {
+	r := Reason{
+		Text: "the current data of the guest's local disk is only on host " + p.g.DiskHost,
+		Help: "bring that host back",
+	}
+	lost := "; if it is permanently lost"
+	if p.g.diskFault(p.g.DiskHost) != nil {
+		r.Text = "it lacks the current data of the guest's local disk, which was on host " + p.g.DiskHost
+		r.Help, lost = "repair the image on that host", "; if the image is lost"
+	}
+	if p.g.StaleReplicaHost != p.h.Name {
+		return r
+	}
+	r.Text = fmt.Sprintf("its replica of the guest's local disk dates from %s; newer data is only on host %s",
+		time.UnixMilli(p.g.OldSinceMs).UTC().Format("2006-01-02 15:04:05 MST"), p.g.DiskHost)
+	data := "the old data"
+	if p.g.Unproved {
+		r.Text = "its replica of the guest's local disk was last reported as in sync, but host " + p.g.DiskHost +
+			" may have written newer data without a quorum"
+		data = "the replica"
+	}
+	r.Help += fmt.Sprintf("%s, run `bumpless guest use-replica %s` to use %s", lost, p.g.Name, data)
+	return r
+}

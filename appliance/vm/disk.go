@@ -158,5 +158,11 @@ func InUse(image *os.File) (bool, error) {
 	return err == nil && lock.Type != unix.F_UNLCK, err
 }
 
+// IsWritten reports whether a QEMU process has the image open for writing.
+func IsWritten(image *os.File) bool {
+	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: lockFrom + 1, Len: 1} // BLK_PERM_WRITE is bit 1
+	return unix.FcntlFlock(image.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+}
+
 // ErrDiskInUse is wrapped by the error of a start that failed because another process has locked one of the disks.
 var ErrDiskInUse = errors.New("one of its disks is in use by another virtual machine or program")

@@ -21,6 +21,7 @@ const (
 	ImageForeign    DiskFaultKind = "foreign"
 	ImageChanged    DiskFaultKind = "changed"
 	ImageIncomplete DiskFaultKind = "incomplete"
+	ImageUnreadable DiskFaultKind = "unreadable"
 	ImageIOError    DiskFaultKind = "io-error"
 )
 
@@ -30,6 +31,7 @@ var diskFaultTexts = map[DiskFaultKind]string{
 	ImageForeign:    "is not marked as this guest's disk",
 	ImageChanged:    "was replaced or modified by another program",
 	ImageIncomplete: "is an unfinished copy",
+	ImageUnreadable: "cannot be checked",
 	ImageIOError:    "has I/O errors",
 }
 

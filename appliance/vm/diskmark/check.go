@@ -5,29 +5,27 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"bumpless/ha/replicated"
 )
 
-// Want is what the cluster state expects of an image.
+// Want is what the cluster state expects of a guest's images on one host. Package replicated has the rules.
 type Want struct {
-	// Identity has the newest generation, which is the one that is written to the mark.
-	Identity
-	// Oldest is the oldest generation that still counts as current on this host. It is lower than Generation while the
-	// mark may lag behind the cluster state.
-	Oldest uint64
+	Site  string // the site's name
+	Host  string
+	Guest replicated.Guest
 }
 
-// State is the result of comparing an image with a Want.
+// State is the result of comparing an image with its mark.
 type State string
 
 // The states of an image.
 const (
-	Current    State = "current"
-	Old        State = "old"        // an earlier generation of the same disk, which a copy may overwrite
-	Incomplete State = "incomplete" // an unfinished copy of the same disk
+	Intact     State = "intact"
+	Incomplete State = "incomplete" // an unfinished copy
 	Missing    State = "missing"
-	Changed    State = "changed"  // replaced or modified by another program
-	Diverged   State = "diverged" // of this site, but of another disk or of an unknown generation
-	Unmarked   State = "unmarked" // without a mark, or with that of another site
+	Changed    State = "changed" // replaced or modified by another program
+	Unmarked   State = "unmarked"
 	Unreadable State = "unreadable"
 )
 
@@ -42,47 +40,40 @@ type Finding struct {
 
 func (f *Finding) Error() string { return "image " + f.Path + " " + f.Detail }
 
-// Err returns nil if the image is current, and otherwise f.
-func (f Finding) Err() error {
-	if f.State == Current {
-		return nil
+// matches reports whether the image is the one that its mark describes.
+func (f Finding) matches() bool { return f.State == Intact || f.State == Incomplete }
+
+// Image returns the finding in the form that the rules of the named site take. A mark counts only if that site has
+// written it for a local disk.
+func (f Finding) Image(site string) replicated.Image {
+	if f.Mark.Site != site || f.Mark.Disk == sharedID {
+		return replicated.Image{Exists: f.State != Missing}
 	}
-	return &f
+	return replicated.Image{
+		Exists:     true,
+		ID:         f.Mark.Disk,
+		Generation: f.Mark.Generation,
+		Incomplete: !f.Mark.Complete,
+		Changed:    f.State == Changed,
+	}
 }
 
-// Check compares the image with w. It changes nothing.
-func (i Image) Check(w Want) Finding {
-	defer i.lock().Unlock()
-	return i.check(w)
+// Fault returns the reason why the guest must not start on the image, or nil.
+func (f Finding) Fault(w Want) *replicated.DiskFault {
+	if f.State == Unreadable {
+		return &replicated.DiskFault{Host: w.Host, Path: f.Path, Kind: replicated.ImageUnreadable, Detail: f.Detail}
+	}
+	fault := w.Guest.Disks.MayStart(f.Path, f.Image(w.Site))
+	if fault != nil {
+		fault.Host = w.Host
+	}
+	return fault
 }
 
-// Inspect is like Check, but compares the image only with its own mark.
+// Inspect compares the image with its mark. It changes nothing.
 func (i Image) Inspect() Finding {
 	defer i.lock().Unlock()
 	return i.inspect()
-}
-
-func (i Image) check(w Want) Finding { return compare(i.inspect(), w) }
-
-// compare refines the result of inspect by what the cluster state expects.
-func compare(f Finding, w Want) Finding {
-	switch m := f.Mark; {
-	case m.Site == "":
-	case m.Site != w.Site:
-		f.State, f.Detail = Unmarked, fmt.Sprintf("belongs to guest %s of site %s", m.Guest, m.Site)
-	case f.State == Changed:
-	case m.Guest != w.Guest:
-		f.State, f.Detail = Diverged, "belongs to guest "+m.Guest
-	case m.Disk != w.Disk:
-		f.State, f.Detail = Diverged, fmt.Sprintf("has the data of disk %s, but the guest's disk is %s", m.Disk, w.Disk)
-	case m.Generation > w.Generation:
-		f.State, f.Detail = Diverged,
-			fmt.Sprintf("has generation %d, but the cluster knows only generation %d", m.Generation, w.Generation)
-	case f.State == Current && m.Generation < w.Oldest:
-		f.State, f.Detail = Old,
-			fmt.Sprintf("is outdated: it has generation %d, and the current one is %d", m.Generation, w.Generation)
-	}
-	return f
 }
 
 func (i Image) inspect() Finding {
@@ -101,11 +92,7 @@ func (i Image) inspect() Finding {
 	if err != nil {
 		return found(Unreadable, "cannot be read: %v", err)
 	}
-	// Install writes the next mark before it renames the image.
-	if m, err = readMark(i.nextMark()); err != nil || !m.File.same(now) {
-		m, err = readMark(i.mark())
-	}
-	switch {
+	switch m, err = readMark(i.mark()); {
 	case errors.Is(err, fs.ErrNotExist):
 		return found(Unmarked, "has no mark")
 	case errors.Is(err, errDamaged):
@@ -121,7 +108,7 @@ func (i Image) inspect() Finding {
 	case !m.Complete:
 		return found(Incomplete, "is an unfinished copy")
 	}
-	return found(Current, "is current")
+	return found(Intact, "matches its mark")
 }
 
 // change returns a past participle that describes how the file differs from its mark, or "".

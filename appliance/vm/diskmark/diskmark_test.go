@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/vm"
+	"bumpless/ha/replicated"
 )
 
 func must(t testing.TB, err error) {
@@ -19,8 +20,15 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func generation(n uint64) Want {
-	return Want{Identity: Identity{Site: "north", Guest: "vm", Disk: "7", Generation: n}, Oldest: n}
+// want returns the cluster state in which host-a has generation n of the image's disk, as host sees it.
+func want(i Image, host string, n uint64) Want {
+	g := replicated.Guest{DiskHost: "host-a", Disks: replicated.Disks{
+		List:       []replicated.Disk{{Path: i.Path, ID: "7"}},
+		Generation: n,
+		Issued:     n,
+	}}
+	g.Name = "vm"
+	return Want{Site: "north", Host: host, Guest: g}
 }
 
 // sh runs a shell command with the image's path in $I.
@@ -41,16 +49,19 @@ func absent(t *testing.T, format string) Image {
 func adopted(t *testing.T, format string) Image {
 	i := absent(t, format)
 	sh(t, i, `qemu-img create -q -f `+format+` "$I" 2M; cp "$I" "$I.backup"`)
+	w := want(i, "host-a", 5)
+	w.Guest.Disks.List[0].Unmarked = replicated.NewDisk
+	must(t, i.Advance(w))
 	past := time.Now().Add(-time.Hour) // file times are coarse
 	must(t, os.Chtimes(i.Path, past, past))
-	must(t, i.Adopt(generation(5).Identity))
+	must(t, i.Seal())
 	return i
 }
 
-func wantState(t *testing.T, i Image, w Want, want State) {
+func wantState(t *testing.T, i Image, want State) {
 	t.Helper()
-	if f := i.Check(w); f.State != want {
-		t.Errorf("Check() = %s (%s); want %s", f.State, f.Detail, want)
+	if f := i.Inspect(); f.State != want {
+		t.Errorf("Inspect() = %s (%s); want %s", f.State, f.Detail, want)
 	}
 }
 
@@ -59,10 +70,10 @@ func TestChangesByOtherProgramsAreNoticed(t *testing.T) {
 		command      string
 		sealed, open State
 	}{
-		{`true`, Current, Current},
-		{`chmod 640 "$I"; ln "$I" "$I.link"`, Current, Current},
-		{`cp -a "$I" "$I.2"; mv "$I.2" "$I"`, Current, Changed},
-		{`qemu-io -f FORMAT -c 'write 0 2M' -c 'discard 0 2M' "$I"`, Changed, Current}, // as the guest does
+		{`true`, Intact, Intact},
+		{`chmod 640 "$I"; ln "$I" "$I.link"`, Intact, Intact},
+		{`cp -a "$I" "$I.2"; mv "$I.2" "$I"`, Intact, Changed},
+		{`qemu-io -f FORMAT -c 'write 0 2M' -c 'discard 0 2M' "$I"`, Changed, Intact}, // as the guest does
 		{`cp "$I.backup" "$I"`, Changed, Changed},
 		{`cp "$I" "$I.2"; cp "$I.2" "$I"`, Changed, Changed},
 		{`mv "$I.backup" "$I"`, Changed, Changed},
@@ -79,52 +90,53 @@ func TestChangesByOtherProgramsAreNoticed(t *testing.T) {
 			t.Run(format+" "+strings.ReplaceAll(command, `"`, ""), func(t *testing.T) {
 				i := adopted(t, format)
 				sh(t, i, command)
-				wantState(t, i, generation(5), c.sealed)
+				wantState(t, i, c.sealed)
 
 				i = adopted(t, format)
-				release, err := i.Open(generation(5))
+				release, err := i.Open(want(i, "host-a", 5))
 				must(t, err)
 				release()
 				if i.Inspect().Mark.File.Guard == 0 {
 					t.Fatal("the image has no guard: set TMPDIR to a folder on ext4 or XFS")
 				}
 				sh(t, i, command)
-				wantState(t, i, generation(5), c.open)
+				wantState(t, i, c.open)
 				must(t, i.Seal())
-				wantState(t, i, generation(5), c.open)
+				wantState(t, i, c.open)
 			})
 		}
 	}
 }
 
-func TestImageIsComparedWithTheClusterState(t *testing.T) {
+func TestOnlyTheCurrentImageIsOpened(t *testing.T) {
 	i := adopted(t, "raw")
-	for want, edit := range map[State][]func(*Want){
-		Current:  {func(*Want) {}, func(w *Want) { w.Generation = 9 }},
-		Old:      {func(w *Want) { *w = generation(6) }},
-		Diverged: {func(w *Want) { *w = generation(4) }, func(w *Want) { w.Disk = "8" }, func(w *Want) { w.Guest = "x" }},
-		Unmarked: {func(w *Want) { w.Site = "south" }},
+	otherDisk, otherSite := want(i, "host-a", 5), want(i, "host-a", 5)
+	otherDisk.Guest.Disks.List[0].ID, otherSite.Site = "8", "south"
+	for _, c := range []struct {
+		w    Want
+		kind replicated.DiskFaultKind
+	}{
+		{want(i, "host-a", 6), replicated.ImageOld},
+		{otherDisk, replicated.ImageForeign},
+		{otherSite, replicated.ImageForeign},
 	} {
-		for _, edit := range edit {
-			w := generation(5)
-			edit(&w)
-			wantState(t, i, w, want)
-			if want == Current {
-				continue
-			}
-			var f *Finding
-			if _, err := i.Open(w); !errors.As(err, &f) || f.State != want || i.Advance(w) == nil {
-				t.Errorf("Open(%+v) = %v; want it and Advance to fail with state %s", w, err, want)
-			}
+		var f *replicated.DiskFault
+		if _, err := i.Open(c.w); !errors.As(err, &f) || f.Kind != c.kind || i.Advance(c.w) == nil {
+			t.Errorf("Open(%+v) = %v; want it and Advance to fail with the fault %s", c.w, err, c.kind)
 		}
 	}
-	must(t, i.Advance(Want{Identity: generation(9).Identity, Oldest: 5}))
-	wantState(t, i, generation(9), Current)
+	lagging := want(i, "host-a", 5)
+	lagging.Guest.Disks.Issued = 9
+	must(t, i.Advance(lagging))
+	_, err := i.Open(want(i, "host-a", 5)) // as from a claim
+	if got := i.Inspect().Mark.Generation; err != nil || got != 9 {
+		t.Errorf("Open() = %v, and the mark has generation %d; want 9", err, got)
+	}
 }
 
 func TestHeldImageIsNeitherSealedNorSetAside(t *testing.T) {
 	i := adopted(t, "raw")
-	release, err := i.Open(generation(5))
+	release, err := i.Open(want(i, "host-a", 5))
 	must(t, err)
 	must(t, i.Seal())
 	if _, err := i.SetAside("vm", "of a test"); !errors.Is(err, ErrBusy) || !i.Inspect().Mark.Open {
@@ -132,40 +144,49 @@ func TestHeldImageIsNeitherSealedNorSetAside(t *testing.T) {
 	}
 	release()
 	must(t, i.Seal())
-	if f := i.Inspect(); f.Mark.Open || f.State != Current {
+	if f := i.Inspect(); f.Mark.Open || f.State != Intact {
 		t.Errorf("Inspect() = %+v; want a sealed, current image", f)
 	}
 }
 
-func TestReceiveOverwritesOnlyAnAncestor(t *testing.T) {
-	other := generation(6)
-	other.Disk = "8"
+func TestReceiveOverwritesOnlyEarlierData(t *testing.T) {
 	for _, c := range []struct {
-		name, command            string
-		want                     Want
-		created, aside, inTheWay bool
+		name, command           string
+		edit                    func(*Want)
+		created, aside, refused bool
 	}{
-		{name: "old", command: "true", want: generation(6)},
-		{name: "missing", command: `rm "$I"`, want: generation(6), created: true},
-		{name: "changed", command: `echo x > "$I"`, want: generation(6), created: true, aside: true},
-		{name: "another disk", command: "true", want: other, created: true, aside: true},
-		{name: "newer than the log", command: "true", want: generation(4), created: true, aside: true},
-		{name: "unmarked", command: `rm "$I.bumpless-mark"`, want: generation(6), inTheWay: true},
+		{name: "old"},
+		{name: "missing", command: `rm "$I"`, created: true},
+		{name: "changed", command: `echo x > "$I"`, created: true, aside: true},
+		{name: "another disk", edit: func(w *Want) { w.Guest.Disks.List[0].ID = "8" }, created: true, aside: true},
+		{name: "newer than the log", edit: func(w *Want) { w.Guest.Disks.Issued, w.Guest.Disks.Generation = 4, 4 },
+			created: true, aside: true},
+		{name: "given up", edit: func(w *Want) { w.Guest.Disks.Abandoned.To = 5 }, created: true, aside: true},
+		{name: "unmarked", command: `rm "$I.bumpless-mark"`, refused: true},
+		{name: "another site", edit: func(w *Want) { w.Site = "south" }, refused: true},
+		{name: "current", edit: func(w *Want) { w.Host = "host-a" }, refused: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			i := adopted(t, "qcow2")
-			sh(t, i, c.command)
+			w := want(i, "host-b", 6)
+			if sh(t, i, c.command); c.edit != nil {
+				c.edit(&w)
+			}
 			before, _ := os.ReadFile(i.Path)
-			_, created, err := i.Receive(t.Context(), c.want, "qemu-img")
-			if (err != nil) != c.inTheWay || created != c.created {
-				t.Fatalf("Receive() = %v, %v; want %v, and an error: %v", created, err, c.created, c.inTheWay)
+			_, created, err := i.Receive(t.Context(), w, "qemu-img")
+			if (err != nil) != c.refused || created != c.created {
+				t.Fatalf("Receive() = %v, %v; want %v, and an error: %v", created, err, c.created, c.refused)
 			}
 			kept := []string{i.Path}
-			if !c.inTheWay {
-				wantState(t, i, c.want, map[bool]State{true: Incomplete, false: Old}[created])
-				must(t, i.Complete(c.want.Identity))
-				wantState(t, i, c.want, Current)
-				kept, _ = filepath.Glob(asidePattern(i.Path))
+			if !c.refused {
+				if i.Inspect().Fault(w) == nil {
+					t.Error("Fault() = nil before the copy has finished")
+				}
+				must(t, i.Complete(w))
+				if f := i.Inspect().Fault(w); f != nil {
+					t.Errorf("Fault() = %v after the copy; want nil", f)
+				}
+				kept = i.SetAsideFiles()
 				records, err := i.store.Records()
 				if must(t, err); len(records) != 1+len(kept) || (len(kept) == 1) != c.aside {
 					t.Fatalf("set aside: %v, records %+v; want a file set aside: %v", kept, records, c.aside)
@@ -185,37 +206,63 @@ func TestReceiveOverwritesOnlyAnAncestor(t *testing.T) {
 	}
 }
 
-// A power cut can interrupt Install after it has written the next mark, and after it has renamed the image.
-func TestInterruptedInstallLeavesTheOldOrTheNewImage(t *testing.T) {
+// The next copy begins after a power cut has left the mark of a complete one. It is not finished.
+func TestUnfinishedCopyNeverCountsAsComplete(t *testing.T) {
 	i := adopted(t, "raw")
-	sh(t, i, `ln "$I" "$I.was"; cp "$I.bumpless-mark" "$I.wasmark"`)
-	file, err := i.Create(t.Context(), "qemu-img")
+	sh(t, i, `cp "$I.bumpless-mark" "$I.was"; rm "$I"`)
+	_, _, err := i.Receive(t.Context(), want(i, "host-b", 5), "qemu-img")
 	must(t, err)
-	must(t, i.Install(file, generation(6).Identity))
-	wantState(t, i, generation(6), Current)
+	for _, command := range []string{"true", `cp "$I.was" "$I.bumpless-mark"`} {
+		sh(t, i, command)
+		if _, err := i.Open(want(i, "host-a", 5)); err == nil {
+			t.Errorf("after %q: Open() = nil; want an error", command)
+		}
+	}
+}
 
-	sh(t, i, `mv "$I.bumpless-mark" "$I.bumpless-mark-next"; cp "$I.wasmark" "$I.bumpless-mark"`)
-	wantState(t, i, generation(6), Current)
-	sh(t, i, `mv "$I" "$I.new"; ln "$I.was" "$I"`)
-	wantState(t, i, generation(5), Current)
-	sh(t, i, `mv "$I.new" "$I"`)
-	must(t, i.Advance(Want{Identity: generation(7).Identity, Oldest: 6}))
-	wantState(t, i, generation(7), Current)
+// Both servers reach the same file, and the guest runs on it.
+func TestReceiveRefusesAnImageThatIsBeingWritten(t *testing.T) {
+	i := adopted(t, "raw")
+	c := exec.Command("qemu-io", "-f", "raw", i.Path)
+	in, err := c.StdinPipe()
+	must(t, err)
+	out, err := c.StdoutPipe()
+	must(t, err)
+	must(t, c.Start())
+	defer c.Wait()
+	defer in.Close()
+	_, err = out.Read(make([]byte, 1)) // the prompt
+	must(t, err)
+	if _, _, err := i.Receive(t.Context(), want(i, "host-b", 6), "qemu-img"); !errors.Is(err, ErrBusy) {
+		t.Errorf("Receive() = %v; want ErrBusy", err)
+	}
 }
 
 func TestLackOfRoomNamesTheDataThatWasSetAside(t *testing.T) {
 	i := adopted(t, "raw")
 	i.SizeMiB = 1 << 30
-	_, _, err := i.Receive(t.Context(), generation(4), "qemu-img")
+	_, _, err := i.Receive(t.Context(), want(i, "host-b", 4), "qemu-img")
 	if err == nil || !strings.Contains(err.Error(), "MiB are free") || !strings.Contains(err.Error(), "set aside") {
 		t.Errorf("Receive() = %v; want an error about free space and the data that was set aside", err)
+	}
+}
+
+func TestCopyOfASharedImageIsNotMarked(t *testing.T) {
+	i := absent(t, "raw")
+	sh(t, i, `truncate -s 2M "$I"; ln -s "$I" "$I.link"`)
+	must(t, MarkShared(i.Path, "north", "vm"))
+	sh(t, i, `echo x >> "$I"; cp -a "$I" "$I.2"; cp -a "$I.bumpless-mark" "$I.2.bumpless-mark"`)
+	for path, want := range map[string]bool{i.Path: true, i.Path + ".link": true, i.Path + ".2": false} {
+		if got := IsShared(path, "north"); got != want || IsShared(path, "south") {
+			t.Errorf("IsShared(%s) = %v; want %v, and only for its site", path, got, want)
+		}
 	}
 }
 
 func FuzzParse(f *testing.F) {
 	longest := strings.Repeat("n", 63)
 	b, err := Mark{
-		Identity: Identity{longest, longest, longest, 1<<64 - 1},
+		Identity: Identity{longest, longest, longest + strings.Repeat("1", 41), 1<<64 - 1},
 		File:     File{1<<64 - 1, 1<<63 - 1, 1<<63 - 1, 1 << 50, 1 << 50},
 	}.encode()
 	must(f, err)

@@ -37,7 +37,9 @@ func describe(f *os.File) (File, error) {
 }
 
 // same reports whether f and o describe the same inode. File systems reuse the numbers of deleted inodes.
-func (f File) same(o File) bool { return f.Inode == o.Inode && f.BornNs == o.BornNs }
+func (f File) same(o File) bool {
+	return f.Inode == o.Inode && (f.BornNs == o.BornNs || f.BornNs == 0 || o.BornNs == 0)
+}
 
 const guardBytes = 4096
 

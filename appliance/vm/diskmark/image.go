@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"bumpless/appliance/vm"
+	"bumpless/ha/replicated"
 )
 
 // Image is the image of a disk on this host. Its methods are safe for concurrent use. They block only on this image's
@@ -27,8 +28,6 @@ func (i Image) mark() string {
 	}
 	return i.Path + ".bumpless-mark"
 }
-
-func (i Image) nextMark() string { return i.mark() + "-next" }
 
 // UndoPath returns the path of the file that keeps the image's previous blocks during a resynchronisation. This package
 // only moves or removes that file when the image is set aside, replaced, adopted or deleted.
@@ -78,14 +77,7 @@ func (i Image) idle(a *access) error {
 
 // write replaces the image's mark.
 func (i Image) write(m Mark) error {
-	if f := i.inspect(); f.Mark.Site != "" {
-		if next, err := readMark(i.nextMark()); err == nil && next == f.Mark { // finish an interrupted Install
-			if err := rename(i.nextMark(), i.mark()); err != nil {
-				return err
-			}
-		}
-	}
-	if err := errors.Join(remove(i.nextMark()), os.MkdirAll(filepath.Dir(i.mark()), 0o700)); err != nil {
+	if err := os.MkdirAll(filepath.Dir(i.mark()), 0o700); err != nil {
 		return err
 	}
 	return writeMark(i.mark(), m)
@@ -113,27 +105,73 @@ func (i Image) open(m Mark) error {
 	return i.write(m)
 }
 
-// Open prepares a current image for writing, and gives it the generation of w. Call it before any program writes to
-// the image. Call release once that program has opened the image, or has ended. The error is a *Finding if the image
-// is not current.
+// identity returns the identity that w gives to the image.
+func (i Image) identity(w Want) Identity {
+	d := w.Guest.Disks
+	disk, _ := d.Find(i.Path) // a mark without an id cannot be written
+	return Identity{Site: w.Site, Guest: w.Guest.Name, Disk: disk.ID, Generation: max(d.Issued, d.Generation)}
+}
+
+// Open prepares the image for a start of its guest, and gives it the newest generation. Call release once the
+// hypervisor has opened the image, or has failed to. The error is a *replicated.DiskFault if the guest must not start
+// on the image.
 func (i Image) Open(w Want) (release func(), err error) {
 	a := i.lock()
 	defer a.Unlock()
-	if err := i.check(w).Err(); err != nil {
+	if err := i.stamp(w, true); err != nil {
 		return nil, err
-	}
-	if err := i.open(Mark{Identity: w.Identity, Complete: true}); err != nil {
-		return nil, fmt.Errorf("mark image %s: %w", i.Path, err)
 	}
 	return a.hold(), nil
 }
 
-// Modify is like Open, but accepts any image that matches its own mark, and keeps the mark's identity.
+// Advance gives the image the newest generation. The image may be in use. The error is as for Open.
+func (i Image) Advance(w Want) error {
+	defer i.lock().Unlock()
+	return i.stamp(w, false)
+}
+
+func (i Image) stamp(w Want, open bool) (err error) {
+	f := i.inspect()
+	if fault := f.Fault(w); fault != nil {
+		return fault
+	}
+	m, id := f.Mark, i.identity(w)
+	known := f.matches() && m.Site == id.Site && m.Disk == id.Disk
+	if known {
+		id.Generation = max(id.Generation, m.Generation) // a claim does not have the newest generation
+	} else if err = remove(i.UndoPath()); err == nil { // the cluster state has accepted a file that is new to this host
+		err = i.restrict()
+	}
+	m.Identity, m.Complete = id, true
+	switch {
+	case err != nil:
+	case open || !known:
+		err = i.open(m)
+	case m != f.Mark:
+		err = i.write(m)
+	}
+	if err != nil {
+		return fmt.Errorf("mark image %s: %w", i.Path, err)
+	}
+	return nil
+}
+
+// restrict gives the image mode 0600, unless it is a block device.
+func (i Image) restrict() error {
+	if device, err := vm.IsDevice(i.Path); device || err != nil {
+		return err
+	}
+	return os.Chmod(i.Path, mode)
+}
+
+// Modify prepares an image that matches its mark for writing, and keeps its identity. Call it, Open or Receive before
+// any program writes to an image. Call release once that program has opened the image, or has ended. The error is a
+// *Finding if the image does not match its mark.
 func (i Image) Modify() (release func(), err error) {
 	a := i.lock()
 	defer a.Unlock()
 	f := i.inspect()
-	if f.State != Current && f.State != Incomplete {
+	if !f.matches() {
 		return nil, &f
 	}
 	if err := i.open(f.Mark); err != nil {
@@ -142,64 +180,78 @@ func (i Image) Modify() (release func(), err error) {
 	return a.hold(), nil
 }
 
-// Advance gives a current image the generation of w. The image may be in use. The error is a *Finding if the image is
-// not current.
-func (i Image) Advance(w Want) error {
-	defer i.lock().Unlock()
-	f := i.check(w)
-	if f.State != Current || f.Mark.Identity == w.Identity {
-		return f.Err()
-	}
-	f.Mark.Identity = w.Identity
-	return i.write(f.Mark)
-}
-
-// Receive prepares the image as the target of a copy. Call release as for Open, and Complete when the copy has
+// Receive prepares the image as the target of a copy. Call release as for Modify, and Complete when the copy has
 // finished.
 //
-// An image of the same disk keeps its content, its generation and its completeness. The caller must keep an undo file
-// while it overwrites a complete image. A changed or diverged image is set aside. If there is then no image, Receive
-// creates an empty, incomplete one with the qemu-img at tool, and returns created = true. The error is a *Finding if an
-// unmarked or unreadable file is in the way.
+// An image with only earlier data keeps its content, its generation and its completeness. The caller must keep an undo
+// file while it overwrites a complete image. An image that may have other data is set aside. If there is then no image,
+// Receive creates an empty, incomplete one with the qemu-img at tool, and returns created = true. Receive never changes
+// the current data, or a file without a mark.
 func (i Image) Receive(ctx context.Context, w Want, tool string) (release func(), created bool, err error) {
 	a := i.lock()
 	defer a.Unlock()
-	f, err := i.makeWay(a, w)
+	f := i.inspect()
+	treatment, err := i.treatment(f, w)
 	if err != nil {
 		return nil, false, err
 	}
-	m := Mark{Identity: w.Identity}
-	if created = f.State == Missing; created {
-		var file string
-		if file, err = i.Create(ctx, tool); err == nil {
-			err = i.install(file, m)
-		}
-	} else if f.Mark.Site != "" {
+	if a.writers == 0 && i.isWritten() {
+		return nil, false, fmt.Errorf("image %s on host %s %w: if the servers share its storage, it needs `kind: shared`",
+			i.Path, w.Host, ErrBusy)
+	}
+	m := Mark{Identity: i.identity(w)}
+	switch treatment {
+	case replicated.Resynchronise:
 		m = f.Mark
+	case replicated.SetAside:
+		reason := "it may have data that the guest's current disk lacks"
+		if f.State == Changed {
+			reason = "it " + f.Detail
+		}
+		_, err = i.setAside(a, f.Mark.Guest, reason)
+	}
+	if created = treatment != replicated.Resynchronise; created && err == nil {
+		err = i.create(ctx, m, tool)
 	}
 	if err == nil {
 		err = i.open(m)
 	}
 	if err != nil {
-		return nil, false, fmt.Errorf("prepare image %s: %w", i.Path, err)
+		return nil, false, fmt.Errorf("prepare image %s on host %s: %w", i.Path, w.Host, err)
 	}
 	return a.hold(), created, nil
 }
 
-// makeWay sets the image aside if it has data that the disk w lacks. It returns the state of what is at the path then,
-// which may be overwritten.
-func (i Image) makeWay(a *access, w Want) (Finding, error) {
-	switch f := i.check(w); {
-	case f.State == Unmarked && i.isBlankDevice():
-		return f, nil
-	case f.State == Unmarked || f.State == Unreadable:
-		return f, &f
-	case f.State == Changed || f.State == Diverged:
-		_, err := i.setAside(a, w.Guest, "it "+f.Detail)
-		return Finding{Path: i.Path, State: Missing}, err
+// MayReceive returns the error with which Receive would refuse to replace the image, or nil. It changes nothing.
+func (i Image) MayReceive(w Want) error {
+	_, err := i.treatment(i.Inspect(), w)
+	return err
+}
+
+func (i Image) treatment(f Finding, w Want) (replicated.Treatment, error) {
+	switch t := w.Guest.MayOverwrite(w.Host, i.Path, f.Image(w.Site)); {
+	case t == replicated.KeepCurrent:
+		return t, fmt.Errorf("image %s on host %s has the current data of guest %s", i.Path, w.Host, w.Guest.Name)
+	case f.State == Unreadable:
+		return t, &f
+	case t != replicated.Resynchronise && i.isBlankDevice():
+		return replicated.Create, nil
+	case t == replicated.KeepUnmarked:
+		return t, fmt.Errorf("the file %s on host %s is not an image of this site, and is never overwritten: "+
+			"remove it, or run `bumpless disk set-aside %s %s`", i.Path, w.Host, w.Guest.Name, w.Host)
 	default:
-		return f, nil
+		return t, nil
 	}
+}
+
+// isWritten reports whether a QEMU program has the image open for writing.
+func (i Image) isWritten() bool {
+	f, err := os.Open(i.Path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return vm.IsWritten(f)
 }
 
 // isBlankDevice reports whether the image is a block device whose first MiB has only zeros.
@@ -217,68 +269,46 @@ func (i Image) isBlankDevice() bool {
 	return err == nil && strings.Trim(string(b), "\x00") == ""
 }
 
-// Complete records that a copy has made the image equal to the generation of id. The image may be in use. The caller
-// must have flushed the data. The error is a *Finding if the image is not of that disk, or was changed.
-func (i Image) Complete(id Identity) error {
+// Complete records that a copy has made the image equal to the current data, and gives it the newest generation. The
+// image may be in use. The caller must have flushed the data. The error is a *Finding if the image has been changed or
+// replaced since Receive.
+func (i Image) Complete(w Want) error {
 	defer i.lock().Unlock()
-	f := i.check(Want{Identity: id})
-	if f.State != Current && f.State != Incomplete {
+	f, id := i.inspect(), i.identity(w)
+	if !f.matches() {
 		return &f
+	}
+	if f.Mark.Disk != id.Disk {
+		return &Finding{Path: i.Path, State: Changed, Mark: f.Mark, Detail: "belongs to another disk"}
 	}
 	f.Mark.Identity, f.Mark.Complete = id, true
 	return i.write(f.Mark)
 }
 
 // Seal records the final state of an image that is no longer written. It does nothing if the image is in use, sealed
-// or not intact. The caller must know that the guest has no instance on this host, because an instance that waits for
+// or changed. The caller must know that the guest has no instance on this host, because an instance that waits for
 // a move holds no lock.
 func (i Image) Seal() error {
 	a := i.lock()
 	defer a.Unlock()
-	f := i.inspect()
-	if !f.Mark.Open || f.State != Current && f.State != Incomplete || i.idle(a) != nil {
+	found := i.inspect()
+	m := found.Mark
+	if !m.Open || !found.matches() || m.Disk == sharedID || i.idle(a) != nil {
 		return nil
 	}
-	m, err := sealed(i.Path, f.Mark)
+	f, err := os.Open(i.Path)
 	if err != nil {
 		return err
 	}
-	return i.write(m)
-}
-
-// sealed flushes the file at path, and returns m as its sealed mark.
-func sealed(path string, m Mark) (Mark, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return m, err
-	}
 	defer f.Close()
 	if err := f.Sync(); err != nil {
-		return m, err
+		return err
+	}
+	if m.File, err = describe(f); err != nil {
+		return err
 	}
 	m.Open = false
-	m.File, err = describe(f)
-	return m, err
-}
-
-// Adopt declares the file at the image's path to be the complete data of id, whatever its mark is. It also gives the
-// file mode 0600.
-func (i Image) Adopt(id Identity) error {
-	defer i.lock().Unlock()
-	m, err := sealed(i.Path, Mark{Identity: id, Complete: true})
-	if err == nil && m.File != (File{}) {
-		err = os.Chmod(i.Path, mode)
-	}
-	if err == nil {
-		err = errors.Join(i.store.remember(Record{Path: i.Path, Guest: id.Guest}), remove(i.UndoPath()))
-	}
-	if err == nil {
-		err = i.write(m)
-	}
-	if err != nil {
-		return fmt.Errorf("mark image %s: %w", i.Path, err)
-	}
-	return nil
+	return i.write(m)
 }
 
 // Scratch creates an empty file with mode 0600 beside the image, and returns its path. qemu-img keeps the mode of an
@@ -290,7 +320,7 @@ func (i Image) Scratch() (string, error) {
 		return "", err
 	}
 	if err := vm.Fits(vm.Disk{Path: path, SizeMiB: i.SizeMiB}); err != nil {
-		if aside, _ := filepath.Glob(asidePattern(i.Path)); len(aside) > 0 { // the pattern is valid
+		if len(i.SetAsideFiles()) > 0 {
 			err = fmt.Errorf("%w; data that was set aside takes up space there: see `bumpless disk list`", err)
 		}
 		return "", err
@@ -302,66 +332,64 @@ func (i Image) Scratch() (string, error) {
 	return path, f.Close()
 }
 
-// Create is like Scratch, but the file is an empty, sparse image of the disk's format and size. tool is the path of
-// qemu-img.
-func (i Image) Create(ctx context.Context, tool string) (string, error) {
+// create creates an empty, sparse image with the mark m. The mark comes first, because a file without one is never
+// replaced.
+func (i Image) create(ctx context.Context, m Mark, tool string) error {
+	if device, _ := vm.IsDevice(i.Path); device { // an error means that it is none
+		return nil
+	}
 	path, err := i.Scratch()
 	if err != nil {
-		return "", err
-	}
-	if i.Format != qcow2 {
-		return path, os.Truncate(path, int64(i.SizeMiB)<<20)
-	}
-	create := exec.CommandContext(ctx, tool, "create", "-q", "-f", qcow2, path, fmt.Sprintf("%dM", i.SizeMiB))
-	if out, err := create.CombinedOutput(); err != nil {
-		return "", errors.Join(fmt.Errorf("qemu-img create: %w: %.200s", err, out), remove(path))
-	}
-	return path, nil
-}
-
-// Install atomically replaces the image with file, which is in the same directory and has the complete data of id. It
-// treats the previous image as Receive does. The new mark is open, so a program may still be writing to file.
-func (i Image) Install(file string, id Identity) error {
-	a := i.lock()
-	defer a.Unlock()
-	if device, _ := vm.IsDevice(i.Path); device { // an error means that it is none
-		return fmt.Errorf("disk %s is a block device, which cannot be replaced by a file", i.Path)
-	}
-	if _, err := i.makeWay(a, Want{Identity: id}); err != nil {
 		return err
 	}
-	if err := i.install(file, Mark{Identity: id, Complete: true}); err != nil {
-		return fmt.Errorf("replace image %s: %w", i.Path, err)
-	}
-	return nil
-}
-
-func (i Image) install(file string, m Mark) error {
-	f, err := os.OpenFile(file, os.O_RDWR, 0)
+	defer os.Remove(path)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	m.Open = true
-	if m.File, err = i.guard(f); err != nil {
+	create := exec.CommandContext(ctx, tool, "create", "-q", "-f", qcow2, path, fmt.Sprintf("%dM", i.SizeMiB))
+	if i.Format != qcow2 {
+		err = f.Truncate(int64(i.SizeMiB) << 20)
+	} else if out, failed := create.CombinedOutput(); failed != nil {
+		err = fmt.Errorf("qemu-img create: %w: %.200s", failed, out)
+	}
+	if err != nil {
 		return err
 	}
-	// The previous image may depend on the next mark, and is complete only with its undo file.
-	if was := i.inspect().Mark; was.Site != "" {
-		if _, err := os.Stat(i.UndoPath()); err == nil {
-			was.Complete = false
-		}
-		if err := i.write(was); err != nil {
-			return err
-		}
+	m.Open = true
+	if m.File, err = describe(f); err != nil {
+		return err
 	}
-	err = errors.Join(f.Chmod(mode), remove(i.UndoPath()), i.store.remember(Record{Path: i.Path, Guest: m.Guest}),
-		writeMark(i.nextMark(), m))
+	if err := errors.Join(f.Sync(), remove(i.UndoPath()), i.write(m)); err != nil {
+		return err
+	}
+	return rename(path, i.Path)
+}
+
+// Replace renames file, which is in the image's directory, to the image's path. It first sets aside any file that is
+// there; see SetAside for guest and reason. The new image has no mark until the cluster state accepts it. file may be one
+// that was set aside.
+func (i Image) Replace(file, guest, reason string) error {
+	a := i.lock()
+	defer a.Unlock()
+	f, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if _, err = os.Lstat(i.Path); errors.Is(err, os.ErrNotExist) {
+		err = i.forget()
+	} else {
+		_, err = i.setAside(a, guest, reason)
+	}
 	if err == nil {
 		err = rename(file, i.Path)
 	}
 	if err != nil {
 		return err
 	}
-	return rename(i.nextMark(), i.mark())
+	return i.store.Image(vm.Disk{Path: file}).forget()
 }

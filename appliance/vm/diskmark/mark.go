@@ -16,7 +16,7 @@ import (
 type Identity struct {
 	Site  string `json:"site"`
 	Guest string `json:"guest"`
-	// Disk is the disk's id in the cluster state. Within one id, a later generation descends from every earlier one.
+	// Disk is the disk's id in the cluster state.
 	Disk       string `json:"disk"`
 	Generation uint64 `json:"generation"`
 }

@@ -85,9 +85,11 @@ const asideInfix = ".bumpless-aside-"
 
 var globSpecial = regexp.MustCompile(`[*?[\\]`)
 
-// asidePattern returns the pattern of the files that were set aside from path.
-func asidePattern(path string) string {
-	return globSpecial.ReplaceAllString(path, `\$0`) + asideInfix + "*[0-9Z]"
+// SetAsideFiles returns the files that were set aside from the image's path. Unlike Store.Records, it also finds them
+// after the loss of the state directory.
+func (i Image) SetAsideFiles() []string {
+	list, _ := filepath.Glob(globSpecial.ReplaceAllString(i.Path, `\$0`) + asideInfix + "*[0-9Z]") // the pattern is valid
+	return list
 }
 
 // SetAside renames the file at the image's path and its mark, and returns the file's record. reason completes the
@@ -103,7 +105,7 @@ func (i Image) setAside(a *access, guest, reason string) (Record, error) {
 		return Record{}, err
 	} else if device {
 		return Record{}, fmt.Errorf("block device %s cannot be set aside: copy its data elsewhere, "+
-			"then release it with `bumpless disk delete`", i.Path)
+			"then erase it with `blkdiscard --zeroout`", i.Path)
 	}
 	if err := i.idle(a); err != nil {
 		return Record{}, err
@@ -133,9 +135,9 @@ func (i Image) setAside(a *access, guest, reason string) (Record, error) {
 	return r, i.forget()
 }
 
-// forget removes the mark and the record of an image.
+// forget removes the mark, the undo file and the record of an image.
 func (i Image) forget() error {
-	return errors.Join(remove(i.nextMark()), remove(i.mark()), remove(i.store.file(i.Path)+".json"))
+	return errors.Join(remove(i.mark()), remove(i.UndoPath()), remove(i.store.file(i.Path)+".json"))
 }
 
 // Delete deletes the file at the image's path, its mark and its record. It does not erase a block device. The caller
@@ -147,7 +149,7 @@ func (i Image) Delete() error {
 		return err
 	}
 	if device, _ := vm.IsDevice(i.Path); !device { // an error means that it is none
-		if err := errors.Join(remove(i.Path), remove(i.Path+".bumpless-new"), remove(i.UndoPath())); err != nil {
+		if err := errors.Join(remove(i.Path), remove(i.Path+".bumpless-new")); err != nil {
 			return err
 		}
 	}

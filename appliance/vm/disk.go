@@ -47,6 +47,23 @@ const (
 // Node returns the name of the QEMU block node for the i-th disk. Both ends of a move use the same name.
 func Node(i int) string { return fmt.Sprintf("d%d", i) }
 
+// DataNode returns the name of the block node below Node(i), which reads the image's format.
+func DataNode(i int) string { return Node(i) + "-data" }
+
+// TopNode returns QEMU's options for Node(i), which passes every request on to the node named child. The child is
+// DataNode(i), except while a backup has put a filter between the two. Such a filter cannot be above Node(i), because
+// QEMU starts mirrors and takes snapshots only on a node that has no parent.
+func (d Disk) TopNode(i int, child string) map[string]any {
+	return map[string]any{
+		"driver":    "raw",
+		"node-name": Node(i),
+		"cache":     map[string]bool{"direct": true, "no-flush": false},
+		"discard":   "unmap",
+		"read-only": d.ReadOnly,
+		"file":      child,
+	}
+}
+
 // LocalNodes returns the block nodes of the local disks, whose content a move must transfer.
 func (s Spec) LocalNodes() (nodes []string) {
 	for i, d := range s.Disks {

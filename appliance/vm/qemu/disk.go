@@ -71,21 +71,23 @@ func diskArguments(i int, d vm.Disk) ([]string, error) {
 	}
 	cache := map[string]bool{"direct": true, "no-flush": false}
 	file["cache"], file["discard"] = cache, "unmap"
-	format := map[string]any{
-		"driver":    d.Format,
-		"node-name": vm.Node(i),
-		"cache":     cache,
-		"discard":   "unmap",
-		"file":      file,
+	file["read-only"] = d.ReadOnly
+	data := file
+	if d.Format != "raw" {
+		data = map[string]any{
+			"driver": d.Format, "cache": cache, "discard": "unmap", "read-only": d.ReadOnly, "file": file,
+		}
 	}
-	if d.ReadOnly {
-		file["read-only"], format["read-only"] = true, true
+	data["node-name"] = vm.DataNode(i)
+	var words []string
+	for _, options := range []map[string]any{data, d.TopNode(i, vm.DataNode(i))} {
+		node, err := json.Marshal(options)
+		if err != nil {
+			return nil, fmt.Errorf("describe disk %s: %w", d.Path, err)
+		}
+		words = append(words, "-blockdev", string(node))
 	}
-	node, err := json.Marshal(format)
-	if err != nil {
-		return nil, fmt.Errorf("describe disk %s: %w", d.Path, err)
-	}
-	return []string{"-blockdev", string(node)}, nil
+	return words, nil
 }
 
 // protocolNode returns the options of the QEMU block node that accesses the file, block device or Ceph image.

@@ -26,8 +26,11 @@ func TestDiskIsLockedAndReportsErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{"-blockdev",
-		`{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":{"cache":{"direct":true,"no-flush":false},` +
-			`"discard":"unmap","driver":"file","filename":"` + path + `","locking":"on"},"node-name":"d0"}`,
+		`{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"file","filename":"` + path +
+			`","locking":"on","node-name":"d0-data","read-only":false}`,
+		"-blockdev",
+		`{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":"d0-data",` +
+			`"node-name":"d0","read-only":false}`,
 		"-device", "virtio-blk-pci,id=disk0,drive=d0,werror=report,rerror=report"}
 	if i := slices.Index(words, want[0]); i < 0 || !slices.Equal(words[i:min(i+len(want), len(words))], want) {
 		t.Errorf("arguments() = %q; want them to contain %q", words, want)
@@ -40,8 +43,8 @@ func TestCephDiskUsesRBDDriver(t *testing.T) {
 		Format: "raw",
 		Ceph:   &rbd.Image{Pool: "vms", Name: "scada"},
 	})
-	const want = `{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"raw","file":{"cache":{"direct":true,"no-flush":false},` +
-		`"discard":"unmap","driver":"rbd","image":"scada","pool":"vms"},"node-name":"d0"}`
+	const want = `{"cache":{"direct":true,"no-flush":false},"discard":"unmap","driver":"rbd","image":"scada",` +
+		`"node-name":"d0-data","pool":"vms","read-only":false}`
 	if err != nil || words[1] != want {
 		t.Errorf("diskArguments() = %q, %v; want %s", words, err, want)
 	}
@@ -66,8 +69,8 @@ func TestAReadOnlyDiskIsReadOnlyInBothNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(words[1], `"read-only":true`); n != 2 {
-		t.Errorf("%s: read-only in %d nodes; want in format and file", words[1], n)
+	if n := strings.Count(strings.Join(words, " "), `"read-only":true`); n != 2 {
+		t.Errorf("%s: read-only in %d nodes; want in format and file", words, n)
 	}
 }
 

@@ -182,6 +182,15 @@ func (c *Client) SendFD(ctx context.Context, name string, fd int) error {
 	return c.execute(ctx, "getfd", map[string]string{"fdname": name}, nil, fd)
 }
 
+// AddFD passes a file descriptor to QEMU, and returns the ID of its new set. QEMU can open it as /dev/fdset/ID.
+func (c *Client) AddFD(ctx context.Context, fd int) (int, error) {
+	var added struct {
+		Set int `json:"fdset-id"`
+	}
+	err := c.execute(ctx, "add-fd", nil, &added, fd)
+	return added.Set, err
+}
+
 func (c *Client) execute(ctx context.Context, command string, arguments, result any, fd int) error {
 	request := map[string]any{"execute": command}
 	if arguments != nil {

@@ -1,5 +1,5 @@
 // Package audit stores signed evidence of what a site did. There is one record for each planned move, drain,
-// evacuation, failover and drill, including the measurements from the station bus.
+// evacuation, failover, start without a quorum and drill, including the measurements from the station bus.
 //
 //	record.go     the content of a record
 //	verdict.go    the limits, and the one function that computes a verdict
@@ -41,6 +41,7 @@ const (
 	Failover   Kind = "failover"   // a guest was restarted because its instance was lost
 	Drill      Kind = "drill"
 	Forced     Kind = "forced" // an ENGINEER interrupted a guest although no partner was able to trip
+	Start      Kind = "start"  // a host started a guest without a quorum
 	Note       Kind = "note"   // a user's comment on another record
 )
 

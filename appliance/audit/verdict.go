@@ -96,10 +96,11 @@ func onBus(guest string, blackout Limit) []Limit {
 }
 
 // Evaluate returns r with the Result of each limit and with its verdict. It is the only source of verdicts, and
-// depends only on the record's kind, outcome, limits, hosts, measurements and stops. Note and Forced have no verdict.
+// depends only on the record's kind, outcome, limits, hosts, measurements and stops. Note, Forced and Start have no
+// verdict.
 func (r Record) Evaluate() Record {
 	r.Limits, r.Verdict, r.VerdictReason = slices.Clone(r.Limits), "", ""
-	if r.Kind == Note || r.Kind == Forced {
+	if r.Kind == Note || r.Kind == Forced || r.Kind == Start {
 		return r
 	}
 	reasons := map[Verdict][]string{}

@@ -11,7 +11,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// event is a move, drain, failover or use of --force that needs a record. Its times are on the clock of clock.Now.
+// event is a move, drain, failover, start without a quorum or use of --force that needs a record. Its times are on the
+// clock of clock.Now.
 type event struct {
 	key   string // identifies the event on every host
 	kind  audit.Kind
@@ -32,6 +33,7 @@ type event struct {
 	from          uint64            // Raft index of the first entry about the event
 	move          replicated.Move   // set for a move
 	moves         []replicated.Move // for a drain, the moves that have stopped a guest
+	start         replicated.Event  // for a start without a quorum, the host's report
 	to, lostHost  string            // for a failover, the guest's new host and its failed host
 }
 
@@ -58,7 +60,8 @@ type beginning struct {
 	moves    []replicated.Move // the finished moves that have stopped one of those guests
 }
 
-// update returns the events that have finished since the previous state. The first state produces no events.
+// update returns the events that have finished since the previous state. The first state produces no events, except
+// for starts without a quorum: after a blackout, no daemon may have seen the state before such a start was reported.
 func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	if !w.begun {
 		w.last = now
@@ -74,6 +77,7 @@ func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 	if !w.begun {
 		list = nil
 	}
+	list = append(list, w.adopted(s, now)...)
 	for i := range list {
 		list[i].index, list[i].after = s.Index, places(s)
 		for _, x := range s.Events { // the same state may already contain a later command
@@ -197,6 +201,26 @@ func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) 
 					to:       g.Owner,
 				})
 			}
+		}
+	}
+	return list
+}
+
+// adopted returns an event for each start without a quorum that a host has reported.
+func (w *watch) adopted(s replicated.State, now time.Duration) (list []event) {
+	for _, e := range s.Events {
+		if e.Kind == replicated.EventGuestAdopted && e.Index > w.index {
+			list = append(list, event{
+				key:   fmt.Sprintf("adopt %s %d %d", e.Guest, e.Index, e.By.AtMs),
+				kind:  audit.Start,
+				since: now,
+				began: now,
+				ended: now,
+				by:    e.By,
+				cause: e.Cause,
+				hosts: []string{e.Host},
+				start: e,
+			})
 		}
 	}
 	return list

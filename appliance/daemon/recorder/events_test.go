@@ -175,3 +175,19 @@ func TestUseOfForceIsRecordedOnce(t *testing.T) {
 		t.Errorf("the events are %+v; want one, with the text of the override", events)
 	}
 }
+
+func TestStartWithoutAQuorumIsRecordedOnce(t *testing.T) {
+	adopted := func(s *replicated.State) {
+		s.Events = []replicated.Event{{Index: 5, Kind: replicated.EventGuestAdopted, Guest: "g", Host: "a"}}
+	}
+	for _, restarted := range []bool{false, true} {
+		var w watch
+		if !restarted {
+			w.update(site(4, "a", 1), 0)
+		}
+		events := slices.Concat(w.update(site(5, "a", 1, adopted), 1), w.update(site(6, "a", 1, adopted), 2))
+		if len(events) != 1 || events[0].kind != audit.Start || events[0].start.Guest != "g" {
+			t.Errorf("daemon restarted: %v: the events are %+v; want one start of g", restarted, events)
+		}
+	}
+}

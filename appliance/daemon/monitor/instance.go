@@ -34,6 +34,11 @@ type instance struct {
 	taps      map[string]time.Duration // by network interface: for how long the guest is known to have sent nothing
 	silentAt  time.Duration            // when the current silence was first seen; 0 if there is none
 	excusedAt time.Duration            // when the guest's silence could last be explained by something outside the guest
+	// excused is true if something outside the guest, such as its test mode, explains its silence or would explain a
+	// silence that began now. It is stored in the instance's directory. inherited is true if an earlier daemon stored
+	// it, and this daemon has seen no sign of life that could revise it.
+	excused, inherited bool
+	stored             bool // the value of excused in the instance's directory
 }
 
 // signs are the signs of life of an instance at one moment.
@@ -111,6 +116,12 @@ func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time
 	}
 	in.booting = in.booting && now-in.bootedAt < def.BootTimeout()
 
+	seen := slices.ContainsFunc(s.streams, func(r deadline.Result) bool { return r.Frames > 0 })
+	in.inherited = in.inherited && !in.alive && !seen
+	in.excused = in.inherited || slices.ContainsFunc(s.streams, func(r deadline.Result) bool {
+		return r.Flaw == deadline.InTest || r.Flaw == deadline.Simulated
+	})
+
 	detail, quiet := in.silence(def, s)
 	if detail == "" {
 		in.silentAt = 0
@@ -119,10 +130,7 @@ func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time
 	if in.silentAt == 0 {
 		in.silentAt = now
 	}
-	inTest := slices.ContainsFunc(s.streams, func(r deadline.Result) bool {
-		return r.Flaw == deadline.InTest || r.Flaw == deadline.Simulated
-	})
-	if inTest || s.inputsFailed(now-in.silentAt) {
+	if in.excused = in.excused || s.inputsFailed(now-in.silentAt); in.excused {
 		in.excusedAt = now
 	}
 	if !in.alive && now-in.watchedAt < def.BootTimeout() {

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -72,6 +73,47 @@ func TestFrameOfThePreviousInstanceDoesNotEndABoot(t *testing.T) {
 		in.update(c, def, signs{streams: []deadline.Result{last}}, time.Hour+time.Second)
 		if got, want := in.isBooting(), age > time.Second; got != want {
 			t.Errorf("isBooting() 1 s after the start, with a frame of %v ago = %v; want %v", age, got, want)
+		}
+	}
+}
+
+func TestRestartedDaemonRemembersWhyAGuestIsSilent(t *testing.T) {
+	c := agent.Observed{Guest: "main1", Epoch: 1, Status: agent.Running}
+	def := config.Guest{MAC: "02:00:00:00:00:01", Streams: []config.Stream{{GOOSE: "trip"}}}
+	file, now := excuseFile(filepath.Join(t.TempDir(), "excused")), time.Hour
+	// restarts starts a daemon that sees the results an hour apart, and reports whether it would restart the guest.
+	restarts := func(inputsFailed bool, results ...deadline.Result) bool {
+		in := newInstance(c, def, true, 0, now)
+		in.adopted, in.taps["tap0"] = true, time.Hour
+		file.load(in)
+		var o *agent.SilenceObserved
+		for _, r := range results {
+			now += time.Hour
+			s := signs{streams: []deadline.Result{r}, inputsFailed: func(time.Duration) bool { return inputsFailed }}
+			o = in.update(c, def, s, now)
+			file.store(in)
+		}
+		return o != nil && o.Quiet > 0
+	}
+	onTime, inTest := deadline.Result{Frames: 1}, deadline.Result{Frames: 1, Flaw: deadline.InTest}
+	unheard := deadline.Result{State: deadline.Lost, Why: "lost", Overdue: true, For: time.Hour}
+	lost := unheard
+	lost.Frames = 1
+	for _, step := range []struct {
+		name      string
+		got, want bool
+	}{
+		{"a hung guest", restarts(false, unheard), true},
+		{"the test begins", restarts(false, inTest), false},
+		{"silent in test mode", restarts(false, unheard), false},
+		{"another restart of the daemon", restarts(false, unheard), false},
+		{"the test ends, and the guest hangs", restarts(false, onTime, lost), true},
+		{"it still hangs", restarts(false, unheard), true},
+		{"its merging unit fails", restarts(true, onTime, lost), false},
+		{"silent without its merging unit", restarts(false, unheard), false},
+	} {
+		if step.got != step.want {
+			t.Errorf("%s: the guest is restarted: %v; want %v", step.name, step.got, step.want)
 		}
 	}
 }

@@ -31,6 +31,7 @@ func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
 	arrived := m.ID != "" && (moved || m.Phase != replicated.Finished)
 	in := newInstance(c, def, !arrived, startedAt, now)
 	in.adopted = startedAt < s.began
+	s.excuseFile(c).load(in)
 	s.instances[c.Guest] = in
 	return in
 }
@@ -64,6 +65,7 @@ func (s *Supervisor) silences() (list []agent.SilenceObserved) {
 		if silence := in.update(c, def, signs, clock.Now()); silence != nil {
 			list = append(list, *silence)
 		}
+		s.excuseFile(c).store(in)
 	}
 	return list
 }

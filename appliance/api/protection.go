@@ -41,6 +41,9 @@ func (g GroupStatus) String() string {
 	if g.Reason != "" {
 		text += ": " + g.Reason
 	}
+	if len(g.Unsupervised) > 0 {
+		text += "; unsupervised: " + strings.Join(g.Unsupervised, ", ")
+	}
 	return text
 }
 

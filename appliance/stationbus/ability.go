@@ -114,6 +114,12 @@ func (e Evidence) Ability(guest string) Ability {
 	return e.running(def, host, instance, unproved)
 }
 
+// Unsupervised reports whether the guest has neither streams nor a heartbeat, so that its hang would go unnoticed.
+func (e Evidence) Unsupervised(guest string) bool {
+	def := e.definition(guest)
+	return !def.Publishes() && def.HeartbeatMs == 0
+}
+
 // running returns the Ability of a guest whose instance runs on host, or is not known to have stopped.
 func (e Evidence) running(def config.Guest, host string, instance api.GuestReport, unproved string) Ability {
 	var blackout time.Duration

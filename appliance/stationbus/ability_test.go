@@ -277,3 +277,21 @@ func TestGateKeepsAnImpairedLastProtection(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusAndGateNameAnUnsupervisedPartner(t *testing.T) {
+	b := newBay()
+	b.Guests[slices.IndexFunc(b.Guests, func(g config.Guest) bool { return g.Name == "main2" })].Streams = nil
+	if got, want := b.Groups()[0].String(), "bay-1: PROTECTED (2 of 2); unsupervised: main2"; got != want {
+		t.Errorf("Groups() = %q; want %q", got, want)
+	}
+	for guest, want := range map[string][]string{"main1": {"main2"}, "main2": nil} {
+		c := replicated.Command{
+			SetPower:     &replicated.SetPower{Guest: guest, To: replicated.PowerOff},
+			Observations: new(b.Observations(time.Second)),
+		}
+		_, refusal := b.State.Gate(c)
+		if got := b.State.Unsupervised(c); refusal != nil || !slices.Equal(got, want) {
+			t.Errorf("stop %s: Gate() = %v, Unsupervised() = %q; want no refusal, and %q", guest, refusal, got, want)
+		}
+	}
+}

@@ -72,6 +72,7 @@ func (e Evidence) Observations(maxAge time.Duration) replicated.Observations {
 		o.Guests[name] = replicated.Ability{
 			Obstacle:         replicated.Clip(a.Obstacle()),
 			Unable:           !mayTrip,
+			Unsupervised:     e.Unsupervised(name),
 			External:         external,
 			ExternalObstacle: replicated.Clip(relay.Obstacle()),
 		}

@@ -70,9 +70,9 @@ func (e Evidence) group(name string, members []member) api.GroupStatus {
 	g := api.GroupStatus{Name: name, State: api.GroupUnprotected, Members: len(members)}
 	var problems []string
 	for _, m := range members {
-		if def := e.definition(m.guest); !m.external {
+		if !m.external {
 			g.Guests = append(g.Guests, m.guest)
-			if !def.Publishes() && def.HeartbeatMs == 0 {
+			if e.Unsupervised(m.guest) {
 				g.Unsupervised = append(g.Unsupervised, m.guest)
 			}
 		}

@@ -121,6 +121,8 @@ type Guest struct {
 	Replicated bool
 	// Unable is the reason why the guest is not able to trip, or "" if it is.
 	Unable string
+	// Unsupervised is true if nothing shows whether the guest works. It counts as able to trip while it runs.
+	Unsupervised bool
 	// Outside is true if the guest's redundant partner is a relay outside the site. OutsideUnable is the reason why
 	// that relay cannot be relied on to trip, or "".
 	Outside       bool

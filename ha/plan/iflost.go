@@ -33,6 +33,8 @@ type Fate struct {
 	WithinS int `json:"within_s,omitempty"`
 	// Partner names the redundant protection that can still trip the breaker while this guest is down.
 	Partner string `json:"partner,omitempty"`
+	// PartnerUnsupervised is true if Partner is only known to run.
+	PartnerUnsupervised bool `json:"partner_unsupervised,omitempty"`
 	// Gap classifies why the outcome for this guest is not acceptable. It is "" if the outcome is acceptable.
 	Gap Gap `json:"gap,omitempty"`
 	// Reason explains why the guest does not restart, or why its restart is not enough.
@@ -217,8 +219,8 @@ func (s *site) cover(fate *Fate, loss Loss) {
 			problems = append(problems, fmt.Sprintf("its partner %s is not able to trip (%s)", o.Name, o.Unable))
 		case !runs:
 			problems = append(problems, fmt.Sprintf("its partner %s would be down too", o.Name))
-		case fate.Partner == "":
-			fate.Partner = o.Name
+		case fate.Partner == "" || fate.PartnerUnsupervised && !o.Unsupervised:
+			fate.Partner, fate.PartnerUnsupervised = o.Name, o.Unsupervised
 		}
 	}
 	switch {
@@ -247,6 +249,9 @@ func (f Fate) String() string {
 	case AlreadyDown:
 		return f.Guest + " is down already"
 	case Covered:
+		if f.PartnerUnsupervised {
+			return fmt.Sprintf("%s stops, but its partner %s runs (unsupervised)", f.Guest, f.Partner)
+		}
 		return fmt.Sprintf("%s stops, but its partner %s is able to trip", f.Guest, f.Partner)
 	case StaysDown:
 		return f.Guest + " stays down, because " + f.Reason

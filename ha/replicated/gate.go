@@ -28,6 +28,8 @@ type Ability struct {
 	Obstacle string `json:"obstacle,omitempty"`
 	// Unable is true if the guest is known to be unable to trip. Interrupting it then takes no protection away.
 	Unable bool `json:"unable,omitempty"`
+	// Unsupervised is true if nothing shows whether the guest works. It counts as able to trip while it runs.
+	Unsupervised bool `json:"unsupervised,omitempty"`
 	// External is true if the guest's redundant partner is a relay outside the site. ExternalObstacle explains why that
 	// relay cannot be relied on to trip, or is "".
 	External         bool   `json:"external,omitempty"`
@@ -144,6 +146,32 @@ func (s State) Gate(c Command) (*Override, *Refusal) {
 		return nil, refuse(code, "cannot %s, because %s; see `bumpless status`; an %s may pass --force to accept that",
 			i.action, text, roleMayForce)
 	}
+}
+
+// Unsupervised returns the partners on which Gate relies for command c although they are only known to run.
+func (s State) Unsupervised(c Command) (partners []string) {
+	if c.Observations == nil {
+		return nil
+	}
+	i, proved := s.interruption(c), Observations{Index: c.Observations.Index, Guests: map[string]Ability{}}
+	for name, a := range c.Observations.Guests {
+		if a.Unsupervised {
+			a.Obstacle = "it is unsupervised"
+		}
+		proved.Guests[name] = a
+	}
+	for _, name := range i.guests {
+		g := s.Guests[name]
+		if s.unprotected(g, i, c.Observations) != nil || s.unprotected(g, i, &proved) == nil {
+			continue
+		}
+		for _, p := range s.partners(g) {
+			if c.Observations.of(p).Unsupervised && !slices.Contains(partners, p.Name) {
+				partners = append(partners, p.Name)
+			}
+		}
+	}
+	return partners
 }
 
 // mayForce returns a refusal if c.Force is set and the user may not use it.

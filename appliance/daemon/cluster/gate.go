@@ -15,17 +15,30 @@ const (
 	partnerPoll    = 20 * time.Millisecond
 )
 
-// Check returns the error that Submit would return for command c in the given state. If only c.Force lets c pass the
-// check that protects redundancy (the gate), note states for the user what is overridden.
+// Check returns the error that Submit would return for command c in the given state. If c passes the gate only by
+// c.Force, or only because of an unsupervised partner, note warns the user of that.
 func (m *Member) Check(ctx context.Context, state replicated.State, c replicated.Command) (note string, err error) {
+	note, _, err = m.CheckForced(ctx, state, c)
+	return note, err
+}
+
+// CheckForced is like Check, but also reports whether only c.Force lets c pass the gate.
+func (m *Member) CheckForced(
+	ctx context.Context, state replicated.State, c replicated.Command,
+) (note string, forced bool, err error) {
 	c = m.observed(ctx, state, c)
 	if err := replicated.Check(state, c).Err(); err != nil {
-		return "", Refusal(err)
+		return "", false, Refusal(err)
 	}
-	if o, _ := state.Gate(c); o != nil {
+	o, _ := state.Gate(c)
+	if o != nil {
 		note = "; WARNING: " + o.Text
 	}
-	return note, nil
+	for _, partner := range state.Unsupervised(c) {
+		note += "; WARNING: the partner " + partner + " runs, but is unsupervised: without streams or a heartbeat, " +
+			"nothing shows that it can trip"
+	}
+	return note, o != nil, nil
 }
 
 // observed adds this host's observations of the guests' health to c, if ha/replicated needs them to decide whether c

@@ -61,7 +61,7 @@ func (o observed) complete(f plan.Facts) plan.Facts {
 		g := &f.Guests[i]
 		definition, _ := o.site.Guest(g.Name)
 		g.Replicated = slices.ContainsFunc(definition.Disks, func(d config.Disk) bool { return d.Replicate })
-		g.Unable = o.evidence.Ability(g.Name).Reason
+		g.Unable, g.Unsupervised = o.evidence.Ability(g.Name).Reason, o.evidence.Unsupervised(g.Name)
 		outside, has := o.evidence.ExternalPartner(g.Name)
 		g.Outside, g.OutsideUnable = has, outside.Reason
 	}

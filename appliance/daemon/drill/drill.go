@@ -20,9 +20,9 @@ type Site interface {
 	// Hold takes the site-wide drill lock until end is called. If the lock is lost, held is cancelled with ErrLost
 	// and another host finishes the drill.
 	Hold(ctx context.Context, by api.Caller, r api.DrillRequest) (held context.Context, end func(), err error)
-	// Check returns the error that Hold would return now, without taking the lock. forced states which
-	// objection r.Force overrides.
-	Check(ctx context.Context, by api.Caller, r api.DrillRequest) (forced string, err error)
+	// Check returns the error that Hold would return now, without taking the lock. note holds the gate's warnings,
+	// and forced is true if r.Force overrides an objection.
+	Check(ctx context.Context, by api.Caller, r api.DrillRequest) (note string, forced bool, err error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
 	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
@@ -222,16 +222,16 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 			len(d.request.Reason), audit.MaxNote)
 	}
 	// Check the guests' redundant partners first, because that refusal is more specific: it names the partner.
-	forced, err := d.Check(ctx, d.by, d.request)
+	note, forced, err := d.Check(ctx, d.by, d.request)
 	if err != nil {
 		return plan{}, err
 	}
-	d.forced = forced != ""
+	d.forced = forced
 	if err := d.requireRedundancy(ctx); err != nil {
 		return plan{}, err
 	}
 	p, err := planOf(ctx, d)
-	p.text += forced
+	p.text += note
 	if err != nil {
 		return p, err
 	}

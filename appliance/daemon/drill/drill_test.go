@@ -64,7 +64,9 @@ func (s site) Status(context.Context) (api.Status, error) {
 func (s site) Hold(ctx context.Context, _ api.Caller, _ api.DrillRequest) (context.Context, func(), error) {
 	return ctx, func() {}, s.busy
 }
-func (s site) Check(context.Context, api.Caller, api.DrillRequest) (string, error) { return "", s.gate }
+func (s site) Check(context.Context, api.Caller, api.DrillRequest) (string, bool, error) {
+	return "", false, s.gate
+}
 
 func (s site) Fences(context.Context) ([]api.Fence, error)                 { return nil, nil }
 func (s site) SwitchPower(context.Context, string, bool) error             { return nil }

@@ -28,12 +28,12 @@ func (c drillSite) Hold(
 	return held, end, err
 }
 
-func (c drillSite) Check(ctx context.Context, by api.Caller, r api.DrillRequest) (forced string, err error) {
+func (c drillSite) Check(ctx context.Context, by api.Caller, r api.DrillRequest) (string, bool, error) {
 	state, err := c.Cluster.StateForRequest(ctx)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
-	return c.Cluster.Check(ctx, state, c.begin(state, by, r))
+	return c.Cluster.CheckForced(ctx, state, c.begin(state, by, r))
 }
 
 // begin returns the Raft command that begins the requested drill.

@@ -22,10 +22,11 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 				a.Of("prot1").Verdict == plan.Covered && a.Of("prot3").Verdict == plan.Restarts
 		})
 	}
-	c.expect("can lose host-b: yes: prot2 stops, but its partner prot1 is able to trip", hostA, "status")
+	c.expect("can lose host-b: yes: prot2 stops, but its partner prot1 runs (unsupervised)", hostA, "status")
 	c.expect("guest prot2 moves to host-a: no other server can take it, so it shares host host-a with its partner",
 		hostA, "drain", hostB, "--dry-run")
 	c.expect("it then shares that server with its partner prot1", hostA, "move", "prot2", hostA, "--dry-run")
+	c.expect("WARNING: the partner prot1 runs, but is unsupervised", hostA, "stop", "prot2", "--dry-run")
 	c.expectRefusal("is not being moved", hostA, "cancel", "prot2")
 
 	shareHost := func(value string) {
@@ -35,7 +36,7 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 		})
 	}
 	shareHost("never")
-	c.expectRefusal("if you then switch host-b off: prot2 stops, but its partner prot1 is able to trip",
+	c.expectRefusal("if you then switch host-b off: prot2 stops, but its partner prot1 runs (unsupervised)",
 		hostA, "drain", hostB, "--dry-run")
 	c.expect("1 guest stays", hostA, "drain", hostB, "--no-wait")
 	c.expect("host-b is in service", hostA, "cancel", hostB)

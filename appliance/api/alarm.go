@@ -7,6 +7,7 @@ import (
 
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
+	"bumpless/watchdog/health"
 )
 
 // Endpoints for alarms.
@@ -183,6 +184,12 @@ func (id AlarmID) Type() AlarmType {
 	return AlarmType{ID: id, Priority: PriorityUrgent}
 }
 
+// Known reports whether id is in the catalogue, or is "hardware." followed by the name of a health rule.
+func (id AlarmID) Known() bool {
+	return slices.ContainsFunc(AlarmCatalogue, func(t AlarmType) bool { return t.ID == id }) ||
+		slices.ContainsFunc(health.Rules, func(r health.Rule) bool { return string(id) == hardwarePrefix+r.Name })
+}
+
 // NewAlarm returns an alarm with the priority that the catalogue gives id.
 func NewAlarm(id AlarmID, subject Subject, text string) Alarm {
 	return Alarm{ID: id, Subject: subject, Priority: id.Type().Priority, Text: text}
@@ -200,13 +207,17 @@ var hardwareCauses = map[AlarmID][]AlarmID{
 // HighPriorityRules lists the hardware checks whose alarm has high priority even if the component is only degraded.
 var HighPriorityRules = []string{"lan_link", "prp_nodes", "bus_link", "ptp_source", "ptp_offset", "disk_failed"}
 
-// HardwareAlarm returns the alarm "hardware.RULE" for a health finding that is not OK.
+// HardwareAlarm returns the alarm "hardware.RULE" for a health finding that is not OK. A finding about a whole sensor
+// source has no rule, and gives AlarmSourceUnreadable.
 func HardwareAlarm(host string, f plan.Finding) Alarm {
 	a := Alarm{
 		ID:       AlarmID(hardwarePrefix + f.Rule),
 		Subject:  Subject{Host: host, Component: f.Component},
 		Priority: PriorityLow,
 		Text:     "the hardware is " + string(f.State) + ": " + f.Text + "; see `bumpless health`",
+	}
+	if f.Rule == "" {
+		a.ID = AlarmSourceUnreadable
 	}
 	if f.State == plan.Failing || f.State == plan.Degraded && slices.Contains(HighPriorityRules, f.Rule) {
 		a.Priority = PriorityHigh

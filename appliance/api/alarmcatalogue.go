@@ -68,7 +68,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmBridgeDisconnected, AlarmHostUnreachable},
 		Off:         2 * time.Second,
 		Title:       "The guest sends frames, but they do not reach the station bus.",
-		Consequence: "Its trips are lost. The priority is high while a partner can trip.",
+		Consequence: "Its frames are lost, including a protection's trips. The priority is high while a partner can trip.",
 		Remedy:      "Check the host's bridge, its cable and the switch.",
 	})
 )
@@ -109,7 +109,7 @@ var (
 		ID:          "bridge.delays",
 		Priority:    PriorityHigh,
 		Title:       "The bridge blocks a guest's frames for some seconds after each start or move.",
-		Consequence: "A trip in that time is lost.",
+		Consequence: "Its frames in that time are lost, including a protection's trips.",
 		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
 	})
 	AlarmBridgeLosesFrames = defineAlarm(AlarmType{
@@ -123,7 +123,7 @@ var (
 		ID:          "guest.paused",
 		Priority:    PriorityHigh,
 		Title:       "A user has paused the guest.",
-		Consequence: "The guest provides no protection.",
+		Consequence: "The guest does not work.",
 		Remedy:      "Run `bumpless unpause GUEST` to continue it.",
 	})
 	AlarmNoReplica = defineAlarm(AlarmType{
@@ -148,7 +148,7 @@ var (
 		Priority:    PriorityHigh,
 		Latched:     true,
 		Title:       "The guest was started again after it or its host had failed.",
-		Consequence: "It provided no protection until it had booted.",
+		Consequence: "It did not work until it had booted.",
 		Remedy:      "Find the cause in `bumpless events` and `bumpless records`.",
 	})
 	AlarmHostRestarted = defineAlarm(AlarmType{
@@ -164,7 +164,7 @@ var (
 		Priority:    PriorityHigh,
 		Latched:     true,
 		Title:       "A move interrupted the guest for longer than its budget.",
-		Consequence: "A trip in that time was late or lost.",
+		Consequence: "Its frames in that time were late or lost, including a protection's trips.",
 		Remedy:      "Read the move's record, and run `bumpless latency`.",
 	})
 	AlarmMoveNotOnBus = defineAlarm(AlarmType{
@@ -172,7 +172,7 @@ var (
 		Priority:    PriorityHigh,
 		Latched:     true,
 		Title:       "The guest sent no frame to the station bus within 5 s after a move.",
-		Consequence: "A trip in that time was lost.",
+		Consequence: "Its frames in that time were lost, including a protection's trips.",
 		Remedy:      "Check `bumpless streams` and the new host's bridge.",
 	})
 	AlarmUpdateFellBack = defineAlarm(AlarmType{
@@ -416,6 +416,13 @@ var (
 		Title:       "The daemon cannot determine which streams the guest or its outside partner publishes.",
 		Consequence: "The streams are not supervised, and the publisher does not count as able to trip.",
 		Remedy:      "Correct `streams` in the guest's definition, or the SCD file that it names.",
+	})
+	AlarmUnclassified = defineAlarm(AlarmType{
+		ID:          "host.unclassified",
+		Priority:    PriorityLow,
+		Title:       "The daemon has found a condition that has no alarm of its own. The priority depends on the condition.",
+		Consequence: "The alarm's text describes it.",
+		Remedy:      "Act on the text, and report the alarm as a defect of Bumpless.",
 	})
 	AlarmSourceUnreadable = defineAlarm(AlarmType{
 		ID:          "source.unreadable",

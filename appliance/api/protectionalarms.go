@@ -29,7 +29,7 @@ var (
 		Priority:    PriorityUrgent,
 		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmGuestInDoubt},
 		Title:       "The guest should run, but has had no instance for 5 s, or its vCPUs are halted.",
-		Consequence: "It cannot trip. The priority is high while a partner can.",
+		Consequence: "It does not work, so a protection cannot trip. The priority is high while a partner can.",
 		Remedy:      "Run `bumpless explain GUEST`.",
 	})
 	AlarmGuestSilent = defineAlarm(AlarmType{
@@ -38,7 +38,7 @@ var (
 		Off:         time.Second,
 		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected, AlarmGuestNotOnBus, AlarmGuestInDoubt},
 		Title:       "None of the guest's streams reaches the station bus.",
-		Consequence: "It cannot trip. The priority is high while a partner can.",
+		Consequence: "It does not work, so a protection cannot trip. The priority is high while a partner can.",
 		Remedy:      "Check its console and its server's connection to the station bus. Restart it if it has hung.",
 	})
 	AlarmGuestUnknown = defineAlarm(AlarmType{
@@ -46,7 +46,7 @@ var (
 		Priority:    PriorityHigh,
 		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmBridgeDisconnected, AlarmGuestNotOnBus, AlarmStreamsNotKnown},
 		Title:       "No server can observe whether the guest works.",
-		Consequence: "It may be unable to trip.",
+		Consequence: "It may have failed.",
 		Remedy:      "Check its server and the station bus.",
 	})
 	AlarmGuestHeartbeat = defineAlarm(AlarmType{
@@ -54,8 +54,8 @@ var (
 		Priority:    PriorityHigh,
 		Off:         time.Second,
 		HiddenBy:    []AlarmID{AlarmGuestSilent, AlarmGuestDown},
-		Title:       "The guest's protection application has missed its cycle.",
-		Consequence: "It may not trip, even if its streams are on time.",
+		Title:       "The guest's application has missed its cycle.",
+		Consequence: "It may have failed, even if its streams are on time.",
 		Remedy:      "Check its console, and its vCPUs' wait in `bumpless streams`.",
 	})
 	AlarmGuestPanicked = defineAlarm(AlarmType{
@@ -63,7 +63,7 @@ var (
 		Priority:    PriorityHigh,
 		Latched:     true,
 		Title:       "The guest's kernel has panicked.",
-		Consequence: "The guest is restarted, and cannot trip until it has booted.",
+		Consequence: "The guest is restarted, and does not work until it has booted.",
 		Remedy:      "Check that it works again, and report the panic to its vendor.",
 	})
 	AlarmGuestWatchdog = defineAlarm(AlarmType{
@@ -71,7 +71,7 @@ var (
 		Priority:    PriorityHigh,
 		Latched:     true,
 		Title:       "The guest's own watchdog has expired.",
-		Consequence: "The guest cannot trip until it has booted again.",
+		Consequence: "The guest does not work until it has booted again.",
 		Remedy:      "Check that it works again, and report the hang to its vendor.",
 	})
 	AlarmStreamLate = defineAlarm(AlarmType{

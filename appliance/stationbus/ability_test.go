@@ -295,3 +295,15 @@ func TestStatusAndGateNameAnUnsupervisedPartner(t *testing.T) {
 		}
 	}
 }
+
+func TestAlarmSpeaksOfTripsOnlyForAProtection(t *testing.T) {
+	for _, group := range []string{"bay-1", ""} {
+		b := newBay()
+		b.Guests[0].RedundancyGroup, b.Guests[1].RedundancyGroup = group, group
+		b.report("b", func(r *api.GuestReport) { r.Status = agent.Paused })
+		alarms := new(AlarmTracker).Alarms(b.Evidence, time.Hour)
+		if len(alarms) == 0 || strings.Contains(alarms[0].Text, "trip") != (group != "") {
+			t.Errorf("in the group %q: Alarms() = %+v; want \"trip\" only in a group", group, alarms)
+		}
+	}
+}

@@ -17,6 +17,8 @@ type member struct {
 	Ability
 	guest    string
 	external bool // the member is a protection relay outside the site, not a guest
+	// protects is true if the member is in a redundancy group or has a partner. Other guests may not be protections.
+	protects bool
 }
 
 // String returns the member's name for operators.
@@ -28,10 +30,14 @@ func (m member) problem() string {
 	if m.external {
 		name = "the relay outside this site that backs up " + m.guest
 	}
-	switch m.Condition {
-	case api.ConditionSilent, api.ConditionImpaired:
+	switch {
+	case m.Condition == api.ConditionSilent, m.Condition == api.ConditionImpaired:
 		return fmt.Sprintf("%s is %s: %s", name, m.Condition, m.Reason)
-	case api.ConditionUnknown:
+	case !m.protects && m.Condition == api.ConditionUnknown:
+		return name + " is not known to work: " + m.Reason
+	case !m.protects:
+		return name + " does not work: " + m.Reason
+	case m.Condition == api.ConditionUnknown:
 		return name + " is not known to be able to trip: " + m.Reason
 	}
 	return name + " cannot trip: " + m.Reason
@@ -44,12 +50,14 @@ func (e Evidence) members() map[string][]member {
 	byName := func(a, b config.Guest) int { return strings.Compare(a.Name, b.Name) }
 	for _, g := range slices.SortedFunc(slices.Values(e.Guests), byName) {
 		group := g.RedundancyGroup
-		groups[group] = append(groups[group], member{Ability: e.Ability(g.Name), guest: g.Name})
+		partner, hasPartner := e.ExternalPartner(g.Name)
+		groups[group] = append(groups[group],
+			member{Ability: e.Ability(g.Name), guest: g.Name, protects: group != "" || hasPartner})
 		// Two guests of a group may name the same relay.
 		relay := fmt.Sprint(group, slices.DeleteFunc(slices.Clone(g.Streams),
 			func(s config.Stream) bool { return !s.OfPartner }))
-		if a, ok := e.ExternalPartner(g.Name); ok && !external[relay] {
-			groups[group], external[relay] = append(groups[group], member{a, g.Name, true}), true
+		if hasPartner && !external[relay] {
+			groups[group], external[relay] = append(groups[group], member{partner, g.Name, true, true}), true
 		}
 	}
 	return groups

@@ -6,6 +6,7 @@
 package alarm
 
 import (
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -41,7 +42,7 @@ func NewRegistry(host string, log *slog.Logger) *Registry {
 //
 // An alarm whose subject names no host, group or guest is about this host, unless it is site-wide. An alarm that was
 // already active keeps its start time; a new one starts now, unless its SinceMs is set. Alarms with the same id and
-// subject become one.
+// subject become one. An id outside the catalogue is replaced with api.AlarmUnclassified.
 func (r *Registry) Set(source string, alarms ...api.Alarm) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,6 +68,9 @@ func (r *Registry) update(more ...api.Alarm) {
 		more = append(more, r.bySource[source]...)
 	}
 	for i, a := range more {
+		if !a.ID.Known() {
+			more[i].ID, more[i].Text = api.AlarmUnclassified, fmt.Sprintf("%s (id %q)", a.Text, a.ID)
+		}
 		if a.Subject.Host == "" && a.Subject.Group == "" && a.Subject.Guest == "" && !a.ID.Type().SiteWide {
 			more[i].Subject.Host = r.host
 		}

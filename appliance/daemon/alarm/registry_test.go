@@ -12,6 +12,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/alarm/annunciator"
+	"bumpless/ha/plan"
 )
 
 // active returns the alarms of r as "id subject", separated by commas.
@@ -141,4 +142,17 @@ func TestRelayedReportKeepsAging(t *testing.T) {
 			t.Errorf("the age of the witness's report = %v; want 10s", age)
 		}
 	})
+}
+
+func TestNoAlarmHasAnIDOutsideTheCatalogue(t *testing.T) {
+	r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
+	for _, id := range []api.AlarmID{"", "hardware.", "hardware.no_such_rule", "guest"} {
+		r.Set("a", api.Alarm{ID: id, Priority: api.PriorityHigh, Text: "broken"})
+		if got := r.List(); len(got) != 1 || got[0].ID != api.AlarmUnclassified || got[0].Priority != api.PriorityHigh {
+			t.Errorf("after Set(%q): List() = %+v; want %s with the same priority", id, got, api.AlarmUnclassified)
+		}
+	}
+	if a := api.HardwareAlarm("host-a", plan.Finding{Component: "redfish"}); a.ID != api.AlarmSourceUnreadable {
+		t.Errorf("HardwareAlarm() of a finding without a rule = %s; want %s", a.ID, api.AlarmSourceUnreadable)
+	}
 }

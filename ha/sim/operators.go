@@ -82,6 +82,9 @@ func (w *World) operate() {
 	if len(state.Guests) == 0 {
 		return
 	}
+	if len(state.Alarms) > 0 && w.chance(0.1) {
+		w.markAlarm(c.By, pick(w, state.Alarms))
+	}
 	name := pick(w, guests(state))
 	what := w.rng.IntN(20)
 	if w.moving && w.chance(0.9) {
@@ -139,6 +142,17 @@ func (w *World) operate() {
 	}
 	c.Force = c.By.Role == "ENGINEER" && w.chance(0.3)
 	w.submit(c)
+}
+
+// markAlarm simulates an operator who acknowledges, shelves or unshelves the alarm r. The alarm may occur again before
+// the command is applied.
+func (w *World) markAlarm(by replicated.Requester, r replicated.AlarmRecord) {
+	w.submit(replicated.Command{By: by, MarkAlarms: &replicated.MarkAlarms{
+		Action: pick(w, []replicated.MarkAction{replicated.Acknowledge, replicated.Shelve, replicated.Unshelve}),
+		Alarms: []replicated.MarkedAlarm{{Key: r.Key, Occurrence: replicated.Occurrence{LatchIndex: r.Latch.Index}}},
+		ForMs:  60_000,
+		Reason: "operator",
+	}})
 }
 
 // repeatFailedMove simulates an impatient operator who repeats a failed move while its cleanup is still in progress.

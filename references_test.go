@@ -180,7 +180,7 @@ func behaviour(a api.AlarmType) string {
 
 func apiReference(_ *testing.T, p *page) {
 	p.text("# API endpoints and roles",
-		"Every command calls one of these endpoints. The roles are those of IEC 62351-8; `HOST` is another host of the site.\n"+
+		"Every command calls one of these endpoints. The roles come from IEC 62351-8; `HOST` is another host of the site.\n"+
 			"`--force` also needs ENGINEER. So does giving a guest a kernel, an initrd or a disk, because QEMU opens these\n"+
 			"files as root. A gated request is refused unless the partner of each affected guest is able to trip.")
 	var rows [][]string

@@ -63,7 +63,7 @@ type Pong struct {
 	// the host's clock.
 	Load     *plan.HostLoad `json:"load"`
 	LoadAtMs int64          `json:"load_at_ms"`
-	// Reports has the host's own report, and those of the hosts that the caller cannot reach, by host.
+	// Reports has the host's own report, and the reports of the hosts that the caller cannot reach, by host.
 	Reports map[string]AgedReport `json:"reports"`
 }
 

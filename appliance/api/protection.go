@@ -79,7 +79,7 @@ type GuestsReport struct {
 
 // GuestReport is what one server observes of one guest.
 type GuestReport struct {
-	// Streams describes the guest's own streams, and Partner those of its partner outside the site.
+	// Streams describes the guest's own streams, and Partner its external partner's streams.
 	Streams StreamsReport `json:"streams,omitzero"`
 	Partner StreamsReport `json:"partner,omitzero"`
 	// Epoch and Status describe the guest's instance on the server. Status is "" if there is none.

@@ -76,7 +76,7 @@ type Guest struct {
 	// MAC is the address of the guest's port on the station bus. It must be unique in the site, and it stays the
 	// same on every server. Required unless ports is set.
 	MAC string `yaml:"mac"`
-	// Ports lists network ports in addition to the one that mac defines, at most 8. Default none.
+	// Ports lists network ports in addition to the port that mac defines, at most 8. Default none.
 	Ports []Port `yaml:"ports"`
 	// BudgetMs is the hard downtime budget in milliseconds: a planned move never pauses the guest for longer. It
 	// must be above move.margin_ms and at most 600000. The lease must cover the pause, so the guest cannot move if

@@ -36,7 +36,7 @@ type Spec struct {
 	Windows    bool     // the guest gets Hyper-V's CPU flags
 	// DeviceAddresses maps entries of Devices to their addresses in the guest.
 	DeviceAddresses map[string]PCIAddress
-	// The following fields have the same meaning as those of config.Guest.
+	// The following fields have the same meaning as in config.Guest.
 	Topology         config.Topology
 	PreferredCPUs    []int
 	RealtimePriority int

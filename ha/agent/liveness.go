@@ -8,7 +8,7 @@ import (
 )
 
 // This file decides when an instance that is alive but no longer works is killed. The guest is then started again
-// like one that has crashed.
+// like a guest that has crashed.
 
 // SilenceObserved reports that a local instance gives no sign of life. The daemon repeats it at least twice a second
 // while the silence lasts.

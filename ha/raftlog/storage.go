@@ -40,7 +40,7 @@ func (l *Log) setHealth(change func(*Health)) {
 	l.mu.Unlock()
 }
 
-// openAny starts a Raft instance that stores its log on disk. If the disk fails or hangs, it starts one that keeps the
+// openAny starts a Raft instance that stores its log on disk. If the disk fails or hangs, it starts a node that keeps the
 // log in memory instead.
 func (l *Log) openAny() (*replica, error) {
 	type result struct {
@@ -129,7 +129,7 @@ func (l *Log) superviseDisk() {
 	}
 }
 
-// fallBackToMemory immediately replaces the Raft instance r, whose disk has failed, with one that keeps its log in
+// fallBackToMemory immediately replaces the Raft instance r, whose disk has failed, with a node that keeps its log in
 // memory. The host must stay in the cluster, because it has to know the leader to renew its lease. The disk is tested
 // again later.
 func (l *Log) fallBackToMemory(r *replica, cause error) {

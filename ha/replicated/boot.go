@@ -32,7 +32,7 @@ func (h Host) SameMachine(hardware []string) bool {
 	return slices.ContainsFunc(h.Hardware, func(address string) bool { return slices.Contains(hardware, address) })
 }
 
-// checkBoot refuses a command whose boot ID differs from the one that the cluster has accepted for the proposing host
+// checkBoot refuses a command whose boot ID differs from the ID that the cluster has accepted for the proposing host
 // (see AdmitBoot). Witnesses are exempt, because they request no leases and so never have an accepted boot ID.
 func (s *State) checkBoot(c Command) *Refusal {
 	h := s.Hosts[c.By.Name]

@@ -30,7 +30,7 @@ type Command struct {
 	// Term, if not 0, is the only Raft term in which the command may be appended. It is set on commands that depend
 	// on the knowledge of one leader.
 	Term uint64 `json:"term,omitempty"`
-	// Boot, if not "", is the boot ID of the proposing host. It must be the one that AdmitBoot has recorded for that
+	// Boot, if not "", is the boot ID of the proposing host. It must be the ID that AdmitBoot has recorded for that
 	// host. Otherwise a second machine with the same name and certificate could report instances as stopped that run on
 	// the first.
 	Boot string `json:"boot,omitempty"`

@@ -232,7 +232,7 @@ func (c SetConfig) check() *Refusal {
 	return nil
 }
 
-// duplicate sorts names and returns the first one that occurs twice.
+// duplicate sorts names and returns the first name that occurs twice.
 func duplicate(names []string) (name string, found bool) {
 	slices.Sort(names)
 	for i := 1; i < len(names); i++ {

@@ -102,7 +102,7 @@ type SetLevel struct {
 }
 
 // Understood returns an error if the site's feature level is above MaxLevel. This release must then apply no more
-// commands, because its results could differ from those of the other hosts.
+// commands, because its results could differ from the other hosts' results.
 func (s State) Understood() error { return s.understoodAt(MaxLevel) }
 
 func (s State) understoodAt(level int) error {

@@ -255,7 +255,7 @@ type Move struct {
 	// Addresses are where the destination's migration process listens. They are set from phase Ready on.
 	Addresses []string   `json:"addresses,omitempty"`
 	Cause     plan.Cause `json:"cause"`
-	// Retry is true if the move repeats one that a LAN failure ended.
+	// Retry is true if the move repeats a move that a LAN failure ended.
 	Retry bool `json:"retry,omitempty"`
 	// Reason is the user's comment or the leader's explanation. No code reads it.
 	Reason string    `json:"reason"`

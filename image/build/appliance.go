@@ -51,7 +51,7 @@ var validVersion = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+-]{0,63}$`)
 var rootPackages = []string{"qemu-system-x86", "qemu-utils", "ovmf", "iproute2", "linuxptp", "e2fsprogs", "dosfstools",
 	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox", "swtpm"}
 
-// applianceKernel is the appliance's kernel meta package. kernelParts matches those of its dependencies that are
+// applianceKernel is the appliance's kernel meta package. kernelParts matches its dependencies that are
 // unpacked.
 const applianceKernel = "linux-image-rt-amd64"
 

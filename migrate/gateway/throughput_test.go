@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guestRAM generates memory like that of a freshly booted Debian guest. The fraction nonZero of the pages has content.
+// guestRAM generates memory like a freshly booted Debian guest's. The fraction nonZero of the pages has content.
 // 22 % of those are incompressible, and the rest contain code and data from this test binary.
 func guestRAM(tb testing.TB, pages int, nonZero float64) [][]byte {
 	tb.Helper()

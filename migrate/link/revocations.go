@@ -13,7 +13,7 @@ import (
 )
 
 // Revocations is a certificate revocation list in a file (RFC 5280, section 5; PEM or DER). It is reloaded when the
-// file changes. Its validity dates are ignored, like those of certificates.
+// file changes. Its validity dates are ignored, as for certificates.
 type Revocations struct {
 	path      string
 	authority []*x509.Certificate

@@ -9,7 +9,7 @@ import "math"
 // was stopped 0.2 s later than necessary. So the deltas of a sample of these pages are measured in each pass over guest
 // memory (Sample, Sampled), and the last sample's mean is used for all of them.
 //
-// The mean is not used for constantly modified pages. They more often need a full transfer, and they are the ones that
+// The mean is not used for constantly modified pages. They more often need a full transfer, and they are the pages that
 // remain when the guest is stopped, so the mean would underestimate the downtime. For a page that has been sent more
 // than once, the size of its last transfer is used.
 //

@@ -44,7 +44,7 @@ func (c *estimateHistory) fallenBy(from point) float64 {
 }
 
 // pays reports whether the estimated downtime is falling quickly enough to justify delaying the guest's stop. It
-// compares the newest estimate with one that is at least historyWindow older. It also returns true while the history is
+// compares the newest estimate with an estimate at least historyWindow older. It also returns true while the history is
 // too short for that.
 func (c *estimateHistory) pays() bool {
 	for i := 1; i < c.n; i++ {

@@ -19,7 +19,7 @@ type Table struct {
 	mu      sync.Mutex
 	changed sync.Cond // signalled when the queue changes or the guest is stopped
 	pages   *pages.Table[digest.Tag]
-	data    []*memory.Page // buffered copy of each unsent page; nil for a zero page or one that is read when sent
+	data    []*memory.Page // buffered copy of each unsent page; nil for a zero page or a page that is read when sent
 	pool    memory.Pool
 	hasher  *digest.Hasher
 	sum     digest.Sum

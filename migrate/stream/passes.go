@@ -1,6 +1,6 @@
 package stream
 
-// Record kinds that a PassReader returns in addition to those of a Reader.
+// Record kinds that a PassReader returns in addition to a Reader's kinds.
 const (
 	// PassEnd means that QEMU has scanned for dirty pages again. The pages since the previous PassEnd are the result
 	// of the previous scan.

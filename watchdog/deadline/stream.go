@@ -81,7 +81,7 @@ type window struct {
 	now, earlier samples
 }
 
-// samples counts the samples that were due, and those of them that are missing.
+// samples counts the samples that were due, and the samples among them that are missing.
 type samples struct{ due, missing int }
 
 // count records one received sample, and the samples that were missed before it.

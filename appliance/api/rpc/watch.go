@@ -82,7 +82,7 @@ func (c *Client) Watch(ctx context.Context, route *api.Route, request []byte, on
 }
 
 // startWatch sends the request over a single path, because a slow watch looks the same as a lost one. If the host has
-// several paths, a status request first finds one that works.
+// several paths, a status request first finds a path that works.
 func (c *Client) startWatch(ctx context.Context, route *api.Route, request []byte) (*http.Response, error) {
 	if len(c.paths) > 1 {
 		if _, err := api.GetStatus.Call(ctx, c, api.Nothing{}); err != nil {

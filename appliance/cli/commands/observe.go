@@ -16,7 +16,7 @@ func (v *Runner) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "show the state of the site: redundancy, alarms, hosts and guests",
 		Args:  NoArgs,
-		Long: "With --check, the exit status is that of a monitoring plug-in: 0 no alarm; 1 a high or low alarm;\n" +
+		Long: "With --check, the exit status follows monitoring plug-ins: 0 no alarm; 1 a high or low alarm;\n" +
 			"2 an urgent alarm; 3 unknown, as when the daemon does not answer.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if check {

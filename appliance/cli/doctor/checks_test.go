@@ -109,7 +109,7 @@ func TestEvaluateLANs(t *testing.T) {
 		{"no host answers", []*path{over("b", "LAN A", dead), over("c", "LAN A", dead)},
 			[]string{"critical host b", "critical host c"}},
 		{"large frames are lost on one LAN", []*path{over("b", "LAN A", small), over("b", "LAN B", nil)},
-			[]string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; those of 1400 bytes pass",
+			[]string{"warning packets of 1500 bytes to host b over LAN A (10.0.0.2) are lost; packets of 1400 bytes pass",
 				"ok LAN B"}},
 		{"large frames are lost on both", []*path{over("b", "LAN A", small), over("b", "LAN B", small)},
 			[]string{"critical LAN A", "critical LAN B"}},

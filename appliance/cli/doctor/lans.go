@@ -191,7 +191,7 @@ func (p *path) evaluate(all []*path) []Finding {
 func (p *path) tooSmall(all []*path, at string) Finding {
 	f := Finding{
 		Severity: Critical,
-		Summary:  fmt.Sprintf("packets of %d bytes to %s are lost; those of %d bytes pass", p.mtu(), at, p.largest()),
+		Summary:  fmt.Sprintf("packets of %d bytes to %s are lost; packets of %d bytes pass", p.mtu(), at, p.largest()),
 		Impact:   "small messages pass but large messages do not, so Raft replication and moves hang",
 		Remedy: fmt.Sprintf("set the same MTU on both hosts and all switches between them; "+
 			"until then `ip link set INTERFACE mtu %d` on both hosts", p.largest()),

@@ -132,7 +132,7 @@ func evaluateState(v volume) (found []Finding) {
 			Severity: Warning,
 			Summary:  fmt.Sprintf("a small synced write to %s takes %v", name, v.syncs[n/2].Round(time.Millisecond)),
 			Impact:   "every cluster decision waits for such a write on a quorum of hosts",
-			Remedy:   "use a disk with power-loss protection, or one that nothing else loads: `iostat -x 1`",
+			Remedy:   "use a disk with power-loss protection, or a disk that nothing else loads: `iostat -x 1`",
 		})
 	}
 	switch {

@@ -106,7 +106,7 @@ var codes = map[string]string{
 	"unhealthy":        "the host is failing, or it is degraded and the move is optional; a user may move guests there",
 	"too-late":         "the move or the drain can no longer be cancelled",
 	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
-	"wrong-hypervisor": "the host's hypervisor differs from the one that the guest needs",
+	"wrong-hypervisor": "the host's hypervisor differs from the guest's hypervisor",
 	"partner-moving":   "a partner of the guest is being moved; retry when that move has finished",
 	"partner-down": "no partner of the guest is proved able to trip; see `bumpless status`; " +
 		"an ENGINEER may pass --force",

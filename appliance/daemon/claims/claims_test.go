@@ -57,7 +57,7 @@ func TestListenTimeCoversTheFastestStream(t *testing.T) {
 }
 
 // FuzzClaim decodes arbitrary claim files, which record the right to start a guest without a quorum. The result must
-// always name the expected guest, and must be either a valid claim or an empty one that allows no start.
+// always name the expected guest, and must be either a valid claim or an empty claim that allows no start.
 func FuzzClaim(f *testing.F) {
 	f.Add([]byte(`{"version":1,"guest":"main1","epoch":1,"policy":"pinned"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

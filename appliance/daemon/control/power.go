@@ -77,7 +77,7 @@ func pauseMessage(g replicated.Guest, on bool) string {
 	case on && g.Paused():
 		return "guest " + g.Name + " is paused already"
 	case on:
-		return fmt.Sprintf("guest %s is halted: it sends nothing, trips nothing and is not moved until "+
+		return fmt.Sprintf("guest %s is halted: it sends nothing and is not moved until "+
 			"`bumpless unpause %s`", g.Name, g.Name)
 	case g.Paused():
 		return "guest " + g.Name + " continues; its clock is behind until it has synchronised"

@@ -57,7 +57,7 @@ type Capabilities struct {
 	// ResumeLatencyMs is the part of each guest's blackout budget that is reserved for the time from its resume on this
 	// host to its first frame. Older releases omit it.
 	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
-	// Accels maps each guest to the accelerator of its local instance, or the one that a new instance would use.
+	// Accels maps each guest to the accelerator of its local instance, or of a new instance if it has none.
 	Accels map[string]string `json:"accels,omitempty"`
 	// Bridge lists the problems of the bridge to the station bus.
 	Bridge []bridge.Problem `json:"bridge,omitempty"`

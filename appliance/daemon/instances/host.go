@@ -63,7 +63,7 @@ func (h *Host) Processes() map[string]vm.GuestProcess {
 	return list
 }
 
-// OnBridge returns the guest ports that belong on the named bridge, including those of instances that are waiting
+// OnBridge returns the guest ports that belong on the named bridge, including the ports of instances that are waiting
 // for an incoming move. Under Xen it omits instances that are not running, because xl attaches their ports itself
 // and fails if they are already attached.
 func (h *Host) OnBridge(name string) (list []bridge.Guest) {

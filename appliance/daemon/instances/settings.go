@@ -41,7 +41,7 @@ func settingsOf(s *config.Snapshot, host string) hostSettings {
 	return hostSettings{s.QEMU.Accel, self.BusBridge, self.Networks, self.Devices, self.GuestCPUs, ""}
 }
 
-// spec returns the virtual hardware of g under these settings. All other settings are those of site.
+// spec returns the virtual hardware of g under these settings. All other settings come from site.
 func (hs hostSettings) spec(site config.Site, g config.Guest) vm.Spec {
 	site.QEMU.Accel = hs.Accel
 	return SpecOf(site,
@@ -84,7 +84,7 @@ func (h *Host) loadSettings() {
 	}
 }
 
-// keepSettings records the current settings as those of the guest's next instance. Call done when the attempt to start
+// keepSettings records the current settings for the guest's next instance. Call done when the attempt to start
 // it has ended.
 func (h *Host) keepSettings(guest string, hs hostSettings) (done func()) {
 	h.started.mu.Lock()
@@ -157,7 +157,7 @@ func (h *Host) publishSpecs() {
 	h.Hypervisor.SetSpecs(specs)
 }
 
-// settingsInUse returns the current settings, followed by those of each instance.
+// settingsInUse returns the current settings, followed by each instance's settings.
 func (h *Host) settingsInUse() []hostSettings {
 	h.started.mu.Lock()
 	defer h.started.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// The estimate for a Xen guest uses only other Xen guests, because QEMU's device times do not predict those of xl.
+// The estimate for a Xen guest uses only other Xen guests, because QEMU's device times do not predict xl's times.
 func TestFirstMoveEstimateUsesSameHypervisor(t *testing.T) {
 	h := newTestHost(t)
 	guests := map[string]replicated.Guest{}

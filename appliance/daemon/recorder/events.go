@@ -175,7 +175,7 @@ func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
 }
 
 // restarted returns an event for each guest that was started again after the unplanned loss of its instance. It omits
-// restarts that a user requested, and those of a drill, which writes its own audit record.
+// restarts that a user requested, and the restarts of a drill, which writes its own audit record.
 func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) {
 	for name, g := range s.Guests {
 		was, ran := w.runs[name]

@@ -130,7 +130,7 @@ func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envel
 const (
 	catchUpInterval = 20 * time.Second
 	// gapSearchRounds is how many times CatchUp fetches only the newest audit records before it also looks for older
-	// ones that are missing.
+	// records that are missing.
 	gapSearchRounds = 180
 )
 

@@ -4,6 +4,6 @@
 //	the reports of the other hosts ------------------------+--List--> the site's alarms
 //	the cluster state: latches and marks ------------------+
 //
-// List gives the same result on every host that has the same reports and the same cluster state. The terms are those of
+// List gives the same result on every host that has the same reports and the same cluster state. The terms come from
 // IEC 62682 (ISA-18.2).
 package annunciator

@@ -43,7 +43,7 @@ func newStory(ctx context.Context, site *refsite.Site, o options, out io.Writer)
 	return &story{ctx: ctx, site: site, options: o, out: out, began: time.Now(), via: refsite.HostA}
 }
 
-// runSteps runs the steps, and stops at the first one that fails.
+// runSteps runs the steps, and stops at the first step that fails.
 func (s *story) runSteps(steps []step) error {
 	for i, st := range steps {
 		s.print("")
@@ -240,7 +240,7 @@ func (s *story) last(guest string) observer.Sighting {
 // hostOf returns the host from which the guest last published.
 func (s *story) hostOf(guest string) string { return s.last(guest).Source }
 
-// guestsOn returns those of the guests that last published from the host.
+// guestsOn returns the guests that last published from the host.
 func (s *story) guestsOn(host string, guests []string) []string {
 	return slices.DeleteFunc(slices.Clone(guests), func(g string) bool { return s.hostOf(g) != host })
 }

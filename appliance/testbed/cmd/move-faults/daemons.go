@@ -26,7 +26,7 @@ type daemons struct {
 	addresses []string
 }
 
-// These timeouts match those of the daemon (appliance/daemon/moves, commitretry.go).
+// These timeouts match the daemon's timeouts (appliance/daemon/moves, commitretry.go).
 const (
 	commitTimeout = time.Second
 	secondLAN     = 200 * time.Millisecond

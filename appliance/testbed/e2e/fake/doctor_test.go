@@ -79,7 +79,7 @@ func TestE2EDoctorReportsExactlyTheRealProblems(t *testing.T) {
 	found := c.findings(hostA, "mount -t tmpfs none "+DiskDir+"/state")
 	want := []string{
 		"critical guest prot1: open " + initrd,
-		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; those of 1400 bytes pass",
+		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; packets of 1400 bytes pass",
 		"critical state_dir " + DiskDir + "/state is on a file system that may lose its data at a reboot (tmpfs)",
 		"critical bridge br-bus runs STP with a forward delay of 15s",
 		"warning bridge br-bus blocks PTP's peer delay messages",

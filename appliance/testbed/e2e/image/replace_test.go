@@ -78,7 +78,7 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	program(t, "pki", "init", pki, "lost")
 	partner, witness := startHost(t, pki, "host-b", 2, lans), startHost(t, pki, "witness", 3, lans)
 	lanA, lanB, bus := lans[0], lans[1], lans[2]
-	// The new machine's ports are cabled in a different sequence than those of the other hosts.
+	// The new machine's ports are cabled in a different sequence than the other hosts' ports.
 	newcomer := run(t, Options{
 		Name:      "new",
 		Dir:       t.TempDir(),

@@ -13,7 +13,7 @@ import (
 )
 
 // policyLoad is the kind of memory workload that the migration policies from the research literature were designed for.
-// It has one region that is written constantly, one that is written in rotation, and 100 MiB of idle memory.
+// It has one region that is written constantly, a second that is written in rotation, and 100 MiB of idle memory.
 const policyLoad = "bumpless.goose_period_us=50000 bumpless.dirty=hot:1:200:4096,warm:8:100:64"
 
 // This benchmark moves the same guest over the same LAN with each migration policy from the research literature, and

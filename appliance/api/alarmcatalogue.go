@@ -68,7 +68,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmBridgeDisconnected, AlarmHostUnreachable},
 		Off:         2 * time.Second,
 		Title:       "The guest sends frames, but they do not reach the station bus.",
-		Consequence: "Its frames are lost, including a protection's trips. The priority is high while a partner can trip.",
+		Consequence: "Its frames are lost, including any trips. The priority is high while a partner can trip.",
 		Remedy:      "Check the host's bridge, its cable and the switch.",
 	})
 )
@@ -420,7 +420,7 @@ var (
 	AlarmUnclassified = defineAlarm(AlarmType{
 		ID:          "host.unclassified",
 		Priority:    PriorityLow,
-		Title:       "The daemon has found a condition that has no alarm of its own. The priority depends on the condition.",
+		Title:       "The daemon has found a condition that has no alarm of its own. The priority varies.",
 		Consequence: "The alarm's text describes it.",
 		Remedy:      "Act on the text, and report the alarm as a defect of Bumpless.",
 	})

@@ -204,7 +204,7 @@ func (l Limit) blackout(least, most float64, stopMs *float64) Result {
 	r := Result{Measured: &value, Bounds: &[2]float64{least, most}, Verdict: l.verdict(value)}
 	switch {
 	case stopMs == nil && l.verdict(least) != r.Verdict:
-		r.Verdict, r.Reason = NotMeasured, "the guest's frames are too far apart to tell"
+		r.Verdict, r.Reason = NotMeasured, "the guest's frames are too far apart for a verdict"
 	case stopMs != nil && r.Verdict == Passed && l.verdict(*stopMs) == Failed:
 		r.Verdict, r.Reason = NotMeasured, "the migration process measured "+l.quantity(*stopMs)
 	}

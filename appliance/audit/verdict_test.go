@@ -77,7 +77,7 @@ func TestBlackoutPassesOnlyWithEvidenceThatTheBudgetHeld(t *testing.T) {
 		value      string
 	}{
 		{"the gap is within the budget", 27, 227, nil, Passed, "27 to 227 ms"},
-		{"a slow stream", 27, 1027, nil, NotMeasured, "27 to 1027 ms (the guest's frames are too far apart to tell)"},
+		{"a slow stream", 27, 1027, nil, NotMeasured, "27 to 1027 ms (the guest's frames are too far apart for a verdict)"},
 		{"a short stop", 27, 1027, []Stop{stop(204)}, Passed, "204 ms (27 to 1027 ms on the station bus)"},
 		{"a long stop", 27, 1027, []Stop{stop(90), stop(304)}, Failed, "304 ms (27 to 1027 ms on the station bus)"},
 		{"a slow resume", 350, 1350, []Stop{stop(90)}, Failed, "350 ms (350 to 1350 ms on the station bus)"},

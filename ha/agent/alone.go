@@ -47,8 +47,8 @@ type Probed struct {
 	Hardware []string
 	// Rival is another host's objection to the claim, or "".
 	Rival string
-	// Heard is true if a frame from one of the guest's addresses arrived from the station bus.
-	Heard bool
+	// Sighted is true if a frame from one of the guest's addresses arrived from the station bus.
+	Sighted bool
 	// BootTime is the longest silence of a guest that another host is restarting. Only a longer silence shows that the
 	// sender of earlier frames has gone.
 	BootTime time.Duration
@@ -195,7 +195,7 @@ func (s *step) probed(e Probed) {
 	case !s.Probes(e.Guest): // the permission to start the guest was confirmed or withdrawn during the search
 	case e.Rival != "":
 		v.rival = e.Rival
-	case e.Heard:
+	case e.Sighted:
 		v.sightings++
 		v.quietSince, v.probeAt = 0, s.now+sightingInterval
 	case e.Err != "" || !v.claim.StoredBy(e.Hardware):

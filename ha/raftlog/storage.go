@@ -40,8 +40,8 @@ func (l *Log) setHealth(change func(*Health)) {
 	l.mu.Unlock()
 }
 
-// openAny starts a Raft instance that stores its log on disk. If the disk fails or hangs, it starts a node that keeps the
-// log in memory instead.
+// openAny starts a Raft instance that stores its log on disk. If the disk fails or hangs, it starts an instance that
+// keeps the log in memory instead.
 func (l *Log) openAny() (*replica, error) {
 	type result struct {
 		r   *replica
@@ -129,8 +129,8 @@ func (l *Log) superviseDisk() {
 	}
 }
 
-// fallBackToMemory immediately replaces the Raft instance r, whose disk has failed, with a node that keeps its log in
-// memory. The host must stay in the cluster, because it has to know the leader to renew its lease. The disk is tested
+// fallBackToMemory immediately replaces the Raft instance r, whose disk has failed, with an instance that keeps its
+// log in memory. The host must stay in the cluster, because it has to know the leader to renew its lease. The disk is tested
 // again later.
 func (l *Log) fallBackToMemory(r *replica, cause error) {
 	l.reportDiskFailure(cause)

@@ -77,14 +77,14 @@ func (d *daemon) probe(a agent.Probe, end func()) {
 		case began < h.busDownUntil:
 			result.Err = "the station bus is down"
 		case slices.ContainsFunc(w.check.running(a.Claim.Guest), elsewhere):
-			result.Heard = true
+			result.Sighted = true
 		case began < h.forgedUntil:
-			result.Heard = true
+			result.Sighted = true
 		case result.Rival == "" && w.now < began+listenTime:
 			d.after(200*time.Millisecond, listen)
 			return
 		}
-		if result.Rival != "" || result.Heard {
+		if result.Rival != "" || result.Sighted {
 			w.Stats.Rivals++
 			d.rivals[a.Claim.Guest] = true
 		}

@@ -75,7 +75,7 @@ func TestIdleSendingShortensDowntime(t *testing.T) {
 	for _, c := range []struct {
 		trace  string
 		budget time.Duration
-		pause  time.Duration // limit for the downtime, in percent of the downtime of the variant that postpones the pages
+		pause  time.Duration // limit for the downtime, in percent relative to the variant that postpones the pages
 		bytes  int64         // limit for the bytes sent, in percent of that variant's
 	}{{"ring16", time.Second, 60, 101}, {"bench-mix", time.Second, 50, 100}, {"bench-hot16", time.Second, 90, 90}} {
 		s := settings(200e6, c.budget)

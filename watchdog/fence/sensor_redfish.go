@@ -61,8 +61,8 @@ func sensorsOf(c *redfish.Chassis) (list []Sensor, err error) {
 // the fault is taken to be cold, not heat.
 const coldBelow = 15
 
-// temperaturesOf reads the temperatures of a Thermal resource. It omits sensors without a reading, such as the sensor of a
-// port without a transceiver. It decodes the resource itself, because the client library turns null into 0.
+// temperaturesOf reads the temperatures of a Thermal resource. It omits sensors without a reading, such as the
+// sensor of a port without a transceiver. It decodes the resource itself, because the client library turns null into 0.
 func temperaturesOf(c common.Client, path string) (list []Sensor, err error) {
 	response, err := c.Get(path)
 	if err != nil {

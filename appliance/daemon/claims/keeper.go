@@ -138,7 +138,7 @@ func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (agent.Probed, er
 		})
 	}
 	if len(stations) > 0 {
-		if result.Heard, err = bridge.Receives(window, k.Config.Host(k.Self).BusBridge, stations); result.Heard {
+		if result.Sighted, err = bridge.Receives(window, k.Config.Host(k.Self).BusBridge, stations); result.Sighted {
 			cancel()
 		}
 	}

@@ -96,21 +96,21 @@ func TestRestartedDaemonRemembersWhyAGuestIsSilent(t *testing.T) {
 		return o != nil && o.Quiet > 0
 	}
 	onTime, inTest := deadline.Result{Frames: 1}, deadline.Result{Frames: 1, Flaw: deadline.InTest}
-	unheard := deadline.Result{State: deadline.Lost, Why: "lost", Overdue: true, For: time.Hour}
-	lost := unheard
+	noFrame := deadline.Result{State: deadline.Lost, Why: "lost", Overdue: true, For: time.Hour}
+	lost := noFrame
 	lost.Frames = 1
 	for _, step := range []struct {
 		name      string
 		got, want bool
 	}{
-		{"a hung guest", restarts(false, unheard), true},
+		{"a hung guest", restarts(false, noFrame), true},
 		{"the test begins", restarts(false, inTest), false},
-		{"silent in test mode", restarts(false, unheard), false},
-		{"another restart of the daemon", restarts(false, unheard), false},
+		{"silent in test mode", restarts(false, noFrame), false},
+		{"another restart of the daemon", restarts(false, noFrame), false},
 		{"the test ends, and the guest hangs", restarts(false, onTime, lost), true},
-		{"it still hangs", restarts(false, unheard), true},
+		{"it still hangs", restarts(false, noFrame), true},
 		{"its merging unit fails", restarts(true, onTime, lost), false},
-		{"silent without its merging unit", restarts(false, unheard), false},
+		{"silent without its merging unit", restarts(false, noFrame), false},
 	} {
 		if step.got != step.want {
 			t.Errorf("%s: the guest is restarted: %v; want %v", step.name, step.got, step.want)

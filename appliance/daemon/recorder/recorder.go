@@ -134,7 +134,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 		d.Text = e.override.Text
 	case audit.Start:
 		// Neither the time of the start nor the blackout is known, so the record states only the report.
-		d.Text = fmt.Sprintf("host %s reports that it has started guest %s without a quorum", e.start.Host, e.start.Guest)
+		d.Text = fmt.Sprintf("host %s reports a start of guest %s without a quorum", e.start.Host, e.start.Guest)
 		d.BeganMs, d.Steps = min(d.BeganMs, e.by.AtMs), []audit.Step{{AtMs: e.by.AtMs, Text: e.start.Text}}
 	case audit.Drain:
 		r.drainDraft(ctx, &d, e)

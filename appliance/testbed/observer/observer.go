@@ -34,8 +34,8 @@ type Observer struct {
 	failed error
 }
 
-// maxSightings limits the frames stored for each guest: 100 frames/s for half an hour.
-const maxSightings = 180_000
+// maxSightings limits the frames stored for each guest: 100 frames/s for two hours.
+const maxSightings = 720_000
 
 // New starts an observer. ports maps each source name to the interface on which its frames arrive.
 func New(ports map[string]string) (*Observer, error) {

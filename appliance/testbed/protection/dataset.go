@@ -17,20 +17,21 @@ type Report struct {
 	SVReceived   uint64 // samples
 	SVLost       uint64 // samples
 	Trip         bool   // the overcurrent element trips
-	DiskWritten  uint64 // blocks written and flushed in the disk's lifetime; 0 without a disk
+	DiskWritten  uint64 // flushed writes in the disk's lifetime; 0 without a disk and until the guest has read it
 	DiskPasses   uint64 // passes over all of the disk's blocks
 	DiskCorrupt  uint64 // blocks found lost, stale or damaged, and I/O errors
 	LoadRounds   uint64 // successful workload rounds; 0 without a workload
 	LoadFailures uint64 // workload rounds that failed or gave a wrong result
+	DiskErrors   uint64 // the I/O errors among DiskCorrupt
 }
 
-// A receiver recognizes the version of the guest's GOOSE data set by its number of members. Version 3 added the
-// workload counters. ConfRev is the current version.
+// A receiver recognizes the version of the guest's GOOSE data set by its number of members. Version 4 added
+// DiskErrors. ConfRev is the current version.
 const (
-	membersV2 = 10
-	members   = 12
+	membersV3 = 12
+	members   = 13
 
-	ConfRev = 3
+	ConfRev = 4
 )
 
 // DataSet encodes the report.
@@ -40,7 +41,7 @@ func (r Report) DataSet() []goose.Data {
 		number(uint64(r.BootID)), number(r.PagesWritten), number(r.VerifyPasses), number(r.CorruptPages),
 		number(r.SVReceived), number(r.SVLost), {Kind: goose.Boolean, Bool: r.Trip},
 		number(r.DiskWritten), number(r.DiskPasses), number(r.DiskCorrupt),
-		number(r.LoadRounds), number(r.LoadFailures),
+		number(r.LoadRounds), number(r.LoadFailures), number(r.DiskErrors),
 	}
 }
 
@@ -50,9 +51,9 @@ func ParseReport(data []goose.Data) (Report, error) {
 	if n := len(data); n > 0 && data[n-1].Kind == goose.BitString {
 		data = data[:n-1]
 	}
-	if len(data) != members && len(data) != membersV2 {
+	if len(data) != members && len(data) != membersV3 {
 		return Report{}, fmt.Errorf("parse the guest's report: %d members, want %d or %d",
-			len(data), membersV2, members)
+			len(data), membersV3, members)
 	}
 	var n [members]uint64
 	for i, d := range data {
@@ -72,7 +73,7 @@ func ParseReport(data []goose.Data) (Report, error) {
 	}
 	return Report{BootID: uint32(n[0]), PagesWritten: n[1], VerifyPasses: n[2], CorruptPages: n[3],
 		SVReceived: n[4], SVLost: n[5], Trip: data[trip].Bool, DiskWritten: n[7], DiskPasses: n[8], DiskCorrupt: n[9],
-		LoadRounds: n[10], LoadFailures: n[11]}, nil
+		LoadRounds: n[10], LoadFailures: n[11], DiskErrors: n[12]}, nil
 }
 
 // trip is the index of Report.Trip, the only boolean in the data set.

@@ -11,7 +11,7 @@ import (
 
 func TestReportRoundTrip(t *testing.T) {
 	r := Report{BootID: 0xffffffff, PagesWritten: 1, VerifyPasses: 2, CorruptPages: 3, SVReceived: 4, SVLost: 5,
-		Trip: true, DiskWritten: 6, DiskPasses: 7, DiskCorrupt: 8, LoadRounds: 9, LoadFailures: 10}
+		Trip: true, DiskWritten: 6, DiskPasses: 7, DiskCorrupt: 8, LoadRounds: 9, LoadFailures: 10, DiskErrors: 11}
 	got, err := ParseReport(r.DataSet())
 	if err != nil || got != r {
 		t.Errorf("ParseReport() = %+v, %v; want %+v", got, err, r)
@@ -20,15 +20,15 @@ func TestReportRoundTrip(t *testing.T) {
 		t.Errorf("ParseReport() of a guest in test = %+v, %v; want %+v", got, err, r)
 	}
 	old := r
-	old.LoadRounds, old.LoadFailures = 0, 0
-	if got, err = ParseReport(r.DataSet()[:membersV2]); err != nil || got != old {
+	old.DiskErrors = 0
+	if got, err = ParseReport(r.DataSet()[:membersV3]); err != nil || got != old {
 		t.Errorf("ParseReport() of the version before = %+v, %v; want %+v", got, err, old)
 	}
 }
 
 func TestAWrongReportIsRefused(t *testing.T) {
 	for want, change := range map[string]func([]goose.Data) []goose.Data{
-		"8 members, want 10 or 12":            func(d []goose.Data) []goose.Data { return d[:8] },
+		"8 members, want 12 or 13":            func(d []goose.Data) []goose.Data { return d[:8] },
 		"0 members":                           func([]goose.Data) []goose.Data { return nil },
 		"member 6 is not a boolean":           func(d []goose.Data) []goose.Data { d[6] = d[5]; return d },
 		"member 9 is not an unsigned integer": func(d []goose.Data) []goose.Data { d[9] = d[6]; return d },

@@ -15,13 +15,14 @@ type Device interface {
 	Sync() error
 }
 
-// Blocks detects corruption on a disk, as Pages does in memory. Each block holds its position, a sequence number and
-// a checksum, and the expected sequence numbers are kept in memory. This detects a flushed write that was lost and
-// a block that reverted to an older version.
+// Blocks detects lost writes and corruption on a disk. It writes the blocks in ascending order and then starts again,
+// across all boots. Each block holds its position, the number of the round that wrote it and a checksum. The number of
+// writes thus determines the content of the whole disk, and a write that is missing before a later one is noticed.
 type Blocks struct {
-	device   Device
-	buffer   []byte   // holds several blocks
-	expected []uint64 // expected sequence number of each block
+	device Device
+	buffer []byte // holds several blocks
+	n      int    // number of blocks
+	writes uint64
 }
 
 // BlockSize is the size of a disk block in bytes.
@@ -33,47 +34,97 @@ const diskPlace = 1 << 63
 // NewBlocks returns a Blocks for the first n blocks of a device. The buffer must be aligned as the device requires,
 // and its length must be a multiple of BlockSize.
 func NewBlocks(device Device, buffer []byte, n int) *Blocks {
-	return &Blocks{device: device, buffer: buffer, expected: make([]uint64, n)}
+	return &Blocks{device: device, buffer: buffer, n: n}
 }
 
 // Len returns the number of blocks.
-func (b *Blocks) Len() int { return len(b.expected) }
+func (b *Blocks) Len() int { return b.n }
 
-// Begin scans the disk after a boot. It keeps valid blocks from an earlier boot, and rewrites blank and corrupt ones.
-// It returns how many blocks it wrote, and how many of them were corrupt.
-func (b *Blocks) Begin() (written, corrupt int, err error) {
-	blank := make([]byte, BlockSize)
-	var fresh []int
-	err = b.each(func(i int, block []byte) {
-		sequence := binary.LittleEndian.Uint64(block[8:])
-		switch {
-		case bytes.Equal(block, blank):
-			fresh = append(fresh, i)
-		case isValid(block, diskPlace|uint64(i), sequence):
-			b.expected[i] = sequence
-		default:
-			corrupt++
-			fresh = append(fresh, i) // rewrite it, so that it is counted only once
+// Scan reads the whole disk and sets Writes to the number of the latest write on it. It returns the blocks that are
+// damaged or lack an earlier write. It does not change the disk.
+func (b *Blocks) Scan() (corrupt []int, err error) {
+	rounds, err := b.rounds()
+	if err != nil {
+		return nil, err
+	}
+	b.writes = 0
+	for i, round := range rounds {
+		if round > 0 {
+			b.writes = max(b.writes, uint64(round-1)*uint64(b.n)+uint64(i)+1)
 		}
-	})
-	for _, i := range fresh {
+	}
+	for i, round := range rounds {
+		if round != b.round(i, b.writes) {
+			corrupt = append(corrupt, i)
+		}
+	}
+	return corrupt, nil
+}
+
+// Lacking returns the blocks that are damaged or lack one of the disk's first writes. It accepts later writes, so the
+// disk may be in use.
+func (b *Blocks) Lacking(writes uint64) (lacking []int, err error) {
+	rounds, err := b.rounds()
+	for i, round := range rounds {
+		if round < b.round(i, writes) {
+			lacking = append(lacking, i)
+		}
+	}
+	return lacking, err
+}
+
+// Begin scans the disk after a boot, and returns the number of corrupt blocks. It repairs them, so that each is counted
+// only once.
+func (b *Blocks) Begin() (corrupt int, err error) {
+	blocks, err := b.Scan()
+	for _, i := range blocks {
 		if err == nil {
-			err = b.put(i)
+			err = b.put(i, b.round(i, b.writes))
 		}
 	}
 	if err == nil {
 		err = b.sync()
 	}
-	return len(fresh), corrupt, err
+	return len(blocks), err
 }
 
-// Writes returns the number of writes in the disk's lifetime, across all boots. It is the sum of the blocks'
-// sequence numbers.
-func (b *Blocks) Writes() (n uint64) {
-	for _, sequence := range b.expected {
-		n += sequence
+// Writes returns the number of writes in the disk's lifetime, across all boots.
+func (b *Blocks) Writes() uint64 { return b.writes }
+
+// round returns how often block i has been written after the given number of writes.
+func (b *Blocks) round(i int, writes uint64) int64 {
+	return int64((writes + uint64(b.n-1-i)) / uint64(b.n))
+}
+
+// rounds returns the result of roundOf for every block.
+func (b *Blocks) rounds() ([]int64, error) {
+	rounds := make([]int64, b.n)
+	if err := b.each(func(i int, block []byte) { rounds[i] = roundOf(i, block) }); err != nil {
+		return nil, err
 	}
-	return n
+	return rounds, nil
+}
+
+var blank [BlockSize]byte
+
+// roundOf returns the round that wrote block i, 0 if the block is blank, or -1 if it is damaged.
+func roundOf(i int, block []byte) int64 {
+	switch round := binary.LittleEndian.Uint64(block[8:]); {
+	case isValid(block, diskPlace|uint64(i), round):
+		return int64(round)
+	case bytes.Equal(block, blank[:]):
+		return 0
+	}
+	return -1
+}
+
+// IsBlock reports whether data begins with an intact block of a guest's disk, from any position.
+func IsBlock(data []byte) bool {
+	if len(data) < BlockSize {
+		return false
+	}
+	place := binary.LittleEndian.Uint64(data)
+	return place&diskPlace != 0 && isValid(data[:BlockSize], place, binary.LittleEndian.Uint64(data[8:]))
 }
 
 // each reads every block and passes it to the callback.
@@ -100,14 +151,15 @@ func (b *Blocks) read(i int) (n int, err error) {
 	return n, nil
 }
 
-// put writes block i with its next sequence number, and does not flush.
-func (b *Blocks) put(i int) error {
+// put writes block i as the given round does, and does not flush.
+func (b *Blocks) put(i int, round int64) error {
 	block := b.buffer[:BlockSize]
-	stamp(block, diskPlace|uint64(i), b.expected[i]+1, BlockSize)
+	if clear(block); round > 0 {
+		stamp(block, diskPlace|uint64(i), uint64(round), BlockSize)
+	}
 	if _, err := b.device.WriteAt(block, int64(i)*BlockSize); err != nil {
 		return fmt.Errorf("write block %d: %w", i, err)
 	}
-	b.expected[i]++
 	return nil
 }
 
@@ -118,12 +170,18 @@ func (b *Blocks) sync() error {
 	return nil
 }
 
-// Write gives block i its next sequence number, writes it and flushes it.
-func (b *Blocks) Write(i int) error {
-	if err := b.put(i); err != nil {
+// Write writes the next block and flushes it. After an error the block has its old or its new content, and the next
+// call repeats the write.
+func (b *Blocks) Write() error {
+	i := int(b.writes % uint64(b.n))
+	if err := b.put(i, b.round(i, b.writes+1)); err != nil {
 		return err
 	}
-	return b.sync()
+	if err := b.sync(); err != nil {
+		return err
+	}
+	b.writes++
+	return nil
 }
 
 // Verify reads one buffer of blocks, starting at block i. It returns how many blocks it read, and how many of them
@@ -133,7 +191,7 @@ func (b *Blocks) Verify(i int) (n, corrupt int, err error) {
 		return 0, 0, err
 	}
 	for at := range n {
-		if !isValid(b.buffer[at*BlockSize:(at+1)*BlockSize], diskPlace|uint64(i+at), b.expected[i+at]) {
+		if roundOf(i+at, b.buffer[at*BlockSize:(at+1)*BlockSize]) != b.round(i+at, b.writes) {
 			corrupt++
 		}
 	}

@@ -2,6 +2,7 @@ package protection
 
 import (
 	"errors"
+	"slices"
 	"testing"
 )
 
@@ -18,13 +19,24 @@ func (d *memoryDisk) Sync() error                             { d.syncs++; retur
 
 const testBlocks = 37 // not a multiple of what is read at once
 
-func newBlocks(t *testing.T, d *memoryDisk) *Blocks {
+// newBlocks returns an empty disk after the given number of writes.
+func newBlocks(t *testing.T, writes int) (*Blocks, *memoryDisk) {
 	t.Helper()
-	b := NewBlocks(d, make([]byte, 16*BlockSize), testBlocks)
-	if _, _, err := b.Begin(); err != nil {
-		t.Fatal(err)
+	d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
+	b := reboot(d)
+	write(t, b, writes)
+	return b, d
+}
+
+func reboot(d *memoryDisk) *Blocks { return NewBlocks(d, make([]byte, 16*BlockSize), testBlocks) }
+
+func write(t *testing.T, b *Blocks, n int) {
+	t.Helper()
+	for range n {
+		if err := b.Write(); err != nil {
+			t.Fatal(err)
+		}
 	}
-	return b
 }
 
 func verifyAll(t *testing.T, b *Blocks) (corrupt int) {
@@ -39,7 +51,7 @@ func verifyAll(t *testing.T, b *Blocks) (corrupt int) {
 	return corrupt
 }
 
-func TestVerifyFindsCorruptBlocks(t *testing.T) {
+func TestACorruptBlockIsFoundWhileRunningAndAfterABoot(t *testing.T) {
 	for name, harm := range map[string]func(d *memoryDisk, old []byte){
 		"nothing":        nil,
 		"a bit flips":    func(d *memoryDisk, _ []byte) { d.data[5*BlockSize+100] ^= 1 },
@@ -49,12 +61,9 @@ func TestVerifyFindsCorruptBlocks(t *testing.T) {
 		},
 		"blank": func(d *memoryDisk, _ []byte) { clear(d.data[5*BlockSize : 6*BlockSize]) },
 	} {
-		d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
-		b := newBlocks(t, d)
-		old := append([]byte(nil), d.data[5*BlockSize:6*BlockSize]...)
-		if err := b.Write(5); err != nil {
-			t.Fatal(err)
-		}
+		b, d := newBlocks(t, testBlocks)
+		old := slices.Clone(d.data[5*BlockSize : 6*BlockSize])
+		write(t, b, 10)
 		want := 0
 		if harm != nil {
 			harm(d, old)
@@ -63,38 +72,44 @@ func TestVerifyFindsCorruptBlocks(t *testing.T) {
 		if got := verifyAll(t, b); got != want {
 			t.Errorf("%s: Verify() finds %d corrupt blocks; want %d", name, got, want)
 		}
+		again := reboot(d)
+		if got, err := again.Lacking(b.Writes()); len(got) != want || err != nil {
+			t.Errorf("%s: Lacking() = %v, %v; want %d blocks", name, got, err, want)
+		}
+		if got, err := again.Begin(); got != want || err != nil || again.Writes() != b.Writes() {
+			t.Errorf("%s: Begin() = %d, %v with %d writes; want %d with %d writes",
+				name, got, err, again.Writes(), want, b.Writes())
+		}
+		if got := verifyAll(t, again); got != 0 {
+			t.Errorf("%s: Verify() after Begin() finds %d corrupt blocks; want none", name, got)
+		}
 	}
 }
 
-func TestBeginVerifiesBlocksOfAnEarlierBoot(t *testing.T) {
-	d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
-	if err := newBlocks(t, d).Write(3); err != nil {
-		t.Fatal(err)
-	}
-	again := NewBlocks(d, make([]byte, 16*BlockSize), testBlocks)
-	if written, corrupt, err := again.Begin(); written != 0 || corrupt != 0 || err != nil {
-		t.Errorf("Begin() on an intact disk = %d, %d, %v; want 0, 0", written, corrupt, err)
-	}
-	if n := verifyAll(t, again); n != 0 {
-		t.Errorf("%d corrupt blocks after a restart; want none", n)
-	}
-	d.data[3*BlockSize+50] ^= 1
-	torn := NewBlocks(d, make([]byte, 16*BlockSize), testBlocks)
-	if _, corrupt, err := torn.Begin(); corrupt != 1 || err != nil {
-		t.Errorf("Begin() on a damaged disk = %d corrupt, %v; want 1", corrupt, err)
+func TestBeginCountsTheWritesOfEarlierBoots(t *testing.T) {
+	for _, writes := range []int{0, 1, testBlocks - 1, testBlocks, testBlocks + 1, 3 * testBlocks} {
+		_, d := newBlocks(t, writes)
+		b := reboot(d)
+		if corrupt, err := b.Begin(); corrupt != 0 || err != nil || b.Writes() != uint64(writes) {
+			t.Errorf("Begin() = %d, %v with %d writes; want 0 with %d writes", corrupt, err, b.Writes(), writes)
+		}
+		if got, _ := b.Lacking(uint64(writes) / 2); len(got) != 0 {
+			t.Errorf("Lacking(%d) after %d writes = %v; want none", writes/2, writes, got)
+		}
+		if got, _ := b.Lacking(uint64(writes) + 1); !slices.Equal(got, []int{writes % testBlocks}) {
+			t.Errorf("Lacking(%d) after %d writes = %v; want the next block", writes+1, writes, got)
+		}
 	}
 }
 
-func TestWriteFlushesAndReturnsErrors(t *testing.T) {
-	d := &memoryDisk{data: make([]byte, testBlocks*BlockSize)}
-	b := newBlocks(t, d)
-	before := d.syncs
-	if err := b.Write(1); err != nil || d.syncs != before+1 {
-		t.Errorf("Write() = %v with %d flushes; want one", err, d.syncs-before)
+func TestWriteFlushesAndCountsOnlyWhatSucceeded(t *testing.T) {
+	b, d := newBlocks(t, 1)
+	if d.syncs != 1 || !IsBlock(d.data) || IsBlock(d.data[BlockSize:]) {
+		t.Errorf("Write() flushed %d times; want one flush and one block", d.syncs)
 	}
 	d.fail = errors.New("no medium")
-	if err := b.Write(1); !errors.Is(err, d.fail) {
-		t.Errorf("Write() = %v; want %v", err, d.fail)
+	if err := b.Write(); !errors.Is(err, d.fail) || b.Writes() != 1 {
+		t.Errorf("Write() = %v with %d writes; want %v with 1 write", err, b.Writes(), d.fail)
 	}
 	if _, _, err := b.Verify(1); !errors.Is(err, d.fail) {
 		t.Errorf("Verify() = %v; want %v", err, d.fail)

@@ -76,8 +76,8 @@ func checkImage(t *testing.T, path string) {
 	must(t, err)
 	defer f.Close()
 	blocks := protection.NewBlocks(f, make([]byte, 64<<10), diskMiB<<20/protection.BlockSize)
-	if written, corrupt, err := blocks.Begin(); written != 0 || corrupt != 0 || err != nil {
-		t.Errorf("%s: %d blocks are blank or damaged, %d damaged, %v; want all valid", path, written, corrupt, err)
+	if corrupt, err := blocks.Scan(); blocks.Writes() == 0 || len(corrupt) != 0 || err != nil {
+		t.Errorf("%s: Scan() = %v, %v with %d writes; want no corrupt block", path, corrupt, err, blocks.Writes())
 	}
 }
 

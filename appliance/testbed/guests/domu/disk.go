@@ -48,11 +48,11 @@ func startDisk(writes, corrupt *atomic.Uint64) error {
 		}
 		corrupt.Add(uint64(bad))
 	}
-	_, bad, err := blocks.Begin()
+	bad, err := blocks.Begin()
 	found(bad, err)
 	go func() {
-		for i, at := 0, 0; ; i, at = (i+1)%diskBlocks, (at+diskBatch)%diskBlocks {
-			found(0, blocks.Write(i))
+		for at := 0; ; at = (at + diskBatch) % diskBlocks {
+			found(0, blocks.Write())
 			writes.Store(blocks.Writes())
 			_, bad, err := blocks.Verify(at)
 			found(bad, err)

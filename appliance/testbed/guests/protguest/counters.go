@@ -20,17 +20,22 @@ type counters struct {
 	written, passes, corrupt     atomic.Uint64
 	samplesReceived, samplesLost atomic.Uint64
 
-	diskWritten, diskPasses, diskCorrupt atomic.Uint64
-	loadRounds, loadFailures             atomic.Uint64
+	diskWritten, diskPasses  atomic.Uint64
+	diskCorrupt, diskErrors  atomic.Uint64
+	loadRounds, loadFailures atomic.Uint64
 
-	mode atomic.Uint32 // index into protection.Modes
+	reports atomic.Uint64 // how often the publisher has read the counters
+	mode    atomic.Uint32 // index into protection.Modes
 }
 
 func (c *counters) report() protection.Report {
+	defer c.reports.Add(1)
+	diskErrors := c.diskErrors.Load()
 	return protection.Report{BootID: c.bootID.Load(), PagesWritten: c.written.Load(), VerifyPasses: c.passes.Load(),
 		CorruptPages: c.corrupt.Load(), SVReceived: c.samplesReceived.Load(), SVLost: c.samplesLost.Load(),
 		Trip:        c.trip.Load() != 0,
-		DiskWritten: c.diskWritten.Load(), DiskPasses: c.diskPasses.Load(), DiskCorrupt: c.diskCorrupt.Load(),
+		DiskWritten: c.diskWritten.Load(), DiskPasses: c.diskPasses.Load(),
+		DiskCorrupt: c.diskCorrupt.Load() + diskErrors, DiskErrors: diskErrors,
 		LoadRounds: c.loadRounds.Load(), LoadFailures: c.loadFailures.Load()}
 }
 

@@ -28,6 +28,12 @@ func diskDevice(s protection.Settings) string {
 // verifyBlocks is the number of blocks that one read verifies.
 const verifyBlocks = 16
 
+// reportsBeforeWriting is how many reports the guest publishes between scanning its disk and writing to it.
+const reportsBeforeWriting = 4
+
+// retryInterval is the pause before a failed write is repeated.
+const retryInterval = 100 * time.Millisecond
+
 // disk is a block device opened with O_DIRECT, so that reads come from the host and not from the guest's cache.
 type disk struct{ *os.File }
 
@@ -62,23 +68,26 @@ func startDisk(s protection.Settings, c *counters) error {
 // useDisk alternates between writing and verifying blocks in one goroutine. A slow write therefore delays
 // verification, but never the GOOSE publisher.
 func useDisk(blocks *protection.Blocks, s protection.Settings, c *counters) {
-	_, corrupt, err := blocks.Begin()
+	c.untilDone(blocks.Begin)
 	c.diskWritten.Store(blocks.Writes())
-	c.diskFound(corrupt, err)
+	// Publish the exact number of writes on the disk first, because new writes would hide lost ones.
+	for until := c.reports.Load() + reportsBeforeWriting; c.reports.Load() < until; {
+		time.Sleep(s.GoosePeriod)
+	}
 	length := time.Duration(s.VerifyPassMs) * time.Millisecond
 	perSlice := max(1, blocks.Len()*int(sliceOf(s))/int(length))
-	next, at, owed, last := 0, 0, 0.0, time.Now()
+	at, owed, last := 0, 0.0, time.Now()
 	for {
 		time.Sleep(sliceOf(s))
 		now := time.Now()
 		owed = min(owed+now.Sub(last).Seconds()*float64(s.DiskWritesPerS), float64(s.DiskWritesPerS)/10+1)
 		for last = now; owed >= 1; owed-- {
-			quiet.Lock() // blocks while the guest agent has frozen the disk
-			err := blocks.Write(next)
-			quiet.Unlock()
-			c.diskFound(0, err)
-			c.diskWritten.Add(1)
-			next = (next + 1) % blocks.Len()
+			c.untilDone(func() (int, error) {
+				quiet.Lock() // blocks while the guest agent has frozen the disk
+				defer quiet.Unlock()
+				return 0, blocks.Write()
+			})
+			c.diskWritten.Store(blocks.Writes())
 		}
 		for done := 0; done < perSlice; {
 			n, corrupt, err := blocks.Verify(at)
@@ -92,11 +101,20 @@ func useDisk(blocks *protection.Blocks, s protection.Settings, c *counters) {
 	}
 }
 
-// diskFound counts corrupt blocks. An I/O error counts as a corrupt block, because QEMU reports one only if the host
-// failed to store or read the data.
+// untilDone repeats an operation on the disk until it succeeds, and counts what each attempt finds.
+func (c *counters) untilDone(operation func() (corrupt int, err error)) {
+	for ; ; time.Sleep(retryInterval) {
+		corrupt, err := operation()
+		if c.diskFound(corrupt, err); err == nil {
+			return
+		}
+	}
+}
+
+// diskFound counts corrupt blocks and an I/O error.
 func (c *counters) diskFound(corrupt int, err error) {
 	if err != nil {
-		corrupt++
+		c.diskErrors.Add(1)
 		fmt.Println("protguest: DISK:", err)
 	}
 	if corrupt > 0 {

@@ -116,7 +116,7 @@ func (c capture) checkGuest(guest string, p period, mayRestart bool) error {
 		case r.CorruptPages > 0 || r.DiskCorrupt > 0:
 			return fmt.Errorf("at %s, it had found %d corrupt pages and %d corrupt disk blocks",
 				c.at(x.At), r.CorruptPages, r.DiskCorrupt)
-		case r.DiskPasses > 0 && r.DiskWritten < written: // the count is valid once the guest has read its disk
+		case hasReadDisk(x) && r.DiskWritten < written:
 			return fmt.Errorf("at %s, its disk had lost %d acknowledged writes", c.at(x.At), written-r.DiskWritten)
 		}
 		written = max(written, r.DiskWritten)
@@ -125,6 +125,43 @@ func (c capture) checkGuest(guest string, p period, mayRestart bool) error {
 		return fmt.Errorf("at %s, it was silent for %v; its budget is %v", c.at(gap.from), gap.length(), c.budget)
 	}
 	return nil
+}
+
+// hasReadDisk reports whether a guest has counted the writes on its disk. Its first such report after a boot has the
+// exact count, because the guest writes only after it.
+func hasReadDisk(x observer.Sighting) bool {
+	return x.Report.DiskWritten > 0 || x.Report.DiskPasses > 0
+}
+
+// takeover returns the guest's last report before its host lost power at cut, and the first report of the next boot
+// about its disk. It returns an error unless the guest was writing, and another host has it with all those writes.
+func (c capture) takeover(guest string, cut time.Time) (last, next observer.Sighting, err error) {
+	all := c.reports[guest]
+	i := firstFrom(all, cut)
+	if i == 0 {
+		return last, next, errors.New("it had not published before the power cut")
+	}
+	last = all[i-1]
+	first := all[slices.IndexFunc(all, func(x observer.Sighting) bool {
+		return x.Report.BootID == last.Report.BootID && (hasReadDisk(x) || x == last)
+	})]
+	for _, next = range all[i:] {
+		switch {
+		case next.Report.BootID == last.Report.BootID:
+			last = next
+			continue
+		case !hasReadDisk(next):
+			continue
+		case last.Report.DiskWritten == first.Report.DiskWritten:
+			err = errors.New("it had not written to its disk before the power cut")
+		case next.Source == last.Source:
+			err = fmt.Errorf("it booted on %s again", next.Source)
+		case next.Report.DiskWritten < last.Report.DiskWritten:
+			err = fmt.Errorf("its disk had lost %d acknowledged writes", last.Report.DiskWritten-next.Report.DiskWritten)
+		}
+		return last, next, err
+	}
+	return last, next, errors.New("it has not read its disk since the power cut")
 }
 
 // at formats a time as the story prints it.

@@ -171,3 +171,29 @@ func TestSelectSteps(t *testing.T) {
 	_, _, err = selectSteps("nothing", false, false)
 	checkError(t, "an unknown step", err, `no step "nothing"`)
 }
+
+func TestTakeover(t *testing.T) {
+	// The counts of publishes are the times. The last one before the cut is 20,000.
+	boot := func(host string, writes uint64) observer.Sightings {
+		seen := publishes(host, 2, 30_000, 31_000)
+		seen[0].Report = protection.Report{BootID: 2}
+		seen[1].Report = protection.Report{BootID: 2, DiskWritten: writes}
+		return seen
+	}
+	writing := publishes(HostA, 1, 0, 20_000)
+	for _, tt := range []struct {
+		name          string
+		before, after observer.Sightings
+		want          string
+	}{
+		{"every write", writing, boot(HostB, 20_000), ""},
+		{"a lost write that later ones hide", writing, boot(HostB, 19_999), "lost 1 acknowledged"},
+		{"the same host", writing, boot(HostA, 20_000), "again"},
+		{"no boot", writing, nil, "has not read"},
+		{"no writes", writing[:1], boot(HostB, 20_000), "had not written"},
+	} {
+		c := capture{reports: map[string]observer.Sightings{Gateway: slices.Concat(tt.before, tt.after)}}
+		_, _, err := c.takeover(Gateway, at(19_950))
+		checkError(t, tt.name, err, tt.want)
+	}
+}

@@ -330,7 +330,7 @@ func (s *story) powerCut() error {
 		return err
 	}
 	s.logf("after the failover delay, %s starts on %s from the replica of its disk", refsite.Gateway, other(host))
-	if err := errors.Join(s.awaitBoot(refsite.Gateway, cut), s.do("status")); err != nil {
+	if err := errors.Join(s.awaitTakeover(refsite.Gateway, cut), s.do("status")); err != nil {
 		return err
 	}
 	s.logf("%s has power again, and starts its protection", host)
@@ -338,6 +338,23 @@ func (s *story) powerCut() error {
 		return err
 	}
 	return s.awaitBoot(protection, cut)
+}
+
+// awaitTakeover waits until the guest has read its disk on another host, and checks that no acknowledged write is lost.
+func (s *story) awaitTakeover(guest string, cut time.Time) error {
+	if err := s.awaitBoot(guest, cut); err != nil {
+		return err
+	}
+	if err := s.awaitBus(guest+" to read its disk", guest, hasReadDisk); err != nil {
+		return err
+	}
+	last, next, err := s.capture().takeover(guest, cut)
+	if err != nil {
+		return fmt.Errorf("the takeover of %s: %w", guest, err)
+	}
+	s.logf("%s had published %d acknowledged disk writes on %s, and finds %d on %s",
+		guest, last.Report.DiskWritten, last.Source, next.Report.DiskWritten, next.Source)
+	return nil
 }
 
 func (s *story) drill() error {

@@ -72,6 +72,9 @@ func (h *Host) PowerOn() error {
 	cmd.Stderr = os.Stderr
 	cmd.ExtraFiles = []*os.File{theirs}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: fabricFlags, Pdeathsig: syscall.SIGKILL}
+	if privileged {
+		addUserNamespace(cmd.SysProcAttr)
+	}
 	if err := startOwn(cmd); err != nil {
 		ours.Close()
 		return fmt.Errorf("power on %s: %w", h.Name, err)

@@ -54,11 +54,25 @@ func Enter() {
 	os.Exit(status)
 }
 
+// privileged is set by EnterAsRoot.
+var privileged bool
+
+// EnterAsRoot is like Enter, but the program keeps root's privileges, so that it can mount block devices. Each
+// simulated host gets a user namespace instead.
+func EnterAsRoot() {
+	if os.Getuid() != 0 {
+		fmt.Fprintln(os.Stderr, "test bed: this program mounts loop devices; run it as root")
+		os.Exit(1)
+	}
+	privileged = true
+	Enter()
+}
+
 func enter() (int, error) {
 	// Daemons lock their memory. Raise the limit here, because a user namespace does not allow that.
 	all := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
 	_ = unix.Setrlimit(unix.RLIMIT_MEMLOCK, &all) // needs root; a daemon logs it if locking fails
-	if user := reexec(roleProbe, true); user.Run() == nil {
+	if !privileged && reexec(roleProbe, true).Run() == nil {
 		return runWithSignals(reexec(roleFabric, true))
 	}
 	if os.Getuid() != 0 {
@@ -78,16 +92,17 @@ func reexec(role string, userNamespace bool) *exec.Cmd {
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: fabricFlags, Pdeathsig: syscall.SIGKILL}
 	if userNamespace {
-		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
-		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{
-			{ContainerID: 0, HostID: os.Getuid(), Size: mappedIDs("uid")},
-		}
-		cmd.SysProcAttr.GidMappingsEnableSetgroups = os.Getuid() == 0 // libvirt sets its groups
-		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{
-			{ContainerID: 0, HostID: os.Getgid(), Size: mappedIDs("gid")},
-		}
+		addUserNamespace(cmd.SysProcAttr)
 	}
 	return cmd
+}
+
+// addUserNamespace makes a process the root of a new user namespace.
+func addUserNamespace(a *syscall.SysProcAttr) {
+	a.Cloneflags |= syscall.CLONE_NEWUSER
+	a.UidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: mappedIDs("uid")}}
+	a.GidMappingsEnableSetgroups = os.Getuid() == 0 // libvirt sets its groups
+	a.GidMappings = []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: mappedIDs("gid")}}
 }
 
 // mappedIDs returns how many IDs of the given kind ("uid" or "gid") to map into the test bed's user namespace.

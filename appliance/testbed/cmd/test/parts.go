@@ -45,6 +45,8 @@ const (
 	speedChecks = "BUMPLESS_SPEED_CHECKS=1" // see e2e.SpeedChecks
 )
 
+const storageBenchmark = "TestE2ELongWhatReplicationCosts"
+
 // mainPaths are the tests on real QEMU that `make test` runs. Each one boots a guest.
 var mainPaths = []string{
 	"TestE2ETheTutorialWorks",
@@ -77,11 +79,11 @@ var parts = []part{
 		timeout: 15 * time.Minute,
 	},
 	{
-		name:    "storage",
+		name:    "disks",
 		tier:    short,
 		about:   "full, slow, old and lost disks on real QEMU",
 		needs:   "guest",
-		match:   in(testbed + "e2e/storage"),
+		match:   func(t test) bool { return t.dir == testbed+"e2e/storage" && t.name != storageBenchmark },
 		timeout: 15 * time.Minute,
 	},
 	{
@@ -108,6 +110,16 @@ var parts = []part{
 		needs:    "guest",
 		match:    named("TestE2ELongWhatDevicesCost"),
 		timeout:  20 * time.Minute,
+		env:      []string{speedChecks},
+	},
+	{
+		name:     "storage",
+		tier:     bench,
+		optional: true,
+		about:    "bytes sent for a move and a resync of a 20 GiB disk, and write latency (5 min; needs 45 GiB)",
+		needs:    "deps",
+		match:    named(storageBenchmark),
+		timeout:  time.Hour,
 		env:      []string{speedChecks},
 	},
 	{
@@ -217,9 +229,9 @@ var parts = []part{
 		name:     "disk-faults",
 		tier:     long,
 		optional: true,
-		about:    "COUNT=20 power cuts while a guest writes to a replicated disk",
+		about:    "COUNT=100 faults while a guest writes to a replicated disk (root; 25 min); SEED, CASES=REGEXP",
 		needs:    "guest build",
-		script:   program("disk-faults", "-count ${COUNT:-20}"),
+		script:   program("disk-faults", `-count ${COUNT:-100} -seed ${SEED:-1} -only "$CASES" $FLAGS`),
 	},
 	{
 		name:     "update-faults",

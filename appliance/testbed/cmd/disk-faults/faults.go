@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -86,6 +87,12 @@ var faults = []fault{
 	{name: "drain", inject: func(s *site) error {
 		host := s.primary
 		return errors.Join(mayRefuse(s.do("drain", host)), s.do("resume", host))
+	}},
+	{name: "update", inject: (*site).update},
+	{name: "pinned-then-auto", effect: restarts, inject: (*site).changePolicy},
+	{name: "resize-and-takeover", effect: restarts, inject: func(s *site) error {
+		s.sizeMiB += 4
+		return inSequence(s.edit, s.restart, s.settle, s.takeover)
 	}},
 	{name: "drill", effect: restarts, inject: func(s *site) error {
 		return mayRefuse(s.do("drill", "failover", guest))
@@ -179,6 +186,35 @@ func (s *site) setLinks(host string, bitsPerS int64) error {
 }
 
 func (s *site) move() error { return mayRefuse(s.do("move", guest, s.secondary)) }
+
+// update drains each server in turn, and restarts its daemon, as an update of the package does.
+func (s *site) update() error {
+	for _, host := range []string{s.secondary, s.primary} {
+		drained := mayRefuse(s.do("drain", host))
+		err := inSequence(
+			func() error { return restartDaemon(func(*site) string { return host })(s) },
+			func() error { return s.await(host+" to return", s.allHostsServe) },
+			s.command("resume", host),
+		)
+		if err != nil || drained != nil {
+			return cmp.Or(err, drained)
+		}
+	}
+	return nil
+}
+
+func (s *site) edit() error { return s.define("guest", "edit", guest) }
+
+// changePolicy lets the guest write without a quorum while it is pinned. Its server loses power soon after the policy
+// has been changed back.
+func (s *site) changePolicy() error {
+	host, policy := s.primary, s.failover
+	s.failover = "pinned"
+	err := inSequence(s.edit, s.sleep(2, 3), func() error { return lanOutage(primary, 7, 9)(s) },
+		func() error { return s.await("a quorum", s.allHostsServe) })
+	s.failover = policy
+	return errors.Join(err, s.edit(), s.sleep(0, 2)(), s.powerCut(host), s.sleep(12, 14)())
+}
 
 // inMove injects a fault during a move: at a random moment, or just after the guest has been stopped.
 func inMove(inject func(*site) error) func(*site) error {
@@ -297,7 +333,7 @@ func restoreAfter(change func(*site) error) func(*site) error {
 			s.command("guest", "restore", guest, "kept"),
 			func() error {
 				boot = s.last().Report.BootID
-				s.judge.restored = map[uint32]uint64{boot: least}
+				s.checker.restored = map[uint32]uint64{boot: least}
 				return s.do("start", guest)
 			},
 			func() error { return s.awaitBoot(boot) },

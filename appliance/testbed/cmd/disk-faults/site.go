@@ -36,11 +36,11 @@ var (
 type site struct {
 	*testbed.Cluster
 	options
-	ctx    context.Context
-	random *rand.Rand
-	log    *os.File
-	ref    string // the guest's GOOSE control block reference
-	judge  judge
+	ctx     context.Context
+	random  *rand.Rand
+	log     *os.File
+	sizeMiB int // of the guest's disk
+	checker checker
 
 	system, data map[string]*faultdisk.Disk // by host
 	// primary runs the guest, and secondary has the replica. settle updates them.
@@ -65,29 +65,37 @@ func (s *site) start(dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	settings := protection.Defaults()
-	settings.DiskMiB, settings.DiskWritesPerS, settings.VerifyPassMs = diskMiB, writesPerS, 10_000
-	settings.GoosePeriod, settings.SvID, settings.Dirty = 20*time.Millisecond, "", nil
-	s.ref = settings.GocbRef
-	definition := filepath.Join(dir, "guest.yaml")
-	text := fmt.Sprintf("name: %s\nmemory_mib: 160\nbudget_ms: 3000\nkernel: %s\ninitrd: %s\ncmdline: %q\n"+
-		"mac: 52:54:00:00:03:01\nfailover: %s\n"+
-		"disks: [{path: %s/vm/%s, kind: local, format: %s, size_mib: %d, replicate: true}]\n",
-		guest, filepath.Join(s.Cache, "guest-vmlinuz"), filepath.Join(s.Cache, "guest-initrd"),
-		testbed.BootLine+" "+settings.CommandLine(), s.failover, testbed.DiskDir, imageName, s.format, diskMiB)
-	s.primary, s.secondary = servers[0], servers[1]
+	s.primary, s.secondary, s.sizeMiB = servers[0], servers[1], diskMiB
 	err = inSequence(
-		func() error { return os.WriteFile(definition, []byte(text), 0o600) },
 		func() error {
 			return testbed.Run("qemu-img", "create -q -f", s.format, s.image(s.primary), fmt.Sprint(diskMiB<<20))
 		},
 		func() error { return testbed.Run("sync", "-f", s.image(s.primary)) },
 		func() error { return s.await("the hosts to form a cluster", s.allHostsServe) },
-		s.command("guest", "add", definition),
+		func() error { return s.define("guest", "add") },
 		s.settle,
 	)
-	s.judge.take(s.sightings())
+	s.checker.take(s.sightings())
 	return err
+}
+
+// settings configures the guest's program.
+var settings = func() protection.Settings {
+	s := protection.Defaults()
+	s.DiskMiB, s.DiskWritesPerS, s.VerifyPassMs = diskMiB, writesPerS, 10_000
+	s.GoosePeriod, s.SvID, s.Dirty = 20*time.Millisecond, "", nil
+	return s
+}()
+
+// define runs a command with the guest's definition as its last argument.
+func (s *site) define(words ...string) error {
+	path := filepath.Join(s.Options().Dir, "guest.yaml")
+	text := fmt.Sprintf("name: %s\nmemory_mib: 160\nbudget_ms: 3000\nkernel: %s\ninitrd: %s\ncmdline: %q\n"+
+		"mac: 52:54:00:00:03:01\nfailover: %s\n"+
+		"disks: [{path: %s/vm/%s, kind: local, format: %s, size_mib: %d, replicate: true}]\n",
+		guest, filepath.Join(s.Cache, "guest-vmlinuz"), filepath.Join(s.Cache, "guest-initrd"),
+		testbed.BootLine+" "+settings.CommandLine(), s.failover, testbed.DiskDir, imageName, s.format, s.sizeMiB)
+	return inSequence(func() error { return os.WriteFile(path, []byte(text), 0o600) }, s.command(append(words, path)...))
 }
 
 // makeDisks creates and mounts a host's disks. The daemon's log is kept outside, so that it survives power cuts.
@@ -209,13 +217,13 @@ func (s *site) guestOn(host string) (api.Guest, error) {
 }
 
 func (s *site) last() testbed.Sighting {
-	x, _ := s.Observer.Last(s.ref)
+	x, _ := s.Observer.Last(settings.GocbRef)
 	return x
 }
 
-// sightings returns the reports that the judge has not seen.
+// sightings returns the reports that the checker has not seen.
 func (s *site) sightings() testbed.Sightings {
-	return s.Observer.Between(s.ref, s.judge.last.At, time.Now())
+	return s.Observer.Between(settings.GocbRef, s.checker.last.At, time.Now())
 }
 
 // awaitWrites waits until one boot of the guest has completed n more writes.

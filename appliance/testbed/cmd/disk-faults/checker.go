@@ -51,8 +51,8 @@ func (f findings) check(allowed effect) error {
 	return errors.Join(broken...)
 }
 
-// judge follows the guest's reports. It uses nothing that the product says.
-type judge struct {
+// checker follows the guest's reports. It uses nothing that the product reports.
+type checker struct {
 	last         testbed.Sighting
 	acknowledged uint64    // number of writes that the disk must have
 	wrote        time.Time // of the last acknowledged write of this boot; zero before the first
@@ -60,36 +60,36 @@ type judge struct {
 	restored map[uint32]uint64
 }
 
-// take evaluates the reports that the judge has not seen yet.
-func (j *judge) take(seen testbed.Sightings) (f findings) {
+// take evaluates the reports that the checker has not seen yet.
+func (c *checker) take(seen testbed.Sightings) (f findings) {
 	f.Twice = seen.MaxInstances() > 1
 	for _, x := range seen {
-		if !x.At.After(j.last.At) {
+		if !x.At.After(c.last.At) {
 			continue
 		}
-		now, before := x.Report, j.last.Report
+		now, before := x.Report, c.last.Report
 		if now.BootID != before.BootID {
 			f.Boots++
-			if writes, ok := j.restored[before.BootID]; ok {
-				j.acknowledged = writes
+			if writes, ok := c.restored[before.BootID]; ok {
+				c.acknowledged = writes
 			}
-			before, j.wrote = protection.Report{}, time.Time{}
+			before, c.wrote = protection.Report{}, time.Time{}
 		}
-		j.last = x
+		c.last = x
 		f.IOErrors += now.DiskErrors - before.DiskErrors
 		f.Damaged += now.DiskCorrupt - now.DiskErrors - (before.DiskCorrupt - before.DiskErrors)
-		if !j.wrote.IsZero() {
-			f.StallS = max(f.StallS, x.At.Sub(j.wrote).Seconds())
+		if !c.wrote.IsZero() {
+			f.StallS = max(f.StallS, x.At.Sub(c.wrote).Seconds())
 		}
 		switch {
 		case now.DiskWritten == before.DiskWritten:
 			continue
-		case now.DiskWritten < j.acknowledged:
-			f.Lost += j.acknowledged - now.DiskWritten
+		case now.DiskWritten < c.acknowledged:
+			f.Lost += c.acknowledged - now.DiskWritten
 		case before.DiskWritten > 0:
 			f.Writes += now.DiskWritten - before.DiskWritten
 		}
-		j.acknowledged, j.wrote = now.DiskWritten, x.At
+		c.acknowledged, c.wrote = now.DiskWritten, x.At
 	}
 	return f
 }

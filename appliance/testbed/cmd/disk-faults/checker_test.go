@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 )
 
-func TestJudge(t *testing.T) {
+func TestChecker(t *testing.T) {
 	type reports = []protection.Report
 	boot := func(id uint32, writes uint64) protection.Report {
 		return protection.Report{BootID: id, DiskWritten: writes}
@@ -40,13 +40,13 @@ func TestJudge(t *testing.T) {
 		}, nil, findings{StallS: 8}, stalls, false},
 	} {
 		seen := testbed.Sightings{{At: time.Unix(0, 0), Report: boot(1, 10)}}
-		var j judge
-		j.take(seen)
+		var c checker
+		c.take(seen)
 		for i, r := range tt.reports {
 			seen = append(seen, testbed.Sighting{At: time.Unix(int64(i+1), 0), Report: r})
 		}
-		j.restored = tt.restored
-		got := j.take(seen)
+		c.restored = tt.restored
+		got := c.take(seen)
 		if err := got.check(tt.allowed); got != tt.want || (err == nil) != tt.passes {
 			t.Errorf("%s: take() = %+v, check() = %v; want %+v, passing: %v", tt.name, got, err, tt.want, tt.passes)
 		}

@@ -247,6 +247,8 @@ type HostReport struct {
 	OmittedSinceMs int64   `json:"omitted_since_ms,omitempty"`
 	// Guests is what the host observes of the guests. It is null for a witness.
 	Guests *GuestsReport `json:"guests,omitempty"`
+	// Replicas has an entry for each guest whose disks the host mirrors.
+	Replicas map[string]ReplicaProgress `json:"replicas,omitempty"`
 }
 
 // PathReport is the state of the path to another host over one LAN.

@@ -158,6 +158,8 @@ type Replica struct {
 	// it is being created.
 	InSync  bool  `json:"in_sync"`
 	SinceMs int64 `json:"since_ms,omitempty"` // wall clock, since 1970
+	// Progress is the last report of the guest's host. It is omitted if the guest does not run.
+	Progress ReplicaProgress `json:"progress,omitzero"`
 }
 
 // ExplainRequest asks for the reasons behind the placement of one guest, or of all guests if Guest is "".

@@ -233,12 +233,14 @@ func (d *Daemon) buildGuests() {
 func (d *Daemon) buildDisks() {
 	d.images = diskimage.NewService(d.config.Live, d.self.Name, d.cluster.Peer)
 	d.partner = replication.NewPartner(replication.PartnerDeps{
+		Log:        d.log,
 		Self:       d.self.Name,
 		Config:     d.config.Live,
 		Hypervisor: d.hypervisor,
 		State:      d.loop.State,
 	})
 	d.replicas = replication.NewKeeper(replication.KeeperDeps{
+		Partner:    d.partner,
 		Log:        d.log,
 		Config:     d.config.Live,
 		Self:       d.self.Name,

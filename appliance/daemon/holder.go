@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/daemon/holder"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/vm"
 )
 
@@ -19,6 +20,7 @@ func Hold(o holder.Options) error {
 	if o.Hypervisor == config.XenHypervisor {
 		guests = xenDestroyer{guests, o.RunDir}
 	}
+	go replication.StandIn(context.Background(), o.RunDir)
 	return holder.Run(o, guests)
 }
 

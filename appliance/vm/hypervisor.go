@@ -34,6 +34,7 @@ type Hypervisor interface {
 	Spec(guest string) (Spec, bool)
 	AllSpecs() map[string]Spec
 	SetSpecs(map[string]Spec)
+	Instance(guest string, epoch uint64) Instance
 	LockStart(context.Context) (unlock func(), err error)
 	MarkRan(guest string, epoch uint64) error
 	MarkIsolation(guest string, epoch uint64, run bool) error

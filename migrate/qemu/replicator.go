@@ -3,16 +3,20 @@ package qemu
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
+	"bumpless/migrate/nbd"
 	"bumpless/migrate/qmp"
 )
 
-// Replicator mirrors a guest's disks to their replicas for as long as the guest runs. Its jobs and nodes are named
-// differently from those of a move, so that they cannot be confused.
+// Replicator controls the mirror jobs that send a guest's writes to the replicas of its disks.
 //
-// The NBD server that receives the writes must never return an error (see package nbd). If the connection to it is
-// lost, QEMU delays the guest's writes until a server answers on the same socket again.
+// A job copies nothing by itself, and a guest's write completes only when the job's NBD server has answered it. If the
+// server returns an error, the write succeeds nevertheless. The job then records the block in its dirty bitmap, and
+// stops until Resume sends the recorded blocks. While no server is connected, the guest's writes wait.
 type Replicator struct{ source Source }
 
 // NewReplicator connects to the guest's QEMU. No other client may use the monitor socket until Close.
@@ -30,13 +34,19 @@ func (r *Replicator) Close() { _ = r.source.monitor.Close() } // no data can be 
 func replicaJob(node string) string    { return "replica-job-" + node }
 func replicaTarget(node string) string { return "replica-" + node }
 
-// reconnectS is how long QEMU delays the guest's writes while it cannot reach the NBD server of a disk's replica, in
-// seconds. It is longer than the daemon can be down without the host being reset.
-const reconnectS = 24 * 3600
+const (
+	// reconnectS is how long QEMU delays the guest's writes while it cannot reach the NBD server of a disk's replica,
+	// in seconds. QEMU must never give up by itself, because it cannot know whether a write may bypass the replica.
+	reconnectS = 1<<31 - 1
+	// replicaGrain is the number of bytes that one bit of a job's dirty bitmap covers. A job needs 64 KiB of memory for
+	// each GiB of its disk.
+	replicaGrain = 4 << 10
+	// replicaBytes limits the recorded blocks that a job has in flight, because a guest's write may wait for them.
+	replicaBytes = 1 << 20
+)
 
-// Begin starts copying a disk, and then the guest's writes, to the NBD export at socket. The guest's writes do not wait
-// for the replica until Bind is called.
-func (r *Replicator) Begin(ctx context.Context, node, socket string) error {
+// Start starts the job of a disk, which writes to the NBD server at socket. The node must be active.
+func (r *Replicator) Start(ctx context.Context, node, socket string) error {
 	target := map[string]any{
 		"driver":          "nbd",
 		"node-name":       replicaTarget(node),
@@ -49,94 +59,174 @@ func (r *Replicator) Begin(ctx context.Context, node, socket string) error {
 	if err := r.source.monitor.Execute(ctx, "blockdev-add", target, nil); err != nil {
 		return err
 	}
-	sizes, err := r.source.blockNodes(ctx)
-	if err != nil {
-		return err
-	}
-	if here, there := sizes[node], sizes[replicaTarget(node)]; here != there {
-		return fmt.Errorf("disk %s has %d bytes, its replica %d: correct size_mib in the guest's definition",
-			node, here, there)
-	}
 	mirror := map[string]any{
 		"job-id":          replicaJob(node),
 		"device":          node,
 		"target":          replicaTarget(node),
-		"sync":            "full",
-		"copy-mode":       "background",
-		"buf-size":        mirrorBytes,
-		"granularity":     mirrorGrain,
-		"on-source-error": "report",
-		"on-target-error": "report",
+		"sync":            "none",
+		"copy-mode":       "write-blocking",
+		"buf-size":        replicaBytes,
+		"granularity":     replicaGrain,
+		"on-source-error": "stop",
+		"on-target-error": "stop",
 		"auto-dismiss":    false,
 	}
 	return r.source.monitor.Execute(ctx, "blockdev-mirror", mirror, nil)
 }
 
-// Copied reports whether all disks have been copied, and the fraction of bytes copied, from 0 to 1. It returns an error
-// if a mirror has ended.
-func (r *Replicator) Copied(ctx context.Context, nodes []string) (all bool, part float64, err error) {
-	jobs, err := r.source.jobs(ctx)
-	if err != nil {
-		return false, 0, err
-	}
-	all = true
-	done, total := int64(0), int64(0)
-	for _, node := range nodes {
-		j := jobs[replicaJob(node)]
-		done, total = done+j.Done, total+j.Total
-		switch j.Status {
-		case "ready":
-		case "created", "running", "paused", "standby":
-			all = false
-		default:
-			return false, 0, fmt.Errorf("the mirror of disk %s has ended (%s): %s", node, j.Status, j.Error)
-		}
-	}
-	return all, float64(done) / float64(max(1, total)), nil
+// Jobs is the state of the jobs of several disks.
+type Jobs struct {
+	// Synced is true if the servers have accepted every write that has completed.
+	Synced bool
+	// Stopped lists the nodes whose job has stopped after an error of the server or of the disk.
+	Stopped []string
+	// Ended lists the nodes that have no job, or whose job has ended.
+	Ended []string
+	// Left is the number of recorded bytes that are still to be sent. It is out of date while a job is stopped.
+	Left int64
 }
 
-// Bind makes the replication of the copied disks synchronous. Each guest write then completes only when both the disk
-// and its replica have it.
-func (r *Replicator) Bind(ctx context.Context, nodes []string) error {
-	for _, node := range nodes {
-		change := map[string]any{"id": replicaJob(node), "type": "mirror", "copy-mode": "write-blocking"}
-		if err := r.source.monitor.Execute(ctx, "block-job-change", change, nil); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Bound reports whether the replication of all disks is synchronous, and every completed write has reached the
-// replicas.
-func (r *Replicator) Bound(ctx context.Context, nodes []string) (bool, error) {
-	var list []struct {
+// Jobs returns the state of the jobs of the given nodes.
+func (r *Replicator) Jobs(ctx context.Context, nodes []string) (Jobs, error) {
+	type info struct {
 		ID     string `json:"device"`
+		Status string `json:"status"`
+		IO     string `json:"io-status"`
 		Synced bool   `json:"actively-synced"`
+		Done   int64  `json:"offset"`
+		Total  int64  `json:"len"`
 	}
+	var list []info
 	if err := r.source.monitor.Execute(ctx, "query-block-jobs", nil, &list); err != nil {
+		return Jobs{}, err
+	}
+	jobs := Jobs{Synced: true}
+	for _, node := range nodes {
+		i := slices.IndexFunc(list, func(j info) bool { return j.ID == replicaJob(node) })
+		switch {
+		case i < 0 || !slices.Contains([]string{"created", "running", "paused", "ready", "standby"}, list[i].Status):
+			jobs.Synced, jobs.Ended = false, append(jobs.Ended, node)
+		case list[i].IO != "ok":
+			jobs.Synced, jobs.Stopped = false, append(jobs.Stopped, node)
+		default:
+			jobs.Synced, jobs.Left = jobs.Synced && list[i].Synced, jobs.Left+max(0, list[i].Total-list[i].Done)
+		}
+	}
+	return jobs, nil
+}
+
+// Resume lets the stopped job of a disk send the blocks that it has recorded.
+func (r *Replicator) Resume(ctx context.Context, node string) error {
+	return r.source.monitor.Execute(ctx, "block-job-resume", map[string]string{"device": replicaJob(node)}, nil)
+}
+
+// Sizes returns the size of each block node in bytes, by name.
+func (r *Replicator) Sizes(ctx context.Context) (map[string]int64, error) {
+	return r.source.blockNodes(ctx)
+}
+
+// blockStats is an entry in the reply to query-blockstats.
+type blockStats struct {
+	Node   string `json:"node-name"`
+	Device string `json:"qdev"`
+	Stats  struct {
+		Highest int64 `json:"wr_highest_offset"`
+		Reads   int64 `json:"failed_rd_operations"`
+		Writes  int64 `json:"failed_wr_operations"`
+		Flushes int64 `json:"failed_flush_operations"`
+	} `json:"stats"`
+}
+
+// Unwritten reports whether nothing has been written to the nodes since QEMU was started.
+func (r *Replicator) Unwritten(ctx context.Context, nodes []string) (bool, error) {
+	var list []blockStats
+	if err := r.source.monitor.Execute(ctx, "query-blockstats", map[string]bool{"query-nodes": true}, &list); err != nil {
 		return false, err
 	}
-	synced := 0
-	for _, j := range list {
-		if j.Synced && strings.HasPrefix(j.ID, replicaJob("")) {
-			synced++
+	for _, node := range nodes {
+		if i := slices.IndexFunc(list, func(s blockStats) bool { return s.Node == node }); i < 0 ||
+			list[i].Stats.Highest != 0 {
+			return false, nil
 		}
 	}
-	return synced == len(nodes), nil
+	return true, nil
 }
 
-// Size returns the size of a disk in bytes.
-func (r *Replicator) Size(ctx context.Context, node string) (int64, error) {
-	sizes, err := r.source.blockNodes(ctx)
-	if err == nil && sizes[node] == 0 {
-		err = fmt.Errorf("QEMU has no disk %s", node)
+// Failures counts the guest's requests to one disk that have failed since QEMU was started.
+type Failures struct{ Reads, Writes int64 }
+
+// Failures returns the failed requests of each disk, by the id of its device. A flush counts as a write.
+func (r *Replicator) Failures(ctx context.Context) (map[string]Failures, error) {
+	var list []blockStats
+	if err := r.source.monitor.Execute(ctx, "query-blockstats", nil, &list); err != nil {
+		return nil, err
 	}
-	return sizes[node], err
+	failures := map[string]Failures{}
+	for _, s := range list {
+		id, _, _ := strings.Cut(strings.TrimPrefix(s.Device, "/machine/peripheral/"), "/")
+		failures[id] = Failures{Reads: s.Stats.Reads, Writes: s.Stats.Writes + s.Stats.Flushes}
+	}
+	return failures, nil
 }
 
-// End removes all mirror jobs that replicate the guest's disks, including those started by an earlier Replicator. The
-// NBD servers that they write to must keep answering until End returns.
+// Export exports the nodes for reading, each under its own name, and returns the socket of QEMU's NBD server. An export
+// lasts as long as QEMU runs.
+func (r *Replicator) Export(ctx context.Context, nodes []string) (socket string, err error) {
+	if socket, err = StartNBDServer(ctx, r.source.monitor, filepath.Dir(r.source.socket)); err != nil {
+		return "", err
+	}
+	type export struct {
+		ID string `json:"id"`
+	}
+	var existing []export
+	if err := r.source.monitor.Execute(ctx, "query-block-exports", nil, &existing); err != nil {
+		return "", err
+	}
+	for _, node := range nodes {
+		id := "read-" + node
+		if slices.Contains(existing, export{id}) {
+			continue
+		}
+		add := map[string]any{"type": "nbd", "id": id, "node-name": node, "name": node}
+		if err := r.source.monitor.Execute(ctx, "block-export-add", add, nil); err != nil {
+			return "", err
+		}
+	}
+	return socket, nil
+}
+
+// StartNBDServer starts the NBD server of a guest's QEMU unless it is running, and returns the path of its socket in
+// the instance's directory dir. QEMU has only one such server, so no user may stop it.
+func StartNBDServer(ctx context.Context, monitor *qmp.Client, dir string) (socket string, err error) {
+	socket = filepath.Join(dir, "read.sock")
+	if _, err := os.Stat(socket); err == nil {
+		return socket, nil
+	}
+	// QEMU's user may not create a socket in dir. The socket gets its name only when QEMU listens on it.
+	l, err := nbd.Listen(socket + "~")
+	if err != nil {
+		return "", err
+	}
+	defer l.Close()
+	f, err := l.File()
+	if err != nil {
+		return "", fmt.Errorf("give QEMU a socket for its disks: %w", err)
+	}
+	defer f.Close()
+	const name = "nbd-server"
+	if err := monitor.SendFD(ctx, name, int(f.Fd())); err != nil {
+		return "", err
+	}
+	// A server without a named socket is left by a daemon that ended here. QEMU refuses the command if there is none.
+	_ = monitor.Execute(ctx, "nbd-server-stop", nil, nil)
+	server := map[string]any{"addr": map[string]any{"type": "fd", "data": map[string]string{"str": name}}}
+	if err := monitor.Execute(ctx, "nbd-server-start", server, nil); err != nil {
+		return "", err
+	}
+	return socket, os.Rename(socket+"~", socket)
+}
+
+// End removes all jobs and their dirty bitmaps. The NBD servers must keep answering until End returns.
 func (r *Replicator) End(ctx context.Context) error {
 	return r.source.remove(ctx, replicaJob(""), replicaTarget("d"))
 }

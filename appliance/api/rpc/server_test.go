@@ -61,7 +61,7 @@ func (f *fake) mux(log *slog.Logger) *api.Mux {
 	api.Handle(mux, api.WatchProgress, progress)
 	api.Handle(mux, api.PeerProgress, progress)
 	api.Handle(mux, api.PeerOpenReplica,
-		func(_ context.Context, _ api.Caller, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
+		func(_ context.Context, _ api.Caller, r api.ReplicaRequest) (func(io.ReadWriteCloser), error) {
 			return echo(r.Guest)
 		})
 	api.Handle(mux, api.OpenScreen,

@@ -20,7 +20,7 @@ func echo(guest string) (func(io.ReadWriteCloser), error) {
 func TestStreamEchoAndAuthorisation(t *testing.T) {
 	s := newSite(t)
 	stream, err := OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica,
-		api.DiskRequest{Guest: "scada"}, 1)
+		api.ReplicaRequest{Guest: "scada"}, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,12 +39,12 @@ func TestStreamEchoAndAuthorisation(t *testing.T) {
 		}
 	}
 	var refused *api.Refusal
-	_, err = OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{}, 1)
+	_, err = OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.ReplicaRequest{}, 1)
 	if !errors.As(err, &refused) || refused.Code != "stale" {
 		t.Errorf("OpenOverLAN() without a guest = %v; want the host's refusal", err)
 	}
 	_, err = OpenOverLAN(context.Background(), s.client("engineer"), api.PeerOpenReplica,
-		api.DiskRequest{Guest: "scada"}, 1)
+		api.ReplicaRequest{Guest: "scada"}, 1)
 	if !errors.As(err, &refused) || refused.Code != "permission-denied" {
 		t.Errorf("OpenOverLAN() by a user = %v; want it refused", err)
 	}
@@ -54,7 +54,7 @@ func TestStreamEchoAndAuthorisation(t *testing.T) {
 	} else {
 		screen.Close()
 	}
-	_, err = OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.DiskRequest{Guest: "scada"},
+	_, err = OpenOverLAN(context.Background(), s.client("host-b"), api.PeerOpenReplica, api.ReplicaRequest{Guest: "scada"},
 		0)
 	if err == nil {
 		t.Error("OpenOverLAN() with no LAN address succeeded; want an error")

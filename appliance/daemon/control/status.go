@@ -30,9 +30,13 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	hosts, guests := statusLists(state, view, lastContacts)
 	evidence := b.Supervisor.Evidence()
 	evidence.State = state
+	reports := b.Alarms.Reports()
 	for i, g := range guests {
 		a := evidence.Ability(g.Name)
 		guests[i].Condition, guests[i].Reason = a.Condition, a.Reason
+		if g.Replica != nil {
+			g.Replica.Progress = reports[g.Owner].Replicas[g.Name]
+		}
 		if a.Condition == api.ConditionStartFailed {
 			guests[i].StartError = evidence.Reports[g.Owner].Guests[g.Name].StartError
 		}

@@ -26,7 +26,7 @@ type Deps struct {
 	// MayStart returns an error if this host must not start any guest now.
 	MayStart func(context.Context) error
 	// ReleaseDisks stops all replication into this host's replicas of the guest's disks.
-	ReleaseDisks func(guest string) error
+	ReleaseDisks func(ctx context.Context, guest string) error
 	// ResumeLatencyMs returns the part of the guest's blackout budget that is reserved for the time from its resume on
 	// this host to its first frame.
 	ResumeLatencyMs func(guest string) int

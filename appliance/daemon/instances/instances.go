@@ -67,6 +67,9 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 	if err := h.cleanUp(ctx, c.Guest, c.Epoch); err != nil {
 		return err
 	}
+	if err := h.ReleaseDisks(ctx, c.Guest); err != nil {
+		return err
+	}
 	if clock.Now() > notAfter {
 		return errors.New("the start took too long to prepare")
 	}
@@ -104,7 +107,7 @@ func (h *Host) start(
 	if err := h.MayStart(ctx); err != nil {
 		return err
 	}
-	if err := h.ReleaseDisks(guest); err != nil {
+	if err := h.ReleaseDisks(ctx, guest); err != nil {
 		return err
 	}
 	if !incoming {

@@ -48,7 +48,7 @@ func newTestHost(t *testing.T) *Host {
 		Self:            self,
 		Hypervisor:      NewHypervisor(cfg, self, nil),
 		MayStart:        func(context.Context) error { return nil },
-		ReleaseDisks:    func(string) error { return nil },
+		ReleaseDisks:    func(context.Context, string) error { return nil },
 		ResumeLatencyMs: func(string) int { return 0 },
 		Propose:         func(context.Context, string, replicated.Command) {},
 		Peer:            rpc.NewAbsentClient,

@@ -80,7 +80,7 @@ func newTestHost(t *testing.T) *Host {
 			LastMoves:       func(func(string) bool, int) []gatewayapi.Result { return nil },
 			EndReplica:      func(context.Context, string) error { return nil },
 			Instances: instances.New(instances.Deps{
-				ReleaseDisks:    func(string) error { return nil },
+				ReleaseDisks:    func(context.Context, string) error { return nil },
 				Log:             log,
 				Loop:            l,
 				Config:          cfg,

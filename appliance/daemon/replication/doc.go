@@ -1,19 +1,28 @@
 // Package replication keeps a replica of each guest's local disks on another server, so that the guest can fail over
-// to that server.
+// or move to that server.
 //
 //	guest -> QEMU -> its disk
-//	           `-> mirror =unix socket= Keeper =TLS= Partner =unix socket= qemu-nbd -> the replica
+//	           `-> mirror job =NBD= proxy (Keeper) =link, TLS= session (Partner) =NBD= qemu-nbd -> the replica
 //
-// QEMU's mirror job copies the disk while the guest runs. After that, a write completes only when both disks have
-// it, and qemu-nbd acknowledges only what has reached the medium. Only then is the replica marked in sync in the
-// cluster state. Another host may start the guest only from a replica that is in sync.
+// # The guest's host
 //
-// A mirror job must never fail, because QEMU 10.0.2 crashes if one fails while the guest writes. QEMU therefore
-// connects to this daemon and not to the other host. If the other host is lost, the guest's writes wait for a limited
-// time. The replica is then marked out of sync. Once that is committed, the waiting writes complete, the mirror job
-// ends, and a new replica is started. A host that cannot commit either acknowledges no writes, because it is about to
-// lose its guests.
+// Each disk of an instance has one mirror job, which sends every write to the proxy before the write completes. While
+// the replica is in sync, the proxy answers only when the replica has the write on its medium. An error, or no answer
+// within writeLimit, loses the replica. The write then waits until replicated.State.MayWriteAlone allows it to bypass
+// the replica, which normally means that the cluster state shows the replica as out of sync.
 //
-// A new replica is built next to the old one and replaces it only when complete. There is thus always a consistent,
-// possibly outdated, replica that an operator can choose to use.
+// From then on the proxy refuses each write. QEMU completes it for the guest and records its blocks in a dirty bitmap,
+// which survives the daemon. To resynchronise, the proxy forwards again and the job sends the recorded blocks.
+//
+// The bitmap is enough only if both hosts have the same lineage. They keep it through a lost link, a restart of either
+// daemon, an orderly stop of the guest and a move. After a crash of the guest or a power cut, the images are compared
+// by digests, and the blocks that differ are sent. The first copy is a comparison with an empty image.
+//
+// While there is no daemon, StandIn answers the jobs.
+//
+// # The replica's host
+//
+// The replica is written in place, and its space is reserved. While a consistent replica is resynchronised, its old
+// blocks go to an undoLog, so that an operator can still choose to use it. Each guest has its own lock, and a file
+// system that hangs blocks only the guests that have an image on it.
 package replication

@@ -10,9 +10,8 @@ import (
 // Register adds the handlers of the replicas on this host to mux.
 func (p *Partner) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerOpenReplica, func(
-		ctx context.Context, by api.Caller, r api.DiskRequest,
+		ctx context.Context, by api.Caller, r api.ReplicaRequest,
 	) (func(io.ReadWriteCloser), error) {
-		return p.Disk(ctx, by.Name, r)
+		return p.Open(ctx, by.Name, r)
 	})
-	api.Handle(mux, api.PeerCommitReplica, api.FromHost(p.CommitReplica))
 }

@@ -4,293 +4,358 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/host/clock"
-	"bumpless/ha/replicated"
-	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/nbd"
+	"bumpless/appliance/vm"
 	"bumpless/migrate/qemu"
 )
 
-// mirror replicates the disks of one guest instance to one other host.
+// mirror replicates the disks of one guest instance, for as long as the instance exists.
 type mirror struct {
-	keeper  *Keeper
-	guest   string
-	epoch   uint64 // epoch of the instance
-	nodes   []string
-	to      string
-	targets []*target
-	lost    chan error // receives the error when the other host is lost
-	claimed claim
-	// progress receives the part of the disks that has been copied, from 0 to 1.
-	progress func(part float64)
+	keeper *Keeper
+	guest  string
+	epoch  uint64 // epoch of the instance
+	dir    string // directory of the instance
+	proxy  *proxy
+	done   chan struct{} // closed when the mirror has ended
+
+	// complete is true while the completeFile exists.
+	complete atomic.Bool
+	gonePID  atomic.Int64 // process ID of the instance, once that has ended
+	held     atomic.Int32 // see Keeper.Hold
+	sent     atomic.Int64 // bytes
+	// connected counts the jobs that have not ended their connection in order, and serving the open connections.
+	connected, serving atomic.Int32
+
+	// Only the goroutine of run uses the following fields.
+	lock      *os.File
+	listeners sync.WaitGroup
+	unlisten  func()
+	// windows lists what an unfinished comparison still has to cover.
+	windows []extent
+
+	mu       sync.Mutex
+	stored   journal
+	progress api.ReplicaProgress
+	// resyncFrom is the value of sent when the current resynchronisation began, or -1 if there is none.
+	resyncFrom int64
+	// failures counts the attempts that have failed since the replica was last in sync. setbacks counts those in which
+	// the replica's host has answered.
+	failures, setbacks int
 }
 
 const (
-	// monitorTimeout is the timeout of one QMP command. It is short because other clients wait for the monitor.
+	// monitorTimeout is the timeout of one use of QEMU's monitor. It is short because other clients wait for it.
 	monitorTimeout = 900 * time.Millisecond
-	copyPoll       = time.Second
-	bindPoll       = 20 * time.Millisecond
+	// idlePoll is the interval at which a mirror checks the cluster state while it has nothing to do.
+	idlePoll = 50 * time.Millisecond
+	// The minimum and maximum delay before the next attempt to resynchronise. The delay grows only after attempts in
+	// which the replica's host has answered, because only those cost the guest or the disks anything.
+	minRetryDelay = 500 * time.Millisecond
+	maxRetryDelay = 30 * time.Second
 )
 
-var errGuestGone = errors.New("the guest no longer runs on this host, or is being moved")
+var (
+	errGuestGone = errors.New("the guest's instance has ended")
+	// errUnwanted ends an attempt that has not failed.
+	errUnwanted = errors.New("another replica is wanted, or none")
+)
 
-// run keeps the replica in sync until it is lost or ctx ends, after which the guest runs without a replica. If the
-// daemon context ends, run leaves the mirror jobs in place for the next daemon.
-func (m *mirror) run(ctx, daemon context.Context) error {
-	g := m.keeper.State().Guests[m.guest]
-	// a report of the replica's status that a previous daemon proposed may still be committed
-	m.claimed = claim{g.Epoch, g.Replica.Index}
-	inSync := g.Replica.InSync && g.Replica.Host == m.to
-	if err := m.listen(ctx, inSync); err != nil {
+// monitor runs commands on the guest's QEMU.
+func (m *mirror) monitor(ctx context.Context, do func(context.Context, *qemu.Replicator) error) error {
+	return m.keeper.monitor(ctx, m.guest, m.epoch, do)
+}
+
+// jobs returns the state of the mirror jobs.
+func (m *mirror) jobs(ctx context.Context) (jobs qemu.Jobs, err error) {
+	err = m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) (err error) {
+		jobs, err = r.Jobs(ctx, m.journal().Nodes)
+		return err
+	})
+	return jobs, err
+}
+
+func (m *mirror) journal() journal {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.stored
+}
+
+// update changes the journal and stores it.
+func (m *mirror) update(change func(*journal)) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	j := m.stored
+	change(&j)
+	if err := store(filepath.Join(m.dir, journalFile), j); err != nil {
 		return err
 	}
-	defer m.close()
-	err := error(nil)
-	if !inSync {
-		err = m.begin(ctx)
-	}
+	m.stored = j
+	return nil
+}
+
+// setComplete records that no write may be refused before the cluster state allows it.
+func (m *mirror) setComplete(index uint64) error {
+	err := m.update(func(j *journal) { j.ReportedAt = index })
 	if err == nil {
-		err = m.watch(ctx)
+		err = os.WriteFile(filepath.Join(m.dir, completeFile), nil, 0o600)
 	}
-	if daemon.Err() != nil {
-		return nil
-	}
-	m.end(daemon)
+	m.complete.Store(err == nil)
 	return err
 }
 
-// monitor runs one command on the guest's QEMU.
-func (m *mirror) monitor(ctx context.Context, do func(context.Context, *qemu.Replicator) error) error {
-	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
+// adopt takes the mirror over from an earlier daemon or from the stand-in, if there was one.
+func (m *mirror) adopt(ctx context.Context) (err error) {
+	bounded, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
-	r, err := qemu.NewReplicator(ctx, m.keeper.Hypervisor.DaemonSocket(m.guest, m.epoch))
-	if err != nil {
-		return err
+	for m.lock, err = tryLock(m.dir); err != nil; m.lock, err = tryLock(m.dir) {
+		if !clock.Pause(bounded, statePoll) {
+			return fmt.Errorf("lock the mirror of the guest's disks: %w", err)
+		}
 	}
-	defer r.Close()
-	return do(ctx, r)
+	m.mu.Lock()
+	m.stored = loadJournal(m.dir)
+	m.mu.Unlock()
+	if _, err := os.Lstat(filepath.Join(m.dir, completeFile)); err == nil {
+		m.complete.Store(true)
+		m.proxy.set(forwarding, func(error) {}) // attempt sets the mode again
+	}
+	return m.listen(ctx)
 }
 
-// listen opens a socket for each of QEMU's mirror jobs. inSync means that a previous daemon left the jobs in sync.
-func (m *mirror) listen(ctx context.Context, inSync bool) error {
-	for i, node := range m.nodes {
-		var size int64
-		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) (err error) {
-			size, err = r.Size(ctx, node)
-			return err
+// listen opens a socket for each job in the journal, in place of the previous sockets.
+func (m *mirror) listen(ctx context.Context) error {
+	m.closeSockets()
+	ctx, m.unlisten = context.WithCancel(context.WithoutCancel(ctx))
+	j := m.journal()
+	m.connected.Store(int32(len(j.Nodes)))
+	for i, node := range j.Nodes {
+		err := listen(ctx, &m.listeners, m.keeper.Hypervisor.ReplicaSocket(m.guest, m.epoch, node), func(c net.Conn) {
+			m.serving.Add(1)
+			defer m.serving.Add(-1)
+			if m.proxy.serve(ctx, c, i, j.Disks[i].Bytes) == nil {
+				m.connected.Add(-1)
+			}
 		})
 		if err != nil {
-			m.close()
 			return err
 		}
-		l, err := nbd.Listen(m.socket(node))
-		if err != nil {
-			m.close()
-			return err
-		}
-		t := &target{
-			listener: l,
-			size:     uint64(size),
-			stage:    api.DiskBegin,
-			broken:   m.broken,
-			open:     func(ctx context.Context, stage string) (rpc.ByteStream, error) { return m.open(ctx, i, stage) },
-		}
-		if t.bound.Store(inSync); inSync {
-			t.stage = api.DiskComplete
-		}
-		m.targets = append(m.targets, t)
-		go t.serve()
 	}
 	return nil
 }
 
-func (m *mirror) socket(node string) string {
-	return m.keeper.Hypervisor.ReplicaSocket(m.guest, m.epoch, node)
-}
-
-func (m *mirror) close() {
-	for _, t := range m.targets {
-		t.end()
+func (m *mirror) closeSockets() {
+	if m.unlisten != nil {
+		m.unlisten()
+		m.listeners.Wait()
 	}
 }
 
-// broken signals that the other host is lost. It never blocks and may be called repeatedly.
-func (m *mirror) broken(err error) {
-	select {
-	case m.lost <- err:
-	default:
-	}
-}
-
-// open connects to the replica of a disk on the other host. The stream is limited to the LAN's spare bandwidth.
-func (m *mirror) open(ctx context.Context, disk int, stage string) (rpc.ByteStream, error) {
-	host, known := m.keeper.Config.Current().Host(m.to)
-	if !known {
-		return rpc.ByteStream{}, fmt.Errorf("host %s is not in this host's configuration", m.to)
-	}
-	s, err := rpc.OpenOverLAN(ctx, m.keeper.Peer(m.to), api.PeerOpenReplica,
-		api.DiskRequest{Guest: m.guest, Disk: disk, Stage: stage}, len(host.Addresses()))
-	if err != nil {
-		return s, err
-	}
-	if err := s.Socket.EndAfter(syncTimeouts.answer); err != nil {
-		_ = s.Close()
-		return s, err
-	}
-	s.ReadWriteCloser = &pacedStream{s.ReadWriteCloser, rpc.Pace(s.Socket, host, m.keeper.Config.Current().Links)}
-	return s, nil
-}
-
-// pacedStream is a stream that also stops its bandwidth pacer when it is closed.
-type pacedStream struct {
-	io.ReadWriteCloser
-	pacer *bandwidth.Pacer
-}
-
-func (p *pacedStream) Close() error {
-	p.pacer.Close()
-	return p.ReadWriteCloser.Close()
-}
-
-// begin creates a new replica and returns when it is in sync.
-func (m *mirror) begin(ctx context.Context) error {
-	if !m.reportStatus(ctx, false) {
-		return errGuestGone
-	}
-	m.dropTargets()
-	// End any mirror jobs that a previous daemon left.
-	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) }); err != nil {
-		return err
-	}
-	for _, t := range m.targets {
-		t.dropping.Store(false)
-		if err := t.prepare(); err != nil {
-			return err
-		}
-	}
-	m.keeper.Log.Info("creating a replica of a guest's disks", "guest", m.guest, "to", m.to)
-	began := time.Now()
-	for _, node := range m.nodes {
-		if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error {
-			return r.Begin(ctx, node, m.socket(node))
-		}); err != nil {
-			return err
-		}
-	}
-	if err := m.copied(ctx); err != nil {
-		return err
-	}
-	if _, err := api.PeerCommitReplica.Call(ctx, m.keeper.Peer(m.to),
-		api.GuestNameRequest{Guest: m.guest}); err != nil {
-		return err
-	}
-	for _, t := range m.targets {
-		t.enter(api.DiskComplete)
-	}
-	if !m.reportStatus(ctx, true) {
-		return errGuestGone
-	}
-	m.keeper.Log.Info("the replica of a guest's disks is in sync", "guest", m.guest, "on", m.to, "took",
-		time.Since(began).Round(time.Millisecond))
-	return nil
-}
-
-// copied waits until all disks are copied, and then switches the mirror jobs to synchronous writes.
-func (m *mirror) copied(ctx context.Context) error {
-	err := m.poll(ctx, copyPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) {
-		all, part, err := r.Copied(ctx, m.nodes)
-		m.progress(part)
-		return all, err
-	})
-	if err != nil {
-		return err
-	}
-	for _, t := range m.targets {
-		t.bound.Store(true)
-	}
-	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error {
-		return r.Bind(ctx, m.nodes)
-	}); err != nil {
-		return err
-	}
-	return m.poll(ctx, bindPoll, func(ctx context.Context, r *qemu.Replicator) (bool, error) {
-		return r.Bound(ctx, m.nodes)
-	})
-}
-
-// poll queries QEMU until the condition is true, the other host is lost, or ctx ends.
-func (m *mirror) poll(
-	ctx context.Context, pause time.Duration, condition func(context.Context, *qemu.Replicator) (bool, error),
-) error {
-	for {
-		done := false
-		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) (err error) {
-			done, err = condition(ctx, r)
-			return err
-		})
-		if err != nil || done {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case err := <-m.lost:
-			return err
-		case <-time.After(pause):
-		}
-	}
-}
-
-// watch monitors an in-sync replica and returns the reason when replication has to stop.
-func (m *mirror) watch(ctx context.Context) error {
-	m.progress(1)
-	ticker := time.NewTicker(copyPoll)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case err := <-m.lost:
-			return err
-		case <-ticker.C:
-		}
-		if !m.keeper.runs(m.guest, m.epoch) {
-			return errGuestGone
-		}
-		if m.keeper.State().Guests[m.guest].AwaitsSyncReport(m.to) && !m.reportStatus(ctx, true) {
-			return errGuestGone
-		}
-		if service := m.keeper.State().Hosts[m.to].Service; service != replicated.InService {
-			return fmt.Errorf("host %s is out of service", m.to)
-		}
-	}
-}
-
-func (m *mirror) dropTargets() {
-	for _, t := range m.targets {
-		t.drop()
-	}
-}
-
-// end stops QEMU's mirror jobs. It first marks the replica as out of sync in the cluster state. Until that is
-// committed, the guest must not complete a write that the replica lacks, because a failover would lose it. There is
-// nothing to stop if the guest's QEMU has exited or the guest has run elsewhere.
-func (m *mirror) end(ctx context.Context) {
-	if !m.keeper.runs(m.guest, m.epoch) || !m.reportStatus(ctx, false) {
-		return
-	}
-	m.dropTargets()
-	for m.keeper.runs(m.guest, m.epoch) {
-		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) })
-		if err == nil || ctx.Err() != nil {
+// run keeps the replica in sync until ctx ends or the guest needs no replica. It leaves the jobs to the next daemon.
+func (m *mirror) run(ctx context.Context) {
+	delay, failed := minRetryDelay, ""
+	for ctx.Err() == nil {
+		if !m.complete.Load() && !m.reportStale(ctx, "") {
 			return
 		}
-		m.keeper.Log.Warn("cannot stop the mirror of a guest's disks; retrying", "guest", m.guest, "error", err)
-		clock.Pause(ctx, monitorTimeout)
+		began, sent := time.Now(), m.sent.Load()
+		host, err := m.journal().Host, error(nil)
+		if !m.complete.Load() {
+			var nodes []string
+			if host, nodes = m.keeper.wanted(m.guest, failed); m.held.Load() > 0 {
+				host = ""
+			} else if err = m.prepare(ctx, host, nodes); err == nil && len(nodes) == 0 {
+				return
+			}
+		}
+		if err == nil && host == "" {
+			clock.Pause(ctx, idlePoll)
+			continue
+		}
+		if err == nil {
+			err = m.attempt(ctx, host)
+			m.giveUp(ctx)
+		}
+		if ctx.Err() != nil || errors.Is(err, errUnwanted) {
+			continue
+		}
+		answered := m.sent.Load() != sent
+		if failed = host; time.Since(began) > 2*maxRetryDelay || !answered {
+			delay = minRetryDelay
+		}
+		m.fail(host, err, answered)
+		m.pause(ctx, delay)
+		delay = min(2*delay, maxRetryDelay)
 	}
+}
+
+// pause waits for d, or until another replica is wanted.
+func (m *mirror) pause(ctx context.Context, d time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	move := m.keeper.State().Moves[m.guest].ID
+	for m.keeper.State().Moves[m.guest].ID == move && clock.Pause(ctx, idlePoll) {
+	}
+}
+
+// fail records why the replica on host is not in sync.
+func (m *mirror) fail(host string, err error, answered bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.failures++; m.failures <= 3 || m.failures%100 == 0 {
+		m.keeper.Log.Warn("the replica of a guest's disks is out of sync; the guest continues without it",
+			"guest", m.guest, "on", host, "error", err, "attempts", m.failures)
+	}
+	if m.progress.Error = err.Error(); answered {
+		m.setbacks++
+	}
+}
+
+// prepare makes QEMU have jobs for exactly the given nodes. It starts none while no host can have a replica. The
+// replica must be out of sync.
+func (m *mirror) prepare(ctx context.Context, host string, nodes []string) error {
+	j := m.journal()
+	inherited := m.keeper.Partner.slot(m.guest).inherited.Swap(nil)
+	if len(j.Nodes) > 0 {
+		if host == "" && len(nodes) > 0 {
+			return nil
+		}
+		jobs, err := m.jobs(ctx)
+		if err != nil || slices.Equal(j.Nodes, nodes) && len(jobs.Ended) == 0 {
+			return err
+		}
+		err = m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) })
+		if err == nil {
+			m.windows = nil
+			err = m.update(func(j *journal) { *j = journal{ReportedAt: j.ReportedAt} })
+		}
+		if err != nil {
+			return fmt.Errorf("end the mirror jobs: %w", err)
+		}
+	}
+	if len(nodes) == 0 || host == "" && inherited == nil {
+		return nil
+	}
+	return m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error {
+		if err := m.startJobs(ctx, r, nodes); err != nil {
+			return err
+		}
+		go m.reserve()
+		if unwritten, err := r.Unwritten(ctx, nodes); err != nil || !unwritten {
+			return err
+		}
+		return m.inherit(inherited)
+	})
+}
+
+// startJobs starts a job for each node. The replica then has no lineage.
+func (m *mirror) startJobs(ctx context.Context, r *qemu.Replicator, nodes []string) error {
+	sizes, err := r.Sizes(ctx)
+	if err != nil {
+		return err
+	}
+	spec, _ := m.keeper.Hypervisor.Spec(m.guest) // an unknown guest has no disks
+	var disks []api.MirroredDisk
+	for i, d := range spec.Disks {
+		if node := vm.Node(i); slices.Contains(nodes, node) && sizes[node] > 0 {
+			disks = append(disks, api.MirroredDisk{Path: d.Path, Bytes: uint64(sizes[node])})
+		}
+	}
+	if len(disks) != len(nodes) {
+		return errors.New("the running guest lacks a disk of its definition: restart the guest")
+	}
+	err = m.update(func(j *journal) { *j = journal{Nodes: nodes, Disks: disks, ReportedAt: j.ReportedAt} })
+	if err == nil {
+		err = m.listen(ctx)
+	}
+	for _, node := range nodes {
+		if err == nil {
+			err = r.Start(ctx, node, m.keeper.Hypervisor.ReplicaSocket(m.guest, m.epoch, node))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("start the mirror jobs: %w", err)
+	}
+	return nil
+}
+
+func (j journal) paths() (paths []string) {
+	for _, d := range j.Disks {
+		paths = append(paths, d.Path)
+	}
+	return paths
+}
+
+// inherit continues the lineage of r, which may be nil. The jobs must have seen every write since r was valid.
+func (m *mirror) inherit(r *record) error {
+	if !r.covers(m.journal().paths()) {
+		return nil
+	}
+	return m.update(func(j *journal) { j.Host, j.Lineage, j.Compared = r.Peer, r.Lineage, true })
+}
+
+// reserve reserves the space of the guest's own images. The alarm disk.full covers a file system that has too little.
+func (m *mirror) reserve() {
+	for _, path := range m.journal().paths() {
+		if err := reserve(path); err != nil {
+			m.keeper.Log.Warn("cannot reserve the space of a guest's disk; its writes fail if the file system fills up",
+				"guest", m.guest, "error", err)
+		}
+	}
+}
+
+// finish releases the mirror's resources. If the instance has ended with the replica equal to its disks, it records
+// that for the next instance or for the mirror in the other direction.
+func (m *mirror) finish(cause error) {
+	defer close(m.done)
+	// An ended QEMU may have left its notice of disconnection in the sockets.
+	for end := time.Now().Add(idlePoll); errors.Is(cause, errGuestGone) && m.serving.Load() > 0 &&
+		time.Now().Before(end); {
+		time.Sleep(statePoll)
+	}
+	m.closeSockets()
+	if m.lock != nil {
+		defer m.lock.Close()
+	}
+	j, g := m.journal(), m.keeper.State().Guests[m.guest]
+	moved := g.Owner == j.Host && g.Replica.Host == m.keeper.Self && g.Replica.InSync
+	spec, known := m.keeper.Hypervisor.Spec(m.guest)
+	if !known || !errors.Is(cause, errGuestGone) || !m.complete.Load() || !j.Compared ||
+		m.connected.Load() > 0 && !moved {
+		return
+	}
+	if r := (record{Lineage: j.Lineage, Peer: j.Host, Final: true}).stamped(j.paths()); r != nil && moved {
+		m.keeper.Partner.slot(m.guest).left.Store(r) // the guest's writes wait, so no file is written
+	} else if r != nil {
+		if err := storeClosed(spec, r); err != nil {
+			m.keeper.Log.Warn("cannot record that a guest's replica equals its disks; they will be compared",
+				"guest", m.guest, "error", err)
+		}
+	}
+}
+
+// status returns the mirror's progress, and the number of its setbacks.
+func (m *mirror) status() (p api.ReplicaProgress, setbacks int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p = m.progress
+	if p.SentBytes = m.sent.Load(); m.resyncFrom >= 0 {
+		p.ResyncBytes = p.SentBytes - m.resyncFrom
+	}
+	return p, m.setbacks
+}
+
+// show sets the activity in the mirror's progress.
+func (m *mirror) show(a api.ReplicaActivity, done, total int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.progress.Activity, m.progress.DoneBytes, m.progress.TotalBytes = a, done, total
 }

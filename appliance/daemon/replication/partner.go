@@ -5,19 +5,27 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/diskmark"
 	"bumpless/ha/replicated"
 )
 
 // PartnerDeps are the dependencies of a Partner.
 type PartnerDeps struct {
+	Log        *slog.Logger
 	Self       string
 	Config     *config.Live
 	Hypervisor Hypervisor
@@ -27,134 +35,228 @@ type PartnerDeps struct {
 // Partner stores the disk replicas of guests that run on other hosts.
 type Partner struct {
 	PartnerDeps
-
-	mu      sync.Mutex
-	servers map[string]*server // by guest and disk
+	slots sync.Map // guest's name -> *slot
 }
 
 // NewPartner returns a Partner. It panics if a dependency is missing.
 func NewPartner(d PartnerDeps) *Partner { return &Partner{PartnerDeps: service.Require(d)} }
 
+// slot is the state of one guest's images on this host. Work on one guest never waits for another guest's slot.
+type slot struct {
+	// taken is true from Release until the guest has no instance on this host.
+	taken atomic.Bool
+	// mirror is the last mirror of the guest on this host.
+	mirror atomic.Pointer[mirror]
+	// inherited is the record that Release has found for the next instance. The instance's mirror removes it.
+	inherited atomic.Pointer[record]
+	// left is a record that has no file. Release leaves one, which stays valid if the instance never writes. So does
+	// the mirror of a guest that has moved.
+	left atomic.Pointer[record]
+
+	turn    chan struct{} // locks session, and is held during I/O
+	session *session      // the open images, or nil
+}
+
+func (p *Partner) slot(guest string) *slot {
+	s, _ := p.slots.LoadOrStore(guest, &slot{turn: make(chan struct{}, 1)})
+	return s.(*slot)
+}
+
+// do calls work with the slot locked, once the mirror of an earlier instance on this host has ended. If ctx ends first,
+// do returns, and work that has begun goes on.
+func (s *slot) do(ctx context.Context, work func() error) error {
+	if m := s.mirror.Load(); m != nil {
+		select {
+		case <-m.done:
+		case <-ctx.Done():
+			return errors.New("an instance of the guest still uses the images")
+		}
+	}
+	busy := errors.New("the guest's images are busy: their file system hangs, or a resynchronisation is being undone")
+	select {
+	case s.turn <- struct{}{}:
+	case <-ctx.Done():
+		return busy
+	}
+	result := make(chan error, 1)
+	go func() {
+		defer func() { <-s.turn }()
+		result <- work()
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return busy
+	}
+}
+
 func refuse(code replicated.Code, format string, args ...any) error {
 	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
 }
 
-// checkSender returns the guest's spec if host may write its replicas. That host must own the guest, and the guest must
-// not have an instance here.
-func (p *Partner) checkSender(host, name string) (vm.Spec, error) {
-	g := p.State().Guests[name]
-	spec, known := p.Hypervisor.Spec(name)
-	if _, here := g.MayRun[p.Self]; here || g.Owner != host || !known {
-		return spec, refuse(replicated.Stale,
-			"host %s accepts no replica of guest %s's disks from host %s: the guest does not run there, "+
-				"or may run here", p.Self, name, host)
+const (
+	// stateWait is how long a request waits for this host's cluster state to allow it. The sender learns of a change a
+	// moment before or after this host does.
+	stateWait = 1500 * time.Millisecond
+	statePoll = 2 * time.Millisecond
+)
+
+// admit returns the cluster state once it is as new as index and lets host write to the replica. That host must run
+// the guest's instance with the given epoch. The only instance that this host may have is one that waits for a move.
+func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index uint64) (replicated.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, stateWait)
+	defer cancel()
+	for {
+		s := p.State()
+		g, taken := s.Guests[guest], &p.slot(guest).taken
+		_, here := g.MayRun[p.Self]
+		var why string
+		switch {
+		case s.Index < index:
+			why = "its cluster state is behind"
+		case g.Owner != host || g.Instance != epoch:
+			why = "the guest does not run there"
+		case here && (s.Moves[guest].To != p.Self || taken.Load()):
+			why = "the guest may run here"
+		default:
+			if !here {
+				taken.Store(false)
+			}
+			return s, nil
+		}
+		if !clock.Pause(ctx, statePoll) {
+			return s, refuse(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: %s",
+				p.Self, guest, host, why)
+		}
 	}
-	return spec, nil
 }
 
-// partialPath returns the path of a disk's replica while the replica is still incomplete.
-func partialPath(d vm.Disk) string { return d.Path + ".copy" }
-
-// Disk handles api.PeerOpenReplica.
-func (p *Partner) Disk(ctx context.Context, host string, r api.DiskRequest) (func(io.ReadWriteCloser), error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	spec, err := p.checkSender(host, r.Guest)
-	if err != nil {
+// Open handles api.PeerOpenReplica. It returns the function that serves the link.
+func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (func(io.ReadWriteCloser), error) {
+	spec, known := p.Hypervisor.Spec(r.Guest)
+	if !known || len(r.Disks) == 0 || len(r.Disks) > replicated.MaxDisks {
+		return nil, refuse(replicated.NotFound, "host %s knows no guest %s with %d local disks", p.Self, r.Guest,
+			len(r.Disks))
+	}
+	if _, err := p.admit(ctx, host, r.Guest, r.Epoch, r.Index); err != nil {
 		return nil, err
 	}
-	if r.Disk < 0 || r.Disk >= len(spec.Disks) || !spec.Disks[r.Disk].Replicated {
-		return nil, refuse(replicated.Malformed, "disk %d of guest %s is not replicated", r.Disk, r.Guest)
-	}
-	d, node := spec.Disks[r.Disk], vm.Node(r.Disk)
-	if info, err := os.Stat(d.Path); err == nil && !info.Mode().IsRegular() {
-		return nil, refuse(replicated.Malformed,
-			"disk %s is not a regular file on host %s: only image files are replicated", d.Path, p.Self)
-	}
-	key := r.Guest + "-" + node
-	p.end(key) // stop the server of an earlier, lost connection
-	if r.Stage != api.DiskComplete {
-		d.Path = partialPath(d)
-	}
-	if r.Stage == api.DiskBegin {
-		if err := vm.MakeImage(d, vm.ImageTool(p.Config.Current().QEMU.Binary)); err != nil {
-			return nil, fmt.Errorf("create the replica of disk %s on host %s: %w", d.Path, p.Self, err)
+	s := &session{partner: p, slot: p.slot(r.Guest), spec: spec, host: host, request: r}
+	for _, asked := range r.Disks {
+		i := slices.IndexFunc(spec.Disks, func(d vm.Disk) bool { return d.Local && d.Path == asked.Path })
+		if i < 0 || asked.Bytes == 0 || asked.Bytes >= 1<<diskShift || asked.Bytes%(1<<20) != 0 {
+			return nil, refuse(replicated.Malformed, "%s with %d bytes is not a local disk of guest %s on host %s",
+				asked.Path, asked.Bytes, r.Guest, p.Self)
 		}
+		d := spec.Disks[i]
+		d.SizeMiB = int(asked.Bytes >> 20) // a larger size in the definition takes effect at the guest's next start
+		s.images = append(s.images, &image{Image: p.image(d), socket: p.socket(r.Guest, i)})
 	}
-	s, err := serveImage(ctx, filepath.Join(p.Config.Current().RunDir, key+".nbd"), d.Path, d.Format, node)
-	if err != nil {
-		return nil, err
-	}
-	if p.servers == nil {
-		p.servers = map[string]*server{}
-	}
-	p.servers[key] = s
-	return func(remote io.ReadWriteCloser) {
-		go func() { pass(remote, s.conn, func() {}); closeBoth(remote, s.conn) }()
-		pass(s.conn, remote, func() {})
-		s.end()            // safe, because the guest's host knows which writes were acknowledged
-		_ = remote.Close() // may be closed already
-	}, nil
+	return s.serve, nil
 }
 
-// end stops the NBD server of a disk. p.mu must be held.
-func (p *Partner) end(key string) {
-	if s := p.servers[key]; s != nil {
-		s.end()
-		delete(p.servers, key)
-	}
+func (p *Partner) image(d vm.Disk) diskmark.Image {
+	return diskmark.In(p.Config.Current().StateDir).Image(d)
 }
 
-// commitMarker returns the path of a marker file that exists while a guest's complete new replicas replace the old
-// images. The marker makes the replacement atomic across all disks, even after a power cut.
-func commitMarker(s vm.Spec) string { return filepath.Join(s.StateDir, "copy-whole") }
-
-// CommitReplica handles api.PeerCommitReplica.
-func (p *Partner) CommitReplica(_ context.Context, host string, r api.GuestNameRequest) (api.Nothing, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	spec, err := p.checkSender(host, r.Guest)
-	if err != nil {
-		return api.Nothing{}, err
-	}
-	return api.Nothing{}, replaceImages(spec, true)
+// socket returns the path of the socket of the qemu-nbd that serves a guest's i-th disk.
+func (p *Partner) socket(guest string, i int) string {
+	return filepath.Join(p.Config.Current().RunDir, guest+"-"+vm.Node(i)+".nbd")
 }
 
-// Release stops replication into the guest's disks on this host, before the guest starts or moves here.
-func (p *Partner) Release(name string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	spec, known := p.Hypervisor.Spec(name)
-	if !known {
+// openRecordPath returns the path of the record of a guest's open images. It survives the daemon but not a reboot,
+// because nothing shows what has happened to open images while the host was off.
+func (p *Partner) openRecordPath(guest string) string {
+	return filepath.Join(p.Config.Current().RunDir, guest+".lineage")
+}
+
+// takeRecord closes the guest's images if they are open, and returns their valid record or nil. It removes the record's
+// files. The slot must be locked.
+func (p *Partner) takeRecord(s *slot, spec vm.Spec) (*record, error) {
+	r, open := s.left.Swap(nil), p.openRecordPath(spec.Name)
+	if s.session != nil {
+		r = s.session.close()
+	} else if stored := load[record](open); stored != nil {
+		r = stored
+	} else if stored := load[record](closedRecordPath(spec)); stored != nil {
+		r = stored
+	}
+	return r.valid(), errors.Join(remove(open), remove(closedRecordPath(spec)))
+}
+
+// Release ends the replication into the guest's images on this host, and undoes an unfinished resynchronisation. Call
+// it before any instance of the guest can write to them.
+func (p *Partner) Release(ctx context.Context, guest string) error {
+	spec, _ := p.Hypervisor.Spec(guest) // an unknown guest has no disks
+	if len(spec.LocalNodes()) == 0 {
 		return nil
 	}
-	for i := range spec.Disks {
-		p.end(name + "-" + vm.Node(i))
+	s := p.slot(guest)
+	s.taken.Store(true)
+	s.inherited.Store(nil)
+	err := s.do(ctx, func() error {
+		r, err := p.takeRecord(s, spec)
+		if err != nil {
+			return err
+		}
+		if undo := p.existingUndo(spec); undo != "" {
+			return p.undo(context.WithoutCancel(ctx), spec, undo)
+		}
+		if r != nil && !r.Open {
+			s.left.Store(r)
+			s.inherited.Store(r)
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("end the replication into the disks of guest %s: %w", guest, err)
 	}
-	return replaceImages(spec, false)
+	return nil
 }
 
-// replaceImages replaces the old images with the new replicas. If complete is false, it only finishes a replacement
-// that was interrupted.
-func replaceImages(s vm.Spec, complete bool) error {
-	mark := commitMarker(s)
-	if complete {
-		if err := os.MkdirAll(s.StateDir, 0o700); err != nil {
-			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
-		}
-		if err := writeMark(mark); err != nil {
-			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
-		}
-	} else if _, err := os.Stat(mark); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	for _, d := range s.Disks {
-		if !d.Replicated {
+// existingUndo returns the path of the guest's undoLog, or "" if there is none.
+func (p *Partner) existingUndo(spec vm.Spec) string {
+	for _, d := range spec.Disks {
+		if !d.Local {
 			continue
 		}
-		if err := rename(partialPath(d), d.Path); err != nil {
-			return fmt.Errorf("commit the replica of guest %s's disks: %w", s.Name, err)
+		path := p.image(d).UndoPath()
+		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+			return path
 		}
 	}
-	return os.Remove(mark)
+	return ""
+}
+
+// undo returns the guest's images to the consistent state that they had before an unfinished resynchronisation.
+func (p *Partner) undo(ctx context.Context, spec vm.Spec, path string) error {
+	p.Log.Warn("undoing the unfinished resynchronisation of a guest's replica", "guest", spec.Name)
+	opened := map[uint32]*image{}
+	defer func() {
+		for _, i := range opened {
+			i.close()
+		}
+	}()
+	return rollBack(ctx, path, func(key uint32) (_ requester, err error) {
+		n := slices.IndexFunc(spec.Disks, func(d vm.Disk) bool { return d.Local && imageKey(d.Path) == key })
+		if n < 0 {
+			return nil, nil
+		}
+		i := opened[key]
+		if i == nil {
+			i = &image{Image: p.image(spec.Disks[n])}
+			opened[key] = i
+			var found *diskmark.Finding
+			if i.release, err = i.Modify(); err == nil {
+				i.server, err = serveImage(ctx, p.socket(spec.Name, n), i.Disk)
+			} else if errors.As(err, &found) && found.State != diskmark.Unreadable {
+				err = nil // the blocks do not belong to this file, and its mark keeps a guest from starting on it
+			}
+		}
+		if i.server == nil {
+			return nil, err
+		}
+		return i.server.Do, nil
+	})
 }

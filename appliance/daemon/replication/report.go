@@ -1,63 +1,84 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
-
-// claim identifies a Raft command, proposed by this host and possibly still to be committed, that reports a replica as
-// in sync. The command takes effect only while the guest's epoch and the replica's index have these values.
-type claim struct{ epoch, was uint64 }
-
-// open reports whether the proposed "replica is in sync" command could still take effect.
-func (c claim) open(g replicated.Guest) bool { return c.epoch == g.Epoch && c.was == g.Replica.Index }
-
-// statusCommitted reports whether the cluster state shows the desired replica status, and no pending report can
-// overturn it.
-func statusCommitted(g replicated.Guest, to string, inSync bool, c claim) bool {
-	if inSync {
-		return !g.AwaitsSyncReport(to)
-	}
-	return !g.Replica.InSync && !c.open(g)
-}
 
 const (
 	// reportTimeout is how long to wait for a proposed report to appear in the local cluster state.
 	reportTimeout = 500 * time.Millisecond
-	statePoll     = 5 * time.Millisecond
+	// aloneWait is how long the writes of an instance that may run without a lease wait for the cluster state to show
+	// that its replica is lost.
+	aloneWait = time.Second
 )
 
-// reportStatus proposes the replica's status until it is committed. It returns false, and the caller must not proceed,
-// if the instance no longer belongs to this host or ctx ends.
-func (m *mirror) reportStatus(ctx context.Context, inSync bool) bool {
+// current returns the cluster state and the guest. ok is true if the mirror's instance is the guest's current one.
+func (m *mirror) current() (s replicated.State, g replicated.Guest, ok bool) {
+	s = m.keeper.State()
+	g = s.Guests[m.guest]
+	return s, g, g.Owner == m.keeper.Self && g.Instance == m.epoch
+}
+
+// report proposes r for the guest in state g, and waits a moment for any change of the replica's state.
+func (m *mirror) report(ctx context.Context, g replicated.Guest, r replicated.ReportReplica) {
+	r.Host, r.Guest, r.Epoch, r.PrevIndex = m.keeper.Self, m.guest, g.Epoch, g.Replica.Index
+	m.keeper.Propose(ctx, "replica/"+m.guest, replicated.Command{ReportReplica: &r})
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	for m.keeper.State().Guests[m.guest].Replica.Index == r.PrevIndex && clock.Pause(ctx, statePoll) {
+	}
+}
+
+// mayWriteAlone reports whether the instance may complete a write that the replica lacks. waited is true if the writes
+// have waited for aloneWait.
+func (m *mirror) mayWriteAlone(s replicated.State, waited bool) bool {
+	return s.MayWriteAlone(replicated.Writer{
+		Host:         m.keeper.Self,
+		Guest:        m.guest,
+		Epoch:        m.epoch,
+		RunsIsolated: waited && m.keeper.Hypervisor.Instance(m.guest, m.epoch).RunsIsolated,
+		Waited:       waited,
+		// The journal has the index of every report for this instance, so any later state is new enough.
+		CaughtUp:   true,
+		ReportedAt: m.journal().ReportedAt,
+	})
+}
+
+// reportStale proposes that the replica is out of sync until the cluster state shows that, or ctx ends. If to is not
+// "", the state must also show that host as the replica's. It reports whether the state does.
+func (m *mirror) reportStale(ctx context.Context, to string) bool {
 	for ctx.Err() == nil {
-		g := m.keeper.State().Guests[m.guest]
-		if g.Owner != m.keeper.Self || g.Instance != m.epoch {
-			return false
-		}
-		if statusCommitted(g, m.to, inSync, m.claimed) {
+		s, g, ok := m.current()
+		host := cmp.Or(to, g.Replica.Host, m.journal().Host)
+		switch {
+		case ok && (host == "" || m.mayWriteAlone(s, false) && (to == "" || g.Replica.Host == to)):
 			return true
-		}
-		now := claim{g.Epoch, g.Replica.Index}
-		if inSync {
-			m.claimed = now
-		}
-		m.keeper.Propose(ctx, "replica/"+m.guest, replicated.Command{
-			ReportReplica: &replicated.ReportReplica{
-				Host:      m.keeper.Self,
-				Guest:     m.guest,
-				To:        m.to,
-				InSync:    inSync,
-				Epoch:     now.epoch,
-				PrevIndex: now.was,
-			},
-		})
-		for end := time.Now().Add(reportTimeout); now.open(m.keeper.State().Guests[m.guest]) &&
-			time.Now().Before(end) && ctx.Err() == nil; {
-			time.Sleep(statePoll)
+		case ok:
+			m.report(ctx, g, replicated.ReportReplica{To: host})
+		default:
+			clock.Pause(ctx, idlePoll)
 		}
 	}
 	return false
+}
+
+// giveUp lets the guest's writes bypass the replica as soon as that is allowed. It returns when the cluster state shows
+// the replica as out of sync, or when ctx ends.
+func (m *mirror) giveUp(ctx context.Context) {
+	reported := make(chan struct{})
+	go func() { m.reportStale(ctx, ""); close(reported) }()
+	for began := time.Now(); m.complete.Load() && ctx.Err() == nil; clock.Pause(ctx, statePoll) {
+		if m.mayWriteAlone(m.keeper.State(), time.Since(began) > aloneWait) && removeComplete(m.dir) == nil {
+			m.complete.Store(false)
+		}
+	}
+	if !m.complete.Load() {
+		m.proxy.set(refusing, nil)
+	}
+	<-reported
 }

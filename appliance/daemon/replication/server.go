@@ -5,69 +5,65 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"time"
 
-	"bumpless/appliance/host/atomicfile"
+	"bumpless/appliance/vm"
+	"bumpless/migrate/nbd"
 )
 
-// server is a qemu-nbd process that serves one image over one connection.
+// server is a qemu-nbd process that serves one image over one connection. The process exits with the connection.
 type server struct {
+	*nbd.Client
 	process *os.Process
 	gone    chan struct{}
-	conn    net.Conn
-	once    sync.Once
 }
 
 // serverTimeout is the timeout for qemu-nbd to open an image.
-const serverTimeout = 5 * time.Second
+const serverTimeout = 15 * time.Second
 
 // serveImage starts qemu-nbd for an image and connects to it. The server acknowledges a write only once it is on the
-// medium (directsync), because QEMU's mirror does not forward the guest's flushes.
-func serveImage(ctx context.Context, socket, path, format, name string) (*server, error) {
+// medium (directsync), because QEMU's mirror does not forward the guest's flushes. QEMU's lock on the image keeps the
+// server from starting while another one, or a guest, can still write to it.
+func serveImage(ctx context.Context, socket string, d vm.Disk) (*server, error) {
 	if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("serve disk %s: %w", path, err)
+		return nil, fmt.Errorf("serve disk %s: %w", d.Path, err)
 	}
 	output := &outputBuffer{}
-	c := exec.Command("qemu-nbd", "--socket="+socket, "--format="+format, "--export-name="+name, "--cache=directsync",
-		"--discard=unmap", path)
+	c := exec.Command("qemu-nbd", "--socket="+socket, "--format="+d.Format, "--export-name=disk", "--cache=directsync",
+		"--discard=unmap", d.Path)
 	c.Stdout, c.Stderr = output, output
 	if err := c.Start(); err != nil {
-		return nil, fmt.Errorf("serve disk %s: %w: install the package qemu-utils", path, err)
+		return nil, fmt.Errorf("serve disk %s: %w: install the package qemu-utils", d.Path, err)
 	}
 	s := &server{process: c.Process, gone: make(chan struct{})}
 	go func() { _ = c.Wait(); close(s.gone) }() // the process's output explains any failure
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 	for {
-		var d net.Dialer
 		var err error
-		if s.conn, err = d.DialContext(ctx, "unix", socket); err == nil {
+		if s.Client, err = nbd.Dial(ctx, socket, "disk"); err == nil {
 			return s, nil
 		}
 		select {
 		case <-s.gone:
-			return nil, fmt.Errorf("serve disk %s: qemu-nbd ended: %s", path, output)
+			return nil, fmt.Errorf("serve disk %s: qemu-nbd ended: %s", d.Path, output)
 		case <-ctx.Done():
 			s.end()
-			return nil, fmt.Errorf("serve disk %s: qemu-nbd does not answer: %w", path, err)
-		case <-time.After(10 * time.Millisecond):
+			return nil, fmt.Errorf("serve disk %s: qemu-nbd does not answer: %w", d.Path, err)
+		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }
 
-// end stops qemu-nbd and waits until nothing can write to the image any more.
+// end stops qemu-nbd and waits until it can no longer write to the image. It blocks while the file system does.
 func (s *server) end() {
-	s.once.Do(func() {
-		if s.conn != nil {
-			_ = s.conn.Close() // may be closed already
-		}
-		_ = s.process.Kill() // may have exited already
-	})
+	_ = s.process.Kill() // may have exited already
+	if s.Client != nil {
+		s.Close()
+	}
 	<-s.gone
 }
 
@@ -88,18 +84,4 @@ func (t *outputBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(t.text)
-}
-
-func writeMark(path string) error { return atomicfile.Write(path, nil, 0o600) }
-
-// rename durably replaces the file to with the file from. A missing source means that it was already renamed.
-func rename(from, to string) error {
-	if err := os.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	d, err := os.Open(filepath.Dir(to))
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

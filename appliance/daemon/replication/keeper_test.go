@@ -68,8 +68,8 @@ func TestGuestPausedByUserIsReplicated(t *testing.T) {
 			Pause:       replicated.Pause{Instance: 1, On: byUser},
 		}
 		s := replicated.State{Guests: map[string]replicated.Guest{"g": g}}
-		if got := needsReplica(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
-			t.Errorf("needsReplica() = %v for a paused guest (paused by a user: %v)", got, byUser)
+		if got := settled(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
+			t.Errorf("settled() = %v for a paused guest (paused by a user: %v)", got, byUser)
 		}
 	}
 }

@@ -1,0 +1,361 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/qemu"
+)
+
+// Hypervisor is the part of this host's hypervisor that replication uses.
+type Hypervisor interface {
+	Spec(guest string) (vm.Spec, bool)
+	Instance(guest string, epoch uint64) vm.Instance
+	DaemonSocket(guest string, epoch uint64) string
+	ReplicaSocket(guest string, epoch uint64, node string) string
+}
+
+// KeeperDeps are the dependencies of a Keeper.
+type KeeperDeps struct {
+	Log        *slog.Logger
+	Config     *config.Live
+	Self       string // name of this host
+	Hypervisor Hypervisor
+	Partner    *Partner
+	State      func() replicated.State
+	Instances  func() []agent.Observed // returns the instances on this host
+	Peer       func(host string) *rpc.Client
+	// Propose proposes a Raft command in this host's name.
+	Propose func(ctx context.Context, key string, c replicated.Command)
+	Alarms  *alarm.Registry
+}
+
+// Keeper replicates the disks of this host's guests to other hosts.
+type Keeper struct {
+	KeeperDeps
+
+	mu    sync.Mutex // held while a mirror is created, but never during I/O
+	tasks service.Tasks
+}
+
+// NewKeeper returns a Keeper. It panics if a dependency is missing.
+func NewKeeper(d KeeperDeps) *Keeper {
+	k := &Keeper{KeeperDeps: service.Require(d)}
+	d.Alarms.Contribute(k.contribute)
+	return k
+}
+
+// Run starts a mirror for each instance that needs one, and raises the alarms about replicas, until ctx ends. A job
+// should start before its guest writes, because the disks must otherwise be compared with the replica.
+func (k *Keeper) Run(ctx context.Context) error {
+	for clock.Pause(ctx, idlePoll) {
+		var alarms []api.Alarm
+		for _, c := range k.Instances() {
+			if spec, _ := k.Hypervisor.Spec(c.Guest); len(spec.LocalNodes()) == 0 && !k.hasJobs(c) {
+				continue
+			}
+			if last := k.Partner.slot(c.Guest).mirror.Load(); last != nil && last.gonePID.Load() == int64(c.PID) {
+				continue
+			}
+			if k.mirror(c.Guest) == nil && (k.hasJobs(c) || k.needsReplica(c)) {
+				k.start(c.Guest, c.Epoch, func(ctx context.Context, m *mirror) error { return m.adopt(ctx) })
+			}
+			alarms = append(alarms, k.alarm(c)...)
+		}
+		k.Alarms.Set("replicas", alarms...)
+	}
+	return k.tasks.Run(ctx)
+}
+
+// hasJobs reports whether the instance may have mirror jobs, which must be answered whatever the cluster state is.
+func (k *Keeper) hasJobs(c agent.Observed) bool {
+	return k.mirror(c.Guest) != nil || len(loadJournal(k.Hypervisor.Instance(c.Guest, c.Epoch).Dir).Nodes) > 0
+}
+
+// needsReplica reports whether the instance is settled and has disks to replicate, or a replica to give up.
+func (k *Keeper) needsReplica(c agent.Observed) bool {
+	s := k.State()
+	return settled(s, k.Self, c) && (len(k.wantedNodes(s, c.Guest)) > 0 || s.Guests[c.Guest].Replica.InSync)
+}
+
+// settled reports whether the instance is the guest's current one, and is running or paused by a user.
+func settled(s replicated.State, self string, c agent.Observed) bool {
+	g := s.Guests[c.Guest]
+	return (c.Status == agent.Running || c.Status == agent.Paused && g.Paused()) && g.Owner == self &&
+		g.Instance == c.Epoch
+}
+
+// wantedNodes returns the block nodes that must be mirrored.
+func (k *Keeper) wantedNodes(s replicated.State, guest string) []string {
+	spec, _ := k.Hypervisor.Spec(guest) // an unknown guest has no disks
+	if _, moving := s.Moves[guest]; moving {
+		return nil // a move copies the disks itself
+	}
+	return spec.ReplicatedNodes()
+}
+
+// wanted returns the host that should have the guest's replica, or "", and the block nodes that must be mirrored.
+// failed is the host of the last attempt that has failed, or "".
+func (k *Keeper) wanted(guest, failed string) (host string, nodes []string) {
+	s := k.State()
+	return place(s, k.Self, s.Guests[guest], failed), k.wantedNodes(s, guest)
+}
+
+// stillWanted reports whether a mirror of the nodes to host should go on.
+func (k *Keeper) stillWanted(guest, host string, nodes []string) bool {
+	s := k.State()
+	return s.Hosts[host].Service == replicated.InService && slices.Equal(nodes, k.wantedNodes(s, guest))
+}
+
+// mirror returns the guest's mirror, or nil if it has none or that has ended.
+func (k *Keeper) mirror(guest string) *mirror {
+	m := k.Partner.slot(guest).mirror.Load()
+	if m == nil {
+		return nil
+	}
+	select {
+	case <-m.done:
+		return nil
+	default:
+		return m
+	}
+}
+
+// start starts the mirror of an instance, unless the guest has one. The returned channel receives the result of begin,
+// which is the mirror's first step.
+func (k *Keeper) start(guest string, epoch uint64, begin func(context.Context, *mirror) error) <-chan error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	begun := make(chan error, 1)
+	if k.mirror(guest) != nil {
+		begun <- errors.New("the guest has a mirror on this host already")
+		return begun
+	}
+	m := &mirror{
+		keeper:     k,
+		guest:      guest,
+		epoch:      epoch,
+		dir:        k.Hypervisor.Instance(guest, epoch).Dir,
+		proxy:      newProxy(),
+		done:       make(chan struct{}),
+		resyncFrom: -1,
+	}
+	k.Partner.slot(guest).mirror.Store(m)
+	k.tasks.Go(func(ctx context.Context) {
+		ctx, end := context.WithCancelCause(ctx)
+		defer end(nil)
+		go func() { end(m.whileAlive(ctx)) }()
+		err := begin(ctx, m)
+		if begun <- err; err == nil {
+			m.run(ctx)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			k.Log.Error("cannot mirror a guest's disks", "guest", guest, "error", err)
+			clock.Pause(ctx, minRetryDelay)
+		}
+		m.finish(context.Cause(ctx))
+	})
+	return begun
+}
+
+// whileAlive returns errGuestGone as soon as the process of the instance has ended.
+func (m *mirror) whileAlive(ctx context.Context) error {
+	for ctx.Err() == nil {
+		list := m.keeper.Instances()
+		i := slices.IndexFunc(list, func(c agent.Observed) bool { return c.Guest == m.guest && c.Epoch == m.epoch })
+		if i < 0 {
+			return errGuestGone
+		}
+		if exits(list[i].PID, pingInterval) {
+			m.gonePID.Store(int64(list[i].PID))
+			return errGuestGone
+		}
+	}
+	return nil
+}
+
+// exits reports whether a process has ended, or ends within the timeout.
+func exits(pid int, timeout time.Duration) bool {
+	fd, err := unix.PidfdOpen(pid, 0)
+	if errors.Is(err, unix.ESRCH) {
+		return true
+	} else if err != nil {
+		time.Sleep(timeout)
+		return false
+	}
+	defer unix.Close(fd)
+	ended, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(timeout.Milliseconds()))
+	return err == nil && ended > 0
+}
+
+// monitor runs commands on the QEMU of an instance.
+func (k *Keeper) monitor(
+	ctx context.Context, guest string, epoch uint64, do func(context.Context, *qemu.Replicator) error,
+) error {
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
+	defer cancel()
+	r, err := qemu.NewReplicator(ctx, k.Hypervisor.DaemonSocket(guest, epoch))
+	if err != nil {
+		return err
+	}
+	defer r.Close()
+	return do(ctx, r)
+}
+
+// Attach starts the mirror of an instance that has received a move and has not run yet, without a copy. Call it after
+// Partner.Release, once QEMU has activated the disks. The guest's writes wait until the cluster state shows that the
+// guest has moved, and then go to the images on the move's source. The mirror ends with the instance.
+func (k *Keeper) Attach(ctx context.Context, guest string, epoch uint64) error {
+	spec, _ := k.Hypervisor.Spec(guest) // an unknown guest has no disks
+	nodes, inherited := spec.ReplicatedNodes(), k.Partner.slot(guest).inherited.Swap(nil)
+	if len(nodes) == 0 {
+		return nil
+	}
+	return <-k.start(guest, epoch, func(_ context.Context, m *mirror) error {
+		if err := m.adopt(ctx); err != nil {
+			return err
+		}
+		m.proxy.set(forwarding, func(error) {}) // attempt sets the mode again
+		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return m.startJobs(ctx, r, nodes) })
+		if err == nil {
+			err = m.inherit(inherited)
+		}
+		if err == nil && !m.journal().Compared {
+			err = errors.New("the replica on this host has changed since it was last written")
+		}
+		if err != nil {
+			return fmt.Errorf("mirror the disks of guest %s back to the move's source: %w", guest, err)
+		}
+		return m.setComplete(k.State().Index)
+	})
+}
+
+// Hold prepares the guest's mirror for the switchover of a move. Until release is called, the mirror sends QEMU no
+// commands, a write waits for the replica for at most limit, and a closed link is opened again only for a write.
+// complete reports whether the replica has every write that the guest has completed.
+func (k *Keeper) Hold(guest string, limit time.Duration) (complete func() bool, release func()) {
+	m := k.mirror(guest)
+	if m == nil {
+		return func() bool { return false }, func() {}
+	}
+	m.held.Add(1)
+	m.proxy.limit.Store(int64(min(limit, writeLimit)))
+	was := m.complete.Load() // an attempt that is being cancelled can still become complete
+	return func() bool { return was && m.complete.Load() }, sync.OnceFunc(func() {
+		m.proxy.limit.Store(int64(writeLimit))
+		m.held.Add(-1)
+	})
+}
+
+// Suspend waits until the guest's mirror has ended for a move, which copies the disks itself.
+func (k *Keeper) Suspend(ctx context.Context, guest string) error {
+	m := k.mirror(guest)
+	if m == nil {
+		return nil
+	}
+	select {
+	case <-m.done:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("stop the replication of guest %s's disks: %w", guest, ctx.Err())
+	}
+}
+
+// Progress returns the state of the guest's mirror. It is the zero value if the guest has none on this host.
+func (k *Keeper) Progress(guest string) (p api.ReplicaProgress) {
+	if m := k.mirror(guest); m != nil {
+		p, _ = m.status()
+	}
+	return p
+}
+
+// contribute adds the progress of each mirror to this host's report.
+func (k *Keeper) contribute(r *api.HostReport) {
+	for _, c := range k.Instances() {
+		if k.mirror(c.Guest) == nil {
+			continue
+		}
+		if r.Replicas == nil {
+			r.Replicas = map[string]api.ReplicaProgress{}
+		}
+		p := k.Progress(c.Guest)
+		p.Error = replicated.ClipTo(api.MaxAlarmText, p.Error)
+		r.Replicas[c.Guest] = p
+	}
+}
+
+// alarm returns an alarm if the instance needs a disk replica and has none that is in sync. The alarm is shown only
+// after a delay (see the alarm catalogue), so a short resynchronisation does not raise it.
+func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
+	s, m := k.State(), k.mirror(c.Guest)
+	g := s.Guests[c.Guest]
+	if m == nil || !settled(s, k.Self, c) || len(k.wantedNodes(s, c.Guest)) == 0 || g.Replica.InSync && m.complete.Load() {
+		return nil
+	}
+	raise := func(id api.AlarmID, host, text string) []api.Alarm {
+		return []api.Alarm{api.NewAlarm(id, api.Subject{Host: host, Guest: c.Guest}, "guest "+c.Guest+": "+text)}
+	}
+	host := place(s, k.Self, g, "")
+	p, setbacks := m.status()
+	switch {
+	case p.Activity != "" && setbacks < 2:
+		return raise(api.AlarmReplicaSyncing, host, fmt.Sprintf(
+			"its replica on host %s is being resynchronised (%v); it cannot fail over until that is in sync", host, p))
+	case host == "":
+		return raise(api.AlarmNoReplica, "",
+			"no other server can hold a replica of its disks, so it cannot fail over; return a server to service")
+	}
+	return raise(api.AlarmReplicaBehind, host, "the replica of its disks on host "+host+
+		" is not in sync, so it cannot fail over: "+cmp.Or(p.Error, "the host has not opened the replica yet"))
+}
+
+// place chooses the server for a guest's disk replica, or returns "". It prefers the current replica's server, and uses
+// the server where replication has just failed only as a last resort. It uses the server of the guest's redundant
+// partner only if there is no other, and if the site lets partners share a server.
+func place(s replicated.State, self string, g replicated.Guest, failed string) string {
+	var able, shared []string
+	for name, h := range s.Hosts {
+		if name == self || h.Role != replicated.Server || h.Service != replicated.InService ||
+			h.Hypervisor != g.Hypervisor {
+			continue
+		}
+		if s.PartnerOn(name, g) == "" {
+			able = append(able, name)
+		} else if !s.Config.KeepApart {
+			shared = append(shared, name)
+		}
+	}
+	if len(able) == 0 {
+		able = shared
+	}
+	slices.Sort(able)
+	if i := slices.Index(able, failed); i >= 0 && len(able) > 1 {
+		able = slices.Delete(able, i, i+1)
+	}
+	switch {
+	case slices.Contains(able, g.Replica.Host):
+		return g.Replica.Host
+	case slices.Contains(able, g.Preferred):
+		return g.Preferred
+	case len(able) > 0:
+		return able[0]
+	}
+	return ""
+}

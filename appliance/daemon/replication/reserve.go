@@ -1,0 +1,47 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// reserveStep is how many bytes reserve allocates at a time. The guest's writes wait during each step.
+const reserveStep = 256 << 20
+
+// reserve allocates all space that an image can need, so that no write to it fails because its file system is full. The
+// image's content and size do not change. It does nothing for a block device, or on a file system that cannot reserve
+// space.
+func reserve(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	var file unix.Stat_t
+	var fsys unix.Statfs_t
+	if err := errors.Join(unix.Fstat(int(f.Fd()), &file), unix.Fstatfs(int(f.Fd()), &fsys)); err != nil {
+		return fmt.Errorf("reserve the space of image %s: %w", path, err)
+	}
+	// An open qcow2 file already has the size that it needs when it is full (package diskmark).
+	lacking := file.Size - file.Blocks*512
+	if file.Mode&unix.S_IFMT != unix.S_IFREG || lacking <= 0 {
+		return nil
+	}
+	if free := int64(fsys.Bavail) * fsys.Bsize; free < lacking {
+		return fmt.Errorf("image %s needs %d MiB more space, but only %d MiB are free in folder %s", path,
+			(lacking+1<<20-1)>>20, free>>20, filepath.Dir(path))
+	}
+	for at := int64(0); at < file.Size; at += reserveStep {
+		err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, at, min(reserveStep, file.Size-at))
+		if errors.Is(err, unix.EOPNOTSUPP) {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("reserve the space of image %s: %w", path, err)
+		}
+	}
+	return nil
+}

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/refsite"
 )
@@ -28,6 +29,7 @@ type options struct {
 	image  string
 	next   string
 	budget time.Duration
+	pause  time.Duration
 }
 
 func main() {
@@ -40,6 +42,7 @@ func main() {
 		"`file` of the release to update to: a bumpless program, or with -image a bundle")
 	// An emulated guest needs up to 400 ms after a move until QEMU has translated its code again.
 	flag.DurationVar(&o.budget, "budget", 800*time.Millisecond, "downtime budget of each guest")
+	flag.DurationVar(&o.pause, "pause", 0, "after a failed step, keep the site running for this `time`, for inspection")
 	list := flag.Bool("list", false, "list the steps")
 	flag.Parse()
 	if *list {
@@ -83,6 +86,11 @@ func run(ctx context.Context, o options, dir string) (err error) {
 
 	s := newStory(ctx, site, o, os.Stdout)
 	failed := s.runSteps(selected)
+	if failed != nil && o.pause > 0 {
+		s.logf("%v; the site keeps running for %v or until Ctrl-C; the laptop is: nsenter -t %d -n -m --wd=%s",
+			failed, o.pause, os.Getpid(), site.Laptop(""))
+		clock.Pause(ctx, o.pause)
+	}
 	result := s.result(failed)
 	base := filepath.Join(o.Out, o.name())
 	err = errors.Join(result.writeJSON(base+".json"), s.writePage(base+".html", result), s.saveLogs(base))

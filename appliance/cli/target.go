@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -130,7 +131,9 @@ func (t *target) at(host string) (*rpc.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return rpc.NewClient(h.Name, h.Addresses, h.APIPort, tlsConfig).WithFiles(files.Cert, files.CA), nil
+	// Each duplicate of a request costs a TLS handshake, and a laptop may be behind a slow link.
+	client := rpc.NewClient(h.Name, h.Addresses, h.APIPort, tlsConfig).WithHedge(time.Second)
+	return client.WithFiles(files.Cert, files.CA), nil
 }
 
 // hosts returns the shell completions for --host.

@@ -125,7 +125,7 @@ func (c *Cluster) build() error {
 	}
 	if len(c.options.Guests) > 0 && !c.options.NoSampledValues {
 		s := c.options.Guests[0].Settings
-		if c.unit, err = PlugInMergingUnit(s.SvID, s.SvRatePerS); err != nil {
+		if c.unit, err = PlugInMergingUnit(s.SvID, s.SvRatePerS, time.Second); err != nil {
 			return err
 		}
 	}

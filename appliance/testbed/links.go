@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"bumpless/appliance/testbed/mergingunit"
 )
@@ -85,7 +86,7 @@ func (b *Bed) LinkBytes(host string) (int64, error) {
 const muPort, MergingUnitPort = "mu.bus", "mu"
 
 // PlugInMergingUnit connects a merging unit to the station bus. It sends rate samples per second until closed.
-func PlugInMergingUnit(svID string, rate uint16) (*mergingunit.Unit, error) {
+func PlugInMergingUnit(svID string, rate uint16, second time.Duration) (*mergingunit.Unit, error) {
 	if err := IP("link add", muPort, "type veth peer name", MergingUnitPort); err != nil {
 		return nil, err
 	}
@@ -95,5 +96,5 @@ func PlugInMergingUnit(svID string, rate uint16) (*mergingunit.Unit, error) {
 	if err := IP("link set", MergingUnitPort, "up"); err != nil {
 		return nil, err
 	}
-	return mergingunit.New(MergingUnitPort, svID, rate)
+	return mergingunit.New(MergingUnitPort, svID, rate, second)
 }

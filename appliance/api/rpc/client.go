@@ -46,11 +46,11 @@ func NewClient(host string, addresses []string, port int, config *tls.Config) *C
 	return c
 }
 
-// WithElection scales the delay before a duplicate request to the site's Raft election timeout, so that the client
-// waits longer for slow hosts. It returns c.
-func (c *Client) WithElection(election time.Duration) *Client {
+// WithHedge lengthens the delay before a duplicate request to d, so that the client waits longer for slow hosts. It
+// returns c.
+func (c *Client) WithHedge(d time.Duration) *Client {
 	for _, p := range c.paths {
-		p.hedge = max(hedgeAfter, election/4)
+		p.hedge = max(hedgeAfter, d)
 	}
 	return c
 }

@@ -46,7 +46,7 @@ func (m *Member) Peer(host string) *rpc.Client {
 	defer m.peers.mu.Unlock()
 	p, ok := m.peers.clients[host]
 	if !ok || !slices.Equal(p.addresses, addresses) || p.port != port || p.election != election {
-		p = peer{rpc.NewClient(host, addresses, port, m.TLS).WithElection(election), addresses, port, election}
+		p = peer{rpc.NewClient(host, addresses, port, m.TLS).WithHedge(election / 4), addresses, port, election}
 		if m.peers.clients == nil {
 			m.peers.clients = map[string]peer{}
 		}

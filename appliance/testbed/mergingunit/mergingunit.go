@@ -26,15 +26,16 @@ const samplesPerFrame = 8
 // Destination is the multicast MAC address of the stream.
 var Destination = ether.Addr{0x01, 0x0c, 0xcd, 0x04, 0x00, 0x01}
 
-// New starts sending the stream on a network interface. rate is in samples per second.
-func New(port, svID string, rate uint16) (*Unit, error) {
+// New starts sending the stream on a network interface. It sends rate samples in each second, which is the real time
+// that the subscribers see as one second.
+func New(port, svID string, rate uint16, second time.Duration) (*Unit, error) {
 	conn, err := ether.Open(port) // send only: without EtherTypes it receives nothing
 	if err != nil {
 		return nil, fmt.Errorf("start the merging unit: %w", err)
 	}
 	m := &Unit{conn: conn, stop: make(chan struct{})}
 	m.done.Add(1)
-	go m.play(svID, rate)
+	go m.play(svID, rate, second)
 	return m, nil
 }
 
@@ -48,9 +49,9 @@ func (m *Unit) Close() error {
 	return m.conn.Close()
 }
 
-func (m *Unit) play(svID string, rate uint16) {
+func (m *Unit) play(svID string, rate uint16, second time.Duration) {
 	defer m.done.Done()
-	period := samplesPerFrame * time.Second / time.Duration(rate)
+	period := samplesPerFrame * second / time.Duration(rate)
 	start, sent := time.Now(), 0
 	for {
 		wait := time.Until(start.Add(time.Duration(sent) * period))

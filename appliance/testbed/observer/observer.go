@@ -27,6 +27,9 @@ type Sighting struct {
 
 // Observer records every guest's GOOSE frames at the bus port of the sending host.
 type Observer struct {
+	// Clock converts the time at which a frame was received, if it is not nil. Set it before the first Watch.
+	Clock func(time.Time) time.Time
+
 	mu     sync.Mutex
 	seen   map[string][]Sighting // by gocbRef
 	frames int
@@ -83,6 +86,9 @@ func (o *Observer) listen(c *ether.Conn, source string) {
 			if report.Trip, err = protection.ParseTrip(g.PDU.AllData); err != nil {
 				continue
 			}
+		}
+		if o.Clock != nil {
+			f.Received = o.Clock(f.Received)
 		}
 		o.add(g.PDU.GocbRef,
 			Sighting{At: f.Received, Source: source, Report: report, StNum: g.PDU.StNum, SqNum: g.PDU.SqNum})

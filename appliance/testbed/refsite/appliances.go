@@ -15,8 +15,8 @@ import (
 	"bumpless/appliance/testbed/emulator"
 )
 
-// Appliances are emulated machines that boot the appliance image. They are set up at their serial ports. The site's
-// timing is scaled, because the guests run under two layers of emulation.
+// Appliances are emulated machines that boot the appliance image. They are set up at their serial ports. They run
+// with the shipped timing and with KVM, on a slowed clock (see Options.Clock).
 type Appliances struct {
 	site *Site
 
@@ -30,12 +30,7 @@ const consoleTimeout = 20 * time.Minute
 // networks are the networks of a machine's ports, in sequence.
 var networks = []string{testbed.LANA, testbed.LANB, testbed.Bus}
 
-func (a *Appliances) settings() []string {
-	return []string{
-		"timing: {lease_ms: 60000, watchdog_timeout_ms: 60000, pet_interval_ms: 2000, election_ms: 4000}",
-		fmt.Sprintf("move: {margin_ms: 600, resume_latency_ms: %d}", testbed.ResumeLatencyMs*imageScale),
-	}
-}
+func (a *Appliances) settings() []string { return nil }
 
 func (a *Appliances) hostSettings(host string) []string {
 	lines := []string{"console: {device: /dev/ttyS0, role: ENGINEER}"}
@@ -90,13 +85,15 @@ func (a *Appliances) machine(host string) *emulator.Machine {
 // PowerOn starts the host's emulator. The first start creates its disk from the image.
 func (a *Appliances) PowerOn(host string) error {
 	o := emulator.Options{
-		Name:          host,
-		Dir:           filepath.Join(a.site.Dir, host),
-		Image:         a.site.Image,
-		DiskSize:      4 << 30,
-		MemoryMiB:     1024 + 2*serverMiB,
-		MAC:           fmt.Sprintf("52:54:00:77:%02x:00", slices.Index(Hosts, host)+1),
-		KernelOptions: "setcpuid=constant_tsc",
+		Name:      host,
+		Dir:       filepath.Join(a.site.Dir, host),
+		Image:     a.site.Image,
+		DiskSize:  4 << 30,
+		MemoryMiB: 1024 + 2*serverMiB,
+		MAC:       fmt.Sprintf("52:54:00:77:%02x:00", slices.Index(Hosts, host)+1),
+		Clock:     a.site.Clock,
+		// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
+		KernelOptions: "setcpuid=constant_tsc tsc=reliable no_timer_check mitigations=off",
 	}
 	if host == Witness {
 		o.MemoryMiB = 512

@@ -43,25 +43,22 @@ func (s *Site) Guest(name string) Guest {
 	// The load is light, because three emulated guests share this machine's CPUs. Under emulation, each wake-up of a
 	// guest costs 1 to 2 ms of CPU time.
 	g.Settings = protection.Settings{
-		GoosePeriod:  s.Scale(40 * time.Millisecond),
+		GoosePeriod:  40 * time.Millisecond,
 		GooseAPPID:   uint16(0x1000 + n),
 		GooseDst:     ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, byte(n)},
 		GocbRef:      g.IED + "LD0/LLN0$GO$gcbReport",
 		SvRatePerS:   400,
-		WorkInterval: s.Scale(200 * time.Millisecond),
-		VerifyPassMs: int(s.Scale(800 * time.Millisecond).Milliseconds()),
+		WorkInterval: 200 * time.Millisecond,
+		VerifyPassMs: 800,
 		Dirty:        []protection.Region{{Name: "hot", MiB: 1, PagesPerS: 50, WriteBytes: 64}},
-	}
-	if s.Image != "" {
-		g.Settings.SvRatePerS, g.Settings.Dirty[0].PagesPerS = 200, 5
 	}
 	if name == Gateway {
 		g.Settings.Disk, g.Settings.DiskMiB = "vda2", 1
-		g.Settings.DiskWritesPerS = max(1, int(5*time.Second/s.Scale(time.Second)))
+		g.Settings.DiskWritesPerS = 5
 		return g
 	}
 	g.Settings.SvID = "MU01"
-	g.Settings.TripRef, g.Settings.TripMaxTime = g.IED+"LD0/LLN0$GO$gcbTrip", s.Scale(500*time.Millisecond)
+	g.Settings.TripRef, g.Settings.TripMaxTime = g.IED+"LD0/LLN0$GO$gcbTrip", 500*time.Millisecond
 	return g
 }
 
@@ -117,13 +114,13 @@ func (s *Site) describe() error {
 	return write("station.scd", "station.scd.tmpl", []Guest{s.Guest(Main1), s.Guest(Main2)})
 }
 
-// restartWhenSilent is how long a protection may be silent before the site restarts it, before scaling.
+// restartWhenSilent is how long a protection may be silent before the site restarts it.
 const restartWhenSilent = 6 * time.Second
 
 // AddGuests adds the delivered guests to the site. A protection is restarted when it hangs, and the gateway's disk is
 // replicated. run runs a bumpless command on the laptop, through the host via.
 func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...string) error) error {
-	budget := fmt.Sprint("--budget-ms=", s.Scale(s.Budget).Milliseconds())
+	budget := fmt.Sprint("--budget-ms=", s.Budget.Milliseconds())
 	err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget)
 	if err != nil {
 		return err
@@ -132,7 +129,7 @@ func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...strin
 		return err
 	}
 	// libvirt's XML cannot express these settings.
-	restart := fmt.Sprintf("restart_when_silent_ms: %d\n", s.Scale(restartWhenSilent).Milliseconds())
+	restart := fmt.Sprintf("restart_when_silent_ms: %d\n", restartWhenSilent.Milliseconds())
 	for _, edit := range []struct{ guest, old, new string }{
 		{Main1, "budget_ms:", restart + "budget_ms:"},
 		{Main2, "budget_ms:", restart + "budget_ms:"},

@@ -23,7 +23,7 @@ func (p *Packages) settings() []string {
 		"state_dir: " + testbed.DiskDir + "/state",
 		"run_dir: " + testbed.RunDir + "/bumpless",
 		"pki_dir: " + testbed.DiskDir + "/pki",
-		fmt.Sprintf("move: {resume_latency_ms: %d}", testbed.ResumeLatencyMs),
+		"qemu: {accel: tcg}",
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/mergingunit"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
@@ -51,7 +52,9 @@ type Options struct {
 	Cache  string // folder with the protection guest (make guest)
 	// Image is the path of the appliance image that the hosts boot. With "", the hosts run Binary.
 	Image string
-	// Budget is the downtime budget of each guest, before scaling.
+	// Clock is the time that the hosts, the guests and the listener see. It must be real time unless Image is set.
+	Clock emulator.Clock
+	// Budget is the downtime budget of each guest.
 	Budget time.Duration
 }
 
@@ -104,6 +107,7 @@ func (s *Site) connect() (err error) {
 	if s.Bus, err = observer.New(nil); err != nil {
 		return err
 	}
+	s.Bus.Clock = s.Clock.At
 	bed := testbed.Options{Dir: s.Dir}
 	if s.Image == "" {
 		s.Machines = &Packages{site: s}
@@ -124,7 +128,7 @@ func (s *Site) connect() (err error) {
 		}
 	}
 	relay := s.Guest(Main1).Settings
-	s.MergingUnit, err = testbed.PlugInMergingUnit(relay.SvID, relay.SvRatePerS)
+	s.MergingUnit, err = testbed.PlugInMergingUnit(relay.SvID, relay.SvRatePerS, s.Clock.Real(time.Second))
 	return err
 }
 
@@ -144,17 +148,6 @@ func (s *Site) Close() error {
 		s.Bus.Close()
 	}
 	return errors.Join(errs...)
-}
-
-// imageScale is how much slower a guest runs inside an emulated server than under one layer of emulation.
-const imageScale = 20
-
-// Scale returns d, lengthened if the servers are emulated.
-func (s *Site) Scale(d time.Duration) time.Duration {
-	if s.Image != "" {
-		return d * imageScale
-	}
-	return d
 }
 
 // Laptop returns the path of a file in the engineer's working directory.
@@ -186,7 +179,7 @@ func (s *Site) siteFile() string {
 	lines := append([]string{
 		"version: 1",
 		"site: " + siteName,
-		"qemu: {accel: tcg}",
+		fmt.Sprintf("move: {resume_latency_ms: %d}", testbed.ResumeLatencyMs),
 		fmt.Sprintf("links: {lan_a: {capacity_mbit_per_s: %[1]d}, lan_b: {capacity_mbit_per_s: %[1]d}}", linkMbitPerS),
 		// The site separates the protections after restore_after_s. Other guests stay where they are.
 		"automation: {restore: advise, restore_after_s: 3}",

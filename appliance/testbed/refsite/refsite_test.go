@@ -25,8 +25,8 @@ func TestTheImagesSiteFileIsValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	timing := site.Timing.Agent()
-	if err := timing.Validate(); err != nil || timing.Lease != s.Scale(agent.DefaultTiming().Lease) {
-		t.Errorf("the timing = %+v, %v; want the scaled default lease", timing, err)
+	if err := timing.Validate(); err != nil || timing.Lease != agent.DefaultTiming().Lease {
+		t.Errorf("the timing = %+v, %v; want the default lease", timing, err)
 	}
 }
 

@@ -42,14 +42,14 @@ func (s *story) capture() capture {
 	relay := s.site.Guest(refsite.Main1).Settings
 	c := capture{
 		began:        s.began,
-		ended:        time.Now(),
+		ended:        s.now(),
 		reports:      map[string]observer.Sightings{},
 		trips:        map[string]observer.Sightings{},
 		faults:       faults,
-		budget:       s.site.Scale(s.site.Budget),
+		budget:       s.site.Budget,
 		interval:     relay.GoosePeriod,
 		tripInterval: relay.TripMaxTime,
-		faultLength:  s.site.Scale(faultLength),
+		faultLength:  faultLength,
 	}
 	for _, guest := range refsite.Guests {
 		settings := s.site.Guest(guest).Settings

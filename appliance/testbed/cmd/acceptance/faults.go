@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/testbed/refsite"
 )
 
-// faultLength is how long a fault current flows, before scaling. A protection must trip within that time.
+// faultLength is how long a fault current flows. A protection must trip within that time.
 const faultLength = 500 * time.Millisecond
 
 // inject makes the merging unit send a fault current, prints when each protection tripped, and returns the number of
@@ -18,15 +18,15 @@ const faultLength = 500 * time.Millisecond
 func (s *story) inject(situation string) (tripped int) {
 	s.injecting.Lock()
 	defer s.injecting.Unlock()
-	fault := period{from: time.Now()}
+	fault := period{from: s.now()}
 	s.site.MergingUnit.SetFault(true)
-	time.Sleep(s.site.Scale(faultLength))
+	s.sleep(faultLength)
 	s.site.MergingUnit.SetFault(false)
-	fault.to = time.Now()
+	fault.to = s.now()
 	s.mu.Lock()
 	s.faults = append(s.faults, fault)
 	s.mu.Unlock()
-	time.Sleep(s.site.Scale(faultLength) / 2) // let the protections reset
+	s.sleep(faultLength / 2) // let the protections reset
 
 	c := s.capture()
 	var answers []string
@@ -60,13 +60,13 @@ func (s *story) injectDuringMoves() (stop func()) {
 	}
 	var next time.Time // the earliest time of the next fault
 	silences := map[time.Time]bool{}
-	return s.every(s.site.Scale(4*time.Millisecond), func() {
+	return s.every(4*time.Millisecond, func() {
 		for _, guest := range refsite.Protections {
 			before, last := seen[guest], s.last(guest)
 			seen[guest] = last
-			silent := time.Since(last.At) > 3*s.site.Guest(guest).Settings.GoosePeriod
+			silent := s.now().Sub(last.At) > 3*s.site.Guest(guest).Settings.GoosePeriod
 			switch {
-			case time.Now().Before(next):
+			case s.now().Before(next):
 				continue
 			case last.Source != before.Source: // the blackout was too short to notice
 				s.inject(fmt.Sprintf("as %s arrives on %s", guest, last.Source))
@@ -77,7 +77,7 @@ func (s *story) injectDuringMoves() (stop func()) {
 				continue
 			}
 			// A busy machine also delays frames. The pause lets a trip's repetitions end, which a move waits for.
-			next = time.Now().Add(s.site.Scale(2 * time.Second))
+			next = s.now().Add(2 * time.Second)
 		}
 	})
 }

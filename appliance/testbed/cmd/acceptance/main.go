@@ -18,18 +18,20 @@ import (
 
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/refsite"
 )
 
 // options holds the command's flags.
 type options struct {
 	*testbed.Tool
-	demo   bool
-	only   string
-	image  string
-	next   string
-	budget time.Duration
-	pause  time.Duration
+	demo     bool
+	only     string
+	image    string
+	next     string
+	budget   time.Duration
+	pause    time.Duration
+	slowdown int
 }
 
 func main() {
@@ -42,6 +44,7 @@ func main() {
 		"`file` of the release to update to: a bumpless program, or with -image a bundle")
 	// An emulated guest needs up to 400 ms after a move until QEMU has translated its code again.
 	flag.DurationVar(&o.budget, "budget", 800*time.Millisecond, "downtime budget of each guest")
+	flag.IntVar(&o.slowdown, "slowdown", 10, "with -image, slow the site's clock by this `factor`")
 	flag.DurationVar(&o.pause, "pause", 0, "after a failed step, keep the site running for this `time`, for inspection")
 	list := flag.Bool("list", false, "list the steps")
 	flag.Parse()
@@ -76,8 +79,14 @@ func run(ctx context.Context, o options, dir string) (err error) {
 	if o.next, err = filepath.Abs(o.next); err != nil {
 		return err
 	}
+	var siteClock emulator.Clock
+	if o.image != "" {
+		siteClock = emulator.Clock{Start: time.Now(), Slowdown: o.slowdown}
+		fmt.Printf("The emulated machines' clocks run %d times slower than real time. All times below are theirs.\n",
+			o.slowdown)
+	}
 	site, err := refsite.New(refsite.Options{
-		Dir: dir, Binary: o.Binary, Cache: o.Cache, Image: o.image, Budget: o.budget,
+		Dir: dir, Binary: o.Binary, Cache: o.Cache, Image: o.image, Clock: siteClock, Budget: o.budget,
 	})
 	if err != nil {
 		return err

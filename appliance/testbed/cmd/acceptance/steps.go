@@ -123,7 +123,7 @@ func (s *story) install() error {
 		return err
 	}
 	s.logf("the engineer adds the guests, lets the site restart a hung protection, and replicates the gateway's disk")
-	added := time.Now()
+	added := s.now()
 	if err := s.site.AddGuests(s.ctx, s.via, s.do); err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (s *story) maintenance() error {
 	if err := s.do("drain", refsite.HostA, "--dry-run"); err != nil {
 		return err
 	}
-	began := time.Now()
+	began := s.now()
 	if err := s.drain(refsite.HostA); err != nil {
 		return err
 	}
@@ -266,9 +266,9 @@ func (s *story) maintenance() error {
 
 // awaitLease waits until a server that was just switched on has got a lease.
 func (s *story) awaitLease(host string) error {
-	on := time.Now()
+	on := s.now()
 	return s.awaitStatus(host+" to rejoin the site", func(status api.Status) error {
-		age := time.Since(on).Seconds()
+		age := s.now().Sub(on).Seconds()
 		for _, h := range status.Hosts {
 			if h.Name == host && h.LastContactS != nil && *h.LastContactS < min(age, status.FailoverDelayS)/2 {
 				return nil
@@ -281,7 +281,7 @@ func (s *story) awaitLease(host string) error {
 func (s *story) hung() error {
 	s.allowed.restarts = []string{refsite.Main2}
 	s.logf("the application of %s hangs; its kernel and its QEMU keep running", refsite.Main2)
-	began := time.Now()
+	began := s.now()
 	return inSequence(
 		func() error { return s.site.Hang(refsite.Main2) },
 		func() error { return s.awaitAlarm(began, api.AlarmGuestSilent) },
@@ -295,7 +295,7 @@ func (s *story) hung() error {
 func (s *story) panicked() error {
 	s.allowed.restarts = []string{refsite.Main1}
 	s.logf("the kernel of %s panics, and does not reboot by itself", refsite.Main1)
-	began := time.Now()
+	began := s.now()
 	return inSequence(
 		func() error { return s.site.Panic(refsite.Main1) },
 		func() error { return s.awaitAlarm(began, api.AlarmGuestPanicked) },
@@ -325,7 +325,7 @@ func (s *story) powerCut() error {
 	protection := s.guestsOn(host, refsite.Protections)[0]
 	s.via, s.allowed.restarts = other(host), []string{protection, refsite.Gateway}
 	s.logf("%s loses its power; it runs %s and %s", host, protection, refsite.Gateway)
-	cut := time.Now()
+	cut := s.now()
 	if err := errors.Join(s.site.PowerCut(host), s.fault("just after the power cut", 1)); err != nil {
 		return err
 	}
@@ -359,7 +359,7 @@ func (s *story) awaitTakeover(guest string, cut time.Time) error {
 
 func (s *story) drill() error {
 	s.allowed.restarts = []string{refsite.Main1}
-	began := time.Now()
+	began := s.now()
 	return inSequence(
 		func() error { return s.moving(s.command("drill", "failover", refsite.Main1)) },
 		func() error { return s.awaitBoot(refsite.Main1, began) },
@@ -369,7 +369,7 @@ func (s *story) drill() error {
 // outlast waits for twice the failover delay, by when every lease and every watchdog has expired. Both protections
 // must trip throughout.
 func (s *story) outlast(delay time.Duration, situation string) error {
-	for end := time.Now().Add(2 * delay); time.Now().Before(end) && s.ctx.Err() == nil; time.Sleep(delay / 4) {
+	for end := s.now().Add(2 * delay); s.now().Before(end) && s.ctx.Err() == nil; s.sleep(delay / 4) {
 		if err := s.fault(situation, 2); err != nil {
 			return err
 		}
@@ -390,7 +390,7 @@ func (s *story) daemonKilled() error {
 		return err
 	}
 	s.logf("the daemon of %s is killed; its protection must keep running, and %s must fail over", host, refsite.Gateway)
-	killed := time.Now()
+	killed := s.now()
 	return inSequence(
 		func() error { return packages.KillDaemon(host) },
 		func() error { return s.outlast(delay, "while the daemon is down") },
@@ -410,7 +410,7 @@ func (s *story) lansDown() error {
 		return err
 	}
 	s.logf("no host reaches another; both protections must keep running, and %s stops when its lease ends", refsite.Gateway)
-	cut := time.Now()
+	cut := s.now()
 	if err := errors.Join(s.site.SetLANs(false), s.outlast(delay, "while both LANs are down")); err != nil {
 		return err
 	}
@@ -424,7 +424,7 @@ func (s *story) lansDown() error {
 func (s *story) allPowerCut() error {
 	s.via, s.allowed = refsite.HostA, allowance{restarts: refsite.Guests, unprotected: true}
 	first, second := s.guestsOn(refsite.HostA, refsite.Protections)[0], s.guestsOn(refsite.HostB, refsite.Protections)[0]
-	cut := time.Now()
+	cut := s.now()
 	if err := errors.Join(
 		s.site.PowerCut(refsite.HostA), s.site.PowerCut(refsite.HostB), s.site.PowerCut(refsite.Witness),
 	); err != nil {
@@ -438,12 +438,12 @@ func (s *story) allPowerCut() error {
 		s.command("status"),
 		func() error {
 			s.logf("%s and the witness have power again; %s must keep running", refsite.HostB, first)
-			returned := time.Now()
+			returned := s.now()
 			return inSequence(
 				func() error { return errors.Join(s.site.PowerOn(refsite.HostB), s.site.PowerOn(refsite.Witness)) },
 				func() error { return s.awaitBoot(second, cut) },
 				func() error { return s.awaitBoot(refsite.Gateway, cut) },
-				func() error { return s.capture().checkGuest(first, period{returned, time.Now()}, false) },
+				func() error { return s.capture().checkGuest(first, period{returned, s.now()}, false) },
 			)
 		},
 	)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
 )
@@ -40,7 +41,7 @@ type story struct {
 }
 
 func newStory(ctx context.Context, site *refsite.Site, o options, out io.Writer) *story {
-	return &story{ctx: ctx, site: site, options: o, out: out, began: time.Now(), via: refsite.HostA}
+	return &story{ctx: ctx, site: site, options: o, out: out, began: site.Clock.Now(), via: refsite.HostA}
 }
 
 // runSteps runs the steps, and stops at the first step that fails.
@@ -49,12 +50,12 @@ func (s *story) runSteps(steps []step) error {
 		s.print("")
 		s.print(fmt.Sprintf("== %d of %d: %s", i+1, len(steps), st.title))
 		s.allowed = allowance{}
-		began := time.Now()
+		began := s.now()
 		err := st.run(s)
 		if err == nil && !st.readOnly {
 			err = s.settle()
 		}
-		during := period{began, time.Now()}
+		during := period{began, s.now()}
 		err = errors.Join(err, s.site.Bus.Err(), s.capture().check(during, s.allowed))
 		s.steps = append(s.steps, StepResult{
 			Name: st.name, Title: st.title, AtS: s.seconds(began), TookS: during.length().Seconds(), Passed: err == nil,
@@ -77,18 +78,23 @@ func (s *story) diagnose() {
 	}
 }
 
+// now returns the time that the site sees. All times and durations of the story are on that clock.
+func (s *story) now() time.Time { return s.site.Clock.Now() }
+
+func (s *story) sleep(d time.Duration) { clock.Pause(s.ctx, s.site.Clock.Real(d)) }
+
 func (s *story) seconds(t time.Time) float64 { return t.Sub(s.began).Seconds() }
 
 func (s *story) print(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.printed = time.Now()
+	s.printed = s.now()
 	fmt.Fprintln(s.out, line)
 }
 
 // logf prints a line with the time since the start.
 func (s *story) logf(format string, args ...any) {
-	s.print(fmt.Sprintf("%6.1f s  %s", s.seconds(time.Now()), fmt.Sprintf(format, args...)))
+	s.print(fmt.Sprintf("%6.1f s  %s", s.seconds(s.now()), fmt.Sprintf(format, args...)))
 }
 
 // commandOutput prints a command's output line by line, indented.
@@ -109,7 +115,7 @@ func (c *commandOutput) Write(b []byte) (int, error) {
 	}
 }
 
-// Time limits, before scaling. They only end a run that is stuck; check.go has the limits that count.
+// Time limits. They only end a run that is stuck; check.go has the limits that count.
 const (
 	commandTimeout = 3 * time.Minute
 	waitTimeout    = 2 * time.Minute
@@ -118,12 +124,12 @@ const (
 // do runs a bumpless command on the laptop, and prints it with its output.
 func (s *story) do(args ...string) error {
 	s.logf("$ bumpless %s", strings.Join(args, " "))
-	ctx, cancel := context.WithTimeout(s.ctx, s.site.Scale(commandTimeout))
+	ctx, cancel := context.WithTimeout(s.ctx, s.site.Clock.Real(commandTimeout))
 	defer cancel()
 	cmd := s.site.Command(ctx, s.via, args...)
 	out := &commandOutput{story: s}
 	cmd.Stdout, cmd.Stderr = out, out
-	defer s.every(s.site.Scale(time.Second), s.reminder("the command to finish"))()
+	defer s.every(time.Second, s.reminder("the command to finish"))()
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("bumpless %s: %w", strings.Join(args, " "), errors.Join(err, ctx.Err()))
 	}
@@ -144,7 +150,7 @@ func (s *story) refused(args ...string) error {
 
 // quietly runs a bumpless command on the laptop and returns its output.
 func (s *story) quietly(args ...string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, s.site.Scale(commandTimeout))
+	ctx, cancel := context.WithTimeout(s.ctx, s.site.Clock.Real(commandTimeout))
 	defer cancel()
 	return s.site.Output(ctx, s.via, args...)
 }
@@ -154,7 +160,7 @@ func (s *story) every(interval time.Duration, f func()) (stop func()) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for tick := time.Tick(interval); ; f() {
+		for tick := time.Tick(s.site.Clock.Real(interval)); ; f() {
 			select {
 			case <-ctx.Done():
 				return
@@ -165,16 +171,16 @@ func (s *story) every(interval time.Duration, f func()) (stop func()) {
 	return func() { cancel(); running.Wait() }
 }
 
-// maxQuiet is the longest time without a printed line, before scaling.
+// maxQuiet is the longest time without a printed line.
 const maxQuiet = 8 * time.Second
 
 // reminder returns a function that explains the current wait if nothing has been printed for a while.
 func (s *story) reminder(what string) func() {
 	return func() {
 		s.mu.Lock()
-		quiet := time.Since(s.printed)
+		quiet := s.now().Sub(s.printed)
 		s.mu.Unlock()
-		if quiet > min(time.Minute, s.site.Scale(maxQuiet)) {
+		if quiet > maxQuiet {
 			s.logf("waiting for %s", what)
 		}
 	}
@@ -183,15 +189,15 @@ func (s *story) reminder(what string) func() {
 // await calls check at the given interval until it returns nil. After waitTimeout it returns check's last error.
 func (s *story) await(what string, interval time.Duration, check func() error) error {
 	defer s.every(time.Second, s.reminder(what))()
-	for end := time.Now().Add(s.site.Scale(waitTimeout)); ; time.Sleep(s.site.Scale(interval)) {
+	for end := s.now().Add(waitTimeout); ; s.sleep(interval) {
 		err := check()
 		switch {
 		case err == nil:
 			return nil
 		case s.ctx.Err() != nil:
 			return s.ctx.Err()
-		case time.Now().After(end):
-			return fmt.Errorf("waited %v for %s: %w", s.site.Scale(waitTimeout), what, err)
+		case s.now().After(end):
+			return fmt.Errorf("waited %v for %s: %w", waitTimeout, what, err)
 		}
 	}
 }
@@ -223,7 +229,7 @@ func (s *story) awaitAlarm(cause time.Time, id api.AlarmID) error {
 	return s.awaitStatus("the alarm "+string(id), func(status api.Status) error {
 		for _, a := range status.Alarms {
 			if a.ID == id {
-				s.logf("alarm %s after %.1f s: %s", a.ID, time.Since(cause).Seconds(), a.Text)
+				s.logf("alarm %s after %.1f s: %s", a.ID, s.now().Sub(cause).Seconds(), a.Text)
 				return nil
 			}
 		}
@@ -247,7 +253,7 @@ func (s *story) guestsOn(host string, guests []string) []string {
 
 // awaitBus waits for a new report of the guest that ok accepts.
 func (s *story) awaitBus(what, guest string, ok func(observer.Sighting) bool) error {
-	from := time.Now()
+	from := s.now()
 	return s.await(what, 20*time.Millisecond, func() error {
 		if x := s.last(guest); x.At.Before(from) || !ok(x) {
 			return fmt.Errorf("its last frame was %+v", x)
@@ -277,7 +283,7 @@ func (s *story) awaitBoot(guest string, cause time.Time) error {
 	if err != nil {
 		return err
 	}
-	seen := s.site.Bus.Between(s.site.Guest(guest).Settings.GocbRef, cause, time.Now())
+	seen := s.site.Bus.Between(s.site.Guest(guest).Settings.GocbRef, cause, s.now())
 	first := seen[slices.IndexFunc(seen, func(x observer.Sighting) bool { return x.Report.BootID != old })]
 	s.logf("%s has booted and publishes from %s, after %.1f s", guest, first.Source, first.At.Sub(cause).Seconds())
 	return nil

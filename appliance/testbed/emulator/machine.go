@@ -55,6 +55,8 @@ type Options struct {
 	Steady bool
 	// Clock is the time that the machine sees. Machines with the same Clock agree on the time.
 	Clock Clock
+	// KVM prepares the emulator for guests that the machine runs under KVM.
+	KVM bool
 	// TPM gives the machine a TPM 2.0. Its state is in the folder "tpm" in Dir; without that folder the TPM is blank.
 	TPM bool
 	// Record logs each write to the disk in disk.log and each write to the firmware flash in vars.log (QEMU's
@@ -113,12 +115,12 @@ func Start(o Options) (*Machine, error) {
 			return nil, fmt.Errorf("start machine %s: %w", o.Name, err)
 		}
 	}
-	environment, err := o.Clock.environment()
+	environment, err := o.environment()
 	if err != nil {
 		return nil, fmt.Errorf("start machine %s: %w", o.Name, err)
 	}
 	m.process = exec.Command("qemu-system-x86_64", m.arguments()...)
-	m.process.Env = append(os.Environ(), environment...)
+	m.process.Env = environment
 	m.process.Stdout, m.process.Stderr = output, output
 	if err := m.launch(); err != nil {
 		return nil, fmt.Errorf("start machine %s: %w", o.Name, err)

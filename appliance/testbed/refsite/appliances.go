@@ -92,6 +92,7 @@ func (a *Appliances) PowerOn(host string) error {
 		MemoryMiB: 1024 + 2*serverMiB,
 		MAC:       fmt.Sprintf("52:54:00:77:%02x:00", slices.Index(Hosts, host)+1),
 		Clock:     a.site.Clock,
+		KVM:       host != Witness,
 		// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 		KernelOptions: "setcpuid=constant_tsc tsc=reliable no_timer_check mitigations=off",
 	}

@@ -47,7 +47,7 @@ need mcopy mtools
 [ -x /usr/sbin/mke2fs ] || missing+=(e2fsprogs) # /usr/sbin is not in every user's PATH
 [ -e /usr/share/OVMF/OVMF_CODE_4M.fd ] || missing+=(ovmf) # firmware of guests that boot from a disk
 [ -e /usr/lib/systemd/boot/efi/systemd-bootx64.efi ] || missing+=(systemd-boot-efi) # boots test guests from their disks
-compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || missing+=(libfaketime) # slows emulated clocks
+compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null || missing+=(libfaketime) # slows emulated clocks
 [ -x /usr/sbin/nft ] || missing+=(nftables)
 old_qemu=no
 [ "$(qemu_major || true)" -ge "$QEMU_MAJOR" ] 2>/dev/null || old_qemu=yes

@@ -57,6 +57,8 @@ type Options struct {
 	Clock Clock
 	// KVM prepares the emulator for guests that the machine runs under KVM.
 	KVM bool
+	// NVMe gives the machine a second, empty NVMe disk, whose health SetNVMeWarnings changes.
+	NVMe bool
 	// TPM gives the machine a TPM 2.0. Its state is in the folder "tpm" in Dir; without that folder the TPM is blank.
 	TPM bool
 	// Record logs each write to the disk in disk.log and each write to the firmware flash in vars.log (QEMU's
@@ -210,6 +212,10 @@ func (m *Machine) arguments() []string {
 		a = append(a, "-chardev", "socket,id=tpm,path="+m.Path(tpmSocket),
 			"-tpmdev", "emulator,id=tpm0,chardev=tpm", "-device", "tpm-tis,tpmdev=tpm0")
 	}
+	if m.NVMe {
+		a = append(a, "-blockdev", "driver=null-co,node-name=empty,size=1048576,read-zeroes=on",
+			"-device", "nvme,id=nvme,serial=1,drive=empty")
+	}
 	if m.Drive != "" {
 		a = append(a, "-drive", "if=virtio,format=raw,readonly=on,file="+m.Drive)
 	}
@@ -337,6 +343,19 @@ func (m *Machine) Monitor() (*qmp.Client, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	return qmp.Dial(ctx, m.Path("qmp"))
+}
+
+// SetNVMeWarnings sets the field Critical Warning in the SMART log of the machine's NVMe disk.
+func (m *Machine) SetNVMeWarnings(bits byte) error {
+	q, err := m.Monitor()
+	if err != nil {
+		return err
+	}
+	defer q.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	set := map[string]any{"path": "nvme", "property": "smart_critical_warning", "value": bits}
+	return q.Execute(ctx, "qom-set", set, nil)
 }
 
 // Reset presses the reset button.

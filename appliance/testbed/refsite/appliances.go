@@ -92,6 +92,7 @@ func (a *Appliances) PowerOn(host string) error {
 		MemoryMiB: 1024 + 2*serverMiB,
 		MAC:       fmt.Sprintf("52:54:00:77:%02x:00", slices.Index(Hosts, host)+1),
 		Clock:     a.site.Clock,
+		NVMe:      true,
 		KVM:       host != Witness,
 		// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 		KernelOptions: "setcpuid=constant_tsc tsc=reliable no_timer_check mitigations=off",
@@ -124,6 +125,11 @@ func (a *Appliances) PowerCut(host string) error {
 func (a *Appliances) On(host string) bool {
 	m := a.machine(host)
 	return m != nil && m.Runs()
+}
+
+// SetDiskWarnings sets the critical warnings of the host's emulated NVMe disk.
+func (a *Appliances) SetDiskWarnings(host string, bits byte) error {
+	return a.machine(host).SetNVMeWarnings(bits)
 }
 
 // Log returns the path of the file with all output of the host's serial port.

@@ -62,7 +62,7 @@ func (p *Packages) install(ctx context.Context) error {
 		if err := p.ReplaceProgram(host, s.Binary); err != nil {
 			return err
 		}
-		if err := p.SetDiskFailing(host, false); err != nil {
+		if err := p.SetDiskWarnings(host, 0); err != nil {
 			return err
 		}
 		setup := []string{p.program(host), "setup", "--host-file", testbed.HostFile, s.Laptop("site.yaml")}
@@ -129,13 +129,9 @@ func (p *Packages) ReplaceProgram(host, binary string) error {
 	return copyFile(binary, p.program(host), 0o755)
 }
 
-// SetDiskFailing makes the host's NVMe disk report that it has become read-only, or that it is healthy.
-func (p *Packages) SetDiskFailing(host string, failing bool) error {
-	var warnings byte
-	if failing {
-		warnings = testbed.DiskReadOnly
-	}
-	return testbed.WriteDiskHealth(p.hardware(host), warnings)
+// SetDiskWarnings sets the critical warnings of the NVMe disk in the host's fake hardware.
+func (p *Packages) SetDiskWarnings(host string, bits byte) error {
+	return testbed.WriteDiskHealth(p.hardware(host), bits)
 }
 
 // copyFile replaces the file to by a copy of from, and creates its folder.

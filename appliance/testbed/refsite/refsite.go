@@ -68,6 +68,8 @@ type Machines interface {
 	On(host string) bool
 	// Log returns the path of the host's log file.
 	Log(host string) string
+	// SetDiskWarnings sets the field Critical Warning in the SMART log of the host's NVMe disk.
+	SetDiskWarnings(host string, bits byte) error
 
 	// settings and hostSettings return the lines of the site file that depend on the kind of machine.
 	settings() []string

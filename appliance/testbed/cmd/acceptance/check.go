@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
 )
@@ -32,6 +33,7 @@ type capture struct {
 	tripInterval time.Duration // between two frames of a trip stream while nothing changes
 	budget       time.Duration // the longest blackout of a guest that keeps running
 	faultLength  time.Duration
+	clockError   time.Duration // the largest offset of a host's wall clock
 }
 
 // capture returns what the listener has recorded so far.
@@ -50,6 +52,9 @@ func (s *story) capture() capture {
 		interval:     relay.GoosePeriod,
 		tripInterval: relay.TripMaxTime,
 		faultLength:  faultLength,
+	}
+	if s.site.Image != "" {
+		c.clockError = emulator.ClockError
 	}
 	for _, guest := range refsite.Guests {
 		settings := s.site.Guest(guest).Settings

@@ -164,7 +164,7 @@ func TestSelectSteps(t *testing.T) {
 		t.Errorf("selectSteps(update,hung) = %v, %v; want %v", names(selected), err, want)
 	}
 	selected, omitted, err := selectSteps("", false, true)
-	if err != nil || len(selected)+len(omitted) != len(steps) || !slices.Contains(names(omitted), "disk") {
+	if err != nil || len(selected)+len(omitted) != len(steps) || !slices.Contains(names(omitted), "daemon") {
 		t.Errorf("selectSteps() on the image = %v, %v, %v; want every step in one list",
 			names(selected), names(omitted), err)
 	}

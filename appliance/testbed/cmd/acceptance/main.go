@@ -96,8 +96,8 @@ func run(ctx context.Context, o options, dir string) (err error) {
 	s := newStory(ctx, site, o, os.Stdout)
 	failed := s.runSteps(selected)
 	if failed != nil && o.pause > 0 {
-		s.logf("%v; the site keeps running for %v or until Ctrl-C; the laptop is: nsenter -t %d -n -m --wd=%s",
-			failed, o.pause, os.Getpid(), site.Laptop(""))
+		s.logf("%v; the site keeps running for %v or until Ctrl-C; its files are in %s",
+			failed, o.pause, dir)
 		clock.Pause(ctx, o.pause)
 	}
 	result := s.result(failed)

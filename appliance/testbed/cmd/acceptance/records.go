@@ -94,7 +94,7 @@ func (c capture) allRecorded(records []audit.Record) error {
 		for before, after := range changes(c.reports[guest]) {
 			describes := func(r audit.Record) bool {
 				named := slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Guest == guest })
-				return named && r.Kind != audit.Drain && periodOf(r).widen(stateLag).contains(after.At)
+				return named && r.Kind != audit.Drain && periodOf(r).widen(c.lag()).contains(after.At)
 			}
 			if before.Source != after.Source && !slices.ContainsFunc(records, describes) {
 				return fmt.Errorf("no record shows that %s came to %s at %s", guest, after.Source, c.at(after.At))
@@ -110,6 +110,9 @@ const (
 	// stateLag is the largest difference between a change on the bus and the same change in the cluster state.
 	stateLag = time.Second
 )
+
+// lag returns the largest difference between the time of a change on the bus and its time in a record.
+func (c capture) lag() time.Duration { return stateLag + c.clockError }
 
 // checkRecord returns an error for each figure of r that contradicts the capture.
 func (c capture) checkRecord(r audit.Record) error {
@@ -127,7 +130,7 @@ func (c capture) checkRecord(r audit.Record) error {
 	}
 	for _, s := range r.Stops {
 		if s.Ms != nil {
-			errs = append(errs, c.checkStop(s.Guest, *s.Ms, p.widen(stateLag)))
+			errs = append(errs, c.checkStop(s.Guest, *s.Ms, p.widen(c.lag())))
 		}
 	}
 	for _, place := range r.Before {
@@ -186,11 +189,22 @@ func (c capture) gapAt(frames observer.Sightings, t time.Time) period {
 	return gap
 }
 
+// checkMeasurement returns an error unless all figures of m agree with the capture at one offset of the host's clock.
 func (c capture) checkMeasurement(m audit.Measurement) error {
+	for offset := -c.clockError; offset < c.clockError; offset += portDelay / 2 {
+		if c.checkMeasurementAt(m, offset) == nil {
+			return nil
+		}
+	}
+	return c.checkMeasurementAt(m, 0)
+}
+
+func (c capture) checkMeasurementAt(m audit.Measurement, offset time.Duration) error {
+	at := func(us int64) time.Time { return time.UnixMicro(us).Add(offset) }
 	if m.ToUs == 0 { // the host states that it did not listen
 		return inRange("frames", float64(m.Frames), 0, 0)
 	}
-	p := period{time.UnixMicro(m.FromUs), time.UnixMicro(m.ToUs)}
+	p := period{at(m.FromUs), at(m.ToUs)}
 	wide, narrow := p.widen(portDelay), p.widen(-portDelay)
 	frames, interval := c.supervised(m.Guest)
 	least := 0 // a host that states a problem may have missed frames
@@ -207,13 +221,13 @@ func (c capture) checkMeasurement(m audit.Measurement) error {
 		return errors.Join(errs...)
 	}
 	errs = append(errs, about("interval_ms", m.IntervalMs, interval, interval/10))
-	from := time.UnixMicro(m.GapFromUs)
+	from := at(m.GapFromUs)
 	if m.Ongoing {
 		silence := c.gapAt(frames, narrow.to)
 		return errors.Join(append(errs,
 			inRange("gap_ms", m.GapMs, milliseconds(narrow.to.Sub(silence.from)), milliseconds(silence.length())))...)
 	}
-	stated := c.gapAt(frames, from.Add(time.UnixMicro(m.GapToUs).Sub(from)/2))
+	stated := c.gapAt(frames, from.Add(at(m.GapToUs).Sub(from)/2))
 	usual := time.Duration(m.IntervalMs * float64(time.Millisecond))
 	return errors.Join(append(errs,
 		inRange("gap_ms", m.GapMs, milliseconds(gapsEnding(frames, narrow).length()-portDelay),
@@ -244,7 +258,7 @@ func (c capture) checkLimit(l audit.Limit, r audit.Record) error {
 		}
 		return nil
 	}
-	p, reports := periodOf(r).widen(stateLag), c.reports[l.Guest]
+	p, reports := periodOf(r).widen(c.lag()), c.reports[l.Guest]
 	value := float64(within(reports, p).MaxInstances())
 	err := inRange("the value", *l.Measured, value, value)
 	if l.Metric != audit.Instances {
@@ -278,7 +292,7 @@ func (c capture) checkBlackout(l audit.Limit, blackout time.Duration) error {
 
 // checkPlace returns an error if a guest was publishing around time t, but not from the host that a record names.
 func (c capture) checkPlace(field string, place audit.Place, t time.Time) error {
-	p := period{t, t}.widen(stateLag + c.budget)
+	p := period{t, t}.widen(c.lag() + c.budget)
 	seen := within(c.reports[place.Guest], p)
 	down := len(seen) == 0 || longestGap(c.reports[place.Guest], p).length() > c.budget+c.interval
 	if down || slices.ContainsFunc(seen, func(x observer.Sighting) bool { return x.Source == place.Host }) {
@@ -289,7 +303,7 @@ func (c capture) checkPlace(field string, place audit.Place, t time.Time) error 
 
 // checkMove compares the outcome and the migration process's figures of a move with the capture.
 func (c capture) checkMove(r audit.Record, guest string) error {
-	p, moved := periodOf(r).widen(stateLag), false
+	p, moved := periodOf(r).widen(c.lag()), false
 	for before, after := range changes(within(c.reports[guest], p)) {
 		moved = moved || before.Report.BootID == after.Report.BootID
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
 )
@@ -41,7 +42,6 @@ var steps = []step{{
 }, {
 	name: "disk", title: "a server's disk is failing",
 	run: (*story).failingDisk, demo: true,
-	notOnImage: "an emulated machine has no disk whose health the test can change",
 }, {
 	name: "power", title: "a server loses its power",
 	run: (*story).powerCut, demo: true,
@@ -305,16 +305,16 @@ func (s *story) panicked() error {
 }
 
 func (s *story) failingDisk() error {
-	host, packages := refsite.HostB, s.site.Machines.(*refsite.Packages)
+	host := refsite.HostB
 	s.via = other(host)
 	s.logf("the NVMe disk of %s reports that it has become read-only; the site reacts by itself", host)
 	return s.moving(
-		func() error { return packages.SetDiskFailing(host, true) },
+		func() error { return s.site.SetDiskWarnings(host, testbed.DiskReadOnly) },
 		func() error { return s.awaitOn(other(host), refsite.Guests...) },
 		s.command("status"),
 		func() error {
 			s.logf("%s is empty, and its disk is repaired; it reports a better health after at most 20 s", host)
-			return packages.SetDiskFailing(host, false)
+			return s.site.SetDiskWarnings(host, 0)
 		},
 		s.awaitApart,
 	)

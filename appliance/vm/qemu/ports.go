@@ -17,7 +17,10 @@ import (
 // reset, by a reboot, a watchdog or a driver, uses the freed timer and causes SIGSEGV. After a move, the migration
 // process announces the guest's new location to the switches with QEMU's `announce-self`, which does not need the
 // feature.
-const virtioNet = "virtio-net-pci,guest_announce=off"
+//
+// The device has no VLAN filter (ctrl_vlan). The filter would drop priority-tagged GOOSE and Sampled Values, unless the
+// guest registers VLAN 0. QEMU 10.0.2 passes such frames by mistake, and later point releases drop them.
+const virtioNet = "virtio-net-pci,guest_announce=off,ctrl_vlan=off"
 
 // firstTap is the file descriptor number of the first port's tap in the QEMU process (os/exec, Cmd.ExtraFiles).
 const firstTap = 3

@@ -28,6 +28,10 @@ var (
 		Name: "guest/use-replica", Effect: EffectConfigure, Roles: engineers,
 		Summary: "start a guest from an outdated replica; later writes are lost",
 	})
+	SetFirmware = endpoint[FirmwareRequest, Accepted](Route{
+		Name: "guest/set-firmware", Effect: EffectConfigure, Roles: engineers,
+		Summary: "replace the UEFI variables and TPM state of a stopped guest",
+	})
 	StartGuest = endpoint[PowerRequest, Accepted](Route{
 		Name: "guest/start", Effect: EffectOperate, Roles: operators,
 		Summary: "start a guest",
@@ -70,6 +74,19 @@ var (
 type ClaimCheck struct {
 	// Objection is the reason why the asking host must not start the guest, or "" if the answering host knows of none.
 	Objection string `json:"objection,omitempty"`
+}
+
+// FirmwareRequest replaces the UEFI variables and TPM state of a stopped guest. It must be sent to a server. Without
+// Firmware and SetAside, the guest gets new variables and a new TPM.
+type FirmwareRequest struct {
+	Guest string `json:"guest"`
+	// Firmware is the new state. See NewGuest.Firmware.
+	Firmware []byte `json:"firmware,omitempty"`
+	// SetAside names a state that the server has set aside, which becomes the new state.
+	SetAside string `json:"set_aside,omitempty"`
+	// KeepTPM replaces only the UEFI variables.
+	KeepTPM bool `json:"keep_tpm,omitempty"`
+	DryRun  bool `json:"dry_run,omitempty"`
 }
 
 // GuestRequest adds a guest or replaces its definition.

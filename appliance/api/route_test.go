@@ -72,6 +72,7 @@ var ungated = map[string]string{
 	"guest/resize":          "it takes effect at the next start",
 	"guest/start":           "it starts a guest",
 	"guest/unpause":         "it lets a guest continue",
+	"guest/set-firmware":    "the guest does not run",
 	"guest/use-replica":     "the guest does not run",
 	"host/accept-finding":   "the moves that can follow pass the gate",
 	"host/add":              "it adds a host",

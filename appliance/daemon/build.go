@@ -16,6 +16,7 @@ import (
 	"bumpless/appliance/daemon/control"
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
@@ -184,6 +185,17 @@ func (d *Daemon) buildGuests() {
 	if err := resumeLatencies.Open(filepath.Join(d.site.StateDir, "resume-latency.json")); err != nil {
 		d.log.Warn("cannot read the measured resume latencies; move.resume_latency_ms applies", "error", err)
 	}
+	d.firmware = firmwarestate.New(firmwarestate.Deps{
+		Log:      d.log,
+		Self:     d.self.Name,
+		StateDir: d.site.StateDir,
+		Alarms:   d.alarms,
+		State:    d.loop.State,
+		View:     d.loop.View,
+		Alive:    func() ([]string, error) { return instances.Alive(d.hypervisor) },
+		Submit:   d.submit,
+		Saved:    func(ctx context.Context) { d.instances.Observe(ctx) },
+	})
 	d.instances = instances.New(instances.Deps{
 		Log:          d.log,
 		Loop:         d.loop,
@@ -192,7 +204,7 @@ func (d *Daemon) buildGuests() {
 		Hypervisor:   d.hypervisor,
 		MayStart:     d.watchdog.MayStart,
 		ReleaseDisks: d.partner.Release,
-		Propose:      d.propose,
+		Firmware:     d.firmware,
 		Peer:         d.cluster.Peer,
 		ResumeLatencyMs: func(guest string) int {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
@@ -277,6 +289,7 @@ func (d *Daemon) buildControl() {
 		Cluster:       d.cluster,
 		Instances:     d.instances,
 		Moves:         d.moves,
+		Firmware:      d.firmware,
 		Power:         d.fences,
 		Recorder:      d.recorder,
 		Alarms:        d.alarms,
@@ -314,6 +327,15 @@ func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 		return err
 	}
 	return d.streams.MayStop(ctx, d.supervisor.Evidence, m.Guest, m.Override != nil, config.Ms(m.BudgetMs))
+}
+
+// submit submits a Raft command and waits for its result. A command without a requester gets this host's name.
+func (d *Daemon) submit(ctx context.Context, c replicated.Command) error {
+	if c.By.Name == "" {
+		c.Version, c.Boot = replicated.CommandVersion, d.machine.boot
+		c.By = replicated.Requester{Name: d.self.Name, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()}
+	}
+	return d.cluster.Submit(ctx, c)
 }
 
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.

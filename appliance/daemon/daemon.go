@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/daemon/control"
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
@@ -52,6 +53,7 @@ type Daemon struct {
 	hypervisor vm.Hypervisor
 	instances  *instances.Host
 	claims     *claims.Keeper
+	firmware   *firmwarestate.Keeper
 	moves      *moves.Host
 	snapshots  *snapshots.Service
 	replicas   *replication.Keeper  // replicates the disks of this host's guests

@@ -88,7 +88,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "moves", Run: d.moves.Run, Critical: true},
 
 		{Name: "network-cards", Run: infallible(d.instances.PlugInRegularly)},
-		{Name: "firmware-state", Run: infallible(d.instances.KeepVariables)},
+		{Name: "firmware-state", Run: d.firmware.Run},
 		{Name: "reservations", Run: d.instances.Reserve},
 		{Name: "replication", Run: d.replicas.Run},
 		{Name: "guest-agents", Run: d.snapshots.Run},

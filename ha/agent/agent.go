@@ -100,6 +100,11 @@ type localView struct {
 	shutdowns map[string]shutdown
 	// liveness holds, by guest, what is known about its hangs and panics.
 	liveness map[string]liveness
+	// unsaved is the last GuestsObserved.Unsaved, and savesLeased is whether the host had a lease then. savingSince
+	// holds, by guest, since when the report that it has stopped waits for a save. See awaitsSave.
+	unsaved     []string
+	savesLeased bool
+	savingSince map[string]time.Duration
 	// health is the latest measured health of this host. healthReportedAt is when the health was last proposed.
 	health           plan.Health
 	healthReportedAt time.Duration
@@ -187,6 +192,8 @@ func New(cfg Config, now time.Duration) Agent {
 
 			shutdowns: map[string]shutdown{},
 			liveness:  map[string]liveness{},
+
+			savingSince: map[string]time.Duration{},
 		},
 		leader:  newLeaderView(),
 		restore: map[string]bool{},
@@ -219,6 +226,7 @@ func (a Agent) clone() Agent {
 	a.local.marks = maps.Clone(a.local.marks)
 	a.local.shutdowns = maps.Clone(a.local.shutdowns)
 	a.local.liveness = maps.Clone(a.local.liveness)
+	a.local.savingSince = maps.Clone(a.local.savingSince)
 	a.leader.lastGrant = maps.Clone(a.leader.lastGrant)
 	a.leader.pendingGone = maps.Clone(a.leader.pendingGone)
 	a.leader.moveEnded = maps.Clone(a.leader.moveEnded)
@@ -252,6 +260,8 @@ type View struct {
 	LastLeaseAge map[string]time.Duration `json:"last_lease_age_ns,omitempty"`
 	// Index is the State.Index that the agent has applied. NeedIndex is the index that its lease requires.
 	Index, NeedIndex uint64
+	// CaughtUp is true if this daemon has been granted a lease, and has applied the Raft log up to NeedIndex.
+	CaughtUp bool `json:"-"`
 }
 
 // View returns the agent's status at time now.
@@ -266,6 +276,7 @@ func (a Agent) View(now time.Duration) View {
 		Listed:       a.local.seen,
 		Index:        a.state.Index,
 		NeedIndex:    a.lease.needIndex,
+		CaughtUp:     a.caughtUp(),
 	}
 	if v.Leased {
 		v.LeaseLeft = a.lease.until - now

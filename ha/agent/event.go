@@ -83,6 +83,9 @@ type Observed struct {
 type GuestsObserved struct {
 	Asked     time.Duration
 	Instances []Observed
+	// Unsaved lists the guests whose last instance on this host may have changed firmware state that the daemon has not
+	// saved yet. A guest is listed from before its start until that save. The list is made after the scan.
+	Unsaved []string
 }
 
 // GuestStarted is the response to StartGuest, StartAlone and PrepareIncoming. If Err is "", the process exists.

@@ -177,6 +177,9 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 		return
 	}
 	s.markEpochUsed(g.Name, tag)
+	if s.awaitsSave(g.Name) {
+		return
+	}
 	if t := s.local.tries[g.Name]; t.neverRan == tag {
 		c.NeverRan, c.DiskFault = true, t.diskFault
 	}

@@ -185,6 +185,7 @@ func (s *step) guestsObserved(e GuestsObserved) {
 	s.local.seen, s.local.seenAt = true, e.Asked
 	s.local.instances = slices.Clone(e.Instances)
 	s.noteGone()
+	s.noteUnsaved(e.Unsaved)
 	for guest, st := range s.local.starting {
 		if st.answered && st.at <= e.Asked {
 			delete(s.local.starting, guest)

@@ -99,8 +99,14 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.setLevel(*c.SetLevel, c.By)
 	case c.RevokeCertificate != nil:
 		return 0, s.revokeCertificate(*c.RevokeCertificate, c.By)
-	case c.KeepVariables != nil:
-		return 0, s.keepVariables(*c.KeepVariables, c.By)
+	case c.PublishKey != nil:
+		return 0, s.publishKey(*c.PublishKey, c.By)
+	case c.SaveFirmware != nil:
+		return 0, s.saveFirmware(*c.SaveFirmware, c.By)
+	case c.ShareFirmware != nil:
+		return 0, s.shareFirmware(*c.ShareFirmware, c.By)
+	case c.SetFirmware != nil:
+		return 0, s.setFirmware(*c.SetFirmware, c.By)
 	case c.ReportFault != nil:
 		return 0, s.reportFault(*c.ReportFault, c.By)
 	case c.SetPause != nil:

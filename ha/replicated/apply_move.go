@@ -42,6 +42,7 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	if refusal := s.canStart(g, c); refusal != nil {
 		return 0, refusal
 	}
+	s.noteFirmwareGap(g, c.To, by)
 	g.StartCause, g.PendingCause = s.NextStartCause(g, c.To), ""
 	g.Epoch++
 	if c.NeverRan && len(g.MayRun) > 0 {

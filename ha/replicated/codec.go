@@ -14,7 +14,7 @@ const (
 	// MaxCommandBytes has room for a SetConfig with 256 KiB of YAML in which JSON escapes every second byte. A
 	// forwarded command must also fit into the body of an API request.
 	MaxCommandBytes = 768 << 10
-	MaxStateBytes   = 64 << 20 // a state that reaches all of its limits encodes to 48 MiB
+	MaxStateBytes   = 96 << 20 // a state that reaches all of its limits encodes to 67 MiB
 )
 
 // Encode returns the command as JSON with the current version. It returns an error if that exceeds MaxCommandBytes.
@@ -195,8 +195,14 @@ func (c Command) strings() (names []string, texts []text) {
 		}
 	case c.ReportLevel != nil:
 		names = []string{c.ReportLevel.Host}
-	case c.KeepVariables != nil:
-		names = []string{c.KeepVariables.Host, c.KeepVariables.Guest}
+	case c.PublishKey != nil:
+		names = []string{c.PublishKey.Key}
+	case c.SaveFirmware != nil:
+		names = []string{c.SaveFirmware.Guest}
+	case c.ShareFirmware != nil:
+		names = []string{c.ShareFirmware.Guest}
+	case c.SetFirmware != nil:
+		names = []string{c.SetFirmware.Guest}
 	case c.ReportFault != nil:
 		names, texts = []string{c.ReportFault.Guest}, append(texts, text{theWhy, c.ReportFault.Detail})
 	case c.SetPause != nil:

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -177,7 +178,9 @@ func TestTheLargestStateCanBeRead(t *testing.T) {
 		name := fmt.Sprint(i)
 		s.Guests[name] = Guest{GuestSpec: GuestSpec{Name: name, Group: worst(MaxText), Preferred: worst(MaxText)},
 			MayRun:     map[string]uint64{},
-			Definition: worst(MaxDefinition), Running: worst(MaxDefinition), Variables: make([]byte, MaxVariables)}
+			Definition: worst(MaxDefinition), Running: worst(MaxDefinition),
+			Firmware: Firmware{SealedFirmware: SealedFirmware{make([]byte, MaxFirmwareBytes),
+				slices.Repeat([]string{worst(MaxName)}, MaxHosts)}}}
 		m := Move{ID: name, OutcomeReason: worst(MaxText), Reason: worst(MaxText)}
 		for range MaxAddresses {
 			m.Addresses = append(m.Addresses, worst(MaxText))

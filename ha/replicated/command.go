@@ -68,8 +68,12 @@ type Command struct {
 
 	ReportFault *ReportFault `json:"report_fault,omitempty"`
 
-	KeepVariables *KeepVariables `json:"keep_variables,omitempty"`
-	ReportHealth  *ReportHealth  `json:"report_health,omitempty"`
+	PublishKey    *PublishKey    `json:"publish_key,omitempty"`
+	SaveFirmware  *SaveFirmware  `json:"save_firmware,omitempty"`
+	ShareFirmware *ShareFirmware `json:"share_firmware,omitempty"`
+	SetFirmware   *SetFirmware   `json:"set_firmware,omitempty"`
+
+	ReportHealth *ReportHealth `json:"report_health,omitempty"`
 
 	HoldDrill *HoldDrill `json:"hold_drill,omitempty"`
 	TakeDrill *TakeDrill `json:"take_drill,omitempty"`

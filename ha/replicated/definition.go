@@ -30,8 +30,8 @@ type DefineGuest struct {
 	Disks []string `json:"disks,omitempty"`
 	// NewImages is true if the images of a new guest do not continue those of a removed guest. See RemovedDisks.
 	NewImages bool `json:"new_images,omitempty"`
-	// Variables is the first value of Guest.Variables, for a guest that was imported. It applies only to a new guest.
-	Variables []byte `json:"variables,omitempty"`
+	// Firmware is the first firmware state of a guest that was imported or cloned. It applies only to a new guest.
+	Firmware SealedFirmware `json:"firmware,omitzero"`
 }
 
 // Runs returns the definition that the guest's existing instances were started with.
@@ -42,9 +42,8 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 		return refuse(Malformed, "the definition of guest %s has %d bytes: want 1 to %d",
 			c.Name, len(c.Definition), MaxDefinition)
 	}
-	if len(c.Variables) > MaxVariables {
-		return refuse(Malformed, "the UEFI variables and TPM state of guest %s have %d bytes when compressed: "+
-			"want at most %d", c.Name, len(c.Variables), MaxVariables)
+	if refusal := c.Firmware.check(c.Name); refusal != nil {
+		return refusal
 	}
 	if refusal := c.checkDisks(); refusal != nil {
 		return refusal
@@ -70,7 +69,7 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 		g.Definition, g.Defined = c.Definition, s.Index
 	}
 	if !known {
-		g.Variables = c.Variables
+		s.giveFirmware(&g, c.Firmware, by)
 		s.recallDisks(&g, c)
 	}
 	if c.LocalDisk && g.DiskHost == "" {

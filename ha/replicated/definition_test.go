@@ -68,31 +68,6 @@ func TestHostDevicePreventsMove(t *testing.T) {
 	}
 }
 
-func TestOnlyOwnerStoresVariables(t *testing.T) {
-	l := defined(t).place("hmi", "a")
-	keep := func(host string, instance uint64, size int) Command {
-		return Command{
-			KeepVariables: &KeepVariables{Host: host, Guest: "hmi", Instance: instance, Variables: make([]byte, size)},
-		}
-	}
-	for _, c := range []struct {
-		by      string
-		command Command
-		code    Code
-	}{
-		{"b", keep("a", 1, 9), NotAllowed}, {"b", keep("b", 1, 9), Stale}, {"a", keep("a", 2, 9), Stale},
-		{"a", keep("a", 1, 0), Malformed}, {"a", keep("a", 1, MaxVariables+1), Malformed}, {"a", keep("a", 1, 9), ""},
-	} {
-		if r := l.try(asHost(c.by), c.command); r.Code != c.code {
-			t.Errorf("%s reports the variables of instance %d on %s: %q; want %q",
-				c.by, c.command.KeepVariables.Instance, c.command.KeepVariables.Host, r.Code, c.code)
-		}
-	}
-	if g := l.state.Guests["hmi"]; len(g.Variables) != 9 || g.VariablesOf != "a" {
-		t.Errorf("the state has %d bytes of %q; want 9 of a", len(g.Variables), g.VariablesOf)
-	}
-}
-
 func TestEpochsAreNeverReused(t *testing.T) {
 	l := defined(t).place("hmi", "a")
 	remove := Command{SetConfig: &SetConfig{Base: l.state.Config.Revision, Remove: []string{"hmi"}}}

@@ -69,6 +69,10 @@ const (
 	EventGuestWatchdog EventKind = "guest-watchdog" // a guest's own watchdog expired
 	EventPolicyChanged EventKind = "policy-changed" // a guest's failover policy changed
 
+	EventFirmwareSet EventKind = "firmware-set" // a user replaced a guest's UEFI variables and TPM state
+	// a guest starts elsewhere although its last host could not confirm that it has saved all firmware state
+	EventFirmwareNotFinal EventKind = "firmware-not-final"
+
 	EventMoveBegun     EventKind = "move-begun"     // a move began
 	EventMoveReady     EventKind = "move-ready"     // the destination is ready to receive
 	EventMoveCancelled EventKind = "move-cancelled" // a user asked to cancel a move

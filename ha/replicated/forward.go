@@ -9,7 +9,7 @@ func MayForward(s State, host string, c Command) bool {
 	if c.By.Role != RoleHost {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil || c.Cancel != nil ||
-			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil ||
+			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.SetFirmware != nil ||
 			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil
 	}
 	if c.By.Name != host {
@@ -18,8 +18,8 @@ func MayForward(s State, host string, c Command) bool {
 	switch {
 	case c.ReportStopped != nil:
 		return c.ReportStopped.Host == host
-	case c.KeepVariables != nil:
-		return c.KeepVariables.Host == host
+	case c.PublishKey != nil, c.SaveFirmware != nil, c.ShareFirmware != nil:
+		return true
 	case c.ReportReplica != nil:
 		return c.ReportReplica.Host == host
 	case c.Assign != nil:

@@ -115,6 +115,8 @@ type Host struct {
 	// only to avoid recording the same event twice.
 	Unreachable bool   `json:"unreachable,omitempty"`
 	WitnessBoot string `json:"witness_boot,omitempty"`
+	// FirmwareKey is the public key for which firmware state is encrypted, or "" if the host has not published one.
+	FirmwareKey string `json:"firmware_key,omitempty"`
 	// Sleep is the host's power-saving state, or "" if the host is awake.
 	Sleep Sleep `json:"sleep,omitempty"`
 	// Health is the health that the host last reported.
@@ -186,9 +188,8 @@ type Guest struct {
 	// StartFailedOn lists the hosts that failed to start the guest since its last definition or start request.
 	// The planner prefers other hosts.
 	StartFailedOn []string `json:"start_failed_on,omitempty"`
-	// Variables holds the guest's compressed UEFI variables, as last reported by host VariablesOf.
-	Variables   []byte `json:"variables,omitempty"`
-	VariablesOf string `json:"variables_of,omitempty"`
+	// Firmware holds the guest's UEFI variables and TPM state.
+	Firmware Firmware `json:"firmware,omitzero"`
 }
 
 // GuestSpec is the part of a guest's configuration that Apply needs for its decisions.

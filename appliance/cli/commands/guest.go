@@ -17,7 +17,8 @@ func (v *Runner) guestCommand() *cobra.Command {
 	}
 	list := v.guestsCommand()
 	list.Use, list.Short = "list", "list the guests, like `"+v.Prefix+"guests`"
-	c.AddCommand(list, v.exportGuestCommand(), v.resizeGuestCommand(), v.removeGuestCommand(), v.useReplicaCommand())
+	c.AddCommand(list, v.exportGuestCommand(), v.resizeGuestCommand(), v.removeGuestCommand(), v.useReplicaCommand(),
+		v.resetFirmwareCommand())
 	c.AddCommand(v.snapshotCommands()...)
 	return c
 }
@@ -84,6 +85,29 @@ func (v *Runner) useReplicaCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show the age of the replica, but change nothing")
+	return c
+}
+
+func (v *Runner) resetFirmwareCommand() *cobra.Command {
+	var r api.FirmwareRequest
+	c := &cobra.Command{
+		Use:               "reset-firmware GUEST",
+		Short:             "give a stopped guest new or earlier UEFI variables and TPM state",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
+		Long: "With a new TPM, the guest cannot read what it has sealed, such as the key of an encrypted disk. The\n" +
+			"previous state is set aside on the server that gets the command. Needs the role ENGINEER.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
+				return err
+			}
+			r.Guest = args[0]
+			return Submit(c.Context(), v, "guest", api.SetFirmware, r)
+		},
+	}
+	c.Flags().StringVar(&r.SetAside, "to", "", "return to the state `NAME` that this server has set aside")
+	c.Flags().BoolVar(&r.KeepTPM, "keep-tpm", false, "replace only the UEFI variables")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	return c
 }
 

@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/fencing"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
@@ -32,6 +33,7 @@ type Deps struct {
 	Cluster   *cluster.Member
 	Instances *instances.Host
 	Moves     *moves.Host
+	Firmware  *firmwarestate.Keeper
 	Power     *fencing.Fences
 	Recorder  *recorder.Recorder
 

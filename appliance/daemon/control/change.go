@@ -25,9 +25,9 @@ type configEdit struct {
 	stopped bool
 	// choosesDisks lets a new guest's preferred host select its local disks, even if another host has newer images.
 	choosesDisks bool
-	// variables holds the packed UEFI variables and TPM state of new guests, by name.
-	variables map[string][]byte
-	dryRun    bool
+	// firmware holds the UEFI variables and TPM state of new guests, by name.
+	firmware map[string]replicated.SealedFirmware
+	dryRun   bool
 }
 
 // maxEditAttempts bounds how often an edit is recomputed because another one was committed first.
@@ -94,7 +94,7 @@ func (b *Backend) prepareEdit(
 			set.Define[i].SameHardwareAs = state.Guests[name].Runs()
 		}
 		set.Define[i].WantRunning = set.Define[i].WantRunning && !e.stopped
-		set.Define[i].Variables = e.variables[set.Define[i].Name]
+		set.Define[i].Firmware = e.firmware[set.Define[i].Name]
 		notes, err := b.admitGuest(ctx, state, by, old, next, &set.Define[i], e)
 		if err != nil {
 			return c, r, err

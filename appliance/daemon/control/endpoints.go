@@ -37,6 +37,7 @@ func (b *Backend) Register(mux *api.Mux) {
 
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(b.Definition))
 	api.Handle(mux, api.AddGuest, b.addGuest)
+	api.Handle(mux, api.SetFirmware, b.setFirmware)
 	api.Handle(mux, api.EditGuest, b.editGuest)
 	api.Handle(mux, api.ResizeGuest, b.resizeGuest)
 	api.Handle(mux, api.RemoveGuest, b.removeGuest)

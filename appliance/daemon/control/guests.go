@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/replicated"
@@ -32,7 +33,7 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 	}
 	all := append([]api.NewGuest{{Definition: r.Definition, File: r.File, Firmware: r.Firmware}}, r.More...)
 	var texts []string
-	variables := map[string][]byte{}
+	sealed := map[string]replicated.SealedFirmware{}
 	add := func(state replicated.State, site config.Site) (config.Site, error) {
 		var names []string
 		texts = nil
@@ -51,11 +52,14 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 			if err := checkFirmware(g, one.Firmware); err != nil {
 				return site, err
 			}
-			site, names, variables[g.Name] = site.WithGuest(g), append(names, g.Name), one.Firmware
+			if sealed[g.Name], err = firmwarestate.Seal(state, one.Firmware); err != nil {
+				return site, err
+			}
+			site, names = site.WithGuest(g), append(names, g.Name)
 			texts = append(texts, definitionMessage(state, site, r, g, g.Starts() && !r.Off))
 		}
 		if r.CloneOf != "" {
-			variables[names[0]] = state.Guests[r.CloneOf].Variables
+			sealed[names[0]] = state.Guests[r.CloneOf].Firmware.SealedFirmware
 		}
 		return site, nil
 	}
@@ -63,7 +67,7 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 		apply:        add,
 		stopped:      r.Off,
 		choosesDisks: true,
-		variables:    variables,
+		firmware:     sealed,
 		dryRun:       r.DryRun,
 	})
 	return acceptedDefinition(strings.Join(texts, "; "), result, r.DryRun), err
@@ -78,6 +82,15 @@ func checkFirmware(g config.Guest, packed []byte) error {
 		return refuse(replicated.Malformed, "the UEFI variables and TPM state of guest %s: %v", g.Name, err)
 	}
 	return nil
+}
+
+func (b *Backend) setFirmware(ctx context.Context, by api.Caller, r api.FirmwareRequest) (api.Accepted, error) {
+	state, err := b.Cluster.StateForRequest(ctx)
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	a, err := b.Firmware.Set(ctx, state, requester(by), r)
+	return a, cluster.Refusal(err)
 }
 
 func (b *Backend) editGuest(ctx context.Context, by api.Caller, r api.GuestRequest) (api.Accepted, error) {

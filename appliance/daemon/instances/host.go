@@ -7,12 +7,12 @@ import (
 
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
 )
 
@@ -30,8 +30,8 @@ type Deps struct {
 	// ResumeLatencyMs returns the part of the guest's blackout budget that is reserved for the time from its resume on
 	// this host to its first frame.
 	ResumeLatencyMs func(guest string) int
-	// Propose proposes a Raft command in this host's name. key identifies the proposal while it is in flight.
-	Propose func(ctx context.Context, key string, c replicated.Command)
+	// Firmware keeps the UEFI variables and the TPM state of the guests.
+	Firmware *firmwarestate.Keeper
 	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
 }

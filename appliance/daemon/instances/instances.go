@@ -70,12 +70,15 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 	if err := h.ReleaseDisks(ctx, c.Guest); err != nil {
 		return err
 	}
-	if clock.Now() > notAfter {
-		return errors.New("the start took too long to prepare")
-	}
 	settings := settingsOf(h.Config.Current(), h.Self)
 	settings.Claimed = c.Definition
 	defer h.keepSettings(c.Guest, settings)()
+	if h.hasFirmwareState(c.Guest) {
+		defer h.Firmware.PrepareAlone(ctx, c)()
+	}
+	if clock.Now() > notAfter {
+		return errors.New("the start took too long to prepare")
+	}
 	return h.Hypervisor.Start(ctx, c.Guest, c.Epoch, false)
 }
 
@@ -113,6 +116,13 @@ func (h *Host) start(
 	if !incoming {
 		h.growDisks(ctx, guest)
 	}
+	if h.hasFirmwareState(guest) {
+		done, err := h.Firmware.Prepare(ctx, guest, epoch, incoming)
+		defer done()
+		if err != nil {
+			return err
+		}
+	}
 	// Take the start lock before checking the time. If the watchdog process finds the lock free after the lease has
 	// expired, it then knows that any later start fails the check below.
 	unlock, err := h.Hypervisor.LockStart(ctx)
@@ -123,14 +133,14 @@ func (h *Host) start(
 	if clock.Now() > notAfter {
 		return errors.New("the lease ran out while the start was being prepared")
 	}
-	if !incoming {
-		if err := h.restoreVariables(guest); err != nil {
-			h.Log.Warn("the guest is started with the UEFI variables from its last run on this host, "+
-				"which may be outdated", "guest", guest, "error", err)
-		}
-	}
 	defer h.keepSettings(guest, settings)()
 	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
+}
+
+// hasFirmwareState reports whether the guest has UEFI variables or a TPM.
+func (h *Host) hasFirmwareState(guest string) bool {
+	spec, _ := h.Hypervisor.Spec(guest) // an unknown guest has neither
+	return len(spec.FirmwareFiles()) > 0
 }
 
 // cleanUp removes what the guest's dead instances up to the given epoch have left. It fails if the guest still has a
@@ -260,7 +270,7 @@ func (h *Host) Observe(ctx context.Context) {
 		return
 	}
 	h.releaseSettings(asked, existing)
-	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Instances: existing})
+	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Instances: existing, Unsaved: h.Firmware.Unsaved()})
 }
 
 // ObserveRegularly calls Observe eight times per lease until ctx ends.

@@ -13,6 +13,7 @@ import (
 
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
@@ -50,7 +51,7 @@ func newTestHost(t *testing.T) *Host {
 		MayStart:        func(context.Context) error { return nil },
 		ReleaseDisks:    func(context.Context, string) error { return nil },
 		ResumeLatencyMs: func(string) int { return 0 },
-		Propose:         func(context.Context, string, replicated.Command) {},
+		Firmware:        &firmwarestate.Keeper{},
 		Peer:            rpc.NewAbsentClient,
 	})
 }

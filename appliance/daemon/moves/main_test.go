@@ -12,6 +12,7 @@ import (
 
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
@@ -88,7 +89,7 @@ func newTestHost(t *testing.T) *Host {
 				Hypervisor:      instances.NewHypervisor(cfg, self, nil),
 				MayStart:        func(context.Context) error { return nil },
 				ResumeLatencyMs: func(string) int { return 0 },
-				Propose:         func(context.Context, string, replicated.Command) {},
+				Firmware:        &firmwarestate.Keeper{},
 				Peer:            rpc.NewAbsentClient,
 			}),
 		},

@@ -52,8 +52,9 @@ func Find(kind Kind) (code, variables string, err error) {
 // IsUEFI reports whether k is a UEFI firmware, which has variables.
 func (k Kind) IsUEFI() bool { return k == UEFI || k == UEFISecure }
 
-// MakeVariables creates the guest's UEFI variables file in dir if it does not exist. A move carries the variables
-// in the migration stream, and QEMU writes them to the file when the guest resumes.
+// MakeVariables creates the guest's UEFI variables file in dir if it does not exist. With UEFISecure, it adds the
+// Secure Boot keys to variables that have none. A move carries the variables in the migration stream, and QEMU writes
+// them to the file when the guest resumes.
 func MakeVariables(kind Kind, dir string) error {
 	if !kind.IsUEFI() {
 		return nil
@@ -67,19 +68,28 @@ func MakeVariables(kind Kind, dir string) error {
 		return fmt.Errorf("read the UEFI variables template: %w", err)
 	}
 	path := filepath.Join(dir, VariablesFile)
-	info, err := os.Stat(path)
+	own, err := os.ReadFile(path)
 	switch {
-	case err == nil && info.Size() == int64(len(fresh)):
-		return nil
-	case err == nil:
+	case errors.Is(err, fs.ErrNotExist):
+		return writeVariables(path, fresh)
+	case err != nil:
+		return fmt.Errorf("read the UEFI variables: %w", err)
+	case len(own) != len(fresh):
 		return fmt.Errorf("UEFI variables %s have %d bytes, but this host's firmware needs %d: "+
-			"reinstall the ovmf package that created them, "+
-			"or delete the file (the firmware then detects the boot entries again)",
-			path, info.Size(), len(fresh))
-	case !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("check the UEFI variables: %w", err)
+			"reinstall the ovmf package that created them, or run `bumpless guest reset-firmware GUEST --keep-tpm` "+
+			"(the firmware then detects the boot entries again)",
+			path, len(own), len(fresh))
+	case kind != UEFISecure || HasPlatformKey(own):
+		return nil
 	}
-	return writeVariables(path, fresh)
+	enrolled, err := enrol(fresh, own)
+	if err != nil {
+		return fmt.Errorf("%w: run `bumpless guest reset-firmware GUEST --keep-tpm`", err)
+	}
+	if err := writeVariables(filepath.Join(dir, unenrolledFile), own); err != nil {
+		return err
+	}
+	return writeVariables(path, enrolled)
 }
 
 func writeVariables(path string, content []byte) error {

@@ -4,6 +4,8 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/flate"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +22,8 @@ import (
 const (
 	VariablesFile = "uefi-variables.fd"
 	TPMFile       = tpmState + "/tpm2-00.permall"
+	// unenrolledFile holds the variables as they were before they got the Secure Boot keys.
+	unenrolledFile = "uefi-variables-before-secure-boot.fd"
 )
 
 // MaxFileBytes is the maximum size of one firmware file.
@@ -31,40 +35,87 @@ const VariablesBytes = 528 << 10
 // State holds the content of a guest's firmware files, by their names.
 type State map[string][]byte
 
-// ReadState reads the named files in dir. It skips files that do not exist.
-func ReadState(dir string, names []string) (State, error) {
+// AllFiles lists the firmware files that a guest can have.
+var AllFiles = []string{VariablesFile, TPMFile}
+
+// SyncState reads the firmware files in dir, and writes them to the medium, which neither QEMU nor swtpm does. It skips
+// a file that does not exist or is empty, as it can be after a power cut.
+func SyncState(dir string) (State, error) {
 	s := State{}
-	for _, name := range names {
-		content, err := os.ReadFile(filepath.Join(dir, name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
+	for _, name := range AllFiles {
+		content, err := readSynced(filepath.Join(dir, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		s[name] = content
+		if len(content) > 0 {
+			s[name] = content
+		}
 	}
 	return s, nil
 }
 
-// Write replaces the files in dir.
+func readSynced(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, MaxFileBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(content) > MaxFileBytes {
+		return nil, fmt.Errorf("%s has more than %d bytes", path, MaxFileBytes)
+	}
+	dir, err := os.Open(filepath.Dir(path)) // swtpm replaces its file by renaming another one
+	if err != nil {
+		return nil, err
+	}
+	return content, errors.Join(f.Sync(), dir.Sync(), dir.Close())
+}
+
+// Write replaces the firmware files in dir. It deletes those that s does not have.
 func (s State) Write(dir string) error {
-	for name, content := range s {
+	for _, name := range AllFiles {
 		path := filepath.Join(dir, name)
+		if s[name] == nil {
+			if err := os.RemoveAll(path); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
 		}
-		if err := atomicfile.Write(path, content, 0o600); err != nil {
+		if err := atomicfile.Write(path, s[name], 0o600); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// Remove deletes all files that this package, QEMU and swtpm have created in dir.
+func Remove(dir string) (err error) {
+	for _, name := range []string{VariablesFile, unenrolledFile, tpmState} {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(dir, name)))
+	}
+	return err
+}
+
+// Digest returns the SHA-256 of the files in hexadecimal digits.
+func (s State) Digest() string {
+	h := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		fmt.Fprintln(h, name, len(s[name]))
+		h.Write(s[name])
+	}
+	return hex.EncodeToString(h.Sum(nil))
+}
+
 // Pack returns the files as a compressed tar archive. Equal states give equal archives.
 func (s State) Pack() ([]byte, error) {
 	var b bytes.Buffer
-	compressed, err := flate.NewWriter(&b, flate.BestCompression)
+	compressed, err := flate.NewWriter(&b, flate.DefaultCompression)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ func TestStatePacksSmallAndRoundTrips(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := Files(UEFI, true)
-	state, err := ReadState(from, names)
+	state, err := SyncState(from)
 	if err != nil {
 		t.Fatal(err)
 	}

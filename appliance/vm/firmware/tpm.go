@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 )
 
 // tpmState is the subdirectory of a guest's state directory in which swtpm stores the TPM's state.
@@ -25,9 +27,8 @@ func StartTPM(dir, socket string, incoming bool) error {
 	if err := os.MkdirAll(state, 0o700); err != nil {
 		return fmt.Errorf("create the guest's TPM directory: %w", err)
 	}
-	out, err := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state, "--ctrl",
-		"type=unixio,path="+socket,
-		"--daemon", "--terminate").CombinedOutput()
+	out, err := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state+",mode=0600", "--ctrl",
+		"type=unixio,mode=0600,path="+socket, "--daemon", "--terminate").CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("start the guest's TPM (swtpm; is its package installed?): %w: %.200s", err,
 			bytes.TrimSpace(out))
@@ -40,6 +41,17 @@ func EndTPM(socket string) {
 	if c, err := net.Dial("unix", socket); err == nil {
 		c.Close()
 	}
+}
+
+// TPMRuns reports whether a TPM emulator uses the state below dir. The emulator holds a lock on a file there.
+func TPMRuns(dir string) bool {
+	f, err := os.Open(filepath.Join(dir, tpmState, ".lock"))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	lock := unix.Flock_t{Type: unix.F_WRLCK}
+	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
 }
 
 // TPMArguments returns the QEMU arguments for the TPM emulator at socket.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/vm/firmware"
 )
 
 // FromLibvirt imports the XML of one libvirt domain, as printed by `virsh dumpxml` (libvirt.org/formatdomain.html).
@@ -207,8 +208,10 @@ func (i *importer) firmware(os *node) {
 		i.variables(file)
 	}
 	i.Guest.Firmware = config.FirmwareUEFI
-	// imported UEFI variables bring the guest's own Secure Boot keys, if it had any
-	if capable && (keys || len(i.Firmware) > 0) {
+	if variables, imported := i.Firmware[firmware.VariablesFile]; imported {
+		keys = firmware.HasPlatformKey(variables) // uefi-secure would add keys, and reject an unsigned system
+	}
+	if capable && keys {
 		i.Guest.Firmware = config.FirmwareUEFISecure
 	}
 }

@@ -209,6 +209,28 @@ func TestFirmwareWithoutKeysDoesNotEnforceSecureBoot(t *testing.T) {
 	}
 }
 
+func TestImportedVariablesDecideOnSecureBoot(t *testing.T) {
+	text := domainWith("OS", "<firmware><feature enabled='yes' name='secure-boot'/></firmware><nvram>g.fd</nvram>")
+	for _, kind := range []firmware.Kind{firmware.UEFI, firmware.UEFISecure} {
+		dir := t.TempDir()
+		_, template, err := firmware.Find(kind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		variables, err := os.ReadFile(template)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, "g.fd"), variables, 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := FromLibvirt([]byte(text), Options{Site: site(t), Disks: config.DiskShared, Folder: dir})
+		if err != nil || string(got.Guest.Firmware) != string(kind) {
+			t.Errorf("FromLibvirt() with %s = firmware %s, %v; want %s", template, got.Guest.Firmware, err, kind)
+		}
+	}
+}
+
 const plainInventory = `VMs:
   hosts:
     g:

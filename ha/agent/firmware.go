@@ -1,0 +1,35 @@
+package agent
+
+import (
+	"slices"
+	"time"
+)
+
+// saveLimit is how long a host delays the report that a guest has stopped, while its daemon saves the guest's last
+// firmware state. The limit keeps a host whose disk hangs from blocking the guest's start on another host.
+const saveLimit = 10 * time.Second
+
+// awaitsSave reports whether the host must still wait for the last save of the guest's firmware state. Once the host
+// has reported the guest as stopped, another host may start the guest with the state that was saved until then.
+func (s *step) awaitsSave(guest string) bool {
+	if !slices.Contains(s.local.unsaved, guest) {
+		return false
+	}
+	if _, waits := s.local.savingSince[guest]; !waits {
+		s.local.savingSince[guest] = s.now
+	}
+	return s.now-s.local.savingSince[guest] < saveLimit
+}
+
+// noteUnsaved records GuestsObserved.Unsaved. The wait for a save starts anew after each instance, and when the host
+// regains its lease, because a host without a quorum cannot save anything.
+func (s *step) noteUnsaved(guests []string) {
+	s.local.unsaved = slices.Clone(guests)
+	for guest := range s.local.savingSince {
+		regained := s.leased(s.now) && !s.local.savesLeased
+		if !slices.Contains(guests, guest) || s.anyInstance(guest) || regained {
+			delete(s.local.savingSince, guest)
+		}
+	}
+	s.local.savesLeased = s.leased(s.now)
+}

@@ -70,7 +70,7 @@ func TestDecodersRefuseWhatIsTooLongOrTooNew(t *testing.T) {
 	tests := []struct{ name, err, want string }{
 		{"a long command", errorOf(DecodeCommand(make([]byte, MaxCommandBytes+1))), "at most 786432"},
 		{"a broken command", errorOf(DecodeCommand([]byte(`{"assign":`))), "decode command"},
-		{"a long state", errorOf(DecodeState(make([]byte, MaxStateBytes+1))), "at most 67108864"},
+		{"a long state", errorOf(DecodeState(make([]byte, MaxStateBytes+1))), "at most 100663296"},
 		{"a state of a later release", errorOf(DecodeState([]byte(`{"version":2}`))), "update this host"},
 		{"a state without a version", errorOf(DecodeState([]byte(`{}`))), "version 0"},
 		{"a broken state", errorOf(DecodeState([]byte(`[`))), "decode state"},

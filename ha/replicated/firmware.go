@@ -89,6 +89,10 @@ func (s State) JudgeFirmware(guest string, m FirmwareMark) FirmwareVerdict {
 		slices.Contains(s.Site.Replaced, m.Site) && m.Birth < s.Site.Index
 	switch {
 	case m.Birth == 0 || !witnessed:
+		// The files are from another Raft log. If that log was lost, they are all that is left of the guest's state.
+		if known && len(saved.Content) == 0 && !m.Void {
+			return FirmwareCurrent
+		}
 		return FirmwareSuperseded
 	case !known || m.Birth != saved.Birth:
 		return FirmwareOrphaned
@@ -197,8 +201,8 @@ func (s *State) shareFirmware(c ShareFirmware, by Requester) *Refusal {
 	return nil
 }
 
-// SetFirmware is a user's request to replace the firmware state of a stopped guest. With an empty content, the guest
-// starts with new UEFI variables and a new TPM.
+// SetFirmware is a user's request to replace the firmware state of a stopped guest. It supersedes the files on every
+// host.
 type SetFirmware struct {
 	Guest string `json:"guest"`
 	SealedFirmware

@@ -92,7 +92,7 @@ func TestJudgeFirmware(t *testing.T) {
 		{"added in the lost log", FirmwareVersion{7, "new", 2, 5}, FirmwareVersion{40, "old", 9, 9}, false, false,
 			FirmwareSuperseded},
 	} {
-		s.Guests["g"] = Guest{Firmware: Firmware{FirmwareVersion: c.saved, Final: c.final}}
+		s.Guests["g"] = Guest{Firmware: Firmware{FirmwareVersion: c.saved, SealedFirmware: sealed(9), Final: c.final}}
 		if got := s.JudgeFirmware("g", FirmwareMark{c.local, c.void}); got != c.want {
 			t.Errorf("%s: JudgeFirmware() = %d; want %d", c.name, got, c.want)
 		}

@@ -318,10 +318,11 @@ func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestAct
 			return site.WithoutGuest(r.Guest), nil
 		},
 	})
+	const kept = "its disks stay, but not its UEFI variables and TPM state"
 	if r.DryRun {
-		return api.Accepted{Text: fmt.Sprintf("would remove guest %s from the site; its disks stay", r.Guest)}, err
+		return api.Accepted{Text: fmt.Sprintf("would remove guest %s from the site; %s", r.Guest, kept)}, err
 	}
-	return api.Accepted{Text: fmt.Sprintf("guest %s was removed from the site; its disks stay", r.Guest)}, err
+	return api.Accepted{Text: fmt.Sprintf("guest %s was removed from the site; %s", r.Guest, kept)}, err
 }
 
 // useReplica handles an operator's decision to restart a lost guest from an outdated replica of its disks.

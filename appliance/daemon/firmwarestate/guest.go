@@ -237,9 +237,14 @@ func (g *guest) giveUp(s replicated.State, m mark, files firmware.State) error {
 	content, unreadable := g.k.read(saved)
 	movedAway := slices.ContainsFunc(s.PastMoves, func(move replicated.Move) bool { // and took its state along
 		return move.Guest == g.name && move.From == g.k.Self && move.Outcome == replicated.Moved &&
-			sameLog && move.Epoch > m.Epoch
+			move.Epoch > m.Epoch
 	})
-	if !movedAway && (unreadable != nil || overlay(content, files).Digest() != content.Digest()) {
+	equal := unreadable == nil && overlay(content, files).Digest() == content.Digest()
+	if sameLog && (movedAway || equal) {
+		m.Kept = files.Digest()
+		return g.folder.writeMark(m)
+	}
+	if !equal {
 		name, err := g.folder.setAside(files)
 		if err != nil {
 			return err

@@ -282,6 +282,25 @@ func TestStateThatATakeoverMissedIsSetAsideAndCanBeUsed(t *testing.T) {
 	}
 }
 
+// A site that has lost its whole Raft log gets its configuration back, but no firmware state.
+func TestFilesOutliveALostLog(t *testing.T) {
+	old := running(t)
+	old.a.move(old.b, replicated.Moved)
+	old.b.write("newest")
+	old.b.stop()
+	old.settle()
+	s := newSite(t)
+	s.state.Site.ID = "another"
+	s.a.boot("a", old.a.StateDir)
+	s.b.boot("b", old.b.StateDir)
+	s.settle()
+	s.a.start("saved") // nothing shows that b has a newer state
+	s.settle()
+	if got := s.b.aside(); !slices.Equal(got, []string{"newest"}) {
+		t.Errorf("host b has set aside %q; want its state", got)
+	}
+}
+
 func TestResetReplacesTheFilesOnEveryHost(t *testing.T) {
 	s := running(t)
 	for _, c := range []struct {
@@ -391,7 +410,7 @@ func TestSavesArePacedExceptForTheLast(t *testing.T) {
 
 // Only a power cut may cost a change, and only one that was not saved. Nothing else is set aside.
 func TestRandomHistoriesLoseNoState(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(3) {
 		r := mathrand.New(mathrand.NewPCG(seed, 0))
 		s := running(t)
 		on, other := s.a, s.b

@@ -28,9 +28,7 @@ const vendorDevices = `<devices>
 // An engineer adds two redundant guests from a computer that is not one of the servers. If either guest is refused,
 // neither is added.
 func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
-	tools := t.TempDir() // the fake QEMU listens on the TPM's socket itself
-	must(t, os.WriteFile(filepath.Join(tools, "swtpm"), []byte("#!/bin/sh\n"), 0o755))
-	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
+	withoutSwtpm(t)
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	c.issue("erik", api.Engineer)

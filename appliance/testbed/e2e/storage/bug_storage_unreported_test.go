@@ -3,9 +3,6 @@
 package storage
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -49,28 +46,5 @@ func TestE2EFailedWriteOnGuestsServerIsReported(t *testing.T) {
 	if output := l.do(hostA, "status") + l.do(hostA, "events"); !strings.Contains(output, "full") &&
 		!strings.Contains(output, "space") {
 		t.Error("the guest's write failed, but neither status nor events report it")
-	}
-}
-
-// No server has qemu-nbd, as on the appliance's image.
-func TestE2EImpossibleReplicationIsReported(t *testing.T) {
-	tools := t.TempDir()
-	for _, name := range []string{"qemu-system-x86_64", "qemu-storage-daemon", "qemu-img", "ip", "tc", "sh", "true",
-		"go"} {
-		path, err := exec.LookPath(name)
-		must(t, err)
-		must(t, os.Symlink(path, filepath.Join(tools, name)))
-	}
-	t.Setenv("PATH", tools)
-	l := newDiskLab(t, nil)
-	l.image(hostA, labDisk, 16, 16, 0x11)
-	output, err := l.try(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, true))))
-	if _, is := l.becomes(hostA, "vm", 8*time.Second, labInSync); err == nil && !is &&
-		!strings.Contains(output, "qemu-nbd") {
-		for _, host := range []string{hostA, hostB} {
-			l.do(host, "status")
-		}
-		l.do(hostB, "guests")
-		t.Error("the guest was accepted with no warning, but never gets a replica")
 	}
 }

@@ -21,7 +21,7 @@ func (s *step) awaitsSave(guest string) bool {
 	return s.now-s.local.savingSince[guest] < saveLimit
 }
 
-// noteUnsaved records GuestsObserved.Unsaved. The wait for a save starts anew after each instance, and when the host
+// noteUnsaved records GuestsObserved.Unsaved. The wait for a save restarts after each instance, and when the host
 // regains its lease, because a host without a quorum cannot save anything.
 func (s *step) noteUnsaved(guests []string) {
 	s.local.unsaved = slices.Clone(guests)

@@ -11,8 +11,8 @@ import (
 // files on its host, and the host saves each change to the cluster state. The witness also stores the cluster state, so
 // the content is encrypted for the public keys of the servers. This package neither encrypts nor parses it.
 //
-// A host stores a FirmwareMark beside the files. State.JudgeFirmware decides from that mark whether the next instance
-// starts with those files, or with the content of the cluster state.
+// A host stores a FirmwareMark beside the files. State.EvaluateFirmware decides from that mark whether the next
+// instance starts with those files, or with the content of the cluster state.
 
 // MaxFirmwareBytes is the maximum size of SealedFirmware.Content. OVMF with Microsoft's keys and revocation list needs
 // about 26 KiB, and a new TPM 2 KiB.
@@ -69,7 +69,7 @@ type FirmwareMark struct {
 	Void bool `json:"void,omitempty"`
 }
 
-// FirmwareVerdict is the result of State.JudgeFirmware.
+// FirmwareVerdict is the result of State.EvaluateFirmware.
 type FirmwareVerdict int
 
 // Values of FirmwareVerdict.
@@ -79,9 +79,9 @@ const (
 	FirmwareOrphaned                          // the files belong to a guest that was removed, and must be deleted
 )
 
-// JudgeFirmware returns what a host must do with the guest's firmware files, which have the mark m. Files without a
-// mark have the zero mark. An outdated s never gives FirmwareOrphaned for the files of an existing guest.
-func (s State) JudgeFirmware(guest string, m FirmwareMark) FirmwareVerdict {
+// EvaluateFirmware returns what a host must do with the guest's firmware files, which have the mark m. Files
+// without a mark have the zero mark. An outdated s never gives FirmwareOrphaned for the files of an existing guest.
+func (s State) EvaluateFirmware(guest string, m FirmwareMark) FirmwareVerdict {
 	g, known := s.Guests[guest]
 	saved := g.Firmware
 	// A recovery may have dropped the end of the Raft log, and with it the command that added the guest.

@@ -58,7 +58,7 @@ func TestSetFirmwareNeedsAnEngineerAndAStoppedGuest(t *testing.T) {
 	}
 }
 
-func TestJudgeFirmware(t *testing.T) {
+func TestEvaluateFirmware(t *testing.T) {
 	s := NewState()
 	s.Index, s.Site = 50, Site{ID: "new", Index: 30, Replaced: []string{"old"}}
 	for _, c := range []struct {
@@ -93,8 +93,8 @@ func TestJudgeFirmware(t *testing.T) {
 			FirmwareSuperseded},
 	} {
 		s.Guests["g"] = Guest{Firmware: Firmware{FirmwareVersion: c.saved, SealedFirmware: sealed(9), Final: c.final}}
-		if got := s.JudgeFirmware("g", FirmwareMark{c.local, c.void}); got != c.want {
-			t.Errorf("%s: JudgeFirmware() = %d; want %d", c.name, got, c.want)
+		if got := s.EvaluateFirmware("g", FirmwareMark{c.local, c.void}); got != c.want {
+			t.Errorf("%s: EvaluateFirmware() = %d; want %d", c.name, got, c.want)
 		}
 	}
 }

@@ -183,7 +183,7 @@ func TestImageHasEveryDeclaredProgram(t *testing.T) {
 	}
 }
 
-// The programs of this machine stand in for those of the packages. swtpm has a library outside of libraryDirs.
+// The test copies the programs of this machine, not of the packages. swtpm has a library outside of libraryDirs.
 func TestCopiedProgramsRunInTheNewRoot(t *testing.T) {
 	for _, p := range []programs.Program{programs.NBDServer, programs.TPM} {
 		r := rootfs{from: "/", to: t.TempDir(), taken: map[string]bool{}}

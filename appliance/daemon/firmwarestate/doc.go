@@ -1,6 +1,6 @@
 // Package firmwarestate keeps the UEFI variables and the TPM state of guests: it saves their files to the cluster
-// state, restores them before a start, and deletes them with the guest. replicated.State.JudgeFirmware decides whether
-// the files or the cluster state are newer.
+// state, restores them before a start, and deletes them with the guest. replicated.State.EvaluateFirmware decides
+// whether the files or the cluster state are newer.
 //
 //	state_dir/firmware.key                       this server's private key (X25519)
 //	state_dir/guests/NAME/uefi-variables.fd      written by QEMU

@@ -132,7 +132,7 @@ func (g *guest) compare(s replicated.State, in inputs) (*replicated.SaveFirmware
 	if err != nil {
 		return nil, err
 	}
-	verdict := s.JudgeFirmware(g.name, m.FirmwareMark)
+	verdict := s.EvaluateFirmware(g.name, m.FirmwareMark)
 	if verdict == replicated.FirmwareOrphaned && in.ended {
 		g.k.Log.Info("deleting the UEFI variables and TPM state of a removed guest", "guest", g.name)
 		return nil, g.folder.remove()
@@ -149,7 +149,7 @@ func (g *guest) compare(s replicated.State, in inputs) (*replicated.SaveFirmware
 	}
 	state, known := s.Guests[g.name]
 	switch {
-	case !known:
+	case !known, m.Birth == 0 && len(files) == 0 && !in.runs:
 		return nil, nil
 	case in.runs || verdict == replicated.FirmwareCurrent:
 		return g.save(s, state, m, files, in)
@@ -169,7 +169,7 @@ func (g *guest) save(
 	equal := unreadable == nil && merged.Digest() == content.Digest()
 	// An instance that runs saves at least once, which supersedes the files of earlier instances on all hosts.
 	begins := in.runs && (saved.Site != s.Site.ID || saved.Epoch != state.Instance || saved.Final)
-	current := s.JudgeFirmware(g.name, m.FirmwareMark) == replicated.FirmwareCurrent
+	current := s.EvaluateFirmware(g.name, m.FirmwareMark) == replicated.FirmwareCurrent
 	if equal && !begins && (m.Kept != files.Digest() || !current) {
 		if m.Kept = files.Digest(); !current { // the mark was lost, or could not be written
 			m.FirmwareMark = replicated.FirmwareMark{FirmwareVersion: saved.FirmwareVersion}

@@ -132,7 +132,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// share publishes this server's key, and encrypts saved states anew whose readers are not the site's servers.
+// share publishes this server's key, and encrypts a saved state again if its readers are not the site's servers.
 func (k *Keeper) share(ctx context.Context) error {
 	if v := k.View(); !v.Leased || !v.CaughtUp {
 		return nil

@@ -47,7 +47,7 @@ func must(t *testing.T, err error) {
 
 func newSite(t *testing.T) *site {
 	s := &site{t: t, state: replicated.NewState()}
-	s.do("a", replicated.Command{BeginSite: &replicated.BeginSite{ID: "site"}})
+	s.do("a", replicated.Command{BeginSite: &replicated.BeginSite{ID: rand.Text()}})
 	s.do("", replicated.Command{SetConfig: &replicated.SetConfig{
 		Settings: "site",
 		Timing:   agent.DefaultTiming().Replicated(),
@@ -246,7 +246,7 @@ func TestStateFromAStartWithoutAQuorumIsKept(t *testing.T) {
 	s.a.instances = nil // the guest crashes, and its last state is saved
 	s.settle()
 	s.a.cutOff = true
-	s.a.PrepareAlone(t.Context(), agent.Claim{Guest: "g", Site: "site", Epoch: s.guest().Instance})()
+	s.a.PrepareAlone(t.Context(), agent.Claim{Guest: "g", Site: s.state.Site.ID, Epoch: s.guest().Instance})()
 	s.a.instances = []agent.Observed{{Guest: "g", Epoch: s.guest().Instance}}
 	s.a.write("alone")
 	if err := s.a.guest("g").keep(t.Context()); !errors.Is(err, errNoQuorum) {
@@ -290,7 +290,6 @@ func TestFilesOutliveALostLog(t *testing.T) {
 	old.b.stop()
 	old.settle()
 	s := newSite(t)
-	s.state.Site.ID = "another"
 	s.a.boot("a", old.a.StateDir)
 	s.b.boot("b", old.b.StateDir)
 	s.settle()
@@ -325,7 +324,7 @@ func TestDamagedFilesAreRestored(t *testing.T) {
 	s.a.start("saved")
 }
 
-func TestAServerWithANewDiskWaitsForAnotherServer(t *testing.T) {
+func TestServerWithEmptyDiskWaitsForAnotherServer(t *testing.T) {
 	s := running(t)
 	s.a.powerCut()
 	s.a.cutOff, s.b.cutOff = false, true

@@ -76,7 +76,7 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 	if err != nil {
 		return err
 	}
-	verdict := s.JudgeFirmware(g.name, m.FirmwareMark)
+	verdict := s.EvaluateFirmware(g.name, m.FirmwareMark)
 	if verdict == replicated.FirmwareOrphaned {
 		if err := g.folder.remove(); err != nil {
 			return err

@@ -45,6 +45,7 @@ type guest struct {
 
 	mu       sync.Mutex // guards the files and the fields below; it is never held during a proposal
 	starting bool       // an instance is being started
+	incoming uint64     // the epoch of the last instance, if that is the destination of a move
 	endedAt  time.Time  // when the last instance was first seen to have ended, or zero
 	idle     inputs     // the inputs for which nothing was left to do
 	paidAt   time.Time  // when the saves so far are paid for at paceBytes per second
@@ -126,9 +127,29 @@ func (g *guest) ended(view agent.View) bool {
 	return time.Since(g.endedAt) > tpmExitLimit || !firmware.TPMRuns(string(g.folder))
 }
 
+// readMark returns the mark of the files. It first makes the mark valid if a move has filled the files. A later daemon
+// must not do that, because a power cut may have dropped what the move wrote.
+func (g *guest) readMark(s replicated.State) (mark, error) {
+	m, err := g.folder.readMark()
+	arrived := func(move replicated.Move) bool {
+		return move.Guest == g.name && move.Epoch == g.incoming && move.Outcome == replicated.Moved
+	}
+	if err != nil || !m.Void || g.incoming == 0 || !slices.ContainsFunc(s.PastMoves, arrived) {
+		return m, err
+	}
+	if _, err := firmware.SyncState(string(g.folder)); err != nil {
+		return m, err
+	}
+	m.FirmwareMark = replicated.FirmwareMark{FirmwareVersion: s.NextFirmware(g.name, g.incoming, m.FirmwareMark)}
+	if err = g.folder.writeMark(m); err == nil {
+		g.incoming = 0
+	}
+	return m, err
+}
+
 // compare compares the files with the cluster state s, and acts on the difference.
 func (g *guest) compare(s replicated.State, in inputs) (*replicated.SaveFirmware, error) {
-	m, err := g.folder.readMark()
+	m, err := g.readMark(s)
 	if err != nil {
 		return nil, err
 	}

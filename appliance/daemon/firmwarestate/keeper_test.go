@@ -429,7 +429,7 @@ func TestRandomHistoriesLoseNoState(t *testing.T) {
 			case 2:
 				on.move(other, replicated.Moved)
 				on, other = other, on
-				s.settle()
+				_ = on.guest("g").keep(t.Context())
 			case 3:
 				on.move(other, replicated.Refused)
 			case 4:

@@ -72,10 +72,11 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	s := g.k.State()
-	m, err := g.folder.readMark()
+	m, err := g.readMark(s)
 	if err != nil {
 		return err
 	}
+	g.incoming = 0
 	verdict := s.EvaluateFirmware(g.name, m.FirmwareMark)
 	if verdict == replicated.FirmwareOrphaned {
 		if err := g.folder.remove(); err != nil {
@@ -98,6 +99,7 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 		if err := g.void(s, m); err != nil {
 			return err
 		}
+		g.incoming = epoch
 		return content.Write(string(g.folder))
 	case current:
 		content = overlay(content, files)

@@ -88,7 +88,9 @@ type InitRequest struct {
 type MemberRequest struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
+	// DiscardDisks removes or replaces the host even if it has the only current copy of a guest's local disks.
+	DiscardDisks bool `json:"discard_disks,omitempty"`
+	DryRun       bool `json:"dry_run,omitempty"`
 }
 
 // RevokeRequest makes every daemon reject a certificate from now on.

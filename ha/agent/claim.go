@@ -143,9 +143,6 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 		!g.WantRunning || g.Paused() || v.released >= g.Instance || self.Boot != s.cfg.Boot {
 		return none
 	}
-	if g.Replica.Host != "" {
-		return none // the cluster state could count a replica as in sync that lacks the new instance's writes
-	}
 	if m, moving := s.state.Moves[g.Name]; moving && !s.neverCommits(m) {
 		return none
 	}

@@ -213,6 +213,7 @@ const (
 	WrongHypervisor       Code = "wrong-hypervisor"       // the guest needs a different hypervisor
 	NotAllowed            Code = "not-allowed"            // the role or host may not issue this command
 	DiskElsewhere         Code = "disk-elsewhere"         // the guest's current disk data is on another host
+	OnlyCopy              Code = "only-copy"              // the host has the only current copy of a disk
 	HostDevice            Code = "host-device"            // the guest uses a device of its host
 	LimitExceeded         Code = "limit-exceeded"         // a size limit of State is reached
 	NoQuorum              Code = "no-quorum"              // too few hosts would remain for a quorum

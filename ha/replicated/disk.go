@@ -318,7 +318,7 @@ func (g *Guest) disksAfterMove(m Move, index uint64, by Requester) {
 		}
 	})
 	g.Replica = Replica{Index: index}
-	if g.Replicate {
+	if g.Replicate && g.Disks.faultOn(m.From) == nil {
 		g.Replica = Replica{Host: m.From, Consistent: true, Generation: g.Disks.Generation, AtMs: by.AtMs, Index: index}
 		if before.InSync && before.Host == m.To {
 			g.Replica.InSync, g.Replica.Proved = true, before.Proved

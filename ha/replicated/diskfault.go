@@ -97,7 +97,7 @@ func (s *State) setDiskFault(g *Guest, host string, fault *DiskFault, by Request
 		return refuse(Malformed, "%.40q is not a kind of disk fault", f.Kind)
 	}
 	g.Disks.setFault(host, &f)
-	if b := g.Disks.BeforeStart; host == g.Replica.Host || b != nil && host == b.Replica.Host && host != g.DiskHost {
+	if host == g.Replica.Host {
 		g.markReplicaStale(s.Index, by)
 		g.Replica.Consistent, g.Disks.BeforeStart = false, nil
 	}

@@ -84,6 +84,7 @@ const (
 	EventReplicaPromoted          EventKind = "replica-promoted"           // a replica became the guest's disk
 	EventDiskFault                EventKind = "disk-fault"                 // a host cannot use its image of a disk
 	EventDiskUsable               EventKind = "disk-usable"                // a host can use its images again
+	EventDisksDiscarded           EventKind = "disks-discarded"            // a host was given up with the only copy of a disk
 	EventDisksAdopted             EventKind = "disks-adopted"              // restored images became a guest's disks
 	EventSnapshotRequested        EventKind = "snapshot-requested"         // a user requested a snapshot
 	EventSnapshotRestoreRequested EventKind = "snapshot-restore-requested" // a user requested a restore

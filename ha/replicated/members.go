@@ -15,6 +15,8 @@ type AddHost struct {
 type RemoveHost struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
+	// DiscardDisks confirms that the host may have the only current copy of a guest's local disks.
+	DiscardDisks bool `json:"discard_disks,omitempty"`
 }
 
 func (s *State) addHost(c AddHost, by Requester) *Refusal {
@@ -40,6 +42,9 @@ func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 	if refused != nil || h.Service == Removed {
 		return refused
 	}
+	if refused := s.giveUpDisks(c.Host, c.DiscardDisks, by); refused != nil {
+		return refused
+	}
 	h.Service, h.Sleep, h.By = Removed, "", by
 	s.changeHost(h, EventHostRemoved, "host "+c.Host+" removed from the site", c.Reason, by)
 	return nil
@@ -51,6 +56,8 @@ type ReplaceHost struct {
 	Host    string   `json:"host"`
 	Members []string `json:"members,omitempty"`
 	Reason  string   `json:"reason,omitempty"`
+	// DiscardDisks is as in RemoveHost.
+	DiscardDisks bool `json:"discard_disks,omitempty"`
 }
 
 // maxRetiredIDs is the maximum length of Host.RetiredIDs. The oldest ID is dropped first.
@@ -59,6 +66,9 @@ const maxRetiredIDs = 16
 func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	h, refused := s.emptyHost(c.Host)
 	if refused != nil {
+		return refused
+	}
+	if refused := s.giveUpDisks(c.Host, c.DiscardDisks, by); refused != nil {
 		return refused
 	}
 	h.RetiredIDs = append(slices.Clone(h.RetiredIDs), c.Members...)

@@ -81,7 +81,7 @@ func (d *daemon) do(a agent.Action) {
 		d.h.w.maybeDelayStart(d)
 		d.job(key, func(end func()) { d.prepare(a, end) })
 	case agent.ExpectMove:
-		// The real daemon only starts an idle migration process here, which does not affect the move yet.
+		d.expectMove(a.Move)
 	case agent.RunMove:
 		d.job(key, func(end func()) { d.runMove(a, end) })
 	case agent.AllowStop:
@@ -112,8 +112,13 @@ const longestFork = time.Second
 // start creates an instance, unless another process of the guest exists on this host.
 func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incoming bool, then func(err string)) {
 	w := d.h.w
+	var fault *replicated.DiskFault
+	refused := func() bool {
+		fault = d.h.openImage(guest, d.agent.State().Guests[guest].Disks)
+		return fault != nil
+	}
 	answer := func(err string) {
-		d.post(agent.GuestStarted{Guest: guest, Epoch: epoch, Err: err})
+		d.post(agent.GuestStarted{Guest: guest, Epoch: epoch, Err: err, NeverRan: err != "", DiskFault: fault})
 		d.observe(func() {})
 		then(err)
 	}
@@ -124,6 +129,8 @@ func (d *daemon) start(guest string, epoch uint64, notAfter time.Duration, incom
 		answer("the lease ran out")
 	case !d.h.dog.armed: // appliance/daemon/fencing: Watchdog.MayStart
 		answer("the watchdog is not armed")
+	case !incoming && refused():
+		answer("the image is refused")
 	case !w.faultsEnded && w.chance(0.05):
 		answer("QEMU does not start")
 	default:

@@ -121,6 +121,12 @@ type Stats struct {
 	TimingChanges, TimingsSettled       int
 	LaggingWatchdogs                    int // watchdog pets with a longer timeout than the current lease asks for
 	Drills, Slept                       int // drills, and hosts that were switched off to save power
+	// Writes counts acknowledged writes. UnreportedWrites counts the times that a host began to write without a replica
+	// that the cluster state showed as in sync.
+	Writes, UnreportedWrites               int
+	Takeovers, DiskMoves                   int // starts on a replica, and completed moves of local disks
+	DamagedImages, RefusedImages, SetAside int
+	ReplicasUsed, DisksAdopted             int // accepted commands that give up data
 }
 
 func (s *Stats) add(o Stats) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -32,6 +33,7 @@ type checker struct {
 	claimBook
 	healthBook
 	restartBook
+	diskBook
 	share map[[2]string]bool // by guest and host: the guest was allowed to join its redundant partner on that host
 
 	restored time.Duration // simulated time of the last command that brought a host or guest back into service, or 0
@@ -59,6 +61,7 @@ func (c *checker) init(w *World) {
 		claimBook:   newClaimBook(),
 		healthBook:  healthBook{},
 		restartBook: restartBook{},
+		diskBook:    diskBook{},
 		share:       map[[2]string]bool{},
 	}
 }
@@ -97,6 +100,7 @@ func (c *checker) runs(p *proc) {
 			c.fail("two instances run: %s on %s and %s on %s", p, p.h.name, o, o.h.name)
 		}
 	}
+	c.runsOnDisk(p)
 	if !p.loaded {
 		c.fail("%s runs on %s before it has all of its memory", p, p.h.name)
 	}
@@ -142,6 +146,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 	if r.OK() {
 		c.checkEpoch(before, cmd)
 		c.checkSharing(before, cmd)
+		c.appliedToDisks(before, after, cmd)
 		c.checkGate(before, after, cmd)
 		if cmd.BeginMove != nil {
 			c.w.cancelSometimes(after.Moves[cmd.BeginMove.Guest])
@@ -321,7 +326,7 @@ func (c *checker) checkConverged() {
 		}
 		return
 	}
-	if !asRestored(c.w.log.state()) {
+	if !asRestored(c.w.log.state()) || c.w.restoreDisks() {
 		c.restored, c.settled = 0, 0 // a delayed operator request has changed the desired state
 		c.w.restore()
 		return
@@ -356,7 +361,7 @@ func (c *checker) notConverged() string {
 	if state.Drill.On() {
 		return fmt.Sprintf("drill %d is still in progress", state.Drill.Number)
 	}
-	return c.notSeparated()
+	return cmp.Or(c.notSeparated(), c.notReplicated())
 }
 
 func guests(s replicated.State) (list []string) {

@@ -109,6 +109,8 @@ func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 		answer("another process exists here")
 	case h.clock() > a.NotAfter:
 		answer("the probe is too old")
+	case h.openImage(c.Guest, c.Disks) != nil:
+		answer("the image is refused")
 	case w.faulty() && w.chance(0.05):
 		answer("QEMU does not start")
 	default:
@@ -251,7 +253,7 @@ func (c *checker) claimHolds(h *host, claim storedClaim) {
 
 // claims checks the claims of a host, and that a working daemon does in time what keeps a guest running, and only once:
 //
-//   - it stores a claim to each fenced or pinned guest that it runs, unless the guest has a replica;
+//   - it stores a claim to each fenced or pinned guest that it runs;
 //   - without a lease, it starts a guest that it has a claim to;
 //   - it kills an instance from a void claim if the guest runs elsewhere too.
 func (c *checker) claims(h *host) {
@@ -278,7 +280,7 @@ func (c *checker) claims(h *host) {
 			c.claimHolds(h, claim)
 		}
 		_, moving := state.Moves[name]
-		owed := g.Owner == h.name && g.WantRunning && !g.Paused() && !moving && g.Replica.Host == "" &&
+		owed := g.Owner == h.name && g.WantRunning && !g.Paused() && !moving &&
 			g.Rights().Exceeds(replicated.Auto)
 		current := leased && h.raft.applied == len(c.w.log.entries)
 		within(c.unclaimed, owed && current && !has && h.find(name, g.Instance) != nil, slack, "stored a claim to")

@@ -42,6 +42,7 @@ type daemon struct {
 	leases
 	holderClient
 	moves
+	keeper
 	drill drillRunner
 }
 
@@ -69,6 +70,7 @@ func newDaemon(h *host, id int) *daemon {
 		jobs:   map[string]bool{},
 		leases: newLeases(),
 		moves:  newMoves(),
+		keeper: newKeeper(),
 		agent:  agent.New(cfg, h.clock()),
 	}
 	h.w.check.learned(d, h.saved)
@@ -112,6 +114,9 @@ func (d *daemon) begin() {
 	}
 	if d.h.role == replicated.Server {
 		d.observing()
+	}
+	if d.h.w.Disks {
+		d.keepDisks()
 	}
 	if d.h.w.Break == SelfResume {
 		for _, p := range d.h.procs {

@@ -31,6 +31,9 @@ func (w *World) chooseFaults() {
 	w.withHealthFaults = w.Seed%5 == 2 && w.Script == nil
 	if w.moving = w.Seed%3 == 0; w.moving {
 		w.faults, w.eager, w.pace = moveFaults, 0.07, 8
+		if w.Disks {
+			w.faults = slices.Concat(w.faults, []fault{replicaErrors, powerCut, powerCut, isolate, isolate})
+		}
 		return
 	}
 	for len(w.faults) < 3 {
@@ -42,6 +45,9 @@ func (w *World) chooseFaults() {
 	}
 	if w.TimingChanges {
 		w.faults = append(w.faults, stubbornWatchdog, bootWithOldTiming, lastMoment, isolate)
+	}
+	if w.Disks {
+		w.faults = slices.Concat(w.faults, diskFaults, diskFaults, diskFaults)
 	}
 	if w.withHealthFaults {
 		w.faults = append(w.faults, healthFaults...)

@@ -323,6 +323,10 @@ func (g *gateway) ready() {
 		g.giveUp(replicated.RolledBack, "READY came after the deadline")
 		return
 	}
+	if !g.reverseMirror() {
+		g.giveUp(replicated.RolledBack, "the destination lacks a write")
+		return
+	}
 	if w.Break != ForgetsMarker {
 		g.h.marks[g.move.ID] = true
 	}

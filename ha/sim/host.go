@@ -36,8 +36,9 @@ type host struct {
 	// forgedUntil is the simulated time until which the host receives forged frames from the addresses of all guests.
 	forgedUntil time.Duration
 	// simulated time until which the host cannot change its stored permissions to start guests
-	readOnly     time.Duration
-	messageDelay time.Duration // maximum extra delay of incoming messages
+	readOnly          time.Duration
+	replicasFailUntil time.Duration // simulated time until which writes to the host's replicas fail
+	messageDelay      time.Duration // maximum extra delay of incoming messages
 
 	procs    []*proc
 	gateways []*gateway
@@ -48,6 +49,7 @@ type host struct {
 	forks    int     // child processes that have inherited the start lock and are not yet instances
 
 	claims map[string]storedClaim // on disk, by guest
+	images map[string]*image      // on disk, by guest
 	raft   raft                   // on disk
 	saved  agent.Timing           // on disk: the timing of the last saved configuration
 }

@@ -19,7 +19,6 @@ func (w *World) testsIfLost() bool { return w.Script == nil && w.Seed%3 == 0 }
 func (c *checker) testIfLost() {
 	w := c.w
 	w.varySite()
-	w.after(2*time.Second, w.varyReplicas)
 	w.after(4*time.Second, func() {
 		switch h := pick(w, w.hosts); w.rng.IntN(5) {
 		case 0:
@@ -34,7 +33,7 @@ func (c *checker) testIfLost() {
 var engineer = replicated.Requester{Name: "engineer", Role: "ENGINEER"}
 
 // varySite changes the simulated site at random: the servers get little memory, and the guests get random failover
-// policies and local disks.
+// policies.
 func (w *World) varySite() {
 	state := w.log.state()
 	c := w.settings(state.Config.Revision, w.Timing)
@@ -45,27 +44,11 @@ func (w *World) varySite() {
 	for _, name := range guests(state) {
 		g := state.Guests[name]
 		g.Failover = pick(w, []replicated.Failover{"", "", replicated.Auto, replicated.Fenced, replicated.Pinned})
-		g.LocalDisk = w.chance(0.4)
-		c.Define = append(c.Define, replicated.DefineGuest{GuestSpec: g.GuestSpec, Definition: g.Definition})
+		d := w.definition(name)
+		d.GuestSpec, d.Definition = g.GuestSpec, g.Definition
+		c.Define = append(c.Define, d)
 	}
 	w.submit(replicated.Command{By: engineer, SetConfig: c})
-}
-
-// varyReplicas makes the hosts report replicas of some local disks, most of them in sync.
-func (w *World) varyReplicas() {
-	for _, name := range guests(w.log.state()) {
-		to := pick(w, w.hosts).name
-		for i, inSync := range []bool{false, w.chance(0.8)} {
-			w.after(time.Duration(i)*time.Second, func() {
-				g := w.log.state().Guests[name]
-				w.submit(replicated.Command{
-					By: replicated.Requester{Name: g.Owner, Role: replicated.RoleHost},
-					ReportReplica: &replicated.ReportReplica{Host: g.Owner, Guest: name, To: to, InSync: inSync,
-						Epoch: g.Epoch, PrevIndex: g.Replica.Index},
-				})
-			})
-		}
-	}
 }
 
 // askAndCut asks the leader to predict the effect of losing a random host. It then cuts that host's power, and

@@ -48,7 +48,10 @@ func registration(h *host) replicated.HostSpec {
 
 // spec returns the current configuration of a guest.
 func (w *World) spec(name string) replicated.GuestSpec {
+	disk, local := w.disks[name]
 	return replicated.GuestSpec{
+		LocalDisk: local,
+		Replicate: disk.replicate,
 		Name:      name,
 		MemoryMiB: 1024,
 		Group:     groups[name],
@@ -226,6 +229,7 @@ func (w *World) heal() {
 	for _, h := range w.hosts {
 		h.edge, h.messageDelay, h.dog.broken, h.dog.stubborn, h.health = min(h.edge, w.now), 0, false, false, well
 		h.busDownUntil, h.readOnly = min(h.busDownUntil, w.now), min(h.readOnly, w.now)
+		h.replicasFailUntil = 0
 		for _, p := range h.procs {
 			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, 0, w.now
 		}
@@ -269,6 +273,7 @@ func asRestored(s replicated.State) bool {
 // restore repeats the commands that bring all hosts and guests back into service until they are applied.
 func (w *World) restore() {
 	state, again := w.log.state(), len(w.log.state().Guests) == 0 || w.confirmOff()
+	again = w.restoreDisks() || again
 	by := replicated.Requester{Name: "engineer", Role: "ENGINEER"}
 	for _, h := range w.hosts {
 		if s := state.Hosts[h.name]; s.Service != replicated.InService {
@@ -311,9 +316,13 @@ func (w *World) define(guest string, s replicated.State) *replicated.SetConfig {
 
 // definition returns a definition of the guest that differs from all earlier ones.
 func (w *World) definition(guest string) replicated.DefineGuest {
-	return replicated.DefineGuest{
+	d := replicated.DefineGuest{
 		GuestSpec:   w.spec(guest),
 		Definition:  fmt.Sprintf("%s as of %v", guest, w.now),
 		WantRunning: true,
 	}
+	if d.LocalDisk {
+		d.Disks, d.DiskHost = []string{diskPath(guest)}, w.disks[guest].firstHost
+	}
+	return d
 }

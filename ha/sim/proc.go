@@ -37,6 +37,8 @@ type proc struct {
 	doomed    bool          // a daemon has decided to kill the process because of a fault
 	lastSign  time.Duration // when the guest was last seen working
 	loaded    bool          // the process has all of the guest's memory
+	shutDown  bool          // the guest has shut down gracefully
+	mirror    mirror
 }
 
 func (h *host) find(guest string, epoch uint64) *proc {
@@ -131,6 +133,7 @@ func (d *daemon) shutDown(a agent.ShutDownGuest, end func()) {
 func (p *proc) shutsDown() {
 	if p.status == agent.Running && !p.stuck {
 		p.h.w.Stats.ShutDowns++
+		p.shutDown = true
 		p.h.remove(p)
 	}
 }

@@ -41,7 +41,8 @@ func describe(c replicated.Command) string {
 		c.DestinationReady, c.FinishMove, c.MoveInDoubt, c.ReportStopped, c.HostGone,
 		c.AcceptPolicy, c.AdoptInstance, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause,
 		c.ReportHealth, c.ReportFault, c.AddHost, c.RemoveHost,
-		c.HoldDrill, c.TakeDrill, c.EndDrill} {
+		c.HoldDrill, c.TakeDrill, c.EndDrill,
+		c.ReportReplica, c.ConfirmDisks, c.ReportDiskFault, c.UseReplica, c.AdoptDisks} {
 		if text := fmt.Sprintf("%+v", part); text != "<nil>" {
 			return strings.TrimPrefix(fmt.Sprintf("%T", part), "*replicated.") + strings.TrimPrefix(text,
 				"&") + " by " + c.By.Name

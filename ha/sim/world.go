@@ -21,6 +21,8 @@ type Options struct {
 	TimingChanges bool
 	// Fences is true if the site has fence devices.
 	Fences bool
+	// Disks gives guests local disks, most of them with a replica.
+	Disks bool
 	// Break selects a rule to break on purpose, to show that the checkers detect it.
 	Break Breakage
 	// Script, if not nil, replaces the seed's random faults and operator requests.
@@ -31,7 +33,7 @@ type Options struct {
 
 // ForSeed returns the standard options for a seed. All other random choices of the run also derive from the seed.
 func ForSeed(seed uint64) Options {
-	o := Options{Seed: seed, Fences: seed%4 == 0}
+	o := Options{Seed: seed, Fences: seed%4 == 0, Disks: seed%11 >= 2 && seed%11 <= 4}
 	if o.TimingChanges = seed%7 == 0; o.TimingChanges {
 		o.Faults = 100 * time.Second // a shortened lease timing needs up to 30 s to take full effect
 	}
@@ -87,6 +89,7 @@ type World struct {
 	replaced         *host // the host that a spare has impersonated, if any
 	// isolated is the configured failover policy of each guest.
 	isolated map[string]replicated.Failover
+	disks    map[string]diskChoice // by guest; only for guests with a local disk
 	// probability of a fault at a critical moment, such as a step of a move, before that moment's weight is applied
 	eager  float64
 	pace   float64 // scales the intervals between random faults
@@ -116,6 +119,7 @@ func New(o Options) *World {
 	w.check.init(w)
 	for i := range 3 {
 		h := &host{w: w, name: string(rune('a' + i)), role: replicated.Server, claims: map[string]storedClaim{}}
+		h.images = map[string]*image{}
 		if i >= w.Servers {
 			h.name, h.role = "w", replicated.Witness
 		}
@@ -133,6 +137,7 @@ func New(o Options) *World {
 				[]replicated.Failover{"", replicated.Auto, replicated.Auto, replicated.Fenced, replicated.Pinned})
 		}
 	}
+	w.chooseDisks()
 	w.chooseFaults()
 	for _, h := range w.hosts {
 		w.after(w.between(0, time.Second), h.powerOn)

@@ -65,6 +65,7 @@ func (v *Runner) memberCommand(
 	name string, e api.Endpoint[api.MemberRequest, api.Accepted], short, long string,
 ) *cobra.Command {
 	var o RequestFlags
+	discard := false
 	c := &cobra.Command{
 		Use:               name + " HOST",
 		Short:             short,
@@ -75,7 +76,7 @@ func (v *Runner) memberCommand(
 			if err := v.RequireArgs(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
-			r := api.MemberRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
+			r := api.MemberRequest{Host: args[0], Reason: o.Reason, DiscardDisks: discard, DryRun: o.DryRun}
 			return v.Send(c.Context(), "host", o,
 				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
 					a, err := e.Call(ctx, b, r)
@@ -84,5 +85,9 @@ func (v *Runner) memberCommand(
 		},
 	}
 	o.Add(c, false)
+	if name != "add" {
+		c.Flags().BoolVar(&discard, "discard-disks", false,
+			"continue even if the host has the only current copy of a guest's local disks (role ENGINEER)")
+	}
 	return c
 }

@@ -86,8 +86,8 @@ func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberReq
 		if err := b.Raft.MayLeave(r.Host); err != nil { // the leader repeats this check
 			return "", &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
 		}
-		c.RemoveHost, text = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason}, "host "+r.Host+
-			" has no vote and gets no lease until you run `bumpless host add "+r.Host+"`"
+		c.RemoveHost = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason, DiscardDisks: r.DiscardDisks}
+		text = "host " + r.Host + " has no vote and gets no lease until you run `bumpless host add " + r.Host + "`"
 		return text, nil
 	})
 }
@@ -97,7 +97,8 @@ func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRe
 		if err := b.switchedOff(ctx, r.Host); err != nil {
 			return "", err
 		}
-		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason}
+		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason,
+			DiscardDisks: r.DiscardDisks}
 		text = "the old machine of host " + r.Host +
 			" is retired: give the new one its own certificate, run `bumpless setup` there with the output of " +
 			"`bumpless config show`, and start its daemon"

@@ -74,7 +74,7 @@ func (l *log) stops(fault *DiskFault) *log {
 	return l
 }
 
-func TestImagesAreJudgedByIDAndGeneration(t *testing.T) {
+func TestImagesAreIdentifiedByIDAndGeneration(t *testing.T) {
 	l := replicated(t)
 	if f := l.state.Guests["scada"].Disks.MayStart(diskPath, Image{Exists: true}); f != nil {
 		t.Errorf("MayStart(a new disk without a mark) = %v; want nil", f)

@@ -10,7 +10,7 @@ import (
 // diskBook holds, by guest, the newest acknowledged write that must not be lost.
 type diskBook map[string]*content
 
-// acknowledges records that p tells its guest that a write is durable.
+// acknowledges records that a write of p has completed for its guest.
 func (c *checker) acknowledges(p *proc, write *content) {
 	write.acknowledged, c.diskBook[p.guest] = true, write
 	c.w.Stats.Writes++

@@ -16,7 +16,7 @@ import (
 type content struct {
 	before       *content
 	writes       int
-	acknowledged bool // the guest was told that this write is durable
+	acknowledged bool // the write has completed for the guest
 }
 
 // has reports whether c includes the write w and all writes before it. w may be nil.
@@ -35,7 +35,7 @@ type image struct {
 	older *image
 	// damaged is true if a fault, or an unfinished copy, justifies a refusal of the image.
 	damaged bool
-	// vouched is the newest generation of this image that the cluster state has been told of.
+	// vouched is the newest generation of this image that a host has reported to the cluster.
 	vouched uint64
 }
 
@@ -139,7 +139,7 @@ func damagedImage(w *World, h *host) {
 	guest := pick(w, siteGuests)
 	i, claimed := h.image(guest), h.claims[guest].Disks
 	unmarked := func(d replicated.Disk) bool { return d.Unmarked != "" }
-	// Until a new image is confirmed, nothing tells it from another file.
+	// Until a new image is confirmed, nothing distinguishes it from another file.
 	if !i.Exists || slices.ContainsFunc(slices.Concat(w.log.state().Guests[guest].Disks.List, claimed.List), unmarked) ||
 		w.log.state().Guests[guest].Name == "" || w.log.state().Moves[guest].To == h.name {
 		return

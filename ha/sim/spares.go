@@ -34,7 +34,7 @@ func (w *World) fenced(name string) *host {
 
 // spareOn powers on a spare of the host for a while, at most once per run.
 func spareOn(w *World, h *host) {
-	if h.role != replicated.Server || h.spare || len(w.hosts) > 3 || w.Disks { // no mark tells a disk from its clone
+	if h.role != replicated.Server || h.spare || len(w.hosts) > 3 || w.Disks { // a cloned disk has valid marks
 		return
 	}
 	s := &host{

@@ -117,6 +117,7 @@ var codes = map[string]string{
 	"membership": "the cluster cannot be bootstrapped on this host, " +
 		"or this change of its members is not possible",
 	"not-allowed":    "the caller's role or host may not propose this Raft command",
+	"only-copy":      "the host has the only current copy of a guest's local disks",
 	"disk-elsewhere": "the current data of the guest's local disks is on another host",
 	"not-approved":   "the drill needs the approval of a second user (drill_approval_s)",
 	"not-redundant":  "the site is not fully redundant, so a drill could interrupt protection",

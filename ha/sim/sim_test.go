@@ -77,7 +77,7 @@ func TestScriptsAreCleanWhenNoRuleIsBroken(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for n := uint64(1); n <= 10; n++ {
 				o := ForSeed(n)
-				o.Script = script
+				o.Script, o.Disks = script, false
 				w := New(o)
 				if err := w.Run(); err != nil {
 					t.Errorf("seed %d: %v", n, err)

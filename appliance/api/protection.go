@@ -89,6 +89,8 @@ type GuestReport struct {
 	StartError string `json:"start_error,omitempty"`
 	// Booting is true if the instance is within its boot time and has not yet published all its streams.
 	Booting bool `json:"booting,omitempty"`
+	// BootedMs is how long ago the instance finished booting, in milliseconds. It is 0 if that was not recently.
+	BootedMs int64 `json:"booted_ms,omitempty"`
 	// Heartbeat is set if the instance's heartbeat is not on time.
 	Heartbeat *StreamFault `json:"heartbeat,omitempty"`
 }

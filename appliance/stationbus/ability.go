@@ -135,7 +135,13 @@ func (e Evidence) running(def config.Guest, host string, instance api.GuestRepor
 	}
 	a := Ability{Condition: api.ConditionAble}
 	if def.Publishes() {
-		a = e.onBus(sender, blackout, func(r Report) api.StreamsReport { return r.Guests[def.Name].Streams })
+		a = e.onBus(sender, blackout, func(name string, r Report) api.StreamsReport {
+			sinceBoot := e.Reports[host].Age + time.Duration(instance.BootedMs)*time.Millisecond
+			if instance.BootedMs > 0 && name != host && r.Age+holdOff > sinceBoot {
+				return api.StreamsReport{} // the report describes the silence during the boot
+			}
+			return r.Guests[def.Name].Streams
+		})
 	} else if unproved != "" {
 		a.Condition = api.ConditionUnknown
 	}
@@ -176,14 +182,14 @@ func (e Evidence) ExternalPartner(guest string) (a Ability, ok bool) {
 	if !slices.ContainsFunc(e.definition(guest).Streams, func(s config.Stream) bool { return s.OfPartner }) {
 		return Ability{}, false
 	}
-	return e.onBus("", 0, func(r Report) api.StreamsReport { return r.Guests[guest].Partner }), true
+	return e.onBus("", 0, func(_ string, r Report) api.StreamsReport { return r.Guests[guest].Partner }), true
 }
 
 // onBus combines what the servers report about one publisher's streams. sender is the server through whose port the
 // frames leave, or "". blackout is how long the publisher may be interrupted. A fault that any server sees counts, with
 // one exception. A server that receives nothing at all cannot know whether the publisher or its own port has failed, so
 // the report of another server that does receive the station bus is used instead.
-func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) api.StreamsReport) Ability {
+func (e Evidence) onBus(sender string, blackout time.Duration, of func(string, Report) api.StreamsReport) Ability {
 	result := Ability{
 		Condition: api.ConditionUnknown,
 		Reason:    "none of the servers on the station bus is responding",
@@ -194,7 +200,7 @@ func (e Evidence) onBus(sender string, blackout time.Duration, of func(Report) a
 	var doubt, quietFault string
 	for _, host := range e.servers(sender) {
 		r := e.Reports[host]
-		streams := of(r)
+		streams := of(host, r)
 		if streams.Count == 0 || r.CutOff != "" {
 			continue
 		}

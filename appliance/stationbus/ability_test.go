@@ -307,3 +307,26 @@ func TestAlarmSpeaksOfTripsOnlyForAProtection(t *testing.T) {
 		}
 	}
 }
+
+func TestAReportFromBeforeTheEndOfABootDoesNotMakeAGuestSilent(t *testing.T) {
+	for _, c := range []struct {
+		bootedMs int64
+		age      time.Duration // of the other server's report
+		want     api.Condition
+	}{
+		{100, 0, api.ConditionAble},
+		{600, 500 * time.Millisecond, api.ConditionAble},
+		{900, 500 * time.Millisecond, api.ConditionSilent},
+		{0, 500 * time.Millisecond, api.ConditionSilent},
+	} {
+		b := newBay()
+		b.miss("a", "main2", 20_000)
+		b.report("b", func(r *api.GuestReport) { r.BootedMs = c.bootedMs })
+		r := b.Reports["a"]
+		r.Age = c.age
+		b.Reports["a"] = r
+		if got := b.Ability("main2").Condition; got != c.want {
+			t.Errorf("booted %d ms ago, report %v old: Ability() = %s; want %s", c.bootedMs, c.age, got, c.want)
+		}
+	}
+}

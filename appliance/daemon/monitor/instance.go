@@ -22,6 +22,7 @@ type instance struct {
 	// passed.
 	booting  bool
 	bootedAt time.Duration
+	readyAt  time.Duration // when the guest ended its boot with all signs of life; 0 if it has not
 	// adopted is true if the guest began to boot before this daemon started, so the daemon may have missed the end of
 	// the boot.
 	adopted bool
@@ -97,6 +98,15 @@ func (in *instance) status(c agent.Observed, now time.Duration) agent.Status {
 // isBooting reports whether the guest is shown as starting.
 func (in *instance) isBooting() bool { return in.booting && (!in.adopted || in.silentAt > 0) }
 
+// bootedMs returns api.GuestReport.BootedMs.
+func (in *instance) bootedMs(now time.Duration) int64 {
+	const recently = 10 * time.Second // longer than a report of another server is used
+	if in.readyAt == 0 || now-in.readyAt > recently {
+		return 0
+	}
+	return max(1, (now - in.readyAt).Milliseconds())
+}
+
 // update processes the guest's signs of life (frames and heartbeat) at time now. If they have stopped, it returns an
 // observation that reports this to the agent.
 func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time.Duration) *agent.SilenceObserved {
@@ -112,6 +122,9 @@ func (in *instance) update(c agent.Observed, def config.Guest, s signs, now time
 	if (def.HeartbeatMs == 0 || s.beat != nil) && !slices.ContainsFunc(all, func(r deadline.Result) bool {
 		return r.Frames == 0 || r.Overdue || r.Silence >= now-in.watchedAt
 	}) {
+		if in.booting {
+			in.readyAt = now
+		}
 		in.booting, in.alive = false, true
 	}
 	in.booting = in.booting && now-in.bootedAt < def.BootTimeout()

@@ -108,6 +108,7 @@ func (s *Supervisor) report() *api.GuestsReport {
 		def, _ := site.Guest(c.Guest)
 		in := s.instanceOf(c, def)
 		entry.Epoch, entry.Status, entry.Booting = c.Epoch, in.status(c, clock.Now()), in.isBooting()
+		entry.BootedMs = in.bootedMs(clock.Now())
 		if beat, ok := s.Heartbeats.Of(c.Guest); ok {
 			if beat.State == deadline.Unknown && beat.Frames == 0 {
 				beat.For = beat.Silence // the instance has just arrived, or this daemon has just started

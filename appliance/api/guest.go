@@ -22,7 +22,7 @@ var (
 	})
 	RemoveGuest = endpoint[GuestActionRequest, Accepted](Route{
 		Name: "guest/remove", Effect: EffectConfigure, Roles: operators,
-		Summary: "remove a stopped guest from the site; its disks are kept",
+		Summary: "remove a stopped guest from the site; its disks are kept until `disk delete`",
 	})
 	UseReplica = endpoint[GuestActionRequest, Accepted](Route{
 		Name: "guest/use-replica", Effect: EffectConfigure, Roles: engineers,
@@ -195,8 +195,8 @@ type GuestCheck struct {
 	// from the definition. A new guest cannot use either kind.
 	DisksInUse       []string `json:"disks_in_use,omitempty"`
 	DisksWrongFormat []string `json:"disks_wrong_format,omitempty"`
-	// SharedDevices maps the path of each shared disk that is a block device on the host to its identity.
-	SharedDevices map[string]BlockDevice `json:"shared_devices,omitempty"`
+	// Images describes the files that the host has at the paths of the guest's local disks.
+	Images []LocalImage `json:"images,omitempty"`
 }
 
 // BlockDevice identifies a block device, so that two hosts can check that a path refers to the same disk. A field is ""

@@ -51,7 +51,7 @@ type ImageRequest struct {
 	Definition string `json:"definition,omitempty"`
 	// To restricts CopyImage to one server.
 	To string `json:"to,omitempty"`
-	// Replace lets CreateDisks rename an existing disk in the site's disk directory to PATH.old.
+	// Replace lets CreateDisks set aside an existing disk in the site's disk directory.
 	Replace bool `json:"replace,omitempty"`
 	Local   bool `json:"local,omitempty"` // act only on the called host
 	DryRun  bool `json:"dry_run,omitempty"`
@@ -65,4 +65,6 @@ type ImageLine struct {
 	Bytes int64  `json:"bytes,omitempty"` // bytes processed so far
 	Total int64  `json:"total,omitempty"`
 	Final bool   `json:"final,omitempty"`
+	// Text is the result of AdoptDisks, in the last line.
+	Text string `json:"text,omitempty"`
 }

@@ -23,6 +23,8 @@ type Disk struct {
 	// With local, each server has its own image, and a move transfers the content within move.timeout_s. Unless
 	// replicate is set, the guest cannot fail over, because its data exists only on the failed server.
 	//
+	// The servers test the kind of a shared or local disk with a probe, and must be able to write to its directory.
+	//
 	// With read-only, the guest cannot write to the disk. With cd, the file is a disc in a CD drive. Both kinds must
 	// have the same content on every server, and any number of guests may use them.
 	Kind string `yaml:"kind"`

@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/firmwarestate"
@@ -197,15 +198,15 @@ func (d *Daemon) buildGuests() {
 		Saved:    func(ctx context.Context) { d.instances.Observe(ctx) },
 	})
 	d.instances = instances.New(instances.Deps{
-		Log:          d.log,
-		Loop:         d.loop,
-		Config:       d.config.Live,
-		Self:         d.self.Name,
-		Hypervisor:   d.hypervisor,
-		MayStart:     d.watchdog.MayStart,
-		ReleaseDisks: d.partner.Release,
-		Firmware:     d.firmware,
-		Peer:         d.cluster.Peer,
+		Log:        d.log,
+		Loop:       d.loop,
+		Config:     d.config.Live,
+		Self:       d.self.Name,
+		Hypervisor: d.hypervisor,
+		MayStart:   d.watchdog.MayStart,
+		OpenDisks:  d.disks.Open,
+		Firmware:   d.firmware,
+		Peer:       d.cluster.Peer,
 		ResumeLatencyMs: func(guest string) int {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
 		},
@@ -263,6 +264,18 @@ func (d *Daemon) buildDisks() {
 		Propose:    d.propose,
 		Alarms:     d.alarms,
 	})
+	d.disks = disks.New(disks.Deps{
+		Log:        d.log,
+		Self:       d.self.Name,
+		Config:     d.config.Live,
+		Loop:       d.loop,
+		Cluster:    d.cluster,
+		Hypervisor: d.hypervisor,
+		Alarms:     d.alarms,
+		Images:     d.images,
+		Release:    d.partner.Release,
+		Propose:    d.propose,
+	})
 	d.snapshots = snapshots.New(snapshots.Deps{
 		Log:          d.log,
 		Self:         d.self.Name,
@@ -288,6 +301,7 @@ func (d *Daemon) buildControl() {
 		Binary:        d.binary,
 		Cluster:       d.cluster,
 		Instances:     d.instances,
+		Disks:         d.disks,
 		Moves:         d.moves,
 		Firmware:      d.firmware,
 		Power:         d.fences,

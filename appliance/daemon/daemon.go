@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/firmwarestate"
@@ -59,6 +60,7 @@ type Daemon struct {
 	replicas   *replication.Keeper  // replicates the disks of this host's guests
 	partner    *replication.Partner // holds the replicas of other hosts' guests
 	images     *diskimage.Service
+	disks      *disks.Service
 
 	streams    *stationbus.Monitor
 	presence   *stationbus.Presence

@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/service"
@@ -90,6 +91,11 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "network-cards", Run: infallible(d.instances.PlugInRegularly)},
 		{Name: "firmware-state", Run: d.firmware.Run},
 		{Name: "reservations", Run: d.instances.Reserve},
+		{Name: "disks", Run: infallible(d.disks.Run)},
+		{
+			Name: "set-aside",
+			Run:  d.poll(disks.SetAside{Service: d.disks}, alarm.Schedule{Interval: time.Second, Timeout: time.Minute}),
+		},
 		{Name: "replication", Run: d.replicas.Run},
 		{Name: "guest-agents", Run: d.snapshots.Run},
 		{Name: "bridges", Run: bridges.Keep},

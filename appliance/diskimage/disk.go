@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/diskmark"
 	"bumpless/appliance/vm/importer"
 )
 
@@ -40,7 +41,7 @@ func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequ
 		case len(disks) == 0:
 		case host == s.Self:
 			for _, d := range disks {
-				if err := s.makeDisk(ctx, d, r, progress); err != nil {
+				if err := s.makeDisk(ctx, g.Name, d, r, progress); err != nil {
 					return err
 				}
 			}
@@ -76,17 +77,16 @@ func (s *Service) isCopyOf(ctx context.Context, d config.Disk, i api.Image) bool
 	return imageTool(ctx, [][]string{{"compare", "-q", "-f", i.Format, "-F", d.Format, s.Path(i), d.Path}}) == nil
 }
 
-// makeDisk creates a disk as a full copy of its image. The disk has no backing file, so a move transfers all its data.
-func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageRequest,
+// makeDisk creates a disk of a new guest from its image.
+func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r api.ImageRequest,
 	progress func(api.ImageLine)) error {
 	i, err := s.Get(d.Image)
 	if err != nil {
 		return err
 	}
-	if format, err := importer.ImageFormat(s.Path(i)); err != nil || format != i.Format {
-		return refuse("malformed", "image %s is %s, but is declared as %s: %v", i.Name, format, i.Format, err)
+	if err := s.checkSource(i); err != nil {
+		return err
 	}
-	setAside := false
 	switch {
 	case !exists(d.Path):
 	case !s.isLeftover(d.Path):
@@ -94,25 +94,53 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageReques
 			"disk %s already exists on host %s: remove it, or leave `image` out to use the existing disk", d.Path,
 			s.Self)
 	case s.isCopyOf(ctx, d, i):
-		return nil
+		if r.DryRun {
+			return nil
+		}
+		return s.imageOf(d, 0).Unmark()
 	case !r.Replace:
 		return refuse("already-exists", "disk %s on host %s has the data of a removed guest: "+
-			"pass --replace-disks to rename it to %s, or give the new guest another name",
-			d.Path, s.Self, filepath.Base(oldName(d.Path)))
-	default:
-		setAside = true
+			"pass --replace-disks to set it aside, or give the new guest another name", d.Path, s.Self)
 	}
-	if err := vm.Fits(vm.Disk{Path: d.Path, SizeMiB: max(d.SizeMiB, int(i.Bytes>>20))}); err != nil {
+	return s.Recreate(ctx, d, guest, "a new guest's disk has replaced it", r.DryRun, progress)
+}
+
+// checkSource returns a refusal unless qemu-img may read the image in its declared format.
+func (s *Service) checkSource(i api.Image) error {
+	if format, err := importer.ImageFormat(s.Path(i)); err != nil || format != i.Format {
+		return refuse("malformed", "image %s is %s, but is declared as %s: %v", i.Name, format, i.Format, err)
+	}
+	return nil
+}
+
+func (s *Service) imageOf(d config.Disk, sizeMiB int) diskmark.Image {
+	return diskmark.In(s.Config.Current().StateDir).Image(vm.Disk{Path: d.Path, Format: d.Format, SizeMiB: sizeMiB})
+}
+
+// Recreate creates the disk d as a full copy of d.Image, without a backing file. It sets aside any file at d.Path; see
+// diskmark.Image.SetAside for guest and reason.
+func (s *Service) Recreate(
+	ctx context.Context, d config.Disk, guest, reason string, dryRun bool, progress func(api.ImageLine),
+) error {
+	i, err := s.Get(d.Image)
+	if err != nil {
+		return err
+	}
+	if err := s.checkSource(i); err != nil {
+		return err
+	}
+	image := s.imageOf(d, max(d.SizeMiB, int(i.Bytes>>20)))
+	if err := image.Fits(); err != nil {
 		return refuse("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
 	}
 	line := api.ImageLine{Host: s.Self, Phase: "make", Total: i.Bytes}
-	if progress(line); r.DryRun {
+	if progress(line); dryRun {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(d.Path), 0o700); err != nil {
+	fresh, err := image.Scratch()
+	if err != nil {
 		return fmt.Errorf("create disk %s: %w", d.Path, err)
 	}
-	fresh := d.Path + ".new"
 	// Without -t, qemu-img does not flush the disk.
 	steps := [][]string{{"convert", "-t", "writeback", "-f", i.Format, "-O", d.Format, s.Path(i), fresh}}
 	if d.SizeMiB > 0 {
@@ -133,27 +161,13 @@ func (s *Service) makeDisk(ctx context.Context, d config.Disk, r api.ImageReques
 		ticker.Stop()
 		break
 	}
-	if err == nil && setAside {
-		err = os.Rename(d.Path, oldName(d.Path))
-	}
 	if err == nil {
-		err = os.Rename(fresh, d.Path)
+		err = image.Replace(fresh, guest, reason)
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("create disk %s from image %s: %w", d.Path, i.Name, err), os.RemoveAll(fresh))
 	}
 	return nil
-}
-
-// oldName returns the first of PATH.old, PATH.old2, PATH.old3 and so on that no file has.
-func oldName(path string) string {
-	name := path + ".old"
-	for n := 2; ; n++ {
-		if _, err := os.Lstat(name); err != nil { // the rename reports any error other than a missing file
-			return name
-		}
-		name = fmt.Sprintf("%s.old%d", path, n)
-	}
 }
 
 func imageTool(ctx context.Context, steps [][]string) error {

@@ -27,7 +27,7 @@ func newDiskService(t *testing.T, guests func(disk string) []config.Guest) (*Ser
 
 func replace(t *testing.T, s *Service, path string) error {
 	d := config.Disk{Path: path, Format: "raw", Image: "new"}
-	return s.makeDisk(t.Context(), d, api.ImageRequest{Replace: true}, func(api.ImageLine) {})
+	return s.makeDisk(t.Context(), "main1", d, api.ImageRequest{Replace: true}, func(api.ImageLine) {})
 }
 
 func TestReplaceKeepsEveryOldDisk(t *testing.T) {
@@ -36,11 +36,30 @@ func TestReplaceKeepsEveryOldDisk(t *testing.T) {
 		must(t, os.WriteFile(disk, []byte(content), 0o600))
 		must(t, replace(t, s, disk))
 	}
-	for suffix, want := range map[string]string{".old": "first", ".old2": "second"} {
-		if got, err := os.ReadFile(disk + suffix); string(got) != want {
-			t.Errorf("PATH%s = %q, %v; want %q", suffix, got, err, want)
+	aside := s.imageOf(config.Disk{Path: disk}, 0).SetAsideFiles()
+	if len(aside) != 2 {
+		t.Fatalf("SetAsideFiles() = %q; want two files", aside)
+	}
+	for n, want := range []string{"first", "second"} {
+		if got, err := os.ReadFile(aside[n]); string(got) != want {
+			t.Errorf("%s has %q, %v; want %q", aside[n], got, err, want)
 		}
 	}
+}
+
+func TestOnlyTheOwnerCanReadADiskOrAnImage(t *testing.T) {
+	s, disk := newDiskService(t, func(string) []config.Guest { return nil })
+	must(t, os.WriteFile(disk, []byte("old"), 0o644))
+	for _, format := range []string{"raw", "qcow2"} {
+		d := config.Disk{Path: disk, Format: format, Image: "new", SizeMiB: 1}
+		must(t, s.makeDisk(t.Context(), "main1", d, api.ImageRequest{Replace: true}, func(api.ImageLine) {}))
+	}
+	must(t, filepath.Walk(s.Config.Current().StateDir, func(path string, info os.FileInfo, err error) error {
+		if err == nil && !info.IsDir() && info.Mode() != 0o600 {
+			t.Errorf("%s has mode %v; want 0600", path, info.Mode())
+		}
+		return err
+	}))
 }
 
 func TestReplaceSparesTheDiskOfAGuest(t *testing.T) {

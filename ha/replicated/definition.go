@@ -29,6 +29,7 @@ type DefineGuest struct {
 	// Disks lists the paths of the local disks in Definition, at most MaxDisks.
 	Disks []string `json:"disks,omitempty"`
 	// NewImages is true if the images of a new guest do not continue those of a removed guest. See RemovedDisks.
+	// The images on DiskHost are then accepted whatever their marks.
 	NewImages bool `json:"new_images,omitempty"`
 	// Firmware is the first firmware state of a guest that was imported or cloned. It applies only to a new guest.
 	Firmware SealedFirmware `json:"firmware,omitzero"`
@@ -77,7 +78,7 @@ func (s *State) defineGuest(c DefineGuest, by Requester) *Refusal {
 	}
 	g.Running, g.RunningMiB = former.Running, former.RunningMiB
 	g.RunningDevice, g.RunningLocalDisk = former.RunningDevice, former.RunningLocalDisk
-	s.defineDisks(&g, c.Disks)
+	s.defineDisks(&g, c)
 	g.forgetDetachedDisks()
 	s.Guests[c.Name] = g
 	what := fmt.Sprintf("guest %s defined, budget %d ms", c.Name, c.BudgetMs)

@@ -371,14 +371,18 @@ func (s *State) recallDisks(g *Guest, c DefineGuest) {
 	}
 }
 
-// defineDisks gives each of the paths a disk ID, unless it has one.
-func (s *State) defineDisks(g *Guest, paths []string) {
+// defineDisks gives each of the paths in c a disk ID, unless it has one.
+func (s *State) defineDisks(g *Guest, c DefineGuest) {
+	paths, origin := c.Disks, NewDisk
+	if c.NewImages && c.DiskHost != "" && c.DiskHost == g.DiskHost {
+		origin = AdoptedDisk // the images may have the marks of another guest
+	}
 	g.Disks.update(func(d *Disk) { d.Detached = !slices.Contains(paths, d.Path) })
 	g.Disks.drop(func(d Disk) bool { return d.Detached && d.Unmarked == NewDisk && len(g.Disks.List) > MaxDisks })
 	for i, path := range paths {
 		if _, known := g.Disks.Find(path); !known {
 			id := fmt.Sprintf("%.16s-%d-%s-%d", s.Site.ID, s.Index, g.Name, i)
-			g.Disks.List = append(g.Disks.List, Disk{Path: path, ID: id, Unmarked: NewDisk})
+			g.Disks.List = append(g.Disks.List, Disk{Path: path, ID: id, Unmarked: origin})
 		}
 	}
 	g.Disks.Faults = nil

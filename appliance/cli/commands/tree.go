@@ -40,7 +40,7 @@ func (v *Runner) commands() []*cobra.Command {
 		Alarms.Of(v.alarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand()),
 		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.confirmOffCommand()),
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
-			v.consoleCommand(), v.guestCommand(), v.imageCommand()),
+			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.latencyCommand()),
 		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand()),
 	)

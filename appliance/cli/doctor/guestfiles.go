@@ -193,9 +193,9 @@ func evaluateImage(i image) []Finding {
 		return []Finding{{
 			Severity: Warning,
 			Summary:  name + " does not exist",
-			Impact:   "a move creates the disk, but a first start does not",
-			Remedy: "create it on the host where the guest starts first: `qemu-img create -f " + i.disk.Format +
-				fmt.Sprintf(" %s %dM`", i.disk.Path, i.disk.SizeMiB),
+			Impact:   "the guest starts on this host only after its disk was moved or replicated here",
+			Remedy: fmt.Sprintf("run `bumpless disk list %s`; if no server has the disk, upload the guest's image, "+
+				"and run `bumpless disk adopt %[1]s HOST --image IMAGE`", i.guest),
 		}}
 	case local && !i.here && i.room != nil:
 		return []Finding{{

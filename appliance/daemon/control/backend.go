@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
@@ -32,6 +33,7 @@ type Deps struct {
 
 	Cluster   *cluster.Member
 	Instances *instances.Host
+	Disks     *disks.Service
 	Moves     *moves.Host
 	Firmware  *firmwarestate.Keeper
 	Power     *fencing.Fences

@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/vm/firmware"
@@ -152,7 +153,41 @@ func (b *Backend) admitGuest(
 	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {
 		ask.Site = string(next.YAML())
 	}
-	return b.checkServers(ctx, state, g, define, ask, e.choosesDisks)
+	plan, checks, err := b.checkServers(ctx, state, g, ask, define.WantRunning)
+	if err != nil {
+		return plan, err
+	}
+	var mark []string // the disks that the guest has not used yet
+	for _, d := range g.Disks {
+		if !e.dryRun && !slices.ContainsFunc(was.Disks, func(old config.Disk) bool { return old.Path == d.Path }) {
+			mark = append(mark, d.Path)
+		}
+	}
+	servers := slices.Sorted(maps.Keys(checks))
+	if err := b.Disks.Probe(ctx, g, servers, mark); err != nil || !define.LocalDisk {
+		return plan, err
+	}
+	if ask.New {
+		switch err := chooseImages(state, g, define, checks, e.choosesDisks); {
+		case err != nil:
+			return plan, err
+		case define.DiskHost != "":
+			plan = append(plan, "the guest will start on "+define.DiskHost+", which has its disks")
+		case known:
+		case ask.DisksPending && g.HasImages():
+			plan = append(plan, "its disks will be created from their images first")
+		default:
+			return plan, refuse(replicated.DiskElsewhere,
+				"no server has the images of guest %s's local disks: copy them to one", g.Name)
+		}
+	}
+	holder := cmp.Or(state.Guests[g.Name].DiskHost, define.DiskHost)
+	for _, host := range servers {
+		if holder != "" && host != holder {
+			plan = append(plan, inTheWay(checks[host])...)
+		}
+	}
+	return plan, nil
 }
 
 // definitionMessage returns the message that describes the effect of a new guest definition.
@@ -169,18 +204,16 @@ func definitionMessage(s replicated.State, next config.Site, r api.GuestRequest,
 	return fmt.Sprintf("guest %s is part of the site: `bumpless start %s` starts it", g.Name, g.Name)
 }
 
-// checkServers asks each server whether it can run the guest, and fails if none can. It places a new guest with local
-// disks on the host that has the disk files. In a dry run, disks still to be created from an image may be missing.
+// checkServers asks each server whether it can run the guest, and fails if none can. It returns notes for the user, and
+// the answers of the servers that can, by host. starts is true if the guest is about to start.
 func (b *Backend) checkServers(
-	ctx context.Context, state replicated.State, g config.Guest, define *replicated.DefineGuest,
-	ask api.CheckGuestRequest, choosesDisks bool,
-) (plan []string, err error) {
-	var able, withDisks, written []string
-	devices := map[string]api.GuestCheck{} // by host
+	ctx context.Context, state replicated.State, g config.Guest, ask api.CheckGuestRequest, starts bool,
+) (plan []string, able map[string]api.GuestCheck, err error) {
+	able = map[string]api.GuestCheck{}
 	for _, host := range b.Config.Current().Servers() {
 		check, err := b.checkGuest(ctx, host, ask)
-		if unfit := unfitDisks(host, g.Name, check, define.WantRunning); unfit != nil {
-			return plan, unfit
+		if unfit := unfitDisks(host, g.Name, check, starts); unfit != nil {
+			return plan, nil, unfit
 		}
 		switch {
 		case err != nil:
@@ -190,18 +223,7 @@ func (b *Backend) checkServers(
 			plan = append(plan, fmt.Sprintf("%s cannot run it: %s", host, strings.Join(check.Missing, "; ")))
 			continue
 		}
-		if other := otherDisks(devices, check); other != "" {
-			return plan, refuse("missing-prerequisite",
-				"%s on %s: a shared disk must be the same device on every server", other, host)
-		}
-		devices[host] = check
-		able = append(able, host)
-		if check.HasDisks {
-			withDisks = append(withDisks, host)
-			written = append(written,
-				fmt.Sprintf("%s (last modified %s)", host,
-					time.UnixMilli(check.DisksModifiedMs).Format("2006-01-02 15:04:05 MST")))
-		}
+		able[host] = check
 		if lacks := lacksMemory(state, host, g.Name, g.MemoryMiB); lacks != "" {
 			plan = append(plan, lacks+": the guest cannot start or move there until enough memory is free")
 		} else {
@@ -212,64 +234,10 @@ func (b *Backend) checkServers(
 		}
 	}
 	if len(able) == 0 {
-		return plan, refuse("missing-prerequisite", "no server can run guest %s: %s", g.Name, strings.Join(plan, "; "))
+		return plan, nil, refuse("missing-prerequisite", "no server can run guest %s: %s", g.Name,
+			strings.Join(plan, "; "))
 	}
-	if !define.LocalDisk || !ask.New {
-		return plan, nil
-	}
-	_, known := state.Guests[g.Name]
-	switch newer := newerDisks(devices, g.PreferredHost); {
-	case len(withDisks) == 0 && known:
-		return plan, nil
-	case len(withDisks) == 0 && ask.DisksPending && g.HasImages():
-		return append(plan, "its disks will be created from their images first"), nil
-	case len(withDisks) == 0:
-		return plan, refuse(replicated.DiskElsewhere,
-			"no server has the images of guest %s's local disks: copy them to one", g.Name)
-	case newer != "" && !choosesDisks:
-		return plan, refuse(replicated.DiskElsewhere,
-			"%s have images of guest %s's local disks, and those of its preferred host are older: "+
-				"set preferred_host to %s, or delete the images that are outdated", strings.Join(written, " and "),
-			g.Name, newer)
-	case slices.Contains(withDisks, g.PreferredHost):
-		define.DiskHost = g.PreferredHost
-	case len(withDisks) > 1:
-		return plan, refuse(replicated.DiskElsewhere,
-			"%s have images of guest %s's local disks: pass --preferred-host HOST to choose which images to use",
-			strings.Join(written, " and "), g.Name)
-	default:
-		define.DiskHost = withDisks[0]
-	}
-	return append(plan, "the guest will start on "+define.DiskHost+", which has its disks"), nil
-}
-
-// newerDisks returns the host whose images of a guest's local disks were written last, if host has older
-// ones. Otherwise it returns "".
-func newerDisks(checks map[string]api.GuestCheck, host string) (newer string) {
-	if !checks[host].HasDisks {
-		return ""
-	}
-	newest := checks[host].DisksModifiedMs
-	for _, other := range slices.Sorted(maps.Keys(checks)) {
-		if c := checks[other]; c.HasDisks && c.DisksModifiedMs > newest {
-			newer, newest = other, c.DisksModifiedMs
-		}
-	}
-	return newer
-}
-
-// otherDisks describes a shared disk whose path refers to different devices on two hosts, or returns "". A guest with
-// such a disk would lose its writes on its first move.
-func otherDisks(devices map[string]api.GuestCheck, here api.GuestCheck) string {
-	for _, host := range slices.Sorted(maps.Keys(devices)) {
-		for _, path := range slices.Sorted(maps.Keys(here.SharedDevices)) {
-			there, is := devices[host].SharedDevices[path]
-			if differ := instances.OtherDisk(there, here.SharedDevices[path]); is && differ != "" {
-				return fmt.Sprintf("%s is one disk on %s, but a different disk (%s)", path, host, differ)
-			}
-		}
-	}
-	return ""
+	return plan, able, nil
 }
 
 // unfitDisks returns an error if a new guest's disks on a host do not have the declared format, or if the guest is
@@ -288,15 +256,41 @@ func unfitDisks(host, guest string, check api.GuestCheck, starts bool) error {
 	return nil
 }
 
+// checkDestination is like checkPrerequisites for the destination of a move. It also returns an error if a file there
+// is in the way, or if a disk is not shared with the guest's host, or separate from its disk, as defined.
+func (b *Backend) checkDestination(ctx context.Context, host string, g replicated.Guest) error {
+	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: g.Runs()})
+	if err != nil {
+		return nil
+	}
+	if len(check.Missing) == 0 {
+		running, err := b.Config.Current().ParseGuest(g.Name, []byte(g.Runs()), nil)
+		if err == nil {
+			err = b.Disks.Probe(ctx, running, []string{g.Owner, host}, nil)
+		}
+		if disks.IsWrongKind(err) { // a guest must be able to leave a server whose storage hangs
+			return err
+		}
+	}
+	return cannotRun(host, g.Name, slices.Concat(check.Missing, inTheWay(check)))
+}
+
+// cannotRun returns the refusal for what a host is missing, or nil if it is missing nothing.
+func cannotRun(host, guest string, missing []string) error {
+	if len(missing) == 0 {
+		return nil
+	}
+	return refuse("missing-prerequisite", "host %s cannot run guest %s: %s", host, guest, strings.Join(missing, "; "))
+}
+
 // checkPrerequisites returns an error if the host is missing a prerequisite of the guest. It returns nil for an
 // unreachable host, whose daemon repeats the check when the move arrives.
 func (b *Backend) checkPrerequisites(ctx context.Context, host string, g replicated.Guest) error {
 	check, err := b.checkGuest(ctx, host, api.CheckGuestRequest{Definition: g.Runs()})
-	if err != nil || len(check.Missing) == 0 {
+	if err != nil {
 		return nil
 	}
-	return refuse("missing-prerequisite", "host %s cannot run guest %s: %s", host, g.Name,
-		strings.Join(check.Missing, "; "))
+	return cannotRun(host, g.Name, check.Missing)
 }
 
 func (b *Backend) checkGuest(ctx context.Context, host string, r api.CheckGuestRequest) (api.GuestCheck, error) {
@@ -318,7 +312,7 @@ func (b *Backend) removeGuest(ctx context.Context, by api.Caller, r api.GuestAct
 			return site.WithoutGuest(r.Guest), nil
 		},
 	})
-	const kept = "its disks stay, but not its UEFI variables and TPM state"
+	const kept = "its disks stay (see `bumpless disk list`), but not its UEFI variables and TPM state"
 	if r.DryRun {
 		return api.Accepted{Text: fmt.Sprintf("would remove guest %s from the site; %s", r.Guest, kept)}, err
 	}

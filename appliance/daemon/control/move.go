@@ -56,7 +56,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		refused.Text += b.alsoBlocked(ctx, r, replicated.Code(refused.Code))
 		return api.Accepted{}, refused
 	}
-	if err := b.checkPrerequisites(ctx, r.To, g); err != nil {
+	if err := b.checkDestination(ctx, r.To, g); err != nil {
 		return api.Accepted{}, err
 	}
 	latency, err := b.newPreflight(ctx).move(g, r.To)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/ha/replicated"
 )
 
 func TestNewGuestWithUnusableDisksIsRefused(t *testing.T) {
@@ -27,18 +29,42 @@ func TestNewGuestWithUnusableDisksIsRefused(t *testing.T) {
 	}
 }
 
-func TestSharedPathMustBeSameDiskOnAllServers(t *testing.T) {
-	check := func(volume string) api.GuestCheck {
+func TestNewGuestStartsOnTheNewestImages(t *testing.T) {
+	has := func(id string, generation uint64, modifiedMs int64) api.GuestCheck {
 		return api.GuestCheck{
-			SharedDevices: map[string]api.BlockDevice{"/dev/vg0/scada": {SizeBytes: 1 << 30, LVM: volume}},
+			HasDisks:        true,
+			DisksModifiedMs: modifiedMs,
+			Images: []api.LocalImage{
+				{Path: "/d", ID: id, Generation: generation, Incomplete: id != "" && generation == 0},
+			},
 		}
 	}
-	asked := map[string]api.GuestCheck{"host-a": check("a1")}
-	if got := otherDisks(asked, check("a1")); got != "" {
-		t.Errorf("otherDisks() of one volume = %q; want none", got)
+	state := replicated.State{
+		Hosts: map[string]replicated.Host{"a": {Service: replicated.InService}, "b": {Service: replicated.InService}},
+		RemovedDisks: []replicated.RemovedDisks{{Guest: "g", DiskHost: "b",
+			Disks: replicated.Disks{List: []replicated.Disk{{Path: "/d", ID: "1"}}, Generation: 5}}},
 	}
-	if got := otherDisks(asked, check("b2")); !strings.Contains(got,
-		"/dev/vg0/scada is one disk on host-a, but a different disk (two logical volumes") {
-		t.Errorf("otherDisks() of two volumes = %q; want the path and both hosts", got)
+	for _, c := range []struct {
+		name, guest string
+		a, b        api.GuestCheck // the guest prefers a
+		want        string
+		newImages   bool
+	}{
+		{"added again", "g", has("1", 3, 9), has("1", 5, 1), "b", false},
+		{"added again while the newest data is away", "g", has("1", 3, 9), api.GuestCheck{}, "b", false},
+		{"added again after a repair by hand", "g", has("1", 3, 9), has("", 0, 1), "b", true},
+		{"added again with an uploaded disk", "g", has("", 0, 9), has("1", 5, 1), "a", true},
+		{"added under another name", "h", has("1", 3, 9), has("1", 5, 1), "b", true},
+		{"only the marks know", "h", has("2", 3, 9), has("2", 4, 1), "b", true},
+		{"equal generations", "h", has("2", 4, 1), has("2", 4, 9), "a", true},
+		{"an unfinished copy", "h", has("2", 0, 9), api.GuestCheck{}, "", false},
+	} {
+		define := &replicated.DefineGuest{Disks: []string{"/d"}}
+		err := chooseImages(state, config.Guest{Name: c.guest, PreferredHost: "a"}, define,
+			map[string]api.GuestCheck{"a": c.a, "b": c.b}, true)
+		if define.DiskHost != c.want || define.NewImages != c.newImages || (err != nil) != (c.want == "") {
+			t.Errorf("%s: chooseImages() = %v, host %q, new images %v; want %q, %v", c.name, err, define.DiskHost,
+				define.NewImages, c.want, c.newImages)
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/compat"
+	"bumpless/appliance/vm/diskmark"
 	"bumpless/appliance/vm/qemu"
 )
 
@@ -138,12 +139,32 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 			check.Missing = append(check.Missing, err.Error())
 		}
 	}
-	check.SharedDevices = sharedBlockDevices(spec)
+	check.Images = h.localImages(site, spec)
 	if r.New {
 		disks := vm.CheckNewDisks(spec)
 		check.DisksInUse, check.DisksWrongFormat, check.DisksModifiedMs = disks.InUse, disks.Format, disks.WrittenMs
 	}
 	return check, nil
+}
+
+// localImages describes the files that this host has at the paths of the guest's local disks.
+func (h *Host) localImages(site config.Site, spec vm.Spec) (list []api.LocalImage) {
+	w := diskmark.Want{Site: site.Site, Host: h.Self}
+	w.Guest.Name = spec.Name
+	for _, d := range spec.Disks {
+		if !d.Local {
+			continue
+		}
+		image, line := diskmark.In(site.StateDir).Image(d), api.LocalImage{Path: d.Path}
+		found := image.Inspect().Image(site.Site)
+		if !found.Changed {
+			line.ID, line.Generation, line.Incomplete = found.ID, found.Generation, found.Incomplete
+		}
+		if line.InTheWay = errorText(image.InTheWay(w)); found.Exists {
+			list = append(list, line)
+		}
+	}
+	return list
 }
 
 // missingBinary returns a problem if self is a QEMU server that lacks the site's QEMU binary.

@@ -25,8 +25,9 @@ type Deps struct {
 	Hypervisor vm.Hypervisor
 	// MayStart returns an error if this host must not start any guest now.
 	MayStart func(context.Context) error
-	// ReleaseDisks stops all replication into this host's replicas of the guest's disks.
-	ReleaseDisks func(ctx context.Context, guest string) error
+	// OpenDisks checks the guest's disks before an instance starts. claim is nil except for a start without a quorum.
+	// done must be called when the start has ended.
+	OpenDisks func(ctx context.Context, guest string, claim *agent.Claim, incoming bool) (done func(), err error)
 	// ResumeLatencyMs returns the part of the guest's blackout budget that is reserved for the time from its resume on
 	// this host to its first frame.
 	ResumeLatencyMs func(guest string) int

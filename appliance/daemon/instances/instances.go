@@ -67,12 +67,14 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 	if err := h.cleanUp(ctx, c.Guest, c.Epoch); err != nil {
 		return err
 	}
-	if err := h.ReleaseDisks(ctx, c.Guest); err != nil {
-		return err
-	}
 	settings := settingsOf(h.Config.Current(), h.Self)
 	settings.Claimed = c.Definition
 	defer h.keepSettings(c.Guest, settings)()
+	done, err := h.OpenDisks(ctx, c.Guest, &c, false)
+	if err != nil {
+		return err
+	}
+	defer done()
 	if h.hasFirmwareState(c.Guest) {
 		defer h.Firmware.PrepareAlone(ctx, c)()
 	}
@@ -110,9 +112,11 @@ func (h *Host) start(
 	if err := h.MayStart(ctx); err != nil {
 		return err
 	}
-	if err := h.ReleaseDisks(ctx, guest); err != nil {
+	done, err := h.OpenDisks(ctx, guest, nil, incoming)
+	if err != nil {
 		return err
 	}
+	defer done()
 	if !incoming {
 		h.growDisks(ctx, guest)
 	}

@@ -45,11 +45,13 @@ func newTestHost(t *testing.T) *Host {
 		Log: slog.New(slog.DiscardHandler),
 		Loop: loop.New(
 			agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now())),
-		Config:          cfg,
-		Self:            self,
-		Hypervisor:      NewHypervisor(cfg, self, nil),
-		MayStart:        func(context.Context) error { return nil },
-		ReleaseDisks:    func(context.Context, string) error { return nil },
+		Config:     cfg,
+		Self:       self,
+		Hypervisor: NewHypervisor(cfg, self, nil),
+		MayStart:   func(context.Context) error { return nil },
+		OpenDisks: func(context.Context, string, *agent.Claim, bool) (func(), error) {
+			return func() {}, nil
+		},
 		ResumeLatencyMs: func(string) int { return 0 },
 		Firmware:        &firmwarestate.Keeper{},
 		Peer:            rpc.NewAbsentClient,

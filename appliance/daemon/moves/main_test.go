@@ -81,7 +81,9 @@ func newTestHost(t *testing.T) *Host {
 			LastMoves:       func(func(string) bool, int) []gatewayapi.Result { return nil },
 			EndReplica:      func(context.Context, string) error { return nil },
 			Instances: instances.New(instances.Deps{
-				ReleaseDisks:    func(context.Context, string) error { return nil },
+				OpenDisks: func(context.Context, string, *agent.Claim, bool) (func(), error) {
+					return func() {}, nil
+				},
 				Log:             log,
 				Loop:            l,
 				Config:          cfg,

@@ -97,7 +97,7 @@ func TestChangesByOtherProgramsAreNoticed(t *testing.T) {
 				must(t, err)
 				release()
 				if i.Inspect().Mark.File.Guard == 0 {
-					t.Fatal("the image has no guard: set TMPDIR to a folder on ext4 or XFS")
+					t.Fatal("the image has no guard: set TMPDIR to a folder on ext4, XFS or tmpfs")
 				}
 				sh(t, i, command)
 				wantState(t, i, c.open)

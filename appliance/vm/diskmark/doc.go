@@ -15,5 +15,5 @@
 // image's inode, and the offset of a guard: a block that is allocated beyond the end of the file. Programs such as cp,
 // scp and qemu-img truncate a file before they overwrite it, which frees the guard. Two changes to an open image are
 // not noticed: one that does not truncate, such as by `dd conv=notrunc`, and one in place on a file system without
-// FIEMAP, such as tmpfs. Changes to a block device are never noticed.
+// FIEMAP, such as ZFS. Changes to a block device are never noticed.
 package diskmark

@@ -84,6 +84,12 @@ func (i Image) pad() int64 {
 
 // allocated reports whether the file has a block at offset (Linux, Documentation/filesystems/fiemap.rst).
 func allocated(f *os.File, offset int64) (bool, error) {
+	var fsys unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &fsys) == nil && fsys.Type == unix.TMPFS_MAGIC { // which has pages instead of blocks
+		var pages unix.Cachestat_t
+		err := unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(offset), Len: guardBytes}, &pages, 0)
+		return pages.Cache+pages.Evicted > 0, err
+	}
 	const ioctlFiemap = 0xc020660b
 	request := struct {
 		start, length           uint64

@@ -196,7 +196,8 @@ func (i Image) Receive(ctx context.Context, w Want, tool string) (release func()
 		return nil, false, err
 	}
 	if a.writers == 0 && i.isWritten() {
-		return nil, false, fmt.Errorf("image %s on host %s %w: if the servers share its storage, it needs `kind: shared`",
+		return nil, false, fmt.Errorf(
+			"image %s on host %s %w: if the servers share its storage, it needs `kind: shared`",
 			i.Path, w.Host, ErrBusy)
 	}
 	m := Mark{Identity: i.identity(w)}
@@ -222,10 +223,13 @@ func (i Image) Receive(ctx context.Context, w Want, tool string) (release func()
 	return a.hold(), created, nil
 }
 
-// MayReceive returns the error with which Receive would refuse to replace the image, or nil. It changes nothing.
-func (i Image) MayReceive(w Want) error {
-	_, err := i.treatment(i.Inspect(), w)
-	return err
+// InTheWay returns an error if the file at the image's path is not an image of the site, so that Receive would refuse
+// to replace it. It changes nothing.
+func (i Image) InTheWay(w Want) error {
+	if t, err := i.treatment(i.Inspect(), w); t == replicated.KeepUnmarked {
+		return err
+	}
+	return nil
 }
 
 func (i Image) treatment(f Finding, w Want) (replicated.Treatment, error) {
@@ -291,9 +295,8 @@ func (i Image) Complete(w Want) error {
 func (i Image) Seal() error {
 	a := i.lock()
 	defer a.Unlock()
-	found := i.inspect()
-	m := found.Mark
-	if !m.Open || !found.matches() || m.Disk == sharedID || i.idle(a) != nil {
+	m, may := i.maySeal(a)
+	if !may {
 		return nil
 	}
 	f, err := os.Open(i.Path)
@@ -311,18 +314,39 @@ func (i Image) Seal() error {
 	return i.write(m)
 }
 
+// MaySeal reports whether Seal would change the mark.
+func (i Image) MaySeal() bool {
+	a := i.lock()
+	defer a.Unlock()
+	_, may := i.maySeal(a)
+	return may
+}
+
+func (i Image) maySeal(a *access) (Mark, bool) {
+	f := i.inspect()
+	return f.Mark, f.Mark.Open && f.matches() && f.Mark.Disk != sharedID && i.idle(a) == nil
+}
+
+func (i Image) scratch() string { return i.Path + ".bumpless-new" }
+
+// Fits returns an error unless the file system has room for a new image beside the existing one.
+func (i Image) Fits() error {
+	err := vm.Fits(vm.Disk{Path: i.scratch(), SizeMiB: i.SizeMiB})
+	if err != nil && len(i.SetAsideFiles()) > 0 {
+		return fmt.Errorf("%w; data that was set aside takes up space there: see `bumpless disk list`", err)
+	}
+	return err
+}
+
 // Scratch creates an empty file with mode 0600 beside the image, and returns its path. qemu-img keeps the mode of an
 // existing file. An image has one such file, so Scratch discards the previous one. It returns an error unless the file
 // system has room for the disk.
 func (i Image) Scratch() (string, error) {
-	path := i.Path + ".bumpless-new"
+	path := i.scratch()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), remove(path)); err != nil {
 		return "", err
 	}
-	if err := vm.Fits(vm.Disk{Path: path, SizeMiB: i.SizeMiB}); err != nil {
-		if len(i.SetAsideFiles()) > 0 {
-			err = fmt.Errorf("%w; data that was set aside takes up space there: see `bumpless disk list`", err)
-		}
+	if err := i.Fits(); err != nil {
 		return "", err
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
@@ -368,8 +392,8 @@ func (i Image) create(ctx context.Context, m Mark, tool string) error {
 }
 
 // Replace renames file, which is in the image's directory, to the image's path. It first sets aside any file that is
-// there; see SetAside for guest and reason. The new image has no mark until the cluster state accepts it. file may be one
-// that was set aside.
+// there; see SetAside for guest and reason. The new image has no mark until the cluster state accepts it. file may be
+// one that was set aside.
 func (i Image) Replace(file, guest, reason string) error {
 	a := i.lock()
 	defer a.Unlock()

@@ -88,7 +88,8 @@ var globSpecial = regexp.MustCompile(`[*?[\\]`)
 // SetAsideFiles returns the files that were set aside from the image's path. Unlike Store.Records, it also finds them
 // after the loss of the state directory.
 func (i Image) SetAsideFiles() []string {
-	list, _ := filepath.Glob(globSpecial.ReplaceAllString(i.Path, `\$0`) + asideInfix + "*[0-9Z]") // the pattern is valid
+	pattern := globSpecial.ReplaceAllString(i.Path, `\$0`) + asideInfix + "*[0-9Z]"
+	list, _ := filepath.Glob(pattern) // the pattern is valid
 	return list
 }
 
@@ -135,6 +136,12 @@ func (i Image) setAside(a *access, guest, reason string) (Record, error) {
 	return r, i.forget()
 }
 
+// Unmark makes the image a file without a mark, which a new guest may use.
+func (i Image) Unmark() error {
+	defer i.lock().Unlock()
+	return i.forget()
+}
+
 // forget removes the mark, the undo file and the record of an image.
 func (i Image) forget() error {
 	return errors.Join(remove(i.mark()), remove(i.UndoPath()), remove(i.store.file(i.Path)+".json"))
@@ -149,7 +156,7 @@ func (i Image) Delete() error {
 		return err
 	}
 	if device, _ := vm.IsDevice(i.Path); !device { // an error means that it is none
-		if err := errors.Join(remove(i.Path), remove(i.Path+".bumpless-new")); err != nil {
+		if err := errors.Join(remove(i.Path), remove(i.scratch())); err != nil {
 			return err
 		}
 	}

@@ -74,8 +74,7 @@ func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
 		_, err := os.Stat(filepath.Join(c.Options().Dir, host, "state/disks/prot2.disk2.raw"))
 		must(t, err) // the CD image must exist on every server
 	}
-	_, err := os.Stat(disk(hostB, "prot3") + ".old")
-	must(t, err)
+	c.expect("prot3.disk1.qcow2.bumpless-aside-", hostA, "disk", "list", "prot3")
 
 	// A clone gets the TPM state of its original.
 	c.file("prot4.permall", "the disk's key")

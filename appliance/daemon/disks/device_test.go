@@ -1,4 +1,4 @@
-package instances
+package disks
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-func TestOtherDiskDistinguishesDevices(t *testing.T) {
+func TestOtherDeviceDistinguishesDevices(t *testing.T) {
 	device := func(files map[string]string) api.BlockDevice {
 		dir := t.TempDir()
 		for name, text := range files {
@@ -39,8 +39,8 @@ func TestOtherDiskDistinguishesDevices(t *testing.T) {
 		{"each host's own disk", lun, device(map[string]string{"size": "2048", "wwid": "eui.0025385"}),
 			"eui.0025385 and naa."},
 	} {
-		if got := OtherDisk(c.one, c.other); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-			t.Errorf("%s: OtherDisk() = %q; want %q", c.what, got, c.want)
+		if got := otherDevice(c.one, c.other); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: otherDevice() = %q; want %q", c.what, got, c.want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package instances
+package disks
 
 import (
 	"fmt"
@@ -10,25 +10,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/vm"
 )
 
-// sharedBlockDevices returns the guest's shared disks that are block devices on this host, by path.
-func sharedBlockDevices(s vm.Spec) map[string]api.BlockDevice {
-	devices := map[string]api.BlockDevice{}
-	for _, d := range s.Disks {
-		if d.Local || d.CD || d.Ceph != nil {
-			continue
-		}
-		if info, err := os.Stat(d.Path); err == nil && info.Mode()&os.ModeDevice != 0 {
-			var st unix.Stat_t
-			if unix.Stat(d.Path, &st) == nil {
-				devices[d.Path] = readBlockDevice(
-					fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)))
-			}
-		}
+// blockDevice returns the identity of the block device at path, or nil if there is none.
+func blockDevice(path string) *api.BlockDevice {
+	var st unix.Stat_t
+	if unix.Stat(path, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK {
+		return nil
 	}
-	return devices
+	d := readBlockDevice(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev)))
+	return &d
 }
 
 // readBlockDevice reads a device's size and IDs from its sysfs directory (see the kernel's
@@ -52,8 +43,13 @@ func readBlockDevice(dir string) (d api.BlockDevice) {
 	return d
 }
 
-// OtherDisk describes a difference in size or ID between two block devices. It returns "" if they may be the same disk.
-func OtherDisk(d, o api.BlockDevice) string {
+// sameDevice reports whether an ID proves that two block devices are the same disk.
+func sameDevice(d, o api.BlockDevice) bool {
+	return d.LVM == o.LVM && d.LVM != "" || d.WWID == o.WWID && d.WWID != ""
+}
+
+// otherDevice describes a difference in size or ID between two block devices. It returns "" if they may be one disk.
+func otherDevice(d, o api.BlockDevice) string {
 	switch {
 	case d.SizeBytes != o.SizeBytes && d.SizeBytes > 0 && o.SizeBytes > 0:
 		return fmt.Sprintf("%d and %d bytes", d.SizeBytes, o.SizeBytes)

@@ -43,6 +43,8 @@ type ReplicaProgress struct {
 	ResyncBytes int64 `json:"resync_bytes"`
 	// Error is the reason why the replica is not in sync, if one is known.
 	Error string `json:"error,omitempty"`
+	// NoRoom is true if that reason is a lack of space on the replica's host.
+	NoRoom bool `json:"no_room,omitempty"`
 }
 
 // String returns the activity and its progress, such as "comparing 40 %", or "" if there is no activity.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,7 @@ const (
 	RedundancyLANDown         RedundancyCode = "lan-down"            // a host does not answer on one LAN
 	RedundancyGuestMoving     RedundancyCode = "guest-moving"        // a guest is being moved
 	RedundancyGuestDown       RedundancyCode = "guest-down"          // a guest should run, but does not
+	RedundancyNoReplica       RedundancyCode = "no-replica"          // the replica of a running guest's disks is not in sync
 	RedundancyNoFailover      RedundancyCode = "no-failover"         // a guest would stay down if its server were lost
 	RedundancyNoPartner       RedundancyCode = "no-partner"          // the loss of one server would leave a bay unprotected
 )
@@ -98,10 +100,29 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 		}
 	}
 	if len(r.Reasons) == 0 { // otherwise the effects of losing a server would only repeat the reasons above
+		r.addReplicas(s.Guests)
+	}
+	if len(r.Reasons) == 0 {
 		r.addGaps(s.IfLost)
 	}
 	r.Redundant = len(r.Reasons) == 0
 	return r
+}
+
+func (r *Redundancy) addReplicas(guests []Guest) {
+	for _, g := range guests {
+		if !g.WantRunning || !g.WantsReplica || g.Replica != nil && g.Replica.InSync {
+			continue
+		}
+		detail := ""
+		if g.Replica != nil {
+			detail = cmp.Or(g.Replica.Progress.String(), g.Replica.Progress.Error)
+		}
+		if detail != "" {
+			detail = " (" + detail + ")"
+		}
+		r.add(RedundancyNoReplica, Subject{Guest: g.Name}, "the replica of guest %s is not in sync%s", g.Name, detail)
+	}
 }
 
 func (r *Redundancy) addGaps(losses []plan.Loss) {
@@ -167,11 +188,12 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration
 }
 
 // ForcedRedundancy returns s.Redundancy for a request with --force. It ignores the members of redundancy groups
-// unless they are being moved, because the user has accepted that a partner is not able to trip.
+// unless they are being moved or resynchronised, because the user has accepted that a partner is not able to trip.
 func (s Status) ForcedRedundancy() Redundancy {
 	r := s.Redundancy
 	r.Reasons = slices.DeleteFunc(slices.Clone(r.Reasons), func(reason RedundancyReason) bool {
-		return reason.Code != RedundancyGuestMoving && slices.ContainsFunc(s.Guests, func(g Guest) bool {
+		waits := reason.Code == RedundancyGuestMoving || reason.Code == RedundancyNoReplica
+		return !waits && slices.ContainsFunc(s.Guests, func(g Guest) bool {
 			return g.Name == reason.Subject.Guest && g.Group != ""
 		})
 	})

@@ -120,6 +120,8 @@ type Guest struct {
 	StartError string `json:"start_error,omitempty"`
 	// Replica describes the replica of the guest's local disks. It is null if there is none.
 	Replica *Replica `json:"replica,omitempty"`
+	// WantsReplica is true if the guest should have a replica: its definition asks for one, or another server has room.
+	WantsReplica bool `json:"wants_replica,omitempty"`
 	// Move is the ID of the move in progress, or "" if there is none.
 	Move      string `json:"move,omitempty"`
 	MoveTo    string `json:"move_to,omitempty"`

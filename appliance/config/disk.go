@@ -116,8 +116,6 @@ func (c *checker) replicas(at string, g Guest) {
 	}
 	c.must(replicated == local, at+".disks",
 		"%d of %d local disks are replicated: a failover needs all of them", replicated, local)
-	c.must(g.Failover != FailoverFenced && g.Failover != FailoverPinned, at+".failover",
-		"%s, but the disks are replicated, and writes during isolation would not reach the replica: want auto", g.Failover)
 }
 
 func (c *checker) disk(at string, d Disk, seen map[string]string) {

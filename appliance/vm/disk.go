@@ -158,11 +158,16 @@ func Fits(d Disk) error {
 		free += old.Blocks * 512 // the existing image's blocks will be freed or reused
 	}
 	if free>>20 < int64(d.SizeMiB) {
-		return fmt.Errorf("only %d MiB are free in folder %s: free some space, or move the guest elsewhere", free>>20,
-			filepath.Dir(d.Path))
+		return NoRoomError(fmt.Sprintf("only %d MiB are free in folder %s: free some space, or move the guest elsewhere",
+			free>>20, filepath.Dir(d.Path)))
 	}
 	return nil
 }
+
+// NoRoomError reports that a file system has too little space for an image.
+type NoRoomError string
+
+func (e NoRoomError) Error() string { return string(e) }
 
 // QEMU locks single bytes of an image. Offsets from 100 mark the permissions that it holds, and offsets from 200
 // the permissions that it denies to others (block/file-posix.c, RAW_LOCK_PERM_BASE).

@@ -92,3 +92,9 @@ type GuestProcess struct {
 	PID int
 	Tap string // tap interface; "" if there is none
 }
+
+// MayHaveRun is the error of a start that failed so late that the guest may have written to its local disks.
+type MayHaveRun struct{ Err error }
+
+func (e MayHaveRun) Error() string { return e.Err.Error() }
+func (e MayHaveRun) Unwrap() error { return e.Err }

@@ -84,6 +84,7 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Owner:         g.Owner,
 		On:            sortedKeys(g.MayRun),
 		DiskHost:      g.DiskHost,
+		Replicated:    a.state.Replicates(g),
 		LastMove:      g.LastMove,
 		Tries:         g.FailedMoves,
 		BudgetMs:      g.BudgetMs,

@@ -48,3 +48,31 @@ func (p pair) diskElsewhere() Reason {
 	r.Help += fmt.Sprintf("%s, run `bumpless guest use-replica %s` to use %s", lost, p.g.Name, data)
 	return r
 }
+
+// drainDisks updates g for a drained host, which holds no replica. It describes the effect on g's disks, or returns "".
+func (s *site) drainDisks(g *Guest, host string) string {
+	switch {
+	case g.DiskHost == host && g.Owner == "" && g.ReplicaHost == "":
+		return fmt.Sprintf("guest %s has its only current disks on %s, so it cannot start until that host is resumed",
+			g.Name, host)
+	case g.DiskHost == host || g.Owner == "" || !g.mirrorsTo(host):
+		return ""
+	}
+	proved := g.ReplicaHost != "" && g.NeedsLease
+	g.ReplicaHost, g.StaleReplicaHost, g.Unproved = "", "", false
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		if h.Name == g.DiskHost || h.Service != "" || !h.Contact || !h.Server || h.Hypervisor != g.Hypervisor ||
+			s.KeepApart && (pair{s, g, s.places[h.Name]}).partner() != nil {
+			continue
+		}
+		if proved {
+			g.ReplicaHost = h.Name
+		} else {
+			g.StaleReplicaHost, g.Unproved = h.Name, true
+		}
+		return fmt.Sprintf("guest %s gets a new replica on another server, which the drain waits for", g.Name)
+	}
+	return fmt.Sprintf("guest %s has no replica until %s is resumed: its new writes are only on %s",
+		g.Name, host, g.DiskHost)
+}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -9,6 +10,8 @@ import (
 type Drained struct {
 	Moves []Proposal
 	Stay  []Stay
+	// Disks describes what the drain means for local disks and their replicas, with one line for each effect.
+	Disks []string
 	// After is the site when the moves have finished.
 	After Facts
 }
@@ -38,14 +41,24 @@ func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
 			continue
 		}
 		d.Moves = append(d.Moves, s.propose(Drain, g, e.To, e.Reason)...)
-		g.Owner, g.On, g.ReplicaHost, g.StaleReplicaHost = e.To, []string{e.To}, "", ""
-		if g.DiskHost != "" {
-			g.DiskHost = e.To
+		g.Owner, g.On = e.To, []string{e.To}
+		if g.DiskHost == "" {
+			continue
+		}
+		if !g.mirrorsTo(e.To) {
+			d.Disks = append(d.Disks, fmt.Sprintf(
+				"guest %s has no replica in sync on %s, so its disks are copied before it moves", g.Name, e.To))
+		}
+		// The source has the replica after a move.
+		g.DiskHost, g.ReplicaHost, g.StaleReplicaHost, g.Unproved = e.To, "", "", false
+		if g.Replicated {
+			g.ReplicaHost = host
 		}
 	}
-	for i := range after.Guests { // a host that is out of service holds no replica
-		if g := &after.Guests[i]; g.ReplicaHost == host {
-			g.ReplicaHost = ""
+	s := newSite(after)
+	for i := range after.Guests {
+		if line := s.drainDisks(&after.Guests[i], host); line != "" {
+			d.Disks = append(d.Disks, line)
 		}
 	}
 	d.After = *after

@@ -69,6 +69,7 @@ const (
 
 // The failover policies, as in package replicated.
 const (
+	failoverAuto   = "auto"
 	failoverFenced = "fenced"
 	failoverPinned = "pinned"
 )
@@ -154,6 +155,10 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	}
 	g.Owner, g.On = "", nil
 	confirm := "`bumpless confirm-off " + lost.Name + "`"
+	if g.Unproved && g.Failover != failoverAuto {
+		g.ReplicaHost = g.StaleReplicaHost
+		confirm += " and `bumpless guest use-replica " + g.Name + "`"
+	}
 	switch {
 	case !slices.ContainsFunc(f.Hosts, func(h Host) bool { return h.Name != lost.Name && h.suits(&g) }):
 		return down(GapByDesign, "no other server has its hypervisor, devices and networks")
@@ -176,6 +181,8 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 		return down(GapByDesign, "it is pinned, so it starts elsewhere only after "+confirm)
 	case g.Failover == failoverPinned:
 		return down(GapProof, "it is pinned, so it starts elsewhere only after "+confirm)
+	case g.Unproved:
+		return down(GapByDesign, "its host may write without its replica, so it starts elsewhere only after "+confirm)
 	case g.Failover == failoverFenced && !lost.HasFence:
 		return down(GapByDesign, "its host has no fence device, so it starts elsewhere only after "+confirm)
 	case g.Failover == failoverFenced && !lost.FenceUsable:

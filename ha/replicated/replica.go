@@ -1,6 +1,9 @@
 package replicated
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Replica is the state of the replica of a guest's local disks on another host. The guest's host maintains the replica
 // (see appliance/daemon/replication) and reports its state.
@@ -94,6 +97,35 @@ func (g Guest) ReplicaReady() bool {
 
 // provesReplica reports whether the guest's host has no right to acknowledge a write without a quorum.
 func (g Guest) provesReplica() bool { return len(g.MayRun) == 0 || !g.OutlivesWaiting() }
+
+// Replicates reports whether the guest's host should keep a replica of the guest's local disks. By default it does if
+// the site has another server that may hold one, even if that server is out of service now.
+func (s State) Replicates(g Guest) bool {
+	if !g.Replicate || !g.ReplicaOptional {
+		return g.Replicate
+	}
+	for _, h := range s.Hosts {
+		if s.mayHoldReplica(h, g) {
+			return true
+		}
+	}
+	return false
+}
+
+// ReplicaHosts returns the servers in service that may hold the guest's replica, sorted by name.
+func (s State) ReplicaHosts(g Guest) (hosts []string) {
+	for _, name := range sortedKeys(s.Hosts) {
+		if h := s.Hosts[name]; h.Service == InService && s.mayHoldReplica(h, g) {
+			hosts = append(hosts, name)
+		}
+	}
+	return hosts
+}
+
+func (s State) mayHoldReplica(h Host, g Guest) bool {
+	return h.Name != cmp.Or(g.Owner, g.DiskHost) && h.Role == Server && h.Service != Removed &&
+		h.Hypervisor == g.Hypervisor && !(s.Config.KeepApart && s.PartnerOn(h.Name, g) != "")
+}
 
 // DisksReady reports whether the destination of move m has all data of the guest's local disks.
 func (s State) DisksReady(m Move) bool {

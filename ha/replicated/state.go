@@ -207,8 +207,10 @@ type GuestSpec struct {
 	Preferred string `json:"preferred"`
 	// LocalDisk is true if the guest writes to a disk that only its own host can access.
 	LocalDisk bool `json:"local_disk,omitempty"`
-	// Replicate is true if the local disks should have a replica.
-	Replicate bool `json:"replicate,omitempty"`
+	// Replicate is true if the local disks should have a replica. ReplicaOptional is true if that is only the default,
+	// which applies where another server can hold one. See State.Replicates.
+	Replicate       bool `json:"replicate,omitempty"`
+	ReplicaOptional bool `json:"replica_optional,omitempty"`
 	// HostDevice is true if the guest uses a device of its host, and so cannot move while it runs.
 	HostDevice bool `json:"host_device,omitempty"`
 	// Failover is the configured failover policy, or "" for the default. Guest.Policy is the policy in force.

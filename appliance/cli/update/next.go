@@ -179,3 +179,13 @@ func (s Site) guestAt(host string) string {
 	}
 	return ""
 }
+
+// resynchronised returns how many bytes the resynchronisations in progress have covered.
+func (s Site) resynchronised() (bytes int64) {
+	for _, g := range s.Guests {
+		if g.Replica != nil && !g.Replica.InSync {
+			bytes += g.Replica.Progress.DoneBytes
+		}
+	}
+	return bytes
+}

@@ -153,6 +153,7 @@ func (r *Run) All(ctx context.Context) error {
 		return err
 	}
 	var last Step
+	var resynchronised int64
 	since, reportedAt := time.Now(), time.Now()
 	drained := map[string]bool{} // the hosts that this run has seen being drained
 	for {
@@ -179,6 +180,9 @@ func (r *Run) All(ctx context.Context) error {
 			r.OnStep(step)
 		}
 		last = step
+		if done := site.resynchronised(); done != resynchronised && done > 0 {
+			resynchronised, since = done, time.Now() // a large disk may take longer than a step
+		}
 		switch step.Action {
 		case Done:
 			return nil

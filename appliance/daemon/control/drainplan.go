@@ -35,6 +35,7 @@ func drainLines(d plan.Drained, host string) (lines []string) {
 	for _, s := range d.Stay {
 		lines = append(lines, fmt.Sprintf("guest %s stays: %s", s.Guest, s.Reason))
 	}
+	lines = append(lines, d.Disks...)
 	for _, loss := range losses(d.After) {
 		switch {
 		case loss.Host == host && (len(d.Stay) > 0 || !loss.Tolerated):

@@ -22,6 +22,7 @@ type observed struct {
 	votes        map[string]bool
 	fenceUsable  func(host string) bool
 	evidence     stationbus.Evidence
+	reports      map[string]api.AgedReport
 }
 
 // facts returns the input for plan.IfLost and plan.IfDrained. It is the same on a follower as on the leader.
@@ -35,6 +36,7 @@ func (b *Backend) facts(a agent.Agent, leader string, lastContacts map[string]fl
 		votes:        b.Raft.Votes(),
 		fenceUsable:  b.Power.Usable,
 		evidence:     b.Supervisor.Evidence(),
+		reports:      b.Alarms.Reports(),
 	}
 	o.evidence.State = a.State()
 	return o.complete(a.Facts(clock.Now()))
@@ -59,8 +61,8 @@ func (o observed) complete(f plan.Facts) plan.Facts {
 	}
 	for i := range f.Guests {
 		g := &f.Guests[i]
-		definition, _ := o.site.Guest(g.Name)
-		g.Replicated = slices.ContainsFunc(definition.Disks, func(d config.Disk) bool { return d.Replicate })
+		state := o.evidence.State
+		g.Replicated = wantsReplica(state, state.Guests[g.Name], o.reports[g.Owner].Replicas[g.Name])
 		g.Unable, g.Unsupervised = o.evidence.Ability(g.Name).Reason, o.evidence.Unsupervised(g.Name)
 		outside, has := o.evidence.ExternalPartner(g.Name)
 		g.Outside, g.OutsideUnable = has, outside.Reason

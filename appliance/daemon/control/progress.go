@@ -155,8 +155,8 @@ func (b *Backend) sourceLines(ctx context.Context, m replicated.Move, lines chan
 	}
 }
 
-// followDrain streams the progress of every move off the host. It returns when the host is empty, or when the drain
-// has been stalled for the length of a lease.
+// followDrain streams the progress of every move off the host. It returns when the host is empty and the remaining
+// servers have the replicas, or when the drain has been stalled for the length of a lease.
 func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Progress)) error {
 	reported := map[string]bool{}
 	for _, m := range b.Loop.State().PastMoves {
@@ -187,12 +187,22 @@ func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Pr
 			continue
 		}
 		if h.Service != replicated.Draining {
+			caution, err := awaitReplicas(ctx, host, func() []pendingReplica {
+				if state = b.Loop.State(); state.Hosts[host].Service != replicated.Maintenance {
+					return nil
+				}
+				return pendingReplicas(state, b.Alarms.Reports())
+			}, send)
+			if err != nil {
+				return err
+			}
+			h = state.Hosts[host]
 			send(api.Progress{
 				AtMs:   time.Now().UnixMilli(),
 				From:   host,
 				Phase:  string(h.Service),
 				Final:  true,
-				Reason: drainResultMessage(state, h),
+				Reason: drainResultMessage(state, h) + caution,
 			})
 			return nil
 		}

@@ -34,8 +34,10 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i, g := range guests {
 		a := evidence.Ability(g.Name)
 		guests[i].Condition, guests[i].Reason = a.Condition, a.Reason
+		progress := reports[g.Owner].Replicas[g.Name]
+		guests[i].WantsReplica = wantsReplica(state, state.Guests[g.Name], progress)
 		if g.Replica != nil {
-			g.Replica.Progress = reports[g.Owner].Replicas[g.Name]
+			g.Replica.Progress = progress
 		}
 		if a.Condition == api.ConditionStartFailed {
 			guests[i].StartError = evidence.Reports[g.Owner].Guests[g.Name].StartError

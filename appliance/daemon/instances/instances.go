@@ -40,6 +40,7 @@ func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 	}
 	h.failed.set(a.Guest, a.Epoch, err)
 	started := agent.GuestStarted{Guest: a.Guest, Epoch: a.Epoch, Err: errorText(err)}
+	started.NeverRan = err != nil && !errors.As(err, new(vm.MayHaveRun))
 	errors.As(err, &started.DiskFault)
 	h.Loop.Post(ctx, started)
 	h.Observe(ctx)

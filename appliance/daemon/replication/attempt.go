@@ -386,6 +386,7 @@ func (m *mirror) watch(ctx context.Context) error {
 func (m *mirror) inSync(host string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.progress.NoRoom = false
 	if m.failures, m.setbacks, m.progress.Error = 0, 0, ""; m.resyncFrom >= 0 {
 		m.progress.ResyncBytes, m.resyncFrom = m.sent.Load()-m.resyncFrom, -1
 		m.keeper.Log.Info("the replica of a guest's disks is in sync", "guest", m.guest, "on", host, "sent_bytes",

@@ -315,6 +315,8 @@ func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 	host := place(s, k.Self, g, "")
 	p, setbacks := m.status()
 	switch {
+	case p.NoRoom && g.ReplicaOptional:
+		return nil // a replica is the default only where there is room
 	case p.Activity != "" && setbacks < 2:
 		return raise(api.AlarmReplicaSyncing, host, fmt.Sprintf(
 			"its replica on host %s is being resynchronised (%v); it cannot fail over until that is in sync", host, p))
@@ -331,21 +333,17 @@ func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 // partner only if there is no other, and if the site lets partners share a server.
 func place(s replicated.State, self string, g replicated.Guest, failed string) string {
 	var able, shared []string
-	for name, h := range s.Hosts {
-		if name == self || h.Role != replicated.Server || h.Service != replicated.InService ||
-			h.Hypervisor != g.Hypervisor {
-			continue
-		}
+	g.Owner = self // also for a move's destination, before the cluster state shows the outcome
+	for _, name := range s.ReplicaHosts(g) {
 		if s.PartnerOn(name, g) == "" {
 			able = append(able, name)
-		} else if !s.Config.KeepApart {
+		} else {
 			shared = append(shared, name)
 		}
 	}
 	if len(able) == 0 {
 		able = shared
 	}
-	slices.Sort(able)
 	if i := slices.Index(able, failed); i >= 0 && len(able) > 1 {
 		able = slices.Delete(able, i, i+1)
 	}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"sync/atomic"
 
+	"bumpless/appliance/vm"
 	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/nbd"
 )
@@ -36,6 +37,7 @@ type answer struct {
 	// Generation is the generation in the images' marks after cmdCommit.
 	Generation uint64 `json:"generation,omitempty"`
 	Error      string `json:"error,omitempty"`
+	NoRoom     bool   `json:"no_room,omitempty"` // Error is a vm.NoRoomError
 }
 
 // ask sends a request whose reply is an answer.
@@ -44,7 +46,9 @@ func (send requester) ask(ctx context.Context, r nbd.Request) (a answer, err err
 	if err == nil {
 		err = json.Unmarshal(data, &a)
 	}
-	if err == nil && a.Error != "" {
+	if err == nil && a.NoRoom {
+		err = vm.NoRoomError(a.Error)
+	} else if err == nil && a.Error != "" {
 		err = errors.New(a.Error)
 	}
 	return a, err

@@ -214,6 +214,7 @@ func (m *mirror) fail(host string, err error, answered bool) {
 		m.keeper.Log.Warn("the replica of a guest's disks is out of sync; the guest continues without it",
 			"guest", m.guest, "on", host, "error", err, "attempts", m.failures)
 	}
+	m.progress.NoRoom = errors.As(err, new(vm.NoRoomError))
 	if m.progress.Error = err.Error(); answered {
 		m.setbacks++
 	}

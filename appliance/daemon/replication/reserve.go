@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/vm"
 )
 
 // reserveStep is how many bytes reserve allocates at a time. The guest's writes wait during each step.
@@ -32,8 +34,8 @@ func reserve(path string) error {
 		return nil
 	}
 	if free := int64(fsys.Bavail) * fsys.Bsize; free < lacking {
-		return fmt.Errorf("image %s needs %d MiB more space, but only %d MiB are free in folder %s", path,
-			(lacking+1<<20-1)>>20, free>>20, filepath.Dir(path))
+		return vm.NoRoomError(fmt.Sprintf("image %s needs %d MiB more space, but only %d MiB are free in folder %s",
+			path, (lacking+1<<20-1)>>20, free>>20, filepath.Dir(path)))
 	}
 	for at := int64(0); at < file.Size; at += reserveStep {
 		err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, at, min(reserveStep, file.Size-at))

@@ -101,7 +101,7 @@ func (s *session) serve(link io.ReadWriteCloser) {
 func (s *session) handle(ctx context.Context, r nbd.Request) ([]byte, error) {
 	encode := func(a answer, err error) ([]byte, error) {
 		if err != nil {
-			a = answer{Error: fmt.Sprintf("host %s: %v", s.partner.Self, err)}
+			a = answer{Error: fmt.Sprintf("host %s: %v", s.partner.Self, err), NoRoom: errors.As(err, new(vm.NoRoomError))}
 		}
 		return json.Marshal(a)
 	}

@@ -47,7 +47,11 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 		if !errors.Is(err, errGone) {
 			<-gone
 		}
-		return startError(err, logTail(dir))
+		// QEMU exits with status 1 if it cannot set up the machine.
+		if errors.Is(err, errGone) && cmd.ProcessState.ExitCode() == 1 {
+			return startError(err, logTail(dir))
+		}
+		return vm.MayHaveRun{Err: startError(err, logTail(dir))}
 	}
 	return nil
 }

@@ -300,7 +300,7 @@ var mutants = []mutant{
 		"if !may || s.anyInstance(g.Name) || ", "if !may || ",
 		"an instance is declared stopped but runs"},
 	{"a host starts a guest instance that it has already reported to the cluster as stopped", "ha/agent/local.go",
-		"	s.markEpochUsed(g.Name, tag)\n	c.Host", "	c.Host",
+		"	s.markEpochUsed(g.Name, tag)\n", "",
 		"an instance is created after it was declared stopped"},
 	{"a host starts a guest although the host's lease expired after the decision to start it", "ha/agent/local.go",
 		"Epoch: g.Instance, NotAfter: s.guardedUntil()})", "Epoch: g.Instance, NotAfter: s.lease.until + 3600e9})",

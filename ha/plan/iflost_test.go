@@ -33,6 +33,11 @@ func TestIfLost(t *testing.T) {
 		want  string // the start of Consequences
 	}{
 		{"a healthy site", reference(), "a", "", covered + "scada restarts on b within 13 s"},
+		{"a fenced guest with a replica", reference(fenced, scada(unproved)), "a", "design",
+			covered + "scada stays down, because its host may write without its replica, so it starts elsewhere " +
+				"only after `bumpless confirm-off a` and `bumpless guest use-replica scada`"},
+		{"a replica that is not proved yet", reference(scada(unproved)), "a", "replica",
+			covered + "scada stays down, because the replica of its disks is not in sync"},
 		{"the other server", reference(), "b", "", "main2 stops, but its partner main1 is able to trip"},
 		{"the witness", reference(), "w", "", "no guest is interrupted"},
 		{"the leader", reference(func(f *Facts) { f.Leader = "a" }), "a", "",
@@ -117,5 +122,39 @@ func TestIfDrained(t *testing.T) {
 	after := IfDrained(reference(), "a", func(Route) string { return "" }).After
 	if a, b := IfLost(after, "a"), IfLost(after, "b"); !a.Tolerated || b.Tolerated {
 		t.Errorf("after the drain: IfLost(a) = %+v, IfLost(b) = %+v; want only the loss of a tolerated", a, b)
+	}
+}
+
+// unproved makes the guest's replica on host b one that its host may have written without.
+func unproved(g *Guest) { g.ReplicaHost, g.StaleReplicaHost, g.Unproved = "", "b", true }
+
+func TestIfDrainedDescribesTheEffectOnDisks(t *testing.T) {
+	scada := func(change func(*Guest)) Facts { return reference(func(f *Facts) { change(f.guest("scada")) }) }
+	third := reference(func(f *Facts) {
+		c := *f.host("b")
+		c.Name = "c"
+		f.Hosts = append(f.Hosts, c)
+	})
+	const none = "guest scada has no replica until a is resumed: its new writes are only on b"
+	for _, tt := range []struct {
+		name  string
+		facts Facts
+		host  string
+		want  string
+	}{
+		{"the guest's host", reference(), "a", none},
+		{"the host of a pinned guest", scada(unproved), "a", none},
+		{"the replica's host", reference(), "b",
+			"guest scada has no replica until b is resumed: its new writes are only on a"},
+		{"a third server", third, "b", "guest scada gets a new replica on another server, which the drain waits for"},
+		{"no replica", scada(func(g *Guest) { g.ReplicaHost, g.Replicated = "", false }), "a",
+			"guest scada has no replica in sync on b, so its disks are copied before it moves"},
+		{"a stopped guest", scada(func(g *Guest) { g.Owner, g.On, g.WantRunning, g.ReplicaHost = "", nil, false, "" }), "a",
+			"guest scada has its only current disks on a, so it cannot start until that host is resumed"},
+	} {
+		d := IfDrained(tt.facts, tt.host, func(Route) string { return "" })
+		if got := strings.Join(d.Disks, "; "); got != tt.want {
+			t.Errorf("%s: IfDrained().Disks = %q; want %q", tt.name, got, tt.want)
+		}
 	}
 }

@@ -104,8 +104,8 @@ func (s State) Replicates(g Guest) bool {
 	if !g.Replicate || !g.ReplicaOptional {
 		return g.Replicate
 	}
-	for _, h := range s.Hosts {
-		if s.mayHoldReplica(h, g) {
+	for name := range s.Hosts {
+		if s.mayHoldReplica(name, g) {
 			return true
 		}
 	}
@@ -115,16 +115,17 @@ func (s State) Replicates(g Guest) bool {
 // ReplicaHosts returns the servers in service that may hold the guest's replica, sorted by name.
 func (s State) ReplicaHosts(g Guest) (hosts []string) {
 	for _, name := range sortedKeys(s.Hosts) {
-		if h := s.Hosts[name]; h.Service == InService && s.mayHoldReplica(h, g) {
+		if s.Hosts[name].Service == InService && s.mayHoldReplica(name, g) {
 			hosts = append(hosts, name)
 		}
 	}
 	return hosts
 }
 
-func (s State) mayHoldReplica(h Host, g Guest) bool {
-	return h.Name != cmp.Or(g.Owner, g.DiskHost) && h.Role == Server && h.Service != Removed &&
-		h.Hypervisor == g.Hypervisor && !(s.Config.KeepApart && s.PartnerOn(h.Name, g) != "")
+func (s State) mayHoldReplica(host string, g Guest) bool {
+	h := s.Hosts[host]
+	return host != cmp.Or(g.Owner, g.DiskHost) && h.Role == Server && h.Service != Removed &&
+		h.Hypervisor == g.Hypervisor && !(s.Config.KeepApart && s.PartnerOn(host, g) != "")
 }
 
 // DisksReady reports whether the destination of move m has all data of the guest's local disks.

@@ -175,9 +175,11 @@ func TestE2ELongBootedGuestUsesImportedFirmwareState(t *testing.T) {
 	must(t, os.WriteFile(in("vm.permall"), tpm, 0o600))
 	must(t, os.WriteFile(in("vm.xml"), fmt.Appendf(nil, importedDomain, in("boot.img"), BusBridge), 0o600))
 
-	l.do(hostA, "guest", "add", in("vm.xml"), "--disks", "shared", "--budget-ms", "5000", "--preferred-host", hostA)
-	_, err = l.Observer.Wait(s.GocbRef, 3*time.Minute, func(Sighting) bool { return true })
-	must(t, err)
+	l.do(hostA, "guest", "add", in("vm.xml"), "--disks", "shared", "--budget-ms", "4000", "--preferred-host", hostA)
+	if _, err = l.Observer.Wait(s.GocbRef, 3*time.Minute, func(Sighting) bool { return true }); err != nil {
+		l.do(hostA, "console", "vm", "--no-follow")
+		t.Fatal(err)
+	}
 	before := l.firmwareFile(hostA, firmware.VariablesFile)
 	l.do(hostA, "move", "vm", hostB)
 	l.await(hostB, "vm", "runs", labRuns)

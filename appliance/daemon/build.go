@@ -354,9 +354,6 @@ func (d *Daemon) submit(ctx context.Context, c replicated.Command) error {
 
 // propose submits a Raft command in this host's name. The caller retries if it is rejected or lost.
 func (d *Daemon) propose(ctx context.Context, key string, c replicated.Command) {
-	if r := c.ReportReplica; r != nil && r.InSync && d.loop.Snapshot().Claims(r.Guest) {
-		return // an instance started without a quorum, from its claim, would not write to the disk replica
-	}
 	c.Version, c.By, c.Boot = replicated.CommandVersion, replicated.Requester{
 		Name: d.self.Name,
 		Role: replicated.RoleHost,

@@ -1,6 +1,11 @@
 package api
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+)
 
 // Endpoints that replicate disks.
 var (
@@ -8,7 +13,99 @@ var (
 		Name: "peer/open-replica", Effect: EffectInternal, Roles: hosts,
 		Summary: "connect to this host's replica of a guest's disks",
 	})
+	ScrubReplica = watch[GuestNameRequest, ScrubLine](Route{
+		Name: "disk/scrub", Effect: EffectOperate, Roles: operators,
+		Summary: "compare a running guest's disks with their replica",
+	})
+	RepairReplica = watch[GuestNameRequest, ScrubLine](Route{
+		Name: "disk/repair", Effect: EffectConfigure, Roles: engineers,
+		Summary: "compare a running guest's disks with their replica, and overwrite the replica where it differs",
+	})
+	PeerScrub = watch[PeerScrubRequest, ScrubLine](Route{
+		Name: "peer/scrub", Effect: EffectInternal, Roles: hosts,
+		Summary: "perform disk/scrub or disk/repair for a guest that runs on this host",
+	})
 )
+
+// The alarms about replicas and the storage below them.
+var (
+	AlarmDiskErrors = defineAlarm(AlarmType{
+		ID:          "disk.errors",
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "Reads or writes of the guest's disk have failed.",
+		Consequence: "The guest receives I/O errors, and may lose data or stop working.",
+		Remedy:      "Move the guest to another server, then check the host's storage.",
+	})
+	AlarmDiskFull = defineAlarm(AlarmType{
+		ID:          "disk.full",
+		Priority:    PriorityHigh,
+		Off:         10 * time.Second,
+		Title:       "A file system with guests' disks is full or nearly full.",
+		Consequence: "Writes to a disk whose space is not reserved can fail, and so can a resynchronisation.",
+		Remedy:      "Free some space. `bumpless disk list` shows data that was set aside.",
+	})
+	AlarmReplicaDiffers = defineAlarm(AlarmType{
+		ID:          "replica.differs",
+		Priority:    PriorityHigh,
+		Latched:     true,
+		Title:       "A scrub has found blocks in which the guest's disks and their replica differ.",
+		Consequence: "One of the two images is damaged. A failover or a move changes which one the guest uses.",
+		Remedy: "Check the storage of both hosts. Move the guest to the sound one, and run " +
+			"`bumpless disk scrub GUEST --repair`.",
+	})
+)
+
+// PeerScrubRequest asks a guest's host for a scrub. With Repair, differing blocks are overwritten in the replica.
+type PeerScrubRequest struct {
+	Guest  string `json:"guest"`
+	Repair bool   `json:"repair,omitempty"`
+}
+
+// ScrubLine is the progress of a scrub. If Final is true, Progress.LastScrub is its result.
+type ScrubLine struct {
+	Host     string          `json:"host"`    // the guest's host
+	Replica  string          `json:"replica"` // the replica's host
+	Progress ReplicaProgress `json:"progress"`
+	Final    bool            `json:"final,omitempty"`
+}
+
+// ScrubResult is the result of a comparison of a guest's disks with their replica.
+type ScrubResult struct {
+	AtMs int64 `json:"at_ms"` // when it ended; wall clock, since 1970
+	// DifferingBytes still differ. RepairedBytes have been rewritten in the replica. If More is true, there were more
+	// differences than the two count.
+	DifferingBytes int64 `json:"differing_bytes,omitempty"`
+	RepairedBytes  int64 `json:"repaired_bytes,omitempty"`
+	More           bool  `json:"more,omitempty"`
+	// UnreadableBytes could not be read from the guest's own disks, and were left as they are in the replica.
+	UnreadableBytes int64 `json:"unreadable_bytes,omitempty"`
+	// Path and Offset are the image and the position in its disk, in bytes, of the first difference.
+	Path   string `json:"path,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
+}
+
+// Sound reports whether the disks could be read, and the replica now equals them.
+func (r ScrubResult) Sound() bool { return r.DifferingBytes == 0 && r.UnreadableBytes == 0 }
+
+// String describes the findings.
+func (r ScrubResult) String() string {
+	var parts []string
+	count := func(bytes int64, more bool, what string) {
+		if text := fmt.Sprintf("%d KiB %s", bytes>>10, what); bytes > 0 && more {
+			parts = append(parts, "more than "+text)
+		} else if bytes > 0 {
+			parts = append(parts, text)
+		}
+	}
+	count(r.DifferingBytes, r.More, "differ")
+	count(r.RepairedBytes, r.More, "were repaired in the replica")
+	if r.Path != "" {
+		parts = append(parts, fmt.Sprintf("the first block is at offset %d of %s", r.Offset, r.Path))
+	}
+	count(r.UnreadableBytes, false, "of the guest's own disks cannot be read")
+	return cmp.Or(strings.Join(parts, "; "), "no block differs")
+}
 
 // ReplicaRequest opens a stream from a guest's host to the host that keeps the replica of the guest's local disks.
 type ReplicaRequest struct {
@@ -45,6 +142,8 @@ type ReplicaProgress struct {
 	Error string `json:"error,omitempty"`
 	// NoRoom is true if that reason is a lack of space on the replica's host.
 	NoRoom bool `json:"no_room,omitempty"`
+	// LastScrub is the result of the last scrub, or of the last comparison of a resynchronisation.
+	LastScrub ScrubResult `json:"last_scrub,omitzero"`
 }
 
 // String returns the activity and its progress, such as "comparing 40 %", or "" if there is no activity.
@@ -62,4 +161,5 @@ type ReplicaActivity string
 const (
 	ReplicaComparing  ReplicaActivity = "comparing"   // the images are compared, and the differences are sent
 	ReplicaCatchingUp ReplicaActivity = "catching-up" // the blocks that the guest has written meanwhile are sent
+	ReplicaScrubbing  ReplicaActivity = "scrubbing"   // the images are compared while the replica is in sync
 )

@@ -68,6 +68,8 @@ var ungated = map[string]string{
 	"disk/adopt":            "the guest must be stopped",
 	"disk/delete":           "no guest uses the file",
 	"disk/set-aside":        "no guest uses the file",
+	"disk/repair":           "it changes only the replica",
+	"disk/scrub":            "it changes only the replica",
 	"drill/approve":         "the approved drill passes the gate",
 	"guest/add":             "it adds a guest",
 	"guest/edit":            "it takes effect at the next start",

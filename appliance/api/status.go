@@ -164,6 +164,23 @@ type Replica struct {
 	Progress ReplicaProgress `json:"progress,omitzero"`
 }
 
+// State describes the replica in a few words, such as "in sync", "comparing 40 %" or "stale".
+func (r Replica) State() string {
+	switch activity := r.Progress.String(); {
+	case r.InSync && r.Progress.LastScrub.DifferingBytes > 0:
+		return "differs"
+	case r.InSync && r.Progress.Activity == ReplicaScrubbing:
+		return "in sync, " + activity
+	case r.InSync:
+		return "in sync"
+	case activity != "":
+		return activity
+	case r.SinceMs == 0:
+		return "incomplete"
+	}
+	return "stale"
+}
+
 // ExplainRequest asks for the reasons behind the placement of one guest, or of all guests if Guest is "".
 type ExplainRequest struct {
 	Guest string `json:"guest,omitempty"`

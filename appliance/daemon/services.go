@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/monitor"
+	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/service"
 )
 
@@ -83,6 +84,7 @@ func (d *Daemon) guestServices() []service.Service {
 	busBridge := func() string { return d.config.Host(d.self.Name).BusBridge }
 	bridges := monitor.NewBridges(d.instances.Bridges, busBridge, d.instances.OnBridge, d.alarms, d.log)
 	often := alarm.Schedule{Interval: time.Second / 2, Timeout: 5 * time.Second}
+	storage := alarm.Schedule{Interval: 2 * time.Second, Timeout: 30 * time.Second}
 	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.PublishLoad)
 	return []service.Service{
 		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
@@ -97,6 +99,8 @@ func (d *Daemon) guestServices() []service.Service {
 			Run:  d.poll(disks.SetAside{Service: d.disks}, alarm.Schedule{Interval: time.Second, Timeout: time.Minute}),
 		},
 		{Name: "replication", Run: d.replicas.Run},
+		{Name: "disk-errors", Run: d.poll(&replication.DiskErrors{Keeper: d.replicas}, storage)},
+		{Name: "disk-space", Run: d.poll(replication.DiskSpace{Keeper: d.replicas}, storage)},
 		{Name: "guest-agents", Run: d.snapshots.Run},
 		{Name: "bridges", Run: bridges.Keep},
 

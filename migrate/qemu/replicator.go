@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"bumpless/migrate/nbd"
 	"bumpless/migrate/qmp"
+	"bumpless/migrate/timeout"
 )
 
 // Replicator controls the mirror jobs that send a guest's writes to the replicas of its disks.
@@ -74,6 +76,22 @@ func (r *Replicator) Start(ctx context.Context, node, socket string) error {
 	return r.source.monitor.Execute(ctx, "blockdev-mirror", mirror, nil)
 }
 
+// blockJob is an entry in the reply to query-block-jobs.
+type blockJob struct {
+	ID     string `json:"device"`
+	Status string `json:"status"`
+	IO     string `json:"io-status"`
+	Synced bool   `json:"actively-synced"`
+	Done   int64  `json:"offset"` // bytes
+	Total  int64  `json:"len"`
+}
+
+// blockJobs returns the jobs that Start has started.
+func (r *Replicator) blockJobs(ctx context.Context) (list []blockJob, err error) {
+	err = r.source.monitor.Execute(ctx, "query-block-jobs", nil, &list)
+	return slices.DeleteFunc(list, func(j blockJob) bool { return !strings.HasPrefix(j.ID, replicaJob("")) }), err
+}
+
 // Jobs is the state of the jobs of several disks.
 type Jobs struct {
 	// Synced is true if the servers have accepted every write that has completed.
@@ -88,21 +106,13 @@ type Jobs struct {
 
 // Jobs returns the state of the jobs of the given nodes.
 func (r *Replicator) Jobs(ctx context.Context, nodes []string) (Jobs, error) {
-	type info struct {
-		ID     string `json:"device"`
-		Status string `json:"status"`
-		IO     string `json:"io-status"`
-		Synced bool   `json:"actively-synced"`
-		Done   int64  `json:"offset"`
-		Total  int64  `json:"len"`
-	}
-	var list []info
-	if err := r.source.monitor.Execute(ctx, "query-block-jobs", nil, &list); err != nil {
+	list, err := r.blockJobs(ctx)
+	if err != nil {
 		return Jobs{}, err
 	}
 	jobs := Jobs{Synced: true}
 	for _, node := range nodes {
-		i := slices.IndexFunc(list, func(j info) bool { return j.ID == replicaJob(node) })
+		i := slices.IndexFunc(list, func(j blockJob) bool { return j.ID == replicaJob(node) })
 		switch {
 		case i < 0 || !slices.Contains([]string{"created", "running", "paused", "ready", "standby"}, list[i].Status):
 			jobs.Synced, jobs.Ended = false, append(jobs.Ended, node)
@@ -226,7 +236,39 @@ func StartNBDServer(ctx context.Context, monitor *qmp.Client, dir string) (socke
 	return socket, os.Rename(socket+"~", socket)
 }
 
-// End removes all jobs and their dirty bitmaps. The NBD servers must keep answering until End returns.
+// endPoll is the interval for polling the jobs while they end.
+const endPoll = 5 * time.Millisecond
+
+// End removes all jobs and their dirty bitmaps. The NBD servers must accept every write until End returns, because a
+// job first sends the blocks that it has recorded.
+//
+// End never cancels a job by force. QEMU 10.0.2 would then free memory that the guest's writes in progress still use,
+// and crash.
 func (r *Replicator) End(ctx context.Context) error {
-	return r.source.remove(ctx, replicaJob(""), replicaTarget("d"))
+	monitor := r.source.monitor
+	err := timeout.Poll(ctx, endPoll, "the mirror jobs were ending", func() (bool, error) {
+		list, err := r.blockJobs(ctx)
+		for _, j := range list {
+			// QEMU rejects a command if the job's status has changed. The next poll handles that.
+			switch {
+			case j.Status == "concluded":
+				_ = monitor.Execute(ctx, "job-dismiss", map[string]string{"id": j.ID}, nil)
+			case j.IO != "ok":
+				_ = monitor.Execute(ctx, "block-job-resume", map[string]string{"device": j.ID}, nil)
+			case j.Synced: // QEMU would cancel a job that is not ready by force
+				_ = monitor.Execute(ctx, "block-job-cancel", map[string]string{"device": j.ID}, nil)
+			}
+		}
+		return len(list) == 0, err
+	})
+	if err != nil {
+		return err
+	}
+	nodes, err := r.Sizes(ctx)
+	for name := range nodes {
+		if err == nil && strings.HasPrefix(name, replicaTarget("")) {
+			err = monitor.Execute(ctx, "blockdev-del", map[string]string{"node-name": name}, nil)
+		}
+	}
+	return err
 }

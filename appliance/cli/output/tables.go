@@ -132,6 +132,10 @@ func PrintGuests(w io.Writer, s api.Status) {
 	}
 	rows := [][]string{{"GUEST", "STATE", "HOST", "BUDGET", "MEMORY MiB", "GROUP", "FAILOVER", "MOVE"}}
 	var waits, fails []string
+	replicas := slices.ContainsFunc(s.Guests, func(g api.Guest) bool { return g.Replica != nil })
+	if replicas {
+		rows[0] = append(rows[0], "REPLICA")
+	}
 	for _, g := range s.Guests {
 		owner := cmp.Or(g.Owner, "-")
 		if isUnreachable(s, g.Owner) {
@@ -152,6 +156,14 @@ func PrintGuests(w io.Writer, s api.Status) {
 		rows = append(rows,
 			[]string{g.Name, g.State(), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB),
 				cmp.Or(g.Group, "-"), cmp.Or(g.Failover, "-"), move})
+		if last := &rows[len(rows)-1]; g.Replica != nil {
+			*last = append(*last, g.Replica.Host+": "+g.Replica.State())
+			if why := g.Replica.Progress.Error; why != "" && !g.Replica.InSync {
+				fails = append(fails, fmt.Sprintf("the replica of guest %s is not in sync: %s", g.Name, why))
+			}
+		} else if replicas {
+			*last = append(*last, "-")
+		}
 	}
 	Table(w, rows)
 	for _, text := range fails {

@@ -54,6 +54,7 @@ func (m *mirror) attempt(ctx context.Context, host string) error {
 		}
 	}
 	if err == nil {
+		running.Go(func() { lose(m.keepScrubbing(ctx)) })
 		err = m.watch(ctx)
 	}
 	lose(err)
@@ -176,7 +177,12 @@ func (m *mirror) equalise(ctx context.Context, host string) (*nbd.Client, error)
 	if err != nil {
 		return nil, err
 	}
-	m.windows = nil
+	if m.windows = nil; m.repairing != nil {
+		m.endScrub(m.repairing)
+	} else {
+		m.setResult(api.ScrubResult{})
+	}
+	m.repairing = nil
 	return link, m.update(func(j *journal) { j.Compared = true })
 }
 

@@ -78,7 +78,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 			if k.mirror(c.Guest) == nil && (k.hasJobs(c) || k.needsReplica(c)) {
 				k.start(c.Guest, c.Epoch, func(ctx context.Context, m *mirror) error { return m.adopt(ctx) })
 			}
-			alarms = append(alarms, k.alarm(c)...)
+			if m := k.mirror(c.Guest); m != nil {
+				alarms = slices.Concat(alarms, k.alarm(c), m.scrubAlarm())
+			}
 		}
 		k.Alarms.Set("replicas", alarms...)
 	}
@@ -127,15 +129,18 @@ func (k *Keeper) stillWanted(guest, host string, nodes []string) bool {
 
 // mirror returns the guest's mirror, or nil if it has none or that has ended.
 func (k *Keeper) mirror(guest string) *mirror {
-	m := k.Partner.slot(guest).mirror.Load()
-	if m == nil {
-		return nil
-	}
-	select {
-	case <-m.done:
-		return nil
-	default:
+	if m := k.Partner.slot(guest).mirror.Load(); m != nil && !isClosed(m.done) {
 		return m
+	}
+	return nil
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -159,8 +164,8 @@ func (k *Keeper) start(guest string, epoch uint64, begin func(context.Context, *
 		resyncFrom: -1,
 	}
 	k.Partner.slot(guest).mirror.Store(m)
-	k.tasks.Go(func(ctx context.Context) {
-		ctx, end := context.WithCancelCause(ctx)
+	k.tasks.Go(func(daemon context.Context) {
+		ctx, end := context.WithCancelCause(daemon)
 		defer end(nil)
 		go func() { end(m.whileAlive(ctx)) }()
 		err := begin(ctx, m)
@@ -170,7 +175,9 @@ func (k *Keeper) start(guest string, epoch uint64, begin func(context.Context, *
 			k.Log.Error("cannot mirror a guest's disks", "guest", guest, "error", err)
 			clock.Pause(ctx, minRetryDelay)
 		}
-		m.finish(context.Cause(ctx))
+		if r := m.finish(context.Cause(ctx)); r != nil {
+			m.reportStopped(daemon, r)
+		}
 	})
 	return begun
 }

@@ -41,10 +41,13 @@ type mirror struct {
 	unlisten  func()
 	// windows lists what an unfinished comparison still has to cover.
 	windows []extent
+	// repairing is the scrub whose repair the comparison carries out, or nil.
+	repairing *scrub
 
 	mu       sync.Mutex
 	stored   journal
 	progress api.ReplicaProgress
+	scrub    *scrub // nil if none is in progress
 	// resyncFrom is the value of sent when the current resynchronisation began, or -1 if there is none.
 	resyncFrom int64
 	// failures counts the attempts that have failed since the replica was last in sync. setbacks counts those in which
@@ -184,7 +187,12 @@ func (m *mirror) run(ctx context.Context) {
 			err = m.attempt(ctx, host)
 			m.giveUp(ctx)
 		}
-		if ctx.Err() != nil || errors.Is(err, errUnwanted) {
+		if repair := (*repairNeeded)(nil); errors.As(err, &repair) {
+			m.keeper.Log.Warn("repairing the replica of a guest's disks", "guest", m.guest, "on", host)
+			m.windows, m.repairing = joined(repair.blocks), repair.scrub
+			err = m.update(func(j *journal) { j.Compared = false })
+		}
+		if err == nil || ctx.Err() != nil || errors.Is(err, errUnwanted) {
 			continue
 		}
 		answered := m.sent.Load() != sent
@@ -233,12 +241,7 @@ func (m *mirror) prepare(ctx context.Context, host string, nodes []string) error
 		if err != nil || slices.Equal(j.Nodes, nodes) && len(jobs.Ended) == 0 {
 			return err
 		}
-		err = m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) })
-		if err == nil {
-			m.windows = nil
-			err = m.update(func(j *journal) { *j = journal{ReportedAt: j.ReportedAt} })
-		}
-		if err != nil {
+		if err := m.endJobs(ctx); err != nil {
 			return fmt.Errorf("end the mirror jobs: %w", err)
 		}
 	}
@@ -255,6 +258,22 @@ func (m *mirror) prepare(ctx context.Context, host string, nodes []string) error
 		}
 		return m.inherit(inherited)
 	})
+}
+
+// endJobs ends the jobs. The replica then has no lineage.
+func (m *mirror) endJobs(ctx context.Context) error {
+	if err := m.update(func(j *journal) { j.Lineage, j.Compared = lineage{}, false }); err != nil {
+		return err
+	}
+	m.windows = nil
+	m.proxy.set(discarding, nil)
+	defer m.proxy.set(refusing, nil)
+	defer m.show("", 0, 0)
+	_ = m.resume(ctx) // it spares End most of its work, and End reports any lasting error
+	if err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return r.End(ctx) }); err != nil {
+		return err
+	}
+	return m.update(func(j *journal) { *j = journal{ReportedAt: j.ReportedAt} })
 }
 
 // startJobs starts a job for each node. The replica then has no lineage.
@@ -314,8 +333,8 @@ func (m *mirror) reserve() {
 }
 
 // finish releases the mirror's resources. If the instance has ended with the replica equal to its disks, it records
-// that for the next instance or for the mirror in the other direction.
-func (m *mirror) finish(cause error) {
+// that for the next instance or for the mirror in the other direction. It returns the record of a guest that has stopped.
+func (m *mirror) finish(cause error) *record {
 	defer close(m.done)
 	// An ended QEMU may have left its notice of disconnection in the sockets.
 	for end := time.Now().Add(idlePoll); errors.Is(cause, errGuestGone) && m.serving.Load() > 0 &&
@@ -331,16 +350,20 @@ func (m *mirror) finish(cause error) {
 	spec, known := m.keeper.Hypervisor.Spec(m.guest)
 	if !known || !errors.Is(cause, errGuestGone) || !m.complete.Load() || !j.Compared ||
 		m.connected.Load() > 0 && !moved {
-		return
+		return nil
 	}
-	if r := (record{Lineage: j.Lineage, Peer: j.Host, Final: true}).stamped(j.paths()); r != nil && moved {
+	r := record{Lineage: j.Lineage, Peer: j.Host, Final: true}.stamped(j.paths())
+	if moved {
 		m.keeper.Partner.slot(m.guest).left.Store(r) // the guest's writes wait, so no file is written
-	} else if r != nil {
+		return nil
+	}
+	if r != nil {
 		if err := storeClosed(spec, r); err != nil {
 			m.keeper.Log.Warn("cannot record that a guest's replica equals its disks; they will be compared",
 				"guest", m.guest, "error", err)
 		}
 	}
+	return r
 }
 
 // status returns the mirror's progress, and the number of its setbacks.

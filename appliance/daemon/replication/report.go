@@ -82,3 +82,25 @@ func (m *mirror) giveUp(ctx context.Context) {
 	}
 	<-reported
 }
+
+// stoppedWait is how long reportStopped waits for the cluster state to show that a guest has no instance.
+const stoppedWait = 10 * time.Second
+
+// reportStopped proves the replica of a guest that has stopped in order, so that it can start on either host whatever
+// its failover policy is. r is the record of its images.
+func (m *mirror) reportStopped(ctx context.Context, r *record) {
+	ctx, cancel := context.WithTimeout(ctx, stoppedWait)
+	defer cancel()
+	was := m.keeper.State().Guests[m.guest]
+	for ; ctx.Err() == nil; clock.Pause(ctx, idlePoll) {
+		g := m.keeper.State().Guests[m.guest]
+		if g.Epoch != was.Epoch || g.Replica.Index != was.Replica.Index || g.Replica.Host != r.Peer ||
+			!g.Replica.InSync || g.Replica.Proved || r.valid() == nil {
+			return
+		}
+		if len(g.MayRun) == 0 {
+			m.report(ctx, g,
+				replicated.ReportReplica{To: r.Peer, InSync: true, Stopped: true, Generation: g.Replica.Generation})
+		}
+	}
+}

@@ -24,18 +24,16 @@ func reserve(path string) error {
 	}
 	defer f.Close()
 	var file unix.Stat_t
-	var fsys unix.Statfs_t
-	if err := errors.Join(unix.Fstat(int(f.Fd()), &file), unix.Fstatfs(int(f.Fd()), &fsys)); err != nil {
+	free, _, err := space(filepath.Dir(path))
+	if err := errors.Join(err, unix.Fstat(int(f.Fd()), &file)); err != nil {
 		return fmt.Errorf("reserve the space of image %s: %w", path, err)
 	}
-	// An open qcow2 file already has the size that it needs when it is full (package diskmark).
-	lacking := file.Size - file.Blocks*512
-	if file.Mode&unix.S_IFMT != unix.S_IFREG || lacking <= 0 {
+	if file.Mode&unix.S_IFMT != unix.S_IFREG || lacking(file) == 0 {
 		return nil
 	}
-	if free := int64(fsys.Bavail) * fsys.Bsize; free < lacking {
+	if free < lacking(file) {
 		return vm.NoRoomError(fmt.Sprintf("image %s needs %d MiB more space, but only %d MiB are free in folder %s",
-			path, (lacking+1<<20-1)>>20, free>>20, filepath.Dir(path)))
+			path, (lacking(file)+1<<20-1)>>20, free>>20, filepath.Dir(path)))
 	}
 	for at := int64(0); at < file.Size; at += reserveStep {
 		err := unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, at, min(reserveStep, file.Size-at))
@@ -47,3 +45,7 @@ func reserve(path string) error {
 	}
 	return nil
 }
+
+// lacking returns how many bytes of an image file are not allocated. An open qcow2 file already has the size that it
+// needs when it is full (package diskmark).
+func lacking(file unix.Stat_t) int64 { return max(0, file.Size-file.Blocks*512) }

@@ -12,11 +12,12 @@ import (
 func (v *Runner) diskCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "disk",
-		Short: "inspect and restore the images of guests' disks",
+		Short: "inspect, scrub and restore the images of guests' disks",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  v.Family,
 	}
-	c.AddCommand(v.listDisksCommand(), v.adoptDisksCommand(), v.setDisksAsideCommand(), v.deleteDiskCommand())
+	c.AddCommand(v.listDisksCommand(), v.adoptDisksCommand(), v.setDisksAsideCommand(), v.deleteDiskCommand(),
+		v.scrubCommand())
 	return c
 }
 

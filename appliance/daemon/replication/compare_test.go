@@ -58,7 +58,7 @@ func (d *memoryDisk) do(ctx context.Context, r nbd.Request) ([]byte, error) {
 	return nil, nil
 }
 
-// sample returns a disk's content with data, holes and a last chunk that is not whole.
+// sample returns a disk's content with data, holes and a short last chunk.
 func sample() []byte {
 	data := make([]byte, 4*chunkBytes+2*blockBytes)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data[chunkBytes:]) // never fails

@@ -182,8 +182,8 @@ func (s *Service) prepareAdoption(
 		err = s.imageOf(disks[replaced]).Replace(r.File, g.Name, reason)
 	}
 	for _, d := range disks {
-		if err == nil && !r.DryRun && d.Kind == config.DiskShared && blockDevice(d.Path) == nil {
-			err = diskmark.MarkShared(d.Path, s.want(g).Site, g.Name)
+		if err == nil && !r.DryRun && d.Kind == config.DiskShared {
+			err = s.markShared(d.Path, g.Name)
 		}
 	}
 	return text, err

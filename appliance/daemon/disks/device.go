@@ -1,6 +1,9 @@
 package disks
 
 import (
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/atomicfile"
 )
 
 // blockDevice returns the identity of the block device at path, or nil if there is none.
@@ -59,4 +63,37 @@ func otherDevice(d, o api.BlockDevice) string {
 		return d.WWID + " and " + o.WWID
 	}
 	return ""
+}
+
+// devicePath returns the path of the file with the identity that the shared block device at path is known to have.
+func devicePath(stateDir, path string) string {
+	return filepath.Join(stateDir, "shared-devices", fmt.Sprintf("%.12x", sha256.Sum256([]byte(filepath.Clean(path)))))
+}
+
+// rememberDevice records that d is the shared block device at path.
+func rememberDevice(stateDir, path string, d api.BlockDevice) error {
+	d.SizeBytes = 0 // the storage may be extended
+	b, err := json.Marshal(d)
+	file := devicePath(stateDir, path)
+	if err = errors.Join(err, os.MkdirAll(filepath.Dir(file), 0o700)); err != nil {
+		return err
+	}
+	return atomicfile.Write(file, b, 0o600)
+}
+
+// checkDevice returns an error if d, the shared block device at path, is not the one that this host has had there, as
+// after a reboot that has renamed the disks. It accepts the first device, and one that a peer has too.
+func checkDevice(stateDir, path string, d api.BlockDevice, peerHas func() bool) error {
+	var was api.BlockDevice
+	if b, err := os.ReadFile(devicePath(stateDir, path)); err == nil && json.Unmarshal(b, &was) == nil {
+		differ := otherDevice(was, d)
+		if differ == "" {
+			return nil
+		}
+		if !peerHas() {
+			return fmt.Errorf("%s is a different disk than before (%s), and no other server has it", path, differ)
+		}
+	}
+	_ = rememberDevice(stateDir, path, d) // a full state directory must not stop a guest
+	return nil
 }

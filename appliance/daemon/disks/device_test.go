@@ -44,3 +44,22 @@ func TestOtherDeviceDistinguishesDevices(t *testing.T) {
 		}
 	}
 }
+
+func TestSharedDeviceMustStayTheSame(t *testing.T) {
+	dir := t.TempDir()
+	for _, c := range []struct {
+		what            string
+		device          api.BlockDevice
+		peerHas, usable bool
+	}{
+		{"the first", api.BlockDevice{WWID: "naa.1", SizeBytes: 1}, false, true},
+		{"extended", api.BlockDevice{WWID: "naa.1", SizeBytes: 2}, false, true},
+		{"renamed at a reboot", api.BlockDevice{WWID: "naa.2"}, false, false},
+		{"replaced on all servers", api.BlockDevice{WWID: "naa.2"}, true, true},
+		{"the replacement at a failover", api.BlockDevice{WWID: "naa.2"}, false, true},
+	} {
+		if err := checkDevice(dir, "/dev/sdb", c.device, func() bool { return c.peerHas }); (err == nil) != c.usable {
+			t.Errorf("%s: checkDevice() = %v; want it to accept the device: %v", c.what, err, c.usable)
+		}
+	}
+}

@@ -104,14 +104,47 @@ func (s *Service) probeFromHere(ctx context.Context, r api.ProbeRequest) (none a
 		}
 	}
 	for _, d := range writable(g) {
-		f := here[d.Path]
-		if d.Kind == config.DiskShared && slices.Contains(r.Mark, d.Path) && f.Exists && f.Device == nil && !f.Shared {
-			if err := diskmark.MarkShared(d.Path, site.Site.Site, g.Name); err != nil {
+		if f := here[d.Path]; d.Kind == config.DiskShared && slices.Contains(r.Mark, d.Path) && f.Exists && !f.Shared {
+			if err := s.markShared(d.Path, g.Name); err != nil {
 				return none, err
 			}
 		}
 	}
 	return none, nil
+}
+
+// markShared records that the file or block device at path is the guest's shared disk.
+func (s *Service) markShared(path, guest string) error {
+	site := s.Config.Current()
+	if device := blockDevice(path); device != nil {
+		return rememberDevice(site.StateDir, path, *device)
+	}
+	return diskmark.MarkShared(path, site.Site.Site, guest)
+}
+
+// checkDevices returns an error unless each shared block device of the guest is the one that it has used.
+func (s *Service) checkDevices(ctx context.Context, spec vm.Spec) error {
+	site := s.Config.Current()
+	for _, d := range spec.Disks {
+		device := blockDevice(d.Path)
+		if d.Local || d.ReadOnly || device == nil {
+			continue
+		}
+		peerHas := func() bool {
+			return slices.ContainsFunc(site.Servers(), func(host string) bool {
+				if host == s.Self {
+					return false
+				}
+				found, err := s.findOn(ctx, host, api.FindDisksRequest{Tokens: map[string]string{d.Path: ""}})
+				return err == nil && found[d.Path].Device != nil && sameDevice(*device, *found[d.Path].Device)
+			})
+		}
+		if err := checkDevice(site.StateDir, d.Path, *device, peerHas); err != nil {
+			return fmt.Errorf("%w: correct the path, or run `bumpless disk adopt %s %s` if the disk is the right one",
+				err, spec.Name, s.Self)
+		}
+	}
+	return nil
 }
 
 // contradiction describes how what two hosts have at the path of d contradicts its kind, or returns "". here.Probe is
@@ -169,7 +202,7 @@ func notShared(path, host, other string) string {
 		path, host, other)
 }
 
-// checkShared returns an error unless each shared image of the guest is the file that the guest has used. It marks an
+// checkShared returns an error unless each shared disk of the guest is the one that the guest has used. It marks an
 // image if no other server has a marked one. Except at the guest's first start, all of them must confirm that.
 func (s *Service) checkShared(ctx context.Context, spec vm.Spec, first bool) error {
 	site := s.Config.Current()
@@ -195,5 +228,5 @@ func (s *Service) checkShared(ctx context.Context, spec vm.Spec, first bool) err
 			return err
 		}
 	}
-	return nil
+	return s.checkDevices(ctx, spec)
 }

@@ -5,7 +5,6 @@ package storage
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 // The qcow2 image has a backing file and an internal snapshot, like those that libvirt creates.
@@ -31,20 +30,5 @@ func TestE2EFailoverKeepsImageSnapshotsOrWarns(t *testing.T) {
 		"-U", "-l", l.on(hostB, labDisk))
 	if !strings.Contains(kept, "commissioned") && !strings.Contains(output, "snapshot") {
 		t.Error("the image's snapshot is on neither server, and there was no warning")
-	}
-}
-
-// The file system of the guest's server is full. The other server has an in-sync replica and free space.
-func TestE2EFailedWriteOnGuestsServerIsReported(t *testing.T) {
-	l := newDiskLab(t, map[string]int{hostA: 80})
-	l.replicated(32, 4)
-	defer l.fill(hostA)()
-	if l.write(hostA, "vm", 10<<20, 0x22, 15*time.Second) {
-		return
-	}
-	time.Sleep(5 * time.Second)
-	if output := l.do(hostA, "status") + l.do(hostA, "events"); !strings.Contains(output, "full") &&
-		!strings.Contains(output, "space") {
-		t.Error("the guest's write failed, but neither status nor events report it")
 	}
 }

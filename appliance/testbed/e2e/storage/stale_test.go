@@ -1,11 +1,6 @@
-//go:build knownbugs
-
-// These tests pass. They document the storage guarantees that already hold.
-
 package storage
 
 import (
-	"os"
 	"testing"
 	"time"
 
@@ -21,9 +16,10 @@ func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	l.wrote(hostA, "vm", 63<<20, 0x21)
 	must(t, l.Bed.PowerCut(hostB))
 	l.wrote(hostA, "vm", 0, 0x22)
+	l.rewrite(hostA, 1, 48, 0x23) // the resynchronisation takes 8 s at 50 Mbit/s
 	must(t, l.Bed.PowerCut(hostA))
 	l.powerOn(hostB)
-	if _, is := l.becomes(hostB, "vm", 20*time.Second, labRuns); is {
+	if _, is := l.becomes(hostB, "vm", 12*time.Second, labRuns); is { // the failover delay is 10 s
 		t.Fatal("the guest runs on the stale replica")
 	}
 	l.do(hostB, "explain", "vm")
@@ -35,22 +31,20 @@ func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	if !l.reads(hostA, "vm", 0, 0x22) {
 		t.Error("a write is lost")
 	}
-	l.await(hostA, "vm", "is being copied", func(api.Guest) bool {
-		return l.holds(hostB, labDisk+".copy", 4<<20) == 0x11
+	l.await(hostA, "vm", "is being resynchronised", func(api.Guest) bool {
+		return l.holds(hostB, labDisk, 0) == 0x22 && l.holds(hostB, labDisk, 1<<20) == 0x23
 	})
 	must(t, l.Bed.PowerCut(hostA))
-	l.await(hostB, "vm", "is proved stopped", func(g api.Guest) bool { return len(g.MayRun) == 0 })
+	l.confirmOff(hostA, hostB)
 	l.do(hostB, "guest", "use-replica", "vm")
 	l.await(hostB, "vm", "runs", labRuns)
-	if !l.reads(hostB, "vm", 0, 0x11) || !l.reads(hostB, "vm", 63<<20, 0x21) {
+	if !l.reads(hostB, "vm", 0, 0x11) || !l.reads(hostB, "vm", 1<<20, 0x11) || !l.reads(hostB, "vm", 63<<20, 0x21) {
 		t.Error("the stale replica is not a consistent point-in-time image")
 	}
-	_, err := os.Stat(l.on(hostB, labDisk+".copy"))
-	l.logf("the partial replica still exists: %v", err == nil)
 }
 
 // The power is cut during the initial sync. Later the entire site loses power, and the replica's server returns first.
-func TestE2EAHalfCopyIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
+func TestE2EIncompleteReplicaIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
 	l := newDiskLab(t, nil)
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.SetLink(hostB, lan, 50_000_000))
@@ -58,10 +52,10 @@ func TestE2EAHalfCopyIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
 	l.image(hostA, labDisk, 64, 64, 0x11)
 	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(64, true))))
 	l.await(hostA, "vm", "is being copied", func(api.Guest) bool {
-		return l.holds(hostB, labDisk+".copy", 4<<20) == 0x11
+		return l.holds(hostB, labDisk, 1<<20) == 0x11
 	})
 	must(t, l.Bed.PowerCut(hostA))
-	l.await(hostB, "vm", "is proved stopped", func(g api.Guest) bool { return len(g.MayRun) == 0 })
+	l.confirmOff(hostA, hostB)
 	if _, err := l.try(hostB, "guest", "use-replica", "vm"); err == nil {
 		t.Fatal("use-replica accepted a partial replica")
 	}
@@ -74,14 +68,26 @@ func TestE2EAHalfCopyIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
 		must(t, l.Bed.Host(host).KillDaemon(within(t)))
 		must(t, l.StartDaemon(host))
 		l.wrote(hostA, "vm", 1<<20, 0x21)
-		time.Sleep(3 * time.Second)
+		l.await(hostA, "vm", "has a replica in sync", labInSync)
 	}
-	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	l.wrote(hostA, "vm", 63<<20, 0x22)
+	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	l.blackout()
 	l.powerOn(hostB, WitnessHost)
 	l.await(hostB, "vm", "fails over", labRuns)
 	if !l.reads(hostB, "vm", 63<<20, 0x22) || !l.reads(hostB, "vm", 1<<20, 0x21) {
 		t.Error("a write is lost")
 	}
+}
+
+// confirmOff confirms on the host at that the guest's host is off, as soon as the cluster accepts that.
+func (l *diskLab) confirmOff(host, at string) {
+	l.t.Helper()
+	l.await(at, "vm", "is proved stopped", func(g api.Guest) bool {
+		if len(g.MayRun) > 0 {
+			_, _ = l.try(at, "confirm-off", host, "--yes") // refused while the host has answered recently
+			time.Sleep(500 * time.Millisecond)
+		}
+		return len(g.MayRun) == 0
+	})
 }

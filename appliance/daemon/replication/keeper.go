@@ -332,7 +332,7 @@ func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 			"no other server can hold a replica of its disks, so it cannot fail over; return a server to service")
 	}
 	return raise(api.AlarmReplicaBehind, host, "the replica of its disks on host "+host+
-		" is not in sync, so it cannot fail over: "+cmp.Or(p.Error, "the host has not opened the replica yet"))
+		" is not in sync, so it cannot fail over: "+cmp.Or(p.Error, "the resynchronisation makes no progress"))
 }
 
 // place chooses the server for a guest's disk replica, or returns "". It prefers the current replica's server, and uses

@@ -345,6 +345,10 @@ func (m *mirror) finish(cause error) *record {
 	if m.lock != nil {
 		defer m.lock.Close()
 	}
+	if m.gonePID.Load() != 0 {
+		// StandIn must not create sockets in a directory that is being removed. The file may be gone already.
+		_ = os.Remove(filepath.Join(m.dir, journalFile))
+	}
 	j, g := m.journal(), m.keeper.State().Guests[m.guest]
 	moved := g.Owner == j.Host && g.Replica.Host == m.keeper.Self && g.Replica.InSync
 	spec, known := m.keeper.Hypervisor.Spec(m.guest)

@@ -25,8 +25,6 @@ const (
 	// completeFile exists while the replica has every write that the guest has completed. It is removed before the
 	// first write is refused, which works even if the file system is full.
 	completeFile = "replica.complete"
-	// lockFile is locked by the process that may answer the mirror jobs.
-	lockFile = "replica.lock"
 )
 
 // journal is what a new daemon needs to know to continue a mirror.
@@ -59,9 +57,10 @@ func removeComplete(dir string) error {
 	return nil
 }
 
-// tryLock locks the lockFile of an instance, unless it is locked. Closing the file unlocks it.
+// tryLock locks an instance's directory, unless it is locked. The process that has the lock may answer the mirror jobs.
+// Closing the file unlocks it.
 func tryLock(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDONLY, 0o600)
+	f, err := os.Open(dir)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,18 @@ type diskBook map[string]*content
 func (c *checker) acknowledges(p *proc, write *content) {
 	write.acknowledged, c.diskBook[p.guest] = true, write
 	c.w.Stats.Writes++
+	c.proved(c.w.log.state().Guests[p.guest])
+}
+
+// proved checks that a proved replica has every acknowledged write, even if this run never starts the guest on it.
+func (c *checker) proved(g replicated.Guest) {
+	if !g.Replica.Proved {
+		return
+	}
+	if i := c.w.host(g.Replica.Host).image(g.Name); !i.damaged && !i.data.has(c.diskBook[g.Name]) {
+		c.fail("the proved replica of %s on %s lacks the acknowledged write %d", g.Name, g.Replica.Host,
+			c.diskBook[g.Name].writes)
+	}
 }
 
 // runsOnDisk checks that p, whose vCPUs start to run, has every acknowledged write of its guest.
@@ -93,6 +105,10 @@ func (c *checker) appliedToDisks(before, after replicated.State, cmd replicated.
 			} else if was.OutlivesWaiting() && source.data != nil && c.diskBook[name].has(source.data) {
 				c.diskBook[name] = source.data
 			}
+		}
+		c.proved(g)
+		if len(was.MayRun) > 0 && len(g.MayRun) == 0 {
+			c.w.maybeAssignToReplica(g)
 		}
 		if r := cmd.RemoveHost; r != nil && was.DiskHost == r.Host && g.DiskHost == r.Host && before.IsMember(r.Host) {
 			c.fail("host %s is removed with the only current image of %s", r.Host, name)

@@ -127,7 +127,26 @@ func (d *daemon) report(key string, c replicated.Command) {
 }
 
 // diskFaults lists the faults of runs with local disks.
-var diskFaults = []fault{damagedImage, damagedImage, replicaErrors, replicaErrors, powerCut, isolate, rescueDisk}
+var diskFaults = []fault{
+	damagedImage, damagedImage, damagedImage, replicaErrors, replicaErrors, powerCut, lostAfterIsolation, rescueDisk,
+}
+
+// lostAfterIsolation cuts a host off until its guests write alone. It then cuts the power, and an engineer steps in.
+func lostAfterIsolation(w *World, h *host) {
+	alone := w.between(writeLimit, 3*writeLimit)
+	cutOffFor(w, h, alone+time.Second)
+	w.after(alone, func() {
+		if !w.faulty() {
+			return
+		}
+		powerCut(w, h)
+		if w.chance(0.5) {
+			rescueDisk(w, h)
+		} else {
+			confirmOff(w, h)
+		}
+	})
+}
 
 // damagedImage cuts a host's power. The host returns without one of its images, or with a backup of it.
 func damagedImage(w *World, h *host) {

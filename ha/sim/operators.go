@@ -33,7 +33,7 @@ func (d *daemon) registerSite() {
 // settings returns a change of the settings to the given timing.
 func (w *World) settings(base uint64, t agent.Timing) *replicated.SetConfig {
 	c := &replicated.SetConfig{Base: base, Settings: fmt.Sprint(t.Replicated()), Timing: t.Replicated()}
-	c.KeepApart = w.Seed%5 == 0
+	c.KeepApart = w.Seed%5 == 0 && !w.Disks // a guest's only disk could be on its partner's host for ever
 	for _, h := range w.hosts {
 		if !h.spare {
 			c.Hosts = append(c.Hosts, registration(h))
@@ -205,11 +205,23 @@ func (w *World) submit(c replicated.Command) {
 // assignRandomly makes the leader assign a guest to a random host, as a different release might. Apply must refuse
 // every unsafe assignment.
 func (w *World) assignRandomly(g replicated.Guest) {
+	if h := w.log.leader; h != nil && h.d != nil {
+		w.assign(g, pick(w, w.hosts))
+	}
+}
+
+// maybeAssignToReplica sometimes makes the leader assign a guest whose instance has just ended to its replica's host.
+func (w *World) maybeAssignToReplica(g replicated.Guest) {
+	if to := w.host(g.Replica.Host); to != nil && w.faulty() && w.chance(0.5) {
+		w.after(0, func() { w.assign(g, to) })
+	}
+}
+
+func (w *World) assign(g replicated.Guest, to *host) {
 	h := w.log.leader
 	if h == nil || h.d == nil {
 		return
 	}
-	to := pick(w, w.hosts)
 	if _, may := g.MayRun[to.name]; may && to.name == h.name {
 		return // Apply would trust the leader's claim that its own previous instance is dead
 	}

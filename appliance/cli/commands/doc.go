@@ -36,6 +36,7 @@
 //	config        Config           of `config show`; a change of the configuration has result, a ConfigResult
 //	history       [ConfigRevision] of `config history`
 //	images        []Image          of `image list`
+//	disks         []DiskImage      of `disk list`
 //	snapshots     []Snapshot       of `guest snapshots`
 //	snapshot      SnapshotDone     of `guest snapshot`, `guest restore` and `guest remove-snapshot`
 //	definition    object           of `guest export`: GuestDefinition; of `guest import`: text, notes

@@ -36,6 +36,7 @@ KIND depends on the command:
   guest              definition (import, export), notes (add, clone), snapshots,
                      snapshot (snapshot, restore, remove-snapshot)
   image              images, progress (many)
+  disk               disks, progress (many), accepted
   console            line (many)
   screen             address
   config             config, history or result

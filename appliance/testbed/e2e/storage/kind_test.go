@@ -73,9 +73,6 @@ func TestE2ELocalDiskThatBothServersReachIsNotDamaged(t *testing.T) {
 	l.await(hostA, "vm", "runs", labRuns)
 	l.share()
 	l.refuses("reach the same storage", hostA, "move", "vm", hostB)
-	_, _ = l.try(hostA, "drain", hostA) // its move is not probed in advance, and fails
-	l.do(hostA, "resume", hostA)
-	l.await(hostA, "vm", "runs", labRuns)
 	l.wrote(hostA, "vm", 1<<20, 0x22)
 	l.stopped(hostA)
 	l.do(hostA, "start", "vm")

@@ -27,15 +27,16 @@ var layers = map[string][]string{
 	"host":       {},
 	"config":     {"host"},
 	"audit":      {"host"},
+	"backup":     {"host", "config", "audit"},
 	"pki":        {"host", "config"},
 	"vm":         {"host", "config"},
 	"api":        {"host", "config", "audit"},
 	"stationbus": {"host", "config", "audit", "api"},
 	"diskimage":  {"host", "config", "vm", "api"},
-	"daemon":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage"},
-	"cli":        {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage"},
+	"daemon":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
+	"cli":        {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
 	"system":     {"host", "config", "pki", "api", "cli"},
-	"testbed":    {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "cli"},
+	"testbed":    {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli"},
 }
 
 // A rule forbids the packages in from, other than those in except, to import the packages in deny.
@@ -132,6 +133,9 @@ var moduleOwners = map[string]string{
 	"github.com/diskfs/go-diskfs":         "image/disk", // GPT
 	"github.com/foxboron/go-uefi":         "image",      // Secure Boot signatures: made in build, checked in secureboot
 	"github.com/CycloneDX/cyclonedx-go":   "image/build",
+	"filippo.io/age":                      "appliance/backup",
+	"github.com/pkg/sftp":                 "appliance/backup",
+	"golang.org/x/crypto":                 "appliance/backup", // SSH
 	"github.com/google/go-tpm":            "image/tpm",
 }
 

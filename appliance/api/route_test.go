@@ -62,6 +62,10 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 // gives the reason why the request cannot leave a bay unprotected.
 var ungated = map[string]string{
 	"alarm/*":               "it changes only the list of alarms",
+	"backup/create":         "it checks the partner itself before it reads each guest, and stops none",
+	"backup/drill":          "it writes only scratch files",
+	"backup/lend-directory": "it only offers a directory",
+	"backup/verify":         "it only reads a backup",
 	"cluster/init":          "there is no cluster state yet",
 	"cluster/recover":       "it needs a lost quorum, and stops no guest",
 	"config/*":              "a running guest keeps its definition until its next start, and cannot be removed",

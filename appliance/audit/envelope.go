@@ -188,6 +188,11 @@ func Authority(file string) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate: %w", err)
 	}
+	return ParseAuthority(file, text)
+}
+
+// ParseAuthority is like Authority, but takes the content of the file.
+func ParseAuthority(file string, text []byte) (*x509.CertPool, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != "CERTIFICATE" {
 		return nil, fmt.Errorf("read the certificate: %s contains no PEM certificate", file)

@@ -91,6 +91,8 @@ type Record struct {
 	// Figures are the statistics of a move, as measured by the migration process on the source host.
 	Figures json.RawMessage `json:"figures,omitempty"`
 	After   []Place         `json:"after,omitempty"`
+	// Backup is set in the record of an operation on a backup.
+	Backup *BackupFacts `json:"backup,omitempty"`
 
 	// Outcome is what happened: moved, rolled-back, refused, cancelled or failed for a move; emptied or taken-back
 	// for a drain; restored, restarted or lost for a failover; and completed or aborted for a drill. OutcomeReason

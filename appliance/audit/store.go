@@ -255,17 +255,22 @@ func (s *Store) evictOldest() {
 }
 
 // next gives record r the next ID in the writing host's most recent hash chain, and links r to the previous record. It
-// starts a new chain if the host has none.
+// starts a new chain if the host has none. It also does so after a restore of the site, because the restored chains
+// lack the records that were written after the backup, and their IDs must not be used again.
 func (s *Store) next(r *Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var last entry
+	var restoredMs int64
 	for _, e := range s.known {
+		if e.Kind == SiteRestore {
+			restoredMs = max(restoredMs, e.EndedMs)
+		}
 		if e.Writer == r.Writer && (e.EndedMs > last.EndedMs || e.Chain == last.Chain && e.Number > last.Number) {
 			last = e
 		}
 	}
-	if r.Chain = last.Chain; r.Chain == "" {
+	if r.Chain = last.Chain; r.Chain == "" || r.Kind == SiteRestore || last.EndedMs < restoredMs {
 		r.Chain = r.Writer + "-" + chainSuffix()
 	}
 	r.Previous, r.Number = "", s.highest[r.Chain]+1

@@ -85,6 +85,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Maintain.Of(p.updateCommand(v, t), p.qemuCommand(v, t)),
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
 		commands.Prove.Of(drill, p.doctorCommand(v, t)),
+		commands.Backups.Of(v.backupCommand(t), v.restoreCommand()),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
 		commands.Tools.Of(p.relayCommand(v, t), p.versionCommand(v), p.completionCommand(), p.gatewayCommand()),
 	)

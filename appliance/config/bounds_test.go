@@ -160,6 +160,16 @@ vlans: {process: 20}
 ptp:
   client: true
   domain: 0
+backup:
+  public_keys: [age1vua0rweva06v3aazcz847g9zyvnavv2rucp83qg904y70wl4u42qgxktd5]
+  target: sftp://north@192.0.2.10/backups
+  server_key: SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU
+  interval_hours: 24
+  window: daily 02:00-04:00
+  verify_days: 7
+  keep: 30
+  rate_mbit_per_s: 200
+  exclude: [main2]
 drill_approval_s: 600
 drills:
   - kind: move
@@ -427,6 +437,14 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].devices", "card", "want a list"},
 	{"$.guests[0].disks[0].size_mib", "0", "0, want 1 to 16777216"},
 	{"$.guests[0].disks[0].size_mib", "16777217", "want 1 to 16777216"},
+	{"$.backup.target", "sftp://north:secret@192.0.2.10/backups", "without a password"},
+	{"$.backup.target", "backups", "want an absolute path"},
+	{"$.backup.server_key", "MD5:00", "want the fingerprint"},
+	{"$.backup.interval_hours", "8785", "8785, want 0 to 8784"},
+	{"$.backup.window", "sun", `"sun", want a day and two times`},
+	{"$.backup.verify_days", "3661", "3661, want 0 to 3660"},
+	{"$.backup.keep", "1001", "1001, want 0 to 1000"},
+	{"$.backup.rate_mbit_per_s", "0", "0, want 1 to 1000000"},
 	{"$.drill_approval_s", "86401", "86401, want 0 to 86400"},
 	{"$.drills[0].kind", "power", `"power", want move or link`},
 	{"$.drills[0].target", "host-a", `"host-a": want a guest`},
@@ -478,7 +496,20 @@ func TestMemberPositionsStartAtOne(t *testing.T) {
 }
 
 // unbounded lists the list-valued fields that have their own tests instead of an entry in bounds.
-var unbounded = []string{"$.hosts[0].guest_cpus", "$.guests[0].disks[0].ceph_monitors"}
+var unbounded = []string{
+	"$.hosts[0].guest_cpus", "$.guests[0].disks[0].ceph_monitors", "$.backup.public_keys", "$.backup.exclude",
+}
+
+func TestBackupListsAreCheckedWithoutQuotingAKey(t *testing.T) {
+	for field, want := range map[string]string{"public_keys": "want the public key", "exclude": "exclude[0]"} {
+		text, _, _ := put(t, "$.backup."+field, "[AGE-SECRET-KEY-1X]")
+		_, err := Parse("full.yaml", []byte(text))
+		if err == nil || !strings.Contains(err.Error(), want) ||
+			field == "public_keys" && strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("%s: Parse() = %v; want %q, and no key", field, err, want)
+		}
+	}
+}
 
 func TestEveryFieldHasABoundsCase(t *testing.T) {
 	tested := map[string]bool{}
@@ -609,7 +640,8 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 			PetIntervalMs:     500,
 			ElectionMs:        500,
 		},
-		QEMU: QEMU{Binary: "qemu-system-x86_64", Accel: "kvm"},
+		Backup: Backup{VerifyDays: 7, Keep: 30, RateMbitPerS: 200},
+		QEMU:   QEMU{Binary: "qemu-system-x86_64", Accel: "kvm"},
 		Move: Move{
 			Policy:            "bumpless",
 			MarginMs:          30,

@@ -130,6 +130,7 @@ func (c *checker) site(s Site) {
 	c.groups(s)
 	c.users(s)
 	c.drills(s)
+	c.backup(s)
 }
 
 func (c *checker) vlans(s Site) {

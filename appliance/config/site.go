@@ -81,6 +81,8 @@ type Site struct {
 	// 0 to 86400. Scheduled drills count as approved by the author of the configuration. Default 0: drills need no
 	// approval.
 	DrillApprovalS int `yaml:"drill_approval_s"`
+	// Backup configures the encryption, the target and the schedule of backups.
+	Backup Backup `yaml:"backup"`
 }
 
 // Timing holds the times that guarantee that a guest never runs twice. They can be changed while the site runs.
@@ -353,6 +355,9 @@ func (s *Site) defaults(has func(field string) bool) {
 	text("$.automation.share_host", &s.Automation.ShareHost, ShareMaintenance)
 	number("$.automation.restore_after_s", &s.Automation.RestoreAfterS, 600)
 	number("$.automation.sustained_load_s", &s.Automation.SustainedLoadS, 300)
+	number("$.backup.verify_days", &s.Backup.VerifyDays, 7)
+	number("$.backup.keep", &s.Backup.Keep, 30)
+	number("$.backup.rate_mbit_per_s", &s.Backup.RateMbitPerS, 200)
 	number("$.health.poll_s", &s.Health.PollS, 10)
 	number("$.health.healthy_after_s", &s.Health.HealthyAfterS, 120)
 	for i := range s.Health.Thresholds {

@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
@@ -28,6 +29,7 @@ import (
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
@@ -60,6 +62,7 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 	d.buildMonitors()
 	d.buildRecorder(o)
 	d.buildGuests()
+	d.buildBackups()
 	d.buildControl()
 	return d, nil
 }
@@ -289,6 +292,26 @@ func (d *Daemon) buildDisks() {
 	})
 }
 
+func (d *Daemon) buildBackups() {
+	d.backups = backups.New(backups.Deps{
+		Log:        d.log,
+		Self:       d.self.Name,
+		Config:     d.config.Live,
+		Hypervisor: d.hypervisor,
+		Cluster:    d.cluster,
+		Recorder:   d.recorder,
+		KeyFile:    d.certs.files.Key,
+		CAFile:     d.certs.files.CA,
+		Instances:  d.observed,
+		SpecOf: func(g config.Guest) vm.Spec {
+			return instances.SpecOf(d.config.Current().Site, d.config.Host(d.self.Name), g)
+		},
+		Release:     d.partner.Release,
+		Firmware:    d.firmware.Export,
+		Unprotected: func(guest string) string { return d.supervisor.Evidence().Unable(guest) },
+	})
+}
+
 // buildControl constructs the parts that carry out users' requests.
 func (d *Daemon) buildControl() {
 	d.control = control.New(control.Deps{
@@ -338,6 +361,9 @@ func (d *Daemon) observed() []agent.Observed { return d.loop.View().Instances }
 // mayStop returns nil once the guest may be stopped for the move. It may wait for some seconds.
 func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {
 	if err := d.snapshots.MayStop(ctx, m.Guest); err != nil {
+		return err
+	}
+	if err := d.backups.MayStop(ctx, m.Guest); err != nil {
 		return err
 	}
 	return d.streams.MayStop(ctx, d.supervisor.Evidence, m.Guest, m.Override != nil, config.Ms(m.BudgetMs))

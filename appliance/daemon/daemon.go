@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
@@ -73,6 +74,7 @@ type Daemon struct {
 	recorder *recorder.Recorder
 	control  *control.Backend
 	drills   *runner.Runner
+	backups  *backups.Service
 }
 
 // Options configures a daemon.

@@ -102,6 +102,9 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "disk-errors", Run: d.poll(&replication.DiskErrors{Keeper: d.replicas}, storage)},
 		{Name: "disk-space", Run: d.poll(replication.DiskSpace{Keeper: d.replicas}, storage)},
 		{Name: "guest-agents", Run: d.snapshots.Run},
+		{Name: "backup-schedule", Run: infallible(d.backups.RunSchedule)},
+		{Name: "backup-views", Run: infallible(d.backups.RemoveViews)},
+		{Name: "backup-alarms", Run: d.poll(d.backups, alarm.Schedule{Interval: time.Second, Timeout: time.Minute})},
 		{Name: "bridges", Run: bridges.Keep},
 
 		{Name: "bus-reachability", Run: bridges.Listen},

@@ -37,6 +37,10 @@
 //	history       [ConfigRevision] of `config history`
 //	images        []Image          of `image list`
 //	disks         []DiskImage      of `disk list`
+//	backups       [Backup]         of `backup list`; other operations on backups print progress, a BackupLine
+//	logins        [BackupLogin]    of `backup logins`
+//	public_key    string           of `backup keygen`
+//	files         [string]         of `backup extract`: the files that were written
 //	snapshots     []Snapshot       of `guest snapshots`
 //	snapshot      SnapshotDone     of `guest snapshot`, `guest restore` and `guest remove-snapshot`
 //	definition    object           of `guest export`: GuestDefinition; of `guest import`: text, notes

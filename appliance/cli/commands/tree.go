@@ -17,12 +17,13 @@ const (
 	Maintain Group = "Move guests and maintain hosts"
 	Guests   Group = "Run and define guests"
 	Prove    Group = "Test the site and keep evidence"
+	Backups  Group = "Back up and restore"
 	SetUp    Group = "Set up the site"
 	Tools    Group = "Other tools"
 )
 
 // groups lists the groups as they appear in the help overview.
-var groups = []Group{Observe, Alarms, Maintain, Guests, Prove, SetUp, Tools}
+var groups = []Group{Observe, Alarms, Maintain, Guests, Prove, Backups, SetUp, Tools}
 
 // Of assigns top-level commands to the group, and returns them.
 func (g Group) Of(list ...*cobra.Command) []*cobra.Command {
@@ -42,11 +43,12 @@ func (v *Runner) commands() []*cobra.Command {
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.latencyCommand()),
+		Backups.Of(v.BackupCommand(nil)),
 		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand()),
 	)
 }
 
-// merge adds command c below parent. If parent already has a command of that name that only groups subcommands, c's
+// merge adds command c below parent. If parent already has a command of that name and c only groups subcommands, c's
 // subcommands are added to it, and c's help text, if any, replaces the existing text. Any other command of that name is
 // replaced by c.
 func merge(parent, c *cobra.Command) {
@@ -56,7 +58,7 @@ func merge(parent, c *cobra.Command) {
 		return
 	}
 	existing := parent.Commands()[i]
-	if !c.HasSubCommands() {
+	if !c.HasSubCommands() || c.HasFlags() {
 		parent.RemoveCommand(existing)
 		parent.AddCommand(c)
 		return

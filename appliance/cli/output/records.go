@@ -53,6 +53,11 @@ func PrintRecord(s *Screen, r audit.Record) {
 	line("cause", r.Cause)
 	line("reason", r.Reason)
 	line("claim", r.Claim)
+	if b := r.Backup; b != nil {
+		line("index", b.Index)
+		line("guests", strings.Join(b.Guests, ", "))
+		line("read", Size(b.ReadBytes))
+	}
 	for _, l := range r.Limits {
 		text := l.String()
 		if l.By != "" {

@@ -37,6 +37,7 @@ KIND depends on the command:
                      snapshot (snapshot, restore, remove-snapshot)
   image              images, progress (many)
   disk               disks, progress (many), accepted
+  backup, restore    progress (many), backups (list), logins, public_key (keygen), files (extract)
   console            line (many)
   screen             address
   config             config, history or result

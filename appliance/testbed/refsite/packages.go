@@ -2,6 +2,7 @@ package refsite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -94,6 +95,25 @@ func (p *Packages) booted(host string) error {
 
 // PowerCut kills all processes of the host.
 func (p *Packages) PowerCut(host string) error { return p.site.Bed.PowerCut(host) }
+
+// Wipe cuts the power of all hosts and deletes their files, except for the test bed's log. It then boots them without a
+// daemon.
+func (p *Packages) Wipe() error {
+	var errs []error
+	for _, host := range Hosts {
+		errs = append(errs, p.PowerCut(host))
+	}
+	for _, host := range Hosts {
+		files, err := os.ReadDir(p.disk(host, ""))
+		for _, f := range files {
+			if path := p.disk(host, f.Name()); path != p.Log(host) {
+				errs = append(errs, os.RemoveAll(path))
+			}
+		}
+		errs = append(errs, err, p.site.Bed.Boot(host))
+	}
+	return errors.Join(errs...)
+}
 
 // On reports whether the host has power. A host whose watchdog has expired stays off.
 func (p *Packages) On(host string) bool { return p.site.Bed.Host(host).On() }

@@ -173,6 +173,19 @@ func (s *Site) Install(ctx context.Context) error {
 	return s.install(ctx)
 }
 
+// Reinstall is like Install for wiped hosts. They get new certificates from the existing CA, and the site file that is
+// on the laptop under the given name.
+func (s *Site) Reinstall(ctx context.Context, siteFile string) error {
+	errs := []error{copyFile(s.Laptop(siteFile), s.Laptop("site.yaml"), 0o644)}
+	for _, host := range Hosts {
+		errs = append(errs, os.RemoveAll(s.pki(host+".crt")), os.RemoveAll(s.pki(host+".key")))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return s.install(ctx)
+}
+
 // linkMbitPerS is the speed of each LAN.
 const linkMbitPerS = 1000
 

@@ -48,10 +48,12 @@ func newRig(t *testing.T) *rig {
 		top, err := json.Marshal(d.TopNode(i, vm.DataNode(i)))
 		must(t, err)
 		args = append(args, "-blockdev", fmt.Sprintf("%s,node-name=%s,file.driver=file,file.filename=%s", format,
-			vm.DataNode(i), d.Path), "-blockdev", string(top), "-device", fmt.Sprintf("virtio-blk,id=disk%d,drive=d%[1]d", i))
+			vm.DataNode(i), d.Path), "-blockdev", string(top), "-device",
+			fmt.Sprintf("virtio-blk,id=disk%d,drive=d%[1]d", i))
 		r.Disks = append(r.Disks, d)
 	}
-	r.process = exec.Command("sh", append([]string{"-c", `trap "" XFSZ; exec qemu-system-x86_64 "$@"`, "sh"}, args...)...)
+	r.process = exec.Command("sh", append([]string{"-c", `trap "" XFSZ; exec qemu-system-x86_64 "$@"`, "sh"},
+		args...)...)
 	must(t, r.process.Start())
 	t.Cleanup(func() { _ = r.process.Process.Kill(); _ = r.process.Wait() })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -116,7 +118,8 @@ func TestViewKeepsContentWhileGuestWritesAndMirrorStarts(t *testing.T) {
 	must(t, r.Remove(t.Context()))
 	target := map[string]any{"driver": "null-co", "node-name": "replica", "size": diskBytes}
 	must(t, r.test.Execute(t.Context(), "blockdev-add", target, nil))
-	mirror := map[string]any{"job-id": "m", "device": "d1", "target": "replica", "sync": "none", "copy-mode": "write-blocking"}
+	mirror := map[string]any{"job-id": "m", "device": "d1", "target": "replica", "sync": "none",
+		"copy-mode": "write-blocking"}
 	must(t, r.test.Execute(t.Context(), "blockdev-mirror", mirror, nil))
 	r.write(2)
 	r.check(v.Disks[0], 1)

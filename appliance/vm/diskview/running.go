@@ -17,7 +17,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,7 +27,7 @@ import (
 
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
-	"bumpless/migrate/nbd"
+	"bumpless/migrate/qemu"
 	"bumpless/migrate/qmp"
 )
 
@@ -106,7 +105,7 @@ func (c Instance) Open(ctx context.Context, scratchDir string) (_ *View, err err
 		}
 		tops = append(tops, d.TopNode(i, node("filter", i)))
 	}
-	socket, err := startServer(ctx, q, filepath.Dir(c.Monitor))
+	socket, err := qemu.StartNBDServer(ctx, q, filepath.Dir(c.Monitor))
 	if err != nil {
 		return nil, err
 	}
@@ -171,11 +170,7 @@ func (v *View) export(ctx context.Context, q *qmp.Client, i int, socket string) 
 	if err := q.Execute(ctx, "block-export-add", export, nil); err != nil {
 		return err
 	}
-	conn, err := net.Dial("unix", socket)
-	if err != nil {
-		return err
-	}
-	disk, err := handshake(conn, name)
+	disk, err := dial(ctx, socket, name)
 	if err == nil {
 		v.Disks[i] = disk
 	}
@@ -240,7 +235,8 @@ func removeExports(ctx context.Context, q *qmp.Client) error {
 		for _, e := range exports {
 			ours := strings.HasPrefix(e.ID, "backup-view-")
 			if left = left || ours; ours && !e.Ending {
-				if err := q.Execute(ctx, "block-export-del", map[string]string{"id": e.ID, "mode": "hard"}, nil); err != nil {
+				export := map[string]string{"id": e.ID, "mode": "hard"}
+				if err := q.Execute(ctx, "block-export-del", export, nil); err != nil {
 					return err
 				}
 			}
@@ -301,32 +297,4 @@ func nodeSizes(ctx context.Context, q *qmp.Client) (map[string]int64, error) {
 		sizes[n.Name] = n.Image.Bytes
 	}
 	return sizes, err
-}
-
-// startServer starts QEMU's NBD server unless it runs, and returns its socket.
-func startServer(ctx context.Context, monitor *qmp.Client, dir string) (socket string, err error) {
-	socket = filepath.Join(dir, "read.sock")
-	if _, err := os.Stat(socket); err == nil {
-		return socket, nil
-	}
-	l, err := nbd.Listen(socket + "~")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	f, err := l.File()
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	const name = "nbd-server"
-	if err := monitor.SendFD(ctx, name, int(f.Fd())); err != nil {
-		return "", err
-	}
-	_ = monitor.Execute(ctx, "nbd-server-stop", nil, nil) // fails unless an earlier daemon ended here
-	server := map[string]any{"addr": map[string]any{"type": "fd", "data": map[string]string{"str": name}}}
-	if err := monitor.Execute(ctx, "nbd-server-start", server, nil); err != nil {
-		return "", err
-	}
-	return socket, os.Rename(socket+"~", socket)
 }

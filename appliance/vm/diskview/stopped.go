@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,26 +36,28 @@ func OpenImage(ctx context.Context, d vm.Disk, runDir string) (*Disk, error) {
 	defer os.RemoveAll(dir)
 	socket := filepath.Join(dir, "nbd")
 	var output strings.Builder
-	c := exec.CommandContext(ctx, "qemu-nbd", "--read-only", "--cache=none", "--socket", socket, "json:"+string(options))
+	c := exec.CommandContext(ctx, "qemu-nbd", "--read-only", "--cache=none", "--socket", socket,
+		"json:"+string(options))
 	c.Stderr = &output
 	if err := c.Start(); err != nil {
 		return nil, fmt.Errorf("read disk %s: %w", d.Path, err)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- c.Wait() }()
-	for timeout := time.After(readTimeout); ; {
-		if conn, err := net.Dial("unix", socket); err == nil {
-			disk, err := handshake(conn, "")
-			if err == nil {
-				return disk, nil
-			}
-			timeout = time.After(time.Second) // qemu-nbd listens before it opens the image; wait for its message
+	opening, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	for {
+		disk, err := dial(opening, socket, "")
+		if err == nil {
+			return disk, nil
+		}
+		if opening.Err() != nil {
+			_ = c.Process.Kill() // it may have ended
+			return nil, fmt.Errorf("read disk %s: qemu-nbd does not answer: %w", d.Path, err)
 		}
 		select {
 		case err := <-ended:
 			return nil, fmt.Errorf("read disk %s: qemu-nbd has ended (%v): %.300s", d.Path, err, output.String())
-		case <-timeout:
-			_ = c.Process.Kill() // it may have ended
 		case <-time.After(10 * time.Millisecond):
 		}
 	}

@@ -28,6 +28,7 @@ type capture struct {
 	// reports and trips hold the frames of each guest's two streams, sorted by time.
 	reports, trips map[string]observer.Sightings
 	faults         []period
+	wipe           wipe
 
 	interval     time.Duration // between two reports of a guest
 	tripInterval time.Duration // between two frames of a trip stream while nothing changes
@@ -48,6 +49,7 @@ func (s *story) capture() capture {
 		reports:      map[string]observer.Sightings{},
 		trips:        map[string]observer.Sightings{},
 		faults:       faults,
+		wipe:         s.wipe,
 		budget:       s.site.Budget,
 		interval:     relay.GoosePeriod,
 		tripInterval: relay.TripMaxTime,
@@ -111,6 +113,9 @@ func (c capture) checkGuest(guest string, p period, mayRestart bool) error {
 		r, rebooted := x.Report, i > 0 && x.Report.BootID != all[i-1].Report.BootID
 		if rebooted {
 			ended = append(ended, all[i-1].Report.BootID)
+		}
+		if rebooted && c.wipe.contains(x.At) {
+			written = min(written, c.wipe.written) // a restore loses the writes after the backup
 		}
 		switch {
 		case !p.contains(x.At):

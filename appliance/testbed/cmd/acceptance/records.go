@@ -15,11 +15,9 @@ import (
 	"bumpless/appliance/testbed/refsite"
 )
 
-// verifyRecords exports the signed records, verifies them offline, and compares them with the listener's capture.
-func (s *story) verifyRecords() error {
-	var exported []byte
-	var records []audit.Record
-	err := s.await("the last records to be signed", time.Second, func() (err error) {
+// awaitRecords waits until the site has a record of all that the listener has seen, and returns the records.
+func (s *story) awaitRecords() (exported []byte, records []audit.Record, err error) {
+	err = s.await("the last records to be signed", time.Second, func() (err error) {
 		if exported, err = s.quietly("records", "export"); err != nil {
 			return err
 		}
@@ -28,6 +26,12 @@ func (s *story) verifyRecords() error {
 		}
 		return errors.Join(complete(records), s.capture().allRecorded(records))
 	})
+	return exported, records, err
+}
+
+// verifyRecords exports the signed records, verifies them offline, and compares them with the listener's capture.
+func (s *story) verifyRecords() error {
+	exported, records, err := s.awaitRecords()
 	base := filepath.Join(s.options.Out, s.options.name()+"-records")
 	if err := errors.Join(err, os.WriteFile(base+".jsonl", exported, 0o644)); err != nil {
 		return err
@@ -96,7 +100,7 @@ func (c capture) allRecorded(records []audit.Record) error {
 				named := slices.ContainsFunc(r.Limits, func(l audit.Limit) bool { return l.Guest == guest })
 				return named && r.Kind != audit.Drain && periodOf(r).widen(c.lag()).contains(after.At)
 			}
-			if before.Source != after.Source && !slices.ContainsFunc(records, describes) {
+			if before.Source != after.Source && !c.wipe.contains(after.At) && !slices.ContainsFunc(records, describes) {
 				return fmt.Errorf("no record shows that %s came to %s at %s", guest, after.Source, c.at(after.At))
 			}
 		}

@@ -62,6 +62,10 @@ var steps = []step{{
 	name: "update", title: "update the whole site",
 	run: (*story).update,
 }, {
+	name: "restore", title: "back the site up, wipe the disks of all hosts, and restore the site",
+	run:        (*story).restore,
+	notOnImage: "the test bed cannot install an emulated machine a second time",
+}, {
 	name: "records", title: "verify the signed records, and compare their figures with the listener's",
 	run: (*story).verifyRecords, demo: true, always: true, readOnly: true,
 }}

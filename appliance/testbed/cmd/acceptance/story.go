@@ -30,7 +30,8 @@ type story struct {
 	// allowed is what the current step may do to the guests.
 	allowed allowance
 	steps   []StepResult
-	records int // number of signed records that were checked
+	wipe    wipe // zero until the step restore has wiped the hosts
+	records int  // number of signed records that were checked
 
 	injecting sync.Mutex // held during a fault
 

@@ -1,0 +1,266 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/backup"
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
+)
+
+const keyUsage = "the `file` with the private key, from `backup keygen`; required"
+
+// backupCommand returns `backup` with the flags and subcommands that use local files.
+func (v *localCommands) backupCommand(t *target) *cobra.Command {
+	var r api.BackupRequest
+	drill := v.BackupOperation(api.DrillRestore, &r, backupFiles, "drill [GUEST]",
+		"restore a backup into scratch files, check them, and keep a signed record (role ENGINEER)")
+	drill.Long = "The drill takes the steps of `restore` up to the first change. It starts and stops no guest."
+	v.takeGuest(drill, &r)
+	c := v.BackupCommand(backupFiles)
+	c.AddCommand(drill, v.keygenCommand(), v.extractCommand(t))
+	return c
+}
+
+// takeGuest makes c accept the name of a guest as its argument.
+func (v *localCommands) takeGuest(c *cobra.Command, r *api.BackupRequest) {
+	c.Args, c.ValidArgsFunction = commands.AtMost("GUEST"), v.Complete(commands.GuestNames)
+	c.PreRun = func(_ *cobra.Command, args []string) { r.Guest = strings.Join(args, "") }
+}
+
+func (v *localCommands) restoreCommand() *cobra.Command {
+	var r api.BackupRequest
+	c := v.BackupOperation(api.RestoreBackup, &r, backupFiles, "restore GUEST|--all",
+		"restore a guest or the whole site from a backup (role ENGINEER)")
+	c.Long = "Nothing is changed until all data is transferred and checked. The guest is then stopped, its\n" +
+		"files are set aside, and it starts with the definition, disks and firmware state of the backup.\n" +
+		"--all also restores the settings, users, revocations and records. Repeat an interrupted restore."
+	v.takeGuest(c, &r)
+	grace := time.Minute
+	c.Flags().BoolVar(&r.All, "all", false, "restore the whole site")
+	c.Flags().BoolVar(&r.Off, "off", false, "leave the restored guests stopped")
+	c.Flags().BoolVar(&r.Force, "force", false,
+		"stop a guest even if its partner is not able to trip; with --all, stop running guests")
+	c.Flags().DurationVar(&grace, "timeout", grace,
+		"how long a running guest may take to shut down before it is killed")
+	send := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if r.All == (r.Guest != "") {
+			return commands.Misuse("restore: name one guest, or pass --all; see `%sbackup list`", v.Prefix)
+		}
+		r.GraceMs = int(grace.Milliseconds())
+		return send(c, args)
+	}
+	return c
+}
+
+// backupFiles implements commands.BackupFiles.
+func backupFiles(
+	c *cobra.Command, e commands.BackupEndpoint,
+) func(context.Context, api.Conn, *api.BackupRequest) error {
+	var dir, keyFile, signedBy string
+	needsKey := e == api.RestoreBackup || e == api.DrillRestore
+	c.Flags().StringVar(&dir, "dir", "", "use this `directory` of your machine instead of backup.target")
+	if needsKey {
+		c.Flags().StringVar(&keyFile, "backup-key", "", keyUsage)
+	}
+	if e != api.CreateBackup {
+		c.Flags().StringVar(&signedBy, "signed-by", "",
+			"accept backups that are signed under the CA in this `file`, even with a revoked certificate")
+	}
+	return func(ctx context.Context, b api.Conn, r *api.BackupRequest) (err error) {
+		opening, cancel := context.WithTimeout(ctx, commands.CallTimeout)
+		defer cancel()
+		if needsKey {
+			if r.Key, _, err = readKey(keyFile); err != nil {
+				return err
+			}
+			// A witness refuses this request, and so never receives the key.
+			if _, err := api.GetBackupLogin.Call(opening, b, api.BackupLoginRequest{}); err != nil {
+				return err
+			}
+		}
+		if signedBy != "" {
+			if r.SignedBy, err = readSmall(signedBy); err != nil {
+				return err
+			}
+		}
+		if dir == "" {
+			return nil
+		}
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			return commands.Misuse("--dir: %v; the directory must exist", err)
+		}
+		context.AfterFunc(ctx, func() { root.Close() })
+		r.Lent = rand.Text()
+		name, _ := filepath.Abs(dir) // the name is only for the record
+		conn, err := api.LendDirectory.Open(opening, b, api.LendRequest{Token: r.Lent, Dir: name})
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { conn.Close() })
+		go backup.Serve(conn, root)
+		return nil
+	}
+}
+
+// readSmall returns the first bytes of a file with a key or a certificate.
+func readSmall(path string) (string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, backup.MaxKeyBytes+1))
+	return string(text), err
+}
+
+func readKey(path string) (text string, key backup.Key, err error) {
+	if path == "" {
+		return "", key, commands.Misuse("pass the private key with --backup-key FILE")
+	}
+	if text, err = readSmall(path); err == nil {
+		key, err = backup.ParseKey(text)
+	}
+	return text, key, err
+}
+
+func (v *localCommands) keygenCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "keygen FILE",
+		Short: "create the key that reads backups, and print the setting for the site",
+		Long:  "Keep FILE with the CA's key, away from the site. Without it no backup can be restored.",
+		Args:  commands.AtMost("FILE"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return commands.Misuse("backup keygen: FILE is missing; run `%sbackup keygen backup.key`", v.Prefix)
+			}
+			text, public, err := backup.NewKey()
+			if err != nil {
+				return err
+			}
+			f, err := os.OpenFile(args[0], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+			if err != nil {
+				return err
+			}
+			_, err = f.WriteString(text)
+			if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+				return err
+			}
+			return v.Answer("backup", "public_key", public, func() {
+				v.Screen.Printf("# Keep %s in a safe. Add this with `%sconfig edit`:\nbackup:\n  public_keys: [%s]\n",
+					args[0], v.Prefix, public)
+			})
+		},
+	}
+}
+
+func (v *localCommands) extractCommand(t *target) *cobra.Command {
+	var dir, keyFile, id, signedBy string
+	dryRun := false
+	c := &cobra.Command{
+		Use:   "extract DESTINATION [GUEST]",
+		Short: "decrypt a backup's files on this machine; needs no site",
+		Long: "Without GUEST, it writes the configuration, the CA's certificate, the revocations and the records.\n" +
+			"With GUEST, it writes that guest's definition, firmware state and disks. Disks are sparse raw images.",
+		Args: commands.AtMost("DESTINATION", "GUEST"),
+	}
+	c.Flags().StringVar(&dir, "dir", "", "the `directory` with the backups; required")
+	c.Flags().StringVar(&keyFile, "backup-key", "", keyUsage)
+	c.Flags().StringVar(&id, "backup", "", "the backup's `ID` or number; default: the newest complete one")
+	c.Flags().StringVar(&signedBy, "signed-by", "", "the certificate `file` of the site's CA; default: that of --ca")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "decrypt and check the files, but write nothing")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if signedBy = cmp.Or(signedBy, t.ca); len(args) == 0 || dir == "" || signedBy == "" {
+			return commands.Misuse("run `%sbackup extract DESTINATION --dir DIR --backup-key FILE --ca FILE`", v.Prefix)
+		}
+		guest := strings.Join(args[1:], "")
+		_, key, err := readKey(keyFile)
+		if err != nil {
+			return err
+		}
+		authority, err := audit.Authority(signedBy)
+		if err != nil {
+			return err
+		}
+		store, err := backup.OpenDir(dir)
+		if err != nil {
+			return err
+		}
+		defer store.Close()
+		b, err := backup.Find(store, backup.Trust{Authority: authority}, id, guest)
+		if err != nil {
+			return err
+		}
+		reader, err := b.Decrypt(key)
+		if err != nil {
+			return err
+		}
+		names := []string{}
+		for _, f := range reader.Files {
+			if folder := filepath.Dir(f.Name); guest == "" && folder == "." ||
+				folder+"/" == backup.GuestFile(guest, "") {
+				path := filepath.Join(args[0], filepath.Base(f.Name))
+				if err := v.extract(c.Context(), reader, f, path, dryRun); err != nil {
+					return err
+				}
+				names = append(names, path)
+			}
+		}
+		if len(names) == 0 {
+			return commands.Refuse("not-found", "backup %s has no guest %.80q", b.ID, guest)
+		}
+		return v.Answer("backup", "files", names, func() {
+			v.Screen.Printf("%s %d files of backup %s\n", map[bool]string{false: "wrote", true: "checked"}[dryRun],
+				len(names), b.ID)
+		})
+	}
+	return c
+}
+
+// extract writes a file of a backup to a new file at path.
+func (v *localCommands) extract(ctx context.Context, r *backup.Reader, f backup.File, path string, dryRun bool) error {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, fmt.Errorf("%s exists and is not replaced: choose another DESTINATION", path))
+	}
+	if !v.JSON {
+		v.Screen.Printf("%s: %s\n", path, output.Size(f.Bytes))
+	}
+	if dryRun {
+		return r.Read(ctx, f, func(int64, []byte) error { return nil })
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	out, err := os.CreateTemp(filepath.Dir(path), ".extract")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(out.Name())
+	err = r.Read(ctx, f, func(offset int64, chunk []byte) error {
+		if offset > 0 {
+			v.ShowTransfer(f.Name, "", offset, f.Bytes)
+		}
+		_, err := out.WriteAt(chunk, offset)
+		return err
+	})
+	if err := errors.Join(err, out.Truncate(f.Bytes), out.Sync(), out.Close()); err != nil {
+		return err
+	}
+	return os.Rename(out.Name(), path)
+}

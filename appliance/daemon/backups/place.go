@@ -1,0 +1,171 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/backup"
+	"bumpless/appliance/config"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/diskmark"
+	"bumpless/ha/replicated"
+)
+
+// restoreFile handles api.PeerRestoreFile:
+//
+//	this host   frameDone if it needs no file; the stream then ends. Otherwise frameWanted.
+//	caller      the chunks, and frameDone
+//	this host   frameDone, when it has written the scratch file and read it back
+//	caller      frameCommit, or it closes the stream, which deletes the scratch file
+//	this host   frameDone, when the file is in its place
+func (s *Service) restoreFile(
+	_ context.Context, _ api.Caller, r api.RestoreFileRequest,
+) (func(io.ReadWriteCloser), error) {
+	if !filepath.IsAbs(r.Path) && !r.Drill || r.Bytes < 0 ||
+		r.Format != "" && r.Format != config.FormatRaw && r.Format != config.FormatQcow2 {
+		return nil, refuse(replicated.Malformed, "the file to restore has an invalid path, size or format")
+	}
+	return func(conn io.ReadWriteCloser) {
+		defer conn.Close()
+		note, err := s.receiveFile(context.Background(), conn, r)
+		finish(conn, note, err)
+	}, nil
+}
+
+// receiveFile returns the result of the last step, after it has deleted its scratch files.
+func (s *Service) receiveFile(ctx context.Context, conn io.ReadWriteCloser, r api.RestoreFileRequest) (string, error) {
+	info, err := os.Stat(r.Path)
+	exists := err == nil
+	regular := exists && info.Mode().IsRegular()
+	switch {
+	case r.Drill:
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return "", err
+	case exists && r.Format == "" && s.matches(ctx, r.Path, r) == nil:
+		return "", nil
+	case exists && !regular:
+		return "", errors.New("it is a device, which a restore does not overwrite: " +
+			"write the output of `bumpless backup extract` to it")
+	case exists && r.Keep:
+		return "it differs from the backup, and is kept because other guests use it", nil
+	}
+	store := diskmark.In(s.Config.Current().StateDir)
+	disk := vm.Disk{Path: r.Path, Format: r.Format, SizeMiB: int(r.Bytes >> 20)}
+	staged := disk
+	if staged.Path = r.Path + ".restore"; r.Drill && (!regular || r.Format == "") {
+		staged.Path = filepath.Join(s.Config.Current().StateDir, "restore-drill")
+	} else if r.Drill {
+		staged.Path = r.Path + ".restore-drill"
+	}
+	if _, busy := s.staging.LoadOrStore(staged.Path, true); busy {
+		return "", errors.New("another restore is writing this file")
+	}
+	defer s.staging.Delete(staged.Path)
+	scratch, err := store.Image(staged).Scratch()
+	if err != nil {
+		return "", err
+	}
+	defer os.Remove(scratch)
+	if err := s.fill(ctx, conn, scratch, r); err != nil || r.Drill {
+		return "", err
+	}
+	if !finish(conn, "", nil) {
+		return "", io.ErrClosedPipe
+	}
+	if f, err := readFrame(conn); err != nil || f.kind != frameCommit {
+		return "", errors.Join(err, errors.New("the restore was given up"))
+	}
+	if r.Format == "" && s.matches(ctx, r.Path, r) == nil {
+		return "", nil // another server has restored the file on shared storage
+	}
+	note := ""
+	if exists {
+		note = "the previous file is set aside: see `bumpless disk list`"
+	}
+	if err := s.Release(ctx, r.Guest); err != nil {
+		return "", err
+	}
+	// The image of a guest that has just stopped stays in use until its QEMU has closed all files.
+	for end := time.Now().Add(closeTimeout); ; time.Sleep(50 * time.Millisecond) {
+		err := store.Image(disk).Replace(scratch, r.Guest, "a backup was restored")
+		if !errors.Is(err, diskmark.ErrBusy) || time.Now().After(end) {
+			return note, err
+		}
+	}
+}
+
+// closeTimeout is how long a restore waits for the image of a stopped guest to be closed.
+const closeTimeout = 30 * time.Second
+
+// fill receives the chunks into the empty file at path, converts it to the disk's format, and checks the result.
+func (s *Service) fill(ctx context.Context, conn io.ReadWriteCloser, path string, r api.RestoreFileRequest) error {
+	raw := path
+	if r.Format == config.FormatQcow2 {
+		raw += ".raw"
+		defer os.Remove(raw)
+	}
+	f, err := os.OpenFile(raw, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := errors.Join(f.Truncate(r.Bytes), writeFrame(conn, frame{kind: frameWanted})); err != nil {
+		return err
+	}
+	var failed error // reported after the last chunk, because the caller reads nothing before
+	for {
+		chunk, err := readFrame(conn)
+		if err != nil {
+			return err
+		}
+		if chunk.kind == frameDone {
+			break
+		}
+		if chunk.kind != frameChunk || chunk.number > r.Bytes-int64(len(chunk.data)) {
+			return errors.New("a chunk is outside the file")
+		}
+		if failed == nil {
+			_, failed = f.WriteAt(chunk.data, chunk.number)
+			failed = errors.Join(failed, f.Sync()) // one large flush would delay the guests' writes
+		}
+	}
+	if err := errors.Join(failed, f.Sync()); err != nil {
+		return err
+	}
+	if raw != path {
+		tool := vm.ImageTool(s.Config.Current().QEMU.Binary)
+		convert := exec.CommandContext(ctx, tool, "convert", "-t", "none", "-f", "raw", "-O", r.Format, raw, path)
+		if out, err := convert.CombinedOutput(); err != nil {
+			return fmt.Errorf("qemu-img convert: %w: %.300s", err, out)
+		}
+	}
+	return s.matches(ctx, path, r)
+}
+
+// matches returns an error unless the file at path has the requested content. It reads a disk through QEMU.
+func (s *Service) matches(ctx context.Context, path string, r api.RestoreFileRequest) error {
+	c, err := s.open(ctx, vm.Disk{Path: path, Format: r.Format})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	found := backup.File{Bytes: c.size}
+	if err := scan(ctx, c, func(offset int64, chunk []byte) error {
+		found.Note(offset, chunk)
+		return nil
+	}); err != nil {
+		return err
+	}
+	if found.Digest() != r.Digest {
+		return errors.New("the written file differs from the backup: check the server's disk")
+	}
+	return nil
+}

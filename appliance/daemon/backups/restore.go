@@ -1,0 +1,515 @@
+package backups
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/backup"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm/firmware"
+	"bumpless/ha/replicated"
+)
+
+// plan is the decoded content of a backup, without the guests' files.
+type plan struct {
+	backup *backup.Backup
+	reader *backup.Reader
+	guests []savedGuest
+	// The following fields are set only for the whole site.
+	site        config.Site
+	revocations []replicated.Revocation
+	records     []audit.Envelope
+}
+
+// savedGuest is a guest in a backup.
+type savedGuest struct {
+	config.Guest
+	info     guestInfo
+	firmware []byte
+	host     string // the server that gets its disks
+}
+
+// plan reads and checks the small files of the requested backup.
+func (o *operation) plan(ctx context.Context) (*plan, error) {
+	key, err := backup.ParseKey(o.Key)
+	if err != nil {
+		return nil, refuse(replicated.Malformed, "%v", err)
+	}
+	state, err := o.Cluster.StateForRequest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{site: o.Config.Current().Site}
+	if p.backup, err = o.find(ctx); err != nil {
+		return nil, err
+	}
+	if p.reader, err = p.backup.Decrypt(key); err != nil {
+		return nil, err
+	}
+	names := []string{o.Guest}
+	if o.Guest == "" {
+		names = p.backup.Guests
+		if err := o.readSite(ctx, p); err != nil {
+			return nil, err
+		}
+	} else if !slices.Contains(p.backup.Guests, o.Guest) {
+		return nil, refuse(replicated.NotFound, "backup %s has no guest %.80q: see `bumpless backup list`", p.backup.ID,
+			o.Guest)
+	}
+	for _, name := range names {
+		g, err := p.readGuest(ctx, name)
+		if err != nil {
+			return nil, fmt.Errorf("guest %s: %w", name, err)
+		}
+		g.host = o.Self
+		for _, host := range []string{state.Guests[name].DiskHost, g.PreferredHost, g.info.Host} {
+			if slices.Contains(p.site.Servers(), host) && o.Cluster.Reachable(ctx, host) {
+				g.host = host
+				break
+			}
+		}
+		p.guests = append(p.guests, g)
+	}
+	return p, nil
+}
+
+// readSite reads the files that belong to no guest. The configuration keeps the hosts of the present site, because
+// their hardware may be new.
+func (o *operation) readSite(ctx context.Context, p *plan) error {
+	text, err := p.reader.ReadAll(ctx, backup.SiteFile)
+	if err != nil {
+		return err
+	}
+	saved, err := config.Parse(backup.SiteFile, text)
+	if err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(saved.Hosts, p.site.Hosts) {
+		o.step("the section hosts differs from the backup, and stays as it is")
+	}
+	saved.Hosts = p.site.Hosts
+	saved.StateDir, saved.RunDir, saved.PKIDir = p.site.StateDir, p.site.RunDir, p.site.PKIDir
+	if p.site, err = config.Parse("the restored configuration", saved.YAML()); err != nil {
+		return config.WithoutPositions(err)
+	}
+	if text, err = p.reader.ReadAll(ctx, backup.RevocationsFile); err == nil {
+		err = json.Unmarshal(text, &p.revocations)
+	}
+	if err != nil {
+		return err
+	}
+	if text, err = p.reader.ReadAll(ctx, backup.RecordsFile); err != nil {
+		return err
+	}
+	for line := range bytes.Lines(text) {
+		var e audit.Envelope
+		if err := json.Unmarshal(line, &e); err != nil {
+			return fmt.Errorf("%s: %w", backup.RecordsFile, err)
+		}
+		p.records = append(p.records, e)
+	}
+	o.step("decrypted a valid configuration, %d users, %d revocations and %d records", len(p.site.Users),
+		len(p.revocations), len(p.records))
+	return nil
+}
+
+func (p *plan) readGuest(ctx context.Context, name string) (g savedGuest, err error) {
+	text, err := p.reader.ReadAll(ctx, backup.GuestFile(name, backup.DefinitionFile))
+	if err != nil {
+		return g, err
+	}
+	if g.Guest, err = p.site.ParseGuest(backup.DefinitionFile, text, p.site.Guests); err != nil {
+		return g, err
+	}
+	if text, err = p.reader.ReadAll(ctx, backup.GuestFile(name, backup.InfoFile)); err == nil {
+		err = json.Unmarshal(text, &g.info)
+	}
+	if err != nil {
+		return g, err
+	}
+	g.firmware, err = p.reader.ReadAll(ctx, backup.GuestFile(name, backup.FirmwareFile))
+	if err == nil && len(g.firmware) > 0 {
+		_, err = firmware.Unpack(g.firmware, firmware.Files(firmware.UEFI, true))
+	}
+	return g, err
+}
+
+// stagedFile is a scratch file that a host is ready to put in its place.
+type stagedFile struct {
+	conn       io.ReadWriteCloser
+	host, path string
+}
+
+// stage writes a guest's file to a scratch file on a host, which checks it. It returns nil if there is nothing to put
+// in its place.
+func (o *operation) stage(
+	ctx context.Context, p *plan, g savedGuest, i item, host string, drill bool,
+) (*stagedFile, error) {
+	file, ok := p.reader.File(backup.GuestFile(g.Name, i.name))
+	if !ok {
+		return nil, fmt.Errorf("%w: it lacks %s of guest %s", backup.ErrDamaged, i.name, g.Name)
+	}
+	r := api.RestoreFileRequest{Guest: g.Name, Path: i.path, Bytes: file.Bytes, Digest: file.Digest(), Drill: drill}
+	if i.disk >= 0 {
+		r.Format = g.Disks[i.disk].Format
+	}
+	r.Keep = !o.All && i.disk < 0 && slices.ContainsFunc(p.site.Guests, func(other config.Guest) bool {
+		uses := slices.ContainsFunc(itemsOf(other), func(x item) bool { return x.path == i.path })
+		return uses && other.Name != g.Name
+	})
+	conn, err := openStream(ctx, o.Service, host, api.PeerRestoreFile, r)
+	if err != nil {
+		return nil, fmt.Errorf("%s on host %s: %v", i.path, host, err)
+	}
+	answer, err := readFrame(conn)
+	wanted := err == nil && answer.kind == frameWanted
+	if wanted {
+		err = o.readFile(ctx, p, file, func(offset int64, chunk []byte) error {
+			return writeFrame(conn, frame{frameChunk, offset, chunk})
+		})
+		if err == nil {
+			_, err = request(conn, frameDone)
+		}
+	}
+	if err != nil || !wanted || drill {
+		conn.Close()
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%s on host %s: %w", i.path, host, err)
+	case wanted:
+		o.step("wrote %s (%s) to a scratch file on host %s, and read it back unchanged", file.Name,
+			size(file.Bytes), host)
+	case len(answer.data) > 0:
+		o.step("%s on host %s: %s", i.path, host, answer.data)
+	}
+	if !wanted || drill {
+		return nil, nil
+	}
+	return &stagedFile{conn, host, i.path}, nil
+}
+
+// request sends a frame without data, and returns the note of the answer.
+func request(conn io.ReadWriteCloser, kind byte) (string, error) {
+	if err := writeFrame(conn, frame{kind: kind}); err != nil {
+		return "", err
+	}
+	answer, err := readFrame(conn)
+	return string(answer.data), err
+}
+
+func (o *operation) readFile(ctx context.Context, p *plan, f backup.File, write func(int64, []byte) error) error {
+	return p.reader.Read(ctx, f, func(offset int64, chunk []byte) error {
+		o.read(ctx, int64(len(chunk)))
+		o.progress("restore "+f.Name, offset, f.Bytes)
+		return write(offset, chunk)
+	})
+}
+
+// restore restores one guest or the whole site.
+func (o *operation) restore(ctx context.Context) error {
+	if o.All == (o.Guest != "") {
+		return refuse(replicated.Malformed, "name one guest, or pass --all")
+	}
+	if o.All {
+		o.record.Kind = audit.SiteRestore
+	}
+	ctx, cancel := context.WithCancel(ctx) // closes the streams, which deletes the scratch files
+	defer cancel()
+	p, err := o.plan(ctx)
+	if err == nil {
+		err = o.checkRestore(ctx, p)
+	}
+	var staged map[string][]*stagedFile
+	if err == nil {
+		staged, err = o.stageAll(ctx, p)
+	}
+	if _, refused := err.(*api.Refusal); refused || err == nil && o.DryRun {
+		return err
+	} else if err != nil {
+		return fmt.Errorf("%w; nothing was changed", err)
+	}
+	if err := o.apply(ctx, p, staged); err != nil {
+		return fmt.Errorf("%v; the restore is incomplete: repeat the command", err)
+	}
+	return nil
+}
+
+// checkRestore returns the refusals that can be known before any data is transferred.
+func (o *operation) checkRestore(ctx context.Context, p *plan) error {
+	state, user := o.Cluster.NewestState(ctx), o.mux.As(o.by)
+	for _, g := range p.guests {
+		for _, i := range itemsOf(g.Guest) {
+			if i.path[0] != '/' {
+				return refuse("missing-prerequisite",
+					"disk %s of guest %s is in Ceph, which a restore does not overwrite: import the output of "+
+						"`bumpless backup extract`, and restore the other guests by name", i.path, g.Name)
+			}
+		}
+		now, exists := state.Guests[g.Name]
+		if !exists {
+			continue
+		}
+		if o.All && len(now.MayRun) > 0 && !o.Force {
+			return refuse(replicated.MayStillRun, "guest %s is running, and a restore of the site would stop it: "+
+				"restore single guests, or pass --force", g.Name)
+		}
+		stop := api.PowerRequest{Guest: g.Name, Force: o.Force, DryRun: true}
+		if _, err := api.StopGuest.Call(ctx, user, stop); err != nil {
+			return err
+		}
+	}
+	return o.revoke(ctx, p, true)
+}
+
+// stageAll stages the files of all guests, by guest. A dry run only reads and checks them.
+func (o *operation) stageAll(ctx context.Context, p *plan) (map[string][]*stagedFile, error) {
+	staged, seen := map[string][]*stagedFile{}, map[[2]string]bool{}
+	var servers []string
+	for _, host := range p.site.Servers() {
+		if o.Cluster.Reachable(ctx, host) {
+			servers = append(servers, host)
+		} else {
+			o.step("host %s does not answer, and gets no files", host)
+		}
+	}
+	for _, g := range p.guests {
+		for _, i := range itemsOf(g.Guest) {
+			hosts := servers
+			if i.disk >= 0 {
+				hosts = []string{g.host}
+			}
+			if o.DryRun {
+				file, _ := p.reader.File(backup.GuestFile(g.Name, i.name))
+				if err := o.readFile(ctx, p, file, func(int64, []byte) error { return nil }); err != nil {
+					return nil, err
+				}
+				o.step("would restore %s of guest %s on %s", i.path, g.Name, strings.Join(hosts, " and "))
+				continue
+			}
+			for _, host := range hosts {
+				if key := [2]string{host, i.path}; !seen[key] {
+					seen[key] = true
+					f, err := o.stage(ctx, p, g, i, host, false)
+					if err != nil {
+						return nil, err
+					}
+					if f != nil {
+						staged[g.Name] = append(staged[g.Name], f)
+					}
+				}
+			}
+		}
+	}
+	return staged, nil
+}
+
+// apply makes the changes. It starts the guests last, so that an interrupted restore can be repeated.
+func (o *operation) apply(ctx context.Context, p *plan, staged map[string][]*stagedFile) error {
+	before := o.Cluster.NewestState(ctx)
+	for _, g := range p.guests {
+		if err := o.stop(ctx, g.Name); err != nil {
+			return err
+		}
+	}
+	if o.All {
+		if err := o.restoreSettings(ctx, p); err != nil {
+			return err
+		}
+	}
+	for _, g := range p.guests {
+		if err := o.restoreGuest(ctx, p, g, staged[g.Name]); err != nil {
+			return fmt.Errorf("guest %s: %w", g.Name, err)
+		}
+		o.facts.Guests = append(o.facts.Guests, g.Name)
+	}
+	if o.All {
+		if err := o.restoreRest(ctx, p); err != nil {
+			return err
+		}
+	}
+	for _, g := range p.guests {
+		if !o.Off && (g.info.Running || before.Guests[g.Name].WantRunning) {
+			if _, err := api.StartGuest.Call(ctx, o.mux.As(o.by), api.PowerRequest{Guest: g.Name}); err != nil {
+				return err
+			}
+			o.step("requested the start of guest %s", g.Name)
+		}
+	}
+	return nil
+}
+
+// stopTimeout is how long a restore waits for a guest to stop, in addition to the guest's time to shut down.
+const stopTimeout = time.Minute
+
+// stop stops the guest if it exists, and waits until it runs nowhere.
+func (o *operation) stop(ctx context.Context, name string) error {
+	stopped := func(s replicated.State) bool { return !s.Guests[name].WantRunning && len(s.Guests[name].MayRun) == 0 }
+	if stopped(o.Cluster.NewestState(ctx)) {
+		return nil
+	}
+	r := api.PowerRequest{Guest: name, Force: o.Force, GraceMs: o.GraceMs}
+	if _, err := api.StopGuest.Call(ctx, o.mux.As(o.by), r); err != nil {
+		return err
+	}
+	if !o.await(ctx, stopTimeout+config.Ms(o.GraceMs), stopped) {
+		return fmt.Errorf("guest %s may still run: see `bumpless explain %[1]s`", name)
+	}
+	o.step("stopped guest %s", name)
+	return nil
+}
+
+// await reports whether the cluster state meets a condition within the time limit.
+func (o *operation) await(ctx context.Context, limit time.Duration, ok func(replicated.State) bool) bool {
+	for end := time.Now().Add(limit); !ok(o.Cluster.NewestState(ctx)); {
+		if time.Now().After(end) || !clock.Pause(ctx, 100*time.Millisecond) {
+			return false
+		}
+	}
+	return true
+}
+
+// restoreGuest puts a stopped guest's files in their places, and restores its definition and its firmware state.
+func (o *operation) restoreGuest(ctx context.Context, p *plan, g savedGuest, files []*stagedFile) error {
+	for _, f := range files {
+		note, err := request(f.conn, frameCommit)
+		if err != nil {
+			return fmt.Errorf("%s on host %s: %w", f.path, f.host, err)
+		}
+		o.step("%s", strings.TrimSuffix(fmt.Sprintf("restored %s on host %s; %s", f.path, f.host, note), "; "))
+	}
+	user, r := o.mux.As(o.by), api.GuestRequest{Definition: string(g.YAML()), File: backup.DefinitionFile}
+	var err error
+	if now, exists := o.Cluster.NewestState(ctx).Guests[g.Name]; exists {
+		r.Guest, r.PrevIndex = g.Name, now.Defined
+		_, err = api.EditGuest.Call(ctx, user, r)
+	} else {
+		r.Off = true
+		_, err = api.AddGuest.Call(ctx, user, r)
+	}
+	if err == nil && slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal }) {
+		err = o.adopt(ctx, g, p.backup.ID)
+	}
+	if err == nil && len(g.firmware) > 0 {
+		// The servers of a new site publish their keys when they have a lease. SetFirmware reports it if none has.
+		o.await(ctx, settleTimeout, func(s replicated.State) bool { return len(s.FirmwareReaders()) > 0 })
+		_, err = api.SetFirmware.Call(ctx, user, api.FirmwareRequest{Guest: g.Name, Firmware: g.firmware})
+	}
+	if err == nil {
+		o.step("guest %s is as it was at %s", g.Name, time.UnixMilli(g.info.AtMs).UTC().Format(time.RFC3339))
+	}
+	return err
+}
+
+// adopt makes the restored images a new generation of the guest's local disks.
+func (o *operation) adopt(ctx context.Context, g savedGuest, id string) error {
+	return o.Cluster.Submit(ctx, replicated.Command{
+		Version:    replicated.CommandVersion,
+		By:         replicated.Requester{Name: o.by.Name, Role: o.by.Role, AtMs: time.Now().UnixMilli()},
+		AdoptDisks: &replicated.AdoptDisks{Guest: g.Name, Host: g.host, Reason: "restore of backup " + id},
+	})
+}
+
+// revoke revokes the backup's revoked certificates that the site still accepts.
+func (o *operation) revoke(ctx context.Context, p *plan, dryRun bool) error {
+	known := o.Cluster.NewestState(ctx).Revocations
+	for _, c := range p.revocations {
+		if slices.ContainsFunc(known, func(k replicated.Revocation) bool { return k.Serial == c.Serial }) {
+			continue
+		}
+		r := api.RevokeRequest{Serial: c.Serial, Name: c.Name, Reason: "backup " + p.backup.ID, DryRun: dryRun}
+		if _, err := api.Revoke.Call(ctx, o.mux.As(o.by), r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreSettings restores the revocations, and the settings that do not depend on the guests. The schedule stays off,
+// so that backups of a half-restored site do not displace the good ones.
+func (o *operation) restoreSettings(ctx context.Context, p *plan) error {
+	if err := o.revoke(ctx, p, false); err != nil {
+		return err
+	}
+	return o.configure(ctx, p, func(now config.Site) config.Site {
+		next := p.site
+		next.Guests, next.Drills, next.Backup.IntervalHours = now.Guests, nil, 0
+		return next
+	})
+}
+
+// configure replaces the configuration by the result of change.
+func (o *operation) configure(ctx context.Context, p *plan, change func(now config.Site) config.Site) error {
+	user := o.mux.As(o.by)
+	shown, err := api.GetConfig.Call(ctx, user, api.Nothing{})
+	if err != nil {
+		return err
+	}
+	now, err := config.Parse("the configuration", []byte(shown.Text))
+	if err != nil {
+		return err
+	}
+	r := api.ApplyConfigRequest{Text: string(change(now).YAML()), File: backup.SiteFile}
+	r.Base, r.Comment = shown.Revision, "restore of backup "+p.backup.ID
+	result, err := api.ApplyConfig.Call(ctx, user, r)
+	for _, note := range result.Notes {
+		o.step("%s", note)
+	}
+	return err
+}
+
+// restoreRest adds the guests that have no data in the backup, and restores the rest of the configuration and the
+// records. It keeps the guests that the backup does not know.
+func (o *operation) restoreRest(ctx context.Context, p *plan) error {
+	for _, g := range p.site.Guests {
+		if _, exists := o.Cluster.NewestState(ctx).Guests[g.Name]; exists {
+			continue
+		}
+		_, err := api.AddGuest.Call(ctx, o.mux.As(o.by), api.GuestRequest{Definition: string(g.YAML()), Off: true})
+		if errors.As(err, new(*api.Refusal)) {
+			o.step("guest %s has no data in the backup, and is left out: %v", g.Name, err)
+		} else if err != nil {
+			return err
+		} else {
+			o.step("guest %s has no data in the backup, and is added but not started", g.Name)
+		}
+	}
+	if err := o.configure(ctx, p, func(now config.Site) config.Site {
+		next := p.site.WithoutGuests()
+		for _, g := range now.Guests {
+			if saved, known := p.site.Guest(g.Name); known {
+				g = saved
+			}
+			next = next.WithGuest(g)
+		}
+		next.Drills = slices.DeleteFunc(slices.Clone(next.Drills), func(d config.Drill) bool {
+			_, exists := next.Guest(d.Target)
+			return d.Kind == "move" && !exists
+		})
+		return next
+	}); err != nil {
+		return err
+	}
+	kept := 0
+	for _, e := range p.records {
+		if _, err := o.Recorder.Keep(ctx, e); err == nil {
+			kept++
+		}
+	}
+	o.step("restored the configuration, %d revocations and %d of %d records", len(p.revocations), kept, len(p.records))
+	if kept < len(p.records) {
+		o.step("the other records are signed under another CA, or cannot be stored: see `bumpless backup extract`")
+	}
+	return nil
+}

@@ -1,0 +1,275 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/diskmark"
+	"bumpless/appliance/vm/diskview"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// item is a file of a guest.
+type item struct {
+	name string // in the guest's directory of a backup
+	path string
+	// disk is the index of a disk that the guest writes to, or -1. Such a disk is stored as raw data, and any other
+	// file as it is.
+	disk int
+}
+
+// itemsOf returns the files that a guest needs.
+func itemsOf(g config.Guest) (list []item) {
+	for i, d := range g.Disks {
+		switch {
+		case !d.ReadOnly():
+			list = append(list, item{fmt.Sprintf("disk%d.raw", i), d.Path, i})
+		case d.Path[0] == '/': // not in Ceph
+			list = append(list, item{fmt.Sprintf("disk%d.file", i), d.Path, -1})
+		}
+	}
+	list = append(list, item{"kernel", g.Kernel, -1}, item{"initrd", g.Initrd, -1})
+	return slices.DeleteFunc(list, func(i item) bool { return i.path == "" })
+}
+
+// open opens a file or a block device that no guest writes to. If d has a format, it returns what a guest would read.
+func (s *Service) open(ctx context.Context, d vm.Disk) (content, error) {
+	if d.Format != "" {
+		disk, err := diskview.OpenImage(ctx, d, s.Config.Current().RunDir)
+		if err != nil {
+			return content{}, err
+		}
+		return content{disk, disk, disk.Bytes}, nil
+	}
+	f, err := os.Open(d.Path)
+	if err != nil {
+		return content{}, err
+	}
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		f.Close()
+	}
+	return content{f, f, size}, err
+}
+
+// reading is a transfer of a guest's data from this host.
+type reading struct {
+	cancel context.CancelCauseFunc
+	done   chan struct{} // closed when the guest's QEMU is no longer used
+}
+
+const (
+	// monitorTimeout limits the creation and the removal of a view.
+	monitorTimeout = 20 * time.Second
+	// spaceInterval is the time between two checks of the space for a view's scratch files.
+	spaceInterval = 100 * time.Millisecond
+	cleanInterval = 2 * time.Second
+)
+
+// hold reserves the guest's view. It returns a nil function if the view is in use.
+func (s *Service) hold(ctx context.Context, guest string) (_ context.Context, release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, held := s.readings[guest]; held {
+		return ctx, nil
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	r := reading{cancel, make(chan struct{})}
+	s.readings[guest] = r
+	return ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.readings, guest)
+		cancel(nil)
+		close(r.done)
+	}
+}
+
+// MayStop ends the backup of a guest that a move is about to stop, and waits until its view is removed.
+func (s *Service) MayStop(ctx context.Context, guest string) error {
+	s.mu.Lock()
+	r, held := s.readings[guest]
+	s.mu.Unlock()
+	if !held {
+		return nil
+	}
+	r.cancel(errors.New("the guest is being moved"))
+	select {
+	case <-r.done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *Service) instance(guest string, epoch uint64) diskview.Instance {
+	spec, _ := s.Hypervisor.Spec(guest)
+	return diskview.Instance{Monitor: s.Hypervisor.DaemonSocket(guest, epoch), Disks: spec.Disks}
+}
+
+// RemoveViews removes the views that a failure or an earlier daemon has left in guests' QEMUs, until ctx ends.
+func (s *Service) RemoveViews(ctx context.Context) {
+	for clock.Pause(ctx, cleanInterval) {
+		for _, c := range s.Instances() {
+			removing, cancel := context.WithTimeout(ctx, monitorTimeout)
+			if err := s.instance(c.Guest, c.Epoch).Remove(removing); err != nil {
+				s.Log.Warn("cannot remove a view of the guest's disks; retrying", "guest", c.Guest, "error", err)
+			}
+			cancel()
+		}
+	}
+}
+
+// readGuest handles api.PeerReadGuest. It sends a frameFile and the chunks for each of the guest's items.
+func (s *Service) readGuest(
+	_ context.Context, _ api.Caller, r api.ReadGuestRequest,
+) (func(io.ReadWriteCloser), error) {
+	return func(conn io.ReadWriteCloser) {
+		defer conn.Close()
+		finish(conn, "", s.sendGuest(conn, r))
+	}, nil
+}
+
+func (s *Service) sendGuest(conn io.ReadWriteCloser, r api.ReadGuestRequest) error {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	go func() {
+		_, _ = conn.Read(make([]byte, 1)) // returns when the connection ends
+		cancel(errors.New("the backup has ended"))
+	}()
+	state := s.Cluster.NewestState(ctx)
+	before := state.Guests[r.Guest]
+	g, err := s.Config.Current().ParseGuest(r.Guest, []byte(r.Definition), nil)
+	if _, moving := state.Moves[r.Guest]; err != nil || moving || before.Runs() != r.Definition {
+		return errors.Join(err, errors.New("the guest is being moved or changed"))
+	}
+	items := itemsOf(g)
+	disks := s.SpecOf(g).Disks
+	var view *diskview.View
+	running := len(before.MayRun) > 0
+	if running && slices.ContainsFunc(items, func(i item) bool { return i.disk >= 0 }) {
+		var done <-chan struct{}
+		if ctx, view, done, err = s.openView(ctx, before); err != nil {
+			return err
+		}
+		defer func() { cancel(nil); <-done }()
+	} else if !running {
+		if err := s.checkStopped(before, disks); err != nil {
+			return err
+		}
+	}
+	for _, i := range items {
+		if err := s.sendItem(ctx, conn, i, disks, view); err != nil {
+			return fmt.Errorf("%s: %w", i.path, err)
+		}
+	}
+	if running {
+		return nil
+	}
+	now, err := s.Cluster.StateForRequest(ctx)
+	if after := now.Guests[r.Guest]; err == nil &&
+		(after.Epoch != before.Epoch || after.Disks.Issued != before.Disks.Issued || len(after.MayRun) > 0) {
+		return errors.New("the guest was started or restored while its disks were read")
+	}
+	return errors.Join(err, s.checkStopped(before, disks))
+}
+
+// checkStopped returns an error unless this host has the current data of a stopped guest.
+func (s *Service) checkStopped(g replicated.Guest, disks []vm.Disk) error {
+	site := s.Config.Current()
+	want := diskmark.Want{Site: site.Site.Site, Host: s.Self, Guest: g}
+	for _, d := range disks {
+		if !d.Local {
+			continue
+		}
+		image := diskmark.In(site.StateDir).Image(d)
+		if fault := image.Inspect().Fault(want); fault != nil {
+			return fault
+		}
+		if _, err := os.Stat(image.UndoPath()); err == nil {
+			return fmt.Errorf("%s is a replica whose resynchronisation was interrupted: start the guest first", d.Path)
+		}
+	}
+	return nil
+}
+
+// openView creates a view of a running guest's disks. The returned context ends with ctx, and when the view has to be
+// given up. The view is then removed, whatever its reader is doing, and done is closed.
+func (s *Service) openView(
+	ctx context.Context, g replicated.Guest,
+) (_ context.Context, _ *diskview.View, done <-chan struct{}, err error) {
+	if g.Hypervisor == config.XenHypervisor {
+		return ctx, nil, nil, errors.New("the disks of a guest that runs under Xen cannot be read: " +
+			"back them up with the storage's own tools, and list the guest in backup.exclude")
+	}
+	if g.Owner != s.Self || !slices.ContainsFunc(s.Instances(), func(c agent.Observed) bool {
+		return c.Guest == g.Name && c.Epoch == g.Instance
+	}) {
+		return ctx, nil, nil, fmt.Errorf("the guest does not run on host %s", s.Self)
+	}
+	ctx, release := s.hold(ctx, g.Name)
+	if release == nil {
+		return ctx, nil, nil, diskview.ErrBusy
+	}
+	instance := s.instance(g.Name, g.Instance)
+	opening, stop := context.WithTimeout(ctx, monitorTimeout)
+	defer stop()
+	view, err := instance.Open(opening, s.Config.Current().StateDir)
+	if err != nil {
+		release()
+		return ctx, nil, nil, err
+	}
+	ctx, giveUp := context.WithCancelCause(ctx)
+	removed := make(chan struct{})
+	go func() {
+		defer close(removed)
+		defer release()
+		for clock.Pause(ctx, spaceInterval) {
+			if err := view.CheckSpace(); err != nil {
+				giveUp(err)
+			}
+		}
+		giveUp(nil)
+		view.Close()
+	}()
+	return ctx, view, removed, nil
+}
+
+func (s *Service) sendItem(
+	ctx context.Context, conn io.WriteCloser, i item, disks []vm.Disk, view *diskview.View,
+) error {
+	var c content
+	if i.disk >= 0 && view != nil {
+		d := view.Disks[i.disk]
+		if d == nil {
+			return errors.New("the guest's instance does not have this disk")
+		}
+		c = content{d, d, d.Bytes}
+	} else {
+		d := vm.Disk{Path: i.path}
+		if i.disk >= 0 {
+			d = disks[i.disk]
+		}
+		var err error
+		if c, err = s.open(ctx, d); err != nil {
+			return err
+		}
+	}
+	defer c.Close()
+	if err := writeFrame(conn, frame{frameFile, c.size, []byte(i.name)}); err != nil {
+		return err
+	}
+	return scan(ctx, c, func(offset int64, chunk []byte) error {
+		return writeFrame(conn, frame{frameChunk, offset, chunk})
+	})
+}

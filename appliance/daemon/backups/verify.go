@@ -1,0 +1,86 @@
+package backups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"bumpless/appliance/backup"
+	"bumpless/ha/replicated"
+)
+
+// find returns the requested backup, after it has checked its signature.
+func (o *operation) find(ctx context.Context) (*backup.Backup, error) {
+	b, err := backup.Find(o.store, o.trust, o.ID, o.Guest)
+	if errors.Is(err, backup.ErrNotFound) {
+		return nil, refuse(replicated.NotFound, "%v", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	o.found(b)
+	o.step("backup %s of %s is signed by a host of the site", b.ID, time.UnixMilli(b.AtMs).UTC().Format(time.RFC3339))
+	return b, ctx.Err()
+}
+
+// verify reads every blob of a backup. It needs no key.
+func (o *operation) verify(ctx context.Context) error {
+	b, err := o.find(ctx)
+	if err != nil {
+		return err
+	}
+	total := b.Bytes()
+	if o.DryRun {
+		o.step("would read %d blobs with %s", len(b.Blobs), size(total))
+		return nil
+	}
+	o.record.Claim = "every blob of the backup is stored as a host of the site has signed it; none is decrypted"
+	err = b.Verify(ctx, func(blob backup.Blob, damaged bool) {
+		if o.facts.CheckedBlobs++; damaged {
+			o.facts.DamagedBlobs++
+			return
+		}
+		o.read(ctx, blob.Bytes)
+		o.progress("verify", o.facts.ReadBytes, total)
+	})
+	o.step("checked %d of %d blobs: %d are damaged, and the others have %s", o.facts.CheckedBlobs, len(b.Blobs),
+		o.facts.DamagedBlobs, size(o.facts.ReadBytes))
+	return errors.Join(err, incomplete(b))
+}
+
+// incomplete returns an error if the backup lacks guests.
+func incomplete(b *backup.Backup) error {
+	if len(b.Lacks) == 0 {
+		return nil
+	}
+	return fmt.Errorf("backup %s lacks the guests %s", b.ID, strings.Join(b.Lacks, ", "))
+}
+
+// drill takes the path of a restore up to the first change. It deletes each scratch file when it is checked, and starts
+// no guest.
+func (o *operation) drill(ctx context.Context) error {
+	o.record.Claim = "the backup can be decrypted, and its files can be written to a server and read back unchanged; " +
+		"no guest is started from them"
+	p, err := o.plan(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range p.guests {
+		if o.DryRun {
+			o.step("would restore guest %s into scratch files on host %s", g.Name, g.host)
+			continue
+		}
+		for _, i := range itemsOf(g.Guest) {
+			if _, err := o.stage(ctx, p, g, i, g.host, true); err != nil {
+				return err
+			}
+		}
+		o.facts.Guests = append(o.facts.Guests, g.Name)
+	}
+	if o.Guest != "" {
+		return nil
+	}
+	return incomplete(p.backup)
+}

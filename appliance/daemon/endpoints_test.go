@@ -5,11 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/control"
 )
 
 func TestEveryEndpointHasHandler(t *testing.T) {
-	d := &Daemon{log: slog.New(slog.DiscardHandler)}
+	d := &Daemon{log: slog.New(slog.DiscardHandler), backups: new(backups.Service)}
 	if _, err := d.mux(); err != nil {
 		t.Error(err)
 	}

@@ -25,7 +25,7 @@ const (
 	// mediumMiB is the size of the hosts' disks. It leaves room for snapshots and for images that are set aside.
 	mediumMiB = 2048
 	// patience is how long the site may take for anything.
-	patience = 90 * time.Second
+	patience = 60 * time.Second
 )
 
 var (

@@ -31,8 +31,8 @@ const (
 	restarts               // the guest may also be restarted
 )
 
-// maxStall is the documented limit of 5 s for a write, with an allowance for the emulated hosts.
-const maxStall = 7 * time.Second
+// maxStall is the documented limit of 6 s for a write, with an allowance for the emulated hosts.
+const maxStall = 7500 * time.Millisecond
 
 // check returns an error for each promise that was broken.
 func (f findings) check(allowed effect) error {

@@ -17,10 +17,9 @@ import (
 
 // fault is a kind of fault. inject begins on a healthy site. It undoes what it has broken, but may leave hosts off.
 type fault struct {
-	name       string
-	effect     effect
-	inject     func(*site) error
-	needsQcow2 bool
+	name   string
+	effect effect
+	inject func(*site) error
 }
 
 // refusal is the error of a request that the site may decline.
@@ -97,12 +96,12 @@ var faults = []fault{
 	{name: "drill", effect: restarts, inject: func(s *site) error {
 		return mayRefuse(s.do("drill", "failover", guest))
 	}},
-	{name: "snapshot", needsQcow2: true, inject: func(s *site) error {
+	{name: "snapshot", inject: func(s *site) error {
 		return inSequence(s.command("guest", "snapshot", guest, "short"), s.sleep(0.5, 2),
 			s.command("guest", "remove-snapshot", guest, "short"))
 	}},
-	{name: "snapshot-move-restore", needsQcow2: true, effect: restarts, inject: restoreAfter((*site).move)},
-	{name: "snapshot-takeover-restore", needsQcow2: true, effect: restarts, inject: restoreAfter((*site).takeover)},
+	{name: "snapshot-move-restore", effect: restarts, inject: restoreAfter((*site).move)},
+	{name: "snapshot-takeover-restore", effect: restarts, inject: restoreAfter((*site).takeover)},
 
 	{name: "restart-guest", effect: restarts, inject: (*site).restart},
 	{name: "kill-qemu", effect: restarts, inject: kill(primary, "qemu-system")},

@@ -116,7 +116,7 @@ var parts = []part{
 		name:     "storage",
 		tier:     bench,
 		optional: true,
-		about:    "bytes sent for a move and a resync of a 20 GiB disk, and write latency (5 min; needs 45 GiB)",
+		about:    "bytes sent for a move and a resync of a 20 GiB disk, and write latency (6 min; needs 45 GiB)",
 		needs:    "deps",
 		match:    named(storageBenchmark),
 		timeout:  time.Hour,

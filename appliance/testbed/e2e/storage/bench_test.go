@@ -44,7 +44,7 @@ func TestE2ELongWhatReplicationCosts(t *testing.T) {
 		b.do(b.here, "move", "vm", b.there)
 		b.here, b.there = b.there, b.here
 	})
-	b.measure("killed and restarted guest", 1, 0, func() { b.do(b.here, "restart", "vm", "--now") })
+	b.measure("restart --now", 1, 0, func() { b.do(b.here, "restart", "vm", "--now") })
 	b.do(b.here, "stop", "vm", "--now")
 	b.tool("qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", b.on(hostA, labDisk), b.on(hostB, labDisk))
 }

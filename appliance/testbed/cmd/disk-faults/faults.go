@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -94,7 +93,7 @@ var faults = []fault{
 		return inSequence(s.edit, s.restart, s.settle, s.takeover)
 	}},
 	{name: "drill", effect: restarts, inject: func(s *site) error {
-		return mayRefuse(s.do("drill", "failover", guest))
+		return mayRefuse(s.do("drill", "failover", guest, "--force"))
 	}},
 	{name: "snapshot", inject: func(s *site) error {
 		return inSequence(s.command("guest", "snapshot", guest, "short"), s.sleep(0.5, 2),
@@ -351,19 +350,14 @@ func restoreAfter(change func(*site) error) func(*site) error {
 	}
 }
 
-// kill ends the processes of a server whose names begin with the given text.
-func kill(which side, name string) func(*site) error {
+// kill ends a program on a server.
+func kill(which side, program string) func(*site) error {
 	return func(s *site) error {
-		namespace := func(dir string) string { link, _ := os.Readlink(dir + "/ns/pid"); return link }
-		host := namespace(fmt.Sprint("/proc/", s.Bed.Host(which(s)).PID()))
-		dirs, _ := filepath.Glob("/proc/[0-9]*")
-		for _, dir := range dirs {
-			if comm, _ := os.ReadFile(dir + "/comm"); strings.HasPrefix(string(comm), name) && namespace(dir) == host {
-				pid, _ := strconv.Atoi(filepath.Base(dir))
-				return errors.Join(syscall.Kill(pid, syscall.SIGKILL), s.sleep(1, 1)())
-			}
+		pid := s.find(which(s), func(args []string) bool { return strings.HasPrefix(filepath.Base(args[0]), program) })
+		if pid == 0 {
+			return fmt.Errorf("%s runs no %s", which(s), program)
 		}
-		return fmt.Errorf("%s runs no %s", which(s), name)
+		return errors.Join(syscall.Kill(pid, syscall.SIGKILL), s.sleep(1, 1)())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -281,8 +282,37 @@ func (s *site) inSync() error {
 func (s *site) settle() error {
 	written := s.hasWritten(20)
 	return s.await("the site to recover", func() error {
-		return inSequence(func() error { return s.powerOn(hosts...) }, s.allHostsServe, written, s.inSync)
+		return inSequence(func() error { return s.powerOn(hosts...) }, s.restartDaemons, s.allHostsServe, written,
+			s.inSync)
 	})
+}
+
+// restartDaemons starts each daemon that has ended, as systemd does.
+func (s *site) restartDaemons() error {
+	isDaemon := func(args []string) bool { return len(args) > 1 && args[0] == s.Binary && args[1] == "run" }
+	for _, host := range hosts {
+		if s.find(host, isDaemon) == 0 {
+			s.logf("the daemon of %s has ended", host)
+			if err := s.StartDaemon(host); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// find returns the ID of a process of the host whose arguments match, or 0.
+func (s *site) find(host string, match func(args []string) bool) int {
+	namespace := func(dir string) string { link, _ := os.Readlink(dir + "/ns/pid"); return link }
+	own := namespace(fmt.Sprint("/proc/", s.Bed.Host(host).PID()))
+	dirs, _ := filepath.Glob("/proc/[0-9]*")
+	for _, dir := range dirs {
+		if line, _ := os.ReadFile(dir + "/cmdline"); match(strings.Split(string(line), "\x00")) && namespace(dir) == own {
+			pid, _ := strconv.Atoi(filepath.Base(dir))
+			return pid
+		}
+	}
+	return 0
 }
 
 // checkReplica reads the replica, which the site reports in sync. It returns an error if an acknowledged write is

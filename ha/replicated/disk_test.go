@@ -215,3 +215,25 @@ func TestHostWithTheOnlyCopyOfADiskIsGivenUpOnlyWithAConfirmation(t *testing.T) 
 		}
 	}
 }
+
+func TestStartOnAReplicaStandsOnceTheGuestMayHaveRun(t *testing.T) {
+	l := replicated(t).synced().gone("a").place("scada", "b").stops(nil)
+	if r := l.assigns("a"); r.Code != DiskElsewhere {
+		t.Errorf("Assign to the former host = %+v; want it refused", r)
+	}
+}
+
+func TestDestinationOfALostMoveIsSetAsideIfItMayHaveWrittenAlone(t *testing.T) {
+	for _, pinned := range []bool{false, true} {
+		l, want := replicated(t), SetAside
+		if l.do(asHost("a"), l.replicaReport("b", true)); !pinned {
+			l, want = l.synced(), Resynchronise
+		}
+		image := l.marked()
+		l.move("scada", "b").ready("scada").doubt("scada").gone("b")
+		if g := l.state.Guests["scada"]; g.MayOverwrite("b", diskPath, image) != want || g.Replica.InSync {
+			t.Errorf("pinned %v: MayOverwrite() = %q, Replica = %+v; want %q and a stale replica",
+				pinned, g.MayOverwrite("b", diskPath, image), g.Replica, want)
+		}
+	}
+}

@@ -104,7 +104,11 @@ func (c *checker) compareFate(fate plan.Fate, lost string, asked uint64) {
 	case plan.Restarts:
 		ok = (runs || moving) && startedOn == fate.Host
 	case plan.Covered, plan.StaysDown:
-		ok = !runs && startedOn == ""
+		// A later move, such as one that separates partners, may make room for the guest.
+		madeRoom := slices.ContainsFunc(state.PastMoves, func(m replicated.Move) bool {
+			return m.Index > asked && m.Outcome == replicated.Moved && m.From == startedOn
+		})
+		ok = !runs && startedOn == "" || madeRoom && state.Guests[fate.Guest].LocalDisk
 	}
 	if !ok {
 		c.fail("IfLost(%s) predicted %q, but the guest runs: %v, and was started on %q", lost, fate, runs, startedOn)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,6 +28,14 @@ func (s *story) restore() error {
 		return err
 	}
 	if _, _, err := s.awaitRecords(); err != nil {
+		return err
+	}
+	// The gateway must have more writes than it would count on the vendor's image.
+	var first uint64
+	if err := s.awaitBus("the gateway to write to its disk", refsite.Gateway, func(x observer.Sighting) bool {
+		first = cmp.Or(first, x.Report.DiskWritten)
+		return x.Report.DiskWritten > first
+	}); err != nil {
 		return err
 	}
 	from := []string{"--dir", "backups", "--backup-key", "backup.key"}
@@ -71,7 +80,7 @@ func (s *story) restore() error {
 	for _, x := range within(s.capture().reports[refsite.Gateway], period{cut, time.Now()}) {
 		if found := x.Report.DiskWritten; found > 0 {
 			s.logf("%s had %d writes on its disk when the backup began, and finds %d", refsite.Gateway, written, found)
-			if written > 0 && found >= written {
+			if found >= written {
 				return nil
 			}
 			break

@@ -84,7 +84,10 @@ func TestE2EResynchronisationSendsOnlyWhatChanged(t *testing.T) {
 	if compared {
 		t.Error("the images were compared although their differences were known")
 	}
-	l.costs("a killed QEMU", hostA, 0, restart(func() { l.do(hostA, "restart", "vm", "--now") }))
+	l.wrote(hostA, "vm", 0, 0x24)
+	if !l.costs("a killed QEMU", hostA, 0, restart(func() { l.do(hostA, "restart", "vm", "--now") })) {
+		t.Error("the images were not compared although a write may have reached only one of them")
+	}
 }
 
 // After a takeover, the old server has a write that was never acknowledged, and lacks the later ones.

@@ -43,8 +43,8 @@ func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	}
 }
 
-// The power is cut during the initial sync. Later the entire site loses power, and the replica's server returns first.
-func TestE2EIncompleteReplicaIsNeverStartedAndABlackoutLosesNothing(t *testing.T) {
+// The power is cut during the first copy.
+func TestE2EIncompleteReplicaIsNeverStarted(t *testing.T) {
 	l := newDiskLab(t, nil)
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.SetLink(hostB, lan, 50_000_000))
@@ -64,6 +64,13 @@ func TestE2EIncompleteReplicaIsNeverStartedAndABlackoutLosesNothing(t *testing.T
 	}
 	l.powerOn(hostA)
 	l.await(hostA, "vm", "has a replica in sync", labInSync)
+	l.replicaEquals()
+}
+
+// Both daemons restart. Later the entire site loses power, and the replica's server returns first.
+func TestE2ERestartsOfTheDaemonsAndABlackoutLoseNothing(t *testing.T) {
+	l := newDiskLab(t, nil)
+	l.replicated(64, 16)
 	for _, host := range []string{hostA, hostB} {
 		must(t, l.Bed.Host(host).KillDaemon(within(t)))
 		must(t, l.StartDaemon(host))

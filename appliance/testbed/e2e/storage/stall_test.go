@@ -90,3 +90,33 @@ func TestE2EGuestWritesWithoutItsDaemon(t *testing.T) {
 	}
 	l.replicaEquals()
 }
+
+// A pinned guest keeps writing when the cluster state cannot learn that its replica lacks the writes. The replica must
+// get them afterwards, although it has counted as in sync all the time.
+func TestE2EPinnedGuestWritesWithoutDaemonOrQuorum(t *testing.T) {
+	l := newDiskLab(t, nil)
+	l.image(hostA, labDisk, 16, 16, 0x11)
+	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, true), "failover: pinned")))
+	resynchronised := func(losses int) {
+		l.await(hostA, "vm", "has a replica in sync", func(g api.Guest) bool {
+			return g.Replica != nil && g.Replica.InSync && g.Replica.Progress.ResyncBytes > 0 && l.losses() >= losses
+		})
+		l.await(hostA, "vm", "is still in sync", func(g api.Guest) bool { return g.Replica.InSync })
+		l.replicaEquals()
+	}
+	resynchronised(0)
+
+	must(t, l.Bed.Host(hostA).KillDaemon(within(t)))
+	l.writesInTime(hostA, 1<<20, 0x22)
+	must(t, l.StartDaemon(hostA))
+	resynchronised(1)
+
+	for _, lan := range []string{LANA, LANB} {
+		must(t, l.Bed.Stall(hostA, lan))
+	}
+	l.writesInTime(hostA, 2<<20, 0x23)
+	for _, lan := range []string{LANA, LANB} {
+		must(t, l.Bed.Heal(hostA, lan))
+	}
+	resynchronised(2)
+}

@@ -143,6 +143,15 @@ var (
 		Consequence: "The guest does not fail over automatically.",
 		Remedy:      "Check the replica's host and the LANs.",
 	})
+	AlarmSnapshotNotCopied = defineAlarm(AlarmType{
+		ID:          "snapshot.not-copied",
+		Priority:    PriorityLow,
+		On:          30 * time.Second,
+		HiddenBy:    []AlarmID{AlarmHostUnreachable},
+		Title:       "A snapshot of the guest's local disks cannot be copied to the other server.",
+		Consequence: "The snapshot is lost if its server is lost.",
+		Remedy:      "Remove the cause that the alarm's text gives, or remove the snapshot.",
+	})
 	AlarmGuestRestarted = defineAlarm(AlarmType{
 		ID:          replicated.AlarmGuestRestarted,
 		Priority:    PriorityHigh,

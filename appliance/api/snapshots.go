@@ -18,6 +18,18 @@ var (
 		Name: "snapshot/remove", Effect: EffectConfigure, Roles: engineers,
 		Summary: "remove a snapshot",
 	})
+	AwaitSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
+		Name: "snapshot/await", Effect: EffectRead, Roles: everyone,
+		Summary: "wait for the end of a snapshot's pending operation, for some seconds",
+	})
+	PeerCompareSnapshots = endpoint[SnapshotFiles, SnapshotFiles](Route{
+		Name: "peer/compare-snapshots", Effect: EffectInternal, Roles: hosts,
+		Summary: "remove the snapshots that the caller has removed, and list the snapshot files on this host",
+	})
+	PeerSendSnapshot = stream[SendSnapshotRequest](Route{
+		Name: "peer/send-snapshot", Effect: EffectInternal, Roles: hosts,
+		Summary: "store the snapshot of a local disk on this host",
+	})
 	PeerListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
 		Name: "peer/list-snapshots", Effect: EffectInternal, Roles: hosts,
 		Summary: "list the snapshots of disks that this host can open",
@@ -40,7 +52,7 @@ type SnapshotRequest struct {
 // PeerSnapshotRequest forwards a SnapshotRequest to the host that can open the disks.
 type PeerSnapshotRequest struct {
 	SnapshotRequest
-	// Change is take, restore or remove.
+	// Change is take, restore, remove or await.
 	Change string `json:"change"`
 }
 
@@ -59,4 +71,28 @@ type SnapshotDone struct {
 	// guest was running, NotFrozen gives the reason.
 	FrozenMs  float64 `json:"frozen_ms,omitempty"`
 	NotFrozen string  `json:"not_frozen,omitempty"`
+	// Pending is true if the operation is still running. Text then gives its progress, and AwaitSnapshot its result.
+	Pending bool `json:"pending,omitempty"`
+}
+
+// SnapshotFile identifies the file with a snapshot of one disk.
+type SnapshotFile struct {
+	Disk string `json:"disk"` // path of the disk's image
+	Name string `json:"name"`
+	AtMs int64  `json:"at_ms"` // wall clock, since 1970
+}
+
+// SnapshotFiles lists the snapshots of a guest's local disks on one host.
+type SnapshotFiles struct {
+	Guest   string         `json:"guest"`
+	Kept    []SnapshotFile `json:"kept,omitempty"`
+	Removed []SnapshotFile `json:"removed,omitempty"`
+}
+
+// SendSnapshotRequest opens the stream of a snapshot file.
+type SendSnapshotRequest struct {
+	Guest string `json:"guest"`
+	SnapshotFile
+	Bytes     int64 `json:"bytes"`      // size of the disk
+	DataBytes int64 `json:"data_bytes"` // space that the file takes on the sender
 }

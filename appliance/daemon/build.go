@@ -288,6 +288,7 @@ func (d *Daemon) buildDisks() {
 		State:        d.loop.State,
 		Instances:    d.observed,
 		Propose:      d.propose,
+		Alarms:       d.alarms,
 		ClockIsRight: snapshots.ClockIsRight,
 	})
 }

@@ -14,9 +14,9 @@ import (
 func (v *Runner) snapshotCommands() []*cobra.Command {
 	take := v.snapshotCommand(api.TakeSnapshot, "snapshot GUEST [NAME]",
 		"take a snapshot of a guest's disks, even while it runs")
-	take.Long = "The disks must be `shared` and `qcow2`. If the guest has `agent: " +
-		"true`, its file systems are frozen\n" +
-		"briefly, for no longer than its downtime budget. The output states whether they were frozen.\n" +
+	take.Long = "A snapshot of local disks is a copy of their data, on the guest's server and beside its replica.\n" +
+		"A guest with only shared disks needs `format: qcow2`. If the guest has `agent: true`, its file systems are\n" +
+		"frozen briefly, for no longer than its downtime budget. The output states whether they were frozen.\n" +
 		"The default NAME is the current time."
 	restore := v.snapshotCommand(api.RestoreSnapshot, "restore GUEST NAME",
 		"revert a stopped guest's disks to a snapshot (role ENGINEER)")
@@ -53,9 +53,18 @@ func (v *Runner) snapshotCommand(
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(c.Context(), CallTimeout)
-			defer cancel()
-			done, err := change.Call(ctx, b, r)
+			call := func(e api.Endpoint[api.SnapshotRequest, api.SnapshotDone]) (api.SnapshotDone, error) {
+				ctx, cancel := context.WithTimeout(c.Context(), CallTimeout)
+				defer cancel()
+				return e.Call(ctx, b, r)
+			}
+			done, err := call(change)
+			for ; err == nil && done.Pending; done, err = call(api.AwaitSnapshot) {
+				if !v.JSON {
+					v.Screen.Live("snapshot", done.Text)
+				}
+			}
+			v.Screen.EndLive()
 			if err != nil {
 				return err
 			}

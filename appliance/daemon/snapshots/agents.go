@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu/qga"
@@ -22,8 +23,9 @@ const (
 )
 
 // Run checks each running instance that has a guest agent once, until ctx ends. It thaws file systems that were left
-// frozen, and corrects the guest's clock after a move.
+// frozen, and corrects the guest's clock after a move. It also keeps the snapshots of local disks on both servers.
 func (s *Service) Run(ctx context.Context) error {
+	s.tasks.Go(func(ctx context.Context) { service.ForEach(ctx, time.Second, s.sharedGuests, s.keepCarrying) })
 	seen := map[string]uint64{}
 	ticker := time.NewTicker(time.Second / 2)
 	defer ticker.Stop()

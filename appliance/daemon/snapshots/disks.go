@@ -18,8 +18,8 @@ import (
 
 // disk is a guest disk that supports snapshots.
 type disk struct {
-	path string
-	node string // block node name in the guest's QEMU
+	vm.Disk
+	index int // in the guest's definition
 }
 
 // snapshotDisks returns the guest's writable disks. It fails unless all of them support snapshots.
@@ -33,23 +33,22 @@ func snapshotDisks(s vm.Spec, hypervisor string) (list []disk, err error) {
 		switch {
 		case d.ReadOnly:
 			continue
-		case d.Local:
+		case asFiles(s) && strings.HasPrefix(d.Path, "/dev/"):
 			return nil, refuse("missing-prerequisite",
-				"disk %s of guest %s is local, and a move would not transfer its snapshots. Make it `kind: shared`, "+
-					"or stop the guest and save the disk as an image: `bumpless image add %s --name NAME`", d.Path,
-				s.Name, d.Path)
+				"disk %s of guest %s is a block device, so there is no folder for its snapshots: "+
+					"stop the guest, and take the snapshot with the storage's own tools", d.Path, s.Name)
 		case d.Ceph != nil:
 			return nil, refuse("missing-prerequisite",
 				"disk %s of guest %s is in Ceph, which has its own snapshots: stop the guest, "+
 					"then run `rbd snap create %s@NAME`; to restore, stop the guest and run `rbd snap rollback`",
 				d.Path, s.Name, d.Ceph)
-		case d.Format != "qcow2":
+		case d.Format != "qcow2" && !asFiles(s):
 			return nil, refuse("missing-prerequisite",
-				"disk %s of guest %s is %s, which has no snapshots: stop the guest, "+
+				"disk %s of guest %s is shared and %s, which has no snapshots: stop the guest, "+
 					"convert the disk with `qemu-img convert -O qcow2`, and set `format: qcow2` "+
 					"(`bumpless guest edit %s`)", d.Path, s.Name, d.Format, s.Name)
 		}
-		list = append(list, disk{d.Path, vm.Node(i)})
+		list = append(list, disk{d, i})
 	}
 	if len(list) == 0 {
 		return nil, refuse("missing-prerequisite", "guest %s has no writable disk", s.Name)
@@ -59,15 +58,23 @@ func snapshotDisks(s vm.Spec, hypervisor string) (list []disk, err error) {
 
 // entry is one row of an image's snapshot table, as QEMU and qemu-img print it.
 type entry struct {
+	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Seconds int64  `json:"date-sec"`
 }
 
-// images performs snapshot operations on all disks of a guest. take affects either all disks or none.
+// images performs snapshot operations on all disks of a guest.
 type images interface {
 	list(context.Context, []disk) ([][]entry, error)
-	take(context.Context, []disk, string) error
+	// take affects either all disks or none. The guest's later writes are not in the snapshot. If finish is not nil, the
+	// caller must call it to complete the snapshot.
+	take(context.Context, []disk, string) (finish func(*operation) error, err error)
 	remove(context.Context, []disk, string) error
+}
+
+// restorer reverts the disks of a stopped guest to a snapshot.
+type restorer interface {
+	restore(context.Context, []disk, string) error
 }
 
 // merge combines the disks' snapshot tables into one list, oldest first, and notes which disks lack each snapshot.
@@ -79,7 +86,7 @@ func merge(disks []disk, tables [][]entry) []api.Snapshot {
 				s := api.Snapshot{Name: e.Name, AtMs: e.Seconds * 1000}
 				for j, other := range tables {
 					if j != i && !slices.ContainsFunc(other, func(o entry) bool { return o.Name == e.Name }) {
-						s.Missing = append(s.Missing, disks[j].path)
+						s.Missing = append(s.Missing, disks[j].Path)
 					}
 				}
 				list = append(list, s)
@@ -116,7 +123,7 @@ func (q openImages) list(ctx context.Context, disks []disk) ([][]entry, error) {
 	tables := make([][]entry, len(disks))
 	for i, d := range disks {
 		for _, n := range nodes {
-			if n.Name == d.node {
+			if n.Name == vm.Node(d.index) {
 				tables[i] = n.Image.Snapshots
 			}
 		}
@@ -126,21 +133,21 @@ func (q openImages) list(ctx context.Context, disks []disk) ([][]entry, error) {
 
 // take snapshots all disks at the same instant. QEMU blocks the guest's writes meanwhile, and undoes the transaction
 // if any disk fails.
-func (q openImages) take(ctx context.Context, disks []disk, name string) error {
+func (q openImages) take(ctx context.Context, disks []disk, name string) (func(*operation) error, error) {
 	var actions []any
 	for _, d := range disks {
 		actions = append(actions, map[string]any{
 			"type": "blockdev-snapshot-internal-sync",
-			"data": map[string]string{"device": d.node, "name": name},
+			"data": map[string]string{"device": vm.Node(d.index), "name": name},
 		})
 	}
-	return q.Execute(ctx, "transaction", map[string]any{"actions": actions}, nil)
+	return nil, q.Execute(ctx, "transaction", map[string]any{"actions": actions}, nil)
 }
 
 func (q openImages) remove(ctx context.Context, disks []disk, name string) (err error) {
 	for _, d := range disks {
 		err = errors.Join(err,
-			q.Execute(ctx, "blockdev-snapshot-delete-internal-sync", map[string]string{"device": d.node, "name": name},
+			q.Execute(ctx, "blockdev-snapshot-delete-internal-sync", map[string]string{"device": vm.Node(d.index), "name": name},
 				nil))
 	}
 	return err
@@ -149,31 +156,38 @@ func (q openImages) remove(ctx context.Context, disks []disk, name string) (err 
 // closedImages implements images for a stopped guest. Its value is the path of qemu-img.
 type closedImages string
 
-func (tool closedImages) list(ctx context.Context, disks []disk) ([][]entry, error) {
-	tables := make([][]entry, len(disks))
+func (tool closedImages) list(ctx context.Context, disks []disk) (tables [][]entry, err error) {
+	tables = make([][]entry, len(disks))
 	for i, d := range disks {
-		out, err := tool.run(ctx, "info", "-f", "qcow2", "--output=json", d.path)
-		if err != nil {
+		if tables[i], err = tool.table(ctx, d.Path); err != nil {
 			return nil, err
 		}
-		var info struct {
-			Snapshots []entry `json:"snapshots"`
-		}
-		if err := json.Unmarshal(out, &info); err != nil {
-			return nil, fmt.Errorf("read the snapshots of %s: %w", d.path, err)
-		}
-		tables[i] = info.Snapshots
 	}
 	return tables, nil
 }
 
-func (tool closedImages) take(ctx context.Context, disks []disk, name string) error {
+// table returns the snapshots inside a qcow2 image.
+func (tool closedImages) table(ctx context.Context, path string, options ...string) ([]entry, error) {
+	out, err := tool.run(ctx, slices.Concat([]string{"info", "-f", "qcow2", "--output=json"}, options, []string{path})...)
+	if err != nil {
+		return nil, err
+	}
+	var info struct {
+		Snapshots []entry `json:"snapshots"`
+	}
+	if err := json.Unmarshal(out, &info); err != nil {
+		return nil, fmt.Errorf("read the snapshots of %s: %w", path, err)
+	}
+	return info.Snapshots, nil
+}
+
+func (tool closedImages) take(ctx context.Context, disks []disk, name string) (func(*operation) error, error) {
 	for i, d := range disks {
 		if err := tool.snapshot(ctx, "-c", name, d); err != nil {
-			return errors.Join(err, tool.remove(ctx, disks[:i], name))
+			return nil, errors.Join(err, tool.remove(ctx, disks[:i], name))
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 func (tool closedImages) remove(ctx context.Context, disks []disk, name string) (err error) {
@@ -195,7 +209,7 @@ func (tool closedImages) restore(ctx context.Context, disks []disk, name string)
 
 func (tool closedImages) snapshot(ctx context.Context, flag, name string, d disk) error {
 	_, err := tool.run(ctx, "snapshot", "--image-opts", flag, name,
-		"driver=qcow2,file.filename="+strings.ReplaceAll(d.path, ",", ",,"))
+		"driver=qcow2,file.filename="+strings.ReplaceAll(d.Path, ",", ",,"))
 	return err
 }
 

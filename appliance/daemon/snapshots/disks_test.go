@@ -24,7 +24,9 @@ func TestUnsupportedDiskIsRefusedWithAdvice(t *testing.T) {
 			vm.Disk{Path: "rbd:vms/b", Format: "raw", Ceph: &rbd.Image{Pool: "vms", Name: "b"}},
 			"`rbd snap create vms/b@NAME`",
 		},
-		{vm.Disk{Path: "/b", Format: "qcow2", Local: true}, "bumpless image add /b"},
+		{vm.Disk{Path: "/b", Format: "qcow2", Local: true}, ""},
+		{vm.Disk{Path: "/b", Format: "raw", Local: true}, ""},
+		{vm.Disk{Path: "/dev/sdb", Format: "raw", Local: true}, "the storage's own tools"},
 	} {
 		list, err := snapshotDisks(vm.Spec{Name: "scada", Disks: []vm.Disk{shared, c.disk}}, "")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -45,8 +47,8 @@ func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
 	dir, ctx, tool := t.TempDir(), t.Context(), closedImages("qemu-img")
 	var disks []disk
 	for _, name := range []string{"a,b.qcow2", "c.qcow2"} {
-		d := disk{path: filepath.Join(dir, name)}
-		if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", d.path,
+		d := disk{Disk: vm.Disk{Path: filepath.Join(dir, name)}}
+		if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", d.Path,
 			"1M").CombinedOutput(); err != nil {
 			t.Fatalf("qemu-img: %v: %s", err, out)
 		}
@@ -60,10 +62,10 @@ func TestOfflineSnapshotCoversAllDisksOrNone(t *testing.T) {
 		}
 		return merge(disks, tables)
 	}
-	if err := tool.take(ctx, append(disks, disk{path: "/none"}), "bad"); err == nil || len(found()) != 0 {
+	if _, err := tool.take(ctx, append(disks, disk{Disk: vm.Disk{Path: "/none"}}), "bad"); err == nil || len(found()) != 0 {
 		t.Errorf("a disk is missing: take() = %v, and the others have %v; want an error and none", err, found())
 	}
-	if err := tool.take(ctx, disks, "good"); err != nil {
+	if _, err := tool.take(ctx, disks, "good"); err != nil {
 		t.Fatal(err)
 	}
 	if err := tool.remove(ctx, disks[:1], "good"); err != nil {

@@ -2,6 +2,7 @@ package snapshots
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/vm"
@@ -37,6 +39,7 @@ type Deps struct {
 	Cluster    *cluster.Member
 	State      func() replicated.State
 	Instances  func() []agent.Observed // returns the instances on this host
+	Alarms     *alarm.Registry
 	// Propose proposes a Raft command in this host's name.
 	Propose func(ctx context.Context, key string, c replicated.Command)
 	// ClockIsRight reports whether this host's clock is synchronised.
@@ -47,15 +50,27 @@ type Deps struct {
 type Service struct {
 	Deps
 
-	mu    sync.Mutex
-	held  map[string]bool  // guests with a snapshot operation in progress on this host
-	turns map[string]*turn // by guest
+	mu         sync.Mutex // guards the maps, whose keys are guests
+	operations map[string]*operation
+	turns      map[string]*turn
+	holders    map[string]*holder
 
 	tasks service.Tasks
 }
 
 // New returns a Service. It panics if a dependency is missing.
-func New(d Deps) *Service { return &Service{Deps: service.Require(d), turns: map[string]*turn{}} }
+func New(d Deps) *Service {
+	return &Service{
+		Deps:       service.Require(d),
+		operations: map[string]*operation{},
+		turns:      map[string]*turn{},
+		holders:    map[string]*holder{},
+	}
+}
+
+func (s *Service) tool() closedImages {
+	return closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary))
+}
 
 // validName matches valid snapshot names. They start with a letter, because qemu-img treats a number as a snapshot ID.
 var validName = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9._-]{0,63}$`)
@@ -103,6 +118,19 @@ func (s *Service) change(
 	return s.at(ctx, host, r)
 }
 
+// Await handles api.AwaitSnapshot.
+func (s *Service) Await(ctx context.Context, r api.SnapshotRequest) (api.SnapshotDone, error) {
+	g, known := s.State().Guests[r.Guest]
+	if !known {
+		return api.SnapshotDone{}, refuse(replicated.NotFound, "no guest is named %.80q: see `bumpless guests`", r.Guest)
+	}
+	host, err := s.place(g)
+	if err != nil {
+		return api.SnapshotDone{}, err
+	}
+	return s.at(ctx, host, api.PeerSnapshotRequest{SnapshotRequest: r, Change: await})
+}
+
 // Snapshots handles api.ListSnapshots.
 func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.Snapshot, error) {
 	g, known := s.Cluster.NewestState(ctx).Guests[r.Guest]
@@ -119,7 +147,8 @@ func (s *Service) Snapshots(ctx context.Context, r api.GuestNameRequest) ([]api.
 	return api.PeerListSnapshots.Call(ctx, s.Cluster.Peer(host), r)
 }
 
-// place returns the host that handles the guest's snapshots: its own host, or any server if the guest is stopped.
+// place returns the host that handles the guest's snapshots: its own host. For a stopped guest, it is
+// the host with its local disks, or else any server.
 func (s *Service) place(g replicated.Guest) (string, error) {
 	_, runs := g.MayRun[g.Owner]
 	switch {
@@ -128,6 +157,10 @@ func (s *Service) place(g replicated.Guest) (string, error) {
 	case len(g.MayRun) > 0:
 		return "", refuse(replicated.MayStillRun,
 			"guest %s may still run on a host that does not answer: see `bumpless explain %s`", g.Name, g.Name)
+	case g.DiskHost != "":
+		return g.DiskHost, nil
+	case g.LocalDisk && g.Preferred != "":
+		return g.Preferred, nil
 	case slices.Contains(s.Config.Current().Servers(), s.Self):
 		return s.Self, nil
 	case slices.Contains(s.Config.Current().Servers(), g.Preferred):
@@ -144,7 +177,7 @@ func (s *Service) at(ctx context.Context, host string, r api.PeerSnapshotRequest
 }
 
 // openDisks returns the guest's disks and the means to access them, which is QEMU if the guest runs here and otherwise
-// qemu-img. epoch is 0 for a stopped guest. The caller must call end.
+// qemu-img, unless the snapshots are files. epoch is 0 for a stopped guest. The caller must call end.
 func (s *Service) openDisks(
 	ctx context.Context, name string,
 ) (list []disk, at images, epoch uint64, end func(), err error) {
@@ -154,12 +187,17 @@ func (s *Service) openDisks(
 	if list, err = snapshotDisks(spec, g.Hypervisor); err != nil {
 		return nil, nil, 0, end, err
 	}
-	if len(g.MayRun) == 0 {
-		return list, closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary)), 0, end, nil
+	if len(g.MayRun) > 0 {
+		if epoch = g.Instance; g.Owner != s.Self || !s.runs(name, epoch) {
+			return nil, nil, 0, end, refuse(replicated.Stale,
+				"guest %s does not run on host %s now: check `bumpless guests` and try again", name, s.Self)
+		}
 	}
-	if g.Owner != s.Self || !s.runs(name, g.Instance) {
-		return nil, nil, 0, end, refuse(replicated.Stale,
-			"guest %s does not run on host %s now: check `bumpless guests` and try again", name, s.Self)
+	if f, h, ok := s.holding(name); ok {
+		return list, fileImages{s, f, h, epoch}, epoch, end, nil
+	}
+	if epoch == 0 {
+		return list, s.tool(), 0, end, nil
 	}
 	monitor, err := qmp.Dial(ctx, s.Hypervisor.DaemonSocket(name, g.Instance))
 	if err != nil {
@@ -184,16 +222,36 @@ func (s *Service) SnapshotsHere(ctx context.Context, r api.GuestNameRequest) ([]
 
 // SnapshotHere handles api.PeerSnapshot.
 func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (done api.SnapshotDone, err error) {
-	if !s.hold(r.Guest) {
-		return done, refuse(replicated.Busy, "another snapshot of guest %s is under way", r.Guest)
+	o := s.lastOperation(r.Guest)
+	switch {
+	case r.Change == await && (o == nil || o.name != r.Name):
+		return done, refuse(replicated.NotFound, "host %s does not know how the operation on snapshot %.80s has ended, "+
+			"because its daemon was restarted or the guest has left: see `bumpless guest snapshots %s`", s.Self, r.Name,
+			r.Guest)
+	case r.Change == await:
+	case r.DryRun && !s.isHeld(r.Guest):
+		return s.perform(ctx, r, nil)
+	case r.DryRun:
+		return done, o.busy(r.Guest)
+	default:
+		o, err = s.begin(r, func(ctx context.Context, o *operation) (api.SnapshotDone, error) { return s.perform(ctx, r, o) })
+		if err != nil {
+			return done, err
+		}
 	}
-	defer s.release(r.Guest)
-	disks, at, epoch, end, err := s.openDisks(ctx, r.Guest)
+	return o.answer(ctx)
+}
+
+// perform checks the request, and carries it out unless it is a dry run.
+func (s *Service) perform(ctx context.Context, r api.PeerSnapshotRequest, o *operation) (done api.SnapshotDone, err error) {
+	opening, cancel := context.WithTimeout(ctx, api.CallTimeout)
+	defer cancel()
+	disks, at, epoch, end, err := s.openDisks(opening, r.Guest)
 	if err != nil {
 		return done, err
 	}
 	defer end()
-	tables, err := at.list(ctx, disks)
+	tables, err := at.list(opening, disks)
 	if err != nil {
 		return done, err
 	}
@@ -207,27 +265,56 @@ func (s *Service) SnapshotHere(ctx context.Context, r api.PeerSnapshotRequest) (
 	}
 	switch r.Change {
 	case take:
-		err = s.take(ctx, r, disks, at, epoch, &done)
+		var finish func(*operation) error
+		err = s.take(opening, r, epoch, &done, func() (err error) {
+			finish, err = at.take(ctx, disks, r.Name)
+			return err
+		})
+		if finish != nil {
+			err = errors.Join(err, finish(o))
+		}
 	case remove:
 		err = at.remove(ctx, having(disks, tables, r.Name), r.Name)
 	case restore:
-		if epoch != 0 {
+		stopped, can := at.(restorer)
+		if !can || epoch != 0 {
 			return done, refuse(replicated.MayStillRun, "guest %s is running: run `bumpless stop %s` first", r.Guest,
 				r.Guest)
 		}
-		err = closedImages(vm.ImageTool(s.Config.Current().QEMU.Binary)).restore(ctx, disks, r.Name)
+		err = stopped.restore(ctx, disks, r.Name)
 	}
 	if err != nil {
 		return api.SnapshotDone{}, fmt.Errorf("%s snapshot %s of guest %s: %w", r.Change, r.Name, r.Guest, err)
 	}
+	if o.released.Store(true); r.Change != restore {
+		done.Text += s.share(ctx, r.Guest, o)
+	}
 	return done, nil
 }
 
-// take takes a snapshot. If the guest is running and has a guest agent, its file systems are frozen meanwhile.
+// share brings the server with the guest's replica up to date. It returns a clause that states the result, or "" for a
+// guest without local disks.
+func (s *Service) share(ctx context.Context, guest string, o *operation) string {
+	g := s.State().Guests[guest]
+	to := otherHolder(g, s.Self)
+	switch {
+	case !g.LocalDisk:
+		return ""
+	case to == "":
+		return "; the guest has no replica, so only host " + s.Self + " has its snapshots"
+	}
+	err := s.Carry(ctx, guest, to, func(percent int) { o.report("%d %% are copied to host %s", percent, to) })
+	if err != nil {
+		return fmt.Sprintf("; host %s is not up to date yet, and host %s keeps trying: %v", to, s.Self, err)
+	}
+	return fmt.Sprintf("; this holds on hosts %s and %s", s.Self, to)
+}
+
+// take calls do, which takes a snapshot. If the guest is running and has a guest agent, its file systems are frozen
+// meanwhile.
 func (s *Service) take(
-	ctx context.Context, r api.PeerSnapshotRequest, disks []disk, at images, epoch uint64, done *api.SnapshotDone,
+	ctx context.Context, r api.PeerSnapshotRequest, epoch uint64, done *api.SnapshotDone, do func() error,
 ) error {
-	do := func() error { return at.take(ctx, disks, r.Name) }
 	if epoch == 0 {
 		return do()
 	}
@@ -292,32 +379,6 @@ func (s *Service) runs(guest string, epoch uint64) bool {
 	return slices.ContainsFunc(s.Instances(), func(c agent.Observed) bool {
 		return c.Guest == guest && c.Epoch == epoch && c.Status == agent.Running
 	})
-}
-
-// hold reserves the guest for one snapshot operation. It reports false if another operation is in progress.
-func (s *Service) hold(guest string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.held[guest] {
-		return false
-	}
-	if s.held == nil {
-		s.held = map[string]bool{}
-	}
-	s.held[guest] = true
-	return true
-}
-
-func (s *Service) release(guest string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.held, guest)
-}
-
-func (s *Service) isHeld(guest string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.held[guest]
 }
 
 // MayStop waits for a running snapshot to finish, because a move must not stop a guest with frozen file systems.

@@ -60,7 +60,7 @@ var rules = []rule{
 		reason: "the replicated state must not depend on the clock of one host",
 	},
 	{
-		from:   []string{"migrate/disks", "migrate/move", "migrate/receive", "migrate/send", "migrate/trace"},
+		from:   []string{"migrate/move", "migrate/receive", "migrate/send", "migrate/trace"},
 		deny:   []string{"migrate/libxc", "migrate/qemu", "migrate/qmp", "migrate/xen"},
 		reason: "the migration protocol must work with every hypervisor",
 	},

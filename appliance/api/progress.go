@@ -68,6 +68,8 @@ type Progress struct {
 	// Pass holds the statistics of the latest round of copying the guest's memory. It is nil in lines between such
 	// rounds.
 	Pass *Pass `json:"pass,omitempty"`
+	// Percent is the part of the data that the destination has, in a phase that copies disks.
+	Percent *int `json:"percent,omitempty"`
 	// Outcome and Reason are set when the move has finished. Result holds the measurements of the migration process.
 	Outcome string          `json:"outcome,omitempty"`
 	Reason  string          `json:"reason,omitempty"`
@@ -76,6 +78,12 @@ type Progress struct {
 	FirstFrame *FirstFrame `json:"first_frame,omitempty"`
 	Final      bool        `json:"final,omitempty"` // no more lines follow
 }
+
+// The phases of a move in which the destination gets the guest's local disks and their snapshots.
+const (
+	PhaseDisks     = "disks"
+	PhaseSnapshots = "snapshots"
+)
 
 // FirstFrame reports whether a moved guest has sent a frame to the station bus from its new host.
 type FirstFrame struct {

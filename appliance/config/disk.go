@@ -20,7 +20,7 @@ type Disk struct {
 	// With shared, every server accesses the same image (NFS 4, a SAN), and a move hands over QEMU's lock on it.
 	// Under Xen, every disk must be a shared block device.
 	//
-	// With local, each server has its own image, and a move transfers the content within move.timeout_s. Unless
+	// With local, each server has its own image, and a move first copies what the destination lacks. Unless
 	// replicate is set, the guest cannot fail over, because its data exists only on the failed server.
 	//
 	// The servers test the kind of a shared or local disk with a probe, and must be able to write to its directory.
@@ -30,9 +30,8 @@ type Disk struct {
 	Kind string `yaml:"kind"`
 	// Format is the image format, raw or qcow2. Default raw.
 	Format string `yaml:"format"`
-	// SizeMiB is the size of a local disk in MiB, 1 to 16777216. It must match the guest's initial image. A move
-	// creates an image of this size on the destination, replacing any older image there. Required for a local
-	// disk, and not allowed for other kinds.
+	// SizeMiB is the size of a local disk in MiB, 1 to 16777216. It must match the guest's initial image. A replica
+	// has the same size. Required for a local disk, and not allowed for other kinds.
 	SizeMiB int `yaml:"size_mib"`
 	// Replicate keeps a synchronous replica of a local disk on another server, so that the guest can fail over
 	// without losing data. Each write waits until both servers have it. Set it on all local disks of a guest or

@@ -143,7 +143,8 @@ type Move struct {
 	// Connections is the number of network connections of a move, 1 to 16. They alternate between the two LANs.
 	// Default 2, one for each LAN.
 	Connections int `yaml:"connections"`
-	// TimeoutS is the time limit for a complete move, in seconds, 1 to 86400. Default 600.
+	// TimeoutS is the time limit for a move, in seconds, 1 to 86400. It does not include the time to copy local disks.
+	// Default 600.
 	TimeoutS int `yaml:"timeout_s"`
 	// DeltaCachePercent is the size of the migration process's page cache, in percent of the guest's memory, 0 to
 	// 100. If a cached page must be sent again, only its changes are sent. Both hosts need this much free memory

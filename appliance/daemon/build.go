@@ -237,7 +237,8 @@ func (d *Daemon) buildGuests() {
 		ResumeLatencies: resumeLatencies,
 		MayStop:         d.mayStop,
 		Latch:           d.alarms.Latch,
-		EndReplica:      d.replicas.Suspend,
+		Replicas:        d.replicas,
+		CarrySnapshots:  d.snapshots.Carry,
 		Peer:            d.cluster.Peer,
 		Submit:          d.cluster.Submit,
 		LastMoves: func(of func(guest string) bool, n int) []gatewayapi.Result {

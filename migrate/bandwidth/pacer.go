@@ -33,7 +33,6 @@ const paceWindow = 50 * time.Millisecond
 type Pacer struct {
 	mu   sync.Mutex
 	lans []*pacedLAN
-	at   Stage
 	// unpaced is true if a connection uses a LAN without a rate limit. The move's total rate then has no known bound.
 	unpaced bool
 
@@ -44,24 +43,22 @@ type Pacer struct {
 // pacedLAN is a rate-limited LAN and the move's connections that use it.
 type pacedLAN struct {
 	share
-	name          string // interface name
-	memory, disks []*paced
-	last          traffic
-	disksSent     int64   // bytes sent for disks up to the last measurement
-	disksRate     float64 // bytes per second sent for disks between the last two measurements
-	sampledAt     time.Time
+	name      string // interface name
+	conns     []*paced
+	last      traffic
+	sampledAt time.Time
 }
 
-// paced is a connection with its last known send counters. The counters are cached because a disk's connection
-// closes before the move ends.
+// paced is a connection with its last known send counters. The counters are cached because a connection may
+// close before the move ends.
 type paced struct {
 	link.Conn
 	bytes, segments int64
 }
 
-// NewPacer starts pacing the connections for memory and for disks. lans[i] describes the LAN of the destination
-// address addresses[i]. NewPacer finds the local interfaces itself.
-func NewPacer(addresses []string, lans []LAN, memory, disks []link.Conn) *Pacer {
+// NewPacer starts pacing the connections. lans[i] describes the LAN of the destination address addresses[i].
+// NewPacer finds the local interfaces itself.
+func NewPacer(addresses []string, lans []LAN, conns []link.Conn) *Pacer {
 	p := &Pacer{stop: make(chan struct{}), ended: make(chan struct{})}
 	byAddress := map[string]*pacedLAN{}
 	find := func(c link.Conn) *pacedLAN {
@@ -76,14 +73,9 @@ func NewPacer(addresses []string, lans []LAN, memory, disks []link.Conn) *Pacer 
 		p.unpaced = p.unpaced || l == nil
 		return l
 	}
-	for _, c := range memory {
+	for _, c := range conns {
 		if l := find(c); l != nil {
-			l.memory = append(l.memory, &paced{Conn: c})
-		}
-	}
-	for _, c := range disks {
-		if l := find(c); l != nil {
-			l.disks = append(l.disks, &paced{Conn: c})
+			l.conns = append(l.conns, &paced{Conn: c})
 		}
 	}
 	for _, l := range p.lans {
@@ -151,30 +143,24 @@ func (p *Pacer) Close() {
 	<-p.ended
 }
 
-// Enter switches to the given stage of the move and updates the rate limits.
-func (p *Pacer) Enter(at Stage) {
+// Guarantee gives the connections at least that fraction of each LAN's capacity, whatever the other traffic. It is for
+// connections for which a guest waits, and which a move would otherwise starve.
+func (p *Pacer) Guarantee(part float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.at = at
+	for _, l := range p.lans {
+		l.least = part
+	}
 	p.apply()
 }
 
 // apply sets the rate limit of each connection. It ignores errors, because a closed connection needs no limit.
 func (p *Pacer) apply() {
 	for _, l := range p.lans {
-		memory, disk := l.paces(p.at)
-		for _, c := range l.memory {
-			_ = c.Pace(memory)
-		}
-		for _, c := range l.disks {
-			_ = c.Pace(disk)
+		for _, c := range l.conns {
+			_ = c.Pace(l.allowed() / float64(len(l.conns)))
 		}
 	}
-}
-
-func (l *pacedLAN) paces(at Stage) (memory, disk float64) {
-	allowed := l.allowed()
-	return divide(allowed, disksPart(at, l.disksRate/allowed), len(l.memory), len(l.disks))
 }
 
 // Limit returns the payload rate at which the guest's memory may be sent on all LANs together, and the rate on the wire
@@ -186,8 +172,7 @@ func (p *Pacer) Limit() (bytesPerS, kept float64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range p.lans {
-		memory, _ := l.paces(p.at)
-		bytesPerS += memory * float64(len(l.memory))
+		bytesPerS += l.allowed()
 		kept += l.kept()
 	}
 	return bytesPerS, kept, !p.unpaced && len(p.lans) > 0
@@ -204,14 +189,11 @@ func (l *pacedLAN) sample(now time.Time) {
 	if seen.bytes, seen.packets, err = transmitted(table, l.name); err != nil {
 		return
 	}
-	memory, segments := sentBy(l.memory)
-	disks, more := sentBy(l.disks)
-	seen.ours, seen.segments = memory+disks, segments+more
+	seen.ours, seen.segments = sentBy(l.conns)
 	if elapsed := now.Sub(l.sampledAt); !l.sampledAt.IsZero() && elapsed > 0 {
 		l.measured(elapsed, seen.since(l.last).service()/elapsed.Seconds())
-		l.disksRate = float64(disks-l.disksSent) / elapsed.Seconds()
 	}
-	l.last, l.disksSent, l.sampledAt = seen, disks, now
+	l.last, l.sampledAt = seen, now
 }
 
 func sentBy(conns []*paced) (bytes, segments int64) {

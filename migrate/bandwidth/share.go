@@ -22,6 +22,7 @@ import (
 type share struct {
 	capacity, reserve float64 // bytes per second on the wire
 	service           float64 // other traffic, smoothed, in bytes per second on the wire
+	least             float64 // fraction of the capacity that the connections always get, if that is more than trickle
 	known             bool    // the other traffic has been measured at least once
 }
 
@@ -71,54 +72,7 @@ func (s *share) kept() float64 {
 
 // allowed returns the payload rate, in bytes per second, that all of a move's connections together may send.
 func (s *share) allowed() float64 {
-	return payloadShare * max(trickle*s.capacity, s.capacity-s.kept())
-}
-
-// Stage is the stage of a move that determines how its disks and its memory share a LAN.
-type Stage int32
-
-// The stages of a move, from first to last.
-const (
-	DisksFirst  Stage = iota // the mirrors copy the entire disks; memory waits
-	Together                 // memory is sent while the mirrors follow the guest's writes
-	HandingOver              // the guest is stopped; the last disk writes and the last pages are sent
-	MemoryOnly               // the mirrors have ended
-)
-
-// Fractions of the allowed rate that go to the disks' connections.
-const (
-	leastPart = 1.0 / 16 // not zero, so that the pacer can see when the disks need more
-	mostPart  = 15.0 / 16
-	evenPart  = 0.5
-	// wantMore is the factor by which the disks' share of the bandwidth may exceed what they used in the last
-	// measurement interval.
-	wantMore = 1.5
-)
-
-// disksPart returns the fraction of the move's bandwidth that goes to mirroring the disks. used is the fraction that
-// they used in the last measurement interval.
-func disksPart(at Stage, used float64) float64 {
-	switch at {
-	case DisksFirst:
-		return mostPart
-	case Together:
-		return min(max(wantMore*used, leastPart), evenPart)
-	case HandingOver:
-		return evenPart
-	}
-	return leastPart
-}
-
-// divide returns the rate limit of each memory connection and each disk connection. If there are no connections of
-// one kind, the other kind gets the entire rate.
-func divide(allowed, part float64, memory, disks int) (eachMemory, eachDisk float64) {
-	switch {
-	case disks == 0:
-		part = 0
-	case memory == 0:
-		part = 1
-	}
-	return allowed * (1 - part) / float64(max(1, memory)), allowed * part / float64(max(1, disks))
+	return payloadShare * max(max(trickle, s.least)*s.capacity, s.capacity-s.kept())
 }
 
 // traffic holds the transmit counters of an interface and the part of them that this move's connections caused.

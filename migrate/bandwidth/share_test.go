@@ -36,6 +36,13 @@ func TestMoveLeavesRoomForOtherTraffic(t *testing.T) {
 	}
 }
 
+func TestGuaranteedPartIsNotStarved(t *testing.T) {
+	s := share{capacity: 200 * mbit, reserve: 10 * mbit, service: 190 * mbit, known: true, least: 0.25}
+	if got := s.allowed() / mbit / payloadShare; !near(got, 50) {
+		t.Errorf("allowed() = %.3f Mbit/s on the wire; want 50", got)
+	}
+}
+
 func TestRiseCountsSoonerThanFall(t *testing.T) {
 	s := share{capacity: 200 * mbit, reserve: 10 * mbit}
 	window := func(mbits float64) { s.measured(50*time.Millisecond, mbits*mbit) }
@@ -65,33 +72,6 @@ func TestSmoothingDependsOnTime(t *testing.T) {
 	twice.measured(50*time.Millisecond, 50)
 	if !near(once.service, twice.service) {
 		t.Errorf("one window: %.6f; two: %.6f; want the same", once.service, twice.service)
-	}
-}
-
-func TestDivideStaysWithinAllowedRate(t *testing.T) {
-	for _, c := range []struct {
-		name                string
-		at                  Stage
-		used                float64
-		memory, disks       int
-		eachMemory, eachDsk float64
-	}{
-		{"memory alone", Together, 0, 4, 0, 25, 0},
-		{"a LAN that has a disk's connection only", Together, 0, 0, 2, 0, 50},
-		{"disks are copied first", DisksFirst, 0, 1, 3, 6.25, 31.25},
-		{"idle disks keep a little", Together, 0, 2, 1, 46.875, 6.25},
-		{"busy disks may grow", Together, 0.2, 2, 1, 35, 30},
-		{"disks get no more than half", Together, 0.5, 2, 1, 25, 50},
-		{"the mirrors are finishing", HandingOver, 0, 2, 1, 25, 50},
-		{"the mirrors have finished", MemoryOnly, 0.5, 2, 1, 46.875, 6.25},
-	} {
-		m, d := divide(100, disksPart(c.at, c.used), c.memory, c.disks)
-		if !near(m, c.eachMemory) || !near(d, c.eachDsk) {
-			t.Errorf("%s: divide() = %.3f, %.3f; want %.3f, %.3f", c.name, m, d, c.eachMemory, c.eachDsk)
-		}
-		if sum := m*float64(c.memory) + d*float64(c.disks); sum > 100*(1+1e-9) {
-			t.Errorf("%s: the connections' limits add up to %.3f; want at most 100", c.name, sum)
-		}
 	}
 }
 

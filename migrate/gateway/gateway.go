@@ -17,6 +17,7 @@ import (
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/move"
+	"bumpless/migrate/timeout"
 	"bumpless/migrate/xen"
 )
 
@@ -58,7 +59,7 @@ func Main(role string, in io.Reader, out io.Writer) int {
 
 // run decodes the configuration and runs the source or destination side of the move.
 func (p *process) run(ctx context.Context, role string, config []byte, scanner *memory.Scanner) (gatewayapi.Result, error) {
-	daemon := move.Daemon{Report: p.report, Runs: p.runs, GoOn: p.on}
+	daemon := move.Daemon{Report: p.report, Disks: p.askDisks, Runs: p.runs, GoOn: p.on}
 	switch role {
 	case "source":
 		var c gatewayapi.SourceConfig
@@ -115,9 +116,10 @@ type process struct {
 	last    chan gatewayapi.Event
 	written chan struct{} // closed when the last line was written
 	answers chan gatewayapi.Command
-	on      chan struct{} // continues a move that a test has paused
-	runs    chan struct{} // signals that the guest runs at the destination
-	asked   atomic.Bool   // the process is waiting for permission to stop the guest
+	disks   chan gatewayapi.Command // the answer to gatewayapi.AskingDisks
+	on      chan struct{}           // continues a move that a test has paused
+	runs    chan struct{}           // signals that the guest runs at the destination
+	asked   atomic.Bool             // the process is waiting for permission to stop the guest
 }
 
 func newProcess(out io.Writer) *process {
@@ -126,6 +128,7 @@ func newProcess(out io.Writer) *process {
 		last:    make(chan gatewayapi.Event, 1),
 		written: make(chan struct{}),
 		answers: make(chan gatewayapi.Command, 1),
+		disks:   make(chan gatewayapi.Command, 1),
 		on:      make(chan struct{}, 1),
 		runs:    make(chan struct{}, 1),
 	}
@@ -184,6 +187,13 @@ func (p *process) listen(lines *bufio.Scanner, cancel context.CancelCauseFunc) {
 			cancel(errors.New("aborted by the daemon: " + c.Reason))
 			continue
 		}
+		if c.Command == "disks" {
+			select {
+			case p.disks <- c:
+			default: // the previous answer was never read, so the move has ended
+			}
+			continue
+		}
 		if to, ok := map[string]chan struct{}{"on": p.on, "runs": p.runs}[c.Command]; ok {
 			select {
 			case to <- struct{}{}:
@@ -211,5 +221,20 @@ func (p *process) ask(ctx context.Context) error {
 		return errors.New(c.Reason)
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+}
+
+// askDisks asks the daemon for its part in handing over the local disks, and waits for the answer. After an error it
+// must not be called again, because a late answer would be taken for the next one.
+func (p *process) askDisks(ctx context.Context) error {
+	p.report(gatewayapi.Event{Phase: gatewayapi.AskingDisks})
+	select {
+	case c := <-p.disks:
+		if c.Reason != "" {
+			return errors.New(c.Reason)
+		}
+		return nil
+	case <-ctx.Done():
+		return timeout.Error(ctx, "the daemon had not answered")
 	}
 }

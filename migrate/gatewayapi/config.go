@@ -16,8 +16,6 @@ const (
 	DefaultRAMBytes = 64 << 30
 	// MaxConnections is the maximum number of TCP connections that carry a guest's memory in one move.
 	MaxConnections = 16
-	// MaxLocalDisks is the maximum number of local disks of a guest.
-	MaxLocalDisks = 8
 )
 
 // SourceConfig configures the migration process on the source host. A tuning field that is zero gets the default given
@@ -64,9 +62,9 @@ type SourceConfig struct {
 	// RAMBytes is the largest guest RAM that is accepted; the default is 64 GiB. It thereby limits the migration
 	// process's own memory, which is about 3 % of the guest's RAM plus HeldMiB.
 	RAMBytes uint64 `json:"ram_bytes"`
-	// LocalDisks lists the QEMU block nodes whose content moves with the guest, at most MaxLocalDisks. The destination
-	// must have the same list. Shared disks are not included.
-	LocalDisks []string `json:"local_disks,omitempty"`
+	// LocalDisks is the number of the guest's local disks. If it is not 0, the daemon must keep their replica on the
+	// destination in sync, and answer the event AskingDisks.
+	LocalDisks int `json:"local_disks,omitempty"`
 	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the migration process waits for
 	// pending writes to these disks before it commits the move. QEMU does that itself.
 	WrittenDisks []string `json:"written_disks,omitempty"`
@@ -134,8 +132,8 @@ type DestinationConfig struct {
 	// ResumeLatencyMs is the time from the guest's resume on this host to its first network frame, as measured in
 	// earlier moves. 0 means unknown.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
-	// LocalDisks must equal the source's list. The images must be empty and have the same sizes as the source's.
-	LocalDisks []string `json:"local_disks,omitempty"`
+	// LocalDisks must equal the source's number. If it is not 0, the daemon must answer the event AskingDisks.
+	LocalDisks int `json:"local_disks,omitempty"`
 	// DeltaCacheMiB limits the cache of sent pages that the source may request. 0 means half of RAMBytes, and -1
 	// disables the cache.
 	DeltaCacheMiB int   `json:"delta_cache_mib"`

@@ -6,7 +6,6 @@ type Phase string
 // The phases of a move, from first to last.
 const (
 	Connecting Phase = "connect"
-	Mirroring  Phase = "mirror" // only if the guest has local disks
 	Streaming  Phase = "stream"
 	AskingStop Phase = "about-to-stop"
 	Stopped    Phase = "stop"
@@ -19,6 +18,10 @@ const (
 	Rollback   Phase = "rollback"
 	Resumed    Phase = "resumed" // the guest runs at the source again
 )
+
+// AskingDisks is the phase of an event that asks the daemon for its part in handing over the local disks. The daemon
+// answers with the command "disks", whose Reason is empty if it succeeded. The move's phase does not change.
+const AskingDisks Phase = "disks"
 
 // Event is a progress report from the migration process to its daemon. AtMs is the time since the move began.
 type Event struct {
@@ -52,6 +55,7 @@ type Pass struct {
 
 // Command is a line that the daemon sends to the migration process after the configuration.
 type Command struct {
-	Command string `json:"command"` // "go" or "no" (to a request to stop the guest), "abort", "runs", or "on" (tests)
+	// Command is "go" or "no" (to a request to stop the guest), "disks", "abort", "runs", or "on" (tests).
+	Command string `json:"command"`
 	Reason  string `json:"reason"`
 }

@@ -32,8 +32,7 @@ type Result struct {
 	DevicesMs       int     `json:"devices_ms,omitempty"` // SourceConfig.DevicesMs
 	StopMs          float64 `json:"stop_ms"`              // from stopping the guest until it ran again
 	TotalS          float64 `json:"total_s"`
-	LinkBytes       int64   `json:"link_bytes"`           // both ways, TLS included
-	DiskBytes       int64   `json:"disk_bytes,omitempty"` // both ways; not included in LinkBytes
+	LinkBytes       int64   `json:"link_bytes"` // both ways, TLS included
 	RAMBytes        uint64  `json:"ram_bytes"`
 	// WrittenBytes is the amount of guest RAM that the destination wrote directly into the guest's memory file instead
 	// of passing it through QEMU.
@@ -55,8 +54,7 @@ type Result struct {
 // requested.
 type StopParts struct {
 	StoppedMs float64 `json:"stopped_ms"` // QEMU confirmed the stop
-	// MirrorMs is when the last writes to the guest's local disks had reached the destination, or 0 if it has no local
-	// disks.
+	// MirrorMs is when the source had given up the guest's local disks, or 0 if it has none.
 	MirrorMs  float64 `json:"mirror_ms,omitempty"`
 	RAMEndMs  float64 `json:"ram_end_ms"` // the last page was read
 	TailMs    float64 `json:"tail_ms"`    // the device state was read

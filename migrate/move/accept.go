@@ -70,7 +70,7 @@ func (d *destination) accept(ctx context.Context) error {
 				c.raw.Close()
 				continue
 			}
-			left = d.source.missing() + d.exports.Missing()
+			left = d.source.missing()
 		case <-ctx.Done():
 			return timeout.Error(ctx, "waiting for the source's gateway")
 		}
@@ -159,9 +159,6 @@ func (d *destination) admit(c peer) error {
 	if err := d.sameDisks(c.hello); err != nil {
 		return err
 	}
-	if c.hello.Disk > 0 {
-		return d.exports.Connect(c.hello.Disk, c.conn, c.raw)
-	}
 	switch {
 	case d.source.slots == nil:
 		d.source.slots = make([]slot, c.hello.Total)
@@ -185,11 +182,11 @@ func (d *destination) admit(c peer) error {
 	return nil
 }
 
-// sameDisks rejects a source with a different number of local disks, because one side would wait for a missing disk.
+// sameDisks rejects a source with a different number of local disks, because a disk would not be handed over.
 func (d *destination) sameDisks(h hello) error {
-	if h.Disks != len(d.cfg.LocalDisks) {
+	if h.Disks != d.cfg.LocalDisks {
 		return fmt.Errorf("the source has %d local disks and the destination has %d; the hosts' configurations differ",
-			h.Disks, len(d.cfg.LocalDisks))
+			h.Disks, d.cfg.LocalDisks)
 	}
 	return nil
 }

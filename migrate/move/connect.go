@@ -3,9 +3,7 @@ package move
 import (
 	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
 	"time"
 
 	"bumpless/migrate/bandwidth"
@@ -16,7 +14,7 @@ import (
 	"bumpless/migrate/send"
 )
 
-// connect opens the connections for memory and disks to the migration process on the destination host. It sends a HELLO
+// connect opens the connections for memory to the migration process on the destination host. It sends a HELLO
 // message on each connection and reads the destination's answer.
 func (s *source) connect(ctx context.Context) error {
 	config, err := s.cfg.TLS.Load()
@@ -48,10 +46,7 @@ func (s *source) connect(ctx context.Context) error {
 		return err
 	}
 	s.remote.Sender = send.New(conns, &s.remote.meter, s.policy.Traits().Compress)
-	if err := s.connectDisks(ctx, config, to.reached); err != nil {
-		return err
-	}
-	s.remote.pace = bandwidth.NewPacer(s.cfg.Addresses, s.cfg.LANs, conns, s.disks.Conns())
+	s.remote.pace = bandwidth.NewPacer(s.cfg.Addresses, s.cfg.LANs, conns)
 	return s.readAnswer(conns[0])
 }
 
@@ -82,7 +77,7 @@ func (s *source) readAnswer(c link.Conn) error {
 // introduction returns the HELLO message that the source sends first on the connection with the given number. total is
 // the number of connections for memory.
 func (s *source) introduction(key []byte, number, total int) hello {
-	h := hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Connection: number, Total: total, Disks: len(s.cfg.LocalDisks)}
+	h := hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Connection: number, Total: total, Disks: s.cfg.LocalDisks}
 	if number == 0 {
 		h.Key, h.Slots, h.Kinds = key, slots(s.policy, s.cfg.DeltaCacheMiB, s.cfg.RAMBytes, total), int(link.LastKind)
 	}
@@ -97,31 +92,4 @@ func slots(p policy.Policy, deltaCacheMiB int, ram uint64, connections int) int 
 		return 0
 	}
 	return slotsFor(deltaCacheMiB, ram, connections)
-}
-
-// connectDisks opens one connection to the destination for each local disk. It uses only addresses that the connections
-// for memory have reached. The destination answers the source's HELLO message only after the disks' connections are
-// open too.
-func (s *source) connectDisks(ctx context.Context, config *tls.Config, addresses []string) error {
-	n := len(s.cfg.LocalDisks)
-	if n == 0 {
-		return nil
-	}
-	to, err := dialAll(addresses, n)
-	if err != nil {
-		return err
-	}
-	if len(to.conns) < n {
-		for _, raw := range to.conns {
-			raw.Close()
-		}
-		return fmt.Errorf("connect the disks: only %d of %d connections could be opened", len(to.conns), n)
-	}
-	conns, err := introduceAll(ctx, to.conns, identity{config, s.cfg.Peer, &s.disks.Meter}, func(i int) hello {
-		return hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Total: s.cfg.Connections, Disk: i + 1, Disks: n}
-	})
-	if err != nil {
-		return fmt.Errorf("connect the disks: %w", err)
-	}
-	return s.disks.Connect(conns, to.conns)
 }

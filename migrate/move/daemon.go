@@ -14,6 +14,10 @@ type Daemon struct {
 	// host's lease, the cluster's quorum and the state of the guest's redundant partner. If the field is nil, the stop
 	// is always allowed.
 	AllowStop func(ctx context.Context) error
+	// Disks asks the daemon, which replicates the guest's local disks, to do its part of the switchover. On the source,
+	// it returns nil once the destination has every write that the guest has issued. On the destination, it returns nil
+	// once the hypervisor has taken over the images and mirrors them back to the source.
+	Disks func(ctx context.Context) error
 	// Runs signals that the destination's daemon has confirmed to this host's daemon that the guest runs there.
 	Runs <-chan struct{}
 	// GoOn lets a move continue that a test has paused with the PauseAt setting.

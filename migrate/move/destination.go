@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/disks"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/receive"
@@ -26,7 +25,6 @@ type destination struct {
 
 	sink    Sink
 	memory  receive.Receiver
-	exports *disks.Exports
 	source  connections
 	started chan struct{} // closed when the guest's blocks of memory are known
 	over    chan struct{} // closed when the move ends
@@ -128,8 +126,7 @@ func (d *destination) prepare(ctx context.Context) (err error) {
 	}
 	d.memory.Out = d.sink
 	go d.watchGuest()
-	d.exports, err = disks.Export(ctx, d.guest, d.cfg.LocalDisks)
-	return err
+	return nil
 }
 
 var errGone = errors.New("the destination's QEMU is gone")
@@ -150,6 +147,7 @@ func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+	taken := d.takeDisks(ctx)
 	d.phase(gatewayapi.Draining)
 	d.pause(ctx, gatewayapi.Draining)
 	if err := d.source.awaitAll(ctx); err != nil {
@@ -165,7 +163,7 @@ func (d *destination) load(ctx context.Context) (sum []byte, err error) {
 	}
 	d.phase(gatewayapi.Loading)
 	d.pause(ctx, gatewayapi.Loading)
-	if err := d.exports.End(ctx); err != nil {
+	if err := <-taken; err != nil {
 		return nil, err
 	}
 	if err := d.memory.End(tail.Body); err != nil {
@@ -246,7 +244,6 @@ func (d *destination) close() {
 			s.conn.Cut()
 		}
 	}
-	d.exports.Cut()
 	d.guest.Close()
 	d.memory.Close()
 }

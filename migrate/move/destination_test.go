@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/migrate/disks"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/receive"
@@ -20,7 +19,7 @@ import (
 // waiting returns a destination that receives over the single connection c.
 func waiting(c link.Conn, guest Destination, sink Sink) *destination {
 	d := newDestination(gatewayapi.DestinationConfig{}, guest, Daemon{Report: func(gatewayapi.Event) {}})
-	d.source.slots, d.exports, d.sink = []slot{{conn: c}}, &disks.Exports{}, sink
+	d.source.slots, d.sink = []slot{{conn: c}}, sink
 	d.memory = receive.Receiver{Out: stream.NewWriter(io.Discard, 4096)}
 	return d
 }
@@ -99,12 +98,11 @@ func TestOnePingAtATime(t *testing.T) {
 }
 
 func TestDifferentDisksAreRejected(t *testing.T) {
-	for _, c := range []struct{ source, destination []string }{{[]string{"d0"}, nil}, {nil, []string{"d0"}},
-		{[]string{"d0", "d1"}, []string{"d0"}}} {
+	for _, c := range []struct{ source, destination int }{{1, 0}, {0, 1}, {2, 1}} {
 		d := &destination{cfg: gatewayapi.DestinationConfig{LocalDisks: c.destination}}
-		err := d.sameDisks(hello{Disks: len(c.source)})
+		err := d.sameDisks(hello{Disks: c.source})
 		if err == nil || !strings.Contains(err.Error(), "configurations differ") {
-			t.Errorf("sameDisks(%d), here %d = %v; want a refusal", len(c.source), len(c.destination), err)
+			t.Errorf("sameDisks(%d), here %d = %v; want a refusal", c.source, c.destination, err)
 		}
 	}
 }

@@ -23,19 +23,12 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// fakeGuest is a fake hypervisor with one mirrored disk that is in sync. Calling an unimplemented method panics.
+// fakeGuest is a fake hypervisor with one local disk. Calling an unimplemented method panics.
 type fakeGuest struct {
 	Source
-	look    func()       // called when the mirrors are polled
-	running func() error // result of Running; nil means that the guest runs
-	remove  func()       // called when the mirrors are removed
-}
-
-func (g *fakeGuest) InStep(context.Context, []string) (all bool, left int64, err error) {
-	if g.look != nil {
-		g.look()
-	}
-	return true, 0, nil
+	running  func() error // result of Running; nil means that the guest runs
+	released bool         // ReleaseDisks was called
+	closing  func()       // called by Close
 }
 
 func (g *fakeGuest) Running(context.Context) error {
@@ -45,23 +38,26 @@ func (g *fakeGuest) Running(context.Context) error {
 	return g.running()
 }
 
-func (g *fakeGuest) RemoveMirrors(context.Context) error {
-	if g.remove != nil {
-		g.remove()
-	}
+func (g *fakeGuest) ReleaseDisks(context.Context) error {
+	g.released = true
 	return nil
 }
 
 func (g *fakeGuest) Cancel() error { return nil }
 func (g *fakeGuest) Resume() error { return nil }
-func (g *fakeGuest) Close()        {}
+
+func (g *fakeGuest) Close() {
+	if g.closing != nil {
+		g.closing()
+	}
+}
 
 // moving returns a source for the guest that has no connection to a destination.
 func moving(guest *fakeGuest, daemon Daemon) *source {
 	if daemon.Report == nil {
 		daemon.Report = func(gatewayapi.Event) {}
 	}
-	s := newSource(gatewayapi.SourceConfig{LocalDisks: []string{"d0"}, Addresses: []string{"LAN A", "LAN B"}}, guest,
+	s := newSource(gatewayapi.SourceConfig{LocalDisks: 1, Addresses: []string{"LAN A", "LAN B"}}, guest,
 		daemon, policytest.Rule{})
 	s.remote.Sender = &send.Sender{}
 	return s

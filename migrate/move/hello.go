@@ -16,11 +16,7 @@ type hello struct {
 	Connection int    `json:"connection"`  // 0 to Connections-1
 	Total      int    `json:"connections"` // 1 to gatewayapi.MaxConnections
 	Key        []byte `json:"key,omitempty"`
-	// Disks is the number of the guest's local disks. Disk is 0 on a connection for memory. Otherwise it is the number
-	// of the disk that this connection copies, starting at 1. A disk's connection does not count towards Total, and
-	// carries the NBD protocol once the destination has answered.
-	Disks int `json:"disks,omitempty"`
-	Disk  int `json:"disk,omitempty"`
+	Disks      int    `json:"disks,omitempty"` // number of the guest's local disks
 	// Slots is the number of pages that the sender can cache per connection, so that a changed page can be sent as a
 	// difference (delta). Both hosts use the smaller of their two values. A peer without delta support omits the field.
 	Slots int `json:"slots,omitempty"`
@@ -94,10 +90,6 @@ func readHello(r *link.Reader, move, guest string) (hello, error) {
 		h.Slots < 0 {
 		return h, fmt.Errorf("read HELLO: invalid connection %d of %d with %d cache slots; a move has at most %d connections",
 			h.Connection, h.Total, h.Slots, gatewayapi.MaxConnections)
-	}
-	if h.Disks < 0 || h.Disks > gatewayapi.MaxLocalDisks || h.Disk < 0 || h.Disk > h.Disks {
-		return h, fmt.Errorf("read HELLO: invalid disk %d of %d; a guest has at most %d local disks",
-			h.Disk, h.Disks, gatewayapi.MaxLocalDisks)
 	}
 	if h.ResumeLatencyMs < 0 || h.ResumeLatencyMs > gatewayapi.MaxResumeLatencyMs {
 		return h, fmt.Errorf("read HELLO: a resume latency of %d ms, want 0 to %d",

@@ -3,7 +3,6 @@ package move
 import (
 	"context"
 
-	"bumpless/migrate/disks"
 	"bumpless/migrate/memory"
 	"bumpless/migrate/receive"
 	"bumpless/migrate/stream"
@@ -17,17 +16,20 @@ type Source interface {
 	// started is a scanner that was started before the move, or nil.
 	Memory(started *memory.Scanner) (*memory.Scanner, error)
 	// Configure sets the hypervisor's migration parameters. If withDisks is true, the hypervisor must wait after it has
-	// stopped the guest, and send the device state only after FinishMirrors has been called.
+	// stopped the guest, and send the device state only after ReleaseDisks has been called.
 	Configure(ctx context.Context, withDisks bool) error
-	disks.Source
 	// Begin starts the hypervisor's migration and returns its stream. The stream carries several rounds (passes) of
 	// modified memory pages, followed by the state of the guest's devices.
 	Begin(ctx context.Context) (Stream, error)
+	// Running returns an error if the guest has been paused. It is called only for a guest with local disks.
+	Running(ctx context.Context) error
 
 	// Pause stops the guest, which begins the downtime. The guest stays stopped until Resume is called, or until this
 	// process exits without having called Yield. Some hypervisors stop the guest themselves once their last pass over
 	// memory has been read (stream.Record.Last). For those, Pause does nothing.
 	Pause(ctx context.Context) error
+	// ReleaseDisks lets the hypervisor give up the local disks of the stopped guest and send the device state.
+	ReleaseDisks(ctx context.Context) error
 	// Yield gives up the guest after the destination has reported that it is ready and before the source commits the
 	// move. Afterwards the hypervisor does not restart the guest by itself, even if this process exits. Only Resume
 	// restarts it.
@@ -61,7 +63,6 @@ type Destination interface {
 	Prepare(ctx context.Context) (Sink, *memory.RAM, error)
 	// Gone returns a channel that is closed when the hypervisor exits or the connection to it ends.
 	Gone() <-chan struct{}
-	disks.Destination
 	// Admit returns an error if the source's RAM blocks do not match the blocks of the guest that waits here.
 	Admit(blocks []stream.Block) error
 

@@ -36,8 +36,7 @@ func TestDeadLANDelaysDialBriefly(t *testing.T) {
 	}
 }
 
-// An address counts as reached even if only one of several connections to it succeeds. That matters because the
-// connections for the disks are opened only to reached addresses.
+// An address counts as reached even if only one of several connections to it succeeds.
 func TestOneConnectionReachesAddress(t *testing.T) {
 	address := acceptsOnce(t)
 	d, err := dialAll([]string{address}, 2)

@@ -272,7 +272,7 @@ func (r *reader) wait(interval time.Duration, enough func() bool) {
 // guest. arrived is true if every page has been sent once or postponed, and the destination has confirmed the sent
 // pages. last is true if the hypervisor will make no further pass.
 //
-// Times for the policy count from the start of the migration stream, because earlier steps such as disk mirroring
+// Times for the policy count from the start of the migration stream, because earlier steps such as connecting
 // reveal nothing about the guest's memory.
 func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Decision {
 	c := &r.clock

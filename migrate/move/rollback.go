@@ -13,7 +13,6 @@ func (s *source) rollback(t0 time.Time, cause error) {
 	parts := s.result.Parts
 	s.result.Loading = parts.DrainedMs > 0 && parts.ReadyMs == 0 &&
 		time.Since(t0) >= s.stopLimit() && s.remote.Unsent() == 0
-	s.disks.Cut()
 	go s.remote.Abort()
 	if err := s.guest.Resume(); err != nil {
 		// This process cannot resume the guest. The guest is paused but intact, and the daemon learns of that from the

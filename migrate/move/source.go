@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"bumpless/migrate/bandwidth"
-	"bumpless/migrate/disks"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/memory"
@@ -26,7 +24,6 @@ type source struct {
 	began  time.Time
 
 	remote  remote
-	disks   *disks.Mirrors
 	reader  *reader
 	reading sync.WaitGroup
 	grant   stopGrant
@@ -85,13 +82,12 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 			DevicesMs: cfg.DevicesMs,
 		},
 	}
-	s.disks = disks.NewMirrors(guest, cfg.LocalDisks, s.remote.fail)
 	s.reader = newReader(&s.cfg, p, &s.remote, s.began, daemon.Report)
 	return s
 }
 
-// prepare connects to the destination, mirrors the local disks, and starts the hypervisor's migration. The guest is not
-// affected until the destination has accepted the move.
+// prepare connects to the destination and starts the hypervisor's migration. The guest is not affected until the
+// destination has accepted the move.
 func (s *source) prepare(ctx context.Context) error {
 	s.phase(gatewayapi.Connecting)
 	within, cancel := timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
@@ -105,11 +101,6 @@ func (s *source) prepare(ctx context.Context) error {
 	if err := s.connectAndConfigure(within); err != nil {
 		return err
 	}
-	if err := s.mirrorDisks(ctx); err != nil { // may take longer than prepareTimeout
-		return err
-	}
-	within, cancel = timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
-	defer cancel()
 	var err error
 	s.reader.stream, err = s.guest.Begin(within)
 	return err
@@ -121,7 +112,7 @@ func (s *source) connectAndConfigure(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	configured := make(chan error, 1)
-	go func() { configured <- s.guest.Configure(ctx, len(s.cfg.LocalDisks) > 0) }()
+	go func() { configured <- s.guest.Configure(ctx, s.cfg.LocalDisks > 0) }()
 	if err := s.connect(ctx); err != nil {
 		cancel()
 		<-configured // the hypervisor must not be used until Configure has returned
@@ -130,23 +121,10 @@ func (s *source) connectAndConfigure(ctx context.Context) error {
 	return <-configured
 }
 
-// mirrorDisks returns when the destination has the content of all local disks.
-func (s *source) mirrorDisks(ctx context.Context) error {
-	if len(s.cfg.LocalDisks) == 0 {
-		return nil
-	}
-	s.phase(gatewayapi.Mirroring)
-	if err := s.disks.Copy(ctx, s.remote.pendingError); err != nil {
-		return s.remote.rootCause(err)
-	}
-	return s.guest.Check(ctx) // the guest may have been paused during the long copy
-}
-
 // stream sends the running guest's memory, and then repeatedly the pages modified since, until the guest may be
 // stopped. It returns false if the move was aborted.
 func (s *source) stream(ctx context.Context) (stop bool) {
 	s.phase(gatewayapi.Streaming)
-	s.remote.pace.Enter(bandwidth.Together)
 	// Start measuring the link's rate now instead of at the first tick. On a fast link, a small guest's memory would
 	// otherwise be sent before the first measurement is complete.
 	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load(), false)
@@ -154,10 +132,15 @@ func (s *source) stream(ctx context.Context) (stop bool) {
 	go s.remote.measureRate(ctx, s.reader.hurry, s.reader.saturates)
 	go s.remote.watchLANs(s.reader.hurry)
 	s.remote.Ping(s.reader.hurry)
-	s.disks.Watch()
-	defer s.disks.StopWatching()
+	ticker := time.NewTicker(runningPoll)
+	defer ticker.Stop()
 	for {
 		select {
+		case <-ticker.C:
+			if err := s.stillRuns(); err != nil {
+				s.abandonOn(err)
+				return false
+			}
 		case d := <-s.reader.decided:
 			stop, err := s.mayStop(ctx, d)
 			if stop || err != nil {
@@ -198,7 +181,6 @@ func (s *source) abandonOn(reason error) {
 		return
 	}
 	s.remote.Abort()
-	s.disks.Cut()
 	if err := s.guest.Cancel(); err != nil {
 		reason = fmt.Errorf("%w; %w", reason, err)
 	}
@@ -216,7 +198,6 @@ func (s *source) finish(o gatewayapi.Outcome, err error) {
 	}
 	s.result.LinkBroke = o == gatewayapi.Failed && len(s.cfg.Addresses) > 1 && link.IsBroken(err)
 	s.result.TotalS = time.Since(s.began).Seconds()
-	s.result.DiskBytes = s.disks.Meter.Sent.Load() + s.disks.Meter.Received.Load()
 	s.result.LinkBytes = s.remote.meter.Sent.Load() + s.remote.meter.Received.Load()
 	if s.result.Passes = s.reader.passes.Load(); s.result.Passes > 0 {
 		s.result.RAMBytes, s.result.ReadBytes = s.reader.ram, s.reader.table.ReadBytes()
@@ -242,8 +223,5 @@ func (s *source) close() {
 	}
 	s.reading.Wait()
 	s.reader.scanner.Discard() // in case the reader never used it
-	if s.result.Outcome != gatewayapi.Moved && s.result.Outcome != gatewayapi.InDoubt {
-		s.disks.Remove()
-	}
 	s.guest.Close()
 }

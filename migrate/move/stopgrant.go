@@ -29,15 +29,10 @@ const (
 	// than LeaseCovers, to leave time for the last checks of the disks and the link.
 	grantLasts = LeaseCovers - 2*lastCheckTimeout
 
-	// catchUpTimeout is how long the move waits for the disk mirrors to catch up, and for the connections to respond,
-	// before it asks the daemon for permission to stop the guest. lastCheckTimeout limits the same waits when they are
-	// repeated after the daemon's answer.
-	catchUpTimeout   = 2 * time.Second
+	// respondTimeout is how long the move waits for the connections to respond before it asks the daemon for permission
+	// to stop the guest. lastCheckTimeout limits the same wait after the daemon's answer.
+	respondTimeout   = 2 * time.Second
 	lastCheckTimeout = 100 * time.Millisecond
-	// The guest may be stopped only if the data that the disk mirrors have yet to send takes at most 1/mirrorShare of
-	// the allowed downtime. Up to mirrorLeft bytes are always accepted, even if the link's rate has not been measured.
-	mirrorShare = 8
-	mirrorLeft  = 256 << 10
 )
 
 // mayStop reports whether the guest may be stopped now, after the policy has made the decision d. It asks the daemon
@@ -59,13 +54,9 @@ func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err
 func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 	if !s.grant.asking && time.Since(s.grant.granted) > grantLasts {
 		s.remote.Shrink()
-		if err := s.remote.responds(ctx, catchUpTimeout, 0); err != nil {
+		if err := s.remote.responds(ctx, respondTimeout, 0); err != nil {
 			return false, err
 		}
-		if err := s.mirrorsCatchUp(ctx, catchUpTimeout); err != nil {
-			return false, err
-		}
-		s.disks.Watch() // keep checking the disk mirrors, because the daemon may take long to answer
 		s.ask(ctx)
 	}
 	if !s.grant.asking {
@@ -82,28 +73,19 @@ func (s *source) requestStop(ctx context.Context) (granted bool, err error) {
 	}
 }
 
-// checkBeforeStop checks the destination, the disk mirrors and the link a last time before the guest is stopped. These
+// checkBeforeStop checks the destination, the link and the local disks a last time before the guest is stopped. These
 // checks can be slow, so it finally checks that the daemon's permission to stop has not expired.
 func (s *source) checkBeforeStop(ctx context.Context) (stop bool, err error) {
 	if err := s.remote.pendingError(); err != nil {
 		return false, err
 	}
-	if err := s.mirrorsCatchUp(ctx, lastCheckTimeout); err != nil {
-		return false, err
-	}
 	if err := s.remote.responds(ctx, lastCheckTimeout, 1); err != nil {
 		return false, err
 	}
-	return time.Since(s.grant.granted) <= LeaseCovers, nil
-}
-
-// mirrorsCatchUp waits until the disk mirrors have so little left to send that it fits in the guest's downtime.
-func (s *source) mirrorsCatchUp(ctx context.Context, wait time.Duration) error {
-	allowed := max(int64(s.remote.bytesPerS()*s.stopLimit().Seconds()/mirrorShare), mirrorLeft)
-	if err := s.disks.CatchUp(ctx, wait, allowed); err != nil {
-		return s.remote.rootCause(err)
+	if err := s.checkDisks(ctx); err != nil {
+		return false, err
 	}
-	return nil
+	return time.Since(s.grant.granted) <= LeaseCovers, nil
 }
 
 func (s *source) ask(ctx context.Context) {

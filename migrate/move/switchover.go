@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
 	"bumpless/migrate/timeout"
@@ -54,8 +53,8 @@ func (s *source) switchover(ctx context.Context) {
 	s.commit(t0)
 }
 
-// stopAndSend stops the guest, sends its remaining disk writes, memory and device state, and waits until the
-// destination reports with a READY message that it has loaded the guest.
+// stopAndSend stops the guest, gives up its local disks, sends its remaining memory and device state, and waits
+// until the destination reports with a READY message that it has loaded the guest.
 func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	parts := &s.result.Parts
 	if err := s.stop(ctx); err != nil {
@@ -65,12 +64,8 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 	s.pause(ctx, gatewayapi.Stopped)
 	s.reader.readToEnd()
 	s.reader.table.ReleaseAll()
-	if err := s.disks.Finish(ctx); err != nil {
+	if err := s.releaseDisks(ctx, t0); err != nil {
 		return err
-	}
-	s.remote.pace.Enter(bandwidth.MemoryOnly)
-	if len(s.cfg.LocalDisks) > 0 {
-		parts.MirrorMs = gatewayapi.Ms(time.Since(t0))
 	}
 	end, err := s.streamEnd(ctx)
 	if err != nil {
@@ -107,7 +102,6 @@ func (s *source) stopAndSend(ctx context.Context, t0 time.Time) error {
 // answer. Reading starts only after the delay stopAlone, because it makes QEMU scan for dirty pages repeatedly, and
 // those scans compete with the command for the same lock.
 func (s *source) stop(ctx context.Context) error {
-	s.remote.pace.Enter(bandwidth.HandingOver)
 	reading := time.AfterFunc(stopAlone, s.reader.readToEnd)
 	err := s.guest.Pause(ctx)
 	reading.Stop()

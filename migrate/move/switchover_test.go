@@ -37,15 +37,15 @@ func TestExistingMarkerIsKept(t *testing.T) {
 	}
 }
 
-// After a rollback the guest is running again. The daemon must therefore not kill the migration process if removing the
-// disk mirrors takes longer than the downtime budget.
-func TestMirrorCleanupIsNotKilled(t *testing.T) {
+// After a rollback the guest is running again. The daemon must therefore not kill the migration process if its cleanup
+// takes longer than the downtime budget.
+func TestCleanupIsNotKilled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budgetMs, marginMs = 1000, 300
 		killed := make(chan time.Duration, 1)
 		began := time.Now()
 		timer := supervise.NewStopTimer(budgetMs, marginMs, func() { killed <- time.Since(began) }, func() {})
-		s := moving(&fakeGuest{remove: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }},
+		s := moving(&fakeGuest{closing: func() { time.Sleep(marginMs * 3 / 2 * time.Millisecond) }},
 			Daemon{Report: timer.Observe})
 
 		s.phase(gatewayapi.Stopped)

@@ -19,20 +19,9 @@ const (
 	mirrorBytes = 1 << 20
 	// mirrorGrain is the mirror's granularity in bytes. Writing a single byte causes this much to be sent.
 	mirrorGrain = 16 << 10
-	// finishPoll is the interval for polling the mirrors while the guest is stopped. removePoll is the interval while
-	// they are being removed. One query takes 0.1 ms.
-	finishPoll = 300 * time.Microsecond
+	// removePoll is the interval for polling the mirrors while they are being removed.
 	removePoll = 20 * time.Millisecond
 )
-
-// mirrorJob and mirrorTarget return the names of the QEMU job and target node that a move creates for a block node.
-func mirrorJob(node string) string    { return "mirror-" + node }
-func mirrorTarget(node string) string { return "target-" + node }
-
-// DiskSocket returns the path of the NBD socket, which is in the same directory as the monitor socket.
-func (s *Source) DiskSocket() string { return nbdSocket(s.socket) }
-
-func nbdSocket(monitor string) string { return filepath.Join(filepath.Dir(monitor), "nbd.sock") }
 
 // pathForQEMU returns a path by which the guest's QEMU can reach a socket in its monitor's directory. QEMU's user may
 // not traverse the parent directories, so the path goes through the directory descriptor that QEMU was started with.
@@ -48,37 +37,6 @@ func pathForQEMU(pid int, socket string) string {
 		}
 	}
 	return socket // a QEMU started by an earlier release runs as root and can use the plain path
-}
-
-// AttachTarget creates a block node for the destination's image and checks its size.
-func (s *Source) AttachTarget(ctx context.Context, node string) error {
-	target := map[string]any{
-		"driver":    "nbd",
-		"node-name": mirrorTarget(node),
-		"export":    node,
-		"server":    map[string]string{"type": "unix", "path": pathForQEMU(s.monitor.PeerPID(), s.DiskSocket())},
-		"cache":     map[string]bool{"direct": true},
-		"discard":   "unmap",
-	}
-	if err := s.monitor.Execute(ctx, "blockdev-add", target, nil); err != nil {
-		return err
-	}
-	return s.sameSize(ctx, node)
-}
-
-// sameSize returns an error if the destination's disk image differs in size from the source's. QEMU accepts a larger
-// image, so a move could otherwise enlarge the disk.
-func (s *Source) sameSize(ctx context.Context, node string) error {
-	nodes, err := s.blockNodes(ctx)
-	if err != nil {
-		return err
-	}
-	here, there := nodes[node], nodes[mirrorTarget(node)]
-	if here != there {
-		return fmt.Errorf("disk %s has %d bytes, the destination's image %d: correct size_mib in the guest's definition",
-			node, here, there)
-	}
-	return nil
 }
 
 // blockNodes returns the sizes of QEMU's block nodes in bytes, keyed by name.
@@ -97,24 +55,6 @@ func (s *Source) blockNodes(ctx context.Context) (map[string]int64, error) {
 		sizes[n.Name] = n.Image.Size
 	}
 	return sizes, nil
-}
-
-// StartMirror starts a QEMU job that copies a disk to the destination. QEMU keeps the job after it has ended, so that
-// its result can always be read.
-func (s *Source) StartMirror(ctx context.Context, node string) error {
-	mirror := map[string]any{
-		"job-id":          mirrorJob(node),
-		"device":          node,
-		"target":          mirrorTarget(node),
-		"sync":            "full",
-		"copy-mode":       "background",
-		"buf-size":        mirrorBytes,
-		"granularity":     mirrorGrain,
-		"on-source-error": "report",
-		"on-target-error": "report",
-		"auto-dismiss":    false,
-	}
-	return s.monitor.Execute(ctx, "blockdev-mirror", mirror, nil)
 }
 
 // job is an entry in the reply to query-jobs.
@@ -136,97 +76,6 @@ func (s *Source) jobs(ctx context.Context) (map[string]job, error) {
 		jobs[j.ID] = j
 	}
 	return jobs, nil
-}
-
-// InStep reports whether all mirrors are in sync, and how many bytes are left to send. It returns an error if a mirror
-// has ended.
-func (s *Source) InStep(ctx context.Context, nodes []string) (all bool, left int64, err error) {
-	jobs, err := s.jobs(ctx)
-	if err != nil {
-		return false, 0, err
-	}
-	all = true
-	for _, node := range nodes {
-		j := jobs[mirrorJob(node)]
-		left += j.Total - j.Done
-		switch j.Status {
-		case "ready":
-		case "created", "running", "paused", "standby":
-			all = false
-		default:
-			return false, left, fmt.Errorf("the mirror of disk %s has ended (%s): %s", node, j.Status, j.Error)
-		}
-	}
-	return all, left, nil
-}
-
-// FinishMirrors completes the disk mirrors after the guest has been stopped. It then lets QEMU's migration, which has
-// paused for this step, send the device state.
-func (s *Source) FinishMirrors(ctx context.Context, nodes []string) error {
-	for _, node := range nodes {
-		// For a mirror that is in sync, cancelling is the normal way to finish. QEMU sends the remaining data, flushes
-		// the target and keeps using the source's disk.
-		if err := s.monitor.Execute(ctx, "block-job-cancel", map[string]any{"device": mirrorJob(node)},
-			nil); err != nil {
-			return err
-		}
-	}
-	for _, node := range nodes {
-		if err := s.endMirror(ctx, node); err != nil {
-			return err
-		}
-	}
-	err := timeout.Poll(ctx, finishPoll, "QEMU was on its way to the switchover", func() (bool, error) {
-		status, err := statusOf(ctx, s.monitor, "query-migrate")
-		if err == nil && (status == "failed" || status == "cancelled") {
-			err = errors.New("QEMU's migration has " + status)
-		}
-		return status == "pre-switchover", err
-	})
-	if err != nil {
-		return err
-	}
-	return s.monitor.Execute(ctx, "migrate-continue", map[string]string{"state": "pre-switchover"}, nil)
-}
-
-// endMirror waits for one mirror to end and removes it. It returns an error if the mirror failed.
-func (s *Source) endMirror(ctx context.Context, node string) error {
-	err := timeout.Poll(ctx, finishPoll, "the mirror of disk "+node+" was being ended", func() (bool, error) {
-		jobs, err := s.jobs(ctx)
-		if err != nil {
-			return false, err
-		}
-		j, there := jobs[mirrorJob(node)]
-		if !there || j.Error != "" {
-			return false, fmt.Errorf("the mirror of disk %s did not complete: %s", node, j.Error)
-		}
-		return j.Status == "concluded", nil
-	})
-	if err != nil {
-		return err
-	}
-	if err := s.monitor.Execute(ctx, "job-dismiss", map[string]string{"id": mirrorJob(node)}, nil); err != nil {
-		return err
-	}
-	return s.monitor.Execute(ctx, "blockdev-del", map[string]string{"node-name": mirrorTarget(node)}, nil)
-}
-
-// RemoveMirrors removes the mirror jobs and target nodes of this move and of earlier moves.
-func (s *Source) RemoveMirrors(ctx context.Context) error {
-	err := s.removeMirrors(ctx)
-	var refused *qmp.Error
-	if err == nil || errors.As(err, &refused) || ctx.Err() != nil {
-		return err
-	}
-	// A command that timed out may have closed the monitor connection, so reconnect and retry.
-	if s.redial(ctx) != nil {
-		return err
-	}
-	return s.removeMirrors(ctx)
-}
-
-func (s *Source) removeMirrors(ctx context.Context) error {
-	return s.remove(ctx, mirrorJob(""), mirrorTarget(""))
 }
 
 // remove deletes the jobs whose names start with job, and then the block nodes whose names start with target.

@@ -19,7 +19,10 @@ import (
 // A job copies nothing by itself, and a guest's write completes only when the job's NBD server has answered it. If the
 // server returns an error, the write succeeds nevertheless. The job then records the block in its dirty bitmap, and
 // stops until Resume sends the recorded blocks. While no server is connected, the guest's writes wait.
-type Replicator struct{ source Source }
+type Replicator struct {
+	source   Source
+	incoming bool // Activate has been called
+}
 
 // NewReplicator connects to the guest's QEMU. No other client may use the monitor socket until Close.
 func NewReplicator(ctx context.Context, socket string) (*Replicator, error) {
@@ -27,7 +30,7 @@ func NewReplicator(ctx context.Context, socket string) (*Replicator, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Replicator{Source{socket: socket, monitor: monitor}}, nil
+	return &Replicator{source: Source{socket: socket, monitor: monitor}}, nil
 }
 
 // Close closes the monitor connection. The mirrors keep running.
@@ -47,6 +50,19 @@ const (
 	replicaBytes = 1 << 20
 )
 
+// Activate makes a QEMU that waits for a migration lock the images of the nodes, and read their metadata afresh. No other
+// program may write to the images any more. It needs QEMU 10.0.
+func (r *Replicator) Activate(ctx context.Context, nodes ...string) error {
+	r.incoming = true
+	for _, node := range nodes {
+		active := map[string]any{"node-name": node, "active": true}
+		if err := r.source.monitor.Execute(ctx, "blockdev-set-active", active, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Start starts the job of a disk, which writes to the NBD server at socket. The node must be active.
 func (r *Replicator) Start(ctx context.Context, node, socket string) error {
 	target := map[string]any{
@@ -60,6 +76,11 @@ func (r *Replicator) Start(ctx context.Context, node, socket string) error {
 	}
 	if err := r.source.monitor.Execute(ctx, "blockdev-add", target, nil); err != nil {
 		return err
+	}
+	if r.incoming { // a QEMU that waits for a migration creates every node inactive
+		if err := r.Activate(ctx, replicaTarget(node)); err != nil {
+			return err
+		}
 	}
 	mirror := map[string]any{
 		"job-id":          replicaJob(node),

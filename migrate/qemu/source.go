@@ -14,6 +14,7 @@ import (
 	"bumpless/migrate/move"
 	"bumpless/migrate/qmp"
 	"bumpless/migrate/stream"
+	"bumpless/migrate/timeout"
 
 	"golang.org/x/sys/unix"
 )
@@ -114,8 +115,8 @@ func (s *Source) Configure(ctx context.Context, withDisks bool) error {
 	if err := configureMigration(ctx, s.monitor, map[string]bool{
 		"return-path": true, "events": true, "switchover-ack": true,
 		"xbzrle": false, "multifd": false, "auto-converge": false, "postcopy-ram": false,
-		// With local disks, QEMU must pause after stopping the guest, so that the disk mirrors can be completed before
-		// it sends the device state.
+		// With local disks, QEMU must pause after stopping the guest, so that the move can check the replica before QEMU
+		// gives up the disks.
 		"pause-before-switchover": withDisks,
 	}); err != nil {
 		return err
@@ -198,6 +199,25 @@ func (s *Source) unplugged(ctx context.Context) error {
 
 // Pause stops the guest.
 func (s *Source) Pause(ctx context.Context) error { return s.monitor.Execute(ctx, "stop", nil, nil) }
+
+// switchoverPoll is the interval for polling QEMU while the guest is stopped. One query takes 0.1 ms.
+const switchoverPoll = 300 * time.Microsecond
+
+// ReleaseDisks continues the migration, which pauses after the guest has stopped. QEMU then flushes and unlocks the
+// disks, and sends the device state. The mirror jobs stay, so that a rollback finds the replica in sync.
+func (s *Source) ReleaseDisks(ctx context.Context) error {
+	err := timeout.Poll(ctx, switchoverPoll, "QEMU was on its way to the switchover", func() (bool, error) {
+		status, err := statusOf(ctx, s.monitor, "query-migrate")
+		if err == nil && (status == "failed" || status == "cancelled") {
+			err = errors.New("QEMU's migration has " + status)
+		}
+		return status == "pre-switchover", err
+	})
+	if err != nil {
+		return err
+	}
+	return s.monitor.Execute(ctx, "migrate-continue", map[string]string{"state": "pre-switchover"}, nil)
+}
 
 // Yield does nothing, because QEMU never resumes a stopped guest by itself.
 func (s *Source) Yield(context.Context) error { return nil }

@@ -135,6 +135,15 @@ func (g *Gateway) Send(word string) { g.command(word, "") }
 // Refuse denies the migration process's request to stop the guest.
 func (g *Gateway) Refuse(reason string) { g.command("no", reason) }
 
+// AnswerDisks answers the event gatewayapi.AskingDisks. err is nil if the daemon has done its part.
+func (g *Gateway) AnswerDisks(err error) {
+	reason := ""
+	if err != nil {
+		reason = err.Error()
+	}
+	g.command("disks", reason)
+}
+
 func (g *Gateway) command(word, reason string) {
 	if line, err := json.Marshal(gatewayapi.Command{Command: word, Reason: reason}); err == nil { // encoding strings cannot fail
 		_, _ = g.stdin.Write(append(line, '\n'))

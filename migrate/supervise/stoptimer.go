@@ -21,8 +21,7 @@ import (
 //	in ROLLBACK     budget - margin/2, because the gateway's own rollback is faster than the daemon's.
 //	after COMMIT    budget, because waiting longer for RUNNING gains nothing.
 //	after RUNNING, RESUMED or the result
-//	                12 s later. The guest runs, but the move ends only when the gateway exits, and
-//	                removing the disk mirrors takes longer than half a margin.
+//	                12 s later. The guest runs, but the move ends only when the gateway exits.
 //
 // RUNNING normally follows COMMIT within a few milliseconds. If it does not arrive within the margin, or the link
 // breaks, the daemon repeats COMMIT to the destination's daemon (migrate/DESIGN.md, "COMMIT is sent twice").
@@ -42,7 +41,7 @@ type StopTimer struct {
 }
 
 // exitTimeout is how long a migration process gets to exit once the guest runs again. It covers the process's own
-// timeouts for releasing QEMU or removing the disk mirrors and for writing its result, with some slack.
+// timeouts for releasing QEMU and for writing its result, with some slack.
 const exitTimeout = 12 * time.Second
 
 // NewStopTimer returns the StopTimer for one move. kill must kill the migration process. retry must send the move's

@@ -29,7 +29,7 @@ func At(ctx context.Context, end time.Time, what string) (context.Context, conte
 }
 
 // Error returns an error that explains why ctx ended, naming the expired limit or the cause of the cancellation. step
-// describes what was in progress, as in "the disks were being mirrored".
+// describes what was in progress, as in "memory was being sent".
 func Error(ctx context.Context, step string) error {
 	cause := context.Cause(ctx)
 	if reached, ok := cause.(limit); ok {

@@ -18,7 +18,6 @@ import (
 // Destination receives a guest with `xl migrate-receive`. Unless Run is called, xl destroys the received instance, even
 // if this process dies.
 type Destination struct {
-	noDisks
 	identity Identity
 	xl       *xl
 	in, out  *os.File // xl's standard input (the stream) and standard output (its replies)

@@ -3,6 +3,7 @@ package output
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -63,6 +64,10 @@ func (f *Follower) show(p api.Progress) {
 		f.screen.Printf("%s%s\n", at, cmp.Or(p.Reason, p.Phase))
 	case p.Outcome != "":
 		f.screen.Printf("%s%s\n", at, moveSummary(f.result.Moves[len(f.result.Moves)-1]))
+	case p.Percent != nil:
+		what := strings.Replace(p.Phase, api.PhaseDisks, "local disks", 1)
+		f.screen.Live(p.Move+p.Phase,
+			fmt.Sprintf("%s%s: %d %% of the %s are on %s, the guest runs", at, p.Guest, *p.Percent, what, p.To))
 	case p.Pass != nil:
 		f.screen.Live(p.Move+p.Phase, at+passLine(p, f.budgets[p.Guest]))
 	case f.phase[p.Move] != p.Phase:

@@ -43,7 +43,6 @@ var phases = map[string]string{
 	"preparing":     "destination is preparing",
 	"in-doubt":      "COMMIT was sent but not acknowledged; the cluster decides where the guest runs",
 	"connect":       "connecting the migration processes",
-	"mirror":        "mirroring the local disks, the guest runs",
 	"stream":        "sending memory, the guest runs",
 	"about-to-stop": "checking that the guest may be stopped",
 	"stop":          "guest stopped",

@@ -3,6 +3,7 @@
 //
 //	moves.go        prepare, run, follow and abort a move
 //	prestart.go     starts the source gateway while the destination is being prepared
+//	disks.go        waits for the replica of local disks, and hands it over
 //	beforestop.go   the checks before a guest is stopped
 //	commitretry.go  resends COMMIT through the daemons
 //	lanretry.go     retries a move over the remaining LAN

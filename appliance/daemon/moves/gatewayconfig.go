@@ -18,7 +18,11 @@ func (h *Host) deltaCacheMiB(name string) int {
 	return -1
 }
 
+// snapshotsTimeoutS is how long a destination waits while the source sends the snapshots of one disk, in seconds.
+const snapshotsTimeoutS = 24 * 3600
+
 func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig {
+	disks := len(h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes())
 	domain, interfaces := h.Instances.Hypervisor.Domain(m.Guest, m.Epoch)
 	return gatewayapi.DestinationConfig{
 		Move:            m.ID,
@@ -30,9 +34,9 @@ func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig
 		Peer:            m.From,
 		Listen:          lan.WithPort(h.Config.Host(h.Self).Addresses(), 0),
 		RAMBytes:        h.Instances.RAMBytes(m.Guest),
-		TimeoutS:        h.Config.Current().Move.TimeoutS + 60,
+		TimeoutS:        h.Config.Current().Move.TimeoutS + 60 + disks*snapshotsTimeoutS,
 		ResumeLatencyMs: h.Instances.ResumeLatencyMs(m.Guest),
-		LocalDisks:      h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes(),
+		LocalDisks:      disks,
 		DeltaCacheMiB:   h.deltaCacheMiB(m.Guest),
 	}
 }
@@ -63,7 +67,7 @@ func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.So
 		TimeoutS:        move.TimeoutS,
 		AskToStop:       true,
 		CommitAgain:     domain == "",
-		LocalDisks:      h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes(),
+		LocalDisks:      len(h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes()),
 		WrittenDisks:    h.Instances.Hypervisor.AllSpecs()[m.Guest].WrittenDisks(),
 		DeltaCacheMiB:   h.deltaCacheMiB(m.Guest),
 	}

@@ -35,8 +35,7 @@ type Deps struct {
 	MayStop func(context.Context, replicated.Move) error
 	// LastMoves returns the results of the last n moves of the matching guests, from the audit records.
 	LastMoves func(of func(guest string) bool, n int) []gatewayapi.Result
-	// EndReplica stops the replication of the guest's disks, because a move mirrors the disks itself.
-	EndReplica func(ctx context.Context, guest string) error
+	Replicas  Replicas
 	// Latch raises an alarm for an event that is already over.
 	Latch func(api.Alarm)
 	// Peer returns the API client for another host's daemon.
@@ -52,6 +51,7 @@ type Host struct {
 	tasks     service.Tasks
 	gateways  gateways
 	beginning sync.Map // the IDs of the moves for which RunMove is in progress
+	copying   sync.Map // the IDs of the moves for which awaitDisks is in progress
 	expected  expected
 	Progress  ProgressHub
 }

@@ -116,8 +116,8 @@ func TestLocalDisksReachBothGateways(t *testing.T) {
 	m := replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Epoch: 2}
 	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1},
 		vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks
-	if want := []string{"d1"}; !slices.Equal(source, want) || !slices.Equal(destination, want) {
-		t.Errorf("the gateways get %v and %v; want the local disk, %v", source, destination, want)
+	if source != 1 || destination != 1 {
+		t.Errorf("the gateways get %d and %d local disks; want 1", source, destination)
 	}
 }
 

@@ -54,8 +54,7 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: blockedOutcome(a.Move), Why: err.Error()})
 		return
 	}
-	err = h.EndReplica(bounded, a.Move.Guest)
-	if err == nil {
+	if err = h.carrySnapshots(ctx, a.Move); err == nil {
 		err = h.Instances.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
 	}
 	if err == nil {
@@ -95,8 +94,17 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 		f.listener.Close()
 		return err
 	}
-	waiting, endWaiting := context.WithCancel(ctx) // the destination instance waits for the source to stop
+	alive, exited := context.WithCancel(ctx)
+	waiting, endWaiting := context.WithCancel(alive) // the destination instance waits for the source to stop
+	disks := h.newHandover(m, role)
 	err = g.Begin(cfg, func(e gatewayapi.Event) {
+		switch e.Phase {
+		case gatewayapi.AskingDisks:
+			h.tasks.Go(func(context.Context) { g.AnswerDisks(disks.answer(alive)) })
+			return
+		case gatewayapi.Stopped:
+			disks.stopping.Store(true)
+		}
 		if role == source {
 			f.guard.Observe(e)
 		} else {
@@ -110,6 +118,7 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	})
 	if err != nil {
 		endWaiting()
+		exited()
 		f.listener.Close()
 		return err
 	}
@@ -122,6 +131,7 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 		defer endWaiting()
 		h.followGateway(ctx, g, f)
 	})
+	go func() { <-g.Done; exited() }()
 	return nil
 }
 

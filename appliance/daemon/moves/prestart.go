@@ -80,8 +80,13 @@ func (e *expected) waits(move string, g *gatewayProcess) bool {
 const expectPoll = 200 * time.Millisecond
 
 // ExpectMove starts the source's migration process early, so that it can learn which pages the guest writes. It stops
-// the process if the move is called off. A failure is harmless: the move then runs without that information.
+// the process if the move is called off. A failure is harmless: the move then runs without that information. While
+// the guest's local disks are being copied, ExpectMove only watches that copy.
 func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
+	if !h.Loop.State().DisksReady(a.Move) {
+		h.awaitDisks(ctx, a.Move)
+		return
+	}
 	move := a.Move.ID
 	if domain, _ := h.Instances.Hypervisor.Domain(a.Move.Guest, a.Epoch); domain != "" {
 		return // under Xen, the migration process cannot read the guest's memory

@@ -70,7 +70,9 @@ func (h *ProgressHub) keep(p api.Progress) {
 			h.order = h.order[1:]
 		}
 	}
-	if len(h.kept[p.Move]) < keptLines || p.Result != nil {
+	if lines := h.kept[p.Move]; p.Percent != nil && len(lines) > 0 && lines[len(lines)-1].Phase == p.Phase {
+		lines[len(lines)-1] = p // a copy may take hours
+	} else if len(lines) < keptLines || p.Result != nil {
 		h.kept[p.Move] = append(h.kept[p.Move], p)
 	}
 }

@@ -31,6 +31,8 @@ const (
 	// redialPause is the delay before a link is opened again. After a refusal it is pingInterval.
 	redialPause = 50 * time.Millisecond
 	catchUpPoll = 20 * time.Millisecond
+	// writesPart is the fraction of a LAN that a link gets while the guest's writes wait for it, even during a move.
+	writesPart = 0.25
 )
 
 // attempt brings the replica on host in sync, unless it is complete, and keeps it so. It returns why that has ended.
@@ -96,7 +98,9 @@ func (m *mirror) dial(ctx context.Context, host string) (link *nbd.Client, known
 	if err != nil {
 		return nil, false, err
 	}
-	link = nbd.NewClient(&meteredStream{s.ReadWriteCloser, rpc.Pace(s.Socket, to, site.Links), &m.sent})
+	pacer := rpc.Pace(s.Socket, to, site.Links)
+	m.pacer.Store(pacer)
+	link = nbd.NewClient(&meteredStream{s.ReadWriteCloser, pacer, &m.sent})
 	bounded, cancel = context.WithTimeout(ctx, helloTimeout)
 	defer cancel()
 	var a answer
@@ -300,6 +304,7 @@ func (m *mirror) keepLink(ctx context.Context, link *nbd.Client) error {
 			cancel()
 			return fmt.Errorf("host %s has not answered for %v: %w", host, writeLimit, err)
 		case link != nil:
+			m.pacer.Load().Guarantee(writesPart)
 			m.proxy.use(link)
 			seen, err = ping(ctx, link)
 			link.Close()

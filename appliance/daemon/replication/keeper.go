@@ -109,7 +109,7 @@ func settled(s replicated.State, self string, c agent.Observed) bool {
 func (k *Keeper) wantedNodes(s replicated.State, guest string) []string {
 	spec, _ := k.Hypervisor.Spec(guest) // an unknown guest has no disks
 	if _, moving := s.Moves[guest]; moving {
-		return nil // a move copies the disks itself
+		return spec.LocalNodes()
 	}
 	return spec.ReplicatedNodes()
 }
@@ -118,12 +118,18 @@ func (k *Keeper) wantedNodes(s replicated.State, guest string) []string {
 // failed is the host of the last attempt that has failed, or "".
 func (k *Keeper) wanted(guest, failed string) (host string, nodes []string) {
 	s := k.State()
+	if m, moving := s.Moves[guest]; moving {
+		return m.To, k.wantedNodes(s, guest)
+	}
 	return place(s, k.Self, s.Guests[guest], failed), k.wantedNodes(s, guest)
 }
 
 // stillWanted reports whether a mirror of the nodes to host should go on.
 func (k *Keeper) stillWanted(guest, host string, nodes []string) bool {
 	s := k.State()
+	if m, moving := s.Moves[guest]; moving {
+		return host == m.To && slices.Equal(nodes, k.wantedNodes(s, guest))
+	}
 	return s.Hosts[host].Service == replicated.InService && slices.Equal(nodes, k.wantedNodes(s, guest))
 }
 
@@ -226,65 +232,6 @@ func (k *Keeper) monitor(
 	return do(ctx, r)
 }
 
-// Attach starts the mirror of an instance that has received a move and has not run yet, without a copy. Call it after
-// Partner.Release, once QEMU has activated the disks. The guest's writes wait until the cluster state shows that the
-// guest has moved, and then go to the images on the move's source. The mirror ends with the instance.
-func (k *Keeper) Attach(ctx context.Context, guest string, epoch uint64) error {
-	spec, _ := k.Hypervisor.Spec(guest) // an unknown guest has no disks
-	nodes, inherited := spec.ReplicatedNodes(), k.Partner.slot(guest).inherited.Swap(nil)
-	if len(nodes) == 0 {
-		return nil
-	}
-	return <-k.start(guest, epoch, func(_ context.Context, m *mirror) error {
-		if err := m.adopt(ctx); err != nil {
-			return err
-		}
-		m.proxy.set(forwarding, func(error) {}) // attempt sets the mode again
-		err := m.monitor(ctx, func(ctx context.Context, r *qemu.Replicator) error { return m.startJobs(ctx, r, nodes) })
-		if err == nil {
-			err = m.inherit(inherited)
-		}
-		if err == nil && !m.journal().Compared {
-			err = errors.New("the replica on this host has changed since it was last written")
-		}
-		if err != nil {
-			return fmt.Errorf("mirror the disks of guest %s back to the move's source: %w", guest, err)
-		}
-		return m.setComplete(k.State().Index)
-	})
-}
-
-// Hold prepares the guest's mirror for the switchover of a move. Until release is called, the mirror sends QEMU no
-// commands, a write waits for the replica for at most limit, and a closed link is opened again only for a write.
-// complete reports whether the replica has every write that the guest has completed.
-func (k *Keeper) Hold(guest string, limit time.Duration) (complete func() bool, release func()) {
-	m := k.mirror(guest)
-	if m == nil {
-		return func() bool { return false }, func() {}
-	}
-	m.held.Add(1)
-	m.proxy.limit.Store(int64(min(limit, writeLimit)))
-	was := m.complete.Load() // an attempt that is being cancelled can still become complete
-	return func() bool { return was && m.complete.Load() }, sync.OnceFunc(func() {
-		m.proxy.limit.Store(int64(writeLimit))
-		m.held.Add(-1)
-	})
-}
-
-// Suspend waits until the guest's mirror has ended for a move, which copies the disks itself.
-func (k *Keeper) Suspend(ctx context.Context, guest string) error {
-	m := k.mirror(guest)
-	if m == nil {
-		return nil
-	}
-	select {
-	case <-m.done:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("stop the replication of guest %s's disks: %w", guest, ctx.Err())
-	}
-}
-
 // Progress returns the state of the guest's mirror. It is the zero value if the guest has none on this host.
 func (k *Keeper) Progress(guest string) (p api.ReplicaProgress) {
 	if m := k.mirror(guest); m != nil {
@@ -313,7 +260,7 @@ func (k *Keeper) contribute(r *api.HostReport) {
 func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 	s, m := k.State(), k.mirror(c.Guest)
 	g := s.Guests[c.Guest]
-	if m == nil || !settled(s, k.Self, c) || len(k.wantedNodes(s, c.Guest)) == 0 || g.Replica.InSync && m.complete.Load() {
+	if m == nil || !settled(s, k.Self, c) || !g.Replicate || g.Replica.InSync && m.complete.Load() {
 		return nil
 	}
 	raise := func(id api.AlarmID, host, text string) []api.Alarm {

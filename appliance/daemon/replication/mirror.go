@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
+	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/qemu"
 )
 
@@ -29,9 +30,10 @@ type mirror struct {
 
 	// complete is true while the completeFile exists.
 	complete atomic.Bool
-	gonePID  atomic.Int64 // process ID of the instance, once that has ended
-	held     atomic.Int32 // see Keeper.Hold
-	sent     atomic.Int64 // bytes
+	gonePID  atomic.Int64                    // process ID of the instance, once that has ended
+	held     atomic.Int32                    // see Keeper.Settle
+	sent     atomic.Int64                    // bytes
+	pacer    atomic.Pointer[bandwidth.Pacer] // of the newest link
 	// connected counts the jobs that have not ended their connection in order, and serving the open connections.
 	connected, serving atomic.Int32
 

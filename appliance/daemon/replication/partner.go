@@ -43,8 +43,8 @@ func NewPartner(d PartnerDeps) *Partner { return &Partner{PartnerDeps: service.R
 
 // slot is the state of one guest's images on this host. Work on one guest never waits for another guest's slot.
 type slot struct {
-	// taken is true from Release until the guest has no instance on this host.
-	taken atomic.Bool
+	// taken is the epoch of the last instance that has taken the images over in a move.
+	taken atomic.Uint64
 	// mirror is the last mirror of the guest on this host.
 	mirror atomic.Pointer[mirror]
 	// inherited is the record that Release has found for the next instance. The instance's mirror removes it.
@@ -109,7 +109,7 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 	defer cancel()
 	for {
 		s := p.State()
-		g, taken := s.Guests[guest], &p.slot(guest).taken
+		g, move := s.Guests[guest], s.Moves[guest]
 		_, here := g.MayRun[p.Self]
 		var why string
 		switch {
@@ -117,12 +117,9 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 			why = "its cluster state is behind"
 		case g.Owner != host || g.Instance != epoch:
 			why = "the guest does not run there"
-		case here && (s.Moves[guest].To != p.Self || taken.Load()):
+		case here && (move.To != p.Self || move.Epoch == p.slot(guest).taken.Load()):
 			why = "the guest may run here"
 		default:
-			if !here {
-				taken.Store(false)
-			}
 			return s, nil
 		}
 		if !clock.Pause(ctx, statePoll) {
@@ -193,7 +190,6 @@ func (p *Partner) Release(ctx context.Context, guest string) error {
 		return nil
 	}
 	s := p.slot(guest)
-	s.taken.Store(true)
 	s.inherited.Store(nil)
 	err := s.do(ctx, func() error {
 		r, err := p.takeRecord(s, spec)

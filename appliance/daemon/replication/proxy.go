@@ -48,6 +48,8 @@ type proxy struct {
 	lose    func(error)   // called when a write has failed or is late
 	ended   chan struct{} // closed when the mode is set
 	changed chan struct{} // closed when the mode or the link is set
+	// pending counts the writes in progress that have arrived since the last call of settle.
+	pending *sync.WaitGroup
 	// fullAt is when QEMU last had a full window. slowAt is when the last write of a backlog was answered, and
 	// backlogAt is when that backlog began.
 	fullAt, slowAt, backlogAt time.Time
@@ -56,7 +58,7 @@ type proxy struct {
 }
 
 func newProxy() *proxy {
-	p := &proxy{mode: refusing, ended: make(chan struct{}), changed: make(chan struct{})}
+	p := &proxy{mode: refusing, ended: make(chan struct{}), changed: make(chan struct{}), pending: &sync.WaitGroup{}}
 	p.limit.Store(int64(writeLimit))
 	return p
 }
@@ -125,6 +127,11 @@ func (c notifyingStream) Close() error {
 
 // write handles one change of a disk. It returns an Errno only in the mode refusing.
 func (p *proxy) write(ctx context.Context, r nbd.Request) error {
+	p.mu.Lock()
+	pending := p.pending
+	pending.Add(1)
+	p.mu.Unlock()
+	defer pending.Done()
 	arrived := time.Now()
 	since := p.arrive(arrived, extentOf(r))
 	defer p.leave(arrived, since, extentOf(r))

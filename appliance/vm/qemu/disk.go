@@ -105,23 +105,6 @@ func protocolNode(d vm.Disk) (map[string]any, error) {
 	return map[string]any{"driver": driver, "filename": d.Path, "locking": "on"}, nil
 }
 
-// makeImages creates empty, sparse local images of the configured size for an incoming instance. It replaces any
-// existing images. Those are stale, because the guest runs on another host with the current data.
-func (r *Runner) makeImages(s vm.Spec) error {
-	for _, d := range s.Disks {
-		if !d.Local {
-			continue
-		}
-		if device, err := vm.IsDevice(d.Path); err == nil && device {
-			continue // a block device cannot be created; the move checks its size
-		}
-		if err := vm.MakeImage(d, vm.ImageTool(r.binary())); err != nil {
-			return fmt.Errorf("create disk %s of %d MiB: %w", d.Path, d.SizeMiB, err)
-		}
-	}
-	return nil
-}
-
 // usesCeph reports whether any disk of the guest is a Ceph image.
 func usesCeph(s vm.Spec) bool {
 	return slices.ContainsFunc(s.Disks, func(d vm.Disk) bool { return d.Ceph != nil })

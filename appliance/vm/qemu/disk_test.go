@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm"
 )
@@ -81,63 +79,9 @@ func TestMissingDiskErrorHasPath(t *testing.T) {
 	}
 }
 
-func TestLocalImageIsRecreatedSparse(t *testing.T) {
-	dir := t.TempDir()
-	for _, format := range []string{"raw", "qcow2"} {
-		d := vm.Disk{Path: filepath.Join(dir, format), Format: format, Local: true, SizeMiB: 64}
-		write(t, d.Path, "stale data left by an earlier instance")
-		write(t, d.Path+".new", "partial image left by a power cut")
-		shared := vm.Disk{Path: filepath.Join(dir, "shared"), Format: "raw"}
-		write(t, shared.Path, "precious")
-		r := &Runner{Binary: "qemu-system-x86_64"}
-		if err := r.makeImages(vm.Spec{Disks: []vm.Disk{shared, d}}); err != nil {
-			t.Fatal(err)
-		}
-		b, err := os.ReadFile(d.Path)
-		if err != nil || strings.Contains(string(b), "left") {
-			t.Errorf("%s: the image still has its old content (%v)", format, err)
-		}
-		if format == "raw" && len(b) != 64<<20 {
-			t.Errorf("%s: %d bytes; want 64 MiB", format, len(b))
-		}
-		if format == "qcow2" && !strings.HasPrefix(string(b), "QFI\xfb") {
-			t.Errorf("%s: begins with %.4q; want a qcow2 header", format, b)
-		}
-		if free := allocated(t, d.Path); free > 1<<20 {
-			t.Errorf("%s: %d bytes are allocated; want a sparse image", format, free)
-		}
-		if b, _ := os.ReadFile(shared.Path); string(b) != "precious" {
-			t.Errorf("the shared image holds %.20q; want it untouched", b)
-		}
-	}
-}
-
-func TestOversizedImageKeepsOldFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "d.img")
-	write(t, path, "old")
-	r := &Runner{}
-	err := r.makeImages(vm.Spec{Disks: []vm.Disk{{Path: path, Format: "raw", Local: true, SizeMiB: 16 << 20}}})
-	if err == nil || !strings.Contains(err.Error(), "are free in") || !strings.Contains(err.Error(), path) {
-		t.Errorf("makeImages() = %v; want the free space and the path named", err)
-	}
-	if b, _ := os.ReadFile(path); string(b) != "old" {
-		t.Errorf("the image holds %q; want it untouched", b)
-	}
-}
-
 func write(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// allocated returns the disk space that a file occupies, in bytes.
-func allocated(t *testing.T, path string) int64 {
-	t.Helper()
-	var s unix.Stat_t
-	if err := unix.Stat(path, &s); err != nil {
-		t.Fatal(err)
-	}
-	return s.Blocks * 512
 }

@@ -130,11 +130,6 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 			return nil, err
 		}
 	}
-	if incoming {
-		if err := r.makeImages(s); err != nil {
-			return nil, err
-		}
-	}
 	if err := firmware.MakeVariables(s.Firmware, s.StateDir); err != nil {
 		return nil, err
 	}

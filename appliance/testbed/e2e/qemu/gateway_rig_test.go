@@ -275,20 +275,18 @@ func (r *rig) prepare(change func(*gatewayapi.SourceConfig,
 	must(r.t, r.runners[m.to].Start(r.within(60*time.Second), rigGuest, m.incoming, true))
 	id := fmt.Sprintf("%s-%d", rigGuest, m.incoming)
 	d := gatewayapi.DestinationConfig{Move: id, Guest: rigGuest, QMP: r.runners[m.to].MoveSocket(rigGuest, m.incoming),
-		TLS: r.tls(m.to), Peer: m.from, Listen: []string{"127.0.0.1:0"}, RAMBytes: 1 << 30,
-		LocalDisks: r.runners[m.to].Specs[rigGuest].LocalNodes()}
+		TLS: r.tls(m.to), Peer: m.from, Listen: []string{"127.0.0.1:0"}, RAMBytes: 1 << 30}
 	s := gatewayapi.SourceConfig{
-		Move:       id,
-		Guest:      rigGuest,
-		QMP:        r.runners[m.from].MoveSocket(rigGuest, r.epoch),
-		RunDir:     m.runDir,
-		Policy:     "bumpless",
-		TLS:        r.tls(m.from),
-		Peer:       m.to,
-		BudgetMs:   budgetMs,
-		MarginMs:   50,
-		RAMBytes:   1 << 30,
-		LocalDisks: r.runners[m.from].Specs[rigGuest].LocalNodes(),
+		Move:     id,
+		Guest:    rigGuest,
+		QMP:      r.runners[m.from].MoveSocket(rigGuest, r.epoch),
+		RunDir:   m.runDir,
+		Policy:   "bumpless",
+		TLS:      r.tls(m.from),
+		Peer:     m.to,
+		BudgetMs: budgetMs,
+		MarginMs: 50,
+		RAMBytes: 1 << 30,
 	}
 	if change != nil {
 		change(&s, &d)

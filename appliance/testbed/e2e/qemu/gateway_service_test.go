@@ -1,17 +1,12 @@
 package qemu
 
 import (
-	"errors"
-	"math/rand/v2"
 	"net"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/protection"
-	"bumpless/appliance/vm"
 	"bumpless/migrate/bandwidth"
 	"bumpless/migrate/gatewayapi"
 )
@@ -193,36 +188,4 @@ func (r *serviceRig) burden(mbitPerS int) (stop func()) {
 		}
 	}()
 	return func() { close(done); <-ended; source.Close(); sink.Close() }
-}
-
-// In this move most of the traffic is disk content.
-func TestE2EAMirroredDiskLeavesTheServiceAloneToo(t *testing.T) {
-	r := newServiceRig(t)
-	const imageMiB = 64
-	for _, host := range []string{srcHost, dstHost} {
-		spec := r.runners[host].Specs[rigGuest]
-		spec.Disks = []vm.Disk{
-			{Path: filepath.Join(t.TempDir(), host+".img"), Format: "raw", Local: true, SizeMiB: imageMiB},
-		}
-		r.runners[host].Specs[rigGuest] = spec
-	}
-	path := r.runners[srcHost].Specs[rigGuest].Disks[0].Path
-	makeImage(t, path) // blank for the guest; the rest is filled with incompressible data
-	rest := make([]byte, (imageMiB-diskMiB)<<20)
-	_, err := rand.NewChaCha8([32]byte{}).Read(rest)
-	must(t, err)
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
-	must(t, err)
-	_, err = f.Write(rest)
-	must(t, errors.Join(err, f.Close()))
-	r.bootDisk()
-	quiet := r.serve("no move", func() { time.Sleep(3 * time.Second) })
-	from := r.at
-	s := r.serve("bumpless", func() {
-		if result, _ := r.moveOver("bumpless", serviceLink); result.DiskBytes < int64(len(rest)) {
-			t.Errorf("%d bytes of the disk crossed the link; want %d at least", result.DiskBytes, len(rest))
-		}
-	})
-	s.leftAlone(t, "bumpless", quiet)
-	r.checkDisk(other(from))
 }

@@ -5,12 +5,12 @@ import "bumpless/ha/replicated"
 // This file holds this host's role as the source or the destination of a move. The package comment of replicated
 // describes the phases of a move. Each side acts as follows:
 //
-//	source       preparing: ExpectMove; wait for at most Timing.PrepareLimit
+//	source       preparing: ExpectMove; wait for the destination's replica, and then for at most Timing.PrepareLimit
 //	             ready: RunMove, once, only if this daemon saw the move begin, and only after the claim is withdrawn
 //	             gateway exited, not committed: ResumeSource, FinishMove
 //	             gateway exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
 //	             cancelled, and the stop not yet allowed: AbortMove, FinishMove
-//	destination  preparing: PrepareIncoming, once; DestinationReady
+//	destination  preparing: PrepareIncoming, once, when it has the guest's disks; DestinationReady
 //	             instance runs or has run: FinishMove(moved)
 //	             gateway exited, source gone or in doubt, and instance seen not running
 //	             after that: KillGuest, then ReportStopped
@@ -57,6 +57,9 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	if m.Phase == replicated.Preparing && c.Status == Running {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
+	if m.Phase == replicated.Preparing && c.Status == Running && !s.state.DisksReady(m) {
+		s.local.moveSeen[m.ID] = s.now // the daemon ends the move if the copy of the disks makes no progress
+	}
 	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareLimit() {
 		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareLimit().String() +
 			": see the log of host " + m.To
@@ -99,7 +102,7 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 	case there && s.mustEnd(g, m) && (s.gatewayAlive(m.ID) || !known):
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance is no longer needed"})
 	case there:
-		if len(gt.addresses) > 0 && m.Phase == replicated.Preparing && s.mayStart(s.now) {
+		if len(gt.addresses) > 0 && m.Phase == replicated.Preparing && s.mayStart(s.now) && s.state.DisksReady(m) {
 			ready := replicated.DestinationReady{ID: m.ID, Addresses: gt.addresses}
 			s.propose("ready/"+m.ID, replicated.Command{DestinationReady: &ready})
 		}
@@ -119,7 +122,7 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 }
 
 func (s *step) prepare(g replicated.Guest, m replicated.Move) {
-	if !s.mayStart(s.now) {
+	if !s.mayStart(s.now) || !s.state.DisksReady(m) {
 		return
 	}
 	s.markEpochUsed(g.Name, m.Epoch)
@@ -221,6 +224,8 @@ func (s *step) mayStop(id string, gt gateway) bool {
 		s.emit(AbortMove{Move: id, Why: "the destination has abandoned the move"})
 	case m.Cancelled != "":
 		s.emit(AbortMove{Move: id, Why: m.Cancelled})
+	case !s.state.DisksReady(m):
+		s.emit(AbortMove{Move: id, Why: "the replica of the guest's disks on host " + m.To + " is no longer in sync"})
 	case covered && !s.lease.lapsed:
 		gt.allowed = true
 		s.local.gateways[id] = gt

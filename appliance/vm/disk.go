@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -101,40 +100,6 @@ func IsDevice(path string) (bool, error) {
 		return false, fmt.Errorf("check disk: %w", err)
 	}
 	return info.Mode()&fs.ModeDevice != 0, nil
-}
-
-// MakeImage creates an empty image at d.Path, replacing any existing file. tool is the path of qemu-img.
-func MakeImage(d Disk, tool string) error {
-	if err := Fits(d); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(d.Path), 0o700); err != nil {
-		return err
-	}
-	fresh := d.Path + ".new"
-	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := createImage(fresh, d, tool); err != nil {
-		return errors.Join(err, os.RemoveAll(fresh))
-	}
-	return os.Rename(fresh, d.Path)
-}
-
-func createImage(path string, d Disk, tool string) error {
-	if d.Format != "raw" {
-		out, err := exec.Command(tool, "create", "-q", "-f", d.Format, path,
-			fmt.Sprintf("%dM", d.SizeMiB)).CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("qemu-img: %w: %.200s", err, out)
-		}
-		return nil
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Truncate(int64(d.SizeMiB)<<20), f.Close())
 }
 
 // ImageTool returns the path of the qemu-img that is installed next to the given QEMU binary.

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -16,7 +17,7 @@ func TestLocalNodes(t *testing.T) {
 func TestALocalImageGrowsAndNeverShrinks(t *testing.T) {
 	for _, format := range []string{"raw", "qcow2"} {
 		d := Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: format, Local: true, SizeMiB: 2}
-		if err := MakeImage(d, "qemu-img"); err != nil {
+		if err := exec.Command("qemu-img", "create", "-f", format, d.Path, "2M").Run(); err != nil {
 			t.Fatal(err)
 		}
 		const tooLarge = 1 << 30

@@ -79,7 +79,8 @@ func newTestHost(t *testing.T) *Host {
 			TLS:             func() link.Files { return link.Files{} },
 			ResumeLatencies: &ResumeLatencies{},
 			LastMoves:       func(func(string) bool, int) []gatewayapi.Result { return nil },
-			EndReplica:      func(context.Context, string) error { return nil },
+			Replicas:        &hurriedReplicas{},
+			CarrySnapshots:  func(context.Context, string, string, func(int)) error { return nil },
 			Instances: instances.New(instances.Deps{
 				OpenDisks: func(context.Context, string, *agent.Claim, bool) (func(), error) {
 					return func() {}, nil

@@ -116,8 +116,10 @@ func (s *Service) Open(ctx context.Context, guest string, claim *agent.Claim, in
 		g = replicated.Guest{Disks: claim.Disks}
 	}
 	g.Name = guest
-	onReplica := incoming && g.Replica.Host == s.Self && g.Replica.InSync // which goes on receiving the guest's writes
-	if !onReplica {
+	if incoming && g.RunsWithLocalDisk() && (g.Replica.Host != s.Self || !g.Replica.InSync) {
+		return nil, fmt.Errorf("the replica of the guest's disks on host %s is no longer in sync", s.Self)
+	}
+	if !incoming { // the replica receives the guest's writes until the switchover of a move
 		if err := s.Release(ctx, guest); err != nil {
 			return nil, err
 		}
@@ -134,12 +136,10 @@ func (s *Service) Open(ctx context.Context, guest string, claim *agent.Claim, in
 		var release func()
 		switch {
 		case err != nil:
-		case onReplica:
+		case incoming:
 			if fault, _ := faultOf(s.want(g), []diskmark.Finding{image.Inspect()}); fault != nil {
 				err = fault
 			}
-		case incoming:
-			release, _, err = image.Receive(ctx, s.want(g), vm.ImageTool(s.Config.Current().QEMU.Binary))
 		default:
 			release, err = image.Open(s.want(g))
 		}

@@ -52,10 +52,12 @@ func TestAdmit(t *testing.T) {
 				g.MayRun["b"] = 2
 			}
 			if c.moving {
-				s.Moves = map[string]replicated.Move{"g": {To: "b"}}
+				s.Moves = map[string]replicated.Move{"g": {To: "b", Epoch: 2}}
 			}
 			p := &Partner{PartnerDeps: PartnerDeps{Self: "b", State: func() replicated.State { return s }}}
-			p.slot("g").taken.Store(c.taken)
+			if c.taken {
+				p.slot("g").taken.Store(2)
+			}
 			if _, err := p.admit(t.Context(), "a", "g", 1, c.index); (err == nil) != c.want {
 				t.Errorf("%s: admit() = %v; want admitted = %v", c.name, err, c.want)
 			}

@@ -115,6 +115,10 @@ func (g Guest) SameHardware(other Guest) bool {
 		g.BootTimeoutS, g.RestartWhenSilentMs = 0, 0
 		// only the presence of the heartbeat port affects the virtual hardware, not the cycle time
 		g.HeartbeatMs = min(g.HeartbeatMs, 1)
+		g.Disks = slices.Clone(g.Disks)
+		for i := range g.Disks {
+			g.Disks[i].Replicate = nil
+		}
 		return string(g.YAML())
 	}
 	return hardware(g) == hardware(other)

@@ -34,9 +34,9 @@ type Disk struct {
 	// has the same size. Required for a local disk, and not allowed for other kinds.
 	SizeMiB int `yaml:"size_mib"`
 	// Replicate keeps a synchronous replica of a local disk on another server, so that the guest can fail over
-	// without losing data. Each write waits until both servers have it. Set it on all local disks of a guest or
-	// on none. The guest's failover must be auto or unset. Default false.
-	Replicate bool `yaml:"replicate"`
+	// without losing data. Each write waits until both servers have it. The value applies to all local disks of the
+	// guest. With true, a missing replica raises an alarm. Default: a replica is kept if another server has room.
+	Replicate *bool `yaml:"replicate"`
 	// Image names an uploaded image (see `bumpless image list`) from which the disk is created when the guest is
 	// added. A read-only disk or cd is created on every server. Not allowed for Ceph or under Xen. Default none: the
 	// file at path must already exist.
@@ -97,24 +97,23 @@ func (c *checker) disks(at string, g Guest, seen map[string]string) {
 	}
 }
 
-// replicas checks that either all local disks of guest g are replicated or none is. It also checks that a guest with
-// replicated disks is configured to stop when its host is cut off from the cluster, because further writes could not
-// reach the replica.
+// replicas checks that the local disks of a guest agree on replication, because a failover needs all of them.
 func (c *checker) replicas(at string, g Guest) {
-	local, replicated := 0, 0
-	for _, d := range g.Disks {
-		if d.Kind == DiskLocal {
-			local++
-		}
-		if d.Replicate && d.Kind == DiskLocal {
-			replicated++
-		}
-	}
-	if replicated == 0 {
-		return
-	}
-	c.must(replicated == local, at+".disks",
-		"%d of %d local disks are replicated: a failover needs all of them", replicated, local)
+	c.must(!g.setsReplicate(true) || !g.setsReplicate(false), at+".disks",
+		"replicate is true for one local disk and false for another: a failover needs all of them")
+}
+
+func (g Guest) setsReplicate(value bool) bool {
+	return slices.ContainsFunc(g.Disks, func(d Disk) bool { return d.Kind == DiskLocal && d.setsReplicate(value) })
+}
+
+func (d Disk) setsReplicate(value bool) bool { return d.Replicate != nil && *d.Replicate == value }
+
+// Replication reports whether the guest has local disks that should have a replica, and whether that is only the
+// default.
+func (g Guest) Replication() (wanted, byDefault bool) {
+	wanted = slices.ContainsFunc(g.Disks, func(d Disk) bool { return d.Kind == DiskLocal }) && !g.setsReplicate(false)
+	return wanted, wanted && !g.setsReplicate(true)
 }
 
 func (c *checker) disk(at string, d Disk, seen map[string]string) {
@@ -132,7 +131,7 @@ func (c *checker) disk(at string, d Disk, seen map[string]string) {
 	c.oneOf(at+".kind", d.Kind, DiskShared, DiskLocal, DiskReadOnly, DiskCD)
 	c.oneOf(at+".format", d.Format, FormatRaw, FormatQcow2)
 	c.oneOf(at+".bus", d.Bus, BusVirtio, BusSATA, BusSCSI)
-	c.must(!d.Replicate || d.Kind == DiskLocal, at+".replicate",
+	c.must(!d.setsReplicate(true) || d.Kind == DiskLocal, at+".replicate",
 		"a %s disk needs no replica: only local disks can be replicated", d.Kind)
 	c.must(d.Image == "" || name.MatchString(d.Image), at+".image", "%.60q: %s", d.Image, nameRule)
 	c.must(d.Kind != DiskCD || d.Bus != BusVirtio, at+".bus", "virtio does not support cd drives: want sata or scsi")

@@ -54,8 +54,8 @@ func TestInvalidDisksAreRejected(t *testing.T) {
 			"$.guests[1].disks[0].path: disk /a is used by $.guests[0].disks[0].path already"},
 		{"[{path: /a, kind: shared, replicate: true}]", "[]",
 			"f:12:49: $.guests[0].disks[0].replicate: a shared disk needs no replica"},
-		{"[{path: /a, kind: local, size_mib: 1, replicate: true}, {path: /b, kind: local, size_mib: 1}]", "[]",
-			"1 of 2 local disks are replicated"},
+		{"[{path: /a, kind: local, size_mib: 1, replicate: true}, " +
+			"{path: /b, kind: local, size_mib: 1, replicate: false}]", "[]", "true for one local disk and false for"},
 		{"[{path: /a, kind: shared, bus: ide}]", "[]", `"ide", want virtio, sata or scsi`},
 		{"[{path: rbd:vms/a, kind: local, size_mib: 1}]", "[]",
 			`"local", but all servers share a Ceph image: want shared`},
@@ -83,7 +83,40 @@ func TestInvalidDisksAreRejected(t *testing.T) {
 
 func TestReplicatedSharedDiskError(t *testing.T) {
 	_, err := Parse("f", []byte(withDisks("[{path: /a, kind: shared, replicate: true}]", "[]")))
-	if err == nil || strings.Contains(err.Error(), "local disks are replicated") {
+	if err == nil || strings.Contains(err.Error(), "a failover needs all") {
 		t.Errorf("Parse() = %v; want only the error about the shared disk", err)
+	}
+}
+
+func TestLocalDisksAreReplicatedByDefault(t *testing.T) {
+	const other = "{path: /b, kind: local, size_mib: 1}]"
+	var first Guest
+	for i, c := range []struct {
+		disks             string
+		wanted, byDefault bool
+	}{
+		{"[{path: /a, kind: local, size_mib: 1}, " + other, true, true},
+		{"[{path: /a, kind: local, size_mib: 1, replicate: true}, " + other, true, false},
+		{"[{path: /a, kind: local, size_mib: 1, replicate: false}, " + other, false, false},
+		{"[{path: /a, kind: shared}]", false, false},
+	} {
+		site, err := Parse("f", []byte(withDisks(c.disks, "[]")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		site, err = Parse("f", site.YAML())
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := site.Guests[0]
+		if wanted, byDefault := g.Replication(); wanted != c.wanted || byDefault != c.byDefault {
+			t.Errorf("%s: Replication() = %v, %v; want %v, %v", c.disks, wanted, byDefault, c.wanted, c.byDefault)
+		}
+		if i == 0 {
+			first = g
+		}
+		if len(g.Disks) == 2 && !g.SameHardware(first) {
+			t.Errorf("%s: SameHardware() = false; want a change of replicate to need no restart", c.disks)
+		}
 	}
 }

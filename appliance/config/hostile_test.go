@@ -137,7 +137,7 @@ func FuzzParse(f *testing.F) {
 		}
 		// The library writes omitted fields as null, which Parse rejects.
 		out = []byte(strings.NewReplacer("autostart: null\n",
-			"autostart: true\n", ": null\n", ": []\n").Replace(string(out)))
+			"autostart: true\n", "replicate: null\n", "\n", ": null\n", ": []\n").Replace(string(out)))
 		again, err := Parse("again", out)
 		if err != nil {
 			t.Fatalf("%s\ncannot be read back: %v", out, err)
@@ -166,6 +166,12 @@ func normal(s Site) string {
 		s.Guests[i].Autostart = nil
 		if !starts {
 			s.Guests[i].Name += " (no start)"
+		}
+		for j, d := range s.Guests[i].Disks {
+			if d.Replicate != nil {
+				s.Guests[i].Disks[j].Path += fmt.Sprintf(" (replicate %v)", *d.Replicate)
+				s.Guests[i].Disks[j].Replicate = nil
+			}
 		}
 	}
 	return strings.ReplaceAll(fmt.Sprintf("%+v", reflect.ValueOf(s)), "<nil>", "[]")

@@ -77,7 +77,7 @@ func (c *checker) xenDisk(at string, d Disk) {
 		"%.60q, but a guest under Xen supports only raw disks: want raw (`qemu-img convert -O raw`)", d.Format)
 	c.must(d.Bus == BusVirtio || !c.has(at+".bus"), at+".bus",
 		"%.60q, but under Xen a guest finds its disks at /dev/xvda, /dev/xvdb, …: leave it out", d.Bus)
-	c.must(!d.Replicate || d.Kind != DiskLocal, at+".replicate",
+	c.must(!d.setsReplicate(true) || d.Kind != DiskLocal, at+".replicate",
 		"true, but the disks of a guest under Xen cannot be replicated: leave it out and use a shared disk")
 	c.must(d.Image == "", at+".image",
 		"%.60q, but disks are not created for a guest under Xen: leave it out, "+

@@ -21,8 +21,6 @@ type Disk struct {
 	// all hosts access the same image at Path.
 	Local   bool
 	SizeMiB int // size of a local image, which a move creates on the destination
-	// Replicated is true if another host keeps a replica of the local image.
-	Replicated bool
 	// ReadOnly is true if the image is never written. Both instances of a move, and other guests, may then have it
 	// open at the same time.
 	ReadOnly bool
@@ -81,16 +79,6 @@ func (s Spec) WrittenDisks() (paths []string) {
 		}
 	}
 	return paths
-}
-
-// ReplicatedNodes returns the block nodes of the disks that have a replica on another host.
-func (s Spec) ReplicatedNodes() (nodes []string) {
-	for i, d := range s.Disks {
-		if d.Replicated {
-			nodes = append(nodes, Node(i))
-		}
-	}
-	return nodes
 }
 
 // IsDevice reports whether path is a device rather than an image file.

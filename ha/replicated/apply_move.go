@@ -101,18 +101,19 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	g.MayRun[c.To] = g.Epoch
 	s.Guests[c.Guest] = g
 	m := Move{
-		ID:       c.ID,
-		Guest:    c.Guest,
-		From:     g.Owner,
-		To:       c.To,
-		Epoch:    g.Epoch,
-		Index:    s.Index,
-		BudgetMs: g.BudgetMs,
-		Phase:    Preparing,
-		Cause:    cause,
-		Retry:    c.Retry,
-		Reason:   c.Reason,
-		By:       by,
+		ID:        c.ID,
+		Guest:     c.Guest,
+		From:      g.Owner,
+		To:        c.To,
+		Epoch:     g.Epoch,
+		Index:     s.Index,
+		BudgetMs:  g.BudgetMs,
+		Phase:     Preparing,
+		Cause:     cause,
+		Retry:     c.Retry,
+		Reason:    c.Reason,
+		By:        by,
+		Replicate: s.Replicates(g),
 	}
 	if o := s.Hosts[m.From].Override; o.Covers(m.Guest) {
 		m.Override = o

@@ -318,7 +318,7 @@ func (g *Guest) disksAfterMove(m Move, index uint64, by Requester) {
 		}
 	})
 	g.Replica = Replica{Index: index}
-	if g.Replicate && g.Disks.faultOn(m.From) == nil {
+	if m.Replicate && g.Disks.faultOn(m.From) == nil {
 		g.Replica = Replica{Host: m.From, Consistent: true, Generation: g.Disks.Generation, AtMs: by.AtMs, Index: index}
 		if before.InSync && before.Host == m.To {
 			g.Replica.InSync, g.Replica.Proved = true, before.Proved
@@ -327,12 +327,12 @@ func (g *Guest) disksAfterMove(m Move, index uint64, by Requester) {
 }
 
 // disksAfterLostMove records that the destination of m may have run the guest, although the source's data stays
-// current. Only an instance that runs without a lease can have acknowledged a write there. See MayWriteAlone.
+// current. Only an instance without a lease or without a mirror can have acknowledged a write there.
 func (g *Guest) disksAfterLostMove(m Move, index uint64, by Requester) {
 	if !g.RunsWithLocalDisk() {
 		return
 	}
-	if g.OutlivesWaiting() && !m.NeverRan {
+	if (g.OutlivesWaiting() || !m.Replicate) && !m.NeverRan {
 		g.Disks.abandon(0)
 	}
 	if len(g.MayRun) > 0 || !g.Replica.Proved {

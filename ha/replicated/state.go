@@ -268,6 +268,8 @@ type Move struct {
 	Override *Override `json:"override,omitempty"`
 	// Cancelled names the user who has asked to cancel the move, and the reason. It is "" if no user has. See Cancel.
 	Cancelled string `json:"cancelled,omitempty"`
+	// Replicate is true if the destination mirrors the guest's writes back to the source from its first write on.
+	Replicate bool `json:"replicate,omitempty"`
 	// NeverRan is true if the destination has reported that its instance ended without having run.
 	NeverRan bool `json:"never_ran,omitempty"`
 	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move went through the phase

@@ -72,7 +72,7 @@ func (c *checker) waits(p *proc) {
 }
 
 // appliedToDisks checks an accepted command. Only a user's command may give up acknowledged writes, with one exception:
-// the destination of a lost move may have written without a quorum. Its image must still not be overwritten.
+// the destination of a lost move may have written without a quorum or a mirror. Its image must not be overwritten.
 func (c *checker) appliedToDisks(before, after replicated.State, cmd replicated.Command) {
 	s := &c.w.Stats
 	switch {
@@ -102,7 +102,7 @@ func (c *checker) appliedToDisks(before, after replicated.State, cmd replicated.
 			if g.DiskHost == m.To {
 				s.DiskMoves++
 				source.vouched = min(source.vouched, was.Disks.Generation)
-			} else if was.OutlivesWaiting() && source.data != nil && c.diskBook[name].has(source.data) {
+			} else if (was.OutlivesWaiting() || !m.Replicate) && source.data != nil && c.diskBook[name].has(source.data) {
 				c.diskBook[name] = source.data
 			}
 		}

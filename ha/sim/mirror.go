@@ -263,6 +263,8 @@ func (g *gateway) reverseMirror() bool {
 	if from == nil || to == nil || !from.mirror.complete() || from.mirror.to != to.h || from.mirror.boot != to.h.boots {
 		return false
 	}
-	to.mirror = mirror{to: g.h, boot: g.h.boots, forwards: true, generation: g.h.image(from.guest).Generation}
+	if g.move.Replicate {
+		to.mirror = mirror{to: g.h, boot: g.h.boots, forwards: true, generation: g.h.image(from.guest).Generation}
+	}
 	return true
 }

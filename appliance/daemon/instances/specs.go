@@ -89,17 +89,16 @@ func pciAddress(g config.Guest, address string) vm.PCIAddress {
 func disksOf(g config.Guest) (list []vm.Disk) {
 	for _, d := range g.Disks {
 		disk := vm.Disk{
-			Path:       d.Path,
-			Format:     d.Format,
-			Local:      d.Kind == config.DiskLocal,
-			SizeMiB:    d.SizeMiB,
-			Replicated: d.Replicate,
-			Bus:        d.Bus,
-			CD:         d.Kind == config.DiskCD,
-			ReadOnly:   d.ReadOnly(),
-			Serial:     d.Serial,
-			WWN:        d.WWN,
-			Address:    pciAddress(g, d.PCIAddress),
+			Path:     d.Path,
+			Format:   d.Format,
+			Local:    d.Kind == config.DiskLocal,
+			SizeMiB:  d.SizeMiB,
+			Bus:      d.Bus,
+			CD:       d.Kind == config.DiskCD,
+			ReadOnly: d.ReadOnly(),
+			Serial:   d.Serial,
+			WWN:      d.WWN,
+			Address:  pciAddress(g, d.PCIAddress),
 		}
 		// The path is validated, so an error means a plain file.
 		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
@@ -112,19 +111,21 @@ func disksOf(g config.Guest) (list []vm.Disk) {
 
 // Registration returns the part of a guest's definition that the cluster state needs for its decisions.
 func Registration(g config.Guest) replicated.GuestSpec {
+	replicate, byDefault := g.Replication()
 	return replicated.GuestSpec{
-		Name:       g.Name,
-		MemoryMiB:  g.MemoryMiB,
-		OwnCPUs:    ownCPUs(g),
-		Group:      g.RedundancyGroup,
-		BudgetMs:   g.BudgetMs,
-		Preferred:  g.PreferredHost,
-		LocalDisk:  HasLocalDisk(g),
-		Replicate:  slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Replicate }),
-		HostDevice: tied(g),
-		Failover:   replicated.Failover(g.Failover),
-		Needs:      needs(g),
-		Hypervisor: LogName(g.Hypervisor),
+		Name:            g.Name,
+		MemoryMiB:       g.MemoryMiB,
+		OwnCPUs:         ownCPUs(g),
+		Group:           g.RedundancyGroup,
+		BudgetMs:        g.BudgetMs,
+		Preferred:       g.PreferredHost,
+		LocalDisk:       HasLocalDisk(g),
+		Replicate:       replicate,
+		ReplicaOptional: byDefault,
+		HostDevice:      tied(g),
+		Failover:        replicated.Failover(g.Failover),
+		Needs:           needs(g),
+		Hypervisor:      LogName(g.Hypervisor),
 	}
 }
 

@@ -85,10 +85,10 @@ func (k *Keeper) TakeOver(ctx context.Context, move replicated.Move) error {
 	if inherited == nil || inherited.Peer != move.From {
 		return errors.New("the replica has changed since the source last wrote to it")
 	}
-	nodes := spec.ReplicatedNodes()
-	if len(nodes) == 0 {
+	nodes := spec.LocalNodes()
+	if !move.Replicate {
 		return k.monitor(ctx, move.Guest, move.Epoch, func(ctx context.Context, r *qemu.Replicator) error {
-			return r.Activate(ctx, spec.LocalNodes()...)
+			return r.Activate(ctx, nodes...)
 		})
 	}
 	return <-k.start(move.Guest, move.Epoch, func(_ context.Context, m *mirror) error {

@@ -111,7 +111,10 @@ func (k *Keeper) wantedNodes(s replicated.State, guest string) []string {
 	if _, moving := s.Moves[guest]; moving {
 		return spec.LocalNodes()
 	}
-	return spec.ReplicatedNodes()
+	if !s.Replicates(s.Guests[guest]) {
+		return nil
+	}
+	return spec.LocalNodes()
 }
 
 // wanted returns the host that should have the guest's replica, or "", and the block nodes that must be mirrored.
@@ -260,7 +263,7 @@ func (k *Keeper) contribute(r *api.HostReport) {
 func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 	s, m := k.State(), k.mirror(c.Guest)
 	g := s.Guests[c.Guest]
-	if m == nil || !settled(s, k.Self, c) || !g.Replicate || g.Replica.InSync && m.complete.Load() {
+	if m == nil || !settled(s, k.Self, c) || !s.Replicates(g) || g.Replica.InSync && m.complete.Load() {
 		return nil
 	}
 	raise := func(id api.AlarmID, host, text string) []api.Alarm {

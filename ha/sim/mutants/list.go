@@ -81,7 +81,7 @@ var mutants = []mutant{
 		"\tg.Disks.Issued++\n\tg.Disks.Faults",
 		"an image with acknowledged writes is overwritten"},
 	{"the image on the destination of a lost move is not set aside", "ha/replicated/disk.go",
-		"if g.OutlivesWaiting() && !m.NeverRan {",
+		"if (g.OutlivesWaiting() || !m.Replicate) && !m.NeverRan {",
 		"if false {",
 		"an image with acknowledged writes is overwritten"},
 	{"the destination of a move writes alone before the move has finished", "ha/replicated/replica.go",

@@ -31,7 +31,8 @@ func (c *fakeCluster) findings(host string, mounts ...string) (list []string) {
 	for _, f := range answer.Report.Findings {
 		usual := f.Summary == "the clock is not synchronised" || f.Summary == "qemu.accel is tcg" ||
 			strings.HasPrefix(f.Summary, "the private key of the site's CA") ||
-			strings.HasPrefix(f.Summary, "the kernel has no control groups")
+			strings.HasPrefix(f.Summary, "the kernel has no control groups") ||
+			strings.HasPrefix(f.Summary, "a small synced write") // depends on the load on this machine's disk
 		if f.Severity != doctor.OK && !usual {
 			list = append(list, string(f.Severity)+" "+f.Summary)
 		}

@@ -62,8 +62,9 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 	var all sync.WaitGroup
 	var drilling sync.Mutex // a host checks one drill at a time
 	for _, route := range api.Routes() {
-		// revoking a certificate that is in use always needs --force, so it is tested separately below
-		if !route.Gated || route == api.Revoke.Route {
+		// Revoking a certificate that is in use always needs --force, so it is tested separately below. A restore needs
+		// a backup, so TestE2EGuestIsBackedUpWhileItWritesAndIsRestored tests its refusal.
+		if !route.Gated || route == api.Revoke.Route || route == api.RestoreBackup.Route {
 			continue
 		}
 		if requests[route] == nil {

@@ -326,8 +326,12 @@ func (m *mirror) inherit(r *record) error {
 
 // reserve reserves the space of the guest's own images. The alarm disk.full covers a file system that has too little.
 func (m *mirror) reserve() {
-	for _, path := range m.journal().paths() {
-		if err := reserve(path); err != nil {
+	spec, _ := m.keeper.Hypervisor.Spec(m.guest) // an unknown guest has no disks
+	for _, d := range spec.Disks {
+		if !slices.Contains(m.journal().paths(), d.Path) {
+			continue
+		}
+		if err := reserveOpen(m.keeper.Partner.image(d)); err != nil {
 			m.keeper.Log.Warn("cannot reserve the space of a guest's disk; its writes fail if the file system fills up",
 				"guest", m.guest, "error", err)
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/diskmark"
 )
 
 // reserveStep is how many bytes reserve allocates at a time. The guest's writes wait during each step.
@@ -44,6 +45,17 @@ func reserve(path string) error {
 		}
 	}
 	return nil
+}
+
+// reserveOpen is like reserve for the image of a guest that may end at any time. It leaves a sealed image alone.
+// Allocating space changes the modification time, and no guest starts on an image that was modified after its seal.
+func reserveOpen(i diskmark.Image) error {
+	release := i.KeepOpen()
+	if release == nil {
+		return nil
+	}
+	defer release()
+	return reserve(i.Path)
 }
 
 // lacking returns how many bytes of an image file are not allocated. An open qcow2 file already has the size that it

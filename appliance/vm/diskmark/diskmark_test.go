@@ -281,3 +281,28 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestMissingBlockDeviceIsNotReplacedByAFile(t *testing.T) {
+	const dir = "/dev/bumpless-test-missing"
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	i := In(t.TempDir()).Image(vm.Disk{Path: dir + "/vm", Format: "raw", SizeMiB: 2})
+	if _, _, err := i.Receive(t.Context(), want(i, "host-b", 5), "qemu-img"); !errors.As(err, new(vm.NoRoomError)) {
+		t.Errorf("Receive() = %v; want a vm.NoRoomError", err)
+	}
+	if _, err := os.Lstat(dir); err == nil {
+		t.Errorf("Receive() has created %s", dir)
+	}
+}
+
+func TestImageThatIsKeptOpenIsNotSealed(t *testing.T) {
+	i := adopted(t, "raw")
+	closed, err := i.Open(want(i, "host-a", 5))
+	must(t, err)
+	release := i.KeepOpen()
+	if closed(); release == nil || i.MaySeal() {
+		t.Fatal("KeepOpen() does not keep Seal from an open image")
+	}
+	if release(); !i.MaySeal() {
+		t.Error("MaySeal() = false after the release; want true")
+	}
+}

@@ -21,9 +21,12 @@ type Image struct {
 	store Store
 }
 
-// mark returns the path of the image's mark. /dev does not survive a reboot.
+// inDev reports whether the image's path is in /dev, whose files are in memory and do not survive a reboot.
+func (i Image) inDev() bool { return strings.HasPrefix(filepath.Clean(i.Path), "/dev/") }
+
+// mark returns the path of the image's mark.
 func (i Image) mark() string {
-	if strings.HasPrefix(filepath.Clean(i.Path), "/dev/") {
+	if i.inDev() {
 		return i.store.file(i.Path) + ".mark"
 	}
 	return i.Path + ".bumpless-mark"
@@ -36,7 +39,7 @@ func (i Image) UndoPath() string { return strings.TrimSuffix(i.mark(), "mark") +
 // access serializes the operations on one image.
 type access struct {
 	sync.Mutex
-	writers int // calls of Open and Receive that have not been released
+	writers int // holds that have not been released
 }
 
 var accesses sync.Map // path of a mark -> *access
@@ -178,6 +181,17 @@ func (i Image) Modify() (release func(), err error) {
 		return nil, fmt.Errorf("mark image %s: %w", i.Path, err)
 	}
 	return a.hold(), nil
+}
+
+// KeepOpen keeps Seal from the image until release is called, so that the caller may change the file's times even if
+// the guest ends meanwhile. It returns nil if the image is sealed already, or does not match its mark.
+func (i Image) KeepOpen() (release func()) {
+	a := i.lock()
+	defer a.Unlock()
+	if f := i.inspect(); !f.matches() || !f.Mark.Open {
+		return nil
+	}
+	return a.hold()
 }
 
 // Receive prepares the image as the target of a copy. Call release as for Modify, and Complete when the copy has
@@ -340,8 +354,11 @@ func (i Image) Fits() error {
 
 // Scratch creates an empty file with mode 0600 beside the image, and returns its path. qemu-img keeps the mode of an
 // existing file. An image has one such file, so Scratch discards the previous one. It returns an error unless the file
-// system has room for the disk.
+// system has room for the disk. /dev never has.
 func (i Image) Scratch() (string, error) {
+	if i.inDev() {
+		return "", vm.NoRoomError("an image file in /dev would be lost at a reboot: create the block device first")
+	}
 	path := i.scratch()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), remove(path)); err != nil {
 		return "", err

@@ -45,8 +45,6 @@ const (
 	speedChecks = "BUMPLESS_SPEED_CHECKS=1" // see e2e.SpeedChecks
 )
 
-const storageBenchmark = "TestE2ELongWhatReplicationCosts"
-
 // mainPaths are the tests on real QEMU that `make test` runs. Each one boots a guest.
 var mainPaths = []string{
 	"TestE2ETheTutorialWorks",
@@ -58,6 +56,11 @@ var mainPaths = []string{
 }
 
 func in(dir string) func(test) bool { return func(t test) bool { return t.dir == dir } }
+
+// isDiskTest reports whether t is a test of the disk lab that `make test` runs.
+func isDiskTest(t test) bool {
+	return t.dir == testbed+"e2e/storage" && !strings.HasPrefix(t.name, "TestE2ELong")
+}
 
 func named(names ...string) func(test) bool {
 	return func(t test) bool { return slices.Contains(names, t.name) }
@@ -79,11 +82,20 @@ var parts = []part{
 		timeout: 15 * time.Minute,
 	},
 	{
+		// These tests run apart from those of "disks", whose many daemons would leave a booted guest no CPU time.
+		name:    "booted-disks",
+		tier:    short,
+		about:   "disk faults under a booted guest",
+		needs:   "guest",
+		match:   func(t test) bool { return isDiskTest(t) && strings.Contains(t.name, "Booted") },
+		timeout: 15 * time.Minute,
+	},
+	{
 		name:    "disks",
 		tier:    short,
 		about:   "full, slow, old and lost disks on real QEMU",
 		needs:   "guest",
-		match:   func(t test) bool { return t.dir == testbed+"e2e/storage" && t.name != storageBenchmark },
+		match:   isDiskTest,
 		timeout: 15 * time.Minute,
 	},
 	{
@@ -118,7 +130,7 @@ var parts = []part{
 		optional: true,
 		about:    "bytes sent for a move and a resync of a 20 GiB disk, and write latency (6 min; needs 45 GiB)",
 		needs:    "deps",
-		match:    named(storageBenchmark),
+		match:    named("TestE2ELongWhatReplicationCosts"),
 		timeout:  time.Hour,
 		env:      []string{speedChecks},
 	},

@@ -14,6 +14,9 @@ import (
 // tpmState is the subdirectory of a guest's state directory in which swtpm stores the TPM's state.
 const tpmState = "tpm"
 
+// tpmLock is the file in tpmState that swtpm locks while it runs.
+const tpmLock = ".lock"
+
 // StartTPM starts swtpm, the TPM 2.0 emulator, for an instance. The emulator listens on socket, stores its state
 // below dir, and exits with the instance's QEMU. For an incoming instance the stored state is deleted first, because
 // the migration stream carries the current state.
@@ -25,6 +28,9 @@ func StartTPM(dir, socket string, incoming bool) error {
 		}
 	}
 	if err := os.MkdirAll(state, 0o700); err != nil {
+		return fmt.Errorf("create the guest's TPM directory: %w", err)
+	}
+	if err := os.WriteFile(filepath.Join(state, tpmLock), nil, 0o600); err != nil { // swtpm would use mode 0640
 		return fmt.Errorf("create the guest's TPM directory: %w", err)
 	}
 	out, err := exec.Command("swtpm", "socket", "--tpm2", "--tpmstate", "dir="+state+",mode=0600", "--ctrl",
@@ -45,7 +51,7 @@ func EndTPM(socket string) {
 
 // TPMRuns reports whether a TPM emulator uses the state below dir. The emulator holds a lock on a file there.
 func TPMRuns(dir string) bool {
-	f, err := os.Open(filepath.Join(dir, tpmState, ".lock"))
+	f, err := os.Open(filepath.Join(dir, tpmState, tpmLock))
 	if err != nil {
 		return false
 	}

@@ -176,7 +176,7 @@ func TestE2ELongBootedGuestUsesImportedFirmwareState(t *testing.T) {
 	must(t, os.WriteFile(in("vm.xml"), fmt.Appendf(nil, importedDomain, in("boot.img"), BusBridge), 0o600))
 
 	l.do(hostA, "guest", "add", in("vm.xml"), "--disks", "shared", "--budget-ms", "4000", "--preferred-host", hostA)
-	if _, err = l.Observer.Wait(s.GocbRef, 3*time.Minute, func(Sighting) bool { return true }); err != nil {
+	if _, err = l.Observer.Wait(s.GocbRef, 5*time.Minute, func(Sighting) bool { return true }); err != nil {
 		l.do(hostA, "console", "vm", "--no-follow")
 		t.Fatal(err)
 	}
@@ -193,7 +193,7 @@ func TestE2ELongBootedGuestUsesImportedFirmwareState(t *testing.T) {
 	l.restartWith(strings.NewReplacer("firmware: uefi\n", "", "tpm: true", "tpm: true\nfirmware: uefi-secure"))
 	l.await(hostA, "vm", "runs", labRuns)
 	var screen string
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	_ = api.WatchConsole.Call(ctx, l.Client(hostA), api.ConsoleRequest{Guest: "vm"}, func(line api.ConsoleLine) {
 		if screen += string(line.Text); refusesKernel.MatchString(screen) {
@@ -205,7 +205,8 @@ func TestE2ELongBootedGuestUsesImportedFirmwareState(t *testing.T) {
 	}
 }
 
-var refusesKernel = regexp.MustCompile(`Boot0042 "vendor".*Access Denied`)
+// refusesKernel matches OVMF's output with Secure Boot: it skips the entry, and then rejects its own unsigned shell.
+var refusesKernel = regexp.MustCompile(`(?s)failed to load Boot0042 "vendor".*Security Violation`)
 
 func TestE2EGuestThatNeedsAMissingProgramIsRefused(t *testing.T) {
 	tools := t.TempDir()

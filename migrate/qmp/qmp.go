@@ -12,6 +12,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -69,6 +70,11 @@ type reply struct {
 func Dial(ctx context.Context, path string) (*Client, error) {
 	var d net.Dialer
 	raw, err := d.DialContext(ctx, "unix", path)
+	// QEMU serves one client and queues few others. A full queue is no error of the monitor.
+	for errors.Is(err, syscall.EAGAIN) && ctx.Err() == nil {
+		time.Sleep(5 * time.Millisecond)
+		raw, err = d.DialContext(ctx, "unix", path)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to QEMU's monitor: %w", err)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	e2e.Suite{PerCPU: 3, Programs: []string{e2e.Bumpless}}.Main(m)
+	e2e.Suite{PerCPU: 2, Programs: []string{e2e.Bumpless}}.Main(m)
 }
 
 // Short names for the shared helpers.

@@ -10,7 +10,7 @@ import (
 )
 
 // A move carries no disk data. The daemons keep a synchronous replica of the guest's local disks on the destination, and
-// the move only tells them when to hand the disks over (migrate/DESIGN.md, "Local disks").
+// the move only notifies them when to hand the disks over (migrate/DESIGN.md, "Local disks").
 
 const (
 	// runningPoll is the interval at which the source checks that a guest with local disks still runs. runningCheck
@@ -48,7 +48,7 @@ func (s *source) checkDisks(ctx context.Context) error {
 }
 
 // releaseDisks confirms that the destination has every write of the stopped guest, and then lets the hypervisor give up
-// the disks. The order matters: QEMU aborts if a mirror job writes to a disk that it has given up.
+// the disks. The sequence matters: QEMU aborts if a mirror job writes to a disk that it has given up.
 func (s *source) releaseDisks(ctx context.Context, t0 time.Time) error {
 	if s.cfg.LocalDisks == 0 {
 		return nil

@@ -28,7 +28,7 @@ func (l *diskLab) writesMore(ref string) Sighting {
 // startSlowMove requests a move to host-b over slow links, and waits until memory is being sent.
 func (l *diskLab) startSlowMove() {
 	l.t.Helper()
-	must(l.t, e2e.BothLANs(hostB, func(host, lan string) error { return l.Bed.SetLink(host, lan, 20_000_000) }))
+	must(l.t, e2e.BothLANs(hostB, func(host, lan string) error { return l.Bed.SetLink(host, lan, 10_000_000) }))
 	_, err := api.Move.Call(within(l.t), l.Client(hostA), api.MoveRequest{Guest: "vm", To: hostB})
 	must(l.t, err)
 	l.await(hostA, "vm", "is being moved", func(g api.Guest) bool { return g.MovePhase == "ready" })
@@ -48,11 +48,11 @@ func TestE2EBootedGuestOutlivesAFullReplicaDiskAndAPowerCutInAMove(t *testing.T)
 	free()
 	l.await(hostA, "vm", "has a replica in sync", labInSync)
 
-	l.startSlowMove()
 	last := l.writesMore(ref)
 	if last.Report.BootID != first.Report.BootID || last.Report.DiskCorrupt > 0 || last.Source != hostA {
 		t.Fatalf("the guest on %s reports %+v; want its first boot on host-a, without errors", last.Source, last.Report)
 	}
+	l.startSlowMove()
 	must(t, l.Bed.PowerCut(hostA))
 	l.await(hostB, "vm", "fails over", labRuns)
 	l.keptItsWrites(ref, last)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -106,7 +107,8 @@ func TestE2EReplicaOutlivesMovesThatDoNotSucceed(t *testing.T) {
 		act     func() error
 	}{
 		{"cancelled", func() error { _, err := l.try(hostA, "cancel", "vm"); return err }},
-		{"rolled-back", func() error {
+		// If the migration process is late with its rollback, the daemon resumes the guest, and the move has failed.
+		{"rolled-back|failed", func() error {
 			q, err := qmp.Dial(within(t), filepath.Join(l.instanceDir(hostB, "vm"), vm.DaemonSocket))
 			if err != nil {
 				return err
@@ -117,7 +119,7 @@ func TestE2EReplicaOutlivesMovesThatDoNotSucceed(t *testing.T) {
 	} {
 		l.moveWith(c.act)
 		l.await(hostA, "vm", "runs, and its move has ended", labRuns)
-		if !strings.Contains(l.do(hostA, "events"), "host-b: "+c.outcome) {
+		if !regexp.MustCompile("host-b: (" + c.outcome + ")").MatchString(l.do(hostA, "events")) {
 			t.Fatalf("no move has ended as %s", c.outcome)
 		}
 		l.wrote(hostA, "vm", int64(i+1)<<20, 0x22)

@@ -61,7 +61,8 @@ func (l *diskLab) losses() (n int) {
 	events, err := api.ListEvents.Call(within(l.t), l.Client(hostA), api.EventsRequest{})
 	must(l.t, err)
 	for _, e := range events {
-		if e.Kind == replicated.EventReplicaOutOfSync {
+		// The replica's host may be the first to notice a changed file.
+		if e.Kind == replicated.EventReplicaOutOfSync || e.Kind == replicated.EventDiskFault && e.Host == hostB {
 			n++
 		}
 	}

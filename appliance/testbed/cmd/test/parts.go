@@ -84,7 +84,7 @@ var parts = []part{
 	{
 		// These tests run apart from those of "disks", whose many daemons would leave a booted guest no CPU time.
 		name:    "booted-disks",
-		tier:    short,
+		tier:    long,
 		about:   "disk faults under a booted guest",
 		needs:   "guest",
 		match:   func(t test) bool { return isDiskTest(t) && strings.Contains(t.name, "Booted") },

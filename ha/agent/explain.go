@@ -20,6 +20,9 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 		return plan.Explanation{}, fmt.Errorf("explain: %s", replicated.UnknownGuest(guest).Text)
 	}
 	e := a.choose(now, g)
+	if g.Owner != "" && e.To != "" {
+		e.Reason = "it is on host " + g.Owner + "; if it had to move: " + e.Reason
+	}
 	e.Failover = string(g.Policy)
 	if _, e.FailoverReason = a.state.FailoverOf(g); g.Policy != g.WantedPolicy {
 		e.FailoverReason = fmt.Sprintf("it becomes %s once host %s has accepted that, because %s",

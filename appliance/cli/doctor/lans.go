@@ -166,7 +166,7 @@ func (p *path) evaluate(all []*path) []Finding {
 	case p.largest() == 0:
 		return []Finding{notChecked("the size of frames to "+at, errors.New("no ICMP echo request is answered"),
 			"let ICMP pass between the hosts")}
-	case !p.passesMTU():
+	case !p.passesMTU() && p.answered[0] == echoRounds: // random loss is no evidence of a small MTU
 		return []Finding{p.tooSmall(all, at)}
 	case answers && p.api != nil:
 		return []Finding{p.blocked("control API", p.api, at)}

@@ -98,9 +98,9 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 			flatten(v.Index(i), path+"["+item+"]", fields)
 		}
 	case reflect.Pointer:
-		// an optional field that is explicitly false, such as autostart, differs from an unset one
-		if !v.IsNil() && v.Elem().IsZero() {
-			fields[path] = "no"
+		// an optional field that is set to either value, such as replicate, differs from an unset one
+		if !v.IsNil() {
+			fields[path] = map[bool]string{true: "no", false: "yes"}[v.Elem().IsZero()]
 		}
 	default:
 		fields[path] = fmt.Sprint(v)

@@ -13,15 +13,8 @@ import (
 	"bumpless/migrate/timeout"
 )
 
-const (
-	// mirrorBytes limits the data that a disk mirror has in flight, because QEMU's `stop` command waits until they have
-	// arrived. At 200 Mbit/s, 1 MiB takes 40 ms, while QEMU's default of 16 MiB would take 0.7 s.
-	mirrorBytes = 1 << 20
-	// mirrorGrain is the mirror's granularity in bytes. Writing a single byte causes this much to be sent.
-	mirrorGrain = 16 << 10
-	// removePoll is the interval for polling the mirrors while they are being removed.
-	removePoll = 20 * time.Millisecond
-)
+// removePoll is the interval for polling the mirrors while they are being removed.
+const removePoll = 20 * time.Millisecond
 
 // pathForQEMU returns a path by which the guest's QEMU can reach a socket in its monitor's directory. QEMU's user may
 // not traverse the parent directories, so the path goes through the directory descriptor that QEMU was started with.

@@ -98,9 +98,13 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 			flatten(v.Index(i), path+"["+item+"]", fields)
 		}
 	case reflect.Pointer:
-		// an optional field that is set to either value, such as replicate, differs from an unset one
-		if !v.IsNil() {
-			fields[path] = map[bool]string{true: "no", false: "yes"}[v.Elem().IsZero()]
+		// An optional field that is set differs from an unset one, except that autostart is true by default.
+		switch {
+		case v.IsNil():
+		case v.Elem().IsZero():
+			fields[path] = "no"
+		case !strings.HasSuffix(path, ".autostart"):
+			fields[path] = "yes"
 		}
 	default:
 		fields[path] = fmt.Sprint(v)

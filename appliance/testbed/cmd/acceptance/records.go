@@ -224,7 +224,7 @@ func (c capture) checkMeasurementAt(m audit.Measurement, offset time.Duration) e
 	if !m.Measurable() {
 		return errors.Join(errs...)
 	}
-	errs = append(errs, about("interval_ms", m.IntervalMs, interval, interval/10))
+	errs = append(errs, checkInterval(m.IntervalMs, interval, within(frames, p.widen(10*time.Second))))
 	from := at(m.GapFromUs)
 	if m.Ongoing {
 		silence := c.gapAt(frames, narrow.to)
@@ -238,6 +238,21 @@ func (c capture) checkMeasurementAt(m audit.Measurement, offset time.Duration) e
 			milliseconds(max(gapsEnding(frames, wide).length(), c.gapAt(frames, p.to).length())+portDelay)),
 		about("the gap at gap_from_us", m.GapMs, stated.length(), portDelay),
 		about("min_blackout_ms", *m.MinBlackoutMs, max(0, stated.length()-usual), portDelay))...)
+}
+
+// checkInterval returns an error unless a record's usual interval is the nominal one, or is within the gaps between the
+// given frames, apart from the shortest and the longest. A daemon that has just started knows only a few seconds, in
+// which a busy machine or a trip may have changed the interval.
+func checkInterval(ms float64, nominal time.Duration, frames observer.Sightings) error {
+	var gaps []time.Duration
+	for i := 1; i < len(frames); i++ {
+		gaps = append(gaps, frames[i].At.Sub(frames[i-1].At))
+	}
+	least, most := nominal-nominal/10, nominal+nominal/10
+	if slices.Sort(gaps); len(gaps) > 2 {
+		least, most = min(least, gaps[1]), max(most, gaps[len(gaps)-2])
+	}
+	return inRange("interval_ms", ms, milliseconds(least), milliseconds(most))
 }
 
 // lostFrames returns the number of frames that are missing from the state and sequence numbers during p.

@@ -44,7 +44,7 @@ type DiskImage struct {
 	Host  string    `json:"host"`
 	Path  string    `json:"path"`
 	State DiskState `json:"state"`
-	// ID and Generation are those of the image's mark. Both are zero if it has none.
+	// ID and Generation are read from the image's mark. Both are zero if it has none.
 	ID         string `json:"id,omitempty"`
 	Generation uint64 `json:"generation,omitempty"`
 	// Bytes is the space that the file takes up.
@@ -95,7 +95,7 @@ type ChangeDisksRequest struct {
 	User  string `json:"user"`
 }
 
-// ProbeRequest asks a server to compare a guest's disks with those of other servers.
+// ProbeRequest asks a server to compare a guest's disks with the other servers' disks.
 type ProbeRequest struct {
 	Definition string   `json:"definition"` // in YAML
 	Peers      []string `json:"peers"`
@@ -120,7 +120,7 @@ type DiskSighting struct {
 // LocalImage describes a file that a host has at the path of a local disk.
 type LocalImage struct {
 	Path string `json:"path"`
-	// ID and Generation are those of the image's mark. ID is "" unless the mark is of this site and matches the file.
+	// ID and Generation are read from the image's mark. ID is "" unless the mark is of this site and matches the file.
 	ID         string `json:"id,omitempty"`
 	Generation uint64 `json:"generation,omitempty"`
 	Incomplete bool   `json:"incomplete,omitempty"`

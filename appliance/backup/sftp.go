@@ -46,7 +46,7 @@ func (l Login) String() string {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(l.signer.PublicKey())))
 }
 
-// Dial returns the Store on an SFTP server. fingerprint is that of the server's key, as `ssh-keygen -l` prints it.
+// Dial returns the Store on an SFTP server. fingerprint identifies the server's key, as `ssh-keygen -l` prints it.
 // The Store is closed when ctx ends.
 func Dial(ctx context.Context, at config.SFTP, fingerprint string, login Login) (Store, error) {
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", at.Address)

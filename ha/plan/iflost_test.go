@@ -125,7 +125,7 @@ func TestIfDrained(t *testing.T) {
 	}
 }
 
-// unproved makes the guest's replica on host b one that its host may have written without.
+// unproved gives the guest a replica on host b that may lack acknowledged writes.
 func unproved(g *Guest) { g.ReplicaHost, g.StaleReplicaHost, g.Unproved = "", "b", true }
 
 func TestIfDrainedDescribesTheEffectOnDisks(t *testing.T) {

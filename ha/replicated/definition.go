@@ -28,7 +28,7 @@ type DefineGuest struct {
 	DiskHost string `json:"disk_host,omitempty"`
 	// Disks lists the paths of the local disks in Definition, at most MaxDisks.
 	Disks []string `json:"disks,omitempty"`
-	// NewImages is true if the images of a new guest do not continue those of a removed guest. See RemovedDisks.
+	// NewImages is true if a new guest does not continue the images of a removed guest. See RemovedDisks.
 	// The images on DiskHost are then accepted whatever their marks.
 	NewImages bool `json:"new_images,omitempty"`
 	// Firmware is the first firmware state of a guest that was imported or cloned. It applies only to a new guest.

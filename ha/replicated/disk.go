@@ -26,7 +26,7 @@ type Disks struct {
 	List []Disk `json:"list,omitempty"`
 	// Generation is the lowest generation that a current image on Guest.DiskHost can have. See ConfirmDisks.
 	Generation uint64 `json:"generation,omitempty"`
-	// Issued is the newest generation. It is the one that a host writes into a mark.
+	// Issued is the newest generation. A host writes it into its marks.
 	Issued uint64 `json:"issued,omitempty"`
 	// Abandoned covers the generations whose images may hold writes that the current data lacks.
 	Abandoned Generations `json:"abandoned,omitzero"`

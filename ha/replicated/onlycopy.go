@@ -7,7 +7,7 @@ import (
 
 // giveUpDisks accounts for the images on a host that is removed or replaced, and that has no instance. A replica that
 // is proved to be in sync takes the place of such an image. giveUpDisks returns a refusal if the host has the only
-// current image of a guest, or the only one that is within reach, unless a user has confirmed that.
+// current image of a guest, or the only reachable image, unless a user has confirmed that.
 func (s *State) giveUpDisks(host string, confirmed bool, by Requester) *Refusal {
 	var only []string
 	for _, name := range sortedKeys(s.Guests) {

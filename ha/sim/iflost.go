@@ -104,7 +104,7 @@ func (c *checker) compareFate(fate plan.Fate, lost string, asked uint64) {
 	case plan.Restarts:
 		ok = (runs || moving) && startedOn == fate.Host
 	case plan.Covered, plan.StaysDown:
-		// A later move, such as one that separates partners, may make room for the guest.
+		// A later move, for example to separate partners, may make room for the guest.
 		madeRoom := slices.ContainsFunc(state.PastMoves, func(m replicated.Move) bool {
 			return m.Index > asked && m.Outcome == replicated.Moved && m.From == startedOn
 		})

@@ -52,6 +52,6 @@ func (v *Runner) scrubCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&repair, "repair", false,
-		"overwrite the replica's differing blocks with those of the running guest (role ENGINEER)")
+		"overwrite the replica's differing blocks with the running guest's data (role ENGINEER)")
 	return c
 }

@@ -1,4 +1,4 @@
-// Package backups backs a site up and restores it. The format is that of package backup.
+// Package backups backs a site up and restores it. Package backup defines the format.
 //
 // The server that receives a request runs the whole operation, and signs its record. It asks the host that has a
 // guest's current data for that data (source.go), and sends restored files to the hosts that need them (place.go). A

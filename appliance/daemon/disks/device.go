@@ -81,8 +81,8 @@ func rememberDevice(stateDir, path string, d api.BlockDevice) error {
 	return atomicfile.Write(file, b, 0o600)
 }
 
-// checkDevice returns an error if d, the shared block device at path, is not the one that this host has had there, as
-// after a reboot that has renamed the disks. It accepts the first device, and one that a peer has too.
+// checkDevice returns an error if d, the shared block device at path, is not the device that this host had there, as
+// after a reboot that has renamed the disks. It accepts the first device, and a device that a peer has too.
 func checkDevice(stateDir, path string, d api.BlockDevice, peerHas func() bool) error {
 	var was api.BlockDevice
 	if b, err := os.ReadFile(devicePath(stateDir, path)); err == nil && json.Unmarshal(b, &was) == nil {

@@ -122,7 +122,7 @@ func (s *Service) markShared(path, guest string) error {
 	return diskmark.MarkShared(path, site.Site.Site, guest)
 }
 
-// checkDevices returns an error unless each shared block device of the guest is the one that it has used.
+// checkDevices returns an error unless each shared block device of the guest is the device that it has used.
 func (s *Service) checkDevices(ctx context.Context, spec vm.Spec) error {
 	site := s.Config.Current()
 	for _, d := range spec.Disks {
@@ -202,7 +202,7 @@ func notShared(path, host, other string) string {
 		path, host, other)
 }
 
-// checkShared returns an error unless each shared disk of the guest is the one that the guest has used. It marks an
+// checkShared returns an error unless each shared disk of the guest is the file that the guest has used. It marks an
 // image if no other server has a marked one. Except at the guest's first start, all of them must confirm that.
 func (s *Service) checkShared(ctx context.Context, spec vm.Spec, first bool) error {
 	site := s.Config.Current()

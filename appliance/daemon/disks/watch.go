@@ -229,7 +229,7 @@ func hasUndo(i diskmark.Image) bool {
 	return err == nil
 }
 
-// alarmsOf returns the alarms about a guest's images on this host. fault is that of its local images, or nil.
+// alarmsOf returns the alarms about a guest's images on this host. fault concerns its local images, or nil.
 func (s *Service) alarmsOf(
 	w diskmark.Want, spec vm.Spec, images []diskmark.Image, fault *replicated.DiskFault,
 ) (alarms []api.Alarm) {

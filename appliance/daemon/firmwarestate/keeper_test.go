@@ -407,7 +407,7 @@ func TestSavesArePacedExceptForTheLast(t *testing.T) {
 	s.b.start(string(large))
 }
 
-// Only a power cut may cost a change, and only one that was not saved. Nothing else is set aside.
+// Only a power cut may cost a change, and only an unsaved change. Nothing else is set aside.
 func TestRandomHistoriesLoseNoState(t *testing.T) {
 	for seed := range uint64(3) {
 		r := mathrand.New(mathrand.NewPCG(seed, 0))

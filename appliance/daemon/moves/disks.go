@@ -56,7 +56,7 @@ func (w *copyWatch) check(now time.Time, p api.ReplicaProgress) error {
 	if p.DoneBytes > w.done[p.Activity] {
 		w.done[p.Activity], w.advanced = p.DoneBytes, now
 	}
-	if p.Error == "" || p.Activity != "" { // the error is that of an earlier attempt
+	if p.Error == "" || p.Activity != "" { // the error belongs to an earlier attempt
 		w.failing = time.Time{}
 	} else if w.failing.IsZero() {
 		w.failing = now

@@ -108,7 +108,7 @@ func (send requester) overwrite(ctx context.Context, d difference) error {
 // workers is the number of windows that a resynchronisation compares at the same time.
 const workers = 4
 
-// all compares the windows, and calls done for each one that it has finished. It returns the others.
+// all compares the windows, and calls done for each finished window. It returns the others.
 func (c comparison) all(ctx context.Context, windows []extent, done func(extent)) (left []extent, err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

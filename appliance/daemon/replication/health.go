@@ -33,7 +33,7 @@ func (d *DiskErrors) Read(ctx context.Context) (alarms []api.Alarm, _ error) {
 		spec, _ := k.Hypervisor.Spec(c.Guest) // an unknown guest has no disks
 		var counts map[string]qemu.Failures
 		if _, moving := k.State().Moves[c.Guest]; len(spec.Disks) > 0 && !moving && c.Status == agent.Running {
-			// QEMU keeps counting, so a later reading makes up for one that fails.
+			// QEMU keeps counting, so a later reading makes up for a failed reading.
 			_ = k.monitor(ctx, c.Guest, c.Epoch, func(ctx context.Context, r *qemu.Replicator) (err error) {
 				counts, err = r.Failures(ctx)
 				return err

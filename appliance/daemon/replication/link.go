@@ -127,7 +127,7 @@ func (send requester) digests(ctx context.Context, e extent, size uint64) ([]dig
 	return list, nil
 }
 
-// isErrno reports whether err is the error of one request, as opposed to that of a connection.
+// isErrno reports whether err concerns one request, and not the connection.
 func isErrno(err error) bool { return errors.As(err, new(nbd.Errno)) }
 
 // meteredStream is a stream that counts the bytes that it sends, and stops its bandwidth pacer when it is closed.

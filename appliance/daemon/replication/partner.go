@@ -103,7 +103,7 @@ const (
 )
 
 // admit returns the cluster state once it is as new as index and lets host write to the replica. That host must run
-// the guest's instance with the given epoch. The only instance that this host may have is one that waits for a move.
+// the guest's instance with the given epoch. This host may have an instance only if it waits for a move.
 func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index uint64) (replicated.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()

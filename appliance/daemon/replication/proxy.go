@@ -20,7 +20,7 @@ const (
 	// qemuWindow is the number of requests that QEMU sends at a time (MAX_NBD_REQUESTS). Further writes wait in QEMU.
 	qemuWindow = 16
 	// slowWrite is the latency above which a full window counts as a backlog, and backlogGap is how soon after such a
-	// write QEMU sends the next one that has been waiting.
+	// write QEMU sends the next waiting write.
 	slowWrite  = writeLimit / 16
 	backlogGap = 50 * time.Millisecond
 )

@@ -212,7 +212,7 @@ func (x fileImages) want() diskmark.Want {
 	return diskmark.Want{Site: x.Config.Current().Site.Site, Host: x.Self, Guest: x.State().Guests[x.folders.guest]}
 }
 
-// internalSnapshot is a snapshot inside a qcow2 image, such as one that the vendor has taken.
+// internalSnapshot is a snapshot inside a qcow2 image, which the vendor may have taken.
 type internalSnapshot struct {
 	api.SnapshotFile // the file that it is imported as
 	id               string

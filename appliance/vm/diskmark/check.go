@@ -40,7 +40,7 @@ type Finding struct {
 
 func (f *Finding) Error() string { return "image " + f.Path + " " + f.Detail }
 
-// matches reports whether the image is the one that its mark describes.
+// matches reports whether the image's mark describes this file.
 func (f Finding) matches() bool { return f.State == Intact || f.State == Incomplete }
 
 // Image returns the finding in the form that the rules of the named site take. A mark counts only if that site has

@@ -410,7 +410,7 @@ func (i Image) create(ctx context.Context, m Mark, tool string) error {
 
 // Replace renames file, which is in the image's directory, to the image's path. It first sets aside any file that is
 // there; see SetAside for guest and reason. The new image has no mark until the cluster state accepts it. file may be
-// one that was set aside.
+// an image that was set aside.
 func (i Image) Replace(file, guest, reason string) error {
 	a := i.lock()
 	defer a.Unlock()

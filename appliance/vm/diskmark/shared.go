@@ -46,7 +46,7 @@ func MarkShared(path, site, guest string) error {
 	return nil
 }
 
-// IsShared reports whether the file at path is one that MarkShared has marked for the named site, and not a copy.
+// IsShared reports whether MarkShared has marked this very file for the named site. A copy does not count.
 func IsShared(path, site string) bool {
 	path = resolve(path)
 	revalidate(path)

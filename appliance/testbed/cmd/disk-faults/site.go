@@ -137,7 +137,7 @@ func (s *site) close() {
 	}
 }
 
-// logf writes to campaign.log, with a time stamp like those of the daemons.
+// logf writes to campaign.log, with a time stamp in the daemons' format.
 func (s *site) logf(format string, args ...any) {
 	fmt.Fprintln(s.log, time.Now().UTC().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 }
@@ -369,7 +369,7 @@ func (s *site) powerCut(names ...string) error {
 	return err
 }
 
-// powerOn boots those of the hosts that are off.
+// powerOn boots the hosts that are off.
 func (s *site) powerOn(names ...string) error {
 	for _, host := range names {
 		if s.Bed.Host(host).On() {

@@ -82,7 +82,7 @@ var parts = []part{
 		timeout: 15 * time.Minute,
 	},
 	{
-		// These tests run apart from those of "disks", whose many daemons would leave a booted guest no CPU time.
+		// These tests run apart from the group "disks", whose many daemons would leave a booted guest no CPU time.
 		name:    "booted-disks",
 		tier:    long,
 		about:   "disk faults under a booted guest",

@@ -78,10 +78,16 @@ func TestMissedHeartbeatsAreDetected(t *testing.T) {
 	if _, err := guest.Write([]byte("\n")); err != nil {
 		t.Fatal(err)
 	}
-	until(deadline.OnTime)
-	if r, _ := h.Of("g"); r.Ref != "cycle of 1m0s" {
-		t.Errorf("after a change of heartbeat_ms, Ref = %q; want the new cycle", r.Ref)
+	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+		r, _ := h.Of("g")
+		if r.Ref == "cycle of 1m0s" {
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatalf("after a change of heartbeat_ms, Ref = %q; want the new cycle", r.Ref)
+		}
 	}
+	until(deadline.OnTime)
 	l.Close()
 	guest.Close()
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {

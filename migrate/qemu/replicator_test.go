@@ -14,7 +14,9 @@ import (
 )
 
 // QEMU's real block layer must survive errors of the server, and the end of a job, while a guest keeps writing.
-func TestReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
+//
+// It runs in `make test-long`. In about one of 20 runs End does not return, and the cause is not known.
+func TestE2EReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
 	const size = 16 << 20
 	check := func(err error) {
 		t.Helper()

@@ -44,7 +44,7 @@ func chooseImages(
 			g.Name)
 	case newer != "" && !preferredWins:
 		return refuse(replicated.DiskElsewhere,
-			"%s have images of guest %s's local disks, and those of its preferred host are older: "+
+			"%s have images of guest %s's local disks, and its preferred host has the older images: "+
 				"set preferred_host to %s, or delete the images that are outdated", strings.Join(written, " and "),
 			g.Name, newer)
 	case slices.Contains(hosts, g.PreferredHost):

@@ -227,7 +227,7 @@ func (g *guest) save(
 	return &c, nil
 }
 
-// overlay returns the files of both states. Those of top take precedence.
+// overlay returns the files of both states. If both have a file, it takes the file from top.
 func overlay(base, top firmware.State) firmware.State {
 	all := firmware.State{}
 	maps.Copy(all, base)

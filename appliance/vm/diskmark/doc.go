@@ -13,7 +13,7 @@
 //
 // A power cut leaves the mark open, and the modification time then proves nothing. An open mark therefore has the
 // image's inode, and the offset of a guard: a block that is allocated beyond the end of the file. Programs such as cp,
-// scp and qemu-img truncate a file before they overwrite it, which frees the guard. Two changes to an open image are
-// not noticed: one that does not truncate, such as by `dd conv=notrunc`, and one in place on a file system without
-// FIEMAP, such as ZFS. Changes to a block device are never noticed.
+// scp and qemu-img truncate a file before they overwrite it, which frees the guard. A change to an open image is not
+// noticed if the program does not truncate the file, as with `dd conv=notrunc`. On a file system without FIEMAP, such
+// as ZFS, no change in place is noticed. Changes to a block device are never noticed.
 package diskmark

@@ -219,7 +219,7 @@ func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
 	})
 	must(t, err)
 
-	c.expectRefusal("those of its preferred host are older", hostA, "config", "rollback", "2")
+	c.expectRefusal("its preferred host has the older images", hostA, "config", "rollback", "2")
 	c.shell(hostA, "mv "+image+" "+image+".old")
 	c.expect("revision 4 is in force", hostA, "config", "rollback", "2")
 	if got := definition().DiskHost; got != hostB {
@@ -228,7 +228,7 @@ func TestE2EARollbackDoesNotStartAGuestOnOutdatedDisks(t *testing.T) {
 
 	c.shell(hostA, "mv "+image+".old "+image)
 	c.expect("removed from the site", hostA, "guest", "remove", "prot2")
-	c.expectRefusal("those of its preferred host are older", hostA, "config", "rollback")
+	c.expectRefusal("its preferred host has the older images", hostA, "config", "rollback")
 }
 
 func TestE2EAQEMUBinaryThatAServerLacksIsRefused(t *testing.T) {

@@ -50,6 +50,10 @@ var (
 		Name: "peer/missed-records", Effect: EffectInternal, Roles: hosts, LargeResponse: true,
 		Summary: "fetch the audit records that the calling host lacks",
 	})
+	PeerRecordBacklog = endpoint[BacklogRequest, BacklogAnswer](Route{
+		Name: "peer/record-backlog", Effect: EffectInternal, Roles: hosts,
+		Summary: "ask whether a host is going to write the audit records of some events",
+	})
 )
 
 // RecordsRequest asks for signed audit records: the record with the given ID, or else the newest records.
@@ -129,6 +133,17 @@ type MeasureAnswer struct {
 // maps each chain to the highest record number that the caller has.
 type MissedRequest struct {
 	Newest map[string]int `json:"newest"`
+}
+
+// BacklogRequest names events whose audit records the caller lacks, by their audit.Record.Event.
+type BacklogRequest struct {
+	Events []string `json:"events"`
+}
+
+// BacklogAnswer is the response to a BacklogRequest. It omits the events that the host does not know.
+type BacklogAnswer struct {
+	Waiting []string `json:"waiting"` // the host has not begun to write their records
+	Taken   []string `json:"taken"`   // the host is writing their records, or has them
 }
 
 // FaultRequest injects a drill's fault on the called host.

@@ -3,6 +3,7 @@
 //
 //	events.go    finds the events between two cluster states, without side effects
 //	recorder.go  drafts a record for each event on the leader
+//	backlog.go   holds the events without a record, and takes over the events that the leader has missed
 //	write.go     measures, numbers, signs and distributes a record
 //	peers.go     handles requests from other hosts
 package recorder

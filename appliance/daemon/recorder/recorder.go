@@ -41,11 +41,13 @@ type Deps struct {
 	Progress func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
 }
 
-// Recorder writes and stores audit records. Every host tracks events, but only the leader writes their records.
+// Recorder writes and stores audit records. Every host tracks events. The leader writes their records, and
+// another host does so for the events that the leader has missed.
 type Recorder struct {
 	Deps
 
 	writing  sync.Mutex // serialises writes, because each record contains the previous one's hash
+	backlog  backlog
 	reported reportedSet
 	progress progressCache
 	gapFound chan struct{} // signals CatchUp that records are missing
@@ -64,7 +66,7 @@ const (
 	settleTime = 3 * time.Second
 	// startTime is how long to wait for a restarted guest's first frame, in addition to its boot time.
 	startTime = 15 * time.Second
-	// maxEventAge is the age at which an event is dropped if no leader has written its record.
+	// maxEventAge is the age at which an event is dropped if no host has written its record.
 	maxEventAge = 10 * time.Minute
 	// applyLag is how long this host may lag behind other hosts in seeing a change of the cluster state.
 	applyLag = 500 * time.Millisecond
@@ -73,28 +75,29 @@ const (
 // Run watches the cluster state until ctx ends. While this host is the leader, it writes a record for each event.
 func (r *Recorder) Run(ctx context.Context) error {
 	var w watch
-	var pending []event
 	r.Facts() // compute the program's digest once, at start-up
+	r.tasks.Go(r.takeOver)
 	for clock.Pause(ctx, pollInterval) {
 		now := clock.Now()
 		s, last := r.Loop.State(), w.last
-		for _, e := range w.update(s, now) {
-			if pending = append(pending, e); e.move.ID != "" {
+		events := w.update(s, now)
+		for _, e := range events {
+			if e.move.ID != "" {
 				// Fetch the statistics at once, because a drained source may be switched off before the record is due.
 				r.tasks.Go(func(ctx context.Context) { r.progressOf(ctx, e.move.ID) })
 			}
 		}
-		for i := range pending {
-			pending[i].limit(s, last)
-		}
-		pending = slices.DeleteFunc(pending, func(e event) bool {
-			return now-e.ended > maxEventAge || r.Store.HasEvent(e.key)
+		r.backlog.edit(func(waiting []event) []event {
+			waiting = append(waiting, events...)
+			for i := range waiting {
+				waiting[i].limit(s, last)
+			}
+			return slices.DeleteFunc(waiting, func(e event) bool {
+				return now-e.ended > maxEventAge || r.Store.HasEvent(e.key)
+			})
 		})
-		for r.Leader() == r.Self && len(pending) > 0 && now-pending[0].ended >= settleTime {
-			e := pending[0]
-			// The audit record of a failover is written only after the guest has had time to boot.
-			r.tasks.Go(func(ctx context.Context) { r.record(ctx, e) })
-			pending = pending[1:]
+		if r.Leader() == r.Self {
+			r.begin(r.backlog.endedBefore(now - settleTime))
 		}
 	}
 	return r.tasks.Run(ctx)

@@ -122,6 +122,7 @@ func (h *hosts) start(name string) {
 	api.Handle(mux, api.PeerMeasure, api.IgnoreCaller(backend{r}.Measure))
 	api.Handle(mux, api.PeerSignRecord, api.FromHost(r.Sign))
 	api.Handle(mux, api.PeerStoreRecord, api.IgnoreCaller(r.Keep))
+	api.Handle(mux, api.PeerRecordBacklog, api.IgnoreCaller(r.Backlog))
 	api.Handle(mux, api.PeerMissedRecords, api.IgnoreCaller(r.Missed))
 	server := rpc.NewServer(name, mux, log)
 	go func() { _ = server.Serve(l, tls) }() // ends with the test

@@ -1,11 +1,12 @@
 // Package fence switches a host's power remotely, and reads its power state.
 //
 // A host that is off runs no guests. So a reading of "off" allows failover at once, without the failover delay.
-// A reading counts as proof only under three conditions:
+// A reading counts as proof only under four conditions:
 //
 //   - The reading started after the proof was requested. An "OK" from the BMC (baseboard management controller) to
 //     a power-off command is not proof. Some BMCs reply before the power is off, or do nothing.
 //   - The device belongs to the host. With a wrong address, the reading would describe another machine. See Record.
+//   - The reply is authentic. Redfish uses TLS. For IPMI, see package rmcp.
 //   - The BMC has been up for a while. A BMC that is starting reports "off" for a running host. See settleTime.
 //
 // A device that does not respond proves nothing. A BMC loses mains power together with its server. In that case the
@@ -39,6 +40,8 @@ type Device interface {
 	// the power is off.
 	SwitchOff(ctx context.Context) error
 	SwitchOn(ctx context.Context) error
+	// Identity returns what the device knows about the hardware whose power it switches.
+	Identity(ctx context.Context) (Identity, error)
 	// Close ends the session with the device, if there is one.
 	Close()
 }

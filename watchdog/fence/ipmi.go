@@ -9,25 +9,29 @@ import (
 	"strings"
 	"time"
 
-	"github.com/bougou/go-ipmi/pkg/client"
-	"github.com/bougou/go-ipmi/pkg/command/chassis"
-	"github.com/bougou/go-ipmi/pkg/types"
+	"bumpless/watchdog/fence/rmcp"
 )
 
 const (
 	ipmiPort = 623
-	// A BMC replies within milliseconds, but a datagram may be lost. An expired session is detected after
-	// ipmiTimeout * (1 + ipmiRetries).
-	ipmiTimeout = 600 * time.Millisecond
-	ipmiRetries = 1
-	// Maximum lengths of the user name and the password, in bytes (IPMI 2.0, 22.26 and 22.30).
-	ipmiMaxUser     = 16
-	ipmiMaxPassword = 20
+	// keepAliveInterval is half of the time after which a BMC ends an idle session (IPMI 2.0, 6.12.15).
+	keepAliveInterval = 30 * time.Second
+	// maxRead is the number of bytes that every BMC can return from its storage in one reply.
+	maxRead = 16
 )
 
-// ipmiSuites are the cipher suites to try: first 17 (SHA-256), then 3 for old BMCs. They are listed explicitly because
-// some devices ignore the query for supported suites, which costs 5 s.
-var ipmiSuites = []types.CipherSuiteID{types.CipherSuiteID17, types.CipherSuiteID3}
+// IPMI commands (IPMI 2.0, appendix G).
+const (
+	getChassisStatus = 0x01
+	chassisControl   = 0x02
+	readFRUData      = 0x11
+	reserveSDR       = 0x22
+	getSDR           = 0x23
+	getSensorReading = 0x2d
+	getSystemGUID    = 0x37
+)
+
+var chassisStatus = rmcp.Request{NetFn: rmcp.NetFnChassis, Command: getChassisStatus}
 
 // ipmi is a Device that uses IPMI 2.0 over LAN (RMCP+). It keeps its session open, and opens a new session if the BMC
 // has dropped it.
@@ -37,9 +41,10 @@ type ipmi struct {
 	port   int
 	mu     ctxMutex
 	// The fields below are guarded by mu.
-	session *client.Client // nil while there is none
+	session *rmcp.Session // nil while there is none
 	opened  time.Time
-	missed  int // consecutive calls without a reply in this session
+	missed  int         // consecutive calls without a reply in this session
+	idle    *time.Timer // runs keepAlive
 }
 
 func newIPMI(c Config) (*ipmi, error) {
@@ -47,9 +52,9 @@ func newIPMI(c Config) (*ipmi, error) {
 	if err != nil {
 		return nil, fmt.Errorf("fence of host %s: %w", c.Host, err)
 	}
-	if len(c.User) > ipmiMaxUser {
+	if len(c.User) > rmcp.MaxUser {
 		return nil, fmt.Errorf("fence of host %s: the user name has %d bytes, but IPMI allows at most %d",
-			c.Host, len(c.User), ipmiMaxUser)
+			c.Host, len(c.User), rmcp.MaxUser)
 	}
 	return &ipmi{config: c, host: host, port: port, mu: newCtxMutex()}, nil
 }
@@ -69,12 +74,15 @@ func splitAddress(address string, standard int) (string, int, error) {
 
 func (d *ipmi) Power(ctx context.Context) (Power, error) {
 	power := Unknown
-	err := d.do(ctx, func(s *client.Client) error {
-		r, err := s.GetChassisStatus(ctx)
+	err := d.do(ctx, func(s *rmcp.Session) error {
+		status, err := s.Do(ctx, chassisStatus)
 		if err != nil {
 			return err
 		}
-		if power = Off; r.PowerIsOn {
+		if len(status) < 3 { // IPMI 2.0, 28.2
+			return errShortReply
+		}
+		if power = Off; status[0]&1 != 0 {
 			power = On
 		}
 		power, err = trustedPower(power, time.Since(d.opened))
@@ -83,17 +91,13 @@ func (d *ipmi) Power(ctx context.Context) (Power, error) {
 	return power, err
 }
 
-func (d *ipmi) SwitchOff(ctx context.Context) error {
-	return d.control(ctx, chassis.ChassisControlPowerDown)
-}
+func (d *ipmi) SwitchOff(ctx context.Context) error { return d.control(ctx, 0) }
+func (d *ipmi) SwitchOn(ctx context.Context) error  { return d.control(ctx, 1) }
 
-func (d *ipmi) SwitchOn(ctx context.Context) error {
-	return d.control(ctx, chassis.ChassisControlPowerUp)
-}
-
-func (d *ipmi) control(ctx context.Context, action chassis.ChassisControl) error {
-	return d.do(ctx, func(s *client.Client) error {
-		_, err := s.ChassisControl(ctx, action)
+// control sends Chassis Control (IPMI 2.0, 28.3).
+func (d *ipmi) control(ctx context.Context, action byte) error {
+	return d.do(ctx, func(s *rmcp.Session) error {
+		_, err := s.Do(ctx, rmcp.Request{NetFn: rmcp.NetFnChassis, Command: chassisControl, Data: []byte{action}})
 		return err
 	})
 }
@@ -104,7 +108,7 @@ func (d *ipmi) control(ctx context.Context, action chassis.ChassisControl) error
 const ipmiMayMiss = 1
 
 // do runs one IPMI command. It retries in a new session if the BMC seems to have dropped the current session.
-func (d *ipmi) do(ctx context.Context, command func(*client.Client) error) error {
+func (d *ipmi) do(ctx context.Context, command func(*rmcp.Session) error) error {
 	if err := d.mu.lock(ctx); err != nil {
 		return err
 	}
@@ -115,8 +119,7 @@ func (d *ipmi) do(ctx context.Context, command func(*client.Client) error) error
 		return err
 	}
 	err = command(d.session)
-	var answered *types.ResponseError
-	if err == nil || errors.Is(err, errSettling) || errors.As(err, &answered) {
+	if err == nil || errors.Is(err, errSettling) || refused(err) {
 		d.missed = 0
 		return err
 	}
@@ -141,34 +144,39 @@ func (d *ipmi) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(password) > ipmiMaxPassword {
+	if len(password) > rmcp.MaxPassword {
 		return fmt.Errorf("the password in %s has %d bytes, but IPMI allows at most %d",
-			d.config.PasswordFile, len(password), ipmiMaxPassword)
+			d.config.PasswordFile, len(password), rmcp.MaxPassword)
 	}
-	host := d.host
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]" // the client library does not put brackets around IPv6 addresses
-	}
-	s, err := client.NewClient(host, d.port, d.config.User, password)
+	conn, err := new(net.Dialer).DialContext(ctx, "udp", net.JoinHostPort(d.host, strconv.Itoa(d.port)))
 	if err != nil {
-		return err
-	}
-	// Power control needs the Operator privilege level (IPMI 2.0, appendix G).
-	s.WithTimeout(ipmiTimeout).WithRetry(ipmiRetries).
-		WithMaxPrivilegeLevel(types.PrivilegeLevelOperator).WithCipherSuiteID(ipmiSuites...)
-	d.session = s
-	if err := s.Connect(ctx); err != nil {
-		d.drop()
 		return explainIPMI(d.config, err)
 	}
-	d.opened = time.Now()
+	s, err := rmcp.Login(ctx, conn, d.config.User, password)
+	if err != nil {
+		return explainIPMI(d.config, err)
+	}
+	d.session, d.opened = s, time.Now()
+	d.idle = time.AfterFunc(keepAliveInterval, func() { d.keepAlive(s) })
 	return nil
 }
 
-// explainIPMI wraps a session error with its likely cause. It matches text because the library has no typed errors
-// for these cases.
+// keepAlive sends a request in session s, unless the session has ended.
+func (d *ipmi) keepAlive(s *rmcp.Session) {
+	d.mu <- struct{}{}
+	defer d.mu.unlock()
+	if d.session != s {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), rmcp.Timeout*2)
+	defer cancel()
+	_, _ = s.Do(ctx, chassisStatus) // the next call notices if the session is dead
+	d.idle.Reset(keepAliveInterval)
+}
+
+// explainIPMI wraps a session error with its likely cause.
 func explainIPMI(c Config, err error) error {
-	if text := strings.ToLower(err.Error()); strings.Contains(text, "rakp") || strings.Contains(text, "privilege") {
+	if errors.Is(err, rmcp.ErrRefused) {
 		return fmt.Errorf("BMC %s refuses user %q: check the user name and password, "+
 			"and that the account may use IPMI over LAN as operator: %w", c.Address, c.User, err)
 	}
@@ -176,21 +184,25 @@ func explainIPMI(c Config, err error) error {
 		c.Address, err)
 }
 
-// drop discards the session. It logs out in the background, because the BMC may be unreachable.
-func (d *ipmi) drop() {
-	s := d.session
+// drop discards the session. It logs out in the background, because the BMC may be unreachable. The returned channel is
+// closed after the logout.
+func (d *ipmi) drop() <-chan struct{} {
+	s, done := d.session, make(chan struct{})
 	d.session, d.missed = nil, 0
+	d.idle.Stop()
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), ipmiTimeout)
+		defer close(done)
+		ctx, cancel := context.WithTimeout(context.Background(), rmcp.Timeout)
 		defer cancel()
-		_ = s.Close(ctx) // the BMC ends an idle session by itself
+		s.Close(ctx)
 	}()
+	return done
 }
 
 func (d *ipmi) Close() {
 	d.mu <- struct{}{}
 	defer d.mu.unlock()
 	if d.session != nil {
-		d.drop()
+		<-d.drop()
 	}
 }

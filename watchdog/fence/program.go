@@ -59,6 +59,9 @@ func (p program) SwitchOn(ctx context.Context) error {
 	return err
 }
 
+// Identity implements Device. A power strip or a relay does not know its server.
+func (p program) Identity(context.Context) (Identity, error) { return Identity{}, nil }
+
 func (p program) Close() {}
 
 // limitedBuffer keeps the first maxOutput bytes written to it, and discards the rest.

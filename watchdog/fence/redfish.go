@@ -96,6 +96,14 @@ func (d *redfishBMC) SwitchOn(ctx context.Context) error {
 	})
 }
 
+func (d *redfishBMC) Identity(ctx context.Context) (id Identity, err error) {
+	err = d.do(ctx, func(s *redfish.ComputerSystem) error {
+		id = NewIdentity(s.UUID, s.SerialNumber)
+		return nil
+	})
+	return id, err
+}
+
 // do fetches the ComputerSystem resource and passes it to work. If the BMC rejects the existing session, do retries
 // once in a new session.
 func (d *redfishBMC) do(ctx context.Context, work func(*redfish.ComputerSystem) error) error {

@@ -76,6 +76,7 @@ func (s *redfishService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			types = `"ResetType@Redfish.AllowableValues":` + s.types + `,`
 		}
 		write(`{"@odata.id":%q,"Id":"1","PowerState":%s,
+			"UUID":"4C4C4544-0042-3510-8052-B4C04F4E3732","SerialNumber":"CN7016 ",
 			"Actions":{"#ComputerSystem.Reset":{%s"target":"/redfish/v1/Systems/1/Actions/ComputerSystem.Reset"}}}`, path, s.powerState(), types)
 	case "/redfish/v1/Systems/1/Actions/ComputerSystem.Reset":
 		s.reset(w, r)

@@ -2,13 +2,17 @@ package fence
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/bougou/go-ipmi/pkg/client"
+	"github.com/bougou/go-ipmi/pkg/command/sensor"
 	"github.com/bougou/go-ipmi/pkg/types"
+
+	"bumpless/watchdog/fence/rmcp"
 )
 
 // ipmiBoard reads a BMC's sensors by IPMI over the LAN. It uses the same session as the power commands.
@@ -18,8 +22,8 @@ type ipmiBoard struct {
 }
 
 func (b *ipmiBoard) Sensors(ctx context.Context) (list []Sensor, err error) {
-	err = b.do(ctx, func(c *client.Client) error {
-		list, err = b.sensors.read(ctx, c)
+	err = b.do(ctx, func(s *rmcp.Session) error {
+		list, err = b.sensors.read(ctx, s.Do)
 		return err
 	})
 	return list, err
@@ -44,12 +48,27 @@ func (b *LocalBoard) Sensors(ctx context.Context) ([]Sensor, error) {
 		}
 		b.client = c
 	}
-	list, err := b.sensors.read(ctx, b.client)
+	list, err := b.sensors.read(ctx, b.do)
 	if err != nil {
 		b.Close()
 		return nil, fmt.Errorf("read the BMC's sensors: %w", err)
 	}
 	return list, nil
+}
+
+// do is the command function of the kernel's driver.
+func (b *LocalBoard) do(ctx context.Context, r rmcp.Request) ([]byte, error) {
+	if r.Responder != 0 {
+		ctx = client.WithCommandContext(ctx, (&client.CommandContext{}).WithResponderAddr(r.Responder).WithResponderLUN(r.LUN))
+	}
+	reply, err := b.client.RawCommand(ctx, types.NetFn(r.NetFn), r.Command, r.Data, "")
+	if code, ok := types.IsResponseError(err); ok {
+		return nil, rmcp.Code(code.CompletionCode())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return reply.Response, nil
 }
 
 // Close implements Board.
@@ -59,6 +78,9 @@ func (b *LocalBoard) Close() {
 		b.client, b.sensors = nil, sensorTable{}
 	}
 }
+
+// commandFunc executes an IPMI command like rmcp.Session.Do.
+type commandFunc func(context.Context, rmcp.Request) ([]byte, error)
 
 // maxRecords is the most sensor records that are read from a BMC. Large servers have about 300.
 const maxRecords = 2048
@@ -77,9 +99,9 @@ type record struct {
 	threshold bool
 }
 
-func (t *sensorTable) read(ctx context.Context, c *client.Client) (list []Sensor, err error) {
+func (t *sensorTable) read(ctx context.Context, do commandFunc) (list []Sensor, err error) {
 	if t.records == nil {
-		if t.records, err = sensorRecords(ctx, c); err != nil {
+		if t.records, err = sensorRecords(ctx, do); err != nil {
 			return nil, err
 		}
 	}
@@ -87,7 +109,7 @@ func (t *sensorTable) read(ctx context.Context, c *client.Client) (list []Sensor
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		s, ok, err := r.read(ctx, c)
+		s, ok, err := r.read(ctx, do)
 		if err != nil {
 			return nil, fmt.Errorf("sensor %.60q: %w", r.name, err)
 		}
@@ -98,18 +120,18 @@ func (t *sensorTable) read(ctx context.Context, c *client.Client) (list []Sensor
 	return list, nil
 }
 
-func sensorRecords(ctx context.Context, c *client.Client) ([]record, error) {
+func sensorRecords(ctx context.Context, do commandFunc) ([]record, error) {
 	list := []record{}
 	next := uint16(0)
 	for range maxRecords {
-		sdr, err := c.GetSDREnhanced(ctx, next)
-		if refused := (*types.ResponseError)(nil); next == 0 && errors.As(err, &refused) {
+		data, following, err := readRecord(ctx, do, next)
+		if next == 0 && refused(err) {
 			return list, nil // the BMC has no sensors
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the list of sensors: %w", err)
 		}
-		if r, ok := recordOf(sdr); ok {
+		if r, ok := parseRecord(data); ok {
 			// Sensors with the same name are numbered. A sensor must keep its number even if an earlier sensor of that
 			// name has no reading.
 			if slices.ContainsFunc(list, func(other record) bool { return other.name == r.name }) {
@@ -117,11 +139,60 @@ func sensorRecords(ctx context.Context, c *client.Client) ([]record, error) {
 			}
 			list = append(list, r)
 		}
-		if next = sdr.NextRecordID; next == 0xffff {
+		if next = following; next == 0xffff {
 			return list, nil
 		}
 	}
 	return nil, fmt.Errorf("read the list of sensors: more than %d records", maxRecords)
+}
+
+// readRecord returns a sensor record and the ID of the next record (IPMI 2.0, 33.12). It reads the record in pieces if
+// the BMC cannot return it in one reply.
+func readRecord(ctx context.Context, do commandFunc, id uint16) (data []byte, next uint16, err error) {
+	const headerBytes, wholeRecord, tooLong = 5, 0xff, rmcp.Code(0xca)
+	reservation := []byte{0, 0}
+	read := func(count int) error {
+		reply, err := do(ctx, rmcp.Request{NetFn: rmcp.NetFnStorage, Command: getSDR,
+			Data: []byte{reservation[0], reservation[1], byte(id), byte(id >> 8), byte(len(data)), byte(count)}})
+		if err != nil {
+			return err
+		}
+		if len(reply) < 3 {
+			return errShortReply
+		}
+		next, data = binary.LittleEndian.Uint16(reply), append(data, reply[2:]...)
+		return nil
+	}
+	if err = read(wholeRecord); !errors.Is(err, tooLong) {
+		return data, next, err
+	}
+	reply, err := do(ctx, rmcp.Request{NetFn: rmcp.NetFnStorage, Command: reserveSDR})
+	if err != nil && !refused(err) { // a BMC without reservations accepts the ID 0
+		return nil, 0, err
+	}
+	copy(reservation, reply)
+	for size := headerBytes; len(data) < size; {
+		if err := read(min(size-len(data), maxRead)); err != nil {
+			return nil, 0, err
+		}
+		if len(data) >= headerBytes {
+			size = min(headerBytes+int(data[4]), wholeRecord)
+		}
+	}
+	return data, next, nil
+}
+
+// parseRecord decodes a sensor record. ok is false if the record is damaged, or describes no monitored sensor.
+func parseRecord(data []byte) (r record, ok bool) {
+	const full, compact = 1, 2 // record types (IPMI 2.0, 43.1 and 43.2)
+	if len(data) < 5 || data[3] != full && data[3] != compact {
+		return r, false
+	}
+	sdr, err := types.ParseSDR(data, 0)
+	if err != nil {
+		return r, false
+	}
+	return recordOf(sdr)
 }
 
 // watched holds the sensor types that are monitored. The other types report buttons, boots and logs.
@@ -181,16 +252,16 @@ func printable(text string) string {
 }
 
 // read returns the sensor's current reading. ok is false if no reading is available.
-func (r record) read(ctx context.Context, c *client.Client) (s Sensor, ok bool, err error) {
-	to := (&client.CommandContext{}).WithResponderAddr(uint8(r.owner.OwnerID())).WithResponderLUN(uint8(r.owner.LUN()))
-	answer, err := c.GetSensorReading(client.WithCommandContext(ctx, to), r.number)
-	var refused *types.ResponseError
+func (r record) read(ctx context.Context, do commandFunc) (s Sensor, ok bool, err error) {
+	reply, err := do(ctx, rmcp.Request{NetFn: rmcp.NetFnSensor, Command: getSensorReading, Data: []byte{r.number},
+		Responder: uint8(r.owner.OwnerID()), LUN: uint8(r.owner.LUN())})
+	var answer sensor.GetSensorReadingResponse
 	switch {
-	case errors.As(err, &refused): // the part is not plugged in
+	case refused(err): // the part is not plugged in
 		return s, false, nil
 	case err != nil:
 		return s, false, err
-	case answer.SensorScanningDisabled || answer.ReadingUnavailable:
+	case answer.Unpack(reply) != nil || answer.SensorScanningDisabled || answer.ReadingUnavailable:
 		return s, false, nil
 	}
 	s = Sensor{Name: r.name, Kind: SensorOther}

@@ -35,6 +35,8 @@ func (f *fakeFence) setPower(p fence.Power, err error) {
 	f.power, f.err = p, err
 }
 
+func (f *fakeFence) Identity(context.Context) (fence.Identity, error) { return fence.Identity{}, nil }
+
 func (f *fakeFence) Power(context.Context) (fence.Power, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -4,14 +4,18 @@ package fakebmc
 
 import (
 	"context"
+	"encoding/hex"
 	"fmt"
+	"strings"
 
 	"github.com/bougou/go-ipmi/pkg/bmc"
 	"github.com/bougou/go-ipmi/pkg/clock"
 	"github.com/bougou/go-ipmi/pkg/hal"
 	"github.com/bougou/go-ipmi/pkg/hal/mock"
+	"github.com/bougou/go-ipmi/pkg/handlers"
 	"github.com/bougou/go-ipmi/pkg/server"
 	"github.com/bougou/go-ipmi/pkg/transport/udp"
+	"github.com/bougou/go-ipmi/pkg/types"
 )
 
 // Credentials of the only user, who may control the power.
@@ -25,6 +29,12 @@ type Chassis interface {
 	PowerOn() bool
 	// Switch switches the power. If it returns nil, the BMC replies "OK", even if the power did not change.
 	Switch(on bool) error
+}
+
+// Identified is a Chassis whose BMC reports a system UUID and a serial number. The BMC asks for each request.
+type Identified interface {
+	// Identity returns the UUID in its text form. Either result may be "".
+	Identity() (uuid, serial string)
 }
 
 // BMC is a fake BMC that serves requests until Close is called.
@@ -55,9 +65,42 @@ func Listen(address string, c Chassis) (*BMC, error) {
 	u.Enabled = true
 	u.ChannelAccess[1] = bmc.UserChannelAccess{MaxPrivilege: bmc.PrivilegeLevelOperator, Enabled: true}
 	ctx, stop := context.WithCancel(context.Background())
-	s := server.NewServer(b, conn)
+	s := server.NewServer(b, conn, server.WithHandlerRegistry(commands(c)))
 	go func() { _ = s.Serve(ctx) }() // ends with Close
 	return &BMC{s, stop}, nil
+}
+
+// commands returns the handlers of the commands that the BMC knows.
+func commands(c Chassis) *handlers.Registry {
+	r := handlers.NewRegistry()
+	handlers.RegisterAllHandlers(r)
+	machine, ok := c.(Identified)
+	if !ok {
+		return r
+	}
+	r.RegisterFunc(types.CommandGetSystemGUID,
+		func(context.Context, *handlers.HandlerContext, []byte) ([]byte, types.CompletionCode, error) {
+			uuid, _ := machine.Identity()
+			b, err := hex.DecodeString(strings.ReplaceAll(uuid, "-", ""))
+			if err != nil || len(b) != 16 {
+				return nil, types.CodeNotSupported, nil
+			}
+			// The byte order of SMBIOS.
+			return append([]byte{b[3], b[2], b[1], b[0], b[5], b[4], b[7], b[6]}, b[8:]...), types.CodeOK, nil
+		})
+	r.RegisterFunc(types.CommandReadFRUData,
+		func(_ context.Context, _ *handlers.HandlerContext, request []byte) ([]byte, types.CompletionCode, error) {
+			_, serial := machine.Identity()
+			fru, err := types.PackFRU(types.FRUPackConfig{
+				Product: &types.FRUPackProduct{Manufacturer: "Bumpless", Name: "fake server", Serial: serial}})
+			if err != nil || len(request) != 4 {
+				return nil, types.CodeRequestDataTruncated, err
+			}
+			fru = fru[min(len(fru), int(request[1])|int(request[2])<<8):]
+			fru = fru[:min(len(fru), int(request[3]))]
+			return append([]byte{byte(len(fru))}, fru...), types.CodeOK, nil
+		})
+	return r
 }
 
 // Close stops the BMC without notifying its clients, as if it had lost mains power.

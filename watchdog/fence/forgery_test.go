@@ -1,5 +1,3 @@
-//go:build knownbugs
-
 package fence
 
 import (
@@ -57,7 +55,7 @@ func inFrontOf(t *testing.T) (Device, *atomic.Pointer[[][]byte]) {
 	return d, &own
 }
 
-func TestIPMIAnAnswerWithoutTheSessionsKeyProvesNothing(t *testing.T) {
+func TestIPMIIgnoresForgedReplies(t *testing.T) {
 	d, own := inFrontOf(t)
 	var answers [][]byte
 	for sequence := range byte(64) { // the request is encrypted, so try every sequence number
@@ -70,9 +68,11 @@ func TestIPMIAnAnswerWithoutTheSessionsKeyProvesNothing(t *testing.T) {
 }
 
 // The response is marked as encrypted, but its length is not a multiple of the block size. Corruption can cause this
-// too. At present the library panics in its own goroutine, which ends the test binary.
-func TestIPMIAShortAnswerIsAnErrorAndNoPanic(t *testing.T) {
+// too.
+func TestIPMIIgnoresDamagedReplies(t *testing.T) {
 	d, own := inFrontOf(t)
 	own.Store(&[][]byte{append([]byte{6, 0, 0xff, 7, 6, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 17, 0}, make([]byte, 17)...)})
-	_, _ = d.Power(within(t, 5*time.Second))
+	if power, err := d.Power(within(t, 5*time.Second)); power != Unknown || err == nil {
+		t.Errorf("Power() = %s, %v; want an error", power, err)
+	}
 }

@@ -34,14 +34,15 @@ install: build ## install the program, its systemd units, shell completion and a
 
 completion = $(OUT)/bumpless completion $(1) | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/share/$(2)
 
-image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=FOLDER, SECURITY=LEVEL
+image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=FOLDER, NEW_KEYS=1, SECURITY=LEVEL
 	@mkdir -p $(OUT)/image
 	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags '-s -w -buildid=' -o $(OUT)/image/init ./image/initrd
 	@$(call release,bumpless)
 	@$(MKIMAGE) -out $(OUT)/image -version $(VERSION)
 
 release = $(GO) build -trimpath $(2) -ldflags '-s -w -buildid= -X main.release=$(VERSION)' -o $(OUT)/image/$(1) ./appliance
-MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) $(if $(SECURITY),-security $(SECURITY))
+MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) \
+	$(if $(KEYS),$(if $(NEW_KEYS),-generate-keys),-generate-keys) $(if $(SECURITY),-security $(SECURITY))
 
 demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (3 min): out/demo.html; ONLY=debian imports a Debian guest
 

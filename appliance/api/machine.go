@@ -71,6 +71,8 @@ const MaxBundlePart = 512 << 10
 type InstallRequest struct {
 	// Retry allows a version that this host has rolled back before.
 	Retry bool `json:"retry,omitempty"`
+	// Downgrade allows a version that is older than the running version.
+	Downgrade bool `json:"downgrade,omitempty"`
 }
 
 // NoAppliance is the error code that a host returns for appliance requests if it was installed by hand.

@@ -17,7 +17,7 @@ import (
 const updateStepTimeout = 20 * time.Minute
 
 func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
-	var status, dryRun, again, force bool
+	var status, dryRun, again, force, downgrade bool
 	c := &cobra.Command{
 		Use:   "update [BUNDLE]",
 		Short: "update the site's appliances to a new version, one host at a time",
@@ -30,7 +30,7 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			run.Force = force
+			run.Force, run.Downgrade = force, downgrade
 			site := run.Survey(c.Context())
 			if status || len(args) == 0 {
 				return v.Answer("update", "hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
@@ -57,6 +57,7 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the next step, but change nothing")
 	c.Flags().BoolVar(&force, "force", false, "update even if a guest's partner is not able to trip; this is recorded")
 	c.Flags().BoolVar(&again, "retry", false, "also install on hosts that have rolled this version back before")
+	c.Flags().BoolVar(&downgrade, "downgrade", false, "allow a version that is older than a host's present version")
 	return c
 }
 

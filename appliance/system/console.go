@@ -240,7 +240,7 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Run:   m.rescue(p, who.Name),
 		},
 		{
-			Use:   "install FILE [retry]",
+			Use:   "install FILE [retry] [downgrade]",
 			Short: "install an update bundle from the guests' disk and reboot into it",
 			Run:   m.installFile,
 		},

@@ -29,6 +29,7 @@ func (m *machine) markGood(ctx context.Context) {
 		m.log.Warn("cannot read the version state; updates are not possible on this host", "error", err)
 		return
 	}
+	m.keepFallback(state.Good)
 	trial := state.Trial == running
 	if trial {
 		m.log.Info("the running version is new and must pass a health check to be kept",
@@ -54,8 +55,17 @@ func (m *machine) markGood(ctx context.Context) {
 	if state, err = efivars.Load(efivars.Dir); err == nil {
 		err = efivars.Save(efivars.Dir, state.Healthy(running))
 	}
+	if err == nil && trial {
+		m.keepFallback(running)
+	}
 	m.log.Info("the running version passed its health check", "version", running, "last_run_ended_by",
 		state.Ended, "error", err)
+}
+
+// keepFallback calls setFallback. A failure is shown by `status`.
+func (m *machine) keepFallback(good string) {
+	m.noteProblem("fallback", "this host may start a rejected version if its firmware loses its variables",
+		setFallback(good))
 }
 
 // healthProblem returns why the running version is unhealthy, or "" if it is healthy. A newly installed version (trial

@@ -12,13 +12,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/api"
 	"bumpless/image/bundle"
 	"bumpless/image/disk"
 	"bumpless/image/efivars"
 	"bumpless/image/secureboot"
 )
 
-// Paths in the boot partition. The partition is mounted only while an update writes to it.
+// Paths in the boot partition. The partition is mounted only while it is used.
 const (
 	espDir     = "/esp"
 	kernelsDir = espDir + "/EFI/Linux"
@@ -28,9 +29,8 @@ const (
 var installing sync.Mutex
 
 // install writes an update bundle to the unused root partition, and marks the new version to be booted once on trial.
-// It never modifies the running version, so a power cut is safe at any time. If again is true, it accepts a version
-// that has failed a trial boot before.
-func install(file io.ReaderAt, again bool) (version string, err error) {
+// It never modifies the running version, so a power cut is safe at any time.
+func install(file io.ReaderAt, r api.InstallRequest) (version string, err error) {
 	if !installing.TryLock() {
 		return "", errors.New("another version is being installed; wait until that has finished")
 	}
@@ -45,7 +45,8 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 	}
 	version = b.Manifest.Version
 	running := runningVersion()
-	if err := b.Manifest.Fits(bundle.Host{Version: running, Security: securityLevel()}); err != nil {
+	host := bundle.Host{Version: running, Security: securityLevel(), Downgrade: r.Downgrade}
+	if err := b.Manifest.Fits(host); err != nil {
 		return version, err
 	}
 	state, err := efivars.Load(efivars.Dir)
@@ -56,7 +57,7 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 		return version, fmt.Errorf("the running version %s is still on trial; "+
 			"wait until it has passed its health check", running)
 	}
-	after, err := state.Install(version, again)
+	after, err := state.Install(version, r.Retry)
 	if err != nil {
 		return version, err
 	}
@@ -72,7 +73,10 @@ func install(file io.ReaderAt, again bool) (version string, err error) {
 	if err := efivars.Save(efivars.Dir, state); err != nil {
 		return version, err
 	}
-	if err := writeVersion(b, running); err != nil {
+	if err = setFallback(running); err == nil {
+		err = withESP(0, func() error { return writeVersion(b, running) })
+	}
+	if err != nil {
 		return version, fmt.Errorf("install version %s: %w", version, err)
 	}
 	return version, efivars.Save(efivars.Dir, after)
@@ -96,18 +100,42 @@ func checkBootable(b *bundle.Bundle) error {
 	return secureboot.Accepts(list, kernel)
 }
 
-// writeVersion writes the bundle's root file system and then its kernel. The kernel comes last, so that an incomplete
-// version can never boot.
-func writeVersion(b *bundle.Bundle, running string) (err error) {
+// espUse is held while the boot partition is mounted.
+var espUse sync.Mutex
+
+// withESP calls do while the boot partition is mounted at espDir, with the given additional mount flags.
+func withESP(flags uintptr, do func() error) error {
+	espUse.Lock()
+	defer espUse.Unlock()
 	esp := ownPartitions("/sys/class/block", disk.ESP)
 	if len(esp) == 0 {
 		return errors.New("the system's disk has no boot partition")
 	}
-	if err := unix.Mount(esp[0].Device(), espDir, "vfat",
-		unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "umask=077"); err != nil {
+	flags |= unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC
+	if err := unix.Mount(esp[0].Device(), espDir, "vfat", flags, "umask=077"); err != nil {
 		return fmt.Errorf("mount the boot partition: %w", err)
 	}
-	defer func() { err = errors.Join(err, unix.Unmount(espDir, 0)) }()
+	return errors.Join(do(), unix.Unmount(espDir, 0))
+}
+
+// setFallback makes the boot loader start the version good if the firmware loses its variables. The loader would
+// otherwise start the highest version, which may be a rejected version. setFallback writes only if that changes anything.
+func setFallback(good string) error {
+	path, want := filepath.Join(espDir, disk.LoaderConfFile), disk.LoaderConf(good)
+	var have []byte
+	err := withESP(unix.MS_RDONLY, func() error {
+		have, _ = os.ReadFile(path) // an unreadable file is replaced
+		return nil
+	})
+	if err != nil || string(have) == want {
+		return err
+	}
+	return withESP(0, func() error { return replaceFile(path, strings.NewReader(want)) })
+}
+
+// writeVersion writes the bundle's root file system and then its kernel. The kernel comes last, so that an incomplete
+// version can never boot. The boot partition must be mounted.
+func writeVersion(b *bundle.Bundle, running string) error {
 	if err := removeKernels(running); err != nil {
 		return err
 	}
@@ -118,7 +146,7 @@ func writeVersion(b *bundle.Bundle, running string) (err error) {
 	if err := checkBootSpace(size); err != nil {
 		return err
 	}
-	return writeKernel(filepath.Join(kernelsDir, disk.KernelFile(b.Manifest.Version)), kernel)
+	return replaceFile(filepath.Join(kernelsDir, disk.KernelFile(b.Manifest.Version)), kernel)
 }
 
 // removeKernels removes all kernel files except the running version's file. This includes partial files from a power
@@ -179,12 +207,13 @@ func checkBootSpace(size int64) error {
 	return err
 }
 
-func writeKernel(path string, kernel io.Reader) error {
+// replaceFile writes a file of the boot partition under another name, and then renames it.
+func replaceFile(path string, content io.Reader) error {
 	f, err := os.Create(path + ".new")
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, kernel)
+	_, err = io.Copy(f, content)
 	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(path+".new"))
 	}

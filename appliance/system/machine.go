@@ -40,9 +40,12 @@ func Machine(ctx context.Context, version string) error {
 	for _, note := range notes {
 		log.Error("problem with the data partition", "error", note)
 	}
-	reportEncryption(log)
 	loadDrivers(log)
 	m := &machine{log: log, logs: logs, problem: problem, changed: make(chan struct{}, 1)}
+	m.reportEncryption()
+	m.noteProblem("sysctls", "this host's kernel settings are not all hardened", setSysctls("/proc/sys"))
+	site, host, _ := loadSite() // a machine that is not set up gets the rules for the zero values
+	m.applyFirewall(site, host)
 	go m.watchFreeSpace()
 	m.mountGuestDisk()
 	go m.watchdog.run()
@@ -73,6 +76,7 @@ type machine struct {
 	changed chan struct{} // signals that the setup has changed
 	problem error         // why the data partition is unusable; if set, all changes are lost at the next boot
 
+	notes    notes
 	watchdog bridgedWatchdog
 	ports    []*consolePort
 	rescuing sync.Mutex // held while a port waits for the power button

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/image/data"
 	"bumpless/image/efivars"
@@ -149,8 +150,21 @@ func enrollKeys(out io.Writer, _ []string) error {
 
 // installFile installs a bundle from the guests' disk and reboots into it.
 func (m *machine) installFile(out io.Writer, args []string) error {
-	if len(args) == 0 || len(args) > 2 || len(args) == 2 && args[1] != "retry" {
-		return errors.New("usage: `install FILE`, or `install FILE retry` for a version that failed its trial before")
+	usage := errors.New("usage: `install FILE`; add `retry` for a version that failed its trial before, " +
+		"and `downgrade` for an older version")
+	if len(args) == 0 {
+		return usage
+	}
+	var r api.InstallRequest
+	for _, word := range args[1:] {
+		switch word {
+		case "retry":
+			r.Retry = true
+		case "downgrade":
+			r.Downgrade = true
+		default:
+			return usage
+		}
 	}
 	if err := checkIdle("/proc"); err != nil {
 		return err
@@ -161,7 +175,7 @@ func (m *machine) installFile(out io.Writer, args []string) error {
 	}
 	defer f.Close()
 	fmt.Fprintln(out, "verifying and writing the new version; the running version is not modified")
-	version, err := install(f, len(args) == 2)
+	version, err := install(f, r)
 	if err != nil {
 		return err
 	}

@@ -3,14 +3,11 @@ package system
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
-	"bumpless/appliance/api"
-	"bumpless/appliance/host/atomicfile"
 	"bumpless/image/data"
 	"bumpless/image/disk"
 )
@@ -90,18 +87,14 @@ func dataPartition(warn func(error)) (data.Partition, error) {
 
 // reportEncryption logs how the data partition is protected. If it is not encrypted, it also saves a warning for
 // `status`.
-func reportEncryption(log *slog.Logger) {
+func (m *machine) reportEncryption() {
 	p, err := dataPartition(nil)
 	if err != nil {
 		return // mountData has already reported this error
 	}
-	log.Info("data partition", "protection", p.Protection())
-	note := ""
+	m.log.Info("data partition", "protection", p.Protection())
 	if !p.Encrypted() {
-		note = "this host's data partition is " + p.Protection() + "\n"
-	}
-	if err := atomicfile.Write(api.MachineNotes, []byte(note), 0o644); err != nil {
-		log.Warn("cannot save the data partition's encryption state for `status`", "error", err)
+		m.note("encryption", "this host's data partition is "+p.Protection())
 	}
 }
 

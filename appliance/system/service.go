@@ -138,7 +138,7 @@ func (s *service) Install(_ context.Context, r api.InstallRequest) (none api.Not
 	}
 	s.installing, s.problem = true, ""
 	go func() {
-		version, err := install(f, r.Retry)
+		version, err := install(f, r)
 		s.machine.log.Info("the installation of an update has ended", "version", version, "error", err)
 		err = errors.Join(err, f.Close(), os.Remove(bundleFile))
 		s.mu.Lock()

@@ -94,6 +94,9 @@ type siteSetting struct {
 
 func (m *machine) siteSettings(c machineConfig) []siteSetting {
 	return []siteSetting{{
+		value: func(s config.Site, h config.Host) any { return firewallRules(s, h) },
+		apply: func(_ context.Context, s config.Site, h config.Host) { m.applyFirewall(s, h) },
+	}, {
 		value: func(s config.Site, h config.Host) any { return vlansOf(s, h) },
 		apply: func(_ context.Context, s config.Site, h config.Host) {
 			if err := setUpNetworks(c, vlansOf(s, h)); err != nil {

@@ -49,7 +49,7 @@ var validVersion = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+-]{0,63}$`)
 
 // rootPackages are the Debian packages that supply the root file system. apt adds their dependencies.
 var rootPackages = []string{"qemu-system-x86", "qemu-utils", "ovmf", "iproute2", "linuxptp", "e2fsprogs", "dosfstools",
-	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox", "swtpm"}
+	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox", "swtpm", "nftables"}
 
 // applianceKernel is the appliance's kernel meta package. kernelParts matches its dependencies that are
 // unpacked.
@@ -63,7 +63,7 @@ var rootFiles = []string{
 	"usr/bin/qemu-system-x86_64", "usr/bin/qemu-img", "usr/bin/qemu-nbd", "usr/bin/swtpm",
 	"usr/bin/kmod", "usr/bin/ip", "usr/bin/busybox",
 	"usr/sbin/ptp4l", "usr/sbin/phc2sys", "usr/sbin/pmc", "usr/sbin/mke2fs", "usr/sbin/e2fsck", "usr/sbin/resize2fs",
-	"usr/sbin/fsck.fat", "usr/sbin/cryptsetup",
+	"usr/sbin/fsck.fat", "usr/sbin/cryptsetup", "usr/sbin/nft",
 	"usr/share/seabios/bios-256k.bin", "usr/share/seabios/vgabios-stdvga.bin",
 	"usr/share/qemu/kvmvapic.bin", "usr/share/qemu/linuxboot*.bin", "usr/share/qemu/multiboot*.bin",
 	"usr/share/qemu/pvh.bin",
@@ -130,7 +130,7 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	files := map[string][]byte{
 		"EFI/BOOT/BOOTX64.EFI":                    loader,
 		"EFI/Linux/" + disk.KernelFile(o.Version): uki,
-		"loader/loader.conf":                      []byte(loaderConf),
+		disk.LoaderConfFile:                       []byte(disk.LoaderConf(o.Version)),
 	}
 	if err := makeESP(ctx, work, esp, files); err != nil {
 		return fail(err)
@@ -154,10 +154,6 @@ func writeBundle(o ApplianceOptions, path string, kernel []byte, rootFile string
 	m := bundle.Manifest{Version: o.Version, Hardware: bundle.Hardware, Security: o.Security}
 	return errors.Join(bundle.Write(f, m, kernel, root, o.UpdateKey), f.Close())
 }
-
-// loaderConf configures systemd-boot to boot the newest entry without a menu, unless an EFI variable selects another
-// entry. It also disables editing of the kernel command line.
-const loaderConf = "timeout 0\neditor no\nauto-entries no\nauto-firmware no\n"
 
 // parts holds the unpacked Debian packages for an image.
 type parts struct {
@@ -285,7 +281,12 @@ func addModules(ctx context.Context, dir string, k kernel) error {
 // kernelOptions is the fixed part of the kernel command line. A real-time kernel needs efi=runtime to access the EFI
 // variables, which hold the state of image/slot. With panic=130, the watchdog fires first after a panic, so the next
 // boot knows the cause. Without a watchdog, the kernel reboots by itself.
-const kernelOptions = "console=tty0 console=ttyS0,115200 quiet loglevel=2 efi=runtime panic=130"
+const kernelOptions = "console=tty0 console=ttyS0,115200 quiet loglevel=2 efi=runtime panic=130 " + hardening
+
+// hardening holds the options that make the kernel harder to exploit, and keep even root from changing its code. See
+// the kernel's admin-guide/kernel-parameters.
+const hardening = "lockdown=integrity module.sig_enforce=1 init_on_alloc=1 slab_nomerge page_alloc.shuffle=1 " +
+	"randomize_kstack_offset=on vsyscall=none debugfs=off"
 
 // makeKernel builds and signs the unified kernel image.
 func makeKernel(o ApplianceOptions, p parts, root disk.Root) ([]byte, error) {

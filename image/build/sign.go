@@ -31,15 +31,9 @@ type Signer struct {
 // them.
 const secureBootYears = 40
 
-// OpenSigner reads sign.key and sign.crt in dir. If there is no key, it generates a development key. Keys for real
-// releases must be supplied.
+// OpenSigner reads sign.key and sign.crt in dir.
 func OpenSigner(dir string) (*Signer, error) {
 	keyFile, certFile := filepath.Join(dir, "sign.key"), filepath.Join(dir, "sign.crt")
-	if _, err := os.Stat(keyFile); errors.Is(err, os.ErrNotExist) {
-		if err := makeSigner(dir, keyFile, certFile); err != nil {
-			return nil, fmt.Errorf("make the development key: %w", err)
-		}
-	}
 	keyPEM, err := os.ReadFile(keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("open the signing key: %w", err)
@@ -68,7 +62,28 @@ func OpenSigner(dir string) (*Signer, error) {
 	return &Signer{private, cert}, nil
 }
 
-func makeSigner(dir, keyFile, certFile string) error {
+// GenerateKeys creates the folder dir, and in it each signing key that is missing.
+func GenerateKeys(dir string) error {
+	missing := func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return errors.Is(err, os.ErrNotExist)
+	}
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil && missing("sign.key") {
+		err = makeSigner(filepath.Join(dir, "sign.key"), filepath.Join(dir, "sign.crt"))
+	}
+	if err == nil && missing("update.key") {
+		seed := make([]byte, ed25519.SeedSize)
+		rand.Read(seed) // documented never to fail
+		err = os.WriteFile(filepath.Join(dir, "update.key"), []byte(base64.StdEncoding.EncodeToString(seed)+"\n"), 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("generate the signing keys: %w", err)
+	}
+	return nil
+}
+
+func makeSigner(keyFile, certFile string) error {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return err
@@ -89,7 +104,7 @@ func makeSigner(dir, keyFile, certFile string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.MkdirAll(dir, 0o700),
+	return errors.Join(
 		os.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), 0o644),
 		os.WriteFile(keyFile, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 }
@@ -106,19 +121,10 @@ func (s *Signer) Sign(program []byte) ([]byte, error) {
 	return p.Bytes(), nil
 }
 
-// UpdateKey returns the key that signs update bundles, from update.key in dir. If there is none, it generates a
-// development key.
+// UpdateKey returns the key that signs update bundles, from update.key in dir.
 func UpdateKey(dir string) (ed25519.PrivateKey, error) {
 	path := filepath.Join(dir, "update.key")
 	b, err := os.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		_, key, err := ed25519.GenerateKey(rand.Reader)
-		if err != nil {
-			return nil, fmt.Errorf("make the development key for updates: %w", err)
-		}
-		text := base64.StdEncoding.EncodeToString(key.Seed()) + "\n"
-		return key, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(path, []byte(text), 0o600))
-	}
 	if err != nil {
 		return nil, fmt.Errorf("open the key for updates: %w", err)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestKeyRotation(t *testing.T) {
-	before, after := t.TempDir(), t.TempDir()
+	before, after := newKeys(t), newKeys(t)
 	signed := func(dir string) []byte {
 		t.Helper()
 		key, err := UpdateKey(dir)
@@ -61,7 +61,7 @@ func TestKeyRotation(t *testing.T) {
 }
 
 func TestAWrongTrustedKeyIsNamed(t *testing.T) {
-	dir := t.TempDir()
+	dir := newKeys(t)
 	key, err := UpdateKey(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -71,5 +71,25 @@ func TestAWrongTrustedKeyIsNamed(t *testing.T) {
 	}
 	if _, err := TrustedKeys(dir, key); err == nil || !strings.Contains(err.Error(), `key 1, "aGFsZg=="`) {
 		t.Errorf("TrustedKeys() = %v; want the key named", err)
+	}
+}
+
+// newKeys returns a new folder with signing keys.
+func newKeys(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := GenerateKeys(dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func TestMissingKeysAreNotGenerated(t *testing.T) {
+	dir := t.TempDir()
+	if _, err := OpenSigner(dir); err == nil {
+		t.Error("OpenSigner() of an empty folder succeeds")
+	}
+	if _, err := UpdateKey(dir); err == nil {
+		t.Error("UpdateKey() of an empty folder succeeds")
 	}
 }

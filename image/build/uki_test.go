@@ -88,7 +88,7 @@ func TestAStubThatCannotTakeSectionsIsRefused(t *testing.T) {
 }
 
 func TestASignedProgramIsTheSameEachTime(t *testing.T) {
-	s, err := OpenSigner(t.TempDir())
+	s, err := OpenSigner(newKeys(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,11 +103,11 @@ func TestASignedProgramIsTheSameEachTime(t *testing.T) {
 }
 
 func TestAcceptsOnlyTrustedSigner(t *testing.T) {
-	s, err := OpenSigner(t.TempDir())
+	s, err := OpenSigner(newKeys(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := OpenSigner(t.TempDir())
+	other, err := OpenSigner(newKeys(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -241,6 +241,8 @@ func (b *Bundle) File(name string) (io.Reader, int64) {
 type Host struct {
 	Version  string
 	Security int
+	// Downgrade allows an older version. It does not allow a lower security level.
+	Downgrade bool
 }
 
 // Fits returns an error if the host must not install the bundle, because of its hardware, security level or version.
@@ -251,7 +253,10 @@ func (m Manifest) Fits(h Host) error {
 	case m.Security < h.Security:
 		return fmt.Errorf("version %s has security level %d, but this host has level %d; "+
 			"installing it would bring back fixed vulnerabilities", m.Version, m.Security, h.Security)
-	case m.MinVersion != "" && older(h.Version, m.MinVersion):
+	case Older(m.Version, h.Version) && !h.Downgrade:
+		return fmt.Errorf("version %s is older than the running version %s; repeat the command as a downgrade "+
+			"if that is intended", m.Version, h.Version)
+	case m.MinVersion != "" && Older(h.Version, m.MinVersion):
 		return fmt.Errorf("version %s requires at least version %s, but this host runs %s; "+
 			"install the required version first", m.Version, m.MinVersion, h.Version)
 	}

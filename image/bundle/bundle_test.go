@@ -111,9 +111,9 @@ func TestFits(t *testing.T) {
 		host Host
 		want string
 	}{
-		{Host{"1.1.0", 3}, ""}, {Host{"1.3.0", 2}, ""}, {Host{"1.0.0", 0}, ""},
-		{Host{"1.3.0", 4}, "security level 3"}, {Host{"0.9.9", 3}, "install the required version first"},
-		{Host{"1.0.0-rc1", 3}, "install the required version first"},
+		{Host{"1.1.0", 3, false}, ""}, {Host{"1.3.0", 2, true}, ""}, {Host{"1.0.0", 0, false}, ""},
+		{Host{"1.3.0", 4, false}, "security level 3"}, {Host{"0.9.9", 3, false}, "install the required version first"},
+		{Host{"1.0.0-rc1", 3, false}, "install the required version first"},
 	} {
 		err := m.Fits(c.host)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -121,7 +121,7 @@ func TestFits(t *testing.T) {
 		}
 	}
 	m.Hardware = "arm64"
-	if m.Fits(Host{"1.1.0", 3}) == nil {
+	if m.Fits(Host{"1.1.0", 3, false}) == nil {
 		t.Error("a bundle for other hardware is taken")
 	}
 }

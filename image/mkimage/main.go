@@ -20,18 +20,27 @@ func main() {
 	flag.StringVar(&o.Program, "program", "out/image/bumpless", "program that runs the appliance")
 	flag.StringVar(&o.Version, "version", "", "version of the release")
 	flag.IntVar(&o.Security, "security", 1, "security level; a host refuses a release with a lower level than its own")
-	keys := flag.String("keys", "out/keys", "folder with sign.key, sign.crt and update.key; "+
-		"development keys are generated if they are missing")
+	keys := flag.String("keys", "out/keys", "folder with sign.key, sign.crt and update.key")
+	generate := flag.Bool("generate-keys", false, "generate the keys that the folder lacks")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := make(ctx, o, *keys); err != nil {
+	if err := make(ctx, o, *keys, *generate); err != nil {
 		fmt.Fprintln(os.Stderr, "mkimage:", err)
 		os.Exit(1)
 	}
 }
 
-func make(ctx context.Context, o build.ApplianceOptions, keys string) (err error) {
+func make(ctx context.Context, o build.ApplianceOptions, keys string, generate bool) (err error) {
+	if generate {
+		err = build.GenerateKeys(keys)
+	} else if _, err = os.Stat(keys); err != nil {
+		// New keys would make a release that no installed host accepts.
+		err = fmt.Errorf("open the key folder: %w; correct KEYS, or pass NEW_KEYS=1 to generate keys there", err)
+	}
+	if err != nil {
+		return err
+	}
 	o.Progress = func(step string) { fmt.Println("image:", step) }
 	if o.Signer, err = build.OpenSigner(keys); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"bumpless/appliance/api"
+	"bumpless/image/bundle"
 )
 
 // Host is the state that one host reports.
@@ -30,6 +31,7 @@ type Host struct {
 // Site is the state from which Next decides.
 type Site struct {
 	Target     string
+	Downgrade  bool // Target may be older than a host's version
 	Leader     string
 	Hosts      []Host
 	Guests     []api.Guest
@@ -81,6 +83,10 @@ func Next(s Site) Step {
 	for _, h := range s.Hosts {
 		if h.ByHand {
 			return Step{Stop, h.Name, h.Problem}
+		}
+		if bundle.Older(s.Target, h.Versions.Good) && !s.Downgrade {
+			return Step{Stop, h.Name, fmt.Sprintf("version %s is older than version %s on %s; "+
+				"pass --downgrade if that is intended", s.Target, h.Versions.Good, h.Name)}
 		}
 		if slices.Contains(h.Versions.Refused, s.Target) && h.Versions.Trial != s.Target {
 			return Step{Stop, h.Name,

@@ -160,3 +160,15 @@ func TestUpdateWaitsForRedundancy(t *testing.T) {
 		t.Errorf("Next() = %+v; want it to stop", step)
 	}
 }
+
+func TestAnOlderVersionDrainsNoHostUnlessItIsADowngrade(t *testing.T) {
+	s := newSite()
+	s.Target = "0.9"
+	if step := Next(s.Site); step.Action != Stop {
+		t.Errorf("Next() = %v; want %v", step, Stop)
+	}
+	s.Downgrade = true
+	if step := Next(s.Site); step.Action != Install {
+		t.Errorf("Next() with Downgrade = %v; want %v", step, Install)
+	}
+}

@@ -24,6 +24,8 @@ type Run struct {
 	Retry bool
 	// Force drains a server even if one of its guests has a redundant partner that cannot take over the protection.
 	Force bool
+	// Downgrade allows a version that is older than a host's good version.
+	Downgrade bool
 	// OnStep is called when a step starts.
 	OnStep func(Step)
 	// StepTimeout is the timeout of a single step.
@@ -43,7 +45,7 @@ const (
 
 // Survey queries every host and returns the current state of the site.
 func (r *Run) Survey(ctx context.Context) Site {
-	s := Site{Target: r.Version}
+	s := Site{Target: r.Version, Downgrade: r.Downgrade}
 	var newest api.Status
 	for _, host := range r.Site.Hosts {
 		h := Host{Name: host.Name, Witness: host.Role == config.Witness}
@@ -288,7 +290,7 @@ func (r *Run) install(ctx context.Context, c api.Conn) error {
 		}
 		at += int64(n)
 	}
-	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{Retry: r.Retry}); err != nil {
+	if _, err := api.InstallBundle.Call(ctx, c, api.InstallRequest{Retry: r.Retry, Downgrade: r.Downgrade}); err != nil {
 		return err
 	}
 	for {

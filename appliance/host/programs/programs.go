@@ -42,7 +42,7 @@ var All = []Program{
 	{Name: "busybox", Package: "busybox"},
 	{Name: "xl", Package: "xen-utils-common", NotInImage: noXen},
 	{Name: "dpkg-deb", Package: "dpkg", NotInImage: noQEMUTest},
-	{Name: "nft", Package: "nftables", NotInImage: "the console of an appliance has no `relay`, which serves libvirt"},
+	{Name: "nft", Package: "nftables"},
 	{Name: "systemctl", Package: "systemd", NotInImage: "the daemon runs it only if it is a systemd service"},
 }
 

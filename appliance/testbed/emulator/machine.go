@@ -176,6 +176,15 @@ func (o Options) Prepare() error {
 	return os.Truncate(o.Path("disk.img"), o.DiskSize)
 }
 
+// LoseFirmwareVariables resets the firmware flash of a machine that is off, as the replacement of its main board would.
+func (o Options) LoseFirmwareVariables() error {
+	b, err := os.ReadFile(firmwareVars)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(o.Path("vars.fd"), b, 0o644)
+}
+
 // drive returns QEMU's -drive options for a file of the machine. With Record set, they log all writes.
 func (o Options) drive(file string) string {
 	if !o.Record {

@@ -40,7 +40,9 @@ func bundleDisk(t *testing.T, dir string) string {
 	if err := os.MkdirAll(files, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, from := range map[string]string{"next": "next/*.bundle", "unwell": "unwell/*.bundle"} {
+	for name, from := range map[string]string{
+		"first": "bumpless-*.bundle", "next": "next/*.bundle", "unwell": "unwell/*.bundle",
+	} {
 		if out, err := exec.Command("cp", imageFile(t, from), filepath.Join(files, name)).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -55,7 +57,7 @@ func bundleDisk(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("/usr/sbin/mke2fs", "-q", "-t", "ext4", "-L", "bumpless-guests", "-d", files, image,
-		"256M").CombinedOutput(); err != nil {
+		"512M").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return image
@@ -125,6 +127,11 @@ func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
 	awaitConsole(t, m, alonePrompt)
 	eventually(t, m, "versions", fmt.Sprintf("running %s, good %s, previous %s", next, next, first))
 	passed("the next version runs, has rejoined the site and is good")
+	eventually(t, m, "install first", "is older than the running version")
+	if got, err := m.Command(alonePrompt, "status", patience); err != nil || strings.Contains(got, "`log` command") {
+		t.Errorf("status = %q, %v; want no note about a hardening that has failed", got, err)
+	}
+	passed("an older version is refused, and the firewall and the kernel settings are applied")
 	m.Kill()
 	copyMachine(t, m.Dir, updated)
 }
@@ -201,6 +208,16 @@ func TestE2EUnhealthyVersionIsRolledBack(t *testing.T) {
 		next, next, unwell))
 	eventually(t, m, "install unwell", "failed on this host before and was rejected")
 	passed("the host has fallen back to the previous version, and refuses the failed one")
+	m.Kill()
+	if err := m.LoseFirmwareVariables(); err != nil {
+		t.Fatal(err)
+	}
+	m = switchOn(t, m.Dir)
+	awaitConsole(t, m, alonePrompt)
+	if got, err := m.Command(alonePrompt, "versions", patience); !strings.Contains(got, "running "+next+", good "+next) {
+		t.Errorf("versions = %q, %v; want the good version %s, not the higher rejected version", got, err, next)
+	}
+	passed("without its firmware variables, the host still starts the good version")
 }
 
 // stopwatch returns a function that logs a completed step with the elapsed time.

@@ -180,18 +180,25 @@ func behaviour(a api.AlarmType) string {
 
 func apiReference(_ *testing.T, p *page) {
 	p.text("# API endpoints and roles",
-		"Every command calls one of these endpoints. The roles come from IEC 62351-8; `HOST` is another host of the site.\n"+
-			"`--force` also needs ENGINEER. So does giving a guest a kernel, an initrd or a disk, because QEMU opens these\n"+
-			"files as root. A gated request is refused unless the partner of each affected guest is able to trip.")
+		"Every command calls one of these endpoints. A user may send a request if the user's role has each of its effects.\n"+
+			"The roles come from IEC 62351-8.")
 	var rows [][]string
+	for _, e := range api.EffectRules() {
+		rows = append(rows, []string{string(e.Effect), e.Meaning, strings.Join(e.Roles, " ")})
+	}
+	p.table("effect|a request with this effect|roles", rows)
+	p.text("The content of a request can add effects; see [Users and roles](../explanation/access.md). A gated request is\n" +
+		"refused unless the partner of each affected guest is able to trip. The column `machines` lists the roles of the\n" +
+		"machines that may send the request.")
+	rows = nil
 	for _, r := range api.Routes() {
 		effect := string(r.Effect)
 		if r.Gated {
 			effect += ", gated"
 		}
-		rows = append(rows, []string{code(r.Name), effect, strings.Join(r.Roles, " "), r.Summary})
+		rows = append(rows, []string{code(r.Name), effect, strings.Join(r.Hosts, " "), r.Summary})
 	}
-	p.table("endpoint|effect|roles|summary", rows)
+	p.table("endpoint|effect|machines|summary", rows)
 }
 
 func commandReference(t *testing.T, p *page) {

@@ -13,23 +13,23 @@ import (
 // Endpoints for alarms.
 var (
 	ListAlarms = endpoint[AlarmsRequest, AlarmList](Route{
-		Name: "alarms", Effect: EffectRead, Roles: everyone,
+		Name: "alarms", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the alarms of the site",
 	})
 	AcknowledgeAlarms = endpoint[MarkRequest, Accepted](Route{
-		Name: "alarm/acknowledge", Effect: EffectOperate, Roles: operators,
+		Name: "alarm/acknowledge", Effect: EffectOperate,
 		Summary: "acknowledge alarms",
 	})
 	ShelveAlarms = endpoint[MarkRequest, Accepted](Route{
-		Name: "alarm/shelve", Effect: EffectOperate, Roles: operators,
+		Name: "alarm/shelve", Effect: EffectOperate,
 		Summary: "take alarms off the list for a limited time",
 	})
 	UnshelveAlarms = endpoint[MarkRequest, Accepted](Route{
-		Name: "alarm/unshelve", Effect: EffectOperate, Roles: operators,
+		Name: "alarm/unshelve", Effect: EffectOperate,
 		Summary: "return shelved alarms to the list",
 	})
 	ReportLockout = endpoint[Lockout, Nothing](Route{
-		Name: "alarm/lockout", Effect: EffectOperate, Roles: engineersOrHosts,
+		Name: "alarm/lockout", Effect: EffectHostFiles, Hosts: hosts,
 		Summary: "raise the alarm login.locked for this host's serial console",
 	})
 )

@@ -9,39 +9,39 @@ import (
 // Endpoints for backups. Only a server handles them. An operation ends when its caller disconnects.
 var (
 	CreateBackup = watch[BackupRequest, BackupLine](Route{
-		Name: "backup/create", Effect: EffectOperate, Roles: operators,
+		Name: "backup/create", Effect: EffectOperate,
 		Summary: "back up the configuration, the records and the guests' data",
 	})
 	ListBackups = watch[BackupRequest, BackupLine](Route{
-		Name: "backup/list", Effect: EffectRead, Roles: everyone,
+		Name: "backup/list", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the backups",
 	})
 	VerifyBackup = watch[BackupRequest, BackupLine](Route{
-		Name: "backup/verify", Effect: EffectOperate, Roles: operators,
+		Name: "backup/verify", Effect: EffectOperate,
 		Summary: "read a backup, and check its signature and its hashes",
 	})
 	DrillRestore = watch[BackupRequest, BackupLine](Route{
-		Name: "backup/drill", Effect: EffectOperate, Roles: engineers,
+		Name: "backup/drill", Effect: EffectHostFiles,
 		Summary: "restore a backup into scratch files, and check them",
 	})
 	RestoreBackup = watch[BackupRequest, BackupLine](Route{
-		Name: "backup/restore", Effect: EffectInterrupt, Roles: engineers, Gated: true,
+		Name: "backup/restore", Effect: EffectGuestSystem, Gated: true,
 		Summary: "restore a guest or the whole site from a backup",
 	})
 	LendDirectory = stream[LendRequest](Route{
-		Name: "backup/lend-directory", Effect: EffectOperate, Roles: operators,
+		Name: "backup/lend-directory", Effect: EffectOperate,
 		Summary: "serve a directory of the caller by SFTP, for the caller's next backup request",
 	})
 	GetBackupLogin = endpoint[BackupLoginRequest, BackupLogin](Route{
-		Name: "backup/login", Effect: EffectRead, Roles: everyone,
+		Name: "backup/login", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the public key with which a server logs in at the backup server",
 	})
 	PeerReadGuest = stream[ReadGuestRequest](Route{
-		Name: "peer/read-guest", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/read-guest", Effect: EffectInternal, Hosts: hosts,
 		Summary: "read a guest's files, and its disks as they are at one instant",
 	})
 	PeerRestoreFile = stream[RestoreFileRequest](Route{
-		Name: "peer/restore-file", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/restore-file", Effect: EffectInternal, Hosts: hosts,
 		Summary: "write a guest's disk or file to a scratch file, and then put it in its place",
 	})
 )

@@ -2,23 +2,22 @@ package api
 
 import "bumpless/appliance/config"
 
-// Endpoints for the site's configuration. Changing it needs the role ENGINEER, because it defines users and names
-// programs that the hosts run as root.
+// Endpoints for the site's configuration. Each field that a request changes has an effect of its own.
 var (
 	GetConfig = endpoint[Nothing, Config](Route{
-		Name: "config/show", Effect: EffectRead, Roles: everyone, LargeResponse: true,
+		Name: "config/show", Effect: EffectRead, Hosts: hosts, LargeResponse: true,
 		Summary: "show the site's configuration",
 	})
 	GetConfigHistory = endpoint[Nothing, []ConfigRevision](Route{
-		Name: "config/history", Effect: EffectRead, Roles: everyone, LargeResponse: true,
+		Name: "config/history", Effect: EffectRead, Hosts: hosts, LargeResponse: true,
 		Summary: "list the revisions of the configuration",
 	})
 	ApplyConfig = endpoint[ApplyConfigRequest, ConfigResult](Route{
-		Name: "config/apply", Effect: EffectConfigure, Roles: engineers,
+		Name: "config/apply", Effect: EffectConfigure,
 		Summary: "replace the site's configuration",
 	})
 	RollbackConfig = endpoint[RollbackConfigRequest, ConfigResult](Route{
-		Name: "config/rollback", Effect: EffectConfigure, Roles: engineers,
+		Name: "config/rollback", Effect: EffectConfigure,
 		Summary: "restore an earlier revision of the configuration",
 	})
 )

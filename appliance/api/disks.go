@@ -10,19 +10,19 @@ import (
 // Endpoints that replicate disks.
 var (
 	PeerOpenReplica = stream[ReplicaRequest](Route{
-		Name: "peer/open-replica", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/open-replica", Effect: EffectInternal, Hosts: hosts,
 		Summary: "connect to this host's replica of a guest's disks",
 	})
 	ScrubReplica = watch[GuestNameRequest, ScrubLine](Route{
-		Name: "disk/scrub", Effect: EffectOperate, Roles: operators,
+		Name: "disk/scrub", Effect: EffectOperate,
 		Summary: "compare a running guest's disks with their replica",
 	})
 	RepairReplica = watch[GuestNameRequest, ScrubLine](Route{
-		Name: "disk/repair", Effect: EffectConfigure, Roles: engineers,
+		Name: "disk/repair", Effect: EffectDiscard,
 		Summary: "compare a running guest's disks with their replica, and overwrite the replica where it differs",
 	})
 	PeerScrub = watch[PeerScrubRequest, ScrubLine](Route{
-		Name: "peer/scrub", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/scrub", Effect: EffectInternal, Hosts: hosts,
 		Summary: "perform disk/scrub or disk/repair for a guest that runs on this host",
 	})
 )

@@ -26,7 +26,7 @@ type Conn interface {
 // Endpoint is a request with one response.
 type Endpoint[In, Out any] struct{ *Route }
 
-func endpoint[In, Out any](r Route) Endpoint[In, Out] { return Endpoint[In, Out]{declare(r)} }
+func endpoint[In, Out any](r Route) Endpoint[In, Out] { return Endpoint[In, Out]{declare[In](r)} }
 
 // Call sends the request and returns the response. If the daemon refuses the request, the error is a *Refusal.
 func (e Endpoint[In, Out]) Call(ctx context.Context, conn Conn, in In) (Out, error) {
@@ -60,7 +60,7 @@ func (e Endpoint[In, Out]) bind(handle func(context.Context, Caller, In) (Out, e
 // Watch is a request whose response is a sequence of lines.
 type Watch[In, Line any] struct{ *Route }
 
-func watch[In, Line any](r Route) Watch[In, Line] { return Watch[In, Line]{declare(r)} }
+func watch[In, Line any](r Route) Watch[In, Line] { return Watch[In, Line]{declare[In](r)} }
 
 // Call sends the request and calls onLine for each line. It returns when the handler returns or ctx ends.
 func (w Watch[In, Line]) Call(ctx context.Context, conn Conn, in In, onLine func(Line)) error {
@@ -112,7 +112,7 @@ func (w Watch[In, Line]) bind(handle func(context.Context, Caller, In, func(Line
 // Stream is a request that turns its connection into a byte stream in both directions.
 type Stream[In any] struct{ *Route }
 
-func stream[In any](r Route) Stream[In] { return Stream[In]{declare(r)} }
+func stream[In any](r Route) Stream[In] { return Stream[In]{declare[In](r)} }
 
 // Open sends the request and returns the stream, which the caller must close. ctx bounds only the opening.
 func (s Stream[In]) Open(ctx context.Context, conn Conn, in In) (io.ReadWriteCloser, error) {
@@ -154,14 +154,19 @@ func (r *Route) decodeResponse(b []byte, into any) error {
 
 // decodeRequest rejects unknown fields and trailing data: an older daemon must never ignore a field such as dry_run.
 func decodeRequest[In any](request []byte) (in In, err error) {
+	err = decodeInto(request, &in)
+	return in, err
+}
+
+func decodeInto(request []byte, into any) (err error) {
 	d := json.NewDecoder(bytes.NewReader(request))
 	d.DisallowUnknownFields()
-	if err = d.Decode(&in); err == nil {
+	if err = d.Decode(into); err == nil {
 		if _, err = d.Token(); errors.Is(err, io.EOF) {
-			return in, nil
+			return nil
 		} else if err == nil {
 			err = errors.New("data follows the request")
 		}
 	}
-	return in, &Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
+	return &Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
 }

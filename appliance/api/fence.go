@@ -3,15 +3,15 @@ package api
 // Endpoints for fencing.
 var (
 	ListFences = endpoint[Nothing, []Fence](Route{
-		Name: "host/fences", Effect: EffectRead, Roles: everyone,
+		Name: "host/fences", Effect: EffectRead, Hosts: hosts,
 		Summary: "read the fence device of each host",
 	})
 	ConfirmOff = endpoint[HostRequest, Accepted](Route{
-		Name: "host/confirm-off", Effect: EffectInterrupt, Roles: engineers,
+		Name: "host/confirm-off", Effect: EffectSplitBrain,
 		Summary: "confirm that a host is powered off; a false confirmation causes split brain",
 	})
 	PeerConfirmOff = endpoint[ConfirmOffRequest, Accepted](Route{
-		Name: "peer/confirm-off", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/confirm-off", Effect: EffectInternal, Hosts: hosts,
 		Summary: "forward a user's confirmation to the leader",
 	})
 )

@@ -5,67 +5,67 @@ import "bumpless/ha/agent"
 // Endpoints for guests.
 var (
 	GetDefinition = endpoint[GuestNameRequest, GuestDefinition](Route{
-		Name: "guest/definition", Effect: EffectRead, Roles: everyone,
+		Name: "guest/definition", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the definition of a guest",
 	})
 	AddGuest = endpoint[GuestRequest, Accepted](Route{
-		Name: "guest/add", Effect: EffectConfigure, Roles: operators,
+		Name: "guest/add", Effect: EffectHostFiles,
 		Summary: "add guests to the site, all or none",
 	})
 	EditGuest = endpoint[GuestRequest, Accepted](Route{
-		Name: "guest/edit", Effect: EffectConfigure, Roles: operators,
+		Name: "guest/edit", Effect: EffectOperate,
 		Summary: "replace the definition of a guest",
 	})
 	ResizeGuest = endpoint[ResizeRequest, Accepted](Route{
-		Name: "guest/resize", Effect: EffectConfigure, Roles: operators,
+		Name: "guest/resize", Effect: EffectOperate,
 		Summary: "change a guest's memory, vCPUs or disk sizes; takes effect at its next start",
 	})
 	RemoveGuest = endpoint[GuestActionRequest, Accepted](Route{
-		Name: "guest/remove", Effect: EffectConfigure, Roles: operators,
+		Name: "guest/remove", Effect: EffectDiscard,
 		Summary: "remove a stopped guest from the site; its disks are kept until `disk delete`",
 	})
 	UseReplica = endpoint[GuestActionRequest, Accepted](Route{
-		Name: "guest/use-replica", Effect: EffectConfigure, Roles: engineers,
+		Name: "guest/use-replica", Effect: EffectDiscard,
 		Summary: "start a guest from an outdated replica; later writes are lost",
 	})
 	SetFirmware = endpoint[FirmwareRequest, Accepted](Route{
-		Name: "guest/set-firmware", Effect: EffectConfigure, Roles: engineers,
+		Name: "guest/set-firmware", Effect: EffectGuestSystem,
 		Summary: "replace the UEFI variables and TPM state of a stopped guest",
 	})
 	StartGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/start", Effect: EffectOperate, Roles: operators,
+		Name: "guest/start", Effect: EffectOperate,
 		Summary: "start a guest",
 	})
 	StopGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/stop", Effect: EffectInterrupt, Roles: operators, Gated: true,
+		Name: "guest/stop", Effect: EffectInterrupt, Gated: true,
 		Summary: "shut a guest down and keep it off",
 	})
 	RestartGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/restart", Effect: EffectInterrupt, Roles: operators, Gated: true,
+		Name: "guest/restart", Effect: EffectInterrupt, Gated: true,
 		Summary: "shut a guest down and start it again on its host",
 	})
 	PauseGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/pause", Effect: EffectInterrupt, Roles: operators, Gated: true,
+		Name: "guest/pause", Effect: EffectInterrupt, Gated: true,
 		Summary: "pause a guest's vCPUs; it keeps its memory",
 	})
 	UnpauseGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/unpause", Effect: EffectOperate, Roles: operators,
+		Name: "guest/unpause", Effect: EffectOperate,
 		Summary: "let a paused guest continue",
 	})
 	WatchConsole = watch[ConsoleRequest, ConsoleLine](Route{
-		Name: "guest/console", Effect: EffectAccess, Roles: operatorsOrHosts, Frequent: true,
+		Name: "guest/console", Effect: EffectAccess, Hosts: hosts, Frequent: true,
 		Summary: "follow a guest's serial output, also across moves",
 	})
 	WriteConsole = endpoint[TypeRequest, Nothing](Route{
-		Name: "guest/console-input", Effect: EffectAccess, Roles: operatorsOrHosts, Frequent: true,
+		Name: "guest/console-input", Effect: EffectAccess, Hosts: hosts, Frequent: true,
 		Summary: "write to a guest's serial console",
 	})
 	PeerCheckGuest = endpoint[CheckGuestRequest, GuestCheck](Route{
-		Name: "peer/check-guest", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/check-guest", Effect: EffectInternal, Hosts: hosts,
 		Summary: "check whether this host can run a guest",
 	})
 	PeerCheckClaim = endpoint[agent.Claim, ClaimCheck](Route{
-		Name: "peer/check-claim", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/check-claim", Effect: EffectInternal, Hosts: hosts,
 		Summary: "check whether this host knows a reason against a start without a quorum",
 	})
 )

@@ -3,31 +3,31 @@ package api
 // Endpoints for the images of guests' disks.
 var (
 	ListDisks = endpoint[ListDisksRequest, []DiskImage](Route{
-		Name: "disk/list", Effect: EffectRead, Roles: everyone,
+		Name: "disk/list", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the images of the guests' disks on every server, and the data that was set aside",
 	})
 	AdoptDisks = watch[DiskActionRequest, ImageLine](Route{
-		Name: "disk/adopt", Effect: EffectConfigure, Roles: engineers,
+		Name: "disk/adopt", Effect: EffectDiscard,
 		Summary: "declare the images on one server to be a stopped guest's current disks",
 	})
 	SetDisksAside = endpoint[DiskActionRequest, Accepted](Route{
-		Name: "disk/set-aside", Effect: EffectConfigure, Roles: engineers,
+		Name: "disk/set-aside", Effect: EffectHostFiles,
 		Summary: "rename the files without a mark that are in the way of a guest's disks on one server",
 	})
 	DeleteDisk = endpoint[DiskActionRequest, Accepted](Route{
-		Name: "disk/delete", Effect: EffectConfigure, Roles: engineers,
+		Name: "disk/delete", Effect: EffectDiscard,
 		Summary: "delete a file that was set aside, or an image of a removed guest",
 	})
 	PeerChangeDisks = watch[ChangeDisksRequest, ImageLine](Route{
-		Name: "peer/change-disks", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/change-disks", Effect: EffectInternal, Hosts: hosts,
 		Summary: "perform this host's part of disk/adopt, disk/set-aside or disk/delete",
 	})
 	PeerProbeDisks = endpoint[ProbeRequest, Nothing](Route{
-		Name: "peer/probe-disks", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/probe-disks", Effect: EffectInternal, Hosts: hosts,
 		Summary: "prove that a guest's disks are shared with other servers, or separate from theirs, as defined",
 	})
 	PeerFindDisks = endpoint[FindDisksRequest, map[string]DiskSighting](Route{
-		Name: "peer/find-disks", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/find-disks", Effect: EffectInternal, Hosts: hosts,
 		Summary: "report what this host has at the paths of a guest's disks",
 	})
 )

@@ -7,11 +7,11 @@ import (
 // Endpoints for hardware health.
 var (
 	GetHealth = endpoint[HealthRequest, []HostHealth](Route{
-		Name: "host/health", Effect: EffectRead, Roles: everyone,
+		Name: "host/health", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the hardware health of hosts",
 	})
 	AcceptFinding = endpoint[AcceptRequest, Accepted](Route{
-		Name: "host/accept-finding", Effect: EffectConfigure, Roles: operators,
+		Name: "host/accept-finding", Effect: EffectOperate,
 		Summary: "tolerate one hardware finding until it gets worse, or withdraw that acceptance",
 	})
 )

@@ -3,27 +3,27 @@ package api
 // Endpoints for disk images.
 var (
 	ListImages = endpoint[ImagesRequest, []Image](Route{
-		Name: "image/list", Effect: EffectRead, Roles: everyone,
+		Name: "image/list", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the disk images and the servers that have them",
 	})
 	UploadImage = stream[Image](Route{
-		Name: "image/upload", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Name: "image/upload", Effect: EffectHostFiles, Hosts: hosts,
 		Summary: "upload a disk image to this host",
 	})
 	CopyImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/copy", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Name: "image/copy", Effect: EffectHostFiles, Hosts: hosts,
 		Summary: "copy a disk image to the servers that lack it",
 	})
 	VerifyImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/verify", Effect: EffectOperate, Roles: engineersOrHosts,
+		Name: "image/verify", Effect: EffectHostFiles, Hosts: hosts,
 		Summary: "check the hash of a disk image on every server",
 	})
 	RemoveImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/remove", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Name: "image/remove", Effect: EffectHostFiles, Hosts: hosts,
 		Summary: "delete a disk image on every server",
 	})
 	CreateDisks = watch[ImageRequest, ImageLine](Route{
-		Name: "image/create-disks", Effect: EffectConfigure, Roles: engineersOrHosts,
+		Name: "image/create-disks", Effect: EffectHostFiles, Hosts: hosts,
 		Summary: "create a new guest's disks from images",
 	})
 )

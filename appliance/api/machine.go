@@ -4,23 +4,23 @@ package api
 // manages the appliance, at MachineSocket.
 var (
 	GetVersions = endpoint[Nothing, Versions](Route{
-		Name: "machine/versions", Effect: EffectRead, Roles: everyone,
+		Name: "machine/versions", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the installed versions of an appliance",
 	})
 	MarkUpdating = endpoint[MarkUpdatingRequest, Nothing](Route{
-		Name: "machine/mark-updating", Effect: EffectConfigure, Roles: maintainers,
+		Name: "machine/mark-updating", Effect: EffectInstall,
 		Summary: "record which update has taken this host out of service",
 	})
 	UploadBundle = endpoint[BundlePart, Nothing](Route{
-		Name: "machine/upload-bundle", Effect: EffectConfigure, Roles: maintainers, Frequent: true,
+		Name: "machine/upload-bundle", Effect: EffectInstall, Frequent: true,
 		Summary: "upload the next part of an update bundle, or an earlier part again",
 	})
 	InstallBundle = endpoint[InstallRequest, Nothing](Route{
-		Name: "machine/install", Effect: EffectConfigure, Roles: maintainers,
+		Name: "machine/install", Effect: EffectInstall,
 		Summary: "start to install the uploaded bundle; machine/versions shows the result",
 	})
 	Reboot = endpoint[Nothing, Nothing](Route{
-		Name: "machine/reboot", Effect: EffectOperate, Roles: maintainers,
+		Name: "machine/reboot", Effect: EffectInstall,
 		Summary: "reboot into the next version; refused while guests run on this host",
 	})
 )

@@ -119,14 +119,27 @@ func (m *Mux) Lookup(name string) (*Route, Kind) {
 
 // Session is a Conn to a Mux in the same process, for one caller.
 type Session struct {
-	mux      *Mux
-	caller   Caller
-	logAttrs []any
+	mux    *Mux
+	caller Caller
+	origin string
 }
 
 // As returns a connection whose requests are authorised and logged as requests of c. The code that calls As must have
-// authenticated c. logAttrs are key-value pairs for each log record, such as the address of the caller.
-func (m *Mux) As(c Caller, logAttrs ...any) *Session { return &Session{m, c, logAttrs} }
+// authenticated c.
+func (m *Mux) As(c Caller) *Session { return &Session{mux: m, caller: c} }
+
+// From returns a copy of s whose requests have the given origin: the caller's network address, or one of the Origin
+// constants.
+func (s Session) From(origin string) *Session {
+	s.origin = origin
+	return &s
+}
+
+// Origins of requests that do not come from the network.
+const (
+	OriginSocket  = "unix socket"
+	OriginConsole = "serial console"
+)
 
 // Call implements Conn.
 func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response []byte, err error) {
@@ -184,7 +197,7 @@ func (s *Session) Reject(ctx context.Context, r *Route, err error) {
 
 // gate authorises a request, passes its handler to run, and logs the result.
 func (s *Session) gate(ctx context.Context, r *Route, kind Kind, request []byte, run func(handler) error) error {
-	err := r.Allow(s.caller)
+	err := r.Authorise(s.caller, request)
 	if err == nil {
 		if found, k := s.mux.Lookup(r.Name); found != r || k != kind {
 			err = fmt.Errorf("%s has no handler", r.Name)
@@ -240,7 +253,10 @@ func (s *Session) record(ctx context.Context, r *Route, request []byte, result s
 	if about.DryRun {
 		attrs = append(attrs, "dry_run", true)
 	}
-	if attrs = append(attrs, s.logAttrs...); err != nil {
+	if s.origin != "" {
+		attrs = append(attrs, "from", s.origin)
+	}
+	if err != nil {
 		attrs = append(attrs, "error", err)
 	}
 	s.mux.log.Log(ctx, level, "request "+result, attrs...)

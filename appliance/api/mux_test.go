@@ -17,7 +17,7 @@ func TestMuxAuthorisesEveryRoute(t *testing.T) {
 	for _, kind := range []Kind{KindEndpoint, KindWatch, KindStream} {
 		for _, r := range Routes() {
 			h := handler{route: r}
-			for _, role := range append(slices.Clone(everyone), "", "GUEST") {
+			for _, role := range append(slices.Clone(users), HostRole, "", "GUEST") {
 				session := mux.As(Caller{Name: "x", Role: role})
 				var err error
 				switch handled = false; kind {
@@ -117,7 +117,7 @@ func TestMuxLogsRequests(t *testing.T) {
 	_ = RunDrill.Call(ctx, conn, DrillRequest{}, func(DrillLine) {})
 	want := `level=INFO msg="request done" endpoint=host/drain effect=operate caller=olga@host-a role=OPERATOR target_host=host-b dry_run=true
 level=WARN msg="request failed" endpoint=guest/move effect=operate caller=olga@host-a role=OPERATOR guest=main1 error=EOF
-level=WARN msg="request refused" endpoint=host/confirm-off effect=interrupt caller=olga@host-a role=OPERATOR error="refused: olga@host-a has the role OPERATOR; host/confirm-off needs one of [ENGINEER]"
+level=WARN msg="request refused" endpoint=host/confirm-off effect=split-brain caller=olga@host-a role=OPERATOR error="refused: olga@host-a has the role OPERATOR; host/confirm-off needs one of [ENGINEER]"
 level=INFO msg="request done" endpoint=guest/console-input effect=access caller=olga@host-a role=OPERATOR guest=main1
 level=INFO msg="request done" endpoint=guest/console-input effect=access caller=olga@host-a role=OPERATOR guest=main2
 level=INFO msg="request started" endpoint=drill/run effect=operate caller=olga@host-a role=OPERATOR

@@ -11,27 +11,27 @@ import (
 // Endpoints that daemons call on each other.
 var (
 	PeerLease = endpoint[LeaseRequest, LeaseAnswer](Route{
-		Name: "peer/lease", Effect: EffectInternal, Roles: hosts, Urgent: true,
+		Name: "peer/lease", Effect: EffectInternal, Hosts: hosts, Urgent: true,
 		Summary: "request a lease from the leader",
 	})
 	PeerPing = endpoint[Nothing, Pong](Route{
-		Name: "peer/ping", Effect: EffectInternal, Roles: hosts, Urgent: true,
+		Name: "peer/ping", Effect: EffectInternal, Hosts: hosts, Urgent: true,
 		Summary: "check a network path, and report this host's load, connectivity and alarms",
 	})
 	PeerPropose = endpoint[ProposeRequest, ProposeAnswer](Route{
-		Name: "peer/propose", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/propose", Effect: EffectInternal, Hosts: hosts,
 		Summary: "propose a Raft command through the leader",
 	})
 	PeerCommit = endpoint[CommitRequest, CommitAnswer](Route{
-		Name: "peer/commit-move", Effect: EffectInternal, Roles: hosts, Urgent: true,
+		Name: "peer/commit-move", Effect: EffectInternal, Hosts: hosts, Urgent: true,
 		Summary: "repeat the COMMIT of a move directly, bypassing the migration processes",
 	})
 	PeerCapabilities = endpoint[Nothing, json.RawMessage](Route{
-		Name: "peer/capabilities", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/capabilities", Effect: EffectInternal, Hosts: hosts,
 		Summary: "report this host's hypervisor and CPU capabilities",
 	})
 	PeerSleep = endpoint[Nothing, Nothing](Route{
-		Name: "peer/sleep", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/sleep", Effect: EffectInternal, Hosts: hosts,
 		Summary: "power this host off if it is empty and not needed",
 	})
 )

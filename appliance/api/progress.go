@@ -10,15 +10,15 @@ import (
 // Endpoints for events and for moves in progress.
 var (
 	ListEvents = endpoint[EventsRequest, []Event](Route{
-		Name: "events", Effect: EffectRead, Roles: everyone,
+		Name: "events", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the events of the Raft log",
 	})
 	WatchProgress = watch[ProgressRequest, Progress](Route{
-		Name: "progress", Effect: EffectRead, Roles: everyone,
+		Name: "progress", Effect: EffectRead, Hosts: hosts,
 		Summary: "follow a move or a drain to its end",
 	})
 	PeerProgress = watch[ProgressRequest, Progress](Route{
-		Name: "peer/progress", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/progress", Effect: EffectInternal, Hosts: hosts,
 		Summary: "follow the migration processes of a move on this host",
 	})
 )

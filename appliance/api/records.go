@@ -7,51 +7,51 @@ import (
 // Endpoints for audit records and drills.
 var (
 	ListRecords = endpoint[RecordsRequest, []audit.Envelope](Route{
-		Name: "record/list", Effect: EffectRead, Roles: everyone, LargeResponse: true,
+		Name: "record/list", Effect: EffectRead, Hosts: hosts, LargeResponse: true,
 		Summary: "fetch signed audit records",
 	})
 	AddNote = endpoint[NoteRequest, Accepted](Route{
-		Name: "record/note", Effect: EffectOperate, Roles: []string{Operator, Engineer, SecurityAuditor},
+		Name: "record/note", Effect: EffectAnnotate,
 		Summary: "append a note to an audit record, which stays unchanged",
 	})
 	RunDrill = watch[DrillRequest, DrillLine](Route{
-		Name: "drill/run", Effect: EffectOperate, Roles: operators, Gated: true,
+		Name: "drill/run", Effect: EffectOperate, Gated: true,
 		Summary: "run a move or link drill; it continues if the caller disconnects",
 	})
 	RunDisruptiveDrill = watch[DrillRequest, DrillLine](Route{
-		Name: "drill/run-disruptive", Effect: EffectInterrupt, Roles: engineers, Gated: true,
+		Name: "drill/run-disruptive", Effect: EffectUnprotect, Gated: true,
 		Summary: "run a failover, power or hang drill; it continues if the caller disconnects",
 	})
 	ApproveDrill = endpoint[ApproveRequest, Accepted](Route{
-		Name: "drill/approve", Effect: EffectInterrupt, Roles: operators,
+		Name: "drill/approve", Effect: EffectInterrupt,
 		Summary: "approve another user's drill",
 	})
 	PeerApproveDrill = endpoint[HostApproveRequest, Accepted](Route{
-		Name: "peer/approve-drill", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/approve-drill", Effect: EffectInternal, Hosts: hosts,
 		Summary: "forward a user's approval to the host on which the drill waits",
 	})
 	PeerInjectFault = endpoint[FaultRequest, Nothing](Route{
-		Name: "peer/inject-fault", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/inject-fault", Effect: EffectInternal, Hosts: hosts,
 		Summary: "inject a drill's fault on this host",
 	})
 	PeerMeasure = endpoint[MeasureRequest, MeasureAnswer](Route{
-		Name: "peer/measure", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/measure", Effect: EffectInternal, Hosts: hosts,
 		Summary: "report the frames of guests that this host received on the station bus",
 	})
 	PeerSignRecord = endpoint[audit.Envelope, audit.Signature](Route{
-		Name: "peer/sign-record", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/sign-record", Effect: EffectInternal, Hosts: hosts,
 		Summary: "countersign the calling host's audit record",
 	})
 	PeerStoreRecord = endpoint[audit.Envelope, Nothing](Route{
-		Name: "peer/store-record", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/store-record", Effect: EffectInternal, Hosts: hosts,
 		Summary: "store a copy of an audit record",
 	})
 	PeerMissedRecords = endpoint[MissedRequest, []audit.Envelope](Route{
-		Name: "peer/missed-records", Effect: EffectInternal, Roles: hosts, LargeResponse: true,
+		Name: "peer/missed-records", Effect: EffectInternal, Hosts: hosts, LargeResponse: true,
 		Summary: "fetch the audit records that the calling host lacks",
 	})
 	PeerRecordBacklog = endpoint[BacklogRequest, BacklogAnswer](Route{
-		Name: "peer/record-backlog", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/record-backlog", Effect: EffectInternal, Hosts: hosts,
 		Summary: "ask whether a host is going to write the audit records of some events",
 	})
 )

@@ -3,44 +3,44 @@ package api
 // Endpoints that move guests and change the cluster.
 var (
 	Move = endpoint[MoveRequest, Accepted](Route{
-		Name: "guest/move", Effect: EffectOperate, Roles: operators, Gated: true,
+		Name: "guest/move", Effect: EffectOperate, Gated: true,
 		Summary: "move a guest within its downtime budget",
 	})
 	Drain = endpoint[HostRequest, Accepted](Route{
-		Name: "host/drain", Effect: EffectOperate, Roles: operators, Gated: true,
+		Name: "host/drain", Effect: EffectOperate, Gated: true,
 		Summary: "take a host out of service and move its guests away",
 	})
 	Resume = endpoint[HostRequest, Accepted](Route{
-		Name: "host/resume", Effect: EffectOperate, Roles: operators,
+		Name: "host/resume", Effect: EffectOperate,
 		Summary: "return a host to service",
 	})
 	Cancel = endpoint[CancelRequest, Accepted](Route{
-		Name: "move/cancel", Effect: EffectOperate, Roles: operators,
+		Name: "move/cancel", Effect: EffectOperate,
 		Summary: "cancel the move of a guest or the drain of a host",
 	})
 	Init = endpoint[InitRequest, Accepted](Route{
-		Name: "cluster/init", Effect: EffectConfigure, Roles: installers,
+		Name: "cluster/init", Effect: EffectMembership,
 		Summary: "bootstrap the Raft log on this host",
 	})
 	Recover = endpoint[InitRequest, Accepted](Route{
-		Name: "cluster/recover", Effect: EffectInterrupt, Roles: engineers,
+		Name: "cluster/recover", Effect: EffectSplitBrain,
 		Summary: "continue with this host's Raft log after a loss of quorum; " +
 			"an absent host that still runs causes split brain",
 	})
 	AddHost = endpoint[MemberRequest, Accepted](Route{
-		Name: "host/add", Effect: EffectConfigure, Roles: installers,
+		Name: "host/add", Effect: EffectMembership,
 		Summary: "let a host join the cluster, for the first time or again",
 	})
 	RemoveHost = endpoint[MemberRequest, Accepted](Route{
-		Name: "host/remove", Effect: EffectConfigure, Roles: installers,
+		Name: "host/remove", Effect: EffectMembership,
 		Summary: "remove a host's vote and lease until it is added again",
 	})
 	ReplaceHost = endpoint[MemberRequest, Accepted](Route{
-		Name: "host/replace", Effect: EffectConfigure, Roles: installers,
+		Name: "host/replace", Effect: EffectMembership,
 		Summary: "retire a host's machine, so that a new machine can take its name",
 	})
 	Revoke = endpoint[RevokeRequest, Accepted](Route{
-		Name: "certificate/revoke", Effect: EffectInterrupt, Roles: []string{Engineer, SecurityAdmin}, Gated: true,
+		Name: "certificate/revoke", Effect: EffectAdminister, Gated: true,
 		Summary: "revoke a certificate; a host whose certificate is revoked loses its lease",
 	})
 )

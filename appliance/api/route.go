@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 )
 
@@ -24,47 +25,19 @@ const (
 	HostRole        = "HOST"
 )
 
-// Sets of roles that many routes share.
-var (
-	// everyone includes hosts, because a daemon forwards queries to the leader.
-	everyone   = []string{Viewer, Operator, Engineer, Installer, SecurityAdmin, SecurityAuditor, RoleManager, HostRole}
-	operators  = []string{Operator, Engineer}
-	engineers  = []string{Engineer}
-	installers = []string{Operator, Engineer, Installer}
-	// maintainers excludes hosts: an attacker who controls one host must not install software on the others.
-	maintainers = []string{Engineer, Installer}
-	hosts       = []string{HostRole}
-	// operatorsOrHosts and engineersOrHosts are for requests that a daemon forwards to another host.
-	operatorsOrHosts = []string{Operator, Engineer, HostRole}
-	engineersOrHosts = []string{Engineer, HostRole}
-)
-
-// Effect classifies the worst that a request can do to the site.
-type Effect string
-
-// Effects of a request.
-const (
-	// EffectRead changes nothing.
-	EffectRead Effect = "read"
-	// EffectOperate changes where or whether guests run, or puts load on a host. It stops no guest for longer than
-	// its downtime budget.
-	EffectOperate Effect = "operate"
-	// EffectConfigure changes the definition of the site, its stored data or its software.
-	EffectConfigure Effect = "configure"
-	// EffectInterrupt can stop a guest, and so interrupt a protection.
-	EffectInterrupt Effect = "interrupt"
-	// EffectAccess reads or writes a guest's serial line or screen.
-	EffectAccess Effect = "access"
-	// EffectInternal is a step of a protocol between daemons.
-	EffectInternal Effect = "internal"
-)
+// hosts is the value of Route.Hosts for a request that daemons send or forward to each other.
+var hosts = []string{HostRole}
 
 // Route describes one request. The Mux, the transport and the reference page all derive their behaviour from it.
 type Route struct {
 	// Name is the path of the request below /v1/.
-	Name   string
+	Name string
+	// Effect is the effect that every such request has. It decides which users may send the request. The content of a
+	// request can add effects; see Effects.
 	Effect Effect
-	// Roles lists the roles that may send the request.
+	// Hosts lists the roles of the machines that may send the request.
+	Hosts []string
+	// Roles lists the roles that may send the request: the users of Effect, and Hosts. A declaration must not set it.
 	Roles []string
 	// Summary is one line for the reference page.
 	Summary string
@@ -82,6 +55,8 @@ type Route struct {
 	LargeResponse bool
 	// Frequent requests come in bursts, such as keystrokes. The Mux logs one success a minute for the same caller.
 	Frequent bool
+
+	request reflect.Type
 }
 
 // Allow returns a *Refusal with the code "permission-denied" unless c has one of the route's roles.
@@ -93,6 +68,30 @@ func (r *Route) Allow(c Caller) error {
 		Code: "permission-denied",
 		Text: fmt.Sprintf("%s has the role %s; %s needs one of %v", c.Name, c.Role, r.Name, r.Roles),
 	}
+}
+
+// Authorise is like Allow, and also requires the effects that the content of a user's request adds.
+func (r *Route) Authorise(c Caller, request []byte) error {
+	if err := r.Allow(c); err != nil || !c.IsUser() {
+		return err
+	}
+	for _, n := range r.needs(request) {
+		if err := c.Require(n.effect, n.what); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Effects returns the route's effect, followed by the effects that the content of request adds.
+func (r *Route) Effects(request []byte) []Effect {
+	effects := []Effect{r.Effect}
+	for _, n := range r.needs(request) {
+		if !slices.Contains(effects, n.effect) {
+			effects = append(effects, n.effect)
+		}
+	}
+	return effects
 }
 
 // routes holds every declared route by name. It does not change after package initialisation.
@@ -107,14 +106,17 @@ func Routes() []*Route {
 	return list
 }
 
-// declare registers a route. It panics if the declaration is incomplete or its name is taken.
-func declare(r Route) *Route {
-	if r.Name == "" || r.Effect == "" || len(r.Roles) == 0 || r.Summary == "" {
-		panic(fmt.Sprintf("api: route %q needs a name, an effect, roles and a summary", r.Name))
+// declare registers a route whose request has the type In. It panics if the declaration is incomplete or its name is
+// taken.
+func declare[In any](r Route) *Route {
+	rule, known := r.Effect.rule()
+	if r.Name == "" || !known || r.Summary == "" || r.Roles != nil || len(rule.Roles)+len(r.Hosts) == 0 {
+		panic(fmt.Sprintf("api: route %q needs a name, an effect, a sender and a summary, and no roles", r.Name))
 	}
 	if routes[r.Name] != nil {
 		panic(fmt.Sprintf("api: route %q is declared twice", r.Name))
 	}
+	r.Roles, r.request = slices.Concat(rule.Roles, r.Hosts), reflect.TypeFor[In]()
 	routes[r.Name] = &r
 	return &r
 }

@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// These rules are part of the threat model. The table in SECURITY.md pins the exact roles.
+// These rules are part of the threat model. The reference page pins the exact roles.
 func TestRolesFitTheEffect(t *testing.T) {
 	all := append(slices.Clone(pki.Roles), HostRole)
 	// A daemon forwards these requests to another host, or submits them in its host's name.
@@ -42,10 +42,12 @@ func TestRolesFitTheEffect(t *testing.T) {
 
 func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 	for what, r := range map[string]Route{
-		"no roles":   {Name: "x", Effect: EffectRead, Summary: "x"},
-		"no effect":  {Name: "x", Roles: everyone, Summary: "x"},
-		"no summary": {Name: "x", Effect: EffectRead, Roles: everyone},
-		"taken name": *Drain.Route,
+		"no sender":         {Name: "x", Effect: EffectInternal, Summary: "x"},
+		"its own roles":     {Name: "x", Effect: EffectDiscard, Roles: users, Summary: "x"},
+		"no effect":         {Name: "x", Summary: "x"},
+		"an unknown effect": {Name: "x", Effect: "x", Hosts: hosts, Summary: "x"},
+		"no summary":        {Name: "x", Effect: EffectRead},
+		"a taken name":      {Name: Drain.Name, Effect: EffectRead, Summary: "x"},
 	} {
 		func() {
 			defer func() {
@@ -53,7 +55,7 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 					t.Errorf("declare() with %s did not panic", what)
 				}
 			}()
-			declare(r)
+			declare[Nothing](r)
 		}()
 	}
 }

@@ -3,39 +3,39 @@ package api
 // Endpoints for snapshots.
 var (
 	ListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
-		Name: "snapshot/list", Effect: EffectRead, Roles: everyone,
+		Name: "snapshot/list", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the snapshots of a guest's disks",
 	})
 	TakeSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
-		Name: "snapshot/take", Effect: EffectOperate, Roles: operators, Gated: true,
+		Name: "snapshot/take", Effect: EffectOperate, Gated: true,
 		Summary: "take a snapshot of a guest's disks",
 	})
 	RestoreSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
-		Name: "snapshot/restore", Effect: EffectConfigure, Roles: engineers,
+		Name: "snapshot/restore", Effect: EffectGuestSystem,
 		Summary: "revert a stopped guest's disks to a snapshot; later writes are lost",
 	})
 	RemoveSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
-		Name: "snapshot/remove", Effect: EffectConfigure, Roles: engineers,
+		Name: "snapshot/remove", Effect: EffectDiscard,
 		Summary: "remove a snapshot",
 	})
 	AwaitSnapshot = endpoint[SnapshotRequest, SnapshotDone](Route{
-		Name: "snapshot/await", Effect: EffectRead, Roles: everyone,
+		Name: "snapshot/await", Effect: EffectRead, Hosts: hosts,
 		Summary: "wait for the end of a snapshot's pending operation, for some seconds",
 	})
 	PeerCompareSnapshots = endpoint[SnapshotFiles, SnapshotFiles](Route{
-		Name: "peer/compare-snapshots", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/compare-snapshots", Effect: EffectInternal, Hosts: hosts,
 		Summary: "remove the snapshots that the caller has removed, and list the snapshot files on this host",
 	})
 	PeerSendSnapshot = stream[SendSnapshotRequest](Route{
-		Name: "peer/send-snapshot", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/send-snapshot", Effect: EffectInternal, Hosts: hosts,
 		Summary: "store the snapshot of a local disk on this host",
 	})
 	PeerListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
-		Name: "peer/list-snapshots", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/list-snapshots", Effect: EffectInternal, Hosts: hosts,
 		Summary: "list the snapshots of disks that this host can open",
 	})
 	PeerSnapshot = endpoint[PeerSnapshotRequest, SnapshotDone](Route{
-		Name: "peer/snapshot", Effect: EffectInternal, Roles: hosts,
+		Name: "peer/snapshot", Effect: EffectInternal, Hosts: hosts,
 		Summary: "take, restore or remove a snapshot on this host",
 	})
 )

@@ -9,15 +9,15 @@ import (
 // Endpoints for the state of the site.
 var (
 	GetStatus = endpoint[Nothing, Status](Route{
-		Name: "status", Effect: EffectRead, Roles: everyone,
+		Name: "status", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the hosts and guests as this host knows them",
 	})
 	Explain = endpoint[ExplainRequest, []Explanation](Route{
-		Name: "guest/explain", Effect: EffectRead, Roles: everyone,
+		Name: "guest/explain", Effect: EffectRead, Hosts: hosts,
 		Summary: "explain the placement of guests",
 	})
 	Advise = endpoint[Nothing, Advice](Route{
-		Name: "advice", Effect: EffectRead, Roles: everyone,
+		Name: "advice", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the moves that the leader recommends",
 	})
 )

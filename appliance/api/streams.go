@@ -3,7 +3,7 @@ package api
 // Endpoints for the station bus.
 var (
 	ListStreams = endpoint[StreamsRequest, []GuestStreams](Route{
-		Name: "guest/streams", Effect: EffectRead, Roles: everyone,
+		Name: "guest/streams", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the GOOSE and Sampled Values streams of guests",
 	})
 )

@@ -45,6 +45,17 @@ func (s Site) Redact() Site {
 	return s
 }
 
+// Unredact returns the site with each Redacted password replaced by the hash that the same user has in old.
+func (s Site) Unredact(old Site) Site {
+	s.Users = slices.Clone(s.Users)
+	for i, u := range s.Users {
+		if was, known := old.User(u.Name); known && u.Password == Redacted {
+			s.Users[i].Password = was.Password
+		}
+	}
+	return s
+}
+
 // Diff returns the differences between two configurations, sorted by field. It ignores the revision.
 func Diff(from, to Site) []Change {
 	changes := []Change{}

@@ -105,11 +105,19 @@ var unknownUser = User{
 	Password: fmt.Sprintf("%s:%d:%s:%s", hashScheme, hashRounds, strings.Repeat("A", 22), strings.Repeat("A", 43)),
 }
 
+// User returns the user with that name, and whether there is one.
+func (s Site) User(name string) (User, bool) {
+	if i := slices.IndexFunc(s.Users, func(u User) bool { return u.Name == name }); i >= 0 {
+		return s.Users[i], true
+	}
+	return User{}, false
+}
+
 // LogIn returns the user with that name and password, and whether there is one.
 func (s Site) LogIn(name, password string) (User, bool) {
-	who := unknownUser
-	if i := slices.IndexFunc(s.Users, func(p User) bool { return p.Name == name }); i >= 0 {
-		who = s.Users[i]
+	who, known := s.User(name)
+	if !known {
+		who = unknownUser
 	}
 	h, err := parseHash(who.Password)
 	if err != nil {

@@ -39,7 +39,7 @@ func TestConsolePassesUserToDaemon(t *testing.T) {
 	m := &machine{log: log}
 	port := m.siteConsole(site, config.Host{Name: "host-a"}, config.User{Name: "olga", Role: api.Operator}, nil)
 	if status := commands.Run(t.Context(), port.Backend, io.Discard,
-		[]string{"drain", "host-a", "--force", "--no-wait"}); status != commands.Done {
+		[]string{"drain", "host-a", "--no-wait"}); status != commands.Done {
 		t.Fatalf("drain = status %d; want it done", status)
 	}
 	if got, want := <-callers, (api.Caller{Name: "olga@host-a", Role: api.Operator}); got != want {

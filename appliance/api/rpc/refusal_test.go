@@ -50,7 +50,7 @@ func TestRefusalIsLoggedOnce(t *testing.T) {
 		want []string
 	}{
 		{"a move that the backend refuses, over TLS", &s.log, func() error {
-			_, err := api.Move.Call(ctx, s.client("operator"), api.MoveRequest{Guest: "none", Force: true})
+			_, err := api.Move.Call(ctx, s.client("operator"), api.MoveRequest{Guest: "none"})
 			return err
 		}, []string{"request refused", "endpoint=guest/move", "caller=operator", "role=OPERATOR", "no guest none"}},
 		{"a role without permission", &s.log, func() error {

@@ -215,7 +215,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		request, err = readRequest(w, r)
 	}
-	session := s.mux.As(caller, "from", r.RemoteAddr)
+	session := s.mux.As(caller).From(originOf(r))
 	if err != nil {
 		session.Reject(r.Context(), route, err)
 		fail(w, err)
@@ -239,6 +239,18 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	case api.KindStream:
 		serveStream(w, r, session, route, request)
 	}
+}
+
+// originOf returns the way by which a request has arrived. Only the serial console of an appliance sends requests in
+// another user's name.
+func originOf(r *http.Request) string {
+	switch {
+	case r.TLS != nil:
+		return r.RemoteAddr
+	case r.Header.Get(callerHeader) != "":
+		return api.OriginConsole
+	}
+	return api.OriginSocket
 }
 
 func readRequest(w http.ResponseWriter, r *http.Request) ([]byte, error) {

@@ -68,7 +68,7 @@ func serveSession(ctx context.Context, port io.ReadWriter, id Identity, mux *api
 		caller := id.Caller(who)
 		greeting := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site,
 			id.Host, caller.Role)
-		return offer{greeting, id.Host, operator{mux.As(caller)}}
+		return offer{greeting, id.Host, operator{mux.As(caller).From(api.OriginConsole)}}
 	}})
 }
 

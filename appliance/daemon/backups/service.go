@@ -288,10 +288,6 @@ type handler = func(context.Context, api.Caller, api.BackupRequest, func(api.Bac
 func (s *Service) handler(kind audit.Kind, run func(*operation, context.Context) error) handler {
 	return func(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
 		o := &operation{Service: s, BackupRequest: r, by: by, send: send}
-		if r.Force && by.Role != api.Engineer {
-			return refuse(replicated.NotAllowed, "%s has the role %s: --force needs the role %s", by.Name,
-				by.Role, api.Engineer)
-		}
 		// The user may have changed the settings through another host a moment ago.
 		o.await(ctx, settleTimeout, func(newest replicated.State) bool {
 			return uint64(s.Config.Current().Revision) >= newest.Config.Revision

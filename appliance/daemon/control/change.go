@@ -75,6 +75,9 @@ func (b *Backend) prepareEdit(
 	if len(r.Changes) == 0 {
 		return c, r, nil
 	}
+	if err := authoriseChange(by, state, old, next); err != nil {
+		return c, api.ConfigResult{}, err
+	}
 	if err := siteconfig.Check(state, old, next); err != nil {
 		return c, r, refuse(replicated.NotAllowed, "%v", err)
 	}
@@ -95,7 +98,7 @@ func (b *Backend) prepareEdit(
 		}
 		set.Define[i].WantRunning = set.Define[i].WantRunning && !e.stopped
 		set.Define[i].Firmware = e.firmware[set.Define[i].Name]
-		notes, err := b.admitGuest(ctx, state, by, old, next, &set.Define[i], e)
+		notes, err := b.admitGuest(ctx, state, old, next, &set.Define[i], e)
 		if err != nil {
 			return c, r, err
 		}

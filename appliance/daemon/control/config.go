@@ -26,7 +26,7 @@ func (b *Backend) getConfig(ctx context.Context, by api.Caller, _ api.Nothing) (
 	if newest, err := newestConfig(state); err == nil && newest.Revision >= site.Revision {
 		site = newest
 	}
-	if by.Role != api.Engineer && by.Role != api.HostRole {
+	if by.IsUser() && !by.May(api.EffectHostFiles) {
 		site = site.Redact()
 	}
 	return api.Config{Revision: site.Revision, Text: string(site.YAML())}, nil
@@ -56,6 +56,7 @@ func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyCon
 		comment: r.Comment,
 		dryRun:  r.DryRun,
 		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
+			next := next.Unredact(old)
 			return next, mayReplace(old, next, r.ConfigOptions)
 		},
 	})

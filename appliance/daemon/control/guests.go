@@ -28,10 +28,6 @@ func (b *Backend) addGuest(ctx context.Context, by api.Caller, r api.GuestReques
 		return api.Accepted{}, refuse(replicated.Malformed,
 			"guest %.80q: the name of a new guest belongs in its definition, not in the request", r.Guest)
 	}
-	if r.CloneOf != "" && by.Role != api.Engineer {
-		return api.Accepted{}, refuse("permission-denied",
-			"%s has the role %s, but copying a guest's TPM state needs the role %s", by.Name, by.Role, api.Engineer)
-	}
 	all := append([]api.NewGuest{{Definition: r.Definition, File: r.File, Firmware: r.Firmware}}, r.More...)
 	var texts []string
 	sealed := map[string]replicated.SealedFirmware{}
@@ -138,14 +134,10 @@ func acceptedDefinition(text string, result api.ConfigResult, dryRun bool) api.A
 // admitGuest checks a new or changed guest of the configuration next against the servers. It sets
 // define.DiskHost, and returns notes for the user.
 func (b *Backend) admitGuest(
-	ctx context.Context, state replicated.State, by api.Caller, old, next config.Site, define *replicated.DefineGuest,
-	e configEdit,
+	ctx context.Context, state replicated.State, old, next config.Site, define *replicated.DefineGuest, e configEdit,
 ) ([]string, error) {
 	g, _ := next.Guest(define.Name)
 	was, known := old.Guest(g.Name)
-	if err := cmp.Or(checkHostFiles(by, was, g), checkSupervision(by, was, g)); err != nil {
-		return nil, err
-	}
 	// A change such as a rollback can give a stopped guest its local disks back. The cluster state then does not know
 	// which host has them.
 	gainsDisks := define.LocalDisk && !instances.HasLocalDisk(was) && state.Guests[g.Name].Owner == ""

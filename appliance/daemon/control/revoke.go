@@ -28,7 +28,7 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 		By:                requester(by),
 		RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Host: host, Reason: r.Reason},
 		// only an engineer may force this: a security administrator must not leave a bay without protection
-		Force: r.Force && by.Role == api.Engineer,
+		Force: r.Force && by.May(api.EffectUnprotect),
 	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {

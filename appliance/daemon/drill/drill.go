@@ -235,9 +235,8 @@ func (d *drill) plan(ctx context.Context) (plan, error) {
 	if err != nil {
 		return p, err
 	}
-	if len(p.down) > 0 && d.by.Role != api.Engineer {
-		return p, refuse("permission-denied", "%s has the role %s: a drill that stops guests (%s) needs the role %s",
-			d.by.Name, d.by.Role, strings.Join(p.down, ", "), api.Engineer)
+	if len(p.down) > 0 {
+		return p, d.by.Require(api.EffectUnprotect, "a drill that stops guests ("+strings.Join(p.down, ", ")+")")
 	}
 	return p, nil
 }

@@ -178,12 +178,8 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 	case "lan_b":
 		return api.Nothing{}, c.takeLANDown(ctx, 1, self.LanB, r.Seconds)
 	}
-	if r.By.Role != api.Engineer {
-		return api.Nothing{}, &api.Refusal{
-			Code: "permission-denied",
-			Text: fmt.Sprintf("%s has the role %s: a drill that stops guests needs the role %s", r.By.Name, r.By.Role,
-				api.Engineer),
-		}
+	if err := r.By.Require(api.EffectUnprotect, "a drill that stops guests"); err != nil {
+		return api.Nothing{}, err
 	}
 	switch r.Fault {
 	case "hang":

@@ -123,6 +123,8 @@ type tries struct {
 	// failed counts consecutive starts that created no instance. why is the error of the last failed start.
 	failed int
 	why    string
+	// failedEpoch is the epoch of the last start if that has failed, and otherwise 0.
+	failedEpoch uint64
 	// neverRan is the epoch of the last instance, if that is known never to have run. diskFault is set if an image was
 	// the cause.
 	neverRan  uint64

@@ -114,10 +114,10 @@ func (s *step) start(g replicated.Guest) {
 		return
 	}
 	t := s.local.tries[g.Name]
-	if s.now-t.last > s.cfg.Timing.RetryMax || !g.StartCause.Unplanned() {
+	if s.now-t.last > s.cfg.Timing.RetryMax || !g.StartCause.Unplanned() && t.failedEpoch == 0 {
 		t.count = 0 // only failures in quick succession increase the back-off
 	}
-	t.count, t.last = t.count+1, s.now
+	t.count, t.last, t.failedEpoch = t.count+1, s.now, 0
 	s.local.tries[g.Name] = t
 	s.markEpochUsed(g.Name, g.Instance)
 	s.local.starting[g.Name] = start{epoch: g.Instance}
@@ -148,11 +148,16 @@ func (s *step) restart(g replicated.Guest) {
 		s.leaveUnfit(g, t.why)
 		return
 	}
+	retry, reason := t.failedEpoch == g.Instance, "its previous instance on this host has ended"
+	if retry {
+		reason = replicated.Clip("its previous start on this host has failed: " + t.why)
+	}
 	s.propose(key("restart", g.Name, g.Epoch), replicated.Command{Assign: &replicated.Assign{
 		Guest:    g.Name,
 		To:       s.cfg.Self,
 		Epoch:    g.Epoch,
-		Reason:   "its previous instance on this host has ended",
+		Reason:   reason,
+		Retry:    retry,
 		NeverRan: neverRan && !s.Claims(g.Name), // with a claim, the instance could run before this is committed
 	}})
 }

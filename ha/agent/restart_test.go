@@ -4,13 +4,15 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
 // restartBench has the guest scada running on host a.
 type restartBench struct {
 	*bench
-	now time.Duration
+	now      time.Duration
+	startErr string // the error of each start, if starts fail
 }
 
 func newRestartBench(t *testing.T) *restartBench {
@@ -37,7 +39,10 @@ func (b *restartBench) replaceInstance() time.Duration {
 		}
 		for _, start := range find[StartGuest](actions) {
 			took := b.now - began
-			b.step(b.now, GuestStarted{Guest: start.Guest, Epoch: start.Epoch})
+			b.step(b.now, GuestStarted{Guest: start.Guest, Epoch: start.Epoch, Err: b.startErr})
+			if b.startErr != "" {
+				return took
+			}
 			b.now += s
 			b.step(b.now, GuestsObserved{
 				Asked:     b.now,
@@ -68,6 +73,27 @@ func TestRequestedRestartsDoNotBackOff(t *testing.T) {
 	}
 	if took := b.replaceInstance(); took != 0 {
 		t.Errorf("the first crash after 10 restarts leaves the guest off for %v; want no delay", took)
+	}
+}
+
+func TestFailedFirstStartIsNotARestart(t *testing.T) {
+	b := &restartBench{bench: newBench(t, site(t), "a"), now: s, startErr: "no such bridge"}
+	b.step(b.now, GuestsObserved{Asked: b.now})
+	b.lease(b.now)
+	b.place("scada", "a")
+	b.replaceInstance()
+	b.replaceInstance()
+	b.startErr = ""
+	if took := b.replaceInstance(); took == 0 {
+		t.Error("the third attempt follows the second at once; want a back-off")
+	}
+	if g := b.state.Guests["scada"]; g.Instance != 3 || g.StartCause != plan.CauseFirstStart || len(b.state.Alarms) > 0 {
+		t.Errorf("instance %d has the cause %q, and the alarms are %v; want 3, %q and none", g.Instance, g.StartCause,
+			b.state.Alarms, plan.CauseFirstStart)
+	}
+	b.replaceInstance()
+	if got := b.state.Guests["scada"].StartCause; got != plan.CauseCrash || len(b.state.Alarms) != 1 {
+		t.Errorf("after a crash: cause %q, alarms %v; want %q and one alarm", got, b.state.Alarms, plan.CauseCrash)
 	}
 }
 

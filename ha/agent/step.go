@@ -208,14 +208,17 @@ func (s *step) guestStarted(e GuestStarted) {
 		delete(s.local.starting, e.Guest)
 		t := s.local.tries[e.Guest]
 		t.failed, t.why = t.failed+1, e.Err
-		if (e.NeverRan || e.DiskFault != nil) && !st.alone { // a start without a quorum reuses an epoch
+		if !st.alone { // a start without a quorum reuses an epoch
+			t.failedEpoch = e.Epoch
+		}
+		if (e.NeverRan || e.DiskFault != nil) && !st.alone {
 			t.neverRan, t.diskFault = e.Epoch, e.DiskFault
 		}
 		s.local.tries[e.Guest] = t
 		return
 	}
 	if t, tried := s.local.tries[e.Guest]; tried {
-		t.failed = 0
+		t.failed, t.failedEpoch = 0, 0
 		s.local.tries[e.Guest] = t
 	}
 	st.answered, st.at = true, s.now

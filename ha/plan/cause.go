@@ -23,7 +23,7 @@ const (
 const (
 	CauseFirstStart Cause = "first-start" // the guest has never been started
 	CauseRestart    Cause = "restart"     // a user requested a restart
-	CauseCrash      Cause = "crash"       // the instance ended or failed to start; its host starts it again
+	CauseCrash      Cause = "crash"       // the instance ended; its host starts it again
 	CausePanic      Cause = "panic"       // the guest's kernel panicked; its host starts it again
 	CauseHang       Cause = "hang"        // the guest was silent for too long; its host starts it again
 	CauseHostReboot Cause = "host-reboot" // the host rebooted before a failover; it starts the guest again

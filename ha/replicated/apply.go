@@ -256,6 +256,9 @@ func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 			c.Host, c.Guest, c.Epoch, tag)
 	}
 	delete(g.MayRun, c.Host)
+	if c.StartFailed {
+		g.keepStartCause()
+	}
 	if c.StartFailed && !slices.Contains(g.StartFailedOn, c.Host) {
 		g.StartFailedOn = append(slices.Clone(g.StartFailedOn), c.Host)
 	}

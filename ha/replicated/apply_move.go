@@ -43,6 +43,9 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 		return 0, refusal
 	}
 	s.noteFirmwareGap(g, c.To, by)
+	if c.Retry {
+		g.keepStartCause()
+	}
 	g.StartCause, g.PendingCause = s.NextStartCause(g, c.To), ""
 	g.Epoch++
 	if c.NeverRan && len(g.MayRun) > 0 {

@@ -16,6 +16,14 @@ func (s State) NextStartCause(g Guest, host string) plan.Cause {
 	return s.lossCause(g, host)
 }
 
+// keepStartCause gives the next start the cause of the last start, which has failed. No instance was lost, so the next
+// start is not a restart after a crash or a failover.
+func (g *Guest) keepStartCause() {
+	if g.PendingCause == "" && !g.Restarts() {
+		g.PendingCause = g.StartCause
+	}
+}
+
 // lossCause returns the cause of a start on host that replaces a lost instance of g.
 func (s State) lossCause(g Guest, host string) plan.Cause {
 	_, inPlace := g.MayRun[host]

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"strings"
 	"testing"
 
 	"bumpless/ha/plan"
@@ -24,6 +25,10 @@ func TestStartCause(t *testing.T) {
 			ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: l.state.Guests["scada"].Epoch},
 		})
 	}
+	unfit := func(l *log) {
+		c := ReportStopped{Host: "a", Guest: "scada", Epoch: l.state.Guests["scada"].Epoch, StartFailed: true}
+		l.do(asHost("a"), Command{ReportStopped: &c})
+	}
 	gone := func(host string) step {
 		return func(l *log) {
 			l.do(asHost("c"), Command{
@@ -40,6 +45,8 @@ func TestStartCause(t *testing.T) {
 		on    string
 		want  plan.Cause
 	}{
+		{"first start fails on one host", []step{unfit}, "b", plan.CauseFirstStart},
+		{"restart after a crash fails on one host", []step{start, unfit}, "b", plan.CauseCrash},
 		{"crash", nil, "a", plan.CauseCrash},
 		{"reboot", []step{boot}, "a", plan.CauseHostReboot},
 		{"crash after a reboot", []step{boot, start}, "a", plan.CauseCrash},
@@ -107,6 +114,16 @@ func TestMoveCauseDependsOnRequester(t *testing.T) {
 		if got := l.state.Moves["scada"].Cause; r.Code != tt.code || got != tt.want || e.Cause != tt.want {
 			t.Errorf("BeginMove by %s with the cause %q = %q, cause %q, event %+v; want %q, cause %q",
 				tt.by.Name, tt.cause, r.Code, got, e, tt.code, tt.want)
+		}
+	}
+}
+
+func TestEventWithoutAReasonEndsWithItsStatement(t *testing.T) {
+	l := site(t).place("scada", "a").move("scada", "b").ready("scada")
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Moved}})
+	for _, e := range l.state.Events {
+		if strings.HasSuffix(e.Text, ": ") {
+			t.Errorf("the event %q ends with a colon", e.Text)
 		}
 	}
 }

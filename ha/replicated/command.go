@@ -115,6 +115,8 @@ type Assign struct {
 	BesidePartner bool `json:"beside_partner,omitempty"`
 	// NeverRan is true if To restarts the guest, and is certain that its previous instance has never run.
 	NeverRan bool `json:"never_ran,omitempty"`
+	// Retry is true if To repeats a start that has failed. The new start keeps the cause of the failed start.
+	Retry bool `json:"retry,omitempty"`
 }
 
 // BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it.

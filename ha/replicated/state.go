@@ -143,8 +143,8 @@ type Guest struct {
 	Adopted Adoption `json:"adopted,omitzero"`
 	// StartCause is why the guest was last started, as recorded by Assign or AdoptInstance.
 	StartCause plan.Cause `json:"start_cause,omitempty"`
-	// PendingCause is the cause to record for the guest's next start. It is set when the guest is stopped or its host
-	// is lost.
+	// PendingCause is the cause to record for the guest's next start. It is set when the guest is stopped, when its
+	// host is lost, and when a host fails to start it.
 	PendingCause plan.Cause `json:"pending_cause,omitempty"`
 	// MayRun maps each host on which an instance may exist to the highest epoch that the instance may have.
 	MayRun map[string]uint64 `json:"may_run"`

@@ -172,9 +172,9 @@ var (
 		ID:          replicated.AlarmMoveOverBudget,
 		Priority:    PriorityHigh,
 		Latched:     true,
-		Title:       "A move interrupted the guest for longer than its budget.",
+		Title:       "The guest was silent for longer than its budget during a move.",
 		Consequence: "Its frames in that time were late or lost, including a protection's trips.",
-		Remedy:      "Read the move's record, and run `bumpless latency`.",
+		Remedy:      "Read in the move's record whether the switchover caused the gap, and run `bumpless latency`.",
 	})
 	AlarmMoveNotOnBus = defineAlarm(AlarmType{
 		ID:          "move.not-on-bus",

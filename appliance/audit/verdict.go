@@ -57,8 +57,8 @@ type Limit struct {
 // Result is what Record.Evaluate derives for one limit.
 type Result struct {
 	// Measured is nil if no host could measure the metric. For a blackout, it is the longest Stop of the guest, raised
-	// or lowered to lie within Bounds. Without a Stop it is the upper bound. Reason explains why Measured is nil, or
-	// why it does not decide the verdict.
+	// or lowered to lie within Bounds. Without a Stop it is the upper bound. Reason explains why Measured is nil, why
+	// it does not decide the verdict, or that it exceeds the limit although the switchover did not.
 	Measured *float64 `json:"measured"`
 	Reason   string   `json:"reason,omitempty"`
 	// Bounds are the shortest and the longest blackout that fit the gap on the station bus.
@@ -207,6 +207,10 @@ func (l Limit) blackout(least, most float64, stopMs *float64) Result {
 		r.Verdict, r.Reason = NotMeasured, "the guest's frames are too far apart for a verdict"
 	case stopMs != nil && r.Verdict == Passed && l.verdict(*stopMs) == Failed:
 		r.Verdict, r.Reason = NotMeasured, "the migration process measured "+l.quantity(*stopMs)
+	case stopMs != nil && r.Verdict == Failed && l.verdict(*stopMs) == Passed:
+		// The gap still counts: the guest was silent, and the move's load may have caused that.
+		r.Reason = "the switchover stopped the guest for only " + l.quantity(*stopMs) +
+			"; the gap has another cause, such as the load of the move, a busy host or the guest itself"
 	}
 	return r
 }

@@ -100,3 +100,13 @@ func TestBlackoutPassesOnlyWithEvidenceThatTheBudgetHeld(t *testing.T) {
 		}
 	}
 }
+
+func TestGapOutsideTheSwitchoverFailsAndIsExplained(t *testing.T) {
+	for stopMs, explained := range map[float64]bool{12: true, 405: false} {
+		l := WithinBudget("main1", 300)[0]
+		l.Result = l.blackout(400, 420, &stopMs)
+		if l.Verdict != Failed || strings.Contains(l.String(), "stopped the guest for only") != explained {
+			t.Errorf("with a stop of %v ms: %s, %s; want it failed, and explained = %v", stopMs, l, l.Verdict, explained)
+		}
+	}
+}

@@ -140,7 +140,7 @@ func (s *site) takeover() error {
 	if s.failover != "auto" {
 		err := s.await("confirm-off to be accepted", func() error {
 			time.Sleep(time.Second)
-			return s.do("confirm-off", s.primary)
+			return s.do("confirm-off", s.primary, "--yes")
 		})
 		if err != nil {
 			return err

@@ -77,6 +77,9 @@ type Alarm struct {
 
 	// Unknown is true if the host that reported the condition no longer answers, so the condition may be over.
 	Unknown bool `json:"unknown,omitempty"`
+	// Clearing is true if the condition is no longer observed. The alarm is listed until its off delay has elapsed on
+	// every host that has reported it.
+	Clearing bool `json:"clearing,omitempty"`
 	// Latched is true if the alarm stays listed until a user acknowledges it. Count is how often it has occurred so
 	// far.
 	Latched bool `json:"latched,omitempty"`

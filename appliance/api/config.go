@@ -47,6 +47,10 @@ type ApplyConfigRequest struct {
 	// Text is the new configuration in YAML, without references to SCL files. File is its name in error messages.
 	Text string `json:"text"`
 	File string `json:"file,omitempty"`
+	// Restored maps each guest whose files a restore replaces to the server that gets its disks. The present files of
+	// these guests are not checked, so a dry run before the replacement has the same result as the request after it.
+	// New guests stay stopped.
+	Restored map[string]string `json:"restored,omitempty"`
 	ConfigOptions
 }
 

@@ -180,6 +180,8 @@ type CheckGuestRequest struct {
 	New bool `json:"new,omitempty"`
 	// DisksPending is true if disks that are created from an image need not exist yet.
 	DisksPending bool `json:"disks_pending,omitempty"`
+	// Restored is true if a restore supplies all files of the guest, so that none needs to exist yet.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // GuestCheck is the response to a CheckGuestRequest.

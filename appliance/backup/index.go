@@ -50,6 +50,14 @@ type Blob struct {
 	Content string `json:"content"`
 }
 
+// Complete returns an error if the backup lacks a guest.
+func (x Index) Complete() error {
+	if len(x.Lacks) == 0 {
+		return nil
+	}
+	return fmt.Errorf("backup %s lacks guest %s", x.ID, strings.Join(x.Lacks, " and guest "))
+}
+
 // Bytes returns the size of the backup's blobs, including those that it shares with other backups.
 func (x Index) Bytes() (n int64) {
 	for _, b := range x.Blobs {
@@ -159,6 +167,35 @@ func (t Trust) Check(b *Backup) error {
 			"if it is not forged, pass the CA's certificate with --signed-by", b.ID, hosts[0])
 	}
 	return err
+}
+
+// Summary describes a backup in a list. If the backup is unusable, only ID and Problem are set.
+type Summary struct {
+	ID      string
+	AtMs    int64
+	Guests  []string // never nil
+	Lacks   []string
+	Bytes   int64
+	Problem string
+}
+
+// List describes the backups in s, oldest first.
+func List(s Store, t Trust) (list []Summary, _ error) {
+	ids, err := IDs(s)
+	for _, id := range slices.Backward(ids) {
+		line := Summary{ID: id, Guests: []string{}}
+		b, err := Open(s, id)
+		if err == nil {
+			err = t.Check(b)
+		}
+		if err != nil {
+			line.Problem = err.Error()
+		} else {
+			line.AtMs, line.Guests, line.Lacks, line.Bytes = b.AtMs, append(line.Guests, b.Guests...), b.Lacks, b.Bytes()
+		}
+		list = append(list, line)
+	}
+	return list, err
 }
 
 // ErrNotFound is wrapped by the error of Find if no backup fits.

@@ -27,11 +27,11 @@ const keyUsage = "the `file` with the private key, from `backup keygen`; require
 // backupCommand returns `backup` with the flags and subcommands that use local files.
 func (v *localCommands) backupCommand(t *target) *cobra.Command {
 	var r api.BackupRequest
-	drill := v.BackupOperation(api.DrillRestore, &r, backupFiles, "drill [GUEST]",
+	drill := v.BackupOperation(api.DrillRestore, &r, v.backupFiles(t), "drill [GUEST]",
 		"restore a backup into scratch files, check them, and keep a signed record (role ENGINEER)")
 	drill.Long = "The drill takes the steps of `restore` up to the first change. It starts and stops no guest."
 	v.takeGuest(drill, &r)
-	c := v.BackupCommand(backupFiles)
+	c := v.BackupCommand(v.backupFiles(t))
 	c.AddCommand(drill, v.keygenCommand(), v.extractCommand(t))
 	return c
 }
@@ -42,9 +42,9 @@ func (v *localCommands) takeGuest(c *cobra.Command, r *api.BackupRequest) {
 	c.PreRun = func(_ *cobra.Command, args []string) { r.Guest = strings.Join(args, "") }
 }
 
-func (v *localCommands) restoreCommand() *cobra.Command {
+func (v *localCommands) restoreCommand(t *target) *cobra.Command {
 	var r api.BackupRequest
-	c := v.BackupOperation(api.RestoreBackup, &r, backupFiles, "restore GUEST|--all",
+	c := v.BackupOperation(api.RestoreBackup, &r, v.backupFiles(t), "restore GUEST|--all",
 		"restore a guest or the whole site from a backup (role ENGINEER)")
 	c.Long = "Nothing is changed until all data is transferred and checked. The guest is then stopped, its\n" +
 		"files are set aside, and it starts with the definition, disks and firmware state of the backup.\n" +
@@ -68,55 +68,74 @@ func (v *localCommands) restoreCommand() *cobra.Command {
 	return c
 }
 
-// backupFiles implements commands.BackupFiles.
-func backupFiles(
-	c *cobra.Command, e commands.BackupEndpoint,
-) func(context.Context, api.Conn, *api.BackupRequest) error {
-	var dir, keyFile, signedBy string
-	needsKey := e == api.RestoreBackup || e == api.DrillRestore
-	c.Flags().StringVar(&dir, "dir", "", "use this `directory` of your machine instead of backup.target")
-	if needsKey {
-		c.Flags().StringVar(&keyFile, "backup-key", "", keyUsage)
+// backupFlags are the flags of an operation on backups that name local files.
+type backupFlags struct {
+	dir, keyFile, signedBy string
+	needsKey               bool
+}
+
+// backupFiles returns the implementation of commands.BackupFiles.
+func (v *localCommands) backupFiles(t *target) commands.BackupFiles {
+	return func(
+		c *cobra.Command, e commands.BackupEndpoint,
+	) func(context.Context, *api.BackupRequest) (api.Conn, error) {
+		f := &backupFlags{needsKey: e == api.RestoreBackup || e == api.DrillRestore}
+		c.Flags().StringVar(&f.dir, "dir", "", "use this `directory` of your machine instead of backup.target")
+		if f.needsKey {
+			c.Flags().StringVar(&f.keyFile, "backup-key", "", keyUsage)
+		}
+		if e != api.CreateBackup {
+			c.Flags().StringVar(&f.signedBy, "signed-by", "",
+				"accept backups that are signed under the CA in this `file`, even with a revoked certificate")
+		}
+		return func(ctx context.Context, r *api.BackupRequest) (api.Conn, error) {
+			if f.dir != "" && (e == api.ListBackups || e == api.VerifyBackup) && !t.hasDaemon() {
+				return openBackupDir(ctx, f.dir, cmp.Or(f.signedBy, t.caFile()))
+			}
+			b, err := v.Open()
+			if err != nil {
+				return nil, err
+			}
+			return b, f.complete(ctx, b, r)
+		}
 	}
-	if e != api.CreateBackup {
-		c.Flags().StringVar(&signedBy, "signed-by", "",
-			"accept backups that are signed under the CA in this `file`, even with a revoked certificate")
-	}
-	return func(ctx context.Context, b api.Conn, r *api.BackupRequest) (err error) {
-		opening, cancel := context.WithTimeout(ctx, commands.CallTimeout)
-		defer cancel()
-		if needsKey {
-			if r.Key, _, err = readKey(keyFile); err != nil {
-				return err
-			}
-			// A witness refuses this request, and so never receives the key.
-			if _, err := api.GetBackupLogin.Call(opening, b, api.BackupLoginRequest{}); err != nil {
-				return err
-			}
-		}
-		if signedBy != "" {
-			if r.SignedBy, err = readSmall(signedBy); err != nil {
-				return err
-			}
-		}
-		if dir == "" {
-			return nil
-		}
-		root, err := os.OpenRoot(dir)
-		if err != nil {
-			return commands.Misuse("--dir: %v; the directory must exist", err)
-		}
-		context.AfterFunc(ctx, func() { root.Close() })
-		r.Lent = rand.Text()
-		name, _ := filepath.Abs(dir) // the name is only for the record
-		conn, err := api.LendDirectory.Open(opening, b, api.LendRequest{Token: r.Lent, Dir: name})
-		if err != nil {
+}
+
+// complete adds the local files to a request for the daemon at b. It serves the directory until ctx ends.
+func (f *backupFlags) complete(ctx context.Context, b api.Conn, r *api.BackupRequest) (err error) {
+	opening, cancel := context.WithTimeout(ctx, commands.CallTimeout)
+	defer cancel()
+	if f.needsKey {
+		if r.Key, _, err = readKey(f.keyFile); err != nil {
 			return err
 		}
-		context.AfterFunc(ctx, func() { conn.Close() })
-		go backup.Serve(conn, root)
+		// A witness refuses this request, and so never receives the key.
+		if _, err := api.GetBackupLogin.Call(opening, b, api.BackupLoginRequest{}); err != nil {
+			return err
+		}
+	}
+	if f.signedBy != "" {
+		if r.SignedBy, err = readSmall(f.signedBy); err != nil {
+			return err
+		}
+	}
+	if f.dir == "" {
 		return nil
 	}
+	root, err := os.OpenRoot(f.dir)
+	if err != nil {
+		return commands.Misuse("--dir: %v; the directory must exist", err)
+	}
+	context.AfterFunc(ctx, func() { root.Close() })
+	r.Lent = rand.Text()
+	name, _ := filepath.Abs(f.dir) // the name is only for the record
+	conn, err := api.LendDirectory.Open(opening, b, api.LendRequest{Token: r.Lent, Dir: name})
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	go backup.Serve(conn, root)
+	return nil
 }
 
 // readSmall returns the first bytes of a file with a key or a certificate.
@@ -226,8 +245,8 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 			return commands.Refuse("not-found", "backup %s has no guest %.80q", b.ID, guest)
 		}
 		return v.Answer("backup", "files", names, func() {
-			v.Screen.Printf("%s %d files of backup %s\n", map[bool]string{false: "wrote", true: "checked"}[dryRun],
-				len(names), b.ID)
+			v.Screen.Printf("%s %s of backup %s\n", map[bool]string{false: "wrote", true: "would write"}[dryRun],
+				api.Count(len(names), "file"), b.ID)
 		})
 	}
 	return c

@@ -164,7 +164,8 @@ func (p Program) passwordCommand(v *localCommands) *cobra.Command {
 func between(low, high int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < low || len(args) > high {
-			return commands.Misuse("usage: `%s`; got %d arguments", c.Parent().CommandPath()+" "+c.Use, len(args))
+			return commands.Misuse("usage: `%s`; got %s", c.Parent().CommandPath()+" "+c.Use,
+				api.Count(len(args), "argument"))
 		}
 		return nil
 	}

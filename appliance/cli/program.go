@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/cli/terminal"
@@ -85,7 +86,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Maintain.Of(p.updateCommand(v, t), p.qemuCommand(v, t)),
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
 		commands.Prove.Of(drill, p.doctorCommand(v, t)),
-		commands.Backups.Of(v.backupCommand(t), v.restoreCommand()),
+		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
 		commands.Tools.Of(p.relayCommand(v, t), p.versionCommand(v), p.completionCommand(), p.gatewayCommand()),
 	)
@@ -194,8 +195,8 @@ func (p Program) checkCommand(v *localCommands, t *target) *cobra.Command {
 				"failover_delay_s": p.FailoverDelayS(site),
 			}
 			return v.Answer("check", "check", checked, func() {
-				v.Screen.Printf("%s: site %s, %d hosts, %d guests\n%s\n", t.source(), site.Site, len(site.Hosts),
-					len(site.Guests), period)
+				v.Screen.Printf("%s: site %s, %s, %s\n%s\n", t.source(), site.Site, api.Count(len(site.Hosts), "host"),
+					api.Count(len(site.Guests), "guest"), period)
 				for _, w := range notes {
 					v.Screen.Printf("note: %s\n", w)
 				}

@@ -100,6 +100,29 @@ func (t *target) open() (api.Conn, error) {
 	return t.at(t.host)
 }
 
+// hasDaemon reports whether the user has selected a daemon, or this machine has the socket of one.
+func (t *target) hasDaemon() bool {
+	if t.socket != "" || t.host != "" {
+		return true
+	}
+	local, err := t.local()
+	if err == nil {
+		_, err = os.Stat(local.Socket())
+	}
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// caFile returns the path of the CA's certificate, or "" if neither a flag nor a site names one.
+func (t *target) caFile() string {
+	if t.ca != "" {
+		return t.ca
+	}
+	if local, err := t.local(); err == nil {
+		return local.PKIDir + "/ca.crt"
+	}
+	return ""
+}
+
 // at returns a TLS client for the named host.
 func (t *target) at(host string) (*rpc.Client, error) {
 	site, err := t.local()

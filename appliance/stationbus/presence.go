@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
@@ -207,7 +208,7 @@ func (p *Presence) checkComplete(dropped int) {
 	offset := clockOffset()
 	switch {
 	case dropped > 0:
-		p.interrupt(clock.Now(), fmt.Sprintf("it was too busy, and missed %d frames", dropped))
+		p.interrupt(clock.Now(), fmt.Sprintf("it was too busy, and missed %s", api.Count(dropped, "frame")))
 	case (offset - p.offset).Abs() > clockStep:
 		p.interrupt(clock.Now(), "its clock was set")
 	}

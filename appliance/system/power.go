@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/api"
 	"bumpless/image/efivars"
 	"bumpless/image/slot"
 )
@@ -24,7 +25,7 @@ func checkIdle(proc string) error {
 		}
 	}
 	if running > 0 {
-		return fmt.Errorf("%d guests are running on this host; `drain` it first", running)
+		return fmt.Errorf("this host runs %s; `drain` it first", api.Count(running, "guest"))
 	}
 	return nil
 }

@@ -61,7 +61,8 @@ func setSite(mayForce bool) func(io.Writer, []string) error {
 		} else if err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "site %s: %d hosts, %d guests\n", site.Site, len(site.Hosts), len(site.Guests))
+		fmt.Fprintf(out, "site %s: %s, %s\n", site.Site, api.Count(len(site.Hosts), "host"),
+			api.Count(len(site.Guests), "guest"))
 		return nil
 	}
 }

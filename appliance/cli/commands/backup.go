@@ -16,8 +16,8 @@ import (
 type BackupEndpoint = api.Watch[api.BackupRequest, api.BackupLine]
 
 // BackupFiles adds to c the flags that name files of the user's machine. It returns a function that completes a request
-// from those flags. The request may use the files until ctx ends.
-type BackupFiles func(c *cobra.Command, e BackupEndpoint) func(context.Context, api.Conn, *api.BackupRequest) error
+// from those flags, and returns the connection that serves the request. The request may use the files until ctx ends.
+type BackupFiles func(c *cobra.Command, e BackupEndpoint) func(context.Context, *api.BackupRequest) (api.Conn, error)
 
 // BackupCommand returns the command `backup`. files is nil at the serial console.
 func (v *Runner) BackupCommand(files BackupFiles) *cobra.Command {
@@ -46,18 +46,15 @@ func (v *Runner) BackupOperation(
 	if e != api.ListBackups && e != api.CreateBackup {
 		c.Flags().StringVar(&r.ID, "backup", "", "the backup's `ID` or number; default: the newest complete one")
 	}
-	complete := func(context.Context, api.Conn, *api.BackupRequest) error { return nil }
+	open := func(context.Context, *api.BackupRequest) (api.Conn, error) { return v.Open() }
 	if files != nil {
-		complete = files(c, e)
+		open = files(c, e)
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
-		b, err := v.Open()
+		b, err := open(ctx, r)
 		if err != nil {
-			return err
-		}
-		if err := complete(ctx, b, r); err != nil {
 			return err
 		}
 		if e == api.ListBackups {
@@ -68,6 +65,8 @@ func (v *Runner) BackupOperation(
 			switch {
 			case v.JSON:
 				_ = v.Screen.Emit(command, "progress", l) // the exit status reports the outcome
+			case l.Final && l.Record == "":
+				v.Screen.Printf("%s: %s; no record is kept without a site\n", l.Text, l.Verdict)
 			case l.Final:
 				v.Screen.Printf("%s: %s; see record %s\n", l.Text, l.Verdict, l.Record)
 			case l.Total > 0:

@@ -91,6 +91,8 @@ func (v *Runner) WatchImage(ctx context.Context, e imageEndpoint, r api.ImageReq
 		case l.Final:
 		case l.Total > 0 && !r.DryRun:
 			v.ShowTransfer(l.Phase, l.Host, l.Bytes, l.Total)
+		case l.Phase == "make" && r.DryRun:
+			v.Screen.Printf("%s: would create a disk from an image of %s\n", l.Host, output.Size(l.Total))
 		default:
 			v.Screen.Printf("%s: %s%s\n", l.Host, would, l.Phase)
 		}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/api"
 )
 
 // maxClockSkew is the largest tolerated difference between two hosts' clocks. The request that reads the other clock
@@ -65,5 +67,5 @@ func evaluateClocks(c clocks) (found []Finding) {
 			Remedy:   "find the host whose date is wrong: `date` on each",
 		})
 	}
-	return ifNone(found, fine("the clock is synchronised, and agrees with %d other hosts", len(c.ahead)))
+	return ifNone(found, fine("the clock is synchronised, and agrees with %s", api.Count(len(c.ahead), "other host")))
 }

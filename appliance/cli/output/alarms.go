@@ -18,7 +18,7 @@ func PrintAlarms(w io.Writer, list api.AlarmList) {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
-		fmt.Fprintf(w, "%s\n  %s\n", alarmHeading(a), a.Text)
+		fmt.Fprintf(w, "%s\n  %s\n", alarmHeading(a), alarmText(a))
 		if kind := a.ID.Type(); kind.Remedy != "" {
 			fmt.Fprintf(w, "  consequence: %s\n  remedy: %s\n", kind.Consequence, kind.Remedy)
 		}
@@ -32,6 +32,14 @@ func PrintAlarms(w io.Writer, list api.AlarmList) {
 		}
 	}
 	printSuppressed(w, list.Hidden, list.Shelved)
+}
+
+// alarmText returns the text of an alarm, which describes the past if the alarm is clearing.
+func alarmText(a api.Alarm) string {
+	if a.Clearing {
+		return "no longer observed: " + a.Text
+	}
+	return a.Text
 }
 
 func dateTime(ms int64) string { return time.UnixMilli(ms).Format(time.DateTime) }
@@ -49,6 +57,7 @@ func alarmHeading(a api.Alarm) string {
 		}
 	}
 	add(a.Unknown, "state unknown: its host does not answer")
+	add(a.Clearing, "clearing")
 	add(a.Latched, "latched")
 	add(a.Count > 1, "%d times", a.Count)
 	add(a.Acknowledged != nil, "acknowledged")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 )
 
@@ -107,5 +108,6 @@ func PrintEvidence(s *Screen, r audit.Report) {
 	}
 	s.Printf("verdicts: %d passed, %d failed, %d not measured\n", verdicts[audit.Passed], verdicts[audit.Failed],
 		verdicts[audit.NotMeasured])
-	s.Printf("%d of %d records are sound, %d gaps between them\n", len(sound), len(r.Records), len(r.Missing))
+	s.Printf("%d of %d records are sound, %s between them\n", len(sound), len(r.Records),
+		api.Count(len(r.Missing), "gap"))
 }

@@ -50,7 +50,7 @@ func PrintStatus(w io.Writer, s api.Status) {
 		fmt.Fprintf(w, "redundancy: REDUCED: %s\n", s.Redundancy.Missing())
 	}
 	for _, a := range s.Alarms {
-		fmt.Fprintf(w, "ALARM %s: %s\n", alarmHeading(a), a.Text)
+		fmt.Fprintf(w, "ALARM %s: %s\n", alarmHeading(a), alarmText(a))
 	}
 	printSuppressed(w, s.HiddenAlarms, s.ShelvedAlarms)
 	for _, g := range s.Groups {

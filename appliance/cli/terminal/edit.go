@@ -23,11 +23,12 @@ func Edit(ctx context.Context, name, before string) (after, path string, err err
 	if err = errors.Join(err, f.Close()); err != nil {
 		return "", f.Name(), err
 	}
-	editor := strings.Fields(cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi"))
-	c := exec.CommandContext(ctx, editor[0], append(editor[1:], f.Name())...)
+	// By convention, both variables hold a shell command, which may have quotes and arguments.
+	editor := cmp.Or(strings.TrimSpace(os.Getenv("VISUAL")), strings.TrimSpace(os.Getenv("EDITOR")), "vi")
+	c := exec.CommandContext(ctx, "sh", "-c", editor+` "$1"`, "sh", f.Name())
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := c.Run(); err != nil {
-		return "", f.Name(), fmt.Errorf("edit %s with %s: %w", f.Name(), editor[0], err)
+		return "", f.Name(), fmt.Errorf("edit %s with %s: %w", f.Name(), editor, err)
 	}
 	b, err := os.ReadFile(f.Name())
 	return string(bytes.TrimPrefix(b, []byte("\xef\xbb\xbf"))), f.Name(), err

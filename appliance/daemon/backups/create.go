@@ -92,7 +92,7 @@ func (o *operation) create(ctx context.Context) error {
 	}
 	deleted, err := w.Prune(settings.Keep)
 	if len(deleted) > 0 {
-		o.step("deleted the old backups %s", strings.Join(deleted, ", "))
+		o.step("deleted %s: %s", api.Count(len(deleted), "old backup"), strings.Join(deleted, ", "))
 	}
 	if err != nil {
 		failures = append(failures, fmt.Errorf("the backup is written, but old data cannot be deleted: %w", err))
@@ -150,8 +150,8 @@ func (o *operation) addSite(w *backup.Writer, state replicated.State) error {
 			return err
 		}
 	}
-	o.step("stored configuration revision %d, %d users, %d revocations and %d records", revision, len(site.Users),
-		len(state.Revocations), count)
+	o.step("stored configuration revision %d, %s, %s and %s", revision, api.Count(len(site.Users), "user"),
+		api.Count(len(state.Revocations), "revocation"), api.Count(count, "record"))
 	return nil
 }
 
@@ -210,7 +210,7 @@ func (o *operation) addGuest(ctx context.Context, w *backup.Writer, name string)
 		w.AddBytes(backup.GuestFile(name, backup.FirmwareFile), firmware)); err != nil {
 		return storeError{err}
 	}
-	o.step("read guest %s on host %s: %d files with %s of data", name, info.Host, len(files),
+	o.step("read guest %s on host %s: %s with %s of data", name, info.Host, api.Count(len(files), "file"),
 		size(o.facts.ReadBytes-before))
 	return nil
 }

@@ -26,8 +26,9 @@ type plan struct {
 	backup *backup.Backup
 	reader *backup.Reader
 	guests []savedGuest
+	site   config.Site // from the backup if wholeSite is true, and otherwise the present configuration
 	// The following fields are set only for the whole site.
-	site        config.Site
+	wholeSite   bool
 	revocations []replicated.Revocation
 	records     []audit.Envelope
 }
@@ -59,7 +60,7 @@ func (o *operation) plan(ctx context.Context) (*plan, error) {
 	}
 	names := []string{o.Guest}
 	if o.Guest == "" {
-		names = p.backup.Guests
+		names, p.wholeSite = p.backup.Guests, true
 		if err := o.readSite(ctx, p); err != nil {
 			return nil, err
 		}
@@ -119,8 +120,8 @@ func (o *operation) readSite(ctx context.Context, p *plan) error {
 		}
 		p.records = append(p.records, e)
 	}
-	o.step("decrypted a valid configuration, %d users, %d revocations and %d records", len(p.site.Users),
-		len(p.revocations), len(p.records))
+	o.step("decrypted a valid configuration, %s, %s and %s", api.Count(len(p.site.Users), "user"),
+		api.Count(len(p.revocations), "revocation"), api.Count(len(p.records), "record"))
 	return nil
 }
 
@@ -231,9 +232,12 @@ func (o *operation) restore(ctx context.Context) error {
 	if err == nil {
 		err = o.checkRestore(ctx, p)
 	}
-	var staged map[string][]*stagedFile
+	var staged []*stagedFile
 	if err == nil {
 		staged, err = o.stageAll(ctx, p)
+	}
+	if err == nil && !o.DryRun { // the site may have changed during a long transfer
+		err = o.checkRestore(ctx, p)
 	}
 	if _, refused := err.(*api.Refusal); refused || err == nil && o.DryRun {
 		return err
@@ -246,7 +250,7 @@ func (o *operation) restore(ctx context.Context) error {
 	return nil
 }
 
-// checkRestore returns the refusals that can be known before any data is transferred.
+// checkRestore returns the refusal that apply would meet. It changes nothing, and needs no staged files.
 func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 	state, user := o.Cluster.NewestState(ctx), o.mux.As(o.by)
 	for _, g := range p.guests {
@@ -270,12 +274,22 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 			return err
 		}
 	}
-	return o.revoke(ctx, p, true)
+	if slices.ContainsFunc(p.guests, func(g savedGuest) bool { return len(g.firmware) > 0 }) &&
+		// The servers of a new site publish their keys when they have a lease.
+		!o.await(ctx, settleTimeout, func(s replicated.State) bool { return len(s.FirmwareReaders()) > 0 }) {
+		return refuse("missing-prerequisite", "no server has published its key for UEFI variables and TPM state yet: "+
+			"repeat the command when `bumpless status` shows a server with a lease")
+	}
+	if err := o.revoke(ctx, p, true); err != nil {
+		return err
+	}
+	_, err := o.configure(ctx, p, p.configuration, true)
+	return err
 }
 
-// stageAll stages the files of all guests, by guest. A dry run only reads and checks them.
-func (o *operation) stageAll(ctx context.Context, p *plan) (map[string][]*stagedFile, error) {
-	staged, seen := map[string][]*stagedFile{}, map[[2]string]bool{}
+// stageAll stages the files of all guests. A dry run only reads and checks them.
+func (o *operation) stageAll(ctx context.Context, p *plan) (staged []*stagedFile, _ error) {
+	seen := map[[2]string]bool{}
 	var servers []string
 	for _, host := range p.site.Servers() {
 		if o.Cluster.Reachable(ctx, host) {
@@ -306,7 +320,7 @@ func (o *operation) stageAll(ctx context.Context, p *plan) (map[string][]*staged
 						return nil, err
 					}
 					if f != nil {
-						staged[g.Name] = append(staged[g.Name], f)
+						staged = append(staged, f)
 					}
 				}
 			}
@@ -316,20 +330,25 @@ func (o *operation) stageAll(ctx context.Context, p *plan) (map[string][]*staged
 }
 
 // apply makes the changes. It starts the guests last, so that an interrupted restore can be repeated.
-func (o *operation) apply(ctx context.Context, p *plan, staged map[string][]*stagedFile) error {
+func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile) error {
 	before := o.Cluster.NewestState(ctx)
 	for _, g := range p.guests {
 		if err := o.stop(ctx, g.Name); err != nil {
 			return err
 		}
 	}
-	if o.All {
-		if err := o.restoreSettings(ctx, p); err != nil {
-			return err
+	for _, f := range staged {
+		note, err := request(f.conn, frameCommit)
+		if err != nil {
+			return fmt.Errorf("%s on host %s: %w", f.path, f.host, err)
 		}
+		o.step("%s", strings.TrimSuffix(fmt.Sprintf("restored %s on host %s; %s", f.path, f.host, note), "; "))
+	}
+	if err := o.restoreConfiguration(ctx, p); err != nil {
+		return err
 	}
 	for _, g := range p.guests {
-		if err := o.restoreGuest(ctx, p, g, staged[g.Name]); err != nil {
+		if err := o.restoreGuest(ctx, p, g); err != nil {
 			return fmt.Errorf("guest %s: %w", g.Name, err)
 		}
 		o.facts.Guests = append(o.facts.Guests, g.Name)
@@ -380,31 +399,13 @@ func (o *operation) await(ctx context.Context, limit time.Duration, ok func(repl
 	return true
 }
 
-// restoreGuest puts a stopped guest's files in their places, and restores its definition and its firmware state.
-func (o *operation) restoreGuest(ctx context.Context, p *plan, g savedGuest, files []*stagedFile) error {
-	for _, f := range files {
-		note, err := request(f.conn, frameCommit)
-		if err != nil {
-			return fmt.Errorf("%s on host %s: %w", f.path, f.host, err)
-		}
-		o.step("%s", strings.TrimSuffix(fmt.Sprintf("restored %s on host %s; %s", f.path, f.host, note), "; "))
-	}
-	user, r := o.mux.As(o.by), api.GuestRequest{Definition: string(g.YAML()), File: backup.DefinitionFile}
-	var err error
-	if now, exists := o.Cluster.NewestState(ctx).Guests[g.Name]; exists {
-		r.Guest, r.PrevIndex = g.Name, now.Defined
-		_, err = api.EditGuest.Call(ctx, user, r)
-	} else {
-		r.Off = true
-		_, err = api.AddGuest.Call(ctx, user, r)
-	}
-	if err == nil && slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal }) {
+// restoreGuest makes a stopped guest's restored images its current disks, and restores its firmware state.
+func (o *operation) restoreGuest(ctx context.Context, p *plan, g savedGuest) (err error) {
+	if slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal }) {
 		err = o.adopt(ctx, g, p.backup.ID)
 	}
 	if err == nil && len(g.firmware) > 0 {
-		// The servers of a new site publish their keys when they have a lease. SetFirmware reports it if none has.
-		o.await(ctx, settleTimeout, func(s replicated.State) bool { return len(s.FirmwareReaders()) > 0 })
-		_, err = api.SetFirmware.Call(ctx, user, api.FirmwareRequest{Guest: g.Name, Firmware: g.firmware})
+		_, err = api.SetFirmware.Call(ctx, o.mux.As(o.by), api.FirmwareRequest{Guest: g.Name, Firmware: g.firmware})
 	}
 	if err == nil {
 		o.step("guest %s is as it was at %s", g.Name, time.UnixMilli(g.info.AtMs).UTC().Format(time.RFC3339))
@@ -436,41 +437,84 @@ func (o *operation) revoke(ctx context.Context, p *plan, dryRun bool) error {
 	return nil
 }
 
-// restoreSettings restores the revocations, and the settings that do not depend on the guests. The schedule stays off,
-// so that backups of a half-restored site do not displace the good ones.
-func (o *operation) restoreSettings(ctx context.Context, p *plan) error {
-	if err := o.revoke(ctx, p, false); err != nil {
-		return err
+// configuration returns what the restore makes of the configuration now. It keeps the guests that the backup does not
+// know, and adds only guests that have data in the backup.
+func (p *plan) configuration(now config.Site) config.Site {
+	next := now
+	if p.wholeSite {
+		next = p.site.WithoutGuests()
+		for _, g := range now.Guests {
+			if saved, known := p.site.Guest(g.Name); known {
+				g = saved
+			}
+			next = next.WithGuest(g)
+		}
 	}
-	return o.configure(ctx, p, func(now config.Site) config.Site {
-		next := p.site
-		next.Guests, next.Drills, next.Backup.IntervalHours = now.Guests, nil, 0
-		return next
+	for _, g := range p.guests {
+		// A saved change that awaited a restart applies if it needs no other files.
+		saved, known := p.site.Guest(g.Name)
+		if !p.wholeSite || !known || !sameFiles(saved, g.Guest) {
+			saved = g.Guest
+		}
+		next = next.WithGuest(saved)
+	}
+	next.Drills = slices.DeleteFunc(slices.Clone(next.Drills), func(d config.Drill) bool {
+		_, exists := next.Guest(d.Target)
+		return d.Kind == "move" && !exists
+	})
+	return next
+}
+
+// sameFiles reports whether two definitions use the same files in the same way.
+func sameFiles(a, b config.Guest) bool {
+	return slices.Equal(itemsOf(a), itemsOf(b)) && slices.EqualFunc(a.Disks, b.Disks, func(x, y config.Disk) bool {
+		return x.Kind == y.Kind && x.Format == y.Format
 	})
 }
 
-// configure replaces the configuration by the result of change.
-func (o *operation) configure(ctx context.Context, p *plan, change func(now config.Site) config.Site) error {
-	user := o.mux.As(o.by)
-	shown, err := api.GetConfig.Call(ctx, user, api.Nothing{})
-	if err != nil {
+// restoreConfiguration restores the revocations, and then the settings and the definitions in one revision. In a
+// restore of the site the schedules stay off, so that backups of a half-restored site do not displace the good ones.
+func (o *operation) restoreConfiguration(ctx context.Context, p *plan) error {
+	if err := o.revoke(ctx, p, false); err != nil {
 		return err
 	}
-	now, err := config.Parse("the configuration", []byte(shown.Text))
-	if err != nil {
-		return err
-	}
-	r := api.ApplyConfigRequest{Text: string(change(now).YAML()), File: backup.SiteFile}
-	r.Base, r.Comment = shown.Revision, "restore of backup "+p.backup.ID
-	result, err := api.ApplyConfig.Call(ctx, user, r)
-	for _, note := range result.Notes {
+	notes, err := o.configure(ctx, p, func(now config.Site) config.Site {
+		next := p.configuration(now)
+		if p.wholeSite {
+			next.Drills, next.Backup.IntervalHours = nil, 0
+		}
+		return next
+	}, false)
+	for _, note := range notes {
 		o.step("%s", note)
 	}
 	return err
 }
 
-// restoreRest adds the guests that have no data in the backup, and restores the rest of the configuration and the
-// records. It keeps the guests that the backup does not know.
+// configure replaces the configuration by the result of change, and returns the notes about that.
+func (o *operation) configure(
+	ctx context.Context, p *plan, change func(now config.Site) config.Site, dryRun bool,
+) (notes []string, _ error) {
+	user := o.mux.As(o.by)
+	shown, err := api.GetConfig.Call(ctx, user, api.Nothing{})
+	if err != nil {
+		return nil, err
+	}
+	now, err := config.Parse("the configuration", []byte(shown.Text))
+	if err != nil {
+		return nil, err
+	}
+	r := api.ApplyConfigRequest{Text: string(change(now).YAML()), File: "the restored configuration"}
+	r.Base, r.Comment, r.DryRun = shown.Revision, "restore of backup "+p.backup.ID, dryRun
+	r.Restored = map[string]string{}
+	for _, g := range p.guests {
+		r.Restored[g.Name] = g.host
+	}
+	result, err := api.ApplyConfig.Call(ctx, user, r)
+	return result.Notes, err
+}
+
+// restoreRest adds the guests that have no data in the backup, and restores the schedules and the records.
 func (o *operation) restoreRest(ctx context.Context, p *plan) error {
 	for _, g := range p.site.Guests {
 		if _, exists := o.Cluster.NewestState(ctx).Guests[g.Name]; exists {
@@ -485,20 +529,7 @@ func (o *operation) restoreRest(ctx context.Context, p *plan) error {
 			o.step("guest %s has no data in the backup, and is added but not started", g.Name)
 		}
 	}
-	if err := o.configure(ctx, p, func(now config.Site) config.Site {
-		next := p.site.WithoutGuests()
-		for _, g := range now.Guests {
-			if saved, known := p.site.Guest(g.Name); known {
-				g = saved
-			}
-			next = next.WithGuest(g)
-		}
-		next.Drills = slices.DeleteFunc(slices.Clone(next.Drills), func(d config.Drill) bool {
-			_, exists := next.Guest(d.Target)
-			return d.Kind == "move" && !exists
-		})
-		return next
-	}); err != nil {
+	if _, err := o.configure(ctx, p, p.configuration, false); err != nil {
 		return err
 	}
 	kept := 0
@@ -507,7 +538,8 @@ func (o *operation) restoreRest(ctx context.Context, p *plan) error {
 			kept++
 		}
 	}
-	o.step("restored the configuration, %d revocations and %d of %d records", len(p.revocations), kept, len(p.records))
+	o.step("restored the configuration, %s and %d of %s", api.Count(len(p.revocations), "revocation"), kept,
+		api.Count(len(p.records), "record"))
 	if kept < len(p.records) {
 		o.step("the other records are signed under another CA, or cannot be stored: see `bumpless backup extract`")
 	}

@@ -55,7 +55,11 @@ func backupDue(b config.Backup, records []audit.Record, now time.Time) bool {
 	if h.failed() {
 		return now.Sub(time.UnixMilli(h.last.EndedMs)) >= retryDelay
 	}
-	return h.age(now) >= slack(time.Duration(b.IntervalHours)*time.Hour)
+	interval := time.Duration(b.IntervalHours) * time.Hour
+	if b.Window != "" { // without a window, the slack would move each backup to an earlier time of day
+		interval = slack(interval)
+	}
+	return h.age(now) >= interval
 }
 
 // verificationDue reports whether a scheduled backup that has just been written should be verified.

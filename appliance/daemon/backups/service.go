@@ -16,7 +16,6 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
@@ -31,13 +30,22 @@ type Hypervisor interface {
 	DaemonSocket(guest string, epoch uint64) string
 }
 
+// Cluster is the part of cluster.Member that backups use.
+type Cluster interface {
+	NewestState(context.Context) replicated.State
+	StateForRequest(context.Context) (replicated.State, error)
+	Submit(context.Context, replicated.Command) error
+	Reachable(ctx context.Context, host string) bool
+	Peer(host string) *rpc.Client
+}
+
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Log        *slog.Logger
 	Self       string
 	Config     *config.Live
 	Hypervisor Hypervisor
-	Cluster    *cluster.Member
+	Cluster    Cluster
 	Recorder   *recorder.Recorder
 	// KeyFile and CAFile are the paths of this host's private key and of the CA's certificate.
 	KeyFile, CAFile string
@@ -242,20 +250,9 @@ func (s *Service) list(ctx context.Context, by api.Caller, r api.BackupRequest, 
 	if err != nil {
 		return err
 	}
-	ids, err := backup.IDs(store)
-	for _, id := range slices.Backward(ids) {
-		line := api.Backup{ID: id, Guests: []string{}}
-		b, err := backup.Open(store, id)
-		if err == nil {
-			err = trust.Check(b)
-		}
-		if err != nil {
-			line.Problem = err.Error()
-		} else {
-			line.AtMs, line.Guests, line.Lacks, line.Bytes = b.AtMs, append(line.Guests, b.Guests...), b.Lacks,
-				b.Bytes()
-		}
-		send(api.BackupLine{Backup: &line})
+	list, err := backup.List(store, trust)
+	for _, b := range list {
+		send(api.BackupLine{Backup: new(api.Backup(b))})
 	}
 	return err
 }

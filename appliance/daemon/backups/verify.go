@@ -3,10 +3,9 @@ package backups
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/backup"
 	"bumpless/ha/replicated"
 )
@@ -33,7 +32,7 @@ func (o *operation) verify(ctx context.Context) error {
 	}
 	total := b.Bytes()
 	if o.DryRun {
-		o.step("would read %d blobs with %s", len(b.Blobs), size(total))
+		o.step("would read %s with %s", api.Count(len(b.Blobs), "blob"), size(total))
 		return nil
 	}
 	o.record.Claim = "every blob of the backup is stored as a host of the site has signed it; none is decrypted"
@@ -45,17 +44,9 @@ func (o *operation) verify(ctx context.Context) error {
 		o.read(ctx, blob.Bytes)
 		o.progress("verify", o.facts.ReadBytes, total)
 	})
-	o.step("checked %d of %d blobs: %d are damaged, and the others have %s", o.facts.CheckedBlobs, len(b.Blobs),
+	o.step("checked %d of %s: %d damaged, %s intact", o.facts.CheckedBlobs, api.Count(len(b.Blobs), "blob"),
 		o.facts.DamagedBlobs, size(o.facts.ReadBytes))
-	return errors.Join(err, incomplete(b))
-}
-
-// incomplete returns an error if the backup lacks guests.
-func incomplete(b *backup.Backup) error {
-	if len(b.Lacks) == 0 {
-		return nil
-	}
-	return fmt.Errorf("backup %s lacks the guests %s", b.ID, strings.Join(b.Lacks, ", "))
+	return errors.Join(err, b.Complete())
 }
 
 // drill takes the path of a restore up to the first change. It deletes each scratch file when it is checked, and starts
@@ -82,5 +73,5 @@ func (o *operation) drill(ctx context.Context) error {
 	if o.Guest != "" {
 		return nil
 	}
-	return incomplete(p.backup)
+	return p.backup.Complete()
 }

@@ -12,13 +12,29 @@ import (
 	"bumpless/appliance/daemon/alarm/annunciator"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/stationbus"
 	"bumpless/ha/replicated"
 )
 
 // siteAlarms returns all alarms of the site. It sends no request, so it also works without a quorum.
-func (b *Backend) siteAlarms() []annunciator.Entry {
+func (b *Backend) siteAlarms() []annunciator.Entry { return b.alarmsWith(b.Supervisor.Evidence()) }
+
+// alarmsWith is like siteAlarms. It marks the alarms that the evidence contradicts as clearing.
+func (b *Backend) alarmsWith(evidence stationbus.Evidence) []annunciator.Entry {
 	b.refreshAlarms()
-	return annunciator.List(b.alarmInputs())
+	in := b.alarmInputs()
+	in.Groups, in.Able = evidence.Groups(), map[string]bool{}
+	for name := range evidence.State.Guests {
+		in.Able[name] = evidence.Ability(name).Able()
+	}
+	b.alarmsMu.Lock()
+	defer b.alarmsMu.Unlock()
+	in.JustElected = clock.Now() < b.electionGraceEnd
+	list := annunciator.List(in)
+	if slices.ContainsFunc(list, func(e annunciator.Entry) bool { return e.ID == api.AlarmNoLeader }) {
+		b.electionGraceEnd = clock.Now() + annunciator.ElectionGrace
+	}
+	return list
 }
 
 func (b *Backend) alarmInputs() annunciator.Inputs {
@@ -37,12 +53,12 @@ func (b *Backend) alarmInputs() annunciator.Inputs {
 
 // ListAlarms handles api.ListAlarms.
 func (b *Backend) ListAlarms(_ context.Context, r api.AlarmsRequest) (api.AlarmList, error) {
-	return b.alarmList(r.All), nil
+	return alarmList(b.siteAlarms(), r.All), nil
 }
 
-func (b *Backend) alarmList(all bool) api.AlarmList {
+func alarmList(entries []annunciator.Entry, all bool) api.AlarmList {
 	list := api.AlarmList{Alarms: []api.Alarm{}}
-	for _, e := range b.siteAlarms() {
+	for _, e := range entries {
 		switch {
 		case !all && e.HiddenBy != "":
 			list.Hidden++

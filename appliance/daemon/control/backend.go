@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
@@ -52,9 +53,10 @@ type Deps struct {
 type Backend struct {
 	Deps
 
-	alarmsMu sync.Mutex                // serialises refreshAlarms, and guards setAside
-	setAside string                    // the value of raftlog.Health.SetAside for which an alarm was last raised
-	checked  atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
+	alarmsMu         sync.Mutex                // serialises refreshAlarms, and guards setAside
+	setAside         string                    // the value of raftlog.Health.SetAside for which an alarm was last raised
+	electionGraceEnd time.Duration             // see annunciator.ElectionGrace; guarded by alarmsMu
+	checked          atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
 }
 
 // New returns a Backend. It panics if a dependency is missing.

@@ -25,6 +25,8 @@ type configEdit struct {
 	stopped bool
 	// choosesDisks lets a new guest's preferred host select its local disks, even if another host has newer images.
 	choosesDisks bool
+	// restored is api.ApplyConfigRequest.Restored.
+	restored map[string]string
 	// firmware holds the UEFI variables and TPM state of new guests, by name.
 	firmware map[string]replicated.SealedFirmware
 	dryRun   bool

@@ -53,8 +53,10 @@ func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyCon
 		return api.ConfigResult{}, refuse(replicated.Malformed, "%v", err)
 	}
 	return b.changeConfig(ctx, by, configEdit{
-		comment: r.Comment,
-		dryRun:  r.DryRun,
+		comment:  r.Comment,
+		dryRun:   r.DryRun,
+		restored: r.Restored,
+		stopped:  len(r.Restored) > 0,
 		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
 			next := next.Unredact(old)
 			return next, mayReplace(old, next, r.ConfigOptions)

@@ -142,6 +142,10 @@ func (b *Backend) admitGuest(
 	// which host has them.
 	gainsDisks := define.LocalDisk && !instances.HasLocalDisk(was) && state.Guests[g.Name].Owner == ""
 	ask := api.CheckGuestRequest{Definition: define.Definition, New: !known || gainsDisks, DisksPending: e.dryRun}
+	restoredOn, restored := e.restored[g.Name]
+	if restored {
+		ask.New, ask.Restored = false, true
+	}
 	if len(config.Diff(old.WithoutGuests(), next.WithoutGuests())) > 0 {
 		ask.Site = string(next.YAML())
 	}
@@ -159,15 +163,23 @@ func (b *Backend) admitGuest(
 	if err := b.Disks.Probe(ctx, g, servers, mark); err != nil || !define.LocalDisk {
 		return plan, err
 	}
-	if ask.New {
+	if restored {
+		if _, able := checks[restoredOn]; !able {
+			return plan, refuse("missing-prerequisite",
+				"host %.80s would get the disks of guest %s, but cannot run it: %s", restoredOn, g.Name,
+				strings.Join(plan, "; "))
+		}
+		define.DiskHost, define.NewImages = restoredOn, true
+	} else if ask.New {
+		will := map[bool]string{false: "will", true: "would"}[e.dryRun]
 		switch err := chooseImages(state, g, define, checks, e.choosesDisks); {
 		case err != nil:
 			return plan, err
 		case define.DiskHost != "":
-			plan = append(plan, "the guest will start on "+define.DiskHost+", which has its disks")
+			plan = append(plan, "the guest "+will+" start on "+define.DiskHost+", which has its disks")
 		case known:
 		case ask.DisksPending && g.HasImages():
-			plan = append(plan, "its disks will be created from their images first")
+			plan = append(plan, "its disks "+will+" be created from their images first")
 		default:
 			return plan, refuse(replicated.DiskElsewhere,
 				"no server has the images of guest %s's local disks: copy them to one", g.Name)
@@ -184,8 +196,17 @@ func (b *Backend) admitGuest(
 
 // definitionMessage returns the message that describes the effect of a new guest definition.
 func definitionMessage(s replicated.State, next config.Site, r api.GuestRequest, g config.Guest, starts bool) string {
-	switch running := len(s.Guests[g.Name].MayRun) > 0; {
-	case r.Guest != "" && running && !keepsHardware(s, next, g.Name):
+	needsRestart := r.Guest != "" && len(s.Guests[g.Name].MayRun) > 0 && !keepsHardware(s, next, g.Name)
+	switch {
+	case r.DryRun && needsRestart:
+		return fmt.Sprintf("would change guest %s; hardware changes would take effect at its next start", g.Name)
+	case r.DryRun && r.Guest != "":
+		return "would change guest " + g.Name
+	case r.DryRun && starts:
+		return "would add guest " + g.Name + " to the site, and start it"
+	case r.DryRun:
+		return "would add guest " + g.Name + " to the site, and leave it stopped"
+	case needsRestart:
 		return fmt.Sprintf("guest %s is changed; hardware changes take effect at its next start: "+
 			"run `bumpless restart %s`", g.Name, g.Name)
 	case r.Guest != "":
@@ -331,7 +352,7 @@ func (b *Backend) useReplica(ctx context.Context, by api.Caller, r api.GuestActi
 			time.UnixMilli(replica.AtMs).Format("2006-01-02 15:04:05 MST"), replica.Host),
 	}
 	if r.DryRun {
-		a.Text = "dry run: " + a.Text
+		a.Text = api.DryRunText(a.Text)
 		return a, nil
 	}
 	return a, b.Cluster.Submit(ctx, c)

@@ -104,7 +104,7 @@ func (b *Backend) acceptFinding(ctx context.Context, by api.Caller, r api.Accept
 		return api.Accepted{}, err
 	}
 	if r.DryRun {
-		text = "dry run: " + text
+		text = api.DryRunText(text)
 	}
 	return api.Accepted{Text: text}, nil
 }

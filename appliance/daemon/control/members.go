@@ -32,7 +32,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 			"; the other hosts rejoin with empty logs. Changes that only they had are lost"
 	}
 	if r.DryRun {
-		done = "dry run: " + done
+		done = api.DryRunText(done)
 	}
 	for _, host := range r.Absent {
 		if !slices.Contains(b.Cluster.Others(), host) {
@@ -125,7 +125,7 @@ func (b *Backend) changeMembers(
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	if r.DryRun {
-		return api.Accepted{Text: "dry run: " + text}, nil
+		return api.Accepted{Text: api.DryRunText(text)}, nil
 	}
 	return api.Accepted{Text: text}, b.Cluster.Submit(ctx, c)
 }

@@ -47,7 +47,7 @@ func (b *Backend) submitPower(
 		return api.Accepted{}, err
 	}
 	if r.DryRun {
-		return api.Accepted{Text: "dry run: " + text + forced}, nil
+		return api.Accepted{Text: api.DryRunText(text + forced)}, nil
 	}
 	return api.Accepted{Text: text + forced}, b.Cluster.Submit(ctx, c)
 }

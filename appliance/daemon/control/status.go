@@ -24,6 +24,9 @@ import (
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	leader := b.Raft.Leader()
 	lastContacts := b.Cluster.LastContacts(ctx, leader)
+	if elected := b.Raft.Leader(); elected != leader { // an election has ended while the former leader did not answer
+		leader, lastContacts = elected, b.Cluster.LastContacts(ctx, elected)
+	}
 	// taken after asking the leader for its last contacts, which is slow if the leader is unreachable
 	agent := b.Loop.Snapshot()
 	view, state := agent.View(clock.Now()), agent.State()
@@ -47,7 +50,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i := range hosts {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
-	alarms := b.alarmList(false)
+	alarms := alarmList(b.alarmsWith(evidence), false)
 	s := api.Status{
 		Site:           b.Config.Current().Site.Site,
 		Host:           b.Self,

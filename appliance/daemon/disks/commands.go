@@ -45,11 +45,17 @@ func (s *Service) forwarded(
 ) func(context.Context, api.Caller, api.DiskActionRequest) (api.Accepted, error) {
 	return func(ctx context.Context, by api.Caller, r api.DiskActionRequest) (api.Accepted, error) {
 		text, err := s.forward(ctx, by, route, r, func(api.ImageLine) {})
-		return api.Accepted{Text: dryRun(r) + text}, err
+		return api.Accepted{Text: result(r, text)}, err
 	}
 }
 
-func dryRun(r api.DiskActionRequest) string { return map[bool]string{true: "dry run: "}[r.DryRun] }
+// result returns the response to r, given the text that describes its effect.
+func result(r api.DiskActionRequest, text string) string {
+	if r.DryRun {
+		return api.DryRunText(text)
+	}
+	return text
+}
 
 // adopt handles api.AdoptDisks.
 func (s *Service) adopt(
@@ -82,7 +88,7 @@ func (s *Service) adopt(
 	if !g.WantRunning {
 		text += fmt.Sprintf("; `bumpless start %s` starts it", g.Name)
 	}
-	progress(api.ImageLine{Phase: "done", Final: true, Text: dryRun(r) + text})
+	progress(api.ImageLine{Phase: "done", Final: true, Text: result(r, text)})
 	return nil
 }
 

@@ -54,7 +54,7 @@ func (k *Keeper) Set(
 		err = replicated.Check(s, c).Err()
 	}
 	if err != nil || r.DryRun {
-		return api.Accepted{Text: "dry run: " + text}, err
+		return api.Accepted{Text: api.DryRunText(text)}, err
 	}
 	if len(previous) > 0 && previous.Digest() != next.Digest() {
 		name, err := g.keepAside(s, previous)

@@ -127,7 +127,9 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 		return api.GuestCheck{Missing: []string{err.Error()}}, nil
 	}
 	asked := g
-	if r.DisksPending {
+	if r.Restored {
+		asked = withoutRestoredFiles(g)
+	} else if r.DisksPending {
 		asked = withPendingDiskFolders(g)
 	}
 	missing, hasDisks := h.CheckSpec(site, asked)
@@ -186,6 +188,27 @@ func withPendingDiskFolders(g config.Guest) config.Guest {
 			g.Disks[i].Path = filepath.Dir(d.Path)
 		} else if d.Image != "" && d.ReadOnly() {
 			g.Disks[i].Path = "/" // each server creates the directory
+		}
+	}
+	return g
+}
+
+// withoutRestoredFiles returns g so that its check needs none of its files. A shared disk still needs its directory,
+// which shows that the storage is mounted. The restore itself checks the free space.
+func withoutRestoredFiles(g config.Guest) config.Guest {
+	if g.Kernel != "" {
+		g.Kernel, g.Initrd = "/", "/"
+	}
+	g.Disks = slices.Clone(g.Disks)
+	for i, d := range g.Disks {
+		switch {
+		case !filepath.IsAbs(d.Path): // in Ceph
+		case d.ReadOnly():
+			g.Disks[i].Path = "/"
+		case d.Kind == config.DiskShared:
+			g.Disks[i].Path = filepath.Dir(d.Path)
+		default:
+			g.Disks[i].SizeMiB = 0
 		}
 	}
 	return g

@@ -46,7 +46,8 @@ func (d *DiskErrors) Read(ctx context.Context) (alarms []api.Alarm, _ error) {
 				continue
 			}
 			seen[key] = now
-			text := fmt.Sprintf("%d reads and %d writes of disk %s have failed", now.Reads, now.Writes, disk.Path)
+			text := fmt.Sprintf("%s and %s of disk %s have failed", api.Count(now.Reads, "read"),
+				api.Count(now.Writes, "write"), disk.Path)
 			if free, _, err := space(filepath.Dir(disk.Path)); err == nil && free < chunkBytes && now.Writes > 0 {
 				text += ", because its file system is full"
 			} else if disk.Local && !k.hasIOFault(c.Guest) {

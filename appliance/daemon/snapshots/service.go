@@ -260,7 +260,7 @@ func (s *Service) perform(ctx context.Context, r api.PeerSnapshotRequest, o *ope
 	}
 	done.Text = resultMessage(r)
 	if r.DryRun {
-		done.Text = "dry run: " + done.Text
+		done.Text = api.DryRunText(done.Text)
 		return done, nil
 	}
 	switch r.Change {

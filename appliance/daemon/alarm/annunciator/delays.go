@@ -81,7 +81,7 @@ func (d Delays) Alarms() []api.Alarm {
 	list := []api.Alarm{}
 	for _, t := range d.timers {
 		if t.raised || t.unsaved {
-			t.alarm.Latched = t.unsaved
+			t.alarm.Latched, t.alarm.Clearing = t.unsaved, !t.present && !t.unsaved
 			list = append(list, t.alarm)
 		}
 	}

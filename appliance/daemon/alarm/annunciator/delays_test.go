@@ -55,3 +55,14 @@ func TestLastingConditionIsLatchedOnce(t *testing.T) {
 		t.Errorf("after the condition: Alarms() = %v; want none", got)
 	}
 }
+
+func TestAlarmIsClearingDuringItsOffDelay(t *testing.T) {
+	silent := []api.Alarm{api.NewAlarm(api.AlarmGuestSilent, api.Subject{Guest: "g"}, "")}
+	var d Delays
+	for i, conditions := range [][]api.Alarm{silent, nil, silent} {
+		d = d.Update(time.UnixMilli(int64(100*i)), conditions)
+		if got := d.Alarms(); len(got) != 1 || got[0].Clearing != (conditions == nil) {
+			t.Errorf("with %d conditions: Alarms() = %+v; want it clearing only without", len(conditions), got)
+		}
+	}
+}

@@ -21,6 +21,36 @@ type Inputs struct {
 	State  replicated.State
 	// PathTimeout is how long a network path must be down before it is an alarm.
 	PathTimeout time.Duration
+	// Groups and Able are what this host knows now about each redundancy group, and about which guests are able to trip.
+	// They are newer than the alarms in Reports, which other hosts have derived from earlier observations.
+	Groups []api.GroupStatus
+	Able   map[string]bool
+	// JustElected is true for ElectionGrace after the alarm site.no-leader has ended.
+	JustElected bool
+}
+
+// ElectionGrace is how long the consequences of a missing leader stay hidden after an election. In that time, each host
+// gets its lease and sends a new report.
+const ElectionGrace = 3 * time.Second
+
+// refutes reports whether this host's newest observations contradict an alarm about a protection.
+func (in Inputs) refutes(a api.Alarm) bool {
+	name := cmp.Or(a.Subject.Group, in.State.Guests[a.Subject.Guest].Group)
+	var group api.GroupStatus
+	if i := slices.IndexFunc(in.Groups, func(g api.GroupStatus) bool { return g.Name == name }); i >= 0 {
+		group = in.Groups[i]
+	}
+	switch a.ID {
+	case api.AlarmGroupUnprotected:
+		return group.Able > 0
+	case api.AlarmGroupOneLeft:
+		return group.Able > 1
+	case api.AlarmGuestSilent, api.AlarmGuestDown, api.AlarmGuestUnknown, api.AlarmGuestHeartbeat:
+		return in.Able[a.Subject.Guest]
+	case api.AlarmStreamLate, api.AlarmStreamNotValid: // the stream may belong to the guest's external partner
+		return group.State == api.GroupProtected
+	}
+	return false
 }
 
 // Suspect returns how long a host may fail to answer before the network path to it counts as down and its report as
@@ -63,10 +93,14 @@ func List(in Inputs) []Entry {
 		if e.ID == api.AlarmGuestNotOnBus && partnerCanTrip(in.State, list, e.Subject.Guest) {
 			list[i].Priority = api.PriorityHigh
 		}
+		list[i].Clearing = e.Clearing || in.refutes(e.Alarm)
 	}
 	slices.SortFunc(list, func(a, b Entry) int { return compare(a.Alarm, b.Alarm) })
 	hide(in.State, list)
-	for i := range list {
+	for i, e := range list {
+		if in.JustElected && e.HiddenBy == "" && slices.Contains(e.ID.Type().HiddenBy, api.AlarmNoLeader) {
+			list[i].HiddenBy = string(api.AlarmNoLeader)
+		}
 		list[i].mark(in.State.Alarm(list[i].Key()), in.NowMs)
 	}
 	slices.SortFunc(list, func(a, b Entry) int { return compare(a.Alarm, b.Alarm) })
@@ -95,7 +129,7 @@ func merge(in Inputs) []Entry {
 		alarms := slices.Clone(r.Alarms)
 		if r.Omitted > 0 {
 			a := api.NewAlarm(api.AlarmFlood, api.Subject{Host: host},
-				fmt.Sprintf("host %s has %d less pressing alarms that are not listed", host, r.Omitted))
+				fmt.Sprintf("host %s does not list %s", host, api.Count(r.Omitted, "less pressing alarm")))
 			a.SinceMs = r.OmittedSinceMs
 			alarms = append(alarms, a)
 		}
@@ -123,7 +157,7 @@ func merge(in Inputs) []Entry {
 		switch outdated := i >= len(current); {
 		case !known:
 			e.Alarm = api.Alarm{ID: a.ID, Subject: a.Subject, Priority: a.Priority, SinceMs: a.SinceMs, Text: a.Text}
-			e.Unknown = outdated
+			e.Unknown, e.Clearing = outdated, a.Clearing
 		case outdated:
 			continue
 		case a.ID.Type().SiteWide && !included[text{a.Key(), a.Text}]: // each host may know a part of the cause
@@ -131,7 +165,7 @@ func merge(in Inputs) []Entry {
 		}
 		included[text{a.Key(), a.Text}] = true
 		e.Priority, e.SinceMs = higher(e.Priority, a.Priority), min(e.SinceMs, a.SinceMs)
-		e.Latched = a.ID.Type().Latched
+		e.Latched, e.Clearing = a.ID.Type().Latched, e.Clearing && a.Clearing
 		if starts := e.Occurrence.StartsMs; len(starts) < replicated.MaxHosts {
 			e.Occurrence.StartsMs = append(starts, a.SinceMs)
 		}

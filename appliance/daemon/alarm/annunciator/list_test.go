@@ -347,3 +347,46 @@ func TestCatalogueIsConsistent(t *testing.T) {
 		seen[k.ID] = true
 	}
 }
+
+func TestAlarmsAgreeWithTheGroups(t *testing.T) {
+	guest, bay := api.Subject{Guest: "main1"}, api.Subject{Group: "bay"}
+	for id, subject := range map[api.AlarmID]api.Subject{
+		api.AlarmGuestSilent: guest, api.AlarmGuestDown: guest, api.AlarmStreamLate: guest, api.AlarmGroupOneLeft: bay,
+	} {
+		for able, state := range map[int]api.GroupState{1: api.GroupDegraded, 2: api.GroupProtected} {
+			s := newSite()
+			s.raise("w", id, subject)
+			s.Groups = []api.GroupStatus{{Name: "bay", State: state, Able: able, Members: 2}}
+			s.Able = map[string]bool{"main1": able == 2, "main2": true}
+			if got := List(s.Inputs); len(got) != 1 || got[0].Clearing != (able == 2) {
+				t.Errorf("%s while the bay is %s: List() = %+v; want it clearing only if protected", id, state, got)
+			}
+		}
+	}
+}
+
+func TestAlarmIsClearingOnlyIfNoHostReportsItsCondition(t *testing.T) {
+	s := newSite()
+	s.raise("ab", api.AlarmGuestSilent, api.Subject{Guest: "main1"})
+	for _, host := range []string{"a", "b"} {
+		s.Reports[host].Alarms[0].Clearing = true
+		if got := List(s.Inputs); len(got) != 1 || got[0].Clearing != (host == "b") {
+			t.Errorf("after the condition has ended on host %s: List() = %+v", host, got)
+		}
+	}
+}
+
+func TestConsequencesOfAMissingLeaderStayHiddenJustAfterAnElection(t *testing.T) {
+	s := newSite()
+	s.raise("b", api.AlarmNoLeader, api.Subject{})
+	s.raise("b", api.AlarmRaftWaiting, api.Subject{Host: "b"})
+	s.raise("b", api.AlarmNoLease, api.Subject{Host: "b"})
+	s.raise("b", api.AlarmRaftDisk, api.Subject{Host: "b"})
+	for elected, want := range map[bool]int{true: 1, false: 3} {
+		s.JustElected = elected
+		shown := slices.DeleteFunc(List(s.Inputs), func(e Entry) bool { return e.HiddenBy != "" })
+		if len(shown) != want {
+			t.Errorf("JustElected = %v: the alarms %+v are shown; want %d", elected, shown, want)
+		}
+	}
+}

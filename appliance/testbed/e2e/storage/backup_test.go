@@ -135,6 +135,15 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 		t.Errorf("the files %v are set aside; want one, with the newer data", aside)
 	}
 
+	// A removed guest is added again, although both servers have an image of its disk.
+	l.do(hostA, "stop", "vm", "--now")
+	l.await(hostA, "vm", "is stopped", labOff)
+	l.do(hostA, "guest", "remove", "vm")
+	l.do(hostB, "restore", "vm", "--backup-key", l.key)
+	if g := l.await(hostA, "vm", "runs again", labRuns); !l.reads(g.Owner, "vm", late, 0x11) {
+		t.Error("the guest that was added again does not have the data of the backup")
+	}
+
 	// The schedule reports a missing target, and a backup to it clears the alarm.
 	l.configure(func(s *config.Site) { s.Backup.Target, s.Backup.IntervalHours = l.dir+"/missing", 24 })
 	l.awaitAlarm(api.AlarmBackupFailed, true)
@@ -142,7 +151,7 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	l.do(hostB, "backup")
 	l.awaitAlarm(api.AlarmBackupFailed, false)
 	want := []string{"backup passed", "restore-drill passed", "backup-verification failed", "restore failed",
-		"restore passed", "backup failed", "backup passed"}
+		"restore passed", "restore passed", "backup failed", "backup passed"}
 	if got := l.verdicts(hostB); !slices.Equal(got, want) {
 		t.Errorf("the records are %q; want %q", got, want)
 	}

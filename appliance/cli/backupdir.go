@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/backup"
+	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
+)
+
+// backupDir lists and verifies the backups in a local directory, without a site. It knows no revoked certificates, and
+// writes no record.
+type backupDir struct {
+	store backup.Store
+	trust backup.Trust
+}
+
+// openBackupDir returns a connection that serves api.ListBackups and api.VerifyBackup from dir, until ctx ends.
+func openBackupDir(ctx context.Context, dir, caFile string) (api.Conn, error) {
+	if caFile == "" {
+		return nil, commands.Misuse("pass the site's ca.crt with --ca FILE, which checks the backups' signatures")
+	}
+	authority, err := audit.Authority(caFile)
+	if err != nil {
+		return nil, fmt.Errorf("%w; pass the site's ca.crt with --ca FILE", err)
+	}
+	store, err := backup.OpenDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { store.Close() })
+	d, mux := backupDir{store, backup.Trust{Authority: authority}}, api.NewMux(slog.New(slog.DiscardHandler))
+	api.Handle(mux, api.ListBackups, d.list)
+	api.Handle(mux, api.VerifyBackup, d.verify)
+	return mux.As(api.Caller{Role: api.Engineer}), nil
+}
+
+func (d backupDir) list(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
+	list, err := backup.List(d.store, d.trust)
+	for _, b := range list {
+		send(api.BackupLine{Backup: new(api.Backup(b))})
+	}
+	return err
+}
+
+func (d backupDir) verify(ctx context.Context, _ api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
+	b, err := backup.Find(d.store, d.trust, r.ID, "")
+	if err != nil {
+		return err
+	}
+	total := b.Bytes()
+	if r.DryRun {
+		send(api.BackupLine{Text: fmt.Sprintf("would read %s of backup %s", output.Size(total), b.ID)})
+		return nil
+	}
+	facts := audit.BackupFacts{ID: b.ID, Index: b.Envelope.Digest()}
+	err = b.Verify(ctx, func(blob backup.Blob, damaged bool) {
+		if facts.CheckedBlobs++; damaged {
+			facts.DamagedBlobs++
+			return
+		}
+		facts.ReadBytes += blob.Bytes
+		send(api.BackupLine{Text: "verify", Bytes: facts.ReadBytes, Total: total})
+	})
+	last := api.BackupLine{Text: "verification of backup " + b.ID, Final: true, Verdict: audit.Passed, Facts: &facts}
+	if err = errors.Join(err, b.Complete()); err != nil {
+		last.Verdict = audit.Failed
+	}
+	send(last)
+	return err
+}

@@ -210,7 +210,7 @@ func (l Limit) blackout(least, most float64, stopMs *float64) Result {
 	case stopMs != nil && r.Verdict == Failed && l.verdict(*stopMs) == Passed:
 		// The gap still counts: the guest was silent, and the move's load may have caused that.
 		r.Reason = "the switchover stopped the guest for only " + l.quantity(*stopMs) +
-			"; the gap has another cause, such as the load of the move, a busy host or the guest itself"
+			"; the gap comes from a slow resume, the load of the move, a busy host or the guest itself"
 	}
 	return r
 }

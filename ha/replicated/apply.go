@@ -274,7 +274,7 @@ func (s *State) reportStopped(c ReportStopped, by Requester) *Refusal {
 		}
 	}
 	s.Guests[c.Guest] = g
-	text := fmt.Sprintf("guest %s is stopped on host %s: %s", c.Guest, c.Host, c.Reason)
+	text := withReason(fmt.Sprintf("guest %s is stopped on host %s", c.Guest, c.Host), c.Reason)
 	s.note(by, Event{Kind: EventGuestStopped, Guest: c.Guest, Host: c.Host, Text: text})
 	s.lostSide(c.Guest, c.Host, c.Reason, by)
 	return nil
@@ -287,7 +287,7 @@ func (s *State) hostGone(c HostGone, by Requester) *Refusal {
 	if c.Proof != DelayElapsed && c.Proof != FencedOff && c.Proof != ConfirmedOff {
 		return refuse(Malformed, "%q is not a valid proof that host %s has stopped", c.Proof, c.Host)
 	}
-	text := fmt.Sprintf("host %s proved stopped by %s: %s", c.Host, c.Proof, c.Detail)
+	text := withReason(fmt.Sprintf("host %s proved stopped by %s", c.Host, c.Proof), c.Detail)
 	s.note(by, Event{Kind: EventHostGone, Host: c.Host, Proof: c.Proof, Text: text})
 	for _, name := range sortedKeys(c.Instances) { // sorted, so that all hosts record the same events
 		g, ok := s.Guests[name]

@@ -59,7 +59,7 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	s.Guests[c.Guest] = g
 	s.Generation++
 	s.note(by, Event{Kind: EventGuestAssigned, Guest: c.Guest, Host: c.To, Cause: g.StartCause,
-		Text: fmt.Sprintf("guest %s will start on host %s (epoch %d): %s", c.Guest, c.To, g.Epoch, c.Reason)})
+		Text: withReason(fmt.Sprintf("guest %s will start on host %s (epoch %d)", c.Guest, c.To, g.Epoch), c.Reason)})
 	return g.Epoch, nil
 }
 
@@ -326,7 +326,7 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 		s.PastMoves = s.PastMoves[len(s.PastMoves)-MaxPastMoves:]
 	}
 	s.note(by, m.event(EventMoveFinished,
-		fmt.Sprintf("move %s of guest %s from %s to %s: %s: %s", m.ID, m.Guest, m.From, m.To, outcome, why)))
+		withReason(fmt.Sprintf("move %s of guest %s from %s to %s: %s", m.ID, m.Guest, m.From, m.To, outcome), why)))
 }
 
 func (s *State) active(id string) (Move, *Refusal) {

@@ -1,10 +1,6 @@
 package replicated
 
-import (
-	"strings"
-
-	"bumpless/ha/plan"
-)
+import "bumpless/ha/plan"
 
 // Event records one request or decision in the cluster state. Fields that do not apply to its Kind are empty.
 type Event struct {
@@ -108,7 +104,7 @@ const (
 
 // note appends e to the bounded list of recent events, and raises the alarm that follows from it, if any.
 func (s *State) note(by Requester, e Event) {
-	e.Index, e.By, e.Text = s.Index, by, Clip(strings.TrimSuffix(e.Text, ": ")) // many texts end with an optional reason
+	e.Index, e.By, e.Text = s.Index, by, Clip(e.Text)
 	s.Events = append(s.Events, e)
 	s.alarmOn(e)
 	if len(s.Events) > MaxEvents {

@@ -46,8 +46,8 @@ type Route struct {
 	// is able to trip, so that the bay stays protected. The handler need not check this itself, because the check is
 	// made for the Raft command that it submits; see replicated.State.Gate.
 	Gated bool
-	// Urgent marks requests that use their own connections, because a delay could make a host lose its lease and its
-	// guests.
+	// Urgent marks requests that must not wait behind others, because a delay could cost a guest. They use their own
+	// connections, and only they may be sent as datagrams.
 	Urgent bool
 	// LargeResponse marks a request whose response is too large to cache. Clients may send the same request over both
 	// LANs, and the server normally answers the second from a cache. With LargeResponse it runs the handler again, so

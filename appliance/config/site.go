@@ -208,7 +208,7 @@ type Host struct {
 	// BusAddress is the host's IP address on the station bus, in a separate subnet. Raft and lease traffic use it
 	// when both LANs fail. Moves never use it. Default none.
 	BusAddress string `yaml:"bus_address"`
-	// RaftPort is the port for Raft traffic on all the host's addresses, 1 to 65535. Default 7001.
+	// RaftPort is the TCP and UDP port for Raft and leases on all the host's addresses, 1 to 65535. Default 7001.
 	RaftPort int `yaml:"raft_port"`
 	// APIPort is the port of the API on all the host's addresses, 1 to 65535. It must differ from raft_port.
 	// Default 7002.

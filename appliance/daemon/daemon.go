@@ -111,6 +111,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 	if err != nil {
 		return err
 	}
+	d.cluster.ServeDatagrams(mux)
 	server, err := d.listen(mux)
 	if err != nil {
 		return err

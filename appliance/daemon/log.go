@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"path/filepath"
 
@@ -30,11 +31,15 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 			Addresses: lan.WithPort(h.ControlAddresses(), h.RaftPort),
 		})
 	}
-	l, err := lan.Listen(lan.WithPort(d.self.ControlAddresses(), d.self.RaftPort), cfg.Logger)
+	addresses := lan.WithPort(d.self.ControlAddresses(), d.self.RaftPort)
+	l, err := lan.Listen(addresses, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
 	cfg.Listeners = []net.Listener{l}
+	if cfg.Sockets, err = lan.ListenPackets(addresses, cfg.Logger); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
 	return raftlog.Open(cfg)
 }
 

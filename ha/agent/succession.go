@@ -9,6 +9,8 @@ import (
 // Neighbour is the latest status that another host's daemon reported.
 type Neighbour struct {
 	LastSeen time.Duration // when the status was received, on this host's clock
+	// SeenSince is when the first status arrived after the last failed attempt to get one.
+	SeenSince time.Duration
 	// Asks is true if the host is a server that requests leases.
 	Asks bool
 	// Unanswered is how long the host's lease requests have had no response, beyond the normal request interval.
@@ -26,10 +28,13 @@ type Handover struct {
 // Succession decides when a leader should transfer its leadership even though its Raft heartbeats reach a quorum.
 // It does so in three cases:
 //
-//   - No other server gets a response to its lease requests, for example because the leader's API is blocked or its
-//     event loop hangs. Those servers would have to stop their guests.
-//   - The leader cannot reach the API of any other host.
+//   - No other server gets a response to its lease requests, for example because the leader's event loop hangs. Those
+//     servers would have to stop their guests.
+//   - The leader and the other hosts cannot reach each other's API, so the other hosts cannot propose commands.
 //   - The leader cannot reach some host, and another host can reach all hosts.
+//
+// Leases do not depend on the API. So the last two cases wait for two lease durations, which outlasts the delays that
+// TCP has on a lossy network.
 //
 // Succession is a value that is separate from the Agent, because the Agent's loop may be the part that hangs. If the
 // leadership returns to this host, no other host may be able to do better, so repeated transfers back off.
@@ -38,7 +43,7 @@ type Succession struct {
 	lease    time.Duration
 	term     uint64        // Raft term at the last evaluation
 	since    time.Duration // when this host became the leader
-	lastSeen time.Duration // when any other host was last seen
+	lastSeen time.Duration // when any other host was last seen to reach this host
 	bestAt   time.Duration // last time at which no other host had better connectivity
 	next     time.Duration // earliest time for the next transfer
 	pause    time.Duration // back-off after the next transfer
@@ -71,7 +76,9 @@ func (s Succession) Evaluate(now time.Duration, term uint64, others map[string]N
 	for name, o := range others {
 		if now-o.LastSeen <= s.lease/2 {
 			near[name] = o
-			s.lastSeen = max(s.lastSeen, o.LastSeen)
+			if slices.Contains(o.Reaches, s.self) {
+				s.lastSeen = max(s.lastSeen, o.LastSeen)
+			}
 		}
 	}
 	heir, missing := s.better(near)
@@ -83,11 +90,11 @@ func (s Succession) Evaluate(now time.Duration, term uint64, others map[string]N
 	case len(others) == 0:
 	case waits != "" && !answered:
 		h = Handover{Why: fmt.Sprintf("the lease requests of host %s get no response from this leader", waits)}
-	case now-s.lastSeen > s.lease/2:
+	case now-s.lastSeen > 2*s.lease:
 		h = Handover{
-			Why: "this leader cannot reach any other host's daemon, although its Raft heartbeats reach a quorum",
+			Why: "this leader has no API connection with any other host, although its Raft heartbeats reach a quorum",
 		}
-	case now-s.bestAt > s.lease:
+	case now-s.bestAt > 2*s.lease:
 		h = Handover{
 			To:  heir,
 			Why: fmt.Sprintf("host %s reaches every host, but this leader cannot reach %s", heir, missing),
@@ -103,13 +110,14 @@ func (s Succession) Evaluate(now time.Duration, term uint64, others map[string]N
 }
 
 // unanswered returns a server whose lease requests get no response, and reports whether any other server does get
-// responses. It counts from the start of the leadership, because requests also go unanswered during an election.
+// responses. It counts from the start of the leadership and from the server's return, because requests also go
+// unanswered during an election and during an outage.
 func (s Succession) unanswered(now time.Duration, near map[string]Neighbour) (waits string, answered bool) {
 	patience := s.lease / 4 // leaves the rest of the lease for an election and a new request
 	for _, name := range sortedKeys(near) {
 		switch o := near[name]; {
 		case !o.Asks:
-		case min(o.Unanswered, now-s.since) > patience:
+		case min(o.Unanswered, now-s.since, o.LastSeen-o.SeenSince) > patience:
 			waits = name
 		default:
 			answered = true

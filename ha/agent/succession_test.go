@@ -30,9 +30,11 @@ func TestHandoverOnlyIfItHelps(t *testing.T) {
 			{from: 20, asks: true, unanswered: true, reaches: all}}, c: []peerStatus{{asks: true, reaches: all}}},
 		{what: "the other server is off", b: []peerStatus{{unreachable: true}}, c: []peerStatus{{reaches: "ac"}}},
 		{what: "no other daemon responds", b: []peerStatus{{asks: true, reaches: all}, {from: 20, unreachable: true}},
-			c: []peerStatus{{reaches: all}, {from: 20, unreachable: true}}, first: 22.5, most: 3},
+			c: []peerStatus{{reaches: all}, {from: 20, unreachable: true}}, first: 26.5, most: 3},
+		{what: "the leader's API is blocked", b: []peerStatus{{asks: true, reaches: all}, {from: 20, asks: true,
+			reaches: "c"}}, c: []peerStatus{{reaches: all}, {from: 20, reaches: "b"}}, first: 26.5, most: 3},
 		{what: "the witness reaches a server that the leader does not", b: []peerStatus{{unreachable: true}},
-			c: []peerStatus{{reaches: all}}, first: 4, to: "c", most: 3},
+			c: []peerStatus{{reaches: all}}, first: 7, to: "c", most: 3},
 		{what: "a server is unreachable only briefly", b: []peerStatus{{asks: true, reaches: all},
 			{from: 20, unreachable: true}, {from: 23, asks: true, reaches: all}}, c: []peerStatus{{reaches: all}}},
 		{what: "the witness reaches less", b: []peerStatus{{asks: true, reaches: "ac"}},
@@ -101,5 +103,20 @@ func TestNoHandoverJustAfterElection(t *testing.T) {
 				t.Fatalf("handover %v after the election: %+v", at, h)
 			}
 		}
+	}
+}
+
+func TestNoHandoverForAServerThatHasJustReturned(t *testing.T) {
+	s := NewSuccession("a", Timing{Lease: 3 * time.Second})
+	s, _ = s.Evaluate(0, 1, nil)
+	b := Neighbour{LastSeen: time.Minute, SeenSince: time.Minute, Asks: true, Unanswered: time.Hour}
+	b.Reaches = []string{"a"}
+	s, h := s.Evaluate(b.LastSeen, 1, map[string]Neighbour{"b": b})
+	if h != (Handover{}) {
+		t.Errorf("handover at the server's first status: %+v", h)
+	}
+	b.LastSeen += time.Second
+	if _, h = s.Evaluate(b.LastSeen, 1, map[string]Neighbour{"b": b}); h == (Handover{}) {
+		t.Error("no handover, although the server is still unanswered a second after its return")
 	}
 }

@@ -2,30 +2,19 @@ package raftlog
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
-	"io"
-	"net"
-	"time"
 
 	"bumpless/ha/raftlog/store"
 
 	"github.com/hashicorp/raft"
 )
 
-// The leadership confirmation protocol. The leader sends a fresh nonce to every voter, and each voter returns the
-// nonce and its current term. A voter raises its term before it votes. So if a quorum is still in the leader's term
-// after the call to Confirm, no other leader was elected before the call.
-//
-//	request   16 bytes  nonce
-//	response  24 bytes  nonce, term (big endian)
-const (
-	nonceSize    = 16
-	answerSize   = nonceSize + 8
-	confirmIdle  = 30 * time.Second // an idle connection is closed after this time
-	confirmWrite = 3 * time.Second
-)
+// The leadership confirmation protocol. The leader sends an empty request to every voter, and each voter returns its
+// current term (8 bytes, big endian). Package datagram guarantees that the voter read the term after the request was
+// made. A voter raises its term before it votes. So if a quorum is still in the leader's term after the call to
+// Confirm, no other leader was elected before the call.
 
 // Confirm proves that this host is still the Raft leader at some moment after the call began. It returns the index of a
 // cluster state (replicated.State.Index) that contains everything that was committed by that moment. It returns
@@ -87,65 +76,20 @@ func (r *replica) confirmQuorum(ctx context.Context, term uint64) error {
 
 // queryTerm returns the member's current Raft term, or 0 if the member does not answer.
 func (s *stream) queryTerm(ctx context.Context, m store.Member) uint64 {
-	p, err := s.peer(m.Name())
-	if err != nil {
+	b, err := s.request(ctx, m.Name(), greeting{kindConfirm, string(m)}, nil, s.timeouts.connect())
+	if err != nil || len(b) != 8 {
 		return 0
 	}
-	// Use a new connection for each query, so that no stale response can be waiting in its buffers. At one query per
-	// second the cost of the handshake does not matter.
-	conn, _, err := s.dial(ctx, p, kindConfirm, string(m))
-	if err != nil {
-		return 0
-	}
-	defer closeNow(conn)
-	stop := context.AfterFunc(ctx, func() { closeNow(conn) })
-	defer stop()
-	term, err := exchangeNonce(conn)
-	if err != nil {
-		return 0
-	}
-	return term
+	return binary.BigEndian.Uint64(b)
 }
 
-func exchangeNonce(conn net.Conn) (uint64, error) {
-	var nonce [nonceSize]byte
-	rand.Read(nonce[:]) // documented never to fail
-	if err := conn.SetDeadline(time.Now().Add(confirmWrite)); err != nil {
-		return 0, err
+// serveConfirm returns this host's current Raft term, with which a leader confirms its leadership.
+func serveConfirm(called *layer) ([]byte, error) {
+	term := called.term()
+	if term == 0 {
+		return nil, errors.New("this Raft member has no term")
 	}
-	if err := write(conn, nonce[:]); err != nil {
-		return 0, err
-	}
-	var answer [answerSize]byte
-	if _, err := io.ReadFull(conn, answer[:]); err != nil {
-		return 0, err
-	}
-	if [nonceSize]byte(answer[:nonceSize]) != nonce {
-		return 0, fmt.Errorf("confirm leadership: the response has the wrong nonce")
-	}
-	return binary.BigEndian.Uint64(answer[nonceSize:]), nil
-}
-
-// serveConfirms answers a peer's requests for this host's current Raft term, with which a leader confirms its
-// leadership. It returns when the peer disconnects or the local Raft instance fails.
-func serveConfirms(conn net.Conn, called *layer) {
-	for {
-		var answer [answerSize]byte
-		if conn.SetDeadline(time.Now().Add(confirmIdle)) != nil {
-			return
-		}
-		if _, err := io.ReadFull(conn, answer[:nonceSize]); err != nil {
-			return
-		}
-		term := called.term()
-		if term == 0 {
-			return
-		}
-		binary.BigEndian.PutUint64(answer[nonceSize:], term)
-		if write(conn, answer[:]) != nil {
-			return
-		}
-	}
+	return binary.BigEndian.AppendUint64(nil, term), nil
 }
 
 // waitApplied waits until the state machine has applied the Raft entry with the index commit. It can rely on the state

@@ -34,4 +34,7 @@
 //
 // Hosts communicate over mutual TLS 1.3 with the site's certificates. A peer's certificate must name a known host.
 // When this host dials a peer, the certificate must name that peer.
+//
+// Only large entries and snapshots travel over the TLS connections. Everything else is a datagram under a key that two
+// hosts derive from one such connection (package datagram). Call offers the same transport to the daemon, for leases.
 package raftlog

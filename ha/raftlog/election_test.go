@@ -12,9 +12,9 @@ func TestTheElectionTimeoutChangesWhileTheLogRuns(t *testing.T) {
 	s := newStartedSite(t)
 	const election = 600 * time.Millisecond
 	for id, l := range s.logs {
-		// Raft was started with an election timeout of 500 ms, which fixes its leader lease timeout at 250 ms. A
+		// Raft was started with an election timeout of 500 ms, which fixes its leader lease timeout at 500 ms. A
 		// running Raft instance rejects any election timeout below that.
-		for _, tt := range [][2]time.Duration{{100 * time.Millisecond, 250 * time.Millisecond}, {election, election}} {
+		for _, tt := range [][2]time.Duration{{100 * time.Millisecond, 500 * time.Millisecond}, {election, election}} {
 			l.SetElection(tt[0])
 			if got := l.running().raft.ReloadableConfig().HeartbeatTimeout; got != tt[1] {
 				t.Errorf("%s: after SetElection(%v) raft has %v; want %v", id, tt[0], got, tt[1])

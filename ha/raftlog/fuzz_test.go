@@ -2,10 +2,12 @@ package raftlog
 
 import (
 	"bytes"
-	"encoding/json"
+	"slices"
 	"testing"
 
 	"bumpless/ha/raftlog/store"
+
+	"github.com/hashicorp/raft"
 )
 
 func FuzzDecodeGreeting(f *testing.F) {
@@ -25,19 +27,23 @@ func FuzzDecodeGreeting(f *testing.F) {
 	})
 }
 
-func FuzzDecodeQuestion(f *testing.F) {
-	for _, q := range []query{{}, {Join: "host-a/00", Applied: 7, Site: "5e"}} {
-		b, err := json.Marshal(q)
-		if err != nil {
-			f.Fatal(err)
-		}
-		f.Add(b)
+func FuzzDecodeRequest(f *testing.F) {
+	for _, body := range []string{`{"append":{"Term":1,"Entries":[null]}}`, `{"vote":{}}`, `{"join":"host-a/00"}`} {
+		f.Add(append(greeting{kindRaft, "host-a/00"}.encodeShort(), body...))
 	}
+	s := &stream{handleQuery: func(string, query) answer { return answer{} }}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		q, err := decodeLimited[query](bytes.NewReader(b))
-		if err == nil && len(q.Join)+len(q.Site) > maxQuerySize {
-			t.Errorf("a query of %d bytes was accepted; want at most %d", len(b), maxQuerySize)
+		g, body, err := decodeShortGreeting(b)
+		if err != nil {
+			return
 		}
-		_, _ = decodeLimited[answer](bytes.NewReader(b)) // only check that it does not panic
+		if again := append(g.encodeShort(), body...); !bytes.Equal(again, b) {
+			t.Errorf("decoding and encoding %q gives %q", b, again)
+		}
+		command, _ := decodeRPC(body) // nil after an error
+		if r, ok := command.(*raft.AppendEntriesRequest); ok && slices.Contains(r.Entries, nil) {
+			t.Errorf("decodeRPC(%q) has a nil entry, on which Raft panics", body)
+		}
+		_, _ = s.serveQuery("host-a", body) // only check that it does not panic
 	})
 }

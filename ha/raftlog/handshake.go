@@ -15,8 +15,8 @@ import (
 //	          text: the member ID or host name of the recipient, or the reason for a refusal
 //	          zeros up to greetingSize
 //
-// A greeting is larger than a jumbo frame on purpose. A LAN that drops large frames would carry the TCP handshake and
-// the heartbeats, but no log entries. On such a LAN the greeting gets no response, so the other LAN is used.
+// A greeting is larger than a jumbo frame on purpose. A LAN that drops large frames would carry the TCP handshake,
+// but no large log entries. On such a LAN the greeting gets no response, so the other LAN is used.
 type greeting struct {
 	kind byte
 	text string
@@ -27,21 +27,26 @@ const (
 	maxGreeting  = 1024 // bytes of text
 )
 
+// Kinds of greetings. A datagram request (request.go) begins with a greeting too, without the zeros.
 const (
-	kindRaft    = 'R' // Raft RPCs, addressed to a member ID
-	kindConfirm = 'C' // term queries (confirm.go), addressed to a member ID
-	kindQuery   = 'A' // status queries (query.go), addressed to a host name
+	kindRaft    = 'R' // Raft RPCs, over TCP or as datagrams, addressed to a member ID
+	kindSession = 'S' // a TCP connection that starts a datagram session, addressed to a host name
+	kindConfirm = 'C' // a datagram with a term query (confirm.go), addressed to a member ID
+	kindQuery   = 'A' // a datagram with a status query (query.go), addressed to a host name
+	kindCall    = 'H' // a datagram for the Handler, addressed to a host name
 	agreed      = 'Y'
 	refused     = 'N'
 )
 
 func (g greeting) encode() []byte {
+	b := g.encodeShort()
+	return append(b, make([]byte, greetingSize-len(b))...)
+}
+
+// encodeShort returns the greeting without the zeros.
+func (g greeting) encodeShort() []byte {
 	text := g.text[:min(len(g.text), maxGreeting)]
-	b := make([]byte, greetingSize)
-	b[0] = g.kind
-	binary.BigEndian.PutUint16(b[1:], uint16(len(text)))
-	copy(b[3:], text)
-	return b
+	return append(binary.BigEndian.AppendUint16([]byte{g.kind}, uint16(len(text))), text...)
 }
 
 func decodeGreeting(b []byte) (greeting, error) {
@@ -49,12 +54,20 @@ func decodeGreeting(b []byte) (greeting, error) {
 		return greeting{}, fmt.Errorf("the first message of the Raft connection has %d bytes, want %d",
 			len(b), greetingSize)
 	}
-	n := int(binary.BigEndian.Uint16(b[1:]))
-	if n > maxGreeting {
-		return greeting{}, fmt.Errorf("the text in the connection's first message has %d bytes, want at most %d",
-			n, maxGreeting)
+	g, _, err := decodeShortGreeting(b)
+	return g, err
+}
+
+// decodeShortGreeting returns the greeting at the start of b, and the bytes that follow its text.
+func decodeShortGreeting(b []byte) (g greeting, rest []byte, err error) {
+	if len(b) < 3 {
+		return greeting{}, nil, fmt.Errorf("the request has %d bytes, want at least 3", len(b))
 	}
-	return greeting{b[0], string(b[3 : 3+n])}, nil
+	n := int(binary.BigEndian.Uint16(b[1:]))
+	if most := min(maxGreeting, len(b)-3); n > most {
+		return greeting{}, nil, fmt.Errorf("the text in the first message has %d bytes, want at most %d", n, most)
+	}
+	return greeting{b[0], string(b[3 : 3+n])}, b[3+n:], nil
 }
 
 func readGreeting(r io.Reader) (greeting, error) {

@@ -16,11 +16,14 @@ import (
 // layer implements raft.StreamLayer, the network connections of one Raft instance. After Close, that instance cannot
 // send anything to other hosts, even if it is still running.
 type layer struct {
-	stream   *stream
-	self     store.Member
-	accepted chan net.Conn
-	term     func() uint64 // returns the replica's term, or 0 once it has failed; set before attach
-	shut     chan struct{}
+	stream    *stream
+	self      store.Member
+	accepted  chan net.Conn
+	term      func() uint64   // returns the replica's term, or 0 once it has failed; set before attach
+	rpcs      chan raft.RPC   // the requests for Raft's main goroutine
+	heartbeat func(raft.RPC)  // Raft's handler of heartbeats; set before attach
+	ctx       context.Context // cancelled by Close
+	end       context.CancelFunc
 
 	mu     sync.Mutex
 	closed bool
@@ -28,11 +31,14 @@ type layer struct {
 }
 
 func newLayer(s *stream, self store.Member) *layer {
+	ctx, end := context.WithCancel(context.Background())
 	return &layer{
 		stream:   s,
 		self:     self,
 		accepted: make(chan net.Conn),
-		shut:     make(chan struct{}),
+		rpcs:     make(chan raft.RPC),
+		ctx:      ctx,
+		end:      end,
 		conns:    map[*peerConn]bool{},
 	}
 }
@@ -45,7 +51,7 @@ func (l *layer) deliver(conn net.Conn) {
 	}
 	select {
 	case l.accepted <- c:
-	case <-l.shut: // Close has already closed c
+	case <-l.ctx.Done(): // Close has already closed c
 	}
 }
 
@@ -67,7 +73,7 @@ func (l *layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
 		return c, nil
-	case <-l.shut:
+	case <-l.ctx.Done():
 		return nil, net.ErrClosed
 	}
 }
@@ -106,7 +112,7 @@ func (l *layer) Close() error {
 		return nil
 	}
 	l.closed = true
-	close(l.shut)
+	l.end()
 	for c := range l.conns {
 		closeNow(c.Conn)
 	}

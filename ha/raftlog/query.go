@@ -5,20 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 )
 
-// maxQuerySize is the maximum size in bytes of a query or an answer. Hosts use queries to learn the state of each
-// other's Raft logs, even before they have one. A connection carries one query and one answer, each a line of JSON.
-// Unknown fields are ignored.
-const maxQuerySize = 64 << 10
-
-// query asks another host for the state of its Raft log, and optionally asks to join the cluster.
+// query asks another host for the state of its Raft log, and optionally asks to join the cluster. Hosts use queries
+// even before they have a Raft log. A query and its answer are JSON; unknown fields are ignored.
 type query struct {
 	// Join is the member ID with which the sender wants to join. If it is empty, the query changes nothing.
 	Join string `json:"join,omitempty"`
@@ -96,45 +90,21 @@ func (s *stream) queryAll(ctx context.Context, q query, wait time.Duration, onAn
 }
 
 func (s *stream) queryHost(ctx context.Context, host string, q query) (answer, error) {
-	p, err := s.peer(host)
+	body, err := json.Marshal(q)
 	if err != nil {
 		return answer{}, err
 	}
-	reach, cancel := context.WithTimeout(ctx, s.timeouts.connect())
-	defer cancel()
-	conn, _, err := s.dial(reach, p, kindQuery, host)
-	if err != nil {
-		return answer{}, err
+	var a answer
+	if body, err = s.request(ctx, host, greeting{kindQuery, host}, body, s.timeouts.connect()); err == nil {
+		err = json.Unmarshal(body, &a)
 	}
-	defer closeNow(conn)
-	defer context.AfterFunc(ctx, func() { closeNow(conn) })()
-	if err := json.NewEncoder(conn).Encode(q); err != nil {
-		return answer{}, fmt.Errorf("query the Raft status of host %s: %w", host, err)
-	}
-	a, err := decodeLimited[answer](conn)
-	if err != nil {
-		return answer{}, fmt.Errorf("query the Raft status of host %s: %w", host, err)
-	}
-	return a, nil
+	return a, err
 }
 
-func (s *stream) serveQuery(conn net.Conn, peer string) {
-	if conn.SetDeadline(time.Now().Add(s.timeouts.answer())) != nil {
-		return
+func (s *stream) serveQuery(peer string, body []byte) ([]byte, error) {
+	var q query
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, fmt.Errorf("decode a Raft status query: %w", err)
 	}
-	q, err := decodeLimited[query](conn)
-	if err != nil {
-		s.logger.Debug("cannot decode a Raft status query", "peer", peer, "error", err)
-		return
-	}
-	a := s.handleQuery(peer, q)
-	if err := json.NewEncoder(conn).Encode(a); err != nil {
-		s.logger.Debug("cannot send the answer to a Raft status query", "peer", peer, "error", err)
-	}
-}
-
-// decodeLimited reads one JSON value of at most maxQuerySize bytes.
-func decodeLimited[T any](r io.Reader) (v T, err error) {
-	err = json.NewDecoder(io.LimitReader(r, maxQuerySize)).Decode(&v)
-	return v, err
+	return json.Marshal(s.handleQuery(peer, q))
 }

@@ -18,7 +18,7 @@ import (
 type Peer struct {
 	// ID is the host's name, and the DNS name in its certificate.
 	ID string
-	// Addresses are the host's Raft addresses ("ip:port"), one for each LAN. They are dialled almost simultaneously, so
+	// Addresses are the host's Raft addresses ("ip:port"), one for each LAN. Datagrams use all of them at once, so
 	// a dead LAN does not cause an election. They may change, because Raft identifies members by ID.
 	Addresses []string
 }
@@ -31,6 +31,8 @@ type Config struct {
 	Dir string
 	// Listeners accept the other hosts' connections. Close closes them.
 	Listeners []net.Listener
+	// Sockets receive the other hosts' datagrams, at the same addresses and port numbers. Close closes them.
+	Sockets []net.PacketConn
 	// Peers are the hosts in the local configuration. Hosts that were added later are read from the cluster state.
 	Peers []Peer
 	// TLS must hold this host's certificate, and the site's CA in both RootCAs and ClientCAs. Open sets the other
@@ -62,8 +64,8 @@ const (
 	snapshotsKept    = 2
 )
 
-// entriesPerRequest bounds what a lagging follower is sent at once. The request must arrive within one election
-// timeout, and an entry may hold a whole configuration: eight of 256 KiB take 170 ms at 100 Mbit/s.
+// entriesPerRequest bounds what a lagging follower is sent at once. The request must arrive within
+// timeouts.connect, and an entry may hold a whole configuration: eight of 256 KiB take 170 ms at 100 Mbit/s.
 const entriesPerRequest = 8
 
 // Log is this host's member of the site's Raft cluster. It lives as long as the daemon, and keeps working if its disk
@@ -131,6 +133,9 @@ func Open(cfg Config) (*Log, error) {
 	for _, ln := range cfg.Listeners {
 		go l.stream.serve(ln)
 	}
+	for _, socket := range cfg.Sockets {
+		go l.stream.server.Serve(socket)
+	}
 	l.done.Go(l.superviseDisk)
 	l.done.Go(l.joinLoop)
 	return l, nil
@@ -150,8 +155,8 @@ func (c Config) check() error {
 	switch {
 	case !seen[c.ID]:
 		return errors.New("this host is not listed among the site's hosts; correct the configuration")
-	case len(c.Listeners) == 0:
-		return errors.New("no listener is configured for Raft connections")
+	case len(c.Listeners) == 0 || len(c.Sockets) == 0:
+		return errors.New("no listener is configured for Raft connections or datagrams")
 	case c.TLS == nil || len(c.TLS.Certificates) == 0 || c.TLS.RootCAs == nil || c.TLS.ClientCAs == nil:
 		return errors.New("the TLS configuration needs this host's certificate, " +
 			"and the site's CA in RootCAs and ClientCAs")

@@ -33,6 +33,9 @@ type site struct {
 	dir   string
 	peers []Peer
 	logs  map[string]*Log
+
+	loses       atomic.Pointer[func() bool]
+	connections atomic.Int64
 }
 
 const patience = 40 * time.Second // a busy machine needs ten times what an idle one does
@@ -74,11 +77,54 @@ func (s *site) listeners(id string) (list []net.Listener) {
 			if p.ID == id {
 				ln, err := net.Listen("tcp", address)
 				must(s.t, err)
-				list = append(list, ln)
+				list = append(list, countingListener{ln, s})
 			}
 		}
 	}
 	return list
+}
+
+// sockets opens a UDP socket on each address of the host.
+func (s *site) sockets(id string) (list []net.PacketConn) {
+	for _, p := range s.peers {
+		for _, address := range p.Addresses {
+			if p.ID == id {
+				socket, err := net.ListenPacket("udp", address)
+				must(s.t, err)
+				list = append(list, faultySocket{socket, s})
+			}
+		}
+	}
+	return list
+}
+
+// faultySocket loses the requests for which site.loses returns true.
+type faultySocket struct {
+	net.PacketConn
+	site *site
+}
+
+func (f faultySocket) ReadFrom(b []byte) (int, net.Addr, error) {
+	for {
+		n, from, err := f.PacketConn.ReadFrom(b)
+		if loses := f.site.loses.Load(); err != nil || loses == nil || !(*loses)() {
+			return n, from, err
+		}
+	}
+}
+
+// countingListener counts its connections in site.connections.
+type countingListener struct {
+	net.Listener
+	site *site
+}
+
+func (l countingListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil {
+		l.site.connections.Add(1)
+	}
+	return conn, err
 }
 
 var portsUsed atomic.Int32
@@ -143,7 +189,7 @@ func (s *site) open(ids ...string) {
 	s.t.Helper()
 	for _, id := range ids {
 		cfg := s.config(id)
-		cfg.Listeners = s.listeners(id)
+		cfg.Listeners, cfg.Sockets = s.listeners(id), s.sockets(id)
 		if testing.Verbose() {
 			cfg.Logger = slog.New(slog.NewTextHandler(s.t.Output(),
 				&slog.HandlerOptions{Level: slog.LevelInfo})).With("host", id)
@@ -386,7 +432,7 @@ func TestUntrustedClientIsRejected(t *testing.T) {
 			continue // refused in the handshake
 		}
 		must(t, conn.SetDeadline(time.Now().Add(patience)))
-		_, werr := conn.Write(greeting{kindQuery, "host-a"}.encode())
+		_, werr := conn.Write(greeting{kindSession, "host-a"}.encode())
 		if n, err := conn.Read(make([]byte, 1)); err == nil {
 			t.Errorf("%s: answered with %d bytes (write: %v); want a closed connection", name, n, werr)
 		}
@@ -400,7 +446,7 @@ func TestDialVerifiesHostName(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	lying := Peer{ID: "witness", Addresses: s.peers[1].Addresses} // these are the addresses of host-b
-	if conn, _, err := s.logs["host-a"].stream.dial(ctx, lying, kindQuery, "witness"); err == nil {
+	if conn, _, err := s.logs["host-a"].stream.dial(ctx, lying, kindSession, "witness"); err == nil {
 		conn.Close()
 		t.Error("dial(witness) at host-b's address succeeded; want a certificate error")
 	}
@@ -412,7 +458,7 @@ func TestDialSkipsDeadLAN(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	halfDead := Peer{ID: "host-b", Addresses: []string{"127.0.0.1:1", s.peers[1].Addresses[1]}}
-	conn, lan, err := s.logs["host-a"].stream.dial(ctx, halfDead, kindQuery, "host-b")
+	conn, lan, err := s.logs["host-a"].stream.dial(ctx, halfDead, kindSession, "host-b")
 	must(t, err)
 	conn.Close()
 	if lan != 1 {
@@ -425,21 +471,23 @@ func TestOpenRefusesAConfigurationThatCannotWork(t *testing.T) {
 	for name, spoil := range map[string]func(*Config){
 		"not among the peers": func(c *Config) { c.ID = "host-z" },
 		"nowhere to listen":   func(c *Config) { c.Listeners = nil },
+		"no socket":           func(c *Config) { c.Sockets = nil },
 		"no certificates":     func(c *Config) { c.TLS = &tls.Config{} },
 		"a peer twice":        func(c *Config) { c.Peers = append(c.Peers, c.Peers[0]) },
 		"a peer nowhere":      func(c *Config) { c.Peers = append(c.Peers, Peer{ID: "x"}) },
 	} {
 		c := s.config("host-a")
-		listeners := s.listeners("host-a")
-		c.Listeners = listeners
+		listeners, sockets := s.listeners("host-a"), s.sockets("host-a")
+		c.Listeners, c.Sockets = listeners, sockets
 		c.Peers = append([]Peer(nil), c.Peers...)
 		spoil(&c)
 		if l, err := Open(c); err == nil {
 			l.Close()
 			t.Errorf("Open with %s succeeded; want an error", name)
 		}
-		for _, ln := range listeners {
+		for i, ln := range listeners {
 			ln.Close()
+			sockets[i].Close()
 		}
 	}
 }

@@ -93,9 +93,11 @@ func (l *Log) startReplica(
 	s.OnFailure = r.fail
 	s.OnSlow = func(took time.Duration) { l.diskSlow(r, took) }
 	logger := newLogger(l.cfg.Logger)
-	transport := newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: r.layer, MaxPool: 3, Timeout: r.election, Logger: logger, MsgpackUseNewTimeFormat: true}), r.election,
-		r.stop)
+	transport := newTransport(r, raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: r.layer, MaxPool: 3, Timeout: l.stream.timeouts.connect(), Logger: logger,
+		MsgpackUseNewTimeFormat: true,
+	}))
+	s.OnAppend = transport.appended
 	rc := raftConfig(self, r.election)
 	rc.Logger = logger
 	var err error
@@ -113,7 +115,9 @@ func raftConfig(self store.Member, election time.Duration) *raft.Config {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(self)
 	rc.HeartbeatTimeout, rc.ElectionTimeout = election, election
-	rc.LeaderLeaseTimeout = election / 2
+	// This is the longest time that Raft allows a leader to stay without a quorum. Safety does not depend on it, because
+	// Confirm asks a quorum each time.
+	rc.LeaderLeaseTimeout = election
 	rc.CommitTimeout = min(rc.CommitTimeout, election/10)
 	rc.SnapshotInterval, rc.SnapshotThreshold, rc.TrailingLogs = snapshotInterval, snapshotCommands, trailingCommands
 	rc.MaxAppendEntries = entriesPerRequest

@@ -10,15 +10,18 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"bumpless/ha/raftlog/datagram"
 )
 
 // maxHandshakes limits the number of incoming connections that are not yet authenticated.
 const maxHandshakes = 32
 
-// stream connects the site's hosts over mutual TLS 1.3. It stays open when this host's Raft instance is restarted, and
-// routes each incoming Raft connection to the current instance.
+// stream connects the site's hosts over mutual TLS 1.3 and datagrams. It stays open when this host's Raft instance is
+// restarted, and routes incoming Raft traffic to the current instance.
 type stream struct {
 	name      string
 	timeouts  timeouts
@@ -31,18 +34,23 @@ type stream struct {
 	slots     chan struct{}
 	// handleQuery answers the queries of other hosts; see query.go.
 	handleQuery func(peer string, q query) answer
+	handler     atomic.Pointer[Handler]
+	sockets     []net.PacketConn
+	server      *datagram.Server
+	ended       atomic.Uint64 // counts the calls to endSessions
 
-	mu    sync.Mutex
-	layer *layer // nil while no replica runs
-	open  map[net.Conn]bool
-	lan   map[string]int // index of the LAN that last worked, by peer name
+	mu      sync.Mutex
+	layer   *layer                      // nil while no replica runs
+	clients map[string]*datagram.Client // by peer name
+	lan     map[string]int              // index of the LAN that last worked, by peer name
 }
 
 func newStream(cfg Config, peers func() []Peer, asked func(string, query) answer) *stream {
 	t := cfg.TLS.Clone()
 	t.MinVersion = tls.VersionTLS13
 	t.ClientAuth = tls.RequireAndVerifyClientCert
-	return &stream{
+	s := &stream{
+		sockets:     cfg.Sockets,
 		name:        cfg.ID,
 		timeouts:    newTimeouts(cfg.Election),
 		peers:       peers,
@@ -52,9 +60,11 @@ func newStream(cfg Config, peers func() []Peer, asked func(string, query) answer
 		handleQuery: asked,
 		stop:        make(chan struct{}),
 		slots:       make(chan struct{}, maxHandshakes),
-		open:        map[net.Conn]bool{},
+		clients:     map[string]*datagram.Client{},
 		lan:         map[string]int{},
 	}
+	s.server = datagram.NewServer(s.serveRequest)
+	return s
 }
 
 // attach routes incoming Raft connections to l. If l is nil, they are refused.
@@ -112,7 +122,7 @@ func closedByPeer(err error) bool {
 // handleConn authenticates an incoming connection and dispatches it by the purpose that the client states in its first
 // message.
 func (s *stream) handleConn(raw net.Conn) {
-	conn := tls.Server(raw, s.config)
+	conn, ended := tls.Server(raw, s.config), s.ended.Load()
 	kind, peer, to, err := s.identify(conn)
 	<-s.slots
 	if err != nil {
@@ -128,22 +138,12 @@ func (s *stream) handleConn(raw net.Conn) {
 	switch kind {
 	case kindRaft:
 		to.deliver(conn)
-	case kindConfirm:
-		s.withConn(conn, func() { serveConfirms(conn, to) })
-	case kindQuery:
-		s.withConn(conn, func() { s.serveQuery(conn, peer) })
+		return
+	case kindSession:
+		if err := s.acceptSession(conn, peer, ended); err != nil {
+			s.logger.Debug("cannot start a datagram session", "peer", peer, "error", err)
+		}
 	}
-}
-
-// withConn runs f and then closes conn. If the stream is closed while f runs, conn is closed at once.
-func (s *stream) withConn(conn net.Conn, f func()) {
-	s.mu.Lock()
-	s.open[conn] = true
-	s.mu.Unlock()
-	f()
-	s.mu.Lock()
-	delete(s.open, conn)
-	s.mu.Unlock()
 	conn.Close()
 }
 
@@ -179,7 +179,7 @@ func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, er
 // "" if it can accept it.
 func (s *stream) refusalReason(g greeting, to *layer) string {
 	switch g.kind {
-	case kindQuery:
+	case kindSession, kindQuery, kindCall:
 		if g.text != s.name {
 			return fmt.Sprintf("this is host %s, not %s", s.name, g.text)
 		}
@@ -298,24 +298,16 @@ func closeNow(conn net.Conn) {
 	conn.Close()
 }
 
-// Reconnect closes all connections to other hosts. Raft redials immediately, so every peer is verified against the
-// current TLS configuration, including its revocations.
+// Reconnect ends all connections and sessions with other hosts. They are replaced at once, so every peer is verified
+// against the current TLS configuration, including its revocations.
 func (l *Log) Reconnect() {
 	if to := l.stream.attached(); to != nil {
 		to.closeConns()
 	}
-	l.stream.closeConns()
+	l.stream.endSessions()
 }
 
-func (s *stream) closeConns() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.open {
-		closeNow(c)
-	}
-}
-
-// Close closes the listeners and all query connections. Raft connections are closed by their layer.
+// Close closes the listeners and ends all sessions. Raft connections are closed by their layer.
 func (s *stream) Close() error {
 	var errs []error
 	s.closing.Do(func() {
@@ -323,7 +315,10 @@ func (s *stream) Close() error {
 		for _, ln := range s.listeners {
 			errs = append(errs, ln.Close())
 		}
-		s.closeConns()
+		for _, socket := range s.sockets {
+			errs = append(errs, socket.Close())
+		}
+		s.endSessions()
 	})
 	return errors.Join(errs...)
 }

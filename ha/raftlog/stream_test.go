@@ -39,7 +39,7 @@ func TestALANThatDropsLargeFramesIsNotUsed(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	peer := Peer{ID: "host-b", Addresses: []string{narrow(t, s.peers[1].Addresses[0], 6000), s.peers[1].Addresses[1]}}
-	conn, lan, err := s.logs["host-a"].stream.dial(ctx, peer, kindQuery, "host-b")
+	conn, lan, err := s.logs["host-a"].stream.dial(ctx, peer, kindSession, "host-b")
 	must(t, err)
 	conn.Close()
 	if lan != 1 {

@@ -24,12 +24,16 @@ func (t timeouts) atLeast(usual time.Duration, elections float64) time.Duration 
 	return max(usual, time.Duration(elections*float64(t.election())))
 }
 
+// resend returns the interval at which an unanswered datagram is sent again. With 30% loss in each direction of two
+// LANs, all ten attempts of one election timeout fail about once in a million times.
+func (t timeouts) resend() time.Duration { return t.election() / 10 }
+
 // nextLAN returns the delay before dial tries the next LAN. A working LAN responds in 1 ms, or in 100 ms on a host with
 // busy CPUs.
 func (t timeouts) nextLAN() time.Duration { return t.atLeast(200*time.Millisecond, 0.25) }
 
-// connect returns the timeout for connecting to a host. It bounds how long a powered-off host delays a query to all
-// hosts.
+// connect returns how long a host may be silent before a request to it fails. It bounds how long a powered-off host
+// delays a query to all hosts.
 func (t timeouts) connect() time.Duration { return t.atLeast(1500*time.Millisecond, 1.5) }
 
 // handshake returns the time in which a client must complete the TLS handshake and send its greeting.

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,39 +12,159 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transport wraps Raft's network transport. It holds back entries and snapshots for a host until that host answers a
-// heartbeat. Otherwise Raft would back off exponentially, up to 10 s, and a host that was off for a minute would have a
-// stale state for that long after its return.
+// transport implements raft.Transport. It sends heartbeats, votes and small entries as datagrams, and everything else
+// through Raft's own TCP transport.
+//
+// It holds back entries and snapshots for a host until that host answers a heartbeat. Otherwise Raft would back off
+// exponentially, up to 10 s, and a host that was off for a minute would have a stale state for that long after its
+// return.
 type transport struct {
 	*raft.NetworkTransport
-	raft    atomic.Pointer[raft.Raft] // nil until raft.NewRaft has returned
-	stop    <-chan struct{}           // closed when the replica shuts down
-	recheck time.Duration
+	replica  *replica
+	timeouts timeouts
+	raft     atomic.Pointer[raft.Raft] // nil until raft.NewRaft has returned
 
 	mu          sync.Mutex
 	unreachable map[raft.ServerID]chan struct{} // each channel is closed when its host answers again
+	known       map[raft.ServerID]position      // what each host has last acknowledged
+	grown       chan struct{}                   // closed and replaced whenever the local Raft log grows
 }
 
-func newTransport(network *raft.NetworkTransport, recheck time.Duration, stop <-chan struct{}) *transport {
-	return &transport{
+// position is how far a follower has received the Raft log of a leader.
+type position struct{ term, last, committed uint64 }
+
+func newTransport(r *replica, network *raft.NetworkTransport) *transport {
+	t := &transport{
 		NetworkTransport: network,
-		recheck:          recheck,
-		stop:             stop,
+		replica:          r,
+		timeouts:         r.log.stream.timeouts,
 		unreachable:      map[raft.ServerID]chan struct{}{},
+		known:            map[raft.ServerID]position{},
+		grown:            make(chan struct{}),
 	}
+	go t.forwardRPCs()
+	return t
+}
+
+// forwardRPCs adds the requests that arrive over TCP to the layer's queue, until the layer is closed.
+func (t *transport) forwardRPCs() {
+	l := t.replica.layer
+	for {
+		select {
+		case rpc := <-t.NetworkTransport.Consumer():
+			select {
+			case l.rpcs <- rpc:
+			case <-l.ctx.Done():
+			}
+		case <-l.ctx.Done():
+			return
+		}
+	}
+}
+
+// Consumer implements raft.Transport.
+func (t *transport) Consumer() <-chan raft.RPC { return t.replica.layer.rpcs }
+
+// SetHeartbeatHandler implements raft.Transport.
+func (t *transport) SetHeartbeatHandler(handle func(raft.RPC)) { t.replica.layer.heartbeat = handle }
+
+// AppendEntriesPipeline implements raft.Transport. A pipeline would send all entries over one TCP connection.
+func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, r *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse,
-) error {
-	if !isHeartbeat(r) {
-		t.await(id, r.Term)
-		return t.NetworkTransport.AppendEntries(id, target, r, answer)
+) (err error) {
+	if isHeartbeat(r) {
+		err = t.replica.layer.sendRPC(id, rpcRequest{Append: r}, answer, t.timeouts.election())
+		t.recordHeartbeat(id, err == nil)
+		return err
 	}
-	err := t.NetworkTransport.AppendEntries(id, target, r, answer)
-	t.recordHeartbeat(id, err == nil)
+	t.awaitNews(id, r)
+	t.await(id, r.Term)
+	if fitsDatagrams(r) {
+		err = t.replica.layer.sendRPC(id, rpcRequest{Append: r}, answer, t.timeouts.election())
+	} else {
+		err = t.NetworkTransport.AppendEntries(id, target, r, answer)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if delete(t.known, id); err == nil && answer.Success {
+		t.known[id] = positionAfter(r)
+	}
 	return err
+}
+
+func positionAfter(r *raft.AppendEntriesRequest) position {
+	return position{r.Term, r.PrevLogEntry + uint64(len(r.Entries)), r.LeaderCommitIndex}
+}
+
+// awaitNews delays a request that tells the host nothing new, until there is news or an election timeout has passed.
+// Raft repeats its commit index every CommitTimeout, which would double the traffic of an idle site. The request is
+// still sent, because a follower that has restarted no longer knows the commit index.
+func (t *transport) awaitNews(id raft.ServerID, r *raft.AppendEntriesRequest) {
+	_, applied := t.replica.fsm.progress()
+	t.mu.Lock()
+	known, grown := t.known[id], t.grown
+	t.mu.Unlock()
+	instance := t.raft.Load()
+	last, err := t.replica.store.LastIndex()
+	if instance == nil || err != nil || known != positionAfter(r) || last > known.last ||
+		instance.CommitIndex() > known.committed {
+		return
+	}
+	select {
+	case <-grown:
+	case <-applied:
+	case <-t.replica.stop:
+	case <-time.After(t.timeouts.election()):
+	}
+}
+
+// appended signals that the local Raft log has grown.
+func (t *transport) appended() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	close(t.grown)
+	t.grown = make(chan struct{})
+}
+
+// RequestPreVote implements raft.WithPreVote. The request is repeated for the longest round of an election, so that an
+// election begins as soon as an outage ends.
+//
+// All hosts are candidates at that moment. If they all proceeded at once, each would vote for itself, and the site
+// would lose another election timeout. So a late answer is held back by a time that differs for each candidate.
+func (t *transport) RequestPreVote(
+	id raft.ServerID, _ raft.ServerAddress, r *raft.RequestPreVoteRequest, answer *raft.RequestPreVoteResponse,
+) error {
+	began := time.Now()
+	err := t.replica.layer.sendRPC(id, rpcRequest{PreVote: r}, answer, 2*t.timeouts.election())
+	if instance := t.raft.Load(); instance != nil && err == nil && time.Since(began) >= t.timeouts.resend() {
+		rank := slices.IndexFunc(servers(instance), func(s raft.Server) bool {
+			return store.Member(s.ID) == t.replica.self
+		})
+		select {
+		case <-t.replica.stop:
+		case <-time.After(min(time.Duration(rank)*2*t.timeouts.resend(), t.timeouts.election())):
+		}
+	}
+	return err
+}
+
+// RequestVote implements raft.Transport.
+func (t *transport) RequestVote(
+	id raft.ServerID, _ raft.ServerAddress, r *raft.RequestVoteRequest, answer *raft.RequestVoteResponse,
+) error {
+	return t.replica.layer.sendRPC(id, rpcRequest{Vote: r}, answer, 2*t.timeouts.election())
+}
+
+// TimeoutNow implements raft.Transport.
+func (t *transport) TimeoutNow(
+	id raft.ServerID, _ raft.ServerAddress, r *raft.TimeoutNowRequest, answer *raft.TimeoutNowResponse,
+) error {
+	return t.replica.layer.sendRPC(id, rpcRequest{TimeoutNow: r}, answer, t.timeouts.election())
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -89,13 +210,13 @@ func (t *transport) await(id raft.ServerID, term uint64) {
 	if back == nil {
 		return
 	}
-	again := time.NewTicker(t.recheck)
+	again := time.NewTicker(t.timeouts.election())
 	defer again.Stop()
 	for t.replicates(id, term) {
 		select {
 		case <-back:
 			return
-		case <-t.stop:
+		case <-t.replica.stop:
 			return
 		case <-again.C:
 		}

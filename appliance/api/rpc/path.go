@@ -152,7 +152,7 @@ func (p *path) exchange(ctx context.Context, route *api.Route, id string, body [
 // lingerFactor is how long a request stays open after the client has stopped waiting for it, as a multiple of the delay
 // before a request is resent. Cancelling it at once would close its connection, and the TLS handshakes of new
 // connections keep a slow host slow.
-const lingerFactor = 3
+const lingerFactor = 10
 
 // readResponse sends a request and reads the response body, up to maxResponse bytes.
 func (p *path) readResponse(ctx context.Context, route *api.Route, id string, body []byte) (answer, error) {

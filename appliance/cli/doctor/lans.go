@@ -207,6 +207,7 @@ func (p *path) blocked(what string, err error, at string) Finding {
 		Severity: Warning,
 		Summary:  fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
 		Impact:   "the hosts cannot use this LAN, although it answers pings",
-		Remedy:   "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports: `nft list ruleset`",
+		Remedy: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports, " +
+			"and UDP on raft_port: `nft list ruleset`",
 	}
 }

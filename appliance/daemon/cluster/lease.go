@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 )
 
@@ -96,7 +97,7 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 //     clock, which precedes the grant on every route. A delayed request or response therefore only shortens the
 //     lease, possibly to nothing (see leaseReply in ha/agent).
 //   - A duplicate or replayed request makes the grant more recent, so the leader only waits longer.
-//   - The response returns on the requester's own connection. After a reboot resets the clock, the new daemon
+//   - The response returns in the requester's own session. After a reboot resets the clock, the new daemon
 //     cannot receive a response meant for the old one.
 //   - The relay authenticates as a member with its certificate, and is trusted like the leader (SECURITY.md).
 //
@@ -104,14 +105,15 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.timing().Lease/2)
 	defer cancel()
+	leader := m.awaitLeader(ctx)
 	if r.OnBehalfOf != "" {
 		host = r.OnBehalfOf
-	} else if leader := m.Raft.Leader(); r.Forward && leader != m.Self {
+	} else if r.Forward && leader != m.Self {
 		if leader == "" || leader == host {
 			return api.LeaseAnswer{Reason: m.Self + " knows no other leader"}, nil
 		}
 		r.Forward, r.OnBehalfOf = false, host
-		return api.PeerLease.Call(ctx, m.Peer(leader), r)
+		return api.PeerLease.Call(ctx, m.overDatagrams(leader), r)
 	}
 	a := m.serveLease(ctx, host, r)
 	return api.LeaseAnswer{
@@ -121,6 +123,19 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 		Reason:  a.reason,
 		Terms:   a.terms,
 	}, nil
+}
+
+// awaitLeader returns the leader, or "" if none is known. If an election is in progress, it waits up to one election
+// timeout for the result. After an outage, the requester may have too little time left for another request.
+func (m *Member) awaitLeader(ctx context.Context) string {
+	election := m.timing().Election
+	for end := clock.Now() + election; ; {
+		leader := m.Raft.Leader()
+		ready := leader != "" && (leader != m.Self || m.Loop.View().Leader)
+		if ready || clock.Now() >= end || !clock.Pause(ctx, election/20) {
+			return leader
+		}
+	}
 }
 
 // Grant responds to a lease request that the agent has granted.

@@ -10,6 +10,7 @@ import (
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
@@ -54,6 +55,7 @@ type Member struct {
 // New returns a Member. The Raft log must be open. New panics if a dependency is missing.
 func New(d Deps) *Member {
 	m := &Member{Deps: service.Require(d)}
+	m.neighbours.answered(clock.Now()) // no request was unanswered before this daemon started
 	m.gate = m.newCommandGate()
 	m.Alarms.Contribute(m.report)
 	return m

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -17,7 +18,7 @@ import (
 type neighbours struct {
 	mu      sync.Mutex
 	latest  map[string]agent.Neighbour
-	decided time.Duration // send time of the latest lease request that a leader granted or refused
+	decided time.Duration // send time of the latest lease request that a leader decided, or the daemon's start
 }
 
 // answered records that a leader has granted or refused the lease request sent at askedAt.
@@ -34,7 +35,7 @@ func (n *neighbours) unanswered(now, interval time.Duration) time.Duration {
 	return max(0, now-n.decided-interval)
 }
 
-func (n *neighbours) recordPong(host string, at time.Duration, p api.Pong) {
+func (n *neighbours) recordPong(host string, since, at time.Duration, p api.Pong) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.latest == nil {
@@ -42,6 +43,7 @@ func (n *neighbours) recordPong(host string, at time.Duration, p api.Pong) {
 	}
 	n.latest[host] = agent.Neighbour{
 		LastSeen:   at,
+		SeenSince:  since,
 		Asks:       p.RequestsLeases,
 		Unanswered: p.Unanswered,
 		Reaches:    p.Reachable,
@@ -60,11 +62,14 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 
 // watchNeighbour periodically pings a host over each LAN, so that later requests to the host use a working path.
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
-	loadAt := int64(0)
+	loadAt, since := int64(0), time.Duration(0)
 	for {
 		askedAt := time.Now()
-		if pong, err := m.ping(ctx, host); err == nil {
-			m.neighbours.recordPong(host, clock.Now(), pong)
+		if pong, err := m.ping(ctx, host); err != nil {
+			since = 0
+		} else {
+			since = cmp.Or(since, clock.Now())
+			m.neighbours.recordPong(host, since, clock.Now(), pong)
 			others := m.Others()
 			maps.DeleteFunc(pong.Reports, func(of string, _ api.AgedReport) bool {
 				return !slices.Contains(others, of)

@@ -207,17 +207,19 @@ func (p *port) open() {
 	p.bound, p.index, p.lastErr = socket.(*net.TCPListener), index, ""
 }
 
-// freeBind sets IP_FREEBIND (ip(7)), so that the socket can bind to an address that the host does not have yet. The
-// kernel accepts connections as soon as the address appears.
+// freeBind prepares a listening TCP socket.
 func freeBind(network, _ string, raw syscall.RawConn) error {
+	return control(raw, func(fd int) error { return errors.Join(setFreeBind(fd, network), tune(fd)) })
+}
+
+// setFreeBind sets IP_FREEBIND (ip(7)), so that the socket can bind to an address that the host does not have yet. The
+// kernel delivers traffic as soon as the address appears.
+func setFreeBind(fd int, network string) error {
 	level, option := unix.SOL_IP, unix.IP_FREEBIND
-	if network == "tcp6" {
+	if network == "tcp6" || network == "udp6" {
 		level, option = unix.SOL_IPV6, unix.IPV6_FREEBIND
 	}
-	return control(raw, func(fd int) error {
-		return errors.Join(os.NewSyscallError("setsockopt FREEBIND", unix.SetsockoptInt(fd, level, option, 1)),
-			tune(fd))
-	})
+	return os.NewSyscallError("setsockopt FREEBIND", unix.SetsockoptInt(fd, level, option, 1))
 }
 
 // warn logs a failure, unless it is the same as the previous failure.

@@ -32,7 +32,9 @@ type Store struct {
 	// OnFailure is called once, on one of raft's goroutines, before the failed write returns.
 	OnFailure func(error)
 	// OnSlow is called with the duration of each write that takes longer than SlowWrite.
-	OnSlow    func(time.Duration)
+	OnSlow func(time.Duration)
+	// OnAppend is called after entries have been stored.
+	OnAppend  func()
 	hungAfter time.Duration
 
 	ending sync.Once
@@ -79,6 +81,7 @@ func newStore() *Store {
 		InmemStore: raft.NewInmemStore(),
 		OnFailure:  func(error) {},
 		OnSlow:     func(time.Duration) {},
+		OnAppend:   func() {},
 		hungAfter:  HungWrite,
 	}
 }
@@ -262,6 +265,7 @@ func guarded(f func() error) (err error) {
 func (s *Store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
 func (s *Store) StoreLogs(entries []*raft.Log) error {
+	defer s.OnAppend()
 	return s.write(func() error { return s.disk.StoreLogs(entries) }, func() error {
 		return s.InmemStore.StoreLogs(entries)
 	})

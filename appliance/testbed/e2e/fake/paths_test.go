@@ -8,6 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 )
 
 // pathCluster is a cluster for network fault tests, with the default timing and a guest on each server.
@@ -126,6 +127,10 @@ func TestE2ENoGuestIsStoppedByABlockedControlAPI(t *testing.T) {
 	noGuestStops(t, func(c *pathCluster) {
 		c.block(c.leader)
 		time.Sleep(faultDuration)
+		e2e.WaitFor(t, "a leader that can receive proposals", func() bool {
+			s, err := api.GetStatus.Call(within(t), c.Client(c.server), api.Nothing{})
+			return err == nil && s.Leader != "" && s.Leader != c.leader
+		})
 	})
 }
 

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"time"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/lan"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
@@ -29,6 +31,7 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 		cfg.Peers = append(cfg.Peers, raftlog.Peer{
 			ID:        h.Name,
 			Addresses: lan.WithPort(h.ControlAddresses(), h.RaftPort),
+			LANs:      len(h.Addresses()),
 		})
 	}
 	addresses := lan.WithPort(d.self.ControlAddresses(), d.self.RaftPort)
@@ -91,5 +94,19 @@ func (d *Daemon) applyConfig(ctx context.Context, s *config.Snapshot) {
 func (d *Daemon) followElectionTimeout(ctx context.Context) {
 	for c := range d.config.Watch(ctx) {
 		d.raft.SetElection(config.Ms(c.Timing.ElectionMs))
+	}
+}
+
+// keepNeighbours applies lan.KeepNeighbours to this host's addresses until ctx ends. It repeats that, because an
+// interface may appear later or be recreated.
+func (d *Daemon) keepNeighbours(ctx context.Context) {
+	logged := false
+	for more := true; more; more = clock.Tick(ctx, 10*time.Second) {
+		for _, address := range d.self.ControlAddresses() {
+			if err := lan.KeepNeighbours(address); err != nil && !logged {
+				logged = true
+				d.log.Warn("a flapping link may cost this host its lease; set this file to 0", "error", err)
+			}
+		}
 	}
 }

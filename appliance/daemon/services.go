@@ -31,6 +31,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "config", Run: d.config.Run},
 		{Name: "config-bootstrap", Run: func(ctx context.Context) error { return d.config.Bootstrap(ctx, d.raft) }},
 		{Name: "neighbours", Run: d.cluster.WatchNeighbours},
+		{Name: "lan-interfaces", Run: infallible(d.keepNeighbours)},
 		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},
 		{Name: "fences", Run: d.fences.Run},
 		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},

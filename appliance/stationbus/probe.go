@@ -33,7 +33,7 @@ const (
 // Values of all publishers, which would be too many to receive continuously.
 func (m *Monitor) Probe(ctx context.Context) error {
 	var checked, sampled time.Time
-	for clock.Pause(ctx, probeTick) {
+	for clock.Tick(ctx, probeTick) {
 		site, overdue := m.config.Current(), m.anyOverdue()
 		if !overdue && time.Since(checked) < portInterval {
 			continue

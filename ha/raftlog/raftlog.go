@@ -21,6 +21,9 @@ type Peer struct {
 	// Addresses are the host's Raft addresses ("ip:port"), one for each LAN. Datagrams use all of them at once, so
 	// a dead LAN does not cause an election. They may change, because Raft identifies members by ID.
 	Addresses []string
+	// LANs is the number of addresses, at the start of Addresses, that carry the datagrams in normal operation. The
+	// others, such as the station bus, are used only while these do not answer. Zero means two.
+	LANs int
 }
 
 // Config configures the Raft log on one host.

@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -71,6 +72,7 @@ func (s *stream) client(host string) (*datagram.Client, error) {
 	}
 	s.clients[host] = datagram.NewClient(datagram.Peer{
 		Addresses: p.Addresses,
+		Reserves:  max(0, len(p.Addresses)-cmp.Or(p.LANs, 2)),
 		Handshake: func(ctx context.Context) (datagram.Secret, error) { return s.startSession(ctx, p) },
 	})
 	return s.clients[host], nil

@@ -101,7 +101,7 @@ func positionAfter(r *raft.AppendEntriesRequest) position {
 	return position{r.Term, r.PrevLogEntry + uint64(len(r.Entries)), r.LeaderCommitIndex}
 }
 
-// awaitNews delays a request that tells the host nothing new, until there is news or an election timeout has passed.
+// awaitNews delays a request that has nothing new for the host, until there is news or an election timeout has passed.
 // Raft repeats its commit index every CommitTimeout, which would double the traffic of an idle site. The request is
 // still sent, because a follower that has restarted no longer knows the commit index.
 func (t *transport) awaitNews(id raft.ServerID, r *raft.AppendEntriesRequest) {

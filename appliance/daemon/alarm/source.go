@@ -21,14 +21,14 @@ type Source interface {
 // Schedule defines when a Source is polled.
 type Schedule struct {
 	First    time.Duration // delay before the first reading
-	Interval time.Duration // delay between the end of one reading and the start of the next
+	Interval time.Duration // longest delay between the end of one reading and the start of the next
 	Timeout  time.Duration // timeout of one reading, after which the source counts as hung
 }
 
 // Watch polls s until ctx ends, and returns then even if s hangs. While s hangs, its last alarms stay active.
 func (r *Registry) Watch(ctx context.Context, s Source, t Schedule) {
 	var last []api.Alarm
-	for pause := t.First; clock.Pause(ctx, pause); pause = t.Interval {
+	for more := clock.Pause(ctx, t.First); more; more = clock.Tick(ctx, t.Interval) {
 		reading := startRead(ctx, s, t.Timeout)
 		select {
 		case last = <-reading:

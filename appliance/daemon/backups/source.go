@@ -119,7 +119,7 @@ func (s *Service) instance(guest string, epoch uint64) diskview.Instance {
 
 // RemoveViews removes the views that a failure or an earlier daemon has left in guests' QEMUs, until ctx ends.
 func (s *Service) RemoveViews(ctx context.Context) {
-	for clock.Pause(ctx, cleanInterval) {
+	for clock.Tick(ctx, cleanInterval) {
 		for _, c := range s.Instances() {
 			removing, cancel := context.WithTimeout(ctx, monitorTimeout)
 			if err := s.instance(c.Guest, c.Epoch).Remove(removing); err != nil {

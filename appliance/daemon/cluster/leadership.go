@@ -11,7 +11,7 @@ import (
 // outside the agent loop, because the fault may be that the loop hangs.
 func (m *Member) WatchLeadership(ctx context.Context) {
 	succession := agent.NewSuccession(m.Self, m.timing())
-	for clock.Pause(ctx, m.timing().PetInterval/2) {
+	for clock.Tick(ctx, m.timing().PetInterval/2) {
 		var h agent.Handover
 		if succession, h = succession.WithTiming(m.timing()).Evaluate(clock.Now(), m.Raft.Term(),
 			m.neighbours.all()); h == (agent.Handover{}) {

@@ -161,7 +161,7 @@ func (b *Backend) SaveAlarms(ctx context.Context) {
 		}
 		return b.Cluster.Submit(ctx, c)
 	}
-	for clock.Pause(ctx, alarmInterval) {
+	for clock.Tick(ctx, alarmInterval) {
 		leader := b.Raft.Leader()
 		if leader == "" {
 			continue

@@ -20,7 +20,7 @@ const alarmInterval = 500 * time.Millisecond
 // WatchAlarms updates the alarms that follow from the lease, the Raft log and the cluster state, and logs each change
 // of the site's alarms, until ctx ends.
 func (b *Backend) WatchAlarms(ctx context.Context) {
-	for clock.Pause(ctx, alarmInterval) {
+	for clock.Tick(ctx, alarmInterval) {
 		b.refreshMaintenanceAlarms(ctx)
 		b.Alarms.Log(b.siteAlarms())
 	}

@@ -18,8 +18,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A guest's images are checked within pollInterval of a change of the cluster state or of the guest's instance, and
-// otherwise once per checkInterval.
+// A guest's images are checked at once after a change of the cluster state or of the guest's instance, and
+// otherwise once per checkInterval. While a check runs, the next check waits for it in steps of pollInterval.
 const (
 	pollInterval  = 50 * time.Millisecond
 	checkInterval = time.Second
@@ -41,13 +41,17 @@ type lastCheck struct {
 // Run checks the images of every guest until ctx ends. It does not wait for a check that hangs.
 func (s *Service) Run(ctx context.Context) {
 	checks := map[string]lastCheck{}
-	for clock.Pause(ctx, pollInterval) {
+	for wait, pause := s.Loop.NewWait(), pollInterval; wait(ctx, pause); {
+		pause = checkInterval
 		view, specs := s.Loop.View(), s.Hypervisor.AllSpecs()
 		for name, spec := range specs {
 			in := inputs{view.Index, caughtUp(view), hasInstance(view, name)}
 			last, known := checks[name]
-			if known && (!isClosed(last.ended) || last.inputs == in && clock.Now()-last.at < checkInterval) ||
-				!known && len(spec.Disks) == 0 {
+			if known && !isClosed(last.ended) {
+				pause = pollInterval
+				continue
+			}
+			if known && last.inputs == in && clock.Now()-last.at < checkInterval/2 || !known && len(spec.Disks) == 0 {
 				continue
 			}
 			ended := make(chan struct{})

@@ -15,6 +15,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm/firmware"
@@ -38,6 +39,8 @@ type Deps struct {
 	// State and View return the cluster state and the agent's view of this host.
 	State func() replicated.State
 	View  func() agent.View
+	// Wait waits for a change of State or View.
+	Wait loop.Wait
 	// Alive scans the processes of this host, and returns the guests that have one.
 	Alive func() ([]string, error)
 	// Submit proposes a Raft command, and returns when this host has applied it. A command without a requester is
@@ -123,10 +126,12 @@ func (k *Keeper) Run(ctx context.Context) error {
 				k.guest(c.Guest)
 			}
 		}
+		pause := retryInterval
 		for _, g := range k.all() {
 			run(&g.busy, g.keep)
+			pause = pollInterval // the guest's files change without notice
 		}
-		if !clock.Pause(ctx, pollInterval) {
+		if !k.Wait(ctx, pause) {
 			return nil
 		}
 	}

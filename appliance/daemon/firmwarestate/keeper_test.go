@@ -17,6 +17,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -111,6 +112,7 @@ func (h *host) boot(name, dir string) {
 		View: func() agent.View {
 			return agent.View{Leased: !h.cutOff, CaughtUp: !h.cutOff, Listed: true, Instances: h.instances}
 		},
+		Wait:  clock.Tick,
 		Alive: func() ([]string, error) { return nil, nil },
 		Saved: func(context.Context) {},
 		Submit: func(_ context.Context, c replicated.Command) error {

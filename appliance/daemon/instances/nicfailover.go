@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 )
 
@@ -23,16 +24,9 @@ type instanceID struct {
 
 // PlugInRegularly hot-plugs this host's pass-through network cards into guests that have moved here, until ctx ends.
 func (h *Host) PlugInRegularly(ctx context.Context) {
-	ticker := time.NewTicker(cardDelay / 2)
-	defer ticker.Stop()
 	due := map[instanceID]time.Time{}
-	for {
+	for more := true; more; more = clock.Tick(ctx, cardDelay/2) {
 		due = h.plugIn(ctx, h.Loop.View().Instances, due, time.Now())
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
 	}
 }
 

@@ -20,7 +20,7 @@ const (
 func (h *Host) Reserve(ctx context.Context) error {
 	var cpus []int
 	memoryMiB := -1
-	for more := true; more; more = clock.Pause(ctx, reserveInterval) {
+	for more := true; more; more = clock.Tick(ctx, reserveInterval) {
 		nextCPUs, nextMiB := h.GuestCPUs(), h.Config.Host(h.Self).MemoryForGuestsMiB
 		if slices.Equal(nextCPUs, cpus) && nextMiB == memoryMiB {
 			continue

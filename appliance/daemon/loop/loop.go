@@ -18,13 +18,20 @@ type Loop struct {
 	events chan agent.Event
 	grants chan agent.Event // lease replies, which have priority over other events
 
-	mu    sync.Mutex // guards agent, for readers
-	agent agent.Agent
+	mu        sync.Mutex // guards the fields below, for readers
+	agent     agent.Agent
+	changed   chan struct{} // closed and replaced by announce
+	announced agent.View
 }
 
 // New returns a Loop for the agent. The loop processes no events until Run is called.
 func New(a agent.Agent) *Loop {
-	return &Loop{events: make(chan agent.Event, backlog), grants: make(chan agent.Event, backlog), agent: a}
+	return &Loop{
+		events:  make(chan agent.Event, backlog),
+		grants:  make(chan agent.Event, backlog),
+		agent:   a,
+		changed: make(chan struct{}),
+	}
 }
 
 // Post queues an event for the agent. It blocks while the queue is full, and drops the event only if ctx ends.
@@ -78,6 +85,7 @@ func (l *Loop) Step(e agent.Event) []agent.Action {
 	defer l.mu.Unlock()
 	next, actions := agent.Step(l.agent, clock.Now(), e)
 	l.agent = next
+	l.announce(next.View(clock.Now()))
 	return actions
 }
 

@@ -67,7 +67,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	var tracker stationbus.AlarmTracker
 	// Until the other servers have had time to report, this host knows too little to raise alarms.
 	informed := clock.Now() + reportLife(s.Config.Current())
-	for clock.Pause(ctx, superviseInterval) {
+	for clock.Tick(ctx, superviseInterval) {
 		for _, silence := range s.silences() {
 			s.Loop.Post(ctx, silence)
 		}

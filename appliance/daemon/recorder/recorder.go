@@ -77,7 +77,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 	var w watch
 	r.Facts() // compute the program's digest once, at start-up
 	r.tasks.Go(r.takeOver)
-	for clock.Pause(ctx, pollInterval) {
+	for clock.Tick(ctx, pollInterval) {
 		now := clock.Now()
 		s, last := r.Loop.State(), w.last
 		events := w.update(s, now)

@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
@@ -42,6 +43,7 @@ type KeeperDeps struct {
 	Partner    *Partner
 	State      func() replicated.State
 	Instances  func() []agent.Observed // returns the instances on this host
+	Wait       loop.Wait
 	Peer       func(host string) *rpc.Client
 	// Propose proposes a Raft command in this host's name.
 	Propose func(ctx context.Context, key string, c replicated.Command)
@@ -66,12 +68,14 @@ func NewKeeper(d KeeperDeps) *Keeper {
 // Run starts a mirror for each instance that needs one, and raises the alarms about replicas, until ctx ends. A job
 // should start before its guest writes, because the disks must otherwise be compared with the replica.
 func (k *Keeper) Run(ctx context.Context) error {
-	for clock.Pause(ctx, idlePoll) {
+	for pause := idlePoll; k.Wait(ctx, pause); {
 		var alarms []api.Alarm
+		pause = time.Second // until an instance has local disks
 		for _, c := range k.Instances() {
 			if spec, _ := k.Hypervisor.Spec(c.Guest); len(spec.LocalNodes()) == 0 && !k.hasJobs(c) {
 				continue
 			}
+			pause = idlePoll
 			if last := k.Partner.slot(c.Guest).mirror.Load(); last != nil && last.gonePID.Load() == int64(c.PID) {
 				continue
 			}

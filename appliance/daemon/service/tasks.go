@@ -68,7 +68,7 @@ func ForEach[K comparable](ctx context.Context, interval time.Duration, keys fun
 			<-c.done
 		}
 	}()
-	for more := true; more; more = clock.Pause(ctx, interval) {
+	for more := true; more; more = clock.Tick(ctx, interval) {
 		wanted := keys()
 		for key, c := range calls {
 			if !slices.Contains(wanted, key) {

@@ -292,7 +292,7 @@ type Raft interface {
 // runs until ctx ends, because a host can become a member of a new log at any time.
 func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
 	const pollInterval = 100 * time.Millisecond
-	for pause := pollInterval; clock.Pause(ctx, pause); {
+	for pause := pollInterval; clock.Tick(ctx, pause); {
 		if pause = pollInterval; raft.State().Config.Revision > 0 {
 			pause = retryInterval
 			continue

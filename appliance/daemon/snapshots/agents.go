@@ -27,14 +27,7 @@ const (
 func (s *Service) Run(ctx context.Context) error {
 	s.tasks.Go(func(ctx context.Context) { service.ForEach(ctx, time.Second, s.sharedGuests, s.keepCarrying) })
 	seen := map[string]uint64{}
-	ticker := time.NewTicker(time.Second / 2)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return s.tasks.Run(ctx)
-		case <-ticker.C:
-		}
+	for clock.Tick(ctx, time.Second/2) {
 		s.endLeftTurns()
 		for _, c := range s.Instances() {
 			if spec, _ := s.Hypervisor.Spec(c.Guest); spec.Agent && c.Status == agent.Running &&
@@ -44,6 +37,7 @@ func (s *Service) Run(ctx context.Context) error {
 			}
 		}
 	}
+	return s.tasks.Run(ctx)
 }
 
 func (s *Service) checkAgent(ctx context.Context, guest string, epoch uint64) {

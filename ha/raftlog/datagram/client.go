@@ -22,6 +22,8 @@ var ErrSilent = errors.New("no answer in time")
 type Peer struct {
 	// Addresses has one UDP address ("ip:port") for each path.
 	Addresses []string
+	// Reserves is the number of addresses, at the end of Addresses, that are used only while the others do not answer.
+	Reserves int
 	// Handshake authenticates the host and agrees on a new Secret with it. It must have its own timeout. It is called
 	// only after the host has answered that it does not know the session, and never concurrently.
 	Handshake func(context.Context) (Secret, error)
@@ -48,6 +50,7 @@ type Client struct {
 	keys          *keys // nil before the first handshake
 	lastID        uint64
 	calls         map[uint64]*call
+	onReserve     bool // the last response arrived over a reserve path first
 	shaking       bool
 	nextHandshake time.Time
 }
@@ -58,7 +61,7 @@ type call struct {
 	request  []byte
 	keys     *keys // the session in which packets were sealed
 	packets  [][]byte
-	heard    time.Time // the start of the call, or the peer's last sign of work
+	seen     time.Time // the start of the call, or the peer's last sign of work
 	unknown  bool      // the peer has answered that it does not know the session
 	refused  map[*path]bool
 	response assembly
@@ -77,8 +80,8 @@ func NewClient(peer Peer) *Client {
 	}
 	c := &Client{peer: peer, calls: map[uint64]*call{}}
 	c.ctx, c.end = context.WithCancel(context.Background())
-	for _, address := range peer.Addresses {
-		c.paths = append(c.paths, &path{client: c, address: address})
+	for i, address := range peer.Addresses {
+		c.paths = append(c.paths, &path{client: c, address: address, reserve: i >= len(peer.Addresses)-peer.Reserves})
 	}
 	return c
 }
@@ -102,7 +105,7 @@ func (c *Client) Call(ctx context.Context, request []byte, t Timing) ([]byte, er
 	}
 	c.mu.Lock()
 	c.lastID++
-	k := &call{id: c.lastID, request: request, heard: time.Now(), done: make(chan result, 1)}
+	k := &call{id: c.lastID, request: request, seen: time.Now(), done: make(chan result, 1)}
 	c.calls[k.id] = k
 	c.mu.Unlock()
 	defer func() {
@@ -113,10 +116,12 @@ func (c *Client) Call(ctx context.Context, request []byte, t Timing) ([]byte, er
 	resend := time.NewTicker(t.Resend)
 	defer resend.Stop()
 	// Count the attempts too, so that a stall of this process is not mistaken for silence of the peer.
-	for attempts, heard := 0, (time.Time{}); ; attempts++ {
-		if at := c.send(k); at != heard {
-			attempts, heard = 0, at
+	for attempts, seen := 0, (time.Time{}); ; attempts++ {
+		at := c.lastSeen(k)
+		if at != seen {
+			attempts, seen = 0, at
 		}
+		c.send(k, attempts > 0)
 		select {
 		case r := <-k.done:
 			return r.response, r.err
@@ -126,7 +131,7 @@ func (c *Client) Call(ctx context.Context, request []byte, t Timing) ([]byte, er
 			return nil, net.ErrClosed
 		case <-resend.C:
 		}
-		if attempts > 0 && len(k.done) == 0 && time.Since(heard) >= t.Silence {
+		if attempts > 0 && len(k.done) == 0 && time.Since(seen) >= t.Silence {
 			return nil, c.silence()
 		}
 	}
@@ -141,8 +146,8 @@ func (c *Client) silence() error {
 	return fmt.Errorf("%w over UDP from %s", ErrSilent, strings.Join(list, " or "))
 }
 
-// send makes one attempt over all paths. It returns when the peer was last heard.
-func (c *Client) send(k *call) (heard time.Time) {
+// send makes one attempt. late means that the previous attempt had no answer.
+func (c *Client) send(k *call, late bool) {
 	c.mu.Lock()
 	if k.keys != c.keys {
 		oldest := k.id
@@ -151,20 +156,28 @@ func (c *Client) send(k *call) (heard time.Time) {
 		}
 		k.keys, k.packets, k.response, k.unknown = c.keys, c.keys.split(k.id, oldest, k.request), nil, false
 	}
-	packets, heard := k.packets, k.heard
+	packets := k.packets
 	if k.keys == nil {
-		packets = [][]byte{make([]byte, clearSize)} // no host knows this session, so a live host says so
+		packets = [][]byte{make([]byte, clearSize)} // no host knows this session, so a live host answers
 	}
 	// Start the handshake only now that the call is still unanswered. The answer "unknown session" may be forged, or
 	// come from another machine.
 	if k.unknown {
 		c.startHandshake()
 	}
+	reserves := late || c.onReserve
 	c.mu.Unlock()
 	for _, p := range c.paths {
-		p.send(packets)
+		if reserves || !p.reserve {
+			p.send(packets)
+		}
 	}
-	return heard
+}
+
+func (c *Client) lastSeen(k *call) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return k.seen
 }
 
 // startHandshake starts a handshake, unless one is running or has just ended. The handshake outlives the calls that
@@ -185,14 +198,14 @@ func (c *Client) startHandshake() {
 		var waiting []*call
 		for _, k := range c.calls {
 			if err == nil {
-				k.heard, waiting = time.Now(), append(waiting, k)
+				k.seen, waiting = time.Now(), append(waiting, k)
 			} else if k.unknown {
 				c.finish(k, result{err: err})
 			}
 		}
 		c.mu.Unlock()
 		for _, k := range waiting {
-			c.send(k)
+			c.send(k, false)
 		}
 	}()
 }
@@ -206,7 +219,7 @@ func (c *Client) finish(k *call, r result) {
 }
 
 // receive processes a packet from the peer, and reports whether it was authentic.
-func (c *Client) receive(b []byte) bool {
+func (c *Client) receive(from *path, b []byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(b) == idSize {
@@ -222,9 +235,10 @@ func (c *Client) receive(b []byte) bool {
 		return ok
 	}
 	// The server has the whole request, so its first part is enough to ask for the response again.
-	k.heard, k.unknown, k.packets = time.Now(), false, k.packets[:1]
+	k.seen, k.unknown, k.packets = time.Now(), false, k.packets[:1]
 	if p.kind == kindPart {
 		if response, complete := k.response.add(p); complete {
+			c.onReserve = from.reserve
 			c.finish(k, result{response: response})
 		}
 	}
@@ -236,10 +250,10 @@ func (c *Client) sessionUnknown(id sessionID) {
 		switch {
 		case k.keys != c.keys:
 		case k.keys == nil:
-			k.unknown, k.heard = true, time.Now()
+			k.unknown, k.seen = true, time.Now()
 			c.startHandshake()
 		case k.keys.id == id:
-			k.unknown, k.heard = true, time.Now()
+			k.unknown, k.seen = true, time.Now()
 		}
 	}
 }

@@ -165,6 +165,26 @@ func TestADeadPathDelaysNothing(t *testing.T) {
 	})
 }
 
+func TestAReservePathIsUsedOnlyWhileItIsNeeded(t *testing.T) {
+	run(t, echo, func(t *testing.T, n *network) {
+		n.client.paths[1].reserve = true
+		for range 3 {
+			n.mustEcho(t, nil)
+		}
+		if len(n.wires) != 1 {
+			t.Errorf("%d paths were used; want 1", len(n.wires))
+		}
+		n.change(func() { n.loses = func(path string) bool { return path == "a" } })
+		began := time.Now()
+		for range 3 {
+			n.mustEcho(t, nil)
+		}
+		if took := time.Since(began); took != timing.Resend {
+			t.Errorf("three calls took %v; want %v, for the first", took, timing.Resend)
+		}
+	})
+}
+
 func TestTrafficResumesAtOnceAfterAnOutage(t *testing.T) {
 	run(t, echo, func(t *testing.T, n *network) {
 		n.mustEcho(t, nil)

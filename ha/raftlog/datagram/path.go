@@ -17,6 +17,7 @@ const reopenAfter = 5 * time.Second
 type path struct {
 	client  *Client
 	address string
+	reserve bool
 
 	mu    sync.Mutex
 	conn  net.Conn  // nil until the next send
@@ -67,7 +68,7 @@ func (p *path) read(conn net.Conn) {
 			return
 		case err != nil: // an ICMP message about an earlier packet; the kernel reports each one once
 			p.failed(err)
-		case p.client.receive(b[:n]):
+		case p.client.receive(p, b[:n]):
 			p.mu.Lock()
 			p.fresh, p.err = time.Now(), nil
 			p.mu.Unlock()

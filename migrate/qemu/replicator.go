@@ -265,6 +265,10 @@ const endPoll = 5 * time.Millisecond
 //
 // End never cancels a job by force. QEMU 10.0.2 would then free memory that the guest's writes in progress still use,
 // and crash.
+//
+// No client may connect to an NBD export of the disks meanwhile. A job ends while QEMU holds back all requests to its
+// disk, but QEMU 10.0.2 does that only for the clients that were connected before. The requests of a new client make it
+// hang or abort.
 func (r *Replicator) End(ctx context.Context) error {
 	monitor := r.source.monitor
 	err := timeout.Poll(ctx, endPoll, "the mirror jobs were ending", func() (bool, error) {

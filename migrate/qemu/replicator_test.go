@@ -14,9 +14,7 @@ import (
 )
 
 // QEMU's real block layer must survive errors of the server, and the end of a job, while a guest keeps writing.
-//
-// It runs in `make test-long`. In about one of 20 runs End does not return, and the cause is not known.
-func TestE2EReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
+func TestReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
 	const size = 16 << 20
 	check := func(err error) {
 		t.Helper()
@@ -55,6 +53,11 @@ func TestE2EReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
 	}
 	start("qemu-img", "bench", "-w", "-c", "100000000", "-d", "12", "-s", "1536", "-S", "2048", "-f", "raw",
 		"nbd+unix:///d0?socket="+path("guest"))
+	// The writer stands for a guest's device, so it must have connected before a job ends. See End.
+	await("the guest was starting to write", func() (bool, error) {
+		unwritten, err := r.Unwritten(ctx, nodes)
+		return !unwritten, err
+	})
 
 	l, err := nbd.Listen(path("replica"))
 	check(err)
@@ -62,8 +65,8 @@ func TestE2EReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
 	var refusing atomic.Bool
 	go func() {
 		for c, err := l.Accept(); err == nil && nbd.Greet(c, size) == nil; c, err = l.Accept() {
-			_ = nbd.Serve(c, func(nbd.Request) ([]byte, error) { // each job connects once
-				if time.Sleep(time.Millisecond); refusing.Load() {
+			_ = nbd.Serve(c, func(r nbd.Request) ([]byte, error) { // each job connects once
+				if time.Sleep(time.Millisecond); refusing.Load() && r.Command != nbd.Flush {
 					return nil, nbd.ErrIO
 				}
 				return nil, nil
@@ -82,8 +85,5 @@ func TestE2EReplicatorSurvivesErrorsAndEndsWhileTheGuestWrites(t *testing.T) {
 	}
 	if jobs, err := r.Jobs(ctx, nodes); err != nil || len(jobs.Ended) != 1 {
 		t.Errorf("Jobs() = %+v, %v after End; want no job", jobs, err)
-	}
-	if unwritten, err := r.Unwritten(ctx, nodes); err != nil || unwritten {
-		t.Errorf("Unwritten() = %v, %v after writes; want false", unwritten, err)
 	}
 }

@@ -40,6 +40,7 @@ func (i Image) UndoPath() string { return strings.TrimSuffix(i.mark(), "mark") +
 type access struct {
 	sync.Mutex
 	writers int // holds that have not been released
+	scan    blankScan
 }
 
 var accesses sync.Map // path of a mark -> *access
@@ -200,12 +201,18 @@ func (i Image) KeepOpen() (release func()) {
 // An image with only earlier data keeps its content, its generation and its completeness. The caller must keep an undo
 // file while it overwrites a complete image. An image that may have other data is set aside. If there is then no image,
 // Receive creates an empty, incomplete one with the qemu-img at tool, and returns created = true. Receive never changes
-// the current data, or a file without a mark.
+// the current data, or a file without a mark. It takes a block device without a mark only if that has nothing but zeros.
 func (i Image) Receive(ctx context.Context, w Want, tool string) (release func(), created bool, err error) {
 	a := i.lock()
 	defer a.Unlock()
 	f := i.inspect()
-	treatment, err := i.treatment(f, w)
+	treatment, err := i.treatment(a, f, w)
+	if treatment == replicated.Create && i.isDevice() {
+		if err = i.scanDevice(ctx, a); err == nil { // the scan has released the lock meanwhile
+			f = i.inspect()
+			treatment, err = i.treatment(a, f, w)
+		}
+	}
 	if err != nil {
 		return nil, false, err
 	}
@@ -240,20 +247,25 @@ func (i Image) Receive(ctx context.Context, w Want, tool string) (release func()
 // InTheWay returns an error if the file at the image's path is not an image of the site, so that Receive would refuse
 // to replace it. It changes nothing.
 func (i Image) InTheWay(w Want) error {
-	if t, err := i.treatment(i.Inspect(), w); t == replicated.KeepUnmarked {
+	a := i.lock()
+	defer a.Unlock()
+	if t, err := i.treatment(a, i.inspect(), w); t == replicated.KeepUnmarked {
 		return err
 	}
 	return nil
 }
 
-func (i Image) treatment(f Finding, w Want) (replicated.Treatment, error) {
+func (i Image) treatment(a *access, f Finding, w Want) (replicated.Treatment, error) {
 	switch t := w.Guest.MayOverwrite(w.Host, i.Path, f.Image(w.Site)); {
 	case t == replicated.KeepCurrent:
 		return t, fmt.Errorf("image %s on host %s has the current data of guest %s", i.Path, w.Host, w.Guest.Name)
 	case f.State == Unreadable:
 		return t, &f
-	case t != replicated.Resynchronise && i.isBlankDevice():
+	case t != replicated.Resynchronise && i.mayBeBlank(a):
 		return replicated.Create, nil
+	case t == replicated.KeepUnmarked && i.isDevice():
+		return t, fmt.Errorf("the block device %s on host %s has data or is in use, and is never overwritten: "+
+			"if its data is not needed, erase it with `blkdiscard --zeroout`", i.Path, w.Host)
 	case t == replicated.KeepUnmarked:
 		return t, fmt.Errorf("the file %s on host %s is not an image of this site, and is never overwritten: "+
 			"remove it, or run `bumpless disk set-aside %s %s`", i.Path, w.Host, w.Guest.Name, w.Host)
@@ -270,21 +282,6 @@ func (i Image) isWritten() bool {
 	}
 	defer f.Close()
 	return vm.IsWritten(f)
-}
-
-// isBlankDevice reports whether the image is a block device whose first MiB has only zeros.
-func (i Image) isBlankDevice() bool {
-	if device, _ := vm.IsDevice(i.Path); !device { // an error means that it is none
-		return false
-	}
-	f, err := os.Open(i.Path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	b := make([]byte, 1<<20)
-	_, err = f.ReadAt(b, 0)
-	return err == nil && strings.Trim(string(b), "\x00") == ""
 }
 
 // Complete records that a copy has made the image equal to the current data, and gives it the newest generation. The
@@ -376,7 +373,7 @@ func (i Image) Scratch() (string, error) {
 // create creates an empty, sparse image with the mark m. The mark comes first, because a file without one is never
 // replaced.
 func (i Image) create(ctx context.Context, m Mark, tool string) error {
-	if device, _ := vm.IsDevice(i.Path); device { // an error means that it is none
+	if i.isDevice() {
 		return nil
 	}
 	path, err := i.Scratch()

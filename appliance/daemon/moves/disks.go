@@ -96,8 +96,9 @@ func (h *Host) awaitDisks(ctx context.Context, m replicated.Move) {
 	}
 }
 
-// carrySnapshots returns once the destination of a move has the snapshots of the guest's local disks. An evacuation does
-// not wait, because the source's disk may be failing.
+// carrySnapshots tries to copy the snapshots of the guest's local disks to the destination of a move. It returns an error
+// only if the move has ended. A snapshot that cannot be copied stays on this host, which keeps trying and raises an
+// alarm. An evacuation does not wait, because the source's disk may be failing.
 func (h *Host) carrySnapshots(ctx context.Context, m replicated.Move) error {
 	if m.Cause == plan.CauseEvacuation {
 		return nil
@@ -112,12 +113,17 @@ func (h *Host) carrySnapshots(ctx context.Context, m replicated.Move) error {
 		}
 	}()
 	last := -1
-	return h.CarrySnapshots(ctx, m.Guest, m.To, func(percent int) {
+	err := h.CarrySnapshots(ctx, m.Guest, m.To, func(percent int) {
 		if percent != last {
 			last = percent
 			h.publishCopy(m, api.PhaseSnapshots, percent)
 		}
 	})
+	if err != nil && ctx.Err() == nil {
+		h.Log.Warn("the guest moves without some of its snapshots; they stay here until they can be copied",
+			"move", m.ID, "error", err)
+	}
+	return context.Cause(ctx)
 }
 
 func (h *Host) publishCopy(m replicated.Move, phase string, percent int) {

@@ -22,10 +22,12 @@ import (
 
 // The host with a guest's current data and the host with its replica send each other the snapshots that the other one
 // lacks, and the names of the removed ones. Neither has authority over the other, so a failover loses no snapshot that
-// had not been copied yet: it arrives when its host returns.
+// had not been copied yet: it arrives when its host returns. Every other server sends what it still has to the host with
+// the current data, so a move may leave a snapshot behind.
 
 const (
-	// carryInterval is the time between two comparisons with the other host, and retryInterval the time after a failure.
+	// carryInterval is the time between two comparisons with the other host. After failures it grows up to
+	// retryInterval.
 	carryInterval = 3 * time.Second
 	retryInterval = 20 * time.Second
 	// stallTimeout limits each step of a transfer.
@@ -39,6 +41,8 @@ type holder struct {
 	tidy     sync.Once
 	busy     chan struct{}     // has an element while snapshots are imported or sent
 	imported map[string]uint64 // for each disk, the instance for which its internal snapshots were imported; needs busy
+	// importFailed is true if the last import has failed. It needs busy.
+	importFailed bool
 }
 
 // holding returns the folders and the state of a guest's snapshots. ok is false unless they are kept as files.
@@ -72,21 +76,19 @@ func (h *holder) lock(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-// otherHolder returns the host that shares the guest's snapshots with self, or "".
+// otherHolder returns the host to which the server self sends the guest's snapshots, or "".
 func otherHolder(g replicated.Guest, self string) string {
-	switch self {
-	case g.DiskHost:
+	if self == g.DiskHost {
 		return g.Replica.Host
-	case g.Replica.Host:
-		return g.DiskHost
 	}
-	return ""
+	return g.DiskHost
 }
 
-// sharedGuests returns the guests whose snapshots this host shares with another one.
+// sharedGuests returns the guests whose snapshots this host sends to another one.
 func (s *Service) sharedGuests() (list []string) {
-	for name, g := range s.State().Guests {
-		if otherHolder(g, s.Self) != "" {
+	state := s.State()
+	for name, g := range state.Guests {
+		if state.Hosts[s.Self].Role == replicated.Server && otherHolder(g, s.Self) != "" {
 			list = append(list, name)
 		}
 	}
@@ -97,18 +99,26 @@ func (s *Service) sharedGuests() (list []string) {
 func (s *Service) keepCarrying(ctx context.Context, guest string) {
 	source := "snapshots/" + guest
 	defer s.Alarms.Set(source)
+	// Only the host with the current data takes snapshots, so any other host has to send its snapshots only once.
+	var sentTo string
+	var sentAt uint64 // the guest's epoch
+	retry := carryInterval
 	for pause := time.Duration(0); clock.Pause(ctx, pause); {
 		g := s.State().Guests[guest]
-		to := otherHolder(g, s.Self)
-		if pause = carryInterval; to == "" || !g.Replica.InSync && len(g.MayRun) > 0 {
-			s.Alarms.Set(source) // the replica has its own alarm
+		to, current := otherHolder(g, s.Self), g.DiskHost == s.Self
+		if current || g.Epoch != sentAt {
+			sentTo = ""
+		}
+		if pause = carryInterval; to == "" || to == sentTo || current && !g.Replica.InSync && len(g.MayRun) > 0 {
+			s.Alarms.Set(source) // a replica that is not in sync has its own alarm
 			pause = time.Second / 2
 		} else if err := s.Carry(ctx, guest, to, func(int) {}); err != nil && ctx.Err() == nil {
 			s.Alarms.Set(source, api.NewAlarm(api.AlarmSnapshotNotCopied, api.Subject{Host: to, Guest: guest},
 				fmt.Sprintf("guest %s: %v", guest, err)))
-			pause = retryInterval
+			pause, retry = retry, min(2*retry, retryInterval)
 		} else {
 			s.Alarms.Set(source)
+			sentTo, sentAt, retry = to, g.Epoch, carryInterval
 		}
 	}
 }
@@ -125,7 +135,11 @@ func (s *Service) Carry(ctx context.Context, guest, to string, progress func(per
 		return err
 	}
 	defer unlock()
-	importErr := s.importInternal(ctx, f, h)
+	var importErr error
+	if g := s.State().Guests[guest]; s.Self == g.DiskHost || s.Self == g.Replica.Host || h.importFailed {
+		importErr = s.importInternal(ctx, f, h) // the file at the path on another host may not be the guest's
+		h.importFailed = importErr != nil
+	}
 	f.disks = localDisks(f.disks)
 	here, err := f.list()
 	if err != nil || len(here.Kept)+len(here.Removed) == 0 {
@@ -147,10 +161,11 @@ func (s *Service) Carry(ctx context.Context, guest, to string, progress func(per
 	return importErr
 }
 
-// sharing returns the folders of the guest's local disks, if this host shares their snapshots with host.
+// sharing returns the folders of the guest's local disks, if host may send their snapshots to this host.
 func (s *Service) sharing(guest, host string, files ...api.SnapshotFile) (folders, error) {
 	f, _, ok := s.holding(guest)
-	if !ok || otherHolder(s.State().Guests[guest], s.Self) != host {
+	if state := s.State(); !ok || state.Hosts[host].Role != replicated.Server ||
+		otherHolder(state.Guests[guest], host) != s.Self {
 		return f, refuse(replicated.Stale, "host %s does not share the disks of guest %.64s with host %s", s.Self, guest,
 			host)
 	}

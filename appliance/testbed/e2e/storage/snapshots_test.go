@@ -1,11 +1,13 @@
 package storage
 
 import (
-	"bumpless/appliance/api"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"bumpless/appliance/api"
 )
 
 // awaitSnapshotFiles waits until a host has n snapshots of labDisk.
@@ -84,4 +86,17 @@ func TestE2ERestoredSnapshotReachesTheReplica(t *testing.T) {
 	if first, hole := l.holds(hostB, labDisk, 0), l.holds(hostB, labDisk, 8<<20); first != 0x11 || hole != 0 {
 		t.Errorf("the replica has %#x and %#x; want 0x11 and 0, as in the snapshot", first, hole)
 	}
+}
+
+// The guest has no replica, so after the move its former server has no part in its disks any more.
+func TestE2ESnapshotThatCannotBeCopiedFollowsTheMove(t *testing.T) {
+	l := newDiskLab(t, nil)
+	l.image(hostA, labDisk, 16, 4, 0x11)
+	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(16, false), "preferred_host: host-a")))
+	l.await(hostA, "vm", "runs", labRuns)
+	l.do(hostA, "guest", "snapshot", "vm", "before")
+	l.image(hostB, labDisk+".snapshots", 0, 0, 0) // a file in the place of the folder
+	l.moved(hostB)
+	must(t, os.Remove(l.on(hostB, labDisk+".snapshots")))
+	l.awaitSnapshotFiles(hostB, 1)
 }

@@ -28,3 +28,33 @@ func TestReservingSpaceDoesNotBreakASeal(t *testing.T) {
 		t.Errorf("Inspect() = %s (%s); want %s", f.State, f.Detail, diskmark.Intact)
 	}
 }
+
+// specs is a Hypervisor that only knows the guests' disks.
+type specs struct {
+	Hypervisor
+	disks map[string][]vm.Disk
+}
+
+func (s specs) Spec(guest string) (vm.Spec, bool) { return vm.Spec{Disks: s.disks[guest]}, true }
+
+func TestReplicaLeavesRoomForTheHostsOwnGuests(t *testing.T) {
+	dir := t.TempDir()
+	_, size, err := space(dir)
+	must(t, err)
+	h := specs{disks: map[string][]vm.Disk{}}
+	for name, mib := range map[string]int{"own": int(size>>20) + 1, "other": 1} {
+		path := filepath.Join(dir, name)
+		must(t, errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 1<<20)))
+		h.disks[name] = []vm.Disk{{Path: path, Local: true, SizeMiB: mib}}
+	}
+	s := replicated.State{Guests: map[string]replicated.Guest{"own": {DiskHost: "a"}, "other": {DiskHost: "b"}}}
+	p := &Partner{PartnerDeps: PartnerDeps{Self: "a", Hypervisor: h, State: func() replicated.State { return s }}}
+	replica := filepath.Join(dir, "other")
+	if err := reserve(replica, p.keptFree("other", dir)); !errors.As(err, new(vm.NoRoomError)) {
+		t.Errorf("reserve() beside a sparse image that can fill the file system = %v; want no room", err)
+	}
+	s.Moves = map[string]replicated.Move{"other": {To: "a"}}
+	if err := reserve(replica, p.keptFree("other", dir)); err != nil {
+		t.Errorf("reserve() for a move = %v; want nil", err)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -207,7 +208,7 @@ func (s *session) openImage(ctx context.Context, i *image, want diskmark.Want) (
 		err = vm.Grow(ctx, i.Disk, tool)
 	}
 	if err == nil {
-		err = reserve(i.Path)
+		err = reserve(i.Path, s.partner.keptFree(s.spec.Name, filepath.Dir(i.Path)))
 	}
 	if err == nil {
 		i.server, err = serveImage(ctx, i.socket, i.Disk)

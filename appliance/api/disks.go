@@ -50,9 +50,9 @@ var (
 		Priority:    PriorityHigh,
 		Latched:     true,
 		Title:       "A scrub has found blocks in which the guest's disks and their replica differ.",
-		Consequence: "One of the two images is damaged. A failover or a move changes which one the guest uses.",
-		Remedy: "Check the storage of both hosts. Move the guest to the sound one, and run " +
-			"`bumpless disk scrub GUEST --repair`.",
+		Consequence: "One of the two images is damaged. The guest does not fail over or move to its replica.",
+		Remedy: "Check the storage of both hosts. If the replica is the sound image, move the guest there with " +
+			"`--force`. Then run `bumpless disk scrub GUEST --repair`.",
 	})
 )
 
@@ -142,6 +142,8 @@ type ReplicaProgress struct {
 	Error string `json:"error,omitempty"`
 	// NoRoom is true if that reason is a lack of space on the replica's host.
 	NoRoom bool `json:"no_room,omitempty"`
+	// Failing is true if several attempts to bring the replica in sync have failed, so that waiting will not help.
+	Failing bool `json:"failing,omitempty"`
 	// LastScrub is the result of the last scrub, or of the last comparison of a resynchronisation.
 	LastScrub ScrubResult `json:"last_scrub,omitzero"`
 }

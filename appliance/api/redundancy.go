@@ -187,16 +187,48 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration
 	}
 }
 
-// ForcedRedundancy returns s.Redundancy for a request with --force. It ignores the members of redundancy groups
-// unless they are being moved or resynchronised, because the user has accepted that a partner is not able to trip.
-func (s Status) ForcedRedundancy() Redundancy {
+// ForcedRedundancy returns s.Redundancy for a drill with --force. It ignores the members of redundancy groups unless
+// they are being moved or resynchronised, because the user has accepted that a partner is not able to trip.
+func (s Status) ForcedRedundancy() Redundancy { return s.forced(func(Guest) bool { return false }) }
+
+// ForcedUpdateRedundancy is like ForcedRedundancy, but also ignores every guest whose replica waiting would not restore.
+// An update stops no guest, and it may be what repairs the replica.
+func (s Status) ForcedUpdateRedundancy() Redundancy { return s.forced(Guest.replicaIsStuck) }
+
+// replicaIsStuck reports whether the guest's replica will not allow a failover until an operator acts.
+func (g Guest) replicaIsStuck() bool {
+	r := g.Replica
+	return r != nil && (r.Flaw != "" && r.InSync || r.Progress.Failing && !r.InSync)
+}
+
+// forced returns s.Redundancy without the reasons about partners, and about the replicas of the guests for which
+// withoutReplica returns true.
+func (s Status) forced(withoutReplica func(Guest) bool) Redundancy {
+	ignored := func(reason RedundancyReason) bool {
+		i := slices.IndexFunc(s.Guests, func(g Guest) bool { return g.Name == reason.Subject.Guest })
+		if i < 0 {
+			return false
+		}
+		switch g := s.Guests[i]; reason.Code {
+		case RedundancyGuestMoving:
+			return false
+		case RedundancyNoReplica:
+			return withoutReplica(g) || g.Group != "" && g.replicaIsStuck()
+		case RedundancyNoFailover:
+			return withoutReplica(g) || g.Group != ""
+		default:
+			return g.Group != ""
+		}
+	}
 	r := s.Redundancy
-	r.Reasons = slices.DeleteFunc(slices.Clone(r.Reasons), func(reason RedundancyReason) bool {
-		waits := reason.Code == RedundancyGuestMoving || reason.Code == RedundancyNoReplica
-		return !waits && slices.ContainsFunc(s.Guests, func(g Guest) bool {
-			return g.Name == reason.Subject.Guest && g.Group != ""
-		})
-	})
-	r.Redundant = r.Redundant || len(r.Reasons) == 0 && len(s.Redundancy.Reasons) > 0
+	if len(r.Reasons) == 0 {
+		return r
+	}
+	onlyReplicas := r.Reasons[0].Code == RedundancyNoReplica
+	if r.Reasons = slices.DeleteFunc(slices.Clone(r.Reasons), ignored); len(r.Reasons) == 0 && onlyReplicas {
+		r.addGaps(s.IfLost) // AssessRedundancy has left them out
+		r.Reasons = slices.DeleteFunc(r.Reasons, ignored)
+	}
+	r.Redundant = len(r.Reasons) == 0
 	return r
 }

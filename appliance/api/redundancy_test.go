@@ -100,3 +100,32 @@ func TestForcedRedundancyIgnoresOnlyPartners(t *testing.T) {
 		t.Error("ForcedRedundancy() of an unknown redundancy is redundant")
 	}
 }
+
+func TestForcedUpdateDoesNotWaitForAReplicaThatKeepsFailing(t *testing.T) {
+	failing := Replica{Progress: ReplicaProgress{Failing: true}}
+	for name, c := range map[string]struct {
+		group, otherGap string
+		replica         Replica
+		drill, update   bool
+	}{
+		"a resynchronisation":              {},
+		"a partner's resynchronisation":    {group: "bay"},
+		"a failing replica":                {replica: failing, update: true},
+		"a partner's failing replica":      {group: "bay", replica: failing, drill: true, update: true},
+		"a failing replica, and other gap": {replica: failing, otherGap: string(plan.GapCapacity)},
+		"a replica that differs":           {replica: Replica{InSync: true, Flaw: "it differs"}, update: true},
+	} {
+		running := Guest{Name: "g", Group: c.group, WantRunning: true, Owner: "a", MayRun: []string{"a"},
+			WantsReplica: true, Replica: &c.replica}
+		s := Status{Leader: "a", Guests: []Guest{running, {Name: "other"}}, IfLost: []plan.Loss{{
+			Host:   "a",
+			Guests: []plan.Fate{{Guest: "g", Gap: plan.GapReplica}, {Guest: "other", Gap: plan.Gap(c.otherGap)}},
+		}}}
+		s.Redundancy = AssessRedundancy(s, time.Second)
+		drill, update := s.ForcedRedundancy(), s.ForcedUpdateRedundancy()
+		if s.Redundancy.Redundant || drill.Redundant != c.drill || update.Redundant != c.update {
+			t.Errorf("%s: redundant = %v, for a forced drill %v, for a forced update %v; want false, %v, %v", name,
+				s.Redundancy.Redundant, drill.Redundant, update.Redundant, c.drill, c.update)
+		}
+	}
+}

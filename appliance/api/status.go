@@ -160,6 +160,10 @@ type Replica struct {
 	// it is being created.
 	InSync  bool  `json:"in_sync"`
 	SinceMs int64 `json:"since_ms,omitempty"` // wall clock, since 1970
+	// Flaw is why the guest cannot fail over to the replica even if that is in sync, or "". Differs is true if the flaw
+	// is that a scrub has found differing blocks.
+	Flaw    string `json:"flaw,omitempty"`
+	Differs bool   `json:"differs,omitempty"`
 	// Progress is the last report of the guest's host. It is omitted if the guest does not run.
 	Progress ReplicaProgress `json:"progress,omitzero"`
 }
@@ -167,8 +171,10 @@ type Replica struct {
 // State describes the replica in a few words, such as "in sync", "comparing 40 %" or "stale".
 func (r Replica) State() string {
 	switch activity := r.Progress.String(); {
-	case r.InSync && r.Progress.LastScrub.DifferingBytes > 0:
+	case r.InSync && r.Differs:
 		return "differs"
+	case r.InSync && r.Flaw != "":
+		return "lacks a disk"
 	case r.InSync && r.Progress.Activity == ReplicaScrubbing:
 		return "in sync, " + activity
 	case r.InSync:

@@ -55,7 +55,8 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 	}
 	c.Flags().BoolVar(&status, "status", false, "show the versions on each host, and change nothing")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the next step, but change nothing")
-	c.Flags().BoolVar(&force, "force", false, "update even if a guest's partner is not able to trip; this is recorded")
+	c.Flags().BoolVar(&force, "force", false,
+		"update even if a guest's partner is not able to trip, which is recorded, or if a replica keeps failing")
 	c.Flags().BoolVar(&again, "retry", false, "also install on hosts that have rolled this version back before")
 	c.Flags().BoolVar(&downgrade, "downgrade", false, "allow a version that is older than a host's present version")
 	return c

@@ -104,6 +104,7 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 		p.ReplicaHost = g.Replica.Host
 	} else if g.Replica.Consistent {
 		p.StaleReplicaHost, p.OldSinceMs, p.Unproved = g.Replica.Host, g.Replica.AtMs, g.Replica.InSync
+		p.ReplicaFlaw, p.ReplicaDiffers = a.state.ReplicaFlaw(g), a.state.ReplicaDiffers(g)
 	}
 	for _, f := range g.Disks.Faults {
 		if g.FaultAgainst(f.Host) != nil {

@@ -157,6 +157,13 @@ var hostRules = []rule{
 	{"disk-elsewhere", func(p pair) bool {
 		return p.g.Owner == "" && p.g.DiskHost != "" && p.g.DiskHost != p.h.Name && p.g.ReplicaHost != p.h.Name
 	}, pair.diskElsewhere},
+	{"disk-elsewhere", pair.replicaDiffers, func(p pair) Reason {
+		return Reason{
+			Text:        p.g.ReplicaFlaw,
+			Help:        fmt.Sprintf("if the replica is sound, run `bumpless move %s %s --force`", p.g.Name, p.h.Name),
+			Overridable: true,
+		}
+	}},
 	{"not-in-service", func(p pair) bool { return p.h.Service != "" }, func(p pair) Reason {
 		help := "run `bumpless resume " + p.h.Name + "`"
 		if p.h.Service == "removed" {

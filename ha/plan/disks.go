@@ -23,6 +23,13 @@ func (g *Guest) mirrorsTo(host string) bool {
 	return g.DiskHost == host || g.ReplicaHost == host || g.Unproved && g.StaleReplicaHost == host
 }
 
+// replicaDiffers reports whether a move would continue the guest on a replica that differs from its disks. If the guest's
+// host is failing, its own image is more likely to be the damaged one.
+func (p pair) replicaDiffers() bool {
+	from := p.places[p.g.Owner]
+	return p.g.ReplicaDiffers && p.g.StaleReplicaHost == p.h.Name && from != nil && from.Health.State != Failing
+}
+
 // diskElsewhere explains why the guest cannot start on a host that lacks the current data of its local disk.
 func (p pair) diskElsewhere() Reason {
 	r := Reason{
@@ -40,7 +47,9 @@ func (p pair) diskElsewhere() Reason {
 	r.Text = fmt.Sprintf("its replica of the guest's local disk dates from %s; newer data is only on host %s",
 		time.UnixMilli(p.g.OldSinceMs).UTC().Format("2006-01-02 15:04:05 MST"), p.g.DiskHost)
 	data := "the old data"
-	if p.g.Unproved {
+	if p.g.Unproved && p.g.ReplicaFlaw != "" {
+		r.Text, data = p.g.ReplicaFlaw, "the replica"
+	} else if p.g.Unproved {
 		r.Text = "its replica of the guest's local disk was last reported as in sync, but host " + p.g.DiskHost +
 			" may have written newer data without a quorum"
 		data = "the replica"
@@ -59,7 +68,7 @@ func (s *site) drainDisks(g *Guest, host string) string {
 		return ""
 	}
 	proved := g.ReplicaHost != "" && g.NeedsLease
-	g.ReplicaHost, g.StaleReplicaHost, g.Unproved = "", "", false
+	g.ReplicaHost, g.StaleReplicaHost, g.Unproved, g.ReplicaDiffers = "", "", false, false
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
 		if h.Name == g.DiskHost || h.Service != "" || !h.Contact || !h.Server || h.Hypervisor != g.Hypervisor ||

@@ -88,6 +88,10 @@ type Guest struct {
 	// Unproved is true if the replica on StaleReplicaHost was last reported as in sync, but the guest's host may have
 	// written without it since.
 	Unproved bool
+	// ReplicaFlaw is why the guest cannot fail over to the replica on StaleReplicaHost even if that has every write, or
+	// "". If ReplicaDiffers is true, the flaw also keeps the guest from moving there.
+	ReplicaFlaw    string
+	ReplicaDiffers bool
 	// DiskFaults lists the hosts on which the guest cannot start because of an image.
 	DiskFaults []DiskFault
 	// LastMove is the ID of the guest's latest finished move. Tries counts its consecutive unsuccessful moves.

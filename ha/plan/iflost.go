@@ -162,6 +162,8 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	switch {
 	case !slices.ContainsFunc(f.Hosts, func(h Host) bool { return h.Name != lost.Name && h.suits(&g) }):
 		return down(GapByDesign, "no other server has its hypervisor, devices and networks")
+	case g.ReplicaFlaw != "":
+		return down(GapReplica, g.ReplicaFlaw)
 	case g.DiskHost != "" && g.ReplicaHost == "" && g.Replicated:
 		return down(GapReplica, "the replica of its disks is not in sync")
 	case g.DiskHost != "" && g.ReplicaHost == "":

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -155,6 +156,27 @@ func TestIfDrainedDescribesTheEffectOnDisks(t *testing.T) {
 		d := IfDrained(tt.facts, tt.host, func(Route) string { return "" })
 		if got := strings.Join(d.Disks, "; "); got != tt.want {
 			t.Errorf("%s: IfDrained().Disks = %q; want %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestReplicaThatDiffersIsUsedOnlyToLeaveAFailingHost(t *testing.T) {
+	const flaw = "blocks differ"
+	for _, failing := range []bool{false, true} {
+		f := reference(func(f *Facts) {
+			g := f.guest("scada")
+			unproved(g)
+			if g.ReplicaFlaw, g.ReplicaDiffers = flaw, true; failing {
+				f.host("a").Health.State = Failing
+			}
+		})
+		s := newSite(&f)
+		if blocked := (pair{s, f.guest("scada"), s.places["b"]}).blocked(hostRules); blocked == failing {
+			t.Errorf("with a failing host %v, the move to the replica is blocked: %v", failing, blocked)
+		}
+		i := slices.IndexFunc(f.Guests, func(g Guest) bool { return g.Name == "scada" })
+		if fate := f.failOver(i, f.host("a")); fate.Gap != GapReplica || fate.Reason != flaw {
+			t.Errorf("failOver() = %+v; want the guest to stay down because of the flaw", fate)
 		}
 	}
 }

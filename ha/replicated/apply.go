@@ -66,7 +66,7 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 	case c.Assign != nil:
 		return s.assign(*c.Assign, c.By)
 	case c.BeginMove != nil:
-		return s.beginMove(*c.BeginMove, c.By)
+		return s.beginMove(*c.BeginMove, c.Force, c.By)
 	case c.Cancel != nil:
 		return 0, s.cancel(*c.Cancel, c.By)
 	case c.DestinationReady != nil:

@@ -63,7 +63,7 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	return g.Epoch, nil
 }
 
-func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
+func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refusal) {
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return 0, UnknownGuest(c.Guest)
@@ -98,6 +98,9 @@ func (s *State) beginMove(c BeginMove, by Requester) (uint64, *Refusal) {
 	h := s.Hosts[c.To]
 	if by.Role == RoleHost && (h.Health.State == plan.Failing || h.Health.Bad() && cause.Optional()) {
 		return 0, refuse(Unhealthy, "cannot move %s automatically: host %s is %s", g.Name, c.To, h.Health)
+	}
+	if refusal := s.mayMoveToReplica(g, c.To, force, by); refusal != nil {
+		return 0, refusal
 	}
 	g.Epoch++
 	g.Disks.BeforeStart = nil

@@ -60,6 +60,8 @@ type Disk struct {
 	Unmarked Origin `json:"unmarked,omitempty"`
 	// Detached is true if only Guest.Running still has the disk.
 	Detached bool `json:"detached,omitempty"`
+	// Unused is true until the guest is started with the disk. Until then no replica has the disk.
+	Unused bool `json:"unused,omitempty"`
 }
 
 // Origin is the source of an image whose mark may not have been written yet.
@@ -282,6 +284,7 @@ func (g *Guest) disksAtStart(host string, index uint64, by Requester) {
 		g.Disks.Generation, g.Replica = g.Replica.Generation, former
 	}
 	g.DiskHost = host
+	g.Disks.update(func(d *Disk) { d.Unused = false })
 	g.markReplicaStale(index, by)
 }
 
@@ -320,6 +323,7 @@ func (g *Guest) disksAfterMove(m Move, index uint64, by Requester) {
 	g.Replica = Replica{Index: index}
 	if m.Replicate && g.Disks.faultOn(m.From) == nil {
 		g.Replica = Replica{Host: m.From, Consistent: true, Generation: g.Disks.Generation, AtMs: by.AtMs, Index: index}
+		g.Replica.Differs = before.Differs && before.Host == m.To
 		if before.InSync && before.Host == m.To {
 			g.Replica.InSync, g.Replica.Proved = true, before.Proved
 		}
@@ -382,10 +386,17 @@ func (s *State) defineDisks(g *Guest, c DefineGuest) {
 	for i, path := range paths {
 		if _, known := g.Disks.Find(path); !known {
 			id := fmt.Sprintf("%.16s-%d-%s-%d", s.Site.ID, s.Index, g.Name, i)
-			g.Disks.List = append(g.Disks.List, Disk{Path: path, ID: id, Unmarked: origin})
+			g.Disks.List = append(g.Disks.List, Disk{Path: path, ID: id, Unmarked: origin, Unused: true})
 		}
 	}
 	g.Disks.Faults = nil
+	if g.flaw() != "" {
+		g.Replica.Proved = false
+		if b := g.Disks.BeforeStart; b != nil {
+			unproved := *b
+			unproved.Replica.Proved, g.Disks.BeforeStart = false, &unproved
+		}
+	}
 }
 
 // forgetDetachedDisks forgets the disks that neither the definition nor an existing instance has.

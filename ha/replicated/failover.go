@@ -107,6 +107,8 @@ func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
 		return Pinned, "the other hosts are no quorum without its host"
 	case g.LocalDisk && !(g.Replicate && g.Replica.InSync):
 		return Pinned, "no other server has the current data of its local disk"
+	case g.LocalDisk && g.flaw() != "":
+		return Pinned, g.flaw()
 	case takers == 0, takers == 1 && g.Owner == "":
 		return Pinned, "no other server in service has the memory, CPUs, devices and networks for it"
 	}

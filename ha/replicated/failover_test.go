@@ -53,7 +53,7 @@ func TestDefaultPolicyFollowsTheCluster(t *testing.T) {
 		}, Auto},
 		{"a local disk", "scada", func(l *log) { l.withDisk("scada") }, Pinned},
 		{"a replica in sync", "scada", func(l *log) {
-			l.withDisk("scada").do(asHost("a"), l.replicaReport("b", false))
+			l.withDisk("scada").place("scada", "a").do(asHost("a"), l.replicaReport("b", false))
 			l.do(asHost("a"), l.replicaReport("b", true))
 		}, Auto},
 		{"a configured policy", "scada", func(l *log) {

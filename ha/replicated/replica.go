@@ -3,6 +3,8 @@ package replicated
 import (
 	"cmp"
 	"fmt"
+
+	"bumpless/ha/plan"
 )
 
 // Replica is the state of the replica of a guest's local disks on another host. The guest's host maintains the replica
@@ -10,7 +12,8 @@ import (
 //
 //   - Proved: the replica has every acknowledged write. The guest may start on either host.
 //   - In sync, but not proved: the guest's host may run without a lease, and may then acknowledge writes that the
-//     cluster state does not learn of. The guest can move to the replica, but starts on it only by UseReplica.
+//     cluster state does not learn of. The guest can move to the replica, but starts on it only by UseReplica. A
+//     replica with a flaw is never proved either (State.ReplicaFlaw).
 //   - Out of sync: the replica has the data as of AtMs. The guest waits for DiskHost, unless an operator accepts the
 //     outdated replica (UseReplica).
 //
@@ -25,6 +28,9 @@ type Replica struct {
 	Proved bool `json:"proved,omitempty"`
 	// Consistent is true if the replica has been in sync and holds a consistent image of the disks as of AtMs.
 	Consistent bool `json:"consistent,omitempty"`
+	// Differs is true if a scrub has found blocks in which the replica differs from the disks. One of the two images is
+	// damaged, so the flag stays set when a move exchanges their roles.
+	Differs bool `json:"differs,omitempty"`
 	// Generation is the lowest generation that the marks of a consistent replica can have.
 	Generation uint64 `json:"generation,omitempty"`
 	// AtMs is when InSync last changed, as Unix time in milliseconds. It is for display only.
@@ -42,6 +48,8 @@ type ReportReplica struct {
 	InSync bool   `json:"in_sync,omitempty"`
 	// Generation is the generation that the replica's marks durably have. It is used only with InSync.
 	Generation uint64 `json:"generation,omitempty"`
+	// Differs is the new value of Replica.Differs. It is used only with InSync.
+	Differs bool `json:"differs,omitempty"`
 	// Stopped is true if the guest had no instance in the cluster state on which the report is based.
 	Stopped bool `json:"stopped,omitempty"`
 	// Epoch is Guest.Epoch and PrevIndex is Replica.Index, as the reporting host knew them.
@@ -92,11 +100,62 @@ func (g Guest) AwaitsSyncReport(to string) bool {
 // ReplicaReady reports whether the replica is in sync, and is also proved if the guest's failover policy allows that.
 // It is the condition to show to operators and to wait for.
 func (g Guest) ReplicaReady() bool {
-	return g.Replica.InSync && (g.Replica.Proved || g.Rights().Exceeds(Auto) || len(g.MayRun) == 0)
+	return g.Replica.InSync && (g.Replica.Proved || g.Rights().Exceeds(Auto) || len(g.MayRun) == 0 || g.flaw() != "")
 }
 
-// provesReplica reports whether the guest's host has no right to acknowledge a write without a quorum.
-func (g Guest) provesReplica() bool { return len(g.MayRun) == 0 || !g.OutlivesWaiting() }
+// provesReplica reports whether the replica has no flaw, and the guest's host has no right to acknowledge a write
+// without a quorum.
+func (g Guest) provesReplica() bool {
+	return (len(g.MayRun) == 0 || !g.OutlivesWaiting()) && g.flaw() == ""
+}
+
+// ReplicaFlaw returns why the guest cannot fail over to its replica even if that has every write, and what to do about
+// it. It returns "" if the replica has no flaw, or if the guest has no consistent replica.
+func (s State) ReplicaFlaw(g Guest) string {
+	if !g.Replica.Consistent || !s.Replicates(g) {
+		return ""
+	}
+	return g.flaw()
+}
+
+func (g Guest) flaw() string {
+	if g.Replica.Differs {
+		return fmt.Sprintf("a scrub has found blocks in which the replica differs from the guest's disks: "+
+			"if the disks are sound, run `bumpless disk scrub %s --repair`", g.Name)
+	}
+	for _, d := range g.Disks.List {
+		if d.Unused && !d.Detached {
+			return fmt.Sprintf("the replica lacks the new disk %s until the guest's next start", d.Path)
+		}
+	}
+	return ""
+}
+
+// ReplicaDiffers reports whether the guest has a replica in which a scrub has found differing blocks.
+func (s State) ReplicaDiffers(g Guest) bool { return g.Replica.Differs && s.ReplicaFlaw(g) != "" }
+
+// mayMoveToReplica returns a refusal if a move to host to would continue g on a replica that differs from its disks.
+// That takes --force, unless the guest's host is failing, whose image is then more likely to be the damaged one.
+func (s *State) mayMoveToReplica(g Guest, to string, force bool, by Requester) *Refusal {
+	if to != g.Replica.Host || !s.ReplicaDiffers(g) {
+		return nil
+	}
+	if !force && s.Hosts[g.Owner].Health.State != plan.Failing {
+		return refuse(DiskElsewhere, "cannot move %s to host %s, because %s; if the replica is the sound image, "+
+			"an %s may pass --force", g.Name, to, g.flaw(), roleMayForce)
+	}
+	s.note(by, Event{Kind: EventReplicaPromoted, Guest: g.Name, Host: to, Text: fmt.Sprintf(
+		"guest %s moves to its replica on host %s, although a scrub has found that the images differ", g.Name, to)})
+	return nil
+}
+
+// FailsOverToReplica reports whether the guest would fail over by itself with a proved replica. Only then is the replica
+// worth a long wait of the guest's writes.
+func (s State) FailsOverToReplica(g Guest) bool {
+	g.Replica.InSync = true
+	policy, _ := s.FailoverOf(g)
+	return policy == Auto
+}
 
 // Replicates reports whether the guest's host should keep a replica of the guest's local disks. By default it does if
 // the site has another server that may hold one, even if that server is out of service now.
@@ -158,8 +217,9 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 	before := g.Replica
 	g.Disks.BeforeStart = nil
 	if c.InSync {
-		g.Replica = Replica{Host: c.To, InSync: true, Proved: g.provesReplica(), Consistent: true,
-			Generation: c.Generation, AtMs: by.AtMs, Index: s.Index}
+		g.Replica = Replica{Host: c.To, InSync: true, Consistent: true, Differs: c.Differs, Generation: c.Generation,
+			AtMs: by.AtMs, Index: s.Index}
+		g.Replica.Proved = g.provesReplica()
 		if before.InSync {
 			g.Replica.AtMs = before.AtMs
 		}
@@ -171,6 +231,9 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 		g.markReplicaStale(s.Index, by)
 	}
 	s.Guests[c.Guest] = g
+	if before.Differs != g.Replica.Differs {
+		s.Generation++
+	}
 	if before.InSync != c.InSync {
 		kind, host, what := EventReplicaOutOfSync, before.Host, "is no longer in sync: it lacks the guest's next writes"
 		if c.InSync {

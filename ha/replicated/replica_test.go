@@ -1,6 +1,9 @@
 package replicated
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // replicated returns a site in which scada runs on host a and replicates its disks to host b.
 func replicated(t *testing.T) *log {
@@ -119,5 +122,78 @@ func TestEngineerMayUseStaleReplica(t *testing.T) {
 	fresh.gone("a")
 	if r := fresh.try(engineer, use); r.Code != DiskElsewhere {
 		t.Errorf("a replica that was never in sync = %+v; want it refused", r)
+	}
+}
+
+// scrubbed reports the result of a scrub of the replica on host b.
+func (l *log) scrubbed(differs bool) *log {
+	l.t.Helper()
+	report := l.replicaReport("b", true)
+	report.ReportReplica.Differs = differs
+	l.do(asHost("a"), report)
+	return l
+}
+
+// withDisks gives scada a new definition with the given local disks.
+func (l *log) withDisks(paths ...string) *log {
+	l.t.Helper()
+	return l.configure(SetConfig{Define: []DefineGuest{
+		{GuestSpec: l.state.Guests["scada"].GuestSpec, Definition: strings.Join(paths, " "), Disks: paths},
+	}})
+}
+
+func TestReplicaWithAFlawAllowsNoFailover(t *testing.T) {
+	const added = "/srv/added.img"
+	for name, c := range map[string]struct {
+		do   func(*log)
+		want bool
+	}{
+		"a scrub has found differences": {func(l *log) { l.scrubbed(true) }, false},
+		"they were repaired":            {func(l *log) { l.scrubbed(true).scrubbed(false) }, true},
+		"a disk was added":              {func(l *log) { l.withDisks(diskPath, added) }, false},
+		"a disk was added, and the replica was reported again": {
+			func(l *log) { l.withDisks(diskPath, added).scrubbed(false) }, false},
+		"a disk was added and removed": {
+			func(l *log) { l.withDisks(diskPath, added).withDisks(diskPath).scrubbed(false) }, true},
+		"a disk was added, and the guest was restarted": {
+			func(l *log) { l.withDisks(diskPath, added).place("scada", "a").synced() }, true},
+	} {
+		l := replicated(t).synced()
+		c.do(l)
+		g := l.state.Guests["scada"]
+		if flaw := l.state.ReplicaFlaw(g); (flaw == "") != c.want || (g.WantedPolicy == Auto) != c.want {
+			t.Errorf("%s: ReplicaFlaw() = %q with the policy %s; want a failover: %v", name, flaw, g.WantedPolicy, c.want)
+		}
+		if g.AwaitsSyncReport("b") || !g.ReplicaReady() {
+			t.Errorf("%s: the replica %+v awaits another report", name, g.Replica)
+		}
+		if r := l.gone("a").assigns("b"); r.OK() != c.want {
+			t.Errorf("%s: Assign to b = %+v; want OK() = %v", name, r, c.want)
+		}
+	}
+}
+
+func TestMoveToAReplicaThatDiffersNeedsForce(t *testing.T) {
+	l := replicated(t).synced().scrubbed(true)
+	epoch := l.state.Guests["scada"].Epoch
+	move := Command{BeginMove: &BeginMove{ID: MoveID("scada", epoch+1), Guest: "scada", To: "b", Epoch: epoch}}
+	if r := l.try(operator, move); r.Code != DiskElsewhere {
+		t.Fatalf("BeginMove = %+v; want it refused", r)
+	}
+	move.Force = true
+	l.do(Requester{Name: "eve", Role: roleMayForce}, move)
+	l.ready("scada").do(asHost("b"), Command{FinishMove: &FinishMove{ID: move.BeginMove.ID, Outcome: Moved}})
+	if g := l.state.Guests["scada"]; g.Owner != "b" || !l.state.ReplicaDiffers(g) || g.Replica.Proved {
+		t.Errorf("after the move, the replica is %+v; want it to differ still", g.Replica)
+	}
+}
+
+func TestOnlyAGuestThatCanBecomeAutoFailsOverToItsReplica(t *testing.T) {
+	for policy, want := range map[Failover]bool{"": true, Auto: true, Fenced: false, Pinned: false} {
+		l := replicated(t) // the replica is not in sync yet, so the default policy is Pinned
+		g := l.state.Guests["scada"]
+		if g.Failover = policy; l.state.FailsOverToReplica(g) != want {
+			t.Errorf("with failover %q, FailsOverToReplica() = %v; want %v", policy, !want, want)
+		}
 	}
 }

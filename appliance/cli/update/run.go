@@ -23,6 +23,7 @@ type Run struct {
 	// Retry also installs the version on hosts that have rolled it back before.
 	Retry bool
 	// Force drains a server even if one of its guests has a redundant partner that cannot take over the protection.
+	// It also does not wait for a replica that keeps failing.
 	Force bool
 	// Downgrade allows a version that is older than a host's good version.
 	Downgrade bool
@@ -68,7 +69,7 @@ func (r *Run) Survey(ctx context.Context) Site {
 	}
 	s.Leader, s.Guests, s.Redundancy = newest.Leader, newest.Guests, newest.Redundancy
 	if r.Force {
-		s.Redundancy = newest.ForcedRedundancy()
+		s.Redundancy = newest.ForcedUpdateRedundancy()
 	}
 	for i := range s.Hosts {
 		for _, h := range newest.Hosts {

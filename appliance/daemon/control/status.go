@@ -124,7 +124,8 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 		MayRun:      []string{},
 	}
 	if r := g.Replica; r.Host != "" {
-		line.Replica = &api.Replica{Host: r.Host, InSync: g.ReplicaReady(), SinceMs: r.AtMs}
+		line.Replica = &api.Replica{Host: r.Host, InSync: g.ReplicaReady(), SinceMs: r.AtMs,
+			Flaw: state.ReplicaFlaw(g), Differs: state.ReplicaDiffers(g)}
 	}
 	for host := range g.MayRun {
 		line.MayRun = append(line.MayRun, host)

@@ -184,6 +184,7 @@ func (m *mirror) equalise(ctx context.Context, host string) (*nbd.Client, error)
 	if m.windows = nil; m.repairing != nil {
 		m.endScrub(m.repairing)
 	} else {
+		m.setVerdict(false)
 		m.setResult(api.ScrubResult{})
 	}
 	m.repairing = nil
@@ -361,7 +362,8 @@ func (m *mirror) watch(ctx context.Context) error {
 	host := m.journal().Host
 	for checked := (time.Time{}); ctx.Err() == nil; clock.Pause(ctx, idlePoll) {
 		s, g, current := m.current()
-		awaited := current && g.AwaitsSyncReport(host)
+		differs := m.journal().differs(g)
+		awaited := current && (g.AwaitsSyncReport(host) || differs != g.Replica.Differs)
 		if current && !awaited {
 			m.inSync(host)
 		}
@@ -387,7 +389,7 @@ func (m *mirror) watch(ctx context.Context) error {
 			if err := m.update(func(j *journal) { j.ReportedAt = s.Index }); err != nil {
 				return err
 			}
-			m.report(ctx, g, replicated.ReportReplica{To: host, InSync: true, Generation: a.Generation})
+			m.report(ctx, g, replicated.ReportReplica{To: host, InSync: true, Differs: differs, Generation: a.Generation})
 		}
 	}
 	return ctx.Err()

@@ -176,6 +176,7 @@ func (k *Keeper) start(guest string, epoch uint64, begin func(context.Context, *
 		done:       make(chan struct{}),
 		resyncFrom: -1,
 	}
+	m.proxy.impatient = m.impatient
 	k.Partner.slot(guest).mirror.Store(m)
 	k.tasks.Go(func(daemon context.Context) {
 		ctx, end := context.WithCancelCause(daemon)
@@ -278,7 +279,7 @@ func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 	switch {
 	case p.NoRoom && g.ReplicaOptional:
 		return nil // a replica is the default only where there is room
-	case p.Activity != "" && setbacks < 2:
+	case p.Activity != "" && setbacks < maxSetbacks:
 		return raise(api.AlarmReplicaSyncing, host, fmt.Sprintf(
 			"its replica on host %s is being resynchronised (%v); it cannot fail over until that is in sync", host, p))
 	case host == "":

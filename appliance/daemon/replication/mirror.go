@@ -66,6 +66,8 @@ const (
 	// which the replica's host has answered, because only those cost the guest or the disks anything.
 	minRetryDelay = 500 * time.Millisecond
 	maxRetryDelay = 30 * time.Second
+	// A replica counts as failing after maxSetbacks setbacks, or between attempts after maxFailures failures.
+	maxSetbacks, maxFailures = 2, 3
 )
 
 var (
@@ -198,10 +200,11 @@ func (m *mirror) run(ctx context.Context) {
 			continue
 		}
 		answered := m.sent.Load() != sent
-		if failed = host; time.Since(began) > 2*maxRetryDelay || !answered {
+		// On a busy site a write can be late now and then. The delay must not grow if the replica was in sync between.
+		wasInSync := m.fail(host, err, answered) == 1
+		if failed = host; time.Since(began) > 2*maxRetryDelay || !answered || wasInSync && errors.Is(err, errLate) {
 			delay = minRetryDelay
 		}
-		m.fail(host, err, answered)
 		m.pause(ctx, delay)
 		delay = min(2*delay, maxRetryDelay)
 	}
@@ -216,8 +219,8 @@ func (m *mirror) pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// fail records why the replica on host is not in sync.
-func (m *mirror) fail(host string, err error, answered bool) {
+// fail records why the replica on host is not in sync, and returns the number of failures since it last was.
+func (m *mirror) fail(host string, err error, answered bool) (failures int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.failures++; m.failures <= 3 || m.failures%100 == 0 {
@@ -228,6 +231,7 @@ func (m *mirror) fail(host string, err error, answered bool) {
 	if m.progress.Error = err.Error(); answered {
 		m.setbacks++
 	}
+	return m.failures
 }
 
 // prepare makes QEMU have jobs for exactly the given nodes. It starts none while no host can have a replica. The
@@ -381,6 +385,7 @@ func (m *mirror) status() (p api.ReplicaProgress, setbacks int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p = m.progress
+	p.Failing = m.setbacks >= maxSetbacks || m.failures >= maxFailures && p.Activity == ""
 	if p.SentBytes = m.sent.Load(); m.resyncFrom >= 0 {
 		p.ResyncBytes = p.SentBytes - m.resyncFrom
 	}

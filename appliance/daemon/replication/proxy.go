@@ -17,6 +17,10 @@ const (
 	// writeLimit is how long a guest's write waits for the replica. It leaves time for a restart of the other host's
 	// daemon, or for a switch to the other LAN.
 	writeLimit = 4 * time.Second
+	// briefLimit is how long the write of an impatient instance waits, in addition to the time that the writes in
+	// progress take at slowRate, in bytes per second. Without that time, a slow LAN could never resynchronise a replica.
+	briefLimit = 400 * time.Millisecond
+	slowRate   = 2 << 20
 	// qemuWindow is the number of requests that QEMU sends at a time (MAX_NBD_REQUESTS). Further writes wait in QEMU.
 	qemuWindow = 16
 	// slowWrite is the latency above which a full window counts as a backlog, and backlogGap is how soon after such a
@@ -41,6 +45,9 @@ const (
 type proxy struct {
 	limit   atomic.Int64 // the current writeLimit, in nanoseconds
 	waiting atomic.Int32 // number of writes in progress
+	bytes   atomic.Int64 // size of their data
+	// impatient reports whether briefLimit applies. It is called only for a write that has waited for so long.
+	impatient func() bool
 
 	mu      sync.Mutex
 	mode    mode
@@ -60,6 +67,7 @@ type proxy struct {
 func newProxy() *proxy {
 	p := &proxy{mode: refusing, ended: make(chan struct{}), changed: make(chan struct{}), pending: &sync.WaitGroup{}}
 	p.limit.Store(int64(writeLimit))
+	p.impatient = func() bool { return false }
 	return p
 }
 
@@ -136,6 +144,8 @@ func (p *proxy) write(ctx context.Context, r nbd.Request) error {
 	since := p.arrive(arrived, extentOf(r))
 	defer p.leave(arrived, since, extentOf(r))
 	limit := time.Duration(p.limit.Load())
+	brief := briefLimit + time.Duration(p.bytes.Add(int64(len(r.Data))))*time.Second/slowRate
+	defer p.bytes.Add(-int64(len(r.Data)))
 	for {
 		p.mu.Lock()
 		mode, lose, ended := p.mode, p.lose, p.ended
@@ -147,7 +157,13 @@ func (p *proxy) write(ctx context.Context, r nbd.Request) error {
 			return nil
 		}
 		bounded, cancel := context.WithDeadline(ctx, since.Add(limit))
+		late := time.AfterFunc(brief-time.Since(arrived), func() {
+			if p.impatient() {
+				lose(errLate)
+			}
+		})
 		_, err := p.send(bounded, r)
+		late.Stop()
 		cancel()
 		switch {
 		case err == nil:
@@ -177,7 +193,10 @@ func replicaError(err error) error {
 	return fmt.Errorf("the replica cannot be written: %w", err)
 }
 
-var errNotForwarding = errors.New("the replica is not in sync")
+var (
+	errNotForwarding = errors.New("the replica is not in sync")
+	errLate          = fmt.Errorf("the replica has not answered a write within %v", briefLimit)
+)
 
 // send sends a request over the current link, and repeats it on the next one if the link ends.
 func (p *proxy) send(ctx context.Context, r nbd.Request) ([]byte, error) {

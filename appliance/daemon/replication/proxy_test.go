@@ -107,3 +107,32 @@ func TestBacklogCountsTowardsTheLimit(t *testing.T) {
 		})
 	}
 }
+
+func TestImpatientGuestWaitsOnlyBriefly(t *testing.T) {
+	large := extent{length: slowRate / 2}.request(nbd.Write)
+	large.Data = make([]byte, large.Length)
+	for name, c := range map[string]struct {
+		write     nbd.Request
+		impatient bool
+		lostAt    time.Duration
+	}{
+		"a small write":           {oneBlock, true, briefLimit},
+		"a large write":           {large, true, briefLimit + time.Second/2},
+		"a guest that fails over": {oneBlock, false, writeLimit},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p, began := newProxy(), time.Now()
+			p.impatient = func() bool { return c.impatient }
+			lost, lose := context.WithCancelCause(t.Context())
+			p.set(forwarding, lose)
+			answer := make(chan error, 1)
+			go func() { answer <- p.write(t.Context(), c.write) }()
+			if <-lost.Done(); time.Since(began) != c.lostAt {
+				t.Errorf("%s: the replica is lost after %v; want %v", name, time.Since(began), c.lostAt)
+			}
+			if time.Sleep(time.Hour); len(answer) > 0 {
+				t.Errorf("%s: write() = %v before the replica was given up", name, <-answer)
+			}
+		})
+	}
+}

@@ -15,6 +15,8 @@ const (
 	// aloneWait is how long the writes of an instance that may run without a lease wait for the cluster state to show
 	// that its replica is lost.
 	aloneWait = time.Second
+	// briefAloneWait takes the place of aloneWait for an instance that is impatient.
+	briefAloneWait = 100 * time.Millisecond
 )
 
 // current returns the cluster state and the guest. ok is true if the mirror's instance is the guest's current one.
@@ -49,6 +51,14 @@ func (m *mirror) mayWriteAlone(s replicated.State, waited bool) bool {
 	})
 }
 
+// impatient reports whether briefLimit applies to the instance's writes. That is so if the guest does not fail over to its
+// replica by itself, like a protection whose partner runs on the replica's server. A move needs the replica, though.
+func (m *mirror) impatient() bool {
+	s, g, current := m.current()
+	_, moving := s.Moves[m.guest]
+	return current && !moving && !s.FailsOverToReplica(g) && m.keeper.Hypervisor.Instance(m.guest, m.epoch).RunsIsolated
+}
+
 // reportStale proposes that the replica is out of sync until the cluster state shows that, or ctx ends. If to is not
 // "", the state must also show that host as the replica's. It reports whether the state does.
 func (m *mirror) reportStale(ctx context.Context, to string) bool {
@@ -72,8 +82,12 @@ func (m *mirror) reportStale(ctx context.Context, to string) bool {
 func (m *mirror) giveUp(ctx context.Context) {
 	reported := make(chan struct{})
 	go func() { m.reportStale(ctx, ""); close(reported) }()
+	wait := aloneWait
+	if m.impatient() {
+		wait = briefAloneWait
+	}
 	for began := time.Now(); m.complete.Load() && ctx.Err() == nil; clock.Pause(ctx, statePoll) {
-		if m.mayWriteAlone(m.keeper.State(), time.Since(began) > aloneWait) && removeComplete(m.dir) == nil {
+		if m.mayWriteAlone(m.keeper.State(), time.Since(began) > wait) && removeComplete(m.dir) == nil {
 			m.complete.Store(false)
 		}
 	}
@@ -99,8 +113,8 @@ func (m *mirror) reportStopped(ctx context.Context, r *record) {
 			return
 		}
 		if len(g.MayRun) == 0 {
-			m.report(ctx, g,
-				replicated.ReportReplica{To: r.Peer, InSync: true, Stopped: true, Generation: g.Replica.Generation})
+			m.report(ctx, g, replicated.ReportReplica{To: r.Peer, InSync: true, Stopped: true,
+				Differs: m.journal().differs(g), Generation: g.Replica.Generation})
 		}
 	}
 }

@@ -61,6 +61,16 @@ func (m *mirror) setResult(r api.ScrubResult) {
 	}
 }
 
+// setVerdict records whether a comparison of the whole disks has left differing blocks, so that watch reports it.
+func (m *mirror) setVerdict(differs bool) {
+	if err := m.update(func(j *journal) { j.Differs = &differs }); err != nil {
+		m.keeper.Log.Warn("cannot store the result of a scrub", "guest", m.guest, "error", err)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.stored.Differs = &differs
+	}
+}
+
 // askScrub returns the scrub in progress, and first creates one if there is none.
 func (m *mirror) askScrub(repair bool) *scrub {
 	windows := m.journal().windows()
@@ -75,6 +85,7 @@ func (m *mirror) askScrub(repair bool) *scrub {
 
 // endScrub records the result of s.
 func (m *mirror) endScrub(s *scrub) {
+	m.setVerdict(s.result.DifferingBytes > 0)
 	m.setResult(s.result)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -259,7 +270,9 @@ func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(ap
 			"is not one, or is moving: see `bumpless guests`", r.Guest)
 	}
 	for s := m.askScrub(r.Repair); clock.Pause(ctx, pingInterval/2); {
-		ended := isClosed(s.done) && m.mayScrub() // after a repair, the replica is in sync again
+		// After a repair, the replica is in sync again. The cluster state must have the result before the user does.
+		_, g, _ := m.current()
+		ended := isClosed(s.done) && m.mayScrub() && m.journal().differs(g) == g.Replica.Differs
 		p, _ := m.status()
 		if send(api.ScrubLine{Host: k.Self, Replica: m.journal().Host, Progress: p, Final: ended}); ended {
 			return nil
@@ -271,13 +284,17 @@ func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(ap
 	return ctx.Err()
 }
 
-// scrubAlarm returns an alarm if the last scrub has left differences between the guest's disks and their replica.
+// scrubAlarm returns an alarm if the cluster state shows differences between the guest's disks and their replica.
 func (m *mirror) scrubAlarm() []api.Alarm {
-	p, _ := m.status()
-	if r := p.LastScrub; r.DifferingBytes > 0 {
-		return []api.Alarm{api.NewAlarm(api.AlarmReplicaDiffers, api.Subject{Guest: m.guest},
-			fmt.Sprintf("guest %s: a scrub of its disks on host %s and their replica on host %s: %v", m.guest,
-				m.keeper.Self, m.journal().Host, r))}
+	s, g, current := m.current()
+	if !current || !s.ReplicaDiffers(g) {
+		return nil
 	}
-	return nil
+	found := "blocks differ"
+	if p, _ := m.status(); p.LastScrub.DifferingBytes > 0 { // the scrub may have run on the guest's previous host
+		found = p.LastScrub.String()
+	}
+	return []api.Alarm{api.NewAlarm(api.AlarmReplicaDiffers, api.Subject{Guest: m.guest},
+		fmt.Sprintf("guest %s: a scrub of its disks on host %s and their replica on host %s: %s", m.guest,
+			m.keeper.Self, g.Replica.Host, found))}
 }

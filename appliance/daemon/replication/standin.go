@@ -16,6 +16,7 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
+	"bumpless/ha/replicated"
 	"bumpless/migrate/nbd"
 )
 
@@ -37,8 +38,18 @@ type journal struct {
 	Lineage lineage `json:"lineage"`
 	// Compared is true if the replica differs from the disks only in the blocks that the jobs have recorded.
 	Compared bool `json:"compared"`
+	// Differs is whether the instance's last scrub or comparison has left differing blocks. It is nil before the first.
+	Differs *bool `json:"differs,omitempty"`
 	// ReportedAt is replicated.Writer.ReportedAt.
 	ReportedAt uint64 `json:"reported_at"`
+}
+
+// differs returns the value that Replica.Differs should have in the guest's state g.
+func (j journal) differs(g replicated.Guest) bool {
+	if j.Differs == nil {
+		return g.Replica.Differs
+	}
+	return *j.Differs
 }
 
 // loadJournal returns the journal in an instance's directory. It is empty if there is none.

@@ -3,6 +3,7 @@ package storage
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
@@ -22,7 +23,9 @@ func TestE2EPinnedGuestHasAReplicaAndStillWritesAndStartsWithoutAQuorum(t *testi
 
 	must(t, l.Bed.PowerCut(hostB))
 	must(t, l.Bed.PowerCut(WitnessHost))
-	l.wrote(hostA, "vm", 8<<20, 0x22)
+	if limit := e2e.Limit(time.Second); !l.write(hostA, "vm", 8<<20, 0x22, limit) {
+		t.Fatalf("a write is not acknowledged within %v after the other hosts were lost", limit)
+	}
 
 	must(t, l.Bed.PowerCut(hostA))
 	l.powerOn(hostA)

@@ -131,10 +131,14 @@ func TestE2EScrubReportsAndRepairsADamagedBlock(t *testing.T) {
 	if output := l.do(hostA, "guests"); !strings.Contains(output, "host-b: differs") {
 		t.Errorf("guests: %s; want the replica's state", output)
 	}
+	if output, err := l.try(hostA, "move", "vm", hostB); err == nil || !strings.Contains(output, "--repair") {
+		t.Errorf("move to the damaged replica: %v: %s; want a refusal that names the repair", err, output)
+	}
 	if output := l.do(hostA, "disk", "scrub", "vm", "--repair"); !strings.Contains(output, "4 KiB were repaired") {
 		t.Errorf("disk scrub --repair: %s; want one block repaired", output)
 	}
 	l.replicaEquals()
+	l.await(hostA, "vm", "can fail over again", func(g api.Guest) bool { return labInSync(g) && !g.Replica.Differs })
 }
 
 // The file system of the guest's server is full. The space of a replicated disk is reserved, so only the write to a

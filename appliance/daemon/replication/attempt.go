@@ -383,6 +383,8 @@ func (m *mirror) watch(ctx context.Context) error {
 		case err != nil: // the monitor is busy; a job cannot stop unless the proxy has refused a write
 		case !jobs.Synced:
 			return fmt.Errorf("the mirror job of disk %v has stopped", slices.Concat(jobs.Stopped, jobs.Ended))
+		case awaited && !m.isComplete():
+			return errHung
 		case awaited && g.Replica.Host != host:
 			return errUnwanted
 		case awaited:

@@ -18,7 +18,8 @@
 // daemon, an orderly stop of the guest and a move. After a crash of the guest or a power cut, the images are compared
 // by digests, and the blocks that differ are sent. The first copy is a comparison with an empty image.
 //
-// While there is no daemon, StandIn answers the jobs.
+// A guest that does not fail over to its replica by itself waits only for briefLimit. While there is no daemon, StandIn
+// answers the jobs. For such a guest it also does while the daemon hangs (loan.go).
 //
 // # The replica's host
 //

@@ -55,7 +55,7 @@ func (k *Keeper) Confirm(guest, to string) error { return k.mirror(guest).comple
 
 // completeOn implements Keeper.Confirm. m may be nil.
 func (m *mirror) completeOn(host string) error {
-	if m == nil || !m.complete.Load() || m.journal().Host != host {
+	if m == nil || !m.isComplete() || m.journal().Host != host {
 		return fmt.Errorf("the replica on host %s is no longer in sync", host)
 	}
 	return nil

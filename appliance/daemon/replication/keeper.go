@@ -183,13 +183,16 @@ func (k *Keeper) start(guest string, epoch uint64, begin func(context.Context, *
 		defer end(nil)
 		go func() { end(m.whileAlive(ctx)) }()
 		err := begin(ctx, m)
+		stopLending := func() {}
 		if begun <- err; err == nil {
+			stopLending = m.lend(end)
 			m.run(ctx)
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			k.Log.Error("cannot mirror a guest's disks", "guest", guest, "error", err)
 			clock.Pause(ctx, minRetryDelay)
 		}
-		if r := m.finish(context.Cause(ctx)); r != nil {
+		r := m.finish(context.Cause(ctx))
+		if stopLending(); r != nil {
 			m.reportStopped(daemon, r)
 		}
 	})

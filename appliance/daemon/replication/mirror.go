@@ -36,6 +36,7 @@ type mirror struct {
 	pacer    atomic.Pointer[bandwidth.Pacer] // of the newest link
 	// connected counts the jobs that have not ended their connection in order, and serving the open connections.
 	connected, serving atomic.Int32
+	conns              sync.Map // the open connections, as keys
 
 	// Only the goroutine of run uses the following fields.
 	lock      *os.File
@@ -148,6 +149,8 @@ func (m *mirror) listen(ctx context.Context) error {
 		err := listen(ctx, &m.listeners, m.keeper.Hypervisor.ReplicaSocket(m.guest, m.epoch, node), func(c net.Conn) {
 			m.serving.Add(1)
 			defer m.serving.Add(-1)
+			m.conns.Store(c, nil)
+			defer m.conns.Delete(c)
 			if m.proxy.serve(ctx, c, i, j.Disks[i].Bytes) == nil {
 				m.connected.Add(-1)
 			}

@@ -127,21 +127,29 @@ func StandIn(ctx context.Context, runDir string) {
 	})
 }
 
-// standIn answers the mirror jobs of one instance until a daemon has taken its lock.
+// standIn waits until the mirror of one instance has ended or hangs. It then answers the instance's mirror jobs until a
+// daemon has taken its lock.
 func standIn(ctx context.Context, store *vm.Store, guest string, epoch uint64) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	dir := store.Dir(guest, epoch)
-	var mu sync.Mutex
+	borrowed := borrow(ctx, dir)
+	var mu sync.Mutex // guards the lock, and changes of borrowed
 	// locked calls do with the lock. It ends the stand-in if a daemon has the lock, or if do fails.
 	locked := func(do func() error) error {
 		mu.Lock()
 		defer mu.Unlock()
-		lock, err := tryLock(dir)
+		var lock *os.File
+		var err error
+		if len(borrowed.fds) == 0 {
+			lock, err = tryLock(dir)
+		}
 		if err == nil {
 			err = do()
+		}
+		if lock != nil {
 			lock.Close()
 		}
 		if err != nil {
@@ -158,6 +166,10 @@ func standIn(ctx context.Context, store *vm.Store, guest string, epoch uint64) {
 		if err := locked(func() error { return removeComplete(dir) }); err != nil {
 			return err
 		}
+		// Under a borrowed lock, a daemon may have removed the marker and found the completeFile in the meantime.
+		if !store.Instance(guest, epoch).RunsIsolated {
+			return errors.New("the instance needs a lease again") // QEMU connects again, and repeats the write
+		}
 		return nbd.ErrIO
 	}
 	err := locked(func() (err error) {
@@ -169,6 +181,10 @@ func standIn(ctx context.Context, store *vm.Store, guest string, epoch uint64) {
 		}
 		return err
 	})
+	borrowed.takeOver(ctx)
+	mu.Lock()
+	borrowed.close()
+	mu.Unlock()
 	for err == nil && clock.Pause(ctx, standInPoll/5) {
 		err = locked(func() error { return nil })
 	}

@@ -3,7 +3,6 @@ package storage
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
@@ -23,9 +22,7 @@ func TestE2EPinnedGuestHasAReplicaAndStillWritesAndStartsWithoutAQuorum(t *testi
 
 	must(t, l.Bed.PowerCut(hostB))
 	must(t, l.Bed.PowerCut(WitnessHost))
-	if limit := e2e.Limit(time.Second); !l.write(hostA, "vm", 8<<20, 0x22, limit) {
-		t.Fatalf("a write is not acknowledged within %v after the other hosts were lost", limit)
-	}
+	l.writesAtOnce(hostA, 8<<20, 0x22)
 
 	must(t, l.Bed.PowerCut(hostA))
 	l.powerOn(hostA)

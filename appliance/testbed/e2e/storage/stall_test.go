@@ -21,6 +21,14 @@ func (l *diskLab) writesInTime(host string, offset int64, fill byte) {
 	}
 }
 
+// writesAtOnce is like writesInTime for a guest that stays pinned, which waits for about 0.5 s.
+func (l *diskLab) writesAtOnce(host string, offset int64, fill byte) {
+	l.t.Helper()
+	if limit := e2e.Limit(time.Second); !l.write(host, "vm", offset, fill, limit) {
+		l.t.Fatalf("a write is not acknowledged within %v", limit)
+	}
+}
+
 // The replica's server responds, but its disk takes seconds for each write. The replica must be dropped.
 func TestE2ESlowReplicaIsLostBeforeTheWriteCompletes(t *testing.T) {
 	tools := t.TempDir()
@@ -106,17 +114,28 @@ func TestE2EPinnedGuestWritesWithoutDaemonOrQuorum(t *testing.T) {
 	}
 	resynchronised(0)
 
-	must(t, l.Bed.Host(hostA).KillDaemon(within(t)))
-	l.writesInTime(hostA, 1<<20, 0x22)
-	must(t, l.StartDaemon(hostA))
+	a := l.Bed.Host(hostA)
+	must(t, a.KillDaemon(within(t)))
+	l.writesAtOnce(hostA, 1<<20, 0x22)
+	pid, err := a.StartDaemon(within(t), l.Options().Binary, "run", "--host-file", HostFile, "--host", hostA)
+	must(t, err)
 	resynchronised(1)
+
+	// The daemon hangs, and continues before the holder has killed it, unless the machine is very slow.
+	_, err = a.Exec(within(t), "sh", "-c", fmt.Sprint("kill -STOP ", pid))
+	must(t, err)
+	l.writesAtOnce(hostA, 3<<20, 0x24)
+	if _, err = a.Exec(within(t), "sh", "-c", fmt.Sprint("kill -CONT ", pid)); err != nil {
+		must(t, l.StartDaemon(hostA))
+	}
+	resynchronised(2)
 
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.Stall(hostA, lan))
 	}
-	l.writesInTime(hostA, 2<<20, 0x23)
+	l.writesAtOnce(hostA, 2<<20, 0x23)
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.Heal(hostA, lan))
 	}
-	resynchronised(2)
+	resynchronised(3)
 }

@@ -37,11 +37,11 @@ var (
 		Summary: "show the public key with which a server logs in at the backup server",
 	})
 	PeerReadGuest = stream[ReadGuestRequest](Route{
-		Name: "peer/read-guest", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/read-guest", Effect: EffectInternal, Hosts: servers,
 		Summary: "read a guest's files, and its disks as they are at one instant",
 	})
 	PeerRestoreFile = stream[RestoreFileRequest](Route{
-		Name: "peer/restore-file", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/restore-file", Effect: EffectInternal, Hosts: servers,
 		Summary: "write a guest's disk or file to a scratch file, and then put it in its place",
 	})
 )

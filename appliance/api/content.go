@@ -35,7 +35,7 @@ var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[SnapshotRequest]():     {"name"},
 	reflect.TypeFor[TypeRequest]():         {"text"},
 	// Here, force confirms that a host uses the certificate. The handler decides whether it also overrides the gate.
-	reflect.TypeFor[RevokeRequest](): {"serial", "name", "force"},
+	reflect.TypeFor[RevokeRequest](): {"serial", "name", "force", "retired_at_ms"},
 
 	// The daemon authorises these requests by the fields of the configuration that they change.
 	reflect.TypeFor[ApplyConfigRequest]():    {"text", "file"},

@@ -64,7 +64,7 @@ func TestOnlyAnEngineerHasTheDangerousEffects(t *testing.T) {
 		t.Errorf("users have the roles %v, but certificates have %v", users, pki.Roles)
 	}
 	for _, e := range []Effect{EffectUnprotect, EffectSplitBrain, EffectDiscard, EffectGuestSystem, EffectHostFiles} {
-		for _, role := range append(slices.Clone(users), HostRole, "") {
+		for _, role := range append(slices.Clone(users), ServerRole, WitnessRole, "") {
 			if got := (Caller{Role: role}).May(e); got != (role == Engineer) {
 				t.Errorf("role %q: May(%s) = %v", role, e, got)
 			}

@@ -10,7 +10,7 @@ import (
 // Endpoints that replicate disks.
 var (
 	PeerOpenReplica = stream[ReplicaRequest](Route{
-		Name: "peer/open-replica", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/open-replica", Effect: EffectInternal, Hosts: servers,
 		Summary: "connect to this host's replica of a guest's disks",
 	})
 	ScrubReplica = watch[GuestNameRequest, ScrubLine](Route{
@@ -22,7 +22,7 @@ var (
 		Summary: "compare a running guest's disks with their replica, and overwrite the replica where it differs",
 	})
 	PeerScrub = watch[PeerScrubRequest, ScrubLine](Route{
-		Name: "peer/scrub", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/scrub", Effect: EffectInternal, Hosts: servers,
 		Summary: "perform disk/scrub or disk/repair for a guest that runs on this host",
 	})
 )

@@ -11,7 +11,7 @@ var (
 		Summary: "confirm that a host is powered off; a false confirmation causes split brain",
 	})
 	PeerConfirmOff = endpoint[ConfirmOffRequest, Accepted](Route{
-		Name: "peer/confirm-off", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/confirm-off", Effect: EffectInternal, Hosts: servers,
 		Summary: "forward a user's confirmation to the leader",
 	})
 )

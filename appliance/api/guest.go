@@ -53,11 +53,11 @@ var (
 		Summary: "let a paused guest continue",
 	})
 	WatchConsole = watch[ConsoleRequest, ConsoleLine](Route{
-		Name: "guest/console", Effect: EffectAccess, Hosts: hosts, Frequent: true,
+		Name: "guest/console", Effect: EffectAccess, Hosts: servers, Frequent: true,
 		Summary: "follow a guest's serial output, also across moves",
 	})
 	WriteConsole = endpoint[TypeRequest, Nothing](Route{
-		Name: "guest/console-input", Effect: EffectAccess, Hosts: hosts, Frequent: true,
+		Name: "guest/console-input", Effect: EffectAccess, Hosts: servers, Frequent: true,
 		Summary: "write to a guest's serial console",
 	})
 	PeerCheckGuest = endpoint[CheckGuestRequest, GuestCheck](Route{
@@ -65,7 +65,7 @@ var (
 		Summary: "check whether this host can run a guest",
 	})
 	PeerCheckClaim = endpoint[agent.Claim, ClaimCheck](Route{
-		Name: "peer/check-claim", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/check-claim", Effect: EffectInternal, Hosts: servers,
 		Summary: "check whether this host knows a reason against a start without a quorum",
 	})
 )

@@ -19,7 +19,7 @@ var (
 		Summary: "delete a file that was set aside, or an image of a removed guest",
 	})
 	PeerChangeDisks = watch[ChangeDisksRequest, ImageLine](Route{
-		Name: "peer/change-disks", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/change-disks", Effect: EffectInternal, Hosts: servers,
 		Summary: "perform this host's part of disk/adopt, disk/set-aside or disk/delete",
 	})
 	PeerProbeDisks = endpoint[ProbeRequest, Nothing](Route{
@@ -27,7 +27,7 @@ var (
 		Summary: "prove that a guest's disks are shared with other servers, or separate from theirs, as defined",
 	})
 	PeerFindDisks = endpoint[FindDisksRequest, map[string]DiskSighting](Route{
-		Name: "peer/find-disks", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/find-disks", Effect: EffectInternal, Hosts: servers,
 		Summary: "report what this host has at the paths of a guest's disks",
 	})
 )

@@ -7,23 +7,23 @@ var (
 		Summary: "list the disk images and the servers that have them",
 	})
 	UploadImage = stream[Image](Route{
-		Name: "image/upload", Effect: EffectHostFiles, Hosts: hosts,
+		Name: "image/upload", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "upload a disk image to this host",
 	})
 	CopyImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/copy", Effect: EffectHostFiles, Hosts: hosts,
+		Name: "image/copy", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "copy a disk image to the servers that lack it",
 	})
 	VerifyImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/verify", Effect: EffectHostFiles, Hosts: hosts,
+		Name: "image/verify", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "check the hash of a disk image on every server",
 	})
 	RemoveImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/remove", Effect: EffectHostFiles, Hosts: hosts,
+		Name: "image/remove", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "delete a disk image on every server",
 	})
 	CreateDisks = watch[ImageRequest, ImageLine](Route{
-		Name: "image/create-disks", Effect: EffectHostFiles, Hosts: hosts,
+		Name: "image/create-disks", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "create a new guest's disks from images",
 	})
 )

@@ -7,11 +7,11 @@ import (
 // Endpoints that observe a host or a guest.
 var (
 	MeasureLatency = watch[LatencyRequest, LatencyLine](Route{
-		Name: "host/latency", Effect: EffectOperate, Hosts: hosts,
+		Name: "host/latency", Effect: EffectOperate, Hosts: servers,
 		Summary: "measure wake-up latency; wakes each of the guests' CPUs 1000 times a second",
 	})
 	OpenScreen = stream[GuestNameRequest](Route{
-		Name: "guest/screen", Effect: EffectAccess, Hosts: hosts,
+		Name: "guest/screen", Effect: EffectAccess, Hosts: servers,
 		Summary: "connect to a guest's screen by VNC (RFC 6143), until the guest leaves its host",
 	})
 )

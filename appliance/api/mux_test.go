@@ -17,7 +17,7 @@ func TestMuxAuthorisesEveryRoute(t *testing.T) {
 	for _, kind := range []Kind{KindEndpoint, KindWatch, KindStream} {
 		for _, r := range Routes() {
 			h := handler{route: r}
-			for _, role := range append(slices.Clone(users), HostRole, "", "GUEST") {
+			for _, role := range append(slices.Clone(users), ServerRole, WitnessRole, "", "GUEST") {
 				session := mux.As(Caller{Name: "x", Role: role})
 				var err error
 				switch handled = false; kind {

@@ -23,7 +23,7 @@ var (
 		Summary: "propose a Raft command through the leader",
 	})
 	PeerCommit = endpoint[CommitRequest, CommitAnswer](Route{
-		Name: "peer/commit-move", Effect: EffectInternal, Hosts: hosts, Urgent: true,
+		Name: "peer/commit-move", Effect: EffectInternal, Hosts: servers, Urgent: true,
 		Summary: "repeat the COMMIT of a move directly, bypassing the migration processes",
 	})
 	PeerCapabilities = endpoint[Nothing, json.RawMessage](Route{

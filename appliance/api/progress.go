@@ -30,11 +30,13 @@ type EventsRequest struct {
 
 // Event records a request or a decision in the cluster. Fields that do not apply to its Kind are empty.
 type Event struct {
-	Index uint64               `json:"index"`
-	AtMs  int64                `json:"at_ms,omitempty"` // wall clock, since 1970
-	By    string               `json:"by"`
-	Role  string               `json:"role"`
-	Kind  replicated.EventKind `json:"kind"`
+	Index uint64 `json:"index"`
+	AtMs  int64  `json:"at_ms,omitempty"` // wall clock, since 1970
+	By    string `json:"by"`
+	Role  string `json:"role"`
+	// Via is the host that has submitted a user's request. The user's name and role are that host's statement.
+	Via  string               `json:"via,omitempty"`
+	Kind replicated.EventKind `json:"kind"`
 	// Cause is set for a start and for the events of a move.
 	Cause plan.Cause `json:"cause,omitempty"`
 	Guest string     `json:"guest,omitempty"`

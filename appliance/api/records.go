@@ -27,7 +27,7 @@ var (
 		Summary: "approve another user's drill",
 	})
 	PeerApproveDrill = endpoint[HostApproveRequest, Accepted](Route{
-		Name: "peer/approve-drill", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/approve-drill", Effect: EffectInternal, Hosts: servers,
 		Summary: "forward a user's approval to the host on which the drill waits",
 	})
 	PeerInjectFault = endpoint[FaultRequest, Nothing](Route{
@@ -148,7 +148,6 @@ type BacklogAnswer struct {
 
 // FaultRequest injects a drill's fault on the called host.
 type FaultRequest struct {
-	By      Caller `json:"by"`    // the user, as authenticated by the calling host
 	Fault   string `json:"fault"` // hang, failover (kills Guest), or lan_a or lan_b (link down for Seconds)
 	Guest   string `json:"guest,omitempty"`
 	Seconds int    `json:"seconds,omitempty"`

@@ -98,6 +98,8 @@ type RevokeRequest struct {
 	Serial string `json:"serial"`         // hexadecimal
 	Name   string `json:"name,omitempty"` // the certificate's common name, for the event
 	Reason string `json:"reason,omitempty"`
+	// RetiredAtMs is the Unix time in milliseconds until which the certificate's signatures stay valid, or 0.
+	RetiredAtMs int64 `json:"retired_at_ms,omitempty"`
 	// Force revokes the certificate even if a host is using it. That host then loses its guests.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`

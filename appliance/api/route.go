@@ -11,9 +11,11 @@ import (
 type Caller struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
+	// Via is the host that has named this user in its request, or "" if this host has authenticated the user.
+	Via string `json:"via,omitempty"`
 }
 
-// Roles of IEC 62351-8, and HostRole for the daemons of a site.
+// Roles of IEC 62351-8.
 const (
 	Viewer          = "VIEWER"
 	Operator        = "OPERATOR"
@@ -22,11 +24,7 @@ const (
 	SecurityAdmin   = "SECADM"
 	SecurityAuditor = "SECAUD"
 	RoleManager     = "RBACMNT"
-	HostRole        = "HOST"
 )
-
-// hosts is the value of Route.Hosts for a request that daemons send or forward to each other.
-var hosts = []string{HostRole}
 
 // Route describes one request. The Mux, the transport and the reference page all derive their behaviour from it.
 type Route struct {

@@ -11,7 +11,7 @@ import (
 
 // These rules are part of the threat model. The reference page pins the exact roles.
 func TestRolesFitTheEffect(t *testing.T) {
-	all := append(slices.Clone(pki.Roles), HostRole)
+	all := append(slices.Clone(pki.Roles), hosts...)
 	// A daemon forwards these requests to another host, or submits them in its host's name.
 	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/", "alarm/lockout"}
 	for _, r := range Routes() {
@@ -25,12 +25,12 @@ func TestRolesFitTheEffect(t *testing.T) {
 			t.Errorf("%s has the effect %s; want internal for the routes below peer/ and no others", r.Name, r.Effect)
 		}
 		switch {
-		case r.Effect == EffectInternal && !slices.Equal(r.Roles, hosts):
+		case r.Effect == EffectInternal && !slices.Equal(r.Roles, hosts) && !slices.Equal(r.Roles, servers):
 			t.Errorf("%s is internal and has the roles %v; want hosts only", r.Name, r.Roles)
 		case r.Effect == EffectInternal || r.Effect == EffectRead:
 		case has(Viewer) || has(RoleManager):
 			t.Errorf("%s has the effect %s and the roles %v; want no read-only role", r.Name, r.Effect, r.Roles)
-		case has(HostRole) &&
+		case has(ServerRole) &&
 			!slices.ContainsFunc(forwarded, func(p string) bool { return strings.HasPrefix(r.Name, p) }):
 			t.Errorf("%s has the effect %s and allows hosts; want users only", r.Name, r.Effect)
 		}

@@ -23,11 +23,11 @@ var (
 		Summary: "wait for the end of a snapshot's pending operation, for some seconds",
 	})
 	PeerCompareSnapshots = endpoint[SnapshotFiles, SnapshotFiles](Route{
-		Name: "peer/compare-snapshots", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/compare-snapshots", Effect: EffectInternal, Hosts: servers,
 		Summary: "remove the snapshots that the caller has removed, and list the snapshot files on this host",
 	})
 	PeerSendSnapshot = stream[SendSnapshotRequest](Route{
-		Name: "peer/send-snapshot", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/send-snapshot", Effect: EffectInternal, Hosts: servers,
 		Summary: "store the snapshot of a local disk on this host",
 	})
 	PeerListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
@@ -35,7 +35,7 @@ var (
 		Summary: "list the snapshots of disks that this host can open",
 	})
 	PeerSnapshot = endpoint[PeerSnapshotRequest, SnapshotDone](Route{
-		Name: "peer/snapshot", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/snapshot", Effect: EffectInternal, Hosts: servers,
 		Summary: "take, restore or remove a snapshot on this host",
 	})
 )

@@ -109,6 +109,8 @@ type Record struct {
 type User struct {
 	Name string `json:"name,omitempty"`
 	Role string `json:"role,omitempty"`
+	// Via is the host that has authenticated the user, or "" for the record's writer.
+	Via string `json:"via,omitempty"`
 }
 
 // Override records which user passed --force, and the problem that the check of the guest's redundant partners had

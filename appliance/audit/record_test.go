@@ -100,7 +100,7 @@ func TestVerifyDetectsMissingAndChangedRecords(t *testing.T) {
 		list = append(list, s.write(store, int64(i+1), text))
 	}
 	report := func(list ...Envelope) string {
-		r, err := Verify(list, s.authority)
+		r, err := Verify(list, s.authority, nil)
 		if err != nil {
 			return err.Error()
 		}
@@ -175,7 +175,7 @@ func TestMeasurementNeedsItsHostsSignature(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := Verify([]Envelope{e}, s.authority)
+		r, err := Verify([]Envelope{e}, s.authority, nil)
 		if err != nil || (r.Records[0].Problem == "") != (c.want == "") ||
 			!strings.Contains(r.Records[0].Problem, c.want) {
 			t.Errorf("%s: Verify() reports %q, %v; want %q", c.name, r.Records[0].Problem, err, c.want)
@@ -207,7 +207,7 @@ func TestStoreSurvivesDamageWithoutReusingNumbers(t *testing.T) {
 			store.Damaged())
 	}
 	third := s.write(store, 3, "three")
-	report, err := Verify([]Envelope{first, third}, s.authority)
+	report, err := Verify([]Envelope{first, third}, s.authority, nil)
 	if err != nil || len(report.Missing) != 1 || !strings.Contains(report.Missing[0], r.ID) {
 		t.Errorf("Verify() = %q, %v; want %s to be reported missing", report.Missing, err, r.ID)
 	}
@@ -316,6 +316,19 @@ func FuzzRead(f *testing.F) {
 		if err != nil {
 			return
 		}
-		_, _ = Verify(list, x509.NewCertPool()) // only panics count
+		_, _ = Verify(list, x509.NewCertPool(), nil) // only panics count
 	})
+}
+
+func TestVerifyIgnoresTheSignatureOfARevokedCertificate(t *testing.T) {
+	s := newSite(t)
+	store := open(t, t.TempDir())
+	list := []Envelope{s.write(store, 1, "before"), s.write(store, 3, "after")}
+	list[1].Signatures[1].KeyID = "1234" // the signature does not cover it
+	r, err := Verify(list, s.authority, func(serial string, atMs int64) bool {
+		return serial == s.b.certificate.SerialNumber.Text(16) && atMs > 2
+	})
+	if err != nil || r.Records[0].Problem != "" || !strings.Contains(r.Records[1].Problem, `"host-b" is revoked`) {
+		t.Errorf("Verify() = %+v, %v; want only the second record to be unsound", r, err)
+	}
 }

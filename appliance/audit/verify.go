@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Checked is a record together with the result of verifying it. Verify recomputes the verdict.
@@ -26,6 +27,8 @@ type Report struct {
 	// Missing describes the gaps in the chains. Records older than the first one supplied do not count as missing,
 	// because a full store deletes its oldest records.
 	Missing []string `json:"missing"`
+	// RevocationsChecked is false if signatures of revoked certificates may have been accepted.
+	RevocationsChecked bool `json:"revocations_checked"`
 }
 
 // Sound reports whether all records are valid evidence and none is missing.
@@ -36,10 +39,14 @@ func (r Report) Sound() bool {
 // requiredSigners is the number of signatures that a record needs: the writer's and a second host's.
 const requiredSigners = 2
 
+// Voids reports whether a revocation makes a signature worthless that the certificate with the given serial number made
+// at the Unix time atMs.
+type Voids func(serial string, atMs int64) bool
+
 // Verify checks the signatures, the verdicts and the hash chains of the envelopes. It works offline and needs only
-// the site's CA.
-func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
-	report := Report{Records: []Checked{}, Missing: []string{}}
+// the site's CA. voids is nil if the site's revocations are not known.
+func Verify(list []Envelope, authority *x509.CertPool, voids Voids) (Report, error) {
+	report := Report{Records: []Checked{}, Missing: []string{}, RevocationsChecked: voids != nil}
 	digests := map[string]string{}
 	for i, e := range list {
 		r, err := e.Record()
@@ -57,17 +64,18 @@ func Verify(list []Envelope, authority *x509.CertPool) (Report, error) {
 			continue
 		}
 		digests[r.ID] = digest
-		report.Records = append(report.Records, inspect(e, r, authority))
+		report.Records = append(report.Records, inspect(e, r, authority, voids))
 	}
 	slices.SortStableFunc(report.Records, func(a, b Checked) int { return cmp.Compare(a.EndedMs, b.EndedMs) })
 	report.Missing = append(report.Missing, chainGaps(report.Records, digests)...)
 	return report, nil
 }
 
-func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
+func inspect(e Envelope, r Record, authority *x509.CertPool, voids Voids) Checked {
 	c := Checked{Record: r.Evaluate()}
+	valid, revoked := e.withoutVoid(voids, r.EndedMs)
 	var err error
-	c.SignedBy, err = e.Signers(authority)
+	c.SignedBy, err = valid.Signers(authority)
 	switch {
 	case err != nil:
 		c.Problem = err.Error()
@@ -78,7 +86,24 @@ func inspect(e Envelope, r Record, authority *x509.CertPool) Checked {
 	default:
 		c.Problem = cmp.Or(r.Contradiction(), unsignedLimit(r, c.SignedBy))
 	}
+	if c.Problem != "" && len(revoked) > 0 {
+		c.Problem = fmt.Sprintf("the certificate of host %s is revoked; without its signature, %s",
+			strings.Join(revoked, " and "), c.Problem)
+	}
 	return c
+}
+
+// withoutVoid returns the envelope without the signatures that voids rejects, and the names in their certificates.
+func (e Envelope) withoutVoid(voids Voids, atMs int64) (_ Envelope, revoked []string) {
+	e.Signatures = slices.DeleteFunc(slices.Clone(e.Signatures), func(s Signature) bool {
+		c, err := x509.ParseCertificate(s.Certificate) // the signer chooses KeyID freely; Signers reports err
+		if err != nil || voids == nil || !voids(c.SerialNumber.Text(16), atMs) {
+			return false
+		}
+		revoked = append(revoked, fmt.Sprintf("%.64q", c.Subject.CommonName))
+		return true
+	})
+	return e, revoked
 }
 
 // unsignedLimit checks that every host whose measurement decides a pass criterion has signed the record. It describes

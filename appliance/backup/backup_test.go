@@ -184,7 +184,7 @@ func TestForeignBackupIsNeitherTrustedNorDeleted(t *testing.T) {
 	s.write(disk(), 1)
 	own, _ := s.write(disk(), 1)
 	other.expect(b.ID, theirs)
-	s.trust.Revoked = func(string) bool { return true }
+	s.trust.Revoked = func(string, int64) bool { return true }
 	if err := s.trust.Check(own); err == nil {
 		t.Error("Check() accepts a revoked signer")
 	}

@@ -148,8 +148,8 @@ func parseIndex(id string, text []byte) (*Backup, error) {
 type Trust struct {
 	Site      string // "" accepts every site
 	Authority *x509.CertPool
-	// Revoked reports whether the certificate with a serial number is revoked. It may be nil.
-	Revoked func(serial string) bool
+	// Revoked identifies the signatures of revoked certificates. It may be nil.
+	Revoked audit.Voids
 }
 
 // Check returns an error unless a host of the site has signed the backup.
@@ -162,7 +162,7 @@ func (t Trust) Check(b *Backup) error {
 		return fmt.Errorf("backup %s is changed, or is signed under another CA (see --signed-by): %w", b.ID, err)
 	}
 	c, err := x509.ParseCertificate(b.Envelope.Signatures[0].Certificate)
-	if err == nil && t.Revoked != nil && t.Revoked(c.SerialNumber.Text(16)) {
+	if err == nil && t.Revoked != nil && t.Revoked(c.SerialNumber.Text(16), b.AtMs) {
 		return fmt.Errorf("backup %s is signed with a revoked certificate of host %s: "+
 			"if it is not forged, pass the CA's certificate with --signed-by", b.ID, hosts[0])
 	}

@@ -61,6 +61,25 @@ func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 			},
 		},
 		&cobra.Command{
+			Use:   "log-receiver DIR NAME IP..",
+			Short: "create the certificate of a syslog server; it gives no access to the site",
+			Args:  between(3, 18),
+			RunE: func(_ *cobra.Command, args []string) error {
+				addresses, err := parseIPs(args[2:])
+				if err != nil {
+					return err
+				}
+				a, err := pki.Open(args[0])
+				if err != nil {
+					return err
+				}
+				if err := a.LogReceiver(args[1], addresses...); err != nil {
+					return err
+				}
+				return made(args[0], args[1])
+			},
+		},
+		&cobra.Command{
 			Use:   "sign DIR FILE",
 			Short: "sign the certificate request that an appliance printed at its console",
 			Args:  between(2, 2),
@@ -127,7 +146,8 @@ func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 			},
 		},
 		p.passwordCommand(v),
-		v.revokeCommand(t))
+		v.revokeCommand(t),
+		v.revocationsCommand())
 	return c
 }
 

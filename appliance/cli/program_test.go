@@ -378,11 +378,11 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 		{"pki revoke --relays $D/relays 10.0.9.9", "10.0.9.9.crt: no such file", commands.Failed},
 		{"pki revoke --relays $D/relays $D/new/ann.crt", "was not issued by the CA", commands.Failed},
 		{"pki foo",
-			"no command \"foo\"; there are host, init, operator, pair, password, renew, revoke, " +
+			"no command \"foo\"; there are host, init, log-receiver, operator, pair, password, renew, revocations, revoke, " +
 				"sign (see `bumpless help pki`)",
 			commands.Misused},
 		{"help pki foo",
-			"there are host, init, operator, pair, password, renew, revoke, sign (see `bumpless help pki`)",
+			"there are host, init, log-receiver, operator, pair, password, renew, revocations, revoke, sign (see `bumpless help pki`)",
 			commands.Misused},
 		{"pki operator $D/new bob BOSS", `no role "BOSS"`, commands.Failed},
 		{"pki host $D/new host-d 10.0.0.256", "not an IP address", commands.Misused},

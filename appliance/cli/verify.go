@@ -1,42 +1,97 @@
 package cli
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/cli/terminal"
+	"bumpless/ha/replicated"
 )
 
 // verifyCommand returns `drill verify`. It needs no daemon, only the exported records and the CA certificate.
 func (v *localCommands) verifyCommand(t *target) *cobra.Command {
-	page := ""
+	var page, revoked string
 	c := &cobra.Command{
 		Use:   "verify FILE..",
 		Short: "verify exported records offline: check signatures and verdicts, and that none is missing",
 		Args:  cobra.ArbitraryArgs,
 		Long: "The CA certificate is --ca, or ca.crt in the site's pki_dir. `-` reads standard input.\n" +
+			"A signature of a revoked certificate does not count, unless its host was removed or replaced later.\n" +
+			"The revocations come from --revoked, or else from a daemon, if one answers.\n" +
 			"The exit status is 1 if a record was changed, is missing, was signed by only one host, or states a\n" +
 			"verdict that its measurements do not give. A sound record of a failed drill does not change it.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return commands.Misuse("drill verify: FILE is missing; `%srecords export > FILE` makes one", v.Prefix)
 			}
-			return v.verify(t, args, page)
+			return v.verify(t, args, page, revoked)
 		},
 	}
 	c.Flags().StringVar(&page, "html", "", "also write an HTML report for an auditor to this `file`")
+	c.Flags().StringVar(&revoked, "revoked", "", "read the output of pki revocations --json from this `file`")
 	return c
 }
 
-func (v *localCommands) verify(t *target, files []string, page string) error {
+// maxRevokedBytes bounds the file of --revoked.
+const maxRevokedBytes = 8 << 20
+
+// voids returns the site's revocations from the named file, or else from a daemon. It returns nil if none answers.
+func (v *localCommands) voids(t *target, file string) (audit.Voids, error) {
+	if file == "" {
+		const timeout = 3 * time.Second
+		ctx, cancel := context.WithTimeout(t.ctx, timeout)
+		defer cancel()
+		var voids audit.Voids
+		if conn, err := v.Open(); err == nil { // otherwise the report states that the revocations are not known
+			if list, err := api.ListRevocations.Call(ctx, conn, api.Nothing{}); err == nil {
+				voids = list.Voids
+			}
+		}
+		return voids, nil
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	var answer struct{ Revoked replicated.Revocations }
+	if err := json.NewDecoder(io.LimitReader(f, maxRevokedBytes)).Decode(&answer); err != nil || answer.Revoked == nil {
+		return nil, errors.Join(fmt.Errorf("%s is not the output of `%spki revocations --json`", file, v.Prefix), err)
+	}
+	return answer.Revoked.Voids, nil
+}
+
+// revocationsCommand returns `pki revocations`.
+func (v *localCommands) revocationsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "revocations",
+		Short: "list the revoked certificates",
+		Args:  commands.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return v.Call(c.Context(), func(ctx context.Context, conn api.Conn) error {
+				list, err := api.ListRevocations.Call(ctx, conn, api.Nothing{})
+				if err != nil {
+					return err
+				}
+				return v.Answer("pki", "revoked", list, func() { output.PrintRevocations(v.Screen, list) })
+			})
+		},
+	}
+}
+
+func (v *localCommands) verify(t *target, files []string, page, revoked string) error {
 	ca := t.ca
 	if ca == "" {
 		site, err := t.local()
@@ -57,7 +112,11 @@ func (v *localCommands) verify(t *target, files []string, page string) error {
 		}
 		all = append(all, list...)
 	}
-	report, err := audit.Verify(all, authority)
+	voids, err := v.voids(t, revoked)
+	if err != nil {
+		return err
+	}
+	report, err := audit.Verify(all, authority, voids)
 	if err != nil {
 		return err
 	}
@@ -96,6 +155,9 @@ func writePage(path string, r audit.Report, ca string) error {
 	}
 	checked := fmt.Sprintf("Checked on %s against the CA in %s.", time.Now().Format("2006-01-02 15:04 MST"),
 		filepath.Base(ca))
+	if !r.RevocationsChecked {
+		checked += " Revocations were not checked."
+	}
 	if err := errors.Join(audit.Page(f, r, checked), f.Close()); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}

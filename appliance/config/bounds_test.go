@@ -203,6 +203,7 @@ users:
   - name: alice
     role: ENGINEER
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
+disk_dirs: [/srv/guests]
 `
 
 // indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
@@ -246,6 +247,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.run_dir", "/run/a,b", "a comma"},
 	{"$.run_dir", "/" + text(40), "41 bytes long, at most 40"},
 	{"$.pki_dir", `""`, "want an absolute path"},
+	{"$.disk_dirs", "/srv", "want a list"},
 	{"$.syslog", "logs.example", "want ADDRESS:PORT"},
 	{"$.timing.lease_ms", "0", "0, want 100 to 600000"},
 	{"$.timing.lease_ms", "99", "99, want 100 to 600000"},

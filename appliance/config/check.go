@@ -73,6 +73,7 @@ func (c *checker) local(s Local) {
 	c.must(!strings.Contains(s.RunDir, ","), "$.run_dir",
 		"%q has a comma, which QEMU would read as an option separator in socket paths", s.RunDir)
 	c.path("$.pki_dir", s.PKIDir, maxPath)
+	c.diskDirs(s.DiskDirs)
 }
 
 func (c *checker) site(s Site) {

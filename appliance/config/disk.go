@@ -11,9 +11,9 @@ import (
 // Disk is a virtual disk or CD drive of a guest.
 type Disk struct {
 	// Path is the absolute path of the image file or block device. It must be the same on every server, and only
-	// one guest may use it. The file system must support locks and direct I/O. For an image in a Ceph cluster,
-	// which QEMU accesses directly, write rbd:POOL/IMAGE or rbd:POOL/NAMESPACE/IMAGE; such a disk must be shared
-	// and raw. Required.
+	// one guest may use it. The file system must support locks and direct I/O. A disk that the guest writes to, or
+	// that is created from an image, must be below disk_dirs. For an image in a Ceph cluster, which QEMU accesses
+	// directly, write rbd:POOL/IMAGE or rbd:POOL/NAMESPACE/IMAGE; such a disk must be shared and raw. Required.
 	Path string `yaml:"path"`
 	// Kind is shared, local, read-only or cd. Required.
 	//

@@ -25,6 +25,9 @@ type Local struct {
 	RunDir string `yaml:"run_dir"`
 	// PKIDir is this host's directory for certificates and its private key. Default /etc/bumpless/pki.
 	PKIDir string `yaml:"pki_dir"`
+	// DiskDirs lists at most 16 directories or devices at which this host may write guests' disks, beside
+	// state_dir/disks. A change needs a restart of the daemon. Default /srv/guests and /var/lib/libvirt/images.
+	DiskDirs []string `yaml:"disk_dirs"`
 	// Peers lists 1 to 15 hosts from which the daemon fetches the configuration if it has none saved. Required.
 	Peers []Peer `yaml:"peers"`
 }
@@ -42,6 +45,7 @@ type Peer struct {
 // Local returns the host file that belongs to the site.
 func (s Site) Local() Local {
 	l := Local{Version: s.Version, Site: s.Site, StateDir: s.StateDir, RunDir: s.RunDir, PKIDir: s.PKIDir}
+	l.DiskDirs = s.DiskDirs
 	for _, h := range s.Hosts {
 		l.Peers = append(l.Peers, Peer{Name: h.Name, Addresses: h.ControlAddresses(), APIPort: h.APIPort})
 	}
@@ -50,7 +54,7 @@ func (s Site) Local() Local {
 
 // On returns the site with the directories of the host file, which take precedence on that host.
 func (s Site) On(l Local) Site {
-	s.StateDir, s.RunDir, s.PKIDir = l.StateDir, l.RunDir, l.PKIDir
+	s.StateDir, s.RunDir, s.PKIDir, s.DiskDirs = l.StateDir, l.RunDir, l.PKIDir, l.DiskDirs
 	return s
 }
 

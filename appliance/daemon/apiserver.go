@@ -25,8 +25,8 @@ type apiServer struct {
 func (d *Daemon) listen(mux *api.Mux) (s *apiServer, err error) {
 	log := d.log.With("part", "api")
 	s = &apiServer{server: rpc.NewServer(d.self.Name, mux, log)}
-	s.server.SetRevocationCheck(d.certs.isRevoked)
-	if s.tls, err = d.certs.files.LoadRevoking(d.certs.isRevoked); err != nil {
+	s.server.SetIdentify(d.trust.Identify)
+	if s.tls, err = d.trust.APIConfig(); err != nil {
 		return nil, err
 	}
 	path := config.SocketPath(d.site)

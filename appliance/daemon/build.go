@@ -26,6 +26,7 @@ import (
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/snapshots"
+	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
@@ -93,8 +94,8 @@ func (d *Daemon) prepareHost() (err error) {
 // buildCluster constructs the parts that keep this host in the cluster.
 func (d *Daemon) buildCluster() error {
 	role := replicated.Role(d.self.Role)
-	d.certs = certificatesOf(d.site, d.self.Name)
-	tls, err := d.certs.files.LoadRevoking(d.certs.isRevoked)
+	d.trust = trust.Open(d.site, d.self.Name, d.alarms, d.log) // before any port opens
+	tls, err := d.trust.HostConfig()
 	if err != nil {
 		return err
 	}
@@ -233,7 +234,7 @@ func (d *Daemon) buildGuests() {
 		Config:          d.config.Live,
 		Binary:          d.binary,
 		PrepareLimit:    func() time.Duration { return d.config.Current().Timing.Agent().PrepareLimit() },
-		TLS:             d.certs.forGateway,
+		TLS:             d.trust.ForGateway,
 		Instances:       d.instances,
 		ResumeLatencies: resumeLatencies,
 		MayStop:         d.mayStop,
@@ -304,8 +305,8 @@ func (d *Daemon) buildBackups() {
 		Hypervisor: d.hypervisor,
 		Cluster:    d.cluster,
 		Recorder:   d.recorder,
-		KeyFile:    d.certs.files.Key,
-		CAFile:     d.certs.files.CA,
+		KeyFile:    d.trust.Files.Key,
+		CAFile:     d.trust.Files.CA,
 		Instances:  d.observed,
 		SpecOf: func(g config.Guest) vm.Spec {
 			return instances.SpecOf(d.config.Current().Site, d.config.Host(d.self.Name), g)
@@ -324,7 +325,7 @@ func (d *Daemon) buildControl() {
 		Raft:          d.raft,
 		Config:        d.config.Live,
 		Self:          d.self.Name,
-		Cert:          d.certs.files.Cert,
+		Cert:          d.trust.Files.Cert,
 		Binary:        d.binary,
 		Cluster:       d.cluster,
 		Instances:     d.instances,

@@ -26,6 +26,7 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/snapshots"
+	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/stationbus"
 	"bumpless/appliance/vm"
@@ -43,7 +44,7 @@ type Daemon struct {
 	alarms  *alarm.Registry
 	binary  string // path of this program
 	machine machine
-	certs   *certificates
+	trust   *trust.Store
 	actions inFlight
 
 	raft     *raftlog.Log
@@ -111,7 +112,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 	if err != nil {
 		return err
 	}
-	d.cluster.ServeDatagrams(mux)
+	d.cluster.ServeDatagrams(mux, d.trust.Caller)
 	server, err := d.listen(mux)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/trust"
 )
 
 // fetchTimeout bounds one request for the configuration. A peer without a leader takes 2 s to answer.
@@ -15,7 +16,7 @@ const fetchTimeout = 10 * time.Second
 
 // fetchConfig asks a peer for the configuration, with the certificate of host self.
 func fetchConfig(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Site, error) {
-	tls, err := certificatesOf(config.Site{}.On(local), self).files.Load()
+	tls, err := trust.FilesOf(config.Site{}.On(local), self).Load()
 	if err != nil {
 		return config.Site{}, err
 	}

@@ -60,9 +60,7 @@ func (d *Daemon) followLog(ctx context.Context) {
 				return
 			}
 			if u.State != nil {
-				if d.certs.setRevoked(u.State.Revocations) {
-					d.raft.Reconnect() // existing connections may use the revoked certificate
-				}
+				d.trust.Follow(*u.State)
 				// apply the configuration first, because the agent's actions for this state need it
 				d.config.Follow(*u.State)
 				if s := d.config.Current(); s != applied {

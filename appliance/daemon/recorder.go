@@ -25,11 +25,11 @@ func (d *Daemon) buildRecorder(o Options) {
 	if damaged := store.Damaged(); len(damaged) > 0 {
 		d.log.Warn("damaged audit records were moved to records/damaged in state_dir", "files", damaged)
 	}
-	signer, err := audit.LoadSigner(d.certs.files.Cert, d.certs.files.Key)
+	signer, err := audit.LoadSigner(d.trust.Files.Cert, d.trust.Files.Key)
 	if err != nil {
 		d.log.Warn("cannot load the signing key; this host will not sign audit records", "error", err)
 	}
-	authority, err := audit.Authority(d.certs.files.CA)
+	authority, err := audit.Authority(d.trust.Files.CA)
 	if err != nil {
 		d.log.Warn("cannot load the CA certificate; this host will not store other hosts' audit records", "error", err)
 		authority = x509.NewCertPool()

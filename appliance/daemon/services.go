@@ -17,7 +17,7 @@ import (
 
 // services returns everything that the daemon runs.
 func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend) []service.Service {
-	certs := &monitor.Certificates{Cert: d.certs.files.Cert, CA: d.certs.files.CA, Log: d.log}
+	certs := &monitor.Certificates{Cert: d.trust.Files.Cert, CA: d.trust.Files.CA, Log: d.log}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
 	list := []service.Service{
 		{Name: "event-loop", Run: d.runLoop, Critical: true},
@@ -30,6 +30,17 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 
 		{Name: "config", Run: d.config.Run},
 		{Name: "config-bootstrap", Run: func(ctx context.Context) error { return d.config.Bootstrap(ctx, d.raft) }},
+		{Name: "trust-file", Run: d.trust.Save},
+		{Name: "trust-connections", Run: d.enforceTrust(server)},
+		{Name: "trust-certificates", Run: func(ctx context.Context) error { return d.trust.Record(ctx, d.raft) }},
+		{
+			Name: "membership",
+			Run: d.poll(d.rejection(), alarm.Schedule{
+				First:    2 * time.Second,
+				Interval: 2 * time.Second,
+				Timeout:  10 * time.Second,
+			}),
+		},
 		{Name: "neighbours", Run: d.cluster.WatchNeighbours},
 		{Name: "lan-interfaces", Run: infallible(d.keepNeighbours)},
 		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},

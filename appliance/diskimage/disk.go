@@ -80,6 +80,9 @@ func (s *Service) isCopyOf(ctx context.Context, d config.Disk, i api.Image) bool
 // makeDisk creates a disk of a new guest from its image.
 func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r api.ImageRequest,
 	progress func(api.ImageLine)) error {
+	if err := s.Config.Current().CheckDiskPath(d.Path); err != nil {
+		return refuse("not-allowed", "host %s: disk %v", s.Self, err)
+	}
 	i, err := s.Get(d.Image)
 	if err != nil {
 		return err
@@ -114,7 +117,7 @@ func (s *Service) checkSource(i api.Image) error {
 }
 
 func (s *Service) imageOf(d config.Disk, sizeMiB int) diskmark.Image {
-	return diskmark.In(s.Config.Current().StateDir).Image(vm.Disk{Path: d.Path, Format: d.Format, SizeMiB: sizeMiB})
+	return diskmark.In(s.Config.Current().Site).Image(vm.Disk{Path: d.Path, Format: d.Format, SizeMiB: sizeMiB})
 }
 
 // Recreate creates the disk d as a full copy of d.Image, without a backing file. It sets aside any file at d.Path; see

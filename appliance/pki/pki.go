@@ -2,7 +2,7 @@
 // Bumpless is authenticated with one of these certificates.
 //
 //	DIR/ca.crt  DIR/ca.key          the site's CA; keep its key in a safe
-//	DIR/NAME.crt  DIR/NAME.key      a host, a user or a relay
+//	DIR/NAME.crt  DIR/NAME.key      a host, a user, a log receiver or a relay
 //	DIR/ca.crl                      the revocation list for relays (see Revoke)
 //
 // The subject's common name is the name of the host or user. Its organisational unit is the role, which is HOST for
@@ -13,6 +13,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -31,8 +32,12 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// HostRole is the role of a host's own daemon.
+// HostRole is the role in a host's certificate. The site's membership decides whether the host is a server, a witness
+// or neither.
 const HostRole = "HOST"
+
+// LogReceiverRole is the role of a syslog server. It cannot open a connection to a host, or pose as a host.
+const LogReceiverRole = "LOG"
 
 // relayRole is the role of a relay of `bumpless relay`.
 const relayRole = "RELAY"
@@ -152,6 +157,26 @@ func (a *Authority) Host(name string, addresses ...net.IP) error {
 	return a.issue(name, HostRole, []string{name}, addresses)
 }
 
+// LogReceiver issues the certificate and key of a syslog server with the given addresses, for TLS server
+// authentication only.
+func (a *Authority) LogReceiver(name string, addresses ...net.IP) error {
+	return a.issue(name, LogReceiverRole, nil, addresses)
+}
+
+// RequireRole returns a function for tls.Config.VerifyConnection that refuses a peer with another role.
+func RequireRole(role string) func(tls.ConnectionState) error {
+	return func(s tls.ConnectionState) error {
+		if len(s.PeerCertificates) == 0 {
+			return errors.New("the peer presented no certificate")
+		}
+		if subject := s.PeerCertificates[0].Subject; !slices.Equal(subject.OrganizationalUnit, []string{role}) {
+			return fmt.Errorf("the certificate of %s has the role %v; want %s", subject.CommonName,
+				subject.OrganizationalUnit, role)
+		}
+		return nil
+	}
+}
+
 // Relay issues a certificate and key for the relay with the given DNS name or IP address. The relay role has no
 // access to a site's API.
 func (a *Authority) Relay(address string) error {
@@ -197,8 +222,11 @@ func (a *Authority) certify(
 ) ([]byte, error) {
 	now := a.Now()
 	usage := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-	if role == HostRole || role == relayRole {
+	switch role {
+	case HostRole, relayRole:
 		usage = append(usage, x509.ExtKeyUsageServerAuth)
+	case LogReceiverRole:
+		usage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial(), Subject: pkix.Name{CommonName: name, OrganizationalUnit: []string{role}},

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"bumpless/appliance/pki"
 )
 
 // syslogLines is the number of lines that are queued while the server is unreachable. Further lines are dropped, and
@@ -34,24 +36,27 @@ type syslog struct {
 
 // newSyslog returns a client that authenticates with this host's certificate and verifies the server against the site's
 // CA.
-func newSyslog(server, host, pki string) (*syslog, error) {
-	own, err := tls.LoadX509KeyPair(pki+"/"+host+".crt", pki+"/"+host+".key")
+func newSyslog(server, host, dir string) (*syslog, error) {
+	own, err := tls.LoadX509KeyPair(dir+"/"+host+".crt", dir+"/"+host+".key")
 	if err != nil {
 		return nil, fmt.Errorf("syslog: %w", err)
 	}
-	caPEM, err := os.ReadFile(pki + "/ca.crt")
+	caPEM, err := os.ReadFile(dir + "/ca.crt")
 	if err != nil {
 		return nil, fmt.Errorf("syslog: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(caPEM) {
-		return nil, fmt.Errorf("syslog: %s/ca.crt holds no certificate", pki)
+		return nil, fmt.Errorf("syslog: %s/ca.crt holds no certificate", dir)
 	}
 	return &syslog{
 		server: server,
 		host:   host,
 		queue:  make(chan string, syslogLines),
-		config: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots},
+		config: &tls.Config{
+			MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots,
+			VerifyConnection: pki.RequireRole(pki.LogReceiverRole),
+		},
 	}, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -21,10 +22,8 @@ func TestTheLogReachesASyslogServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, host := range []string{"host-a", "logs"} {
-		if err := a.Host(host, net.IPv4(127, 0, 0, 1)); err != nil {
-			t.Fatal(err)
-		}
+	if err := errors.Join(a.Host("host-a"), a.LogReceiver("logs", net.IPv4(127, 0, 0, 1))); err != nil {
+		t.Fatal(err)
 	}
 	pair, err := tls.LoadX509KeyPair(dir+"/logs.crt", dir+"/logs.key")
 	if err != nil {

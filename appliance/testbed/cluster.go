@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -183,6 +184,17 @@ func (c *Cluster) certificates() error {
 		}
 	}
 	return nil
+}
+
+// RenewCertificate gives a host a new key and certificate, which its daemon reads at its next start.
+func (c *Cluster) RenewCertificate(host string) error {
+	a, err := pki.Open(c.PKIDir())
+	if err != nil {
+		return err
+	}
+	base, n := filepath.Join(c.PKIDir(), host), slices.Index(c.options.Hosts, host)+1
+	return errors.Join(os.Remove(base+".crt"), os.Remove(base+".key"),
+		a.Host(host, net.ParseIP(Address(n, LANA)), net.ParseIP(Address(n, LANB))))
 }
 
 // PKIDir returns the folder of the site's keys and certificates.

@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -48,6 +49,7 @@ func (c *Cluster) siteFile() string {
 	line("state_dir: %s/state", DiskDir)
 	line("run_dir: %s/bumpless", RunDir)
 	line("pki_dir: %s", c.PKIDir())
+	line("disk_dirs: [%s, %s, %s, /dev]", DiskDir, c.options.Dir, os.TempDir())
 	line("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, "+
 		"pet_interval_ms: %d, election_ms: %d}",
 		ms(t.Lease), ms(t.LeaderLease), ms(t.Watchdog), ms(t.Reset), ms(t.Pet), ms(t.Election))

@@ -56,6 +56,9 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 	if refusal := s.checkBoot(c); refusal != nil {
 		return 0, refusal
 	}
+	if refusal := s.checkWitness(c); refusal != nil {
+		return 0, refusal
+	}
 	switch {
 	case c.SetConfig != nil:
 		return 0, s.setConfig(*c.SetConfig, c.By)
@@ -99,6 +102,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.setLevel(*c.SetLevel, c.By)
 	case c.RevokeCertificate != nil:
 		return 0, s.revokeCertificate(*c.RevokeCertificate, c.By)
+	case c.RecordCertificate != nil:
+		return 0, s.recordCertificate(*c.RecordCertificate)
 	case c.PublishKey != nil:
 		return 0, s.publishKey(*c.PublishKey, c.By)
 	case c.SaveFirmware != nil:

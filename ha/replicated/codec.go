@@ -137,7 +137,8 @@ const (
 
 // strings returns the command's names, which must not be empty, and its free-form texts.
 func (c Command) strings() (names []string, texts []text) {
-	texts = []text{{"the caller's name", c.By.Name}, {"the caller's role", c.By.Role}, {"the caller's boot", c.Boot}}
+	texts = []text{{"the caller's name", c.By.Name}, {"the caller's role", c.By.Role}, {"the caller's boot", c.Boot},
+		{"the caller's host", c.By.Via}}
 	switch {
 	case c.SetConfig != nil:
 		names, texts = slices.Clone(c.SetConfig.Remove), append(texts, text{"the comment", c.SetConfig.Comment})
@@ -227,6 +228,8 @@ func (c Command) strings() (names []string, texts []text) {
 		texts = append(texts,
 			text{"the requester's name", c.HoldDrill.RequestedBy.Name},
 			text{"the requester's role", c.HoldDrill.RequestedBy.Role},
+			text{"the requester's host", c.HoldDrill.RequestedBy.Via},
+			text{"the approver's host", c.HoldDrill.Approved.Via},
 			text{"the approver's name", c.HoldDrill.Approved.Name},
 			text{"the approver's role", c.HoldDrill.Approved.Role})
 	case c.SaveHost != nil:
@@ -247,6 +250,8 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.RequestSnapshot.Guest, c.RequestSnapshot.Name}
 	case c.EndSnapshot != nil:
 		names = []string{c.EndSnapshot.Guest}
+	case c.RecordCertificate != nil:
+		names = []string{c.RecordCertificate.Host}
 	case c.RevokeCertificate != nil:
 		texts = append(texts, text{"the name in the certificate", c.RevokeCertificate.Name},
 			text{"the certificate's host", c.RevokeCertificate.Host},

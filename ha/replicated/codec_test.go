@@ -34,6 +34,7 @@ var everyCommand = []Command{
 	{MoveInDoubt: &MoveInDoubt{ID: "g-4", Reason: "no RUNNING"}},
 	{ReportStopped: &ReportStopped{Host: "a", Guest: "g", Epoch: 3, Reason: "killed"}},
 	{RevokeCertificate: &RevokeCertificate{Serial: "7a3b", Name: "olga", Reason: "laptop stolen"}},
+	{RecordCertificate: &RecordCertificate{Host: "a", Serial: "7a3c"}},
 	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Instances: map[string]uint64{"g": 3},
 		Detail: "outlet 4 reads off"}},
 }

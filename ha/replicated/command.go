@@ -18,6 +18,9 @@ type Requester struct {
 	Name string `json:"name"`
 	// Role is an IEC 62351-8 role, such as OPERATOR or ENGINEER, or RoleHost.
 	Role string `json:"role"`
+	// Via is the host that submitted a user's command. A user does not sign a command, so Name and Role are only that
+	// host's statement. The leader sets Via from the host's certificate; see Command.From.
+	Via string `json:"via,omitempty"`
 	// AtMs is wall-clock time in milliseconds since 1970-01-01 UTC.
 	AtMs int64 `json:"at_ms,omitempty"`
 }
@@ -62,6 +65,7 @@ type Command struct {
 	SetLevel         *SetLevel         `json:"set_level,omitempty"`
 
 	RevokeCertificate *RevokeCertificate `json:"revoke_certificate,omitempty"`
+	RecordCertificate *RecordCertificate `json:"record_certificate,omitempty"`
 
 	SetPower *SetPower `json:"set_power,omitempty"`
 	SetPause *SetPause `json:"set_pause,omitempty"`

@@ -21,6 +21,9 @@ const (
 	DrillSilence = 25 * time.Second
 )
 
+// DrillLink is the Drill.Kind that disables each LAN of the host Target in turn.
+const DrillLink = "link"
+
 // The values of Drill.Kind that interrupt guests.
 const (
 	DrillMove     = "move"     // moves the guest Target away and back
@@ -57,6 +60,20 @@ type Drill struct {
 
 // On reports whether the drill is in progress.
 func (d Drill) On() bool { return d.Runner != "" }
+
+// Injects reports whether runner may inject a fault on host as a step of the drill. fault is DrillFailover with the
+// guest's name, DrillHang, or the name of a LAN.
+func (d Drill) Injects(runner, host, fault, guest string) bool {
+	switch {
+	case d.Runner != runner || d.Orphaned != "":
+		return false
+	case fault == DrillFailover:
+		return d.Kind == fault && d.Target == guest
+	case fault == DrillHang:
+		return d.Kind == fault && d.Target == host
+	}
+	return d.Kind == DrillLink && d.Target == host
+}
 
 // String returns the drill's kind and target, as they appear in drill records.
 func (d Drill) String() string { return d.Kind + " " + d.Target }

@@ -1,6 +1,9 @@
 package replicated
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestMayForward(t *testing.T) {
 	own, other := Requester{Name: "a", Role: RoleHost}, Requester{Name: "b", Role: RoleHost}
@@ -38,6 +41,59 @@ func TestMayForward(t *testing.T) {
 		l := site(t).place("scada", "a").place("main1", "b")
 		if got := MayForward(l.state, "a", c.command); got != c.want {
 			t.Errorf("%s: MayForward() = %v; want %v", c.what, got, c.want)
+		}
+	}
+}
+
+func TestAWitnessSubmitsOnlyHarmlessCommands(t *testing.T) {
+	// The witness states that a server has authenticated the user.
+	alice := Requester{Name: "alice", Role: roleMayForce, Via: "a"}
+	drill := func(kind string) Command {
+		return Command{By: asHost("w"), HoldDrill: &HoldDrill{Number: 1, Kind: kind, Target: "scada", RequestedBy: alice}}
+	}
+	for what, c := range map[string]struct {
+		command Command
+		want    bool
+	}{
+		"start":          {Command{By: alice, SetPower: &SetPower{Guest: "scada", To: PowerOn}}, true},
+		"drain":          {Command{By: alice, SetMaintenance: &SetMaintenance{Host: "c", On: true}}, true},
+		"move drill":     {drill(DrillMove), true},
+		"forced drain":   {Command{By: alice, SetMaintenance: &SetMaintenance{Host: "c", On: true}, Force: true}, false},
+		"stop":           {Command{By: alice, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, false},
+		"restart":        {Command{By: alice, SetPower: &SetPower{Guest: "scada", To: PowerRestart}}, false},
+		"pause":          {Command{By: alice, SetPause: &SetPause{Guest: "scada", On: true}}, false},
+		"configuration":  {Command{By: alice, SetConfig: &SetConfig{Remove: []string{"main2"}}}, false},
+		"removal":        {Command{By: alice, RemoveHost: &RemoveHost{Host: "c"}}, false},
+		"revocation":     {Command{By: alice, RevokeCertificate: &RevokeCertificate{Serial: "1"}}, false},
+		"failover drill": {drill(DrillFailover), false},
+		"hang drill":     {drill(DrillHang), false},
+	} {
+		s := site(t).place("scada", "a").state
+		_, r := Apply(s, c.command.From("w"))
+		if refused := strings.Contains(r.Text, "is a witness"); refused == c.want {
+			t.Errorf("%s through the witness = %q; want allowed = %v", what, r.Text, c.want)
+		}
+		if _, r := Apply(s, c.command.From("b")); c.command.HoldDrill == nil && strings.Contains(r.Text, "is a witness") {
+			t.Errorf("%s through a server = %q", what, r.Text)
+		}
+	}
+	if MayForward(site(t).state, "w", Command{By: asHost("w"), PublishKey: &PublishKey{}}) {
+		t.Error("MayForward() of a witness's firmware key = true; want false")
+	}
+}
+
+func TestEventsNameTheHostThatSubmittedAUsersCommand(t *testing.T) {
+	s := site(t).place("scada", "a").state
+	for _, by := range []Requester{{Name: "alice", Role: roleMayForce, Via: "a"}, asHost("a")} {
+		c := Command{By: asHost("b"), HoldDrill: &HoldDrill{Number: 1, Kind: DrillLink, Target: "c", RequestedBy: by}}
+		next, r := Apply(s, c.From("b"))
+		if got := next.Events[len(next.Events)-1].By; !r.OK() || got.Name != by.Name || got.Via != "b" {
+			t.Errorf("the drill's event is by %+v (%s); want %s via b", got, r.Text, by.Name)
+		}
+		d := next.Drill
+		if !d.Injects("b", "c", "lan_a", "") || d.Injects("a", "c", "lan_a", "") || d.Injects("b", "a", "lan_a", "") ||
+			d.Injects("b", "c", DrillHang, "") || d.Injects("b", "a", DrillFailover, "scada") {
+			t.Errorf("drill %+v: want only the LAN faults of host c, from host b", d)
 		}
 	}
 }

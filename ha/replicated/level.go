@@ -37,6 +37,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.RemoveHost != nil }},
 	{1, func(c Command) bool { return c.ReplaceHost != nil }},
 	{1, func(c Command) bool { return c.RevokeCertificate != nil }},
+	{1, func(c Command) bool { return c.RecordCertificate != nil }},
 	{1, func(c Command) bool { return c.SetPower != nil }},
 	{1, func(c Command) bool { return c.PublishKey != nil }},
 	{1, func(c Command) bool { return c.SaveFirmware != nil }},

@@ -10,8 +10,8 @@ type AddHost struct {
 	APIAddresses []string `json:"api_addresses,omitempty"`
 }
 
-// RemoveHost removes a host from the site. The host has no lease and no vote until it is added again. The command is
-// refused if a guest may still run on the host.
+// RemoveHost removes a host from the site and revokes its certificates. The host has no lease and no vote until it is
+// added again. The command is refused if a guest may still run on the host.
 type RemoveHost struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
@@ -45,13 +45,16 @@ func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 	if refused := s.giveUpDisks(c.Host, c.DiscardDisks, by); refused != nil {
 		return refused
 	}
+	if refused := s.retireCertificates(&h, by); refused != nil {
+		return refused
+	}
 	h.Service, h.Sleep, h.By = Removed, "", by
 	s.changeHost(h, EventHostRemoved, "host "+c.Host+" removed from the site", c.Reason, by)
 	return nil
 }
 
-// ReplaceHost retires the machine that has the name Host, and its Raft member IDs (Members). That machine can no
-// longer join, and another machine may take over its name.
+// ReplaceHost retires the machine that has the name Host, its Raft member IDs (Members) and its certificates. That
+// machine can no longer join, and another machine may take over its name.
 type ReplaceHost struct {
 	Host    string   `json:"host"`
 	Members []string `json:"members,omitempty"`
@@ -69,6 +72,9 @@ func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 		return refused
 	}
 	if refused := s.giveUpDisks(c.Host, c.DiscardDisks, by); refused != nil {
+		return refused
+	}
+	if refused := s.retireCertificates(&h, by); refused != nil {
 		return refused
 	}
 	h.RetiredIDs = append(slices.Clone(h.RetiredIDs), c.Members...)

@@ -42,3 +42,29 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 		t.Errorf("one more than the bound = %+v; want it refused, and the first one kept", r)
 	}
 }
+
+func TestRemovingOrReplacingAHostRevokesItsCertificates(t *testing.T) {
+	by := Requester{Name: "kim", Role: "ENGINEER", AtMs: 1000}
+	for _, c := range []Command{{RemoveHost: &RemoveHost{Host: "c"}}, {ReplaceHost: &ReplaceHost{Host: "c"}}} {
+		l := site(t)
+		for _, r := range []RecordCertificate{{"c", "c1"}, {"c", "c2"}, {"c", "c2"}, {"b", "b1"}} {
+			l.do(asHost("a"), Command{RecordCertificate: &r})
+		}
+		l.do(by, c)
+		list := l.state.Revocations
+		if len(list) != 2 || !l.state.Revoked("c1") || !l.state.Revoked("c2") {
+			t.Fatalf("revoked are %v; want c1 and c2", list)
+		}
+		if list.Voids("c1", 999) || !list.Voids("c1", 1001) || list.Voids("b1", 1001) {
+			t.Errorf("%v: want only the signatures void that the host made after it was given up", list)
+		}
+		l.do(by, Command{RevokeCertificate: &RevokeCertificate{Serial: "c1"}})
+		l.do(by, Command{RevokeCertificate: &RevokeCertificate{Serial: "c1", RetiredAtMs: 2000}})
+		if !l.state.Revocations.Voids("c1", 999) || list.Voids("c1", 999) {
+			t.Errorf("after `pki revoke`, the list is %v; want all signatures of c1 void", l.state.Revocations)
+		}
+	}
+	if MayForward(site(t).state, "a", Command{By: asHost("a"), RecordCertificate: &RecordCertificate{"a", "b1"}}) {
+		t.Error("MayForward() of RecordCertificate = true; want false")
+	}
+}

@@ -57,7 +57,7 @@ type State struct {
 	Hosts  map[string]Host  `json:"hosts"`
 	Guests map[string]Guest `json:"guests"`
 	// Revocations lists the certificates that every daemon rejects. It has at most MaxRevoked entries.
-	Revocations []Revocation `json:"revocations,omitempty"`
+	Revocations Revocations `json:"revocations,omitempty"`
 	// RemovedEpoch is the highest epoch of any removed guest. The epochs of a new guest start above it.
 	RemovedEpoch uint64 `json:"removed_epoch,omitempty"`
 	// RemovedDisks holds the disks of the last MaxGuests removed guests that had local disks, oldest first. It is never
@@ -100,6 +100,9 @@ type Host struct {
 	// with AddHost.
 	LogAddresses []string `json:"log_addresses,omitempty"`
 	APIAddresses []string `json:"api_addresses,omitempty"`
+	// Certificates lists the serial numbers of the certificates that the host has used, oldest first. Removing or
+	// replacing the host revokes them. The list is never modified in place.
+	Certificates []string `json:"certificates,omitempty"`
 	// RetiredIDs are the Raft member IDs of previous machines with this name. They can no longer join.
 	RetiredIDs []string `json:"retired_ids,omitempty"`
 	// Level is the highest feature level that the host's release supports, at least 1.

@@ -19,6 +19,9 @@ type Files struct {
 	CA   string `json:"ca"`
 	// Revoked lists serial numbers (Serial) of certificates that are refused.
 	Revoked []string `json:"revoked,omitempty"`
+	// Role, if not "", is the organisational unit that the peer's certificate must have. Without it, any certificate
+	// of the CA that has the peer's name is accepted.
+	Role string `json:"role,omitempty"`
 }
 
 // Load returns a TLS 1.3 configuration for both clients and servers. Each side must present a certificate from the
@@ -34,6 +37,16 @@ func (f Files) Load() (*tls.Config, error) {
 // not revoked. Validity dates are ignored. Otherwise a clock jump or an expired certificate would make a host lose its
 // lease and stop its protection guests. Servers that accept users must check the dates of user certificates themselves.
 func (f Files) LoadRevoking(revoked func(serial string) bool) (*tls.Config, error) {
+	return f.LoadAdmitting(func(c *x509.Certificate) error {
+		if serial := Serial(c.SerialNumber); revoked(serial) {
+			return fmt.Errorf("the certificate of %s with the serial number %s is revoked", c.Subject.CommonName, serial)
+		}
+		return nil
+	})
+}
+
+// LoadAdmitting is like LoadRevoking, but refuses each certificate of the CA for which admit returns an error.
+func (f Files) LoadAdmitting(admit func(*x509.Certificate) error) (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("load the certificate %s and its key %s: %w", f.Cert, f.Key, err)
@@ -42,7 +55,7 @@ func (f Files) LoadRevoking(revoked func(serial string) bool) (*tls.Config, erro
 	if err != nil {
 		return nil, fmt.Errorf("load the site's CA: %w", err)
 	}
-	t := trust{authority, revoked}
+	t := trust{authority, f.Role, admit}
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: authority, ClientCAs: authority,
 		InsecureSkipVerify: true, // crypto/tls would check the dates; VerifyConnection checks everything else
@@ -97,7 +110,8 @@ func loadCA(path string) (*x509.CertPool, error) {
 // trust verifies the peer's certificate.
 type trust struct {
 	authority *x509.CertPool
-	revoked   func(serial string) bool
+	role      string
+	admit     func(*x509.Certificate) error
 }
 
 // server verifies a server's certificate, which must also be valid for the dialled name.
@@ -130,9 +144,11 @@ func (t trust) member(s tls.ConnectionState, use x509.ExtKeyUsage) error {
 		CurrentTime:   always,
 		KeyUsages:     []x509.ExtKeyUsage{use},
 	})
-	if err == nil && t.revoked(Serial(leaf.SerialNumber)) {
-		err = fmt.Errorf("the certificate of %s with the serial number %s is revoked",
-			leaf.Subject.CommonName, Serial(leaf.SerialNumber))
+	if has := leaf.Subject.OrganizationalUnit; err == nil && t.role != "" && !slices.Equal(has, []string{t.role}) {
+		err = fmt.Errorf("the certificate of %s has the role %v; want %s", leaf.Subject.CommonName, has, t.role)
+	}
+	if err == nil {
+		err = t.admit(leaf)
 	}
 	if err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}

@@ -24,7 +24,7 @@ func TestLargeResponsesAreNotCached(t *testing.T) {
 		}
 	}
 	ask(api.ListRecords.Name, api.Viewer, "{}")
-	ask(api.PeerMissedRecords.Name, api.HostRole, "{}")
+	ask(api.PeerMissedRecords.Name, api.ServerRole, "{}")
 	ask(api.AddNote.Name, api.Operator, `{"id":"x","text":"y"}`)
 	if len(s.responses.known) != 1 {
 		t.Errorf("%d responses are cached; want only the response to the note", len(s.responses.known))

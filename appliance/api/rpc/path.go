@@ -31,6 +31,8 @@ type path struct {
 	// hedge is the minimum time to wait for a response before a duplicate of the request is sent.
 	hedge time.Duration
 
+	dialled dialled
+
 	mu      sync.Mutex
 	state   api.PathStatus
 	last    time.Time // when the last exchange completed
@@ -62,18 +64,18 @@ const maxResponse = 16 * maxBody
 const connsPerPath = 8 * attemptsPerPath
 
 func newPath(address string, config *tls.Config) *path {
+	p := &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{Address: address}}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dialled.add(lan.Dial(ctx, address)) }
 	client := func(most int) *http.Client {
 		return &http.Client{Transport: &http.Transport{
-			DialContext:     func(ctx context.Context, _, _ string) (net.Conn, error) { return lan.Dial(ctx, address) },
+			DialContext:     dial,
 			TLSClientConfig: config, TLSHandshakeTimeout: headerTimeout, IdleConnTimeout: idleTimeout / 2,
 			MaxConnsPerHost: most, MaxIdleConnsPerHost: connsPerPath,
 		}}
 	}
-	return &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{
-		Address: address,
-	},
-		// a watch or a stream is sent over one path only, never again over the other LAN
-		http: client(connsPerPath), urgent: client(connsPerPath), longLived: client(0)}
+	// a watch or a stream is sent over one path only, never again over the other LAN
+	p.http, p.urgent, p.longLived = client(connsPerPath), client(connsPerPath), client(0)
+	return p
 }
 
 // client returns the connection pool for a request with a single response.

@@ -16,11 +16,11 @@ import (
 	"os"
 	"strings"
 	"time"
+	"weak"
 
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
-	"bumpless/migrate/link"
 )
 
 // Limits of a request.
@@ -38,7 +38,8 @@ type Server struct {
 	http      *http.Server
 	mux       *api.Mux
 	responses responseCache
-	revoked   func(serial string) bool
+	callers   callers
+	callerFor func(*x509.Certificate) (api.Caller, error)
 	now       func() time.Time
 }
 
@@ -55,16 +56,28 @@ func (c httpErrorLog) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// SetRevocationCheck makes the server reject every certificate for which revoked returns true, even on existing connections. Call
-// it before Serve.
-func (s *Server) SetRevocationCheck(revoked func(serial string) bool) { s.revoked = revoked }
+// SetIdentify sets the function that returns the caller for a certificate with one role, or refuses the certificate.
+// The server calls it for every request, and in Recheck. Call SetIdentify before Serve.
+func (s *Server) SetIdentify(identify func(*x509.Certificate) (api.Caller, error)) {
+	s.callerFor = identify
+}
+
+// bySubject is the default of SetIdentify, for a server that knows no members. It takes every host for a server.
+func bySubject(c *x509.Certificate) (api.Caller, error) {
+	caller := api.Caller{Name: c.Subject.CommonName, Role: c.Subject.OrganizationalUnit[0]}
+	if caller.IsHost() {
+		caller.Role = api.ServerRole
+	}
+	return caller, nil
+}
 
 type callerKey struct{}
 
 // NewServer returns a server that authenticates callers and passes their requests to mux. log receives the errors
 // of connections; mux logs the requests.
 func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
-	s := &Server{host: host, mux: mux, revoked: func(string) bool { return false }, now: time.Now}
+	s := &Server{host: host, mux: mux, callerFor: bySubject, now: time.Now}
+	s.callers.conns = map[weak.Pointer[tls.Conn]]*certified{}
 	paths := http.NewServeMux()
 	paths.HandleFunc("POST /v1/{route...}", s.serveRequest)
 	s.http = &http.Server{
@@ -101,7 +114,7 @@ func (s *Server) Close() error { return s.http.Close() }
 func (s *Server) identify(ctx context.Context, c net.Conn) context.Context {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
-		return ctx
+		return context.WithValue(ctx, connKey{}, c)
 	}
 	raw, err := u.SyscallConn()
 	if err != nil {
@@ -134,22 +147,29 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller is not authenticated"}
 	}
-	leaf := r.TLS.PeerCertificates[0]
-	subject := leaf.Subject
-	if len(subject.OrganizationalUnit) != 1 {
-		return api.Caller{}, &api.Refusal{
-			Code: "permission-denied",
-			Text: "the certificate of " + subject.CommonName + " names no role",
-		}
-	}
-	c := api.Caller{Name: subject.CommonName, Role: subject.OrganizationalUnit[0]}
-	if r.Header.Get(callerHeader) != "" {
+	c, err := s.authenticate(r.TLS.PeerCertificates[0])
+	if err == nil && r.Header.Get(callerHeader) != "" {
 		return c, &api.Refusal{
 			Code: "permission-denied",
 			Text: "only root at the unix socket may send a request for another user",
 		}
 	}
-	return c, s.checkCertificate(c, leaf)
+	return c, err
+}
+
+// authenticate returns the caller whom a certificate of the site's CA stands for.
+func (s *Server) authenticate(leaf *x509.Certificate) (api.Caller, error) {
+	if len(leaf.Subject.OrganizationalUnit) != 1 {
+		return api.Caller{}, &api.Refusal{
+			Code: "permission-denied",
+			Text: "the certificate of " + leaf.Subject.CommonName + " names no role",
+		}
+	}
+	c, err := s.callerFor(leaf)
+	if err != nil {
+		return c, err
+	}
+	return c, s.checkDates(c, leaf)
 }
 
 // onBehalfOf returns the user that root names in header, or root if header is empty. The user cannot be a host:
@@ -160,7 +180,7 @@ func onBehalfOf(root api.Caller, header string) (api.Caller, error) {
 	}
 	values, err := url.ParseQuery(header)
 	user := api.Caller{Name: values.Get("name"), Role: values.Get("role")}
-	if err != nil || user.Name == "" || user.Role == "" || user.Role == api.HostRole {
+	if err != nil || user.Name == "" || user.Role == "" || user.IsHost() {
 		return root, &api.Refusal{
 			Code: "permission-denied",
 			Text: fmt.Sprintf("%s %.80q: want the name and the role of a user", callerHeader, header),
@@ -169,19 +189,14 @@ func onBehalfOf(root api.Caller, header string) (api.Caller, error) {
 	return user, nil
 }
 
-// checkCertificate returns an error if the certificate is revoked, or if a user's certificate is outside its validity
-// period. The dates of a host's certificate are ignored, because its guests depend on it and clocks can be wrong.
-func (s *Server) checkCertificate(c api.Caller, leaf *x509.Certificate) error {
+// checkDates returns an error if a user's certificate is outside its validity period. The dates of a host's certificate
+// are ignored, because its guests depend on it and clocks can be wrong.
+func (s *Server) checkDates(c api.Caller, leaf *x509.Certificate) error {
 	const day = "2006-01-02 15:04 MST"
-	serial, now := link.Serial(leaf.SerialNumber), s.now()
+	now := s.now()
 	clock := fmt.Sprintf("the clock of %s shows %s", s.host, now.UTC().Format(day))
 	switch {
-	case s.revoked(serial):
-		return &api.Refusal{
-			Code: "invalid-certificate",
-			Text: fmt.Sprintf("the certificate of %s with the serial number %s is revoked", c.Name, serial),
-		}
-	case c.Role == api.HostRole:
+	case c.IsHost():
 		return nil
 	case now.After(leaf.NotAfter):
 		return &api.Refusal{
@@ -207,6 +222,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
+	s.track(r, kind == api.KindEndpoint)
 	caller, err := s.callerOf(r)
 	if err == nil {
 		err = route.Allow(caller) // the Mux checks it too; this avoids reading the body
@@ -218,6 +234,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	session := s.mux.As(caller).From(originOf(r))
 	if err != nil {
 		session.Reject(r.Context(), route, err)
+		s.answered(w, r)
 		fail(w, err)
 		return
 	}
@@ -228,7 +245,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 			// too, and be waiting for the same response.
 			return session.Call(context.WithoutCancel(r.Context()), route, request)
 		})
-		if err != nil {
+		if s.answered(w, r); err != nil {
 			fail(w, err)
 			return
 		}
@@ -286,7 +303,7 @@ func fail(w http.ResponseWriter, err error) {
 		refusal, status = &api.Refusal{Code: failedCode, Text: err.Error()}, http.StatusInternalServerError
 	}
 	switch refusal.Code {
-	case "permission-denied", "invalid-certificate":
+	case "permission-denied", api.InvalidCertificate:
 		status = http.StatusForbidden
 	case "malformed":
 		status = http.StatusBadRequest

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -150,9 +151,11 @@ func newSite(t *testing.T) *site {
 		}
 		return time.Now()
 	}
-	server.SetRevocationCheck(func(serial string) bool {
-		revoked := s.revoked.Load()
-		return revoked != nil && *revoked == serial
+	server.SetIdentify(func(c *x509.Certificate) (api.Caller, error) {
+		if revoked := s.revoked.Load(); revoked != nil && *revoked == link.Serial(c.SerialNumber) {
+			return api.Caller{}, &api.Refusal{Code: api.InvalidCertificate, Text: "the certificate is revoked"}
+		}
+		return bySubject(c)
 	})
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(l, s.tls(s.pki, "host-a")) }()
@@ -189,7 +192,7 @@ func (c *Client) try(route *api.Route) error {
 
 func TestCertificateRoleMustMatchRoute(t *testing.T) {
 	s := newSite(t)
-	callers := map[string]*Client{api.HostRole: s.client("host-b")}
+	callers := map[string]*Client{api.ServerRole: s.client("host-b")}
 	for _, role := range pki.Roles {
 		callers[role] = s.client(strings.ToLower(role))
 	}
@@ -232,8 +235,8 @@ func TestCertificateIdentifiesCaller(t *testing.T) {
 	if err := impostor.try(api.Move.Route); !errors.As(err, &r) || r.Code != "permission-denied" {
 		t.Errorf("a request over TLS for another user = %v; want it refused", err)
 	}
-	if got, want := s.fake.all(), []string{"guest/move by operator OPERATOR", "peer/lease by host-b HOST",
-		"peer/commit-move by host-a HOST",
+	if got, want := s.fake.all(), []string{"guest/move by operator OPERATOR", "peer/lease by host-b SERVER",
+		"peer/commit-move by host-a SERVER",
 		"host/confirm-off by engineer ENGINEER"}; !slices.Equal(got, want) {
 		t.Errorf("the handlers saw %q; want %q", got, want)
 	}
@@ -427,7 +430,7 @@ func TestRootMayActForAnotherUser(t *testing.T) {
 	}{
 		{api.Caller{Name: "olga o&o@host-a", Role: api.Operator}, api.Drain.Route, true},
 		{api.Caller{Name: "olga@host-a", Role: api.Operator}, api.ConfirmOff.Route, false},
-		{api.Caller{Name: "host-b", Role: api.HostRole}, api.PeerLease.Route, false},
+		{api.Caller{Name: "host-b", Role: api.ServerRole}, api.PeerLease.Route, false},
 		{api.Caller{}, api.Drain.Route, false},
 	} {
 		if err := NewLocalClientAs(path, tt.user).try(tt.route); (err == nil) != tt.allowed {

@@ -64,7 +64,7 @@ func (v *Runner) configHistoryCommand() *cobra.Command {
 				rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "COMMENT"}}
 				for _, r := range list {
 					at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
-					user := r.By.Name + " (" + r.By.Role + ")"
+					user := r.By.Name + " (" + r.By.Role + ")" + output.Via(r.By.Name, r.By.Via)
 					rows = append(rows,
 						[]string{strconv.Itoa(r.Revision), at, user, r.Summary,
 							strings.Join(strings.Fields(r.Comment), " ")})

@@ -57,6 +57,7 @@
 //	record        audit.Record    of `records show`
 //	certificate   string           of `pki`: the file that was created
 //	revocations   string           of `pki`: the revocation list for relays
+//	revoked       list             of `pki revocations`: serial, name, and retired_at_ms for a removed or replaced host
 //	person        object           of `pki password`: name, role and password hash, for the configuration
 //	hosts         [update.Host]    of `update --status`: versions of each host
 //	step          update.Step      of `update`: each step as it starts; with --dry-run the next step

@@ -54,10 +54,11 @@ func (v *Runner) hostCommand() *cobra.Command {
 			"The configuration must already list the host. Give the host a certificate (`bumpless pki host`),\n"+
 				"run `bumpless setup` on it, and then start its daemon."),
 		v.memberCommand("remove", api.RemoveHost, "remove a host's vote and lease until it is added again",
-			"Drain the host first. Also remove a witness that will be away for a long repair."),
+			"Drain the host first. Also remove a witness that will be away for a long repair.\n"+
+				"The host's certificate is revoked, so the host needs a new certificate to join again."),
 		v.memberCommand("replace", api.ReplaceHost, "retire a host's machine, so that a new machine can take its name",
-			"Switch the old machine off first. The new machine needs its own certificate (`bumpless pki host`)\n"+
-				"and `bumpless setup`. It joins the cluster when its daemon starts."))
+			"Switch the old machine off first; its certificate is revoked. The new machine needs a new certificate\n"+
+				"(`bumpless pki host`) and `bumpless setup`. It joins the cluster when its daemon starts."))
 	return c
 }
 

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"github.com/spf13/cobra"
+	"time"
 
 	"bumpless/appliance/api"
 )
@@ -17,7 +18,7 @@ func (v *Runner) pkiCommand() *cobra.Command {
 // RevokeCommand returns `pki revoke ARGUMENT`. identify converts the argument to a request with a serial number.
 func (v *Runner) RevokeCommand(argument string, identify func(string) (api.RevokeRequest, error)) *cobra.Command {
 	var o RequestFlags
-	var force bool
+	var force, retired bool
 	c := &cobra.Command{
 		Use:   "revoke " + argument,
 		Short: "revoke a certificate on every host, for example after its key was stolen",
@@ -31,10 +32,15 @@ func (v *Runner) RevokeCommand(argument string, identify func(string) (api.Revok
 				return err
 			}
 			r.Reason, r.Force, r.DryRun = o.Reason, force, o.DryRun
+			if retired {
+				r.RetiredAtMs = time.Now().UnixMilli()
+			}
 			return Submit(c.Context(), v, "pki", api.Revoke, r)
 		},
 	}
 	o.Add(c, false)
 	c.Flags().BoolVar(&force, "force", false, "revoke it even if a host is using it; that host loses its guests")
+	c.Flags().BoolVar(&retired, "retired", false,
+		"the key was not stolen: keep the records and backups valid that it has signed until now")
 	return c
 }

@@ -10,6 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
+	"bumpless/ha/replicated"
 )
 
 func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04:05") }
@@ -44,9 +45,10 @@ func PrintRecord(s *Screen, r audit.Record) {
 	}
 	line("verdict", r.Conclusion())
 	line("outcome", outcome)
-	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role))
+	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role)+
+		Via(r.RequestedBy.Name, r.RequestedBy.Via))
 	if a := r.ApprovedBy; a != nil {
-		line("approved", a.Name+" "+a.Role)
+		line("approved", a.Name+" "+a.Role+Via(a.Name, a.Via))
 	}
 	if o := r.Override; o != nil {
 		line("forced", o.Text)
@@ -101,6 +103,9 @@ func PrintEvidence(s *Screen, r audit.Report) {
 	for _, m := range r.Missing {
 		s.Printf("NOT SOUND: %s\n", m)
 	}
+	if !r.RevocationsChecked {
+		s.Printf("revoked certificates were not checked: pass --revoked FILE\n")
+	}
 	sound := slices.DeleteFunc(slices.Clone(r.Records), func(c audit.Checked) bool { return c.Problem != "" })
 	verdicts := map[audit.Verdict]int{}
 	for _, c := range sound {
@@ -110,4 +115,26 @@ func PrintEvidence(s *Screen, r audit.Report) {
 		verdicts[audit.NotMeasured])
 	s.Printf("%d of %d records are sound, %s between them\n", len(sound), len(r.Records),
 		api.Count(len(r.Missing), "gap"))
+}
+
+// Via returns the words that name the host on whose statement a user's name rests, or "" if the name shows that host.
+func Via(user, host string) string {
+	if host == "" || user == "root@"+host {
+		return ""
+	}
+	return " via " + host
+}
+
+// PrintRevocations prints one line for each revoked certificate.
+func PrintRevocations(s *Screen, list replicated.Revocations) {
+	if len(list) == 0 {
+		s.Printf("no certificate is revoked\n")
+	}
+	for _, r := range list {
+		why := "all signatures are void"
+		if r.RetiredAtMs != 0 {
+			why = "retired on " + time.UnixMilli(r.RetiredAtMs).UTC().Format(time.DateOnly)
+		}
+		s.Printf("%s  %s  %s\n", r.Serial, cmp.Or(r.Name, "-"), why)
+	}
 }

@@ -194,5 +194,5 @@ func PrintEvent(w io.Writer, e api.Event) {
 	}
 	// Keep the event on one line, even if the operator's reason contains newlines.
 	what := strings.ReplaceAll(e.Text, "\n", " ")
-	fmt.Fprintf(w, "%d  %s  %s (%s)  %s%s\n", e.Index, at, e.By, e.Role, what, about)
+	fmt.Fprintf(w, "%d  %s  %s (%s)%s  %s%s\n", e.Index, at, e.By, e.Role, Via(e.By, e.Via), what, about)
 }

@@ -45,7 +45,7 @@ KIND depends on the command:
   doctor             report
   drill              progress (many), report (verify)
   records            records, record
-  pki                certificate, revocations, person
+  pki                certificate, revocations, revoked, person
   update             hosts, step (many), updated
   qemu               tested
   relay              relay, rules
@@ -86,14 +86,15 @@ var rules = map[string]string{
 
 // codes maps each error code that --json prints to its meaning.
 var codes = map[string]string{
-	"usage":               "the command line is invalid (exit status 2)",
-	"failed":              "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
-	"invalid-certificate": "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
-	"permission-denied":   "the caller is not authenticated, or the caller's role may not send this request",
-	"no-leader":           "the cluster has no leader at the moment; check that most hosts are running, and retry",
-	"no-quorum":           "too few hosts would stay in service to form a quorum",
-	"busy":                "another drill is running, the host to reboot still has guests, or the disk is in use",
-	"wrong-host":          "this host cannot handle the request; send it to another host, such as the guest's",
+	"usage":  "the command line is invalid (exit status 2)",
+	"failed": "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
+	"invalid-certificate": "the caller's certificate is revoked, names a host that is not a member, " +
+		"or is expired or not yet valid by the host's clock",
+	"permission-denied": "the caller is not authenticated, or the caller's role may not send this request",
+	"no-leader":         "the cluster has no leader at the moment; check that most hosts are running, and retry",
+	"no-quorum":         "too few hosts would stay in service to form a quorum",
+	"busy":              "another drill is running, the host to reboot still has guests, or the disk is in use",
+	"wrong-host":        "this host cannot handle the request; send it to another host, such as the guest's",
 	"missing-prerequisite": "the host lacks an image, network or firmware that the guest needs, " +
 		"or a disk does not support snapshots",
 	"malformed":        "the request is invalid: a name, text or number is not allowed",

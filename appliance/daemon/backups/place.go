@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"bumpless/appliance/api"
@@ -57,13 +58,18 @@ func (s *Service) receiveFile(ctx context.Context, conn io.ReadWriteCloser, r ap
 	case exists && r.Keep:
 		return "it differs from the backup, and is kept because other guests use it", nil
 	}
-	store := diskmark.In(s.Config.Current().StateDir)
+	store := diskmark.In(s.Config.Current().Site)
 	disk := vm.Disk{Path: r.Path, Format: r.Format, SizeMiB: int(r.Bytes >> 20)}
 	staged := disk
-	if staged.Path = r.Path + ".restore"; r.Drill && (!regular || r.Format == "") {
-		staged.Path = filepath.Join(s.Config.Current().StateDir, "restore-drill")
-	} else if r.Drill {
+	switch forbidden := s.Config.Current().CheckDiskPath(r.Path); {
+	case r.Drill && (!regular || r.Format == "" || forbidden != nil):
+		staged.Path = filepath.Join(s.Config.Current().DiskDir(), "restore-drill")
+	case r.Drill:
 		staged.Path = r.Path + ".restore-drill"
+	case forbidden != nil:
+		return "", forbidden
+	default:
+		staged.Path = r.Path + ".restore"
 	}
 	if _, busy := s.staging.LoadOrStore(staged.Path, true); busy {
 		return "", errors.New("another restore is writing this file")
@@ -112,7 +118,7 @@ func (s *Service) fill(ctx context.Context, conn io.ReadWriteCloser, path string
 		raw += ".raw"
 		defer os.Remove(raw)
 	}
-	f, err := os.OpenFile(raw, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.OpenFile(raw, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
 	}

@@ -426,10 +426,11 @@ func (o *operation) adopt(ctx context.Context, g savedGuest, id string) error {
 func (o *operation) revoke(ctx context.Context, p *plan, dryRun bool) error {
 	known := o.Cluster.NewestState(ctx).Revocations
 	for _, c := range p.revocations {
-		if slices.ContainsFunc(known, func(k replicated.Revocation) bool { return k.Serial == c.Serial }) {
+		if known.Covers(c) {
 			continue
 		}
 		r := api.RevokeRequest{Serial: c.Serial, Name: c.Name, Reason: "backup " + p.backup.ID, DryRun: dryRun}
+		r.RetiredAtMs = c.RetiredAtMs
 		if _, err := api.Revoke.Call(ctx, o.mux.As(o.by), r); err != nil {
 			return err
 		}

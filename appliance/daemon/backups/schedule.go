@@ -10,6 +10,7 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
+	"bumpless/ha/replicated"
 )
 
 const (
@@ -104,7 +105,7 @@ func (s *Service) Read(context.Context) ([]api.Alarm, error) {
 
 // RunSchedule runs the scheduled backups while this host is the first reachable server, until ctx ends.
 func (s *Service) RunSchedule(ctx context.Context) {
-	self := api.Caller{Name: s.Self, Role: api.HostRole}
+	self := api.Caller{Name: s.Self, Role: replicated.RoleHost}
 	ignore := func(api.BackupLine) {} // the record has the steps
 	for pause := scheduleInterval; clock.Pause(ctx, pause); {
 		pause = scheduleInterval

@@ -222,10 +222,7 @@ func (s *Service) target(
 func (s *Service) trust(ctx context.Context, r api.BackupRequest) (backup.Trust, error) {
 	t := backup.Trust{Site: s.Config.Current().Site.Site, Authority: s.Recorder.Authority}
 	if r.SignedBy == "" {
-		revoked := s.Cluster.NewestState(ctx).Revocations
-		t.Revoked = func(serial string) bool {
-			return slices.ContainsFunc(revoked, func(r replicated.Revocation) bool { return r.Serial == serial })
-		}
+		t.Revoked = s.Cluster.NewestState(ctx).Revocations.Voids
 		return t, nil
 	}
 	var err error
@@ -376,7 +373,7 @@ func openStream[In any](
 	var conn io.ReadWriteCloser
 	var err error
 	if at, _ := s.Config.Current().Host(host); host == s.Self {
-		conn, err = e.Open(opening, s.mux.As(api.Caller{Name: s.Self, Role: api.HostRole}), in)
+		conn, err = e.Open(opening, s.mux.As(api.Caller{Name: s.Self, Role: api.ServerRole}), in)
 	} else {
 		conn, err = rpc.OpenOverLAN(opening, s.Cluster.Peer(host), e, in, len(at.Addresses()))
 	}

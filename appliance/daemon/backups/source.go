@@ -192,7 +192,7 @@ func (s *Service) checkStopped(g replicated.Guest, disks []vm.Disk) error {
 		if !d.Local {
 			continue
 		}
-		image := diskmark.In(site.StateDir).Image(d)
+		image := diskmark.In(site.Site).Image(d)
 		if fault := image.Inspect().Fault(want); fault != nil {
 			return fault
 		}

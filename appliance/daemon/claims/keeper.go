@@ -1,6 +1,7 @@
 package claims
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,8 +133,10 @@ func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (agent.Probed, er
 	var asking sync.WaitGroup
 	for _, host := range k.Others() {
 		asking.Go(func() {
-			if answer, err := api.PeerCheckClaim.Call(window, k.Peer(host), c); err == nil && answer.Objection != "" {
-				first.Do(func() { result.Rival = answer.Objection; cancel() })
+			answer, err := api.PeerCheckClaim.Call(window, k.Peer(host), c)
+			// A host that refuses this machine's certificate knows that the site has given the machine up.
+			if objection := cmp.Or(answer.Objection, api.RejectedCertificate(err)); objection != "" {
+				first.Do(func() { result.Rival = objection; cancel() })
 			}
 		})
 	}

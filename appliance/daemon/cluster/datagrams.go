@@ -29,14 +29,19 @@ func (c datagramConn) Call(ctx context.Context, route *api.Route, request []byte
 	return response, nil
 }
 
-// ServeDatagrams passes the urgent requests that other hosts send as datagrams to mux.
-func (m *Member) ServeDatagrams(mux *api.Mux) {
+// ServeDatagrams passes the urgent requests that other hosts send as datagrams to mux. identify returns a host's role,
+// or refuses the host.
+func (m *Member) ServeDatagrams(mux *api.Mux, identify func(host string) (api.Caller, error)) {
 	m.Raft.Handle(func(ctx context.Context, host string, b []byte) ([]byte, error) {
 		name, request, _ := bytes.Cut(b, []byte("\n"))
 		route, _ := mux.Lookup(string(name))
 		if route == nil || !route.Urgent {
 			return nil, fmt.Errorf("%.80q is not a request that may be sent as a datagram", name)
 		}
-		return mux.As(api.Caller{Name: host, Role: api.HostRole}).Call(ctx, route, request)
+		caller, err := identify(host)
+		if err != nil {
+			return nil, err
+		}
+		return mux.As(caller).Call(ctx, route, request)
 	})
 }

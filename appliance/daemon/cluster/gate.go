@@ -26,7 +26,7 @@ func (m *Member) Check(ctx context.Context, state replicated.State, c replicated
 func (m *Member) CheckForced(
 	ctx context.Context, state replicated.State, c replicated.Command,
 ) (note string, forced bool, err error) {
-	c = m.observed(ctx, state, c)
+	c = m.observed(ctx, state, c.From(m.Self))
 	if err := replicated.Check(state, c).Err(); err != nil {
 		return "", false, Refusal(err)
 	}

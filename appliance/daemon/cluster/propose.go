@@ -82,8 +82,8 @@ func (m *Member) forward(ctx context.Context, leader string, c replicated.Comman
 }
 
 // Propose handles api.PeerPropose, which forwards another host's Raft command to this leader. A host may propose on
-// its own behalf and for users that it has authenticated, but never for another host. Commands that record the
-// leader's own observations cannot be forwarded.
+// its own behalf, but never for another host. A command for a user is recorded and limited as the host's statement; see
+// replicated.Command.From. Commands that record the leader's own observations cannot be forwarded.
 func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest) (api.ProposeAnswer, error) {
 	c, err := replicated.DecodeCommand(r.Command)
 	if err != nil {
@@ -95,7 +95,7 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 			Text: "host " + host + " may not propose this command",
 		}
 	}
-	result, err := m.submit(ctx, c, true)
+	result, err := m.submit(ctx, c.From(host), true)
 	switch {
 	case errors.Is(err, errNotAppended):
 		return api.ProposeAnswer{NotAppended: true, Reason: err.Error()}, nil

@@ -15,7 +15,7 @@ import (
 // Submit proposes a user's Raft command and waits until this host has applied it. If the command is rejected, the
 // error is an *api.Refusal with the reason.
 func (m *Member) Submit(ctx context.Context, c replicated.Command) error {
-	c = m.observed(ctx, m.Loop.State(), c)
+	c = m.observed(ctx, m.Loop.State(), c.From(m.Self))
 	ctx, cancel := context.WithTimeout(ctx, m.Config.Current().Timing.PeerTimeout(ProposeTimeout))
 	defer cancel()
 	r, err := acrossElection(ctx, func() (replicated.Result, error) { return m.submit(ctx, c, false) })
@@ -114,4 +114,12 @@ func Refusal(err error) error {
 		return &api.Refusal{Code: string(r.Code), Text: r.Text}
 	}
 	return err
+}
+
+// RequireServer refuses a user's request on a witness, before the request does anything that the servers would refuse.
+func (m *Member) RequireServer() error {
+	if m.Role == replicated.Witness {
+		return Refusal(replicated.OnlyServers(m.Self))
+	}
+	return nil
 }

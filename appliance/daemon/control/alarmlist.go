@@ -155,7 +155,7 @@ func selectAlarms(
 // which hosts have stopped answering. If a Raft proposal fails, it is tried again later.
 func (b *Backend) SaveAlarms(ctx context.Context) {
 	submit := func(c replicated.Command) error {
-		c.Version, c.By = replicated.CommandVersion, requester(api.Caller{Name: b.Self, Role: api.HostRole})
+		c.Version, c.By = replicated.CommandVersion, requester(api.Caller{Name: b.Self, Role: replicated.RoleHost})
 		if refused := replicated.Check(b.Loop.State(), c).Err(); refused != nil {
 			return refused // proposing a rejected command again and again would fill the Raft log
 		}

@@ -38,6 +38,9 @@ const maxEditAttempts = 5
 // changeConfig validates an edit and commits it as one revision. If another revision is committed
 // first, the edit is applied to that one; e.apply decides whether this is a conflict.
 func (b *Backend) changeConfig(ctx context.Context, by api.Caller, e configEdit) (api.ConfigResult, error) {
+	if err := b.Cluster.RequireServer(); err != nil {
+		return api.ConfigResult{}, err
+	}
 	for attempt := 1; ; attempt++ {
 		state, err := b.Cluster.StateForRequest(ctx)
 		if err != nil {
@@ -189,6 +192,10 @@ func hostNotes(state replicated.State, old, next config.Site) (notes []string) {
 	if len(restart) > 0 {
 		notes = append(notes, fmt.Sprintf("addresses, role, hypervisor and watchdog take effect when a daemon starts: "+
 			"restart the daemons of %s, one at a time; guests keep running", strings.Join(restart, ", ")))
+	}
+	if !slices.Equal(old.DiskDirs, next.DiskDirs) {
+		notes = append(notes, "disk_dirs takes effect only in a server's host file: "+
+			"run `bumpless setup --force` with the new configuration on each server, and restart its daemon")
 	}
 	for _, name := range next.HostNames() {
 		if _, member := state.Hosts[name]; !member && !slices.Contains(old.HostNames(), name) {

@@ -38,7 +38,7 @@ func (b *Backend) configHistory(ctx context.Context) ([]api.ConfigRevision, erro
 	for _, c := range b.Cluster.NewestState(ctx).Config.History {
 		list = append(list, api.ConfigRevision{
 			Revision: int(c.Revision),
-			By:       api.Caller{Name: c.By.Name, Role: c.By.Role},
+			By:       api.Caller{Name: c.By.Name, Role: c.By.Role, Via: c.By.Via},
 			AtMs:     c.By.AtMs,
 			Summary:  c.Summary(),
 			Comment:  c.Comment,

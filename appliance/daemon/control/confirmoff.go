@@ -17,6 +17,9 @@ import (
 // ConfirmOff handles api.ConfirmOff, in which an operator confirms that a host is powered off (manual fencing).
 // The request is forwarded to the leader, because only the leader knows which leases the host was granted.
 func (b *Backend) ConfirmOff(ctx context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
+	if err := b.Cluster.RequireServer(); err != nil {
+		return api.Accepted{}, err
+	}
 	request := api.ConfirmOffRequest{By: by, HostRequest: r}
 	if leader := b.Cluster.AwaitLeader(ctx); leader != "" && leader != b.Self {
 		return api.PeerConfirmOff.Call(ctx, b.Cluster.Peer(leader), request)
@@ -54,6 +57,9 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 		}, nil
 	}
 	detail := fmt.Sprintf("%s (%s)", r.By.Name, r.By.Role)
+	if r.By.Via != "" {
+		detail += " via " + r.By.Via
+	}
 	if r.Reason != "" {
 		detail += ": " + r.Reason
 	}

@@ -112,7 +112,7 @@ func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (a
 		}
 		return api.Nothing{}, line.Type(r.Text)
 	}
-	if by.Role == api.HostRole {
+	if by.IsHost() {
 		return api.Nothing{}, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
 	return api.WriteConsole.Call(ctx, b.Cluster.Peer(g.Owner), r)

@@ -59,7 +59,12 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.ReplaceHost, b.replaceHost)
 	api.Handle(mux, api.Revoke, b.Revoke)
 	api.Handle(mux, api.ConfirmOff, b.ConfirmOff)
-	api.Handle(mux, api.PeerConfirmOff, api.IgnoreCaller(b.LeaderConfirmOff))
+	api.Handle(mux, api.PeerConfirmOff, func(
+		ctx context.Context, host api.Caller, r api.ConfirmOffRequest,
+	) (api.Accepted, error) {
+		r.By = host.Vouch(r.By)
+		return b.LeaderConfirmOff(ctx, r)
+	})
 
 	api.Handle(mux, api.ListRecords, api.IgnoreCaller(b.Records))
 	api.Handle(mux, api.AddNote, b.Note)

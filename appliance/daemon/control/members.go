@@ -87,7 +87,8 @@ func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberReq
 			return "", &api.Refusal{Code: string(replicated.NoQuorum), Text: err.Error()}
 		}
 		c.RemoveHost = &replicated.RemoveHost{Host: r.Host, Reason: r.Reason, DiscardDisks: r.DiscardDisks}
-		text = "host " + r.Host + " has no vote and gets no lease until you run `bumpless host add " + r.Host + "`"
+		text = "host " + r.Host + " has no vote and gets no lease, and its certificate is revoked: " +
+			"to add it again, give it a new certificate and run `bumpless host add " + r.Host + "`"
 		return text, nil
 	})
 }
@@ -100,8 +101,8 @@ func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRe
 		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason,
 			DiscardDisks: r.DiscardDisks}
 		text = "the old machine of host " + r.Host +
-			" is retired: give the new one its own certificate, run `bumpless setup` there with the output of " +
-			"`bumpless config show`, and start its daemon"
+			" is retired and its certificate is revoked: give the new machine a new certificate, " +
+			"run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
 		return text, nil
 	})
 }
@@ -112,6 +113,9 @@ func (b *Backend) changeMembers(
 	ctx context.Context, by api.Caller, r api.MemberRequest,
 	fill func(replicated.State, *replicated.Command) (string, error),
 ) (api.Accepted, error) {
+	if err := b.Cluster.RequireServer(); err != nil {
+		return api.Accepted{}, err
+	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return api.Accepted{}, err

@@ -24,9 +24,11 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 		}
 	}
 	c := replicated.Command{
-		Version:           replicated.CommandVersion,
-		By:                requester(by),
-		RevokeCertificate: &replicated.RevokeCertificate{Serial: serial, Name: r.Name, Host: host, Reason: r.Reason},
+		Version: replicated.CommandVersion,
+		By:      requester(by),
+		RevokeCertificate: &replicated.RevokeCertificate{
+			Serial: serial, Name: r.Name, Host: host, Reason: r.Reason, RetiredAtMs: r.RetiredAtMs,
+		},
 		// only an engineer may force this: a security administrator must not leave a bay without protection
 		Force: r.Force && by.May(api.EffectUnprotect),
 	}

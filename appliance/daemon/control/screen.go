@@ -20,7 +20,7 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	case g.Owner == "":
 		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
 			r.Guest)
-	case g.Owner != b.Self && by.Role == api.HostRole:
+	case g.Owner != b.Self && by.IsHost():
 		return nil, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
 	screen, err := b.screenAt(ctx, g)

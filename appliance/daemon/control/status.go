@@ -261,6 +261,7 @@ func (b *Backend) Events(_ context.Context, r api.EventsRequest) ([]api.Event, e
 				AtMs:    e.By.AtMs,
 				By:      e.By.Name,
 				Role:    e.By.Role,
+				Via:     e.By.Via,
 				Kind:    e.Kind,
 				Cause:   e.Cause,
 				Guest:   e.Guest,

@@ -94,8 +94,11 @@ func (s *Service) adopt(
 
 // change handles api.PeerChangeDisks.
 func (s *Service) change(
-	ctx context.Context, _ api.Caller, r api.ChangeDisksRequest, progress func(api.ImageLine),
+	ctx context.Context, by api.Caller, r api.ChangeDisksRequest, progress func(api.ImageLine),
 ) error {
+	if by.IsHost() {
+		r.User = fmt.Sprintf("%.64s via %s", r.User, by.Name)
+	}
 	var text string
 	var err error
 	switch r.Route {

@@ -76,6 +76,9 @@ func (s *Service) probeFromHere(ctx context.Context, r api.ProbeRequest) (none a
 	if err != nil {
 		return none, refuse(replicated.Malformed, "%v", err)
 	}
+	if err := site.CheckDiskPaths(g); err != nil {
+		return none, refuse(replicated.NotAllowed, "host %s: disk %v", s.Self, err)
+	}
 	ask, here := api.FindDisksRequest{Tokens: map[string]string{}}, map[string]api.DiskSighting{}
 	for _, d := range writable(g) {
 		found := s.sight(d.Path, "")
@@ -116,6 +119,9 @@ func (s *Service) probeFromHere(ctx context.Context, r api.ProbeRequest) (none a
 // markShared records that the file or block device at path is the guest's shared disk.
 func (s *Service) markShared(path, guest string) error {
 	site := s.Config.Current()
+	if err := site.CheckDiskPath(path); err != nil {
+		return err
+	}
 	if device := blockDevice(path); device != nil {
 		return rememberDevice(site.StateDir, path, *device)
 	}
@@ -202,10 +208,18 @@ func notShared(path, host, other string) string {
 		path, host, other)
 }
 
-// checkShared returns an error unless each shared disk of the guest is the file that the guest has used. It marks an
-// image if no other server has a marked one. Except at the guest's first start, all of them must confirm that.
+// checkShared returns an error unless this host may write the guest's disks, and each shared disk is the file that the
+// guest has used. It marks an image if no other server has a marked one. Except at the guest's first start, all of them
+// must confirm that.
 func (s *Service) checkShared(ctx context.Context, spec vm.Spec, first bool) error {
 	site := s.Config.Current()
+	for _, d := range spec.Disks {
+		if !d.ReadOnly && d.Ceph == nil {
+			if err := site.CheckDiskPath(d.Path); err != nil {
+				return err
+			}
+		}
+	}
 	for _, path := range sharedFiles(spec) {
 		if diskmark.IsShared(path, site.Site.Site) {
 			continue

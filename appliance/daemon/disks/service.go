@@ -55,7 +55,14 @@ func (s *Service) Register(mux *api.Mux) {
 	api.Handle(mux, api.SetDisksAside, s.forwarded(api.SetDisksAside.Name))
 	api.Handle(mux, api.DeleteDisk, s.forwarded(api.DeleteDisk.Name))
 	api.Handle(mux, api.PeerChangeDisks, s.change)
-	api.Handle(mux, api.PeerProbeDisks, api.IgnoreCaller(s.probeFromHere))
+	api.Handle(mux, api.PeerProbeDisks, func(
+		ctx context.Context, by api.Caller, r api.ProbeRequest,
+	) (api.Nothing, error) {
+		if by.Role == api.WitnessRole && len(r.Mark) > 0 { // a witness probes only before a move
+			return api.Nothing{}, cluster.Refusal(replicated.OnlyServers(by.Name))
+		}
+		return s.probeFromHere(ctx, r)
+	})
 	api.Handle(mux, api.PeerFindDisks, api.IgnoreCaller(s.find))
 }
 
@@ -71,7 +78,7 @@ func (s *Service) lock(guest string) (unlock func()) {
 	return mu.Unlock
 }
 
-func (s *Service) store() diskmark.Store { return diskmark.In(s.Config.Current().StateDir) }
+func (s *Service) store() diskmark.Store { return diskmark.In(s.Config.Current().Site) }
 
 func (s *Service) want(g replicated.Guest) diskmark.Want {
 	return diskmark.Want{Site: s.Config.Current().Site.Site, Host: s.Self, Guest: g}

@@ -29,7 +29,6 @@ func planFailover(_ context.Context, d *drill) (plan, error) {
 		steps:  []string{"the guest is restarted on the same host"},
 		run: func(ctx context.Context, d *drill) error {
 			if err := d.InjectFault(ctx, g.Owner, api.FaultRequest{
-				By:    d.by,
 				Fault: "failover",
 				Guest: g.Name,
 			}); err != nil {

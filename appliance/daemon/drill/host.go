@@ -53,7 +53,7 @@ func planHang(_ context.Context, d *drill) (plan, error) {
 	p, err := planLoss(d, "the watchdog of host "+host+" is not petted any more, and resets it")
 	p.run = func(ctx context.Context, d *drill) error {
 		d.step("host %s stops petting its watchdog", host)
-		if err := d.InjectFault(ctx, host, api.FaultRequest{By: d.by, Fault: "hang"}); err != nil {
+		if err := d.InjectFault(ctx, host, api.FaultRequest{Fault: "hang"}); err != nil {
 			return err
 		}
 		return d.awaitFailover(ctx, host)

@@ -36,7 +36,6 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 	p.run = func(ctx context.Context, d *drill) error {
 		for _, lan := range []string{"lan_a", "lan_b"} {
 			if err := d.InjectFault(ctx, host, api.FaultRequest{
-				By:      d.by,
 				Fault:   lan,
 				Seconds: int(linkDown.Seconds()),
 			}); err != nil {

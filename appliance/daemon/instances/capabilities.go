@@ -133,6 +133,9 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 		asked = withPendingDiskFolders(g)
 	}
 	missing, hasDisks := h.CheckSpec(site, asked)
+	if err := site.CheckDiskPaths(g); err != nil {
+		missing = append(missing, "disk "+err.Error())
+	}
 	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, SpecOf(site, self, g)
 	if q, ok := h.Hypervisor.(*qemu.Runner); ok {
 		if can, err := q.Program(ctx); err != nil {
@@ -157,7 +160,7 @@ func (h *Host) localImages(site config.Site, spec vm.Spec) (list []api.LocalImag
 		if !d.Local {
 			continue
 		}
-		image, line := diskmark.In(site.StateDir).Image(d), api.LocalImage{Path: d.Path}
+		image, line := diskmark.In(site).Image(d), api.LocalImage{Path: d.Path}
 		found := image.Inspect().Image(site.Site)
 		if !found.Changed {
 			line.ID, line.Generation, line.Incomplete = found.ID, found.Generation, found.Incomplete

@@ -121,7 +121,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 			Kind:        e.kind,
 			BeganMs:     began.UnixMilli(),
 			Event:       e.key,
-			RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role},
+			RequestedBy: audit.User{Name: e.by.Name, Role: e.by.Role, Via: e.by.Via},
 			Override:    Override(e.override),
 			Cause:       string(e.cause),
 			Reason:      e.reason,
@@ -159,7 +159,7 @@ func Override(o *replicated.Override) *audit.Override {
 	if o == nil {
 		return nil
 	}
-	return &audit.Override{By: audit.User{Name: o.By.Name, Role: o.By.Role}, Text: o.Text}
+	return &audit.Override{By: audit.User{Name: o.By.Name, Role: o.By.Role, Via: o.By.Via}, Text: o.Text}
 }
 
 func (r *Recorder) moveDraft(ctx context.Context, d *audit.Draft, e event) {

@@ -166,7 +166,7 @@ func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 			}
 			list = append(list, e)
 		}
-		report, err := audit.Verify(list, r.Authority)
+		report, err := audit.Verify(list, r.Authority, nil)
 		if err != nil || !report.Sound() || len(report.Records) != 2 ||
 			fmt.Sprint(report.Records[0].SignedBy) != "[host-a witness]" {
 			t.Errorf("%s has %+v, %v; want both records, signed by host-a and the witness", name, report, err)

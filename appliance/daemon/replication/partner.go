@@ -154,7 +154,7 @@ func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (
 }
 
 func (p *Partner) image(d vm.Disk) diskmark.Image {
-	return diskmark.In(p.Config.Current().StateDir).Image(d)
+	return diskmark.In(p.Config.Current().Site).Image(d)
 }
 
 // socket returns the path of the socket of the qemu-nbd that serves a guest's i-th disk.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/ha/replicated"
@@ -14,7 +15,8 @@ import (
 
 func TestReservingSpaceDoesNotBreakASeal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vm.img")
-	i := diskmark.In(t.TempDir()).Image(vm.Disk{Path: path, Format: "raw", SizeMiB: 2})
+	i := diskmark.In(config.Site{StateDir: t.TempDir(), DiskDirs: []string{os.TempDir()}}).
+		Image(vm.Disk{Path: path, Format: "raw", SizeMiB: 2})
 	w := diskmark.Want{Site: "north", Host: "host-a"}
 	w.Guest.Name = "vm"
 	w.Guest.Disks = replicated.Disks{List: []replicated.Disk{{Path: path, ID: "7", Unmarked: replicated.NewDisk}}}

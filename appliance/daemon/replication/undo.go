@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"syscall"
 
 	"bumpless/migrate/nbd"
 )
@@ -81,7 +82,7 @@ func readUndoEntry(in io.Reader) (h undoHeader, data []byte, err error) {
 
 // openUndo opens or creates an undoLog. It returns the offset of each entry.
 func openUndo(path string) (u *undoLog, entries []int64, err error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -49,7 +49,7 @@ type holder struct {
 func (s *Service) holding(guest string) (f folders, h *holder, ok bool) {
 	spec, _ := s.Hypervisor.Spec(guest)
 	disks, err := snapshotDisks(spec, s.State().Guests[guest].Hypervisor)
-	if err != nil || !asFiles(spec) {
+	if err != nil || !asFiles(spec) || s.mayWrite(guest, disks) != nil {
 		return f, nil, false
 	}
 	f.guest = guest

@@ -205,7 +205,7 @@ func (x fileImages) leaveReplicaBehind(ctx context.Context) error {
 }
 
 func (x fileImages) image(d disk) diskmark.Image {
-	return diskmark.In(x.Config.Current().StateDir).Image(d.Disk)
+	return diskmark.In(x.Config.Current().Site).Image(d.Disk)
 }
 
 func (x fileImages) want() diskmark.Want {

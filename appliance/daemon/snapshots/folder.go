@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/vm"
 )
 
@@ -99,7 +100,7 @@ func without(list []api.SnapshotFile, others ...[]api.SnapshotFile) []api.Snapsh
 func (f folders) remove(s api.SnapshotFile) error {
 	err := os.MkdirAll(f.dir(s.Disk), 0o700)
 	if err == nil {
-		err = os.WriteFile(f.path(s, removedSuffix), nil, 0o600)
+		err = atomicfile.Write(f.path(s, removedSuffix), nil, 0o600) // which follows no symbolic link
 	}
 	if err == nil {
 		err = syncPath(f.dir(s.Disk))

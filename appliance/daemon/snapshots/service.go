@@ -176,6 +176,24 @@ func (s *Service) at(ctx context.Context, host string, r api.PeerSnapshotRequest
 	return api.PeerSnapshot.Call(ctx, s.Cluster.Peer(host), r)
 }
 
+// mayWrite returns a refusal unless the guest's disks and their folders of snapshots are below disk_dirs.
+func (s *Service) mayWrite(guest string, disks []disk) error {
+	site := s.Config.Current()
+	for _, d := range disks {
+		if d.Ceph != nil {
+			continue
+		}
+		err := site.CheckDiskPath(d.Path)
+		if err == nil {
+			err = site.CheckDiskPath(folders{guest: guest}.path(api.SnapshotFile{Disk: d.Path}, dataSuffix))
+		}
+		if err != nil {
+			return refuse(replicated.NotAllowed, "host %s: %v", s.Self, err)
+		}
+	}
+	return nil
+}
+
 // openDisks returns the guest's disks and the means to access them, which is QEMU if the guest runs here and otherwise
 // qemu-img, unless the snapshots are files. epoch is 0 for a stopped guest. The caller must call end.
 func (s *Service) openDisks(
@@ -185,6 +203,9 @@ func (s *Service) openDisks(
 	spec, _ := s.Hypervisor.Spec(name)
 	g := s.State().Guests[name]
 	if list, err = snapshotDisks(spec, g.Hypervisor); err != nil {
+		return nil, nil, 0, end, err
+	}
+	if err := s.mayWrite(name, list); err != nil {
 		return nil, nil, 0, end, err
 	}
 	if len(g.MayRun) > 0 {

@@ -24,6 +24,7 @@ func (p *Packages) settings() []string {
 		"state_dir: " + testbed.DiskDir + "/state",
 		"run_dir: " + testbed.RunDir + "/bumpless",
 		"pki_dir: " + testbed.DiskDir + "/pki",
+		"disk_dirs: [" + testbed.DiskDir + "]",
 		"qemu: {accel: tcg}",
 	}
 }

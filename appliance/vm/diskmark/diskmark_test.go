@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 )
@@ -42,7 +43,7 @@ func sh(t *testing.T, i Image, command string) {
 }
 
 func absent(t *testing.T, format string) Image {
-	return In(t.TempDir()).Image(vm.Disk{Path: filepath.Join(t.TempDir(), "vm[1].img"), Format: format, SizeMiB: 2})
+	return newStore(t).Image(vm.Disk{Path: filepath.Join(t.TempDir(), "vm[1].img"), Format: format, SizeMiB: 2})
 }
 
 // adopted returns a sealed image of generation 5. $I.backup is a copy from before it was marked.
@@ -285,7 +286,7 @@ func FuzzParse(f *testing.F) {
 func TestMissingBlockDeviceIsNotReplacedByAFile(t *testing.T) {
 	const dir = "/dev/bumpless-test-missing"
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	i := In(t.TempDir()).Image(vm.Disk{Path: dir + "/vm", Format: "raw", SizeMiB: 2})
+	i := newStore(t).Image(vm.Disk{Path: dir + "/vm", Format: "raw", SizeMiB: 2})
 	if _, _, err := i.Receive(t.Context(), want(i, "host-b", 5), "qemu-img"); !errors.As(err, new(vm.NoRoomError)) {
 		t.Errorf("Receive() = %v; want a vm.NoRoomError", err)
 	}
@@ -304,5 +305,37 @@ func TestImageThatIsKeptOpenIsNotSealed(t *testing.T) {
 	}
 	if release(); !i.MaySeal() {
 		t.Error("MaySeal() = false after the release; want true")
+	}
+}
+
+func newStore(t *testing.T) Store {
+	return In(config.Site{StateDir: t.TempDir(), DiskDirs: []string{os.TempDir(), "/dev"}})
+}
+
+func TestNoFileOutsideTheDiskDirectoriesIsChanged(t *testing.T) {
+	allowed, outside := t.TempDir(), t.TempDir()
+	victim := filepath.Join(outside, "victim")
+	if err := errors.Join(os.WriteFile(victim, []byte("data"), 0o644), os.Symlink(outside, allowed+"/link"),
+		os.WriteFile(allowed+"/new", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	store := In(config.Site{StateDir: t.TempDir(), DiskDirs: []string{allowed}})
+	for _, path := range []string{victim, allowed + "/link/victim"} {
+		i := store.Image(vm.Disk{Path: path, Format: "raw", SizeMiB: 1})
+		_, open := i.Open(Want{})
+		_, modify := i.Modify()
+		_, _, receive := i.Receive(t.Context(), Want{}, "qemu-img")
+		_, scratch := i.Scratch()
+		_, aside := i.SetAside("g", "")
+		for n, err := range []error{open, modify, receive, scratch, aside, i.Advance(Want{}),
+			i.Replace(allowed+"/new", "g", ""), i.Unmark(), i.Delete()} {
+			if err == nil || !strings.Contains(err.Error(), "not below disk_dirs") {
+				t.Errorf("operation %d on %s = %v; want it refused", n, path, err)
+			}
+		}
+	}
+	files, _ := os.ReadDir(outside) // an error leaves the list empty
+	if text, err := os.ReadFile(victim); len(files) != 1 || string(text) != "data" {
+		t.Errorf("the directory has %v, and the file has %q, %v; want both unchanged", files, text, err)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 )
@@ -135,6 +137,9 @@ func (i Image) Advance(w Want) error {
 }
 
 func (i Image) stamp(w Want, open bool) (err error) {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return err
+	}
 	f := i.inspect()
 	if fault := f.Fault(w); fault != nil {
 		return fault
@@ -172,6 +177,9 @@ func (i Image) restrict() error {
 // any program writes to an image. Call release once that program has opened the image, or has ended. The error is a
 // *Finding if the image does not match its mark.
 func (i Image) Modify() (release func(), err error) {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return nil, err
+	}
 	a := i.lock()
 	defer a.Unlock()
 	f := i.inspect()
@@ -203,6 +211,9 @@ func (i Image) KeepOpen() (release func()) {
 // Receive creates an empty, incomplete one with the qemu-img at tool, and returns created = true. Receive never changes
 // the current data, or a file without a mark. It takes a block device without a mark only if that has nothing but zeros.
 func (i Image) Receive(ctx context.Context, w Want, tool string) (release func(), created bool, err error) {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return nil, false, err
+	}
 	a := i.lock()
 	defer a.Unlock()
 	f := i.inspect()
@@ -356,6 +367,9 @@ func (i Image) Scratch() (string, error) {
 	if i.inDev() {
 		return "", vm.NoRoomError("an image file in /dev would be lost at a reboot: create the block device first")
 	}
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return "", err
+	}
 	path := i.scratch()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), remove(path)); err != nil {
 		return "", err
@@ -409,9 +423,12 @@ func (i Image) create(ctx context.Context, m Mark, tool string) error {
 // there; see SetAside for guest and reason. The new image has no mark until the cluster state accepts it. file may be
 // an image that was set aside.
 func (i Image) Replace(file, guest, reason string) error {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return err
+	}
 	a := i.lock()
 	defer a.Unlock()
-	f, err := os.Open(file)
+	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"syscall"
 
 	"bumpless/appliance/host/atomicfile"
 )
@@ -112,10 +113,10 @@ func writeMark(path string, m Mark) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	if info, err := os.Stat(path); err != nil || info.Size() != markBytes {
+	if info, err := os.Lstat(path); err != nil || !info.Mode().IsRegular() || info.Size() != markBytes {
 		return atomicfile.Write(path, b, mode)
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}

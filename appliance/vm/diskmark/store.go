@@ -13,15 +13,22 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/vm"
 )
 
 // Store has the records of the files with guests' data on this host.
-type Store struct{ dir string }
+type Store struct {
+	dir string
+	// mayWrite returns an error unless this host may write an image at path.
+	mayWrite func(path string) error
+}
 
-// In returns the Store of the host whose state_dir is stateDir.
-func In(stateDir string) Store { return Store{filepath.Join(stateDir, "marks")} }
+// In returns the Store of the host with the given directories. It changes no file outside their disk_dirs.
+func In(site config.Site) Store {
+	return Store{filepath.Join(site.StateDir, "marks"), site.CheckDiskPath}
+}
 
 // Image returns the image of a disk.
 func (s Store) Image(d vm.Disk) Image { return Image{d, s} }
@@ -102,6 +109,9 @@ func (i Image) SetAside(guest, reason string) (Record, error) {
 }
 
 func (i Image) setAside(a *access, guest, reason string) (Record, error) {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return Record{}, err
+	}
 	if device, err := vm.IsDevice(i.Path); err != nil {
 		return Record{}, err
 	} else if device {
@@ -138,6 +148,9 @@ func (i Image) setAside(a *access, guest, reason string) (Record, error) {
 
 // Unmark makes the image a file without a mark, which a new guest may use.
 func (i Image) Unmark() error {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return err
+	}
 	defer i.lock().Unlock()
 	return i.forget()
 }
@@ -150,6 +163,9 @@ func (i Image) forget() error {
 // Delete deletes the file at the image's path, its mark and its record. It does not erase a block device. The caller
 // must have a user's confirmation. The error wraps ErrBusy if the image is in use.
 func (i Image) Delete() error {
+	if err := i.store.mayWrite(i.Path); err != nil {
+		return err
+	}
 	a := i.lock()
 	defer a.Unlock()
 	if err := i.idle(a); err != nil {

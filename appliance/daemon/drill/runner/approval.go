@@ -20,7 +20,7 @@ import (
 func (c *Runner) awaitApproval(
 	ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine),
 ) (approved replicated.Requester, err error) {
-	if c.Config.Current().DrillApprovalS == 0 || by.Role == api.HostRole || r.DryRun {
+	if c.Config.Current().DrillApprovalS == 0 || by.IsHost() || r.DryRun {
 		return approved, nil
 	}
 	if err := c.dryRun(ctx, by, r, send); err != nil {
@@ -44,7 +44,7 @@ func (c *Runner) awaitApproval(
 			Phase: "step",
 			Text:  fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role),
 		})
-		return replicated.Requester{Name: p.Name, Role: p.Role, AtMs: time.Now().UnixMilli()}, nil
+		return replicated.Requester{Name: p.Name, Role: p.Role, Via: p.Via, AtMs: time.Now().UnixMilli()}, nil
 	case <-timer.C:
 		return approved, &api.Refusal{
 			Code: "not-approved",

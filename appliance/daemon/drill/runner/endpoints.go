@@ -23,6 +23,11 @@ func (c *Runner) Register(mux *api.Mux) {
 		})
 	}
 	api.Handle(mux, api.ApproveDrill, c.ApproveDrill)
-	api.Handle(mux, api.PeerApproveDrill, api.IgnoreCaller(c.ApproveHere))
+	api.Handle(mux, api.PeerApproveDrill, func(
+		ctx context.Context, host api.Caller, r api.HostApproveRequest,
+	) (api.Accepted, error) {
+		r.By = host.Vouch(r.By)
+		return c.ApproveHere(ctx, r)
+	})
 	api.Handle(mux, api.PeerInjectFault, api.FromHost(c.InjectLocalFault))
 }

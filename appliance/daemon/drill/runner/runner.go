@@ -157,19 +157,28 @@ func (c drillSite) BootTimeout(guest string) time.Duration {
 
 func (c drillSite) Write(ctx context.Context, d audit.Draft) (audit.Record, error) {
 	if a := c.approved; a.Name != "" {
-		d.Record.ApprovedBy = &audit.User{Name: a.Name, Role: a.Role}
+		d.Record.ApprovedBy = &audit.User{Name: a.Name, Role: a.Role, Via: a.Via}
 	}
 	d.Override = recorder.Override(c.Loop.State().Drill.Override)
 	return c.Recorder.Write(ctx, d)
 }
 
-// InjectLocalFault handles api.PeerInjectFault, which injects a drill's fault on this host. A host may request faults
-// in its own name for scheduled drills, but only faults that stop no guest.
+// InjectLocalFault handles api.PeerInjectFault, which injects a drill's fault on this host. The cluster state must show
+// that the calling host runs a drill with that fault. So the fault has passed the gate, and an event names the user
+// and the host.
 func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultRequest) (api.Nothing, error) {
-	if err := api.RunDrill.Allow(r.By); err != nil && r.By != (api.Caller{Name: host, Role: api.HostRole}) {
-		return api.Nothing{}, err
+	d := c.Loop.State().Drill
+	if !d.Injects(host, c.Self, r.Fault, r.Guest) {
+		d = c.Cluster.NewestState(ctx).Drill
 	}
-	c.Log.Warn("injecting a fault for a drill", "fault", r.Fault, "guest", r.Guest, "by", r.By.Name, "role", r.By.Role,
+	if !d.Injects(host, c.Self, r.Fault, r.Guest) {
+		return api.Nothing{}, &api.Refusal{
+			Code: "permission-denied",
+			Text: fmt.Sprintf("host %s runs no drill with the fault %.40q on host %s", host, r.Fault, c.Self),
+		}
+	}
+	by := d.RequestedBy
+	c.Log.Warn("injecting a fault for a drill", "fault", r.Fault, "guest", r.Guest, "by", by.Name, "role", by.Role,
 		"from", host)
 	self, _ := c.Config.Current().Host(c.Self)
 	switch r.Fault {
@@ -177,13 +186,8 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 		return api.Nothing{}, c.takeLANDown(ctx, 0, self.LanA, r.Seconds)
 	case "lan_b":
 		return api.Nothing{}, c.takeLANDown(ctx, 1, self.LanB, r.Seconds)
-	}
-	if err := r.By.Require(api.EffectUnprotect, "a drill that stops guests"); err != nil {
-		return api.Nothing{}, err
-	}
-	switch r.Fault {
 	case "hang":
-		c.Hang("a drill by " + r.By.Name)
+		c.Hang("a drill by " + by.Name)
 		return api.Nothing{}, nil
 	case "failover":
 		g := c.Loop.State().Guests[r.Guest]
@@ -196,7 +200,7 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 		c.Instances.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{
 			Guest: g.Name,
 			Epoch: g.Instance,
-			Why:   "a drill by " + r.By.Name,
+			Why:   "a drill by " + by.Name,
 		})
 		return api.Nothing{}, nil
 	}

@@ -27,8 +27,8 @@ func TestE2EEveryVerbWithEveryCertificate(t *testing.T) {
 	a, err := pki.Open(c.PKIDir())
 	must(t, err)
 	want := map[string]string{
-		hostB:       api.HostRole,
-		WitnessHost: api.HostRole,
+		hostB:       api.ServerRole,
+		WitnessHost: api.WitnessRole,
 		"no-member": "",
 		"relay1":    "",
 		"revoked":   "",

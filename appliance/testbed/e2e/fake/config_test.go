@@ -147,7 +147,7 @@ func TestE2EConcurrentEditsDoNotOverwriteEachOther(t *testing.T) {
 
 	// Changes of different guests do not conflict.
 	var adds sync.WaitGroup
-	for i, host := range c.Options().Hosts {
+	for i, host := range []string{hostA, hostB, hostA} {
 		path := c.file(fmt.Sprintf("guest%d.yaml", i), definitionOf(i+2))
 		adds.Go(func() {
 			if out, err := c.cli(host, "guest", "add", "--off", path); err != nil {
@@ -235,5 +235,5 @@ func TestE2EAQEMUBinaryThatAServerLacksIsRefused(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	next := strings.Replace(c.expect("binary: ", hostA, "config", "show"), "binary: ", "binary: /missing", 1)
-	c.expectRefusal("could not start guests: qemu.binary", WitnessHost, "config", "apply", c.file("next.yaml", next))
+	c.expectRefusal("could not start guests: qemu.binary", hostB, "config", "apply", c.file("next.yaml", next))
 }

@@ -28,7 +28,7 @@ func TestE2EDrillStopsAndRestoresAPartneredGuest(t *testing.T) {
 	from := time.Now()
 	for _, r := range []api.DrillRequest{{Kind: "failover", Target: "prot1"}, {Kind: "hang", Target: hostA}} {
 		stop := c.switchesOnAgain(hostA)
-		last := runDrill(t, c.Client(WitnessHost), r)
+		last := runDrill(t, c.Client(hostB), r)
 		stop()
 		if last.Outcome != "passed" {
 			t.Errorf("the drill %s ends with %+v", r.Kind, last)

@@ -166,7 +166,7 @@ func TestE2EConfirmOffAllowsFailover(t *testing.T) {
 			t.Fatalf("the guest was started elsewhere without a proof, %v after the loss", s.At.Sub(cut))
 		}
 	}
-	must(t, confirm(WitnessHost, true))
-	must(t, confirm(WitnessHost, false))
+	must(t, confirm(hostB, true))
+	must(t, confirm(hostB, false))
 	c.awaitFrame(hostB, 1)
 }

@@ -76,7 +76,7 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 			must(t, err)
 			all.Go(func() {
 				var err error
-				if conn := c.Client(WitnessHost); strings.HasPrefix(route.Name, "drill/") {
+				if conn := c.Client(hostB); strings.HasPrefix(route.Name, "drill/") {
 					drilling.Lock()
 					defer drilling.Unlock()
 					err = conn.Watch(t.Context(), route, request, func([]byte) error { return nil })

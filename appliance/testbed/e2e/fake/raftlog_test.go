@@ -3,7 +3,6 @@ package fake
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/pki"
 	. "bumpless/appliance/testbed"
 )
 
@@ -185,12 +183,7 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 
 	// The new machine has an empty disk and a certificate of its own.
 	must(t, os.RemoveAll(filepath.Join(c.Options().Dir, hostB, "state")))
-	for _, kind := range []string{".crt", ".key"} {
-		must(t, os.Remove(filepath.Join(c.PKIDir(), hostB+kind)))
-	}
-	authority, err := pki.Open(c.PKIDir())
-	must(t, err)
-	must(t, authority.Host(hostB, net.ParseIP(Address(2, LANA)), net.ParseIP(Address(2, LANB))))
+	must(t, c.RenewCertificate(hostB))
 	must(t, c.PowerOn(hostB))
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 
@@ -199,6 +192,8 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	c.restart(WitnessHost)
 	c.status(WitnessHost, "an alarm that it was removed", warned("bumpless host add witness"))
 	must(t, member(WitnessHost, api.AddHost))
+	must(t, c.RenewCertificate(WitnessHost))
+	c.restart(WitnessHost)
 	c.status(WitnessHost, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.undisturbed(1, from)
 }

@@ -142,7 +142,7 @@ func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
 				result.RAMBytes>>20, image.Size()>>20, memoryMiB, diskMiB)
 		}
 	}
-	c.mustRun(WitnessHost, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d",
+	c.mustRun(hostB, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d",
 		LocalDisk(guest1), 2*diskMiB))
 	movesWith(hostB, 160, diskMiB)
 	c.mustRun(hostB, "restart", guest1, "--now")

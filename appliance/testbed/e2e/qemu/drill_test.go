@@ -21,7 +21,7 @@ func (c *testCluster) evidence(host string) audit.Report {
 	must(c.t, err)
 	authority, err := audit.Authority(c.caFile())
 	must(c.t, err)
-	r, err := audit.Verify(list, authority)
+	r, err := audit.Verify(list, authority, nil)
 	must(c.t, err)
 	return r
 }
@@ -72,7 +72,7 @@ func (c *testCluster) losesPower() {
 	// Repeat a dry run of the drill until it is accepted. The site must first verify that the configured BMC belongs to
 	// this host.
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		err := request.Endpoint().Call(within(c.t), c.Client(WitnessHost), request, func(api.DrillLine) {})
+		err := request.Endpoint().Call(within(c.t), c.Client(hostB), request, func(api.DrillLine) {})
 		if err == nil {
 			break
 		}
@@ -82,7 +82,7 @@ func (c *testCluster) losesPower() {
 	}
 	from := time.Now()
 	request.DryRun = false
-	if last := runDrill(c.t, c.Client(WitnessHost), request); last.Outcome != "passed" {
+	if last := runDrill(c.t, c.Client(hostB), request); last.Outcome != "passed" {
 		c.t.Fatalf("the drill ends with %+v", last)
 	}
 	if source := c.since(from).Source(); source != hostA {

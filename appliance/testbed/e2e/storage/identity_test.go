@@ -150,7 +150,7 @@ func TestE2EGuestWaitsIfItsOnlyImageIsNotCurrent(t *testing.T) {
 	backup := filepath.Join(l.Options().Dir, "monday.raw")
 	l.image(hostA, backup, 16, 16, 0x33)
 	l.do(hostA, "image", "add", backup, "--name", "monday")
-	l.do(WitnessHost, "disk", "adopt", "vm", hostA, "--image", "monday")
+	l.do(hostB, "disk", "adopt", "vm", hostA, "--image", "monday")
 	l.mustRead(hostA, 0, 0x33)
 }
 

@@ -1,0 +1,76 @@
+package api
+
+import (
+	"errors"
+
+	"bumpless/ha/replicated"
+)
+
+// Roles of the site's hosts. A host's role comes from the site's membership, not from its certificate.
+const (
+	ServerRole  = "SERVER"
+	WitnessRole = "WITNESS"
+)
+
+// Sets of hosts that may send a request. A witness gets only what it needs to vote, lead, observe the station bus,
+// countersign records, and handle the requests that stop no guest and change no data.
+var (
+	hosts   = []string{ServerRole, WitnessRole}
+	servers = []string{ServerRole}
+)
+
+// HostCaller returns the caller of a request from a member of the site.
+func HostCaller(name string, role replicated.Role) Caller {
+	if role == replicated.Server {
+		return Caller{Name: name, Role: ServerRole}
+	}
+	return Caller{Name: name, Role: WitnessRole}
+}
+
+// IsHost reports whether c is a host, as opposed to a user.
+func (c Caller) IsHost() bool {
+	return c.Role == ServerRole || c.Role == WitnessRole || c.Role == replicated.RoleHost
+}
+
+// Vouch returns the user whom host c names in a request. Nothing proves that the user has sent the request, so the
+// result has c as its Via, whatever the request states.
+func (c Caller) Vouch(user Caller) Caller {
+	user.Via = c.Name
+	return user
+}
+
+// InvalidCertificate is the code of the refusal of a certificate that is revoked, is outside its dates, or names a host
+// that is not a member.
+const InvalidCertificate = "invalid-certificate"
+
+// RejectedCertificate returns the reason if err is a daemon's refusal of the caller's certificate, and otherwise "".
+func RejectedCertificate(err error) string {
+	if r := (*Refusal)(nil); errors.As(err, &r) && r.Code == InvalidCertificate {
+		return r.Text
+	}
+	return ""
+}
+
+// ListRevocations returns the revocations that a host enforces.
+var ListRevocations = endpoint[Nothing, replicated.Revocations](Route{
+	Name: "certificate/revocations", Effect: EffectRead,
+	Summary: "list the revoked certificates",
+})
+
+// The alarms about membership and revocations.
+var (
+	AlarmHostRejected = defineAlarm(AlarmType{
+		ID:          "host.rejected",
+		Priority:    PriorityHigh,
+		Title:       "Another host refuses this host's certificate.",
+		Consequence: "This host does not vote, gets no lease and starts no guest.",
+		Remedy:      "Follow the alarm's text, or switch this machine off if it was given up.",
+	})
+	AlarmRevocationsUnsaved = defineAlarm(AlarmType{
+		ID:          "certificate.revocations-unsaved",
+		Priority:    PriorityHigh,
+		Title:       "The host cannot read or save its list of members and revoked certificates.",
+		Consequence: "After a start without a quorum, it may accept a revoked certificate, or refuse all remote users.",
+		Remedy:      "Check the disk of `state_dir`. The host writes the list again by itself.",
+	})
+)

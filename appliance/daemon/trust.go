@@ -1,0 +1,39 @@
+package daemon
+
+import (
+	"context"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/trust"
+	"bumpless/ha/agent"
+)
+
+// enforceTrust returns the service that ends the connections of revoked certificates and removed hosts.
+func (d *Daemon) enforceTrust(server *apiServer) func(context.Context) error {
+	return func(ctx context.Context) error {
+		return d.trust.Enforce(ctx, d.raft, trust.Connections{
+			Recheck:    server.server.Recheck,
+			Disconnect: func(host string) { d.disconnect(ctx, host) },
+		})
+	}
+}
+
+// disconnect closes this host's Raft connections, its requests to the given host, and its migrations with that host.
+func (d *Daemon) disconnect(ctx context.Context, host string) {
+	d.raft.Reconnect()
+	d.cluster.Peer(host).Disconnect()
+	for _, m := range d.raft.State().Moves {
+		if m.From == host && m.To == d.self.Name || m.From == d.self.Name && m.To == host {
+			d.moves.AbortMove(ctx, agent.AbortMove{Move: m.ID, Why: "a certificate of host " + host + " is revoked"})
+		}
+	}
+}
+
+// rejection returns the source of the alarm that the other hosts refuse this host.
+func (d *Daemon) rejection() trust.Rejection {
+	return trust.Rejection{
+		Isolated: func() bool { return d.raft.Leader() == "" },
+		Others:   d.cluster.Others,
+		Peer:     func(host string) api.Conn { return d.cluster.Peer(host) },
+	}
+}

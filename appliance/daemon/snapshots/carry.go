@@ -145,6 +145,9 @@ func (s *Service) Carry(ctx context.Context, guest, to string, progress func(per
 	if err != nil || len(here.Kept)+len(here.Removed) == 0 {
 		return errors.Join(importErr, err)
 	}
+	if s.State().Hosts[to].Unreachable { // a restore would wait for the lock until the request has timed out
+		return fmt.Errorf("compare the snapshots with host %s: it is unreachable", to)
+	}
 	asking, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
 	there, err := api.PeerCompareSnapshots.Call(asking, s.Cluster.Peer(to), here)

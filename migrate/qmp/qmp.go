@@ -129,7 +129,7 @@ func (c *Client) read() {
 	defer close(c.done)
 	defer c.conn.Close() // so that QEMU does not block writing to an unread socket
 	lines := bufio.NewScanner(c.conn)
-	lines.Buffer(make([]byte, 0, 64<<10), maxMessage)
+	lines.Buffer(nil, maxMessage) // most connections carry one short reply
 	for lines.Scan() {
 		var r reply
 		if err := json.Unmarshal(lines.Bytes(), &r); err != nil {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -41,6 +43,9 @@ type Store struct {
 
 	// followed identifies the last state that Follow has processed.
 	followed version
+	// validFile describes the host file as it was at validAt, when checkHostFile last found it valid.
+	validFile fs.FileInfo
+	validAt   time.Time
 
 	mu      sync.Mutex
 	applied config.Saved
@@ -266,6 +271,13 @@ func (s *Store) save() {
 // checkHostFile reports a broken host file before the next start needs it. The last good copy is the
 // file that this daemon has started with.
 func (s *Store) checkHostFile() {
+	// Parse an unchanged file only once a minute, which notices a lost copy and a change that kept the file's time.
+	file, _ := os.Stat(s.o.HostFile) // nil after an error, which LoadLocal reports
+	if was := s.validFile; os.SameFile(file, was) && file.Size() == was.Size() &&
+		file.ModTime().Equal(was.ModTime()) && time.Since(s.validAt) < time.Minute {
+		return
+	}
+	s.validFile = nil
 	l, problem, err := config.LoadLocal(s.o.HostFile)
 	if problem = errors.Join(problem, err); problem != nil {
 		s.o.Alarms.Set("config/host-file", api.NewAlarm(api.AlarmConfigLocalFile, api.Subject{}, fmt.Sprintf(
@@ -273,6 +285,7 @@ func (s *Store) checkHostFile() {
 				"correct the file: %v", problem)))
 		return
 	}
+	s.validFile, s.validAt = file, time.Now()
 	s.o.Alarms.Set("config/host-file")
 	if string(l.YAML()) == string(s.local.YAML()) {
 		if err := l.KeepAsLastGood(s.o.HostFile); err != nil {

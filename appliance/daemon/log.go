@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
+	"bumpless/migrate/listener"
 )
 
 func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Log, error) {
@@ -39,7 +40,8 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 	if err != nil {
 		return nil, err
 	}
-	cfg.Listeners = []net.Listener{l}
+	guard := &listener.Guard{Report: func(r listener.Refusals) { cfg.Logger.Warn(r.String()) }}
+	cfg.Listeners, cfg.Serve = []net.Listener{l}, guard.Serve
 	if cfg.Sockets, err = lan.ListenPackets(addresses, cfg.Logger); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}

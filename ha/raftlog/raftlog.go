@@ -34,6 +34,9 @@ type Config struct {
 	Dir string
 	// Listeners accept the other hosts' connections. Close closes them.
 	Listeners []net.Listener
+	// Serve accepts connections on a listener until it is closed, and limits the connections of strangers. For each
+	// connection it calls authenticate in a new goroutine, and then either calls serve or closes the connection.
+	Serve func(l net.Listener, authenticate func(net.Conn) (serve func(), err error))
 	// Sockets receive the other hosts' datagrams, at the same addresses and port numbers. Close closes them.
 	Sockets []net.PacketConn
 	// Peers are the hosts in the local configuration. Hosts that were added later are read from the cluster state.
@@ -134,7 +137,7 @@ func Open(cfg Config) (*Log, error) {
 	}
 	l.use(r)
 	for _, ln := range cfg.Listeners {
-		go l.stream.serve(ln)
+		go cfg.Serve(ln, l.stream.authenticate)
 	}
 	for _, socket := range cfg.Sockets {
 		go l.stream.server.Serve(socket)
@@ -158,7 +161,7 @@ func (c Config) check() error {
 	switch {
 	case !seen[c.ID]:
 		return errors.New("this host is not listed among the site's hosts; correct the configuration")
-	case len(c.Listeners) == 0 || len(c.Sockets) == 0:
+	case len(c.Listeners) == 0 || c.Serve == nil || len(c.Sockets) == 0:
 		return errors.New("no listener is configured for Raft connections or datagrams")
 	case c.TLS == nil || len(c.TLS.Certificates) == 0 || c.TLS.RootCAs == nil || c.TLS.ClientCAs == nil:
 		return errors.New("the TLS configuration needs this host's certificate, " +

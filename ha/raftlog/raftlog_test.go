@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"bumpless/ha/replicated"
+	"bumpless/migrate/listener"
 )
 
 // site is a test cluster of three hosts on the loopback interface, with its own CA.
@@ -174,6 +175,7 @@ func (s *site) config(id string) Config {
 				Dir:      s.dirOf(id),
 				Peers:    slices.Clone(s.peers),
 				TLS:      s.tls(id),
+				Serve:    (&listener.Guard{Report: func(listener.Refusals) {}}).Serve,
 				Election: 500 * time.Millisecond,
 			}
 		}

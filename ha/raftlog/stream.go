@@ -5,20 +5,15 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"bumpless/ha/raftlog/datagram"
 )
-
-// maxHandshakes limits the number of incoming connections that are not yet authenticated.
-const maxHandshakes = 32
 
 // stream connects the site's hosts over mutual TLS 1.3 and datagrams. It stays open when this host's Raft instance is
 // restarted, and routes incoming Raft traffic to the current instance.
@@ -31,7 +26,6 @@ type stream struct {
 	listeners []net.Listener
 	stop      chan struct{}
 	closing   sync.Once
-	slots     chan struct{}
 	// handleQuery answers the queries of other hosts; see query.go.
 	handleQuery func(peer string, q query) answer
 	handler     atomic.Pointer[Handler]
@@ -59,7 +53,6 @@ func newStream(cfg Config, peers func() []Peer, asked func(string, query) answer
 		listeners:   cfg.Listeners,
 		handleQuery: asked,
 		stop:        make(chan struct{}),
-		slots:       make(chan struct{}, maxHandshakes),
 		clients:     map[string]*datagram.Client{},
 		lan:         map[string]int{},
 	}
@@ -89,62 +82,28 @@ func (s *stream) attached() *layer {
 	return s.layer
 }
 
-func (s *stream) serve(ln net.Listener) {
-	for {
-		conn, err := ln.Accept()
-		if err != nil {
-			select {
-			case <-s.stop:
-				return
-			case <-time.After(50 * time.Millisecond): // for example, out of file descriptors
-				continue
+// authenticate performs the handshake of an incoming connection. The returned function dispatches the connection by the
+// purpose that the client has stated in its first message.
+func (s *stream) authenticate(raw net.Conn) (serve func(), err error) {
+	conn, ended := tls.Server(raw, s.config), s.ended.Load()
+	kind, peer, to, refusal := s.identify(conn)
+	if refusal != nil && !isRefused(refusal) {
+		return nil, refusal
+	}
+	return func() {
+		switch {
+		case refusal != nil: // a host of this site, which has received the reason
+			s.logger.Debug("raft connection refused", "from", raw.RemoteAddr(), "error", refusal)
+		case kind == kindRaft:
+			to.deliver(conn)
+			return
+		case kind == kindSession:
+			if err := s.acceptSession(conn, peer, ended); err != nil {
+				s.logger.Debug("cannot start a datagram session", "peer", peer, "error", err)
 			}
 		}
-		select {
-		case s.slots <- struct{}{}:
-			go s.handleConn(conn)
-		default:
-			conn.Close() // too many unauthenticated connections
-		}
-	}
-}
-
-// closedByPeer reports whether err means that the other side has closed the connection.
-func closedByPeer(err error) bool {
-	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE} {
-		if errors.Is(err, closed) {
-			return true
-		}
-	}
-	return false
-}
-
-// handleConn authenticates an incoming connection and dispatches it by the purpose that the client states in its first
-// message.
-func (s *stream) handleConn(raw net.Conn) {
-	conn, ended := tls.Server(raw, s.config), s.ended.Load()
-	kind, peer, to, err := s.identify(conn)
-	<-s.slots
-	if err != nil {
-		level := slog.LevelWarn
-		if closedByPeer(err) || isRefused(err) {
-			level = slog.LevelDebug // harmless: the peer used the other LAN, or has received the reason for the refusal
-		}
-		s.logger.Log(context.Background(), level, "raft connection refused", "from", raw.RemoteAddr().String(), "error",
-			err.Error())
 		conn.Close()
-		return
-	}
-	switch kind {
-	case kindRaft:
-		to.deliver(conn)
-		return
-	case kindSession:
-		if err := s.acceptSession(conn, peer, ended); err != nil {
-			s.logger.Debug("cannot start a datagram session", "peer", peer, "error", err)
-		}
-	}
-	conn.Close()
+	}, nil
 }
 
 // identify performs the server side of the handshake. It returns the connection's purpose, the peer's name and the

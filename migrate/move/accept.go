@@ -12,20 +12,16 @@ import (
 	"bumpless/migrate/digest"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/listener"
 	"bumpless/migrate/timeout"
 )
 
-// peer is an incoming connection, together with the HELLO message that it sent or the error from its TLS handshake.
+// peer is an incoming connection, together with the HELLO message that it sent.
 type peer struct {
 	slot
 	raw   *net.TCPConn
 	hello hello
-	err   error
 }
-
-// maxHandshakes is the number of concurrent handshakes. An idle client occupies one for up to dialTimeout, so there
-// must be enough that unknown clients cannot delay the real source.
-const maxHandshakes = 64
 
 // accept listens until the source host has opened all connections for this move, and then answers the source's HELLO
 // message.
@@ -36,7 +32,13 @@ func (d *destination) accept(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	peers, handshakes := make(chan peer), make(chan struct{}, maxHandshakes)
+	peers, refusals := make(chan peer), make(chan listener.Refusals)
+	guard := listener.Guard{Report: func(r listener.Refusals) {
+		select {
+		case refusals <- r:
+		case <-ctx.Done():
+		}
+	}}
 	listeners, err := listenAvailable(d.cfg.Listen)
 	if err != nil {
 		return err
@@ -45,7 +47,16 @@ func (d *destination) accept(ctx context.Context) error {
 	for _, l := range listeners {
 		defer l.Close()
 		addresses = append(addresses, l.Addr().String())
-		go d.acceptOn(ctx, l, config, peers, handshakes)
+		go guard.Serve(l, func(conn net.Conn) (func(), error) {
+			c, err := d.handshake(ctx, listener.TCP(conn), config)
+			return func() {
+				select {
+				case peers <- c:
+				case <-ctx.Done():
+					conn.Close()
+				}
+			}, err
+		})
 	}
 	d.daemon.Report(gatewayapi.Event{
 		Phase:     gatewayapi.Connecting,
@@ -54,19 +65,11 @@ func (d *destination) accept(ctx context.Context) error {
 	})
 	for left := -1; left != 0; {
 		select {
+		case r := <-refusals:
+			d.reportRefusals(r)
 		case c := <-peers:
-			if c.err == nil {
-				c.err = d.admit(c)
-			}
-			if c.err != nil {
-				// The connection comes from an unknown client or belongs to another move. Reject and report it, but
-				// keep listening, because this move's source host may still connect.
-				reason := fmt.Sprintf("connection from %s refused: %v", c.raw.RemoteAddr(), c.err)
-				d.daemon.Report(gatewayapi.Event{
-					Phase:  gatewayapi.Connecting,
-					AtMs:   gatewayapi.Ms(time.Since(d.began)),
-					Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: reason},
-				})
+			if err := d.admit(c); err != nil {
+				d.reportRefusals(listener.Refusals{Count: 1, From: c.raw.RemoteAddr(), Reason: err})
 				c.raw.Close()
 				continue
 			}
@@ -86,16 +89,29 @@ func (d *destination) accept(ctx context.Context) error {
 	})
 }
 
+// reportRefusals reports connections of unknown clients or of another move. The move goes on, because its source may
+// still connect.
+func (d *destination) reportRefusals(r listener.Refusals) {
+	d.daemon.Report(gatewayapi.Event{
+		Phase:  gatewayapi.Connecting,
+		AtMs:   gatewayapi.Ms(time.Since(d.began)),
+		Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: r.String()},
+	})
+}
+
 // listenAvailable listens on each address that this machine currently has, so that a move can use one LAN while the
 // other is down. It fails only if no address is available.
 func listenAvailable(addresses []string) (listeners []net.Listener, err error) {
-	var errs []error
+	interfaces, err := listener.ReadInterfaces()
+	errs := []error{err}
 	for _, a := range addresses {
 		l, err := net.Listen("tcp", a)
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
+		// If this fails, the port is reachable from more networks, which is better than a move that fails.
+		_ = interfaces.Bind(l.(*net.TCPListener), l.Addr().(*net.TCPAddr).AddrPort().Addr())
 		listeners = append(listeners, l)
 	}
 	if len(listeners) == 0 {
@@ -104,53 +120,27 @@ func listenAvailable(addresses []string) (listeners []net.Listener, err error) {
 	return listeners, nil
 }
 
-func (d *destination) acceptOn(
-	ctx context.Context, l net.Listener, config *tls.Config, peers chan<- peer, handshakes chan struct{},
-) {
-	for {
-		select {
-		case handshakes <- struct{}{}:
-		case <-ctx.Done():
-			return
-		}
-		raw, err := l.Accept()
-		if err != nil {
-			return
-		}
-		go func() {
-			defer func() { <-handshakes }()
-			c := d.handshake(ctx, raw.(*net.TCPConn), config)
-			select {
-			case peers <- c:
-			case <-ctx.Done():
-				raw.Close()
-			}
-		}()
-	}
-}
-
 // handshake performs the TLS handshake on an incoming connection, checks the peer's certificate and reads the peer's
 // first message (HELLO).
-func (d *destination) handshake(ctx context.Context, raw *net.TCPConn, config *tls.Config) (c peer) {
+func (d *destination) handshake(ctx context.Context, raw *net.TCPConn, config *tls.Config) (c peer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	c.raw = raw
-	if c.conn, c.err = link.Server(raw, config, d.cfg.Peer, &d.source.meter); c.err != nil {
-		return c
+	if c.conn, err = link.Server(raw, config, d.cfg.Peer, &d.source.meter); err != nil {
+		return c, err
 	}
-	if c.err = c.conn.HandshakeContext(ctx); c.err != nil {
-		return c
+	if err = c.conn.HandshakeContext(ctx); err != nil {
+		return c, err
 	}
-	if c.err = c.conn.SetReadDeadline(time.Now().Add(dialTimeout)); c.err != nil {
-		return c
+	if err = c.conn.SetReadDeadline(time.Now().Add(dialTimeout)); err != nil {
+		return c, err
 	}
 	// The small buffer is for frame headers. Large batches bypass it and are not copied twice.
 	c.reader = link.NewReader(bufio.NewReader(c.conn))
-	if c.hello, c.err = readHello(c.reader, d.cfg.Move, d.cfg.Guest); c.err != nil {
-		return c
+	if c.hello, err = readHello(c.reader, d.cfg.Move, d.cfg.Guest); err != nil {
+		return c, err
 	}
-	c.err = c.conn.SetReadDeadline(time.Time{})
-	return c
+	return c, c.conn.SetReadDeadline(time.Time{})
 }
 
 // admit adds an incoming connection to the move. The HELLO message on the first connection announces how many

@@ -21,12 +21,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
+	"bumpless/migrate/listener"
 )
 
 // Limits of a request.
 const (
 	maxBody        = 1 << 20
-	headerTimeout  = 15 * time.Second // includes the TLS handshake, which is slow on an overloaded host
+	headerTimeout  = 15 * time.Second
 	idleTimeout    = 60 * time.Second
 	maxHeader      = 16 << 10
 	tooLongMessage = "the request is longer than 1 MiB"
@@ -37,6 +38,7 @@ type Server struct {
 	host      string // name of this host
 	http      *http.Server
 	mux       *api.Mux
+	guard     listener.Guard
 	responses responseCache
 	callers   callers
 	callerFor func(*x509.Certificate) (api.Caller, error)
@@ -78,6 +80,7 @@ type callerKey struct{}
 func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
 	s := &Server{host: host, mux: mux, callerFor: bySubject, now: time.Now}
 	s.callers.conns = map[weak.Pointer[tls.Conn]]*certified{}
+	s.guard.Report = func(r listener.Refusals) { log.Warn(r.String()) }
 	paths := http.NewServeMux()
 	paths.HandleFunc("POST /v1/{route...}", s.serveRequest)
 	s.http = &http.Server{
@@ -97,7 +100,7 @@ func (s *Server) Serve(l net.Listener, config *tls.Config) error {
 	if config != nil {
 		config = config.Clone()
 		config.NextProtos = []string{"http/1.1"}
-		l = tls.NewListener(l, config)
+		l = s.guard.TLS(l, config)
 	}
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) {

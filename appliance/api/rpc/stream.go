@@ -14,6 +14,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/migrate/link"
+	"bumpless/migrate/listener"
 )
 
 // streamProtocol is the value of the Upgrade header (RFC 9110, 7.8) for a bidirectional byte stream, such as a guest's
@@ -149,7 +150,7 @@ func (c *Client) openStreamOver(ctx context.Context, p *path, route *api.Route, 
 	}
 	s := ByteStream{ReadWriteCloser: both}
 	if t, is := under.(*tls.Conn); is {
-		if raw, is := t.NetConn().(*net.TCPConn); is {
+		if raw := listener.TCP(t.NetConn()); raw != nil {
 			if s.Socket, err = link.Bulk(raw); err != nil {
 				both.Close()
 				return ByteStream{}, err

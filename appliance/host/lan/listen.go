@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/migrate/listener"
 )
 
 const (
@@ -31,6 +33,8 @@ const (
 	peerTimeout = 15 * time.Second
 )
 
+const unbound = "cannot bind this port to its interface; other networks can reach it"
+
 // Listener is a net.Listener that accepts connections on several addresses.
 type Listener struct {
 	ports    []*port
@@ -42,7 +46,7 @@ type Listener struct {
 }
 
 // Listen accepts connections on each address ("ip:port", with a zone if link-local) from when the host has that
-// address until Close. It logs an address that cannot be used, and retries it forever. It returns an error only if
+// address until Close, and only through the interface that has it. It logs an address that cannot be used, and retries it forever. It returns an error only if
 // the list is empty or an address cannot be parsed.
 func Listen(addresses []string, log *slog.Logger) (*Listener, error) {
 	if len(addresses) == 0 {
@@ -152,7 +156,7 @@ func (l *Listener) hand(c net.Conn) {
 // watch logs addresses that appear and disappear. The sockets stay open, so an address that returns is served at once.
 func (l *Listener) watch() {
 	for {
-		if all, err := net.InterfaceAddrs(); err == nil {
+		if all, err := listener.ReadInterfaces(); err == nil {
 			for _, p := range l.ports {
 				p.compare(all)
 			}
@@ -247,9 +251,15 @@ func (p *port) forget(socket *net.TCPListener) {
 	}
 }
 
-// compare checks the port's address against all addresses of the host, and logs a change.
-func (p *port) compare(all []net.Addr) {
-	if has := p.at.Addr().IsUnspecified() || contains(all, p.at.Addr()); has != p.present {
+// compare checks the port's address against all addresses of the host, binds the socket to the interface
+// that has the address, and logs a change.
+func (p *port) compare(all listener.Interfaces) {
+	if s := p.socket(); s != nil {
+		if err := all.Bind(s, p.at.Addr()); err != nil {
+			p.warn(unbound, err)
+		}
+	}
+	if has := p.at.Addr().IsUnspecified() || all[p.at.Addr().WithZone("").Unmap()] != 0; has != p.present {
 		p.present = has
 		if has {
 			p.log.Info("this machine has the address again and accepts connections on it")
@@ -264,15 +274,6 @@ func (p *port) compare(all []net.Addr) {
 	if stale { // the interface was recreated, and the socket is still bound to the old one
 		p.close()
 	}
-}
-
-func contains(all []net.Addr, a netip.Addr) bool {
-	for _, has := range all {
-		if n, ok := has.(*net.IPNet); ok && n.IP.Equal(a.WithZone("").AsSlice()) {
-			return true
-		}
-	}
-	return false
 }
 
 // zoneIndex returns the index of the interface named in a link-local address's zone, or 0 if there is none.

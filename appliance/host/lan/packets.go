@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"bumpless/migrate/listener"
 )
 
 // ListenPackets returns a UDP socket for each address ("ip:port", with a zone if link-local). Like Listen, it serves
@@ -29,7 +31,33 @@ func ListenPackets(addresses []string, log *slog.Logger) (list []net.PacketConn,
 		s.open()
 		list = append(list, s)
 	}
+	go keepBound(sockets)
 	return list, nil
+}
+
+// keepBound binds each socket to the interface that has its address, until all sockets are closed. A flood from one
+// network then cannot fill the receive buffer of another network's socket.
+func keepBound(sockets []*packetSocket) {
+	for open := true; open; time.Sleep(retryInterval) {
+		all, _ := listener.ReadInterfaces() // after an error, the sockets stay as they are until the next round
+		open = false
+		for _, s := range sockets {
+			open = s.bind(all) || open
+		}
+	}
+}
+
+// bind binds the socket to the interface that has its address. It returns false if the socket is closed.
+func (s *packetSocket) bind(all listener.Interfaces) (open bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if socket, ok := s.bound.(syscall.Conn); ok && !s.closed {
+		if err := all.Bind(socket, s.at.Addr()); err != nil && err.Error() != s.lastErr {
+			s.lastErr = err.Error()
+			s.log.Warn(unbound, "error", err)
+		}
+	}
+	return !s.closed
 }
 
 // packetSocket is a UDP socket that is reopened whenever that is necessary.

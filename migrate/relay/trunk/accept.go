@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"bumpless/migrate/link"
+	"bumpless/migrate/listener"
 )
 
 // Acceptor accepts the peer's connections, and the streams that the peer opens on them.
@@ -18,7 +19,6 @@ type Acceptor struct {
 	cfg      *Config
 	carry    func(*Stream)
 	instance string
-	pending  pendingConns
 
 	mu     sync.Mutex
 	trunks map[string]*trunk
@@ -27,8 +27,7 @@ type Acceptor struct {
 // Limits on the peer relay's connections, and on its trunks, each of which is the set of connections of one relay
 // process. A peer has several trunks only after a restart, until the old ones expire.
 const (
-	maxTrunks  = 4
-	maxPending = 2 * MaxConnections
+	maxTrunks = 4
 	// maxJoined is the maximum number of connections from one peer relay process. It is twice the normal maximum,
 	// because the peer may reconnect before this side has noticed that the old connections are broken.
 	maxJoined = 2 * (MaxConnections + 1)
@@ -41,65 +40,73 @@ func NewAcceptor(cfg *Config, carry func(*Stream)) *Acceptor {
 
 // Run accepts connections on l until ctx is done.
 func (a *Acceptor) Run(ctx context.Context, l net.Listener) {
-	var all sync.WaitGroup
-	Accept(ctx, l, a.cfg.Log, func(raw *net.TCPConn) {
-		a.pending.enter(raw)
-		all.Go(func() { a.serve(ctx, raw) })
+	defer context.AfterFunc(ctx, func() { l.Close() })()
+	guard := listener.Guard{Report: func(r listener.Refusals) {
+		a.cfg.Log.Warn("a connection is refused", "from", r.From, "reason", r.Reason, "count", r.Count)
+	}}
+	var serving sync.RWMutex // read-locked by each connection
+	guard.Serve(l, func(conn net.Conn) (func(), error) {
+		raw := listener.TCP(conn)
+		c, h, err := a.greet(ctx, raw)
+		if err != nil {
+			lingerAfterRefusal(raw)
+		}
+		return func() {
+			defer conn.Close()
+			serving.RLock()
+			defer serving.RUnlock()
+			if err := a.serve(ctx, raw, c, h); err != nil && ctx.Err() == nil {
+				a.cfg.Log.Warn("a connection of the peer has ended", "from", raw.RemoteAddr(), "reason", err)
+			}
+		}, err
 	})
 	a.mu.Lock()
 	for _, t := range a.trunks {
 		t.close(errors.New("the relay is shutting down"))
 	}
 	a.mu.Unlock()
-	all.Wait()
+	serving.Lock()
+	defer serving.Unlock()
+	a.cfg.Log.Debug("all connections of the peer have ended")
 }
 
-func (a *Acceptor) serve(ctx context.Context, raw *net.TCPConn) {
-	defer raw.Close()
-	t, c, index, err := a.greet(ctx, raw)
-	if err != nil {
-		lingerAfterRefusal(raw)
-	}
-	a.pending.leave(raw)
-	if err != nil {
-		if shouldLog, more := a.pending.failed(time.Now()); shouldLog && ctx.Err() == nil {
-			a.cfg.Log.Warn("a connection is refused", "from", raw.RemoteAddr(), "reason", err, "more_before", more)
-		}
-		return
-	}
-	defer a.leave(t)
-	if err := t.serve(c, index); err != nil && ctx.Err() == nil {
-		a.cfg.Log.Warn("a connection of the peer has ended", "from", raw.RemoteAddr(), "reason", err)
-	}
-}
-
-// greet authenticates the peer relay, and finds the set of connections (trunk) that the new connection belongs to.
-func (a *Acceptor) greet(ctx context.Context, raw *net.TCPConn) (t *trunk, c link.Conn, index int, err error) {
-	defer context.AfterFunc(ctx, func() { raw.Close() })()
+// greet authenticates the peer relay, and reads its HELLO.
+func (a *Acceptor) greet(ctx context.Context, raw *net.TCPConn) (c link.Conn, h hello, err error) {
 	if err := raw.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
-		return nil, c, 0, err
+		return c, h, err
 	}
-	meter := new(link.Meter)
-	if c, err = link.Server(raw, a.cfg.TLS, a.cfg.PeerName, meter); err != nil {
-		return nil, c, 0, err
+	if c, err = link.Server(raw, a.cfg.TLS, a.cfg.PeerName, new(link.Meter)); err != nil {
+		return c, h, err
 	}
 	if err = c.HandshakeContext(ctx); err != nil {
-		return nil, c, 0, err
+		return c, h, err
 	}
-	h, err := readHello(c)
-	if err == nil {
-		t, err = a.admit(h)
+	if h, err = readHello(c); err != nil {
+		return c, h, a.refuse(c, err)
 	}
-	answer := hello{Version: wireVersion, Instance: a.instance}
+	return c, h, nil
+}
+
+// refuse sends the peer the reason why its HELLO is refused, and returns that reason.
+func (a *Acceptor) refuse(c link.Conn, reason error) error {
+	_ = writeHello(c, hello{Version: wireVersion, Instance: a.instance, Refused: reason.Error()}) // it may have gone
+	return fmt.Errorf("refuse the peer's HELLO: %w", reason)
+}
+
+// serve adds a connection to the set of connections (trunk) that its HELLO names, and returns when it has ended.
+func (a *Acceptor) serve(ctx context.Context, raw *net.TCPConn, c link.Conn, h hello) error {
+	t, err := a.admit(h)
 	if err != nil {
-		answer.Refused = err.Error()
-		_ = writeHello(c, answer) // it may have gone
-		return nil, c, 0, fmt.Errorf("read the peer's HELLO: %w", err)
+		defer lingerAfterRefusal(raw)
+		return a.refuse(c, err)
 	}
-	if err = errors.Join(writeHello(c, answer), raw.SetDeadline(time.Time{})); err != nil {
-		a.leave(t)
+	defer a.leave(t)
+	err = errors.Join(ctx.Err(), writeHello(c, hello{Version: wireVersion, Instance: a.instance}),
+		raw.SetDeadline(time.Time{}))
+	if err != nil {
+		return err
 	}
-	return t, c, h.Index, err
+	return t.serve(c, h.Index)
 }
 
 // lingerAfterRefusal gives the peer time to read why it was refused. Closing a connection with unread data would reset

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,8 +153,18 @@ func inSequence(steps ...func() error) error {
 	return nil
 }
 
-// do runs a bumpless command on the witness.
-func (s *site) do(words ...string) error { return s.doOn(testbed.WitnessHost, words...) }
+// do runs a bumpless command on the witness, which outlives the faults of the servers. If a witness may not send the
+// command, do runs it on a server that answers.
+func (s *site) do(words ...string) error {
+	if slices.Contains([]string{"move", "cancel", "drain", "resume", "start"}, words[0]) {
+		return s.doOn(testbed.WitnessHost, words...)
+	}
+	host := cmp.Or(s.secondary, servers[0])
+	if _, err := s.status(host); err != nil {
+		host = cmp.Or(s.primary, servers[1])
+	}
+	return s.doOn(host, words...)
+}
 
 func (s *site) doOn(host string, words ...string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*patience)

@@ -14,7 +14,8 @@ import (
 
 const maxDiskDirs = 16
 
-var defaultDiskDirs = []string{"/srv/guests", "/var/lib/libvirt/images"}
+// defaultDiskDirs has the mount point of an appliance's disk for guests, and the usual directories on Debian.
+var defaultDiskDirs = []string{"/guests", "/srv/guests", "/var/lib/libvirt/images"}
 
 func (c *checker) diskDirs(dirs []string) {
 	c.must(len(dirs) <= maxDiskDirs, "$.disk_dirs", "%d directories, at most %d", len(dirs), maxDiskDirs)

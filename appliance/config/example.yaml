@@ -50,8 +50,8 @@ guests:
   - name: main1
     memory_mib: 2048
     vcpus: 2
-    kernel: /var/lib/bumpless/guests/main1/vmlinuz
-    initrd: /var/lib/bumpless/guests/main1/initrd
+    kernel: /srv/guests/main1/vmlinuz
+    initrd: /srv/guests/main1/initrd
     cmdline: console=ttyS0
     mac: 52:54:00:00:01:01
     budget_ms: 300
@@ -62,8 +62,8 @@ guests:
   - name: main2
     memory_mib: 2048
     vcpus: 2
-    kernel: /var/lib/bumpless/guests/main2/vmlinuz
-    initrd: /var/lib/bumpless/guests/main2/initrd
+    kernel: /srv/guests/main2/vmlinuz
+    initrd: /srv/guests/main2/initrd
     cmdline: console=ttyS0
     mac: 52:54:00:00:01:02
     budget_ms: 300

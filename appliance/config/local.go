@@ -26,7 +26,8 @@ type Local struct {
 	// PKIDir is this host's directory for certificates and its private key. Default /etc/bumpless/pki.
 	PKIDir string `yaml:"pki_dir"`
 	// DiskDirs lists at most 16 directories or devices at which this host may write guests' disks, beside
-	// state_dir/disks. A change needs a restart of the daemon. Default /srv/guests and /var/lib/libvirt/images.
+	// state_dir/disks. A change needs a restart of the daemon. Default /guests, /srv/guests and
+	// /var/lib/libvirt/images.
 	DiskDirs []string `yaml:"disk_dirs"`
 	// Peers lists 1 to 15 hosts from which the daemon fetches the configuration if it has none saved. Required.
 	Peers []Peer `yaml:"peers"`

@@ -46,7 +46,8 @@ type Site struct {
 	PKIDir string `yaml:"pki_dir"`
 	// DiskDirs lists at most 16 directories below which a server may write guests' disks, beside state_dir/disks. For
 	// block devices, list a device or a directory in /dev. `bumpless setup` copies the list to the host file, and only
-	// that copy counts, so that no request can extend it. Default /srv/guests and /var/lib/libvirt/images.
+	// that copy counts, so that no request can extend it. Default /guests, /srv/guests and
+	// /var/lib/libvirt/images.
 	DiskDirs []string `yaml:"disk_dirs"`
 	// Syslog is the ADDRESS:PORT of a syslog server to which appliances send their logs over TLS (RFC 5425). The
 	// server's certificate must be signed by the site's CA. Manually installed hosts ignore this field and use

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/trust"
@@ -18,10 +19,13 @@ func (d *Daemon) enforceTrust(server *apiServer) func(context.Context) error {
 	}
 }
 
+// answerGrace lets a leader still answer the request that has revoked its certificate.
+const answerGrace = time.Second
+
 // disconnect closes this host's Raft connections, its requests to the given host, and its migrations with that host.
 func (d *Daemon) disconnect(ctx context.Context, host string) {
 	d.raft.Reconnect()
-	d.cluster.Peer(host).Disconnect()
+	time.AfterFunc(answerGrace, d.cluster.Peer(host).Disconnect)
 	for _, m := range d.raft.State().Moves {
 		if m.From == host && m.To == d.self.Name || m.From == d.self.Name && m.To == host {
 			d.moves.AbortMove(ctx, agent.AbortMove{Move: m.ID, Why: "a certificate of host " + host + " is revoked"})

@@ -123,6 +123,9 @@ func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, er
 			leaf.Subject.CommonName, leaf.DNSNames)
 	}
 	g, err := readGreeting(conn)
+	if err == nil {
+		err = s.verifyAgain(conn, true)
+	}
 	if err != nil {
 		return 0, "", nil, err
 	}
@@ -240,6 +243,9 @@ func (s *stream) dialOne(
 	err = greet(conn, kind, whom)
 	if !stop() && err == nil {
 		err = ctx.Err()
+	}
+	if err == nil {
+		err = s.verifyAgain(conn.(*tls.Conn), false)
 	}
 	if err != nil {
 		conn.Close()

@@ -82,7 +82,8 @@ hosts:
   - {name: host-b, role: server, lan_a: 10.0.1.2, lan_b: 10.0.2.2, memory_for_guests_mib: 1024,
      bus_bridge: br0, watchdog: {kind: device}}
   - {name: witness, role: witness, lan_a: 10.0.1.3, lan_b: 10.0.2.3}
-state_dir: %[1]s
+state_dir: %[1]s/state
+disk_dirs: [%[1]s]
 backup: {public_keys: [%[2]s], target: %[1]s/nas, %[3]s}
 guests:
   - {name: vm, memory_mib: 64, budget_ms: 500, mac: "52:54:00:00:00:01", kernel: %[1]s/kernel, initrd: %[1]s/initrd}

@@ -334,7 +334,7 @@ var (
 		ID:          "fence.disagrees",
 		Priority:    PriorityLow,
 		HiddenBy:    []AlarmID{AlarmHostUnreachable},
-		Title:       "The fence device reports that a running host is off.",
+		Title:       "The fence device reports that a running host is off, or belongs to another machine.",
 		Consequence: "The device is not trusted, so a failover waits for the full failover delay.",
 		Remedy:      "Check that the configuration names the right device for the host.",
 	})

@@ -12,6 +12,8 @@ var forWitness = map[string]string{
 	"peer/lease":          "it relays a server's request to the leader",
 	"peer/propose":        "ha/replicated limits its commands",
 	"peer/sleep":          "it may lead, and the server checks the cluster state",
+	"peer/signs":          "it may lead, and then checks a report that a host is off",
+	"peer/identify":       "it probes hosts, and matches fence devices to them",
 	"peer/inject-fault":   "it runs link drills, and the server checks the cluster state",
 	"peer/capabilities":   "it checks a move",
 	"peer/check-guest":    "it checks a move",

@@ -26,6 +26,7 @@ import (
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/snapshots"
+	"bumpless/appliance/daemon/survey"
 	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/host/clock"
@@ -135,6 +136,15 @@ func (d *Daemon) buildCluster() error {
 		WatchdogErr: d.watchdog.Err,
 		Alarms:      d.alarms,
 	})
+	d.survey = survey.New(survey.Deps{
+		Loop:       d.loop,
+		Config:     d.config.Live,
+		Self:       d.self.Name,
+		Identity:   func() api.MachineIdentity { return d.machine.identity(d.self.HealthFixture) },
+		Others:     d.cluster.Others,
+		Peer:       d.cluster.OverDatagrams,
+		LastFrames: func(guests []string) (map[string]agent.LastFrame, bool) { return d.presence.LastFrames(guests) },
+	})
 	d.fences = fencing.NewFences(fencing.FencesDeps{
 		Log:       d.log,
 		Loop:      d.loop,
@@ -142,6 +152,9 @@ func (d *Daemon) buildCluster() error {
 		Self:      d.self.Name,
 		Alarms:    d.alarms,
 		Reachable: d.cluster.Reachable,
+		Identify:  d.survey.Identify,
+		Survey:    d.survey.Take,
+		Leader:    d.raft.Leader,
 		Confirm:   d.raft.Confirm,
 		Term:      d.raft.Term,
 		Members:   d.raft.Members,
@@ -181,6 +194,17 @@ func (d *Daemon) buildMonitors() {
 		func(ctx context.Context, h plan.Health) {
 			d.loop.Post(ctx, agent.HealthObserved{Health: h})
 		})
+}
+
+// arbiter returns the part that stops the older instance of a guest that sends from two places.
+func (d *Daemon) arbiter() stationbus.Arbiter {
+	return stationbus.Arbiter{
+		Log:       d.log,
+		Presence:  d.presence,
+		TLS:       d.cluster.TLS,
+		Placement: func(guest string) agent.Placement { return d.loop.Snapshot().Placement(guest) },
+		Post:      d.loop.Post,
+	}
 }
 
 // buildGuests constructs the parts that run and move guests and keep their disks.
@@ -333,6 +357,7 @@ func (d *Daemon) buildControl() {
 		Moves:         d.moves,
 		Firmware:      d.firmware,
 		Power:         d.fences,
+		Survey:        d.survey,
 		Recorder:      d.recorder,
 		Alarms:        d.alarms,
 		Hardware:      d.hardware,

@@ -26,6 +26,7 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/snapshots"
+	"bumpless/appliance/daemon/survey"
 	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/stationbus"
@@ -52,6 +53,7 @@ type Daemon struct {
 	cluster  *cluster.Member
 	watchdog *fencing.Watchdog
 	fences   *fencing.Fences
+	survey   *survey.Service
 
 	hypervisor vm.Hypervisor
 	instances  *instances.Host

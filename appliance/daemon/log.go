@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"path/filepath"
 	"time"
@@ -75,6 +76,10 @@ func (d *Daemon) followLog(ctx context.Context) {
 			if u.Leader != nil {
 				d.log.Info("leadership", "leads", u.Leader.Leads, "term", u.Leader.Term)
 				d.loop.Post(ctx, agent.LeadershipChanged{Leader: u.Leader.Leads, Term: u.Leader.Term})
+				if term := u.Leader.Term; u.Leader.Leads {
+					d.actions.run(fmt.Sprint("silences/", term),
+						func(ctx context.Context) { d.cluster.LearnSilences(ctx, term) })
+				}
 			}
 		}
 	}

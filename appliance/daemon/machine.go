@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/host/atomicfile"
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -23,6 +25,20 @@ type machine struct {
 // hardware returns the permanent MAC addresses of the machine's network ports. They are not cached, because after a
 // power cut the daemon may start before a port's driver has loaded.
 func (machine) hardware() []string { return networkPorts("/sys/class/net") }
+
+// identity returns what identifies this machine to other hosts and to its BMC. root is the directory that holds sys,
+// or "" for /.
+func (m machine) identity(root string) api.MachineIdentity {
+	read := func(file string) string {
+		b, _ := os.ReadFile(filepath.Join("/", root, "sys/class/dmi/id", file)) // not every machine has SMBIOS tables
+		return strings.TrimSpace(string(b))
+	}
+	return api.MachineIdentity{
+		Machine: agent.Machine{Boot: m.boot, Hardware: m.hardware()},
+		UUID:    read("product_uuid"),
+		Serial:  read("product_serial"),
+	}
+}
 
 // bootBytes is the length of the random boot ID.
 const bootBytes = 8

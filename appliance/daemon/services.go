@@ -45,6 +45,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "lan-interfaces", Run: infallible(d.keepNeighbours)},
 		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},
 		{Name: "fences", Run: d.fences.Run},
+		{Name: "wake-for-quorum", Run: d.fences.WakeForQuorum},
 		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},
 
 		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
@@ -126,6 +127,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "heartbeats", Run: d.heartbeats.Run},
 		{Name: "stream-definitions", Run: d.poll(d.streams, often)},
 		{Name: "runs-twice", Run: d.poll(d.presence, often)},
+		{Name: "split-brain", Run: d.arbiter().Run},
 		{
 			Name: "guest-processes",
 			Run: d.poll(instances.Fallbacks{Host: d.instances}, alarm.Schedule{

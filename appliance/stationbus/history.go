@@ -35,6 +35,8 @@ type guestHistory struct {
 	numbers     lossTracker
 
 	alternation alternation
+	arrival     arrival
+	vlan        ether.VLAN // the tag of the guest's newest GOOSE or Sampled Values frame
 }
 
 // secondStats summarizes a guest's frames in second n. It is stored at seconds[n%presenceKept].
@@ -85,7 +87,6 @@ func (g *guestHistory) add(at time.Duration, f ether.Frame) {
 		g.clear()
 	}
 	s := g.receive(max(at, g.last), f.Leaving)
-	g.alternation.receive(g.last, f.Leaving)
 	states, samples := g.numbers.lost(f)
 	s.lostStates, s.lostSamples = s.lostStates+states, s.lostSamples+samples
 }

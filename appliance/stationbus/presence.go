@@ -18,6 +18,8 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
+	"bumpless/iec61850/goose"
+	"bumpless/iec61850/sv"
 )
 
 // Presence measures the gaps in each guest's traffic on the station bus. It runs continuously, because a host can fail
@@ -35,7 +37,8 @@ type Presence struct {
 	// offset is clock.Now minus the wall clock, which the kernel uses to timestamp frames.
 	offset time.Duration
 	// notListening is the reason why this host receives no frames now, or "".
-	notListening string
+	notListening   string
+	listeningSince time.Duration
 	// This host has received every frame since completeSince. interruption describes what happened before.
 	completeSince time.Duration
 	interruption  string
@@ -170,7 +173,7 @@ func (p *Presence) begin() {
 	defer p.mu.Unlock()
 	p.offset, p.notListening = clockOffset(), ""
 	p.interrupt(clock.Now(), "it began to listen too late")
-	p.processed = p.completeSince
+	p.processed, p.listeningSince = p.completeSince, p.completeSince
 }
 
 // end notes that the listener has ended, with the given error or nil.
@@ -235,7 +238,18 @@ func (p *Presence) receive(f ether.Frame) {
 	defer p.mu.Unlock()
 	at := min(clock.Now(), time.Duration(f.Received.UnixNano())+p.offset)
 	p.processed = max(p.processed, at)
-	if g := p.guests[f.Src]; g != nil && !g.paused && at >= p.completeSince {
+	g := p.guests[f.Src]
+	if g == nil {
+		return
+	}
+	if !f.Leaving {
+		g.arrival.receive(at, f)
+	}
+	g.alternation.receive(at, f.Leaving)
+	if f.EtherType == goose.EtherType || f.EtherType == sv.EtherType {
+		g.vlan = f.VLAN
+	}
+	if !g.paused && at >= p.completeSince {
 		g.add(at, f)
 	}
 }

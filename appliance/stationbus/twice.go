@@ -7,6 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
+	"bumpless/iec61850/ether"
 )
 
 // alternation detects a guest that runs twice. It counts how often the guest's frames switch between leaving this host
@@ -46,6 +47,19 @@ func (a *alternation) receive(at time.Duration, leaving bool) {
 // twice reports whether two instances of the guest are sending frames at the same time.
 func (a *alternation) twice(now time.Duration) bool {
 	return a.changes >= minAlternations && now-a.last <= alternationPause
+}
+
+// runTwice returns the guests whose address is used both on this host and elsewhere, with the VLAN tag of their frames.
+func (p *Presence) runTwice() (guests map[string]ether.VLAN) {
+	p.lock()
+	defer p.mu.Unlock()
+	guests = map[string]ether.VLAN{}
+	for _, g := range p.guests {
+		if g.alternation.twice(clock.Now()) {
+			guests[g.name] = g.vlan
+		}
+	}
+	return guests
 }
 
 // Name implements alarm.Source.

@@ -42,6 +42,9 @@ func (b *BMC) PowerOn() bool {
 	return b.stuck || b.cluster.Bed.Host(b.host).On()
 }
 
+// Identity returns the UUID of the BMC's host, and no serial number.
+func (b *BMC) Identity() (uuid, serial string) { return b.cluster.systemUUID(b.host), "" }
+
 // Switch turns the host's power on or off, and implements fakebmc.Chassis. It does not wait for the host to boot.
 func (b *BMC) Switch(on bool) error {
 	b.mu.Lock()

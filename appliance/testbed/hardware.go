@@ -1,9 +1,11 @@
 package testbed
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"bumpless/appliance/host/atomicfile"
 )
@@ -14,10 +16,17 @@ func (c *Cluster) hardwareDir(host string) string {
 	return filepath.Join(c.options.Dir, "hardware", host)
 }
 
-// makeHardware gives each host a healthy fake NVMe disk.
+// systemUUID returns the UUID that the host's SMBIOS tables and its BMC report.
+func (c *Cluster) systemUUID(host string) string {
+	return fmt.Sprintf("62756d70-6c65-4573-8000-%012x", slices.Index(c.options.Hosts, host)+1)
+}
+
+// makeHardware gives each host a UUID and a healthy fake NVMe disk.
 func (c *Cluster) makeHardware() error {
 	for _, host := range c.options.Hosts {
-		if err := c.WarnOfDisk(host, 0); err != nil {
+		dmi := filepath.Join(c.hardwareDir(host), "sys/class/dmi/id")
+		if err := errors.Join(c.WarnOfDisk(host, 0), os.MkdirAll(dmi, 0o755),
+			os.WriteFile(filepath.Join(dmi, "product_uuid"), []byte(c.systemUUID(host)+"\n"), 0o600)); err != nil {
 			return fmt.Errorf("create the hardware fixture of %s: %w", host, err)
 		}
 	}

@@ -96,6 +96,8 @@ type localView struct {
 	moveSeen map[string]time.Duration
 	marks    map[string]marking   // by guest
 	claims   map[string]claimView // by guest
+	// givenUp holds, by guest, the epoch of an instance that another host's Placement no longer allows.
+	givenUp map[string]uint64
 	// shutdowns holds, by guest, the instances that are shutting down gracefully.
 	shutdowns map[string]shutdown
 	// liveness holds, by guest, what is known about its hangs and panics.
@@ -149,6 +151,8 @@ type leaderView struct {
 	term      uint64
 	since     time.Duration
 	lastGrant map[string]time.Duration
+	// inherited holds, by host, a time since which no earlier leader has granted a lease. It is never modified in place.
+	inherited map[string]time.Duration
 	// pendingGone holds, by host, a HostGone command that was proposed but not yet applied. Meanwhile the host gets no
 	// lease, because it could start an instance while the command declares its instances dead.
 	pendingGone  map[string]replicated.HostGone
@@ -191,6 +195,7 @@ func New(cfg Config, now time.Duration) Agent {
 			moveSeen: map[string]time.Duration{},
 			marks:    map[string]marking{},
 			claims:   loadClaims(cfg.Claims),
+			givenUp:  map[string]uint64{},
 
 			shutdowns: map[string]shutdown{},
 			liveness:  map[string]liveness{},
@@ -225,6 +230,7 @@ func (a Agent) clone() Agent {
 	a.local.gateways = maps.Clone(a.local.gateways)
 	a.local.moveSeen = maps.Clone(a.local.moveSeen)
 	a.local.claims = maps.Clone(a.local.claims)
+	a.local.givenUp = maps.Clone(a.local.givenUp)
 	a.local.marks = maps.Clone(a.local.marks)
 	a.local.shutdowns = maps.Clone(a.local.shutdowns)
 	a.local.liveness = maps.Clone(a.local.liveness)

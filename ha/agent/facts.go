@@ -52,6 +52,8 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 		Service:      string(h.Service),
 		ServiceIndex: h.ServiceIndex,
 		Contact:      a.contact(now, h.Name),
+		Silent:       a.leader.leads && a.sinceLastGrant(now, h.Name) >= a.TimingBound().FailoverDelay(),
+		Unreachable:  h.Unreachable,
 		Votes:        h.HasVote(),
 		Offers:       strings.Fields(h.Offers),
 		Off:          a.knownOff(h.Name),

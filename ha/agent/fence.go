@@ -7,9 +7,10 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A host that is powered off runs no instance. A fence device that reports "off" therefore proves immediately what
-// otherwise takes the full failover delay. For a fenced guest, the only other proofs are a report from its host and
-// an operator's confirmation. For a pinned guest, the reading proves nothing. See replicated.State.Proves.
+// A host that is powered off runs no instance. A fence device that reports "off" therefore proves quickly what
+// otherwise takes the full failover delay, unless the site has evidence to the contrary: see Survey.
+// For a fenced guest, the only other proofs are a report from its host and an operator's confirmation.
+// For a pinned guest, the reading proves nothing. See replicated.State.Proves.
 //
 //	time since the host's last lease       the leader
 //	a lease request is overdue             polls the power state, which is harmless
@@ -57,6 +58,7 @@ type FenceResult struct {
 	// guests have failed over.
 	Restore bool
 	Detail  string
+	Survey  Survey // set if Off is true
 }
 
 // SwitchedOn reports that the fence device of Host reads "on" after a SwitchOn action.
@@ -67,6 +69,7 @@ type OffConfirmed struct {
 	Host    string
 	AskedAt time.Duration
 	Detail  string // the operator's name and reason
+	Survey  Survey
 }
 
 func (FenceResult) event()  {}
@@ -92,14 +95,15 @@ func (s *step) watchPower(host string, sinceGrant time.Duration) {
 // not yet granted the host a lease, because the host may be the previous leader and may have lost power.
 func (s *step) overdue(host string, sinceGrant time.Duration) bool {
 	_, granted := s.leader.lastGrant[host]
-	return !granted || sinceGrant > s.TimingBound().AskInterval()+s.TimingBound().PetInterval
+	return !granted || sinceGrant > s.TimingBound().AskInterval()+s.TimingBound().PetInterval*3/4
 }
 
 // mayFence reports whether powering the host off would stop no guest and would speed up a failover. That requires
 // that the host's lease expired long enough ago for the host to have killed every instance that needs a lease.
 func (s *step) mayFence(host string, sinceGrant time.Duration) bool {
-	t := s.TimingBound()
-	if s.state.Hosts[host].Service != replicated.InService || sinceGrant <= t.Lease+t.Grace()+t.drift() ||
+	// After an outage of all switches, a live host needs time to find the new leader.
+	t, ownSilence := s.TimingBound(), min(sinceGrant, s.now-s.leader.since)
+	if s.state.Hosts[host].Service != replicated.InService || ownSilence <= t.Lease+t.Grace()+t.drift() ||
 		s.runsIsolated(host) != "" {
 		return false
 	}
@@ -132,7 +136,7 @@ func (s *step) fenceResult(e FenceResult) {
 	if e.Restore {
 		s.restore[e.Host] = true
 	}
-	if e.Off {
+	if e.Off && s.Doubt(e) == "" {
 		s.provedOff(e.Host, replicated.FencedOff, e.AskedAt, e.Detail)
 	}
 }
@@ -174,11 +178,10 @@ func (s *step) switchOn() {
 	}
 }
 
-// CheckConfirmOff validates an operator's confirmation that the host is powered off. It returns the guests that may
-// then fail over, or a refusal if the confirmation cannot be accepted now. It always refuses on a follower.
-func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string, refusal *replicated.Refusal) {
+// CheckConfirmOff validates an operator's confirmation, made at time now, that the host is powered off. It returns the
+// guests that may then fail over, or a refusal if the confirmation cannot be accepted. It always refuses on a follower.
+func (a Agent) CheckConfirmOff(now time.Duration, host string, v Survey) (guests []string, _ *replicated.Refusal) {
 	h, known := a.state.Hosts[host]
-	sinceGrant := a.sinceLastGrant(now, host)
 	switch {
 	case !known:
 		return nil, replicated.UnknownHost(host)
@@ -193,27 +196,21 @@ func (a Agent) CheckConfirmOff(now time.Duration, host string) (guests []string,
 		return nil, refuse(replicated.MayStillRun,
 			"host %s renewed its lease %.1f s ago: check that you switched off the right host; "+
 				"if you switched it off just now, try again in %v",
-			host, sinceGrant.Seconds(), a.TimingBound().Lease)
-	case sinceGrant < a.TimingBound().Lease:
-		return nil, refuse(replicated.MayStillRun,
-			"host %s became the leader %.1f s ago and does not know yet whether host %s is running: try again in %v",
-			a.cfg.Self, sinceGrant.Seconds(), host, a.TimingBound().Lease)
+			host, max(0, a.sinceLastGrant(now, host)).Seconds(), a.TimingBound().stoppedAfter().Round(time.Second))
 	}
-	for _, name := range sortedKeys(a.state.Guests) {
-		if _, may := a.state.Guests[name].MayRun[host]; may {
-			guests = append(guests, name)
-		}
-	}
-	if len(guests) == 0 {
+	if guests = a.GuestsOn(host); len(guests) == 0 {
 		return nil, refuse(replicated.NotRunning, "no guest can be running on host %s, so nothing needs confirming",
 			host)
+	}
+	if refusal := a.unconfirmable(now, host, v); refusal != nil {
+		return nil, refusal
 	}
 	return guests, nil
 }
 
 // offConfirmed treats an operator's confirmation like a fence device's reading of "off".
 func (s *step) offConfirmed(e OffConfirmed) {
-	if _, refusal := s.CheckConfirmOff(s.now, e.Host); refusal == nil {
+	if _, refusal := s.CheckConfirmOff(e.AskedAt, e.Host, e.Survey); refusal == nil {
 		s.provedOff(e.Host, replicated.ConfirmedOff, e.AskedAt, "an operator confirmed that the host is off: "+e.Detail)
 	}
 }

@@ -9,6 +9,12 @@ import (
 	"bumpless/ha/replicated"
 )
 
+// streamsStopped is a survey in which no host finds a sign of life, and the frames of a publisher have just stopped.
+var streamsStopped = Survey{
+	"a": {}, "b": {}, "c": {},
+	"w": {Frames: map[string]LastFrame{"scada": {Age: s, Lasts: s / 2, Periodic: true}}},
+}
+
 func TestCheckConfirmOff(t *testing.T) {
 	l := site(t).place("scada", "b")
 	led := newBench(t, l, "a")
@@ -17,6 +23,9 @@ func TestCheckConfirmOff(t *testing.T) {
 	led.step(2*s, LeaseRequested{Host: "b", AskedAt: 1, Verified: true})
 	follows := newBench(t, l, "a")
 	follows.step(1*s, StateChanged{State: l.state})
+	elected := newBench(t, l, "a")
+	elected.step(1*s, StateChanged{State: l.state})
+	elected.step(1*s, LeadershipChanged{Leader: true, Term: 3})
 	for _, tt := range []struct {
 		name string
 		b    *bench
@@ -25,16 +34,17 @@ func TestCheckConfirmOff(t *testing.T) {
 		code replicated.Code
 		text string
 	}{
-		{"unreachable", led, 5 * s, "b", "", ""},
+		{"unreachable", led, 8100 * time.Millisecond, "b", "", ""},
+		{"in its grace period", led, 5 * s, "b", replicated.MayStillRun, "try again in 4s"},
 		{"had a lease just now", led, 4900 * time.Millisecond, "b", replicated.MayStillRun, "2.9 s ago"},
 		{"the leader itself", led, 60 * s, "a", replicated.MayStillRun, "is the current leader"},
 		{"without guests", led, 60 * s, "c", replicated.NotRunning, "no guest"},
-		{"under a new leader", led, 3 * s, "c", replicated.MayStillRun, "does not know yet"},
+		{"under a new leader", elected, 3 * s, "b", replicated.MayStillRun, "may have renewed its lease 2.0 s ago"},
 		{"witness", led, 60 * s, "w", replicated.NotRunning, "witness"},
 		{"unknown", led, 60 * s, "z", replicated.NotFound, "no host"},
 		{"asked of a follower", follows, 60 * s, "b", replicated.NotAllowed, "is not the leader"},
 	} {
-		guests, refusal := tt.b.agent.CheckConfirmOff(tt.at, tt.host)
+		guests, refusal := tt.b.agent.CheckConfirmOff(tt.at, tt.host, nil)
 		switch {
 		case tt.code == "" && (refusal != nil || !slices.Equal(guests, []string{"scada"})):
 			t.Errorf("%s: CheckConfirmOff() = %v, %v; want scada", tt.name, guests, refusal)
@@ -100,7 +110,8 @@ func TestNoPlacementOnHostProvedOff(t *testing.T) {
 	for _, host := range []string{"a", "b", "c"} {
 		b.step(2*s, LeaseRequested{Host: host, AskedAt: 1, Verified: true})
 	}
-	gone := find[Propose](b.step(4*s, FenceResult{Host: "b", AskedAt: 3900 * time.Millisecond, Off: true}))
+	off := FenceResult{Host: "b", AskedAt: 3900 * time.Millisecond, Off: true, Survey: streamsStopped}
+	gone := find[Propose](b.step(4*s, off))
 	if len(gone) != 1 || gone[0].Command.HostGone == nil {
 		t.Fatalf("a reading \"off\" gives %+v; want HostGone", gone)
 	}

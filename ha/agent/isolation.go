@@ -40,6 +40,10 @@ func (s *step) followPolicy(c Observed) {
 		return
 	}
 	want := g.Rights().Exceeds(replicated.Auto)
+	leased := s.now < s.guardedUntil() && !s.lease.lapsed
+	if !want && c.RunsIsolated && !leased && g.OutlivesWaiting() {
+		return // a host that returns from isolation learns of the change before it has a lease, and would kill the guest
+	}
 	if want != c.RunsIsolated {
 		if s.emitThrottled(MarkIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
 			s.local.marks[c.Guest] = marking{open: true}
@@ -48,7 +52,6 @@ func (s *step) followPolicy(c Observed) {
 	}
 	m := s.local.marks[c.Guest]
 	certain := !m.open && s.local.seenAt > m.at && !s.claimsMore(g.Name, g.WantedPolicy)
-	leased := s.now < s.guardedUntil() && !s.lease.lapsed
 	if g.Policy != g.WantedPolicy && len(g.MayRun) == 1 && certain && leased {
 		accept := replicated.AcceptPolicy{Host: s.cfg.Self, Guest: g.Name, Index: g.PolicyIndex}
 		s.propose(key("policy", g.Name, g.PolicyIndex), replicated.Command{AcceptPolicy: &accept})

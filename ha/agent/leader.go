@@ -42,13 +42,38 @@ func (s *step) lead(tick bool) {
 	}
 }
 
-// sinceLastGrant returns how long the host has certainly not been granted a lease by any leader. It counts from this
-// leader's election at the earliest. That is safe because a quorum confirmed a previous leader's last grant before
-// the election, so that lease was also requested before the election.
+// SilencesLearned reports to a new leader for how long the earlier leaders have granted each host no lease. The daemon
+// learns that from a quorum of the voters, after the election. See "Elections" in ha/DESIGN.md.
+type SilencesLearned struct {
+	Term     uint64 // the term in which this host leads
+	Silences map[string]time.Duration
+}
+
+func (SilencesLearned) event() {}
+
+func (s *step) silencesLearned(e SilencesLearned) {
+	if !s.leader.leads || e.Term != s.leader.term {
+		return
+	}
+	s.leader.inherited = map[string]time.Duration{}
+	for host, silence := range e.Silences {
+		s.leader.inherited[host] = s.now - silence
+	}
+}
+
+// sinceLastGrant returns how long the host has certainly not been granted a lease by any leader. Until the leader has
+// learned better, it counts from the election. That is safe because a quorum confirmed a previous leader's last grant
+// before the election, so that lease was also requested before the election.
+//
+// The leader uses what it has learned only once live hosts have had time to ask it for a lease. Otherwise an outage of
+// all switches would end with a failover from hosts that are about to restart their guests themselves.
 func (a Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
 	last := a.leader.since
 	if at, ok := a.leader.lastGrant[host]; ok {
-		last = max(last, at)
+		return now - max(last, at)
+	}
+	if at, ok := a.leader.inherited[host]; ok && now-last >= a.TimingBound().AskInterval() {
+		last = min(last, at)
 	}
 	return now - last
 }

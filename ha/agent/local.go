@@ -23,6 +23,7 @@ func (s *step) reconcile() {
 	if s.caughtUp() {
 		s.keepClaims()
 	}
+	s.dropGivenUp()
 	s.useClaims()
 	if !s.caughtUp() {
 		return
@@ -52,6 +53,9 @@ func (s *step) reconcile() {
 func (s *step) killReason(c Observed) string {
 	if s.lease.lapsed && !c.RunsIsolated {
 		return "the host's lease expired"
+	}
+	if epoch, ok := s.local.givenUp[c.Guest]; ok && c.Epoch <= epoch {
+		return "the guest sends from two places, and the cluster has given up this instance"
 	}
 	if !s.caughtUp() {
 		return s.rivalKillReason(c) // this host's cluster state may be outdated

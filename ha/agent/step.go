@@ -149,6 +149,10 @@ func (s *step) handle(e Event) {
 		s.guestWatchdogExpired(e)
 	case HealthObserved:
 		s.healthObserved(e)
+	case PlacementReceived:
+		s.placementReceived(e.Placement)
+	case SilencesLearned:
+		s.silencesLearned(e)
 	case OffConfirmed:
 		s.offConfirmed(e)
 	}

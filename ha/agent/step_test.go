@@ -125,6 +125,7 @@ func TestFenceDetailIsClipped(t *testing.T) {
 		AskedAt: 5 * s,
 		Off:     true,
 		Detail:  strings.Repeat("\xff", 5000),
+		Survey:  streamsStopped,
 	}))
 	if len(gone) != 1 {
 		t.Fatalf("%d proposals; want one", len(gone))
@@ -147,10 +148,13 @@ func TestLateFenceResultIsIgnored(t *testing.T) {
 	if asked := find[ReadPower](b.step(10*s, Tick{})); len(asked) != 1 || asked[0].AskedAt != 10*s {
 		t.Fatalf("asked %+v; want another reading at 10 s", asked)
 	}
-	if gone := find[Propose](b.step(11*s, FenceResult{Host: "b", AskedAt: 5 * s, Off: true})); len(gone) != 0 {
+	off := func(askedAt time.Duration) Event {
+		return FenceResult{Host: "b", AskedAt: askedAt, Off: true, Survey: streamsStopped}
+	}
+	if gone := find[Propose](b.step(11*s, off(5*s))); len(gone) != 0 {
 		t.Errorf("the first power reading was accepted, although the host was granted a lease since")
 	}
-	if gone := find[Propose](b.step(12*s, FenceResult{Host: "b", AskedAt: 10 * s, Off: true})); len(gone) != 1 ||
+	if gone := find[Propose](b.step(12*s, off(10*s))); len(gone) != 1 ||
 		!gone[0].LocalOnly || gone[0].Command.Term != 3 {
 		t.Errorf("the second power reading gives %+v; want HostGone bound to term 3", gone)
 	}

@@ -51,8 +51,8 @@ func DefaultTiming() Timing {
 func (t Timing) PrepareLimit() time.Duration { return t.PrepareTimeout * max(1, t.Lease/defaultLease) }
 
 // FailoverDelay returns how long the leader waits before it declares the instances of an unreachable host dead. The
-// delay counts from the last grant to that host or from the leader's election, whichever is later. It assumes the
-// worst case: the lease was requested at the moment of the grant, and the last pet came at the very end of the lease.
+// delay counts from the last grant to that host by any leader. See Agent.sinceLastGrant. It assumes the worst case:
+// the lease was requested at the moment of the grant, and the last pet came at the very end of the lease.
 func (t Timing) FailoverDelay() time.Duration { return t.undrifted() + t.drift() }
 
 func (t Timing) undrifted() time.Duration {
@@ -71,6 +71,10 @@ func (t Timing) drift() time.Duration {
 // half of the timeout is reserved for killing them. Guests thus survive a hung daemon or a missing leader for
 // Lease - AskInterval + Grace.
 func (t Timing) Grace() time.Duration { return t.WatchdogTimeout / 2 }
+
+// stoppedAfter returns the time from a lease request until a working host that gets no further lease has killed its
+// instances. The kill itself is allowed half of the grace period.
+func (t Timing) stoppedAfter() time.Duration { return t.Lease + t.Grace() + t.Grace()/2 + t.drift() }
 
 // askInterval returns the normal interval between two lease requests. Two requests can be lost before the lease
 // expires.

@@ -202,13 +202,14 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 			AskedAt: p.duration(args[2]),
 			Restore: rest(3) == "restore",
 			Detail:  "outlet reads " + args[1],
+			Survey:  streamsStopped,
 		}
 	case "switched-on":
 		return SwitchedOn{Host: args[0]}
 	case "health":
 		return HealthObserved{health(args)}
 	case "confirm-off":
-		return OffConfirmed{Host: args[0], AskedAt: p.duration(args[1]), Detail: "alice (ENGINEER)"}
+		return OffConfirmed{Host: args[0], AskedAt: p.duration(args[1]), Detail: "alice (ENGINEER)", Survey: streamsStopped}
 	}
 	p.t.Fatalf("no event is called %q", kind)
 	return nil

@@ -22,15 +22,13 @@ const (
 // remaining servers can tolerate one more failure.
 func (s *site) consolidateNext() []Proposal {
 	var left []*place
-	voters := 0
 	for i := range s.Hosts {
 		h := s.places[s.Hosts[i].Name]
-		if h.Service != "removed" && h.Sleep == "" {
-			voters++
-		}
 		switch {
 		case h.Sleep == "emptying" || h.Sleep == "waking":
 			return nil
+		case !h.Server && h.Service != "removed" && (h.Unreachable || h.Service != ""):
+			return nil // wakeNext would wake the host again
 		case !h.Server || h.Service != "":
 			continue
 		case h.Temperature() != "cold" || h.Health.State != OK:
@@ -38,7 +36,7 @@ func (s *site) consolidateNext() []Proposal {
 		}
 		left = append(left, h)
 	}
-	if len(left) < 3 || voters-1 < leastVoters { // redundancy needs two remaining servers
+	if len(left) < 3 || s.awakeVoters()-1 < leastVoters { // redundancy needs two remaining servers
 		return nil
 	}
 	slices.SortStableFunc(left, func(a, b *place) int {
@@ -52,6 +50,16 @@ func (s *site) consolidateNext() []Proposal {
 	return []Proposal{{Situation: Consolidate, From: h.Name, Mode: s.Automation.Mode(Consolidate),
 		Reason: fmt.Sprintf("%s: all servers are idle, and %d of them are enough, even if one fails",
 			Consolidate, len(left))}}
+}
+
+// awakeVoters returns the number of members of the site that are neither asleep nor about to sleep.
+func (s *site) awakeVoters() (n int) {
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; h.Service != "removed" && (h.Sleep == "" || h.Sleep == "waking") {
+			n++
+		}
+	}
+	return n
 }
 
 // mayEmpty reports whether h has been in service long enough and all of its guests can leave. The leader only powers
@@ -76,7 +84,12 @@ func (s *site) wakeNext() []Proposal {
 	for i := range s.Hosts {
 		h := s.places[s.Hosts[i].Name]
 		switch {
-		case !h.Server || h.Service == "removed":
+		case h.Service == "removed":
+			continue
+		case !h.Server:
+			if h.Unreachable || h.Service != "" {
+				why = "the quorum needs its vote, because witness " + h.Name + " is missing"
+			}
 			continue
 		case h.Sleep != "":
 			if h.Sleep != "waking" && asleep == nil {
@@ -96,6 +109,9 @@ func (s *site) wakeNext() []Proposal {
 	}
 	if asleep == nil || s.LeaderFor <= 2*s.Lease+time.Second { // a new leader may not have seen every host yet
 		return nil
+	}
+	if why == "" && s.awakeVoters() < leastVoters {
+		why = "the quorum needs its vote, because it could not tolerate the loss of another host"
 	}
 	if why == "" && !s.fitWithoutOne(awake) {
 		why = "the remaining servers could not tolerate another server failure"

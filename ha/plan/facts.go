@@ -42,6 +42,10 @@ type Host struct {
 	// powered off. A witness holds no lease, so a caller of IfLost must set its Contact.
 	Contact, Off bool
 	Votes        bool // the host counts towards the quorum
+	// Silent is true if no leader has granted the host a lease for the failover delay.
+	Silent bool
+	// Unreachable is true if the cluster state records that the leader has lost the host. It also covers witnesses.
+	Unreachable bool
 	// HasFence is true if the host has a fence device, and FenceUsable if that device works. Only IfLost reads them.
 	HasFence, FenceUsable bool
 	// Offers lists the host's devices and networks.

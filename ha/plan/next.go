@@ -93,7 +93,7 @@ func (s *site) placeNext() []Proposal {
 // would put all of them on the first host that requests a lease.
 func (s *site) gathering() bool {
 	return s.LeaderFor <= 2*s.Lease && slices.ContainsFunc(s.Hosts, func(h Host) bool {
-		return h.Server && h.Service == "" && !h.Contact && !h.Off
+		return h.Server && h.Service == "" && !h.Contact && !h.Off && !h.Silent
 	})
 }
 

@@ -256,6 +256,16 @@ func TestNext(t *testing.T) {
 			"wake  c to , act"},
 		{"a sleeping host is woken when another host is degraded", three(asleep, sick("b", "nvme", Degraded)),
 			"wake  c to , act"},
+		{"a sleeping host is woken when a witness is lost", three(asleep, func(f *Facts) {
+			f.Hosts = append(f.Hosts, Host{Name: "w2", Unreachable: true})
+		}), "wake  c to , act"},
+		{"a sleeping host is woken when the last witness is removed", three(asleep, func(f *Facts) {
+			for i := range f.Hosts {
+				if !f.Hosts[i].Server {
+					f.Hosts[i].Service = "removed"
+				}
+			}
+		}), "wake  c to , act"},
 		{"a new leader without contact wakes no host",
 			three(asleep, func(f *Facts) { f.LeaderFor = time.Second; f.host("a").Contact = false }), ""},
 	}

@@ -80,7 +80,7 @@ func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string
 		return "", fmt.Sprintf("host %s is not a member of the site: add it to the configuration, "+
 			"then run `bumpless host add %s`", m.Name(), m.Name())
 	}
-	if state.Hosts[m.Name()].Sleep == replicated.Asleep {
+	if h := state.Hosts[m.Name()]; h.Sleep == replicated.Asleep && !h.HasVote() {
 		return "", fmt.Sprintf("host %s is being powered off to save energy; "+
 			"run `bumpless resume %s` to return it to service", m.Name(), m.Name())
 	}
@@ -142,5 +142,5 @@ func (l *Log) promote(r *replica, m store.Member, applied uint64) (joined string
 func (l *Log) reachable(m store.Member) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	return l.stream.queryTerm(ctx, m) != 0
+	return l.stream.askTerm(ctx, m, "") != nil
 }

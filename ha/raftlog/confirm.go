@@ -5,27 +5,32 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"bumpless/ha/raftlog/store"
 
 	"github.com/hashicorp/raft"
 )
 
-// The leadership confirmation protocol. The leader sends an empty request to every voter, and each voter returns its
+// The leadership confirmation protocol. The leader sends a request to every voter, and each voter returns its
 // current term (8 bytes, big endian). Package datagram guarantees that the voter read the term after the request was
 // made. A voter raises its term before it votes. So if a quorum is still in the leader's term after the call to
-// Confirm, no other leader was elected before the call.
+// Confirm, no other leader was elected before the call. For the body of the request, see silence.go.
 
 // Confirm proves that this host is still the Raft leader at some moment after the call began. It returns the index of a
 // cluster state (replicated.State.Index) that contains everything that was committed by that moment. It returns
 // ErrNotLeader if a quorum does not confirm the leadership before ctx ends.
-func (l *Log) Confirm(ctx context.Context) (index uint64, err error) {
+func (l *Log) Confirm(ctx context.Context) (index uint64, err error) { return l.ConfirmLease(ctx, "") }
+
+// ConfirmLease is Confirm for a lease request of the named host. The voters remember the request. See Silences.
+func (l *Log) ConfirmLease(ctx context.Context, holder string) (index uint64, err error) {
+	l.stream.confirmed.note(holder)
 	r := l.running()
 	term, barrier := r.leads()
 	if term == 0 {
 		return 0, l.notLeaderError()
 	}
-	if err := r.confirmQuorum(ctx, term); err != nil {
+	if _, err := r.confirmQuorum(ctx, term, holder); err != nil {
 		return 0, err
 	}
 	if now, _ := r.leads(); now != term || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
@@ -36,12 +41,13 @@ func (l *Log) Confirm(ctx context.Context) (index uint64, err error) {
 
 // confirmQuorum checks that a majority of the voters in the newest Raft configuration is still in the given term. That
 // configuration may be uncommitted, which is safe: consecutive configurations differ by one voter, so their majorities
-// overlap, and a leader elected under either is detected.
-func (r *replica) confirmQuorum(ctx context.Context, term uint64) error {
+// overlap, and a leader elected under either is detected. It sends the body to each voter, and returns what followed
+// the term in the responses of that majority.
+func (r *replica) confirmQuorum(ctx context.Context, term uint64, body string) (answers [][]byte, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	voters, agree := 0, 0
-	terms := make(chan uint64, len(r.servers())+1)
+	responses := make(chan []byte, len(r.servers())+1)
 	for _, s := range r.servers() {
 		if s.Suffrage != raft.Voter {
 			continue
@@ -51,7 +57,7 @@ func (r *replica) confirmQuorum(ctx context.Context, term uint64) error {
 			agree++
 			continue
 		}
-		go func() { terms <- r.log.stream.queryTerm(ctx, store.Member(s.ID)) }()
+		go func() { responses <- r.log.stream.askTerm(ctx, store.Member(s.ID), body) }()
 	}
 	need := voters/2 + 1
 	for range voters - agree {
@@ -59,37 +65,45 @@ func (r *replica) confirmQuorum(ctx context.Context, term uint64) error {
 			break
 		}
 		select {
-		case answered := <-terms:
-			if answered == term {
-				agree++
+		case b := <-responses:
+			if b != nil && binary.BigEndian.Uint64(b) == term {
+				agree, answers = agree+1, append(answers, b[8:])
 			}
 		case <-ctx.Done():
-			return fmt.Errorf("confirm leadership: %w: %d of %d needed hosts answered: %w",
+			return nil, fmt.Errorf("confirm leadership: %w: %d of %d needed hosts answered: %w",
 				ErrNotLeader, agree, need, ctx.Err())
 		}
 	}
 	if agree < need {
-		return fmt.Errorf("confirm leadership: %w: %d of %d needed hosts agree", ErrNotLeader, agree, need)
+		return nil, fmt.Errorf("confirm leadership: %w: %d of %d needed hosts agree", ErrNotLeader, agree, need)
 	}
-	return nil
+	return answers, nil
 }
 
-// queryTerm returns the member's current Raft term, or 0 if the member does not answer.
-func (s *stream) queryTerm(ctx context.Context, m store.Member) uint64 {
-	b, err := s.request(ctx, m.Name(), greeting{kindConfirm, string(m)}, nil, s.timeouts.connect())
-	if err != nil || len(b) != 8 {
-		return 0
+// askTerm sends a term query to the member. It returns a response that begins with the member's term, or nil.
+func (s *stream) askTerm(ctx context.Context, m store.Member, body string) []byte {
+	b, err := s.request(ctx, m.Name(), greeting{kindConfirm, string(m)}, []byte(body), s.timeouts.connect())
+	if err != nil || len(b) < 8 {
+		return nil
 	}
-	return binary.BigEndian.Uint64(b)
+	return b
 }
 
 // serveConfirm returns this host's current Raft term, with which a leader confirms its leadership.
-func serveConfirm(called *layer) ([]byte, error) {
+func (s *stream) serveConfirm(called *layer, body string) ([]byte, error) {
+	hosts, question := strings.CutPrefix(body, silenceQuery)
+	if !question {
+		s.confirmed.note(body)
+	}
 	term := called.term()
 	if term == 0 {
 		return nil, errors.New("this Raft member has no term")
 	}
-	return binary.BigEndian.AppendUint64(nil, term), nil
+	b := binary.BigEndian.AppendUint64(nil, term)
+	if question {
+		b = s.confirmed.appendSilences(b, strings.SplitN(hosts, " ", maxHolders))
+	}
+	return b, nil
 }
 
 // waitApplied waits until the state machine has applied the Raft entry with the index commit. It can rely on the state

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"bumpless/ha/replicated"
 
@@ -19,10 +20,12 @@ type fsm struct {
 	applied uint64        // raft index of the newest command or configuration
 	changed chan struct{} // closed and replaced whenever applied increases
 	stopped error         // non-nil if the cluster uses features that this release does not support
+	// reconfigured is when the last membership change or snapshot was applied.
+	reconfigured time.Time
 }
 
 func newFSM(h *hub) *fsm {
-	return &fsm{hub: h, state: replicated.NewState(), changed: make(chan struct{})}
+	return &fsm{hub: h, state: replicated.NewState(), changed: make(chan struct{}), reconfigured: time.Now()}
 }
 
 func (f *fsm) current() replicated.State {
@@ -80,7 +83,7 @@ func (f *fsm) set(s replicated.State, index uint64) {
 func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.applied = index
+	f.applied, f.reconfigured = index, time.Now()
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
@@ -107,6 +110,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.reconfigured = time.Now()
 	if f.stopped = s.Understood(); f.stopped == nil {
 		f.set(s, f.applied)
 	}

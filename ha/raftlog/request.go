@@ -161,7 +161,7 @@ func (s *stream) dispatch(ctx context.Context, peer string, request []byte) ([]b
 	case kindRaft:
 		return to.serveRPC(ctx, body)
 	case kindConfirm:
-		return serveConfirm(to)
+		return s.serveConfirm(to, string(body))
 	case kindQuery:
 		return s.serveQuery(peer, body)
 	case kindCall:

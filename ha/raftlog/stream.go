@@ -32,6 +32,7 @@ type stream struct {
 	sockets     []net.PacketConn
 	server      *datagram.Server
 	ended       atomic.Uint64 // counts the calls to endSessions
+	confirmed   confirmations
 
 	mu      sync.Mutex
 	layer   *layer                      // nil while no replica runs
@@ -56,6 +57,7 @@ func newStream(cfg Config, peers func() []Peer, asked func(string, query) answer
 		clients:     map[string]*datagram.Client{},
 		lan:         map[string]int{},
 	}
+	s.confirmed.since = time.Now()
 	s.server = datagram.NewServer(s.serveRequest)
 	return s
 }

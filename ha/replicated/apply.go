@@ -24,6 +24,7 @@ func Apply(s State, c Command) (State, Result) {
 	}
 	next.keepOverride(c, override)
 	next.settle(c.By)
+	next.settleVotes()
 	next.settlePolicies(s)
 	return next, Result{Version: CommandVersion, Index: next.Index, Epoch: epoch}
 }

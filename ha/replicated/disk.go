@@ -155,6 +155,15 @@ func (g Guest) MayOverwrite(host, path string, image Image) Treatment {
 	return Resynchronise
 }
 
+// MayHaveArrived reports whether a move of the guest is in progress whose destination instance on host has ended and may
+// have run. The host's images may then have the newest writes, and the source may still report that the move succeeded.
+// The host must accept no replica until the move has ended.
+func (s State) MayHaveArrived(guest, host string) bool {
+	m, moving := s.Moves[guest]
+	_, there := s.Guests[guest].MayRun[host]
+	return moving && m.To == host && !there && !m.NeverRan
+}
+
 func (r Generations) contains(n uint64) bool { return r.To != 0 && r.From <= n && n <= r.To }
 
 // abandon records that images from the generation from on may hold writes that the current data lacks. It issues a new

@@ -237,3 +237,25 @@ func TestDestinationOfALostMoveIsSetAsideIfItMayHaveWrittenAlone(t *testing.T) {
 		}
 	}
 }
+
+// The destination of a move has run the guest and rebooted. The source's report that the guest has moved is delayed.
+func TestDestinationThatMayHaveRunAcceptsNoReplica(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		mayRun   map[string]uint64
+		neverRan bool
+		want     bool
+	}{
+		{"waits for the guest", map[string]uint64{"a": 1, "b": 2}, false, false},
+		{"has ended", map[string]uint64{"a": 1}, false, true},
+		{"never ran", map[string]uint64{"a": 1}, true, false},
+	} {
+		s := State{
+			Guests: map[string]Guest{"g": {MayRun: tt.mayRun}},
+			Moves:  map[string]Move{"g": {From: "a", To: "b", Phase: Ready, NeverRan: tt.neverRan}},
+		}
+		if got := s.MayHaveArrived("g", "b"); got != tt.want {
+			t.Errorf("the destination instance %s: MayHaveArrived() = %v; want %v", tt.name, got, tt.want)
+		}
+	}
+}

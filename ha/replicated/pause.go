@@ -1,6 +1,9 @@
 package replicated
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // SetPause halts or resumes the vCPUs of a guest. It applies to one instance only, so the guest runs again after a
 // crash or a failover.
@@ -70,6 +73,16 @@ func (s *State) canPause(g Guest, by Requester) *Refusal {
 	}
 	if s.Drill.On() {
 		return refuse(Busy, "cannot pause %s during drill %s: try again when the drill has ended", g.Name, s.Drill)
+	}
+	return nil
+}
+
+// admitPause refuses to pause a guest on an unreachable host. The guest could still trip although it is shown as
+// paused. It would halt whenever its host returns, even if its partner has failed by then.
+func (s State) admitPause(c SetPause, unreachable []string) *Refusal {
+	if g := s.Guests[c.Guest]; c.On && !g.Paused() && slices.Contains(unreachable, g.Owner) {
+		return refuse(MayStillRun, "guest %s was not paused, because its host %s is unreachable; the guest may still "+
+			"run and trip: try again when the host is back", g.Name, g.Owner)
 	}
 	return nil
 }

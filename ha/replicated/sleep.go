@@ -9,9 +9,12 @@ import "fmt"
 //	     ^                                                      |
 //	     +------ "" when it has a lease <--waking, switched on--+
 //
-// A sleeping host has no vote, so that the remaining hosts can still tolerate one failure. The host is powered off
-// only after it has lost its vote, and never if fewer than LeastVoters would remain. An operator's request takes
-// precedence: `resume` wakes the host, and `drain` leaves it out of service.
+// A sleeping host normally has no vote, so that the remaining hosts can still tolerate one failure. The host is powered
+// off only after it has lost its vote, and never if fewer than LeastVoters would remain. The exception is a site in
+// which an even number of hosts stays awake. One more voter does not enlarge its quorum, so one sleeping host keeps its
+// vote. If the site loses its quorum, the remaining hosts switch that host on to regain it.
+//
+// An operator's request takes precedence: `resume` wakes the host, and `drain` leaves it out of service.
 
 // Sleep is the power-saving state of a host. It is "" for a host that is awake.
 type Sleep string
@@ -33,7 +36,7 @@ type SaveHost struct {
 }
 
 // HasVote reports whether the host counts towards the site's quorum.
-func (h Host) HasVote() bool { return h.Service != Removed && h.Sleep != Asleep }
+func (h Host) HasVote() bool { return h.Service != Removed && (h.Sleep != Asleep || h.KeepsVote) }
 
 func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
@@ -46,7 +49,7 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	case c.To == Emptying && h.Service == InService && h.Role == Server:
 		h.Service, what = Draining, "is being emptied and switched off to save power"
 	case c.To == Asleep && h.Sleep == Emptying && h.Service == Maintenance:
-		what = "is empty, and is switched off"
+		what, h.KeepsVote = "is empty, and is switched off", s.spareVote(c.Host)
 	case c.To == Waking && h.Sleep == Asleep:
 		what = "is switched on again"
 	case c.To == "" && h.Sleep != Asleep:
@@ -58,6 +61,32 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	h.Sleep, h.By = c.To, by
 	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", c.Host, what), c.Reason, by)
 	return nil
+}
+
+// spareVote reports whether the host's vote leaves the quorum as large as it is without that vote. That is the case if
+// the other voters are an even number, and all of them are awake.
+func (s *State) spareVote(host string) bool {
+	others := 0
+	for name, h := range s.Hosts {
+		if name == host || !h.HasVote() {
+			continue
+		}
+		if h.Sleep == Asleep {
+			return false
+		}
+		others++
+	}
+	return others > LeastVoters && others%2 == 0
+}
+
+// settleVotes takes the vote from a sleeping host once that vote would enlarge the quorum.
+func (s *State) settleVotes() {
+	for name, h := range s.Hosts {
+		if h.KeepsVote && (h.Sleep != Asleep || !s.spareVote(name)) {
+			h.KeepsVote = false
+			s.Hosts[name] = h
+		}
+	}
 }
 
 // overruleSleep applies an operator's drain or resume request to a host that is in a power-saving state.

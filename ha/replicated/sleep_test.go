@@ -42,3 +42,23 @@ func TestAHostSleepsAndIsWoken(t *testing.T) {
 		}
 	}
 }
+
+// With four hosts awake the quorum is three, with or without a fifth vote. So the fifth host keeps its vote.
+func TestSleeperKeepsAVoteThatCostsNothing(t *testing.T) {
+	state := site(t).state.Clone()
+	state.Hosts["w2"] = Host{Name: "w2", Role: Witness, Service: InService, Level: 1}
+	sleep := func(host string) {
+		for _, to := range []Sleep{Emptying, Asleep} {
+			var r Result
+			if state, r = Apply(state, Command{By: asHost("a"), SaveHost: &SaveHost{Host: host, To: to}}); !r.OK() {
+				t.Fatal(r.Text)
+			}
+		}
+	}
+	if sleep("c"); !state.Hosts["c"].HasVote() {
+		t.Error("one of five hosts sleeps without its vote; want it to keep the vote")
+	}
+	if sleep("b"); state.Hosts["b"].HasVote() || state.Hosts["c"].HasVote() {
+		t.Error("two of five hosts sleep, and one has a vote; want three voters")
+	}
+}

@@ -122,6 +122,8 @@ type Host struct {
 	FirmwareKey string `json:"firmware_key,omitempty"`
 	// Sleep is the host's power-saving state, or "" if the host is awake.
 	Sleep Sleep `json:"sleep,omitempty"`
+	// KeepsVote is true if the host is asleep and still counts towards the quorum.
+	KeepsVote bool `json:"keeps_vote,omitempty"`
 	// Health is the health that the host last reported.
 	Health plan.Health `json:"health,omitzero"`
 }

@@ -35,7 +35,7 @@ func (d *daemon) do(a agent.Action) {
 	case agent.Permit:
 		d.renew(a)
 	case agent.AskLease:
-		if d.h.dog.broken || d.watchdogTooSlow() {
+		if d.h.dog.broken || d.watchdogTooSlow() || d.h.w.now < d.h.mutedUntil {
 			break // a host without a working watchdog must not run guests
 		}
 		d.asked[a.AskedAt] = d.h.w.now
@@ -65,6 +65,7 @@ func (d *daemon) do(a agent.Action) {
 	case agent.ShutDownGuest:
 		d.job(key, func(end func()) { d.shutDown(a, end) })
 	case agent.MarkIsolation:
+		d.h.w.check.unmarked(d, a)
 		d.job(key, func(end func()) {
 			if p := d.h.find(a.Guest, a.Epoch); p != nil && d.h.w.chance(0.95) {
 				p.marked, p.markedAt = a.Run, d.h.w.now

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"reflect"
 	"runtime"
 	"slices"
@@ -107,13 +108,16 @@ type Stats struct {
 	RanIsolated                 int // guests that kept running long after their lease expired
 	RestartedAlone, BootedAlone int // starts without a quorum, after a crash and after a reboot
 	// the number of times that a host found that it was no longer permitted to start a guest without a quorum
-	Rivals                      int
-	Relayed                     int // leases that were relayed by another host
-	LostLogs, Joined, Spares    int
-	ShutDowns, Removed          int // guests that shut down gracefully, and removed guests
-	Pauses                      int // pauses that an operator requested
-	HangRestarts, PanicRestarts int // instances that were killed because they had failed
-	Evacuations, Restores       int // moves caused by a host's health
+	Rivals int
+	// FalseReadings and FalseConfirmations count the wrong reports "off" that the leader had to reject. Disowned counts
+	// the instances that ran on after a wrong confirmation which the leader had to accept.
+	FalseReadings, FalseConfirmations, Disowned int
+	Relayed                                     int // leases that were relayed by another host
+	LostLogs, Joined, Spares                    int
+	ShutDowns, Removed                          int // guests that shut down gracefully, and removed guests
+	Pauses                                      int // pauses that an operator requested
+	HangRestarts, PanicRestarts                 int // instances that were killed because they had failed
+	Evacuations, Restores                       int // moves caused by a host's health
 	// how often a redundant pair was placed on one host, and how often it was moved apart
 	Shares, Separations int
 	// PredictedRestarts and PredictedOutages count the answers of plan.IfLost that were compared with a real loss.
@@ -127,6 +131,21 @@ type Stats struct {
 	Takeovers, DiskMoves                   int // starts on a replica, and completed moves of local disks
 	DamagedImages, RefusedImages, SetAside int
 	ReplicasUsed, DisksAdopted             int // accepted commands that give up data
+}
+
+// maxNeedlessStops is the limit of Stats.NeedlessStops for each needed stop. Most needless stops are forced: the site had
+// no quorum, or the host came back between the end of its grace period and the end of the failover delay.
+const maxNeedlessStops = 6
+
+// CheckStops returns an error if healthy guests were stopped without need too often. It allows three standard deviations
+// for chance, which matters in a small batch.
+func (s Stats) CheckStops() error {
+	needed := float64(s.NeededStops + 1)
+	// A fault stops about two guests at once, which doubles the variance.
+	if limit := int(maxNeedlessStops * (needed + 3*math.Sqrt(2*needed))); s.NeedlessStops > limit {
+		return fmt.Errorf("%d needless stops and %d needed ones; want at most %d", s.NeedlessStops, s.NeededStops, limit)
+	}
+	return nil
 }
 
 func (s *Stats) add(o Stats) {

@@ -15,6 +15,15 @@ func (c *checker) checkStartCause(before, after replicated.State, cmd replicated
 	if p := cmd.SetPower; p != nil && p.To == replicated.PowerRestart {
 		c.restartBook[instance(p.Guest)] = true
 	}
+	failedStart := ""
+	if a := cmd.Assign; a != nil && a.Retry {
+		failedStart = a.Guest
+	} else if r := cmd.ReportStopped; r != nil && r.StartFailed && len(after.Guests[r.Guest].MayRun) == 0 {
+		failedStart = r.Guest
+	}
+	if g := before.Guests[failedStart]; g.StartCause == plan.CauseRestart && g.PendingCause == "" {
+		c.restartBook[instance(failedStart)] = true // the requested restart has not happened yet
+	}
 	for name, g := range after.Guests {
 		was := before.Guests[name]
 		hostLost := cmd.HostGone != nil && cmd.HostGone.Host == was.Owner && g.Owner == ""

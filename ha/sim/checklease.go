@@ -246,6 +246,9 @@ func (c *checker) regular() {
 		}
 		c.lapsed(h)
 		c.claims(h)
+		if h.disowned != nil {
+			c.endsSplitBrain(h)
+		}
 	}
 	c.drills()
 	if c.w.faultsEnded && !c.converged {
@@ -299,7 +302,7 @@ func (c *checker) contact(h *host) {
 	leader := l.leader
 	works := func(o *host) bool {
 		return o.up() && !o.onEdge() && o.d.slow == 0 && o.messageDelay == 0 && c.w.now > o.d.holds && !o.dog.broken &&
-			!o.d.watchdogTooSlow() && o.holder.works()
+			c.w.now > o.mutedUntil && !o.d.watchdogTooSlow() && o.holder.works()
 	}
 	if leader == nil || !l.ready || c.w.now < l.stalled || c.w.net.loss > 0 || !works(h) || !works(leader) ||
 		!l.quorum(leader) || len(c.w.hosts) > 3 {

@@ -36,11 +36,12 @@ func (d *daemon) storeClaim(a agent.StoreClaim, end func()) {
 		}
 		if done.Err == "" || w.now >= h.readOnly && w.chance(0.5) {
 			void := a.Claim.Contested && h.claims[a.Claim.Guest].void // no quorum has confirmed a contested claim
+			void = void || a.Claim.Epoch <= h.disowned[a.Claim.Guest]
 			delete(h.claims, a.Claim.Guest)
 			if a.Claim.Epoch != 0 {
 				h.claims[a.Claim.Guest] = storedClaim{a.Claim, void}
 			}
-			if p := h.find(a.Claim.Guest, a.Claim.Epoch); p != nil && !a.Claim.Contested {
+			if p := h.find(a.Claim.Guest, a.Claim.Epoch); p != nil && !a.Claim.Contested && !p.disowned() {
 				p.void = false
 			}
 		}
@@ -121,7 +122,7 @@ func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 			}
 			w.pids++
 			p := &proc{h: h, guest: c.Guest, epoch: c.Epoch, status: agent.Incoming, born: w.now}
-			p.loaded, p.marked, p.alone, p.void, p.pid = true, true, true, void, w.pids
+			p.loaded, p.marked, p.alone, p.void, p.pid = true, true, true, void || p.disowned(), w.pids
 			h.procs = append(h.procs, p)
 			w.check.createdAlone(p, c)
 			w.Stats.Starts++
@@ -225,7 +226,7 @@ func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 		c.fail("%s is started on %s without a quorum, but its policy is %s", p, p.h.name, policy)
 	}
 	for _, o := range c.running(p.guest) {
-		if c.w.now-o.resumed > c.longest(c.w.longestTiming().Lease)+longestFork+rounding {
+		if (rebooted || !p.disowned()) && c.w.now-o.resumed > c.longest(c.w.longestTiming().Lease)+longestFork+rounding {
 			c.fail("%s is started on %s, which could have received frames from %s on %s", p, p.h.name, o, o.h.name)
 		}
 	}
@@ -293,7 +294,9 @@ func (c *checker) claims(h *host) {
 		}
 		within(c.idle, owed && usable && !leased && !h.anyOf(name) && len(c.running(name)) == 0, startTime, "started")
 
-		second := slices.ContainsFunc(h.procs, func(p *proc) bool { return p.guest == name && p.void && !p.stuck })
+		second := slices.ContainsFunc(h.procs, func(p *proc) bool {
+			return p.guest == name && p.void && !p.stuck && !p.disowned() // see endsSplitBrain
+		})
 		within(c.twice, second && len(c.running(name)) > 1, slack, "killed its second instance of")
 	}
 }

@@ -40,6 +40,7 @@ type daemon struct {
 	again    []func()
 
 	leases
+	confirmations
 	holderClient
 	moves
 	keeper
@@ -73,6 +74,7 @@ func newDaemon(h *host, id int) *daemon {
 		keeper: newKeeper(),
 		agent:  agent.New(cfg, h.clock()),
 	}
+	d.confirmations = confirmations{h.clock(), map[string]time.Duration{}}
 	h.w.check.learned(d, h.saved)
 	return d
 }
@@ -145,6 +147,9 @@ func (d *daemon) ticking(ticker int) {
 
 func (d *daemon) observing() {
 	d.reportSilences()
+	if d.h.w.Lies {
+		d.sendPlacements()
+	}
 	d.observe(func() {})
 	d.after(d.h.trueTime(d.h.timing().Lease/8), d.observing)
 }

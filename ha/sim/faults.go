@@ -16,7 +16,7 @@ var kinds = [][]fault{
 	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {guestFails}, {hungMonitor},
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
 	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
-	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown, forgeFrames}, {readOnlyDisk},
+	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown, forgeFrames}, {readOnlyDisk}, {changesWhileIsolated},
 }
 
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.
@@ -29,6 +29,10 @@ var moveFaults = []fault{
 // and the spacing of the other faults.
 func (w *World) chooseFaults() {
 	w.withHealthFaults = w.Seed%5 == 2 && w.Script == nil
+	if w.Lies {
+		w.faults, w.eager, w.pace = lieFaults, 0.01, 2
+		return
+	}
 	if w.moving = w.Seed%3 == 0; w.moving {
 		w.faults, w.eager, w.pace = moveFaults, 0.07, 8
 		if w.Disks {

@@ -8,14 +8,14 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A simulated fence device may do nothing, may be slow, and may report "on" for a host that is off. It never reports
-// "off" for a host that is on, because the agent cannot defend against that.
+// A simulated fence device may do nothing, may be slow, and may report "on" for a host that is off. For devices
+// that report "off" for a host that is on, see evidence.go.
 
 // fence powers a host off through its fence device, if this host is still the leader at that time.
 func (d *daemon) fence(a agent.Fence, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
 	d.after(20*time.Second, end) // without a quorum the confirmation never completes
-	w.log.confirm(d, func(uint64) {
+	w.log.confirm(d, "", func(uint64) {
 		d.after(w.often(20*time.Millisecond, time.Second), func() {
 			restore := false
 			if d.h.raft.leads == a.Term && d.agent.StillFenced(a) && w.chance(0.7) && target.on {
@@ -32,6 +32,7 @@ func (d *daemon) fence(a agent.Fence, end func()) {
 
 func (d *daemon) readPower(host string, askedAt time.Duration, restore bool, end func()) {
 	w, target := d.h.w, d.h.w.fenced(host)
+	early := w.check.inGrace(target)
 	d.after(w.often(20*time.Millisecond, 3*time.Second), func() {
 		off := !target.on && w.chance(0.9)
 		slow := w.often(20*time.Millisecond, 15*time.Second)
@@ -39,9 +40,22 @@ func (d *daemon) readPower(host string, askedAt time.Duration, restore bool, end
 			slow = w.between(time.Second, 15*time.Second)
 			w.leadElsewhere(d.h, slow)
 		}
+		lies := target.on && w.now < target.liesUntil
 		d.after(slow, func() {
-			end()
-			d.post(agent.FenceResult{Host: host, AskedAt: askedAt, Off: off, Restore: restore, Detail: "read back"})
+			r := agent.FenceResult{Host: host, AskedAt: askedAt, Restore: restore, Detail: "read back"}
+			if !off && !lies {
+				end()
+				d.post(r)
+				return
+			}
+			d.survey(host, func(f findings) {
+				// The device lies only if the site has evidence against it.
+				if r.Survey, r.Off = f.survey, off || f.alive || early && !f.stopped; r.Off && !off {
+					w.Stats.FalseReadings++
+				}
+				end()
+				d.post(r)
+			})
 		})
 	})
 }
@@ -58,17 +72,17 @@ func (d *daemon) switchOn(a agent.SwitchOn, end func()) {
 
 // confirmOff simulates an operator who sees that a host is off and confirms that to the leader.
 func confirmOff(w *World, h *host) {
-	leader := w.log.leader
 	on := func() bool { return slices.ContainsFunc(w.machines(h.name), func(m *host) bool { return m.on }) }
-	if on() || leader == nil || leader.d == nil {
+	if on() {
 		return
 	}
-	d := leader.d
-	d.run(func() {
-		if !on() { // check again at the time at which the daemon receives the request
-			w.voidClaims(h.name)
-			d.post(agent.OffConfirmed{Host: h.name, AskedAt: d.h.clock(), Detail: "operator"})
+	boots := h.boots
+	w.confirmAtLeader(h, func(findings) bool {
+		if on() || h.boots != boots { // the operator keeps the host off until the command has returned
+			return false
 		}
+		w.voidClaims(h.name)
+		return true
 	})
 }
 
@@ -93,7 +107,7 @@ func (w *World) saveHost(h *host) {
 func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
 	d.after(20*time.Second, end) // without a quorum the confirmation never completes
-	w.log.confirm(d, func(uint64) {
+	w.log.confirm(d, "", func(uint64) {
 		if _, votes := w.log.voters[a.Host]; votes || d.h.raft.leads != a.Term ||
 			d.agent.State().Hosts[a.Host].Sleep != replicated.Asleep {
 			end()

@@ -40,6 +40,15 @@ type host struct {
 	replicasFailUntil time.Duration // simulated time until which writes to the host's replicas fail
 	messageDelay      time.Duration // maximum extra delay of incoming messages
 
+	// simulated times until which the host's fence device may read "off" wrongly, its lease requests are dropped, and
+	// its guests' frames do not reach the station bus
+	liesUntil, mutedUntil, unpluggedUntil time.Duration
+
+	sent     map[string]time.Duration // by guest: when an instance on this host stopped sending
+	disowned map[string]uint64        // by guest: the highest epoch that was wrongly confirmed to be stopped
+	// the term whose leader has received an irrefutable, wrong confirmation that this host is off, or 0
+	wronglyConfirmedIn uint64
+
 	procs    []*proc
 	gateways []*gateway
 	marks    map[string]bool // by move ID: the files that record that this host has handed a guest over; lost on reboot

@@ -89,7 +89,7 @@ func (d *daemon) serveLease(host *host, a agent.AskLease, answer func(agent.Leas
 			Boot: boot, Hardware: []string{host.machine}, WatchdogTimeout: a.WatchdogTimeout})
 	}
 	confirmed := false
-	d.h.w.log.confirm(d, func(index uint64) {
+	d.h.w.log.confirm(d, host.name, func(index uint64) {
 		confirmed = true
 		decide(true, index)
 	})
@@ -119,13 +119,14 @@ type question struct {
 }
 
 // confirm models raftlog.Confirm. It asks a quorum whether they are still in the leader's term, and counts only
-// responses that were sent after the call.
-func (l *raftLog) confirm(d *daemon, done func(index uint64)) {
+// responses that were sent after the call. holder is the host that has requested a lease, or "".
+func (l *raftLog) confirm(d *daemon, holder string, done func(index uint64)) {
 	h := d.h
 	if h.raft.leads == 0 || h.raft.term != h.raft.leads {
 		return
 	}
 	d.nonces++
+	d.confirmed[holder] = h.clock()
 	q := &question{nonce: d.nonces, term: h.raft.leads, agree: map[string]bool{}, done: done}
 	d.questions = append(d.questions, q)
 	if l.w.Break == NoQuorumLease {
@@ -137,6 +138,7 @@ func (l *raftLog) confirm(d *daemon, done func(index uint64)) {
 		}
 		nonce := q.nonce
 		l.w.net.call(d, o, func(there *daemon, answer func(func())) {
+			there.confirmed[holder] = there.h.clock()
 			term := there.h.raft.term
 			answer(func() { d.answered(o, nonce, term) })
 		})

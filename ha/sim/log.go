@@ -21,6 +21,8 @@ type raftLog struct {
 	pending []*entry
 	stalled time.Duration // simulated time until which disk writes are stalled
 	without time.Duration // simulated time since which there has been no leader with a quorum
+
+	reconfigured time.Duration // simulated time of the last change of the voters
 }
 
 type entry struct {
@@ -149,6 +151,7 @@ func (l *raftLog) becomeReady(h *host, d *daemon, term uint64) {
 		h.raft.knows = l.voters // its voters had the latest membership
 		l.deliver(h)
 		d.post(agent.LeadershipChanged{Leader: true, Term: term})
+		l.learnSilences(d, term)
 		d.registerSite()
 	})
 }
@@ -240,6 +243,7 @@ func (l *raftLog) apply(e *entry) {
 	before := l.state()
 	l.states, l.entries = append(l.states, next), append(l.entries, e)
 	l.leader.raft.stored = len(l.entries)
+	l.w.disown(before, next, e.command)
 	l.w.check.applied(before, next, e.command, result)
 	if result.OK() {
 		l.w.maybeInjectFault(1, l.w.hosts...)

@@ -95,7 +95,7 @@ func (l *raftLog) configure(h *host) {
 		return
 	}
 	if h.raft.stored == len(l.entries) {
-		l.voters = l.voters.with(h)
+		l.voters, l.reconfigured = l.voters.with(h), l.w.now
 		l.leader.raft.knows = l.voters
 		l.w.Stats.Joined++
 		l.w.logf(h.name, "votes with log %d; %d voters", h.raft.incarnation, len(l.voters))
@@ -109,7 +109,7 @@ func (l *raftLog) exclude(name string) {
 		l.reached(l.leader, next)*2 <= len(next) {
 		return
 	}
-	l.voters, l.leader.raft.knows = next, next
+	l.voters, l.leader.raft.knows, l.reconfigured = next, next, l.w.now
 	l.w.logf(name, "is no longer a voter; %d voters", len(next))
 }
 

@@ -117,6 +117,7 @@ func (p *proc) reaches(to *host) bool {
 	theirs := to.d.agent.State()
 	g := theirs.Guests[p.guest]
 	return theirs.Index >= p.h.d.agent.State().Index && g.Owner == p.h.name && g.Instance == p.epoch &&
+		!theirs.MayHaveArrived(p.guest, to.name) &&
 		!slices.ContainsFunc(to.procs, func(o *proc) bool { return o.guest == p.guest && o.loaded })
 }
 

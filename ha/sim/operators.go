@@ -241,7 +241,8 @@ func (w *World) heal() {
 	for _, h := range w.hosts {
 		h.edge, h.messageDelay, h.dog.broken, h.dog.stubborn, h.health = min(h.edge, w.now), 0, false, false, well
 		h.busDownUntil, h.readOnly = min(h.busDownUntil, w.now), min(h.readOnly, w.now)
-		h.replicasFailUntil = 0
+		h.replicasFailUntil, h.liesUntil = 0, 0
+		h.mutedUntil, h.unpluggedUntil = min(h.mutedUntil, w.now), min(h.unpluggedUntil, w.now)
 		for _, p := range h.procs {
 			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, 0, w.now
 		}

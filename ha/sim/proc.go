@@ -39,6 +39,8 @@ type proc struct {
 	loaded    bool          // the process has all of the guest's memory
 	shutDown  bool          // the guest has shut down gracefully
 	mirror    mirror
+	// simulated time since which the frames of this disowned process alternate with the frames of its successor, or 0
+	twiceSince time.Duration
 }
 
 func (h *host) find(guest string, epoch uint64) *proc {
@@ -70,6 +72,7 @@ func (h *host) create(guest string, epoch uint64, incoming bool) *proc {
 func (h *host) remove(p *proc) {
 	h.procs = slices.DeleteFunc(h.procs, func(q *proc) bool { return q == p })
 	h.w.check.removed(p)
+	p.stopsSending()
 	p.status = ""
 	h.w.logf(h.name, "%s is gone", p)
 }
@@ -107,6 +110,7 @@ func (p *proc) run() {
 
 func (p *proc) pause() {
 	if p.status == agent.Running {
+		p.stopsSending()
 		p.status = agent.Paused
 		p.h.w.logf(p.h.name, "%s paused", p)
 	}

@@ -16,8 +16,19 @@ func TestNoSeedViolatesAnInvariant(t *testing.T) {
 	for _, v := range r.Violations {
 		t.Errorf("seed %d: %s\nplay it again: make sim SEED=%d TRANSCRIPT=1", v.Seed, v.What, v.Seed)
 	}
+	if err := r.Stats.CheckStops(); err != nil {
+		t.Error(err)
+	}
 	if missing := r.Stats.Missing(); len(missing) > 0 {
 		t.Errorf("these counters are zero for all seeds, so the simulator does not cover them: %v", missing)
+	}
+}
+
+func TestNeedlessStopsAreLimited(t *testing.T) {
+	for needless, ok := range map[int]bool{55_000: true, 65_000: false} {
+		if err := (Stats{NeededStops: 10_000, NeedlessStops: needless}).CheckStops(); (err == nil) != ok {
+			t.Errorf("CheckStops() with %d needless stops = %v; want accepted = %v", needless, err, ok)
+		}
 	}
 }
 

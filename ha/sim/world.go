@@ -21,6 +21,8 @@ type Options struct {
 	TimingChanges bool
 	// Fences is true if the site has fence devices.
 	Fences bool
+	// Lies makes fence devices and operators report that running hosts are off. See evidence.go.
+	Lies bool
 	// Disks gives guests local disks, most of them with a replica.
 	Disks bool
 	// Break selects a rule to break on purpose, to show that the checkers detect it.
@@ -37,6 +39,7 @@ func ForSeed(seed uint64) Options {
 	if o.TimingChanges = seed%7 == 0; o.TimingChanges {
 		o.Faults = 100 * time.Second // a shortened lease timing needs up to 30 s to take full effect
 	}
+	o.Lies = seed%8 == 4 && !o.TimingChanges
 	return o
 }
 

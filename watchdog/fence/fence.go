@@ -5,7 +5,7 @@
 //
 //   - The reading started after the proof was requested. An "OK" from the BMC (baseboard management controller) to
 //     a power-off command is not proof. Some BMCs reply before the power is off, or do nothing.
-//   - The device belongs to the host. With a wrong address, the reading would describe another machine. See Record.
+//   - The device belongs to the host. With a wrong address, the reading would describe another machine. See Identity.
 //   - The reply is authentic. Redfish uses TLS. For IPMI, see package rmcp.
 //   - The BMC has been up for a while. A BMC that is starting reports "off" for a running host. See settleTime.
 //
@@ -165,18 +165,3 @@ func await(ctx context.Context, d Device, want Power) error {
 		}
 	}
 }
-
-// Record tracks whether a fence device's readings can be trusted. A wrong address in the configuration would make
-// them describe another machine. So a device is trusted only after it has read "on" while its host was reachable. It
-// is distrusted as soon as it reads "off" while its host is reachable.
-type Record struct{ agrees bool }
-
-// Note records a power reading. Call it only if the host was reachable right after the reading.
-func (r *Record) Note(p Power) {
-	if p != Unknown {
-		r.agrees = p == On
-	}
-}
-
-// Proves reports whether a reading of "off" from this device proves that the host is off.
-func (r Record) Proves() bool { return r.agrees }

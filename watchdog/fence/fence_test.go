@@ -169,18 +169,6 @@ func wantError(t *testing.T, err error, words ...string) {
 	}
 }
 
-func TestRecordProves(t *testing.T) {
-	var r Record
-	for i, step := range []struct {
-		note Power
-		want bool
-	}{{Unknown, false}, {Off, false}, {On, true}, {Unknown, true}, {Off, false}, {On, true}} {
-		if r.Note(step.note); r.Proves() != step.want {
-			t.Errorf("step %d, %s: Proves() = %v; want %v", i, step.note, r.Proves(), step.want)
-		}
-	}
-}
-
 func TestOpenRejectsBadConfig(t *testing.T) {
 	for _, tt := range []struct {
 		config Config

@@ -40,7 +40,8 @@ func (v *Runner) confirmOffCommand() *cobra.Command {
 		Args:  AtMost("HOST"),
 		Long: "Use it for guests that keep running on an isolated host, if no fence device can prove " +
 			"that the\nhost is off. Check the host on site first: if it is still running, " +
-			"its guests will run twice.\nNeeds the role ENGINEER.",
+			"its guests can run twice.\nRefused while any host reaches the host or receives its guests' frames.\n" +
+			"Needs the role ENGINEER.",
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.RequireArgs(c, args, AServer); err != nil {

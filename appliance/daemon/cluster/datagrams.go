@@ -17,8 +17,8 @@ type datagramConn struct {
 	host     string
 }
 
-// overDatagrams returns a connection to another host for the routes that are marked Urgent.
-func (m *Member) overDatagrams(host string) api.Conn { return datagramConn{m.Peer(host), m.Raft, host} }
+// OverDatagrams returns a connection to another host for the routes that are marked Urgent.
+func (m *Member) OverDatagrams(host string) api.Conn { return datagramConn{m.Peer(host), m.Raft, host} }
 
 // Call implements api.Conn.
 func (c datagramConn) Call(ctx context.Context, route *api.Route, request []byte) ([]byte, error) {

@@ -66,7 +66,7 @@ func (d *leaseWaiters) answer(host string, askedAt time.Duration, a leaseAnswer)
 // serveLease handles a lease request on the leader. It first confirms the leadership with a quorum, which must happen
 // AFTER the request arrived. It then waits for the agent's decision.
 func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest) leaseAnswer {
-	index, err := m.Raft.Confirm(ctx)
+	index, err := m.Raft.ConfirmLease(ctx, host)
 	if err != nil {
 		return leaseAnswer{reason: err.Error()}
 	}
@@ -113,7 +113,7 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 			return api.LeaseAnswer{Reason: m.Self + " knows no other leader"}, nil
 		}
 		r.Forward, r.OnBehalfOf = false, host
-		return api.PeerLease.Call(ctx, m.overDatagrams(leader), r)
+		return api.PeerLease.Call(ctx, m.OverDatagrams(leader), r)
 	}
 	a := m.serveLease(ctx, host, r)
 	return api.LeaseAnswer{

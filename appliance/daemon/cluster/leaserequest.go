@@ -38,7 +38,7 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 			leader:     leader,
 			others:     m.Others(),
 			ask: func(bounded context.Context, host string, r api.LeaseRequest) (api.LeaseAnswer, error) {
-				return api.PeerLease.Call(bounded, m.overDatagrams(host), r)
+				return api.PeerLease.Call(bounded, m.OverDatagrams(host), r)
 			},
 		}
 		answer, err := routes.lease(bounded, request)

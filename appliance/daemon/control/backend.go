@@ -18,6 +18,7 @@ import (
 	"bumpless/appliance/daemon/moves"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/daemon/survey"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/raftlog"
 )
@@ -38,6 +39,7 @@ type Deps struct {
 	Moves     *moves.Host
 	Firmware  *firmwarestate.Keeper
 	Power     *fencing.Fences
+	Survey    *survey.Service
 	Recorder  *recorder.Recorder
 
 	Alarms        *alarm.Registry

@@ -38,7 +38,11 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 			Text: "confirm-off does not accept force",
 		}
 	}
-	guests, refused := b.Loop.Snapshot().CheckConfirmOff(clock.Now(), r.Host)
+	confirmed := agent.OffConfirmed{Host: r.Host, AskedAt: clock.Now()}
+	if b.Loop.View().Leader {
+		confirmed.Survey = b.Survey.Take(ctx, r.Host)
+	}
+	guests, refused := b.Loop.Snapshot().CheckConfirmOff(confirmed.AskedAt, r.Host, confirmed.Survey)
 	if refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
@@ -56,14 +60,14 @@ func (b *Backend) LeaderConfirmOff(ctx context.Context, r api.ConfirmOffRequest)
 				"possible: %s", r.Host, names),
 		}, nil
 	}
-	detail := fmt.Sprintf("%s (%s)", r.By.Name, r.By.Role)
+	confirmed.Detail = fmt.Sprintf("%s (%s)", r.By.Name, r.By.Role)
 	if r.By.Via != "" {
-		detail += " via " + r.By.Via
+		confirmed.Detail += " via " + r.By.Via
 	}
 	if r.Reason != "" {
-		detail += ": " + r.Reason
+		confirmed.Detail += ": " + r.Reason
 	}
-	b.Loop.Post(ctx, agent.OffConfirmed{Host: r.Host, AskedAt: clock.Now(), Detail: detail})
+	b.Loop.Post(ctx, confirmed)
 	if err := b.awaitGone(ctx, r.Host); err != nil {
 		return api.Accepted{}, err
 	}

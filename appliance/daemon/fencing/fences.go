@@ -32,6 +32,12 @@ type FencesDeps struct {
 	Alarms *alarm.Registry
 	// Reachable reports whether the host's daemon responds right now.
 	Reachable func(ctx context.Context, host string) bool
+	// Identify asks the host's daemon for the identity of its machine.
+	Identify func(ctx context.Context, host string) (api.MachineIdentity, error)
+	// Survey asks the site for signs of life of the host.
+	Survey func(ctx context.Context, host string) agent.Survey
+	// Leader returns the Raft leader that this host knows, or "".
+	Leader func() string
 	// Confirm checks with a quorum that this host is still the leader.
 	Confirm func(context.Context) (uint64, error)
 	Term    func() uint64 // the term in which this host leads, or 0
@@ -53,15 +59,18 @@ type Fences struct {
 // NewFences returns a Fences. It panics if a dependency is missing.
 func NewFences(d FencesDeps) *Fences { return &Fences{FencesDeps: service.Require(d)} }
 
-// fenceDevice is the device that switches one host's power, such as a BMC. It also holds the power readings that show
-// whether the device really controls that host.
+// fenceDevice is the device that switches one host's power, such as a BMC. It also holds what this host has learned
+// about the device.
 type fenceDevice struct {
 	host   config.Host
 	device fence.Device
 
 	mu     sync.Mutex
-	record fence.Record
+	trust  trust
 	usable atomic.Bool // the result of the latest poll
+
+	saving  sync.Mutex // serialises changes of trust, and guards unsaved
+	unsaved bool       // the last attempt to save trust has failed
 }
 
 // Timeouts of one operation on a fence device. An operation makes several calls, each with its own retries.
@@ -116,7 +125,7 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
 			continue
 		}
-		opened[h.Name] = &fenceDevice{host: h, device: d}
+		opened[h.Name] = &fenceDevice{host: h, device: d, trust: fs.loadTrust(s.StateDir, h)}
 	}
 	fs.Alarms.Set("fence settings", unusable...)
 	fs.snapshot, fs.opened = s, opened
@@ -151,22 +160,18 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 		Power:  string(power),
 		TookMs: float64(time.Since(began).Microseconds()) / 1000,
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		f.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
-	case !d.verified():
-		f.Reason = "the device has not read \"on\" yet while the host was reachable; if this persists, " +
-			"it may belong to another machine"
-	default:
-		f.Usable = true
+		return f
 	}
-	return f
+	return d.evaluate(f)
 }
 
-func (d *fenceDevice) verified() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.record.Proves()
+// evaluate completes a successful reading with what is known about the device.
+func (d *fenceDevice) evaluate(f api.Fence) api.Fence {
+	t := d.trusted()
+	f.Reason, f.Usable, f.Matched = t.flaw(), t.flaw() == "", t.matched()
+	return f
 }
 
 // poll polls a fence device until ctx ends, and raises an alarm while the device is unusable.
@@ -174,14 +179,11 @@ func (fs *Fences) poll(ctx context.Context, d *fenceDevice) {
 	defer d.device.Close()
 	for ctx.Err() == nil {
 		f := d.read(ctx)
-		if fs.Reachable(ctx, d.host.Name) {
-			d.mu.Lock()
-			d.record.Note(fence.Power(f.Power))
-			d.mu.Unlock()
-			f.Usable = f.Power != string(fence.Unknown) && d.verified()
+		if power := fence.Power(f.Power); fs.verify(ctx, d, power) && power != fence.Unknown {
+			f = d.evaluate(f)
 		}
 		d.usable.Store(f.Usable)
-		fs.setAlarm(ctx, f)
+		fs.setAlarm(ctx, f, d.trusted().foreign())
 		if len(fs.Config.Current().Hosts) > maxSessions && fs.Term() == 0 {
 			d.device.Close()
 		}
@@ -209,12 +211,17 @@ func (fs *Fences) pause(ctx context.Context, d *fenceDevice, usable bool) {
 	}
 }
 
-func (fs *Fences) setAlarm(ctx context.Context, f api.Fence) {
+func (fs *Fences) setAlarm(ctx context.Context, f api.Fence, foreign bool) {
 	source, subject := "fence of "+f.Host, api.Subject{Host: f.Host}
 	switch {
 	case ctx.Err() != nil:
 	case f.Usable:
 		fs.Alarms.Set(source)
+	case foreign:
+		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceDisagrees, subject,
+			fmt.Sprintf("the fence device of host %s reports the UUID or serial number of another machine. "+
+				"Until this is fixed, the guests of %s fail over only after the failover delay. "+
+				"Correct the device's address", f.Host, f.Host)))
 	case f.Power == string(fence.Off):
 		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceDisagrees, subject,
 			fmt.Sprintf("the fence device of host %s reads \"off\" while the host answers, or has never read \"on\". "+
@@ -241,7 +248,33 @@ func (fs *Fences) ReadPower(ctx context.Context, a agent.ReadPower) {
 		fs.Log.Info("the host is unreachable, but not confirmed to be off", "host", a.Host, "power", f.Power, "reason",
 			f.Reason)
 	}
-	fs.Loop.Post(ctx, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
+	fs.report(ctx, d, agent.FenceResult{Host: a.Host, AskedAt: a.AskedAt, Off: off, Detail: d.reads(f.TookMs)})
+}
+
+// report passes a reading to the agent, and adds a survey of the site if the reading is "off". If the survey shows that
+// the host is running, the device is not trusted again until it has read "on".
+func (fs *Fences) report(ctx context.Context, d *fenceDevice, r agent.FenceResult) {
+	if r.Off {
+		var surveying sync.WaitGroup
+		surveying.Go(func() { r.Survey = fs.Survey(ctx, r.Host) })
+		bounded, cancel := context.WithTimeout(ctx, readPowerTimeout)
+		err := fs.stillMatches(bounded, d)
+		cancel()
+		surveying.Wait()
+		a := fs.Loop.Snapshot()
+		if a.Disproves(r.Host, r.Survey) {
+			fs.learn(d, func(t *trust) { t.Agrees = false })
+			d.usable.Store(false)
+			err = errors.New("the host is running, so the device is faulty")
+		}
+		if doubt := a.Doubt(r); doubt != "" {
+			err = errors.Join(err, errors.New(doubt))
+		}
+		if r.Off = err == nil; !r.Off {
+			fs.Log.Warn("a fence device reads \"off\", but that is no proof", "host", r.Host, "reason", err)
+		}
+	}
+	fs.Loop.Post(ctx, r)
 }
 
 func (d *fenceDevice) reads(tookMs float64) string {
@@ -263,7 +296,7 @@ func (fs *Fences) Fence(ctx context.Context, a agent.Fence) {
 		fs.Log.Warn("fencing failed; the host is not confirmed to be off", "host", a.Host, "error", err)
 	}
 	restore := was == fence.On && !d.host.Fence.StayOff
-	fs.Loop.Post(ctx, agent.FenceResult{
+	fs.report(ctx, d, agent.FenceResult{
 		Host:    a.Host,
 		AskedAt: a.AskedAt,
 		Off:     err == nil,
@@ -298,6 +331,9 @@ func (fs *Fences) restore(ctx context.Context) {
 func (fs *Fences) mayStillFence(ctx context.Context, a agent.Fence, d *fenceDevice) error {
 	if fs.devices()[a.Host] != d {
 		return errors.New("fencing cancelled: the fence device was reconfigured")
+	}
+	if err := fs.stillMatches(ctx, d); err != nil {
+		return fmt.Errorf("fencing cancelled: %w", err)
 	}
 	if _, err := fs.Confirm(ctx); err != nil {
 		return fmt.Errorf("fencing cancelled: this host may no longer be the leader: %w", err)

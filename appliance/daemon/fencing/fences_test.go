@@ -26,6 +26,7 @@ type fakeFence struct {
 	power    fence.Power
 	err      error
 	commands int
+	identity fence.Identity
 	closed   chan struct{} // if not nil, receives a value on each Close
 }
 
@@ -35,7 +36,7 @@ func (f *fakeFence) setPower(p fence.Power, err error) {
 	f.power, f.err = p, err
 }
 
-func (f *fakeFence) Identity(context.Context) (fence.Identity, error) { return fence.Identity{}, nil }
+func (f *fakeFence) Identity(context.Context) (fence.Identity, error) { return f.identity, nil }
 
 func (f *fakeFence) Power(context.Context) (fence.Power, error) {
 	f.mu.Lock()
@@ -66,6 +67,7 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 		host:   config.Host{Name: "host-b", Fence: config.Fence{Kind: "ipmi", Address: "10.9.0.2"}},
 		device: f,
 	}
+	d.trust.Settings = d.host.Fence
 	return &Fences{
 		opened: map[string]*fenceDevice{"host-b": d},
 		FencesDeps: FencesDeps{
@@ -86,6 +88,10 @@ func newTestFences(t *testing.T, f *fakeFence) (*Fences, *fenceDevice) {
 				},
 			}),
 			Reachable: func(context.Context, string) bool { return true },
+			Identify: func(context.Context, string) (api.MachineIdentity, error) {
+				return api.MachineIdentity{UUID: serverUUID}, nil
+			},
+			Survey: func(context.Context, string) agent.Survey { return nil },
 		},
 	}, d
 }
@@ -116,7 +122,7 @@ func TestOnlyVerifiedDeviceProvesHostOff(t *testing.T) {
 	if f.commands != 0 || len(fs.postedEvents()) != 0 {
 		t.Errorf("%d commands to a device that may be another machine's; want none", f.commands)
 	}
-	d.record.Note(fence.On)
+	fs.verify(t.Context(), d, fence.On)
 	if r := ask(); !r.Off || !strings.Contains(r.Detail, "10.9.0.2") {
 		t.Errorf("a verified device gives %+v; want a proof that names it", r)
 	}
@@ -181,7 +187,7 @@ func TestNextDaemonSwitchesFencedHostOn(t *testing.T) {
 
 func TestListIncludesHostsWithoutDevice(t *testing.T) {
 	fs, d := newTestFences(t, &fakeFence{power: fence.On})
-	d.record.Note(fence.On)
+	fs.verify(t.Context(), d, fence.On)
 	list := fs.List(t.Context())
 	if len(list) != 2 || list[0].Host != "host-a" || list[0].Usable || list[0].Reason == "" || !list[1].Usable ||
 		list[1].Power != "on" {
@@ -214,7 +220,10 @@ func TestOnlyLeaderKeepsSessionInLargeSite(t *testing.T) {
 		fs.Config.Current().Hosts = make([]config.Host, c.hosts)
 		fs.Term = func() uint64 { return c.term }
 		read := make(chan struct{})
-		fs.Reachable = func(context.Context, string) bool { close(read); return true }
+		fs.Identify = func(context.Context, string) (api.MachineIdentity, error) {
+			close(read)
+			return api.MachineIdentity{}, nil
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); fs.poll(ctx, d) }()
@@ -229,7 +238,7 @@ func TestOnlyLeaderKeepsSessionInLargeSite(t *testing.T) {
 
 func TestFenceDevicesFollowTheConfiguration(t *testing.T) {
 	fs, d := newTestFences(t, &fakeFence{power: fence.On})
-	d.record.Note(fence.On)
+	fs.verify(t.Context(), d, fence.On)
 	configure := func(hosts ...config.Host) { fs.Config.Set(&config.Snapshot{Site: config.Site{Hosts: hosts}}) }
 	configure(d.host, config.Host{Name: "host-c", WakeMAC: "02:00:00:00:00:03"})
 	if got := fs.devices()["host-b"]; got != d || !fs.Wakes()["host-c"] {

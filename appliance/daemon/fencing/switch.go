@@ -29,7 +29,7 @@ func (fs *Fences) Switch(ctx context.Context, host string, on bool) error {
 		return fmt.Errorf("host %s was not switched off: cannot write the marker file for switching it on again: %w",
 			host, err)
 	}
-	if _, err := fence.TurnOff(ctx, d.device, func() error { return nil }); err != nil {
+	if _, err := fence.TurnOff(ctx, d.device, func() error { return fs.stillMatches(ctx, d) }); err != nil {
 		return fmt.Errorf("switch host %s off: %w", host, err)
 	}
 	return nil

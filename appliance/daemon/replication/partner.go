@@ -119,6 +119,8 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 			why = "the guest does not run there"
 		case here && (move.To != p.Self || move.Epoch == p.slot(guest).taken.Load()):
 			why = "the guest may run here"
+		case s.MayHaveArrived(guest, p.Self):
+			why = "the guest may have run here during its move"
 		default:
 			return s, nil
 		}

@@ -1,5 +1,5 @@
 // Command play runs simulator seeds on all CPUs. If a seed violates an invariant, it prints the command that replays
-// that seed and exits with status 1.
+// that seed and exits with status 1. Too many needless stops fail the run as well.
 package main
 
 import (
@@ -41,7 +41,11 @@ func main() {
 	} else {
 		printResult(r)
 	}
-	if len(r.Violations) > 0 {
+	err := r.Stats.CheckStops()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "play:", err)
+	}
+	if err != nil || len(r.Violations) > 0 {
 		os.Exit(1)
 	}
 }

@@ -45,9 +45,12 @@ func networkAlarms(in Inputs) (alarms []api.Alarm) {
 }
 
 // expected reports whether the host should answer pings. That is true of a Raft voter, and of a member of the site that
-// has been up before and is not switched off to save power.
+// has been up before, unless it is switched off to save power.
 func (in Inputs) expected(host string) bool {
 	h := in.State.Hosts[host]
+	if h.KeepsVote {
+		return false
+	}
 	return in.Voters[host] || h.HasVote() && (h.Boot != "" || h.WitnessBoot != "")
 }
 

@@ -213,7 +213,9 @@ func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, secon
 	hosts := c.Loop.State().Hosts
 	mayFail := func() bool {
 		return drill.LANMayFail(lan,
-			slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool { return !hosts[to.Host].HasVote() }))
+			slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool {
+				return !hosts[to.Host].HasVote() || hosts[to.Host].Sleep == replicated.Asleep
+			}))
 	}
 	for end := clock.Now() + drill.ReconnectTimeout; !mayFail() && clock.Now() < end &&
 		clock.Pause(ctx, 100*time.Millisecond); {

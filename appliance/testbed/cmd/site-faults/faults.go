@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/testbed"
 )
 
@@ -104,6 +106,51 @@ var faults = []fault{
 		time.Sleep(between(r, 5*time.Second, 12*time.Second))
 		return impact{}, stop()
 	}},
+	{"both LANs lose 30 % of the packets", func(s *site, r *rand.Rand) (impact, error) {
+		var errs []error
+		for _, h := range hosts {
+			errs = append(errs, s.shell(h, "nft 'add table ip loss; "+
+				"add chain ip loss in { type filter hook input priority 0; }; "+
+				"add rule ip loss in iifname != lo numgen random mod 100 < 30 drop'"))
+		}
+		time.Sleep(between(r, 8*time.Second, 15*time.Second))
+		for _, h := range hosts {
+			errs = append(errs, s.shell(h, "nft delete table ip loss"))
+		}
+		return impact{}, errors.Join(errs...)
+	}},
+	{"both cables of a host flap every 300 ms", func(s *site, r *rand.Rand) (impact, error) {
+		h, interrupt := s.any(r), []func(host, lan string) error{s.Bed.Stall, s.Bed.Cut}[r.IntN(2)]
+		var errs []error
+		for range 10 + r.IntN(10) {
+			errs = append(errs, s.interrupt(interrupt, []string{h}, both, 300*time.Millisecond))
+			time.Sleep(300 * time.Millisecond)
+		}
+		return impact{}, errors.Join(errs...)
+	}},
+	{"both switches are down for 3.5 s, three times", func(s *site, r *rand.Rand) (impact, error) {
+		var errs []error
+		for range 3 {
+			errs = append(errs, s.stall(hosts, both, 3500*time.Millisecond))
+			time.Sleep(between(r, 2*time.Second, 3*time.Second))
+		}
+		return impact{}, errors.Join(errs...)
+	}},
+	{"a cut-off server is wrongly confirmed off", func(s *site, r *rand.Rand) (impact, error) {
+		h := s.server(r)
+		ctx, cancel := context.WithTimeout(context.Background(), between(r, 8*time.Second, 12*time.Second))
+		defer cancel()
+		var operator sync.WaitGroup
+		operator.Go(func() {
+			for clock.Pause(ctx, 500*time.Millisecond) {
+				// The refusal is expected. If it is missing, the observer sees two instances.
+				_, _ = api.ConfirmOff.Call(ctx, s.Client(testbed.WitnessHost), api.HostRequest{Host: h})
+			}
+		})
+		defer operator.Wait()
+		end, _ := ctx.Deadline()
+		return impact{isolated: []string{h}}, s.stall([]string{h}, both, time.Until(end))
+	}},
 	{"a LAN is missing when the daemon starts", func(s *site, r *rand.Rand) (impact, error) {
 		h, l := s.any(r), lan(r)
 		address := s.address(h, l)
@@ -191,6 +238,11 @@ func (s *site) shell(host, script string) error {
 }
 
 func (s *site) stall(hosts, lans []string, d time.Duration) error {
+	return s.interrupt(s.Bed.Stall, hosts, lans, d)
+}
+
+// interrupt breaks the hosts' links to the LANs in the given way. Each link is down for the duration d.
+func (s *site) interrupt(how func(host, lan string) error, hosts, lans []string, d time.Duration) error {
 	var errs []error
 	each := func(do func(host, lan string) error) {
 		for _, h := range hosts {
@@ -199,8 +251,9 @@ func (s *site) stall(hosts, lans []string, d time.Duration) error {
 			}
 		}
 	}
-	each(s.Bed.Stall)
-	time.Sleep(d)
+	end := time.Now().Add(d)
+	each(how)
+	time.Sleep(time.Until(end))
 	each(s.Bed.Heal)
 	return errors.Join(errs...)
 }

@@ -52,7 +52,7 @@ func (r *Row) evaluate(g guest, c impact, before testbed.Sighting, seen testbed.
 	case mayStop:
 		limit = max(s.bound, time.Duration(r.LastedS*float64(time.Second))+s.bound/2)
 	case e.Restarted:
-		broken("was restarted although the fault did not require it")
+		broken("false failover: it was restarted although the fault did not require it")
 	}
 	if gap > limit {
 		broken("blackout of %.1f s; at most %v are allowed", gap.Seconds(), limit.Round(100*time.Millisecond))

@@ -232,10 +232,12 @@ var parts = []part{
 		name:     "site-faults",
 		tier:     long,
 		optional: true,
-		about:    "COUNT=100 faults of hosts, daemons, LANs and disks on one site; SEED, FLAGS=-real for real guests",
+		about:    "COUNT=100 faults of hosts, daemons, LANs and disks on SITES=4 sites (10 min); SEED, FLAGS=-real",
 		needs:    "guest build",
 		script: "go build -o out/fake-qemu ./" + testbed + "fake/qemu; " +
-			program("site-faults", "-count ${COUNT:-100} -seed ${SEED:-1} $FLAGS"),
+			"go build -o out/site-faults.bin ./" + testbed + "cmd/site-faults; " +
+			"seq ${SITES:-4} | xargs -P0 -I% out/site-faults.bin -site % -sites ${SITES:-4} -out out/site-faults/% " +
+			"-count ${COUNT:-100} -seed ${SEED:-1} $FLAGS",
 	},
 	{
 		name:     "disk-faults",

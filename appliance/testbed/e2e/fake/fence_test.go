@@ -34,7 +34,7 @@ func (c *fakeCluster) fencesUsable() {
 				bad += err.Error() + "\n" // the daemon may still be starting
 			}
 			for _, f := range list {
-				if !f.Usable {
+				if !f.Usable || !f.Matched {
 					bad += host + " about the fence of " + f.Host + ": " + f.Reason + "\n"
 				}
 			}

@@ -1,25 +1,23 @@
 package qemu
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/vm"
 )
 
-// Find returns the live instances on this host. It scans the command line of every process.
+// Find returns the live instances on this host. It inspects every process.
 func (r *Runner) Find() ([]vm.Instance, error) {
 	entries, err := os.ReadDir(cmp.Or(r.proc, "/proc"))
+	if err != nil {
+		return nil, fmt.Errorf("look for guests: %w", err)
+	}
+	records, err := r.recordedProcesses()
 	if err != nil {
 		return nil, fmt.Errorf("look for guests: %w", err)
 	}
@@ -29,7 +27,7 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 		if err != nil {
 			continue
 		}
-		c, ok, err := r.instanceOf(pid)
+		c, ok, err := r.instanceOf(pid, records)
 		if err != nil {
 			return nil, fmt.Errorf("look for guests: %w", err)
 		}
@@ -40,34 +38,62 @@ func (r *Runner) Find() ([]vm.Instance, error) {
 	return instances, nil
 }
 
-// instanceOf returns the instance that process pid runs, and whether it is one of this Runner's instances. An exited
-// process, including a zombie, has no command line and is not an instance. If the process cannot be inspected, for
-// example for lack of file descriptors, instanceOf returns an error. Ignoring it could let a guest start twice.
-func (r *Runner) instanceOf(pid int) (vm.Instance, bool, error) {
-	line, err := os.ReadFile(filepath.Join(cmp.Or(r.proc, "/proc"), strconv.Itoa(pid), "cmdline"))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-		return vm.Instance{}, false, nil
+// instanceOf returns the instance that process pid runs, and whether it is one of this Runner's instances. records is
+// the result of recordedProcesses. If the process cannot be inspected, for example for lack of file descriptors,
+// instanceOf returns an error. Ignoring it could let a guest start twice.
+//
+// Every process chooses its own command line, so the command line neither makes nor unmakes an instance. The process
+// that the instance's directory names is always an instance. Another process is an instance only if root has started it
+// for that instance: the daemon may have died before it wrote the record, or QEMU may be the child of a script.
+func (r *Runner) instanceOf(pid int, records map[string]process) (c vm.Instance, ok bool, err error) {
+	line, err := os.ReadFile(r.procFile(pid, "cmdline"))
+	words := strings.Split(string(line), "\x00")
+	var dir string
+	if err == nil {
+		dir, err = r.directoryOf(pid, words, records)
 	}
-	if err != nil {
+	guest, epoch, ok := vm.ParseDir(dir)
+	switch {
+	case isGone(err):
+		return vm.Instance{}, false, nil
+	case err != nil || !ok:
 		return vm.Instance{}, false, err
 	}
-	prefix := "socket,id=qmp,path=" + r.Root() + "/"
-	words := bytes.Split(line, []byte{0})
-	for _, word := range words {
-		rest, ours := strings.CutPrefix(string(word), prefix)
-		if !ours {
+	c = r.Instance(guest, epoch)
+	c.PID, c.Arrived = pid, slices.Contains(words, "-incoming")
+	if i := slices.Index(words, "-cpu"); i >= 0 && i+1 < len(words) {
+		c.CPU = cpuModel(words[i+1])
+	}
+	return c, true, nil
+}
+
+// directoryOf returns the name of the directory of the instance that the process runs, or "".
+func (r *Runner) directoryOf(pid int, words []string, records map[string]process) (string, error) {
+	for dir, p := range records {
+		if p.pid != pid {
 			continue
 		}
-		base, _, _ := strings.Cut(rest, "/")
-		guest, epoch, ok := vm.ParseDir(base)
-		c := r.Instance(guest, epoch)
-		c.PID = pid
-		c.Arrived = slices.ContainsFunc(words, func(w []byte) bool { return string(w) == "-incoming" })
-		if i := slices.IndexFunc(words, func(w []byte) bool { return string(w) == "-cpu" }); i >= 0 &&
-			i+1 < len(words) {
-			c.CPU = cpuModel(string(words[i+1]))
+		if s, err := r.stat(pid); err != nil || s.exited {
+			return "", err
+		} else if s.process == p {
+			return dir, nil
 		}
-		return c, ok, nil
 	}
-	return vm.Instance{}, false, nil
+	prefix := "socket,id=qmp,path=" + r.Root() + "/"
+	i := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, prefix) })
+	if i < 0 {
+		return "", nil
+	}
+	dir, _, _ := strings.Cut(words[i][len(prefix):], "/")
+	if p, recorded := records[dir]; recorded {
+		// The recorded process leads a session, and only its descendants can be in that session.
+		if s, err := r.stat(pid); err != nil || s.session != p.pid {
+			return "", err
+		}
+	}
+	guest, _, _ := vm.ParseDir(dir)
+	if trusted, err := r.startedByRoot(pid, guest); !trusted {
+		return "", err
+	}
+	return dir, nil
 }

@@ -55,7 +55,11 @@ func (r *Runner) Destroy(ctx context.Context, c vm.Instance) error {
 		return err
 	}
 	defer unix.Close(fd)
-	again, ok, err := r.instanceOf(c.PID)
+	records, err := r.recordedProcesses()
+	if err != nil {
+		return err
+	}
+	again, ok, err := r.instanceOf(c.PID, records)
 	if err != nil || !ok || again.Epoch != c.Epoch || again.Guest != c.Guest {
 		return err
 	}

@@ -176,6 +176,9 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	if err != nil {
 		return nil, err
 	}
+	if err := r.recordProcess(dir, cmd.Process.Pid); err != nil {
+		r.warn(s.Name, "the guest's process is not recorded, so only its command line and its user identify it", err)
+	}
 	return cmd, unlimitLocked(cmd.Process.Pid, s)
 }
 

@@ -31,8 +31,10 @@ func uid(s vm.Spec) int {
 			return 0
 		}
 	}
-	return firstUID + int(crc32.ChecksumIEEE([]byte(s.Name))%uidCount)
+	return guestUID(s.Name)
 }
+
+func guestUID(guest string) int { return firstUID + int(crc32.ChecksumIEEE([]byte(guest))%uidCount) }
 
 // openFolder lets the guest's QEMU user enter the instance's directory, and returns an O_PATH descriptor for it.
 func openFolder(s vm.Spec, dir string) (*os.File, error) {

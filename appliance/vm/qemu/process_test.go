@@ -1,0 +1,93 @@
+package qemu
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"bumpless/appliance/vm"
+)
+
+// The test writes its own proc file system, because only root could start processes of other users.
+func TestOnlyRootCanCreateAnInstance(t *testing.T) {
+	const recorded, started = 40, 5000
+	root, stranger := os.Geteuid(), os.Geteuid()+1
+	for _, c := range []struct {
+		what               string
+		hasRecord          bool
+		pid, session, user int
+		started            int
+		poses, setuid      bool
+		state              string
+		want               bool
+	}{
+		{"the recorded process", true, recorded, recorded, guestUID("main1"), started, true, false, "S", true},
+		{"it has erased its command line", true, recorded, recorded, guestUID("main1"), started, false, false, "S", true},
+		{"it has exited", true, recorded, recorded, guestUID("main1"), started, false, false, "Z", false},
+		{"the child of a recorded script", true, 41, recorded, guestUID("main1"), started, true, false, "S", true},
+		{"a user has got its PID", true, recorded, recorded, stranger, started + 1, true, false, "S", false},
+		{"another process of root", true, 41, 41, root, started, true, false, "S", false},
+		{"the daemon died before the record", false, 41, 41, root, started, true, false, "S", true},
+		{"that QEMU has dropped root", false, 41, 41, guestUID("main1"), started, true, false, "S", true},
+		{"a user's process", false, 41, 41, stranger, started, true, false, "S", false},
+		{"another guest's QEMU", false, 41, 41, guestUID("main2"), started, true, false, "S", false},
+		{"a set-user-ID program", false, 41, 41, root, started, true, true, "S", false},
+	} {
+		r := &Runner{Store: vm.Store{RunDir: t.TempDir()}, proc: t.TempDir()}
+		dir, proc := r.Dir("main1", 3), filepath.Join(r.proc, strconv.Itoa(c.pid))
+		files := map[string]string{
+			proc + "/cmdline": "qemu\x00",
+			proc + "/exe":     "",
+			proc + "/status":  fmt.Sprintf("Name:\tqemu\nUid:\t%d\t%d\t0\t0\n", c.user, root),
+			proc + "/stat": fmt.Sprintf("%d (a) R 1 (b) %s 1 1 %d 0 0 0 0 0 0 0 0 0 0 0 20 0 1 0 %d 0\n",
+				c.pid, c.state, c.session, c.started),
+		}
+		if c.poses {
+			files[proc+"/cmdline"] += "socket,id=qmp,path=" + filepath.Join(dir, vm.DaemonSocket) + "\x00"
+		}
+		if c.hasRecord {
+			files[filepath.Join(dir, processFile)] = fmt.Sprintln(recorded, started)
+		}
+		for name, content := range files {
+			if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if c.setuid {
+			if err := os.Chmod(proc+"/exe", os.ModeSetuid|0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if found, err := r.Find(); err != nil || (len(found) == 1 && found[0].Epoch == 3) != c.want {
+			t.Errorf("%s: Find() = %v, %v; want an instance: %v", c.what, found, err, c.want)
+		}
+	}
+}
+
+func TestRecordedProcessIsFound(t *testing.T) {
+	r := &Runner{Store: vm.Store{RunDir: t.TempDir()}}
+	dir := r.Dir("main1", 3)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := r.recordProcess(dir, os.Getpid()); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := r.Find(); err != nil || len(found) != 1 || found[0].PID != os.Getpid() {
+		t.Errorf("Find() = %v, %v; want this process", found, err)
+	}
+}
+
+func FuzzParseStat(f *testing.F) {
+	f.Add([]byte("7 (a) b) S 1 1 7 0 0 0 0 0 0 0 0 0 0 0 20 0 1 0 5000 0\n"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if s, err := parseStat(7, b); err == nil && s.pid != 7 {
+			t.Errorf("parseStat(7, %q) has the PID %d", b, s.pid)
+		}
+	})
+}

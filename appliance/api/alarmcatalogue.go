@@ -349,8 +349,8 @@ var (
 		ID:          "raft.set-aside",
 		Priority:    PriorityLow,
 		Latched:     true,
-		Title:       "The host's Raft log was damaged and has been replaced.",
-		Consequence: "The disk may be failing.",
+		Title:       "The host's Raft log was damaged or superseded, and has been replaced.",
+		Consequence: "The disk may be failing, unless the site was recovered.",
 		Remedy:      "Check the disk under `state_dir`.",
 	})
 	AlarmGuestCPUDiffers = defineAlarm(AlarmType{

@@ -6,6 +6,7 @@ import (
 
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // Endpoints that daemons call on each other.
@@ -39,10 +40,12 @@ var (
 // LeaseRequest asks the leader to grant or renew a host's lease.
 type LeaseRequest struct {
 	AskedAt time.Duration `json:"asked_at_ns"` // the requester's clock; echoed back
-	// Boot is the boot ID of the requesting machine, and Hardware lists the MAC addresses of its network ports. They
-	// distinguish two machines that have the same host certificate.
-	Boot     string   `json:"boot"`
-	Hardware []string `json:"hardware,omitempty"`
+	// Applied is the ID of the Raft log whose state the requester has applied.
+	Applied string `json:"applied,omitempty"`
+	// Sender identifies the requesting machine and its Raft log, and Hardware lists the MAC addresses of its network
+	// ports. They distinguish two machines that have the same host certificate.
+	Sender   replicated.Identity `json:"sender"`
+	Hardware []string            `json:"hardware,omitempty"`
 	// WatchdogTimeout is the actual timeout of the requester's watchdog, or 0 if it is unknown.
 	WatchdogTimeout time.Duration `json:"watchdog_timeout_ns,omitempty"`
 	// Forward asks a follower to forward the request to the leader.
@@ -76,6 +79,8 @@ type LeaseAnswer struct {
 	Reason  string `json:"reason,omitempty"`
 	// Terms are the conditions of the lease, if it was granted.
 	Terms agent.Terms `json:"terms,omitzero"`
+	// Log is the Raft log under which the lease was granted.
+	Log replicated.Lineage `json:"log,omitzero"`
 }
 
 // ProposeRequest asks the leader to append a command to the Raft log.

@@ -7,6 +7,7 @@ const (
 	InstallFile     = "install.yaml"
 	CAFile          = "ca.crt"
 	RevocationsFile = "revocations.json"
+	LogFile         = "log.json"      // which Raft log the backup was taken from
 	RecordsFile     = "records.jsonl" // one signed record on each line
 )
 

@@ -24,6 +24,7 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 		ID:       d.self.Name,
 		Dir:      filepath.Join(d.site.StateDir, "raft"),
 		Hardware: d.machine.hardware(),
+		Boot:     d.machine.boot,
 		Guests:   func() ([]string, error) { return instances.Alive(hypervisor) },
 		TLS:      tls,
 		Logger:   d.log.With("part", "raft"),
@@ -61,6 +62,9 @@ func (d *Daemon) followLog(ctx context.Context) {
 		case u, open := <-updates:
 			if !open {
 				return
+			}
+			if u.Log != nil {
+				d.loop.Post(ctx, agent.LogChanged{Log: *u.Log})
 			}
 			if u.State != nil {
 				d.trust.Follow(*u.State)

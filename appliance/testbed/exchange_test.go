@@ -18,7 +18,7 @@ import (
 
 // echoLease answers a lease request with a response of the same size.
 func echoLease(_ context.Context, _ api.Caller, r api.LeaseRequest) (api.LeaseAnswer, error) {
-	return api.LeaseAnswer{Granted: true, Reason: r.Boot}, nil
+	return api.LeaseAnswer{Granted: true, Reason: r.Applied}, nil
 }
 
 // exchangeBed starts one host that serves the control API. It returns the test bed and an API client that runs outside
@@ -143,7 +143,7 @@ func exchanges(t *testing.T, c *rpc.Client, n, bytes int, rest time.Duration) (w
 	for range n {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		began := time.Now()
-		a, err := api.PeerLease.Call(ctx, c, api.LeaseRequest{Boot: text})
+		a, err := api.PeerLease.Call(ctx, c, api.LeaseRequest{Applied: text})
 		cancel()
 		if err != nil || a.Reason != text {
 			t.Fatalf("after %v: %v, %d bytes; want an answer", time.Since(began), err, len(a.Reason))

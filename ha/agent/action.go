@@ -20,6 +20,9 @@ type AskLease struct {
 	AskedAt time.Duration
 	// WatchdogTimeout must reach the leader as LeaseRequested.WatchdogTimeout.
 	WatchdogTimeout time.Duration
+	// Applied is the ID of the Raft log whose state this host has applied. It must reach the leader as
+	// LeaseRequested.Applied.
+	Applied string
 }
 
 // GrantLease grants the lease request of Host. Only the leader emits it. Index must reach the requesting host as
@@ -31,6 +34,8 @@ type GrantLease struct {
 	// Terms are the conditions of the granted lease. The daemon must deliver them to the requesting host as
 	// LeaseReply.Terms.
 	Terms Terms
+	// Log is the Raft log under which the lease is granted. The daemon must deliver it as LeaseReply.Log.
+	Log replicated.Lineage
 }
 
 // RefuseLease rejects the lease request of Host. Only the leader emits it.

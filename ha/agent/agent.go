@@ -38,6 +38,7 @@ type Agent struct {
 	startedAt time.Duration
 	state     replicated.State
 
+	log      logView
 	lease    leaseView
 	local    localView
 	leader   leaderView
@@ -307,7 +308,9 @@ func (a Agent) State() replicated.State { return a.state }
 func (a Agent) leased(now time.Duration) bool { return a.lease.granted && now < a.lease.until }
 
 // caughtUp reports whether this host has applied every command that the leader had applied when it granted the lease.
-func (a Agent) caughtUp() bool { return a.lease.granted && a.state.Index >= a.lease.needIndex }
+func (a Agent) caughtUp() bool {
+	return a.lease.granted && a.state.Site.ID == a.log.ID && a.state.Index >= a.lease.needIndex
+}
 
 // mayStart reports whether this host may create an instance at time now. It returns false just before the lease
 // expires, because the new instance would only be killed.

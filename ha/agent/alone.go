@@ -82,10 +82,11 @@ func (a Agent) Objection(c Claim) string {
 func (c Claim) contradictedBy(s replicated.State) string {
 	g := s.Guests[c.Guest]
 	_, may := g.MayRun[c.Host]
+	recovered := slices.Contains(s.Site.Replaced, c.Site)
 	switch {
-	case slices.Contains(s.Site.Replaced, c.Site):
+	case recovered && (g.MayRun[c.Host] != c.Epoch || c.Policy.Exceeds(g.Policy)):
 		return "the cluster was recovered without this host"
-	case s.Site.ID != c.Site || s.Index <= c.Index:
+	case !recovered && (s.Site.ID != c.Site || s.Index <= c.Index):
 		return ""
 	case !may || g.Owner != c.Host:
 		return "the cluster has taken the guest from this host"
@@ -106,7 +107,7 @@ func (s *step) useClaims() {
 		case c.Contested && v.unsure && !s.caughtUp():
 			s.storeClaim(c) // the write may have failed
 		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != replicated.Pinned:
-		case s.rivalOf(name) != "":
+		case s.rivalOf(name) != "" || s.abandonsInherited():
 			// Keep the stored permission to start the guest while an instance exists, so that a restarted daemon checks
 			// again whether the guest also runs on another host.
 			if !s.anyInstance(name) {
@@ -131,7 +132,7 @@ func (s *step) useClaims() {
 // instance through Raft instead. See restart.
 func (s *step) mayStartAloneUntil(guest string) time.Duration {
 	switch v := s.local.claims[guest]; {
-	case v.unsure || v.claim.Epoch == 0 || !s.lease.lapsed || s.leased(s.now):
+	case v.unsure || v.claim.Epoch == 0 || !s.lease.lapsed || s.leased(s.now) || s.log.inherited:
 		return 0
 	case v.claim.Boot != s.cfg.Boot:
 		return v.clearUntil

@@ -14,7 +14,8 @@ import (
 // A host's certificate and disk may exist twice, for example if a spare was restored from another host's image.
 // Without this check both machines would start the host's guests. There are three cases:
 //
-//   - The same machine has rebooted. Its previous instances are dead, so it is admitted immediately.
+//   - The same machine has rebooted. Its previous instances are dead, so it is admitted as soon as the previous boot
+//     has fallen silent. A previous boot that still asks for leases shows that a clone has copied the MAC addresses.
 //   - A different machine asks. It is admitted once the previous machine has had no lease for the full failover delay
 //     and has no guest that keeps running without a lease.
 //   - A superseded boot asks. It is treated like a different machine. Its request may have been delayed in the
@@ -24,7 +25,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 	if _, open := s.leader.booting[e.Host]; open {
 		return first + e.Host
 	}
-	former := slices.Contains(h.PreviousBoots, e.Boot)
+	former := slices.Contains(h.PreviousBoots, e.Sender.Boot)
 	if h.Boot != "" && (former || !h.SameMachine(e.Hardware)) {
 		period := s.TimingBound().FailoverDelay()
 		expired := s.sinceLastGrant(s.now, e.Host) >= period
@@ -43,14 +44,25 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 				guest, e.Host, s.confirmFormer(e.Host))
 		}
 	}
+	if h.Boot != "" && s.mayStillAsk(e.Host) {
+		return fmt.Sprintf("another machine, or this machine before its reboot, is still requesting the lease of "+
+			"host %s; if this message persists, check whether a machine was cloned", e.Host)
+	}
 	s.leader.booting[e.Host] = replicated.AdmitBoot{
 		Host:      e.Host,
-		Boot:      e.Boot,
+		Boot:      e.Sender.Boot,
+		Member:    e.Sender.Member,
 		Hardware:  slices.Clone(e.Hardware),
 		PrevIndex: h.BootIndex,
 	}
 	s.proposeBoots()
 	return first + e.Host
+}
+
+// mayStillAsk reports whether the host's admitted boot may be alive and requesting leases. A live boot reaches a new
+// leader within half a lease, because it repeats an unanswered request quickly.
+func (s *step) mayStillAsk(host string) bool {
+	return s.contact(s.now, host) || s.now-s.leader.since < s.TimingBound().Lease/2
 }
 
 // confirmFormer returns instructions for an operator to confirm that the host's previous machine is off. The leader

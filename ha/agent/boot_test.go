@@ -15,7 +15,7 @@ func TestLateRequestDoesNotLockOutHost(t *testing.T) {
 	b.step(0, LeadershipChanged{Leader: true, Term: 1})
 	ask := func(at, boot string) []Action {
 		return b.step((&player{log: l}).duration(at),
-			LeaseRequested{Host: "a", Verified: true, Boot: boot, Hardware: []string{"port"}})
+			LeaseRequested{Host: "a", Verified: true, Sender: replicated.Identity{Boot: boot}, Hardware: []string{"port"}})
 	}
 	l.do(asHost("w"), replicated.Command{
 		AdmitBoot: &replicated.AdmitBoot{Host: "a", Boot: "third", Hardware: []string{"port"}},

@@ -31,9 +31,10 @@ type LeaseRequested struct {
 	AskedAt  time.Duration // on the requesting host's clock; echoed in the response
 	Verified bool
 	Index    uint64
-	// Boot and Hardware identify the requesting machine. See replicated.AdmitBoot.
-	Boot     string
+	// Sender and Hardware identify the requesting machine. See replicated.AdmitBoot.
+	Sender   replicated.Identity
 	Hardware []string
+	Applied  string // see AskLease
 	// WatchdogTimeout is the current timeout of the host's watchdog, or 0 if the host does not know it.
 	WatchdogTimeout time.Duration
 }
@@ -42,9 +43,10 @@ type LeaseRequested struct {
 type LeaseReply struct {
 	AskedAt time.Duration // echo of AskLease.AskedAt
 	Granted bool
-	Index   uint64 // see GrantLease
-	Why     string // the reason, if the lease was refused
-	Terms   Terms  // set if the lease was granted
+	Index   uint64             // see GrantLease
+	Why     string             // the reason, if the lease was refused
+	Terms   Terms              // set if the lease was granted
+	Log     replicated.Lineage // see GrantLease
 }
 
 // WatchdogPetted reports that the process that holds the watchdog has petted it.

@@ -34,6 +34,7 @@ func (s *step) lead(tick bool) {
 	s.proposeBoots()
 	s.raiseLevel()
 	s.settleTiming()
+	s.settleLog()
 	s.noteHealthy()
 	s.watchDrill()
 	s.managePowerSaving()
@@ -191,7 +192,7 @@ func (s *step) proposePlan() {
 				Reason:     replicated.Clip(p.Reason),
 				Generation: s.state.Generation,
 			}})
-		} else if !s.awaitsOldLeases() {
+		} else if s.state.Site.Settled() {
 			assign := replicated.Assign{
 				Guest:         g.Name,
 				To:            p.To,

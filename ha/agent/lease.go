@@ -17,13 +17,17 @@ func (s *step) checkLease() {
 		end = s.lease.until + s.lease.timing.Grace()
 	}
 	if s.now >= end && !s.lease.lapsed {
-		s.lease.lapsed = true
-		for _, c := range s.local.instances {
-			delete(s.local.tries, c.Guest) // a kill for a lost lease does not count as a crash
-		}
+		s.lapse()
 	}
 	if s.lease.lapsed && !s.needsLease() && s.leased(s.now) {
 		s.lease.lapsed = false
+	}
+}
+
+func (s *step) lapse() {
+	s.lease.lapsed = true
+	for _, c := range s.local.instances {
+		delete(s.local.tries, c.Guest) // a kill for a lost lease does not count as a crash
 	}
 }
 
@@ -36,7 +40,7 @@ func (s *step) askLease(elected bool) {
 		return
 	}
 	s.lease.asked, s.lease.lastAsk, s.lease.nextAsk = true, s.now, s.now
-	s.emit(AskLease{AskedAt: s.now, WatchdogTimeout: s.watchdog.timeout})
+	s.emit(AskLease{AskedAt: s.now, WatchdogTimeout: s.watchdog.timeout, Applied: s.state.Site.ID})
 }
 
 // leaseReply processes the leader's response. The lease counts from the time of the request, so delays in the network
@@ -52,6 +56,9 @@ func (s *step) leaseReply(e LeaseReply) {
 	lease := timing.Lease
 	if e.Terms.Timing.Check() != nil || e.AskedAt+lease <= s.now {
 		return // the grant is malformed or expired in transit
+	}
+	if s.followNewer(e.Log); e.Log.ID != s.log.ID {
+		return // the leader belongs to a log that this host has given up
 	}
 	s.checkLease() // detect an expired lease before renewing it
 	if !s.lease.granted {
@@ -98,6 +105,7 @@ func (s *step) leaseRequested(e LeaseRequested) {
 	h, known := s.state.Hosts[e.Host]
 	_, pending := s.leader.pendingGone[e.Host]
 	_, booting := s.leader.booting[e.Host]
+	stranger := s.refuseSender(e)
 	switch {
 	case !s.leader.leads || !e.Verified:
 		refuse("host " + s.cfg.Self + " is not the leader or has no quorum")
@@ -105,9 +113,11 @@ func (s *step) leaseRequested(e LeaseRequested) {
 		refuse("no server is named " + e.Host)
 	case h.Service == replicated.Removed:
 		refuse("host " + e.Host + " was removed from the site")
+	case stranger != "":
+		refuse(stranger)
 	case pending:
 		refuse("host " + e.Host + " is being declared stopped")
-	case booting || h.Boot != e.Boot:
+	case booting || h.Boot != e.Sender.Boot:
 		refuse(s.admitBoot(e, h))
 	default:
 		s.leader.lastGrant[e.Host] = s.now
@@ -116,6 +126,7 @@ func (s *step) leaseRequested(e LeaseRequested) {
 			AskedAt: e.AskedAt,
 			Index:   max(e.Index, s.state.Index),
 			Terms:   s.terms(e.WatchdogTimeout),
+			Log:     s.state.Site.Lineage,
 		})
 	}
 }

@@ -21,6 +21,7 @@ func (s *step) reconcile() {
 		return
 	}
 	if s.caughtUp() {
+		s.log.inherited = false
 		s.keepClaims()
 	}
 	s.dropGivenUp()
@@ -35,6 +36,7 @@ func (s *step) reconcile() {
 	s.endStrayGateways()
 	for _, name := range sortedKeys(s.state.Guests) {
 		g := s.state.Guests[name]
+		s.forgetForeignEpochs(g)
 		m, moving := s.state.Moves[name]
 		switch {
 		case moving && m.From == s.cfg.Self:
@@ -58,14 +60,12 @@ func (s *step) killReason(c Observed) string {
 		return "the guest sends from two places, and the cluster has given up this instance"
 	}
 	if !s.caughtUp() {
-		return s.rivalKillReason(c) // this host's cluster state may be outdated
+		return s.outdatedKillReason(c)
 	}
 	g, known := s.state.Guests[c.Guest]
 	switch {
 	case !known:
 		return "no such guest in this site"
-	case c.Epoch > g.Epoch:
-		return "" // created by a Raft command that this host has not yet replayed
 	case g.MayRun[s.cfg.Self] != c.Epoch:
 		return fmt.Sprintf("the cluster state does not allow this instance (epoch %d) on this host", c.Epoch)
 	}
@@ -79,6 +79,20 @@ func (s *step) killReason(c Observed) string {
 		return "another instance of the guest has replaced this instance"
 	}
 	return s.requestedKillReason(g, c)
+}
+
+// outdatedKillReason is like killReason for a host whose cluster state may be outdated.
+func (s *step) outdatedKillReason(c Observed) string {
+	if why := s.rivalKillReason(c); why != "" {
+		return why
+	}
+	switch {
+	case s.revoked(c):
+		return fmt.Sprintf("the cluster state does not allow this instance (epoch %d) on this host", c.Epoch)
+	case s.abandonsInherited():
+		return "the site has a new Raft log, which has not confirmed this instance"
+	}
+	return ""
 }
 
 // owner handles a guest that should run on this host and is not being moved.
@@ -145,7 +159,7 @@ func (s *step) restart(g replicated.Guest) {
 	if crashed && t.count > 1 && s.now-t.last < s.cfg.Timing.backOff(t.count-1) {
 		return
 	}
-	if !s.mayStart(s.now) {
+	if !s.mayStart(s.now) || !s.state.Site.Settled() {
 		return
 	}
 	if t.failed >= startsBeforeLeaving && (g.DiskHost == "" || neverRan && g.DisksAllowAnotherHost()) {

@@ -70,7 +70,7 @@ func (s *step) atMostEvery(pause time.Duration, act Action) bool {
 }
 
 func (s *step) propose(key string, c replicated.Command) bool {
-	c.Version, c.By, c.Boot = replicated.CommandVersion, s.requester(), s.cfg.Boot
+	c.Version, c.By, c.Boot, c.Log = replicated.CommandVersion, s.requester(), s.cfg.Boot, s.state.Site.ID
 	return s.emitThrottled(Propose{ProposalKey: key, Command: c})
 }
 
@@ -102,6 +102,8 @@ func (s *step) handle(e Event) {
 	switch e := e.(type) {
 	case StateChanged:
 		s.stateChanged(e.State)
+	case LogChanged:
+		s.follow(e.Log)
 	case LeadershipChanged:
 		s.leadershipChanged(e)
 	case LeaseRequested:
@@ -162,9 +164,7 @@ func (s *step) stateChanged(next replicated.State) {
 	if !next.Supersedes(s.state) {
 		return
 	}
-	if next.Index < s.state.Index {
-		s.followRecovered()
-	}
+	s.followNewer(next.Site.Lineage)
 	if next.Config.Revision != s.state.Config.Revision { // the timing may have changed, or changed and changed back
 		s.leader.boundUsed, s.leader.settling = s.now, false
 	}

@@ -35,7 +35,8 @@ func (b *bench) lease(at time.Duration) []Action {
 	b.step(at, StateChanged{State: b.state})
 	b.agent.lease.nextAsk = at
 	b.step(at, Tick{})
-	return b.step(at, LeaseReply{AskedAt: at, Granted: true, Terms: b.terms(), Index: b.state.Index})
+	return b.step(at,
+		LeaseReply{AskedAt: at, Granted: true, Terms: b.terms(), Index: b.state.Index, Log: b.state.Site.Lineage})
 }
 
 func find[A Action](actions []Action) (found []A) {

@@ -232,7 +232,7 @@ func (p *player) leaseRequest(args []string) Event {
 		case "unverified":
 			e.Verified = false
 		case "boot":
-			e.Boot = value
+			e.Sender.Boot = value
 		case "port":
 			e.Hardware = append(e.Hardware, value)
 		default:

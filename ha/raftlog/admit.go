@@ -3,7 +3,6 @@ package raftlog
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"bumpless/ha/raftlog/store"
@@ -32,13 +31,6 @@ func (l *Log) handleQuery(peer string, q query) answer {
 		a.Guests = guests
 	}
 	if term, _ := r.leads(); term == 0 {
-		return a
-	}
-	if slices.Contains(l.State().Site.Replaced, q.Site) {
-		// The sender reports a site ID that Recover has replaced. Its Raft log is outdated only if it is not a member.
-		// Recover removed all other members, so a member has joined since, and has merely not yet applied the entry
-		// with the new site ID.
-		a.Renewed = suffrage(r.servers(), store.Member(q.Join)) == absent
 		return a
 	}
 	if q.Join == "" {
@@ -84,14 +76,10 @@ func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string
 		return "", fmt.Sprintf("host %s is being powered off to save energy; "+
 			"run `bumpless resume %s` to return it to service", m.Name(), m.Name())
 	}
-	if q.Site != "" && q.Site != state.Site.ID {
+	if q.Site != "" && q.Site != state.Site.Origin {
 		return "", fmt.Sprintf("the Raft log of host %s belongs to another site (%s; this site is %s). "+
 			"Check that the host is connected to the right LANs. To make it join this site, "+
-			"move its state_dir away and restart its daemon", m.Name(), q.Site, state.Site.ID)
-	}
-	if slices.Contains(state.Hosts[m.Name()].RetiredIDs, string(m)) {
-		return "", fmt.Sprintf("this machine was retired by `bumpless host replace`; another machine is now host %s",
-			m.Name())
+			"move its state_dir away and restart its daemon", m.Name(), q.Site, state.Site.Origin)
 	}
 	for _, s := range r.servers() {
 		old := store.Member(s.ID)

@@ -2,8 +2,6 @@ package raftlog
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -23,7 +21,6 @@ type bootstrapState struct {
 	now         bool
 	unconfirmed []string // hosts that have not confirmed that they run no guests
 	known       bool     // unconfirmed is valid
-	renews      bool     // a recovery assigns a new site ID
 }
 
 // BeginOptions are the options of Begin and Recover.
@@ -71,7 +68,7 @@ func (l *Log) Begin(ctx context.Context, o BeginOptions) (unconfirmed []string, 
 		return unconfirmed, nil
 	}
 	l.setBootstrap(bootstrapState{now: true, known: true, unconfirmed: unconfirmed})
-	if err := r.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{r.self.Server()}}).Error(); err != nil {
+	if err := r.bootstrap(); err != nil {
 		return nil, fmt.Errorf("bootstrap the Raft log: %w", err)
 	}
 	if err := l.waitForLeadership(ctx); err != nil {
@@ -79,6 +76,20 @@ func (l *Log) Begin(ctx context.Context, o BeginOptions) (unconfirmed []string, 
 	}
 	l.waitForVoters(ctx, len(replies)-len(unconfirmed))
 	return unconfirmed, nil
+}
+
+// bootstrap makes the empty replica r the only voter of a new site.
+func (r *replica) bootstrap() error {
+	r.joining.Lock()
+	defer r.joining.Unlock()
+	if r.joined {
+		return errors.New("this host has just joined a site")
+	}
+	r.joined = true
+	if err := r.setLineage(r.log.successor(replicated.Lineage{})); err != nil {
+		return err
+	}
+	return r.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{r.self.Server()}}).Error()
 }
 
 // waitForVoters waits until the given number of other hosts are voters. Until then, the site cannot survive the loss of
@@ -137,25 +148,10 @@ func (l *Log) bootstrapping() bool {
 	return l.begin.now
 }
 
-// needsNewSiteID reports whether this host must replace the site ID when it next becomes the leader.
-func (l *Log) needsNewSiteID() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.begin.renews
-}
-
-func (l *Log) clearNeedsNewSiteID() {
-	l.mu.Lock()
-	l.begin.renews = false
-	l.mu.Unlock()
-}
-
 // newSite returns the first command of a new Raft log. The command lists the hosts that have not confirmed that they
 // run no guests. If the daemon restarted after Begin, it no longer knows which hosts answered, and lists all other
 // hosts.
-func (l *Log) newSite() replicated.BeginSite {
-	var id [8]byte
-	rand.Read(id[:]) // documented never to fail
+func (l *Log) newSite(r *replica) replicated.BeginSite {
 	l.mu.Lock()
 	b := l.begin
 	l.mu.Unlock()
@@ -166,7 +162,14 @@ func (l *Log) newSite() replicated.BeginSite {
 			}
 		}
 	}
-	c := replicated.BeginSite{ID: hex.EncodeToString(id[:]), Unconfirmed: b.unconfirmed, Replaces: l.State().Site.ID}
+	own := r.store.Lineage()
+	c := replicated.BeginSite{
+		ID:          own.ID,
+		Origin:      own.Origin,
+		Incarnation: own.Incarnation,
+		Unconfirmed: b.unconfirmed,
+		Replaces:    r.fsm.current().Site.ID,
+	}
 	if len(b.unconfirmed) == 0 {
 		// start at this release's highest feature level; older hosts report that they need an update
 		c.Level = replicated.MaxLevel
@@ -175,7 +178,7 @@ func (l *Log) newSite() replicated.BeginSite {
 }
 
 // Recover makes this host the only voter of its Raft log, after a quorum of voters was lost permanently. Entries that
-// only the lost voters had are lost. The site gets a new ID, and hosts that return with the old log quarantine it.
+// only the lost voters had are lost. The log gets a new lineage, which supersedes the old log on every host.
 //
 // Recover returns a *Refusal if the remaining voters could still elect a leader, if another host has a newer log, or
 // if a host is unreachable and not listed in o.Absent.
@@ -192,7 +195,7 @@ func (l *Log) Recover(ctx context.Context, o BeginOptions) (unconfirmed []string
 		switch {
 		case a.err != nil && !slices.Contains(o.Absent, a.host):
 			return nil, refusal("host %s does not answer (%s) and might still be the leader. "+
-				"If it is powered off and its disk will not return, pass --absent %s", a.host, a.reason(), a.host)
+				"If it is powered off, pass --absent %s", a.host, a.reason(), a.host)
 		case a.err != nil:
 			unconfirmed = append(unconfirmed, a.host)
 		case a.Leader != "":
@@ -212,7 +215,7 @@ func (l *Log) Recover(ctx context.Context, o BeginOptions) (unconfirmed []string
 		return unconfirmed, nil
 	}
 	// Log entries may have been lost, so assume that any other host may be running guests.
-	l.setBootstrap(bootstrapState{now: true, renews: true})
+	l.setBootstrap(bootstrapState{now: true})
 	defer l.setBootstrap(bootstrapState{})
 	failed := make(chan error, 1)
 	select {
@@ -241,8 +244,15 @@ func (l *Log) makeOnlyVoter(self store.Member) error {
 	if err != nil {
 		return err
 	}
+	if l.newestLog().Supersedes(s.Lineage()) {
+		return errors.Join(errSuperseded, s.Close())
+	}
 	logger := newLogger(l.cfg.Logger)
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(filepath.Clean(l.cfg.Dir), snapshotsKept, logger)
+	if err == nil {
+		// Write the lineage first. After a power cut in between, this host must not lead alone under the old lineage.
+		err = s.SetLineage(l.successor(s.Lineage()))
+	}
 	if err == nil {
 		rc := raftConfig(self, l.stream.timeouts.election())
 		rc.Logger = logger

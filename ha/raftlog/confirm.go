@@ -82,7 +82,7 @@ func (r *replica) confirmQuorum(ctx context.Context, term uint64, body string) (
 
 // askTerm sends a term query to the member. It returns a response that begins with the member's term, or nil.
 func (s *stream) askTerm(ctx context.Context, m store.Member, body string) []byte {
-	b, err := s.request(ctx, m.Name(), greeting{kindConfirm, string(m)}, []byte(body), s.timeouts.connect())
+	b, err := s.request(ctx, m.Name(), kindConfirm, string(m), []byte(body), s.timeouts.connect())
 	if err != nil || len(b) < 8 {
 		return nil
 	}

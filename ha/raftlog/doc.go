@@ -25,6 +25,13 @@
 // A member is identified by NAME/INCARNATION, not by the addresses of its host. A host that lost its log becomes a new
 // member, so it cannot vote twice in a term or be counted for entries that it lost.
 //
+// # Identity
+//
+// Every request and response states the sender's site, log, member ID and boot (replicated.Identity). Every host
+// refuses a log that is superseded or belongs to another site, a machine that was replaced, and a second live machine
+// with one host name. A host that learns of a log that supersedes its own log disconnects at once, sets its log aside,
+// and joins the newer log as a new member. It passes the news on with each of its messages.
+//
 // # Storage
 //
 // The log is read into memory when it is opened. Writes go to disk first and then to memory. The first failed write

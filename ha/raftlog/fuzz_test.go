@@ -6,13 +6,16 @@ import (
 	"testing"
 
 	"bumpless/ha/raftlog/store"
+	"bumpless/ha/replicated"
 
 	"github.com/hashicorp/raft"
 )
 
 func FuzzDecodeGreeting(f *testing.F) {
-	f.Add(greeting{kindRaft, "host-a/3f9c5e1b7a20d4c6"}.encode())
-	f.Add(greeting{refused, ""}.encode())
+	f.Add(greeting{kindRaft, "host-a/3f9c5e1b7a20d4c6", replicated.Identity{
+		Log: replicated.Lineage{Origin: "5e", Incarnation: 2, ID: "6f", Host: "host-b"}, Member: "host-b/00", Boot: "11",
+	}}.encode())
+	f.Add(greeting{kind: refused}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		g, err := decodeGreeting(b)
 		if err != nil {
@@ -29,7 +32,7 @@ func FuzzDecodeGreeting(f *testing.F) {
 
 func FuzzDecodeRequest(f *testing.F) {
 	for _, body := range []string{`{"append":{"Term":1,"Entries":[null]}}`, `{"vote":{}}`, `{"join":"host-a/00"}`} {
-		f.Add(append(greeting{kindRaft, "host-a/00"}.encodeShort(), body...))
+		f.Add(append(greeting{kind: kindRaft, text: "host-a/00"}.encodeShort(), body...))
 	}
 	s := &stream{handleQuery: func(string, query) answer { return answer{} }}
 	f.Fuzz(func(t *testing.T, b []byte) {

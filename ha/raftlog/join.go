@@ -1,7 +1,9 @@
 package raftlog
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -12,8 +14,8 @@ const (
 	// fastRejoinPeriod is how long a host sends join requests at a higher rate after it dropped out of the Raft
 	// cluster. It hurries in the hope of renewing its lease. After this period the lease has expired anyway.
 	fastRejoinPeriod = 10 * time.Second
-	// memberCheckInterval is how often an active Raft member queries the other hosts. That way it finds out if an
-	// operator has recovered the site on another host (see Recover) while the two could not reach each other.
+	// memberCheckInterval is how often an active Raft member queries the other hosts. That way two hosts compare their
+	// logs even if neither is a member of the other's log.
 	memberCheckInterval = 10 * time.Second
 )
 
@@ -26,6 +28,7 @@ func (l *Log) joinLoop() {
 	for {
 		r := l.running()
 		l.pruneMembers(r)
+		r.followRestore()
 		if introduced != r || !r.isActiveMember() || time.Since(at) > memberCheckInterval {
 			if l.requestJoin(r) {
 				introduced, at = r, time.Now()
@@ -63,10 +66,6 @@ func (l *Log) requestJoin(r *replica) (known bool) {
 	}
 	replies := l.stream.queryAll(l.ctx, q, l.stream.timeouts.answer(), l.noteLeader)
 	for _, a := range replies {
-		if a.Renewed {
-			l.rejoin(r, a.host)
-			return false
-		}
 		known = known || a.Joined != "" || a.Refused != ""
 	}
 	text := ""
@@ -105,32 +104,18 @@ func (l *Log) noteLeader(a answer) {
 	l.mu.Unlock()
 }
 
-// rejoin moves the local Raft log aside and starts a new, empty one. It is called when an operator has recovered the
-// site on the given host, which makes the local log obsolete.
-func (l *Log) rejoin(r *replica, host string) {
-	if r.self.Volatile() {
-		return
-	}
-	renew := func() {
-		if l.running().self != r.self {
-			return // an earlier call has already quarantined this log
-		}
-		if err := l.quarantine("an operator recovered the site on host " +
-			host + ", which replaced this Raft log"); err != nil {
-			l.cfg.Logger.Error("cannot rejoin the site after its recovery", "error", err)
-		}
-	}
-	select {
-	case l.whileClosed <- renew:
-	case <-l.ctx.Done():
-	}
-}
-
 // joinStatus returns a message for the operator that explains why this host is not an active member and what to do.
 func (l *Log) joinStatus(r *replica, replies []reply) string {
 	var unreachable, logs []string
 	for _, a := range replies {
+		var refusal *refusedError
 		switch {
+		case errors.As(a.err, &refusal):
+			return refusal.reason
+		case rejectsCertificate(a.err):
+			return fmt.Sprintf("host %s rejects this host's certificate: this machine was retired by `bumpless host "+
+				"replace`, or removed, or its certificate was revoked. Switch it off, or give it a new certificate "+
+				"and run `bumpless host add %s`", a.host, l.cfg.ID)
 		case a.Refused != "":
 			return a.Refused
 		case a.Leader == l.cfg.ID && suffrage(r.servers(), r.self) == absent:
@@ -166,6 +151,12 @@ func (l *Log) joinStatus(r *replica, replies []reply) string {
 		text += "; no answer from " + strings.Join(unreachable, " and ")
 	}
 	return text
+}
+
+// rejectsCertificate reports whether err is the TLS alert with which another host refuses this host's certificate.
+func rejectsCertificate(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "remote error" // crypto/tls does not export the type of an alert
 }
 
 func voters(servers []raft.Server) (n int) {

@@ -67,7 +67,7 @@ func (r *replica) becomeReady() bool {
 		r.log.cfg.Logger.Warn("this release is too old to lead the site; transferring the leadership", "reason", err)
 		return r.raft.LeadershipTransfer().Error() == nil
 	}
-	if (r.fsm.current().Site.ID == "" || r.log.needsNewSiteID()) && !r.beginSite() {
+	if r.fsm.current().Site.ID != r.store.Lineage().ID && !r.beginSite() {
 		return false
 	}
 	if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
@@ -80,9 +80,9 @@ func (r *replica) becomeReady() bool {
 	return true
 }
 
-// beginSite commits the command that assigns the site ID, and reports whether that succeeded.
+// beginSite commits the command that assigns the ID of a new or recovered log, and reports whether that succeeded.
 func (r *replica) beginSite() bool {
-	site := r.log.newSite()
+	site := r.log.newSite(r)
 	b, err := replicated.Command{
 		By:        replicated.Requester{Name: r.self.Name(), Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()},
 		BeginSite: &site,
@@ -92,9 +92,5 @@ func (r *replica) beginSite() bool {
 		return false
 	}
 	future := r.raft.Apply(b, r.log.stream.timeouts.apply())
-	if future.Error() != nil || !future.Response().(replicated.Result).OK() {
-		return false
-	}
-	r.log.clearNeedsNewSiteID()
-	return true
+	return future.Error() == nil && future.Response().(replicated.Result).OK()
 }

@@ -99,12 +99,6 @@ func TestHostRejoinsAfterRecover(t *testing.T) {
 	if got := s.logs["host-b"].Health().SetAside; got == "" {
 		t.Error("host-b does not report that its log was quarantined")
 	}
-	// A host that joins after a recovery replays the Raft log from the start. Until it has caught up, its state has the
-	// site ID from before the recovery.
-	q := query{Join: string(s.logs["host-b"].running().self), Site: s.logs["host-a"].State().Site.Replaced[0]}
-	if s.logs["host-a"].handleQuery("host-b", q).Renewed {
-		t.Error("handleQuery() returned Renewed to a member that joined after the recovery")
-	}
 }
 
 func TestConcurrentBootstrapHasOneWinner(t *testing.T) {

@@ -38,9 +38,6 @@ type answer struct {
 	Bootstrapping bool `json:"bootstrapping,omitempty"`
 	// Guests lists the guests that have a process on the host.
 	Guests []string `json:"guests,omitempty"`
-	// Renewed is true if an operator has recovered the site (see Recover), so that the Raft log of the query's sender
-	// is obsolete.
-	Renewed bool `json:"renewed,omitempty"`
 	// Joined describes the progress of a join request. Refused is the reason why the leader rejected it.
 	Joined  string `json:"joined,omitempty"`
 	Refused string `json:"refused,omitempty"`
@@ -95,7 +92,7 @@ func (s *stream) queryHost(ctx context.Context, host string, q query) (answer, e
 		return answer{}, err
 	}
 	var a answer
-	if body, err = s.request(ctx, host, greeting{kindQuery, host}, body, s.timeouts.connect()); err == nil {
+	if body, err = s.request(ctx, host, kindQuery, host, body, s.timeouts.connect()); err == nil {
 		err = json.Unmarshal(body, &a)
 	}
 	return a, err

@@ -56,6 +56,8 @@ type Config struct {
 	// Hardware lists the MAC addresses of this machine, which identify it. If the Raft log on disk was written on
 	// another machine, this host keeps its entries but joins under a new Raft member ID.
 	Hardware []string
+	// Boot is the ID of this machine's current boot. A clone with the same member ID has another boot ID.
+	Boot string
 }
 
 // DefaultElection is the default election timeout. It tolerates the scheduling delays of a host that is booting guests.
@@ -88,6 +90,8 @@ type Log struct {
 	damaged bool
 	// whileClosed receives functions that must run while no Raft instance has the log open; see Recover.
 	whileClosed chan func()
+	// superseded signals that the log of the Raft instance may have been superseded; see giveUp.
+	superseded chan struct{}
 	// changed signals that the Raft instance has been replaced by a new one.
 	changed chan struct{}
 	// admitting serializes membership changes.
@@ -99,6 +103,8 @@ type Log struct {
 	reportedLeader string // the leader according to another host, received at reportedAt
 	reportedAt     time.Time
 	begin          bootstrapState
+	newest         replicated.Lineage  // the newest log that this host knows
+	boots          map[string]liveBoot // by host
 	// lastTransfer is when a disk problem last made this host transfer the leadership.
 	lastTransfer time.Time
 	// electionSet is when SetElection last changed the election timeout.
@@ -127,10 +133,13 @@ func Open(cfg Config) (*Log, error) {
 		ctx:         ctx,
 		end:         end,
 		whileClosed: make(chan func()),
+		superseded:  make(chan struct{}, 1),
+		boots:       map[string]liveBoot{},
 		changed:     make(chan struct{}, 1),
 		hub:         newHub(),
 	}
 	l.stream = newStream(cfg, l.peers, l.handleQuery)
+	l.stream.identity, l.stream.checkSender = l.Identity, l.checkSender
 	r, err := l.openAny()
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open replicated log in %s: %w", cfg.Dir, err), l.stream.Close())
@@ -196,6 +205,10 @@ func (l *Log) use(r *replica) {
 	l.mu.Lock()
 	l.replica = r
 	l.mu.Unlock()
+	l.learn(r.store.Lineage())
+	if newest := l.newestLog(); newest.Supersedes(r.store.Lineage()) { // it was superseded while r was being opened
+		l.giveUp(r, newest)
+	}
 	l.stream.attach(r.layer)
 	select {
 	case l.changed <- struct{}{}:

@@ -398,6 +398,9 @@ func TestStatesArriveBeforeLeadership(t *testing.T) {
 		go func() {
 			var index uint64
 			for u := range updates {
+				if u.Log != nil {
+					continue
+				}
 				if u.State != nil {
 					index = u.State.Index
 				} else if u.Leader.Leads && index < r.Index {
@@ -434,7 +437,7 @@ func TestUntrustedClientIsRejected(t *testing.T) {
 			continue // refused in the handshake
 		}
 		must(t, conn.SetDeadline(time.Now().Add(patience)))
-		_, werr := conn.Write(greeting{kindSession, "host-a"}.encode())
+		_, werr := conn.Write(greeting{kind: kindSession, text: "host-a"}.encode())
 		if n, err := conn.Read(make([]byte, 1)); err == nil {
 			t.Errorf("%s: answered with %d bytes (write: %v); want a closed connection", name, n, werr)
 		}

@@ -1,7 +1,6 @@
 package raftlog
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -18,8 +17,6 @@ import (
 type replica struct {
 	log  *Log
 	self store.Member
-	// storedSite is the site ID that was found on disk when the replica was opened, or "".
-	storedSite string
 	// election is the election timeout that raft was started with.
 	election time.Duration
 	store    *store.Store
@@ -35,6 +32,10 @@ type replica struct {
 	cause        error
 	disconnected atomic.Bool // a write has failed, so the replica must not act for this host
 
+	// joining serializes changes of the store's lineage. joined is true once a leader or Begin has set it.
+	joining sync.Mutex
+	joined  bool
+
 	mu sync.Mutex
 	// ready is the Raft term in which this instance is the leader and has applied all entries of earlier leaders, or 0.
 	ready uint64
@@ -42,8 +43,11 @@ type replica struct {
 	barrier uint64
 }
 
-// openReplica starts a Raft instance on the log in dir. If it returns store.ErrDamaged, the caller must move the log
-// aside. Any other error means that the disk is currently unusable.
+// errSuperseded means that the site has replaced a Raft log by a recovery or a restore.
+var errSuperseded = errors.New("the site has a newer Raft log")
+
+// openReplica starts a Raft instance on the log in dir. If it returns store.ErrDamaged or errSuperseded, the caller
+// must move the log aside. Any other error means that the disk is currently unusable.
 func (l *Log) openReplica(dir string) (*replica, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -56,14 +60,16 @@ func (l *Log) openReplica(dir string) (*replica, error) {
 		return nil, err
 	}
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept, newLogger(l.cfg.Logger))
-	site := ""
+	if newest := l.newestLog(); newest.Supersedes(s.Lineage()) {
+		err = fmt.Errorf("%w, which began on host %s", errSuperseded, newest.Host)
+	}
 	if err == nil {
-		site, err = store.CheckSnapshots(dir, snapshots, s)
+		err = store.CheckSnapshots(dir, snapshots, s)
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	r, err := l.startReplica(self, site, s, snapshots)
+	r, err := l.startReplica(self, s, snapshots)
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -73,20 +79,23 @@ func (l *Log) openReplica(dir string) (*replica, error) {
 // openInMemory starts a non-voting replica that keeps the Raft log in memory only.
 func (l *Log) openInMemory() (*replica, error) {
 	self := store.NewMember(l.cfg.ID, false)
-	return l.startReplica(self, "", store.InMemory(self), raft.NewInmemSnapshotStore())
+	return l.startReplica(self, store.InMemory(self), raft.NewInmemSnapshotStore())
 }
 
-func (l *Log) startReplica(
-	self store.Member, site string, s *store.Store, snapshots raft.SnapshotStore,
-) (*replica, error) {
+func (l *Log) startReplica(self store.Member, s *store.Store, snapshots raft.SnapshotStore) (*replica, error) {
+	// An empty member remembers the newest log, so that it never joins a superseded log and can notify other hosts.
+	if newest := l.newestLog(); s.Lineage().ID == "" && newest.ID != "" {
+		if err := s.SetLineage(newest); err != nil {
+			return nil, err
+		}
+	}
 	r := &replica{
-		log:        l,
-		self:       self,
-		storedSite: site,
-		store:      s,
-		fsm:        newFSM(l.hub),
-		stop:       make(chan struct{}),
-		failed:     make(chan struct{}),
+		log:    l,
+		self:   self,
+		store:  s,
+		fsm:    newFSM(l.hub),
+		stop:   make(chan struct{}),
+		failed: make(chan struct{}),
 	}
 	r.election = l.stream.timeouts.election()
 	r.layer = newLayer(l.stream, self)
@@ -142,9 +151,13 @@ func (r *replica) term() uint64 {
 	return r.raft.CurrentTerm()
 }
 
-// site returns the site ID. It falls back to the ID found on disk, because after a restart no entries are applied until
-// a leader sends the commit index.
-func (r *replica) site() string { return cmp.Or(r.fsm.current().Site.ID, r.storedSite) }
+// site returns the ID of the site that the replica's entries belong to, or "" if it has no entries.
+func (r *replica) site() string {
+	if r.raft.LastIndex() == 0 {
+		return ""
+	}
+	return r.store.Lineage().Origin
+}
 
 // leader returns the host name of the leader that Raft knows, or "".
 func (r *replica) leader() string {

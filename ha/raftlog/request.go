@@ -14,7 +14,7 @@ import (
 )
 
 // This file sends and answers short requests as datagrams. A request is a greeting without its padding, followed by
-// the body. A response is the byte agreed and the body, or the byte refused and the reason.
+// the body. A response is a greeting that agrees and the body, or a greeting that refuses.
 
 // Handler answers the request that the named host has passed to Call.
 type Handler func(ctx context.Context, host string, request []byte) ([]byte, error)
@@ -26,29 +26,31 @@ func (l *Log) Handle(h Handler) { l.stream.handler.Store(&h) }
 // once, and repeatedly until a response arrives or ctx ends. The request must be safe to handle twice. The response was
 // produced after Call began.
 func (l *Log) Call(ctx context.Context, host string, request []byte) ([]byte, error) {
-	return l.stream.request(ctx, host, greeting{kindCall, host}, request, l.stream.timeouts.connect())
+	return l.stream.request(ctx, host, kindCall, host, request, l.stream.timeouts.connect())
 }
 
 // request sends a request to the named host and returns the body of the response. It gives up when the host has been
 // silent for the given time.
 func (s *stream) request(
-	ctx context.Context, host string, g greeting, body []byte, silence time.Duration,
+	ctx context.Context, host string, kind byte, whom string, body []byte, silence time.Duration,
 ) ([]byte, error) {
 	c, err := s.client(host)
 	if err != nil {
 		return nil, err
 	}
-	response, err := c.Call(ctx, append(g.encodeShort(), body...),
+	response, err := c.Call(ctx, append(s.greeting(kind, whom).encodeShort(), body...),
 		datagram.Timing{Resend: s.timeouts.resend(), Silence: silence})
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case len(response) == 0:
-		return nil, errors.New("the response is empty")
-	case response[0] != agreed:
-		return nil, &refusedError{string(response[1:])}
 	}
-	return response[1:], nil
+	answer, body, err := decodeShortGreeting(response)
+	if err == nil {
+		err = s.checkAnswer(host, kind, answer)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return body, nil
 }
 
 // client returns the client for the host's current addresses.
@@ -136,13 +138,14 @@ func (s *stream) endSessions() {
 // serveRequest implements datagram.Handler.
 func (s *stream) serveRequest(ctx context.Context, peer string, request []byte) []byte {
 	body, err := s.dispatch(ctx, peer, request)
-	if err == nil && len(body) >= datagram.MaxMessage {
-		err = fmt.Errorf("the response has %d bytes, want less than %d", len(body), datagram.MaxMessage)
+	response := append(s.greeting(agreed, "").encodeShort(), body...)
+	if err == nil && len(response) > datagram.MaxMessage {
+		err = fmt.Errorf("the response has %d bytes, want at most %d", len(response), datagram.MaxMessage)
 	}
 	if err != nil {
-		return fmt.Appendf([]byte{refused}, "%.*s", maxGreeting, err)
+		return s.greeting(refused, err.Error()).encodeShort()
 	}
-	return append([]byte{agreed}, body...)
+	return response
 }
 
 func (s *stream) dispatch(ctx context.Context, peer string, request []byte) ([]byte, error) {
@@ -154,7 +157,7 @@ func (s *stream) dispatch(ctx context.Context, peer string, request []byte) ([]b
 		return nil, err
 	}
 	to := s.attached()
-	if reason := s.refusalReason(g, to); reason != "" {
+	if reason := s.refusalReason(peer, g, to); reason != "" {
 		return nil, errors.New(reason)
 	}
 	switch g.kind {

@@ -63,7 +63,7 @@ func (l *layer) sendRPC(to raft.ServerID, r rpcRequest, response any, silence ti
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, l.stream.timeouts.answer())
 	defer cancel()
-	b, err := l.stream.request(ctx, store.Member(to).Name(), greeting{kindRaft, string(to)}, body, silence)
+	b, err := l.stream.request(ctx, store.Member(to).Name(), kindRaft, string(to), body, silence)
 	if err != nil {
 		return err
 	}

@@ -70,13 +70,13 @@ func (l *Log) openAny() (*replica, error) {
 }
 
 // openOnDisk opens a replica on disk. It creates a new Raft log if there is none, or after it has quarantined a damaged
-// one.
+// or superseded log.
 func (l *Log) openOnDisk(damaged bool) (r *replica, err error) {
 	err = fmt.Errorf("%w: a write to raft.db failed", store.ErrDamaged)
 	if !damaged {
 		r, err = l.openReplica(l.cfg.Dir)
 	}
-	if errors.Is(err, store.ErrDamaged) {
+	if errors.Is(err, store.ErrDamaged) || errors.Is(err, errSuperseded) {
 		if err = l.quarantine(err.Error()); err == nil {
 			r, err = l.openReplica(l.cfg.Dir)
 		}
@@ -112,6 +112,10 @@ func (l *Log) superviseDisk() {
 			return
 		case <-r.failed:
 			l.fallBackToMemory(r, r.cause)
+		case <-l.superseded:
+			if l.newestLog().Supersedes(r.store.Lineage()) {
+				l.restart(r, func() {})
+			}
 		case f := <-l.whileClosed:
 			l.restart(r, f)
 		case <-tick.C:

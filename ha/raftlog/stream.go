@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"bumpless/ha/raftlog/datagram"
+	"bumpless/ha/replicated"
 )
 
 // stream connects the site's hosts over mutual TLS 1.3 and datagrams. It stays open when this host's Raft instance is
@@ -28,6 +29,9 @@ type stream struct {
 	closing   sync.Once
 	// handleQuery answers the queries of other hosts; see query.go.
 	handleQuery func(peer string, q query) answer
+	// identity returns this host's identity, and checkSender validates the identity of another host; see identity.go.
+	identity    func() replicated.Identity
+	checkSender func(host string, kind byte, sender replicated.Identity) error
 	handler     atomic.Pointer[Handler]
 	sockets     []net.PacketConn
 	server      *datagram.Server
@@ -132,16 +136,16 @@ func (s *stream) identify(conn *tls.Conn) (kind byte, peer string, to *layer, er
 		return 0, "", nil, err
 	}
 	to = s.attached()
-	if reason := s.refusalReason(g, to); reason != "" {
-		return 0, "", nil, errors.Join(&refusedError{reason}, write(conn, greeting{refused, reason}.encode()))
+	if reason := s.refusalReason(peers[i].ID, g, to); reason != "" {
+		return 0, "", nil, errors.Join(&refusedError{reason}, write(conn, s.greeting(refused, reason).encode()))
 	}
-	return g.kind, peers[i].ID, to, errors.Join(write(conn, greeting{kind: agreed}.encode()),
+	return g.kind, peers[i].ID, to, errors.Join(write(conn, s.greeting(agreed, "").encode()),
 		conn.SetDeadline(time.Time{}))
 }
 
 // refusalReason returns why this host must refuse a connection that begins with the given first message (greeting), or
 // "" if it can accept it.
-func (s *stream) refusalReason(g greeting, to *layer) string {
+func (s *stream) refusalReason(peer string, g greeting, to *layer) string {
 	switch g.kind {
 	case kindSession, kindQuery, kindCall:
 		if g.text != s.name {
@@ -156,6 +160,9 @@ func (s *stream) refusalReason(g greeting, to *layer) string {
 		}
 	default:
 		return fmt.Sprintf("unknown connection kind %q", g.kind)
+	}
+	if err := s.checkSender(peer, g.kind, g.from); err != nil {
+		return err.Error()
 	}
 	return ""
 }
@@ -242,7 +249,7 @@ func (s *stream) dialOne(
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { closeNow(conn) })
-	err = greet(conn, kind, whom)
+	err = s.greet(conn, peer, kind, whom)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}

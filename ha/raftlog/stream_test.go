@@ -6,6 +6,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"bumpless/ha/replicated"
 )
 
 // narrow starts a proxy to the given address and returns the proxy's address. The proxy forwards at most limit bytes
@@ -51,6 +53,7 @@ func TestALANThatDropsLargeFramesIsNotUsed(t *testing.T) {
 func TestTimeoutClosesAllConnsOnLAN(t *testing.T) {
 	s := newSite(t)
 	s.open("host-a", "host-b")
+	must(t, s.logs["host-a"].running().setLineage(s.logs["host-a"].successor(replicated.Lineage{})))
 	a, b := s.logs["host-a"].running().layer, s.logs["host-b"].running().self
 	var conns []net.Conn
 	for range 2 {

@@ -8,6 +8,8 @@ import (
 
 // Update is one notification to a subscriber. Exactly one field is set.
 type Update struct {
+	// Log is set when this host joins, recovers or gives up a Raft log. It precedes the states of that log.
+	Log   *replicated.Lineage
 	State *replicated.State
 	// Leader is set when this host gains or loses the leadership.
 	Leader *Leadership
@@ -23,15 +25,17 @@ type Leadership struct {
 // hub distributes updates to subscribers. If a subscriber is slow, newer states replace the undelivered ones. A loss of
 // leadership is always delivered, even if a gain follows it.
 type hub struct {
-	mu     sync.Mutex
-	closed bool
-	last   replicated.State
-	leads  Leadership
-	subs   map[*mailbox]bool
+	mu      sync.Mutex
+	closed  bool
+	lineage replicated.Lineage
+	last    replicated.State
+	leads   Leadership
+	subs    map[*mailbox]bool
 }
 
 // mailbox queues the updates for one subscriber. Newer updates replace undelivered ones, so the queue holds at most one
-// loss of leadership, one gain of leadership, and one cluster state before and after each.
+// loss of leadership, one gain of leadership,
+// one cluster state before and after each, and the rare changes of the log.
 type mailbox struct {
 	pending []Update
 	wake    chan struct{}
@@ -41,7 +45,7 @@ type mailbox struct {
 
 func newHub() *hub { return &hub{subs: map[*mailbox]bool{}, last: replicated.NewState()} }
 
-// Subscribe returns a channel that delivers the current state, the current leadership, and then every change. Both
+// Subscribe returns a channel that delivers the current log, state and leadership, and then every change. Both
 // cancel and Log.Close close the channel.
 func (l *Log) Subscribe() (updates <-chan Update, cancel func()) { return l.hub.subscribe() }
 
@@ -54,6 +58,9 @@ func (h *hub) subscribe() (<-chan Update, func()) {
 		gone:    make(chan struct{}),
 		out:     make(chan Update),
 		pending: []Update{{State: &last}, {Leader: &leads}},
+	}
+	if lineage := h.lineage; lineage.ID != "" {
+		m.pending = append([]Update{{Log: &lineage}}, m.pending...)
 	}
 	if h.closed {
 		close(m.out)
@@ -126,6 +133,19 @@ func (h *hub) state(s replicated.State) {
 	}
 }
 
+func (h *hub) log(lineage replicated.Lineage) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	known := lineage.ID == h.lineage.ID
+	if h.lineage = lineage; known {
+		return
+	}
+	for m := range h.subs {
+		m.pending = append(m.pending, Update{Log: &lineage})
+		m.poke()
+	}
+}
+
 func (h *hub) leader(leads Leadership) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -142,16 +162,15 @@ func (h *hub) leader(leads Leadership) {
 // forgetLeadership drops the leadership changes that the subscriber has not received yet. The caller is about to queue
 // a loss of leadership, which supersedes them.
 func (m *mailbox) forgetLeadership() {
-	var kept []Update
+	var logs, states []Update
 	for _, u := range m.pending {
-		if u.State != nil {
-			kept = append(kept, u)
+		if u.Log != nil {
+			logs = append(logs, u)
+		} else if u.State != nil {
+			states = []Update{u} // only the newest state matters
 		}
 	}
-	if len(kept) > 1 {
-		kept = kept[len(kept)-1:] // only the newest state matters
-	}
-	m.pending = kept
+	m.pending = append(logs, states...)
 }
 
 func (m *mailbox) poke() {

@@ -57,5 +57,8 @@ func (t timeouts) reportedLeader() time.Duration { return t.atLeast(3*time.Secon
 func (t timeouts) joinInterval() time.Duration     { return t.atLeast(time.Second, 1) }
 func (t timeouts) fastJoinInterval() time.Duration { return t.atLeast(200*time.Millisecond, 0.25) }
 
+// liveBoot returns how long a machine counts as alive after its last message. A reboot takes much longer.
+func (t timeouts) liveBoot() time.Duration { return 2 * t.election() }
+
 // apply returns how long a proposal may wait for Raft to accept it.
 func (t timeouts) apply() time.Duration { return t.atLeast(2*time.Second, 1) }

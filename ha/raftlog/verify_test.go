@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"bumpless/ha/replicated"
 )
 
 func TestAPeerCannotOutlastItsRevocationByDelayingItsGreeting(t *testing.T) {
@@ -30,7 +32,9 @@ func TestAPeerCannotOutlastItsRevocationByDelayingItsGreeting(t *testing.T) {
 	must(t, err)
 	defer conn.Close()
 	must(t, conn.SetDeadline(time.Now().Add(patience)))
-	if err := greet(conn, kindSession, "host-b"); err == nil || !verified.Load() {
-		t.Errorf("greet() = %v; want the connection closed after its handshake", err)
+	hello := greeting{kindSession, "host-b", replicated.Identity{Member: "host-a/00"}}
+	must(t, write(conn, hello.encode()))
+	if _, err := readGreeting(conn); err == nil || !verified.Load() {
+		t.Errorf("readGreeting() = %v; want the connection closed after its handshake", err)
 	}
 }

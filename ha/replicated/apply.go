@@ -54,7 +54,7 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 	if refusal := s.levelAllows(c); refusal != nil {
 		return 0, refusal
 	}
-	if refusal := s.checkBoot(c); refusal != nil {
+	if refusal := s.checkSender(c); refusal != nil {
 		return 0, refusal
 	}
 	if refusal := s.checkWitness(c); refusal != nil {
@@ -85,6 +85,10 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.hostGone(*c.HostGone, c.By)
 	case c.BeginSite != nil:
 		return 0, s.beginSite(*c.BeginSite, c.By)
+	case c.SettleLog != nil:
+		return 0, s.settleLog(*c.SettleLog)
+	case c.ContinueSite != nil:
+		return 0, s.continueSite(*c.ContinueSite, c.By)
 	case c.AddHost != nil:
 		return 0, s.addHost(*c.AddHost, c.By)
 	case c.RemoveHost != nil:

@@ -23,6 +23,10 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	if m, moving := s.Moves[c.Guest]; moving {
 		return 0, refuse(Moving, "guest %s is being moved from %s to %s (move %s)", c.Guest, m.From, m.To, m.ID)
 	}
+	if !s.Site.Settled() {
+		return 0, refuse(MayStillRun, "guest %s may still run under an earlier Raft log: "+
+			"no guest starts until the failover delay has passed", c.Guest)
+	}
 	if !g.WantRunning {
 		return 0, refuse(NotRunning, "cannot start guest %s: a user has stopped it", c.Guest)
 	}

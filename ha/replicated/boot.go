@@ -18,8 +18,9 @@ type AdmitBoot struct {
 	Host string `json:"host"`
 	// Boot is a random ID that a machine generates after each power-on.
 	Boot string `json:"boot"`
-	// Hardware lists the permanent addresses of the machine's network ports. Two
-	// machines never share one.
+	// Member is the machine's Raft member ID.
+	Member string `json:"member,omitempty"`
+	// Hardware lists the permanent addresses of the machine's network ports. See SameMachine.
 	Hardware []string `json:"hardware,omitempty"`
 	// PrevIndex is the Host.BootIndex on which the leader based its decision. The command is refused if it is
 	// committed late, after another boot has been admitted.
@@ -28,13 +29,18 @@ type AdmitBoot struct {
 
 // SameMachine reports whether the network port addresses in hardware belong to the machine that the cluster has
 // accepted as host h. See AdmitBoot.Hardware.
-func (h Host) SameMachine(hardware []string) bool {
-	return slices.ContainsFunc(h.Hardware, func(address string) bool { return slices.Contains(hardware, address) })
-}
+func (h Host) SameMachine(hardware []string) bool { return SameMachine(h.Hardware, hardware) }
 
-// checkBoot refuses a command whose boot ID differs from the ID that the cluster has accepted for the proposing host
-// (see AdmitBoot). Witnesses are exempt, because they request no leases and so never have an accepted boot ID.
-func (s *State) checkBoot(c Command) *Refusal {
+// checkSender refuses a command that is based on another Raft log or comes from a replaced machine. It also refuses a
+// command whose boot ID differs from the ID that the cluster has accepted for the proposing host (see AdmitBoot).
+// Witnesses are exempt from that, because they request no leases and so never have an accepted boot ID.
+func (s *State) checkSender(c Command) *Refusal {
+	if c.Log != "" && c.Log != s.Site.ID {
+		return refuse(Stale, "the command is based on the Raft log %.80s, but this log is %s", c.Log, s.Site.ID)
+	}
+	if s.Retired(c.By.Name, Identity{Boot: c.Boot}) {
+		return refuse(Stale, "%s", RetiredText(c.By.Name))
+	}
 	h := s.Hosts[c.By.Name]
 	admitted := h.Boot
 	if h.Role != Server || c.Boot == "" || admitted == "" || c.Boot == admitted {
@@ -68,7 +74,7 @@ func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {
 	if s.Drill.Runner == c.Host && !h.SameMachine(c.Hardware) {
 		s.Drill.Displaced = true
 	}
-	h.Boot, h.BootIndex, h.Hardware = c.Boot, s.Index, slices.Clone(c.Hardware)
+	h.Boot, h.BootIndex, h.Member, h.Hardware = c.Boot, s.Index, c.Member, slices.Clone(c.Hardware)
 	s.Hosts[c.Host] = h
 	s.note(by, Event{
 		Kind: EventHostBooted,

@@ -178,6 +178,11 @@ func (c Command) strings() (names []string, texts []text) {
 		names, texts = []string{c.HostGone.Host}, append(texts, text{theWhy, c.HostGone.Detail})
 	case c.BeginSite != nil:
 		names = append([]string{c.BeginSite.ID}, c.BeginSite.Unconfirmed...)
+		texts = append(texts, text{"the site's ID", c.BeginSite.Origin})
+	case c.SettleLog != nil:
+		names = []string{c.SettleLog.ID}
+	case c.ContinueSite != nil:
+		names = []string{c.ContinueSite.Origin}
 	case c.AddHost != nil:
 		names = append(append([]string{c.AddHost.Name}, c.AddHost.LogAddresses...), c.AddHost.APIAddresses...)
 	case c.RemoveHost != nil:
@@ -191,6 +196,7 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.AdoptInstance.Guest, c.AdoptInstance.Process}
 	case c.AdmitBoot != nil:
 		names = append([]string{c.AdmitBoot.Host, c.AdmitBoot.Boot}, c.AdmitBoot.Hardware...)
+		texts = append(texts, text{"the Raft member ID", c.AdmitBoot.Member})
 		if len(c.AdmitBoot.Hardware) > MaxHardware {
 			names = append(names, "") // refused as malformed
 		}

@@ -24,6 +24,8 @@ var everyCommand = []Command{
 		Comment: "bay 2",
 	}},
 	{Term: 7, SettleTiming: &SettleTiming{Revision: 4}},
+	{Log: "5e", SettleLog: &SettleLog{ID: "5e"}},
+	{ContinueSite: &ContinueSite{Origin: "4d", Incarnation: 7, Epoch: 9}},
 	{AddHost: &AddHost{HostSpec: server("d"), LogAddresses: []string{"192.0.2.4:7000"}}},
 	{SetPower: &SetPower{Guest: "g", To: PowerOff}},
 	{SetMaintenance: &SetMaintenance{Host: "a", On: true, Reason: "fans"}},

@@ -37,6 +37,8 @@ type Command struct {
 	// host. Otherwise a second machine with the same name and certificate could report instances as stopped that run on
 	// the first.
 	Boot string `json:"boot,omitempty"`
+	// Log, if not "", is the ID of the Raft log on whose state the command is based. Another log refuses the command.
+	Log string `json:"log,omitempty"`
 	// Observations states which guests the proposing host saw as able to trip. State.Gate uses it to refuse a command
 	// that would leave a bay unprotected. Force overrides that refusal, and the quorum check of Admit. It needs the
 	// role ENGINEER.
@@ -55,6 +57,8 @@ type Command struct {
 	ReportStopped    *ReportStopped    `json:"report_stopped,omitempty"`
 	HostGone         *HostGone         `json:"host_gone,omitempty"`
 	BeginSite        *BeginSite        `json:"begin_site,omitempty"`
+	SettleLog        *SettleLog        `json:"settle_log,omitempty"`
+	ContinueSite     *ContinueSite     `json:"continue_site,omitempty"`
 	AddHost          *AddHost          `json:"add_host,omitempty"`
 	RemoveHost       *RemoveHost       `json:"remove_host,omitempty"`
 	ReplaceHost      *ReplaceHost      `json:"replace_host,omitempty"`

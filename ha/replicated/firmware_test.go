@@ -60,7 +60,7 @@ func TestSetFirmwareNeedsAnEngineerAndAStoppedGuest(t *testing.T) {
 
 func TestEvaluateFirmware(t *testing.T) {
 	s := NewState()
-	s.Index, s.Site = 50, Site{ID: "new", Index: 30, Replaced: []string{"old"}}
+	s.Index, s.Site = 50, Site{Lineage: Lineage{ID: "new"}, Index: 30, Replaced: []string{"old"}}
 	for _, c := range []struct {
 		name         string
 		saved, local FirmwareVersion

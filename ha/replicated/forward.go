@@ -14,7 +14,8 @@ func MayForward(s State, host string, c Command) bool {
 		return c.BeginMove != nil || c.SetMaintenance != nil || c.RevokeCertificate != nil ||
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil || c.Cancel != nil ||
 			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.SetFirmware != nil ||
-			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil
+			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil ||
+			c.ContinueSite != nil
 	}
 	if c.By.Name != host {
 		return false

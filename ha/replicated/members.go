@@ -64,7 +64,7 @@ type ReplaceHost struct {
 }
 
 // maxRetiredIDs is the maximum length of Host.RetiredIDs. The oldest ID is dropped first.
-const maxRetiredIDs = 16
+const maxRetiredIDs = 32
 
 func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	h, refused := s.emptyHost(c.Host)
@@ -77,7 +77,11 @@ func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	if refused := s.retireCertificates(&h, by); refused != nil {
 		return refused
 	}
-	h.RetiredIDs = append(slices.Clone(h.RetiredIDs), c.Members...)
+	// A machine that was removed or asleep is no longer among the Raft members, so retire its recorded IDs too.
+	admitted := slices.DeleteFunc([]string{h.Member, h.Boot}, func(id string) bool {
+		return id == "" || slices.Contains(c.Members, id) || slices.Contains(h.RetiredIDs, id)
+	})
+	h.RetiredIDs = slices.Concat(h.RetiredIDs, c.Members, admitted)
 	h.RetiredIDs = h.RetiredIDs[max(0, len(h.RetiredIDs)-maxRetiredIDs):]
 	if h.Service == Removed {
 		h.Service, h.By = InService, by

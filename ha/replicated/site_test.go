@@ -22,7 +22,7 @@ func TestASiteHasOneIdentity(t *testing.T) {
 
 func TestRetiredIDsAreBounded(t *testing.T) {
 	l := site(t)
-	for range 20 {
+	for range maxRetiredIDs + 4 {
 		l.do(operator, Command{ReplaceHost: &ReplaceHost{Host: "c", Members: []string{"c/00"}}})
 	}
 	if got := len(l.state.Hosts["c"].RetiredIDs); got != maxRetiredIDs {

@@ -103,7 +103,7 @@ type Host struct {
 	// Certificates lists the serial numbers of the certificates that the host has used, oldest first. Removing or
 	// replacing the host revokes them. The list is never modified in place.
 	Certificates []string `json:"certificates,omitempty"`
-	// RetiredIDs are the Raft member IDs of previous machines with this name. They can no longer join.
+	// RetiredIDs are the Raft member IDs and boot IDs of previous machines with this name. See State.Retired.
 	RetiredIDs []string `json:"retired_ids,omitempty"`
 	// Level is the highest feature level that the host's release supports, at least 1.
 	Level int `json:"level"`
@@ -112,6 +112,8 @@ type Host struct {
 	Boot          string   `json:"boot,omitempty"`
 	Hardware      []string `json:"hardware,omitempty"`
 	PreviousBoots []string `json:"previous_boots,omitempty"`
+	// Member is the Raft member ID that the machine had when its boot was admitted.
+	Member string `json:"member,omitempty"`
 	// BootIndex is the State.Index at which Boot was recorded, or 0 if the host has no boot ID yet.
 	BootIndex uint64 `json:"boot_index,omitempty"`
 	// Unreachable and WitnessBoot store what the leader last reported about the host with ReportContact. They serve

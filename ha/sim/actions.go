@@ -41,7 +41,8 @@ func (d *daemon) do(a agent.Action) {
 		d.asked[a.AskedAt] = d.h.w.now
 		d.job(key, func(end func()) { d.askLease(a, end) })
 	case agent.GrantLease:
-		d.answerLease(a.Host, agent.LeaseReply{AskedAt: a.AskedAt, Granted: true, Index: a.Index, Terms: a.Terms})
+		d.answerLease(a.Host,
+			agent.LeaseReply{AskedAt: a.AskedAt, Granted: true, Index: a.Index, Terms: a.Terms, Log: a.Log})
 	case agent.RefuseLease:
 		d.answerLease(a.Host, agent.LeaseReply{AskedAt: a.AskedAt})
 	case agent.StartGuest:
@@ -202,7 +203,7 @@ func (d *daemon) propose(a agent.Propose, end func()) {
 }
 
 func (d *daemon) submit(c replicated.Command, localOnly bool, answer func(entered bool, r replicated.Result)) {
-	l := &d.h.w.log
+	l := d.h.log()
 	leader := d.h.w.host(d.h.raft.leader)
 	switch {
 	case leader == d.h || localOnly:
@@ -213,7 +214,7 @@ func (d *daemon) submit(c replicated.Command, localOnly bool, answer func(entere
 		answer(false, replicated.Result{})
 	default:
 		d.h.w.net.call(d, leader, func(there *daemon, back func(func())) {
-			if !replicated.MayForward(l.states[there.h.raft.applied], d.h.name, c) {
+			if !replicated.MayForward(there.h.log().states[there.h.raft.applied], d.h.name, c) {
 				return // like a response that leaves the command's result unknown
 			}
 			there.submit(c, true, func(entered bool, r replicated.Result) { back(func() { answer(entered, r) }) })

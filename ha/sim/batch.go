@@ -118,6 +118,9 @@ type Stats struct {
 	Pauses                                      int // pauses that an operator requested
 	HangRestarts, PanicRestarts                 int // instances that were killed because they had failed
 	Evacuations, Restores                       int // moves caused by a host's health
+	Replaced                                    int // machines that `host replace` retired
+	Recoveries, LogsGivenUp                     int
+	RanUnderOldLog                              int // samples in which a guest ran twice because of a superseded log
 	// how often a redundant pair was placed on one host, and how often it was moved apart
 	Shares, Separations int
 	// PredictedRestarts and PredictedOutages count the answers of plan.IfLost that were compared with a real loss.

@@ -66,7 +66,14 @@ func (c *checker) init(w *World) {
 	}
 }
 
+// fail reports the violation of an invariant that holds while the site has one Raft log.
 func (c *checker) fail(format string, args ...any) {
+	if !c.twoLogs() {
+		c.report(format, args...)
+	}
+}
+
+func (c *checker) report(format string, args ...any) {
 	if c.violation == nil {
 		c.violation = fmt.Errorf("at %.4f s: %s", c.w.now.Seconds(), fmt.Sprintf(format, args...))
 		c.w.logf("!", "VIOLATION: %s", fmt.Sprintf(format, args...))

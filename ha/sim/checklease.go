@@ -120,6 +120,9 @@ func (c *checker) proposed(cmd replicated.Command) {
 
 // leased records that the host has received a lease. asked is the time of the request on the simulator's global clock.
 func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
+	if h.retired {
+		c.fail("%s gets a lease after it was replaced", h.machine)
+	}
 	t := c.w.Timing.With(terms.Timing)
 	end := asked + h.trueTime(t.Lease)
 	if end <= c.w.now {
@@ -251,6 +254,9 @@ func (c *checker) regular() {
 		}
 	}
 	c.drills()
+	if c.twoLogs() {
+		c.recovered()
+	}
 	if c.w.faultsEnded && !c.converged {
 		c.checkConverged()
 	}

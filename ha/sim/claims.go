@@ -60,7 +60,7 @@ const restartSilence = 8 * time.Second
 // probe looks for another instance of a guest. It listens on the station bus and asks the other hosts.
 func (d *daemon) probe(a agent.Probe, end func()) {
 	h, w := d.h, d.h.w
-	result, began := agent.Probed{Guest: a.Claim.Guest, Hardware: []string{h.machine}}, w.now
+	result, began := agent.Probed{Guest: a.Claim.Guest, Hardware: h.ports()}, w.now
 	result.BootTime = restartSilence
 	for _, o := range w.hosts {
 		if o.name != h.name && !o.spare {

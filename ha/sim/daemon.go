@@ -29,6 +29,8 @@ type daemon struct {
 	// and the longest lease duration in any configuration that the daemon has seen.
 	keepsUntil, longestLease time.Duration
 
+	gaveUpLog time.Duration // simulated time at which the daemon gave up a superseded log, or 0
+
 	events []agent.Event
 	busy   bool            // an iteration of the event loop is scheduled
 	slow   time.Duration   // extra delay for each iteration of the event loop
@@ -107,7 +109,7 @@ func (d *daemon) thaw() {
 
 // begin starts the daemon's goroutines.
 func (d *daemon) begin() {
-	d.h.w.log.restart(d.h)
+	d.h.log().restart(d.h)
 	d.post(agent.Tick{})
 	d.resetTicker()
 	d.endsDrills()

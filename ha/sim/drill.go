@@ -22,7 +22,7 @@ func (d *daemon) runsDrill() bool {
 
 // beginDrill starts a drill as an operator would. The host's cluster state may be outdated.
 func (d *daemon) beginDrill() {
-	known := d.h.w.log.states[d.h.raft.applied].Drill
+	known := d.h.log().states[d.h.raft.applied].Drill
 	if d.drill.number > 0 {
 		return
 	}
@@ -64,7 +64,7 @@ func (d *daemon) endDrill(number uint64) {
 // endsDrills periodically ends a drill that the cluster state assigns to this host but that this daemon does not run.
 // Such a drill has just finished, or was started by a previous daemon or by a failed host.
 func (d *daemon) endsDrills() {
-	if on := d.h.w.log.states[d.h.raft.applied].Drill; on.Runner == d.h.name && !on.Displaced && d.drill.number == 0 {
+	if on := d.h.log().states[d.h.raft.applied].Drill; on.Runner == d.h.name && !on.Displaced && d.drill.number == 0 {
 		d.submit(d.asHost(replicated.Command{EndDrill: &replicated.EndDrill{Number: on.Number}}), false,
 			func(bool, replicated.Result) {})
 	}

@@ -81,7 +81,7 @@ func (d *daemon) signs(name string, guests []string) (signs agent.Signs, receive
 	for _, m := range w.machines(name) {
 		if m.on && w.net.linked(h, m) && !w.chance(w.net.loss) {
 			if signs.Reached = true; m.up() {
-				signs.Machine = agent.Machine{Boot: m.boot(), Hardware: []string{m.machine}}
+				signs.Machine = agent.Machine{Boot: m.boot(), Hardware: m.ports()}
 			}
 		}
 	}

@@ -17,6 +17,7 @@ var kinds = [][]fault{
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
 	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
 	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown, forgeFrames}, {readOnlyDisk}, {changesWhileIsolated},
+	{replaceMachine},
 }
 
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.

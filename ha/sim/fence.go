@@ -15,7 +15,7 @@ import (
 func (d *daemon) fence(a agent.Fence, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
 	d.after(20*time.Second, end) // without a quorum the confirmation never completes
-	w.log.confirm(d, "", func(uint64) {
+	d.h.log().confirm(d, "", func(uint64) {
 		d.after(w.often(20*time.Millisecond, time.Second), func() {
 			restore := false
 			if d.h.raft.leads == a.Term && d.agent.StillFenced(a) && w.chance(0.7) && target.on {
@@ -107,7 +107,7 @@ func (w *World) saveHost(h *host) {
 func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 	w, target := d.h.w, d.h.w.fenced(a.Host)
 	d.after(20*time.Second, end) // without a quorum the confirmation never completes
-	w.log.confirm(d, "", func(uint64) {
+	d.h.log().confirm(d, "", func(uint64) {
 		if _, votes := w.log.voters[a.Host]; votes || d.h.raft.leads != a.Term ||
 			d.agent.State().Hosts[a.Host].Sleep != replicated.Asleep {
 			end()

@@ -18,6 +18,7 @@ type host struct {
 	// machine identifies the hardware. A different machine may have the same host name and disk contents.
 	machine string
 	spare   bool // see spares.go
+	retired bool // `host replace` has retired this machine; see replace.go
 	dead    bool // cannot be powered on, not even by its fence device
 	release int  // highest feature level that the installed release supports
 
@@ -159,7 +160,7 @@ func (h *host) endDaemon() {
 		h.pet() // Linux also pets the watchdog when the device file is closed
 	}
 	h.raft.leads = 0
-	h.w.log.drop(h)
+	h.log().drop(h)
 	for _, g := range h.gateways {
 		g.later(h.w.often(20*time.Millisecond, 3*time.Second), func() { g.abort("the daemon is gone") })
 	}

@@ -81,15 +81,15 @@ func (d *daemon) passOn(asker *host, a agent.AskLease, answer func(agent.LeaseRe
 // serveLease handles a lease request on the leader. If no quorum confirms the leadership in time, it delivers the
 // request to the agent as unverified.
 func (d *daemon) serveLease(host *host, a agent.AskLease, answer func(agent.LeaseReply)) {
-	key, boot := leaseKey(host.name, a.AskedAt), host.boot()
+	key, sender := leaseKey(host.name, a.AskedAt), host.identity()
 	decide := func(verified bool, index uint64) {
 		d.pendingLeases[key] = append(d.pendingLeases[key], answer)
 		d.after(d.h.timing().Lease/2, func() { delete(d.pendingLeases, key) })
 		d.post(agent.LeaseRequested{Host: host.name, AskedAt: a.AskedAt, Verified: verified, Index: index,
-			Boot: boot, Hardware: []string{host.machine}, WatchdogTimeout: a.WatchdogTimeout})
+			Sender: sender, Hardware: host.ports(), Applied: a.Applied, WatchdogTimeout: a.WatchdogTimeout})
 	}
 	confirmed := false
-	d.h.w.log.confirm(d, host.name, func(index uint64) {
+	d.h.log().confirm(d, host.name, func(index uint64) {
 		confirmed = true
 		decide(true, index)
 	})
@@ -138,6 +138,9 @@ func (l *raftLog) confirm(d *daemon, holder string, done func(index uint64)) {
 		}
 		nonce := q.nonce
 		l.w.net.call(d, o, func(there *daemon, answer func(func())) {
+			if there.h.log() != l {
+				return
+			}
 			there.confirmed[holder] = there.h.clock()
 			term := there.h.raft.term
 			answer(func() { d.answered(o, nonce, term) })
@@ -159,7 +162,7 @@ func (d *daemon) answered(o *host, nonce, term uint64) {
 		if len(q.agree)*2 > len(r.knows) {
 			d.questions = append(d.questions[:i:i], d.questions[i+1:]...)
 			if r.leads == q.term && r.term == q.term {
-				q.done(d.h.w.log.states[r.applied].Index)
+				q.done(d.h.log().states[r.applied].Index)
 			}
 			return
 		}

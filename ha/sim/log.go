@@ -40,12 +40,14 @@ type raft struct {
 	applied int
 	oust    bool // a notice that the host was deposed is pending
 
-	incarnation int               // increases when the host loses its Raft log
-	stored      int               // committed entries on its disk
-	knows       members           // the Raft membership that the host knows
-	replica     *replicated.State // the host's own state since a snapshot; nil to use raftLog.states
-	followed    int               // entries since that snapshot
-	behind      bool              // see World.leftBehind
+	lineage     replicated.Lineage // set only in runs with a recovery
+	superseded  bool               // the host still has the log from before the recovery
+	incarnation int                // increases when the host loses its Raft log
+	stored      int                // committed entries on its disk
+	knows       members            // the Raft membership that the host knows
+	replica     *replicated.State  // the host's own state since a snapshot; nil to use raftLog.states
+	followed    int                // entries since that snapshot
+	behind      bool               // see World.leftBehind
 }
 
 func (l *raftLog) init(w *World) {
@@ -85,7 +87,7 @@ func (l *raftLog) heartbeat() {
 // depose notifies a stale leader, after a random delay, that it no longer leads. In real Raft this happens when the
 // host sees the new term, or after a while without a quorum.
 func (l *raftLog) depose(h *host) {
-	if h.raft.leads == 0 || h.raft.leads == l.term && l.leader == h || h.raft.oust || h.d == nil {
+	if h.raft.leads == 0 || h.raft.leads == l.term && l.leader == h || h.raft.oust || h.d == nil || h.log() != l {
 		return
 	}
 	h.raft.oust = true
@@ -244,7 +246,12 @@ func (l *raftLog) apply(e *entry) {
 	l.states, l.entries = append(l.states, next), append(l.entries, e)
 	l.leader.raft.stored = len(l.entries)
 	l.w.disown(before, next, e.command)
-	l.w.check.applied(before, next, e.command, result)
+	if l == &l.w.log {
+		l.w.check.applied(before, next, e.command, result)
+	}
+	if c := e.command.ReplaceHost; c != nil && result.OK() {
+		l.w.after(0, func() { l.w.installReplacement(l.w.host(c.Host)) })
+	}
 	if result.OK() {
 		l.w.maybeInjectFault(1, l.w.hosts...)
 	}
@@ -259,9 +266,10 @@ func (l *raftLog) apply(e *entry) {
 
 // catchUp replicates the Raft log to a follower that the leader can reach.
 func (l *raftLog) catchUp(h *host) {
-	if l.leader == nil || h == l.leader || !h.up() || !l.leader.up() || !l.w.net.linked(h, l.leader) {
+	if l.leader == nil || h == l.leader || !h.up() || !l.leader.up() || !l.linked(h, l.leader) {
 		return
 	}
+	h.joins(l)
 	if h.raft.term < l.term {
 		h.raft.term = l.term
 	}
@@ -290,6 +298,9 @@ func (l *raftLog) deliver(h *host) {
 func (l *raftLog) restart(h *host) {
 	r := &h.raft
 	r.leads, r.leader, r.oust, r.replica, r.followed = 0, "", false, nil, 0
+	if r.lineage.ID != "" {
+		h.d.post(agent.LogChanged{Log: r.lineage})
+	}
 	r.applied = max(0, min(r.applied, r.stored)-l.w.rng.IntN(20))
 	state := l.states[r.applied]
 	if l.w.faulty() && l.w.chance(0.3) || h.release == oldRelease {

@@ -31,15 +31,20 @@ func (m members) without(name string) members {
 
 func (h *host) up() bool { return h.on && h.d != nil && !h.d.frozen }
 
+// linked reports whether a and b both belong to this log and can exchange messages.
+func (l *raftLog) linked(a, b *host) bool {
+	return a.log() == l && b.log() == l && l.w.net.linked(a, b)
+}
+
 // quorum reports whether h and the hosts that it can reach are a majority of the voters.
 func (l *raftLog) quorum(h *host) bool { return l.reached(h, l.voters)*2 > len(l.voters) }
 
 func (l *raftLog) reached(h *host, m members) (n int) {
-	if !h.up() {
+	if !h.up() || h.log() != l {
 		return 0
 	}
 	for _, o := range l.w.hosts {
-		if m.has(o) && (o == h || o.up() && l.w.net.linked(h, o)) {
+		if m.has(o) && (o == h || o.up() && l.linked(h, o)) {
 			n++
 		}
 	}
@@ -49,11 +54,11 @@ func (l *raftLog) reached(h *host, m members) (n int) {
 // votes returns the hosts that vote for h, or nil if they are no majority. A host votes for a candidate that has
 // stored at least as many entries as it has.
 func (l *raftLog) votes(h *host) (list []*host) {
-	if !h.up() || !l.voters.has(h) {
+	if !h.up() || h.log() != l || !l.voters.has(h) {
 		return nil
 	}
 	for _, o := range l.w.hosts {
-		if l.voters.has(o) && (o == h || o.up() && l.w.net.linked(h, o)) && o.raft.stored <= h.raft.stored {
+		if l.voters.has(o) && (o == h || o.up() && l.linked(h, o)) && o.raft.stored <= h.raft.stored {
 			list = append(list, o)
 		}
 	}
@@ -71,7 +76,7 @@ func (l *raftLog) store() {
 		if n*2 > len(l.voters) {
 			return
 		}
-		if h != l.leader && l.voters.has(h) && h.up() && l.w.net.linked(h, l.leader) {
+		if h != l.leader && l.voters.has(h) && h.up() && l.linked(h, l.leader) {
 			h.raft.stored = len(l.entries)
 			n++
 		}
@@ -86,7 +91,7 @@ func (l *raftLog) configure(h *host) {
 		}
 		return
 	}
-	if l.voters.has(h) || h.spare || !h.up() || !l.ready || l.leader == nil || !l.w.net.linked(h, l.leader) ||
+	if l.voters.has(h) || h.spare || !h.up() || !l.ready || l.leader == nil || !l.linked(h, l.leader) ||
 		!l.w.chance(0.2) {
 		return
 	}

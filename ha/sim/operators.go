@@ -19,7 +19,7 @@ var siteGuests = slices.Sorted(maps.Keys(groups))
 // registerSite proposes the first revision of the configuration, as a leader's daemon does.
 func (d *daemon) registerSite() {
 	w := d.h.w
-	if w.log.states[d.h.raft.applied].Config.Revision > 0 {
+	if d.h.log().states[d.h.raft.applied].Config.Revision > 0 {
 		return
 	}
 	c := w.settings(0, w.first)

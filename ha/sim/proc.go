@@ -29,6 +29,7 @@ type proc struct {
 	void    bool
 	pid     int           // distinguishes the processes that were started without a quorum
 	resumed time.Duration // simulated time at which the vCPUs last began to run
+	excused bool          // may run twice, because a superseded log allowed it; see checker.recovered
 	ranOn   bool          // counted in Stats.RanIsolated
 	// simulated time since which the daemon has known that the guest may run without a lease, or 0
 	markKnown time.Duration

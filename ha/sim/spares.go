@@ -37,6 +37,13 @@ func spareOn(w *World, h *host) {
 	if h.role != replicated.Server || h.spare || len(w.hosts) > 3 || w.Disks { // a cloned disk has valid marks
 		return
 	}
+	w.Stats.Spares++
+	w.logf(h.name, "a second machine starts with a clone of its disk")
+	w.addSpare(h).powerOn()
+}
+
+// addSpare adds a machine with a copy of the host's disk. An operator switches it off after a while.
+func (w *World) addSpare(h *host) *host {
 	s := &host{
 		w:       w,
 		name:    h.name,
@@ -50,10 +57,8 @@ func spareOn(w *World, h *host) {
 	}
 	s.raft.leads, s.raft.applied = 0, max(0, s.raft.applied-w.rng.IntN(20))
 	w.hosts = append(w.hosts, s)
-	w.Stats.Spares++
-	w.logf(h.name, "a second machine starts with a clone of its disk")
-	s.powerOn()
 	w.after(w.between(3*time.Second, 30*time.Second), func() { s.powerOff("switched off by an operator") })
+	return s
 }
 
 // withoutSpares simulates an operator who switches the spare off and restarts the original host. World.confirmOff

@@ -40,7 +40,7 @@ func describe(c replicated.Command) string {
 	for _, part := range []any{c.SetConfig, c.SettleTiming, c.SetMaintenance, c.Assign, c.BeginMove,
 		c.DestinationReady, c.FinishMove, c.MoveInDoubt, c.ReportStopped, c.HostGone,
 		c.AcceptPolicy, c.AdoptInstance, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause,
-		c.ReportHealth, c.ReportFault, c.AddHost, c.RemoveHost,
+		c.ReportHealth, c.ReportFault, c.AddHost, c.RemoveHost, c.ReplaceHost, c.BeginSite, c.SettleLog,
 		c.HoldDrill, c.TakeDrill, c.EndDrill,
 		c.ReportReplica, c.ConfirmDisks, c.ReportDiskFault, c.UseReplica, c.AdoptDisks} {
 		if text := fmt.Sprintf("%+v", part); text != "<nil>" {

@@ -25,6 +25,8 @@ type Options struct {
 	Lies bool
 	// Disks gives guests local disks, most of them with a replica.
 	Disks bool
+	// Recovery makes the site lose its quorum, so that an operator recovers it. See recovery.go.
+	Recovery bool
 	// Break selects a rule to break on purpose, to show that the checkers detect it.
 	Break Breakage
 	// Script, if not nil, replaces the seed's random faults and operator requests.
@@ -40,6 +42,9 @@ func ForSeed(seed uint64) Options {
 		o.Faults = 100 * time.Second // a shortened lease timing needs up to 30 s to take full effect
 	}
 	o.Lies = seed%8 == 4 && !o.TimingChanges
+	if o.Recovery = seed%13 == 6 && !o.Disks && !o.TimingChanges && !o.Lies; o.Recovery {
+		o.Faults = 70 * time.Second
+	}
 	return o
 }
 
@@ -83,6 +88,7 @@ type World struct {
 	hosts            []*host
 	net              network
 	log              raftLog
+	recovery         recovery
 	check            checker
 	faultsEnded      bool // faults have ended
 	guestFailures    int  // see maxGuestFailures
@@ -155,6 +161,9 @@ func (w *World) Run() error {
 	if w.Script != nil {
 		w.Script(w)
 	} else {
+		if w.Recovery {
+			w.planRecovery()
+		}
 		w.after(3*time.Second, w.injectFaults)
 		w.after(3*time.Second, w.operate)
 		if w.TimingChanges {

@@ -28,6 +28,12 @@ type guestInfo struct {
 	AtMs    int64  `json:"at_ms"`   // the instant of the disks' content, since 1970
 }
 
+// logInfo is the content of backup.LogFile.
+type logInfo struct {
+	Lineage replicated.Lineage `json:"lineage"`
+	Epoch   uint64             `json:"epoch"` // see replicated.State.HighestEpoch
+}
+
 // settleTimeout is how long a backup waits until a guest has been moved, and its partner is able to trip.
 const settleTimeout = 15 * time.Second
 
@@ -135,6 +141,10 @@ func (o *operation) addSite(w *backup.Writer, state replicated.State) error {
 		}
 		count++
 	}
+	log, err := json.Marshal(logInfo{state.Site.Lineage, state.HighestEpoch()})
+	if err != nil {
+		return err
+	}
 	revision := site.Revision
 	site.Revision = 0
 	empty := site.WithoutGuests()
@@ -144,6 +154,7 @@ func (o *operation) addSite(w *backup.Writer, state replicated.State) error {
 		backup.InstallFile:     empty.YAML(),
 		backup.CAFile:          ca,
 		backup.RevocationsFile: revocations,
+		backup.LogFile:         log,
 		backup.RecordsFile:     records.Bytes(),
 	} {
 		if err := w.AddBytes(name, content); err != nil {

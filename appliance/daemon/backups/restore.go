@@ -29,6 +29,7 @@ type plan struct {
 	site   config.Site // from the backup if wholeSite is true, and otherwise the present configuration
 	// The following fields are set only for the whole site.
 	wholeSite   bool
+	log         logInfo
 	revocations []replicated.Revocation
 	records     []audit.Envelope
 }
@@ -106,6 +107,12 @@ func (o *operation) readSite(ctx context.Context, p *plan) error {
 	}
 	if text, err = p.reader.ReadAll(ctx, backup.RevocationsFile); err == nil {
 		err = json.Unmarshal(text, &p.revocations)
+	}
+	if err != nil {
+		return err
+	}
+	if text, err = p.reader.ReadAll(ctx, backup.LogFile); err == nil {
+		err = json.Unmarshal(text, &p.log)
 	}
 	if err != nil {
 		return err
@@ -344,6 +351,11 @@ func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile) er
 		}
 		o.step("%s", strings.TrimSuffix(fmt.Sprintf("restored %s on host %s; %s", f.path, f.host, note), "; "))
 	}
+	if p.wholeSite {
+		if err := o.continueSite(ctx, p.log); err != nil {
+			return err
+		}
+	}
 	if err := o.restoreConfiguration(ctx, p); err != nil {
 		return err
 	}
@@ -419,6 +431,20 @@ func (o *operation) adopt(ctx context.Context, g savedGuest, id string) error {
 		Version:    replicated.CommandVersion,
 		By:         replicated.Requester{Name: o.by.Name, Role: o.by.Role, AtMs: time.Now().UnixMilli()},
 		AdoptDisks: &replicated.AdoptDisks{Guest: g.Name, Host: g.host, Reason: "restore of backup " + id},
+	})
+}
+
+// continueSite makes this cluster's Raft log supersede the saved log. An old host that returns then stops its guests.
+func (o *operation) continueSite(ctx context.Context, saved logInfo) error {
+	now := time.Now()
+	return o.Cluster.Submit(ctx, replicated.Command{
+		Version: replicated.CommandVersion,
+		By:      replicated.Requester{Name: o.by.Name, Role: o.by.Role, AtMs: now.UnixMilli()},
+		ContinueSite: &replicated.ContinueSite{
+			Origin:      saved.Lineage.Origin,
+			Incarnation: saved.Lineage.NextIncarnation(now.Unix()),
+			Epoch:       saved.Epoch,
+		},
 	})
 }
 

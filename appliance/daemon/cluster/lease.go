@@ -10,6 +10,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
 )
 
 // leaseAnswer is the leader's response to a lease request.
@@ -19,6 +20,7 @@ type leaseAnswer struct {
 	index   uint64
 	reason  string
 	terms   agent.Terms
+	log     replicated.Lineage
 }
 
 // leaseWaiters holds the lease requests that are waiting for the decision of the leader's agent. The same request may
@@ -77,7 +79,8 @@ func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest
 		AskedAt:         r.AskedAt,
 		Verified:        true,
 		Index:           index,
-		Boot:            r.Boot,
+		Applied:         r.Applied,
+		Sender:          r.Sender,
 		Hardware:        r.Hardware,
 		WatchdogTimeout: r.WatchdogTimeout,
 	})
@@ -122,6 +125,7 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 		Index:   a.index,
 		Reason:  a.reason,
 		Terms:   a.terms,
+		Log:     a.log,
 	}, nil
 }
 
@@ -140,7 +144,8 @@ func (m *Member) awaitLeader(ctx context.Context) string {
 
 // Grant responds to a lease request that the agent has granted.
 func (m *Member) Grant(a agent.GrantLease) {
-	m.leases.answer(a.Host, a.AskedAt, leaseAnswer{granted: true, decided: true, index: a.Index, terms: a.Terms})
+	m.leases.answer(a.Host, a.AskedAt,
+		leaseAnswer{granted: true, decided: true, index: a.Index, terms: a.Terms, log: a.Log})
 }
 
 // Refuse responds to a lease request that the agent has refused.

@@ -25,7 +25,8 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 	defer cancel()
 	request := api.LeaseRequest{
 		AskedAt:         a.AskedAt,
-		Boot:            m.Boot,
+		Applied:         a.Applied,
+		Sender:          m.Raft.Identity(),
 		Hardware:        m.Hardware(),
 		WatchdogTimeout: a.WatchdogTimeout,
 	}
@@ -55,6 +56,7 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 			index:   answer.Index,
 			reason:  answer.Reason,
 			terms:   answer.Terms,
+			log:     answer.Log,
 		}
 	}
 	if m.leaseFailing.Swap(false) {
@@ -69,6 +71,7 @@ func (m *Member) AskLease(ctx context.Context, a agent.AskLease) {
 		Index:   got.index,
 		Why:     got.reason,
 		Terms:   got.terms,
+		Log:     got.log,
 	})
 }
 

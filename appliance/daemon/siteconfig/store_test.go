@@ -113,7 +113,7 @@ func TestRecoveredLogWinsEvenIfOlder(t *testing.T) {
 	h := newHost(t)
 	recovered := h.firstRevision("log-1")
 	lost := h.edit(recovered, "margin_ms: 30", "margin_ms: 40")
-	recovered.Site = replicated.Site{ID: "log-2", Replaced: []string{"log-1"}}
+	recovered.Site = replicated.Site{Lineage: replicated.Lineage{ID: "log-2"}, Replaced: []string{"log-1"}}
 	s := h.start()
 	for _, state := range []replicated.State{lost, recovered, lost} {
 		s.Follow(state)

@@ -57,52 +57,47 @@ func Orphaned(dir string) bool {
 	return errors.Is(log, os.ErrNotExist) && err == nil && len(entries) > 0
 }
 
-// CheckSnapshots quarantines damaged snapshots and returns the site ID in the Raft log, or "" if there is none. It
-// returns ErrDamaged if entries are missing after the newest intact snapshot, because Raft would panic at the gap.
-func CheckSnapshots(dir string, snapshots raft.SnapshotStore, s *Store) (site string, err error) {
+// CheckSnapshots quarantines damaged snapshots. It returns ErrDamaged if entries are missing after the newest intact
+// snapshot, because Raft would panic at the gap.
+func CheckSnapshots(dir string, snapshots raft.SnapshotStore, s *Store) error {
 	list, err := snapshots.List()
 	if err != nil {
-		return "", err
+		return err
 	}
 	var base uint64
 	for _, meta := range list { // newest first
-		state, broken := readSnapshot(snapshots, meta.ID)
+		broken := checkSnapshot(snapshots, meta.ID)
 		if broken == nil {
-			base, site = meta.Index, state.Site.ID
+			base = meta.Index
 			break
 		}
 		if _, err := SetAside(dir, broken.Error(), filepath.Join("snapshots", meta.ID)); err != nil {
-			return "", err
+			return err
 		}
 	}
 	last, _ := s.LastIndex() // reads from memory and cannot fail
 	for i := base + 1; i <= last; i++ {
 		var entry raft.Log
 		if s.GetLog(i, &entry) != nil {
-			return "", fmt.Errorf("%w: entry %d is missing after the newest intact snapshot, which ends at %d",
+			return fmt.Errorf("%w: entry %d is missing after the newest intact snapshot, which ends at %d",
 				ErrDamaged, i, base)
 		}
-		if c, err := replicated.DecodeCommand(entry.Data); entry.Type == raft.LogCommand && err == nil &&
-			c.BeginSite != nil {
-			site = c.BeginSite.ID
-		}
 	}
-	return site, nil
+	return nil
 }
 
-func readSnapshot(snapshots raft.SnapshotStore, id string) (replicated.State, error) {
+func checkSnapshot(snapshots raft.SnapshotStore, id string) error {
 	_, r, err := snapshots.Open(id) // Open verifies the checksum
 	if err != nil {
-		return replicated.State{}, fmt.Errorf("snapshot %s: %w", id, err)
+		return fmt.Errorf("snapshot %s: %w", id, err)
 	}
 	defer r.Close()
 	b, err := io.ReadAll(io.LimitReader(r, replicated.MaxStateBytes+1))
-	if err != nil {
-		return replicated.State{}, fmt.Errorf("snapshot %s: %w", id, err)
+	if err == nil {
+		_, err = replicated.DecodeState(b)
 	}
-	s, err := replicated.DecodeState(b)
 	if err != nil {
-		return replicated.State{}, fmt.Errorf("snapshot %s: %w", id, err)
+		return fmt.Errorf("snapshot %s: %w", id, err)
 	}
-	return s, nil
+	return nil
 }

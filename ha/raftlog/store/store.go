@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"bumpless/ha/replicated"
+
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
@@ -37,9 +39,10 @@ type Store struct {
 	OnAppend  func()
 	hungAfter time.Duration
 
-	ending sync.Once
-	mu     sync.Mutex
-	failed error // set when OnFailure has returned
+	ending  sync.Once
+	mu      sync.Mutex
+	failed  error // set when OnFailure has returned
+	lineage replicated.Lineage
 }
 
 // Disk is the persistent part of a Store, normally the file raft.db.
@@ -74,6 +77,7 @@ var ErrDamaged = errors.New("the file is damaged")
 var (
 	keyMember   = []byte("Member")
 	keyHardware = []byte("Hardware")
+	keyLineage  = []byte("Lineage")
 )
 
 func newStore() *Store {
@@ -204,7 +208,7 @@ func (s *Store) load(name string, hardware []string) (Member, error) {
 	if v, err := s.disk.Get([]byte("LastVoteCand")); err == nil {
 		_ = s.InmemStore.Set([]byte("LastVoteCand"), v)
 	}
-	return self, s.loadEntries()
+	return self, errors.Join(s.loadLineage(), s.loadEntries())
 }
 
 // hardware returns the MAC addresses of the machine that wrote the log.
@@ -222,7 +226,7 @@ func sameMachine(before, hardware []string) bool {
 	if len(before) == 0 || len(hardware) == 0 {
 		return true // no addresses to compare
 	}
-	return slices.ContainsFunc(hardware, func(port string) bool { return slices.Contains(before, port) })
+	return replicated.SameMachine(before, hardware)
 }
 
 func (s *Store) loadEntries() error {

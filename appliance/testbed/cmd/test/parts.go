@@ -74,11 +74,14 @@ func program(name, flags string) string {
 // parts lists all groups of tests in the sequence in which they run. A test belongs to the first group that matches it.
 var parts = []part{
 	{
-		name:    "fake",
-		tier:    short,
-		about:   "whole sites with the fake QEMU",
-		needs:   "deps",
-		match:   func(t test) bool { return t.dir == testbed+"e2e/fake" && !strings.HasPrefix(t.name, "TestSpeed") },
+		name:  "fake",
+		tier:  short,
+		about: "whole sites with the fake QEMU",
+		needs: "deps",
+		match: func(t test) bool {
+			return t.dir == testbed+"e2e/fake" && !strings.HasPrefix(t.name, "TestSpeed") &&
+				!strings.HasPrefix(t.name, "TestE2ELong")
+		},
 		timeout: 15 * time.Minute,
 	},
 	{

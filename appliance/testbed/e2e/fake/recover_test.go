@@ -4,9 +4,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
 )
 
 // With `init --recover --absent HOST`, as with `confirm-off`, the operator asserts that the host is off. If that is
@@ -27,5 +29,36 @@ func TestE2EAnOperatorCannotRecoverAnIsolatedHost(t *testing.T) {
 	}
 	if len(c.trail("caller=olga")) == 0 {
 		t.Error("no log names the user who tried it")
+	}
+}
+
+// host-a continues alone with `init --recover` while the other two hosts are off. They then boot with their old
+// Raft log, and start the guest again before they reach host-a.
+func TestE2EHostsThatReturnWithAReplacedLogLeaveOneCopy(t *testing.T) {
+	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
+	c.awaitFrame(hostB, 1)
+	c.status(hostA, "three votes", func(s api.Status) bool { return votes(s) == 3 })
+	must(t, c.Bed.PowerCut(hostB))
+	must(t, c.Bed.PowerCut(WitnessHost))
+	c.status(hostA, "no leader", warned("the site has no leader"))
+	_, err := api.Recover.Call(within(t), c.Client(hostA), api.InitRequest{Absent: []string{hostB, WitnessHost}})
+	must(t, err)
+	c.awaitFrame(hostA, 1)
+
+	must(t, e2e.BothLANs(hostA, c.Bed.Stall))
+	must(t, c.PowerOn(hostB))
+	must(t, c.PowerOn(WitnessHost))
+	c.awaitFrame(hostB, 1) // no host can prevent this second instance; see docs/howto/recover-quorum.md
+	must(t, e2e.BothLANs(hostA, c.Bed.Heal))
+	for _, host := range []string{hostB, WitnessHost} {
+		c.status(host, "to give up its log", warned("the site has a newer Raft log"))
+	}
+	c.status(hostA, "three votes", func(s api.Status) bool { return votes(s) == 3 })
+	c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
+	from := time.Now()
+	time.Sleep(2 * time.Second)
+	c.undisturbed(1, from)
+	if s := c.awaitFrame(hostA, 1); c.Observer.Between(FakeRef(1), from, s.At).MaxInstances() != 1 {
+		t.Error("the instance from the superseded Raft log still runs after all hosts have rejoined")
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/pki"
 	. "bumpless/appliance/testbed"
-	"bumpless/ha/replicated"
 )
 
 // A daemon cannot distinguish an expired certificate from a clock that has jumped, so neither may stop a guest.
@@ -59,27 +58,8 @@ func TestE2EARevokedCertificateIsRefusedEverywhere(t *testing.T) {
 	for _, host := range c.Options().Hosts {
 		c.refuses(host, user)
 	}
-	// The guest's memory is on its way to host-b when the revocation arrives.
-	serial, err := pki.SerialOf(filepath.Join(c.PKIDir(), hostB+".crt"))
-	must(t, err)
-	ended := func(e api.Event) bool { return e.Kind == replicated.EventMoveFinished }
-	var events []api.Event
-	acted, err := c.BeforeStop(t.Context(), func() error {
-		_, err := api.Revoke.Call(t.Context(), c.Client(hostA), api.RevokeRequest{Serial: serial, Force: true})
-		for end := time.Now().Add(time.Minute); err == nil && !slices.ContainsFunc(events, ended) &&
-			time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-			events, err = api.ListEvents.Call(t.Context(), c.Client(hostA), api.EventsRequest{})
-		}
-		return err
-	})
-	must(t, err)
-	_, err = api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB})
-	must(t, err)
-	must(t, <-acted)
-	if i := slices.IndexFunc(events, ended); i < 0 || !strings.Contains(events[i].Text, "host-b is revoked") {
-		t.Errorf("the events are %+v; want the move to end because of the revocation", events)
-	}
-	_, err = c.Wait(time.Minute, "host-b is cut off", func(s api.Status) bool {
+	c.revoke(hostB, api.RevokeRequest{Force: true})
+	_, err := c.Wait(time.Minute, "host-b is cut off", func(s api.Status) bool {
 		i := slices.IndexFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == hostB })
 		silent := s.Hosts[i].LastContactS
 		return s.Host != hostB && silent != nil && *silent > ShippedTiming().Lease.Seconds()

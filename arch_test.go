@@ -31,11 +31,12 @@ var layers = map[string][]string{
 	"pki":        {"host", "config"},
 	"vm":         {"host", "config"},
 	"api":        {"host", "config", "audit"},
+	"accounts":   {"host", "config", "api"},
 	"stationbus": {"host", "config", "audit", "api"},
 	"diskimage":  {"host", "config", "vm", "api"},
-	"daemon":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
+	"daemon":     {"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
 	"cli":        {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
-	"system":     {"host", "config", "pki", "api", "cli"},
+	"system":     {"host", "config", "accounts", "pki", "api", "cli"},
 	"testbed":    {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli"},
 }
 

@@ -28,10 +28,6 @@ var (
 		Name: "alarm/unshelve", Effect: EffectOperate,
 		Summary: "return shelved alarms to the list",
 	})
-	ReportLockout = endpoint[Lockout, Nothing](Route{
-		Name: "alarm/lockout", Effect: EffectHostFiles, Hosts: hosts,
-		Summary: "raise the alarm login.locked for this host's serial console",
-	})
 )
 
 // AlarmsRequest asks for the site's alarms. All includes those that are hidden as a consequence of another alarm, and
@@ -58,11 +54,6 @@ type MarkRequest struct {
 	ForMs   int64   `json:"for_ms,omitempty"`
 	Reason  string  `json:"reason,omitempty"`
 	DryRun  bool    `json:"dry_run,omitempty"`
-}
-
-// Lockout reports that a login was locked after too many wrong passwords in a row.
-type Lockout struct {
-	WrongPasswords int `json:"wrong_passwords"`
 }
 
 // Alarm is a condition that needs an operator. Its ID and Subject identify it for as long as it lasts.

@@ -415,9 +415,9 @@ var (
 		ID:          "login.locked",
 		Priority:    PriorityLow,
 		Latched:     true,
-		Title:       "A login was locked after too many wrong passwords.",
+		Title:       "An account was locked after too many wrong passwords.",
 		Consequence: "An intruder may be guessing passwords.",
-		Remedy:      "Find out who used the port.",
+		Remedy:      "Find out who used the host's serial console. A new password ends the lock.",
 	})
 	AlarmStreamsNotKnown = defineAlarm(AlarmType{
 		ID:          "streams.not-known",

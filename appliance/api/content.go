@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -23,6 +24,9 @@ var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[BundlePart]():          {"offset", "data"},
 	reflect.TypeFor[CancelRequest]():       {"name"},
 	reflect.TypeFor[ConsoleRequest]():      {"no_follow", "local"},
+	reflect.TypeFor[ConsoleCommand]():      {"command"}, // see ConsoleCommand.Effect
+	reflect.TypeFor[Credentials]():         {"name", "password"},
+	reflect.TypeFor[EndSessionsRequest]():  {"id", "user"},
 	reflect.TypeFor[DrillRequest]():        {"kind", "target"}, // the route and the drill's plan check the kind
 	reflect.TypeFor[InstallRequest]():      {"retry"},
 	reflect.TypeFor[LatencyRequest]():      {"seconds"},
@@ -74,6 +78,9 @@ func (r *Route) needs(request []byte) (needs []need) {
 	in := reflect.New(r.request)
 	if decodeInto(request, in.Interface()) != nil {
 		return nil
+	}
+	if c, ok := in.Interface().(*ConsoleCommand); ok {
+		needs = append(needs, need{c.Effect(), fmt.Sprintf("the command %.40q", c.Command)})
 	}
 	visitFields(in.Elem(), func(owner reflect.Type, name string, value reflect.Value) {
 		if e, _ := fieldEffect(owner, name); e != "" && !value.IsZero() {

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"bumpless/appliance/config"
 )
 
 // CallTimeout bounds the handler of an Endpoint. Watches and streams have no time limit.
@@ -24,6 +26,8 @@ const frequentLogInterval = time.Minute
 type Mux struct {
 	log      *slog.Logger
 	handlers map[*Route]handler
+	config   *config.Live
+	sessions sessionTable
 
 	mu         sync.Mutex
 	lastLogged map[*Route]logMark // of Frequent routes
@@ -46,8 +50,13 @@ type logMark struct {
 
 // NewMux returns a Mux without handlers.
 func NewMux(log *slog.Logger) *Mux {
-	return &Mux{log: log, handlers: map[*Route]handler{}, lastLogged: map[*Route]logMark{}}
+	m := &Mux{log: log, handlers: map[*Route]handler{}, lastLogged: map[*Route]logMark{}}
+	m.SetConfig(config.NewLive(config.Site{}))
+	return m
 }
+
+// SetConfig makes the Mux follow the accounts and the idle timeout of cfg. Call it before the first request.
+func (m *Mux) SetConfig(cfg *config.Live) { m.config = cfg }
 
 // Handle registers the handler of a declared request. All handlers must be registered before the first request.
 // Handle panics if the request already has a handler. The type of the handler depends on the declaration:
@@ -145,8 +154,11 @@ const (
 func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	err = s.gate(ctx, r, KindEndpoint, request, func(h handler) error {
-		response, err = h.call(ctx, s.caller, request)
+	err = s.gate(ctx, r, KindEndpoint, request, func(h handler, by Caller) error {
+		if r == WriteConsole.Route {
+			s.mux.sessions.noteKeys(by, guestOf(request))
+		}
+		response, err = h.call(ctx, by, request)
 		return err
 	})
 	return response, err
@@ -154,9 +166,9 @@ func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response 
 
 // Watch implements Conn.
 func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine func([]byte) error) error {
-	return s.gate(ctx, r, KindWatch, request, func(h handler) error {
+	return s.gate(ctx, r, KindWatch, request, func(h handler, by Caller) error {
 		started := false
-		return h.watch(ctx, s.caller, request, func(line []byte) error {
+		return s.trackWatch(ctx, by, h, request, func(line []byte) error {
 			if !started { // log the start too, because a watch can last for hours, or never return if the daemon exits
 				started = true
 				s.record(ctx, r, request, "started", nil)
@@ -169,8 +181,10 @@ func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine fu
 // Accept handles the request of a Stream and returns the function that serves it. The caller must call that function
 // exactly once.
 func (s *Session) Accept(ctx context.Context, r *Route, request []byte) (serve func(io.ReadWriteCloser), err error) {
-	err = s.gate(ctx, r, KindStream, request, func(h handler) error {
-		serve, err = h.accept(ctx, s.caller, request)
+	err = s.gate(ctx, r, KindStream, request, func(h handler, by Caller) error {
+		if serve, err = h.accept(ctx, by, request); err == nil {
+			serve = s.trackStream(by, r, request, serve)
+		}
 		return err
 	})
 	return serve, err
@@ -195,14 +209,26 @@ func (s *Session) Reject(ctx context.Context, r *Route, err error) {
 	s.record(ctx, r, nil, "refused", err)
 }
 
-// gate authorises a request, passes its handler to run, and logs the result.
-func (s *Session) gate(ctx context.Context, r *Route, kind Kind, request []byte, run func(handler) error) error {
-	err := r.Authorise(s.caller, request)
+// authorise returns the caller with the role that applies now, and a *Refusal if that role may not send the request.
+func (s *Session) authorise(r *Route, request []byte) (Caller, error) {
+	by, err := s.mux.identify(s.caller)
+	if err != nil {
+		return by, err
+	}
+	return by, r.Authorise(by, request)
+}
+
+// gate authorises a request, passes its handler and its caller to run, and logs the result.
+func (s *Session) gate(
+	ctx context.Context, r *Route, kind Kind, request []byte, run func(handler, Caller) error,
+) error {
+	by, err := s.authorise(r, request)
+	s, request = s.recordedAs(by, r, request)
 	if err == nil {
 		if found, k := s.mux.Lookup(r.Name); found != r || k != kind {
 			err = fmt.Errorf("%s has no handler", r.Name)
 		} else {
-			err = run(s.mux.handlers[r])
+			err = run(s.mux.handlers[r], by)
 		}
 	}
 	var refusal *Refusal
@@ -221,9 +247,10 @@ func (s *Session) gate(ctx context.Context, r *Route, kind Kind, request []byte,
 
 // subject holds the fields of a request that are logged. Other fields can hold secrets, such as keystrokes.
 type subject struct {
-	Guest  string `json:"guest"`
-	Host   string `json:"host"`
-	DryRun bool   `json:"dry_run"`
+	Guest   string `json:"guest"`
+	Host    string `json:"host"`
+	DryRun  bool   `json:"dry_run"`
+	Command string `json:"command"`
 }
 
 // record logs the result of a request. Errors are warnings. Other results of queries and of internal requests have
@@ -249,6 +276,9 @@ func (s *Session) record(ctx context.Context, r *Route, request []byte, result s
 	}
 	if about.Host != "" {
 		attrs = append(attrs, "target_host", fmt.Sprintf("%.80s", about.Host))
+	}
+	if about.Command != "" {
+		attrs = append(attrs, "command", fmt.Sprintf("%.80s", about.Command))
 	}
 	if about.DryRun {
 		attrs = append(attrs, "dry_run", true)

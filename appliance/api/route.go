@@ -70,7 +70,7 @@ func (r *Route) Allow(c Caller) error {
 
 // Authorise is like Allow, and also requires the effects that the content of a user's request adds.
 func (r *Route) Authorise(c Caller, request []byte) error {
-	if err := r.Allow(c); err != nil || !c.IsUser() {
+	if err := r.Allow(c); err != nil || slices.Contains(r.Hosts, c.Role) {
 		return err
 	}
 	for _, n := range r.needs(request) {

@@ -11,9 +11,9 @@ import (
 
 // These rules are part of the threat model. The reference page pins the exact roles.
 func TestRolesFitTheEffect(t *testing.T) {
-	all := append(slices.Clone(pki.Roles), hosts...)
+	all := slices.Concat(pki.Roles, hosts, []string{AnonymousRole})
 	// A daemon forwards these requests to another host, or submits them in its host's name.
-	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/", "alarm/lockout"}
+	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/"}
 	for _, r := range Routes() {
 		has := func(role string) bool { return slices.Contains(r.Roles, role) }
 		for _, role := range r.Roles {
@@ -71,6 +71,9 @@ var ungated = map[string]string{
 	"cluster/init":          "there is no cluster state yet",
 	"cluster/recover":       "it needs a lost quorum, and stops no guest",
 	"config/*":              "a running guest keeps its definition until its next start, and cannot be removed",
+	"console/command":       "a command that restarts the host needs it empty",
+	"session/*":             "a guest does not depend on a session",
+	"user/login":            "it only checks a password",
 	"disk/adopt":            "the guest must be stopped",
 	"disk/delete":           "no guest uses the file",
 	"disk/set-aside":        "no guest uses the file",

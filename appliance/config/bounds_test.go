@@ -170,6 +170,9 @@ backup:
   keep: 30
   rate_mbit_per_s: 200
   exclude: [main2]
+access:
+  notice: ["Authorised use only: all actions are recorded."]
+  idle_timeout_s: 900
 drill_approval_s: 600
 drills:
   - kind: move
@@ -447,6 +450,8 @@ var bounds = []struct{ field, value, want string }{
 	{"$.backup.verify_days", "3661", "3661, want 0 to 3660"},
 	{"$.backup.keep", "1001", "1001, want 0 to 1000"},
 	{"$.backup.rate_mbit_per_s", "0", "0, want 1 to 1000000"},
+	{"$.access.idle_timeout_s", "86401", "86401, want 0 to 86400"},
+	{"$.access.notice", "[" + strings.Repeat("x, ", 20) + "x]", "21 lines, at most 20"},
 	{"$.drill_approval_s", "86401", "86401, want 0 to 86400"},
 	{"$.drills[0].kind", "power", `"power", want move or link`},
 	{"$.drills[0].target", "host-a", `"host-a": want a guest`},
@@ -663,6 +668,7 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 			SustainedLoadS: 300,
 			ShareHost:      ShareMaintenance,
 		},
+		Access: Access{IdleTimeoutS: 900},
 		Health: Health{PollS: 10, HealthyAfterS: 120},
 		Hosts: []Host{{Name: "h", Role: Witness, LanA: "10.0.0.1", RaftPort: 7001, APIPort: 7002, Hypervisor: "qemu",
 			Watchdog: Watchdog{Path: "/dev/watchdog"}, Console: Console{Baud: 115200, Role: "OPERATOR", LogoutS: 600}}}}

@@ -109,6 +109,7 @@ func (c *checker) site(s Site) {
 			"mode act powers servers off and on: server %s needs a fence or a wake_mac", without)
 	}
 	c.health(s.Health)
+	c.access(s.Access)
 	c.must(len(s.Hosts) >= 1 && len(s.Hosts) <= maxHosts, "$.hosts", "%d hosts, want 1 to %d", len(s.Hosts), maxHosts)
 	if len(s.Hosts) == 0 {
 		return // without hosts, the remaining checks would report misleading errors

@@ -80,6 +80,8 @@ type Site struct {
 	// Users lists the accounts for the serial consoles, at most 64. Default none: consoles need no login, and
 	// grant the role in hosts[].console.role.
 	Users []User `yaml:"users"`
+	// Access sets the notice before a login, and the idle timeout of sessions.
+	Access Access `yaml:"access"`
 	// Drills lists the drills that the site runs on a schedule, at most 128. Default none.
 	Drills []Drill `yaml:"drills"`
 	// DrillApprovalS is how long a drill that one user requests waits for a second user's approval, in seconds,
@@ -361,6 +363,7 @@ func (s *Site) defaults(has func(field string) bool) {
 	text("$.automation.share_host", &s.Automation.ShareHost, ShareMaintenance)
 	number("$.automation.restore_after_s", &s.Automation.RestoreAfterS, 600)
 	number("$.automation.sustained_load_s", &s.Automation.SustainedLoadS, 300)
+	number("$.access.idle_timeout_s", &s.Access.IdleTimeoutS, 900)
 	number("$.backup.verify_days", &s.Backup.VerifyDays, 7)
 	number("$.backup.keep", &s.Backup.Keep, 30)
 	number("$.backup.rate_mbit_per_s", &s.Backup.RateMbitPerS, 200)

@@ -13,7 +13,7 @@ import (
 )
 
 // User is an account for the hosts' serial consoles. Over the network, users authenticate with a certificate
-// instead of a password.
+// instead of a password. If an account has the name in the certificate, the account's role applies there too.
 type User struct {
 	// Name is the login name, the same as in the user's certificate. It has 1 to 32 of a-z, 0-9 and -. Required.
 	Name string `yaml:"name"`

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
@@ -343,6 +344,7 @@ func (d *Daemon) buildBackups() {
 
 // buildControl constructs the parts that carry out users' requests.
 func (d *Daemon) buildControl() {
+	d.accounts = accounts.New(d.config.Live, d.log.With("part", "accounts"), d.reportLockedAccount)
 	d.control = control.New(control.Deps{
 		Log:           d.log,
 		Loop:          d.loop,

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
@@ -78,6 +79,7 @@ type Daemon struct {
 	control  *control.Backend
 	drills   *runner.Runner
 	backups  *backups.Service
+	accounts *accounts.Accounts
 }
 
 // Options configures a daemon.
@@ -114,6 +116,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 	if err != nil {
 		return err
 	}
+	mux.SetConfig(d.config.Live)
 	d.cluster.ServeDatagrams(mux, d.trust.Caller)
 	server, err := d.listen(mux)
 	if err != nil {
@@ -166,6 +169,12 @@ func (d *Daemon) reportService(name string, err error) {
 		alarms = append(alarms, api.NewAlarm(api.AlarmServiceFailed, api.Subject{Component: name}, text))
 	}
 	d.alarms.Set("service "+name, alarms...)
+}
+
+// reportLockedAccount raises the alarm for an account that wrong passwords have locked.
+func (d *Daemon) reportLockedAccount(account string, wrong int) {
+	d.alarms.Latch(api.NewAlarm(api.AlarmLoginLocked, api.Subject{Component: account}, fmt.Sprintf(
+		"the account %s was locked on host %s after %d wrong passwords in a row", account, d.self.Name, wrong)))
 }
 
 // armIdle arms the watchdog at start-up if no guest runs here, so that a daemon with an unusable watchdog fails before

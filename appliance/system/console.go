@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -93,7 +92,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	// The console starts again, with a new login, when its users or its settings change.
 	first := true
 	followSite(ctx, loadSite, []siteSetting{{
-		value: func(s config.Site, h config.Host) any { return []any{s.Users, h.Console} },
+		value: func(s config.Site, h config.Host) any { return []any{s.Users, s.Access.Notice, h.Console} },
 		apply: func(context.Context, config.Site, config.Host) {
 			if !first {
 				stop()
@@ -101,24 +100,25 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 			first = false
 		},
 	}})
-	open := func(who config.User) console.Appliance { return m.withDataWarning(m.siteConsole(site, host, who, p)) }
-	login := console.NewLogin(config.NewLive(site), host.Name, rpc.NewLocalClient(config.SocketPath(site)), m.log)
+	gate := newConsoleGate(site, m.log)
+	open := func(who config.User) console.Appliance {
+		return m.withDataWarning(m.siteConsole(site, host, who, p, gate))
+	}
+	login := console.NewLogin(config.NewLive(site), host.Name, gate.logIn)
 	console.ServeAppliance(ctx, p.device, host.Console.Baud, login, open, m.log)
 }
 
 // siteConsole returns the console of a host that belongs to a site. who is the logged-in user, or empty if the console
 // needs no login.
-func (m *machine) siteConsole(site config.Site, host config.Host, who config.User, p *consolePort) console.Appliance {
-	caller := console.Identity{Host: host.Name, Role: host.Console.Role}.Caller(who)
+func (m *machine) siteConsole(
+	site config.Site, host config.Host, who config.User, p *consolePort, gate consoleGate,
+) console.Appliance {
+	id := console.Identity{Site: site.Site, Host: host.Name, Role: host.Console.Role, Notice: site.Access.NoticeText()}
+	caller := id.Caller(who)
 	a := console.Appliance{
-		Prompt: host.Name,
-		Greeting: fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.",
-			site.Site, host.Name, caller.Role),
-		Backend: rpc.NewLocalClientAs(config.SocketPath(site), caller),
-	}
-	if !slices.Contains(installers, caller.Role) {
-		a.Commands = m.plainCommands()
-		return a
+		Prompt:   host.Name,
+		Greeting: id.Greeting(who),
+		Backend:  rpc.NewLocalClientAs(config.SocketPath(site), caller),
 	}
 	a.Commands = append(m.setupCommands(p, caller), console.Command{
 		Use:   "replace HOST CODE",
@@ -131,6 +131,7 @@ func (m *machine) siteConsole(site config.Site, host config.Host, who config.Use
 			Text:  true,
 			Run:   applyConfig(a.Backend),
 		})
+	a.Commands = gate.guard(caller, a.Commands)
 	return a
 }
 
@@ -147,9 +148,6 @@ func (m *machine) withDataWarning(a console.Appliance) console.Appliance {
 	a.Greeting += "\nTo erase the partition and create a new one, run `factory-reset yes`."
 	return a
 }
-
-// installers are the roles that may use the setup commands.
-var installers = []string{"ENGINEER", "INSTALLER"}
 
 // plainCommands returns the read-only console commands that every role may use.
 func (m *machine) plainCommands() []console.Command {
@@ -201,7 +199,7 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Use:   "site [force]",
 			Short: "paste the site file as this host's initial configuration",
 			Text:  true,
-			Run:   setSite(who.Role == api.Engineer),
+			Run:   setSite,
 		},
 		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
 		{Use: "csr", Short: "print this host's certificate request for `bumpless pki sign`", Run: makeRequest},

@@ -43,28 +43,22 @@ func loadSite() (site config.Site, host config.Host, err error) {
 	return saved.Site, host, nil
 }
 
-// setSite returns a console command that saves a pasted site file as the initial configuration. If the host already
-// belongs to a cluster, this is allowed only if mayForce is true, because the file defines the console's users and
-// their roles.
-func setSite(mayForce bool) func(io.Writer, []string) error {
-	return func(out io.Writer, args []string) error {
-		force := len(args) == 2 && args[0] == "force"
-		if force && !mayForce {
-			return fmt.Errorf("`site force` needs the role %s", api.Engineer)
-		}
-		site, err := config.Parse("site.yaml", []byte(args[len(args)-1]))
-		if err != nil {
-			return err
-		}
-		if err := config.Setup(config.DefaultHostFile, site, force); errors.Is(err, config.ErrAlreadyMember) {
-			return fmt.Errorf("%w: change it with `apply-config`; `site force` replaces it on this host only", err)
-		} else if err != nil {
-			return err
-		}
-		fmt.Fprintf(out, "site %s: %s, %s\n", site.Site, api.Count(len(site.Hosts), "host"),
-			api.Count(len(site.Guests), "guest"))
-		return nil
+// setSite saves a pasted site file as the initial configuration. If the host already belongs to a cluster, it needs
+// the argument "force".
+func setSite(out io.Writer, args []string) error {
+	force := len(args) == 2 && args[0] == "force"
+	site, err := config.Parse("site.yaml", []byte(args[len(args)-1]))
+	if err != nil {
+		return err
 	}
+	if err := config.Setup(config.DefaultHostFile, site, force); errors.Is(err, config.ErrAlreadyMember) {
+		return fmt.Errorf("%w: change it with `apply-config`; `site force` replaces it on this host only", err)
+	} else if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "site %s: %s, %s\n", site.Site, api.Count(len(site.Hosts), "host"),
+		api.Count(len(site.Guests), "guest"))
+	return nil
 }
 
 // applyConfig returns a console command that submits a pasted site file, as `bumpless config apply` does.

@@ -3,9 +3,7 @@ package system
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -49,11 +47,4 @@ func TestASettingIsAppliedAgainOnlyWhenItChanges(t *testing.T) {
 			t.Errorf("contexts = %v, %v; want only the newest one to be live", contexts[1].Err(), contexts[2].Err())
 		}
 	})
-}
-
-func TestOnlyAnEngineerReplacesTheConfigurationOfAMember(t *testing.T) {
-	if err := setSite(false)(io.Discard, []string{"force", "version: 1"}); err == nil ||
-		!strings.Contains(err.Error(), "ENGINEER") {
-		t.Errorf("site force = %v; want a refusal that names the role", err)
-	}
 }

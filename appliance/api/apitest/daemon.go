@@ -47,9 +47,6 @@ func (f *Daemon) Register(mux *api.Mux) {
 	accepts(f, mux, "host-a can run it", api.AddGuest, api.EditGuest)
 	accepts(f, mux, "", api.ResizeGuest)
 	accepts(f, mux, "", api.AcknowledgeAlarms, api.ShelveAlarms, api.UnshelveAlarms)
-	api.Handle(mux, api.ReportLockout, func(_ context.Context, by api.Caller, r api.Lockout) (api.Nothing, error) {
-		return api.Nothing{}, f.note("lockout", by, r)
-	})
 	api.Handle(mux, api.ListAlarms,
 		func(_ context.Context, by api.Caller, r api.AlarmsRequest) (api.AlarmList, error) {
 			return api.AlarmList{Alarms: []api.Alarm{}}, f.note("alarms", by, r)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"bumpless/appliance/api"
 )
@@ -29,7 +30,8 @@ func serveWatch(w http.ResponseWriter, r *http.Request, session *api.Session, ro
 			started = true
 			w.Header().Set("Content-Type", "application/jsonl")
 		}
-		_ = out.Encode(f) // if the caller went away, the context of the request ends
+		_ = control.SetWriteDeadline(time.Now().Add(idleTimeout)) // a client that stops reading must not keep its session
+		_ = out.Encode(f)                                         // if the caller went away, the context of the request ends
 		_ = control.Flush()
 	}
 	err := session.Watch(r.Context(), route, request, func(line []byte) error {

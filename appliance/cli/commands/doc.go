@@ -24,6 +24,7 @@
 //	events        [Event]          of `events`
 //	event         Event            of `events --follow`, one on each line
 //	fences        [Fence]          of `fence`
+//	sessions      SessionList      of `sessions`
 //	health        [HostHealth]     of `health`
 //	alarms        [Alarm]          of `alarms`
 //	streams       [GuestStreams]   of `streams`

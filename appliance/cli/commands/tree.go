@@ -44,7 +44,7 @@ func (v *Runner) commands() []*cobra.Command {
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.latencyCommand()),
 		Backups.Of(v.BackupCommand(nil)),
-		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand()),
+		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand(), v.sessionsCommand()),
 	)
 }
 

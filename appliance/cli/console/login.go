@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"time"
 
 	"bumpless/appliance/api"
@@ -12,60 +11,26 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Login authenticates users before a serial port accepts their commands. One Login serves all sessions on the port, so
-// unplugging the cable does not reset the count of failed attempts.
+// Login makes users log in before a serial port accepts their commands.
 type Login struct {
 	config *config.Live
 	host   string
 	idle   time.Duration // a session ends after this long without a command; 0 means never
-	log    *slog.Logger
-	daemon api.Conn
-
-	tries tries
+	logIn  LogIn
 }
 
+// LogIn sends api.LogIn. The console neither checks nor counts passwords itself.
+type LogIn func(context.Context, api.Credentials) (api.Caller, error)
+
 // NewLogin returns the Login for a host's port. It returns nil if the configuration has no users; the port then needs
-// no authentication. A locked port is reported to daemon, which raises an alarm.
-func NewLogin(cfg *config.Live, host string, daemon api.Conn, log *slog.Logger) *Login {
+// no authentication.
+func NewLogin(cfg *config.Live, host string, logIn LogIn) *Login {
 	if len(cfg.Current().Users) == 0 {
 		return nil
 	}
 	idle := time.Duration(cfg.Host(host).Console.LogoutS) * time.Second
-	return &Login{config: cfg, host: host, idle: idle, log: log, daemon: daemon}
+	return &Login{config: cfg, host: host, idle: idle, logIn: logIn}
 }
-
-// reportLockout raises the alarm login.locked. It waits only briefly, because the daemon may be down.
-func (l *Login) reportLockout() {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	if _, err := api.ReportLockout.Call(ctx, l.daemon, api.Lockout{WrongPasswords: l.tries.wrong}); err != nil {
-		l.log.Warn("serial console: cannot raise the alarm for the locked port", "error", err)
-	}
-}
-
-// tries counts consecutive wrong passwords at one port. The port is the access of last resort, so it is locked only for
-// minutes, never permanently.
-type tries struct {
-	wrong int
-	until time.Time // the port is locked until this time
-}
-
-const (
-	freeTries   = 5
-	firstLock   = time.Minute
-	longestLock = 15 * time.Minute
-)
-
-// failed returns t with one more failure. From freeTries on, each failure doubles the lock time, up to longestLock.
-func (t tries) failed(now time.Time) tries {
-	t.wrong++
-	if t.wrong >= freeTries {
-		t.until = now.Add(min(firstLock<<min(t.wrong-freeTries, 10), longestLock))
-	}
-	return t
-}
-
-func (t tries) locked(now time.Time) time.Duration { return max(0, t.until.Sub(now)) }
 
 // entry is the state of a login in progress.
 type entry struct {
@@ -78,7 +43,8 @@ func (s *session) needsLogin() bool { return s.login != nil && s.user.Name == ""
 
 func (s *session) promptLogin() {
 	if s.entry.name == "" {
-		s.printf("%s login: ", s.login.host)
+		// Repeat the notice, because a user who connects a terminal has not seen the earlier output.
+		s.printf("%s%s login: ", s.login.config.Current().Access.NoticeText(), s.login.host)
 		return
 	}
 	s.edit.hidden = true
@@ -90,37 +56,29 @@ func (s *session) promptLogin() {
 func (s *session) identify(ctx context.Context, line string, err error) {
 	name := s.entry.name
 	s.entry, s.edit.hidden, s.edit.before = entry{}, false, ""
-	switch locked := s.login.tries.locked(time.Now()); {
+	switch {
 	case err != nil:
 		s.printf("%s\n", err)
 	case line == "" && name == "":
-	case locked > 0:
-		s.printf("Too many wrong passwords. This port is locked for another %v.\n", locked.Round(time.Second))
 	case name == "":
 		s.entry.name = line
 	default:
-		s.begin(ctx, func(_ context.Context, out io.Writer) int { return s.check(out, name, line) })
+		s.begin(ctx, func(ctx context.Context, out io.Writer) int { return s.check(ctx, out, name, line) })
 		return
 	}
 	s.prompt()
 }
 
 // check verifies a password and returns an exit status. Hashing is slow, so it runs in the background like a command.
-func (s *session) check(out io.Writer, name, password string) int {
-	l := s.login
-	who, ok := l.config.Current().LogIn(name, password)
-	if !ok {
-		l.tries = l.tries.failed(time.Now())
-		l.log.Warn("serial console: login failed", "name", name, "in_a_row", l.tries.wrong, "locked_for",
-			l.tries.locked(time.Now()).Round(time.Second))
-		if l.tries.wrong >= freeTries {
-			l.reportLockout()
-		}
-		fmt.Fprintln(out, "The name or the password is wrong.")
+func (s *session) check(ctx context.Context, out io.Writer, name, password string) int {
+	// Read the account first. If it changes during the check, the user's first command ends the session.
+	who, _ := s.login.config.Current().User(name)
+	user, err := s.login.logIn(ctx, api.Credentials{Name: name, Password: password})
+	if err != nil {
+		fmt.Fprintln(out, err)
 		return commands.Misused
 	}
-	l.tries = tries{}
-	l.log.Info("serial console: user logged in", "name", who.Name, "role", who.Role)
+	who.Name, who.Role = user.Name, user.Role
 	s.entry.found = &who
 	return commands.Done
 }

@@ -6,8 +6,9 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"time"
 
+	"bumpless/appliance/accounts"
+	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/config"
 )
@@ -25,7 +26,9 @@ func newLogin(t *testing.T, f *apitest.Daemon, logoutS int) *pty {
 func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.Live) {
 	p := newPTY(t)
 	site := config.Site{
-		Site: "north",
+		Site:     "north",
+		StateDir: t.TempDir(),
+		Access:   config.Access{Notice: []string{"Authorised use only."}},
 		Users: []config.User{
 			{Name: "alice", Role: "OPERATOR", Password: passwordHash},
 			{Name: "vic", Role: "VIEWER", Password: passwordHash},
@@ -33,13 +36,16 @@ func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.L
 	}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
 	site.Hosts = []config.Host{{Name: "host-a", Console: config.Console{LogoutS: logoutS}}}
-	login := NewLogin(config.NewLive(site), "host-a", f.Conn(), log)
+	cfg, mux := config.NewLive(site), f.Mux()
+	accounts.New(cfg, log, func(string, int) {}).Register(mux)
+	login := NewLogin(cfg, "host-a", func(ctx context.Context, c api.Credentials) (api.Caller, error) {
+		return api.LogIn.Call(ctx, mux.As(api.Anonymous), c)
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, f.Mux(),
-			log)
+		Serve(ctx, p.device, 115200, Identity{Site: "north", Host: "host-a", Role: "ENGINEER", Login: login}, mux, log)
 	}()
 	t.Cleanup(func() { cancel(); <-done })
 	return p, login.config
@@ -50,7 +56,7 @@ func TestLoginSetsUsersRole(t *testing.T) {
 	p := newLogin(t, f, 600)
 	p.expect("host-a login: ")
 	p.enter("guests\r\r") // read as a name, not as a command
-	p.expect("wrong.")
+	p.expect("password is wrong")
 	p.expect("login: ")
 	p.enter("vic\r")
 	p.expect("Password: ")
@@ -64,7 +70,7 @@ func TestLoginSetsUsersRole(t *testing.T) {
 		t.Errorf("arrow up = %q; want no password", got)
 	}
 	p.enter("drain host-a\r")
-	if got := p.expect(prompt); !strings.Contains(got, "refused: vic@host-a has the role VIEWER") {
+	if got := p.expect(prompt); !strings.Contains(got, "refused: vic has the role VIEWER") {
 		t.Errorf("drain = %q; want a refusal by name and role", got)
 	}
 	p.enter("exit\r")
@@ -80,38 +86,15 @@ func TestLoginSetsUsersRole(t *testing.T) {
 	}
 }
 
-func TestWrongPasswordsLockThePortForAWhile(t *testing.T) {
-	f := &apitest.Daemon{}
-	p := newLogin(t, f, 600)
-	for range freeTries {
-		p.expect("login: ")
-		p.enter("alice\r")
-		p.expect("Password: ")
-		p.enter("wrong\r")
-		p.expect("The name or the password is wrong.")
+func TestTheNoticePrecedesEveryLogin(t *testing.T) {
+	p := newLogin(t, &apitest.Daemon{}, 600)
+	for range 2 {
+		p.expect("Authorised use only.\r\nhost-a login: ")
+		p.enter("\r")
 	}
-	p.expect("login: ")
-	p.enter("alice\r")
-	p.expect("This port is locked for another 1m0s")
-	if got, want := f.Last(), `lockout {"wrong_passwords":5}`; got != want {
-		t.Errorf("the daemon's last request = %s; want %s", got, want)
-	}
-}
-
-func TestLockTimeGrowsUpToLimit(t *testing.T) {
-	now, last := time.Unix(0, 0), time.Duration(0)
-	var got tries
-	for i := range 100 {
-		got = got.failed(now)
-		locked := got.locked(now)
-		if want := i+1 >= freeTries; (locked > 0) != want || locked < last || locked > longestLock {
-			t.Fatalf("lock time after %d wrong passwords = %v; want at least %v and at most %v", i+1, locked, last,
-				longestLock)
-		}
-		last = locked
-	}
-	if left := got.locked(now.Add(longestLock)); left != 0 {
-		t.Errorf("locked after %v = %v; want 0", longestLock, left)
+	id := Identity{Notice: "Authorised use only.\n"}
+	if got := id.Greeting(config.User{}); !strings.HasPrefix(got, id.Notice) {
+		t.Errorf("the greeting of a port without login is %q; want the notice first", got)
 	}
 }
 
@@ -146,6 +129,6 @@ func TestUsersFollowTheConfiguration(t *testing.T) {
 	cfg.Set(&next)
 	p.enter("drain host-a --no-wait\r")
 	p.expect("the account alice was changed or removed")
-	logIn("alice", "wrong.")
+	logIn("alice", "password is wrong")
 	logIn("bob", "You act as VIEWER")
 }

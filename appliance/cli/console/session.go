@@ -19,6 +19,7 @@ type Identity struct {
 	Site, Host string
 	Role       string // the IEC 62351-8 role of a port without login
 	Login      *Login // nil if the port needs no login
+	Notice     string // precedes the greeting of a port without login
 }
 
 // offer is the greeting, the prompt and the commands that one user gets.
@@ -65,11 +66,18 @@ type session struct {
 // periodically. The text from warning is printed before a prompt whenever it has changed, and once for each new user.
 func serveSession(ctx context.Context, port io.ReadWriter, id Identity, mux *api.Mux, warning func() string) error {
 	return servePort(ctx, port, portSettings{login: id.Login, warning: warning, offers: func(who config.User) offer {
-		caller := id.Caller(who)
-		greeting := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site,
-			id.Host, caller.Role)
-		return offer{greeting, id.Host, operator{mux.As(caller).From(api.OriginConsole)}}
+		return offer{id.Greeting(who), id.Host, operator{mux.As(id.Caller(who)).From(api.OriginConsole)}}
 	}})
+}
+
+// Greeting returns the first text that a user at this console gets. The zero User stands for a port without login.
+func (id Identity) Greeting(who config.User) string {
+	text := fmt.Sprintf("Bumpless, site %s, host %s. You act as %s; `help` lists the commands.", id.Site, id.Host,
+		id.Caller(who).Role)
+	if who.Name == "" {
+		return id.Notice + text
+	}
+	return text
 }
 
 // Caller returns the API caller for a user at this console. The zero User stands for a port without login.
@@ -77,7 +85,7 @@ func (id Identity) Caller(who config.User) api.Caller {
 	if who.Name == "" {
 		return api.Caller{Name: "console@" + id.Host, Role: id.Role}
 	}
-	return api.Caller{Name: who.Name + "@" + id.Host, Role: who.Role}
+	return api.Caller{Name: who.Name, Role: who.Role}
 }
 
 func servePort(ctx context.Context, port io.ReadWriter, e portSettings) error {

@@ -91,6 +91,8 @@ var codes = map[string]string{
 	"invalid-certificate": "the caller's certificate is revoked, names a host that is not a member, " +
 		"or is expired or not yet valid by the host's clock",
 	"permission-denied": "the caller is not authenticated, or the caller's role may not send this request",
+	"login-failed":      "the name or the password is wrong, or the account is locked",
+	"session-ended":     "the session was idle, its user's account was changed, or an administrator ended it",
 	"no-leader":         "the cluster has no leader at the moment; check that most hosts are running, and retry",
 	"no-quorum":         "too few hosts would stay in service to form a quorum",
 	"busy":              "another drill is running, the host to reboot still has guests, or the disk is in use",

@@ -182,10 +182,3 @@ func (b *Backend) SaveAlarms(ctx context.Context) {
 		}
 	}
 }
-
-// reportLockout handles api.ReportLockout.
-func (b *Backend) reportLockout(_ context.Context, r api.Lockout) (api.Nothing, error) {
-	b.Alarms.Latch(api.NewAlarm(api.AlarmLoginLocked, api.Subject{Component: "serial-console"}, fmt.Sprintf(
-		"the serial console of host %s was locked after %d wrong passwords in a row", b.Self, r.WrongPasswords)))
-	return api.Nothing{}, nil
-}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -26,6 +27,12 @@ func authoriseChange(by api.Caller, state replicated.State, old, next config.Sit
 		if err := by.Require(api.EffectOperate, "changing "+operations[0].Field); err != nil {
 			return err
 		}
+	}
+	if !reflect.DeepEqual(rest.Access, old.Access) {
+		if err := by.Require(api.EffectAdminister, "changing the settings under access"); err != nil {
+			return err
+		}
+		rest.Access = old.Access
 	}
 	if bytes.Equal(rest.YAML(), old.YAML()) {
 		return nil

@@ -65,7 +65,7 @@ func TestOnlyListedFieldsCanBeChangedWithoutAnEngineer(t *testing.T) {
 	want := map[string][]string{
 		api.Operator: {".Guests.MemoryMiB", ".Guests.VCPUs", ".Guests.PreferredHost", ".Guests.Autostart",
 			".Guests.Disks.SizeMiB"},
-		api.SecurityAdmin: nil,
+		api.SecurityAdmin: {".Access.Notice", ".Access.IdleTimeoutS"},
 		api.Viewer:        nil,
 	}
 	var fields []string

@@ -23,7 +23,6 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.AcknowledgeAlarms, b.markAlarms(replicated.Acknowledge))
 	api.Handle(mux, api.ShelveAlarms, b.markAlarms(replicated.Shelve))
 	api.Handle(mux, api.UnshelveAlarms, b.markAlarms(replicated.Unshelve))
-	api.Handle(mux, api.ReportLockout, api.IgnoreCaller(b.reportLockout))
 
 	api.Handle(mux, api.Move, b.Move)
 	api.Handle(mux, api.Drain, b.Drain)
@@ -51,6 +50,7 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.WriteConsole, b.Type)
 	api.Handle(mux, api.OpenScreen, b.Screen)
 
+	b.registerSessions(mux)
 	b.registerConfig(mux)
 	api.Handle(mux, api.Init, b.initCluster(false))
 	api.Handle(mux, api.Recover, b.initCluster(true))

@@ -108,5 +108,5 @@ func TestE2EApplianceAppliesPastedConfiguration(t *testing.T) {
 		}
 	}
 	eventually(t, m, "config history", "settings changed")
-	eventually(t, m, "config rollback", "ann@host-a has the role VIEWER")
+	eventually(t, m, "config rollback", "ann has the role VIEWER")
 }

@@ -1,0 +1,38 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+// Access sets the conditions under which users may use the site.
+type Access struct {
+	// Notice lists the lines of a text that the serial consoles show before a login, such as a warning against
+	// unauthorised use. It has at most 20 lines of at most 200 bytes. Default none.
+	Notice []string `yaml:"notice"`
+	// IdleTimeoutS is the idle time after which the daemon ends a user's session, such as a guest's console or screen,
+	// in seconds, 0 to 86400. 0 disables the timeout. Default 900.
+	IdleTimeoutS int `yaml:"idle_timeout_s"`
+}
+
+// Limits of Access.Notice.
+const maxNoticeLines, maxNoticeLine = 20, 200
+
+func (c *checker) access(a Access) {
+	c.between("$.access.idle_timeout_s", a.IdleTimeoutS, 0, 86_400)
+	c.must(len(a.Notice) <= maxNoticeLines, "$.access.notice", "%d lines, at most %d", len(a.Notice), maxNoticeLines)
+	for i, line := range a.Notice {
+		printable := !strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) })
+		c.must(printable && len(line) <= maxNoticeLine, fmt.Sprintf("$.access.notice[%d]", i),
+			"%.60q, want one line of at most %d printable bytes", line, maxNoticeLine)
+	}
+}
+
+// NoticeText returns the notice with a newline after each line.
+func (a Access) NoticeText() string {
+	if len(a.Notice) == 0 {
+		return ""
+	}
+	return strings.Join(a.Notice, "\n") + "\n"
+}

@@ -95,6 +95,9 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 			Text: "host " + host + " may not propose this command",
 		}
 	}
+	if err := authoriseForwarded(c); err != nil {
+		return api.ProposeAnswer{}, err
+	}
 	result, err := m.submit(ctx, c.From(host), true)
 	switch {
 	case errors.Is(err, errNotAppended):

@@ -1,0 +1,37 @@
+package cluster
+
+import (
+	"bumpless/appliance/api"
+	"bumpless/ha/replicated"
+)
+
+// authoriseForwarded returns a refusal if another host forwards a command for a user whose role does not allow it.
+func authoriseForwarded(c replicated.Command) error {
+	if c.By.Role == replicated.RoleHost {
+		return nil
+	}
+	by := api.Caller{Name: c.By.Name, Role: c.By.Role}
+	if c.Force {
+		if err := by.Require(api.EffectUnprotect, "--force"); err != nil {
+			return err
+		}
+	}
+	return by.Require(effectOf(c), "this command")
+}
+
+// effectOf returns the effect of the requests that submit a user's command. A command that is not listed equals root.
+func effectOf(c replicated.Command) api.Effect {
+	switch {
+	case c.BeginMove != nil, c.SetMaintenance != nil, c.Cancel != nil, c.MarkAlarms != nil, c.RequestSnapshot != nil:
+		return api.EffectOperate // the cluster state requires more to restore or remove a snapshot
+	case c.SetPower != nil, c.SetPause != nil:
+		return api.EffectInterrupt
+	case c.AddHost != nil, c.RemoveHost != nil, c.ReplaceHost != nil:
+		return api.EffectMembership
+	case c.RevokeCertificate != nil:
+		return api.EffectAdminister
+	case c.SetConfig != nil:
+		return api.EffectConfigure // the forwarding host has checked each changed field
+	}
+	return api.EffectHostFiles
+}

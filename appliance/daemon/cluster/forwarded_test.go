@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/pki"
+	"bumpless/ha/replicated"
+)
+
+// The test walks every kind of Raft command with every role.
+func TestAForwardedCommandNeedsItsUsersRole(t *testing.T) {
+	const members = "AddHost RemoveHost ReplaceHost"
+	allowed := map[string]string{
+		api.Operator: "BeginMove SetMaintenance Cancel MarkAlarms RequestSnapshot SetPower SetPause SetConfig " +
+			members,
+		api.Installer:     members,
+		api.SecurityAdmin: "RevokeCertificate SetConfig",
+	}
+	kinds := reflect.TypeFor[replicated.Command]()
+	for i := range kinds.NumField() {
+		kind := kinds.Field(i)
+		if kind.Type.Kind() != reflect.Pointer {
+			continue
+		}
+		for _, role := range append(slices.Clone(pki.Roles), "") {
+			for _, force := range []bool{false, true} {
+				c := replicated.Command{By: replicated.Requester{Name: "u", Role: role}, Force: force}
+				reflect.ValueOf(&c).Elem().Field(i).Set(reflect.New(kind.Type.Elem()))
+				want := role == api.Engineer || !force && slices.Contains(strings.Fields(allowed[role]), kind.Name)
+				if err := authoriseForwarded(c); (err == nil) != want {
+					t.Errorf("%s by %q, force %v: authoriseForwarded() = %v", kind.Name, role, force, err)
+				}
+			}
+		}
+	}
+}

@@ -289,7 +289,7 @@ func errorReference(t *testing.T, p *page) {
 	}
 	p.table("code|meaning", rows)
 
-	used := map[string]bool{"usage": true}
+	used := map[string]bool{"usage": true, api.SessionEnded: true}
 	pattern := regexp.MustCompile(`(?:\bCode = |Refusal\{\s*Code: +|[rR]efuse\(\s*)"([a-z-]+)"`)
 	for dir, pkg := range packages(t) {
 		if !matches(dir, "appliance", "ha/replicated") || matches(dir, "appliance/testbed") {

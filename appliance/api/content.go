@@ -56,6 +56,8 @@ var fieldEffects = map[string]Effect{
 	"discard_disks": EffectDiscard,
 	"firmware":      EffectGuestSystem,
 	"clone_of":      EffectGuestSystem,
+	"restored":      EffectGuestSystem,
+	"downgrade":     EffectHostFiles, // an older release can have known vulnerabilities
 }
 
 // need is an effect of a request, with the part of the request that has it.
@@ -66,7 +68,7 @@ type need struct {
 
 // checksContent reports whether the content of a request can make it need more than the route's effect.
 func (r *Route) checksContent() bool {
-	return r.Effect != EffectRead && r.Effect != EffectInternal && r.request.Kind() == reflect.Struct
+	return r.Effect != EffectInternal && r.request.Kind() == reflect.Struct
 }
 
 // needs returns the effects that the content of request adds. It decodes the request as the handler does, so the two
@@ -83,22 +85,23 @@ func (r *Route) needs(request []byte) (needs []need) {
 		needs = append(needs, need{c.Effect(), fmt.Sprintf("the command %.40q", c.Command)})
 	}
 	visitFields(in.Elem(), func(owner reflect.Type, name string, value reflect.Value) {
-		if e, _ := fieldEffect(owner, name); e != "" && !value.IsZero() {
+		if e, _ := r.fieldEffect(owner, name); e != "" && !value.IsZero() {
 			needs = append(needs, need{e, "--" + strings.ReplaceAll(name, "_", "-")})
 		}
 	})
 	return needs
 }
 
-// fieldEffect returns the effect that a field adds, or "" if it adds none. listed reports whether a table has the field.
-func fieldEffect(owner reflect.Type, name string) (e Effect, listed bool) {
+// fieldEffect returns the effect that a field adds, or "" if it adds none. listed is false for a field that
+// has yet to be classified.
+func (r *Route) fieldEffect(owner reflect.Type, name string) (e Effect, listed bool) {
 	if slices.Contains(commonFields, name) || slices.Contains(plainFields[owner], name) {
 		return "", true
 	}
-	if e, listed = fieldEffects[name]; !listed {
-		e = unclassified
+	if e, listed = fieldEffects[name]; listed || r.Effect == EffectRead { // the fields of a query only select
+		return e, true
 	}
-	return e, listed
+	return unclassified, false
 }
 
 // visitFields calls visit for each field of the struct v, and of the structs that it embeds.

@@ -15,7 +15,7 @@ func TestEveryRequestFieldIsClassified(t *testing.T) {
 			continue
 		}
 		visitFields(reflect.New(r.request).Elem(), func(owner reflect.Type, name string, _ reflect.Value) {
-			if _, listed := fieldEffect(owner, name); !listed {
+			if _, listed := r.fieldEffect(owner, name); !listed {
 				t.Errorf("%s: the field %q of %s is in no table of content.go", r.Name, name, owner)
 			}
 		})

@@ -24,7 +24,7 @@ var (
 		Summary: "end one session, or all sessions of a user",
 	})
 	PeerSessions = endpoint[EndSessionsRequest, []OpenSession](Route{
-		Name: "peer/sessions", Effect: EffectInternal, Hosts: hosts,
+		Name: "peer/sessions", Effect: EffectInternal, Hosts: servers,
 		Summary: "list or end the sessions on this host",
 	})
 )

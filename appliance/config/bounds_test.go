@@ -451,7 +451,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.backup.keep", "1001", "1001, want 0 to 1000"},
 	{"$.backup.rate_mbit_per_s", "0", "0, want 1 to 1000000"},
 	{"$.access.idle_timeout_s", "86401", "86401, want 0 to 86400"},
-	{"$.access.notice", "[" + strings.Repeat("x, ", 20) + "x]", "21 lines, at most 20"},
+	{"$.access.notice", "x", "want a list"},
 	{"$.drill_approval_s", "86401", "86401, want 0 to 86400"},
 	{"$.drills[0].kind", "power", `"power", want move or link`},
 	{"$.drills[0].target", "host-a", `"host-a": want a guest`},

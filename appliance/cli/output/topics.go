@@ -31,6 +31,7 @@ KIND depends on the command:
   advise             advice
   events             events; with --follow: event (many)
   fence              fences
+  sessions           sessions
   move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
   other changes      accepted
   guest              definition (import, export), notes (add, clone), snapshots,

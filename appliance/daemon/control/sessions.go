@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/ha/replicated"
 )
 
@@ -15,18 +16,18 @@ const sessionsTimeout = 3 * time.Second
 
 func (b *Backend) registerSessions(mux *api.Mux) {
 	api.Handle(mux, api.ListSessions, api.IgnoreRequest(func(ctx context.Context) (api.SessionList, error) {
-		return b.sessions(ctx, mux, api.EndSessionsRequest{DryRun: true}), nil
+		return b.sessions(ctx, mux, api.EndSessionsRequest{DryRun: true})
 	}))
 	api.Handle(mux, api.EndSessions,
 		api.IgnoreCaller(func(ctx context.Context, r api.EndSessionsRequest) (api.SessionList, error) {
 			if r.ID == "" && r.User == "" {
 				return api.SessionList{}, refuse(replicated.Malformed, "the request names no session and no user")
 			}
-			list := b.sessions(ctx, mux, r)
-			if len(list.Sessions)+len(list.Unreachable) == 0 {
+			list, err := b.sessions(ctx, mux, r)
+			if err == nil && len(list.Sessions)+len(list.Unreachable) == 0 {
 				return list, refuse(replicated.NotFound, "no such session is open: see `bumpless sessions`")
 			}
-			return list, nil
+			return list, err
 		}))
 	api.Handle(mux, api.PeerSessions,
 		api.IgnoreCaller(func(_ context.Context, r api.EndSessionsRequest) ([]api.OpenSession, error) {
@@ -35,7 +36,10 @@ func (b *Backend) registerSessions(mux *api.Mux) {
 }
 
 // sessions lists or ends the selected sessions on every host.
-func (b *Backend) sessions(ctx context.Context, mux *api.Mux, r api.EndSessionsRequest) api.SessionList {
+func (b *Backend) sessions(ctx context.Context, mux *api.Mux, r api.EndSessionsRequest) (api.SessionList, error) {
+	if b.Config.Host(b.Self).Role == config.Witness { // a witness must not be able to cancel a restore on a server
+		return api.SessionList{}, refuse("wrong-host", "host %s is a witness: send the request to a server", b.Self)
+	}
 	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(sessionsTimeout))
 	defer cancel()
 	hosts := slices.Concat([]string{b.Self}, b.Cluster.Others())
@@ -56,5 +60,5 @@ func (b *Backend) sessions(ctx context.Context, mux *api.Mux, r api.EndSessionsR
 			list.Sessions = append(list.Sessions, s)
 		}
 	}
-	return list
+	return list, nil
 }

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"strings"
-	"unicode"
 )
 
 // Access sets the conditions under which users may use the site.
@@ -23,9 +22,8 @@ func (c *checker) access(a Access) {
 	c.between("$.access.idle_timeout_s", a.IdleTimeoutS, 0, 86_400)
 	c.must(len(a.Notice) <= maxNoticeLines, "$.access.notice", "%d lines, at most %d", len(a.Notice), maxNoticeLines)
 	for i, line := range a.Notice {
-		printable := !strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) })
-		c.must(printable && len(line) <= maxNoticeLine, fmt.Sprintf("$.access.notice[%d]", i),
-			"%.60q, want one line of at most %d printable bytes", line, maxNoticeLine)
+		c.must(len(line) <= maxNoticeLine, fmt.Sprintf("$.access.notice[%d]", i), "%d bytes, at most %d", len(line),
+			maxNoticeLine)
 	}
 }
 

@@ -37,8 +37,8 @@ func TestInvalidPasswordsAreRejected(t *testing.T) {
 func TestNoticeIsBoundedAndPrintable(t *testing.T) {
 	for notice, want := range map[string]string{
 		strings.Repeat("x, ", 20) + "x": "21 lines, at most 20",
-		strings.Repeat("x", 201):        "at most 200 printable bytes",
-		`"\e[2J"`:                       "at most 200 printable bytes",
+		strings.Repeat("x", 201):        "201 bytes, at most 200",
+		`"\e[2J"`:                       "unprintable character",
 	} {
 		text := strings.Replace(full, `"Authorised use only: all actions are recorded."`, notice, 1)
 		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {

@@ -3,8 +3,8 @@
 // Front ends send api.LogIn, and never see a password hash. The daemon handles that request. While the daemon is down,
 // an appliance's console handles it with the same code and the same file.
 //
-// Each host counts for itself, so that a login needs no quorum. A lock lasts for minutes, never permanently, because the
-// serial console is the access of last resort.
+// Each host counts for itself, so that a login needs no quorum. A lock lasts for minutes, never permanently, because
+// the serial console is the access of last resort.
 package accounts
 
 import (

@@ -19,7 +19,7 @@ import (
 	"bumpless/migrate/link"
 )
 
-// effectsOfRole repeats the rights of the roles other than ENGINEER, so that a slip in the product's table fails a test.
+// effectsOfRole repeats the rights of the roles other than ENGINEER, so that a slip in effectRules fails a test.
 var effectsOfRole = map[string]string{
 	api.Viewer:          "read",
 	api.RoleManager:     "read",

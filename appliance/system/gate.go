@@ -18,9 +18,9 @@ import (
 // daemonPatience is how long the console waits for the daemon to decide on a login or a command.
 const daemonPatience = 15 * time.Second
 
-// consoleGate decides on the logins at the console, and on the commands that the console carries out itself. It asks the
-// daemon. The console must also work when the daemon is down, so it then applies the same rules in this process, and
-// records the decision in the system log.
+// consoleGate decides on the logins at the console, and on the commands that the console carries out itself. It asks
+// the daemon. The console must also work when the daemon is down, so it then applies the same rules in this process,
+// and records the decision in the system log.
 type consoleGate struct {
 	socket   string
 	fallback *api.Mux
@@ -36,7 +36,9 @@ func newConsoleGate(site config.Site, log *slog.Logger) consoleGate {
 }
 
 // decide sends a request to the daemon, or to the fallback if the daemon neither accepts nor refuses it.
-func decide[In, Out any](ctx context.Context, g consoleGate, by api.Caller, e api.Endpoint[In, Out], in In) (Out, error) {
+func decide[In, Out any](
+	ctx context.Context, g consoleGate, by api.Caller, e api.Endpoint[In, Out], in In,
+) (Out, error) {
 	limited, cancel := context.WithTimeout(ctx, daemonPatience)
 	defer cancel()
 	out, err := e.Call(limited, rpc.NewLocalClientAs(g.socket, by), in)

@@ -30,8 +30,9 @@ func serveWatch(w http.ResponseWriter, r *http.Request, session *api.Session, ro
 			started = true
 			w.Header().Set("Content-Type", "application/jsonl")
 		}
-		_ = control.SetWriteDeadline(time.Now().Add(idleTimeout)) // a client that stops reading must not keep its session
-		_ = out.Encode(f)                                         // if the caller went away, the context of the request ends
+		// A client that stops reading must not keep its session. If the deadline cannot be set, the write fails too.
+		_ = control.SetWriteDeadline(time.Now().Add(idleTimeout))
+		_ = out.Encode(f) // if the caller went away, the context of the request ends
 		_ = control.Flush()
 	}
 	err := session.Watch(r.Context(), route, request, func(line []byte) error {

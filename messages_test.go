@@ -20,7 +20,6 @@ var mayMatchText = map[string]string{
 	"appliance/config.missing":           "the checker's own message, which it only rewords",
 	"migrate/relay.install":              "ip(8)",
 	"migrate/relay/trunk.reason":         "crypto/tls",
-	"watchdog/fence.explainIPMI":         "the IPMI library",
 }
 
 var (

@@ -11,14 +11,18 @@
 //
 // A device that does not respond proves nothing. A BMC loses mains power together with its server. In that case the
 // failover delay applies.
+//
+// The drivers parse replies from the network, so the daemon runs them in another process. See Remote.
 package fence
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -68,9 +72,12 @@ type Config struct {
 	Insecure bool
 	// Program is the path of the executable for KindExec.
 	Program string
+
+	files *driver // supplies the files in a driver process; nil means the file system
 }
 
-// Open returns the device that c describes. It does not connect yet.
+// Open returns the device that c describes. It does not connect yet. The driver runs in this process, so the daemon
+// uses OpenRemote instead.
 func Open(c Config) (Device, error) {
 	switch c.Kind {
 	case KindIPMI:
@@ -83,11 +90,46 @@ func Open(c Config) (Device, error) {
 	return nil, fmt.Errorf("fence of host %s: unknown device kind %q", c.Host, c.Kind)
 }
 
+// maxFile is the size limit of a file that a Config names, in bytes. A bundle of all public CAs has about 220 KiB.
+const maxFile = 512 << 10
+
+// readFile returns the content of a file that c names.
+func (c Config) readFile(path string) ([]byte, error) {
+	if c.files != nil {
+		return c.files.readFile(path)
+	}
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a FIFO would block
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if len(b) > maxFile {
+		return nil, fmt.Errorf("%s has more than %d bytes", path, maxFile)
+	}
+	return b, err
+}
+
+// readFiles returns all files that c names, by path.
+func (c Config) readFiles() map[string]file {
+	files := map[string]file{}
+	for _, path := range []string{c.PasswordFile, c.CAFile} {
+		if path == "" {
+			continue
+		}
+		content, err := c.readFile(path)
+		if files[path] = (file{Content: content}); err != nil {
+			files[path] = file{Error: err.Error()}
+		}
+	}
+	return files
+}
+
 // maxPassword is the size limit of a password file in bytes. No device accepts a password this long.
 const maxPassword = 1024
 
 func (c Config) password() (string, error) {
-	b, err := os.ReadFile(c.PasswordFile)
+	b, err := c.readFile(c.PasswordFile)
 	if err != nil {
 		return "", fmt.Errorf("read the password: %w", err)
 	}

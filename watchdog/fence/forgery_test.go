@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"bumpless/watchdog/fence/rmcp"
 )
 
 // plainOff returns a forged Get Chassis Status response that reports "off". It has no session, encryption or
@@ -14,11 +16,9 @@ func plainOff(sequence byte) []byte {
 	return append([]byte{6, 0, 0xff, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, byte(len(message))}, message...)
 }
 
-// inFrontOf puts a man in the middle, who lacks the password, in front of the BMC of a running server. It forwards all
-// packets until the test stores forged responses in the returned pointer.
-func inFrontOf(t *testing.T) (Device, *atomic.Pointer[[][]byte]) {
-	bmc := freePort(t)
-	serveIPMI(t, bmc, &server{on: true})
+// intercept starts a proxy in front of a BMC, and returns its address. For each request, the proxy sends what reply
+// returns. reply can call forward to get the BMC's own reply.
+func intercept(t *testing.T, bmc string, reply func(forward func() []byte) [][]byte) string {
 	between, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -29,26 +29,38 @@ func inFrontOf(t *testing.T) (Device, *atomic.Pointer[[][]byte]) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { onward.Close() })
-	var own atomic.Pointer[[][]byte]
 	go func() {
 		for b := make([]byte, 1500); ; {
 			n, from, err := between.ReadFrom(b)
 			if err != nil {
 				return
 			}
-			if answers := own.Load(); answers != nil {
-				for _, a := range *answers {
-					_, _ = between.WriteTo(a, from)
-				}
-				continue
-			}
-			_, _ = onward.Write(b[:n])
-			if n, err = onward.Read(b); err == nil {
-				_, _ = between.WriteTo(b[:n], from)
+			// A datagram that cannot be sent or received is lost, as on a network.
+			for _, a := range reply(func() []byte {
+				_, _ = onward.Write(b[:n])
+				_ = onward.SetReadDeadline(time.Now().Add(rmcp.Timeout))
+				n, _ := onward.Read(b)
+				return b[:n]
+			}) {
+				_, _ = between.WriteTo(a, from)
 			}
 		}
 	}()
-	d := device(t, ipmiConfig(t, between.LocalAddr().String()))
+	return between.LocalAddr().String()
+}
+
+// inFrontOf puts a man in the middle, who lacks the password, in front of the BMC of a running server. It forwards all
+// packets until the test stores forged responses in the returned pointer.
+func inFrontOf(t *testing.T) (Device, *atomic.Pointer[[][]byte]) {
+	bmc := freePort(t)
+	serveIPMI(t, bmc, &server{on: true})
+	var own atomic.Pointer[[][]byte]
+	d := device(t, ipmiConfig(t, intercept(t, bmc, func(forward func() []byte) [][]byte {
+		if answers := own.Load(); answers != nil {
+			return *answers
+		}
+		return [][]byte{forward()}
+	})))
 	if power, err := d.Power(within(t, 5*time.Second)); power != On {
 		t.Fatalf("the BMC reads %s, %v; want on", power, err)
 	}

@@ -54,13 +54,13 @@ func formatUUID(b []byte) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// swapSMBIOS converts between the byte orders of RFC 4122 and of SMBIOS, whose first three fields are little-endian.
+// swapSMBIOS converts between the layouts of RFC 4122 and of SMBIOS, whose first three fields are little-endian.
 func swapSMBIOS(b []byte) []byte {
 	return append([]byte{b[3], b[2], b[1], b[0], b[5], b[4], b[7], b[6]}, b[8:]...)
 }
 
-// sameUUID reports whether two UUIDs are equal in any of the byte orders that BMCs use: the order of SMBIOS, the order
-// of RFC 4122, and its reverse, which IPMI 2.0 specifies in 20.8.
+// sameUUID reports whether two UUIDs are equal in any of the layouts that BMCs use: SMBIOS, RFC 4122, and the reverse
+// of RFC 4122, which IPMI 2.0 specifies in 20.8.
 func sameUUID(a, b []byte) bool {
 	for _, x := range [][]byte{a, swapSMBIOS(a)} {
 		for _, y := range [][]byte{b, swapSMBIOS(b)} {

@@ -45,6 +45,7 @@ type ipmi struct {
 	opened  time.Time
 	missed  int         // consecutive calls without a reply in this session
 	idle    *time.Timer // runs keepAlive
+	sensors sensorTable
 }
 
 func newIPMI(c Config) (*ipmi, error) {

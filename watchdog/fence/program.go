@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // maxOutput is how many bytes of a fence program's output are kept.
@@ -19,14 +21,24 @@ const maxOutput = 4096
 //	PROGRAM off HOST
 //	PROGRAM on HOST
 //
-// The environment variables FENCE_ADDRESS, FENCE_USER and FENCE_PASSWORD_FILE come from the configuration. A non-zero
-// exit status is a failure, and the program's standard error is included in the error message.
+// The environment variables FENCE_ADDRESS and FENCE_USER come from the configuration. FENCE_PASSWORD_FILE names a copy
+// of the password file, because the program's user may not read the original. A non-zero exit status is a failure, and
+// the program's standard error is included in the error message.
 type program struct{ config Config }
 
 func (p program) run(ctx context.Context, action string) (string, error) {
 	c := exec.CommandContext(ctx, p.config.Program, action, p.config.Host)
+	passwordFile := ""
+	if p.config.PasswordFile != "" {
+		password, err := p.passwordCopy()
+		if err != nil {
+			return "", fmt.Errorf("pass the password to %s: %w", p.config.Program, err)
+		}
+		defer password.Close()
+		passwordFile, c.ExtraFiles = "/proc/self/fd/3", []*os.File{password}
+	}
 	c.Env = append(os.Environ(), "FENCE_ADDRESS="+p.config.Address, "FENCE_USER="+p.config.User,
-		"FENCE_PASSWORD_FILE="+p.config.PasswordFile)
+		"FENCE_PASSWORD_FILE="+passwordFile)
 	c.WaitDelay = 100 * time.Millisecond // its children may hold the pipes
 	var out, errs limitedBuffer
 	c.Stdout, c.Stderr = &out, &errs
@@ -35,6 +47,24 @@ func (p program) run(ctx context.Context, action string) (string, error) {
 			p.config.Program, action, p.config.Host, err, strings.TrimSpace(errs.String()))
 	}
 	return strings.TrimSpace(out.String()), nil
+}
+
+// passwordCopy returns a copy of the password file in memory.
+func (p program) passwordCopy() (*os.File, error) {
+	content, err := p.config.readFile(p.config.PasswordFile)
+	if err != nil {
+		return nil, err
+	}
+	fd, err := unix.MemfdCreate("password", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	f := os.NewFile(uintptr(fd), "password")
+	if _, err := f.WriteAt(content, 0); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
 }
 
 func (p program) Power(ctx context.Context) (Power, error) {
@@ -64,12 +94,13 @@ func (p program) Identity(context.Context) (Identity, error) { return Identity{}
 
 func (p program) Close() {}
 
-// limitedBuffer keeps the first maxOutput bytes written to it, and discards the rest.
-type limitedBuffer struct{ bytes.Buffer }
+// limitedBuffer keeps the first maxOutput bytes written to it, and discards the rest. It does not embed the buffer,
+// because io.Copy would use the buffer's ReadFrom method and bypass the limit.
+type limitedBuffer struct{ kept bytes.Buffer }
 
 func (c *limitedBuffer) Write(b []byte) (int, error) {
-	if room := maxOutput - c.Len(); room > 0 {
-		c.Buffer.Write(b[:min(room, len(b))])
-	}
+	c.kept.Write(b[:min(maxOutput-c.kept.Len(), len(b))])
 	return len(b), nil
 }
+
+func (c *limitedBuffer) String() string { return c.kept.String() }

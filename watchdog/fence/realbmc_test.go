@@ -121,7 +121,7 @@ func TestTheBMCsOwnCertificateIsEnough(t *testing.T) {
 
 // A port without a transceiver has no temperature reading, and the BMC rates that as critical.
 func TestWhatIsNotHotIsNoCriticalTemperature(t *testing.T) {
-	board, _ := OpenBoard((&smallBMC{}).serve(t))
+	board, _ := openBoard((&smallBMC{}).serve(t))
 	defer board.Close()
 	list, err := board.Sensors(t.Context())
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -178,7 +177,7 @@ func (d *redfishBMC) initTransport() error {
 	}
 	t := &tls.Config{InsecureSkipVerify: d.config.Insecure}
 	if d.config.CAFile != "" && !d.config.Insecure {
-		trusted, err := readCertificates(d.config.CAFile)
+		trusted, err := d.config.certificates()
 		if err != nil {
 			return fmt.Errorf("read the BMC's certificate: %w", err)
 		}
@@ -190,9 +189,9 @@ func (d *redfishBMC) initTransport() error {
 	return nil
 }
 
-// readCertificates returns the certificates in a PEM file. It returns an error if there are none.
-func readCertificates(path string) (list []*x509.Certificate, err error) {
-	b, err := os.ReadFile(path)
+// certificates returns the certificates in c.CAFile. It returns an error if there are none.
+func (c Config) certificates() (list []*x509.Certificate, err error) {
+	b, err := c.readFile(c.CAFile)
 	if err != nil {
 		return nil, err
 	}
@@ -202,7 +201,7 @@ func readCertificates(path string) (list []*x509.Certificate, err error) {
 		}
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("%s contains no PEM certificate", path)
+		return nil, fmt.Errorf("%s contains no PEM certificate", c.CAFile)
 	}
 	return list, nil
 }

@@ -1,9 +1,6 @@
 package fence
 
-import (
-	"context"
-	"fmt"
-)
+import "context"
 
 // Sensor is a BMC's reading for one component of its server.
 type Sensor struct {
@@ -36,19 +33,4 @@ type Board interface {
 	Sensors(ctx context.Context) ([]Sensor, error)
 	// Close ends the session, if there is one.
 	Close()
-}
-
-// OpenBoard returns a Board that reads a BMC's sensors over the LAN. It does not connect yet.
-func OpenBoard(c Config) (Board, error) {
-	switch c.Kind {
-	case KindIPMI:
-		d, err := newIPMI(c)
-		if err != nil {
-			return nil, err
-		}
-		return &ipmiBoard{ipmi: d}, nil
-	case KindRedfish:
-		return newRedfish(c)
-	}
-	return nil, fmt.Errorf("sensors of host %s: a fence device of kind %q has no sensors", c.Host, c.Kind)
 }

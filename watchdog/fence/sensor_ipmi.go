@@ -15,15 +15,10 @@ import (
 	"bumpless/watchdog/fence/rmcp"
 )
 
-// ipmiBoard reads a BMC's sensors by IPMI over the LAN. It uses the same session as the power commands.
-type ipmiBoard struct {
-	*ipmi
-	sensors sensorTable
-}
-
-func (b *ipmiBoard) Sensors(ctx context.Context) (list []Sensor, err error) {
-	err = b.do(ctx, func(s *rmcp.Session) error {
-		list, err = b.sensors.read(ctx, s.Do)
+// Sensors implements Board.
+func (d *ipmi) Sensors(ctx context.Context) (list []Sensor, err error) {
+	err = d.do(ctx, func(s *rmcp.Session) error {
+		list, err = d.sensors.read(ctx, s.Do)
 		return err
 	})
 	return list, err

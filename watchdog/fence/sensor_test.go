@@ -15,7 +15,7 @@ func TestIPMISensorsOfOpenIPMI(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	b, err := OpenBoard(ipmiConfig(t, startOpenIPMI(t, dir, filepath.Join(dir, "power"), string(board))))
+	b, err := openBoard(ipmiConfig(t, startOpenIPMI(t, dir, filepath.Join(dir, "power"), string(board))))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestRedfishSensors(t *testing.T) {
 			{"Name":"Temp","ReadingCelsius":null,"Status":{"State":"Enabled","Health":"Critical"}},
 			{"Name":"Temp","ReadingCelsius":0,"LowerThresholdCritical":3,"Status":{"State":"Enabled","Health":"Critical"}}]}`,
 	}}
-	b, err := OpenBoard(serveRedfish(t, s))
+	b, err := openBoard(serveRedfish(t, s))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestRedfishSensors(t *testing.T) {
 func TestIPMIWithoutSensors(t *testing.T) {
 	address := freePort(t)
 	serveIPMI(t, address, &server{on: true})
-	b, err := OpenBoard(ipmiConfig(t, address))
+	b, err := openBoard(ipmiConfig(t, address))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,4 +87,12 @@ func TestIPMIWithoutSensors(t *testing.T) {
 	if list, err := b.Sensors(within(t, 5*time.Second)); err != nil || len(list) != 0 {
 		t.Errorf("Sensors() = %+v, %v; want none", list, err)
 	}
+}
+
+func openBoard(c Config) (Board, error) {
+	d, err := Open(c)
+	if err != nil {
+		return nil, err
+	}
+	return d.(Board), nil
 }

@@ -65,19 +65,14 @@ func recorded(path string) ([]health.Observation, error) {
 
 // remoteBMC is a Source that reads this machine's BMC over the LAN, for Redfish or when the kernel has no driver.
 type remoteBMC struct {
-	config fence.Config
-	board  fence.Board
+	kind  string
+	board fence.Board
 }
 
-func (b *remoteBMC) Name() string                       { return b.config.Kind }
+func (b *remoteBMC) Name() string                       { return b.kind }
 func (b *remoteBMC) Pace() (every, limit time.Duration) { return bmcInterval, bmcTimeout }
 
-func (b *remoteBMC) Read(ctx context.Context) (_ []health.Observation, err error) {
-	if b.board == nil {
-		if b.board, err = fence.OpenBoard(b.config); err != nil {
-			return nil, err
-		}
-	}
+func (b *remoteBMC) Read(ctx context.Context) ([]health.Observation, error) {
 	defer b.board.Close() // many BMCs allow only four sessions, and fencing keeps some open
 	return readBoard(ctx, b.board)
 }

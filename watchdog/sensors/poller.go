@@ -46,24 +46,17 @@ func (p *Poller) add(s Source) {
 	p.polled = append(p.polled, q)
 }
 
-// SetBMC replaces the source that Options.BMC describes, unless it is unchanged.
-func (p *Poller) SetBMC(c fence.Config) {
-	for i, q := range p.polled {
-		if b, ok := q.source.(*remoteBMC); ok {
-			if b.config == c {
-				return
-			}
-			p.polled = slices.Delete(p.polled, i, i+1)
-			break
-		}
-	}
-	if hasSensors(c) {
-		p.add(&remoteBMC{config: c})
+// SetBMC sets the LAN access to this machine's BMC, for readings that are not available in-band. kind names the source.
+// board is nil if there is no such access.
+func (p *Poller) SetBMC(kind string, board fence.Board) {
+	p.polled = slices.DeleteFunc(p.polled, func(q *polled) bool {
+		_, remote := q.source.(*remoteBMC)
+		return remote
+	})
+	if board != nil {
+		p.add(&remoteBMC{kind: kind, board: board})
 	}
 }
-
-// hasSensors reports whether the fence device is a BMC.
-func hasSensors(c fence.Config) bool { return c.Kind == fence.KindIPMI || c.Kind == fence.KindRedfish }
 
 // Poll returns the latest reading of each source.
 func (p *Poller) Poll(ctx context.Context) []health.Reading {

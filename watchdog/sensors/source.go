@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"bumpless/watchdog/fence"
 	"bumpless/watchdog/health"
 )
 
@@ -32,9 +31,6 @@ type Options struct {
 	// Links returns the network interfaces to monitor, and is called in each poll. If it is nil, all ports that have
 	// had a link are monitored.
 	Links func() []Link
-	// BMC is the LAN access to this machine's BMC, for readings that are not available in-band. Its Kind is empty if
-	// there is no such access.
-	BMC fence.Config
 	// Watch enables the tracing of machine checks, which leaves a trace instance in the kernel. Set it in the daemon,
 	// but not for a one-time check.
 	Watch bool
@@ -49,9 +45,6 @@ func All(o Options) []Source {
 	}
 	if o.Watch {
 		list = append(list, &machineChecks{root: at})
-	}
-	if hasSensors(o.BMC) {
-		list = append(list, &remoteBMC{config: o.BMC})
 	}
 	if o.StateDir != "" {
 		list = append(list, &storage{o.StateDir})

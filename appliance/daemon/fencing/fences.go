@@ -111,16 +111,7 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 		if h.Fence.Kind == "" {
 			continue
 		}
-		d, err := fence.Open(fence.Config{
-			Host:         h.Name,
-			Kind:         h.Fence.Kind,
-			Address:      h.Fence.Address,
-			User:         h.Fence.User,
-			PasswordFile: h.Fence.PasswordFile,
-			CAFile:       h.Fence.CAFile,
-			Insecure:     h.Fence.Insecure,
-			Program:      h.Fence.Program,
-		})
+		d, err := Open(h)
 		if err != nil {
 			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
 			continue

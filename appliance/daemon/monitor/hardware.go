@@ -9,9 +9,9 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/plan"
-	"bumpless/watchdog/fence"
 	"bumpless/watchdog/health"
 	"bumpless/watchdog/sensors"
 )
@@ -22,7 +22,8 @@ type Hardware struct {
 	host     string
 	onHealth func(context.Context, plan.Health)
 
-	pollMu  sync.Mutex // serialises polls; guards poller and tracker
+	pollMu  sync.Mutex   // serialises polls; guards poller, bmc and tracker
+	bmc     config.Fence // the BMC that poller reads
 	poller  *sensors.Poller
 	tracker *health.Tracker
 
@@ -59,15 +60,18 @@ func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Cont
 func (h *Hardware) configure() {
 	settings, bmc := h.config.Current().Health, h.config.Host(h.host).Fence
 	h.tracker.SetRules(settings.Rules(), time.Duration(settings.HealthyAfterS)*time.Second)
-	h.poller.SetBMC(fence.Config{
-		Host:         h.host,
-		Kind:         bmc.Kind,
-		Address:      bmc.Address,
-		User:         bmc.User,
-		PasswordFile: bmc.PasswordFile,
-		CAFile:       bmc.CAFile,
-		Insecure:     bmc.Insecure,
-	})
+	if bmc == h.bmc {
+		return
+	}
+	h.bmc = bmc
+	h.poller.SetBMC("", nil)
+	if bmc.Kind != config.FenceIPMI && bmc.Kind != config.FenceRedfish {
+		return
+	}
+	// An invalid device has no sensors. The fence service raises the alarm about it.
+	if board, err := fencing.Open(config.Host{Name: h.host, Fence: bmc}); err == nil {
+		h.poller.SetBMC(bmc.Kind, board)
+	}
 }
 
 // Name implements Source.

@@ -37,6 +37,12 @@ type Identified interface {
 	Identity() (uuid, serial string)
 }
 
+// Faulty is a Chassis whose BMC replies to every command about the server with bytes of the test's choice.
+type Faulty interface {
+	// Reply returns the completion code, followed by the data.
+	Reply() []byte
+}
+
 // BMC is a fake BMC that serves requests until Close is called.
 type BMC struct {
 	server *server.Server
@@ -74,6 +80,17 @@ func Listen(address string, c Chassis) (*BMC, error) {
 func commands(c Chassis) *handlers.Registry {
 	r := handlers.NewRegistry()
 	handlers.RegisterAllHandlers(r)
+	if faulty, ok := c.(Faulty); ok {
+		for _, command := range []types.Command{types.CommandGetChassisStatus, types.CommandChassisControl,
+			types.CommandGetSystemGUID, types.CommandReadFRUData, types.CommandReserveSDRRepo, types.CommandGetSDR,
+			types.CommandGetSensorReading} {
+			r.RegisterFunc(command,
+				func(context.Context, *handlers.HandlerContext, []byte) ([]byte, types.CompletionCode, error) {
+					reply := faulty.Reply()
+					return reply[1:], types.CompletionCode(reply[0]), nil
+				})
+		}
+	}
 	machine, ok := c.(Identified)
 	if !ok {
 		return r

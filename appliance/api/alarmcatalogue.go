@@ -119,6 +119,22 @@ var (
 		Consequence: "Guests may miss samples or time synchronisation.",
 		Remedy:      "Run `bumpless doctor` on the host for the remedy.",
 	})
+	AlarmGuestForeignSource = defineAlarm(AlarmType{
+		ID:          "guest.foreign-source",
+		Priority:    PriorityHigh,
+		Off:         30 * time.Second,
+		Title:       "The guest sends frames from a source address that is not its own.",
+		Consequence: "The host drops these frames, including any trips among them.",
+		Remedy:      "If the guest's software owns the address, add it to `source_macs`. Otherwise inspect the guest.",
+	})
+	AlarmGuestFrameRate = defineAlarm(AlarmType{
+		ID:          "guest.frame-rate",
+		Priority:    PriorityHigh,
+		Off:         30 * time.Second,
+		Title:       "The guest sends more frames than its limit allows.",
+		Consequence: "The host drops the excess.",
+		Remedy:      "If the guest needs that rate, raise `max_frames_per_s`. Otherwise inspect the guest.",
+	})
 	AlarmGuestPaused = defineAlarm(AlarmType{
 		ID:          "guest.paused",
 		Priority:    PriorityHigh,
@@ -403,6 +419,22 @@ var (
 		Title:       "The guest's QEMU runs in the host's namespaces.",
 		Consequence: "An attacker who escapes from the guest reaches the host's networks.",
 		Remedy:      "Allow the daemon to create namespaces, then move or restart the guest.",
+	})
+	AlarmGuestUnfiltered = defineAlarm(AlarmType{
+		ID:          "guest.unfiltered",
+		Priority:    PriorityLow,
+		On:          3 * time.Second, // a port may vanish while its filter is added
+		Title:       "The host cannot limit the guest's frames.",
+		Consequence: "The guest runs, but it could flood its networks or send from another guest's address.",
+		Remedy:      "Use a kernel with the modules nf_tables and nft_limit.",
+	})
+	AlarmGuestFloodsHost = defineAlarm(AlarmType{
+		ID:          "guest.floods-host",
+		Priority:    PriorityLow,
+		Off:         30 * time.Second,
+		Title:       "The guest sends more events or heartbeat data than its host accepts.",
+		Consequence: "The host ignores or delays the excess, so resets and watchdog expiries may go unrecorded.",
+		Remedy:      "Inspect the guest. It is faulty or compromised.",
 	})
 	AlarmGuestNoVhost = defineAlarm(AlarmType{
 		ID:          "guest.no-vhost",

@@ -107,6 +107,8 @@ guests:
         link: down
         pci_address: "0000:01:00.0"
         standby_for: ""
+    source_macs: [any]
+    max_frames_per_s: 20000
     budget_ms: 300
     redundancy_group: bay-1
     preferred_host: host-a
@@ -382,6 +384,8 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].topology.cores", "257", "want 0 to 256"},
 	{"$.guests[0].topology.threads", "257", "want 0 to 256"},
 	{"$.guests[0].preferred_cpus", "4", "want a list"},
+	{"$.guests[0].source_macs", "any", "want a list"},
+	{"$.guests[0].max_frames_per_s", "99", "want 100 to 10000000"},
 	{"$.guests[0].oem_strings", "a", "want a list"},
 	{"$.guests[0].realtime_priority", "100", "want 0 to 99"},
 	{"$.guests[0].realtime_priority", "50", "needs cpus: realtime"},
@@ -490,6 +494,19 @@ func TestOutOfRangeErrorHasPosition(t *testing.T) {
 			return strings.HasPrefix(e, want) && strings.Contains(e, c.want)
 		}) {
 			t.Errorf("%s: %.40s: Parse() = %v; want %s… %s", c.field, c.value, err, want, c.want)
+		}
+	}
+}
+
+func TestSourceMACsAreChecked(t *testing.T) {
+	for value, want := range map[string]string{
+		"[01:0c:cd:01:00:01]":                     "is not a unicast MAC address",
+		"[52-54-00-00-01-02]":                     "is the address of guest main2",
+		"[" + strings.Repeat("any,", 32) + "any]": "33 addresses, at most 32",
+	} {
+		text, _, _ := put(t, "$.guests[0].source_macs", value)
+		if _, err := Parse("full.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("source_macs: %.30s: Parse() = %v; want %s", value, err, want)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -78,6 +79,16 @@ type Guest struct {
 	MAC string `yaml:"mac"`
 	// Ports lists network ports in addition to the port that mac defines, at most 8. Default none.
 	Ports []Port `yaml:"ports"`
+	// SourceMACs lists further source addresses that the guest may use in its frames, at most 32, for software that
+	// sends from addresses of its own. The entry any allows every address, for a guest that is a bridge or a RedBox.
+	// Frames from other addresses are dropped, and raise an alarm. The addresses of all of the guest's ports are always
+	// allowed, and a guest with several ports may forward HSR frames. A change applies at once. Default none.
+	SourceMACs []string `yaml:"source_macs"`
+	// MaxFramesPerS limits the frames that the guest sends through each port, per second, 100 to 10000000. GOOSE,
+	// Sampled Values and all other frames each have this limit, and a burst of one second's frames passes. The excess
+	// is dropped, and raises an alarm. A change applies at once. Default 0, which means 50000 plus twice the rate_per_s
+	// of each stream.
+	MaxFramesPerS int `yaml:"max_frames_per_s"`
 	// BudgetMs is the hard downtime budget in milliseconds: a planned move never pauses the guest for longer. It
 	// must be above move.margin_ms and at most 600000. The lease must cover the pause, so the guest cannot move if
 	// the budget exceeds timing.lease_ms minus 600 (or minus timing.pet_interval_ms + 100, if that is larger).
@@ -182,6 +193,24 @@ const (
 
 // maxPorts is the maximum length of Guest.Ports.
 const maxPorts = 8
+
+// AnySourceMAC is the entry of Guest.SourceMACs that allows every address.
+const AnySourceMAC = "any"
+
+const (
+	maxSourceMACs = 32
+	// defaultFramesPerS is enough for ten undeclared Sampled Values streams of 4800 frames per second.
+	defaultFramesPerS = 50_000
+)
+
+// FrameLimit returns MaxFramesPerS, or its default.
+func (g Guest) FrameLimit() int {
+	limit := defaultFramesPerS
+	for _, s := range g.Streams {
+		limit += 2 * s.RatePerS
+	}
+	return cmp.Or(g.MaxFramesPerS, limit)
+}
 
 // Starts reports whether the guest starts automatically when it is added.
 func (g Guest) Starts() bool { return g.Autostart == nil || *g.Autostart }
@@ -368,6 +397,7 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 	if g.MAC != "" || !c.has(at+".ports") {
 		c.mac(at+".mac", g.MAC, seen)
 	}
+	c.frameLimits(at, g, s)
 	c.must(len(g.Ports) <= maxPorts, at+".ports", "%d ports, at most %d", len(g.Ports), maxPorts)
 	for i, p := range g.Ports {
 		field := fmt.Sprintf("%s.ports[%d]", at, i)
@@ -385,6 +415,40 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 				"%.60q is not a network of server %s: add its bridge to hosts[].networks", p.Network, h.Name)
 		}
 	}
+}
+
+// frameLimits checks the fields source_macs and max_frames_per_s. Guests may share a source address, such as the
+// address of a virtual router, but no guest may list the address of another guest's port.
+func (c *checker) frameLimits(at string, g Guest, s Site) {
+	if g.MaxFramesPerS != 0 {
+		c.between(at+".max_frames_per_s", g.MaxFramesPerS, 100, 10_000_000)
+	}
+	c.must(len(g.SourceMACs) <= maxSourceMACs, at+".source_macs", "%d addresses, at most %d", len(g.SourceMACs),
+		maxSourceMACs)
+	for i, mac := range g.SourceMACs[:min(len(g.SourceMACs), maxSourceMACs)] {
+		if mac == AnySourceMAC {
+			continue
+		}
+		field := fmt.Sprintf("%s.source_macs[%d]", at, i)
+		c.mac(field, mac, map[string]string{})
+		for _, other := range s.Guests {
+			taken := slices.ContainsFunc(other.AllPorts(), func(p Port) bool { return sameMAC(p.MAC, mac) })
+			c.must(other.Name == g.Name || !taken, field, "%.60q is the address of guest %s", mac, other.Name)
+		}
+	}
+	for _, other := range s.Guests {
+		for _, p := range g.AllPorts() {
+			listed := slices.ContainsFunc(other.SourceMACs, func(mac string) bool { return sameMAC(p.MAC, mac) })
+			c.must(other.Name == g.Name || !listed, at, "guest %s lists the address %.60q in source_macs",
+				other.Name, p.MAC)
+		}
+	}
+}
+
+func sameMAC(a, b string) bool {
+	x, err := net.ParseMAC(a)
+	y, _ := net.ParseMAC(b) // nil differs from every address
+	return err == nil && bytes.Equal(x, y)
 }
 
 // standbyPort checks the standby_for field of the guest's i-th port.

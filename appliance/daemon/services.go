@@ -119,6 +119,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "backup-views", Run: infallible(d.backups.RemoveViews)},
 		{Name: "backup-alarms", Run: d.poll(d.backups, alarm.Schedule{Interval: time.Second, Timeout: time.Minute})},
 		{Name: "bridges", Run: bridges.Keep},
+		{Name: "port-filters", Run: func(ctx context.Context) error { return d.instances.FilterPorts(ctx, d.alarms) }},
 
 		{Name: "bus-reachability", Run: bridges.Listen},
 		{Name: "streams", Run: d.streams.Run},

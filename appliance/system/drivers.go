@@ -10,8 +10,8 @@ import (
 )
 
 // extraModules are the kernel modules that the appliance needs although no device's modalias requests them.
-var extraModules = []string{"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "nf_tables", "vfat", "nls_cp437",
-	"nls_ascii", "ipmi_devintf", "vfio_pci", "vfio_iommu_type1", "evdev"}
+var extraModules = []string{"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "nf_tables", "nft_limit", "vfat",
+	"nls_cp437", "nls_ascii", "ipmi_devintf", "vfio_pci", "vfio_iommu_type1", "evdev"}
 
 // loadDrivers loads the kernel modules for the detected hardware, and extraModules.
 func loadDrivers(log *slog.Logger) {

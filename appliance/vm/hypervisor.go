@@ -2,6 +2,7 @@ package vm
 
 import (
 	"context"
+	"errors"
 )
 
 // Hypervisor runs guest instances on this host. Packages vm/qemu and vm/xen implement it.
@@ -98,3 +99,6 @@ type MayHaveRun struct{ Err error }
 
 func (e MayHaveRun) Error() string { return e.Err.Error() }
 func (e MayHaveRun) Unwrap() error { return e.Err }
+
+// ErrFlood is returned by Watch if a guest causes events faster than the host accepts them.
+var ErrFlood = errors.New("the guest causes too many events")

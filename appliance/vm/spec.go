@@ -45,6 +45,8 @@ type Spec struct {
 	OEMStrings       []string
 	Clock            string
 	Disable          []string
+	SourceMACs       []string
+	MaxFramesPerS    int
 	// DeltaCacheMiB is the size of the cache in which each migration process keeps recently transferred memory pages.
 	// If a cached page must be sent again, only its changes are sent.
 	DeltaCacheMiB int

@@ -88,6 +88,17 @@ func (c *Conn) SetStations(src []Addr) error {
 	return c.setFilter(stationsProgram(src))
 }
 
+// KeepFewFrames shrinks the socket's buffer to the kernel's minimum, which holds about three small frames. The kernel
+// drops the frames that arrive while the buffer is full.
+func (c *Conn) KeepFewFrames() error {
+	var set error
+	control := c.raw.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 0) })
+	if err := errors.Join(control, set); err != nil {
+		return fmt.Errorf("shrink the buffer of interface %s: %w", c.name, err)
+	}
+	return nil
+}
+
 func streamsProgram(to []Addr, etherTypes []uint16) []unix.SockFilter {
 	if len(to) == 0 || len(to) > maxAddresses {
 		return typeProgram(etherTypes)

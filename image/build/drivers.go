@@ -17,7 +17,7 @@ var rootDrivers = []string{
 	// Network ports.
 	"virtio_net", "e1000", "e1000e", "igb", "igc", "ixgbe", "i40e", "ice", "tg3", "bnxt_en", "r8169", "mlx5_core",
 	// Networks: the station bus's bridge, guests' taps, VLANs, PRP and HSR, bonds, packet filters.
-	"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "bonding", "nf_tables", "sch_fq", "sch_prio",
+	"bridge", "tun", "vhost_net", "veth", "8021q", "hsr", "bonding", "nf_tables", "nft_limit", "sch_fq", "sch_prio",
 	// Virtualization and device passthrough. QEMU needs vfio_iommu_type1 to map guest memory, but no module depends on
 	// it.
 	"kvm_intel", "kvm_amd", "vfio_pci", "vfio_iommu_type1",

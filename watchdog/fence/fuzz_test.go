@@ -73,7 +73,7 @@ func FuzzIPMIAttacker(f *testing.F) {
 	})
 }
 
-// scripted is a BMC that answers each command with the next part of a script: a length, then a completion code and data.
+// scripted is a BMC that answers each command with the next part of a script: a length, a completion code and data.
 type scripted struct {
 	server
 	script []byte
@@ -99,8 +99,8 @@ func FuzzIPMIFaultyBMC(f *testing.F) {
 		}
 		return b
 	}
-	const record = "\x01\x00\x51\x01\x33\x20\x00\x01\x03\x01\x7f\x68\x01\x01\x80\x02\x80\x02\x38\x38\x00\x01\x00\x00\x01" +
-		"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\xff\x00\x5f\x5a\x50\x00\x00\x00\x02\x02\x00\x00\x00\xc8CPU Temp"
+	const record = "\x01\x00\x51\x01\x33\x20\x00\x01\x03\x01\x7f\x68\x01\x01\x80\x02\x80\x02\x38\x38\x00" +
+		"\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\xff\x00\x5f\x5a\x50\x00\x00\x00\x02\x02\x00\x00\x00\xc8CPU Temp"
 	const on, last, reading = "\x00\x01\x00\x00", "\x00\xff\xff", "\x00\x2a\xc0\x00\x00"
 	f.Add(script(on, "\xc1", "\xc1", last+record, reading))
 	f.Add(script(on, "\xc1", "\xc1", "\xca", "\x00\x01\x00", last+record[:5], last+record[5:], reading))
@@ -153,7 +153,8 @@ func FuzzRedfishService(f *testing.F) {
 
 // FuzzDriverReply gives a Remote the replies of a compromised driver process.
 func FuzzDriverReply(f *testing.F) {
-	f.Add(`{"ID":1,"Power":"off"}` + "\n" + `{"ID":2,"Identity":{"uuid":"x"}}` + "\n" + `{"ID":3,"Sensors":[{"severity":9}]}`)
+	f.Add(`{"ID":1,"Power":"off"}` + "\n" + `{"ID":2,"Identity":{"uuid":"x"}}` + "\n" +
+		`{"ID":3,"Sensors":[{"severity":9}]}`)
 	f.Add(`{"ID":1,"Error":"\u001b[2J"}`)
 	f.Fuzz(func(t *testing.T, replies string) {
 		d := remote(t, func(conn net.Conn) {

@@ -19,7 +19,7 @@ import (
 type Launcher func() (net.Conn, error)
 
 // Remote is a Device and a Board whose driver runs in another process. It starts the process on demand, and replaces a
-// process that has crashed, hangs or breaks the protocol. The call that meets such a fault fails, and so proves nothing.
+// process that has crashed, hangs or breaks the protocol. The call that meets such a fault fails, and proves nothing.
 type Remote struct {
 	config Config
 	launch Launcher
@@ -38,7 +38,7 @@ const (
 	callTimeout = time.Minute
 	// closeTimeout limits a logout.
 	closeTimeout = 1500 * time.Millisecond
-	// replyTime is the part of a call's time that is reserved for the reply, so that the caller learns why a device failed.
+	// replyTime is reserved for the reply, so that the caller learns why a device failed.
 	replyTime = 100 * time.Millisecond
 	// hangTime is how long after a call's deadline the process is killed. A new process has a new session, which delays
 	// fencing by settleTime, so a process that is merely short of CPU time must survive.

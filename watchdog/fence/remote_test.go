@@ -72,8 +72,10 @@ func TestRemoteReplacesAFaultyProcess(t *testing.T) {
 			})
 			for range 3 { // a failed process is not restarted at once
 				began := time.Now()
-				if p, err := d.Power(within(t, time.Second)); p != Unknown || err == nil || time.Since(began) > time.Second {
-					t.Errorf("the process %s: Power() = %s, %v after %v; want an error in time", name, p, err, time.Since(began))
+				p, err := d.Power(within(t, time.Second))
+				if p != Unknown || err == nil || time.Since(began) > time.Second {
+					t.Errorf("the process %s: Power() = %s, %v after %v; want an error in time",
+						name, p, err, time.Since(began))
 				}
 			}
 			time.Sleep(hangTime + restartDelay)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -49,6 +50,9 @@ type guest struct {
 	endedAt  time.Time  // when the last instance was first seen to have ended, or zero
 	idle     inputs     // the inputs for which nothing was left to do
 	paidAt   time.Time  // when the saves so far are paid for at paceBytes per second
+
+	compared    string     // the stamp of the files at the last comparison
+	comparisons clock.Pace // limits the comparisons that a running guest causes
 }
 
 // inputs holds all that plan depends on, apart from the mark.
@@ -103,6 +107,11 @@ func (g *guest) plan() (*replicated.SaveFirmware, error) {
 	if in == g.idle && settled {
 		return nil, nil
 	}
+	// A guest that rewrites its files without changing them causes no save, but each comparison syncs the files.
+	if in.runs && stamp != g.compared && g.comparisons.Take() > 0 {
+		return nil, errPaced
+	}
+	g.compared = stamp
 	save, err := g.compare(s, in)
 	if in.ended && in.knowsCluster && save == nil {
 		g.unsaved.Store(false) // also after an error, which waiting would not cure

@@ -77,7 +77,8 @@ func (k *Keeper) guest(name string) *guest {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.guests[name] == nil {
-		k.guests[name] = &guest{k: k, name: name, folder: folder(filepath.Join(k.StateDir, "guests", name))}
+		k.guests[name] = &guest{k: k, name: name, folder: folder(filepath.Join(k.StateDir, "guests", name)),
+			comparisons: clock.Pace{Every: time.Second / 2, Burst: 600}}
 	}
 	return k.guests[name]
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/alarm"
@@ -407,6 +408,24 @@ func TestSavesArePacedExceptForTheLast(t *testing.T) {
 	}
 	s.a.stop()
 	s.b.start(string(large))
+}
+
+func TestRewritingTheSameStateIsPaced(t *testing.T) {
+	s := running(t)
+	g := s.a.guest("g")
+	g.comparisons.Every, g.comparisons.Burst = time.Hour, 3
+	var err error
+	for n := 0; err == nil && n < 10; n++ {
+		at := time.Unix(int64(n), 0)
+		must(t, os.Chtimes(s.a.folder().path(firmware.TPMFile), at, at))
+		err = g.keep(t.Context())
+	}
+	if !errors.Is(err, errPaced) {
+		t.Errorf("keep() = %v after 10 rewrites; want %v", err, errPaced)
+	}
+	s.a.write("last")
+	s.a.stop()
+	s.b.start("last")
 }
 
 // Only a power cut may cost a change, and only an unsaved change. Nothing else is set aside.

@@ -43,11 +43,13 @@ type Host struct {
 	observing sync.Mutex
 	started   startedWith
 	failed    failedStarts
+	// unfiltered passes new instances to FilterPorts.
+	unfiltered chan agent.Observed
 }
 
 // New returns a Host, and passes the current configuration to its hypervisor. It panics if a dependency is missing.
 func New(d Deps) *Host {
-	h := &Host{Deps: service.Require(d)}
+	h := &Host{Deps: service.Require(d), unfiltered: make(chan agent.Observed, 64)}
 	h.loadSettings()
 	h.FollowConfig()
 	return h

@@ -82,7 +82,7 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 	if clock.Now() > notAfter {
 		return errors.New("the start took too long to prepare")
 	}
-	return h.Hypervisor.Start(ctx, c.Guest, c.Epoch, false)
+	return h.startInstance(ctx, c.Guest, c.Epoch, false)
 }
 
 // StartIncoming starts the destination instance of a move. It refuses an incompatible guest before any memory is sent.
@@ -139,7 +139,7 @@ func (h *Host) start(
 		return errors.New("the lease ran out while the start was being prepared")
 	}
 	defer h.keepSettings(guest, settings)()
-	return h.Hypervisor.Start(ctx, guest, epoch, incoming)
+	return h.startInstance(ctx, guest, epoch, incoming)
 }
 
 // hasFirmwareState reports whether the guest has UEFI variables or a TPM.

@@ -49,6 +49,8 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 		OEMStrings:       g.OEMStrings,
 		Clock:            g.Clock,
 		Disable:          g.Disable,
+		SourceMACs:       g.SourceMACs,
+		MaxFramesPerS:    g.FrameLimit(),
 	}
 	if spec.Windows && spec.Clock == "" {
 		spec.Clock = config.ClockLocal

@@ -52,6 +52,7 @@ type heartbeat struct {
 type beats struct {
 	stream    deadline.Stream
 	checkedAt time.Duration
+	floodedAt time.Duration // when the guest last wrote faster than its port is read; 0 if it never has
 }
 
 const (
@@ -61,6 +62,10 @@ const (
 	// readTimeout is the timeout of one read from a guest's heartbeat port. It lets the reading goroutine notice when
 	// it was itself scheduled late, which is not the guest's fault.
 	readTimeout = 50 * time.Millisecond
+	// readInterval and clockInterval are the shortest average times between two reads from a heartbeat port, and
+	// between two answers about the clock. The shortest cycle of a guest is 10 ms.
+	readInterval  = 2 * time.Millisecond
+	clockInterval = 100 * time.Millisecond
 )
 
 // Run supervises the heartbeats until ctx ends.
@@ -102,8 +107,21 @@ func (h *Heartbeats) follow(ctx context.Context, of heartbeat) {
 func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives time.Duration) {
 	var answers sync.WaitGroup
 	defer answers.Wait()
+	asked := make(chan struct{}, 1) // requests that arrive while one is waiting share its answer
+	defer close(asked)
+	answers.Go(func() {
+		for pace := (clock.Pace{Every: clockInterval, Burst: 10}); ; pace.Wait() {
+			if _, open := <-asked; !open {
+				return
+			}
+			h.sendClock(ctx, conn)
+		}
+	})
+	// A guest that writes faster than this pace only fills its own buffers.
+	pace := clock.Pace{Every: readInterval, Burst: 500}
 	buffer := make([]byte, 4096)
 	for ctx.Err() == nil {
+		paced := pace.Wait()
 		from := clock.Now()
 		_ = conn.SetReadDeadline(time.Now().Add(readTimeout)) // if the connection is closed, Read fails too
 		n, err := conn.Read(buffer)
@@ -113,8 +131,11 @@ func (h *Heartbeats) read(ctx context.Context, conn net.Conn, b *beats, lives ti
 		case n > 0:
 			b.stream.Receive(now, deadline.Frame{Lives: lives})
 			b.checkedAt = now
-			if bytes.Contains(buffer[:n], []byte("clock\n")) {
-				answers.Go(func() { h.sendClock(ctx, conn) })
+			if paced && n == len(buffer) {
+				b.floodedAt = now
+			}
+			if bytes.Contains(buffer[:n], []byte("clock\n")) && len(asked) == 0 {
+				asked <- struct{}{}
 			}
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			b.checkedAt = from
@@ -152,4 +173,14 @@ func (h *Heartbeats) Of(guest string) (deadline.Result, bool) {
 		return deadline.Result{}, false
 	}
 	return b.stream.Evaluate(b.checkedAt), true
+}
+
+// floodedAt returns when the guest last flooded its heartbeat port, or 0.
+func (h *Heartbeats) floodedAt(guest string) time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if b := h.beats[guest]; b != nil {
+		return b.floodedAt
+	}
+	return 0
 }

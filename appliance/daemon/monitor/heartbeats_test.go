@@ -2,10 +2,12 @@ package monitor
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"net"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"bumpless/appliance/config"
@@ -98,4 +100,29 @@ func TestMissedHeartbeatsAreDetected(t *testing.T) {
 			t.Fatal("an instance that has exited still has a heartbeat")
 		}
 	}
+}
+
+func TestHeartbeatFloodIsPaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		host, guest := net.Pipe()
+		queries := 0
+		h := NewHeartbeats(nil, nil, nil, func(context.Context) string { queries++; return "locked" })
+		b := &beats{stream: deadline.Watch(deadline.Expected{Kind: deadline.Heartbeat, MaxTime: time.Second}, 0)}
+		h.beats["g"] = b
+		done := make(chan struct{})
+		go func() { defer close(done); h.read(t.Context(), host, b, time.Second) }()
+		const seconds, maxWrites = 10, 6000
+		writes, flood := 0, bytes.Repeat([]byte("\n\nclock\n"), 512)
+		for end := time.Now().Add(seconds * time.Second); time.Now().Before(end) && writes <= maxWrites; writes++ {
+			if _, err := guest.Write(flood); err != nil {
+				t.Fatal(err)
+			}
+		}
+		guest.Close()
+		<-done
+		if writes > maxWrites || queries == 0 || queries > 12*seconds || h.floodedAt("g") == 0 {
+			t.Errorf("%d reads and %d clock queries in %d s; flood noticed: %v",
+				writes, queries, seconds, h.floodedAt("g") != 0)
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/watchdog/deadline"
@@ -40,6 +41,9 @@ type instance struct {
 	// it, and this daemon has seen no sign of life that could revise it.
 	excused, inherited bool
 	stored             bool // the value of excused in the instance's directory
+
+	faults    clock.Pace    // limits the panics and watchdog expiries that are passed on
+	floodedAt time.Duration // when an event of the guest was last ignored; 0 if none was
 }
 
 // signs are the signs of life of an instance at one moment.
@@ -73,6 +77,7 @@ func newInstance(c agent.Observed, def config.Guest, cold bool, startedAt, now t
 		bootedAt:   startedAt,
 		watchedAt:  now,
 		taps:       map[string]time.Duration{},
+		faults:     clock.Pace{Every: 10 * time.Second, Burst: 10},
 	}
 }
 

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"time"
@@ -106,7 +107,11 @@ func (s *Supervisor) Listen(ctx context.Context) error {
 	service.ForEach(ctx, 2*superviseInterval, s.sources, func(ctx context.Context, from source) {
 		// An error usually means that the instance has ended. If it still runs, ForEach calls this function again.
 		if from.tap == "" {
-			_ = s.Hypervisor.Watch(ctx, from.guest, from.epoch, func(e vm.Event) { s.handle(ctx, from, e) })
+			err := s.Hypervisor.Watch(ctx, from.guest, from.epoch, func(e vm.Event) { s.handle(ctx, from, e) })
+			if errors.Is(err, vm.ErrFlood) { // the regular query of the instance's state still finds a panic
+				s.change(from, func(in *instance) { in.floodedAt = clock.Now() })
+				clock.Pause(ctx, floodPause)
+			}
 			return
 		}
 		defer s.change(from, func(in *instance) { delete(in.taps, from.tap) })
@@ -140,13 +145,44 @@ func (s *Supervisor) change(of source, f func(*instance)) {
 }
 
 func (s *Supervisor) handle(ctx context.Context, from source, e vm.Event) {
-	switch e {
-	case vm.EventPanic:
+	// A panic causes a scan of the host's processes, and a watchdog expiry causes an entry in the Raft log.
+	ignored := false
+	if e != vm.EventReset {
+		s.change(from, func(in *instance) {
+			if ignored = in.faults.Take() > 0; ignored {
+				in.floodedAt = clock.Now()
+			}
+		})
+	}
+	switch {
+	case ignored:
+	case e == vm.EventPanic:
 		s.Observe(ctx)
-	case vm.EventWatchdog:
+	case e == vm.EventWatchdog:
 		s.Loop.Post(ctx, agent.GuestWatchdogExpired{Guest: from.guest, Epoch: from.epoch})
-	case vm.EventReset:
+	case e == vm.EventReset:
 		def, _ := s.Config.Current().Guest(from.guest)
 		s.change(from, func(in *instance) { in.reboot(def, clock.Now()) })
 	}
+}
+
+// floodPause is how long the events of a guest are ignored after it has caused too many.
+const floodPause = 2 * time.Second
+
+// floodAlarms returns the alarms for the guests that have recently sent more requests than this host accepts.
+func (s *Supervisor) floodAlarms() (alarms []api.Alarm) {
+	recent := func(at time.Duration) bool { return at > 0 && clock.Now()-at < faultAlarmTime }
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for guest, in := range s.instances {
+		what := "causes too many resets, watchdog expiries or other events"
+		if !recent(in.floodedAt) {
+			if what = "writes too much to its heartbeat port"; !recent(s.Heartbeats.floodedAt(guest)) {
+				continue
+			}
+		}
+		alarms = append(alarms, api.NewAlarm(api.AlarmGuestFloodsHost, api.Subject{Guest: guest},
+			"guest "+guest+" "+what+"; host "+s.Self+" handles only a part"))
+	}
+	return alarms
 }

@@ -71,7 +71,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		for _, silence := range s.silences() {
 			s.Loop.Post(ctx, silence)
 		}
-		s.Alarms.Set("guest faults", faultAlarms(s.Loop.Snapshot().Faults(), s.Self, clock.Now())...)
+		s.Alarms.Set("guest faults",
+			append(s.floodAlarms(), faultAlarms(s.Loop.Snapshot().Faults(), s.Self, clock.Now())...)...)
 		if alarms := tracker.Alarms(s.Evidence(), clock.Now()); clock.Now() > informed {
 			s.Alarms.Set("protection", alarms...)
 		}

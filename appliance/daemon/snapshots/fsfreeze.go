@@ -54,6 +54,8 @@ func (s *Service) withFrozenFS(
 // thaw retries until the guest agent confirms that the file systems are thawed, or the instance is gone. If the guest
 // has moved away, its new host thaws them.
 func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epoch uint64) {
+	// A guest that keeps refusing must not keep the daemon busy, or fill its log.
+	retries, reports := clock.Pace{Every: thawTimeout, Burst: 50}, clock.Pace{Every: time.Minute, Burst: 3}
 	for {
 		err := errors.New("no agent")
 		if agent != nil {
@@ -65,9 +67,11 @@ func (s *Service) thaw(ctx context.Context, agent *qga.Client, guest string, epo
 		if err == nil || ctx.Err() != nil || !s.runs(guest, epoch) {
 			return
 		}
-		s.Log.Error("the guest's file systems are still frozen, so it cannot write; retrying the thaw", "guest", guest,
-			"error", err)
-		clock.Pause(ctx, thawRetryDelay)
+		if reports.Take() == 0 {
+			s.Log.Error("the guest's file systems are still frozen, so it cannot write; retrying the thaw",
+				"guest", guest, "error", err)
+		}
+		clock.Pause(ctx, max(thawRetryDelay, retries.Take()))
 		ctx, cancel := context.WithTimeout(ctx, thawTimeout)
 		agent, _ = qga.Dial(ctx, s.Hypervisor.AgentSocket(guest, epoch)) // on error, the loop retries
 		cancel()

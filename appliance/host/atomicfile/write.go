@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 // Write atomically creates or replaces the file at path. It writes to path.new and syncs that file before the
@@ -13,7 +14,9 @@ import (
 // next Write overwrites anything that a power cut left behind. Do not call Write concurrently for the same path.
 func Write(path string, data []byte, mode os.FileMode) error {
 	fresh := path + ".new"
-	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, mode)
+	// Never open an existing file: in a folder that another user owns, it could be a link to any file of the host.
+	_ = syscall.Unlink(fresh) // if the file stays, the next call fails
+	f, err := os.OpenFile(fresh, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 	if err != nil {
 		return err
 	}

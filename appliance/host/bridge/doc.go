@@ -2,6 +2,7 @@
 //
 //	inspect.go       reads the bridge and its ports from the kernel (rtnetlink)
 //	firewall.go      checks whether a firewall drops bridged frames (nftables)
+//	filter.go        limits the source addresses and the rate of a guest's frames (nftables)
 //	problems.go      derives problems and remedies from a State, without I/O
 //	rejoin.go        watches the bridge, and reattaches guests that were detached
 //	reachability.go  checks that guests' frames reach the bridge's uplink

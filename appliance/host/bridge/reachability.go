@@ -124,7 +124,7 @@ func compare(ctx context.Context, g Guest, uplink string) (reaches, sends bool) 
 	}
 	for {
 		f, err := before.Receive(time.Now().Add(10 * time.Millisecond))
-		if err != nil {
+		if err != nil || f.Received.After(end) { // a guest may send without a pause
 			return false, false
 		}
 		if f.Dst[0]&1 == 1 && slices.Contains(bridgedTypes, f.EtherType) && time.Since(f.Received) > crossing {

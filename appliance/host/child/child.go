@@ -6,7 +6,7 @@
 //
 //   - has its own user ID, no groups and no capabilities, and cannot gain privileges;
 //   - gets no environment and no files except a connection to the daemon and Options.Files;
-//   - runs Go code on one CPU at a time, at a low priority and with limited memory, and is the first victim if the
+//   - runs Go code on one CPU at a time, at a lower priority and with limited memory, and is the first victim if the
 //     host runs out of memory;
 //   - cannot start processes, or use the kernel's interfaces for debugging, mounts and namespaces;
 //   - ends with the daemon.
@@ -39,7 +39,7 @@ type Options struct {
 	Instance string
 	// Files are passed to the child, for example a socket that listens on a privileged port.
 	Files []*os.File
-	// Root keeps the daemon's user. It is only for a child that runs a program which the operator has reserved for root.
+	// Root keeps the daemon's user. It is only for a child whose program the operator has reserved for root.
 	Root bool
 }
 
@@ -55,7 +55,7 @@ type Process struct {
 }
 
 const (
-	nice = 10
+	nice = 5 // added to the daemon's value
 	// maxOutput is the number of bytes that are read from a child's standard error. Later writes fail.
 	maxOutput = 1024
 	// outputDelay is how long the output of a child that has ended may take to arrive.
@@ -114,10 +114,11 @@ func (p *Process) run(cmd *exec.Cmd, started chan<- error) {
 		return
 	}
 	p.pid = cmd.Process.Pid
-	// The child has inherited the daemon's privileged values. Both calls fail only if it has already ended, or if the
-	// daemon's own priority is lower.
+	// The child has inherited the daemon's privileged values. The calls fail only if it has already ended.
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", p.pid), []byte("1000"), 0)
-	_ = unix.Setpriority(unix.PRIO_PGRP, p.pid, nice)
+	if priority, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil { // the kernel returns 20 minus nice
+		_ = unix.Setpriority(unix.PRIO_PGRP, p.pid, 20-priority+nice)
+	}
 	started <- nil
 
 	text := make(chan []byte, 1)

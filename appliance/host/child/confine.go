@@ -32,8 +32,8 @@ func confine(startsProcesses bool) error {
 		limits[unix.RLIMIT_NPROC] = maxThreads
 	}
 	for resource, limit := range limits {
-		// EPERM means that the inherited limit is lower.
-		if err := unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit}); err != nil && !errors.Is(err, unix.EPERM) {
+		err := unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit})
+		if err != nil && !errors.Is(err, unix.EPERM) { // EPERM means that the inherited limit is lower
 			return fmt.Errorf("set resource limit %d: %w", resource, err)
 		}
 	}

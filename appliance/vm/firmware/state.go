@@ -55,7 +55,7 @@ func SyncState(dir string) (State, error) {
 }
 
 func readSynced(path string) ([]byte, error) {
-	f, err := os.Open(path)
+	f, err := openRegular(path, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -53,6 +53,10 @@ func (i *importer) dropUniqueSettings() {
 		i.note("streams", "left out, as is heartbeat_ms: both describe the original guest")
 		g.Streams, g.HeartbeatMs = nil, 0
 	}
+	if len(g.SourceMACs) > 0 {
+		i.note("source_macs", "left out: the clone must not send from the addresses of the original guest")
+		g.SourceMACs = nil
+	}
 	if len(g.Devices) > 0 {
 		i.note("devices", "left out: only one guest can use %s", strings.Join(g.Devices, ", "))
 		g.Devices, g.DeviceAddresses = nil, nil

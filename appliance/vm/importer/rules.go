@@ -75,7 +75,7 @@ var libvirtRules = []rule{
 		"the disk consists of several files: merge them with `qemu-img convert -O qcow2`"),
 	forbid("devices/disk/blockio/@logical_block_size", "only disks with sectors of 512 bytes are supported"),
 	forbid("devices/interface/filterref devices/interface/port",
-		"the port's traffic would not be filtered: filter it in the switch, and remove this"),
+		"only source MAC addresses are filtered: filter the rest in the switch, and remove this"),
 	forbid("devices/interface/vlan",
 		"only one access VLAN on a virtual port is supported: remove <vlan>, "+
 			"and tags pass unchanged if the bridge does not filter VLANs"),
@@ -98,7 +98,7 @@ var libvirtRules = []rule{
 	report("genid", "left out: the guest has no generation ID"),
 	report("iothreads iothreadids defaultiothread", "left out: QEMU's main thread serves the disks"),
 	report("blkiotune throttlegroups devices/disk/iotune devices/disk/throttlefilters devices/interface/bandwidth",
-		"left out: disks and ports are not throttled"),
+		"left out: disks are not throttled, and ports only by max_frames_per_s"),
 	report("memtune numatune memoryBacking/hugepages/page/@nodeset",
 		"left out: the server's kernel decides where the guest's memory is"),
 	report("memoryBacking/locked", "left out: the guest's memory is locked only with cpus: realtime"),

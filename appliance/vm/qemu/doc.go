@@ -4,7 +4,8 @@
 //
 //	qmp.sock        QMP monitor for the daemon
 //	move.sock       QMP monitor reserved for a migration gateway
-//	qemu.log        QEMU's output
+//	output          FIFO into which QEMU prints
+//	qemu.log        the last part of QEMU's output, at most 1 MiB
 //	incoming        exists until an incoming instance first runs
 //	isolated        exists while the instance may keep running without a lease
 //	heartbeat.sock  output of the guest's HeartbeatPort

@@ -110,7 +110,7 @@ func (r *Runner) sweep(guest string, upTo uint64) (last string, err error) {
 			continue
 		}
 		dir := r.Dir(name, epoch)
-		last = logTail(dir)
+		last = r.logTail(dir)
 		r.Groups.Remove(e.Name())
 		if err := os.RemoveAll(dir); err != nil {
 			return last, fmt.Errorf("remove the run directory of guest %s: %w", guest, err)

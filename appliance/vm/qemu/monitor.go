@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qmp"
 )
@@ -57,15 +58,23 @@ var events = map[string]vm.Event{
 }
 
 // Watch calls handle for each event of an instance, until ctx or the instance ends. It uses a separate QMP socket, so
-// it does not block other commands.
+// it does not block other commands. It also resumes the log of an instance that an earlier daemon started.
+//
+// Watch returns vm.ErrFlood if the guest causes too many events. It disconnects then, because QEMU would queue unread
+// events without limit, but discards the events of a monitor without a client.
 func (r *Runner) Watch(ctx context.Context, guest string, epoch uint64, handle func(vm.Event)) error {
+	_ = r.copyOutput(r.Dir(guest, epoch)) // the events matter more than the log, and the next call tries again
 	q, err := qmp.Dial(ctx, filepath.Join(r.Dir(guest, epoch), vm.EventSocket))
 	if err != nil {
 		return err
 	}
 	defer q.Close()
 	defer context.AfterFunc(ctx, func() { q.Close() })()
+	pace := clock.Pace{Every: 10 * time.Millisecond, Burst: 200}
 	for e := range q.Events {
+		if pace.Take() > 0 {
+			return vm.ErrFlood
+		}
 		if event, matters := events[e.Name]; matters {
 			handle(event)
 		}

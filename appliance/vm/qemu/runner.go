@@ -17,6 +17,7 @@ const (
 	screenSocket = "vnc.sock"
 	tpmSocket    = "tpm.sock"
 	logFile      = "qemu.log"
+	outputFIFO   = "output"
 )
 
 // Runner manages the QEMU instances of one host. It implements vm.Hypervisor.
@@ -44,6 +45,8 @@ type Runner struct {
 	mu       sync.Mutex
 	versions map[string]cachedVersion // by guest
 	lines    map[string]*SerialLine
+
+	outputs sync.Map // by instance directory: a channel that is closed when the copying of the output has ended
 
 	pinning sync.Mutex // serializes the pinning of vCPUs
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/appliance/vm/qemu/nicfailover"
@@ -49,9 +50,9 @@ func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming
 		}
 		// QEMU exits with status 1 if it cannot set up the machine.
 		if errors.Is(err, errGone) && cmd.ProcessState.ExitCode() == 1 {
-			return startError(err, logTail(dir))
+			return startError(err, r.logTail(dir))
 		}
-		return vm.MayHaveRun{Err: startError(err, logTail(dir))}
+		return vm.MayHaveRun{Err: startError(err, r.logTail(dir))}
 	}
 	return nil
 }
@@ -90,16 +91,6 @@ func dialStarted(ctx context.Context, dir string, gone <-chan error) (*qmp.Clien
 	}
 }
 
-// logTail returns the last 500 bytes of QEMU's log, formatted for appending to an error.
-func logTail(dir string) string {
-	b, err := os.ReadFile(filepath.Join(dir, logFile))
-	text := strings.TrimSpace(string(b))
-	if err != nil || text == "" {
-		return ""
-	}
-	return ": " + text[max(0, len(text)-500):]
-}
-
 // startError adds QEMU's output to err. It wraps vm.ErrDiskInUse if QEMU could not lock an image.
 func startError(err error, output string) error {
 	if strings.Contains(output, `Failed to get "write" lock`) ||
@@ -120,7 +111,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 	if err := vm.MarkAlone(s, dir); err != nil {
 		return nil, err
 	}
-	log, err := os.OpenFile(filepath.Join(dir, logFile), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	log, err := r.openOutput(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +125,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 		return nil, err
 	}
 	if s.TPM {
-		if err := firmware.StartTPM(s.StateDir, filepath.Join(dir, tpmSocket), incoming); err != nil {
+		if err := firmware.StartTPM(s.Name, s.StateDir, filepath.Join(dir, tpmSocket), incoming); err != nil {
 			return nil, err
 		}
 	}
@@ -229,7 +220,7 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 		"-chardev", socket("events", dir, vm.EventSocket), "-mon", "chardev=events,mode=control",
 		"-device", "virtio-rng-pci",
 	}
-	a = slices.Concat(a, userArguments(s, canChangeUser()), identityArguments(s), chipsetArguments(s))
+	a = slices.Concat(a, userArguments(s, child.CanChangeUser()), identityArguments(s), chipsetArguments(s))
 	if s.Processors == vm.Realtime {
 		a = append(a, "-overcommit", "mem-lock=on")
 	}

@@ -3,19 +3,12 @@ package qemu
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
-)
-
-// The UIDs of QEMU processes come from a range that systemd leaves unused (systemd, docs/UIDS-GIDS.md).
-const (
-	firstUID = 1879048192
-	uidCount = 1 << 24
 )
 
 // uid returns the user and group ID of the guest's QEMU process.
@@ -34,11 +27,11 @@ func uid(s vm.Spec) int {
 	return guestUID(s.Name)
 }
 
-func guestUID(guest string) int { return firstUID + int(crc32.ChecksumIEEE([]byte(guest))%uidCount) }
+func guestUID(guest string) int { return child.User(child.Hypervisor, guest) }
 
 // openFolder lets the guest's QEMU user enter the instance's directory, and returns an O_PATH descriptor for it.
 func openFolder(s vm.Spec, dir string) (*os.File, error) {
-	if user := uid(s); user != 0 && canChangeUser() {
+	if user := uid(s); user != 0 && child.CanChangeUser() {
 		if err := errors.Join(os.Chown(dir, -1, user), os.Chmod(dir, 0o710)); err != nil {
 			return nil, fmt.Errorf("give QEMU access to the instance's directory: %w", err)
 		}
@@ -55,27 +48,4 @@ func userArguments(s vm.Spec, canChange bool) []string {
 		return []string{"-sandbox", sandbox + "deny"}
 	}
 	return []string{"-sandbox", sandbox + "allow", "-run-with", fmt.Sprintf("user=%d:%d", user, user)}
-}
-
-// canChangeUser reports whether this process is root and the guests' UID range is mapped. A user namespace may map
-// only a single UID.
-func canChangeUser() bool {
-	if os.Geteuid() != 0 {
-		return false
-	}
-	b, err := os.ReadFile("/proc/self/uid_map")
-	return err == nil && hasUsers(string(b))
-}
-
-// hasUsers reports whether the content of /proc/self/uid_map covers the guests' UID range. Each line has the first
-// inside ID, the first outside ID and a count (user_namespaces(7)).
-func hasUsers(ids string) bool {
-	for line := range strings.Lines(ids) {
-		var inside, outside, count int
-		if _, err := fmt.Sscan(line, &inside, &outside, &count); err == nil && inside <= firstUID &&
-			inside+count >= firstUID+uidCount {
-			return true
-		}
-	}
-	return false
 }

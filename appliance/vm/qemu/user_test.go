@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 )
@@ -15,19 +16,9 @@ import (
 func TestEachGuestHasItsOwnUID(t *testing.T) {
 	a, b, card := vm.Spec{Name: "a"}, vm.Spec{Name: "b", Disks: []vm.Disk{{Local: true}}}, vm.Spec{Name: "c",
 		Ports: []vm.Port{{StandbyFor: "0000:07:00.0"}}}
-	if uid(a) == uid(b) || uid(a) < firstUID || uid(b) < firstUID || uid(card) != 0 {
+	if uid(a) == uid(b) || uid(a) < 1<<16 || uid(b) < 1<<16 || uid(card) != 0 {
 		t.Errorf("uid() = %d, with a local disk %d, with a standby port %d; want two different users, then root",
 			uid(a), uid(b), uid(card))
-	}
-	for ids, want := range map[string]bool{
-		"         0          0 4294967295\n":  true,
-		"0 1000 1\n":                          false,
-		"0 0 65536\n65536 65536 4294901759\n": true,
-		"":                                    false,
-	} {
-		if got := hasUsers(ids); got != want {
-			t.Errorf("hasUsers(%q) = %v; want %v", ids, got, want)
-		}
 	}
 }
 
@@ -60,13 +51,13 @@ func TestQEMUIsConfined(t *testing.T) {
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", instances[0].PID))
 	want := fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", uid(s))
-	if err != nil || canChangeUser() && !strings.Contains(string(status), want) {
+	if err != nil || child.CanChangeUser() && !strings.Contains(string(status), want) {
 		t.Errorf("status of the QEMU process = %s, %v; want %q", status, err, want)
 	}
 	for _, kind := range []string{"net", "ipc", "uts"} {
 		ours, _ := os.Readlink("/proc/self/ns/" + kind)
 		if its, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", instances[0].PID, kind)); err != nil ||
-			canChangeUser() && its == ours {
+			child.CanChangeUser() && its == ours {
 			t.Errorf("QEMU's namespace = %s, %v; want a different one from the test's", its, err)
 		}
 	}

@@ -162,7 +162,8 @@ func FuzzSealedReply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		k := testKeys(1)
 		for _, datagram := range [][]byte{
-			k.seal(ownID, 11, b), k.sign(encodeDatagram(payloadSealed, ownID, 11, b)), k.sign(append([]byte(rmcpHeader), b...)),
+			k.seal(ownID, 11, b), k.sign(encodeDatagram(payloadSealed, ownID, 11, b)),
+			k.sign(append([]byte(rmcpHeader), b...)),
 		} {
 			_, _ = established(datagram).Do(t.Context(), status) // it must not panic
 		}

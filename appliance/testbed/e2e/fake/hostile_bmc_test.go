@@ -98,7 +98,7 @@ func (c *fakeCluster) powerOfHostA(by string) api.Fence {
 func TestE2EHostileBMCEndsNoDaemonAndStartsNoSecondInstance(t *testing.T) {
 	c, lies := behindALiar(t, "fenced", forgedReplies())
 	from := time.Now()
-	const drivers = `$(grep -l 'child.bm[c]' /proc/[0-9]*/cmdline 2>/dev/null | cut -d/ -f3)`
+	const drivers = `$(grep -lzx bmc /proc/[0-9]*/cmdline 2>/dev/null | cut -d/ -f3)`
 	users := c.shell(hostB, "for p in "+drivers+"; do grep ^Uid: /proc/$p/status; done")
 	if users == "" || child.CanChangeUser() && strings.Contains(users, "\t0\t") {
 		t.Errorf("the drivers run as %q; want processes that are not root", users)
@@ -112,7 +112,8 @@ func TestE2EHostileBMCEndsNoDaemonAndStartsNoSecondInstance(t *testing.T) {
 
 	lies.Store(true)
 	must(t, e2e.BothLANs(hostA, c.Bed.Stall))
-	for _, host := range []string{hostB, WitnessHost, WitnessHost} { // the witness's session is old enough to prove "off"
+	// The witness's session is old enough to prove "off". Its second reading tries a new session.
+	for _, host := range []string{hostB, WitnessHost, WitnessHost} {
 		if f := c.powerOfHostA(host); f.Power != "unknown" {
 			t.Errorf("%s reads %+v from forged replies; want an unknown state", host, f)
 		}

@@ -6,9 +6,11 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"syscall"
 	"time"
 
 	"bumpless/appliance/testbed/protection"
+	"bumpless/iec61850/ether"
 )
 
 // obeySignals makes the fake guest hang, panic or miss its watchdog when a test sends the matching signal (see
@@ -16,9 +18,13 @@ import (
 // device for that.
 func (m *monitor) obeySignals(args []string) {
 	signals := make(chan os.Signal, 4)
-	signal.Notify(signals, protection.FakeHang, protection.FakePanic, protection.FakeWatchdog)
+	signal.Notify(signals, protection.FakeHang, protection.FakePanic, protection.FakeWatchdog, protection.FakeHostile)
 	go func() {
 		for s := range signals {
+			if s == protection.FakeHostile {
+				go m.attack(args)
+				continue
+			}
 			m.hung.Store(true)
 			switch {
 			case s == protection.FakePanic && slices.Contains(args, "pvpanic") && slices.Contains(args, "panic=pause"):
@@ -32,6 +38,26 @@ func (m *monitor) obeySignals(args []string) {
 			}
 		}
 	}()
+}
+
+// attack does what a hostile guest can do to its host and to the station bus. It never returns.
+func (m *monitor) attack(args []string) {
+	// run has validated the arguments, and the other values are constant.
+	s, _ := protection.ParseCommandLine(after(args, "-append"))
+	own, _ := macOf(args)
+	forged, _ := ether.ParseAddr(protection.ForgedSource)
+	s.GocbRef = protection.ForgedRef
+	go func() { _ = publish(s, forged, m.works) }()
+	const etherTypeExperimental = 0x88b5
+	frame, _ := ether.AppendFrame(make([]byte, vnetHeader),
+		ether.Frame{Dst: forged, Src: own, EtherType: etherTypeExperimental, Payload: make([]byte, 46)})
+	for range time.Tick(100 * time.Millisecond) {
+		_, _ = syscall.Write(syscall.Stderr, make([]byte, 64<<10)) // like QEMU, ignore that the output is full
+		for range 200 {
+			_, _ = tap().Write(frame) // a tap that is down drops frames
+			m.emit("WATCHDOG")
+		}
+	}
 }
 
 // emit sends an event to every client of the monitor.

@@ -14,7 +14,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"time"
+	"unicode"
 )
 
 // Size limits for the agent's replies, in bytes. The guest is not trusted.
@@ -22,6 +24,9 @@ const (
 	maxAnswer = 64 << 10
 	maxSkip   = 1 << 20 // stale replies to an earlier connection that Sync may discard
 )
+
+// maxStale is the number of stale replies that Sync may discard. Each failed Sync leaves one.
+const maxStale = 4096
 
 // delimiter is the byte that precedes the guest agent's reply to the command guest-sync-delimited. Sending this byte
 // makes the agent discard a partly received command.
@@ -39,7 +44,15 @@ type Error struct {
 	Desc  string `json:"desc"`
 }
 
-func (e *Error) Error() string { return e.Desc }
+// Error returns the start of the agent's text, without control characters. The text reaches logs and terminals.
+func (e *Error) Error() string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, fmt.Sprintf("%.200s", e.Desc))
+}
 
 // Dial connects to the agent port's unix socket and synchronizes with the agent, within the deadline of ctx.
 func Dial(ctx context.Context, socket string) (*Client, error) {
@@ -69,9 +82,9 @@ func (c *Client) Sync(ctx context.Context) error {
 	if err := c.send(ctx, "guest-sync-delimited", map[string]int64{"id": id}); err != nil {
 		return err
 	}
-	for skipped := 0; ; {
+	for skipped, reads := 0, 0; ; reads++ {
 		b, err := c.in.ReadSlice(delimiter)
-		if skipped += len(b); skipped > maxSkip {
+		if skipped += len(b); skipped > maxSkip || reads > maxStale {
 			return errors.New("the guest agent sent too much unexpected data")
 		}
 		if errors.Is(err, bufio.ErrBufferFull) {
@@ -84,6 +97,7 @@ func (c *Client) Sync(ctx context.Context) error {
 		if err != nil {
 			return c.timeoutError(ctx, err)
 		}
+		skipped += len(line)
 		var answered int64
 		if parse(line, &answered) == nil && answered == id {
 			return nil

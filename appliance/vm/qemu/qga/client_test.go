@@ -122,3 +122,19 @@ func FuzzAnswer(f *testing.F) {
 		}
 	})
 }
+
+func TestHostileAgentIsBounded(t *testing.T) {
+	for name, flood := range map[string]string{
+		"short lines": strings.Repeat("\xff\n", 2*maxStale),
+		"long lines":  strings.Repeat("\xff"+strings.Repeat(" ", maxAnswer/2)+"\n", 4*maxSkip/maxAnswer),
+	} {
+		_, err := Dial(within(t, 10*time.Second), port(t, func(string) string { return flood }))
+		if err == nil || !strings.Contains(err.Error(), "too much") {
+			t.Errorf("%s: Dial() = %v; want it to give up", name, err)
+		}
+	}
+	text := (&Error{Desc: strings.Repeat("\x1b[2J\n", 9999)}).Error()
+	if len(text) > 200 || strings.ContainsAny(text, "\x1b\n") {
+		t.Errorf("Error() = %.300q; want a short printable text", text)
+	}
+}

@@ -177,7 +177,10 @@ func (s *step) placementReceived(p Placement) {
 	for _, c := range s.local.instances {
 		// The sender must know of the instance. A recovered cluster has another ID, and continues with higher epochs.
 		knows := p.Epoch > c.Epoch || p.Epoch == c.Epoch && p.Site == s.state.Site.ID
-		if c.Guest == p.Guest && knows && p.MayRun[s.cfg.Self] < c.Epoch {
+		// A higher epoch on this host alone is a restart, for which a start without a quorum may stand in.
+		here, listed := p.MayRun[s.cfg.Self]
+		replaced := here != c.Epoch && (!listed || len(p.MayRun) > 1)
+		if c.Guest == p.Guest && knows && replaced {
 			s.local.givenUp[c.Guest] = c.Epoch
 		}
 	}

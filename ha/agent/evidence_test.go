@@ -137,6 +137,9 @@ func TestPlacementStopsOnlyAnInstanceThatWasGivenUp(t *testing.T) {
 		want bool
 	}{
 		{"taken over", Placement{Guest: "scada", Epoch: 2, MayRun: map[string]uint64{"b": 2}}, true},
+		{"taken over, and being moved back", Placement{Guest: "scada", Epoch: 3, MayRun: map[string]uint64{"a": 3, "b": 2}},
+			true},
+		{"restarted here", Placement{Guest: "scada", Epoch: 2, MayRun: map[string]uint64{"a": 2}}, false},
 		{"being moved", Placement{Guest: "scada", Epoch: 2, MayRun: map[string]uint64{"a": 1, "b": 2}}, false},
 		{"older than the instance", Placement{Guest: "scada"}, false},
 		{"same epoch in another site", Placement{Guest: "scada", Site: "other", Epoch: 1}, false},

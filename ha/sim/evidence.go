@@ -134,21 +134,37 @@ func (c *checker) inGrace(h *host) bool {
 	return c.w.now < c.lease[h.machine]+h.trueTime(c.terms[h.machine].Grace())
 }
 
+// withGuests returns h, unless only another host has a guest that keeps running without a lease.
+func (w *World) withGuests(h *host) *host {
+	for _, o := range append([]*host{h}, w.hosts...) {
+		if slices.ContainsFunc(o.procs, func(p *proc) bool { return p.marked }) {
+			return o
+		}
+	}
+	return h
+}
+
 // lyingFence makes a server's fence device read "off" for a while. The leader reads it because the host is cut off, or
 // after an election.
 func lyingFence(w *World, h *host) {
-	h.liesUntil = w.now + w.between(3*time.Second, 15*time.Second)
+	h = w.withGuests(h)
+	h.liesUntil = w.now + w.between(8*time.Second, 15*time.Second)
 	w.logf(h.name, "its fence device begins to read off")
 	w.separate(h)
 }
 
 // separate keeps leases from the host in a random way, or elects another leader.
 func (w *World) separate(h *host) {
-	t := w.between(2*time.Second, 14*time.Second)
-	switch w.rng.IntN(4) {
+	t := w.between(4*time.Second, 14*time.Second)
+	if w.chance(0.6) { // no host listens, so the other rules must hold alone
+		for _, o := range w.hosts {
+			o.busDownUntil = max(o.busDownUntil, w.now+t)
+		}
+	}
+	switch w.rng.IntN(5) {
 	case 0:
 		election(w, pick(w, w.hosts))
-	case 1: // the host answers and votes, but requests no lease
+	case 1, 2: // the host answers and votes, but requests no lease
 		h.mutedUntil = w.now + t
 		w.logf(h.name, "its lease requests are dropped for %v", t.Round(time.Millisecond))
 	default:
@@ -159,6 +175,7 @@ func (w *World) separate(h *host) {
 // mistakenOperator confirms again and again that a running host is off. The confirmation is delivered only if the site
 // has evidence against it.
 func mistakenOperator(w *World, h *host) {
+	h = w.withGuests(h)
 	w.separate(h)
 	for i := range 12 {
 		w.after(time.Duration(i+1)*time.Second, func() {
@@ -192,11 +209,7 @@ func (w *World) confirmAtLeader(h *host, deliver func(findings) bool) {
 // hiddenHost cuts a server off from the LANs and the station bus, and an operator confirms that it is off. The station
 // bus returns long before the LANs.
 func hiddenHost(w *World, h *host) {
-	for _, o := range w.hosts { // prefer a host whose guests keep running
-		if !slices.ContainsFunc(h.procs, func(p *proc) bool { return p.marked }) {
-			h = o
-		}
-	}
+	h = w.withGuests(h)
 	if w.Disks || len(h.procs) == 0 || w.now < h.unpluggedUntil { // two instances would both write
 		return
 	}

@@ -312,7 +312,7 @@ var mutants = []mutant{
 		"s.Doubt(e) == \"\" {", "(s.Doubt(e) == \"\" || s.leader.lastGrant[e.Host] == 0) {",
 		"an election and a lying fence device make a guest run twice"},
 	{"an instance that the cluster has given up keeps running beside its successor", "ha/agent/evidence.go",
-		"knows && p.MayRun[s.cfg.Self] < c.Epoch {", "knows && p.MayRun[s.cfg.Self] > c.Epoch {",
+		"knows && replaced {", "knows && replaced && listed {",
 		"a split brain lasts until the LANs return"},
 	{"an outdated placement stops the newer instance", "ha/agent/evidence.go",
 		"c.Guest == p.Guest && knows &&", "c.Guest == p.Guest && (knows || p.Epoch > 0) &&",

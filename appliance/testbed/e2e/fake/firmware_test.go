@@ -15,7 +15,7 @@ import (
 	"bumpless/appliance/vm/firmware"
 )
 
-// withoutSwtpm replaces swtpm by a program that does nothing, because the fake QEMU listens on the TPM's socket itself.
+// withoutSwtpm replaces swtpm by a program that does nothing, because the fake QEMU never connects to it.
 func withoutSwtpm(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "swtpm"), []byte("#!/bin/sh\n"), 0o755))

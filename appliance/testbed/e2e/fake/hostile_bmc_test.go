@@ -98,7 +98,7 @@ func (c *fakeCluster) powerOfHostA(by string) api.Fence {
 func TestE2EHostileBMCEndsNoDaemonAndStartsNoSecondInstance(t *testing.T) {
 	c, lies := behindALiar(t, "fenced", forgedReplies())
 	from := time.Now()
-	const drivers = `$(grep -lzx bmc /proc/[0-9]*/cmdline 2>/dev/null | cut -d/ -f3)`
+	const drivers = `$(grep -lzx 'bm[c]' /proc/[0-9]*/cmdline 2>/dev/null | cut -d/ -f3)`
 	users := c.shell(hostB, "for p in "+drivers+"; do grep ^Uid: /proc/$p/status; done")
 	if users == "" || child.CanChangeUser() && strings.Contains(users, "\t0\t") {
 		t.Errorf("the drivers run as %q; want processes that are not root", users)

@@ -24,10 +24,10 @@ type monitor struct {
 	clients  sync.Map // the open connections, as keys
 }
 
-// monitorSockets returns the paths of all socket character devices in QEMU's arguments.
+// monitorSockets returns the paths of the sockets on which QEMU listens, according to its arguments.
 func monitorSockets(args []string) (paths []string) {
 	for _, a := range args {
-		if rest, ok := strings.CutPrefix(a, "socket,id="); ok {
+		if rest, ok := strings.CutPrefix(a, "socket,id="); ok && strings.Contains(a, ",server=on") {
 			_, rest, _ = strings.Cut(rest, "path=")
 			path, _, _ := strings.Cut(rest, ",")
 			paths = append(paths, path)

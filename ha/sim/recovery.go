@@ -102,7 +102,7 @@ func (w *World) recoverOn(h *host) {
 		// requests in the lost entries no longer count
 		w.check.restartBook[instanceID{name, g.Instance}] = l.state().NextStartCause(g, "") == plan.CauseRestart
 	}
-	l.voters, l.pending, l.term = members{}.with(h), nil, l.term+1
+	l.voters, l.pending, l.term, l.reconfigured = members{}.with(h), nil, l.term+1, w.now
 	h.raft.leads, h.raft.leader, h.raft.knows = 0, "", l.voters
 	h.d.post(agent.LeadershipChanged{})
 	l.begin(h, replicated.BeginSite{ID: "recovered", Replaces: l.state().Site.ID, Unconfirmed: others})

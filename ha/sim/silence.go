@@ -27,7 +27,7 @@ func (l *raftLog) learnSilences(d *daemon, term uint64) {
 			continue
 		}
 		w.net.call(d, o, func(there *daemon, answer func(func())) {
-			if there.h != o || o.raft.term != term {
+			if there.h != o || o.log() != l || o.raft.term != term {
 				return
 			}
 			silences := map[string]time.Duration{}

@@ -18,7 +18,7 @@ import (
 type recovery struct {
 	survivor *host
 	old      *raftLog // the superseded log; nil before the recovery
-	// ended is the simulated time at which the last host had joined the recovered log, or 0.
+	// ended is the simulated time at which no host depended on the superseded log any more, or 0.
 	ended time.Duration
 }
 
@@ -151,9 +151,24 @@ func (w *World) greet() {
 			}
 		}
 	}
-	if !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.raft.lineage != w.log.state().Site.Lineage }) {
+	if !slices.ContainsFunc(w.hosts, (*host).dependsOnOldLog) {
 		w.recovery.ended = w.now
 	}
+}
+
+// dependsOnOldLog reports whether the host still has the superseded log, or a claim or an instance that only that log
+// allows.
+func (h *host) dependsOnOldLog() bool {
+	state := h.w.log.state()
+	for _, c := range h.claims {
+		if c.Site != state.Site.ID && h != h.w.recovery.survivor {
+			return true
+		}
+	}
+	return h.raft.lineage != state.Site.Lineage || slices.ContainsFunc(h.procs, func(p *proc) bool {
+		g := state.Guests[p.guest]
+		return g.MayRun[h.name] != p.epoch || p.marked && !g.OutlivesWaiting()
+	})
 }
 
 // giveUpLog makes the host set its log aside, and join the log of another host as a new member.
@@ -189,11 +204,12 @@ func (c *checker) inheritedLimit() time.Duration {
 //     twice within the failover delay.
 //   - No other instance runs twice. In particular, the recovered log waits for the leases of the hosts that have only
 //     lost their logs.
-//   - Every host joins the recovered log once the faults have ended.
+//   - Every host joins the recovered log, and gives up all that only the old log allowed, once
+//     the faults have ended.
 func (c *checker) recovered() {
 	r := &c.w.recovery
 	if r.ended == 0 && c.w.now > c.w.Faults+20*time.Second {
-		c.report("a host has not joined the recovered log 20 s after the last fault")
+		c.report("a host still depends on the superseded log 20 s after the last fault")
 	}
 	oldEpochs := r.old.state().HighestEpoch()
 	for _, guest := range siteGuests {

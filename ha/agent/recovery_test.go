@@ -165,7 +165,7 @@ func TestRecoveredLogKeepsOnlyTheInstancesThatItAllows(t *testing.T) {
 	b.lease(2 * s)
 	kills := find[KillGuest](b.step(time.Minute, GuestsObserved{Asked: time.Minute, Instances: []Observed{
 		{Guest: "main1", Epoch: 1, Status: Running, RunsIsolated: true},
-		{Guest: "main2", Epoch: 5_000_000, Status: Running, RunsIsolated: true}, // from a log that a third host recovered
+		{Guest: "main2", Epoch: 5_000_000, Status: Running, RunsIsolated: true}, // from another recovered log
 	}}))
 	if len(kills) != 1 || kills[0].Guest != "main2" {
 		t.Errorf("the host kills %v; want only main2", kills)

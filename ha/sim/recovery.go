@@ -223,7 +223,8 @@ func (c *checker) recovered() {
 			}
 			if p.excused = p.excused || inherited && (p.marked || h.raft.superseded); !p.excused {
 				if current != nil {
-					c.report("two instances run after a recovery: %s on %s and %s on %s", p, h.name, current, current.h.name)
+					c.report("two instances run after a recovery: %s on %s and %s on %s",
+						p, h.name, current, current.h.name)
 				}
 				current = p
 			}

@@ -21,7 +21,8 @@ func replaceMachine(w *World, h *host) {
 			if leader := w.log.leader; w.faulty() && !h.on && len(w.hosts) == 3 && leader != nil && leader.d != nil {
 				confirmOff(w, h)
 				c := replicated.ReplaceHost{Host: h.name, Members: []string{h.identity().Member}}
-				leader.d.submit(replicated.Command{By: engineer, ReplaceHost: &c}, true, func(bool, replicated.Result) {})
+				leader.d.submit(replicated.Command{By: engineer, ReplaceHost: &c}, true,
+					func(bool, replicated.Result) {})
 			}
 		})
 	}

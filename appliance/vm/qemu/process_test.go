@@ -24,7 +24,7 @@ func TestOnlyRootCanCreateAnInstance(t *testing.T) {
 		want               bool
 	}{
 		{"the recorded process", true, recorded, recorded, guestUID("main1"), started, true, false, "S", true},
-		{"it has erased its command line", true, recorded, recorded, guestUID("main1"), started, false, false, "S", true},
+		{"it erased its arguments", true, recorded, recorded, guestUID("main1"), started, false, false, "S", true},
 		{"it has exited", true, recorded, recorded, guestUID("main1"), started, false, false, "Z", false},
 		{"the child of a recorded script", true, 41, recorded, guestUID("main1"), started, true, false, "S", true},
 		{"a user has got its PID", true, recorded, recorded, stranger, started + 1, true, false, "S", false},

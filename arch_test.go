@@ -29,15 +29,18 @@ var layers = map[string][]string{
 	"audit":      {"host"},
 	"backup":     {"host", "config", "audit"},
 	"pki":        {"host", "config"},
+	"syslog":     {"host", "pki"},
 	"vm":         {"host", "config"},
 	"api":        {"host", "config", "audit"},
 	"accounts":   {"host", "config", "api"},
 	"stationbus": {"host", "config", "audit", "api"},
 	"diskimage":  {"host", "config", "vm", "api"},
-	"daemon":     {"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
-	"cli":        {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
-	"system":     {"host", "config", "accounts", "pki", "api", "cli"},
-	"testbed":    {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli"},
+	"daemon": {
+		"host", "config", "accounts", "audit", "pki", "syslog", "vm", "api", "stationbus", "diskimage", "backup",
+	},
+	"cli":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
+	"system":  {"host", "config", "accounts", "audit", "pki", "syslog", "api", "cli"},
+	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli"},
 }
 
 // A rule forbids the packages in from, other than those in except, to import the packages in deny.

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"bumpless/appliance/audit/trail"
 )
 
 // The tables in this file classify the fields of users' requests, by their JSON names. A field that is set and that no
@@ -20,6 +22,8 @@ var commonFields = []string{"guest", "host", "reason", "dry_run"}
 var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[AcceptRequest]():       {"component", "rule", "withdraw"},
 	reflect.TypeFor[ApproveRequest]():      {"id"},
+	reflect.TypeFor[AuditRequest]():        {"limit", "before"},
+	reflect.TypeFor[trail.Filter]():        {"user", "category", "action", "result", "since_ms", "until_ms"},
 	reflect.TypeFor[BackupRequest]():       {"lent", "id", "all", "key", "signed_by", "off", "grace_ms"},
 	reflect.TypeFor[BundlePart]():          {"offset", "data"},
 	reflect.TypeFor[CancelRequest]():       {"name"},

@@ -20,6 +20,7 @@ const (
 	EffectMembership  Effect = "membership"
 	EffectInstall     Effect = "install"
 	EffectAdminister  Effect = "administer"
+	EffectAudit       Effect = "audit"
 	EffectConfigure   Effect = "configure"
 	EffectUnprotect   Effect = "unprotect"
 	EffectSplitBrain  Effect = "split-brain"
@@ -52,6 +53,7 @@ var effectRules = []EffectRule{
 	{EffectMembership, []string{Operator, Engineer, Installer}, "adds a host, or removes a host that runs no guest"},
 	{EffectInstall, []string{Engineer, Installer}, "installs a signed release, or restarts a host that runs no guest"},
 	{EffectAdminister, []string{Engineer, SecurityAdmin}, "revokes a certificate, or limits or ends sessions"},
+	{EffectAudit, []string{Engineer, SecurityAdmin, SecurityAuditor}, "reads the audit trail"},
 	{EffectConfigure, []string{Operator, Engineer, SecurityAdmin},
 		"submits a configuration; each changed field adds an effect"},
 	{EffectUnprotect, []string{Engineer}, "can leave a bay without protection, or weakens the check that prevents it"},

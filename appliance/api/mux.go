@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
 )
 
@@ -28,9 +29,11 @@ type Mux struct {
 	handlers map[*Route]handler
 	config   *config.Live
 	sessions sessionTable
+	trail    *trail.Trail // nil if requests are only logged
 
-	mu         sync.Mutex
-	lastLogged map[*Route]logMark // of Frequent routes
+	mu          sync.Mutex
+	lastLogged  map[*Route]logMark       // of Frequent routes
+	connections map[connection]time.Time // the time of the last request
 }
 
 // handler handles one route. Exactly one of call, watch and accept is set, depending on whether the route is an
@@ -171,7 +174,7 @@ func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine fu
 		return s.trackWatch(ctx, by, h, request, func(line []byte) error {
 			if !started { // log the start too, because a watch can last for hours, or never return if the daemon exits
 				started = true
-				s.record(ctx, r, request, "started", nil)
+				s.record(ctx, r, request, trail.Started, nil)
 			}
 			return onLine(line)
 		})
@@ -206,7 +209,7 @@ func (s *Session) Open(ctx context.Context, r *Route, request []byte) (io.ReadWr
 
 // Reject logs a request that the transport refuses before it reaches the Mux.
 func (s *Session) Reject(ctx context.Context, r *Route, err error) {
-	s.record(ctx, r, nil, "refused", err)
+	s.record(ctx, r, nil, trail.Refused, err)
 }
 
 // authorise returns the caller with the role that applies now, and a *Refusal if that role may not send the request.
@@ -234,13 +237,13 @@ func (s *Session) gate(
 	var refusal *Refusal
 	switch {
 	case err == nil:
-		s.record(ctx, r, request, "done", nil)
+		s.record(ctx, r, request, trail.Done, nil)
 	case errors.As(err, &refusal):
-		s.record(ctx, r, request, "refused", err)
+		s.record(ctx, r, request, trail.Refused, err)
 	case errors.Is(ctx.Err(), context.Canceled):
-		s.record(ctx, r, request, "cancelled", nil)
+		s.record(ctx, r, request, trail.Cancelled, nil)
 	default:
-		s.record(ctx, r, request, "failed", err)
+		s.record(ctx, r, request, trail.Failed, err)
 	}
 	return err
 }
@@ -253,9 +256,13 @@ type subject struct {
 	Command string `json:"command"`
 }
 
-// record logs the result of a request. Errors are warnings. Other results of queries and of internal requests have
-// the debug level, because hosts send many of them each second.
-func (s *Session) record(ctx context.Context, r *Route, request []byte, result string, err error) {
+// record enters the result of a request into the audit trail, and logs it unless the trail has only counted it. Errors
+// are warnings. Other results of queries and of internal requests have the debug level, because hosts send many of them
+// each second.
+func (s *Session) record(ctx context.Context, r *Route, request []byte, result trail.Result, err error) {
+	if counted := s.enter(ctx, r, request, result, err); counted {
+		return
+	}
 	level := slog.LevelInfo
 	if err != nil {
 		level = slog.LevelWarn
@@ -289,7 +296,7 @@ func (s *Session) record(ctx context.Context, r *Route, request []byte, result s
 	if err != nil {
 		attrs = append(attrs, "error", err)
 	}
-	s.mux.log.Log(ctx, level, "request "+result, attrs...)
+	s.mux.log.Log(ctx, level, "request "+string(result), attrs...)
 }
 
 // loggedRecently reports whether route r was last logged for the same caller and subject, and less than

@@ -34,7 +34,7 @@ func TestRolesFitTheEffect(t *testing.T) {
 			!slices.ContainsFunc(forwarded, func(p string) bool { return strings.HasPrefix(r.Name, p) }):
 			t.Errorf("%s has the effect %s and allows hosts; want users only", r.Name, r.Effect)
 		}
-		if r.LargeResponse && r.Effect != EffectRead && r.Effect != EffectInternal {
+		if r.LargeResponse && r.Effect != EffectRead && r.Effect != EffectAudit && r.Effect != EffectInternal {
 			t.Errorf("%s has the effect %s, but duplicates of it are handled again", r.Name, r.Effect)
 		}
 	}
@@ -64,6 +64,7 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 // gives the reason why the request cannot leave a bay unprotected.
 var ungated = map[string]string{
 	"alarm/*":               "it changes only the list of alarms",
+	"audit/list":            "it only reads the audit trail",
 	"backup/create":         "it checks the partner itself before it reads each guest, and stops none",
 	"backup/drill":          "it writes only scratch files",
 	"backup/lend-directory": "it only offers a directory",

@@ -23,8 +23,8 @@ import (
 var effectsOfRole = map[string]string{
 	api.Viewer:          "read",
 	api.RoleManager:     "read",
-	api.SecurityAuditor: "read annotate",
-	api.SecurityAdmin:   "read administer configure",
+	api.SecurityAuditor: "read annotate audit",
+	api.SecurityAdmin:   "read administer audit configure",
 	api.Installer:       "read membership install",
 	api.Operator:        "read annotate operate interrupt access membership configure",
 }

@@ -49,9 +49,9 @@ type Site struct {
 	// that copy counts, so that no request can extend it. Default /guests, /srv/guests and
 	// /var/lib/libvirt/images.
 	DiskDirs []string `yaml:"disk_dirs"`
-	// Syslog is the ADDRESS:PORT of a syslog server to which appliances send their logs over TLS (RFC 5425). The
-	// server's certificate must be signed by the site's CA. Manually installed hosts ignore this field and use
-	// their system's logging. Default none.
+	// Syslog is the ADDRESS:PORT of a syslog server. Every host sends its audit trail there over TLS (RFC 5425), and
+	// an appliance also sends its system log. The server needs a certificate from `bumpless pki log-receiver`. Default
+	// none.
 	Syslog string `yaml:"syslog"`
 
 	// VLANs maps network names to VLAN IDs on the station bus, 1 to 4094. Appliances create the bridge that

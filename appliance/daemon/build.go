@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/auditor"
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
@@ -62,6 +63,7 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 	if err := d.buildCluster(); err != nil {
 		return nil, err
 	}
+	d.buildAuditor(o)
 	d.buildMonitors()
 	d.buildRecorder(o)
 	d.buildGuests()
@@ -165,6 +167,23 @@ func (d *Daemon) buildCluster() error {
 		},
 	})
 	return nil
+}
+
+// buildAuditor opens the audit trail. Call it after openLog, whose lock shows that no other daemon writes the trail.
+func (d *Daemon) buildAuditor(o Options) {
+	d.auditor = auditor.New(auditor.Deps{
+		Log:        d.log.With("part", "audit"),
+		Self:       d.self.Name,
+		Release:    o.Release,
+		Config:     d.config.Live,
+		Alarms:     d.alarms,
+		ConsoleDir: api.ConsoleTrailDir,
+		State:      d.loop.State,
+		Others:     d.cluster.Others,
+		Peer:       func(host string) api.Conn { return d.cluster.Peer(host) },
+		Machine:    func() string { return fmt.Sprint(d.machine.hardware()) },
+	})
+	d.trail.Store(d.auditor.Trail)
 }
 
 // buildSupervisor constructs the parts that monitor whether each guest's protection function works ("is able to trip").

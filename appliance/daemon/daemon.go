@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/auditor"
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
@@ -48,6 +51,8 @@ type Daemon struct {
 	machine machine
 	trust   *trust.Store
 	actions inFlight
+	// trail is the auditor's trail. It is nil for a moment after the Raft port has opened.
+	trail atomic.Pointer[trail.Trail]
 
 	raft     *raftlog.Log
 	loop     *loop.Loop
@@ -75,6 +80,7 @@ type Daemon struct {
 	vcpus      *monitor.VCPUWait
 	cpus       *instances.CPUComparison
 
+	auditor  *auditor.Auditor
 	recorder *recorder.Recorder
 	control  *control.Backend
 	drills   *runner.Runner
@@ -117,6 +123,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 		return err
 	}
 	mux.SetConfig(d.config.Live)
+	mux.SetTrail(d.auditor.Trail)
 	d.cluster.ServeDatagrams(mux, d.trust.Caller)
 	server, err := d.listen(mux)
 	if err != nil {

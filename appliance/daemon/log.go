@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/host/clock"
@@ -42,7 +43,10 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 	if err != nil {
 		return nil, err
 	}
-	guard := &listener.Guard{Report: func(r listener.Refusals) { cfg.Logger.Warn(r.String()) }}
+	guard := &listener.Guard{Report: func(r listener.Refusals) {
+		cfg.Logger.Warn(r.String())
+		api.EnterRefusedConnections(d.trail.Load(), "raft", r.Count, r.From, r.Reason)
+	}}
 	cfg.Listeners, cfg.Serve = []net.Listener{l}, guard.Serve
 	if cfg.Sockets, err = lan.ListenPackets(addresses, cfg.Logger); err != nil {
 		return nil, errors.Join(err, l.Close())

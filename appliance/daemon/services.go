@@ -73,6 +73,14 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 			}),
 		},
 
+		{Name: "audit", Run: infallible(d.auditor.Run)},
+		{
+			Name: "audit-alarms",
+			Run:  d.poll(d.auditor, alarm.Schedule{Interval: 2 * time.Second, Timeout: 20 * time.Second}),
+		},
+		{Name: "audit-checks", Run: infallible(d.auditor.Check)},
+		{Name: "audit-syslog", Run: d.auditor.Forward},
+
 		{Name: "blackouts", Run: d.presence.Run},
 		{Name: "records", Run: d.recorder.Run},
 		{Name: "record-sync", Run: infallible(d.recorder.CatchUp)},

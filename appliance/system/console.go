@@ -12,6 +12,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
 	"bumpless/appliance/system/rescue"
@@ -84,7 +85,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 				Prompt: "setup",
 				Greeting: "Bumpless: this host belongs to no site yet. " +
 					"Type `help` to list the setup steps." + m.pairingHint(),
-				Commands: m.setupCommands(p, api.Caller{Name: "setup", Role: api.Engineer}),
+				Commands: m.audited(setupUser, p, m.setupCommands(p, setupUser)),
 			})
 		}, m.log)
 		return
@@ -100,7 +101,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 			first = false
 		},
 	}})
-	gate := newConsoleGate(site, m.log)
+	gate := newConsoleGate(site, m.trail, m.log)
 	open := func(who config.User) console.Appliance {
 		return m.withDataWarning(m.siteConsole(site, host, who, p, gate))
 	}
@@ -131,7 +132,7 @@ func (m *machine) siteConsole(
 			Text:  true,
 			Run:   applyConfig(a.Backend),
 		})
-	a.Commands = gate.guard(caller, a.Commands)
+	a.Commands = gate.guard(caller, m.audited(caller, p, a.Commands))
 	return a
 }
 
@@ -286,5 +287,8 @@ func (m *machine) serveShell(p *consolePort) {
 		return
 	}
 	err := rescue.Shell(p.device)
+	m.enter(api.Caller{Name: "root", Role: api.Engineer}, trail.Entry{
+		Category: trail.Access, Action: "console/rescue-exit", Result: trail.Done, Origin: p.origin(),
+	})
 	m.log.Warn("rescue shell: exited", "port", p.device, "status", err)
 }

@@ -63,7 +63,7 @@ func TestConsoleCommandsAreAuthorisedAndRecorded(t *testing.T) {
 	site := config.Site{RunDir: dir, StateDir: dir}
 	var systemLog, daemonLog lockedText
 	m := &machine{log: slog.New(slog.NewTextHandler(&systemLog, nil))}
-	gate := newConsoleGate(site, m.log)
+	gate := newConsoleGate(site, nil, m.log)
 	reads := []string{"versions", "data", "log", "ports", "apply-config"}
 	installs := []string{"csr", "install", "reboot", "poweroff", "secure-boot"}
 
@@ -95,7 +95,7 @@ func TestConsoleCommandsAreAuthorisedAndRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	log := slog.New(slog.NewTextHandler(&daemonLog, nil))
-	server := rpc.NewServer("host-a", newConsoleGate(site, log).fallback, log)
+	server := rpc.NewServer("host-a", newConsoleGate(site, nil, log).fallback, log)
 	go server.Serve(l, nil)
 	defer server.Close()
 	walk(&daemonLog)

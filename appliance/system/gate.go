@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/console"
 	"bumpless/appliance/config"
 )
@@ -20,15 +21,16 @@ const daemonPatience = 15 * time.Second
 
 // consoleGate decides on the logins at the console, and on the commands that the console carries out itself. It asks
 // the daemon. The console must also work when the daemon is down, so it then applies the same rules in this process,
-// and records the decision in the system log.
+// and records the decision in the console's audit trail.
 type consoleGate struct {
 	socket   string
 	fallback *api.Mux
 }
 
-func newConsoleGate(site config.Site, log *slog.Logger) consoleGate {
+func newConsoleGate(site config.Site, t *trail.Trail, log *slog.Logger) consoleGate {
 	cfg, mux := config.NewLive(site), api.NewMux(log)
 	mux.SetConfig(cfg)
+	mux.SetTrail(t)
 	accounts.New(cfg, log, func(account string, wrong int) {
 		log.Warn("an account was locked while the daemon was down", "account", account, "wrong_passwords", wrong)
 	}).Register(mux)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"bumpless/appliance/syslog"
 )
 
 // The system log uses at most logFiles files of logSize bytes each.
@@ -23,11 +25,11 @@ type logFile struct {
 	size int64
 	// dirty is true if lines have been written but not yet synced to disk.
 	dirty bool
-	to    *syslog // nil if no syslog server is configured
+	to    *syslog.Queue // nil if no syslog server is configured
 }
 
 // forward sends all further lines to the syslog server too. A nil argument stops the forwarding.
-func (l *logFile) forward(to *syslog) {
+func (l *logFile) forward(to *syslog.Queue) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.to = to
@@ -61,7 +63,7 @@ func (l *logFile) Write(p []byte) (int, error) {
 	}
 	if l.to != nil {
 		for line := range strings.Lines(string(p)) {
-			l.to.add(line)
+			l.to.Add(line)
 		}
 	}
 	return len(p), nil

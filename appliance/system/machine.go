@@ -12,7 +12,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
+	"bumpless/appliance/syslog"
 	"bumpless/appliance/system/replace"
 )
 
@@ -42,6 +45,8 @@ func Machine(ctx context.Context, version string) error {
 	}
 	loadDrivers(log)
 	m := &machine{log: log, logs: logs, problem: problem, changed: make(chan struct{}, 1)}
+	m.trail = trail.Open(api.ConsoleTrailDir, "", consoleTrailBytes)
+	go m.trail.Run(ctx)
 	m.reportEncryption()
 	m.noteProblem("sysctls", "this host's kernel settings are not all hardened", setSysctls("/proc/sys"))
 	site, host, _ := loadSite() // a machine that is not set up gets the rules for the zero values
@@ -73,6 +78,7 @@ const crashBackoff = 5 * time.Second
 type machine struct {
 	log     *slog.Logger
 	logs    *logFile
+	trail   *trail.Trail  // of the console; the daemon copies its entries
 	changed chan struct{} // signals that the setup has changed
 	problem error         // why the data partition is unusable; if set, all changes are lost at the next boot
 
@@ -147,13 +153,14 @@ func (m *machine) forwardLog(ctx context.Context, site config.Site, host config.
 		m.logs.forward(nil)
 		return
 	}
-	s, err := newSyslog(site.Syslog, host.Name, site.PKIDir)
+	client, err := syslog.NewClient(site.Syslog, host.Name, site.PKIDir)
 	if err != nil {
 		m.log.Error("cannot forward the system log to the syslog server", "error", err)
 		return
 	}
-	m.logs.forward(s)
-	go s.run(ctx, m.log)
+	queue := syslog.NewQueue(client)
+	m.logs.forward(queue)
+	go queue.Run(ctx, m.log)
 }
 
 // command runs a program with the given standard input. If the program fails, the error includes its output.

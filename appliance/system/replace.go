@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/pki"
@@ -247,6 +248,13 @@ func (n newcomer) Take(p replace.Place) (string, error) {
 	}
 	n.m.log.Warn("another host has sent this machine the configuration of the lost host that it replaces",
 		"site", site.Site, "host", c.Name)
+	changes := watchSettings(true)
+	defer func() {
+		n.m.enter(setupUser, trail.Entry{
+			Category: trail.Configuration, Action: "machine/pair", Result: trail.Done, Origin: "pairing code",
+			Changes: changes(),
+		})
+	}()
 	if err := errors.Join(atomicfile.Write(configDir+"/pki/ca.crt", []byte(p.CA), 0o644), writeConfig(configFile, c),
 		config.Setup(config.DefaultHostFile, site, true)); err != nil {
 		return "", err

@@ -80,7 +80,10 @@ type callerKey struct{}
 func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
 	s := &Server{host: host, mux: mux, callerFor: bySubject, now: time.Now}
 	s.callers.conns = map[weak.Pointer[tls.Conn]]*certified{}
-	s.guard.Report = func(r listener.Refusals) { log.Warn(r.String()) }
+	s.guard.Report = func(r listener.Refusals) {
+		log.Warn(r.String())
+		api.EnterRefusedConnections(mux.Trail(), "api", r.Count, r.From, r.Reason)
+	}
 	paths := http.NewServeMux()
 	paths.HandleFunc("POST /v1/{route...}", s.serveRequest)
 	s.http = &http.Server{

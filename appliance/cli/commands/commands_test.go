@@ -81,7 +81,7 @@ func TestADryRunIsNotFollowed(t *testing.T) {
 func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"drian host-a", `no command "drian"; did you mean drain or drill?`},
-		{"frobnicate", "there are ack, advise, alarms, backup, cancel, config, confirm-off, console, disk, drain"},
+		{"frobnicate", "there are ack, advise, alarms, audit, backup, cancel, config, confirm-off, console, disk"},
 		{"move", "GUEST is missing; run `bumpless move GUEST HOST`, GUEST is one of: main1, main2"},
 		{"move main1", "HOST is one of: host-a, host-b\n"},
 		{"drain", "HOST is one of: host-a, host-b, witness"},

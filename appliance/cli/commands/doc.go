@@ -15,7 +15,7 @@
 //
 //	{"version":1,"command":COMMAND,KIND:VALUE}
 //
-// KIND names the type of VALUE. The types are defined in package api, except for output.Result:
+// KIND names the type of VALUE. The types are defined in package api, except where a package is named:
 //
 //	status        Status           of `status`
 //	guests        [Guest]          of `guests`
@@ -56,6 +56,7 @@
 //	                               of `drill verify`: audit.Report
 //	records       [audit.Record]  of `records`
 //	record        audit.Record    of `records show`
+//	audit         output.Audit     of `audit`: entries, and for each host the result of verifying its trail
 //	certificate   string           of `pki`: the file that was created
 //	revocations   string           of `pki`: the revocation list for relays
 //	revoked       list             of `pki revocations`: serial, name, and retired_at_ms for a removed or replaced host

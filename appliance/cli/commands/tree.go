@@ -42,7 +42,7 @@ func (v *Runner) commands() []*cobra.Command {
 		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.confirmOffCommand()),
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
-		Prove.Of(v.drillCommand(), v.recordsCommand(), v.latencyCommand()),
+		Prove.Of(v.drillCommand(), v.recordsCommand(), v.auditCommand(), v.latencyCommand()),
 		Backups.Of(v.BackupCommand(nil)),
 		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand(), v.sessionsCommand()),
 	)

@@ -32,6 +32,7 @@ KIND depends on the command:
   events             events; with --follow: event (many)
   fence              fences
   sessions           sessions
+  audit              audit
   move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
   other changes      accepted
   guest              definition (import, export), notes (add, clone), snapshots,

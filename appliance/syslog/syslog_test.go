@@ -1,4 +1,4 @@
-package system
+package syslog
 
 import (
 	"bufio"
@@ -37,16 +37,15 @@ func TestTheLogReachesASyslogServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s, err := newSyslog(l.Addr().String(), "host-a", dir)
+	c, err := NewClient(l.Addr().String(), "host-a", dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	logs := openLog(t.TempDir())
-	logs.forward(s)
-	go s.run(ctx, slog.New(slog.DiscardHandler))
-	fmt.Fprintln(logs, `level=WARN msg="a disk fails"`)
+	q := NewQueue(c)
+	go q.Run(ctx, slog.New(slog.DiscardHandler))
+	q.Add(`level=WARN msg="a disk fails"`)
 
 	conn, err := l.Accept()
 	if err != nil {
@@ -72,9 +71,9 @@ func TestTheLogReachesASyslogServer(t *testing.T) {
 }
 
 func TestFullSyslogQueueDoesNotBlock(t *testing.T) {
-	s := &syslog{host: "a", queue: make(chan string, 2)}
+	s := &Queue{lines: make(chan Message, 2)}
 	for range 5 {
-		s.add("line")
+		s.Add("line")
 	}
 	if n := s.lost.Load(); n != 3 {
 		t.Errorf("%d lines are counted as lost; want 3", n)

@@ -1,0 +1,127 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/cli/output"
+)
+
+func (v *Runner) auditCommand() *cobra.Command {
+	var r api.AuditRequest
+	var since, until string
+	c := &cobra.Command{
+		Use:   "audit",
+		Short: "list who did what on every host, and verify the audit trails",
+		Long: "Lists the newest commands, logins, refusals and configuration changes, oldest first.\n" +
+			"The exit status is 1 if a trail is damaged or a host does not respond.\n" +
+			"It needs the role SECAUD, SECADM or ENGINEER.",
+		Args: NoArgs,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			switch {
+			case r.Limit < 0:
+				return Misuse("audit: --limit %d: want 0 or more", r.Limit)
+			case r.Category != "" && !slices.Contains(trail.Categories, r.Category):
+				return Misuse("audit: --category %q: want one of %v", r.Category, trail.Categories)
+			case r.Result != "" && !slices.Contains(trail.Results, r.Result):
+				return Misuse("audit: --result %q: want one of %v", r.Result, trail.Results)
+			}
+			if r.SinceMs, err = parseMoment("since", since, time.Now()); err != nil {
+				return err
+			}
+			if r.UntilMs, err = parseMoment("until", until, time.Now()); err != nil {
+				return err
+			}
+			list, err := v.siteTrail(c.Context(), r)
+			if err == nil {
+				err = v.Answer("audit", "audit", list, func() { output.PrintAudit(v.Screen, list) })
+			}
+			if err == nil && !list.Verified {
+				return &Ended{Status: Failed}
+			}
+			return err
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&r.User, "user", "", "only the entries of the user with this `name`")
+	f.StringVar(&r.Guest, "guest", "", "only the entries about the guest with this `name`")
+	f.StringVar(&r.Host, "on", "", "only the trail of this `host`")
+	f.StringVar(&r.Action, "action", "", "only the actions that contain this `text`, such as guest/stop")
+	f.StringVar((*string)(&r.Category), "category", "",
+		"only this `kind`: access, command, backup, configuration, system or audit")
+	f.StringVar((*string)(&r.Result), "result", "",
+		"only this `outcome`: started, done, forwarded, cancelled, refused or failed")
+	f.StringVar(&since, "since", "", "only from this `time` on: an age such as 2h or 30d, a UTC date, or RFC 3339")
+	f.StringVar(&until, "until", "", "only up to this `time`")
+	f.IntVar(&r.Limit, "limit", 100, "maximum number of entries; 0 means all")
+	return c
+}
+
+// parseMoment returns the value of a flag in milliseconds since 1970, or 0 if it is empty.
+func parseMoment(flag, text string, now time.Time) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && text[len(text)-1] == 'd' {
+		return now.AddDate(0, 0, -int(days)).UnixMilli(), nil
+	}
+	if age, err := time.ParseDuration(text); err == nil && age >= 0 {
+		return now.Add(-age).UnixMilli(), nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t.UnixMilli(), nil
+		}
+	}
+	return 0, Misuse("audit: --%s %q: want an age such as 2h or 30d, or a time such as 2026-03-01 or "+
+		"2026-03-01T14:05:00Z", flag, text)
+}
+
+// siteTrail returns the newest r.Limit entries of all hosts.
+func (v *Runner) siteTrail(ctx context.Context, r api.AuditRequest) (list output.Audit, err error) {
+	conn, err := v.Open()
+	if err != nil {
+		return list, err
+	}
+	fetch := func(r api.AuditRequest) ([]api.HostTrail, error) {
+		ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+		defer cancel()
+		return api.ListAudit.Call(ctx, conn, r)
+	}
+	if list.Hosts, err = fetch(r); err != nil {
+		return list, err
+	}
+	list.Entries, list.Verified = []trail.Entry{}, true
+	for i := range list.Hosts {
+		h := &list.Hosts[i]
+		for h.Before != 0 && (r.Limit == 0 || len(h.Entries) < r.Limit) {
+			r.Host, r.Before = h.Host, h.Before
+			more, err := fetch(r)
+			if err != nil {
+				return list, err
+			}
+			if len(more) != 1 || more[0].Before >= h.Before {
+				h.Error = "its response does not continue the search"
+				break
+			}
+			h.Entries, h.Before, h.Error = append(h.Entries, more[0].Entries...), more[0].Before, more[0].Error
+		}
+		slices.Reverse(h.Entries)
+		list.Entries, list.More = append(list.Entries, h.Entries...), list.More || h.Before != 0
+		list.Verified = list.Verified && h.Error == "" && len(h.Problems) == 0
+		h.Page = trail.Page{}
+	}
+	slices.SortStableFunc(list.Entries, func(a, b trail.Entry) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
+	if r.Limit > 0 && len(list.Entries) > r.Limit {
+		list.Entries, list.More = list.Entries[len(list.Entries)-r.Limit:], true
+	}
+	return list, nil
+}

@@ -1,0 +1,145 @@
+package auditor
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/pki"
+	"bumpless/ha/replicated"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newAuditor(name string, site config.Site) *Auditor {
+	log := slog.New(slog.DiscardHandler)
+	return New(Deps{
+		Log: log, Self: name, Config: config.NewLive(site), Alarms: alarm.NewRegistry(name, log),
+		ConsoleDir: filepath.Join(site.StateDir, "console"),
+		State:      func() replicated.State { return replicated.State{} },
+		Others:     func() []string { return nil },
+		Machine:    func() string { return "first" },
+	})
+}
+
+// runOnce runs a task as if the daemon stopped at once.
+func runOnce(run func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	run(ctx)
+}
+
+func damaged(t *testing.T, a *Auditor) bool {
+	runOnce(a.Run)
+	_, err := a.verify(t.Context())
+	must(t, err)
+	return slices.ContainsFunc(a.Alarms.List(), func(a api.Alarm) bool { return a.ID == api.AlarmAuditDamaged })
+}
+
+func TestAHostNoticesThatItsTrailWasDeleted(t *testing.T) {
+	site := config.Site{StateDir: t.TempDir()}
+	for range 2 {
+		if damaged(t, newAuditor("a", site)) {
+			t.Fatal("a restart raises the alarm")
+		}
+	}
+	must(t, os.RemoveAll(filepath.Join(site.StateDir, "audit")))
+	if !damaged(t, newAuditor("a", site)) {
+		t.Error("a deleted trail raises no alarm")
+	}
+}
+
+func TestAnotherHostNoticesARewrittenTrailButNotAReplacedMachine(t *testing.T) {
+	a := newAuditor("a", config.Site{StateDir: t.TempDir()})
+	a.Others = func() []string { return []string{"b"} }
+	for i, machine := range []string{"first", "second", "second"} {
+		b, mux := newAuditor("b", config.Site{StateDir: t.TempDir()}), api.NewMux(a.Log)
+		b.Machine = func() string { return machine }
+		b.Register(mux)
+		b.enter(trail.Entry{Action: fmt.Sprint(i)})
+		runOnce(b.Run)
+		a.Peer = func(string) api.Conn { return mux.As(api.Caller{Name: "a", Role: api.WitnessRole}) }
+		if got := a.checkHeads(t.Context()); got != (i == 2) || a.checkHeads(t.Context()) {
+			t.Errorf("trail %d, on the %s machine: checkHeads() = %v, or it reports the loss twice", i, machine, got)
+		}
+	}
+	if !damaged(t, a) {
+		t.Error("a rewritten trail raises no alarm")
+	}
+}
+
+func TestTheEntriesOfTheConsoleAreCopiedOnce(t *testing.T) {
+	site := config.Site{StateDir: t.TempDir()}
+	console := trail.Open(filepath.Join(site.StateDir, "console"), "", trail.Capacity)
+	for want := 1; want <= 2; want++ {
+		console.Add(trail.Entry{Action: "console/reboot", User: "ines"}, trail.Source{Name: "ines"})
+		runOnce(console.Run)
+		a := newAuditor("a", site)
+		runOnce(a.Run)
+		p, err := a.Trail.Search(t.Context(), trail.Filter{User: "ines"}, 0, 0)
+		if err != nil || len(p.Entries) != want {
+			t.Errorf("Search() = %+v, %v; want %d entries", p, err, want)
+		}
+	}
+}
+
+func TestATrailThatCannotBeWrittenIsAnAlarmAndStillReachesSyslog(t *testing.T) {
+	site := config.Site{StateDir: t.TempDir(), PKIDir: filepath.Join(t.TempDir(), "pki")}
+	ca, err := pki.Init(site.PKIDir, "north")
+	must(t, err)
+	must(t, errors.Join(ca.Host("a"), ca.LogReceiver("logs", net.IPv4(127, 0, 0, 1)),
+		os.WriteFile(filepath.Join(site.StateDir, "audit"), nil, 0o600)))
+	pair, err := tls.LoadX509KeyPair(site.PKIDir+"/logs.crt", site.PKIDir+"/logs.key")
+	must(t, err)
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
+	must(t, err)
+	defer l.Close()
+	site.Syslog = l.Addr().String()
+	a := newAuditor("a", site)
+	if alarms, err := a.Read(t.Context()); err != nil || len(alarms) != 1 || alarms[0].ID != api.AlarmAuditUnwritable {
+		t.Errorf("Read() = %v, %v; want %s", alarms, err, api.AlarmAuditUnwritable)
+	}
+	// The server ends the first connection. It may not have stored the entry, so it must get the entry again.
+	for i, want := range [][]string{{`"number":1,`, `"number":2,`}, {`"number":1,`, `"number":2,`, `"number":3,`}} {
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error)
+		go func() { done <- a.Forward(ctx) }()
+		conn, err := l.Accept()
+		must(t, err)
+		must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
+		a.enter(trail.Entry{Action: fmt.Sprint(i), Result: trail.Done})
+		r := bufio.NewReader(conn)
+		for _, number := range want {
+			var size int
+			_, err := fmt.Fscanf(r, "%d ", &size)
+			must(t, err)
+			b := make([]byte, size)
+			_, err = io.ReadFull(r, b)
+			if must(t, err); !strings.HasPrefix(string(b), "<110>1 ") || !strings.Contains(string(b), number) {
+				t.Errorf("the server got %q; want the facility 13 and %s", b, number)
+			}
+		}
+		cancel()
+		must(t, errors.Join(<-done, conn.Close()))
+	}
+}

@@ -23,6 +23,7 @@ func zeros([]byte)     {}
 func garbage(b []byte) { rand.Read(b) }
 
 func TestHostRejoinsAfterLogDamage(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	for range 10 {
 		s.propose(register("x"))
@@ -78,6 +79,7 @@ func TestHostRejoinsAfterLogDamage(t *testing.T) {
 }
 
 func TestTruncatedSnapshotKeepsMemberID(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	l := s.logs["host-b"]

@@ -24,6 +24,7 @@ func (d slowDisk) StoreLogs(entries []*raft.Log) error {
 }
 
 func TestDiskFailureMakesLeaderNonVoter(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	was, _ := s.propose(register("x"))
 	l, dir := s.logs[was], s.dirOf(was)
@@ -53,6 +54,7 @@ func TestDiskFailureMakesLeaderNonVoter(t *testing.T) {
 }
 
 func TestSlowDiskTransfersLeadership(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	was, _ := s.propose(register("x"))
 	l := s.logs[was]

@@ -9,6 +9,7 @@ import (
 )
 
 func TestTheElectionTimeoutChangesWhileTheLogRuns(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	const election = 600 * time.Millisecond
 	for id, l := range s.logs {
@@ -34,6 +35,7 @@ func TestTheElectionTimeoutChangesWhileTheLogRuns(t *testing.T) {
 }
 
 func TestALaggingFollowerReceivesTheLargestConfigurations(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.stop("witness")
 	const revisions = 2 * entriesPerRequest

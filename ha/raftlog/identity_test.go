@@ -40,6 +40,7 @@ func (s *site) allFollow(want replicated.Lineage) {
 
 // The recovered host returns last and is not the leader at that moment. The old hosts have elected a leader.
 func TestRecoveredLogWinsAgainstAQuorumOfTheOldLog(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	recovered := s.recoverAlone("host-a")
 	s.stop("host-a")
@@ -55,6 +56,7 @@ func TestRecoveredLogWinsAgainstAQuorumOfTheOldLog(t *testing.T) {
 }
 
 func TestTwoRecoveredLogsBecomeOne(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	s.stop("host-b")
@@ -71,6 +73,7 @@ func TestTwoRecoveredLogsBecomeOne(t *testing.T) {
 
 // The site is bootstrapped again on host-a and restored from a backup. The other hosts return with their old log.
 func TestRestoredSiteSupersedesTheSavedLog(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	saved := s.logs["host-a"].Identity().Log
 	for _, p := range s.peers {
@@ -89,6 +92,7 @@ func TestRestoredSiteSupersedesTheSavedLog(t *testing.T) {
 }
 
 func TestFollowerRefusesStrangers(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	_, r := s.propose(replicated.Command{

@@ -16,6 +16,7 @@ func (s *site) lose(id string) {
 }
 
 func TestNoAutomaticBootstrap(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b", "witness")
 	time.Sleep(3 * time.Second) // six election timeouts
@@ -30,6 +31,7 @@ func TestNoAutomaticBootstrap(t *testing.T) {
 }
 
 func TestLostLogMakesNewMember(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	_, r := s.propose(register("x"))
 	before := s.logs["host-b"].running().self
@@ -48,6 +50,7 @@ func TestLostLogMakesNewMember(t *testing.T) {
 }
 
 func TestTwoLostLogsFormNoSecondSite(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	for _, id := range []string{"host-b", "witness"} {
@@ -81,6 +84,7 @@ func TestTwoLostLogsFormNoSecondSite(t *testing.T) {
 }
 
 func TestHostRejoinsAfterRecover(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	for _, id := range []string{"host-b", "witness"} {
@@ -102,6 +106,7 @@ func TestHostRejoinsAfterRecover(t *testing.T) {
 }
 
 func TestConcurrentBootstrapHasOneWinner(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b", "witness")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -118,6 +123,7 @@ func TestConcurrentBootstrapHasOneWinner(t *testing.T) {
 }
 
 func TestUnsafeBootstrapIsRefused(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -140,6 +146,7 @@ func TestUnsafeBootstrapIsRefused(t *testing.T) {
 }
 
 func TestTheAddressesOfALANMayChangeHostByHost(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	s.propose(register("x"))
 	for i, p := range s.peers { // change the addresses on LAN A
@@ -154,6 +161,7 @@ func TestTheAddressesOfALANMayChangeHostByHost(t *testing.T) {
 }
 
 func TestLANsMayBeSwappedHostByHost(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	for i, p := range s.peers {
 		s.peers[i].Addresses = []string{p.Addresses[1], p.Addresses[0]}
@@ -168,6 +176,7 @@ func TestLANsMayBeSwappedHostByHost(t *testing.T) {
 // An operator who bootstraps a host and wrongly declares a running host absent creates a second, independent cluster.
 // The hosts cannot repair that automatically, but they must report it.
 func TestTwoLogsOfOneSiteAreReported(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

@@ -290,6 +290,7 @@ func register(name string) replicated.Command {
 }
 
 func TestACommandReachesEveryHost(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	_, r := s.propose(register("x"))
 	must(t, r.Err())
@@ -299,6 +300,7 @@ func TestACommandReachesEveryHost(t *testing.T) {
 }
 
 func TestARefusalIsAResultAndNoError(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	_, r := s.propose(replicated.Command{})
 	if r.OK() || r.Code != replicated.Malformed {
@@ -307,6 +309,7 @@ func TestARefusalIsAResultAndNoError(t *testing.T) {
 }
 
 func TestAFollowerNamesTheLeader(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	leader, _ := s.propose(register("x"))
 	for id, l := range s.logs {
@@ -322,6 +325,7 @@ func TestAFollowerNamesTheLeader(t *testing.T) {
 }
 
 func TestWithoutALeaderTheQuorumOfTheSiteIsNamed(t *testing.T) {
+	t.Parallel()
 	for hosts, want := range map[int]string{
 		1: "are 1 of the site's 1 hosts up",
 		3: "are 2 of the site's 3 hosts up",
@@ -340,6 +344,7 @@ func TestWithoutALeaderTheQuorumOfTheSiteIsNamed(t *testing.T) {
 }
 
 func TestClusterSurvivesLeaderRestart(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	leader, _ := s.propose(register("x"))
 	s.stop(leader)
@@ -350,6 +355,7 @@ func TestClusterSurvivesLeaderRestart(t *testing.T) {
 }
 
 func TestConfirmNeedsAQuorumNow(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	leader, r := s.propose(register("x"))
 	l := s.logs[leader]
@@ -370,6 +376,7 @@ func TestConfirmNeedsAQuorumNow(t *testing.T) {
 }
 
 func TestConfirmFailsOnceAPeerHasVotedForAnother(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	leader, _ := s.propose(register("x"))
 	l := s.logs[leader]
@@ -384,6 +391,7 @@ func TestConfirmFailsOnceAPeerHasVotedForAnother(t *testing.T) {
 }
 
 func TestStatesArriveBeforeLeadership(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	first, r := s.propose(register("x"))
 	watch := map[string]<-chan Update{}
@@ -422,6 +430,7 @@ func TestStatesArriveBeforeLeadership(t *testing.T) {
 }
 
 func TestUntrustedClientIsRejected(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a")
 	address := s.peers[0].Addresses[0]
@@ -446,6 +455,7 @@ func TestUntrustedClientIsRejected(t *testing.T) {
 }
 
 func TestDialVerifiesHostName(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -458,6 +468,7 @@ func TestDialVerifiesHostName(t *testing.T) {
 }
 
 func TestDialSkipsDeadLAN(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -472,6 +483,7 @@ func TestDialSkipsDeadLAN(t *testing.T) {
 }
 
 func TestOpenRefusesAConfigurationThatCannotWork(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	for name, spoil := range map[string]func(*Config){
 		"not among the peers": func(c *Config) { c.ID = "host-z" },
@@ -498,6 +510,7 @@ func TestOpenRefusesAConfigurationThatCannotWork(t *testing.T) {
 }
 
 func TestASnapshotRestoresTheSameState(t *testing.T) {
+	t.Parallel()
 	s := newStartedSite(t)
 	for i := range 10 {
 		s.propose(register(fmt.Sprintf("host-%d", i)))

@@ -36,6 +36,7 @@ func narrow(t *testing.T, to string, limit int64) string {
 }
 
 func TestALANThatDropsLargeFramesIsNotUsed(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -51,6 +52,7 @@ func TestALANThatDropsLargeFramesIsNotUsed(t *testing.T) {
 
 // Raft pools several connections to each peer, and would wait for each of them to time out.
 func TestTimeoutClosesAllConnsOnLAN(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	s.open("host-a", "host-b")
 	must(t, s.logs["host-a"].running().setLineage(s.logs["host-a"].successor(replicated.Lineage{})))

@@ -75,6 +75,7 @@ func TestLossAndOutagesCauseNoHandshake(t *testing.T) {
 }
 
 func TestCallNamesTheCallerAndEndsWithItsCertificate(t *testing.T) {
+	t.Parallel()
 	s := newSite(t)
 	var revoked atomic.Bool
 	cfg := s.config("host-b")

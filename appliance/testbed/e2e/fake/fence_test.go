@@ -19,8 +19,12 @@ func fencedCluster(t *testing.T, more ...func(*ClusterOptions)) *fakeCluster {
 	c := newFakeCluster(t, append([]func(*ClusterOptions){func(o *ClusterOptions) { o.Fences = true }}, more...)...)
 	c.awaitFrame(hostA, 1)
 	c.fencesUsable()
+	time.Sleep(sessionAge)
 	return c
 }
+
+// sessionAge is how old a session with a BMC must be before its reading "off" counts. No request shows that age.
+const sessionAge = 10 * time.Second
 
 // fencesUsable waits until every daemon can read every BMC. That can take a minute, because a BMC has few sessions
 // and keeps those of a crashed host open for that long.
@@ -40,7 +44,6 @@ func (c *fakeCluster) fencesUsable() {
 			}
 		}
 		if bad == "" {
-			time.Sleep(10 * time.Second)
 			return
 		}
 		if time.Now().After(end) {
@@ -72,7 +75,10 @@ func partnerOf(host string) string { return map[string]string{hostA: hostB, host
 func TestE2EWithAFenceFailoverBeginsWithinTwoSeconds(t *testing.T) {
 	c := fencedCluster(t)
 	host := hostA
-	for range 2 {
+	for round := range 2 {
+		if round > 0 {
+			time.Sleep(sessionAge)
+		}
 		st, err := api.GetStatus.Call(within(t), c.Client(partnerOf(host)), api.Nothing{})
 		must(t, err)
 		cut := time.Now()

@@ -41,7 +41,8 @@ func TestE2EProtectionSurvivesRestartOfBothSwitches(t *testing.T) {
 	c.awaitFrame(hostA, 1)
 	c.awaitFrame(hostB, 2)
 	c.awaitFrame(hostA, 3)
-	time.Sleep(2 * time.Second) // until the guests are marked to keep running in isolation
+	c.awaitMarked(hostA)
+	c.awaitMarked(hostB)
 	from := time.Now()
 	outages := []time.Duration{1500 * time.Millisecond}
 	if e2e.SpeedChecks { // after this outage the lease is renewed only just in time
@@ -99,7 +100,8 @@ func TestE2EProtectionSurvivesLossOfAllOtherHosts(t *testing.T) {
 	c := newFakeCluster(t, partners)
 	c.awaitFrame(hostA, 1)
 	c.awaitFrame(hostB, 2)
-	time.Sleep(2 * time.Second)
+	c.awaitMarked(hostA)
+	c.awaitMarked(hostB)
 	from := time.Now()
 	must(t, c.Bed.PowerCut(WitnessHost))
 	must(t, c.Bed.PowerCut(hostB))

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
@@ -49,8 +48,17 @@ func (c *fakeCluster) as(owner, host string) *rpc.Client {
 func (c *fakeCluster) settled() {
 	c.t.Helper()
 	c.awaitFrame(hostA, 1)
-	c.status(hostA, "three votes", func(s api.Status) bool { return votes(s) == len(c.Options().Hosts) })
-	time.Sleep(2 * time.Second)
+	c.awaitMembers()
+}
+
+// awaitMembers waits until every host knows that all hosts vote and who leads, and every server has a lease.
+func (c *fakeCluster) awaitMembers() {
+	c.t.Helper()
+	for _, host := range c.Options().Hosts {
+		c.status(host, "all votes, a leader and a lease", func(s api.Status) bool {
+			return votes(s) == len(c.Options().Hosts) && s.Leader != "" && (host == WitnessHost || s.LeaseLeftS > 0)
+		})
+	}
 }
 
 func (c *fakeCluster) logOf(host string) string {

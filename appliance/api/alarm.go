@@ -253,6 +253,9 @@ type PathReport struct {
 	// For is how long the path has been up or down. SinceMs is the start of that time, in milliseconds since 1970.
 	For     time.Duration `json:"for_ns"`
 	SinceMs int64         `json:"since_ms"`
+	// NoDatagrams is true if the path is up, but UDP on raft_port has had no answer for as long as a lost path needs to
+	// raise an alarm.
+	NoDatagrams bool `json:"no_datagrams,omitempty"`
 }
 
 // AgedReport is a HostReport and the time since its host made it.

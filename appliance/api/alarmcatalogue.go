@@ -105,6 +105,13 @@ var (
 		Consequence: "The hosts depend on the other LAN.",
 		Remedy:      "Check the host's cable and its port on the switch.",
 	})
+	AlarmLANBlocksUDP = defineAlarm(AlarmType{
+		ID:          "lan.udp-blocked",
+		Priority:    PriorityHigh,
+		Title:       "Hosts reach each other over a LAN, but UDP on raft_port has had no answer for 10 s.",
+		Consequence: "Leases and Raft's heartbeats between these hosts depend on the other LAN.",
+		Remedy:      "Let UDP on raft_port pass the firewalls and switches between the hosts.",
+	})
 	AlarmBridgeDelays = defineAlarm(AlarmType{
 		ID:          "bridge.delays",
 		Priority:    PriorityHigh,

@@ -29,6 +29,16 @@ func (l *Log) Call(ctx context.Context, host string, request []byte) ([]byte, er
 	return l.stream.request(ctx, host, kindCall, host, request, l.stream.timeouts.connect())
 }
 
+// Probe returns when each address ("ip:port") of the host last answered a datagram, or the zero time. It also probes
+// the addresses that have been silent for the given time, so that later calls show the state of unused paths too.
+func (l *Log) Probe(host string, silence time.Duration) (map[string]time.Time, error) {
+	c, err := l.stream.client(host)
+	if err != nil {
+		return nil, err
+	}
+	return c.Probe(silence), nil
+}
+
 // request sends a request to the named host and returns the body of the response. It gives up when the host has been
 // silent for the given time.
 func (s *stream) request(

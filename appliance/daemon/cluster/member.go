@@ -41,12 +41,13 @@ type Deps struct {
 // Member represents this host in the cluster and communicates with the other hosts.
 type Member struct {
 	Deps
-	peers       peers
-	gate        *commandGate
-	leases      leaseWaiters
-	load        atomic.Pointer[ownLoad]
-	neighbours  neighbours
-	pathHistory pathHistory
+	peers         peers
+	gate          *commandGate
+	leases        leaseWaiters
+	load          atomic.Pointer[ownLoad]
+	neighbours    neighbours
+	pathHistory   pathHistory
+	datagramPaths datagramPaths
 
 	// leaseFailing is true while lease requests get no response, so that only changes are logged.
 	leaseFailing atomic.Bool

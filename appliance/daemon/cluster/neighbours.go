@@ -80,6 +80,7 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
 			}
 		}
+		m.probeDatagrams(host)
 		if !clock.Tick(ctx, m.timing().PetInterval) {
 			return
 		}

@@ -20,6 +20,7 @@ func (m *Member) PathTimeout() time.Duration {
 func (m *Member) report(r *api.HostReport) {
 	r.Boot, r.Leader = m.Boot, m.Raft.Leader()
 	r.Paths = m.pathHistory.update(time.Now(), m.Paths(), annunciator.Suspect(m.PathTimeout()))
+	m.datagramPaths.mark(r.Paths)
 }
 
 // pathHistory remembers since when each path has been up or down.

@@ -89,6 +89,24 @@ func NewClient(peer Peer) *Client {
 // Addresses returns Peer.Addresses.
 func (c *Client) Addresses() []string { return c.peer.Addresses }
 
+// probe names a session that no host knows, so a live host answers it.
+var probe = [][]byte{make([]byte, clearSize)}
+
+// Probe returns when each address that is not a reserve last answered, or the zero time. It sends a packet to each such
+// address that has been silent for the given time, and does not wait for the answer. It needs no session.
+func (c *Client) Probe(silence time.Duration) map[string]time.Time {
+	answered := map[string]time.Time{}
+	for _, p := range c.paths {
+		if p.reserve {
+			continue
+		}
+		if answered[p.address] = p.lastAnswer(); time.Since(answered[p.address]) >= silence {
+			p.send(probe)
+		}
+	}
+	return answered
+}
+
 // Close ends the session and all calls.
 func (c *Client) Close() {
 	c.end()
@@ -158,7 +176,7 @@ func (c *Client) send(k *call, late bool) {
 	}
 	packets := k.packets
 	if k.keys == nil {
-		packets = [][]byte{make([]byte, clearSize)} // no host knows this session, so a live host answers
+		packets = probe
 	}
 	// Start the handshake only now that the call is still unanswered. The answer "unknown session" may be forged, or
 	// come from another machine.

@@ -23,6 +23,9 @@ type path struct {
 	conn  net.Conn  // nil until the next send
 	fresh time.Time // when conn was opened, or last delivered an authentic packet
 	err   error     // the last error since then
+	// answered is when the peer last answered, even if only to state that it does not know the session. Such an answer can
+	// be forged, so answered serves only for diagnosis.
+	answered time.Time
 }
 
 func (p *path) send(packets [][]byte) {
@@ -70,10 +73,20 @@ func (p *path) read(conn net.Conn) {
 			p.failed(err)
 		case p.client.receive(p, b[:n]):
 			p.mu.Lock()
-			p.fresh, p.err = time.Now(), nil
+			p.fresh, p.answered, p.err = time.Now(), time.Now(), nil
+			p.mu.Unlock()
+		case n == idSize:
+			p.mu.Lock()
+			p.answered = time.Now()
 			p.mu.Unlock()
 		}
 	}
+}
+
+func (p *path) lastAnswer() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.answered
 }
 
 func (p *path) failed(err error) {

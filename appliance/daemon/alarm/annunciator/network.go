@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"bumpless/appliance/api"
 	"bumpless/ha/replicated"
@@ -40,8 +41,26 @@ func networkAlarms(in Inputs) (alarms []api.Alarm) {
 	}
 	for lan, paths := range byLAN {
 		alarms = append(alarms, in.lanAlarms(lan, paths)...)
+		alarms = append(alarms, datagramAlarms(lan, paths)...)
 	}
 	return alarms
+}
+
+// datagramAlarms returns an alarm if any of the paths over one LAN carries pings but no datagrams.
+func datagramAlarms(lan string, paths []path) []api.Alarm {
+	var pairs []string
+	for _, p := range paths {
+		if p.NoDatagrams {
+			pairs = append(pairs, min(p.from, p.To)+" and "+max(p.from, p.To))
+		}
+	}
+	if len(pairs) == 0 {
+		return nil
+	}
+	slices.Sort(pairs)
+	return []api.Alarm{api.NewAlarm(api.AlarmLANBlocksUDP, api.Subject{Component: lan}, fmt.Sprintf(
+		"UDP on raft_port gets no answer over %s between %s. Leases cannot use that LAN. Check the firewalls",
+		lan, strings.Join(slices.Compact(pairs), ", and between ")))}
 }
 
 // expected reports whether the host should answer pings. That is true of a Raft voter, and of a member of the site that

@@ -114,6 +114,19 @@ func TestE2EEveryHostListsOneAlarmForEachNetworkFault(t *testing.T) {
 	c.allList(threeHosts, bridge, "lan.lost lan-b")
 }
 
+// The path between two followers carries no datagrams as long as the leader works.
+func TestE2EBlockedUDPBetweenFollowersIsAnAlarm(t *testing.T) {
+	c := newPathCluster(t)
+	rule := " to " + Address(c.Bed.Host(c.third).Number, LANB) + " ipproto udp dport 7001 blackhole"
+	c.shell(c.server, "ip rule add"+rule)
+	s := c.allList(threeHosts, "lan.udp-blocked lan-b")
+	if !warned("between " + min(c.server, c.third) + " and " + max(c.server, c.third) + ".")(s) {
+		t.Errorf("the alarms are %q; want one that names only %s and %s", AlarmTexts(s), c.server, c.third)
+	}
+	c.shell(c.server, "ip rule del"+rule)
+	c.allList(threeHosts)
+}
+
 func TestE2ERestartOfTheLeaderRaisesNoAlarm(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)

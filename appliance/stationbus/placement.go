@@ -54,7 +54,7 @@ type Arbiter struct {
 
 // Run runs the Arbiter until ctx ends.
 func (a Arbiter) Run(ctx context.Context) error {
-	for clock.Pause(ctx, placementInterval) {
+	for clock.Tick(ctx, placementInterval) {
 		if len(a.Presence.runTwice()) > 0 {
 			if err := a.exchange(ctx); err != nil {
 				return fmt.Errorf("exchange placements on the station bus: %w", err)

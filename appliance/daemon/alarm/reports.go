@@ -46,15 +46,23 @@ func (r *Registry) Reports() map[string]api.AgedReport {
 		own.OmittedSinceMs = cmp.Or(r.omittedSinceMs, time.Now().UnixMilli())
 	}
 	r.omittedSinceMs = own.OmittedSinceMs
-	reports := map[string]api.AgedReport{}
-	for host, got := range r.received {
-		reports[host] = api.AgedReport{HostReport: got.report, Age: time.Since(got.madeAt)}
-	}
 	r.mu.Unlock()
+	reports := r.Received()
 	for _, add := range contributors {
 		add(&own)
 	}
 	reports[r.host] = api.AgedReport{HostReport: bounded(own)}
+	return reports
+}
+
+// Received is like Reports, but omits this host's report, which is expensive to make.
+func (r *Registry) Received() map[string]api.AgedReport {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	reports := map[string]api.AgedReport{}
+	for host, got := range r.received {
+		reports[host] = api.AgedReport{HostReport: got.report, Age: time.Since(got.madeAt)}
+	}
 	return reports
 }
 

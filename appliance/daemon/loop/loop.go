@@ -92,17 +92,18 @@ func (l *Loop) Step(e agent.Event) []agent.Action {
 // Run processes events until ctx ends. It calls do for each action. do must not block.
 func (l *Loop) Run(ctx context.Context, do func(agent.Action)) {
 	tick := l.Snapshot().TickInterval()
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
+	timer := time.NewTimer(time.Until(clock.NextTick(tick)))
+	defer timer.Stop()
 	for {
-		e := l.Next(ctx, ticker.C)
+		e := l.Next(ctx, timer.C)
 		if e == nil {
 			return
 		}
 		actions := l.Step(e)
-		if next := l.Snapshot().TickInterval(); next != tick {
+		_, ticked := e.(agent.Tick)
+		if next := l.Snapshot().TickInterval(); ticked || next != tick {
 			tick = next
-			ticker.Reset(tick)
+			timer.Reset(time.Until(clock.NextTick(tick)))
 		}
 		for _, a := range actions {
 			do(a)

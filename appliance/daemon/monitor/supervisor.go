@@ -132,7 +132,10 @@ func (s *Supervisor) Evidence() stationbus.Evidence {
 		Moved:   map[string]bool{},
 	}
 	life := reportLife(site)
-	for host, r := range s.Alarms.Reports() {
+	if own := s.report(); own != nil {
+		e.Reports[s.Self] = stationbus.Report{GuestsReport: *own}
+	}
+	for host, r := range s.Alarms.Received() {
 		if r.Guests != nil && r.Age <= life {
 			e.Reports[host] = stationbus.Report{GuestsReport: *r.Guests, Age: r.Age}
 		}

@@ -7,6 +7,8 @@ import (
 	"github.com/jsimonetti/rtnetlink/v2"
 	"github.com/jsimonetti/rtnetlink/v2/driver"
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/host/netcache"
 )
 
 // Inspect reads the bridge's state from the kernel. A missing bridge is not an error, and is reported in the State.
@@ -23,6 +25,9 @@ func Inspect(name string) (State, error) {
 }
 
 type link = rtnetlink.LinkMessage
+
+// cachedInterfaces serves the checks that are repeated for the daemon's whole life.
+var cachedInterfaces = netcache.Cache[[]link]{Groups: unix.RTMGRP_LINK, Read: interfaces}
 
 // interfaces returns the network interfaces in this process's network namespace.
 func interfaces() ([]link, error) {

@@ -31,7 +31,7 @@ func Listen(bridge string, guest ether.Addr, to ether.Direction) (*Listener, err
 // uplinkOf returns the bridge's first forwarding uplink, or its first uplink if none forwards. One is enough, because
 // a guest's multicast frames leave through every uplink.
 func uplinkOf(bridge string) (string, error) {
-	links, err := interfaces()
+	links, err := cachedInterfaces.Get()
 	if err != nil {
 		return "", err
 	}
@@ -48,7 +48,7 @@ func Uplink(bridge string) (string, error) { return uplinkOf(bridge) }
 
 // ForwardingUplink is like Uplink, but returns an error unless the port has a carrier and forwards frames.
 func ForwardingUplink(bridge string) (string, error) {
-	links, err := interfaces()
+	links, err := cachedInterfaces.Get()
 	if err != nil {
 		return "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
@@ -41,10 +42,7 @@ func (h *ReachabilityMonitor) Run(ctx context.Context) {
 	h.known = map[string]*guestState{}
 	for ctx.Err() == nil {
 		h.round(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(checkInterval):
-		}
+		clock.Tick(ctx, checkInterval)
 	}
 }
 

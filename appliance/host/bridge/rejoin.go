@@ -10,6 +10,7 @@ import (
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/iec61850/ether"
 )
 
@@ -52,14 +53,12 @@ func (k *Keeper) Run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	follower.Go(func() { k.follow(ctx, changed) })
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	for {
 		k.check()
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(time.Until(clock.NextTick(pollInterval))):
 		case <-changed:
 			time.Sleep(settle)
 		}
@@ -90,7 +89,7 @@ func (k *Keeper) follow(ctx context.Context, changed chan<- struct{}) {
 
 // check inspects the bridge once, reattaches detached guests, and reports the remaining problems.
 func (k *Keeper) check() {
-	links, err := interfaces()
+	links, err := cachedInterfaces.Get()
 	if err != nil {
 		k.Report([]Problem{{
 			Severity: Notice,

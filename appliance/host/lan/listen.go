@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/migrate/listener"
 )
 
@@ -156,12 +157,12 @@ func (l *Listener) hand(c net.Conn) {
 // watch logs addresses that appear and disappear. The sockets stay open, so an address that returns is served at once.
 func (l *Listener) watch() {
 	for {
-		if all, err := listener.ReadInterfaces(); err == nil {
+		if all, err := hostAddresses.Get(); err == nil {
 			for _, p := range l.ports {
 				p.compare(all)
 			}
 		}
-		if l.pause(retryInterval) {
+		if l.pause(time.Until(clock.NextTick(retryInterval))) {
 			return
 		}
 	}
@@ -281,11 +282,7 @@ func zoneIndex(at netip.AddrPort) int {
 	if at.Addr().Zone() == "" {
 		return 0
 	}
-	ifc, err := net.InterfaceByName(at.Addr().Zone())
-	if err != nil {
-		return 0
-	}
-	return ifc.Index
+	return findInterface(func(i net.Interface) bool { return i.Name == at.Addr().Zone() }).Index
 }
 
 // byNumber formats the address with the interface index as its zone. Package net caches the index of a zone name for

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"bumpless/appliance/host/clock"
 	"bumpless/migrate/listener"
 )
 
@@ -38,8 +39,8 @@ func ListenPackets(addresses []string, log *slog.Logger) (list []net.PacketConn,
 // keepBound binds each socket to the interface that has its address, until all sockets are closed. A flood from one
 // network then cannot fill the receive buffer of another network's socket.
 func keepBound(sockets []*packetSocket) {
-	for open := true; open; time.Sleep(retryInterval) {
-		all, _ := listener.ReadInterfaces() // after an error, the sockets stay as they are until the next round
+	for open := true; open; time.Sleep(time.Until(clock.NextTick(retryInterval))) {
+		all, _ := hostAddresses.Get() // after an error, the sockets stay as they are until the next round
 		open = false
 		for _, s := range sockets {
 			open = s.bind(all) || open

@@ -81,6 +81,12 @@ func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string
 			"Check that the host is connected to the right LANs. To make it join this site, "+
 			"move its state_dir away and restart its daemon", m.Name(), q.Site, state.Site.Origin)
 	}
+	// Just after a restore, the site's ID also matches the hosts of the superseded log. They are about to give up their
+	// member IDs, so as voters they would cost the quorum for good.
+	if q.Site != "" && q.Log != r.store.Lineage().ID {
+		return "", fmt.Sprintf("host %s has another Raft log of this site; it joins once it has given that log up",
+			m.Name())
+	}
 	for _, s := range r.servers() {
 		old := store.Member(s.ID)
 		if old.Name() != m.Name() || old == m || m.Volatile() && !old.Volatile() {

@@ -91,6 +91,19 @@ func TestRestoredSiteSupersedesTheSavedLog(t *testing.T) {
 	s.allFollow(restored)
 }
 
+func TestMemberOfAnotherLogOfTheSiteIsNotAdmitted(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.open("host-a")
+	s.begin()
+	s.propose(register("x"))
+	l := s.logs["host-a"]
+	a := l.handleQuery("host-b", query{Join: "host-b/0123456789abcdef", Site: l.Identity().Log.Origin, Log: "earlier"})
+	if n := len(l.running().servers()); n != 1 || !strings.Contains(a.Refused, "another Raft log of this site") {
+		t.Errorf("handleQuery() = %+v, and the log has %d members; want a refusal and 1 member", a, n)
+	}
+}
+
 func TestFollowerRefusesStrangers(t *testing.T) {
 	t.Parallel()
 	s := newStartedSite(t)

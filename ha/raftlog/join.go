@@ -60,7 +60,7 @@ func (r *replica) isActiveMember() bool {
 
 // requestJoin sends a join request to every host. It reports whether the leader has answered or is this host.
 func (l *Log) requestJoin(r *replica) (known bool) {
-	q := query{Join: string(r.self), Applied: r.raft.AppliedIndex(), Site: r.site()}
+	q := query{Join: string(r.self), Applied: r.raft.AppliedIndex(), Site: r.site(), Log: r.store.Lineage().ID}
 	if term, _ := r.leads(); term != 0 {
 		q.Join, known = "", true
 	}

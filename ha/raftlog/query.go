@@ -20,6 +20,8 @@ type query struct {
 	Applied uint64 `json:"applied,omitempty"`
 	// Site is the site ID in the sender's Raft log, or "" if there is none.
 	Site string `json:"site,omitempty"`
+	// Log is the ID of the Raft log that the sender belongs to, or "" if there is none.
+	Log string `json:"log,omitempty"`
 	// Guests requests the list of guests that run on the receiver.
 	Guests bool `json:"guests,omitempty"`
 }

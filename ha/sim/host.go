@@ -19,6 +19,7 @@ type host struct {
 	machine string
 	spare   bool // see spares.go
 	retired bool // `host replace` has retired this machine; see replace.go
+	absent  bool // was switched off during the recovery; see recovery.go
 	dead    bool // cannot be powered on, not even by its fence device
 	release int  // highest feature level that the installed release supports
 

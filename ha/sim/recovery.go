@@ -126,7 +126,7 @@ func (w *World) leaveQuorum(h *host) {
 		return
 	}
 	h.powerOff("switched off before the recovery")
-	h.raft.superseded, h.dead = true, true
+	h.raft.superseded, h.absent, h.dead = true, true, true
 	w.after(w.between(time.Second, 15*time.Second), func() {
 		if h.dead = false; w.chance(0.8) {
 			apart := w.between(0, 25*time.Second)
@@ -221,7 +221,7 @@ func (c *checker) recovered() {
 			if inherited && h.raft.superseded && len(running) > 1 {
 				c.w.Stats.RanUnderOldLog++
 			}
-			if p.excused = p.excused || inherited && (p.marked || h.raft.superseded); !p.excused {
+			if p.excused = p.excused || inherited && (p.marked || h.absent); !p.excused {
 				if current != nil {
 					c.report("two instances run after a recovery: %s on %s and %s on %s",
 						p, h.name, current, current.h.name)

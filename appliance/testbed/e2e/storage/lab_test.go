@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -212,15 +213,35 @@ func labIO(command string) map[string]string {
 	return map[string]string{"command-line": `qemu-io -d /machine/peripheral/disk0/virtio-backend "` + command + `"`}
 }
 
+// copyOutput appends QEMU's pending output to its log. The daemon does that too, but some tests stop the daemon.
+func copyOutput(log string) {
+	fifo, err := syscall.Open(filepath.Join(filepath.Dir(log), "output"), syscall.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return // QEMU is gone
+	}
+	defer syscall.Close(fifo)
+	f, err := os.OpenFile(log, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return
+	}
+	defer f.Close()
+	b := make([]byte, 64<<10)
+	if n, _ := syscall.Read(fifo, b); n > 0 { // an error means that there is no output
+		_, _ = f.Write(b[:n]) // the caller then finds no answer
+	}
+}
+
 // io runs one qemu-io command on the guest's first disk, and returns the result line.
 func (l *diskLab) io(host, name, command string, limit time.Duration) (answer string, took time.Duration) {
 	log := filepath.Join(l.instanceDir(host, name), "qemu.log")
+	copyOutput(log)
 	before, _ := os.ReadFile(log)
 	began := time.Now()
 	if err := l.monitor(host, name, "human-monitor-command", labIO(command), nil); err != nil {
 		return "monitor: " + err.Error(), time.Since(began)
 	}
 	for time.Since(began) < limit {
+		copyOutput(log)
 		now, err := os.ReadFile(log)
 		if err != nil {
 			return "QEMU is gone", time.Since(began)

@@ -137,9 +137,8 @@ func TestE2ENoGuestIsStoppedByABlockedControlAPI(t *testing.T) {
 // block lets no connection reach the host's control API.
 func (c *pathCluster) block(host string) {
 	c.t.Helper()
-	// Blackhole the API's replies with a routing rule, which needs no firewall modules.
-	_, err := c.Bed.Host(host).Exec(within(c.t), "ip", "rule", "add", "ipproto", "tcp", "sport", "7002", "blackhole")
-	must(c.t, err)
+	// A routing rule would not do, because Linux still sends from a socket that is bound to an interface.
+	c.shell(host, "nft 'table inet test { chain out { type filter hook output priority 0; tcp sport 7002 drop; }; }'")
 }
 
 func (c *pathCluster) logPaths() {

@@ -87,7 +87,7 @@ func firewallRules(site config.Site, host config.Host) string {
 	if host.Name == "" {
 		accept(lans) // the ports are not known, and the daemon must be able to fetch the configuration
 	} else {
-		accept("%s meta l4proto { icmp, ipv6-icmp }", lans)
+		accept("%s meta l4proto { icmp, icmpv6 }", lans) // keywords, because the image has no /etc/protocols
 		accept("%s %s", lans, answer)
 		accept("%s %s", lans, ephemeral)
 		// Any address may reach the Raft port, because this host may have missed the addition of the leader.

@@ -22,7 +22,7 @@ func TestFirewall(t *testing.T) {
 		cmd := exec.Command("/proc/self/exe", "-test.run=^TestFirewall$")
 		cmd.Env = append(os.Environ(), inside+"=1", "PATH="+os.Getenv("PATH")+":/usr/sbin")
 		cmd.SysProcAttr = &syscall.SysProcAttr{
-			Cloneflags:  syscall.CLONE_NEWNET | syscall.CLONE_NEWUSER,
+			Cloneflags:  syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWUSER,
 			UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
 			GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 		}
@@ -37,6 +37,8 @@ func TestFirewall(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// An appliance has neither /etc/protocols nor /etc/services, in which nft looks names up.
+	must(unix.Mount("tmpfs", "/etc", "tmpfs", 0, ""))
 	// This thread is the other machines. All other threads are the host.
 	runtime.LockOSThread()
 	must(unix.Unshare(unix.CLONE_NEWNET))

@@ -34,6 +34,8 @@ type Credentials struct {
 // ConsoleCommand names a command of an appliance's console. It omits the arguments, which can be keys.
 type ConsoleCommand struct {
 	Command string `json:"command"`
+	// Downgrade is true if the command may install an older version, as in InstallRequest.
+	Downgrade bool `json:"downgrade,omitempty"`
 }
 
 // consoleCommands lists the commands of an appliance's console that need less than the effect unclassified.

@@ -104,6 +104,27 @@ func TestConsoleCommandsAreAuthorisedAndRecorded(t *testing.T) {
 	}
 }
 
+// An older release can have known vulnerabilities, so a downgrade needs the same role at the console as over the API.
+func TestConsoleDowngradeNeedsEngineer(t *testing.T) {
+	dir := t.TempDir()
+	gate := newConsoleGate(config.Site{RunDir: dir, StateDir: dir}, nil, slog.New(slog.DiscardHandler))
+	for _, c := range []struct {
+		role, args string
+		want       bool
+	}{
+		{api.Installer, "old.bundle retry downgrade", false},
+		{api.Installer, "new.bundle retry", true},
+		{api.Engineer, "old.bundle downgrade", true},
+	} {
+		ran := false
+		install := console.Command{Use: "install FILE", Run: func(io.Writer, []string) error { ran = true; return nil }}
+		install = gate.guard(api.Caller{Name: "u", Role: c.role}, []console.Command{install})[0]
+		if err := install.Run(io.Discard, strings.Fields(c.args)); ran != c.want {
+			t.Errorf("%s runs install %s: ran = %v, error %v; want %v", c.role, c.args, ran, err, c.want)
+		}
+	}
+}
+
 // lockedText is a buffer that a server's goroutines can write to.
 type lockedText struct {
 	mu   sync.Mutex

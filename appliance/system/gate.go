@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,6 +61,8 @@ func (g consoleGate) guard(by api.Caller, commands []console.Command) (guarded [
 		request, run := api.ConsoleCommand{Command: strings.Fields(c.Use)[0]}, c.Run
 		if request.Effect() != api.EffectRead {
 			c.Run = func(out io.Writer, args []string) error {
+				request := request
+				request.Downgrade = request.Command == "install" && slices.Contains(args, downgradeWord)
 				if _, err := decide(context.Background(), g, by, api.RunConsoleCommand, request); err != nil {
 					return err
 				}

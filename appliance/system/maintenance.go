@@ -148,6 +148,9 @@ func enrollKeys(out io.Writer, _ []string) error {
 	return err
 }
 
+// downgradeWord is the argument with which `install` accepts an older version.
+const downgradeWord = "downgrade"
+
 // installFile installs a bundle from the guests' disk and reboots into it.
 func (m *machine) installFile(out io.Writer, args []string) error {
 	usage := errors.New("usage: `install FILE`; add `retry` for a version that failed its trial before, " +
@@ -160,7 +163,7 @@ func (m *machine) installFile(out io.Writer, args []string) error {
 		switch word {
 		case "retry":
 			r.Retry = true
-		case "downgrade":
+		case downgradeWord:
 			r.Downgrade = true
 		default:
 			return usage

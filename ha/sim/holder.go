@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"bumpless/ha/agent"
@@ -137,7 +138,7 @@ func (d *daemon) renew(p agent.Permit) {
 			if d.unanswered == 0 {
 				d.unanswered = w.now
 			}
-			if w.now-d.unanswered < h.trueTime(d.newest.Timeout/2) || !d.hasDevice {
+			if w.now-d.unanswered < h.trueTime(min(d.newest.Timeout, cmp.Or(d.permit.Timeout, d.newest.Timeout))/2) || !d.hasDevice {
 				return
 			}
 			w.Stats.HoldersReplaced++

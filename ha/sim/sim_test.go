@@ -213,6 +213,7 @@ func cutOff(w *World, h *host) {
 // These seeds have found bugs. Changing the simulator's random choices also changes what these seeds simulate.
 func TestRegressionSeeds(t *testing.T) {
 	for seed, what := range map[uint64]string{
+		1295:  "the holder stalls just when the watchdog's timeout is raised",
 		1963:  "a second machine with the runner's name ends its drill",
 		4466:  "a daemon restarts without contact after the lease was shortened",
 		4977:  "a daemon restarts with a saved lease that is shorter than the configured one",

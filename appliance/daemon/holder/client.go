@@ -75,6 +75,9 @@ func (c *Client) Renew(p agent.Permit, hang string) (s Status, err error) {
 // process.
 func (c *Client) exchange(r request) (s Status, err error) {
 	part := r.Permit.Timeout / 4
+	if c.permit.Timeout > 0 { // a raised timeout does not reach the device if the holder has stalled
+		part = min(part, c.permit.Timeout/4)
+	}
 	if err := c.holder.SetWriteDeadline(time.Now().Add(4 * part)); err != nil {
 		return s, err
 	}

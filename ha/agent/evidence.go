@@ -174,6 +174,9 @@ func (a Agent) Placement(guest string) Placement {
 }
 
 func (s *step) placementReceived(p Placement) {
+	if slices.Contains(s.state.Site.Replaced, p.Site) {
+		return // the recovered log wins, so the sender must stop its instance
+	}
 	for _, c := range s.local.instances {
 		// The sender must know of the instance. A recovered cluster has another ID, and continues with higher epochs.
 		knows := p.Epoch > c.Epoch || p.Epoch == c.Epoch && p.Site == s.state.Site.ID

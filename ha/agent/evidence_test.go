@@ -143,9 +143,11 @@ func TestPlacementStopsOnlyAnInstanceThatWasGivenUp(t *testing.T) {
 		{"being moved", Placement{Guest: "scada", Epoch: 2, MayRun: map[string]uint64{"a": 1, "b": 2}}, false},
 		{"older than the instance", Placement{Guest: "scada"}, false},
 		{"same epoch in another site", Placement{Guest: "scada", Site: "other", Epoch: 1}, false},
+		{"taken over in a superseded log", Placement{Guest: "scada", Site: "superseded", Epoch: 2}, false},
 		{"another guest", Placement{Guest: "main1", Epoch: 2}, false},
 	} {
 		b := isolatedWithFencedGuest(t)
+		b.agent.state.Site.Replaced = []string{"superseded"}
 		if killed := len(find[KillGuest](b.step(61*s, PlacementReceived{tt.p}))) > 0; killed != tt.want {
 			t.Errorf("%s: killed = %v; want %v", tt.name, killed, tt.want)
 		}

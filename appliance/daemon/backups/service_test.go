@@ -42,9 +42,15 @@ type bench struct {
 	noLeader bool
 }
 
-func (b *bench) NewestState(context.Context) replicated.State     { return b.state }
-func (b *bench) Submit(context.Context, replicated.Command) error { return errors.ErrUnsupported }
-func (b *bench) Peer(host string) *rpc.Client                     { return rpc.NewAbsentClient(host) }
+func (b *bench) NewestState(context.Context) replicated.State { return b.state }
+func (b *bench) Peer(host string) *rpc.Client                 { return rpc.NewAbsentClient(host) }
+
+func (b *bench) Submit(_ context.Context, c replicated.Command) error {
+	if c.ContinueSite == nil {
+		return errors.ErrUnsupported
+	}
+	return nil
+}
 
 func (b *bench) StateForRequest(context.Context) (replicated.State, error) {
 	b.mu.Lock()

@@ -43,6 +43,7 @@ var All = []Program{
 	{Name: "xl", Package: "xen-utils-common", NotInImage: noXen},
 	{Name: "dpkg-deb", Package: "dpkg", NotInImage: noQEMUTest},
 	{Name: "nft", Package: "nftables"},
+	{Name: "sh", Package: "dash", NotInImage: "the console of an appliance starts no editor"},
 	{Name: "systemctl", Package: "systemd", NotInImage: "the daemon runs it only if it is a systemd service"},
 }
 

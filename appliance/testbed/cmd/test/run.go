@@ -50,7 +50,7 @@ func (p part) run(ctx context.Context, tests []test) error {
 	if p.script != "" {
 		return p.command(ctx, "sh", "-ec", p.script).Run()
 	}
-	if len(tests) == 0 {
+	if len(tests) == 0 && p.name != knownBugsPart {
 		return errors.New("the part has no tests")
 	}
 	var failed []string

@@ -114,7 +114,7 @@ func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 			return
 		}
 		for _, p := range target.procs {
-			if p.status == agent.Running {
+			if p.status == agent.Running && !p.void {
 				w.check.fail("host %s is switched off to save power, and runs %s", a.Host, p)
 			}
 		}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"bumpless/ha/agent"
@@ -66,7 +67,11 @@ func (k *holder) step(scanned bool) {
 	}
 	if scanned {
 		for _, c := range v.Kill {
-			h.killChecked(c.Guest, c.Epoch, w.check.killedByHolder)
+			// The holder kills by process ID. A start without a quorum may have reused the epoch since the scan.
+			newer := func(p *proc) bool { return p.guest == c.Guest && p.epoch == c.Epoch && p.born > k.scannedAt }
+			if !slices.ContainsFunc(h.procs, newer) {
+				h.killChecked(c.Guest, c.Epoch, w.check.killedByHolder)
+			}
 		}
 	} else if v.Scan {
 		k.scan()

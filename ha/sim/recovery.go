@@ -101,6 +101,9 @@ func (w *World) recoverOn(h *host) {
 	for name, g := range l.state().Guests {
 		// requests in the lost entries no longer count
 		w.check.restartBook[instanceID{name, g.Instance}] = l.state().NextStartCause(g, "") == plan.CauseRestart
+		if g.Owner != "" && l.state().PartnerOn(g.Owner, g) != "" { // the move that separated them may be lost too
+			w.check.share[[2]string{name, g.Owner}] = true
+		}
 	}
 	l.voters, l.pending, l.term, l.reconfigured = members{}.with(h), nil, l.term+1, w.now
 	h.raft.leads, h.raft.leader, h.raft.knows = 0, "", l.voters

@@ -138,7 +138,7 @@ func (l *raftLog) confirm(d *daemon, holder string, done func(index uint64)) {
 		}
 		nonce := q.nonce
 		l.w.net.call(d, o, func(there *daemon, answer func(func())) {
-			if there.h.log() != l {
+			if there.h != o || o.log() != l { // a spare at the same address has another member ID
 				return
 			}
 			there.confirmed[holder] = there.h.clock()

@@ -116,7 +116,7 @@ func constants(t *testing.T, dir, typeName string) (rows [][]string) {
 			return
 		}
 		if literal, ok := spec.Values[0].(*ast.BasicLit); ok && literal.Value != `""` {
-			value, _ := strconv.Unquote(literal.Value)
+			value, _ := strconv.Unquote(literal.Value) // the parser has accepted the literal
 			comment := spec.Doc.Text() + spec.Comment.Text()
 			if comment == "" {
 				t.Errorf("%s: %s has no comment", dir, spec.Names[0])

@@ -32,7 +32,7 @@ type Signs struct {
 	Frames map[string]LastFrame `json:"frames,omitempty"`
 	// Unsure is true if the answering host began to listen on the station bus too recently to know who sends.
 	Unsure bool `json:"unsure,omitempty"`
-	// Runs lists those of the guests that run on the answering host itself.
+	// Runs lists the surveyed host's guests that also run on the answering host.
 	Runs []string `json:"runs,omitempty"`
 }
 

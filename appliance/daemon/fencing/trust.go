@@ -124,7 +124,7 @@ func (fs *Fences) verify(ctx context.Context, d *fenceDevice, power fence.Power)
 	return true
 }
 
-// stillMatches returns an error unless the device at the configured address is still the one that was matched to the
+// stillMatches returns an error unless the configured address still leads to the device that was matched to the
 // host. The address may have passed to another BMC since the last poll.
 func (fs *Fences) stillMatches(ctx context.Context, d *fenceDevice) error {
 	if !d.trusted().matched() {

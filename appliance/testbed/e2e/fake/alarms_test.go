@@ -121,7 +121,7 @@ func TestE2EBlockedUDPBetweenFollowersIsAnAlarm(t *testing.T) {
 	c.shell(c.server, "ip rule add"+rule)
 	s := c.allList(threeHosts, "lan.udp-blocked lan-b")
 	if !warned("between " + min(c.server, c.third) + " and " + max(c.server, c.third) + ".")(s) {
-		t.Errorf("the alarms are %q; want one that names only %s and %s", AlarmTexts(s), c.server, c.third)
+		t.Errorf("the alarms are %q; want a single alarm naming only %s and %s", AlarmTexts(s), c.server, c.third)
 	}
 	c.shell(c.server, "ip rule del"+rule)
 	c.allList(threeHosts)

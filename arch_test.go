@@ -35,12 +35,14 @@ var layers = map[string][]string{
 	"accounts":   {"host", "config", "api"},
 	"stationbus": {"host", "config", "audit", "api"},
 	"diskimage":  {"host", "config", "vm", "api"},
+	"frontend":   {"host", "config", "audit", "syslog", "api"},
 	"daemon": {
 		"host", "config", "accounts", "audit", "pki", "syslog", "vm", "api", "stationbus", "diskimage", "backup",
+		"frontend",
 	},
 	"cli":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
 	"system":  {"host", "config", "accounts", "audit", "pki", "syslog", "api", "cli"},
-	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli"},
+	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend"},
 }
 
 // A rule forbids the packages in from, other than those in except, to import the packages in deny.

@@ -11,7 +11,7 @@ import (
 
 // These rules are part of the threat model. The reference page pins the exact roles.
 func TestRolesFitTheEffect(t *testing.T) {
-	all := slices.Concat(pki.Roles, hosts, []string{AnonymousRole})
+	all := slices.Concat(pki.Roles, hosts, []string{AnonymousRole, FrontendRole})
 	// A daemon forwards these requests to another host, or submits them in its host's name.
 	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/"}
 	for _, r := range Routes() {

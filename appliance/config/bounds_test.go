@@ -41,6 +41,8 @@ hosts:
     lan_a: 10.1.0.1
     lan_b: 10.2.0.1
     bus_address: 10.3.0.1
+    management:
+      address: 10.4.0.1
     raft_port: 7001
     api_port: 7002
     memory_for_guests_mib: 16384
@@ -329,6 +331,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].lan_a", "224.0.0.1", "is not the address of one host"},
 	{"$.hosts[0].lan_b", "nowhere", "is not an IP address"},
 	{"$.hosts[0].bus_address", "10.2.0.1", "address 10.2.0.1 is used by $.hosts[0].lan_b already"},
+	{"$.hosts[0].management.address", "10.3.0.1", "address 10.3.0.1 is used by $.hosts[0].bus_address already"},
 	{"$.hosts[0].lan_b", "10.1.0.1", "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].lan_b", `"::ffff:10.1.0.1"`, "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].hypervisor", "vmware", "want qemu or xen"},

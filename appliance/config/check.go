@@ -133,6 +133,7 @@ func (c *checker) site(s Site) {
 	c.users(s)
 	c.drills(s)
 	c.backup(s)
+	c.management(s)
 }
 
 func (c *checker) vlans(s Site) {
@@ -211,6 +212,7 @@ func (c *checker) host(at string, h Host, seen map[string]string) {
 	if h.BusAddress != "" {
 		c.address(at+".bus_address", h.BusAddress, seen)
 	}
+	c.hostManagement(at+".management", h, seen)
 	c.oneOf(at+".hypervisor", h.Hypervisor, QEMUHypervisor, XenHypervisor)
 	c.between(at+".raft_port", h.RaftPort, 1, 65535)
 	c.between(at+".api_port", h.APIPort, 1, 65535)

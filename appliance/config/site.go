@@ -88,6 +88,8 @@ type Site struct {
 	// 0 to 86400. Scheduled drills count as approved by the author of the configuration. Default 0: drills need no
 	// approval.
 	DrillApprovalS int `yaml:"drill_approval_s"`
+	// Management configures the web page, and the channels to control centres.
+	Management Management `yaml:"management"`
 	// Backup configures the encryption, the target and the schedule of backups.
 	Backup Backup `yaml:"backup"`
 }
@@ -215,6 +217,8 @@ type Host struct {
 	// BusAddress is the host's IP address on the station bus, in a separate subnet. Raft and lease traffic use it
 	// when both LANs fail. Moves never use it. Default none.
 	BusAddress string `yaml:"bus_address"`
+	// Management connects the host to the management network. Default none.
+	Management HostManagement `yaml:"management"`
 	// RaftPort is the TCP and UDP port for Raft and leases on all the host's addresses, 1 to 65535. Default 7001.
 	RaftPort int `yaml:"raft_port"`
 	// APIPort is the port of the API on all the host's addresses, 1 to 65535. It must differ from raft_port.

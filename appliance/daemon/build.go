@@ -68,7 +68,7 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 	d.buildRecorder(o)
 	d.buildGuests()
 	d.buildBackups()
-	d.buildControl()
+	d.buildControl(o.Release)
 	return d, nil
 }
 
@@ -362,7 +362,7 @@ func (d *Daemon) buildBackups() {
 }
 
 // buildControl constructs the parts that carry out users' requests.
-func (d *Daemon) buildControl() {
+func (d *Daemon) buildControl(release string) {
 	d.accounts = accounts.New(d.config.Live, d.log.With("part", "accounts"), d.reportLockedAccount)
 	d.control = control.New(control.Deps{
 		Log:           d.log,
@@ -371,6 +371,7 @@ func (d *Daemon) buildControl() {
 		Config:        d.config.Live,
 		Self:          d.self.Name,
 		Cert:          d.trust.Files.Cert,
+		Release:       release,
 		Binary:        d.binary,
 		Cluster:       d.cluster,
 		Instances:     d.instances,

@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/control"
 	"bumpless/appliance/daemon/disks"
+	"bumpless/appliance/daemon/frontends"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/replication"
@@ -16,7 +17,7 @@ import (
 )
 
 // services returns everything that the daemon runs.
-func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend) []service.Service {
+func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend) []service.Service {
 	certs := &monitor.Certificates{Cert: d.trust.Files.Cert, CA: d.trust.Files.CA, Log: d.log}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
 	list := []service.Service{
@@ -49,6 +50,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},
 
 		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
+		{Name: "views", Run: infallible(d.control.PublishViews)},
 		{Name: "latched-alarms", Run: infallible(d.control.SaveAlarms)},
 		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
@@ -92,7 +94,12 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, frontends []Frontend)
 	if d.self.Role == config.Server {
 		list = append(list, d.guestServices()...)
 	}
-	for _, f := range frontends {
+	deps := frontends.Deps{Log: d.log.With("part", "frontends"), Config: d.config.Live, Self: d.self.Name, Alarms: d.alarms}
+	for _, spec := range frontends.Specs(deps) {
+		runner := &frontends.Runner{Deps: deps, Spec: spec, Mux: mux}
+		list = append(list, service.Service{Name: "frontend-" + spec.Name, Run: runner.Run})
+	}
+	for _, f := range inProcess {
 		list = append(list, service.Service{Name: f.Name, Run: func(ctx context.Context) error {
 			return f.Run(ctx, d.config.Live, d.self.Name, mux, d.log.With("part", f.Name))
 		}})

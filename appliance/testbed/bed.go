@@ -36,12 +36,19 @@ const (
 	BusBridge = "br-bus"
 )
 
+// Management is the name of the management network's bridge in the fabric, and of its interface on each host. The
+// fabric has the address StationAddress there, so a test can act as a control centre.
+const (
+	Management     = "mgmt"
+	StationAddress = "10.77.4.254"
+)
+
 const setupTimeout = 60 * time.Second
 
 // New builds a test bed and boots all its hosts. Call Enter first.
 func New(o Options) (*Bed, error) {
 	b := &Bed{options: o, hosts: map[string]*Host{}}
-	for _, bridge := range []string{Bus, LANA, LANB} {
+	for _, bridge := range []string{Bus, LANA, LANB, Management} {
 		if err := IP("link add", bridge, "type bridge stp_state 0 mcast_snooping 0 forward_delay 0"); err != nil {
 			return nil, err
 		}
@@ -49,7 +56,10 @@ func New(o Options) (*Bed, error) {
 			return nil, err
 		}
 	}
-	var err error
+	err := IP("addr add", StationAddress+"/24", "dev", Management)
+	if err != nil {
+		return nil, err
+	}
 	if b.strip, err = newStrip(b); err != nil {
 		return nil, err
 	}
@@ -98,7 +108,7 @@ func (b *Bed) boot(h *Host) error {
 }
 
 func (b *Bed) plugIn(ctx context.Context, h *Host) error {
-	for _, lan := range []string{Bus, LANA, LANB} {
+	for _, lan := range []string{Bus, LANA, LANB, Management} {
 		port, inside := Port(h.Name, lan), lan
 		if lan == Bus {
 			inside = "bus0"
@@ -109,7 +119,7 @@ func (b *Bed) plugIn(ctx context.Context, h *Host) error {
 		if err := IP("link set", port, "master", lan, "up"); err != nil {
 			return err
 		}
-		if lan != Bus && b.options.LinkBitsPerS > 0 {
+		if (lan == LANA || lan == LANB) && b.options.LinkBitsPerS > 0 {
 			if err := b.SetLink(h.Name, lan, b.options.LinkBitsPerS); err != nil {
 				return err
 			}
@@ -122,16 +132,20 @@ ip link set %[1]s up
 ip addr add %[5]s/24 dev %[1]s
 ip addr add %[2]s/24 dev lana; ip link set lana address %[4]s up
 ip addr add %[3]s/24 dev lanb; ip link set lanb address %[6]s up
+ip addr add %[7]s/24 dev mgmt; ip link set mgmt address %[8]s up
 `, BusBridge, Address(h.Number, LANA), Address(h.Number, LANB), PortMAC(h.Number, LANA), Address(h.Number, Bus),
-		PortMAC(h.Number, LANB))
+		PortMAC(h.Number, LANB), h.Management(), PortMAC(h.Number, Management))
 	_, err := h.Exec(ctx, "sh", "-c", script)
 	return err
 }
 
 // Address returns the IP address of host number n in the given LAN.
 func Address(n int, lan string) string {
-	return fmt.Sprintf("10.77.%d.%d", map[string]int{LANA: 1, LANB: 2, Bus: 3}[lan], n)
+	return fmt.Sprintf("10.77.%d.%d", map[string]int{LANA: 1, LANB: 2, Bus: 3, Management: 4}[lan], n)
 }
+
+// Management returns the host's address in the management network.
+func (h *Host) Management() string { return Address(h.Number, Management) }
 
 // Port returns the name of the switch port (an interface in the test bed's own network namespace) that connects the
 // host to the LAN.
@@ -166,7 +180,7 @@ func (b *Bed) Close() error {
 	for name := range b.hosts {
 		errs = append(errs, b.PowerCut(name))
 	}
-	for _, bridge := range []string{Bus, LANA, LANB} {
+	for _, bridge := range []string{Bus, LANA, LANB, Management} {
 		errs = append(errs, IP("link del", bridge))
 	}
 	return errors.Join(errs...)

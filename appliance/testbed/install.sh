@@ -49,6 +49,19 @@ need mcopy mtools
 [ -e /usr/lib/systemd/boot/efi/systemd-bootx64.efi ] || missing+=(systemd-boot-efi) # boots test guests from their disks
 compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null || missing+=(libfaketime) # slows emulated clocks
 [ -x /usr/sbin/nft ] || missing+=(nftables)
+need chromium chromium # tests the web page
+need snmpwalk snmp
+need smilint smitools
+[ -e /usr/share/fonts/truetype/dejavu/DejaVuSans.ttf ] || missing+=(fonts-dejavu-core)
+compgen -G '/usr/lib/*/libnetsnmptrapd.so.*' >/dev/null || missing+=(libnetsnmptrapd40)
+
+# These packages would start a service or need a large runtime, so they are only unpacked. erlang-snmp has the base
+# MIBs that smilint needs.
+readonly UNPACKED=/usr/local/lib/bumpless-tests
+unpack=()
+command -v promtool >/dev/null 2>&1 || unpack+=("$(apt-cache show promtool >/dev/null 2>&1 && echo promtool || echo prometheus)")
+command -v snmptrapd >/dev/null 2>&1 || unpack+=(snmptrapd)
+[ -e $UNPACKED/mibs/SNMPv2-SMI.mib ] || unpack+=(erlang-snmp)
 old_qemu=no
 [ "$(qemu_major || true)" -ge "$QEMU_MAJOR" ] 2>/dev/null || old_qemu=yes
 # qemu-img creates and inspects disk images. It is installed from the same source as QEMU.
@@ -57,11 +70,11 @@ command -v qemu-img >/dev/null 2>&1 || old_qemu=yes
 old_libvirt=no
 [ "$(libvirt_major || true)" -ge "$LIBVIRT_MAJOR" ] 2>/dev/null && command -v virsh >/dev/null 2>&1 || old_libvirt=yes
 
-if [ ${#missing[@]} -eq 0 ] && [ $old_qemu = no ] && [ $old_libvirt = no ] && kernel_known; then
+if [ ${#missing[@]} -eq 0 ] && [ ${#unpack[@]} -eq 0 ] && [ $old_qemu = no ] && [ $old_libvirt = no ] && kernel_known; then
   exit 0
 fi
 if [ "$(id -u)" -ne 0 ]; then
-  echo "install: missing: ${missing[*]:-} $([ $old_qemu = yes ] && echo "QEMU $QEMU_MAJOR with qemu-img") $([ $old_libvirt = yes ] && echo "libvirt $LIBVIRT_MAJOR with virsh")" >&2
+  echo "install: missing: ${missing[*]:-} ${unpack[*]:-} $([ $old_qemu = yes ] && echo "QEMU $QEMU_MAJOR with qemu-img") $([ $old_libvirt = yes ] && echo "libvirt $LIBVIRT_MAJOR with virsh")" >&2
   echo "install: run \`make deps\` once as root; the rest needs no root where the kernel allows user namespaces" >&2
   exit 1
 fi
@@ -93,6 +106,18 @@ apt-get update -qq
 if [ ${#missing[@]} -gt 0 ]; then
   echo "install: ${missing[*]}"
   install "${missing[@]}"
+fi
+if [ ${#unpack[@]} -gt 0 ]; then
+  echo "install: unpack ${unpack[*]} into $UNPACKED"
+  scratch=$(mktemp -d)
+  trap 'rm -rf "$scratch"' EXIT
+  (cd "$scratch" && apt-get download -qq -o APT::Sandbox::User=root "${unpack[@]}")
+  for package in "$scratch"/*.deb; do dpkg-deb -x "$package" "$scratch/root"; done
+  mkdir -p $UNPACKED/mibs
+  for program in "$scratch"/root/usr/bin/promtool "$scratch"/root/usr/sbin/snmptrapd; do
+    [ ! -e "$program" ] || { cp "$program" $UNPACKED/ && ln -sf "$UNPACKED/${program##*/}" /usr/local/bin/; }
+  done
+  find "$scratch/root" -path '*/snmp-*/mibs/*.mib' -exec cp -t $UNPACKED/mibs {} +
 fi
 if [ $old_qemu = yes ]; then
   echo "install: QEMU $QEMU_MAJOR"

@@ -67,6 +67,7 @@ func (c *Cluster) siteFile() string {
 		line("  - name: %s", name)
 		line("    lan_a: %s", Address(i+1, LANA))
 		line("    lan_b: %s", Address(i+1, LANB))
+		line("    management: {address: %s}", Address(i+1, Management))
 		line("    health_fixture: %s", c.hardwareDir(name))
 		if c.options.BusAddresses {
 			line("    bus_address: %s", Address(i+1, Bus))

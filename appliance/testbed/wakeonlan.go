@@ -12,7 +12,7 @@ import (
 
 // PortMAC returns the MAC address of host number n in the given LAN.
 func PortMAC(n int, lan string) net.HardwareAddr {
-	return net.HardwareAddr{0x52, 0x54, 0x77, map[string]byte{LANA: 1, LANB: 2}[lan], 0, byte(n)}
+	return net.HardwareAddr{0x52, 0x54, 0x77, map[string]byte{LANA: 1, LANB: 2, Management: 4}[lan], 0, byte(n)}
 }
 
 // listenToWake simulates Wake-on-LAN. A magic packet in LAN A powers on the host that it addresses.

@@ -77,7 +77,7 @@ func NewLocalClient(socket string) *Client {
 // authorises and logs each request as a request of that user.
 func NewLocalClientAs(socket string, user api.Caller) *Client {
 	c := NewLocalClient(socket)
-	c.paths[0].onBehalfOf = url.Values{"name": {user.Name}, "role": {user.Role}}.Encode()
+	c.paths[0].header = http.Header{callerHeader: {url.Values{"name": {user.Name}, "role": {user.Role}}.Encode()}}
 	return c
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -22,8 +23,8 @@ import (
 type path struct {
 	address string // "ip:port", or "" for a unix socket
 	url     string
-	// onBehalfOf is the value of callerHeader, or "" to send none.
-	onBehalfOf string
+	// header is added to every request. It may be nil.
+	header http.Header
 	// Ordinary requests, urgent requests and long-lived responses (watches and streams) have separate connection pools,
 	// so that they never wait for each other.
 	http, urgent, longLived *http.Client
@@ -109,9 +110,7 @@ func (p *path) send(
 		return nil, err
 	}
 	r.Header = header
-	if p.onBehalfOf != "" {
-		header.Set(callerHeader, p.onBehalfOf)
-	}
+	maps.Copy(header, p.header)
 	response, err := client.Do(r)
 	var failed *url.Error
 	if errors.As(err, &failed) {

@@ -42,7 +42,9 @@ type Server struct {
 	responses responseCache
 	callers   callers
 	callerFor func(*x509.Certificate) (api.Caller, error)
-	now       func() time.Time
+	// sender returns the caller and the origin of a request.
+	sender func(*http.Request, *api.Route) (api.Caller, string, error)
+	now    func() time.Time
 }
 
 // httpErrorLog passes the errors of package http to the logger. Dropped connections get the debug level, because a
@@ -79,6 +81,10 @@ type callerKey struct{}
 // of connections; mux logs the requests.
 func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
 	s := &Server{host: host, mux: mux, callerFor: bySubject, now: time.Now}
+	s.sender = func(r *http.Request, _ *api.Route) (api.Caller, string, error) {
+		c, err := s.callerOf(r)
+		return c, originOf(r), err
+	}
 	s.callers.conns = map[weak.Pointer[tls.Conn]]*certified{}
 	s.guard.Report = func(r listener.Refusals) {
 		log.Warn(r.String())
@@ -229,7 +235,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.track(r, kind == api.KindEndpoint)
-	caller, err := s.callerOf(r)
+	caller, origin, err := s.sender(r, route)
 	if err == nil {
 		err = route.Allow(caller) // the Mux checks it too; this avoids reading the body
 	}
@@ -237,7 +243,7 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		request, err = readRequest(w, r)
 	}
-	session := s.mux.As(caller).From(originOf(r))
+	session := s.mux.As(caller).From(origin)
 	if err != nil {
 		session.Reject(r.Context(), route, err)
 		s.answered(w, r)

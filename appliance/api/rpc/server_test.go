@@ -230,7 +230,7 @@ func TestCertificateIdentifiesCaller(t *testing.T) {
 		}
 	}
 	impostor := s.client("operator")
-	impostor.paths[0].onBehalfOf = "name=eva&role=ENGINEER"
+	impostor.paths[0].header = map[string][]string{callerHeader: {"name=eva&role=ENGINEER"}}
 	var r *api.Refusal
 	if err := impostor.try(api.Move.Route); !errors.As(err, &r) || r.Code != "permission-denied" {
 		t.Errorf("a request over TLS for another user = %v; want it refused", err)

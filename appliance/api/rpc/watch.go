@@ -60,7 +60,7 @@ func (c *Client) Watch(ctx context.Context, route *api.Route, request []byte, on
 	}
 	defer response.Body.Close()
 	lines := bufio.NewScanner(response.Body)
-	lines.Buffer(make([]byte, 0, 64<<10), maxBody)
+	lines.Buffer(make([]byte, 0, 64<<10), maxResponse)
 	for lines.Scan() {
 		var f frame
 		if err := json.Unmarshal(lines.Bytes(), &f); err != nil {

@@ -30,11 +30,28 @@ type Registry struct {
 	contributors   []func(*api.HostReport)
 	omittedSinceMs int64
 	logged         map[replicated.AlarmKey]api.Alarm
+	changed        chan struct{}
 }
 
 // NewRegistry returns an empty registry for the named host.
 func NewRegistry(host string, log *slog.Logger) *Registry {
-	return &Registry{host: host, log: log, bySource: map[string][]api.Alarm{}, received: map[string]received{}}
+	return &Registry{
+		host: host, log: log, bySource: map[string][]api.Alarm{}, received: map[string]received{},
+		changed: make(chan struct{}, 1),
+	}
+}
+
+// Changed returns a channel that has a value after an alarm of any host was raised or cleared. It serves one reader.
+func (r *Registry) Changed() <-chan struct{} { return r.changed }
+
+// announce signals a change unless the two lists have the same alarms.
+func (r *Registry) announce(before, after []api.Alarm) {
+	if !slices.EqualFunc(before, after, func(a, b api.Alarm) bool { return a.Key() == b.Key() }) {
+		select {
+		case r.changed <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // Set replaces all conditions of a source, which is any name that only the caller uses. Without alarms, it clears them.
@@ -75,7 +92,9 @@ func (r *Registry) update(more ...api.Alarm) {
 			more[i].Subject.Host = r.host
 		}
 	}
+	before := r.delays.Alarms()
 	r.delays = r.delays.Update(time.Now(), more)
+	r.announce(before, r.delays.Alarms())
 }
 
 // List returns the alarms that this host raises, sorted by priority, id and subject. Latched is set in those that must

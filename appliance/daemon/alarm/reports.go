@@ -31,6 +31,7 @@ func (r *Registry) Receive(askedAt time.Time, reports map[string]api.AgedReport)
 	for host, aged := range reports {
 		madeAt := askedAt.Add(-max(0, aged.Age))
 		if host != r.host && madeAt.After(r.received[host].madeAt) {
+			r.announce(r.received[host].report.Alarms, aged.Alarms)
 			r.received[host] = received{bounded(aged.HostReport), madeAt}
 		}
 	}

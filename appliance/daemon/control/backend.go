@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
@@ -25,13 +26,14 @@ import (
 
 // Deps are the dependencies of a Backend.
 type Deps struct {
-	Log    *slog.Logger
-	Loop   *loop.Loop
-	Raft   *raftlog.Log
-	Config *config.Live
-	Self   string // this host
-	Cert   string // file of this host's certificate
-	Binary string // this program, for latency measurements
+	Log     *slog.Logger
+	Loop    *loop.Loop
+	Raft    *raftlog.Log
+	Config  *config.Live
+	Self    string // this host
+	Cert    string // file of this host's certificate
+	Binary  string // this program, for latency measurements
+	Release string `dep:"optional"` // the version of this program
 
 	Cluster   *cluster.Member
 	Instances *instances.Host
@@ -59,7 +61,13 @@ type Backend struct {
 	setAside         string                    // the value of raftlog.Health.SetAside for which an alarm was last raised
 	electionGraceEnd time.Duration             // see annunciator.ElectionGrace; guarded by alarmsMu
 	checked          atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
+	views            views
 }
 
 // New returns a Backend. It panics if a dependency is missing.
-func New(d Deps) *Backend { return &Backend{Deps: service.Require(d)} }
+func New(d Deps) *Backend {
+	return &Backend{
+		Deps:  service.Require(d),
+		views: views{readers: map[chan api.View]struct{}{}, joined: make(chan struct{}, 1)},
+	}
+}

@@ -10,6 +10,7 @@ import (
 // Register adds the handlers of users' queries and commands to mux.
 func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.GetStatus, api.IgnoreRequest(b.Status))
+	api.Handle(mux, api.WatchView, b.watchView)
 	api.Handle(mux, api.Explain, api.IgnoreCaller(b.Explain))
 	api.Handle(mux, api.Advise, api.IgnoreRequest(b.Advise))
 	api.Handle(mux, api.ListEvents, api.IgnoreCaller(b.Events))

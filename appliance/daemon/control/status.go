@@ -22,12 +22,23 @@ import (
 
 // Status handles api.GetStatus.
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
-	leader := b.Raft.Leader()
-	lastContacts := b.Cluster.LastContacts(ctx, leader)
+	s, _ := b.status(b.lastContacts(ctx))
+	return s, nil
+}
+
+// lastContacts returns the leader, and the seconds since its last contact with each server. It is slow if the leader is
+// unreachable.
+func (b *Backend) lastContacts(ctx context.Context) (leader string, seconds map[string]float64) {
+	leader = b.Raft.Leader()
+	seconds = b.Cluster.LastContacts(ctx, leader)
 	if elected := b.Raft.Leader(); elected != leader { // an election has ended while the former leader did not answer
-		leader, lastContacts = elected, b.Cluster.LastContacts(ctx, elected)
+		return elected, b.Cluster.LastContacts(ctx, elected)
 	}
-	// taken after asking the leader for its last contacts, which is slow if the leader is unreachable
+	return leader, seconds
+}
+
+// status returns the status, and the hidden and shelved alarms that it leaves out. It sends no request.
+func (b *Backend) status(leader string, lastContacts map[string]float64) (api.Status, []api.Alarm) {
 	agent := b.Loop.Snapshot()
 	view, state := agent.View(clock.Now()), agent.State()
 	hosts, guests := statusLists(state, view, lastContacts)
@@ -50,7 +61,13 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	for i := range hosts {
 		hosts[i].Votes = votes[hosts[i].Name]
 	}
-	alarms := alarmList(b.alarmsWith(evidence), false)
+	entries, suppressed := b.alarmsWith(evidence), []api.Alarm{}
+	for _, e := range entries {
+		if e.HiddenBy != "" || e.Shelved != nil {
+			suppressed = append(suppressed, e.Alarm)
+		}
+	}
+	alarms := alarmList(entries, false)
 	s := api.Status{
 		Site:           b.Config.Current().Site.Site,
 		Host:           b.Self,
@@ -71,7 +88,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 		Guests:         guests,
 	}
 	s.Redundancy = api.AssessRedundancy(s, b.Loop.Snapshot().TimingBound().Lease)
-	return s, nil
+	return s, suppressed
 }
 
 // machineNotes reads the status notes that an appliance keeps in a file. It returns none on a host without that file.

@@ -22,6 +22,7 @@ type Loop struct {
 	agent     agent.Agent
 	changed   chan struct{} // closed and replaced by announce
 	announced agent.View
+	steppedAt time.Duration // by clock.Now
 }
 
 // New returns a Loop for the agent. The loop processes no events until Run is called.
@@ -79,12 +80,19 @@ func (l *Loop) State() replicated.State { return l.Snapshot().State() }
 // View returns the agent's current view of this host, such as its lease and its instances.
 func (l *Loop) View() agent.View { return l.Snapshot().View(clock.Now()) }
 
+// Running reports whether the loop has processed an event recently. A working loop has at least its ticks.
+func (l *Loop) Running() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return clock.Now()-l.steppedAt < l.agent.TickInterval()+time.Second
+}
+
 // Step passes one event to the agent and returns the actions to execute.
 func (l *Loop) Step(e agent.Event) []agent.Action {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	next, actions := agent.Step(l.agent, clock.Now(), e)
-	l.agent = next
+	l.agent, l.steppedAt = next, clock.Now()
 	l.announce(next.View(clock.Now()))
 	return actions
 }

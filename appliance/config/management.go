@@ -1,0 +1,59 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+// Management configures the front ends, through which control centres and browsers see the site. Each front end is off
+// by default. A front end that listens runs on every host that has a management address.
+type Management struct {
+	// NTP lists the IP addresses of at most 4 NTP servers. An appliance sets its clock from them unless ptp.client is
+	// true. Other hosts use the time service of their operating system. Default none.
+	NTP []string `yaml:"ntp"`
+}
+
+// HostManagement connects a host to the management network.
+type HostManagement struct {
+	// Address is the host's IP address in the management network, on which its front ends listen. It may equal
+	// lan_a or lan_b on a host without a separate port. Default none: no front end listens on this host.
+	Address string `yaml:"address"`
+}
+
+// A ListenPort is a port on the management address.
+type ListenPort struct {
+	// Protocol is tcp or udp.
+	Protocol string
+	Number   int
+}
+
+// ManagementPorts returns the ports on which the enabled front ends listen.
+func (s Site) ManagementPorts() (ports []ListenPort) {
+	return ports
+}
+
+const maxNTPServers = 4
+
+func (c *checker) management(s Site) {
+	m := s.Management
+	c.must(len(m.NTP) <= maxNTPServers, "$.management.ntp", "%d servers, at most %d", len(m.NTP), maxNTPServers)
+	for i, server := range m.NTP {
+		_, err := netip.ParseAddr(server)
+		c.must(err == nil, fmt.Sprintf("$.management.ntp[%d]", i), "%.60q, want an IP address", server)
+	}
+
+	seen := map[string]string{}
+	for _, p := range s.ManagementPorts() {
+		c.unique("$.management", p.Protocol+" port", fmt.Sprint(p.Number), seen)
+		for _, h := range s.Hosts {
+			c.must(p.Number != h.RaftPort && p.Number != h.APIPort, "$.management",
+				"port %d is the raft_port or the api_port of host %.60q", p.Number, h.Name)
+		}
+	}
+}
+
+func (c *checker) hostManagement(at string, h Host, seen map[string]string) {
+	if a := h.Management.Address; a != "" && a != h.LanA && a != h.LanB {
+		c.address(at+".address", a, seen)
+	}
+}

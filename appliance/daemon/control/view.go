@@ -1,0 +1,226 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
+)
+
+const (
+	// viewCheckInterval is how soon the view shows a change that neither the event loop nor an alarm announces.
+	viewCheckInterval = 100 * time.Millisecond
+	// minViewInterval limits the CPU time of the views during a burst of changes.
+	minViewInterval = 20 * time.Millisecond
+	// viewHealthInterval is the interval at which the hosts are asked for their hardware reports.
+	viewHealthInterval = 5 * time.Second
+	// settleTimeout is the longest wait for the other hosts after the daemon has started. By then, a missing host or
+	// leader has raised its alarm.
+	settleTimeout = 12 * time.Second
+)
+
+// views passes each api.View to all readers. Views are made only while there is a reader.
+type views struct {
+	mu      sync.Mutex
+	readers map[chan api.View]struct{}
+	joined  chan struct{} // has a value after a reader has joined
+}
+
+// remoteFacts holds what the view needs from other hosts. They are fetched in the background, so a host that does not
+// answer never delays a view.
+type remoteFacts struct {
+	contacts atomic.Pointer[map[string]float64]
+	health   atomic.Pointer[healthReports]
+}
+
+type healthReports struct {
+	list []api.HostHealth
+	at   time.Time
+}
+
+// watchView handles api.WatchView.
+func (b *Backend) watchView(ctx context.Context, _ api.Caller, _ api.Nothing, send func(api.View)) error {
+	next := make(chan api.View, 1)
+	b.views.mu.Lock()
+	b.views.readers[next] = struct{}{}
+	b.views.mu.Unlock()
+	defer func() {
+		b.views.mu.Lock()
+		defer b.views.mu.Unlock()
+		delete(b.views.readers, next)
+	}()
+	notify(b.views.joined)
+	for {
+		select {
+		case v := <-next:
+			send(v)
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+func notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// publish gives view to each reader, in place of a view that the reader has not taken yet. It reports whether there is
+// a reader.
+func (v *views) publish(view api.View) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for reader := range v.readers {
+		select {
+		case <-reader:
+		default:
+		}
+		reader <- view
+	}
+	return len(v.readers) > 0
+}
+
+// PublishViews makes the views for api.WatchView until ctx ends.
+func (b *Backend) PublishViews(ctx context.Context) {
+	// A daemon that has just started knows no alarms yet, which would look healthy.
+	for end := clock.Now() + settleTimeout; clock.Now() < end && !b.knowsTheSite(); {
+		if !clock.Tick(ctx, viewCheckInterval) {
+			return
+		}
+	}
+	for {
+		select {
+		case <-b.views.joined:
+			b.publishWhileRead(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// knowsTheSite reports whether this host knows a leader and has a report from every other host.
+func (b *Backend) knowsTheSite() bool {
+	reports := b.Alarms.Received()
+	return b.Raft.Leader() != "" && !slices.ContainsFunc(b.Cluster.Others(), func(host string) bool {
+		_, has := reports[host]
+		return !has
+	})
+}
+
+func (b *Backend) publishWhileRead(ctx context.Context) {
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var remote remoteFacts
+	b.fetchRemoteFacts(ctx, &remote, &background)
+	due := make(chan struct{}, 1)
+	background.Go(func() {
+		for wait := b.Loop.NewWait(); wait(ctx, viewCheckInterval); {
+			notify(due)
+		}
+	})
+	pace := clock.Pace{Every: minViewInterval, Burst: 3}
+	var shown string
+	var expires time.Time
+	for {
+		// A daemon whose event loop hangs must not vouch for the site.
+		if s := b.signature(); b.Loop.Running() && (s != shown || !time.Now().Before(expires)) {
+			if !b.views.publish(b.view(&remote)) {
+				return
+			}
+			shown, expires = s, clock.NextTick(api.ViewInterval)
+		}
+		select {
+		case <-due:
+		case <-b.Alarms.Changed():
+		case <-b.views.joined:
+			shown = ""
+		case <-ctx.Done():
+			return
+		}
+		pace.Wait()
+	}
+}
+
+// fetchRemoteFacts keeps remote up to date until ctx ends. It returns as soon as the last contacts are known.
+func (b *Backend) fetchRemoteFacts(ctx context.Context, remote *remoteFacts, background *sync.WaitGroup) {
+	contacts := func() {
+		_, list := b.lastContacts(ctx)
+		remote.contacts.Store(&list)
+	}
+	contacts()
+	background.Go(func() {
+		for clock.Tick(ctx, api.ViewInterval) {
+			contacts()
+		}
+	})
+	background.Go(func() {
+		for more := true; more; more = clock.Tick(ctx, viewHealthInterval) {
+			list, _ := b.Health(ctx, api.HealthRequest{}) // only a request for an unknown host fails
+			remote.health.Store(&healthReports{list, time.Now()})
+		}
+	})
+}
+
+// signature returns a text that changes when the front ends must show a change at once. It omits ages and counters, and
+// is much cheaper than a view.
+func (b *Backend) signature() string {
+	var s strings.Builder
+	evidence := b.Supervisor.Evidence()
+	fmt.Fprint(&s, evidence.State.Index, b.Raft.Leader())
+	for _, g := range evidence.Guests {
+		s.WriteString(string(evidence.Ability(g.Name).Condition))
+	}
+	for _, host := range b.Cluster.Paths() {
+		for _, p := range host.Paths {
+			fmt.Fprint(&s, p.Up)
+		}
+	}
+	for _, a := range b.alarmsWith(evidence) {
+		fmt.Fprint(&s, a.Key(), a.Priority, a.HiddenBy, a.Unknown, a.Clearing, a.Count, a.Shelved != nil)
+	}
+	return s.String()
+}
+
+// view returns the present view. It sends no request.
+func (b *Backend) view(remote *remoteFacts) api.View {
+	v := api.View{UptimeMs: clock.Now().Milliseconds(), Release: b.Release}
+	leader, contacts := b.Raft.Leader(), *remote.contacts.Load()
+	if leader == "" || leader == b.Self { // these cases need no request
+		contacts = b.Cluster.LastContacts(context.Background(), leader)
+	}
+	v.Status, v.Suppressed = b.status(leader, contacts)
+	if v.Streams, _ = b.Streams(context.Background(), api.StreamsRequest{}); v.Streams == nil { // a witness refuses
+		v.Streams = []api.GuestStreams{}
+	}
+	v.Health = []api.HostHealth{}
+	for _, h := range v.Hosts {
+		v.Health = append(v.Health, b.knownHealth(h.Name, remote.health.Load()))
+	}
+	return v
+}
+
+// knownHealth returns the newest hardware report of a host. fetched may be nil.
+func (b *Backend) knownHealth(host string, fetched *healthReports) api.HostHealth {
+	if host == b.Self {
+		return b.healthOf(context.Background(), host)
+	}
+	if fetched != nil {
+		for _, h := range fetched.list {
+			if h.Host == host {
+				h.AgeS += time.Since(fetched.at).Seconds()
+				return h
+			}
+		}
+	}
+	return unknownHealth(host, "the host has not sent a hardware report yet")
+}

@@ -141,7 +141,10 @@ var moduleOwners = map[string]string{
 	"github.com/CycloneDX/cyclonedx-go":   "image/build",
 	"filippo.io/age":                      "appliance/backup",
 	"github.com/pkg/sftp":                 "appliance/backup",
-	"golang.org/x/crypto":                 "appliance/backup", // SSH
+	"golang.org/x/crypto":                 "appliance/backup",                  // SSH
+	"github.com/getkin/kin-openapi":       "appliance/api/openapi/conformance", // only tests use this package
+	"github.com/gosnmp/gosnmp":            "appliance/frontend/snmp",
+	"github.com/prometheus/client_golang": "appliance/frontend/metrics",
 	"github.com/google/go-tpm":            "image/tpm",
 }
 

@@ -120,3 +120,10 @@ func visitFields(v reflect.Value, visit func(owner reflect.Type, name string, va
 		visit(v.Type(), name, v.Field(i))
 	}
 }
+
+// FieldEffect returns the effect that a field of the route's request adds if it is set, or "" if it adds none. owner is
+// the struct that declares the field, and name is the field's JSON name.
+func (r *Route) FieldEffect(owner reflect.Type, name string) Effect {
+	e, _ := r.fieldEffect(owner, name) // an unlisted field has an effect too
+	return e
+}

@@ -26,7 +26,9 @@ type Conn interface {
 // Endpoint is a request with one response.
 type Endpoint[In, Out any] struct{ *Route }
 
-func endpoint[In, Out any](r Route) Endpoint[In, Out] { return Endpoint[In, Out]{declare[In](r)} }
+func endpoint[In, Out any](r Route) Endpoint[In, Out] {
+	return Endpoint[In, Out]{declare[In, Out](KindEndpoint, r)}
+}
 
 // Call sends the request and returns the response. If the daemon refuses the request, the error is a *Refusal.
 func (e Endpoint[In, Out]) Call(ctx context.Context, conn Conn, in In) (Out, error) {
@@ -60,7 +62,9 @@ func (e Endpoint[In, Out]) bind(handle func(context.Context, Caller, In) (Out, e
 // Watch is a request whose response is a sequence of lines.
 type Watch[In, Line any] struct{ *Route }
 
-func watch[In, Line any](r Route) Watch[In, Line] { return Watch[In, Line]{declare[In](r)} }
+func watch[In, Line any](r Route) Watch[In, Line] {
+	return Watch[In, Line]{declare[In, Line](KindWatch, r)}
+}
 
 // Call sends the request and calls onLine for each line. It returns when the handler returns or ctx ends.
 func (w Watch[In, Line]) Call(ctx context.Context, conn Conn, in In, onLine func(Line)) error {
@@ -112,7 +116,7 @@ func (w Watch[In, Line]) bind(handle func(context.Context, Caller, In, func(Line
 // Stream is a request that turns its connection into a byte stream in both directions.
 type Stream[In any] struct{ *Route }
 
-func stream[In any](r Route) Stream[In] { return Stream[In]{declare[In](r)} }
+func stream[In any](r Route) Stream[In] { return Stream[In]{declare[In, Nothing](KindStream, r)} }
 
 // Open sends the request and returns the stream, which the caller must close. ctx bounds only the opening.
 func (s Stream[In]) Open(ctx context.Context, conn Conn, in In) (io.ReadWriteCloser, error) {

@@ -54,7 +54,14 @@ type Route struct {
 	// Frequent requests come in bursts, such as keystrokes. The Mux logs one success a minute for the same caller.
 	Frequent bool
 
-	request reflect.Type
+	kind              Kind
+	request, response reflect.Type
+}
+
+// Shape returns the route's kind and the types of its request and response. The response of a Watch is one line. A
+// Stream has the response type Nothing.
+func (r *Route) Shape() (kind Kind, request, response reflect.Type) {
+	return r.kind, r.request, r.response
 }
 
 // Allow returns a *Refusal with the code "permission-denied" unless c has one of the route's roles.
@@ -104,9 +111,9 @@ func Routes() []*Route {
 	return list
 }
 
-// declare registers a route whose request has the type In. It panics if the declaration is incomplete or its name is
-// taken.
-func declare[In any](r Route) *Route {
+// declare registers a route whose request has the type In and whose response has the type Out. It panics if the
+// declaration is incomplete or its name is taken.
+func declare[In, Out any](kind Kind, r Route) *Route {
 	rule, known := r.Effect.rule()
 	if r.Name == "" || !known || r.Summary == "" || r.Roles != nil || len(rule.Roles)+len(r.Hosts) == 0 {
 		panic(fmt.Sprintf("api: route %q needs a name, an effect, a sender and a summary, and no roles", r.Name))
@@ -115,6 +122,7 @@ func declare[In any](r Route) *Route {
 		panic(fmt.Sprintf("api: route %q is declared twice", r.Name))
 	}
 	r.Roles, r.request = slices.Concat(rule.Roles, r.Hosts), reflect.TypeFor[In]()
+	r.kind, r.response = kind, reflect.TypeFor[Out]()
 	routes[r.Name] = &r
 	return &r
 }

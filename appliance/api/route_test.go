@@ -55,7 +55,7 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 					t.Errorf("declare() with %s did not panic", what)
 				}
 			}()
-			declare[Nothing](r)
+			declare[Nothing, Nothing](KindEndpoint, r)
 		}()
 	}
 }

@@ -19,6 +19,7 @@ var localOnly = map[string]string{
 	"backup extract":   "writes files",
 	"backup keygen":    "writes the backup key",
 	"restore":          "reads the backup key",
+	"export":           "writes a file for another system",
 	"completion":       "writes a script for the caller's shell",
 	"config apply":     "reads a site file",
 	"config edit":      "runs an editor",

@@ -88,7 +88,8 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Prove.Of(drill, p.doctorCommand(v, t)),
 		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
-		commands.Tools.Of(p.relayCommand(v, t), p.versionCommand(v), p.completionCommand(), p.gatewayCommand()),
+		commands.Tools.Of(p.relayCommand(v, t), p.exportCommand(v, t), p.versionCommand(v),
+			p.completionCommand(), p.gatewayCommand()),
 	)
 }
 

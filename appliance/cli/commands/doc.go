@@ -33,6 +33,7 @@
 //	result        Result           the last line of a move or drain
 //	help          string           of `help`
 //	release       string           of `version`
+//	text          string           of `export`: the file
 //	check         object           of `check`: file, site, hosts, guests, failover_delay, failover_delay_s, notes
 //	config        Config           of `config show`; a change of the configuration has result, a ConfigResult
 //	history       [ConfigRevision] of `config history`

@@ -211,6 +211,8 @@ users:
     role: ENGINEER
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
 disk_dirs: [/srv/guests]
+management:
+  ntp: [10.4.0.9]
 `
 
 // indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
@@ -525,6 +527,19 @@ func TestMemberPositionsStartAtOne(t *testing.T) {
 // unbounded lists the list-valued fields that have their own tests instead of an entry in bounds.
 var unbounded = []string{
 	"$.hosts[0].guest_cpus", "$.guests[0].disks[0].ceph_monitors", "$.backup.public_keys", "$.backup.exclude",
+	"$.management.ntp",
+}
+
+func TestNTPServersAreChecked(t *testing.T) {
+	for value, want := range map[string]string{
+		"[ntp.example]": `ntp[0]: "ntp.example", want an IP address`,
+		"[10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4, 10.0.0.5]": "5 servers, at most 4",
+	} {
+		text, _, _ := put(t, "$.management.ntp", value)
+		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("ntp: %s: Parse() = %v; want %s", value, err, want)
+		}
+	}
 }
 
 func TestBackupListsAreCheckedWithoutQuotingAKey(t *testing.T) {
@@ -600,31 +615,33 @@ func TestWrongTypeErrorHasPosition(t *testing.T) {
 
 func TestListsAreChecked(t *testing.T) {
 	for value, want := range map[string]string{
-		"[2, x]":    "35:21: $.hosts[0].guest_cpus[1]: want a whole number",
-		"[-1]":      "35:18: $.hosts[0].guest_cpus[0]: -1, want 0 to 1023",
-		"[1024]":    "35:18: $.hosts[0].guest_cpus[0]: 1024, want 0 to 1023",
-		"[2, 3, 2]": "35:24: $.hosts[0].guest_cpus[2]: CPU 2 is in the list already",
+		"[2, x]":    "21: $.hosts[0].guest_cpus[1]: want a whole number",
+		"[-1]":      "18: $.hosts[0].guest_cpus[0]: -1, want 0 to 1023",
+		"[1024]":    "18: $.hosts[0].guest_cpus[0]: 1024, want 0 to 1023",
+		"[2, 3, 2]": "24: $.hosts[0].guest_cpus[2]: CPU 2 is in the list already",
 
-		"[" + strings.Repeat("1,", 1024) + "1]": "35:5: $.hosts[0].guest_cpus: a list of 1025 entries, at most 1024",
-		"[[2]]":                                 "35:18: $.hosts[0].guest_cpus[0]: want a whole number",
+		"[" + strings.Repeat("1,", 1024) + "1]": "5: $.hosts[0].guest_cpus: a list of 1025 entries, at most 1024",
+		"[[2]]":                                 "18: $.hosts[0].guest_cpus[0]: want a whole number",
 	} {
-		text, _, _ := put(t, "$.hosts[0].guest_cpus", value)
-		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), "f:"+want) {
+		text, line, _ := put(t, "$.hosts[0].guest_cpus", value)
+		want = fmt.Sprintf("f:%d:%s", line, want)
+		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("guest_cpus: %.30s: Parse() = %v; want %s", value, err, want)
 		}
 	}
 	for _, c := range []struct{ list, item, want string }{
-		{"hosts:", "  - {name: h%d, role: witness, lan_a: 10.9.0.%d}\n", "26:1: $.hosts: 19 hosts, want 1 to 15"},
+		{"hosts:", "  - {name: h%d, role: witness, lan_a: 10.9.0.%d}\n", "$.hosts: 19 hosts, want 1 to 15"},
 		{"guests:", "  - {name: g%d, memory_mib: 16, kernel: /k, initrd: /i, mac: \"52:54:00:00:05:%02x\", budget_ms: " +
-			"300}\n", "61:1: $.guests: 66 guests, at most 64"},
+			"300}\n", "$.guests: 66 guests, at most 64"},
 	} {
 		var items strings.Builder
 		for i := range map[string]int{"hosts:": 16, "guests:": 64}[c.list] {
 			fmt.Fprintf(&items, c.item, i+1, i+1)
 		}
 		text := strings.Replace(full, c.list+"\n", c.list+"\n"+items.String(), 1)
-		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), "f:"+c.want) {
-			t.Errorf("Parse() = %.300v; want %s", err, c.want)
+		want := fmt.Sprintf("f:%d:1: %s", slices.Index(strings.Split(full, "\n"), c.list)+1, c.want)
+		if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Parse() = %.300v; want %s", err, want)
 		}
 	}
 }

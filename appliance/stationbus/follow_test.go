@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
 	"bumpless/watchdog/deadline"
@@ -16,29 +17,29 @@ import (
 
 const ref = "MAIN2LD0/LLN0$GO$gcbTrip"
 
-func bits(first, second byte) goose.Data {
-	return goose.Data{Kind: goose.BitString, Bytes: []byte{first, second}, Padding: 3}
+func bits(first, second byte) data.Value {
+	return data.Value{Kind: data.BitString, Bytes: []byte{first, second}, Padding: 3}
 }
 
 func TestTheWorstQualityOfADataSetCounts(t *testing.T) {
 	good := bits(0, 0)
-	inside := func(d goose.Data) goose.Data {
-		return goose.Data{Kind: goose.Structure, Elements: []goose.Data{good, d}}
+	inside := func(d data.Value) data.Value {
+		return data.Value{Kind: data.Structure, Elements: []data.Value{good, d}}
 	}
-	position := goose.Data{Kind: goose.BitString, Bytes: []byte{0x40}, Padding: 6} // Dbpos off
+	position := data.Value{Kind: data.BitString, Bytes: []byte{0x40}, Padding: 6} // Dbpos off
 	for what, c := range map[string]struct {
-		data []goose.Data
+		set  []data.Value
 		want deadline.State
 	}{
-		"no quality":               {[]goose.Data{{Kind: goose.Boolean}, position}, ""},
-		"good":                     {[]goose.Data{good, good}, ""},
-		"test":                     {[]goose.Data{good, bits(0, 0x10)}, deadline.InTest},
-		"invalid, then test":       {[]goose.Data{bits(0x40, 0), bits(0, 0x10)}, deadline.InTest},
-		"invalid, then good":       {[]goose.Data{bits(0x40, 0), good}, deadline.Invalid},
-		"questionable, structured": {[]goose.Data{inside(bits(0xc0, 0)), good}, deadline.Invalid},
-		"blocked by an operator":   {[]goose.Data{bits(0, 0x08)}, deadline.Invalid},
+		"no quality":               {[]data.Value{{Kind: data.Boolean}, position}, ""},
+		"good":                     {[]data.Value{good, good}, ""},
+		"test":                     {[]data.Value{good, bits(0, 0x10)}, deadline.InTest},
+		"invalid, then test":       {[]data.Value{bits(0x40, 0), bits(0, 0x10)}, deadline.InTest},
+		"invalid, then good":       {[]data.Value{bits(0x40, 0), good}, deadline.Invalid},
+		"questionable, structured": {[]data.Value{inside(bits(0xc0, 0)), good}, deadline.Invalid},
+		"blocked by an operator":   {[]data.Value{bits(0, 0x08)}, deadline.Invalid},
 	} {
-		if got, reason := gooseQuality(c.data, nil); got != c.want || (reason == "") != (got == "") {
+		if got, reason := gooseQuality(c.set, nil); got != c.want || (reason == "") != (got == "") {
 			t.Errorf("%s: gooseQuality() = %q, %q; want %q", what, got, reason, c.want)
 		}
 	}
@@ -104,7 +105,7 @@ func TestConfiguredConfRevIsEnforced(t *testing.T) {
 func TestARestartedPublisherIsOnTimeAtOnce(t *testing.T) {
 	p := newDevice(nil)
 	p.send(10)
-	p.StNum, p.SqNum, p.T = 1, 0, goose.At(time.Unix(1000, 0), 0)
+	p.StNum, p.SqNum, p.T = 1, 0, data.At(time.Unix(1000, 0), 0)
 	if got := p.send(1); got != deadline.OnTime {
 		t.Errorf("restarted: %s", got)
 	}

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"bumpless/iec61850/goose"
+	"bumpless/iec61850/data"
 	"bumpless/watchdog/deadline"
 )
 
@@ -19,23 +19,23 @@ func (q quality) or(p quality) quality {
 }
 
 // gooseQuality returns the worst problem in the quality flags of a GOOSE data set, or "". See worstMember.
-func gooseQuality(data []goose.Data, members []int) (flaw deadline.State, reason string) {
-	return worstMember(len(data), members, func(i int) (quality, bool) {
-		q, ok := qualityIn(data[i])
-		if !ok && members != nil && i+1 < len(data) && isQuality(data[i+1]) {
-			return qualityIn(data[i+1]) // a data set of attributes lists each value before its quality
+func gooseQuality(set []data.Value, members []int) (flaw deadline.State, reason string) {
+	return worstMember(len(set), members, func(i int) (quality, bool) {
+		q, ok := qualityIn(set[i])
+		if !ok && members != nil && i+1 < len(set) && isQuality(set[i+1]) {
+			return qualityIn(set[i+1]) // a data set of attributes lists each value before its quality
 		}
 		return q, ok
 	})
 }
 
 // isQuality reports whether d is a bit string of 13 bits, a length that only Quality has in a GOOSE data set.
-func isQuality(d goose.Data) bool {
-	return d.Kind == goose.BitString && len(d.Bytes) == 2 && d.Padding == 3
+func isQuality(d data.Value) bool {
+	return d.Kind == data.BitString && len(d.Bytes) == 2 && d.Padding == 3
 }
 
 // qualityIn combines the Quality values in d. ok is false if there is none.
-func qualityIn(d goose.Data) (q quality, ok bool) {
+func qualityIn(d data.Value) (q quality, ok bool) {
 	if isQuality(d) {
 		return quality{d.Bytes[0] >> 6, d.Bytes[1]&0x10 != 0, d.Bytes[1]&0x08 != 0}, true // bits 0-1, 11 and 12
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/iec61850/goose"
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/sv"
 	"bumpless/watchdog/deadline"
 )
@@ -33,9 +33,9 @@ func TestSampledValuesOfBadQualityProveNothing(t *testing.T) {
 }
 
 func TestOnlyNamedMembersCount(t *testing.T) {
-	value, good, questionable := goose.Data{Kind: goose.Boolean}, bits(0, 0), bits(0xc0, 0)
-	object := goose.Data{Kind: goose.Structure, Elements: []goose.Data{value, good}}
-	data := []goose.Data{value, good, value, questionable, object, value}
+	value, good, questionable := data.Value{Kind: data.Boolean}, bits(0, 0), bits(0xc0, 0)
+	object := data.Value{Kind: data.Structure, Elements: []data.Value{value, good}}
+	set := []data.Value{value, good, value, questionable, object, value}
 	var channels [sv.Channels]sv.Measurement
 	channels[2].Quality, channels[3].Quality, channels[4].Quality = 0x3, 0x3, 0x2000 // questionable; derived
 	for _, tt := range []struct {
@@ -49,7 +49,7 @@ func TestOnlyNamedMembersCount(t *testing.T) {
 		{[]int{6}, deadline.Invalid, ""}, // a GOOSE member without a quality
 		{[]int{9}, deadline.Invalid, deadline.Invalid},
 	} {
-		if got, reason := gooseQuality(data, tt.members); got != tt.goose {
+		if got, reason := gooseQuality(set, tt.members); got != tt.goose {
 			t.Errorf("gooseQuality(members %v) = %q, %q; want %q", tt.members, got, reason, tt.goose)
 		}
 		if got, reason := svQuality(sv.EncodePhsMeas(channels), tt.members); got != tt.sv {

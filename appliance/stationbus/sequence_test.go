@@ -3,6 +3,7 @@ package stationbus
 import (
 	"testing"
 
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
 )
@@ -22,7 +23,7 @@ func TestLostGOOSEFramesAreCounted(t *testing.T) {
 		var n lossTracker
 		lost := 0
 		for _, p := range c.play {
-			lost += n.lostStates(goose.PDU{GocbRef: "g", StNum: p[0], SqNum: p[1], T: goose.Timestamp{Seconds: p[2]}})
+			lost += n.lostStates(goose.PDU{GocbRef: "g", StNum: p[0], SqNum: p[1], T: data.Timestamp{Seconds: p[2]}})
 		}
 		if lost != c.want {
 			t.Errorf("%s: %d are lost; want %d", c.name, lost, c.want)

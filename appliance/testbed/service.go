@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/testbed/mergingunit"
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
@@ -108,7 +109,7 @@ func NewService(from, to *Host, lan string) (*Service, error) {
 			StNum:               1,
 			SqNum:               uint32(n),
 			ConfRev:             1,
-			AllData:             []goose.Data{{Kind: goose.Boolean, Bool: true}},
+			AllData:             []data.Value{{Kind: data.Boolean, Bool: true}},
 		}})
 		dst := ether.Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x02}
 		return ether.Frame{Dst: dst, EtherType: goose.EtherType, Payload: payload}, err

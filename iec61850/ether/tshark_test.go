@@ -16,6 +16,7 @@ import (
 	"github.com/gopacket/gopacket/layers"
 	"github.com/gopacket/gopacket/pcapgo"
 
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
 )
@@ -90,29 +91,29 @@ func fieldsOf(t *testing.T, path string, names []string, args ...string) [][]str
 	return rows
 }
 
-// data returns values of many kinds. Integers stay within 32 bits, because tshark shows no more.
-func data() []goose.Data {
-	return []goose.Data{
-		{Kind: goose.Boolean, Bool: true},
-		{Kind: goose.Boolean},
-		{Kind: goose.BitString, Bytes: []byte{0x40}, Padding: 6},
-		{Kind: goose.BitString, Bytes: []byte{0x08, 0x00}, Padding: 3},
-		{Kind: goose.Integer, Int: -70000},
-		{Kind: goose.Integer, Int: math.MaxInt32},
-		{Kind: goose.Integer, Int: math.MinInt32},
-		{Kind: goose.Unsigned, Uint: 3000000000},
-		{Kind: goose.Unsigned, Uint: 128},
-		{Kind: goose.Float, Float: 230.5},
-		{Kind: goose.Float, Float: -0.25, Wide: true},
-		{Kind: goose.OctetString, Bytes: []byte{1, 2, 0xff}},
-		{Kind: goose.VisibleString, Text: "bay 1"},
+// everyKind returns values of many kinds. Integers stay within 32 bits, because tshark shows no more.
+func everyKind() []data.Value {
+	return []data.Value{
+		{Kind: data.Boolean, Bool: true},
+		{Kind: data.Boolean},
+		{Kind: data.BitString, Bytes: []byte{0x40}, Padding: 6},
+		{Kind: data.BitString, Bytes: []byte{0x08, 0x00}, Padding: 3},
+		{Kind: data.Integer, Int: -70000},
+		{Kind: data.Integer, Int: math.MaxInt32},
+		{Kind: data.Integer, Int: math.MinInt32},
+		{Kind: data.Unsigned, Uint: 3000000000},
+		{Kind: data.Unsigned, Uint: 128},
+		{Kind: data.Float, Float: 230.5},
+		{Kind: data.Float, Float: -0.25, Wide: true},
+		{Kind: data.OctetString, Bytes: []byte{1, 2, 0xff}},
+		{Kind: data.VisibleString, Text: "bay 1"},
 		{
-			Kind: goose.UtcTime,
-			Time: goose.Timestamp{Seconds: 1700000000, Fraction: 0xc00000, Quality: goose.ClockFailure},
+			Kind: data.UtcTime,
+			Time: data.Timestamp{Seconds: 1700000000, Fraction: 0xc00000, Quality: data.ClockFailure},
 		},
-		{Kind: goose.Structure, Elements: []goose.Data{
-			{Kind: goose.Boolean, Bool: true},
-			{Kind: goose.Array, Elements: []goose.Data{{Kind: goose.Integer, Int: 1}, {Kind: goose.Integer, Int: 2}}},
+		{Kind: data.Structure, Elements: []data.Value{
+			{Kind: data.Boolean, Bool: true},
+			{Kind: data.Array, Elements: []data.Value{{Kind: data.Integer, Int: 1}, {Kind: data.Integer, Int: 2}}},
 		}},
 	}
 }
@@ -124,15 +125,15 @@ func station() goose.Frame {
 		TimeAllowedToLiveMs: 1500,
 		DatSet:              "P1LD0/LLN0$ds1",
 		GoID:                "trip",
-		T: goose.Timestamp{
+		T: data.Timestamp{
 			Seconds:  1700000000,
 			Fraction: 0x800000,
-			Quality:  goose.ClockNotSynchronised | 10,
+			Quality:  data.ClockNotSynchronised | 10,
 		},
 		StNum:   7,
 		SqNum:   300,
 		ConfRev: 2,
-		AllData: data(),
+		AllData: everyKind(),
 	}}
 }
 
@@ -167,7 +168,7 @@ func TestTsharkDecodesGOOSE(t *testing.T) {
 		f.PDU.TimeAllowedToLiveMs, f.PDU.ConfRev = math.MaxInt32, math.MaxInt32
 	})
 	add("a data set that fills the frame", tag, func(f *goose.Frame) {
-		f.PDU.AllData = slices.Repeat([]goose.Data{{Kind: goose.Boolean, Bool: true}}, 460)
+		f.PDU.AllData = slices.Repeat([]data.Value{{Kind: data.Boolean, Bool: true}}, 460)
 	})
 	var frames []Frame
 	var want [][]string
@@ -205,32 +206,32 @@ func gooseRow(i int, vlan VLAN, f goose.Frame, length int) []string {
 }
 
 // addData adds tshark's expected text for each value to values, keyed by tshark's field name.
-func addData(values map[string][]string, data []goose.Data) {
-	for _, d := range data {
+func addData(values map[string][]string, set []data.Value) {
+	for _, d := range set {
 		name, text := "", ""
 		switch d.Kind {
-		case goose.Structure:
+		case data.Structure:
 			name, text = "structure", fmt.Sprint(len(d.Elements))
-		case goose.Array:
+		case data.Array:
 			name, text = "array", fmt.Sprint(len(d.Elements))
-		case goose.Boolean:
+		case data.Boolean:
 			name, text = "boolean", bit(d.Bool)
-		case goose.BitString:
+		case data.BitString:
 			name, text = "bit_string", fmt.Sprintf("%x", d.Bytes)
-		case goose.Integer:
+		case data.Integer:
 			name, text = "integer", fmt.Sprint(d.Int)
-		case goose.Unsigned:
+		case data.Unsigned:
 			name, text = "unsigned", fmt.Sprint(int32(d.Uint)) // tshark's field is signed
-		case goose.Float:
+		case data.Float:
 			name, text = "floating_point", fmt.Sprintf("08%08x", math.Float32bits(float32(d.Float)))
 			if d.Wide {
 				text = fmt.Sprintf("0b%016x", math.Float64bits(d.Float))
 			}
-		case goose.OctetString:
+		case data.OctetString:
 			name, text = "octet_string", fmt.Sprintf("%x", d.Bytes)
-		case goose.VisibleString:
+		case data.VisibleString:
 			name, text = "visible_string", d.Text
-		case goose.UtcTime:
+		case data.UtcTime:
 			name, text = "utc_time", utc(d.Time)
 		}
 		values["goose."+name] = append(values["goose."+name], text)
@@ -246,7 +247,7 @@ func bit(b bool) string {
 }
 
 // utc formats a UtcTime as tshark does.
-func utc(t goose.Timestamp) string {
+func utc(t data.Timestamp) string {
 	return t.Time().Format("Jan _2, 2006 15:04:05.000000000 UTC")
 }
 

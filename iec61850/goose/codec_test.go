@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"bumpless/iec61850/ber"
+	"bumpless/iec61850/data"
 )
 
 // example returns a frame with every kind of data.
@@ -22,34 +23,34 @@ func example() Frame {
 		TimeAllowedToLiveMs: 1500,
 		DatSet:              "P1LD0/LLN0$ds1",
 		GoID:                "trip",
-		T:                   Timestamp{Seconds: 1700000000, Fraction: 0x800000, Quality: ClockNotSynchronised | 10},
+		T:                   data.At(time.Unix(1700000000, 5e8), data.ClockNotSynchronised|10),
 		StNum:               7,
 		SqNum:               300,
 		ConfRev:             2,
-		AllData: []Data{
-			{Kind: Boolean, Bool: true},
-			{Kind: BitString, Bytes: []byte{0x40}, Padding: 6},
-			{Kind: Integer, Int: -70000},
-			{Kind: Unsigned, Uint: 1 << 63},
-			{Kind: Float, Float: 230.5},
-			{Kind: Float, Float: math.Pi, Wide: true},
-			{Kind: OctetString, Bytes: []byte{1, 2, 3}},
-			{Kind: VisibleString, Text: "bay 1"},
-			{Kind: UtcTime, Time: Timestamp{Seconds: 1, Fraction: 1<<24 - 1, Quality: ClockFailure}},
-			{Kind: BinaryTime, OfDay: TimeOfDay{Ms: 86_399_999, Days: 15000, Dated: true}},
-			{Kind: BinaryTime, OfDay: TimeOfDay{Ms: 1}},
-			{Kind: MMSString, Text: "Umspannwerk Köln"},
+		AllData: []data.Value{
+			{Kind: data.Boolean, Bool: true},
+			{Kind: data.BitString, Bytes: []byte{0x40}, Padding: 6},
+			{Kind: data.Integer, Int: -70000},
+			{Kind: data.Unsigned, Uint: 1 << 63},
+			{Kind: data.Float, Float: 230.5},
+			{Kind: data.Float, Float: math.Pi, Wide: true},
+			{Kind: data.OctetString, Bytes: []byte{1, 2, 3}},
+			{Kind: data.VisibleString, Text: "bay 1"},
+			{Kind: data.UtcTime, Time: data.Timestamp{Seconds: 1, Fraction: 1<<24 - 1, Quality: data.ClockFailure}},
+			{Kind: data.BinaryTime, OfDay: data.TimeOfDay{Ms: 86_399_999, Days: 15000, Dated: true}},
+			{Kind: data.BinaryTime, OfDay: data.TimeOfDay{Ms: 1}},
+			{Kind: data.MMSString, Text: "Umspannwerk Köln"},
 			{
-				Kind: Structure,
-				Elements: []Data{
-					{Kind: Boolean},
-					{Kind: Array, Elements: []Data{{Kind: Integer, Int: 1}, {Kind: Integer, Int: 2}}},
+				Kind: data.Structure,
+				Elements: []data.Value{
+					{Kind: data.Boolean},
+					{Kind: data.Array, Elements: []data.Value{data.NewInt(1), data.NewInt(2)}},
 				},
 			},
-			{Kind: Structure},
-			{Kind: OctetString},
-			{Kind: VisibleString},
-			{Kind: BitString},
+			{Kind: data.Structure},
+			{Kind: data.OctetString},
+			{Kind: data.VisibleString},
+			{Kind: data.BitString},
 		},
 	}}
 }
@@ -68,7 +69,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	simulated.Simulated, simulated.PDU.Simulation, simulated.PDU.NdsCom = true, true, true
 	bare.PDU.GoID, bare.PDU.AllData = "", nil
 	deep := example()
-	deep.PDU.AllData = []Data{nested(maxDepth)}
+	deep.PDU.AllData = []data.Value{nested(data.MaxDepth)}
 	for what, f := range map[string]Frame{
 		"every kind of data": example(),
 		"simulated":          simulated,
@@ -82,10 +83,10 @@ func TestFrameRoundTrip(t *testing.T) {
 }
 
 // nested returns a BOOLEAN inside depth nested structures.
-func nested(depth int) Data {
-	d := Data{Kind: Boolean}
+func nested(depth int) data.Value {
+	d := data.Value{Kind: data.Boolean}
 	for range depth {
-		d = Data{Kind: Structure, Elements: []Data{d}}
+		d = data.Value{Kind: data.Structure, Elements: []data.Value{d}}
 	}
 	return d
 }
@@ -96,12 +97,12 @@ func TestFrameEncoding(t *testing.T) {
 		TimeAllowedToLiveMs: 300,
 		DatSet:              "B",
 		GoID:                "C",
-		T:                   Timestamp{Seconds: 0x01020304, Fraction: 0x050607, Quality: 8},
+		T:                   data.Timestamp{Seconds: 0x01020304, Fraction: 0x050607, Quality: 8},
 		StNum:               1,
 		SqNum:               128,
 		Simulation:          true,
 		ConfRev:             1,
-		AllData:             []Data{{Kind: Boolean, Bool: true}},
+		AllData:             []data.Value{{Kind: data.Boolean, Bool: true}},
 	}}
 	want := []byte{0x00, 0x01, 0x00, 0x38, 0x80, 0x00, 0x00, 0x00, 0x61, 0x2e,
 		0x80, 1, 'A', 0x81, 2, 0x01, 0x2c, 0x82, 1, 'B', 0x83, 1, 'C', 0x84, 8, 1, 2, 3, 4, 5, 6, 7, 8,
@@ -143,15 +144,15 @@ func minimal() PDU {
 		TimeAllowedToLiveMs: 100,
 		DatSet:              "B",
 		GoID:                "C",
-		T:                   Timestamp{Seconds: 1},
+		T:                   data.Timestamp{Seconds: 1},
 		StNum:               1,
 		ConfRev:             1,
-		AllData:             []Data{{Kind: Boolean, Bool: true}},
+		AllData:             []data.Value{{Kind: data.Boolean, Bool: true}},
 	}
 }
 
 func TestAcceptsDeviceEncodings(t *testing.T) {
-	quality := Data{Kind: BitString, Padding: 3, Bytes: []byte{0x00, 0x07}}
+	quality := data.Value{Kind: data.BitString, Padding: 3, Bytes: []byte{0x00, 0x07}}
 	for _, c := range []struct {
 		what  string
 		field int
@@ -168,17 +169,17 @@ func TestAcceptsDeviceEncodings(t *testing.T) {
 		{"no simulation", 7, nil, func(*PDU) {}},
 		{"no ndsCom", 9, nil, func(*PDU) {}},
 		{"set padding bits in a quality", 11, []byte{0xab, 5, 0x84, 3, 3, 0, 0x07},
-			func(p *PDU) { p.AllData = []Data{quality} }},
+			func(p *PDU) { p.AllData = []data.Value{quality} }},
 		{"a float", 11, []byte{0xab, 7, 0x87, 5, 8, 0x43, 0x66, 0x80, 0},
-			func(p *PDU) { p.AllData = []Data{{Kind: Float, Float: 230.5}} }},
+			func(p *PDU) { p.AllData = []data.Value{{Kind: data.Float, Float: 230.5}} }},
 		{"a BinaryTime with its day", 11, []byte{0xab, 8, 0x8c, 6, 0, 0, 0, 0x13, 0, 2}, func(p *PDU) {
-			p.AllData = []Data{{Kind: BinaryTime, OfDay: TimeOfDay{Ms: 19, Days: 2, Dated: true}}}
+			p.AllData = []data.Value{{Kind: data.BinaryTime, OfDay: data.TimeOfDay{Ms: 19, Days: 2, Dated: true}}}
 		}},
 		{"a BinaryTime of 4 bytes", 11, []byte{0xab, 6, 0x8c, 4, 0, 0, 1, 0}, func(p *PDU) {
-			p.AllData = []Data{{Kind: BinaryTime, OfDay: TimeOfDay{Ms: 256}}}
+			p.AllData = []data.Value{{Kind: data.BinaryTime, OfDay: data.TimeOfDay{Ms: 256}}}
 		}},
 		{"an MMSString", 11, []byte("\xab\x06\x90\x04K\xc3\xbc1"), func(p *PDU) {
-			p.AllData = []Data{{Kind: MMSString, Text: "Kü1"}}
+			p.AllData = []data.Value{{Kind: data.MMSString, Text: "Kü1"}}
 		}},
 		{"an extension behind allData", 11, []byte{0xab, 3, 0x83, 1, 1, 0xac, 2, 0x80, 0}, func(*PDU) {}},
 	} {
@@ -195,39 +196,39 @@ func TestAcceptsDeviceEncodings(t *testing.T) {
 
 // The test frames come from devices in service. Each has one peculiarity.
 func TestRealDeviceFrames(t *testing.T) {
-	flag := Data{Kind: Boolean, Bool: true}
+	flag := data.Value{Kind: data.Boolean, Bool: true}
 	for _, c := range []struct {
 		what, frame string
-		want        []Data
+		want        []data.Value
 		note        string // the expected deviation, or ""
 	}{
 		{"a BinaryTime in the data set",
 			"0001006e0000000061648015424159314c44302f4c4c4e3024474f246763623031810207d08210424159314c44" +
 				"302f4c4c4e30244453318307424159315f47318408660000008000000a8501018601008701008801018901008a" +
 				"0103ab10850204d28c060000000013ff8502162e",
-			[]Data{
-				{Kind: Integer, Int: 1234},
-				{Kind: BinaryTime, OfDay: TimeOfDay{Days: 0x13ff, Dated: true}},
-				{Kind: Integer, Int: 5678},
+			[]data.Value{
+				{Kind: data.Integer, Int: 1234},
+				{Kind: data.BinaryTime, OfDay: data.TimeOfDay{Days: 0x13ff, Dated: true}},
+				{Kind: data.Integer, Int: 5678},
 			}, ""},
 		{"an MMSString in the data set",
 			"0001006700000000615d8015424159314c44302f4c4c4e3024474f246763623031810207d08210424159314c44" +
 				"302f4c4c4e30244453318307424159315f47318408660000008000000a8501018601008701008801018901008a" +
 				"0102ab0983010190044bc3bc31",
-			[]Data{flag, {Kind: MMSString, Text: "Kü1"}}, ""},
+			[]data.Value{flag, {Kind: data.MMSString, Text: "Kü1"}}, ""},
 		{"a length field without the header's 8 bytes",
 			"000100590000000061578015424159314c44302f4c4c4e3024474f246763623031810207d08210424159314c44" +
 				"302f4c4c4e30244453318307424159315f47318408660000008000000a8501018601008701008801018901008a" +
 				"0101ab03830101",
-			[]Data{flag}, "length field at offset 2: 89, the PDU ends at 97 of 97 bytes"},
+			[]data.Value{flag}, "length field at offset 2: 89, the PDU ends at 97 of 97 bytes"},
 		{"numDatSetEntries counts the members of a structure",
 			"000100720000000061688015424159314c44302f4c4c4e3024474f246763623031810207d08210424159314c44" +
 				"302f4c4c4e30244453318307424159315f47318408660000008000000a8501018601008701008801018901008a" +
 				"0103ab14a21283010184030300009108660000008000000a",
-			[]Data{{
-				Kind: Structure,
-				Elements: []Data{flag, {Kind: BitString, Padding: 3, Bytes: []byte{0, 0}},
-					{Kind: UtcTime, Time: Timestamp{Seconds: 0x66000000, Fraction: 0x800000, Quality: 10}}},
+			[]data.Value{{
+				Kind: data.Structure,
+				Elements: []data.Value{flag, {Kind: data.BitString, Padding: 3, Bytes: []byte{0, 0}},
+					{Kind: data.UtcTime, Time: data.Timestamp{Seconds: 0x66000000, Fraction: 0x800000, Quality: 10}}},
 			}}, "1 entries, but numDatSetEntries is 3"},
 	} {
 		b, err := hex.DecodeString(c.frame)
@@ -253,12 +254,12 @@ func noted(f Frame) string {
 }
 
 func TestBadFieldIsADeviation(t *testing.T) {
-	deep, err := nested(maxDepth).append(nil, 0)
+	deep, err := nested(data.MaxDepth).Append(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	deep = ber.Append(nil, 0xa2, deep)
-	value := func(d ...Data) func(*PDU) { return func(p *PDU) { p.AllData = d } }
+	value := func(d ...data.Value) func(*PDU) { return func(p *PDU) { p.AllData = d } }
 	same := func(*PDU) {}
 	for _, c := range []struct {
 		field int
@@ -272,7 +273,7 @@ func TestBadFieldIsADeviation(t *testing.T) {
 			"gocbRef at offset 14: a string of 140 bytes, at most 129"},
 		{2, nil, func(p *PDU) { p.DatSet = "" }, "datSet at offset 10: missing"},
 		{3, []byte("\x83\x02K\xf6"), func(p *PDU) { p.GoID = `K\xf6` }, "goID at offset 21: byte 0xf6"},
-		{4, []byte{0x84, 7, 0, 0, 0, 1, 0, 0, 0}, func(p *PDU) { p.T = Timestamp{} },
+		{4, []byte{0x84, 7, 0, 0, 0, 1, 0, 0, 0}, func(p *PDU) { p.T = data.Timestamp{} },
 			"t at offset 24: 7 bytes, want 8"},
 		{7, []byte{0x87, 2, 0, 0}, same, "simulation at offset 40: a boolean of 2 bytes"},
 		{8, nil, func(p *PDU) { p.ConfRev = 0 }, "confRev at offset 10: missing"},
@@ -281,25 +282,25 @@ func TestBadFieldIsADeviation(t *testing.T) {
 		{11, nil, value(), "allData at offset 10: missing"},
 		{11, []byte{0xab, 3, 0x83, 2, 1}, value(),
 			"allData[0] at offset 52: value of tag 0x83 at offset 52: truncated"},
-		{11, []byte{0xab, 3, 0x9e, 1, 5}, value(Data{Tag: 0x9e, Bytes: []byte{5}}),
+		{11, []byte{0xab, 3, 0x9e, 1, 5}, value(data.Value{Tag: 0x9e, Bytes: []byte{5}}),
 			"allData[0] at offset 54: a value of an unknown tag"},
-		{11, []byte{0xab, 5, 0xa2, 3, 0x84, 1, 9}, value(Data{
-			Kind:     Structure,
-			Elements: []Data{{Tag: 0x84, Bytes: []byte{9}}},
+		{11, []byte{0xab, 5, 0xa2, 3, 0x84, 1, 9}, value(data.Value{
+			Kind:     data.Structure,
+			Elements: []data.Value{{Tag: 0x84, Bytes: []byte{9}}},
 		}), "allData[0][0] at offset 56: a bit string"},
-		{11, []byte{0xab, 3, 0x84, 1, 1}, value(Data{Tag: 0x84, Bytes: []byte{1}}),
+		{11, []byte{0xab, 3, 0x84, 1, 1}, value(data.Value{Tag: 0x84, Bytes: []byte{1}}),
 			"allData[0] at offset 54: a bit string"},
-		{11, []byte{0xab, 4, 0x83, 2, 0, 0}, value(Data{Tag: 0x83, Bytes: []byte{0, 0}}), "a boolean of 2 bytes"},
-		{11, []byte{0xab, 3, 0x91, 1, 1}, value(Data{Tag: 0x91, Bytes: []byte{1}}),
+		{11, []byte{0xab, 4, 0x83, 2, 0, 0}, value(data.Value{Tag: 0x83, Bytes: []byte{0, 0}}), "a boolean of 2 bytes"},
+		{11, []byte{0xab, 3, 0x91, 1, 1}, value(data.Value{Tag: 0x91, Bytes: []byte{1}}),
 			"allData[0] at offset 54: a UtcTime of another length"},
-		{11, []byte{0xab, 3, 0x8c, 1, 1}, value(Data{Tag: 0x8c, Bytes: []byte{1}}),
+		{11, []byte{0xab, 3, 0x8c, 1, 1}, value(data.Value{Tag: 0x8c, Bytes: []byte{1}}),
 			"allData[0] at offset 54: a BinaryTime of another length"},
-		{11, []byte{0xab, 5, 0x8a, 3, 'O', 'N', 0}, value(Data{Kind: VisibleString, Text: "ON"}),
+		{11, []byte{0xab, 5, 0x8a, 3, 'O', 'N', 0}, value(data.Value{Kind: data.VisibleString, Text: "ON"}),
 			"byte 0x00 at index 2"},
-		{11, []byte{0xab, 3, 0x90, 1, 0xfc}, value(Data{Kind: MMSString, Text: "\ufffd"}),
+		{11, []byte{0xab, 3, 0x90, 1, 0xfc}, value(data.Value{Kind: data.MMSString, Text: "\ufffd"}),
 			"an MMSString that is not UTF-8"},
 		{11, ber.Append(nil, 0xab, deep), nil, "allData[0][0][0][0][0][0][0][0][0] at offset 70: nested deeper than 8"},
-		{11, ber.Append(nil, 0xab, bytes.Repeat([]byte{0x8a, 0}, maxEntries+1)), value(),
+		{11, ber.Append(nil, 0xab, bytes.Repeat([]byte{0x8a, 0}, data.MaxElements+1)), value(),
 			"allData[512] at offset 56: more than 512 entries"},
 	} {
 		in := fields()
@@ -400,22 +401,24 @@ func TestMarshalRejectsInvalidData(t *testing.T) {
 		{"long reference", func(p *PDU) { p.GocbRef = strings.Repeat("x", 130) }, "gocbRef: a string of 130 bytes"},
 		{"control character", func(p *PDU) { p.DatSet = "a\nb" }, "datSet: byte 0x0a"},
 		{"not ASCII", func(p *PDU) { p.GoID = "é" }, "goID: byte 0xc3"},
-		{"too many members", func(p *PDU) { p.AllData = make([]Data, 513) }, "at most 512"},
-		{"no kind", func(p *PDU) { p.AllData = make([]Data, 1) }, "allData[0]: kind 0x00"},
+		{"too many members", func(p *PDU) { p.AllData = make([]data.Value, 513) }, "at most 512"},
+		{"no kind", func(p *PDU) { p.AllData = make([]data.Value, 1) }, "allData[0]: kind 0x00"},
 		{"control character in a member", func(p *PDU) {
-			p.AllData = []Data{{Kind: VisibleString, Text: "\x7f"}}
+			p.AllData = []data.Value{{Kind: data.VisibleString, Text: "\x7f"}}
 		}, "allData[0]: byte 0x7f"},
-		{"not UTF-8", func(p *PDU) { p.AllData = []Data{{Kind: MMSString, Text: "\xff"}} }, "not UTF-8"},
+		{"not UTF-8", func(p *PDU) { p.AllData = []data.Value{{Kind: data.MMSString, Text: "\xff"}} }, "not UTF-8"},
 		{"too many unused bits", func(p *PDU) {
-			p.AllData = []Data{{Kind: BitString, Padding: 8, Bytes: []byte{0}}}
+			p.AllData = []data.Value{{Kind: data.BitString, Padding: 8, Bytes: []byte{0}}}
 		}, "8 unused bits"},
-		{"unused bits of nothing", func(p *PDU) { p.AllData = []Data{{Kind: BitString, Padding: 1}} }, "1 unused bits"},
-		{"too deep", func(p *PDU) { p.AllData = []Data{nested(maxDepth + 1)} }, "nested deeper"},
+		{"unused bits of nothing", func(p *PDU) {
+			p.AllData = []data.Value{{Kind: data.BitString, Padding: 1}}
+		}, "1 unused bits"},
+		{"too deep", func(p *PDU) { p.AllData = []data.Value{nested(data.MaxDepth + 1)} }, "nested deeper"},
 		{"too many elements", func(p *PDU) {
-			p.AllData = []Data{{Kind: Array, Elements: slices.Repeat([]Data{{Kind: VisibleString}}, 513)}}
+			p.AllData = []data.Value{{Kind: data.Array, Elements: slices.Repeat([]data.Value{data.NewText("")}, 513)}}
 		}, "at most 512"},
 		{"more than a frame", func(p *PDU) {
-			p.AllData = []Data{{Kind: OctetString, Bytes: make([]byte, 1450)}}
+			p.AllData = []data.Value{{Kind: data.OctetString, Bytes: make([]byte, 1450)}}
 		}, "at most 1500 fit a frame"},
 	} {
 		f := example()
@@ -426,24 +429,9 @@ func TestMarshalRejectsInvalidData(t *testing.T) {
 	}
 }
 
-func TestTimestampRoundTrip(t *testing.T) {
-	for _, ns := range []int64{0, 1, 59, 60, 500_000_000, 999_999_999} {
-		want := time.Unix(1700000000, ns)
-		if d := want.Sub(At(want, 0).Time()); d < 0 || d > 60*time.Nanosecond {
-			t.Errorf("At(%d ns).Time() is off by %v", ns, d)
-		}
-	}
-	for _, fraction := range []uint32{0, 1, 1 << 23, 1<<24 - 1} {
-		ts := Timestamp{Seconds: 5, Fraction: fraction}
-		if got := At(ts.Time(), 0); got != ts {
-			t.Errorf("At(%+v.Time()) = %+v", ts, got)
-		}
-	}
-}
-
 // FuzzUnmarshal checks that no input causes a panic, and that a conforming frame survives a round trip.
 func FuzzUnmarshal(f *testing.F) {
-	for _, frame := range []Frame{example(), {}, {PDU: PDU{AllData: []Data{nested(maxDepth)}}}} {
+	for _, frame := range []Frame{example(), {}, {PDU: PDU{AllData: []data.Value{nested(data.MaxDepth)}}}} {
 		b, err := Marshal(frame)
 		if err != nil {
 			f.Fatal(err)
@@ -479,9 +467,9 @@ func FuzzUnmarshal(f *testing.F) {
 // same returns a string that is equal for equal frames. Unlike DeepEqual, it treats NaNs as equal.
 func same(f Frame) string { return fmt.Sprintf("%#v", f) }
 
-func count(data []Data) int {
-	n := len(data)
-	for _, d := range data {
+func count(set []data.Value) int {
+	n := len(set)
+	for _, d := range set {
 		n += count(d.Elements)
 	}
 	return n

@@ -6,14 +6,13 @@ import (
 	"fmt"
 
 	"bumpless/iec61850/ber"
+	"bumpless/iec61850/data"
 )
 
 // Size limits of a GOOSE frame.
 const (
 	maxPDU     = 1500 // bytes, header included: GOOSE is never fragmented
 	maxText    = 129  // bytes of an object reference (IEC 61850-7-2)
-	maxEntries = 512  // members of a data set
-	maxDepth   = 8    // of nested structures and arrays
 	headerSize = 8
 )
 
@@ -44,13 +43,13 @@ type PDU struct {
 	TimeAllowedToLiveMs uint32
 	DatSet              string
 	GoID                string // omitted from the frame if empty
-	T                   Timestamp
+	T                   data.Timestamp
 	StNum               uint32
 	SqNum               uint32
 	Simulation          bool
 	ConfRev             uint32
 	NdsCom              bool
-	AllData             []Data
+	AllData             []data.Value
 }
 
 // Tags of goosePdu, context-specific.
@@ -96,15 +95,12 @@ func marshalPDU(p PDU) ([]byte, error) {
 			return nil, fmt.Errorf("%s: %w", f.what, err)
 		}
 	}
-	if len(p.AllData) > maxEntries {
-		return nil, fmt.Errorf("%d data set entries, at most %d are allowed", len(p.AllData), maxEntries)
+	if len(p.AllData) > data.MaxElements {
+		return nil, fmt.Errorf("%d data set entries, at most %d are allowed", len(p.AllData), data.MaxElements)
 	}
-	var data []byte
-	for i, d := range p.AllData {
-		var err error
-		if data, err = d.append(data, 0); err != nil {
-			return nil, fmt.Errorf("allData[%d]: %w", i, err)
-		}
+	all, err := data.AppendAll(nil, p.AllData)
+	if err != nil {
+		return nil, fmt.Errorf("allData%w", err)
 	}
 	var b []byte
 	b = ber.Append(b, tagGocbRef, []byte(p.GocbRef))
@@ -113,7 +109,7 @@ func marshalPDU(p PDU) ([]byte, error) {
 	if p.GoID != "" {
 		b = ber.Append(b, tagGoID, []byte(p.GoID))
 	}
-	t := p.T.encode()
+	t := p.T.Bytes()
 	b = ber.Append(b, tagT, t[:])
 	b = ber.AppendUnsigned(b, tagStNum, uint64(p.StNum))
 	b = ber.AppendUnsigned(b, tagSqNum, uint64(p.SqNum))
@@ -121,7 +117,7 @@ func marshalPDU(p PDU) ([]byte, error) {
 	b = ber.AppendUnsigned(b, tagConfRev, uint64(p.ConfRev))
 	b = ber.AppendBool(b, tagNdsCom, p.NdsCom)
 	b = ber.AppendUnsigned(b, tagNumDatSetEntries, uint64(len(p.AllData)))
-	return ber.Append(b, tagAllData, data), nil
+	return ber.Append(b, tagAllData, all), nil
 }
 
 // Unmarshal decodes the bytes that follow the EtherType. It uses goosePdu's own length, because some devices send a
@@ -172,7 +168,7 @@ func unmarshalPDU(in *ber.Fields, deviations *ber.Deviations) (p PDU, err error)
 		p.GoID = in.Text(tagGoID, "goID", maxText)
 	}
 	if t := in.Fixed(tagT, "t", 8); t != nil {
-		p.T = decodeTimestamp([8]byte(t))
+		p.T = data.DecodeTimestamp([8]byte(t))
 	}
 	p.Simulation = in.Flag(tagSimulation, "simulation")
 	p.ConfRev = uint32(in.Unsigned(tagConfRev, "confRev", 32))
@@ -182,9 +178,9 @@ func unmarshalPDU(in *ber.Fields, deviations *ber.Deviations) (p PDU, err error)
 	if !ok {
 		return p, nil
 	}
-	data := dataReader{deviations: deviations}
 	_, announced := in.Optional(tagNumDatSetEntries)
-	if p.AllData, ok = data.read(all, 0); ok && announced && uint64(len(p.AllData)) != entries {
+	p.AllData, ok = data.DecodeAll(all, "allData", deviations)
+	if ok && announced && uint64(len(p.AllData)) != entries {
 		deviations.Note(&ber.Error{
 			Offset: all.Offset,
 			What:   "allData",

@@ -1,6 +1,10 @@
 package goose
 
-import "time"
+import (
+	"time"
+
+	"bumpless/iec61850/data"
+)
 
 // Timing sets the intervals at which a publisher repeats a state.
 type Timing struct {
@@ -28,10 +32,10 @@ func NewPublisher(frame Frame, timing Timing) *Publisher {
 }
 
 // Set publishes a new state. It increments stNum and makes a frame due at time now. wall is the event's timestamp. The
-// caller must not modify data afterwards.
-func (p *Publisher) Set(data []Data, now time.Duration, wall Timestamp) {
+// caller must not modify set afterwards.
+func (p *Publisher) Set(set []data.Value, now time.Duration, wall data.Timestamp) {
 	p.started = true
-	p.frame.PDU.AllData = data
+	p.frame.PDU.AllData = set
 	p.frame.PDU.T = wall
 	p.frame.PDU.StNum++
 	if p.frame.PDU.StNum == 0 { // 0 is reserved (IEC 61850-8-1, 18.1.2.5)

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"bumpless/iec61850/data"
 )
 
 const ms = time.Millisecond
@@ -39,7 +41,7 @@ func TestIntervalsDoubleUpToT0(t *testing.T) {
 	if _, ok := p.Poll(time.Hour); ok {
 		t.Error("a frame was sent before there was a state")
 	}
-	p.Set(nil, 0, Timestamp{})
+	p.Set(nil, 0, data.Timestamp{})
 	check(t, "after the first state", sent(p, 200*ms), `
 		0ms st=1 sq=0 ttl=12
 		4ms st=1 sq=1 ttl=24
@@ -48,7 +50,7 @@ func TestIntervalsDoubleUpToT0(t *testing.T) {
 		60ms st=1 sq=4 ttl=150
 		110ms st=1 sq=5 ttl=150
 		160ms st=1 sq=6 ttl=150`)
-	p.Set(nil, 205*ms, Timestamp{})
+	p.Set(nil, 205*ms, data.Timestamp{})
 	check(t, "after a change", sent(p, 220*ms), `
 		205ms st=2 sq=0 ttl=12
 		209ms st=2 sq=1 ttl=24
@@ -57,8 +59,8 @@ func TestIntervalsDoubleUpToT0(t *testing.T) {
 
 func TestRepetitionKeepsEventTime(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: ms, T0: ms, Lives: 2})
-	event := Timestamp{Seconds: 77}
-	p.Set([]Data{{Kind: Integer, Int: 5}}, 0, event)
+	event := data.Timestamp{Seconds: 77}
+	p.Set([]data.Value{{Kind: data.Integer, Int: 5}}, 0, event)
 	p.Poll(0)
 	f, ok := p.Poll(10 * ms)
 	if !ok || f.PDU.T != event || len(f.PDU.AllData) != 1 || f.PDU.AllData[0].Int != 5 {
@@ -71,7 +73,7 @@ func TestRepetitionKeepsEventTime(t *testing.T) {
 
 func TestLatePollSendsOneFrame(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: 10 * ms, T0: 10 * ms, Lives: 3})
-	p.Set(nil, 0, Timestamp{})
+	p.Set(nil, 0, data.Timestamp{})
 	p.Poll(0)
 	if f, ok := p.Poll(95 * ms); !ok || f.PDU.SqNum != 1 {
 		t.Errorf("Poll() late = %d, %v; want frame 1", f.PDU.SqNum, ok)
@@ -86,7 +88,7 @@ func TestLatePollSendsOneFrame(t *testing.T) {
 
 func TestTimeAllowedToLiveIsNeverZero(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: 100 * time.Microsecond, T0: 100 * time.Microsecond, Lives: 3})
-	p.Set(nil, 0, Timestamp{})
+	p.Set(nil, 0, data.Timestamp{})
 	if f, _ := p.Poll(0); f.PDU.TimeAllowedToLiveMs != 1 {
 		t.Errorf("timeAllowedToLive = %d; want 1", f.PDU.TimeAllowedToLiveMs)
 	}
@@ -95,7 +97,7 @@ func TestTimeAllowedToLiveIsNeverZero(t *testing.T) {
 func TestNumbersRollOverToOne(t *testing.T) {
 	p := NewPublisher(example(), Timing{T1: ms, T0: ms, Lives: 3})
 	p.frame.PDU.StNum = 1<<32 - 1
-	p.Set(nil, 0, Timestamp{})
+	p.Set(nil, 0, data.Timestamp{})
 	p.frame.PDU.SqNum = 1<<32 - 1
 	check(t, "at the end of both counters", sent(p, ms), `
 		0ms st=1 sq=4294967295 ttl=3

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/iec61850/ber"
+	"bumpless/iec61850/data"
 )
 
 // play runs a transcript. Each line has a time, followed by "tick" or by a frame (st=, sq=, ttl=, conf=, sim, ndscom,
@@ -221,7 +222,7 @@ func TestSubscriberFollowsPublisher(t *testing.T) {
 	var got []string
 	for now := time.Duration(0); now < 2*time.Second; now += ms {
 		if now%(500*ms) == 0 {
-			p.Set(nil, now, Timestamp{})
+			p.Set(nil, now, data.Timestamp{})
 		}
 		if f, ok := p.Poll(now); ok {
 			for _, n := range s.Receive(now, f) {

@@ -5,7 +5,7 @@ package protection
 import (
 	"fmt"
 
-	"bumpless/iec61850/goose"
+	"bumpless/iec61850/data"
 )
 
 // Report is the guest's GOOSE data set, with the fields in wire sequence. The counters start at the guest's boot.
@@ -35,11 +35,11 @@ const (
 )
 
 // DataSet encodes the report.
-func (r Report) DataSet() []goose.Data {
-	number := func(n uint64) goose.Data { return goose.Data{Kind: goose.Unsigned, Uint: n} }
-	return []goose.Data{
+func (r Report) DataSet() []data.Value {
+	number := func(n uint64) data.Value { return data.Value{Kind: data.Unsigned, Uint: n} }
+	return []data.Value{
 		number(uint64(r.BootID)), number(r.PagesWritten), number(r.VerifyPasses), number(r.CorruptPages),
-		number(r.SVReceived), number(r.SVLost), {Kind: goose.Boolean, Bool: r.Trip},
+		number(r.SVReceived), number(r.SVLost), {Kind: data.Boolean, Bool: r.Trip},
 		number(r.DiskWritten), number(r.DiskPasses), number(r.DiskCorrupt),
 		number(r.LoadRounds), number(r.LoadFailures), number(r.DiskErrors),
 	}
@@ -47,23 +47,23 @@ func (r Report) DataSet() []goose.Data {
 
 // ParseReport decodes a data set of the current or the previous version. It ignores the quality member that a guest
 // in test mode appends.
-func ParseReport(data []goose.Data) (Report, error) {
-	if n := len(data); n > 0 && data[n-1].Kind == goose.BitString {
-		data = data[:n-1]
+func ParseReport(set []data.Value) (Report, error) {
+	if n := len(set); n > 0 && set[n-1].Kind == data.BitString {
+		set = set[:n-1]
 	}
-	if len(data) != members && len(data) != membersV3 {
+	if len(set) != members && len(set) != membersV3 {
 		return Report{}, fmt.Errorf("parse the guest's report: %d members, want %d or %d",
-			len(data), membersV3, members)
+			len(set), membersV3, members)
 	}
 	var n [members]uint64
-	for i, d := range data {
+	for i, d := range set {
 		if i == trip {
-			if d.Kind != goose.Boolean {
+			if d.Kind != data.Boolean {
 				return Report{}, fmt.Errorf("parse the guest's report: member %d is not a boolean", i)
 			}
 			continue
 		}
-		if d.Kind != goose.Unsigned {
+		if d.Kind != data.Unsigned {
 			return Report{}, fmt.Errorf("parse the guest's report: member %d is not an unsigned integer", i)
 		}
 		n[i] = d.Uint
@@ -72,7 +72,7 @@ func ParseReport(data []goose.Data) (Report, error) {
 		return Report{}, fmt.Errorf("parse the guest's report: the boot id %d has more than 32 bits", n[0])
 	}
 	return Report{BootID: uint32(n[0]), PagesWritten: n[1], VerifyPasses: n[2], CorruptPages: n[3],
-		SVReceived: n[4], SVLost: n[5], Trip: data[trip].Bool, DiskWritten: n[7], DiskPasses: n[8], DiskCorrupt: n[9],
+		SVReceived: n[4], SVLost: n[5], Trip: set[trip].Bool, DiskWritten: n[7], DiskPasses: n[8], DiskCorrupt: n[9],
 		LoadRounds: n[10], LoadFailures: n[11], DiskErrors: n[12]}, nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"bumpless/iec61850/goose"
+	"bumpless/iec61850/data"
 )
 
 func TestReportRoundTrip(t *testing.T) {
@@ -27,12 +27,12 @@ func TestReportRoundTrip(t *testing.T) {
 }
 
 func TestAWrongReportIsRefused(t *testing.T) {
-	for want, change := range map[string]func([]goose.Data) []goose.Data{
-		"8 members, want 12 or 13":            func(d []goose.Data) []goose.Data { return d[:8] },
-		"0 members":                           func([]goose.Data) []goose.Data { return nil },
-		"member 6 is not a boolean":           func(d []goose.Data) []goose.Data { d[6] = d[5]; return d },
-		"member 9 is not an unsigned integer": func(d []goose.Data) []goose.Data { d[9] = d[6]; return d },
-		"boot id 4294967296 has more than 32": func(d []goose.Data) []goose.Data { d[0].Uint = 1 << 32; return d },
+	for want, change := range map[string]func([]data.Value) []data.Value{
+		"8 members, want 12 or 13":            func(d []data.Value) []data.Value { return d[:8] },
+		"0 members":                           func([]data.Value) []data.Value { return nil },
+		"member 6 is not a boolean":           func(d []data.Value) []data.Value { d[6] = d[5]; return d },
+		"member 9 is not an unsigned integer": func(d []data.Value) []data.Value { d[9] = d[6]; return d },
+		"boot id 4294967296 has more than 32": func(d []data.Value) []data.Value { d[0].Uint = 1 << 32; return d },
 	} {
 		if _, err := ParseReport(change(Report{}.DataSet())); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("ParseReport() = %v; want %s", err, want)

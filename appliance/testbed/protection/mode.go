@@ -1,7 +1,7 @@
 package protection
 
 import (
-	"bumpless/iec61850/goose"
+	"bumpless/iec61850/data"
 )
 
 // Mode selects how the guest publishes GOOSE. A test sets it with a control frame of type ResetEtherType.
@@ -19,4 +19,4 @@ const (
 var Modes = []Mode{Publishes, Silent, InTest, Hung}
 
 // TestQuality is what a guest in test appends to its data set (IEC 61850-7-3, Quality).
-var TestQuality = goose.Data{Kind: goose.BitString, Bytes: []byte{0, 0x10}, Padding: 3}
+var TestQuality = data.Value{Kind: data.BitString, Bytes: []byte{0, 0x10}, Padding: 3}

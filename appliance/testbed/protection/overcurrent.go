@@ -3,7 +3,7 @@ package protection
 import (
 	"errors"
 
-	"bumpless/iec61850/goose"
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/sv"
 )
 
@@ -65,18 +65,18 @@ func (o *Overcurrent) Sample(smpCnt uint16, m [sv.Channels]sv.Measurement) bool 
 const TripConfRev = 1
 
 // TripDataSet returns the data set of the trip stream: PTRC.Tr.general and its quality.
-func TripDataSet(trip, inTest bool) []goose.Data {
-	quality := goose.Data{Kind: goose.BitString, Bytes: []byte{0, 0}, Padding: 3}
+func TripDataSet(trip, inTest bool) []data.Value {
+	quality := data.Value{Kind: data.BitString, Bytes: []byte{0, 0}, Padding: 3}
 	if inTest {
 		quality = TestQuality
 	}
-	return []goose.Data{{Kind: goose.Boolean, Bool: trip}, quality}
+	return []data.Value{{Kind: data.Boolean, Bool: trip}, quality}
 }
 
 // ParseTrip decodes the data set of the trip stream and reports whether the protection trips.
-func ParseTrip(data []goose.Data) (bool, error) {
-	if len(data) != 2 || data[0].Kind != goose.Boolean || data[1].Kind != goose.BitString {
+func ParseTrip(set []data.Value) (bool, error) {
+	if len(set) != 2 || set[0].Kind != data.Boolean || set[1].Kind != data.BitString {
 		return false, errors.New("parse the guest's trip: want a boolean and a quality")
 	}
-	return data[0].Bool, nil
+	return set[0].Bool, nil
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/testbed/protection"
+	"bumpless/iec61850/data"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 )
@@ -78,22 +79,22 @@ func publish(conn *ether.Conn, s protection.Settings, c *counters) {
 			next = time.Since(start) // too late: skip the missed frames instead of sending a burst
 		}
 		now := time.Since(start)
-		data := c.report().DataSet()
+		set := c.report().DataSet()
 		switch c.currentMode() {
 		case protection.Silent:
 			continue
 		case protection.InTest:
-			data = append(data, protection.TestQuality)
+			set = append(set, protection.TestQuality)
 		}
-		publisher.Set(data, now, timestamp())
+		publisher.Set(set, now, timestamp())
 		if frame, due := publisher.Poll(now); due {
 			send(conn, s, frame)
 		}
 	}
 }
 
-func timestamp() goose.Timestamp {
-	return goose.At(time.Now(), goose.ClockNotSynchronised|goose.AccuracyUnspecified)
+func timestamp() data.Timestamp {
+	return data.At(time.Now(), data.ClockNotSynchronised|data.AccuracyUnspecified)
 }
 
 func send(conn *ether.Conn, s protection.Settings, frame goose.Frame) {

@@ -1,4 +1,4 @@
-package goose
+package data
 
 import (
 	"encoding/binary"
@@ -40,14 +40,16 @@ func (t Timestamp) After(u Timestamp) bool {
 	return t.Seconds > u.Seconds || t.Seconds == u.Seconds && t.Fraction > u.Fraction
 }
 
-func (t Timestamp) encode() [8]byte {
+// Bytes returns the encoding of t.
+func (t Timestamp) Bytes() [8]byte {
 	var b [8]byte
 	binary.BigEndian.PutUint32(b[:], t.Seconds)
 	b[4], b[5], b[6], b[7] = byte(t.Fraction>>16), byte(t.Fraction>>8), byte(t.Fraction), t.Quality
 	return b
 }
 
-func decodeTimestamp(b [8]byte) Timestamp {
+// DecodeTimestamp is the inverse of Timestamp.Bytes.
+func DecodeTimestamp(b [8]byte) Timestamp {
 	return Timestamp{
 		Seconds:  binary.BigEndian.Uint32(b[:]),
 		Fraction: uint32(b[4])<<16 | uint32(b[5])<<8 | uint32(b[6]),

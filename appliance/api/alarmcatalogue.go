@@ -166,6 +166,15 @@ var (
 		Consequence: "The guest does not fail over automatically.",
 		Remedy:      "Check the replica's host and the LANs.",
 	})
+	AlarmClockUnsynchronised = defineAlarm(AlarmType{
+		ID:          "clock.unsynchronised",
+		Priority:    PriorityLow,
+		On:          10 * time.Minute,
+		Title:       "The host's clock has not been synchronised by NTP for 10 minutes.",
+		Consequence: "The times in its alarms, records and audit trail may be wrong. Guests are not affected.",
+		Remedy: "Check the NTP servers and `management.gateway`. On a host that is not an appliance, check its " +
+			"time service.",
+	})
 	AlarmSnapshotNotCopied = defineAlarm(AlarmType{
 		ID:          "snapshot.not-copied",
 		Priority:    PriorityLow,

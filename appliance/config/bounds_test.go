@@ -213,6 +213,7 @@ users:
 disk_dirs: [/srv/guests]
 management:
   ntp: [10.4.0.9]
+  gateway: 10.4.0.254
 `
 
 // indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
@@ -333,6 +334,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].lan_a", "224.0.0.1", "is not the address of one host"},
 	{"$.hosts[0].lan_b", "nowhere", "is not an IP address"},
 	{"$.hosts[0].bus_address", "10.2.0.1", "address 10.2.0.1 is used by $.hosts[0].lan_b already"},
+	{"$.management.gateway", `"fe80::1%a dev b"`, "want an IP address"},
 	{"$.hosts[0].management.address", "10.3.0.1", "address 10.3.0.1 is used by $.hosts[0].bus_address already"},
 	{"$.hosts[0].lan_b", "10.1.0.1", "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].lan_b", `"::ffff:10.1.0.1"`, "address 10.1.0.1 is used by $.hosts[0].lan_a already"},

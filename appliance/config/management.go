@@ -11,6 +11,9 @@ type Management struct {
 	// NTP lists the IP addresses of at most 4 NTP servers. An appliance sets its clock from them unless ptp.client is
 	// true. Other hosts use the time service of their operating system. Default none.
 	NTP []string `yaml:"ntp"`
+	// Gateway is the IP address of the router in the management network. An appliance uses it as its default route.
+	// Default none: an appliance reaches only its own subnets.
+	Gateway string `yaml:"gateway"`
 }
 
 // HostManagement connects a host to the management network.
@@ -32,14 +35,24 @@ func (s Site) ManagementPorts() (ports []ListenPort) {
 	return ports
 }
 
+// NTPServers returns the NTP servers from which the hosts get their time. It returns none if they use PTP.
+func (s Site) NTPServers() []string {
+	if s.PTP.Client {
+		return nil
+	}
+	return s.Management.NTP
+}
+
 const maxNTPServers = 4
 
 func (c *checker) management(s Site) {
 	m := s.Management
 	c.must(len(m.NTP) <= maxNTPServers, "$.management.ntp", "%d servers, at most %d", len(m.NTP), maxNTPServers)
 	for i, server := range m.NTP {
-		_, err := netip.ParseAddr(server)
-		c.must(err == nil, fmt.Sprintf("$.management.ntp[%d]", i), "%.60q, want an IP address", server)
+		c.plainAddress(fmt.Sprintf("$.management.ntp[%d]", i), server)
+	}
+	if m.Gateway != "" {
+		c.plainAddress("$.management.gateway", m.Gateway)
 	}
 
 	seen := map[string]string{}
@@ -50,6 +63,12 @@ func (c *checker) management(s Site) {
 				"port %d is the raft_port or the api_port of host %.60q", p.Number, h.Name)
 		}
 	}
+}
+
+// plainAddress checks for an IP address without a zone. A zone can hold any text.
+func (c *checker) plainAddress(field, value string) {
+	a, err := netip.ParseAddr(value)
+	c.must(err == nil && a.Zone() == "", field, "%.60q, want an IP address", value)
 }
 
 func (c *checker) hostManagement(at string, h Host, seen map[string]string) {

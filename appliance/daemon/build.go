@@ -337,7 +337,7 @@ func (d *Daemon) buildDisks() {
 		Instances:    d.observed,
 		Propose:      d.propose,
 		Alarms:       d.alarms,
-		ClockIsRight: snapshots.ClockIsRight,
+		ClockIsRight: clock.Synchronised,
 	})
 }
 

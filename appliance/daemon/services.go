@@ -14,11 +14,13 @@ import (
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/clock"
 )
 
 // services returns everything that the daemon runs.
 func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend) []service.Service {
 	certs := &monitor.Certificates{Cert: d.trust.Files.Cert, CA: d.trust.Files.CA, Log: d.log}
+	wallClock := monitor.Clock{Config: d.config.Live, Synchronised: clock.Synchronised}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
 	list := []service.Service{
 		{Name: "event-loop", Run: d.runLoop, Critical: true},
@@ -55,6 +57,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
 		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
+		{Name: "clock", Run: d.poll(wallClock, alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second})},
 		// Delay the first check until the host has replayed its Raft log, which shows the alarms that were already
 		// raised.
 		{

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,9 +40,9 @@ func (m *machine) followClock(ctx context.Context, ptp config.PTP, bus bus) {
 		return
 	}
 	m.log.Info("synchronizing the clock by PTP on the station bus", "ports", ports, "hardware_time_stamps", hardware)
-	go m.keepRunning(ctx, "ptp4l", "-f", ptpConfig, "-m")
+	go m.keepRunning(ctx, withParent(), "ptp4l", "-f", ptpConfig, "-m")
 	if hardware { // with software time stamps, ptp4l sets the system clock itself
-		go m.keepRunning(ctx, "phc2sys", "-a", "-r", "-z", ptpSocket, "-n", fmt.Sprint(ptp.Domain), "-m")
+		go m.keepRunning(ctx, withParent(), "phc2sys", "-a", "-r", "-z", ptpSocket, "-n", fmt.Sprint(ptp.Domain), "-m")
 	}
 }
 
@@ -76,14 +77,14 @@ func hasHardwareClock(port string) bool {
 }
 
 // keepRunning runs a program and restarts it whenever it exits, until ctx ends. Its output goes to the system log.
-func (m *machine) keepRunning(ctx context.Context, name string, args ...string) {
+func (m *machine) keepRunning(ctx context.Context, as *syscall.SysProcAttr, name string, args ...string) {
 	// The kernel kills the program when the thread that started it exits; see withParent.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	for ctx.Err() == nil {
 		cmd := exec.CommandContext(ctx, name, args...)
 		cmd.Stdout, cmd.Stderr = m.logs, m.logs
-		cmd.SysProcAttr = withParent()
+		cmd.SysProcAttr = as
 		err := cmd.Run()
 		if ctx.Err() != nil {
 			return

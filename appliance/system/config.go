@@ -21,11 +21,12 @@ const configVersion = 1
 
 // machineConfig holds the settings that are local to this machine. All other settings are in the site's configuration.
 type machineConfig struct {
-	Version int    `json:"version"`
-	Name    string `json:"name"`
-	LanA    port   `json:"lan_a"`
-	LanB    port   `json:"lan_b"`
-	Bus     bus    `json:"bus"`
+	Version    int    `json:"version"`
+	Name       string `json:"name"`
+	LanA       port   `json:"lan_a"`
+	LanB       port   `json:"lan_b"`
+	Bus        bus    `json:"bus"`
+	Management port   `json:"management,omitzero"`
 }
 
 // port is a network port. It is identified by its MAC address, so it keeps its role when another card is added.
@@ -78,7 +79,10 @@ func (c machineConfig) check() error {
 	for _, p := range []struct {
 		field string
 		port  port
-	}{{"lan_a", c.LanA}, {"lan_b", c.LanB}, {"bus", c.Bus.port}, {"bus: second port", port{MAC: c.Bus.MACB}}} {
+	}{
+		{"lan_a", c.LanA}, {"lan_b", c.LanB}, {"bus", c.Bus.port}, {"bus: second port", port{MAC: c.Bus.MACB}},
+		{"management", c.Management},
+	} {
 		if err := p.port.check(); err != nil {
 			return fmt.Errorf("machine file: %s: %w", p.field, err)
 		}

@@ -192,6 +192,11 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Run:   setLAN(func(c *machineConfig) *port { return &c.LanB }),
 		},
 		{
+			Use:   "management PORT ADDRESS/LENGTH",
+			Short: "set the port and address for the management network",
+			Run:   setLAN(func(c *machineConfig) *port { return &c.Management }),
+		},
+		{
 			Use:   "bus PORT [PORT] BRIDGE",
 			Short: "set the station bus port (two for PRP) and the site file's bus_bridge",
 			Run:   setBus,

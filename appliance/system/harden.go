@@ -101,6 +101,16 @@ func firewallRules(site config.Site, host config.Host) string {
 			accept("%s %s", matchAddress("saddr", h.BusAddress), matchAddress("daddr", host.BusAddress))
 		}
 	}
+	management := fmt.Sprintf("iifname %q", managementName)
+	accept("%s meta l4proto { icmp, icmpv6 }", management)
+	accept("%s %s", management, answer)
+	accept("%s %s", management, ephemeral)
+	if a := host.Management.Address; a != "" {
+		for _, p := range site.ManagementPorts() {
+			accept("iifname { %q, %q, %q } %s meta l4proto %s th dport %d", managementName, lanAName, lanBName,
+				matchAddress("daddr", a), p.Protocol, p.Number)
+		}
+	}
 	if host.BusAddress != "" {
 		accept("%s %s", matchAddress("daddr", host.BusAddress), answer)
 		accept("%s %s", matchAddress("daddr", host.BusAddress), ephemeral)

@@ -14,9 +14,10 @@ import (
 
 // Interface names by role. The kernel's default names change when the hardware changes.
 const (
-	lanAName = "lan-a"
-	lanBName = "lan-b"
-	busName  = "bus"
+	lanAName       = "lan-a"
+	lanBName       = "lan-b"
+	busName        = "bus"
+	managementName = "management"
 	// A station bus with PRP also has two physical ports, the kernel's PRP device, and the veth peer of busName.
 	busAName  = "bus-a"
 	busBName  = "bus-b"
@@ -35,6 +36,17 @@ func setUpNetworks(c machineConfig, vlans []vlan) error {
 	n.set(c, vlans)
 	// With -force, ip continues after a failed line, for example if a device already exists.
 	return errors.Join(n.problems, command(strings.Join(n.lines, "\n")+"\n", "ip", "-force", "-batch", "-"))
+}
+
+// setGateway makes the address the default route, or removes that route if the address is "".
+func setGateway(address string) error {
+	for _, family := range []string{"-4", "-6"} {
+		_ = command("", "ip", family, "route", "delete", "default") // there may be none
+	}
+	if address == "" {
+		return nil
+	}
+	return command("", "ip", "route", "add", "default", "via", address)
 }
 
 // vlan is a VLAN on the station bus, with the bridge that connects guests to it.
@@ -79,6 +91,7 @@ func (n *networks) set(c machineConfig, vlans []vlan) {
 	n.add("link set dev lo up")
 	n.lan(lanAName, c.LanA)
 	n.lan(lanBName, c.LanB)
+	n.lan(managementName, c.Management)
 	switch {
 	case c.Bus.MAC == "":
 	case c.Bus.MACB == "":

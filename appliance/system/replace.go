@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -105,6 +106,9 @@ func placeFor(
 			return p, "", fmt.Errorf("LAN B: %w", err)
 		}
 	}
+	if hasManagementPort(host) && here.Management.MAC != "" {
+		found.management, _ = partner.Find(ctx, managementName) // as above
+	}
 	if found.lanA, err = partner.Find(ctx, lanAName); err != nil {
 		return p, "", fmt.Errorf("LAN A: %w", err)
 	}
@@ -126,7 +130,12 @@ func placeFor(
 }
 
 // foundPorts lists the ports of a new machine by the network on which they answered.
-type foundPorts struct{ lanA, lanB, bus []replace.PortInfo }
+type foundPorts struct{ lanA, lanB, bus, management []replace.PortInfo }
+
+// hasManagementPort reports whether the host's management address is on a separate port.
+func hasManagementPort(host config.Host) bool {
+	return host.Management.Address != "" && !slices.Contains(host.Addresses(), host.Management.Address)
+}
 
 // successorConfig returns the local settings (name, ports and addresses) for the new machine that replaces host. It
 // takes the network prefix lengths from this machine's own settings, which the argument here holds.
@@ -160,6 +169,9 @@ func successorConfig(here machineConfig, host config.Host, found foundPorts) (ma
 		if network, err := netip.ParsePrefix(here.Bus.Address); err == nil && host.BusAddress != "" {
 			c.Bus.Address = fmt.Sprintf("%s/%d", host.BusAddress, network.Bits())
 		}
+	}
+	if network, err := netip.ParsePrefix(here.Management.Address); err == nil && len(found.management) == 1 {
+		c.Management = port{found.management[0].MAC, fmt.Sprintf("%s/%d", host.Management.Address, network.Bits())}
 	}
 	return c, c.check()
 }

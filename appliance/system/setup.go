@@ -60,6 +60,10 @@ func setLAN(of func(*machineConfig) *port) func(io.Writer, []string) error {
 		}
 		c := draft()
 		*of(&c) = port{MAC: mac, Address: args[1]}
+		if m := c.Management.MAC; m != "" && slices.Contains([]string{c.LanA.MAC, c.LanB.MAC, c.Bus.MAC, c.Bus.MACB}, m) {
+			return errors.New("the management network needs a port of its own; to use a LAN instead, " +
+				"give that LAN's address as hosts[].management.address in the site file")
+		}
 		return writeConfig(configFile, c)
 	}
 }

@@ -99,6 +99,14 @@ func (m *machine) siteSettings(c machineConfig) []siteSetting {
 			}
 		},
 	}, {
+		value: func(s config.Site, _ config.Host) any { return s.Management.Gateway },
+		apply: func(_ context.Context, s config.Site, _ config.Host) {
+			m.noteProblem("gateway", "this host has no route to management.gateway", setGateway(s.Management.Gateway))
+		},
+	}, {
+		value: func(s config.Site, _ config.Host) any { return s.NTPServers() },
+		apply: func(ctx context.Context, s config.Site, _ config.Host) { m.followNTP(ctx, s.NTPServers()) },
+	}, {
 		value: func(_ config.Site, h config.Host) any { return h.Devices },
 		apply: func(_ context.Context, _ config.Site, h config.Host) {
 			if err := passthrough.Prepare(slices.Sorted(maps.Values(h.Devices))); err != nil {

@@ -56,7 +56,9 @@ func New(o Options) (*Bed, error) {
 			return nil, err
 		}
 	}
-	err := IP("addr add", StationAddress+"/24", "dev", Management)
+	// A bridge without its own MAC address borrows a port's address, and changes it when that port's host is cut off.
+	err := errors.Join(IP("link set", Management, "address", PortMAC(254, Management).String()),
+		IP("addr add", StationAddress+"/24", "dev", Management))
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ var validVersion = regexp.MustCompile(`^[0-9A-Za-z][0-9A-Za-z.+-]{0,63}$`)
 
 // rootPackages are the Debian packages that supply the root file system. apt adds their dependencies.
 var rootPackages = []string{"qemu-system-x86", "qemu-utils", "ovmf", "iproute2", "linuxptp", "e2fsprogs", "dosfstools",
-	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox", "swtpm", "nftables"}
+	"kmod", "cryptsetup-bin", "systemd-boot-efi", "busybox", "swtpm", "nftables", "chrony"}
 
 // applianceKernel is the appliance's kernel meta package. kernelParts matches its dependencies that are
 // unpacked.
@@ -63,7 +63,7 @@ var rootFiles = []string{
 	"usr/bin/qemu-system-x86_64", "usr/bin/qemu-img", "usr/bin/qemu-nbd", "usr/bin/swtpm",
 	"usr/bin/kmod", "usr/bin/ip", "usr/bin/busybox",
 	"usr/sbin/ptp4l", "usr/sbin/phc2sys", "usr/sbin/pmc", "usr/sbin/mke2fs", "usr/sbin/e2fsck", "usr/sbin/resize2fs",
-	"usr/sbin/fsck.fat", "usr/sbin/cryptsetup", "usr/sbin/nft",
+	"usr/sbin/fsck.fat", "usr/sbin/cryptsetup", "usr/sbin/nft", "usr/sbin/chronyd",
 	"usr/share/seabios/bios-256k.bin", "usr/share/seabios/vgabios-stdvga.bin",
 	"usr/share/qemu/kvmvapic.bin", "usr/share/qemu/linuxboot*.bin", "usr/share/qemu/multiboot*.bin",
 	"usr/share/qemu/pvh.bin",

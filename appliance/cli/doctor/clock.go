@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"bumpless/appliance/host/clock"
 
 	"bumpless/appliance/api"
 )
@@ -23,15 +23,7 @@ type clocks struct {
 }
 
 func (m *machine) checkClock(context.Context) []Finding {
-	var t unix.Timex
-	state, err := unix.Adjtimex(&t) // read-only, because no mode is set
-	if err != nil {
-		return []Finding{notChecked("the clock", err, "run it as root")}
-	}
-	c := clocks{
-		synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0,
-		ahead:        map[string]time.Duration{},
-	}
+	c := clocks{synchronised: clock.Synchronised(), ahead: map[string]time.Duration{}}
 	peers := m.peers()
 	for name, p := range peers {
 		if p.err == nil {

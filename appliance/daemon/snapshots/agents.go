@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
@@ -83,11 +81,4 @@ func (s *Service) arrived(guest string, epoch uint64) bool {
 	found, err := s.Hypervisor.Find()
 	i := slices.IndexFunc(found, func(c vm.Instance) bool { return c.Guest == guest && c.Epoch == epoch })
 	return err == nil && i >= 0 && found[i].Arrived
-}
-
-// ClockIsRight reports whether this host's clock is synchronised (adjtimex(2)).
-func ClockIsRight() bool {
-	var t unix.Timex
-	state, err := unix.Adjtimex(&t) // only reads, because no mode bits are set
-	return err == nil && state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0
 }

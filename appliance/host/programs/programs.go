@@ -35,6 +35,7 @@ var All = []Program{
 	{Name: "ip", Package: "iproute2"},
 	{Name: "modprobe", Package: "kmod"},
 	{Name: "ptp4l", Package: "linuxptp"},
+	{Name: "chronyd", Package: "chrony"},
 	{Name: "phc2sys", Package: "linuxptp"},
 	{Name: "mke2fs", Package: "e2fsprogs"},
 	{Name: "e2fsck", Package: "e2fsprogs"},

@@ -28,7 +28,7 @@ type Appliances struct {
 const consoleTimeout = 20 * time.Minute
 
 // networks are the networks of a machine's ports, in sequence.
-var networks = []string{testbed.LANA, testbed.LANB, testbed.Bus}
+var networks = []string{testbed.LANA, testbed.LANB, testbed.Bus, testbed.Management}
 
 func (a *Appliances) settings() []string { return nil }
 
@@ -154,6 +154,7 @@ func (a *Appliances) setUp(ctx context.Context, m *emulator.Machine, number int)
 		"name " + m.Name,
 		fmt.Sprintf("lan-a %s %s/24", ports[testbed.LANA], testbed.Address(number, testbed.LANA)),
 		fmt.Sprintf("lan-b %s %s/24", ports[testbed.LANB], testbed.Address(number, testbed.LANB)),
+		fmt.Sprintf("management %s %s/24", ports[testbed.Management], testbed.Address(number, testbed.Management)),
 		fmt.Sprintf("bus %s %s", ports[testbed.Bus], testbed.BusBridge),
 	} {
 		if err := accepted(m.Command(emulator.Prompt, line, consoleTimeout)); err != nil {

@@ -207,6 +207,7 @@ func (s *Site) siteFile() string {
 			"lan_a: " + testbed.Address(i+1, testbed.LANA),
 			"lan_b: " + testbed.Address(i+1, testbed.LANB),
 			"bus_bridge: " + testbed.BusBridge,
+			"management: {address: " + testbed.Address(i+1, testbed.Management) + "}",
 		}
 		if host == Witness {
 			fields = append(fields, "role: witness")

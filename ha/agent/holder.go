@@ -27,14 +27,14 @@ func (Permit) Key() string { return "watchdog" }
 // Permit returns the permission to pet the watchdog that the agent emits on its next tick, unless the lease changes.
 func (a Agent) Permit() Permit { return a.watchdog.permit }
 
-// Merge returns whichever of p and next has the lease that ends later. A restarted daemon has no lease yet. Merge keeps
-// such a daemon from cutting short the lease from before the restart, and from postponing the time at which guests are
-// killed after that lease.
-func (p Permit) Merge(next Permit) Permit {
+// Merge returns whichever of p and next has the lease that ends later, so that a restarted daemon does not cut short the
+// lease from before the restart. If next holds no valid lease at time now, it does not postpone KillAt: such a permit
+// allows no pet, so the watchdog still expires at the time that followed from p.
+func (p Permit) Merge(now time.Duration, next Permit) Permit {
 	if next.Until < p.Until {
 		return p
 	}
-	if next.Until == 0 && p.KillAt != 0 {
+	if next.Until <= now && p.KillAt != 0 {
 		next.KillAt = min(p.KillAt, next.KillAt)
 	}
 	return next
@@ -77,7 +77,7 @@ type Holder struct {
 // Renew returns the state of the watchdog holder process after the daemon has sent it the lease status (a Permit) at
 // time now.
 func (h Holder) Renew(now time.Duration, p Permit) Holder {
-	h.Permit, h.connected, h.renewedAt, h.patience = h.Permit.Merge(p), true, now, p.Timeout
+	h.Permit, h.connected, h.renewedAt, h.patience = h.Permit.Merge(now, p), true, now, p.Timeout
 	return h
 }
 

@@ -17,6 +17,7 @@ func TestHolderDecide(t *testing.T) {
 	both := sees(alone, 11*s, auto, pinned)
 	starting := alone.Scanned(Scan{At: 11 * s, Starting: true})
 	restarted := Permit{KillAt: 20 * s, Timeout: 4 * s, PetInterval: s / 2}
+	next := Permit{Until: 11 * s, KillAt: 13 * s, Timeout: 4 * s, MaxTimeout: 4 * s, PetInterval: s / 2}
 	slow := alone
 	slow.Timeout = 5 * s
 	for _, tt := range []struct {
@@ -38,6 +39,10 @@ func TestHolderDecide(t *testing.T) {
 		{"a marker is cleared later", sees(sees(alone, 11*s, pinned), 20*s, auto), 20 * s, []string{"scada"}},
 		{"a responsive daemon kills first", both.Renew(12*s, lease), 12499 * ms, nil},
 		{"a restart does not postpone the kill", both.Renew(12*s, restarted), 12500 * ms, []string{"scada"}},
+		{"a lease that arrives expired does not postpone the kill", sees(alone.Renew(11500*ms, next), 12*s, auto),
+			12500 * ms, []string{"scada"}},
+		{"a lease that arrives in time postpones the kill", sees(alone.Renew(10900*ms, next), 12*s, auto),
+			12500 * ms, nil},
 		{"a restart does not end the lease", alone.Renew(9*s, restarted), 9 * s, []string{"pet", "guards"}},
 		{"a start in progress", starting.Renew(12*s, lease), 12499 * ms, nil},
 		{"a start that does not end", starting.Renew(12*s, lease), 12500 * ms, []string{"daemon"}},
@@ -63,7 +68,7 @@ func TestHolderDecide(t *testing.T) {
 }
 
 func TestRestartsWithoutALeaseDoNotPostponeTheKill(t *testing.T) {
-	if got := (Permit{KillAt: 2 * s}).Merge(Permit{KillAt: 3 * s}); got.KillAt != 2*s {
+	if got := (Permit{KillAt: 2 * s}).Merge(s, Permit{KillAt: 3 * s}); got.KillAt != 2*s {
 		t.Errorf("Merge() = %+v; want KillAt 2s", got)
 	}
 }

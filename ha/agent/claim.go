@@ -86,7 +86,7 @@ type claimView struct {
 	writing bool
 	retryAt time.Duration // earliest time of the next write
 	actions uint64        // number of StoreClaim, Probe and StartAlone actions so far
-	// released is the highest instance number (epoch) of the guest that this daemon is about to report as stopped.
+	// released is the highest instance number (epoch) of the guest that this daemon has given up for good.
 	released uint64
 
 	probing bool
@@ -205,12 +205,16 @@ func (s *step) claimStored(e ClaimStored) {
 	s.local.claims[e.Guest] = v
 }
 
-// release gives up this host's permission to start the guest without a quorum, for all instance numbers up to epoch. It
-// reports whether that permission has been durably removed from the disk.
-func (s *step) release(guest string, epoch uint64) bool {
+// release gives up this host's permission to start the guest without a quorum, for all instance numbers up to epoch. The
+// daemon never stores that permission again.
+func (s *step) release(guest string, epoch uint64) {
 	v := s.local.claims[guest]
 	v.released = max(v.released, epoch)
 	s.local.claims[guest] = v
+}
+
+// withdrawClaim removes the claim to the guest from the disk, and reports whether the removal is durable.
+func (s *step) withdrawClaim(guest string) bool {
 	s.storeClaim(Claim{Guest: guest})
 	return !s.Claims(guest)
 }

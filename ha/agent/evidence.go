@@ -192,7 +192,8 @@ func (s *step) placementReceived(p Placement) {
 // dropGivenUp removes the claims to the instances that the cluster has given up, so that they are not started again.
 func (s *step) dropGivenUp() {
 	for _, guest := range sortedKeys(s.local.givenUp) {
-		if s.release(guest, s.local.givenUp[guest]) && !s.anyInstance(guest) {
+		s.release(guest, s.local.givenUp[guest])
+		if s.withdrawClaim(guest) && !s.anyInstance(guest) {
 			delete(s.local.givenUp, guest)
 		}
 	}

@@ -196,9 +196,12 @@ func (s *step) leave(g replicated.Guest, why string) {
 
 func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 	tag, may := g.MayRun[s.cfg.Self]
-	if !may || s.anyInstance(g.Name) || !s.release(g.Name, tag) {
+	if !may || s.anyInstance(g.Name) || !s.withdrawClaim(g.Name) {
 		return
 	}
+	// Only from here on is the instance given up for good. While the claim was being withdrawn, the cluster state could
+	// change so that this host starts the instance after all, and that instance needs a claim.
+	s.release(g.Name, tag)
 	s.markEpochUsed(g.Name, tag)
 	if s.awaitsSave(g.Name) {
 		return

@@ -200,9 +200,14 @@ func (d *daemon) learn(e agent.Event) {
 			if c.Status == agent.Running {
 				d.saw[instanceID{c.Guest, c.Epoch}] = true
 			}
-			if p := d.h.find(c.Guest, c.Epoch); p != nil && c.RunsIsolated && p.markKnown == 0 {
+			p := d.h.find(c.Guest, c.Epoch)
+			if p == nil {
+				continue
+			}
+			p.reported = c.Status
+			if c.RunsIsolated && p.markKnown == 0 {
 				p.markKnown = d.h.w.now
-			} else if p != nil && !c.RunsIsolated {
+			} else if !c.RunsIsolated {
 				p.markKnown = 0
 			}
 		}

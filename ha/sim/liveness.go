@@ -71,7 +71,9 @@ func (c *checker) killsFailed(d *daemon, a agent.KillGuest) {
 		c.fail("%s is killed on %s for its silence while it is paused or being moved", p, p.h.name)
 	case p.hung:
 		c.w.Stats.HangRestarts++
-	case p.hungUntil == 0: // an instance that is halted and whose monitor does not answer cannot be resumed
+	case p.status != agent.Running && p.hungUntil > 0 && p.reported == agent.Unclear:
+		// The instance is halted, and the daemon could not resume it because its monitor did not answer.
+	default:
 		c.fail("%s is killed on %s for the fault %q, although it works", p, p.h.name, a.Fault)
 	}
 }

@@ -244,7 +244,7 @@ func (w *World) heal() {
 		h.replicasFailUntil, h.liesUntil = 0, 0
 		h.mutedUntil, h.unpluggedUntil = min(h.mutedUntil, w.now), min(h.unpluggedUntil, w.now)
 		for _, p := range h.procs {
-			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, 0, w.now
+			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, min(p.hungUntil, w.now), w.now
 		}
 		for _, g := range h.gateways {
 			g.dieAt = ""

@@ -19,6 +19,7 @@ type proc struct {
 	stuck        bool          // the process ignores kills and ends only with its host
 	hidden       bool          // see LiesAboutDead
 	hungUntil    time.Duration // its monitor does not respond until this time
+	reported     agent.Status  // the status in the last scan that the agent has received
 	lapsed       time.Duration // true end of a lease that the host lost while the process existed, or 0
 	lapsedExpiry time.Duration // latest watchdog expiry that the lost lease allowed
 	lapsedBy     *daemon       // the daemon that lost that lease

@@ -217,10 +217,13 @@ func TestRegressionSeeds(t *testing.T) {
 		1963:  "a second machine with the runner's name ends its drill",
 		4466:  "a daemon restarts without contact after the lease was shortened",
 		4977:  "a daemon restarts with a saved lease that is shorter than the configured one",
+		12624: "a move ends while its source withdraws the claim to an instance that it has yet to start",
 		14091: "the first lease of a restarted daemon arrives after it has decided to kill",
 		14476: "a restarted daemon has saved a short lease and replays a long one",
 		14994: "a daemon restarts without contact after the lease was lengthened",
+		15093: "the faults end just before a halted guest with a hung monitor is killed",
 		17997: "a daemon restarts after a change of the lease",
+		18498: "a frozen daemon passes an expired lease to the holder",
 		19236: "a daemon restarts after a change of the lease",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {

@@ -305,21 +305,21 @@ func (a Agent) View(now time.Duration) View {
 func (a Agent) State() replicated.State { return a.state }
 
 // leased reports whether this host holds a valid lease at time now.
-func (a Agent) leased(now time.Duration) bool { return a.lease.granted && now < a.lease.until }
+func (a *Agent) leased(now time.Duration) bool { return a.lease.granted && now < a.lease.until }
 
 // caughtUp reports whether this host has applied every command that the leader had applied when it granted the lease.
-func (a Agent) caughtUp() bool {
+func (a *Agent) caughtUp() bool {
 	return a.lease.granted && a.state.Site.ID == a.log.ID && a.state.Index >= a.lease.needIndex
 }
 
 // mayStart reports whether this host may create an instance at time now. It returns false just before the lease
 // expires, because the new instance would only be killed.
-func (a Agent) mayStart(now time.Duration) bool {
+func (a *Agent) mayStart(now time.Duration) bool {
 	return now+a.lease.timing.PetInterval < a.guardedUntil() && !a.lease.lapsed && a.caughtUp() && a.local.seen
 }
 
 // needsLease reports whether this host has, or may have, an instance that must not outlive the lease.
-func (a Agent) needsLease() bool {
+func (a *Agent) needsLease() bool {
 	for _, st := range a.local.starting {
 		if !st.alone {
 			return true
@@ -329,7 +329,7 @@ func (a Agent) needsLease() bool {
 }
 
 // observed returns the local instance of the guest with the given epoch.
-func (a Agent) observed(guest string, epoch uint64) (Observed, bool) {
+func (a *Agent) observed(guest string, epoch uint64) (Observed, bool) {
 	for _, c := range a.local.instances {
 		if c.Guest == guest && c.Epoch == epoch {
 			return c, true
@@ -339,7 +339,7 @@ func (a Agent) observed(guest string, epoch uint64) (Observed, bool) {
 }
 
 // anyInstance reports whether any process of the guest exists, or may exist, on this host.
-func (a Agent) anyInstance(guest string) bool {
+func (a *Agent) anyInstance(guest string) bool {
 	if _, starting := a.local.starting[guest]; starting {
 		return true
 	}
@@ -352,7 +352,7 @@ func (a Agent) anyInstance(guest string) bool {
 }
 
 // gatewayAlive reports whether this daemon started a migration process for the move that has not yet exited.
-func (a Agent) gatewayAlive(move string) bool {
+func (a *Agent) gatewayAlive(move string) bool {
 	g, ok := a.local.gateways[move]
 	return ok && g.started && !g.ended
 }
@@ -362,6 +362,6 @@ func (a *Agent) markEpochUsed(guest string, epoch uint64) {
 	a.local.used[guest] = max(a.local.used[guest], epoch)
 }
 
-func (a Agent) requester() replicated.Requester {
+func (a *Agent) requester() replicated.Requester {
 	return replicated.Requester{Name: a.cfg.Self, Role: replicated.RoleHost}
 }

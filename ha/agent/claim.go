@@ -117,7 +117,7 @@ func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, replicated
 
 // claimsMore reports whether this host's disk may hold a permission to start the guest without a quorum that goes
 // beyond what the given failover policy allows.
-func (a Agent) claimsMore(guest string, policy replicated.Failover) bool {
+func (a *Agent) claimsMore(guest string, policy replicated.Failover) bool {
 	v := a.local.claims[guest]
 	return v.unsure || v.claim.Epoch != 0 && v.claim.Policy.Exceeds(policy)
 }
@@ -138,9 +138,11 @@ func (s *step) keepClaims() {
 // rightTo returns the permission to start g without a quorum that this host should have on disk.
 func (s *step) rightTo(g replicated.Guest) Claim {
 	none := Claim{Guest: g.Name}
+	if g.Owner != s.cfg.Self || g.MayRun[s.cfg.Self] != g.Instance || !g.Rights().Exceeds(replicated.Auto) {
+		return none
+	}
 	v, self := s.local.claims[g.Name], s.state.Hosts[s.cfg.Self]
-	if g.Owner != s.cfg.Self || g.MayRun[s.cfg.Self] != g.Instance || !g.Rights().Exceeds(replicated.Auto) ||
-		!g.WantRunning || g.Paused() || v.released >= g.Instance || self.Boot != s.cfg.Boot {
+	if !g.WantRunning || g.Paused() || v.released >= g.Instance || self.Boot != s.cfg.Boot {
 		return none
 	}
 	if m, moving := s.state.Moves[g.Name]; moving && !s.neverCommits(m) {

@@ -71,7 +71,7 @@ func (v Survey) frames(visit func(receiver, guest string, f LastFrame)) {
 
 // reacher returns a host that has reached the surveyed host, or "". A different machine that answers under the host's
 // name does not count, because the guests ran on the machine that the cluster has admitted.
-func (a Agent) reacher(host string, v Survey) string {
+func (a *Agent) reacher(host string, v Survey) string {
 	h := a.state.Hosts[host]
 	for _, name := range sortedKeys(v) {
 		m := v[name].Machine
@@ -90,7 +90,7 @@ func (a Agent) Disproves(host string, v Survey) bool {
 }
 
 // signOfLife returns the evidence that the host may be running, or "" if the survey has none.
-func (a Agent) signOfLife(at time.Duration, host string, v Survey) (sign string) {
+func (a *Agent) signOfLife(at time.Duration, host string, v Survey) (sign string) {
 	if by := a.reacher(host, v); by != "" {
 		return fmt.Sprintf("host %s still answers host %s", host, by)
 	}
@@ -114,13 +114,13 @@ func (a Agent) signOfLife(at time.Duration, host string, v Survey) (sign string)
 }
 
 // graceLeft returns how long after the given time a running, isolated host may still have instances that need a lease.
-func (a Agent) graceLeft(at time.Duration, host string) time.Duration {
+func (a *Agent) graceLeft(at time.Duration, host string) time.Duration {
 	return max(0, a.TimingBound().stoppedAfter()-a.sinceLastGrant(at, host))
 }
 
 // fellSilent reports whether a periodic publisher on the host has stopped, and did so no earlier than one lease before
 // the host's last lease grant.
-func (a Agent) fellSilent(at time.Duration, host string, v Survey) (stopped bool) {
+func (a *Agent) fellSilent(at time.Duration, host string, v Survey) (stopped bool) {
 	recent := a.sinceLastGrant(at, host) + a.TimingBound().Lease
 	v.frames(func(_, _ string, f LastFrame) { stopped = stopped || f.Periodic && f.Age >= f.Lasts && f.Age <= recent })
 	return stopped
@@ -200,7 +200,7 @@ func (s *step) dropGivenUp() {
 }
 
 // unconfirmable returns the refusal of an operator's confirmation that the site's evidence contradicts, or nil.
-func (a Agent) unconfirmable(at time.Duration, host string, v Survey) *replicated.Refusal {
+func (a *Agent) unconfirmable(at time.Duration, host string, v Survey) *replicated.Refusal {
 	if sign := a.signOfLife(at, host, v); sign != "" {
 		return refuse(replicated.MayStillRun, "%s: check that you switched off the right host, and try again", sign)
 	}

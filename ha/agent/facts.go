@@ -9,7 +9,7 @@ import (
 )
 
 // facts converts this agent's state into the input of package plan.
-func (a Agent) facts(now time.Duration) plan.Facts {
+func (a *Agent) facts(now time.Duration) plan.Facts {
 	f := plan.Facts{
 		Now:           now,
 		Generation:    a.state.Generation,
@@ -45,7 +45,7 @@ func (a Agent) facts(now time.Duration) plan.Facts {
 	return f
 }
 
-func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
+func (a *Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 	p := plan.Host{
 		Name:         h.Name,
 		Server:       h.Role == replicated.Server,
@@ -74,7 +74,7 @@ func (a Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 	return p
 }
 
-func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
+func (a *Agent) guestFacts(g replicated.Guest) plan.Guest {
 	p := plan.Guest{
 		Name:          g.Name,
 		MemoryMiB:     g.HoldsMiB(),
@@ -121,7 +121,7 @@ func (a Agent) guestFacts(g replicated.Guest) plan.Guest {
 	return p
 }
 
-func (a Agent) moveFacts(m replicated.Move) plan.Move {
+func (a *Agent) moveFacts(m replicated.Move) plan.Move {
 	p := plan.Move{
 		ID:         m.ID,
 		Guest:      m.Guest,
@@ -140,7 +140,7 @@ func (a Agent) moveFacts(m replicated.Move) plan.Move {
 }
 
 // choose selects a destination host for g from this agent's current facts.
-func (a Agent) choose(now time.Duration, g replicated.Guest) plan.Explanation {
+func (a *Agent) choose(now time.Duration, g replicated.Guest) plan.Explanation {
 	return plan.Choose(a.facts(now), a.guestFacts(g))
 }
 

@@ -159,7 +159,7 @@ func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Durat
 
 // knownOff reports whether a fence device or an operator has confirmed that the host is powered off, and the host has
 // been granted no lease since.
-func (a Agent) knownOff(host string) bool {
+func (a *Agent) knownOff(host string) bool {
 	at, off := a.leader.off[host]
 	return off && a.leader.lastGrant[host] < at
 }

@@ -68,7 +68,7 @@ func (s *step) silencesLearned(e SilencesLearned) {
 //
 // The leader uses what it has learned only once live hosts have had time to ask it for a lease. Otherwise an outage of
 // all switches would end with a failover from hosts that are about to restart their guests themselves.
-func (a Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
+func (a *Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
 	last := a.leader.since
 	if at, ok := a.leader.lastGrant[host]; ok {
 		return now - max(last, at)
@@ -80,7 +80,7 @@ func (a Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
 }
 
 // contact reports whether the host holds an unexpired lease from this leader, and has not been found powered off since.
-func (a Agent) contact(now time.Duration, host string) bool {
+func (a *Agent) contact(now time.Duration, host string) bool {
 	at, ok := a.leader.lastGrant[host]
 	return ok && now-at < a.TimingBound().Lease && !a.knownOff(host)
 }
@@ -92,18 +92,28 @@ func (s *step) watchHost(host string) {
 		s.proposeGone(host)
 		return
 	}
-	if len(s.instancesOn(host)) == 0 {
+	if !s.hasInstances(host) {
 		return
 	}
 	sinceGrant := s.sinceLastGrant(s.now, host)
-	instances := s.provedBy(replicated.DelayElapsed, host)
-	if sinceGrant >= s.TimingBound().FailoverDelay() && len(instances) > 0 {
-		s.declareGone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances,
-			Detail: fmt.Sprintf("the host has not renewed its lease for %v; the failover delay is %v",
-				sinceGrant.Round(time.Millisecond), s.TimingBound().FailoverDelay())})
-		return
+	if sinceGrant >= s.TimingBound().FailoverDelay() {
+		if instances := s.provedBy(replicated.DelayElapsed, host); len(instances) > 0 {
+			s.declareGone(replicated.HostGone{Host: host, Proof: replicated.DelayElapsed, Instances: instances,
+				Detail: fmt.Sprintf("the host has not renewed its lease for %v; the failover delay is %v",
+					sinceGrant.Round(time.Millisecond), s.TimingBound().FailoverDelay())})
+			return
+		}
 	}
 	s.watchPower(host, sinceGrant)
+}
+
+func (s *step) hasInstances(host string) bool {
+	for _, g := range s.state.Guests {
+		if _, may := g.MayRun[host]; may {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *step) instancesOn(host string) map[string]uint64 {

@@ -46,7 +46,7 @@ func (s *step) loadMeasured(e LoadMeasured) {
 }
 
 // loadOf returns the smoothed load of a host. known is false if the samples cover too little time or are too old.
-func (a Agent) loadOf(now time.Duration, host string) (load plan.HostLoad, known bool) {
+func (a *Agent) loadOf(now time.Duration, host string) (load plan.HostLoad, known bool) {
 	v, measured := a.leader.loads[host]
 	if !measured || now-v.at > maxLoadAge {
 		return plan.HostLoad{}, false

@@ -210,7 +210,7 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 		c.NeverRan, c.DiskFault = true, t.diskFault
 	}
 	c.Host, c.Guest, c.Epoch, c.Reason = s.cfg.Self, g.Name, tag, replicated.Clip(c.Reason)
-	s.propose(key("stopped", g.Name, tag), replicated.Command{ReportStopped: &c})
+	s.propose(key("stopped", g.Name, tag), replicated.Command{ReportStopped: new(c)})
 }
 
 // resumeAfterMove resumes an instance that a finished move left paused on this host. The caller has checked that the

@@ -1,6 +1,10 @@
 package agent
 
-import "bumpless/ha/replicated"
+import (
+	"slices"
+
+	"bumpless/ha/replicated"
+)
 
 // This file holds this host's role as the source or the destination of a move. The package comment of replicated
 // describes the phases of a move. Each side acts as follows:
@@ -157,10 +161,21 @@ func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.M
 	return "the move ended before the destination instance ran" + because(gt.result.Why)
 }
 
+// liveGateways returns the IDs of the moves whose migration process has not exited, in ascending order.
+func (s *step) liveGateways() (ids []string) {
+	for id, g := range s.local.gateways {
+		if g.started && !g.ended {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
 // endStrayGateways terminates the migration processes whose move is finished in the cluster state.
 func (s *step) endStrayGateways() {
-	for _, id := range sortedKeys(s.local.gateways) {
-		if m, ok := s.state.FindMove(id); ok && m.Phase == replicated.Finished && s.gatewayAlive(id) {
+	for _, id := range s.liveGateways() {
+		if m, ok := s.state.FindMove(id); ok && m.Phase == replicated.Finished {
 			s.emitThrottled(AbortMove{Move: id, Why: "the move has ended: " + string(m.Outcome)})
 		}
 	}
@@ -200,8 +215,8 @@ const notReady = "the move is not in the ready phase"
 
 // answerStops responds to the migration processes that are waiting for permission to stop their guests.
 func (s *step) answerStops() {
-	for _, id := range sortedKeys(s.local.gateways) {
-		if gt := s.local.gateways[id]; gt.asks && !gt.ended && s.mayStop(id, gt) {
+	for _, id := range s.liveGateways() {
+		if gt := s.local.gateways[id]; gt.asks && s.mayStop(id, gt) {
 			gt = s.local.gateways[id]
 			gt.asks = false
 			s.local.gateways[id] = gt

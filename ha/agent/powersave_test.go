@@ -57,7 +57,7 @@ func TestWokenHostReturnsToService(t *testing.T) {
 // A leader does not switch itself off.
 func TestAnIdleLeaderStaysOn(t *testing.T) {
 	b := saved(t)
-	st := &step{Agent: b.agent, now: 10 * s}
+	st := &step{Agent: &b.agent, now: 10 * s}
 	st.proposeSleepChange(plan.Proposal{Situation: plan.Consolidate, From: "w"})
 	if len(st.actions) > 0 {
 		t.Errorf("the leader proposed to put itself to sleep: %+v", st.actions)

@@ -22,7 +22,7 @@ func Step(a Agent, now time.Duration, e Event) (Agent, []Action) {
 // Advance is like Step but modifies the Agent in place. Use it if the old value is not needed, because cloning the
 // Agent is more than half of the cost of Step.
 func (a *Agent) Advance(now time.Duration, e Event) []Action {
-	s := &step{Agent: *a, now: now}
+	s := &step{Agent: a, now: now}
 	s.handle(e)
 	s.checkLease()
 	_, tick := e.(Tick)
@@ -41,13 +41,12 @@ func (a *Agent) Advance(now time.Duration, e Event) []Action {
 		s.forget()
 	}
 	s.renewPermit(tick)
-	*a = s.Agent
 	return s.actions
 }
 
 // step holds the working state of one call to Step.
 type step struct {
-	Agent
+	*Agent
 	now     time.Duration
 	actions []Action
 }

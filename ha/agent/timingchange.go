@@ -124,4 +124,4 @@ func (s *step) watchdogPetted(e WatchdogPetted) {
 }
 
 // guardedUntil returns the time until which this host may create an instance that needs a lease.
-func (a Agent) guardedUntil() time.Duration { return min(a.lease.until, a.watchdog.guards) }
+func (a *Agent) guardedUntil() time.Duration { return min(a.lease.until, a.watchdog.guards) }

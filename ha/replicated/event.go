@@ -1,6 +1,10 @@
 package replicated
 
-import "bumpless/ha/plan"
+import (
+	"slices"
+
+	"bumpless/ha/plan"
+)
 
 // Event records one request or decision in the cluster state. Fields that do not apply to its Kind are empty.
 type Event struct {
@@ -105,11 +109,9 @@ const (
 // note appends e to the bounded list of recent events, and raises the alarm that follows from it, if any.
 func (s *State) note(by Requester, e Event) {
 	e.Index, e.By, e.Text = s.Index, by, Clip(e.Text)
-	s.Events = append(s.Events, e)
+	// Earlier states share the array, so it is copied. Unlike append, Concat allocates no spare capacity.
+	s.Events = slices.Concat(s.Events[max(0, len(s.Events)+1-MaxEvents):], []Event{e})
 	s.alarmOn(e)
-	if len(s.Events) > MaxEvents {
-		s.Events = s.Events[len(s.Events)-MaxEvents:]
-	}
 }
 
 // event returns an event of move m.

@@ -92,7 +92,7 @@ func (d *daemon) run(do func()) {
 	}
 }
 
-func (d *daemon) after(t time.Duration, do func()) { d.h.w.after(t, func() { d.run(do) }) }
+func (d *daemon) after(t time.Duration, do func()) { d.h.w.schedule(t, d, do) }
 
 func (d *daemon) thaw() {
 	if d.h.d != d || !d.frozen {
@@ -167,11 +167,10 @@ func (d *daemon) post(e agent.Event) {
 
 func (d *daemon) loop() {
 	d.busy = false
-	for len(d.events) > 0 && d.h.d == d {
-		e := d.events[0]
-		d.events = d.events[1:]
-		d.step(e)
+	for i := 0; i < len(d.events) && d.h.d == d; i++ { // a step may post further events
+		d.step(d.events[i])
 	}
+	d.events = d.events[:0]
 }
 
 func (d *daemon) step(e agent.Event) {

@@ -6,6 +6,7 @@ type timer struct {
 	at       time.Duration
 	sequence uint64 // creation sequence, which breaks ties between equal times
 	do       func()
+	in       *daemon // if not nil, the daemon in which do runs
 }
 
 func (t *timer) before(o *timer) bool { return t.at < o.at || t.at == o.at && t.sequence < o.sequence }

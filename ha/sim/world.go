@@ -174,19 +174,28 @@ func (w *World) Run() error {
 	for len(w.queue) > 0 && w.check.violation == nil && !w.check.done {
 		next := w.queue.pop()
 		w.now = next.at
-		next.do()
+		if next.in != nil {
+			next.in.run(next.do)
+		} else {
+			next.do()
+		}
 	}
 	return w.check.violation
 }
 
 // after schedules the function do to run once d has passed on the simulator's global clock.
-func (w *World) after(d time.Duration, do func()) {
+func (w *World) after(d time.Duration, do func()) { w.schedule(d, nil, do) }
+
+// schedule is like after. If in is not nil, do runs in that daemon.
+func (w *World) schedule(d time.Duration, in *daemon, do func()) {
 	w.count++
-	w.queue.push(timer{at: w.now + d, sequence: w.count, do: do})
+	w.queue.push(timer{at: w.now + d, sequence: w.count, do: do, in: in})
 }
 
 func (w *World) every(d time.Duration, do func()) {
-	w.after(d, func() { do(); w.every(d, do) })
+	var again func()
+	again = func() { do(); w.after(d, again) }
+	w.after(d, again)
 }
 
 func (w *World) logf(host, format string, args ...any) {

@@ -15,7 +15,7 @@ import (
 )
 
 // collectAt is the GOGC value. It is high because a run allocates a lot and retains little.
-const collectAt = 400
+const collectAt = 800
 
 func main() {
 	first := flag.Uint64("first", 1, "first seed")

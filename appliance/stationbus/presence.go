@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -30,6 +29,10 @@ type Presence struct {
 	config *config.Live
 	log    *slog.Logger
 
+	draining sync.Mutex   // guards the next two fields; locked before mu
+	queue    *ether.Queue // nil while this host does not listen
+	drained  int          // counts the frames that were read from queue
+
 	mu        sync.Mutex
 	snapshot  *config.Snapshot // the configuration from which guests was built
 	guests    map[ether.Addr]*guestHistory
@@ -50,8 +53,10 @@ func NewPresence(cfg *config.Live, host string, log *slog.Logger) *Presence {
 	return &Presence{host: host, config: cfg, log: log, notListening: "it has no port to the station bus"}
 }
 
-// lock locks p.mu and applies the current configuration. A guest keeps its measurements across changes.
+// lock processes the waiting frames, locks p.mu and applies the current configuration. A guest keeps its measurements
+// across changes.
 func (p *Presence) lock() {
+	_, _, _ = p.drain() // listen reports a lasting error, and p.processed shows that frames are left
 	p.mu.Lock()
 	s := p.config.Current()
 	if s == p.snapshot {
@@ -100,8 +105,13 @@ func (p *Presence) FollowPauses(s replicated.State) {
 const (
 	uplinkCheckInterval = time.Second // interval for checking whether the bridge's uplink has changed
 	presenceRetry       = time.Second // delay before retrying a bridge that has no uplink
-	// receive timeout, which bounds the delay of a filter change and of shutdown
-	presenceTimeout = 100 * time.Millisecond
+	// Frames carry the kernel's timestamp, so they are read in batches, which saves a wake-up for each frame. The interval
+	// is busyDrainInterval above busyFramesPerS, so that even a small socket buffer holds a batch.
+	drainInterval     = 100 * time.Millisecond
+	busyDrainInterval = 10 * time.Millisecond
+	busyFramesPerS    = 500
+	// maxBatch limits how long a flood of frames delays a caller.
+	maxBatch = 1024
 )
 
 // Run listens until ctx ends. On a host without a station bus bridge, such as a witness, it measures nothing.
@@ -129,13 +139,20 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 		return err
 	}
 	stations, filtered := p.stations()
-	conn, err := ether.OpenStations(uplink, stations)
+	conn, err := ether.QueueStations(uplink, stations)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	p.begin()
+	p.setQueue(conn)
+	defer p.setQueue(nil)
+	before, beforeAt := 0, time.Now()
 	for checkedAt := time.Now(); ctx.Err() == nil; {
+		total, empty, err := p.drain()
+		if err != nil {
+			return err
+		}
 		if time.Since(checkedAt) > uplinkCheckInterval {
 			if now, err := bridge.ForwardingUplink(name); err != nil || now != uplink {
 				return errors.Join(errors.New("the port of bridge "+name+" to the station bus has changed"), err)
@@ -153,18 +170,41 @@ func (p *Presence) listen(ctx context.Context, name string) error {
 				return err
 			}
 		}
-		waitsSince := clock.Now()
-		f, err := conn.Receive(time.Now().Add(presenceTimeout))
-		switch {
-		case errors.Is(err, os.ErrDeadlineExceeded):
-			p.idle(waitsSince)
-		case err != nil:
-			return err
-		case bridge.IsOfGuest(f.EtherType):
-			p.receive(f)
+		interval := drainInterval
+		if float64(total-before) > busyFramesPerS*time.Since(beforeAt).Seconds() {
+			interval = busyDrainInterval
+		}
+		if before, beforeAt = total, time.Now(); empty {
+			clock.Tick(ctx, interval)
 		}
 	}
 	return nil
+}
+
+func (p *Presence) setQueue(q *ether.Queue) {
+	p.draining.Lock()
+	defer p.draining.Unlock()
+	p.queue, p.drained = q, 0
+}
+
+// drain processes up to maxBatch waiting frames. It returns the number of frames since listening began, and whether no
+// frame is left.
+func (p *Presence) drain() (total int, empty bool, err error) {
+	p.draining.Lock()
+	defer p.draining.Unlock()
+	if p.queue == nil {
+		return 0, true, nil
+	}
+	began := clock.Now()
+	empty, err = p.queue.Drain(maxBatch, func(f ether.Frame) {
+		if p.drained++; bridge.IsOfGuest(f.EtherType) {
+			p.receive(f)
+		}
+	})
+	if empty {
+		p.idle(began)
+	}
+	return p.drained, empty, err
 }
 
 // begin starts the measurement.

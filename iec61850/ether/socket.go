@@ -124,11 +124,16 @@ func attachFilter(fd int, filter []unix.SockFilter) error {
 const maxAddresses = 512
 
 func openWith(name string, filter []unix.SockFilter, multicast bool) (*Conn, error) {
+	return openSocket(name, filter, multicast, unix.SOCK_NONBLOCK)
+}
+
+// openSocket opens a socket with additional SOCK_* flags. Go's poller watches it only if they include SOCK_NONBLOCK.
+func openSocket(name string, filter []unix.SockFilter, multicast bool, flags int) (*Conn, error) {
 	ifc, err := net.InterfaceByName(name)
 	if err != nil {
 		return nil, fmt.Errorf("open interface %s: %w", name, err)
 	}
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|flags, 0)
 	if err != nil {
 		return nil, fmt.Errorf("open interface %s: raw socket (needs CAP_NET_RAW): %w", name, err)
 	}
@@ -312,20 +317,27 @@ func (c *Conn) Receive(deadline time.Time) (Frame, error) {
 		case c.err != nil:
 			return Frame{}, c.failed("receive", c.err)
 		}
-		f, err := DecodeFrame(c.buffer[:c.n])
-		if err != nil {
-			continue // skip an oversized frame
+		if f, ok := c.decode(); ok {
+			return f, nil
 		}
-		readControl(c.control[:c.oobn], &f)
-		f.Leaving = c.leaving
-		return f, nil
 	}
+}
+
+// decode returns the frame that receiveNow has read. It returns false for an oversized frame.
+func (c *Conn) decode() (Frame, bool) {
+	f, err := DecodeFrame(c.buffer[:c.n])
+	if err != nil {
+		return Frame{}, false
+	}
+	readControl(c.control[:c.oobn], &f)
+	f.Leaving = c.leaving
+	return f, true
 }
 
 // receiveNow tries one non-blocking read. It reports whether it got a frame or an error, as opposed to EAGAIN.
 func (c *Conn) receiveNow(fd uintptr) bool {
 	var from unix.Sockaddr
-	c.n, c.oobn, _, from, c.err = unix.Recvmsg(int(fd), c.buffer, c.control, 0)
+	c.n, c.oobn, _, from, c.err = unix.Recvmsg(int(fd), c.buffer, c.control, unix.MSG_DONTWAIT)
 	port, known := from.(*unix.SockaddrLinklayer)
 	c.leaving = known && port.Pkttype == unix.PACKET_OUTGOING
 	return !errors.Is(c.err, unix.EAGAIN)

@@ -179,6 +179,36 @@ func TestOpenStationsKeepsSequence(t *testing.T) {
 	expectNoFrame(t, capture)
 }
 
+func TestQueueKeepsFramesAndTheirTimes(t *testing.T) {
+	left, _ := wire(t)
+	q, err := QueueStations(left, []Addr{stationA})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	out := open(t, left)
+	for _, payload := range []string{"1", "2", "3"} {
+		f := frame(gooseType, payload)
+		f.Src = stationA
+		send(t, out, f) // the kernel queues a leaving frame before Send returns
+	}
+	for _, want := range []string{"12", "3", ""} {
+		got := ""
+		empty, err := q.Drain(2, func(f Frame) {
+			if got += string(f.Payload); !f.Leaving || f.Received.IsZero() {
+				t.Errorf("Drain() passed %+v; want a leaving frame with a timestamp", f)
+			}
+		})
+		if got != want || empty != (len(want) < 2) || err != nil {
+			t.Errorf("Drain(2) = %v, %v with the frames %q; want %q", empty, err, got, want)
+		}
+	}
+	q.Close()
+	if _, err := q.Drain(1, func(Frame) {}); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("Drain() after Close = %v; want %v", err, net.ErrClosed)
+	}
+}
+
 func TestOpenStreamsBothDirections(t *testing.T) {
 	left, right := wire(t)
 	other := Addr{0x01, 0x0c, 0xcd, 0x01, 0x00, 0x02}

@@ -14,10 +14,14 @@ const MaxStations = 512
 // in the sequence in which they passed the port, and Frame.Leaving gives the direction. Like OpenPort, it does not
 // change the interface's mode.
 func OpenStations(name string, src []Addr) (*Conn, error) {
+	return openStations(name, src, unix.SOCK_NONBLOCK)
+}
+
+func openStations(name string, src []Addr, flags int) (*Conn, error) {
 	if len(src) > MaxStations {
 		return nil, fmt.Errorf("open interface %s: %d stations, at most %d", name, len(src), MaxStations)
 	}
-	return openWith(name, stationsProgram(src), false)
+	return openSocket(name, stationsProgram(src), false, flags)
 }
 
 // stationsProgram returns a filter that accepts frames from any of the addresses.

@@ -130,7 +130,7 @@ func (e Evidence) running(def config.Guest, host string, instance api.GuestRepor
 	if len(def.Devices) > 0 {
 		sender = "" // the guest may publish through a network card of its own, bypassing its host's bridge
 	}
-	if cutOff := e.Reports[sender].CutOff; cutOff != "" && onStationBus(def) {
+	if cutOff := e.Reports[sender].CutOff; cutOff != "" && def.OnStationBus() {
 		return Ability{Condition: api.ConditionSilent, Reason: host + " is cut off from the station bus: " + cutOff}
 	}
 	a := Ability{Condition: api.ConditionAble}
@@ -287,8 +287,4 @@ func (e Evidence) definition(guest string) config.Guest {
 		return e.Guests[i]
 	}
 	return config.Guest{Name: guest}
-}
-
-func onStationBus(g config.Guest) bool {
-	return slices.ContainsFunc(g.AllPorts(), func(p config.Port) bool { return p.Network == config.StationNetwork })
 }

@@ -30,22 +30,21 @@ const (
 	enoughFrames      = 64                     // stop after this many frames, to leave the CPU to the guest
 )
 
-// ListenFor starts a FrameListener for an incoming instance with the given MAC address, on the bridge bus. After the
+// ListenFor starts a FrameListener for an incoming instance with the given addresses, on the bridge bus. After the
 // move's COMMIT message has let the guest resume, it calls report once with whether a frame arrived. If the guest sends
 // often enough, it also calls measured with the first frame's delay beyond the guest's sending period, in ms. spawn
 // runs the listener in a goroutine.
 func ListenFor(
-	spawn func(func(context.Context)), bus, mac string, report func(api.FirstFrame), measured func(ms int),
+	spawn func(func(context.Context)), bus string, from []ether.Addr, report func(api.FirstFrame), measured func(ms int),
 ) (*FrameListener, error) {
-	address, err := ether.ParseAddr(mac)
+	if len(from) == 0 {
+		return nil, errors.New("the guest has no port to the station bus")
+	}
+	guest, err := bridge.Listen(bus, from, ether.Out)
 	if err != nil {
 		return nil, err
 	}
-	guest, err := bridge.Listen(bus, address, ether.Out)
-	if err != nil {
-		return nil, err
-	}
-	former, err := bridge.Listen(bus, address, ether.In)
+	former, err := bridge.Listen(bus, from, ether.In)
 	if err != nil {
 		return nil, errors.Join(err, guest.Close())
 	}

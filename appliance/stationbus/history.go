@@ -34,9 +34,8 @@ type guestHistory struct {
 	seconds     [presenceKept]secondStats
 	numbers     lossTracker
 
-	alternation alternation
-	arrival     arrival
-	vlan        ether.VLAN // the tag of the guest's newest GOOSE or Sampled Values frame
+	arrival arrival
+	vlan    ether.VLAN // the tag of the guest's newest GOOSE or Sampled Values frame
 }
 
 // secondStats summarizes a guest's frames in second n. It is stored at seconds[n%presenceKept].
@@ -96,6 +95,9 @@ func (g *guestHistory) isNamed(f ether.Frame) bool {
 	if f.EtherType == goose.EtherType {
 		frame, err := goose.Unmarshal(f.Payload)
 		return err == nil && g.streams[frame.PDU.GocbRef]
+	}
+	if f.EtherType != sv.EtherType {
+		return false
 	}
 	frame, err := sv.Unmarshal(f.Payload)
 	return err == nil && slices.ContainsFunc(frame.ASDUs, func(a sv.ASDU) bool { return g.streams[a.SvID] })

@@ -26,6 +26,7 @@ const (
 type arrival struct {
 	at       time.Duration // time of the newest frame, or 0
 	until    time.Duration // the sender counts as alive until then
+	source   ether.Addr    // sender of the frame that has set until
 	periodic time.Duration // time of the newest GOOSE or Sampled Values frame, or 0
 }
 
@@ -43,6 +44,9 @@ func (a *arrival) receive(at time.Duration, f ether.Frame) {
 		if at < a.until && a.periodic > 0 && at-a.periodic < maxFrameLife {
 			life = minFrameLife // the guest's streams show sooner that it has stopped
 		}
+	}
+	if at+life > a.until {
+		a.source = f.Src
 	}
 	a.at, a.until = max(a.at, at), max(a.until, at+life)
 }
@@ -65,7 +69,8 @@ func (p *Presence) lastFrames(now time.Duration, guests []string) (frames map[st
 		for _, name := range guests {
 			if a := g.arrival; g.name == name && a.at > 0 {
 				frames[name] = agent.LastFrame{
-					Age: now - a.at,
+					Source: a.source.String(),
+					Age:    now - a.at,
 					// Frames may be waiting in the socket, so only the time until p.processed counts as silence.
 					Lasts:    a.until - a.at + max(0, now-p.processed),
 					Periodic: a.periodic > p.listeningSince && a.at-a.periodic < maxFrameLife,

@@ -1,6 +1,7 @@
 package stationbus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,8 @@ type Presence struct {
 
 	mu        sync.Mutex
 	snapshot  *config.Snapshot // the configuration from which guests was built
-	guests    map[ether.Addr]*guestHistory
+	guests    map[string]*guestHistory
+	senders   map[ether.Addr]*sender
 	processed time.Duration // all frames before this time (clock.Now) have been processed
 	// offset is clock.Now minus the wall clock, which the kernel uses to timestamp frames.
 	offset time.Duration
@@ -47,8 +49,15 @@ type Presence struct {
 	interruption  string
 }
 
-// NewPresence returns the Presence of the named host. It recognises each guest's frames by the MAC address of the
-// guest's first port on the station bus.
+// sender is one source address of a guest.
+type sender struct {
+	guest *guestHistory
+	// listed is true for an address from source_macs, which a device outside the site may use too.
+	listed      bool
+	alternation alternation
+}
+
+// NewPresence returns the Presence of the named host. It recognises each guest's frames by Site.BusAddresses.
 func NewPresence(cfg *config.Live, host string, log *slog.Logger) *Presence {
 	return &Presence{host: host, config: cfg, log: log, notListening: "it has no port to the station bus"}
 }
@@ -62,31 +71,31 @@ func (p *Presence) lock() {
 	if s == p.snapshot {
 		return
 	}
-	previous := map[string]*guestHistory{}
-	for _, g := range p.guests {
-		previous[g.name] = g
-	}
-	p.snapshot, p.guests = s, map[ether.Addr]*guestHistory{}
+	guests, senders := map[string]*guestHistory{}, map[ether.Addr]*sender{}
 	for _, g := range s.Instances() {
-		ports := g.AllPorts()
-		i := slices.IndexFunc(ports, func(p config.Port) bool { return p.Network == config.StationNetwork })
-		if i < 0 {
+		if !g.OnStationBus() {
 			continue
 		}
-		if a, err := ether.ParseAddr(ports[i].MAC); err == nil { // the configuration was validated
-			if p.guests[a] = previous[g.Name]; p.guests[a] == nil {
-				p.guests[a] = &guestHistory{name: g.Name}
-			}
-			p.guests[a].setStreams(g.Streams)
+		history := p.guests[g.Name]
+		if history == nil {
+			history = &guestHistory{name: g.Name}
+		}
+		history.setStreams(g.Streams)
+		guests[g.Name] = history
+		ports := config.Guest{Ports: g.AllPorts()}.Addresses()
+		for _, a := range s.BusAddresses(g) {
+			from := cmp.Or(p.senders[a], &sender{})
+			from.guest, from.listed, senders[a] = history, !slices.Contains(ports, a), from
 		}
 	}
+	p.snapshot, p.guests, p.senders = s, guests, senders
 }
 
 // stations returns the MAC addresses of the guests, and the version of the configuration that they come from.
 func (p *Presence) stations() ([]ether.Addr, *config.Snapshot) {
 	p.lock()
 	defer p.mu.Unlock()
-	return slices.Collect(maps.Keys(p.guests)), p.snapshot
+	return slices.Collect(maps.Keys(p.senders)), p.snapshot
 }
 
 // FollowPauses excludes pauses that an operator requested from the guests' blackouts, so that they are not attributed
@@ -98,7 +107,9 @@ func (p *Presence) FollowPauses(s replicated.State) {
 		if g.paused = s.Guests[g.name].Paused(); g.paused {
 			g.forget()
 		}
-		g.alternation.setEpoch(s.Guests[g.name].Epoch)
+	}
+	for _, from := range p.senders {
+		from.alternation.setEpoch(s.Guests[from.guest.name].Epoch)
 	}
 }
 
@@ -278,18 +289,19 @@ func (p *Presence) receive(f ether.Frame) {
 	defer p.mu.Unlock()
 	at := min(clock.Now(), time.Duration(f.Received.UnixNano())+p.offset)
 	p.processed = max(p.processed, at)
-	g := p.guests[f.Src]
-	if g == nil {
+	from := p.senders[f.Src]
+	if from == nil {
 		return
 	}
+	g := from.guest
 	if !f.Leaving {
 		g.arrival.receive(at, f)
 	}
-	g.alternation.receive(at, f.Leaving)
+	from.alternation.receive(at, f.Leaving)
 	if f.EtherType == goose.EtherType || f.EtherType == sv.EtherType {
 		g.vlan = f.VLAN
 	}
-	if !g.paused && at >= p.completeSince {
+	if !g.paused && at >= p.completeSince && (!from.listed || g.isNamed(f)) {
 		g.add(at, f)
 	}
 }
@@ -307,13 +319,9 @@ func (p *Presence) Since(ago, endedAgo time.Duration, guests []string) []audit.M
 const maxBehind = 5 * time.Second
 
 func (p *Presence) between(from, to, now time.Duration, guests []string) (list []audit.Measurement) {
-	byName := map[string]*guestHistory{}
-	for _, g := range p.guests {
-		byName[g.name] = g
-	}
 	for _, name := range guests {
 		m, problem := audit.Measurement{}, p.notListening
-		switch g := byName[name]; {
+		switch g := p.guests[name]; {
 		case problem != "":
 		case g == nil:
 			problem = "the guest has no port to the station bus"

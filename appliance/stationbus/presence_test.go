@@ -198,7 +198,7 @@ func TestRequestedPauseIsNotABlackout(t *testing.T) {
 		p := NewPresence(config.NewLive(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}), "host-a", nil)
 		p.stations()
 		station := ether.Addr{2, 0, 0, 0, 0, 2}
-		p.guests[station].play(true, 100, 200, 10)
+		p.guests["g"].play(true, 100, 200, 10)
 		g := replicated.Guest{
 			WantRunning: true,
 			Owner:       "a",
@@ -210,8 +210,8 @@ func TestRequestedPauseIsNotABlackout(t *testing.T) {
 		// a last frame that arrives after the pause request
 		p.receive(ether.Frame{Src: station, Received: time.UnixMilli(190)})
 		p.FollowPauses(replicated.State{})
-		p.guests[station].play(true, 700, 800, 10)
-		if m := p.guests[station].since(150*time.Millisecond, 800*time.Millisecond); m.GapMs != wantMs {
+		p.guests["g"].play(true, 700, 800, 10)
+		if m := p.guests["g"].since(150*time.Millisecond, 800*time.Millisecond); m.GapMs != wantMs {
 			t.Errorf("requested: %v: GapMs = %v; want %v", requested, m.GapMs, wantMs)
 		}
 	}

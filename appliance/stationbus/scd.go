@@ -92,10 +92,7 @@ func FindIED(path string, g config.Guest) (string, error) {
 	var names, byMAC, byName []string
 	for _, ied := range all {
 		names = append(names, ied.Name)
-		if slices.ContainsFunc(g.AllPorts(), func(p config.Port) bool {
-			mac, err := ether.ParseAddr(p.MAC)
-			return err == nil && slices.Contains(ied.MACs, mac)
-		}) {
+		if slices.ContainsFunc(g.Addresses(), func(a ether.Addr) bool { return slices.Contains(ied.MACs, a) }) {
 			byMAC = append(byMAC, ied.Name)
 		}
 		if strings.EqualFold(plain(ied.Name), plain(g.Name)) {

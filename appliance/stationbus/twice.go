@@ -1,6 +1,7 @@
 package stationbus
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -10,9 +11,9 @@ import (
 	"bumpless/iec61850/ether"
 )
 
-// alternation detects a guest that runs twice. It counts how often the guest's frames switch between leaving this host
-// and arriving from the station bus. A move or a failover causes one switch. Two instances that run at the same time
-// cause them continually.
+// alternation detects a guest that runs twice. It counts how often the frames from one of its addresses switch between
+// leaving this host and arriving from the station bus. A move or a failover causes one switch. Two instances that run
+// at the same time cause them continually.
 type alternation struct {
 	epoch   uint64
 	leaving bool // direction of the newest frame
@@ -54,9 +55,9 @@ func (p *Presence) runTwice() (guests map[string]ether.VLAN) {
 	p.lock()
 	defer p.mu.Unlock()
 	guests = map[string]ether.VLAN{}
-	for _, g := range p.guests {
-		if g.alternation.twice(clock.Now()) {
-			guests[g.name] = g.vlan
+	for _, from := range p.senders {
+		if from.alternation.twice(clock.Now()) {
+			guests[from.guest.name] = from.guest.vlan
 		}
 	}
 	return guests
@@ -70,12 +71,17 @@ func (p *Presence) Name() string { return "station bus senders" }
 func (p *Presence) Read(context.Context) (alarms []api.Alarm, _ error) {
 	p.lock()
 	defer p.mu.Unlock()
-	for address, g := range p.guests {
-		if g.alternation.twice(clock.Now()) {
-			alarms = append(alarms, api.NewAlarm(api.AlarmGuestRunsTwice, api.Subject{Guest: g.name}, fmt.Sprintf(
-				"guest %s sends from host %s, and frames with its address %s also arrive from the station bus",
-				g.name, p.host, address)))
+	found := map[string]ether.Addr{} // the lowest address, so that the alarm's text does not change
+	for address, from := range p.senders {
+		lowest, seen := found[from.guest.name]
+		if from.alternation.twice(clock.Now()) && (!seen || bytes.Compare(address[:], lowest[:]) < 0) {
+			found[from.guest.name] = address
 		}
+	}
+	for guest, address := range found {
+		alarms = append(alarms, api.NewAlarm(api.AlarmGuestRunsTwice, api.Subject{Guest: guest}, fmt.Sprintf(
+			"guest %s sends from host %s, and frames with its address %s also arrive from the station bus",
+			guest, p.host, address)))
 	}
 	return alarms, nil
 }

@@ -26,6 +26,8 @@ type Survey map[string]Signs
 type Signs struct {
 	// Reached is true if the other host's daemon, or only its operating system, responded to a probe.
 	Reached bool `json:"reached,omitempty"`
+	// Address is the IP address at which the operating system responded, or "".
+	Address string `json:"address,omitempty"`
 	// Machine is the machine that responded. It is the zero value if only the operating system responded.
 	Machine Machine `json:"machine,omitzero"`
 	// Frames holds, by guest, the last frame that arrived from the station bus.
@@ -44,7 +46,9 @@ type Machine struct {
 
 // LastFrame describes the newest frame of a guest.
 type LastFrame struct {
-	Age time.Duration `json:"age_ns"`
+	// Source is the MAC address that the frame came from.
+	Source string        `json:"source,omitempty"`
+	Age    time.Duration `json:"age_ns"`
 	// Lasts is how long the frame shows that its sender is alive.
 	Lasts time.Duration `json:"lasts_ns"`
 	// Periodic is true if a live sender would have sent another frame within Lasts.
@@ -89,15 +93,21 @@ func (a Agent) Disproves(host string, v Survey) bool {
 	return later || a.reacher(host, v) != ""
 }
 
-// signOfLife returns the evidence that the host may be running, or "" if the survey has none.
+// signOfLife returns the evidence that the host may be running, or "" if the survey has none. Evidence that anybody can
+// forge counts too, because a host with a hung daemon gives no other evidence. Its text includes the remedy.
 func (a *Agent) signOfLife(at time.Duration, host string, v Survey) (sign string) {
 	if by := a.reacher(host, v); by != "" {
+		if v[by].Machine.Boot == "" {
+			return fmt.Sprintf("the address %.60s of host %s still answers host %s, but no daemon answers there "+
+				"(if another device has that address, disconnect it or change its address)", v[by].Address, host, by)
+		}
 		return fmt.Sprintf("host %s still answers host %s", host, by)
 	}
 	v.frames(func(receiver, guest string, f LastFrame) {
 		if f.Age < f.Lasts {
-			sign = fmt.Sprintf("host %s received a frame of guest %s on the station bus %.1f s ago",
-				receiver, guest, f.Age.Seconds())
+			sign = fmt.Sprintf("host %s received a frame of guest %s on the station bus %.1f s ago, "+
+				"from the address %.20s (if another device sends from that address, find its port in the switches' "+
+				"address tables, and disconnect it)", receiver, guest, f.Age.Seconds(), f.Source)
 		}
 	})
 	if sign != "" {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -60,6 +61,18 @@ func TestReportOfOffNeedsTheSitesAgreement(t *testing.T) {
 			if got := declaresGone(b.step(tt.at+s/4, *e)); got != want {
 				t.Errorf("%s: %T counts = %v; want %v", tt.name, *e, got, want)
 			}
+		}
+	}
+}
+
+func TestRefusalNamesEvidenceThatMayBeForged(t *testing.T) {
+	for address, signs := range map[string]Signs{
+		"10.1.0.2":          {Reached: true, Address: "10.1.0.2"},
+		"02:00:00:00:00:07": {Frames: map[string]LastFrame{"scada": {Source: "02:00:00:00:00:07", Lasts: s}}},
+	} {
+		r := leaderOfB(t).agent.unconfirmable(time.Hour, "b", Survey{"c": signs})
+		if r == nil || !strings.Contains(r.Text, address) || !strings.Contains(r.Text, "disconnect it") {
+			t.Errorf("unconfirmable() = %v; want a refusal with %s and the remedy", r, address)
 		}
 	}
 }

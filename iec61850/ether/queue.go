@@ -12,7 +12,7 @@ type Queue struct{ conn *Conn }
 
 // QueueStations is like OpenStations, but returns a Queue.
 func QueueStations(name string, src []Addr) (*Queue, error) {
-	conn, err := openStations(name, src, 0)
+	conn, err := openSocket(name, stationsProgram(src), false, 0)
 	if err != nil {
 		return nil, err
 	}

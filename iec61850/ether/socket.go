@@ -62,9 +62,9 @@ const (
 	Out Direction = true
 )
 
-// OpenPort captures the frames from one source address on a bridge port, in one direction. It does not enable
+// OpenPort captures the frames from the source addresses on a bridge port, in one direction. It does not enable
 // all-multicast mode. A bridge port receives every frame anyway, and the kernel would log each mode change.
-func OpenPort(name string, src Addr, to Direction) (*Conn, error) {
+func OpenPort(name string, src []Addr, to Direction) (*Conn, error) {
 	return openWith(name, portProgram(src, to), false)
 }
 
@@ -82,9 +82,6 @@ func (c *Conn) SetStreams(to []Addr, etherTypes ...uint16) error {
 
 // SetStations replaces the filter of a Conn from OpenStations. Frames that both filters accept are not lost.
 func (c *Conn) SetStations(src []Addr) error {
-	if len(src) > MaxStations {
-		return fmt.Errorf("filter interface %s: %d stations, at most %d", c.name, len(src), MaxStations)
-	}
 	return c.setFilter(stationsProgram(src))
 }
 
@@ -209,21 +206,12 @@ func program(etherTypes []uint16) []unix.SockFilter {
 }
 
 // portProgram returns a filter that accepts frames from src in one direction.
-func portProgram(src Addr, to Direction) []unix.SockFilter {
-	direction := unix.SockFilter{Code: equal, K: unix.PACKET_OUTGOING, Jt: 5} // jump to reject
+func portProgram(src []Addr, to Direction) []unix.SockFilter {
+	direction := unix.SockFilter{Code: equal, K: unix.PACKET_OUTGOING, Jf: 1} // skip the rejection
 	if to == Out {
-		direction.Jt, direction.Jf = 0, 5
+		direction.Jt, direction.Jf = 1, 0
 	}
-	return []unix.SockFilter{
-		{Code: loadByte, K: skfType},
-		direction,
-		{Code: loadWord, K: 6},
-		{Code: equal, K: binary.BigEndian.Uint32(src[:]), Jf: 3},
-		{Code: loadHalf, K: 10},
-		{Code: equal, K: uint32(binary.BigEndian.Uint16(src[4:])), Jf: 1},
-		{Code: ret, K: acceptAll},
-		{Code: ret, K: 0},
-	}
+	return append([]unix.SockFilter{{Code: loadByte, K: skfType}, direction, {Code: ret, K: 0}}, stationsProgram(src)...)
 }
 
 // addressProgram returns a filter that accepts frames to any of the addresses.

@@ -134,7 +134,7 @@ func TestOpenPortOneDirection(t *testing.T) {
 		port string
 		to   Direction
 	}{{left, Out}, {right, In}} {
-		capture, err := OpenPort(c.port, stationA, c.to)
+		capture, err := OpenPort(c.port, []Addr{stationA}, c.to)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,6 +177,27 @@ func TestOpenStationsKeepsSequence(t *testing.T) {
 		}
 	}
 	expectNoFrame(t, capture)
+}
+
+func TestOpenStationsWithMoreAddressesThanAFilterHolds(t *testing.T) {
+	left, _ := wire(t)
+	capture, err := OpenStations(left, append(make([]Addr, 3000), stationA))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer capture.Close()
+	f := frame(gooseType, "1")
+	f.Src = stationA
+	send(t, open(t, left), f)
+	for deadline := time.Now().Add(10 * time.Second); ; {
+		got, err := capture.Receive(deadline)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Src == stationA {
+			return
+		}
+	}
 }
 
 func TestQueueKeepsFramesAndTheirTimes(t *testing.T) {

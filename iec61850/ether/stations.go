@@ -2,30 +2,23 @@ package ether
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"golang.org/x/sys/unix"
 )
 
-// MaxStations is the most addresses for OpenStations, so that its filter stays below the kernel's 4096 instructions.
-const MaxStations = 512
-
 // OpenStations captures the frames from the given source addresses on a bridge port. Frames of both directions arrive
-// in the sequence in which they passed the port, and Frame.Leaving gives the direction. Like OpenPort, it does not
-// change the interface's mode.
+// in the sequence in which they passed the port, and Frame.Leaving gives the direction. With more than 512 addresses it
+// captures all frames. Like OpenPort, it does not change the interface's mode.
 func OpenStations(name string, src []Addr) (*Conn, error) {
-	return openStations(name, src, unix.SOCK_NONBLOCK)
+	return openWith(name, stationsProgram(src), false)
 }
 
-func openStations(name string, src []Addr, flags int) (*Conn, error) {
-	if len(src) > MaxStations {
-		return nil, fmt.Errorf("open interface %s: %d stations, at most %d", name, len(src), MaxStations)
-	}
-	return openSocket(name, stationsProgram(src), false, flags)
-}
-
-// stationsProgram returns a filter that accepts frames from any of the addresses.
+// stationsProgram returns a filter that accepts frames from any of the addresses, or all frames if such a filter would
+// be too long.
 func stationsProgram(src []Addr) (p []unix.SockFilter) {
+	if len(src) > maxAddresses {
+		return []unix.SockFilter{{Code: ret, K: acceptAll}}
+	}
 	for _, a := range src {
 		p = append(p,
 			unix.SockFilter{Code: loadWord, K: 6},

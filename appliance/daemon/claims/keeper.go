@@ -18,7 +18,6 @@ import (
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
-	"bumpless/iec61850/ether"
 )
 
 // Deps are the dependencies of a Keeper.
@@ -120,12 +119,7 @@ func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (agent.Probed, er
 	if err != nil {
 		return agent.Probed{}, err
 	}
-	var stations []ether.Addr
-	for _, p := range g.AllPorts() {
-		if a, err := ether.ParseAddr(p.MAC); err == nil && p.Network == config.StationNetwork {
-			stations = append(stations, a)
-		}
-	}
+	stations := k.Config.Current().BusAddresses(g)
 	window, cancel := context.WithTimeout(ctx, listenTime(g))
 	defer cancel()
 	var first sync.Once

@@ -13,7 +13,6 @@ import (
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
-	"bumpless/iec61850/ether"
 )
 
 // filterInterval is how often the filters of the guests' ports are checked, and their counters are read.
@@ -99,22 +98,16 @@ func (h *Host) filter(filters *bridge.Filters, c agent.Observed, interfaces []ne
 	return alarms
 }
 
-// limitsOf returns the limits of each of the guest's ports. A port may use the addresses of the guest's other ports,
-// because PRP, HSR and bonds send from one address through two ports.
+// limitsOf returns the limits of each of the guest's ports.
 func limitsOf(s vm.Spec) bridge.Limits {
-	l := bridge.Limits{
+	g := config.Guest{SourceMACs: s.SourceMACs}
+	for _, p := range s.Ports {
+		g.Ports = append(g.Ports, config.Port{MAC: p.MAC})
+	}
+	return bridge.Limits{
+		Sources:     g.Addresses(),
 		AnySource:   slices.Contains(s.SourceMACs, config.AnySourceMAC),
 		ForwardsHSR: len(s.Ports) > 1,
 		FramesPerS:  s.MaxFramesPerS,
 	}
-	texts := slices.Clone(s.SourceMACs)
-	for _, p := range s.Ports {
-		texts = append(texts, p.MAC)
-	}
-	for _, text := range texts {
-		if address, err := net.ParseMAC(text); err == nil && len(address) == len(ether.Addr{}) {
-			l.Sources = append(l.Sources, ether.Addr(address))
-		}
-	}
-	return l
 }

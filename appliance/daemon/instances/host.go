@@ -91,13 +91,13 @@ func (h *Host) OnBridge(name string) (list []bridge.Guest) {
 	return list
 }
 
-// BusMAC returns the MAC address of the guest's first port on the station bus, or "" if it has none.
-func (h *Host) BusMAC(guest string) string {
-	spec, _ := h.Hypervisor.Spec(guest)
-	for _, p := range spec.Ports {
-		if p.Bridge == h.Config.Host(h.Self).BusBridge {
-			return p.MAC
+// BusAddresses returns the addresses by which the guest's instances are recognised on the station bus.
+func (h *Host) BusAddresses(guest string) []ether.Addr {
+	site := h.Config.Current()
+	for _, g := range site.Instances() {
+		if g.Name == guest {
+			return site.BusAddresses(g)
 		}
 	}
-	return ""
+	return nil
 }

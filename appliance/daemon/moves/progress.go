@@ -161,8 +161,8 @@ func (h *Host) listenFor(m replicated.Move) *stationbus.FrameListener {
 			FirstFrame: &first,
 		})
 	}
-	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Instances.BusMAC(m.Guest), onLine,
-		func(ms int) { h.recordResumeLatency(m, ms) })
+	l, err := stationbus.ListenFor(h.tasks.Go, h.Config.Host(h.Self).BusBridge, h.Instances.BusAddresses(m.Guest),
+		onLine, func(ms int) { h.recordResumeLatency(m, ms) })
 	if err != nil {
 		h.Log.Warn("the resume latency of a move will not be measured", "move", m.ID, "error", err)
 		return nil

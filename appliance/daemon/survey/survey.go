@@ -6,6 +6,7 @@ package survey
 import (
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -92,7 +93,7 @@ func (s *Service) Identify(ctx context.Context, host string) (api.MachineIdentit
 
 func (s *Service) signs(ctx context.Context, r api.SignsRequest) (signs agent.Signs) {
 	began := time.Now()
-	signs.Machine, signs.Reached = s.probe(ctx, r.Host)
+	signs = s.probe(ctx, r.Host)
 	took := time.Since(began)
 	signs.Frames, signs.Unsure = s.LastFrames(r.Guests)
 	for guest, f := range signs.Frames {
@@ -113,18 +114,18 @@ const minProbeTime = 200 * time.Millisecond
 
 // probe reports whether the host responds, and which machine does. It also connects to the host's ports on every
 // LAN, because the guests of a host keep running while its daemon hangs or one of its ports is blocked.
-func (s *Service) probe(ctx context.Context, host string) (agent.Machine, bool) {
+func (s *Service) probe(ctx context.Context, host string) agent.Signs {
 	site := s.Config.Current()
 	ctx, cancel := context.WithTimeout(ctx, max(minProbeTime, config.Ms(site.Timing.ElectionMs)/4))
 	defer cancel()
 	h, _ := site.Host(host) // an unknown host has no address
-	var connected atomic.Bool
+	var connected atomic.Pointer[string]
 	var dialing sync.WaitGroup
 	for _, port := range []int{h.RaftPort, h.APIPort} {
 		for _, address := range lan.WithPort(h.ControlAddresses(), port) {
 			dialing.Go(func() {
 				if responds(ctx, address) {
-					connected.Store(true)
+					connected.Store(&address)
 				}
 			})
 		}
@@ -134,7 +135,12 @@ func (s *Service) probe(ctx context.Context, host string) (agent.Machine, bool) 
 		cancel()
 	}
 	dialing.Wait()
-	return id.Machine, err == nil || connected.Load()
+	signs := agent.Signs{Machine: id.Machine, Reached: err == nil}
+	if address := connected.Load(); address != nil {
+		signs.Reached = true
+		signs.Address, _, _ = net.SplitHostPort(*address) // lan.WithPort has joined the two
+	}
+	return signs
 }
 
 // responds reports whether a kernel accepts or refuses a connection to the address.

@@ -15,9 +15,9 @@ import (
 // guest's tap would also count frames that the bridge drops.
 type Listener struct{ conn *ether.Conn }
 
-// Listen returns a Listener for frames from the guest's MAC address. The direction selects the instance on this host
+// Listen returns a Listener for frames from the guest's addresses. The direction selects the instance on this host
 // (ether.Out) or an instance on another host (ether.In).
-func Listen(bridge string, guest ether.Addr, to ether.Direction) (*Listener, error) {
+func Listen(bridge string, guest []ether.Addr, to ether.Direction) (*Listener, error) {
 	uplink, err := uplinkOf(bridge)
 	if err == nil {
 		var conn *ether.Conn

@@ -29,7 +29,7 @@ func TestListenerFiltersByDirection(t *testing.T) {
 		}
 		defer station.Close()
 		for _, to := range []ether.Direction{ether.In, ether.Out} {
-			l, err := Listen("br0", guest, to)
+			l, err := Listen("br0", []ether.Addr{guest}, to)
 			if err != nil {
 				t.Fatal(err)
 			}

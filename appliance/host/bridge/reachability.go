@@ -100,12 +100,12 @@ var bridgedTypes = []uint16{goose.EtherType, sv.EtherType, 0x0806}
 func compare(ctx context.Context, g Guest, uplink string) (reaches, sends bool) {
 	end := time.Now().Add(checkWindow)
 	// Open the uplink first, so that it cannot miss a frame that is seen at the tap.
-	behind, missing := ether.OpenPort(uplink, g.Address, ether.Out)
+	behind, missing := ether.OpenPort(uplink, []ether.Addr{g.Address}, ether.Out)
 	if missing == nil {
 		defer behind.Close()
 		defer context.AfterFunc(ctx, func() { behind.Close() })()
 	}
-	before, err := ether.OpenPort(g.Tap, g.Address, ether.In)
+	before, err := ether.OpenPort(g.Tap, []ether.Addr{g.Address}, ether.In)
 	if err != nil {
 		return false, false // the guest has just stopped, so its tap is gone
 	}

@@ -38,7 +38,7 @@ func TestE2EWrongConfirmOffIsRefusedOrItsSplitBrainEnds(t *testing.T) {
 		if err == nil {
 			t.Fatal("confirm-off was accepted; want it refused, because the guest still sends frames")
 		}
-		return strings.Contains(err.Error(), "received a frame") && slices.ContainsFunc(s.Hosts,
+		return strings.Contains(err.Error(), "from the address 52:54:00") && slices.ContainsFunc(s.Hosts,
 			func(h api.HostStatus) bool { return h.Name == hostB && h.LastContactS != nil && *h.LastContactS > 7 })
 	})
 	pause := api.PowerRequest{Guest: c.Options().Guests[0].Name, Force: true}

@@ -21,7 +21,7 @@ var (
 		Summary: "search the audit trail of every host, and verify its chain",
 	})
 	PeerAudit = endpoint[AuditRequest, HostTrail](Route{
-		Name: "peer/audit", Effect: EffectInternal, Hosts: hosts, LargeResponse: true,
+		Name: "peer/audit", Effect: EffectInternal, Hosts: servers, LargeResponse: true,
 		Summary: "search this host's audit trail, and verify its chain",
 	})
 	PeerAuditHead = endpoint[trail.Head, AuditHead](Route{
@@ -162,7 +162,7 @@ func (s *Session) enter(ctx context.Context, r *Route, request []byte, result tr
 		return false
 	}
 	var refusal *Refusal
-	denied := errors.As(err, &refusal) && (refusal.Code == "permission-denied" || refusal.Code == InvalidCertificate)
+	denied := errors.As(err, &refusal) && (refusal.Code == "permission-denied" || RejectedCertificate(err) != "")
 	e := trail.Entry{
 		Category: categoryOf(r), Action: r.Name, Result: result, User: by.Name, Role: by.Role, Origin: s.origin,
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"slices"
 
 	"bumpless/ha/replicated"
 )
@@ -39,13 +40,24 @@ func (c Caller) Vouch(user Caller) Caller {
 	return user
 }
 
-// InvalidCertificate is the code of the refusal of a certificate that is revoked, is outside its dates, or names a host
-// that is not a member.
-const InvalidCertificate = "invalid-certificate"
+// The codes with which a daemon refuses its caller's certificate.
+const (
+	// InvalidCertificate means that the certificate is revoked, is outside its dates, or gives no access.
+	InvalidCertificate = "invalid-certificate"
+	// NotAMember means that the certificate names a host that the daemon's list of members lacks. Unlike a revocation,
+	// that can be out of date.
+	NotAMember = "not-a-member"
+)
 
 // RejectedCertificate returns the reason if err is a daemon's refusal of the caller's certificate, and otherwise "".
-func RejectedCertificate(err error) string {
-	if r := (*Refusal)(nil); errors.As(err, &r) && r.Code == InvalidCertificate {
+func RejectedCertificate(err error) string { return refusalText(err, InvalidCertificate, NotAMember) }
+
+// RevokedHost returns the reason if err is a refusal of the calling host's revoked certificate, and otherwise "". A
+// host's certificate is invalid for no other reason.
+func RevokedHost(err error) string { return refusalText(err, InvalidCertificate) }
+
+func refusalText(err error, codes ...string) string {
+	if r := (*Refusal)(nil); errors.As(err, &r) && slices.Contains(codes, r.Code) {
 		return r.Text
 	}
 	return ""

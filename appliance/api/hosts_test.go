@@ -9,7 +9,6 @@ import (
 var forWitness = map[string]string{
 	"alarm/lockout":       "it has a serial console",
 	"peer/ping":           "it watches the other hosts",
-	"peer/audit":          "it forwards a query, which the other host enters into its trail",
 	"peer/audit-head":     "it notes the end of the other hosts' audit trails",
 	"peer/lease":          "it relays a server's request to the leader",
 	"peer/propose":        "ha/replicated limits its commands",

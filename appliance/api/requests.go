@@ -90,7 +90,9 @@ type MemberRequest struct {
 	Reason string `json:"reason,omitempty"`
 	// DiscardDisks removes or replaces the host even if it has the only current copy of a guest's local disks.
 	DiscardDisks bool `json:"discard_disks,omitempty"`
-	DryRun       bool `json:"dry_run,omitempty"`
+	// Vacate refuses a replacement while any machine answers as the host, also a new machine.
+	Vacate bool `json:"vacate,omitempty"`
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // RevokeRequest makes every daemon reject a certificate from now on.

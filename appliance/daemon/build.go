@@ -91,6 +91,9 @@ func (d *Daemon) prepareHost() (err error) {
 	if err := os.MkdirAll(d.site.RunDir, 0o700); err != nil {
 		return fmt.Errorf("create the run directory: %w", err)
 	}
+	if err := errors.Join(checkPrivate("run_dir", d.site.RunDir), checkPrivate("state_dir", d.site.StateDir)); err != nil {
+		return err
+	}
 	d.machine, err = thisMachine(d.site.RunDir)
 	return err
 }
@@ -140,10 +143,14 @@ func (d *Daemon) buildCluster() error {
 		Alarms:      d.alarms,
 	})
 	d.survey = survey.New(survey.Deps{
-		Loop:       d.loop,
-		Config:     d.config.Live,
-		Self:       d.self.Name,
-		Identity:   func() api.MachineIdentity { return d.machine.identity(d.self.HealthFixture) },
+		Loop:   d.loop,
+		Config: d.config.Live,
+		Self:   d.self.Name,
+		Identity: func() api.MachineIdentity {
+			id := d.machine.identity(d.self.HealthFixture)
+			id.FirstCertificate = d.trust.FirstCertificate()
+			return id
+		},
 		Others:     d.cluster.Others,
 		Peer:       d.cluster.OverDatagrams,
 		LastFrames: func(guests []string) (map[string]agent.LastFrame, bool) { return d.presence.LastFrames(guests) },

@@ -53,7 +53,7 @@ func (m *machine) replaceHost(backend api.Conn, by api.Caller) func(io.Writer, [
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), replaceTimeout)
 		defer cancel()
-		req := api.MemberRequest{Host: host.Name, Reason: "by a new machine in the LAN", DryRun: true}
+		req := api.MemberRequest{Host: host.Name, Reason: "by a new machine in the LAN", Vacate: true, DryRun: true}
 		if _, err := api.ReplaceHost.Call(ctx, backend, req); err != nil {
 			return err
 		}

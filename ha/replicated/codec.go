@@ -190,6 +190,9 @@ func (c Command) strings() (names []string, texts []text) {
 	case c.ReplaceHost != nil:
 		names, texts = append([]string{c.ReplaceHost.Host}, c.ReplaceHost.Members...), append(texts,
 			text{theReason, c.ReplaceHost.Reason})
+		if m := c.ReplaceHost.Successor; m != nil {
+			names = append(names, m.Certificate, m.Boot)
+		}
 	case c.AcceptPolicy != nil:
 		names = []string{c.AcceptPolicy.Host, c.AcceptPolicy.Guest}
 	case c.AdoptInstance != nil:

@@ -315,7 +315,7 @@ func fail(w http.ResponseWriter, err error) {
 		refusal, status = &api.Refusal{Code: failedCode, Text: err.Error()}, http.StatusInternalServerError
 	}
 	switch refusal.Code {
-	case "permission-denied", api.InvalidCertificate:
+	case "permission-denied", api.InvalidCertificate, api.NotAMember:
 		status = http.StatusForbidden
 	case "malformed":
 		status = http.StatusBadRequest

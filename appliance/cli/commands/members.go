@@ -58,7 +58,8 @@ func (v *Runner) hostCommand() *cobra.Command {
 				"The host's certificate is revoked, so the host needs a new certificate to join again."),
 		v.memberCommand("replace", api.ReplaceHost, "retire a host's machine, so that a new machine can take its name",
 			"Switch the old machine off first; its certificate is revoked. The new machine needs a new certificate\n"+
-				"(`bumpless pki host`) and `bumpless setup`. It joins the cluster when its daemon starts."))
+				"(`bumpless pki host`) and `bumpless setup`. It joins the cluster when its daemon starts.\n"+
+				"If the new machine has joined already, leave it on: only the old machine is then retired."))
 	return c
 }
 

@@ -88,17 +88,17 @@ var rules = map[string]string{
 
 // codes maps each error code that --json prints to its meaning.
 var codes = map[string]string{
-	"usage":  "the command line is invalid (exit status 2)",
-	"failed": "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
-	"invalid-certificate": "the caller's certificate is revoked, names a host that is not a member, " +
-		"or is expired or not yet valid by the host's clock",
-	"permission-denied": "the caller is not authenticated, or the caller's role may not send this request",
-	"login-failed":      "the name or the password is wrong, or the account is locked",
-	"session-ended":     "the session was idle, its user's account was changed, or an administrator ended it",
-	"no-leader":         "the cluster has no leader at the moment; check that most hosts are running, and retry",
-	"no-quorum":         "too few hosts would stay in service to form a quorum",
-	"busy":              "another drill is running, the host to reboot still has guests, or the disk is in use",
-	"wrong-host":        "this host cannot handle the request; send it to another host, such as the guest's",
+	"usage":               "the command line is invalid (exit status 2)",
+	"failed":              "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
+	"invalid-certificate": "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
+	"not-a-member":        "the caller's certificate names a host that is not a member, as far as the answering host knows",
+	"permission-denied":   "the caller is not authenticated, or the caller's role may not send this request",
+	"login-failed":        "the name or the password is wrong, or the account is locked",
+	"session-ended":       "the session was idle, its user's account was changed, or an administrator ended it",
+	"no-leader":           "the cluster has no leader at the moment; check that most hosts are running, and retry",
+	"no-quorum":           "too few hosts would stay in service to form a quorum",
+	"busy":                "another drill is running, the host to reboot still has guests, or the disk is in use",
+	"wrong-host":          "this host cannot handle the request; send it to another host, such as the guest's",
 	"missing-prerequisite": "the host lacks an image, network or firmware that the guest needs, " +
 		"or a disk does not support snapshots",
 	"malformed":        "the request is invalid: a name, text or number is not allowed",

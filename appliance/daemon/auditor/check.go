@@ -2,6 +2,7 @@ package auditor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
 )
 
@@ -51,9 +53,12 @@ func (a *Auditor) list(ctx context.Context, r api.AuditRequest) ([]api.HostTrail
 	for i, host := range hosts {
 		calls.Go(func() {
 			var err error
-			if host == a.Self {
+			switch {
+			case host == a.Self:
 				list[i], err = a.search(ctx, r)
-			} else {
+			case a.Config.Host(a.Self).Role == config.Witness:
+				err = errors.New("a witness may read only its own trail: send the request to a server")
+			default:
 				list[i], err = api.PeerAudit.Call(ctx, a.Peer(host), r)
 			}
 			if list[i].Host = host; err != nil {

@@ -128,8 +128,9 @@ func (k *Keeper) findRival(ctx context.Context, c agent.Claim) (agent.Probed, er
 	for _, host := range k.Others() {
 		asking.Go(func() {
 			answer, err := api.PeerCheckClaim.Call(window, k.Peer(host), c)
-			// A host that refuses this machine's certificate knows that the site has given the machine up.
-			if objection := cmp.Or(answer.Objection, api.RejectedCertificate(err)); objection != "" {
+			// A revocation shows that the site has given this machine up. A host that only lacks this host among its
+			// members may have been off since before this host joined.
+			if objection := cmp.Or(answer.Objection, api.RevokedHost(err)); objection != "" {
 				first.Do(func() { result.Rival = objection; cancel() })
 			}
 		})

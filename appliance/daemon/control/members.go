@@ -94,12 +94,18 @@ func (b *Backend) removeHost(ctx context.Context, by api.Caller, r api.MemberReq
 }
 
 func (b *Backend) replaceHost(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
-	return b.changeMembers(ctx, by, r, func(_ replicated.State, c *replicated.Command) (text string, err error) {
-		if err := b.switchedOff(ctx, r.Host); err != nil {
+	return b.changeMembers(ctx, by, r, func(s replicated.State, c *replicated.Command) (text string, err error) {
+		successor, err := b.successor(ctx, s, r)
+		if err != nil {
 			return "", err
 		}
-		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Members: b.Raft.Members(r.Host), Reason: r.Reason,
-			DiscardDisks: r.DiscardDisks}
+		c.ReplaceHost = &replicated.ReplaceHost{Host: r.Host, Reason: r.Reason, DiscardDisks: r.DiscardDisks,
+			Successor: successor}
+		if successor != nil {
+			return "the old machine of host " + r.Host + " is retired and its certificate is revoked; " +
+				"the new machine has joined already, and stays a member", nil
+		}
+		c.ReplaceHost.Members = b.Raft.Members(r.Host)
 		text = "the old machine of host " + r.Host +
 			" is retired and its certificate is revoked: give the new machine a new certificate, " +
 			"run `bumpless setup` there with the output of `bumpless config show`, and start its daemon"
@@ -134,18 +140,26 @@ func (b *Backend) changeMembers(
 	return api.Accepted{Text: text}, b.Cluster.Submit(ctx, c)
 }
 
-// switchedOff returns an error if the host still responds, because a running machine must not be replaced.
-func (b *Backend) switchedOff(ctx context.Context, host string) error {
+// successor returns the new machine that already runs as the host, or nil if no machine responds. It returns a refusal
+// if the old machine responds, because a running machine must not be retired.
+func (b *Backend) successor(
+	ctx context.Context, s replicated.State, r api.MemberRequest,
+) (*replicated.Successor, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := api.GetStatus.Call(ctx, b.Cluster.Peer(host), api.Nothing{}); err == nil || host == b.Self {
-		return &api.Refusal{
-			Code: "membership",
-			Text: fmt.Sprintf("the machine of host %s answers: run `bumpless drain %s`, then switch it off", host,
-				host),
-		}
+	id, err := b.Survey.Identify(ctx, r.Host)
+	if err != nil {
+		return nil, nil // the cluster state still requires proof that the host's guests have stopped
 	}
-	return nil
+	m := replicated.Successor{Certificate: id.FirstCertificate, Boot: id.Boot}
+	if m.Succeeds(s.Hosts[r.Host]) && !r.Vacate {
+		return &m, nil
+	}
+	return nil, &api.Refusal{
+		Code: "membership",
+		Text: fmt.Sprintf("the machine of host %[1]s answers: to retire it, run `bumpless drain %[1]s`, "+
+			"then switch it off; if it is the new machine, leave it on, and check that it has a new certificate", r.Host),
+	}
 }
 
 // hostToAdd returns the command that makes a host of the configuration a member.

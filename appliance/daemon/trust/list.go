@@ -35,6 +35,8 @@ type list struct {
 	Index   uint64                     `json:"index"`
 	Members map[string]replicated.Role `json:"members"`
 	Revoked replicated.Revocations     `json:"revoked"`
+	// FirstCertificate is the serial number of this host's certificate when the file was first written.
+	FirstCertificate string `json:"first_certificate,omitempty"`
 }
 
 // after returns the list that includes what state knows.

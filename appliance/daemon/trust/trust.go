@@ -77,6 +77,9 @@ func Open(site config.Site, self string, alarms *alarm.Registry, log *slog.Logge
 		s.alarm("this host does not know which certificates are revoked, and refuses users over the network "+
 			"until it has reached a quorum: %v", s.damage)
 	}
+	if s.list.FirstCertificate == "" {
+		s.list.FirstCertificate, _ = pki.SerialOf(s.Files.Cert) // HostConfig reports an unreadable certificate
+	}
 	if len(s.list.Members) == 0 {
 		s.list.Members = map[string]replicated.Role{}
 		for _, h := range site.Hosts {
@@ -121,6 +124,10 @@ func (s *Store) current() list {
 // Revocations returns the revoked certificates.
 func (s *Store) Revocations() replicated.Revocations { return s.current().Revoked }
 
+// FirstCertificate returns the serial number of the certificate with which this machine has joined the site. Earlier
+// certificates of this host belong to other machines.
+func (s *Store) FirstCertificate() string { return s.current().FirstCertificate }
+
 // ForGateway returns the TLS files for a migration process (gateway). It includes the revoked serial numbers, because
 // that process cannot read the cluster state.
 func (s *Store) ForGateway() link.Files {
@@ -135,9 +142,11 @@ func (s *Store) ForGateway() link.Files {
 func (s *Store) Caller(host string) (api.Caller, error) {
 	role, member := s.current().Members[host]
 	if !member {
-		return api.Caller{Name: host, Role: pki.HostRole}, rejected(
-			"host %[1]s is not a member of the site: to let it join, add it to the configuration, "+
-				"and run `bumpless host add %[1]s`", host)
+		return api.Caller{Name: host, Role: pki.HostRole}, &api.Refusal{
+			Code: api.NotAMember,
+			Text: fmt.Sprintf("host %[1]s is not a member of the site: to let it join, add it to the configuration, "+
+				"and run `bumpless host add %[1]s`", host),
+		}
 	}
 	return api.HostCaller(host, role), nil
 }

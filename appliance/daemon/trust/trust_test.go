@@ -241,3 +241,30 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+// A host that was off while another host was added must not look as if it knew of a revocation.
+func TestUnknownHostIsNotRefusedAsRevoked(t *testing.T) {
+	s := newSite(t)
+	store := s.open()
+	store.Follow(replicated.State{Revocations: replicated.Revocations{{Serial: s.serial("b")}}})
+	for host, revoked := range map[string]bool{"stranger": false, "b": true} {
+		c, err := pki.Load(FilesOf(s.Site, host).Cert)
+		must(t, err)
+		if _, err = store.Identify(c); api.RejectedCertificate(err) == "" || (api.RevokedHost(err) != "") != revoked {
+			t.Errorf("Identify(%s) = %#v; want a refusal, with revoked = %v", host, err, revoked)
+		}
+	}
+}
+
+func TestFirstCertificateOutlastsARenewal(t *testing.T) {
+	s := newSite(t)
+	first := s.serial("a")
+	must(t, s.open().write())
+	ca, err := pki.Open(s.PKIDir)
+	must(t, err)
+	files := FilesOf(s.Site, "a")
+	must(t, errors.Join(os.Remove(files.Cert), os.Remove(files.Key), ca.Host("a")))
+	if got := s.open().FirstCertificate(); got != first || got == s.serial("a") {
+		t.Errorf("FirstCertificate() = %s; want %s", got, first)
+	}
+}

@@ -158,6 +158,9 @@ func (c *fakeCluster) witnessChangesNothing() {
 			c.t.Errorf("%s as the witness = %v; want it refused", route.Name, err)
 		}
 	}
+	if _, err := api.PeerAudit.Call(within(c.t), thief, api.AuditRequest{}); err == nil {
+		c.t.Error("the witness has read a server's audit trail")
+	}
 	stop := replicated.Command{SetPower: &replicated.SetPower{Guest: guest1, To: replicated.PowerOff}}
 	if result := c.proposeAsAlice(WitnessHost, stop); !strings.Contains(result, "is a witness") {
 		c.t.Errorf("a stop with the witness's key = %s; want it refused", result)

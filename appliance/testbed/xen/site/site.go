@@ -197,7 +197,7 @@ for i in eth1 eth2 eth3 br-bus; do ip link set $i up; done
 ip address add 10.77.1.%d/24 dev eth1
 ip address add 10.77.2.%d/24 dev eth2
 mkdir -p /var/lib/bumpless
-mount -t tmpfs -o size=1g tmpfs /var/lib/bumpless # a host with a full disk takes no guests
+mount -t tmpfs -o size=1g,mode=0700 tmpfs /var/lib/bumpless # a host with a full disk takes no guests
 chmod 700 /bin/bumpless /etc/bumpless/pki
 chmod 600 /etc/bumpless/pki/*.key
 bumpless setup --force /etc/bumpless/site.yaml

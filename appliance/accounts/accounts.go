@@ -4,7 +4,8 @@
 // an appliance's console handles it with the same code and the same file.
 //
 // Each host counts for itself, so that a login needs no quorum. A lock lasts for minutes, never permanently, because
-// the serial console is the access of last resort.
+// the serial console is the access of last resort. For the same reason, wrong passwords from the network are counted
+// separately, and lock an account only for the web page.
 package accounts
 
 import (
@@ -31,35 +32,42 @@ var errRefused = &api.Refusal{
 		longestLock.Minutes()),
 }
 
-// Accounts handles api.LogIn.
+// Accounts handles api.LogIn and api.WebLogIn.
 type Accounts struct {
 	config   *config.Live
 	onLocked func(account string, wrong int)
 	// turn admits one login at a time, so that guessing takes at most one CPU. It guards counts.
 	turn   chan struct{}
 	counts counts
+	// networkTurn admits one login from the network at a time.
+	networkTurn chan struct{}
+	links       links
 }
 
 // New returns the Accounts of the users in cfg. It calls onLocked whenever a wrong password has locked an account.
 func New(cfg *config.Live, log *slog.Logger, onLocked func(account string, wrong int)) *Accounts {
 	return &Accounts{
-		config:   cfg,
-		onLocked: onLocked,
-		turn:     make(chan struct{}, 1),
-		counts:   counts{dir: cfg.Current().StateDir, log: log},
+		config:      cfg,
+		onLocked:    onLocked,
+		turn:        make(chan struct{}, 1),
+		networkTurn: make(chan struct{}, 1),
+		counts:      counts{dir: cfg.Current().StateDir, log: log},
 	}
 }
 
 // Register adds the handlers of logins and of the console's own commands to mux.
 func (a *Accounts) Register(mux *api.Mux) {
-	api.Handle(mux, api.LogIn, api.IgnoreCaller(a.logIn))
+	api.Handle(mux, api.LogIn, func(ctx context.Context, _ api.Caller, c api.Credentials) (api.Caller, error) {
+		return a.logIn(ctx, c, atConsole)
+	})
+	a.registerWeb(mux)
 	api.Handle(mux, api.RunConsoleCommand, func(context.Context, api.Caller, api.ConsoleCommand) (api.Nothing, error) {
 		return api.Nothing{}, nil // the Mux has authorised and recorded the command
 	})
 }
 
 // logIn does the same work for a known, an unknown and a locked account, so that its duration reveals nothing.
-func (a *Accounts) logIn(ctx context.Context, c api.Credentials) (api.Caller, error) {
+func (a *Accounts) logIn(ctx context.Context, c api.Credentials, at place) (api.Caller, error) {
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
@@ -72,14 +80,14 @@ func (a *Accounts) logIn(ctx context.Context, c api.Credentials) (api.Caller, er
 	// Count the attempt as wrong before it is checked. Otherwise a crash at the right moment would give a free guess.
 	a.counts.update(site.Users, func(all map[string]tries) {
 		if account, known := site.User(c.Name); known {
-			attempt, admitted = all[keyOf(account)].attempt(time.Now())
-			all[keyOf(account)] = attempt
+			attempt, admitted = all[keyOf(account, at)].attempt(time.Now())
+			all[keyOf(account, at)] = attempt
 		}
 	})
 	user, correct := site.LogIn(c.Name, c.Password)
 	switch {
 	case admitted && correct:
-		a.counts.update(site.Users, func(all map[string]tries) { delete(all, keyOf(user)) })
+		a.counts.update(site.Users, func(all map[string]tries) { delete(all, keyOf(user, at)) })
 		return api.Caller{Name: user.Name, Role: user.Role}, nil
 	case admitted && attempt.Wrong >= freeTries:
 		a.onLocked(c.Name, attempt.Wrong)

@@ -21,7 +21,7 @@ import (
 const (
 	countsFile    = "logins.json"
 	countsVersion = 1
-	maxCountsSize = 64 << 10 // bytes; 64 accounts take 7 KiB
+	maxCountsSize = 64 << 10 // bytes; 64 accounts take 15 KiB
 	// lockPatience bounds the wait for the other process that uses the file. The daemon may hang while it has the lock.
 	lockPatience = 2 * time.Second
 )
@@ -40,10 +40,18 @@ type countsFormat struct {
 	Accounts map[string]tries `json:"accounts"`
 }
 
-// keyOf returns the key of an account. It changes with the password, so a new password ends a lock.
-func keyOf(u config.User) string {
+// place is where a password was entered. Each place has its own counts.
+type place string
+
+const (
+	atConsole   place = "console"
+	fromNetwork place = "network"
+)
+
+// keyOf returns the key of an account at a place. It changes with the password, so a new password ends a lock.
+func keyOf(u config.User, at place) string {
 	sum := sha256.Sum256([]byte(u.Password))
-	return fmt.Sprintf("%s %x", u.Name, sum[:8])
+	return fmt.Sprintf("%s %x %s", u.Name, sum[:8], at)
 }
 
 // update reads the counts of users, passes them to change, and saves the result.
@@ -59,8 +67,10 @@ func (c *counts) update(users []config.User, change func(map[string]tries)) {
 	}
 	kept := map[string]tries{}
 	for _, u := range users {
-		if t, has := c.all[keyOf(u)]; has {
-			kept[keyOf(u)] = t
+		for _, at := range []place{atConsole, fromNetwork} {
+			if t, has := c.all[keyOf(u, at)]; has {
+				kept[keyOf(u, at)] = t
+			}
 		}
 	}
 	change(kept)

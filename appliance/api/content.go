@@ -43,6 +43,7 @@ var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[PowerRequest]():        {"grace_ms"},
 	reflect.TypeFor[SnapshotRequest]():     {"name"},
 	reflect.TypeFor[TypeRequest]():         {"text"},
+	reflect.TypeFor[WebCredentials]():      {"link"},
 	// Here, force confirms that a host uses the certificate. The handler decides whether it also overrides the gate.
 	reflect.TypeFor[RevokeRequest](): {"serial", "name", "force", "retired_at_ms"},
 

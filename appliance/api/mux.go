@@ -155,7 +155,7 @@ const (
 
 // Call implements Conn.
 func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, CallTimeout)
+	ctx, cancel := context.WithTimeout(context.WithValue(ctx, originKey{}, s.origin), CallTimeout)
 	defer cancel()
 	err = s.gate(ctx, r, KindEndpoint, request, func(h handler, by Caller) error {
 		if r == WriteConsole.Route {

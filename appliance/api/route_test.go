@@ -75,6 +75,7 @@ var ungated = map[string]string{
 	"console/command":       "a command that restarts the host needs it empty",
 	"session/*":             "a guest does not depend on a session",
 	"user/login":            "it only checks a password",
+	"web/login":             "it only checks a password",
 	"disk/adopt":            "the guest must be stopped",
 	"disk/delete":           "no guest uses the file",
 	"disk/set-aside":        "no guest uses the file",

@@ -13,11 +13,12 @@ import (
 	"time"
 )
 
-// Endpoints for the open sessions of users. A session is a Watch or a Stream, such as a guest's console.
+// Endpoints for the open sessions of users. A session is a login to the web page, or a Watch or a Stream, such
+// as a guest's console.
 var (
 	ListSessions = endpoint[Nothing, SessionList](Route{
 		Name: "session/list", Effect: EffectAdminister,
-		Summary: "list the users' open consoles, screens and watches on every host",
+		Summary: "list the users' web sessions, consoles, screens and watches on every host",
 	})
 	EndSessions = endpoint[EndSessionsRequest, SessionList](Route{
 		Name: "session/end", Effect: EffectAdminister,
@@ -43,7 +44,7 @@ type SessionList struct {
 	Unreachable []string      `json:"unreachable,omitempty"`
 }
 
-// OpenSession describes a Watch or a Stream of a user.
+// OpenSession describes a session of a user.
 type OpenSession struct {
 	ID       string `json:"id"`
 	Host     string `json:"host"` // the host to which the user is connected
@@ -57,6 +58,8 @@ type OpenSession struct {
 
 // SessionEnded is the code of the refusal with which the daemon ends a session.
 const SessionEnded = "session-ended"
+
+var errAccountChanged = &Refusal{Code: SessionEnded, Text: "the session has ended, because your account was changed"}
 
 // sessionCheckInterval is the interval at which an open session is compared with the configuration.
 const sessionCheckInterval = time.Second
@@ -75,7 +78,10 @@ type tracked struct {
 	// work is silent.
 	operation bool
 	end       context.CancelCauseFunc
-	active    time.Time // guarded by sessionTable.mu
+
+	// These fields are guarded by sessionTable.mu.
+	active time.Time
+	web    *webSession // nil unless this is a session of the web page
 }
 
 // Sessions returns the open sessions on this host that r selects, without their Host. Unless r.DryRun is set, it ends
@@ -137,8 +143,8 @@ func (s *Session) supervise(ctx context.Context, t *tracked, request []byte) {
 		case <-tick.C:
 		}
 		limit := time.Duration(s.mux.config.Current().Access.IdleTimeoutS) * time.Second
-		if _, err := s.authorise(t.route, request); err != nil {
-			t.end(&Refusal{Code: SessionEnded, Text: "the session has ended, because your account was changed"})
+		if _, err := s.authorise(t.route, request); err != nil || !s.mux.sessions.stillValid(t) {
+			t.end(errAccountChanged)
 		} else if limit > 0 && s.mux.sessions.idle(t) >= limit {
 			t.end(&Refusal{
 				Code: SessionEnded,
@@ -156,6 +162,11 @@ func (table *sessionTable) idle(t *tracked) time.Duration {
 	if t.route.Effect != EffectAccess &&
 		slices.ContainsFunc(table.open, func(o *tracked) bool { return o.operation && o.User == t.User }) {
 		t.active = time.Now()
+	}
+	if t.web != nil { // typing at a console on the web page loads no page
+		if last := table.lastAccess(t.User); last.After(t.active) {
+			t.active = last
+		}
 	}
 	return time.Since(t.active)
 }

@@ -18,7 +18,7 @@ var (
 	})
 )
 
-// AnonymousRole is the role of a caller who has not logged in yet. It may only send LogIn.
+// AnonymousRole is the role of a caller who has not logged in yet. It may only send LogIn and WebLogIn.
 const AnonymousRole = "ANONYMOUS"
 
 // Anonymous is the caller of LogIn.
@@ -84,7 +84,7 @@ func (m *Mux) identify(c Caller) (Caller, error) {
 // under the name of its account, if the account exists, and without what the user has typed.
 func (s Session) recordedAs(by Caller, r *Route, request []byte) (*Session, []byte) {
 	s.caller = by
-	if r != LogIn.Route {
+	if r.Effect != EffectLogIn {
 		return &s, request
 	}
 	var c Credentials

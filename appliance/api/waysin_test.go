@@ -132,8 +132,8 @@ func TestEveryEndpointRoleAndWayIn(t *testing.T) {
 	walk("unix socket", rpc.NewLocalClient(socket), api.Caller{Name: root.Name, Role: api.Engineer})
 	for _, r := range api.Routes() {
 		_, err := rpc.NewLocalClientAs(socket, api.Anonymous).Call(t.Context(), r, []byte("{}"))
-		if (err == nil) != (r == api.LogIn.Route) {
-			t.Errorf("%s before a login = %v; want only user/login allowed", r.Name, err)
+		if (err == nil) != (r.Effect == api.EffectLogIn) {
+			t.Errorf("%s before a login = %v; want only logins allowed", r.Name, err)
 		}
 	}
 }

@@ -214,6 +214,12 @@ disk_dirs: [/srv/guests]
 management:
   ntp: [10.4.0.9]
   gateway: 10.4.0.254
+  tls:
+    cert_file: /etc/bumpless/management.crt
+    key_file: /etc/bumpless/management.key
+  web:
+    enabled: true
+    port: 8443
 `
 
 // indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
@@ -335,6 +341,10 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].lan_b", "nowhere", "is not an IP address"},
 	{"$.hosts[0].bus_address", "10.2.0.1", "address 10.2.0.1 is used by $.hosts[0].lan_b already"},
 	{"$.management.gateway", `"fe80::1%a dev b"`, "want an IP address"},
+	{"$.management.tls.cert_file", "management.crt", "absolute"},
+	{"$.management.tls.key_file", `""`, "absolute"},
+	{"$.management.web.enabled", "maybe", "true or false"},
+	{"$.management.web.port", "65536", "0 to 65535"},
 	{"$.hosts[0].management.address", "10.3.0.1", "address 10.3.0.1 is used by $.hosts[0].bus_address already"},
 	{"$.hosts[0].lan_b", "10.1.0.1", "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].lan_b", `"::ffff:10.1.0.1"`, "address 10.1.0.1 is used by $.hosts[0].lan_a already"},

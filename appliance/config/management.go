@@ -14,6 +14,10 @@ type Management struct {
 	// Gateway is the IP address of the router in the management network. An appliance uses it as its default route.
 	// Default none: an appliance reaches only its own subnets.
 	Gateway string `yaml:"gateway"`
+	// TLS is the certificate of the front ends that serve TLS.
+	TLS ServerCertificate `yaml:"tls"`
+	// Web configures the web page.
+	Web Web `yaml:"web"`
 }
 
 // HostManagement connects a host to the management network.
@@ -32,6 +36,7 @@ type ListenPort struct {
 
 // ManagementPorts returns the ports on which the enabled front ends listen.
 func (s Site) ManagementPorts() (ports []ListenPort) {
+	ports = append(ports, s.Management.Web.Ports()...)
 	return ports
 }
 
@@ -54,6 +59,7 @@ func (c *checker) management(s Site) {
 	if m.Gateway != "" {
 		c.plainAddress("$.management.gateway", m.Gateway)
 	}
+	c.web(m)
 
 	seen := map[string]string{}
 	for _, p := range s.ManagementPorts() {

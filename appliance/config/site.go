@@ -77,8 +77,8 @@ type Site struct {
 	Hosts []Host `yaml:"hosts"`
 	// Guests lists the virtual machines, at most 64. Default none.
 	Guests []Guest `yaml:"guests"`
-	// Users lists the accounts for the serial consoles, at most 64. Default none: consoles need no login, and
-	// grant the role in hosts[].console.role.
+	// Users lists the accounts for the serial consoles and the web page, at most 64. Default none: consoles need no
+	// login, and grant the role in hosts[].console.role.
 	Users []User `yaml:"users"`
 	// Access sets the notice before a login, and the idle timeout of sessions.
 	Access Access `yaml:"access"`

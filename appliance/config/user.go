@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// User is an account for the hosts' serial consoles. Over the network, users authenticate with a certificate
+// User is an account for the hosts' serial consoles and web pages. The API authenticates users with a certificate
 // instead of a password. If an account has the name in the certificate, the account's role applies there too.
 type User struct {
 	// Name is the login name, the same as in the user's certificate. It has 1 to 32 of a-z, 0-9 and -. Required.

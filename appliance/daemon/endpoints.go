@@ -6,6 +6,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/frontends"
 )
 
 // registrar is a part of the daemon that handles requests.
@@ -15,7 +16,8 @@ type registrar interface{ Register(*api.Mux) }
 func (d *Daemon) mux() (*api.Mux, error) {
 	return newMux(d.log.With("part", "api"), d.control, d.drills, d.cluster, d.instances, d.claims, d.moves,
 		d.recorder, d.fences, d.partner, d.replicas, d.snapshots, d.images, d.disks, d.backups,
-		d.survey, d.trust, d.accounts, d.auditor, control.Machine{Socket: api.MachineSocket})
+		d.survey, d.trust, d.accounts, d.auditor, control.Machine{Socket: api.MachineSocket},
+		frontends.WebLinks{Config: d.config.Live, Self: d.self.Name, Accounts: d.accounts, Revocations: d.trust.Revocations})
 }
 
 func newMux(log *slog.Logger, parts ...registrar) (*api.Mux, error) {

@@ -98,6 +98,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		list = append(list, d.guestServices()...)
 	}
 	deps := frontends.Deps{Log: d.log.With("part", "frontends"), Config: d.config.Live, Self: d.self.Name, Alarms: d.alarms}
+	deps.AuthenticateWeb = mux.AuthenticateWeb
 	for _, spec := range frontends.Specs(deps) {
 		runner := &frontends.Runner{Deps: deps, Spec: spec, Mux: mux}
 		list = append(list, service.Service{Name: "frontend-" + spec.Name, Run: runner.Run})

@@ -25,6 +25,7 @@
 //	event         Event            of `events --follow`, one on each line
 //	fences        [Fence]          of `fence`
 //	sessions      SessionList      of `sessions`
+//	web           WebLink          of `web`
 //	health        [HostHealth]     of `health`
 //	alarms        [Alarm]          of `alarms`
 //	streams       [GuestStreams]   of `streams`

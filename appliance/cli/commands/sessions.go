@@ -12,7 +12,7 @@ import (
 func (v *Runner) sessionsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "sessions",
-		Short: "list the users' open consoles, screens and watches",
+		Short: "list the users' web sessions, consoles, screens and watches",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {

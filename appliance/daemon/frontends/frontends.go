@@ -28,11 +28,15 @@ type Deps struct {
 	Config *config.Live
 	Self   string
 	Alarms *alarm.Registry
+	// AuthenticateWeb is the method of the daemon's api.Mux.
+	AuthenticateWeb func(token string, r *api.Route) (api.Caller, error)
 }
 
 // Specs returns all front ends.
 func Specs(d Deps) []Spec {
-	return []Spec{}
+	return []Spec{
+		webSpec(d),
+	}
 }
 
 // Spec describes one front end.

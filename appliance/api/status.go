@@ -61,6 +61,8 @@ type Status struct {
 type HostStatus struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
+	// Number is the host's stable number, which never shifts and is the same on every host.
+	Number int `json:"number,omitempty"`
 	// in-service, draining, maintenance, removed; for power saving: emptying, asleep, waking
 	Service string `json:"service"`
 	// Boot is the ID of the server's current boot, as far as the cluster knows.
@@ -106,6 +108,8 @@ type Guest struct {
 	MemoryMiB   int      `json:"memory_mib"`
 	BudgetMs    int      `json:"budget_ms"`
 	Group       string   `json:"redundancy_group,omitempty"`
+	// Number is the guest's stable number, which never shifts and is the same on every host.
+	Number int `json:"number,omitempty"`
 	// Failover is the failover policy in force: auto, fenced or pinned.
 	Failover string `json:"failover"`
 	// Paused is true if a user has paused the guest.

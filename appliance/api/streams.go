@@ -28,6 +28,8 @@ type GuestStreams struct {
 type StreamStatus struct {
 	Kind string `json:"kind"` // goose or sv; also heartbeat on the guest's own host
 	Ref  string `json:"ref"`  // the gocbRef or svID of a stream, or the cycle time of a heartbeat
+	// Number is the stream's stable number, which never shifts and is the same on every host. A heartbeat has none.
+	Number int `json:"number,omitempty"`
 	// OfPartner is true if the publisher is the guest's partner outside the site, not the guest itself.
 	OfPartner bool `json:"of_partner,omitempty"`
 	// State is on-time, late, lost, test, simulated, invalid or unknown. Reason gives details for every state except

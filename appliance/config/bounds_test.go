@@ -211,6 +211,10 @@ users:
     role: ENGINEER
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
 disk_dirs: [/srv/guests]
+numbers:
+  hosts: {host-a: 1}
+  guests: {main1: 1}
+  streams: {}
 management:
   ntp: [10.4.0.9]
   gateway: 10.4.0.254
@@ -368,6 +372,9 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].console.role", "KING", "want one of [VIEWER"},
 	{"$.hosts[0].console.logout_s", "-1", "want 0 to 86400"},
 	{"$.vlans", "20", "want names with values"},
+	{"$.numbers.hosts", "1", "want names with values"},
+	{"$.numbers.guests", "1", "want names with values"},
+	{"$.numbers.streams", "1", "want names with values"},
 	{"$.ptp.client", "perhaps", "want true or false"},
 	{"$.ptp.domain", "7", "7, want 0 (IEC/IEEE 61850-9-3) or 254"},
 	{"$.users[0].name", "Alice B", "want 1 to 32 of a-z"},

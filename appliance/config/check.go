@@ -134,6 +134,7 @@ func (c *checker) site(s Site) {
 	c.drills(s)
 	c.backup(s)
 	c.management(s)
+	c.numbers(s)
 }
 
 func (c *checker) vlans(s Site) {

@@ -56,10 +56,11 @@ func (s Site) Unredact(old Site) Site {
 	return s
 }
 
-// Diff returns the differences between two configurations, sorted by field. It ignores the revision.
+// Diff returns the differences between two configurations, sorted by field. It ignores the revision, and the
+// numbers, which DiffNumbers compares.
 func Diff(from, to Site) []Change {
 	changes := []Change{}
-	from.Revision, to.Revision = 0, 0
+	from.Revision, to.Revision, from.Numbers, to.Numbers = 0, 0, Numbers{}, Numbers{}
 	before, after := map[string]string{}, map[string]string{}
 	flatten(reflect.ValueOf(from), "", before)
 	flatten(reflect.ValueOf(to), "", after)

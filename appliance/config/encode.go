@@ -21,12 +21,12 @@ func (s Site) YAML() []byte {
 	for _, g := range s.Guests {
 		guests[g.Name] = string(g.YAML())
 	}
-	return Join(s.Revision, string(s.SettingsYAML()), guests)
+	return Join(s.Revision, string(s.SettingsYAML())+s.NumbersYAML(), guests)
 }
 
-// SettingsYAML returns everything but the revision and the guests, in canonical form.
+// SettingsYAML returns everything but the revision, the numbers and the guests, in canonical form.
 func (s Site) SettingsYAML() []byte {
-	s.Revision, s.Guests = 0, nil
+	s.Revision, s.Numbers, s.Guests = 0, Numbers{}, nil
 	defaults := Site{
 		Hosts:  make([]Host, len(s.Hosts)),
 		Drills: make([]Drill, len(s.Drills)),
@@ -50,8 +50,8 @@ func (g Guest) YAML() []byte {
 	return encode(explicit(reflect.ValueOf(g), reflect.ValueOf(Guest{})))
 }
 
-// Join builds a complete configuration file from the output of SettingsYAML and the output of Guest.YAML for each
-// guest, keyed by guest name.
+// Join builds a complete configuration file from the output of SettingsYAML and NumbersYAML, and the output of
+// Guest.YAML for each guest, keyed by guest name.
 func Join(revision int, settings string, guests map[string]string) []byte {
 	var b bytes.Buffer
 	if revision > 0 {

@@ -92,6 +92,8 @@ type Site struct {
 	Management Management `yaml:"management"`
 	// Backup configures the encryption, the target and the schedule of backups.
 	Backup Backup `yaml:"backup"`
+	// Numbers holds the stable numbers of the hosts, guests and streams. The cluster maintains it.
+	Numbers Numbers `yaml:"numbers"`
 }
 
 // Timing holds the times that guarantee that a guest never runs twice. They can be changed while the site runs.

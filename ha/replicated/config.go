@@ -22,6 +22,9 @@ type Config struct {
 	Revision uint64 `json:"revision"`
 	// Settings is the YAML of everything but the guests. This package does not read it.
 	Settings string `json:"settings,omitempty"`
+	// Numbers is the YAML of the stable numbers of hosts, guests and streams. This package does not read it. It has no
+	// history, because a rollback must not change a number.
+	Numbers string `json:"numbers,omitempty"`
 	// Timing is the timing section of Settings, with its defaults filled in.
 	Timing Timing `json:"timing,omitzero"`
 	// TimingBound has, for each field, the largest value with which a lease that is still valid may have been granted.
@@ -58,6 +61,8 @@ type SetConfig struct {
 	Settings  string `json:"settings,omitempty"`
 	Timing    Timing `json:"timing,omitzero"`
 	KeepApart bool   `json:"keep_apart,omitempty"`
+	// Numbers replaces Config.Numbers; "" keeps them.
+	Numbers string `json:"numbers,omitempty"`
 	// Hosts lists every host that Settings configures. A configured host belongs to the cluster only once it is a
 	// member, which means that it has an entry in State.Hosts. In the first revision, all listed hosts become members.
 	// A later revision must list every existing member, and updates their settings. A host that it newly lists becomes
@@ -110,7 +115,7 @@ func (c ConfigChange) Summary() string {
 		parts = append(parts, fmt.Sprintf("guest %s %s", g.Name, g.Kind))
 	}
 	if len(parts) == 0 {
-		return "defaults changed"
+		return "defaults or numbers changed"
 	}
 	return strings.Join(parts, ", ")
 }
@@ -174,6 +179,10 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 			s.Generation++
 		}
 	}
+	if c.Numbers != "" && c.Numbers != s.Config.Numbers {
+		s.Config.Numbers = c.Numbers
+		s.Generation++
+	}
 	for _, name := range c.Remove { // before Define, to make room
 		change.Guests = append(change.Guests, GuestChange{
 			Name:     name,
@@ -209,6 +218,9 @@ func (c SetConfig) check() *Refusal {
 	case len(c.Settings) > MaxSettings || !utf8.ValidString(c.Settings):
 		return refuse(Malformed, "the settings have %d bytes: want at most %d bytes of UTF-8",
 			len(c.Settings), MaxSettings)
+	case len(c.Numbers) > MaxSettings || !utf8.ValidString(c.Numbers):
+		return refuse(Malformed, "the numbers have %d bytes: want at most %d bytes of UTF-8",
+			len(c.Numbers), MaxSettings)
 	case c.Settings != "" && (len(c.Hosts) == 0 || len(c.Hosts) > MaxHosts):
 		return refuse(Malformed, "the settings have %d hosts: want 1 to %d", len(c.Hosts), MaxHosts)
 	}

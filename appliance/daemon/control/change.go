@@ -73,10 +73,10 @@ func (b *Backend) prepareEdit(
 		return c, r, err
 	}
 	// Validate the configuration in its canonical form, because that is the text that every host will parse.
-	if next, err = config.Parse("after the change", next.YAML()); err != nil {
+	if next, err = config.Parse("after the change", next.Numbered(old).YAML()); err != nil {
 		return c, r, refuse(replicated.Malformed, "%v", config.WithoutPositions(err))
 	}
-	r = api.ConfigResult{Revision: old.Revision, Changes: config.Diff(old, next)}
+	r = api.ConfigResult{Revision: old.Revision, Changes: allChanges(old, next)}
 	if len(r.Changes) == 0 {
 		return c, r, nil
 	}
@@ -117,6 +117,11 @@ func (b *Backend) prepareEdit(
 	r.Notes = slices.Concat(r.Notes, budgetNotes(old, next), hostNotes(state, old, next))
 	c = replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetConfig: set}
 	return c, r, cluster.Refusal(replicated.Check(state, c).Err())
+}
+
+// allChanges returns what changes if next replaces old.
+func allChanges(old, next config.Site) []config.Change {
+	return append(config.Diff(old, next), config.DiffNumbers(old, next)...)
 }
 
 // keepsHardware reports whether the guest's instances already have the hardware that next defines.

@@ -99,7 +99,7 @@ func (b *Backend) rollbackConfig(
 // mayReplace refuses to replace old by next if that would undo a change that the user has not seen, or
 // remove a guest without --prune.
 func mayReplace(old, next config.Site, o api.ConfigOptions) error {
-	if len(config.Diff(old, next)) == 0 {
+	if len(allChanges(old, next)) == 0 {
 		return nil
 	}
 	for _, base := range []int{next.Revision, o.Base} {

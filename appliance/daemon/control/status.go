@@ -45,7 +45,9 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 	evidence := b.Supervisor.Evidence()
 	evidence.State = state
 	reports := b.Alarms.Reports()
+	numbers := b.Config.Current().Numbers
 	for i, g := range guests {
+		guests[i].Number = numbers.Guests[g.Name]
 		a := evidence.Ability(g.Name)
 		guests[i].Condition, guests[i].Reason = a.Condition, a.Reason
 		progress := reports[g.Owner].Replicas[g.Name]
@@ -59,7 +61,7 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 	}
 	votes := b.Raft.Votes()
 	for i := range hosts {
-		hosts[i].Votes = votes[hosts[i].Name]
+		hosts[i].Votes, hosts[i].Number = votes[hosts[i].Name], numbers.Hosts[hosts[i].Name]
 	}
 	entries, suppressed := b.alarmsWith(evidence), []api.Alarm{}
 	for _, e := range entries {

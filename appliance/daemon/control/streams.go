@@ -20,7 +20,8 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		}
 	}
 	list, evidence := []api.GuestStreams{}, b.Supervisor.Evidence()
-	for _, g := range b.Config.Current().Guests {
+	site := b.Config.Current()
+	for _, g := range site.Guests {
 		if r.Guest != "" && g.Name != r.Guest {
 			continue
 		}
@@ -39,6 +40,9 @@ func (b *Backend) Streams(_ context.Context, r api.StreamsRequest) ([]api.GuestS
 		}
 		for _, s := range b.StreamMonitor.PartnerOutside(g.Name) {
 			line.Streams = append(line.Streams, streamLine(s, true))
+		}
+		for i, s := range line.Streams {
+			line.Streams[i].Number = site.Numbers.Stream(g.Name, s.Kind, s.Ref)
 		}
 		list = append(list, line)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Read returns the configuration at a revision. It fails if the history no longer has that revision, or
-// if this release cannot parse it.
+// if this release cannot parse it. Every revision has the newest numbers.
 func Read(state replicated.State, revision uint64) (config.Site, error) {
 	settings, guests, ok := state.ConfigAt(revision)
 	if !ok {
@@ -18,13 +18,17 @@ func Read(state replicated.State, revision uint64) (config.Site, error) {
 			"it keeps revisions %d to %d",
 			revision, max(1, newest-uint64(len(state.Config.History))), newest)
 	}
-	return config.Parse(fmt.Sprintf("revision %d", revision), config.Join(int(revision), settings, guests))
+	text := config.Join(int(revision), settings+state.Config.Numbers, guests)
+	return config.Parse(fmt.Sprintf("revision %d", revision), text)
 }
 
 // Command returns the Raft command that changes the configuration from old, the newest revision, to
 // next. For the first revision, old is the zero Site.
 func Command(old, next config.Site) *replicated.SetConfig {
 	c := &replicated.SetConfig{Base: uint64(old.Revision)}
+	if numbers := next.Numbered(old).NumbersYAML(); old.Revision == 0 || numbers != old.NumbersYAML() {
+		c.Numbers = numbers
+	}
 	if settings := next.SettingsYAML(); old.Revision == 0 || string(settings) != string(old.SettingsYAML()) {
 		c.Settings, c.Timing = string(settings), replicated.Timing(next.Timing)
 		c.KeepApart = next.Automation.ShareHost == config.ShareNever

@@ -123,6 +123,8 @@ func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 		c.expect(want, WitnessHost, "config", "history")
 	}
 	c.expect("no change; revision 3", hostA, "config", "apply", c.SiteFile())
+	c.waitFor("has kept its number", guest1, func(g api.Guest) bool { return g.Number == 1 })
+	c.expect(`"prot2": 2`, hostB, "config", "show") // the number of a removed guest stays reserved
 	c.undisturbed(1, from)
 }
 

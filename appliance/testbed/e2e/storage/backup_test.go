@@ -177,6 +177,7 @@ func TestE2ESiteIsRestoredOntoBlankMachines(t *testing.T) {
 	l.configure(func(s *config.Site) {
 		s.Users = []config.User{{Name: "alice", Role: api.Operator,
 			Password: password}}
+		s.Numbers.Guests = map[string]int{"vm": 7, "removed": 8}
 	})
 	_, err = api.Revoke.Call(t.Context(), l.Client(hostA), api.RevokeRequest{Serial: "abcdef"})
 	must(t, err)
@@ -207,6 +208,9 @@ func TestE2ESiteIsRestoredOntoBlankMachines(t *testing.T) {
 	after := l.config()
 	if changes := config.Diff(before, after); len(changes) > 0 {
 		t.Errorf("the restored configuration differs: %v", changes)
+	}
+	if before.NumbersYAML() != after.NumbersYAML() || after.Numbers.Guests["vm"] != 7 {
+		t.Errorf("the restored numbers are %v; want %v", after.Numbers, before.Numbers)
 	}
 	want := []string{"backup passed", "site-restore passed", "site-restore passed"}
 	if got := l.verdicts(hostA); !slices.Equal(got, want) {

@@ -35,12 +35,15 @@ var layers = map[string][]string{
 	"accounts":   {"host", "config", "api"},
 	"stationbus": {"host", "config", "audit", "api"},
 	"diskimage":  {"host", "config", "vm", "api"},
-	"frontend":   {"host", "config", "audit", "syslog", "api"},
+	"guestadd":   {"host", "config", "vm", "api", "stationbus", "diskimage"},
+	"update":     {"config", "api"},
+	"docs":       {},
+	"frontend":   {"host", "config", "audit", "syslog", "api", "guestadd", "update", "docs"},
 	"daemon": {
 		"host", "config", "accounts", "audit", "pki", "syslog", "vm", "api", "stationbus", "diskimage", "backup",
 		"frontend",
 	},
-	"cli":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup"},
+	"cli":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update"},
 	"system":  {"host", "config", "accounts", "audit", "pki", "syslog", "api", "cli"},
 	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend"},
 }
@@ -146,6 +149,7 @@ var moduleOwners = map[string]string{
 	"github.com/getkin/kin-openapi":       "appliance/api/openapi/conformance", // only tests use this package
 	"github.com/gosnmp/gosnmp":            "appliance/frontend/snmp",
 	"github.com/prometheus/client_golang": "appliance/frontend/metrics",
+	"github.com/yuin/goldmark":            "appliance/frontend/web/manual",
 	"github.com/google/go-tpm":            "image/tpm",
 }
 

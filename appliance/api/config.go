@@ -1,6 +1,10 @@
 package api
 
-import "bumpless/appliance/config"
+import (
+	"fmt"
+
+	"bumpless/appliance/config"
+)
 
 // Endpoints for the site's configuration. Each field that a request changes has an effect of its own.
 var (
@@ -28,6 +32,11 @@ type Config struct {
 	Revision int `json:"revision"`
 	// Text is the configuration in YAML. Password hashes are redacted unless the caller is an ENGINEER or a host.
 	Text string `json:"text"`
+}
+
+// Site parses the configuration.
+func (c Config) Site() (config.Site, error) {
+	return config.Parse(fmt.Sprintf("revision %d", c.Revision), []byte(c.Text))
 }
 
 // ConfigOptions are the options of every change of the whole configuration.

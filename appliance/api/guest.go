@@ -1,6 +1,10 @@
 package api
 
-import "bumpless/ha/agent"
+import (
+	"time"
+
+	"bumpless/ha/agent"
+)
 
 // Endpoints for guests.
 var (
@@ -157,6 +161,10 @@ type GuestDefinition struct {
 	// local disks or has never run.
 	DiskHost string `json:"disk_host,omitempty"`
 }
+
+// DefaultShutdownTimeout is the usual time for a guest to shut down before it is killed. A Windows server that installs
+// updates takes longer.
+const DefaultShutdownTimeout = 3 * time.Minute
 
 // PowerRequest starts, stops, restarts or pauses a guest.
 type PowerRequest struct {

@@ -68,3 +68,14 @@ type ImageLine struct {
 	// Text is the result of AdoptDisks, in the last line.
 	Text string `json:"text,omitempty"`
 }
+
+// Describe returns the step that the line reports, without its progress.
+func (l ImageLine) Describe(dryRun bool) string {
+	switch {
+	case !dryRun:
+		return l.Host + ": " + l.Phase
+	case l.Phase == "make":
+		return l.Host + ": would create a disk from an image of " + Size(l.Total)
+	}
+	return l.Host + ": would " + l.Phase
+}

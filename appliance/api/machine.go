@@ -1,9 +1,14 @@
 package api
 
+import (
+	"fmt"
+	"strings"
+)
+
 // Endpoints for an appliance's software. The daemon authorises the requests and forwards them to the process that
 // manages the appliance, at MachineSocket.
 var (
-	GetVersions = endpoint[Nothing, Versions](Route{
+	GetVersions = endpoint[VersionsRequest, Versions](Route{
 		Name: "machine/versions", Effect: EffectRead, Hosts: hosts,
 		Summary: "show the installed versions of an appliance",
 	})
@@ -32,6 +37,11 @@ const MachineSocket = "/run/machine.sock"
 // MachineNotes is the file with the notes that `status` prints about an appliance, one on each line.
 const MachineNotes = "/run/machine.notes"
 
+// VersionsRequest names the appliance whose versions are wanted. "" means the called host.
+type VersionsRequest struct {
+	Host string `json:"host,omitempty"`
+}
+
 // Versions lists the software versions that are installed on an appliance.
 type Versions struct {
 	Running string `json:"running"`
@@ -50,6 +60,23 @@ type Versions struct {
 	Problem    string `json:"problem,omitempty"`
 	// Boot is a random ID that changes each time the host boots.
 	Boot string `json:"boot"`
+}
+
+// Describe returns the versions in one line.
+func (v Versions) Describe() string {
+	text := "runs " + v.Running
+	for _, part := range [][2]string{
+		{"good", v.Good},
+		{"previous", v.Previous},
+		{"on trial", v.Trial},
+		{"rolled back", strings.Join(v.Refused, ", ")},
+		{"last run ended by", v.Ended},
+	} {
+		if part[1] != "" {
+			text += fmt.Sprintf(", %s %s", part[0], part[1])
+		}
+	}
+	return text
 }
 
 // MarkUpdatingRequest records that this host is being updated to Version. An empty Version clears the record.

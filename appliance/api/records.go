@@ -71,6 +71,23 @@ type NoteRequest struct {
 	Text string `json:"text"`
 }
 
+// DrillKind describes a value of DrillRequest.Kind.
+type DrillKind struct {
+	Name string
+	// OfGuest is true if the target is a guest, and false if it is a server.
+	OfGuest bool
+	Summary string
+}
+
+// DrillKinds lists all kinds of drill, the least disruptive first.
+var DrillKinds = []DrillKind{
+	{"move", true, "move the guest to another server and back"},
+	{"link", false, "take each LAN of the host down for 10 s, one at a time"},
+	{"failover", true, "kill the guest's instance and check that it is restarted"},
+	{"power", false, "switch the host off and on again through its fence device"},
+	{"hang", false, "stop petting the host's watchdog, so that it resets the host"},
+}
+
 // DrillRequest starts a drill. See package drill.
 type DrillRequest struct {
 	Kind   string `json:"kind"`   // move or failover for a guest; power, hang or link for a host

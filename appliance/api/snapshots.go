@@ -1,5 +1,9 @@
 package api
 
+import (
+	"time"
+)
+
 // Endpoints for snapshots.
 var (
 	ListSnapshots = endpoint[GuestNameRequest, []Snapshot](Route{
@@ -48,6 +52,9 @@ type SnapshotRequest struct {
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
+
+// DefaultSnapshotName returns the name of a snapshot that is taken now, if the user gives none.
+func DefaultSnapshotName(now time.Time) string { return now.Format("at-20060102-150405") }
 
 // PeerSnapshotRequest forwards a SnapshotRequest to the host that can open the disks.
 type PeerSnapshotRequest struct {

@@ -2,6 +2,8 @@ package api
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 
 	"bumpless/ha/plan"
 )
@@ -55,6 +57,14 @@ type Status struct {
 	// Paths lists the network paths from the answering host to each other host.
 	Paths  []HostPaths `json:"paths"`
 	Guests []Guest     `json:"guests"`
+}
+
+// Unreachable reports whether the host has missed more than one lease renewal and may be dead. A host renews three
+// times per lease period, and the failover delay is longer than that period.
+func (s Status) Unreachable(host string) bool {
+	return slices.ContainsFunc(s.Hosts, func(h HostStatus) bool {
+		return h.Name == host && h.LastContactS != nil && *h.LastContactS > s.FailoverDelayS/3
+	})
 }
 
 // HostStatus is one host of the site.
@@ -155,6 +165,19 @@ func (g Guest) State() string {
 		return "running"
 	}
 	return string(g.Condition)
+}
+
+// Faults explains each fault of the guest and of its replica in one sentence.
+func (g Guest) Faults() (list []string) {
+	if g.StartError != "" {
+		list = append(list, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
+	} else if g.Reason != "" && g.State() == string(g.Condition) && g.WantRunning && !g.Paused {
+		list = append(list, fmt.Sprintf("guest %s is %s: %s", g.Name, g.Condition, g.Reason))
+	}
+	if r := g.Replica; r != nil && r.Progress.Error != "" && !r.InSync {
+		list = append(list, fmt.Sprintf("the replica of guest %s is not in sync: %s", g.Name, r.Progress.Error))
+	}
+	return list
 }
 
 // Replica describes the replica of a guest's local disks on another host.

@@ -232,3 +232,16 @@ func (s Signature) verify(sum []byte, authority *x509.CertPool) (string, error) 
 	}
 	return name, nil
 }
+
+// Records decodes the record in each envelope. It does not check the signatures.
+func Records(envelopes []Envelope) ([]Record, error) {
+	list := []Record{}
+	for _, e := range envelopes {
+		r, err := e.Record()
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, r)
+	}
+	return list, nil
+}

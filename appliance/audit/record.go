@@ -260,3 +260,23 @@ func (r Record) check() error {
 	}
 	return nil
 }
+
+// Headline describes the record in one line, for a list.
+func (r Record) Headline() string {
+	what := r.Text
+	if r.Outcome != "" {
+		what += ": " + r.Outcome
+	}
+	if r.Kind == Note {
+		what = "note about " + r.About + ": " + r.Text
+	}
+	return what
+}
+
+// Via returns the words that name the host on whose statement a user's name rests, or "" if the name shows that host.
+func Via(user, host string) string {
+	if host == "" || user == "root@"+host {
+		return ""
+	}
+	return " via " + host
+}

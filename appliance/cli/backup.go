@@ -19,7 +19,6 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/output"
 )
 
 const keyUsage = "the `file` with the private key, from `backup keygen`; required"
@@ -258,7 +257,7 @@ func (v *localCommands) extract(ctx context.Context, r *backup.Reader, f backup.
 		return cmp.Or(err, fmt.Errorf("%s exists and is not replaced: choose another DESTINATION", path))
 	}
 	if !v.JSON {
-		v.Screen.Printf("%s: %s\n", path, output.Size(f.Bytes))
+		v.Screen.Printf("%s: %s\n", path, api.Size(f.Bytes))
 	}
 	if dryRun {
 		return r.Read(ctx, f, func(int64, []byte) error { return nil })

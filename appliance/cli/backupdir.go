@@ -10,7 +10,6 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/output"
 )
 
 // backupDir lists and verifies the backups in a local directory, without a site. It knows no revoked certificates, and
@@ -55,7 +54,7 @@ func (d backupDir) verify(ctx context.Context, _ api.Caller, r api.BackupRequest
 	}
 	total := b.Bytes()
 	if r.DryRun {
-		send(api.BackupLine{Text: fmt.Sprintf("would read %s of backup %s", output.Size(total), b.ID)})
+		send(api.BackupLine{Text: fmt.Sprintf("would read %s of backup %s", api.Size(total), b.ID)})
 		return nil
 	}
 	facts := audit.BackupFacts{ID: b.ID, Index: b.Envelope.Digest()}

@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/config"
+	"bumpless/appliance/guestadd"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/appliance/vm/importer"
 )
@@ -46,9 +47,9 @@ func (v *localCommands) cloneGuestCommand(t *target) *cobra.Command {
 			if err := v.printNotes(made); err != nil {
 				return err
 			}
-			o := addOptions{off: !start, dryRun: dryRun}
+			o := guestadd.Options{Off: !start, DryRun: dryRun}
 			if len(firmware.Files(firmware.Kind(made.Guest.Firmware), made.Guest.TPM)) > 0 {
-				o.cloneOf = args[0]
+				o.CloneOf = args[0]
 			}
 			return v.addGuests(c.Context(), []importer.Imported{made}, o)
 		},

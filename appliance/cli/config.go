@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,8 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
+	"bumpless/appliance/guestadd"
+	"bumpless/appliance/host/input"
 	"bumpless/appliance/stationbus"
 )
 
@@ -61,7 +62,7 @@ func (v *localCommands) editConfigCommand() *cobra.Command {
 				return err
 			}
 			f.Base = current.Revision // also if the user has deleted the revision line
-			if err := v.applyConfig(c.Context(), f, file{name: path, text: []byte(text)}, "."); err != nil {
+			if err := v.applyConfig(c.Context(), f, guestadd.Source{Name: path, Text: []byte(text)}, "."); err != nil {
 				if !v.JSON {
 					v.Screen.Printf("your text is in %s\n", path)
 				}
@@ -89,17 +90,17 @@ func (v *localCommands) mayApplyConfig(ctx context.Context, current api.Config) 
 }
 
 // applyConfig submits a site file. Relative paths of SCL files start at dir.
-func (v *localCommands) applyConfig(ctx context.Context, f commands.ConfigFlags, from file, dir string) error {
-	site, err := config.Parse(from.name, from.text)
+func (v *localCommands) applyConfig(ctx context.Context, f commands.ConfigFlags, from guestadd.Source, dir string) error {
+	site, err := config.Parse(from.Name, from.Text)
 	if err != nil {
 		return commands.Refuse("malformed", "%v", err)
 	}
-	r := api.ApplyConfigRequest{Text: string(from.text), File: from.name}
+	r := api.ApplyConfigRequest{Text: string(from.Text), File: from.Name}
 	if slices.ContainsFunc(site.Guests, refersToSCD) {
 		if site, err = expandSCD(site, dir); err != nil {
 			return commands.Refuse("malformed", "%v", err)
 		}
-		r.Text, r.File = string(site.YAML()), from.name+" (with the streams of its SCL files)"
+		r.Text, r.File = string(site.YAML()), from.Name+" (with the streams of its SCL files)"
 	}
 	prepare := func(ctx context.Context) error { return v.makeDisksOfNewGuests(ctx, site) }
 	return v.ChangeConfig(ctx, f, prepare,
@@ -132,7 +133,7 @@ func (v *localCommands) currentSite(ctx context.Context) (config.Site, error) {
 	if err != nil {
 		return config.Site{}, err
 	}
-	return config.Parse(fmt.Sprintf("revision %d", c.Revision), []byte(c.Text))
+	return c.Site()
 }
 
 func refersToSCD(g config.Guest) bool {
@@ -142,7 +143,7 @@ func refersToSCD(g config.Guest) bool {
 // expandSCD reads the SCL files that the site's guests refer to. Relative paths start at dir.
 func expandSCD(site config.Site, dir string) (config.Site, error) {
 	for _, g := range site.Guests {
-		expanded, err := stationbus.ExpandSCD(g, dir)
+		expanded, err := stationbus.ExpandSCD(g, input.Files{}, dir)
 		if err != nil {
 			return site, err
 		}
@@ -163,7 +164,7 @@ func (v *localCommands) expandDefinition(ctx context.Context, r *api.GuestReques
 	}
 	g, err := site.ParseGuest(r.File, []byte(r.Definition), site.WithoutGuest(r.Guest).Guests)
 	if err == nil {
-		g, err = stationbus.ExpandSCD(g, dir)
+		g, err = stationbus.ExpandSCD(g, input.Files{}, dir)
 	}
 	if err != nil {
 		return commands.Refuse("malformed", "%v", err)

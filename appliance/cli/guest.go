@@ -1,14 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -17,7 +12,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/stationbus"
+	"bumpless/appliance/guestadd"
 	"bumpless/appliance/vm/importer"
 )
 
@@ -30,29 +25,25 @@ func (v *localCommands) guestCommand(t *target) *cobra.Command {
 
 // importFlags holds the flags that control the import of a libvirt or SEAPATH file.
 type importFlags struct {
-	budgetMs    int
-	networks    map[string]string
-	disks, only string
-	preferred   string
-	group, scd  string
-	ieds        map[string]string
-	flags       *pflag.FlagSet // to find out which flags the user has set
+	guestadd.Import
+	flags *pflag.FlagSet // to find out which flags the user has set
 }
 
 func (f *importFlags) add(c *cobra.Command) {
 	f.flags = c.Flags()
-	c.Flags().StringVar(&f.preferred, "preferred-host", "",
+	c.Flags().StringVar(&f.PreferredHost, "preferred-host", "",
 		"`host` on which the guest should run, and which has the current data of its local disks")
-	c.Flags().IntVar(&f.budgetMs, "budget-ms", 300, "downtime budget in `ms`, for a guest whose file sets none")
-	c.Flags().StringToStringVar(&f.networks, "network", nil,
+	c.Flags().IntVar(&f.BudgetMs, "budget-ms", guestadd.DefaultBudgetMs,
+		"downtime budget in `ms`, for a guest whose file sets none")
+	c.Flags().StringToStringVar(&f.Networks, "network", nil,
 		"map a bridge or network in the file to a network of the site: `NAME=NETWORK`")
-	c.Flags().StringVar(&f.disks, "disks", "",
+	c.Flags().StringVar(&f.Disks, "disks", "",
 		"`shared` if every server reaches the disks by the same paths, otherwise local; "+
 			"default: detected from their file systems")
-	c.Flags().StringVar(&f.only, "only", "", "import only this `guest` from an inventory")
-	c.Flags().StringVar(&f.group, "group", "", "make the guests partners in this redundancy `group`")
-	c.Flags().StringVar(&f.scd, "scd", "", "supervise the streams that this SCL `file` lists for each guest's IED")
-	c.Flags().StringToStringVar(&f.ieds, "ied", nil,
+	c.Flags().StringVar(&f.Only, "only", "", "import only this `guest` from an inventory")
+	c.Flags().StringVar(&f.Group, "group", "", "make the guests partners in this redundancy `group`")
+	c.Flags().StringVar(&f.SCD, "scd", "", "supervise the streams that this SCL `file` lists for each guest's IED")
+	c.Flags().StringToStringVar(&f.IEDs, "ied", nil,
 		"name a guest's IED in the SCL file, or none: `GUEST=IED`; default: the IED with its name or MAC address")
 }
 
@@ -71,177 +62,33 @@ func (v *localCommands) printNotes(m importer.Imported) error {
 	})
 }
 
-// file is the name and the content of an input file.
-type file struct {
-	name string
-	text []byte
-}
-
-// maxDefinition is the maximum size of an input file, in bytes. The libvirt XML of a large guest has 20 KiB.
-const maxDefinition = 256 << 10
-
-func readFile(t *target, path string) (file, error) {
-	return terminal.Interruptible(t.ctx, func() (file, error) {
-		f := file{name: path}
+func readFile(t *target, path string) (guestadd.Source, error) {
+	return terminal.Interruptible(t.ctx, func() (guestadd.Source, error) {
 		in := t.program.In
 		if path != "-" {
 			opened, err := os.Open(path)
 			if err != nil {
-				return f, commands.Misuse("%v", err)
+				return guestadd.Source{}, commands.Misuse("%v", err)
 			}
 			defer opened.Close()
 			in = opened
 		}
-		var err error
-		if f.text, err = io.ReadAll(io.LimitReader(in, maxDefinition+1)); err == nil && len(f.text) > maxDefinition {
-			err = commands.Misuse("%s has more than %d bytes", path, maxDefinition)
-		}
-		return f, err
+		return guestadd.ReadSource(path, in)
 	})
 }
 
-// readAll returns the guests that the files define, with the flags applied. It validates each guest against the site
-// and the guests before it.
-func (f importFlags) readAll(t *target, site config.Site, paths []string) (all []importer.Imported, err error) {
-	if !slices.Contains([]string{"", config.DiskShared, config.DiskLocal}, f.disks) {
-		return nil, commands.Misuse("guest: --disks %.40q: want shared or local", f.disks)
-	}
+// readAll returns the guests that the files define, with the flags applied.
+func (f importFlags) readAll(t *target, site config.Site, paths []string) ([]importer.Imported, error) {
+	var sources []guestadd.Source
 	for _, path := range paths {
 		from, err := readFile(t, path)
 		if err != nil {
 			return nil, err
 		}
-		list, err := f.read(from, site, t.host == "")
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, list...)
+		sources = append(sources, from)
 	}
-	if err := f.addStreams(all); err != nil {
-		return nil, err
-	}
-	for _, m := range all {
-		g := m.Guest
-		g.Disks = slices.Clone(g.Disks)
-		for _, c := range m.Copies { // two guests may be made from one image
-			g.Disks[c.Disk].Path = fmt.Sprintf("/%s/%d", g.Name, c.Disk)
-		}
-		if g, err = site.ParseGuest("guest "+g.Name, g.YAML(), site.Guests); err != nil {
-			return nil, commands.Refuse("malformed", "guest %s is not valid for this site:\n%v", m.Guest.Name,
-				config.WithoutPositions(err))
-		}
-		site = site.WithGuest(g)
-	}
-	return all, nil
-}
-
-// read returns the guests that one file defines. It converts libvirt and SEAPATH files. onHost is true if this
-// machine is a host of the site.
-func (f importFlags) read(from file, site config.Site, onHost bool) ([]importer.Imported, error) {
-	folder, err := filepath.Abs(filepath.Dir(from.name))
-	if err != nil {
-		return nil, err
-	}
-	if !importer.IsForeign(from.name, from.text) {
-		text, err := f.complete(from)
-		if err != nil {
-			return nil, err
-		}
-		g, err := site.ParseGuest(from.name, []byte(text), site.Guests)
-		if err == nil {
-			g, err = stationbus.ExpandSCD(g, folder)
-		}
-		if err != nil {
-			return nil, commands.Refuse("malformed", "%v", err)
-		}
-		return []importer.Imported{{Guest: g}}, nil
-	}
-	list, err := importer.Import(from.name, from.text, f.only, importer.Options{
-		Site:          site,
-		BudgetMs:      f.budgetMs,
-		Networks:      f.networks,
-		Disks:         f.disks,
-		PreferredHost: f.preferred,
-		Folder:        folder,
-		OnServer:      onHost,
-	})
-	if err != nil {
-		return nil, commands.Refuse("malformed", "%s cannot be imported:\n%v", from.name, err)
-	}
-	for n := range list {
-		list[n].Guest.RedundancyGroup = f.group
-	}
-	return list, nil
-}
-
-// noIED is the value of --ied for a guest that publishes no streams.
-const noIED = "none"
-
-// addStreams gives each guest the streams of its IED in the file of --scd.
-func (f importFlags) addStreams(guests []importer.Imported) error {
-	for name := range f.ieds {
-		if f.scd == "" {
-			return commands.Misuse("guest: --ied needs --scd")
-		}
-		if !slices.ContainsFunc(guests, func(m importer.Imported) bool { return m.Guest.Name == name }) {
-			return commands.Misuse("guest: --ied: the files define no guest named %.60q", name)
-		}
-	}
-	if f.scd == "" {
-		return nil
-	}
-	owners := map[string]string{} // guests, by their IEDs
-	for n := range guests {
-		m := &guests[n]
-		ied, err := f.ieds[m.Guest.Name], error(nil)
-		if ied == noIED {
-			continue
-		}
-		if ied == "" {
-			if ied, err = stationbus.FindIED(f.scd, m.Guest); err != nil {
-				return commands.Refuse("malformed", "%v; pass --ied %[2]s=IED, or --ied %[2]s=none", err, m.Guest.Name)
-			}
-		}
-		if other, taken := owners[ied]; taken {
-			return commands.Refuse("malformed", "guests %s and %s both match IED %s: pass --ied GUEST=IED", other,
-				m.Guest.Name, ied)
-		}
-		owners[ied] = m.Guest.Name
-		before := len(m.Guest.Streams)
-		m.Guest.Streams = append(m.Guest.Streams, config.Stream{SCD: f.scd, IED: ied, RatePerS: config.DefaultRatePerS})
-		if m.Guest, err = stationbus.ExpandSCD(m.Guest, "."); err != nil {
-			return commands.Refuse("malformed", "%v", err)
-		}
-		for _, s := range m.Guest.Streams[before:] {
-			text := fmt.Sprintf("%s of IED %s is supervised", cmp.Or(s.GOOSE, s.SV), ied)
-			m.Notes = append(m.Notes, importer.Note{Element: "stream", Text: text})
-		}
-	}
-	return nil
-}
-
-// complete adds the values of the flags to a native definition. It rejects the flags that apply only to imports.
-func (f importFlags) complete(from file) (text string, err error) {
-	for _, name := range []string{"network", "disks", "only"} {
-		if f.flags.Changed(name) {
-			return "", commands.Misuse("guest: --%s is for files of libvirt and SEAPATH; "+
-				"%s is a guest definition, so set the value in that file", name, from.name)
-		}
-	}
-	text = string(from.text)
-	for _, one := range []struct{ flag, field, value string }{
-		{"budget-ms", "budget_ms", strconv.Itoa(f.budgetMs)},
-		{"preferred-host", "preferred_host", f.preferred},
-		{"group", "redundancy_group", f.group},
-	} {
-		if !f.flags.Changed(one.flag) {
-			continue
-		}
-		if text, err = importer.AddField(text, one.field, one.value); err != nil {
-			return "", commands.Misuse("guest: --%s: %s: %v", one.flag, from.name, err)
-		}
-	}
-	return text, nil
+	f.BudgetSet, f.OnHost = f.flags.Changed("budget-ms"), t.host == ""
+	return f.Read(site, sources)
 }
 
 func (v *localCommands) importGuestCommand(t *target) *cobra.Command {

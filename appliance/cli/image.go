@@ -1,19 +1,11 @@
 package cli
 
 import (
-	"cmp"
-	"context"
-	"os"
-	"path/filepath"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/output"
-	"bumpless/appliance/diskimage"
-	"bumpless/appliance/vm/importer"
+	"bumpless/appliance/guestadd"
 )
 
 // imageCommand returns the image commands that read local files.
@@ -35,16 +27,20 @@ func (v *localCommands) addImageCommand() *cobra.Command {
 			if len(args) == 0 {
 				return commands.Misuse("image add: FILE is missing; run `%simage add FILE`", v.Prefix)
 			}
-			i, err := v.describeImage(args[0], name)
+			i, err := guestadd.Adder{OnTransfer: v.showUpload}.DescribeImage(args[0], name)
 			if err != nil {
 				return err
 			}
 			if dryRun {
 				return v.Answer("image", "accepted", api.Accepted{Text: "would add image " + i.Name}, func() {
-					v.Screen.Printf("would add image %s, %s, SHA-256 %s\n", i.Name, output.Size(i.Bytes), i.SHA256)
+					v.Screen.Printf("would add image %s, %s, SHA-256 %s\n", i.Name, api.Size(i.Bytes), i.SHA256)
 				})
 			}
-			if err := v.sendImage(c.Context(), i, args[0]); err != nil {
+			a, err := v.adder()
+			if err != nil {
+				return err
+			}
+			if err := a.SendImage(c.Context(), i, args[0]); err != nil {
 				return err
 			}
 			return v.FollowImage(c.Context(), api.CopyImage, api.ImageRequest{Image: i.Name})
@@ -53,39 +49,4 @@ func (v *localCommands) addImageCommand() *cobra.Command {
 	c.Flags().StringVar(&name, "name", "", "name of the image; default: the file name without its extension")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be added, but change nothing")
 	return c
-}
-
-// describeImage returns the name, size, format and SHA-256 hash of the image file at path.
-func (v *localCommands) describeImage(path, name string) (api.Image, error) {
-	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() {
-		return api.Image{}, commands.Misuse("image add: %s is not a readable file", path)
-	}
-	i := api.Image{
-		Bytes: info.Size(),
-		Name:  cmp.Or(name, strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))),
-	}
-	if i.Format, err = importer.ImageFormat(path); err != nil {
-		return i, commands.Misuse("image add: %v", err)
-	}
-	i.SHA256, err = diskimage.Hash(path, func(bytes int64) { v.ShowTransfer("read "+filepath.Base(path), "", bytes, i.Bytes) })
-	return i, err
-}
-
-func (v *localCommands) sendImage(ctx context.Context, i api.Image, path string) error {
-	client, err := v.Open()
-	if err != nil {
-		return err
-	}
-	opening, cancel := context.WithTimeout(ctx, commands.CallTimeout)
-	defer cancel()
-	to, err := api.UploadImage.Open(opening, client, i)
-	if err != nil {
-		return err
-	}
-	defer to.Close()
-	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // Ctrl-C aborts the upload
-	return diskimage.Send(to, i, path, func(bytes int64) {
-		v.ShowTransfer("send "+filepath.Base(path), "", bytes, i.Bytes)
-	})
 }

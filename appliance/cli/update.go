@@ -2,19 +2,14 @@ package cli
 
 import (
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/update"
+	"bumpless/appliance/update"
 	"bumpless/image/bundle"
 )
-
-// updateStepTimeout is the timeout of one update step. A new version has five minutes to become healthy, and the host
-// may boot it several times.
-const updateStepTimeout = 20 * time.Minute
 
 func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 	var status, dryRun, again, force, downgrade bool
@@ -73,7 +68,7 @@ func (t *target) update(v *localCommands, args []string, again bool) (*update.Ru
 		Clients:     map[string]api.Conn{},
 		Site:        site,
 		Retry:       again,
-		StepTimeout: updateStepTimeout,
+		StepTimeout: update.DefaultStepTimeout,
 		OnStep: func(step update.Step) {
 			// the final result reports the outcome
 			_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) })

@@ -19,6 +19,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/atomicfile"
+	"bumpless/appliance/host/input"
 	"bumpless/appliance/vm"
 )
 
@@ -225,15 +226,22 @@ func (s *Store) Remove(name string) error {
 // Hash returns the SHA-256 of a file in hex. It calls progress with the number of bytes read so far. It refuses a
 // file that a virtual machine has open.
 func Hash(path string, progress func(bytes int64)) (string, error) {
-	f, err := os.Open(path)
+	f, err := input.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	if used, err := vm.InUse(f); err == nil && used {
-		return "", refuse("busy",
-			"%s is in use by a virtual machine: shut the machine down first (for a guest of this site, "+
-				"run `bumpless stop`)", path)
+	return HashOf(f, progress)
+}
+
+// HashOf is like Hash, for a file that has just been opened.
+func HashOf(f input.File, progress func(bytes int64)) (string, error) {
+	if f.Local != nil {
+		if used, err := vm.InUse(f.Local); err == nil && used {
+			return "", refuse("busy",
+				"%s is in use by a virtual machine: shut the machine down first (for a guest of this site, "+
+					"run `bumpless stop`)", f.Path)
+		}
 	}
 	hash := sha256.New()
 	if _, err := io.Copy(hash, &counted{Reader: f, progress: progress}); err != nil {
@@ -258,11 +266,16 @@ func (c *counted) Read(b []byte) (int, error) {
 
 // Send uploads the file at path to a receiver (see Store.Take), resuming where an earlier upload stopped.
 func Send(to io.ReadWriter, i api.Image, path string, progress func(bytes int64)) error {
-	f, err := os.Open(path)
+	f, err := input.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+	return SendFrom(to, i, f, progress)
+}
+
+// SendFrom is like Send, for an open file.
+func SendFrom(to io.ReadWriter, i api.Image, f io.ReadSeeker, progress func(bytes int64)) error {
 	var have int64
 	if err := binary.Read(to, binary.BigEndian, &have); err != nil {
 		return fmt.Errorf("send image %s: %w", i.Name, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/input"
 	"bumpless/iec61850/data"
 	"bumpless/iec61850/goose"
 	"bumpless/iec61850/sv"
@@ -141,7 +142,7 @@ func TestExpandSCD(t *testing.T) {
 	g, err := ExpandSCD(config.Guest{
 		Name:    "main2",
 		Streams: []config.Stream{{SCD: "station.scd", IED: "MAIN2", RatePerS: 4800}},
-	}, filepath.Dir(file))
+	}, input.Files{}, filepath.Dir(file))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,7 +156,7 @@ func TestExpandSCD(t *testing.T) {
 		t.Errorf("expect() = %+v, %+v", trip, samples)
 	}
 	site := config.Site{Guests: []config.Guest{{Name: "main2", Streams: []config.Stream{{SCD: file, IED: "MAIN3"}}}}}
-	if _, err := ExpandSCD(site.Guests[0], ""); err == nil ||
+	if _, err := ExpandSCD(site.Guests[0], input.Files{}, ""); err == nil ||
 		!strings.Contains(err.Error(), `no IED "MAIN3"; it has MAIN2`) {
 		t.Errorf("ExpandSCD() of an unknown IED = %v; want the IEDs of the file", err)
 	}

@@ -3,12 +3,12 @@ package stationbus
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/input"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/scl"
 )
@@ -19,7 +19,7 @@ const samplesPerPeriod = 80
 
 // ExpandSCD returns g with each stream that refers to an SCL file replaced by the streams that its IED
 // publishes (IEC 61850-6). Relative paths start at dir. The cluster stores only expanded streams.
-func ExpandSCD(g config.Guest, dir string) (config.Guest, error) {
+func ExpandSCD(g config.Guest, files input.Files, dir string) (config.Guest, error) {
 	var streams []config.Stream
 	for i, s := range g.Streams {
 		if s.SCD == "" {
@@ -29,7 +29,7 @@ func ExpandSCD(g config.Guest, dir string) (config.Guest, error) {
 		if !filepath.IsAbs(s.SCD) {
 			s.SCD = filepath.Join(dir, s.SCD)
 		}
-		list, err := published(s)
+		list, err := published(files, s)
 		if err != nil {
 			return g, fmt.Errorf("guest %s, streams[%d]: %w", g.Name, i, err)
 		}
@@ -40,8 +40,8 @@ func ExpandSCD(g config.Guest, dir string) (config.Guest, error) {
 }
 
 // published reads the streams of ref.IED from the file ref.SCD. The other fields of ref are defaults.
-func published(ref config.Stream) (streams []config.Stream, err error) {
-	f, err := os.Open(ref.SCD)
+func published(files input.Files, ref config.Stream) (streams []config.Stream, err error) {
+	f, err := files.Open(ref.SCD)
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +78,8 @@ func inUse(blocks []scl.Stream) []scl.Stream {
 
 // FindIED returns the name of the guest's IED in an SCL file. That is the IED with one of the guest's MAC addresses,
 // or otherwise the IED with the guest's name, ignoring case, - and _.
-func FindIED(path string, g config.Guest) (string, error) {
-	f, err := os.Open(path)
+func FindIED(files input.Files, path string, g config.Guest) (string, error) {
+	f, err := files.Open(path)
 	if err != nil {
 		return "", err
 	}

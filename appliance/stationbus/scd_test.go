@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/input"
 )
 
 func TestFindIED(t *testing.T) {
@@ -25,7 +26,7 @@ func TestFindIED(t *testing.T) {
 		{"main1", "52:54:00:00:00:0b", "it has Q01F1, MAIN_2, Gw, GW"},
 		{"gw", "52:54:00:00:00:0b", "Gw, GW all match"},
 	} {
-		ied, err := FindIED(file, config.Guest{Name: c.name, MAC: c.mac})
+		ied, err := FindIED(input.Files{}, file, config.Guest{Name: c.name, MAC: c.mac})
 		if got := fmt.Sprint(ied, err); !strings.Contains(got, c.want) {
 			t.Errorf("FindIED(%s, %s) = %s; want %s", c.name, c.mac, got, c.want)
 		}

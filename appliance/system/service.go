@@ -60,14 +60,14 @@ func (m *machine) serve() error {
 }
 
 func (s *service) register(mux *api.Mux) {
-	api.Handle(mux, api.GetVersions, api.IgnoreRequest(s.Versions))
+	api.Handle(mux, api.GetVersions, api.IgnoreCaller(s.Versions))
 	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(s.MarkUpdating))
 	api.Handle(mux, api.UploadBundle, api.IgnoreCaller(s.WriteBundle))
 	api.Handle(mux, api.InstallBundle, api.IgnoreCaller(s.Install))
 	api.Handle(mux, api.Reboot, api.IgnoreRequest(s.Restart))
 }
 
-func (s *service) Versions(context.Context) (api.Versions, error) {
+func (s *service) Versions(context.Context, api.VersionsRequest) (api.Versions, error) {
 	state, err := efivars.Load(efivars.Dir)
 	if err != nil {
 		return api.Versions{}, err

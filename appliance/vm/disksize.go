@@ -4,9 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
-	"io"
-	"os"
 	"os/exec"
+
+	"bumpless/appliance/host/input"
 )
 
 // ImageMiB returns the virtual size of the disk in an image, in MiB. The size must be a whole number of MiB.
@@ -20,21 +20,23 @@ func ImageMiB(path, format string) (int, error) {
 
 // ImageBytes returns the virtual size of the disk in an image, which must be 1 byte to 16 TiB.
 func ImageBytes(path, format string) (int64, error) {
-	f, err := os.Open(path)
+	f, err := input.Open(path)
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	size, err := f.Seek(0, io.SeekEnd) // unlike Stat, this also works for a block device
-	if err != nil {
-		return 0, err
-	}
+	return VirtualBytes(f, format)
+}
+
+// VirtualBytes is like ImageBytes, for an open file.
+func VirtualBytes(f input.File, format string) (int64, error) {
+	size := f.Size()
 	if format == "qcow2" {
 		// A qcow2 header starts with the magic, the version, the backing file's location and the cluster size, followed
 		// by the disk size (QEMU, docs/interop/qcow2.txt).
 		var head [32]byte
 		if _, err := f.ReadAt(head[:], 0); err != nil || string(head[:4]) != "QFI\xfb" {
-			return 0, fmt.Errorf("%s is not a qcow2 image", path)
+			return 0, fmt.Errorf("%s is not a qcow2 image", f.Path)
 		}
 		size = int64(binary.BigEndian.Uint64(head[24:]))
 	}

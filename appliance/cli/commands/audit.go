@@ -1,8 +1,6 @@
 package commands
 
 import (
-	"cmp"
-	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,7 +38,11 @@ func (v *Runner) auditCommand() *cobra.Command {
 			if r.UntilMs, err = parseMoment("until", until, time.Now()); err != nil {
 				return err
 			}
-			list, err := v.siteTrail(c.Context(), r)
+			conn, err := v.Open()
+			if err != nil {
+				return err
+			}
+			list, err := api.SearchSiteTrail(c.Context(), conn, r, CallTimeout)
 			if err == nil {
 				err = v.Answer("audit", "audit", list, func() { output.PrintAudit(v.Screen, list) })
 			}
@@ -83,45 +85,4 @@ func parseMoment(flag, text string, now time.Time) (int64, error) {
 	}
 	return 0, Misuse("audit: --%s %q: want an age such as 2h or 30d, or a time such as 2026-03-01 or "+
 		"2026-03-01T14:05:00Z", flag, text)
-}
-
-// siteTrail returns the newest r.Limit entries of all hosts.
-func (v *Runner) siteTrail(ctx context.Context, r api.AuditRequest) (list output.Audit, err error) {
-	conn, err := v.Open()
-	if err != nil {
-		return list, err
-	}
-	fetch := func(r api.AuditRequest) ([]api.HostTrail, error) {
-		ctx, cancel := context.WithTimeout(ctx, CallTimeout)
-		defer cancel()
-		return api.ListAudit.Call(ctx, conn, r)
-	}
-	if list.Hosts, err = fetch(r); err != nil {
-		return list, err
-	}
-	list.Entries, list.Verified = []trail.Entry{}, true
-	for i := range list.Hosts {
-		h := &list.Hosts[i]
-		for h.Before != 0 && (r.Limit == 0 || len(h.Entries) < r.Limit) {
-			r.Host, r.Before = h.Host, h.Before
-			more, err := fetch(r)
-			if err != nil {
-				return list, err
-			}
-			if len(more) != 1 || more[0].Before >= h.Before {
-				h.Error = "its response does not continue the search"
-				break
-			}
-			h.Entries, h.Before, h.Error = append(h.Entries, more[0].Entries...), more[0].Before, more[0].Error
-		}
-		slices.Reverse(h.Entries)
-		list.Entries, list.More = append(list.Entries, h.Entries...), list.More || h.Before != 0
-		list.Verified = list.Verified && h.Error == "" && len(h.Problems) == 0
-		h.Page = trail.Page{}
-	}
-	slices.SortStableFunc(list.Entries, func(a, b trail.Entry) int { return cmp.Compare(a.TimeMs, b.TimeMs) })
-	if r.Limit > 0 && len(list.Entries) > r.Limit {
-		list.Entries, list.More = list.Entries[len(list.Entries)-r.Limit:], true
-	}
-	return list, nil
 }

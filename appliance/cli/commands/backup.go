@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/cli/output"
 )
 
 // BackupEndpoint is the endpoint of an operation on backups.
@@ -93,7 +92,7 @@ func (v *Runner) listBackups(ctx context.Context, b api.Conn, r api.BackupReques
 			v.Screen.Printf("there is no backup: `%sbackup` writes one\n", v.Prefix)
 		}
 		for _, b := range list {
-			text := fmt.Sprintf("%s  %s  %s", time.UnixMilli(b.AtMs).Format(time.DateTime), output.Size(b.Bytes),
+			text := fmt.Sprintf("%s  %s  %s", time.UnixMilli(b.AtMs).Format(time.DateTime), api.Size(b.Bytes),
 				strings.Join(b.Guests, ", "))
 			if len(b.Lacks) > 0 {
 				text += "; LACKS " + strings.Join(b.Lacks, ", ")

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
 	"bumpless/appliance/cli/output"
 )
 
@@ -64,7 +65,7 @@ func (v *Runner) configHistoryCommand() *cobra.Command {
 				rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "COMMENT"}}
 				for _, r := range list {
 					at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
-					user := r.By.Name + " (" + r.By.Role + ")" + output.Via(r.By.Name, r.By.Via)
+					user := r.By.Name + " (" + r.By.Role + ")" + audit.Via(r.By.Name, r.By.Via)
 					rows = append(rows,
 						[]string{strconv.Itoa(r.Revision), at, user, r.Summary,
 							strings.Join(strings.Fields(r.Comment), " ")})

@@ -58,7 +58,7 @@
 //	                               of `drill verify`: audit.Report
 //	records       [audit.Record]  of `records`
 //	record        audit.Record    of `records show`
-//	audit         output.Audit     of `audit`: entries, and for each host the result of verifying its trail
+//	audit         api.SiteTrail    of `audit`: entries, and for each host the result of verifying its trail
 //	certificate   string           of `pki`: the file that was created
 //	revocations   string           of `pki`: the revocation list for relays
 //	revoked       list             of `pki revocations`: serial, name, and retired_at_ms for a removed or replaced host

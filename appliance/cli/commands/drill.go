@@ -22,17 +22,8 @@ func (v *Runner) drillCommand() *cobra.Command {
 			"`--dry-run` shows the steps and the limits. Drills that stop guests need the role ENGINEER.\n" +
 			"\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline.",
 	}
-	for _, k := range []struct {
-		use, about string
-		names      func(api.Status) []string
-	}{
-		{"move GUEST", "move the guest to another server and back", GuestNames},
-		{"link HOST", "take each LAN of the host down for 10 s, one at a time", ServerNames},
-		{"failover GUEST", "kill the guest's instance and check that it is restarted", GuestNames},
-		{"power HOST", "switch the host off and on again through its fence device", ServerNames},
-		{"hang HOST", "stop petting the host's watchdog, so that it resets the host", ServerNames},
-	} {
-		c.AddCommand(v.drillKind(k.use, k.about, k.names))
+	for _, k := range api.DrillKinds {
+		c.AddCommand(v.drillKind(k))
 	}
 	c.AddCommand(v.approveCommand(), v.noteCommand())
 	return c
@@ -63,11 +54,13 @@ func (v *Runner) approveCommand() *cobra.Command {
 	return c
 }
 
-func (v *Runner) drillKind(use, about string, names func(api.Status) []string) *cobra.Command {
-	var r api.DrillRequest
-	var target string
-	c := &cobra.Command{Use: use, Short: about, ValidArgsFunction: v.Complete(names)}
-	_, _ = fmt.Sscan(use, &r.Kind, &target) // use always has two words
+func (v *Runner) drillKind(k api.DrillKind) *cobra.Command {
+	r := api.DrillRequest{Kind: k.Name}
+	target, names := "HOST", ServerNames
+	if k.OfGuest {
+		target, names = "GUEST", GuestNames
+	}
+	c := &cobra.Command{Use: k.Name + " " + target, Short: k.Summary, ValidArgsFunction: v.Complete(names)}
 	c.Args = AtMost(target)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := v.RequireArgs(c, args, Argument{target, names}); err != nil {

@@ -17,13 +17,8 @@ const (
 	Warned  = 4 // doctor, health and latency found warnings
 )
 
-// misuse is a usage error. Its text describes the correct usage.
-type misuse struct{ text string }
-
-func (m *misuse) Error() string { return m.text }
-
 // Misuse returns a usage error, which gives the exit status Misused.
-func Misuse(format string, args ...any) error { return &misuse{fmt.Sprintf(format, args...)} }
+func Misuse(format string, args ...any) error { return api.Misuse(format, args...) }
 
 // Refuse returns a refusal that the client itself has decided. It uses the same codes as the daemon.
 func Refuse(code, format string, args ...any) error {
@@ -37,11 +32,11 @@ func (e *Ended) Error() string { return fmt.Sprintf("exit status %d", e.Status) 
 
 // classifyError returns the exit status for err, and the error object that --json prints.
 func classifyError(err error) (int, api.Refusal) {
-	var m *misuse
+	var m *api.UsageError
 	var r *api.Refusal
 	switch {
 	case errors.As(err, &m):
-		return Misused, api.Refusal{Code: "usage", Text: m.text}
+		return Misused, api.Refusal{Code: "usage", Text: m.Text}
 	case errors.As(err, &r):
 		return Refused, *r
 	case errors.Is(err, context.Canceled):

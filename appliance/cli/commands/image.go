@@ -68,35 +68,30 @@ func (v *Runner) changeImageCommand(use string, change imageEndpoint, short stri
 	return c
 }
 
-// FollowImage is like WatchImage, and also prints the time at which the request has succeeded.
+// FollowImage sends a request about an image, shows its progress, and prints the time at which it has succeeded.
 func (v *Runner) FollowImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
-	err := v.WatchImage(ctx, e, r)
+	b, err := v.Open()
+	if err != nil {
+		return err
+	}
+	err = e.Call(ctx, b, r, func(l api.ImageLine) { v.ShowImageLine(r, l) })
 	if err == nil && !v.JSON {
 		v.Screen.Printf("done at %s\n", time.Now().Format(time.TimeOnly))
 	}
 	return err
 }
 
-// WatchImage sends a request about an image and shows its progress.
-func (v *Runner) WatchImage(ctx context.Context, e imageEndpoint, r api.ImageRequest) error {
-	b, err := v.Open()
-	if err != nil {
-		return err
+// ShowImageLine shows a line of the response to r.
+func (v *Runner) ShowImageLine(r api.ImageRequest, l api.ImageLine) {
+	switch {
+	case v.JSON:
+		_ = v.Screen.Emit("image", "progress", l) // the exit status reports the outcome
+	case l.Final:
+	case l.Total > 0 && !r.DryRun:
+		v.ShowTransfer(l.Phase, l.Host, l.Bytes, l.Total)
+	default:
+		v.Screen.Printf("%s\n", l.Describe(r.DryRun))
 	}
-	would := map[bool]string{true: "would "}[r.DryRun]
-	return e.Call(ctx, b, r, func(l api.ImageLine) {
-		switch {
-		case v.JSON:
-			_ = v.Screen.Emit("image", "progress", l) // the exit status reports the outcome
-		case l.Final:
-		case l.Total > 0 && !r.DryRun:
-			v.ShowTransfer(l.Phase, l.Host, l.Bytes, l.Total)
-		case l.Phase == "make" && r.DryRun:
-			v.Screen.Printf("%s: would create a disk from an image of %s\n", l.Host, output.Size(l.Total))
-		default:
-			v.Screen.Printf("%s: %s%s\n", l.Host, would, l.Phase)
-		}
-	})
 }
 
 // ShowTransfer updates the progress line of a file transfer.
@@ -104,6 +99,6 @@ func (v *Runner) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
 		// a separate key keeps the rate limit from dropping the final progress line
 		v.Screen.Live(fmt.Sprint(what, host, bytes == total),
-			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, output.Size(bytes), output.Size(total))))
+			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, api.Size(bytes), api.Size(total))))
 	}
 }

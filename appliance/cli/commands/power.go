@@ -12,10 +12,6 @@ import (
 	"bumpless/appliance/api"
 )
 
-// defaultShutdownTimeout is the default time for a guest to shut down before it is killed. A Windows server that
-// installs updates takes longer and needs --timeout.
-const defaultShutdownTimeout = 3 * time.Minute
-
 // forceUsage completes the description of the flag --force.
 const forceUsage = " even if the guest's partner is not able to trip; this is recorded (role ENGINEER)"
 
@@ -57,7 +53,7 @@ func (v *Runner) confirmPause(ctx context.Context, r api.PowerRequest) error {
 
 func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
 	var o RequestFlags
-	within, now, yes, force := defaultShutdownTimeout, false, false, false
+	within, now, yes, force := api.DefaultShutdownTimeout, false, false, false
 	ends := to == api.StopGuest || to == api.RestartGuest
 	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames)}
 	c.RunE = func(c *cobra.Command, args []string) error {

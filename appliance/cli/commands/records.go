@@ -83,13 +83,9 @@ func (v *Runner) withRecords(
 		if err != nil {
 			return err
 		}
-		list := []audit.Record{}
-		for _, e := range envelopes {
-			rec, err := e.Record()
-			if err != nil {
-				return err
-			}
-			list = append(list, rec)
+		list, err := audit.Records(envelopes)
+		if err != nil {
+			return err
 		}
 		return do(envelopes, list)
 	})

@@ -142,12 +142,7 @@ func (v *Runner) Send(
 	if err != nil {
 		return err
 	}
-	err = v.Answer(command, "accepted", a, func() {
-		v.Screen.Printf("%s\n", a.Text)
-		for _, line := range a.Plan {
-			v.Screen.Printf("  %s\n", line)
-		}
-	})
+	err = v.ShowAccepted(command, a)
 	if err == nil && o.DryRun && a.Remaining > 0 {
 		return &Ended{Refused} // the drain would not finish
 	}
@@ -164,6 +159,16 @@ func Submit[In any](ctx context.Context, v *Runner, command string, e api.Endpoi
 			a, err := e.Call(ctx, b, r)
 			return a, api.ProgressRequest{}, err
 		})
+}
+
+// ShowAccepted prints the response to a request.
+func (v *Runner) ShowAccepted(command string, a api.Accepted) error {
+	return v.Answer(command, "accepted", a, func() {
+		v.Screen.Printf("%s\n", a.Text)
+		for _, line := range a.Plan {
+			v.Screen.Printf("  %s\n", line)
+		}
+	})
 }
 
 // Argument describes a positional argument and how to list its possible values.
@@ -189,7 +194,7 @@ func (v *Runner) RequireArgs(c *cobra.Command, args []string, all ...Argument) e
 					cmp.Or(strings.Join(w.names(s), ", "), "none is known"))
 			}
 		}
-		return &misuse{text}
+		return &api.UsageError{Text: text}
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (v *Runner) snapshotCommand(
 			case change != api.TakeSnapshot:
 				return Misuse("%s: NAME is missing; see `%sguest snapshots %s`", c.Name(), v.Prefix, args[0])
 			default:
-				r.Name = v.Screen.Now().Format("at-20060102-150405")
+				r.Name = api.DefaultSnapshotName(v.Screen.Now())
 			}
 			b, err := v.Open()
 			if err != nil {

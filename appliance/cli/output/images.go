@@ -17,7 +17,7 @@ func PrintImages(s *Screen, list []api.Image) {
 	rows := [][]string{{"IMAGE", "FORMAT", "SIZE", "SHA-256", "ON"}}
 	for _, i := range list {
 		rows = append(rows,
-			[]string{i.Name, i.Format, Size(i.Bytes), i.SHA256[:min(12, len(i.SHA256))], strings.Join(i.Hosts, ", ")})
+			[]string{i.Name, i.Format, api.Size(i.Bytes), i.SHA256[:min(12, len(i.SHA256))], strings.Join(i.Hosts, ", ")})
 	}
 	Table(s, rows)
 }
@@ -35,7 +35,7 @@ func PrintDisks(s *Screen, list []api.DiskImage) {
 			generation = strconv.FormatUint(i.Generation, 10)
 		}
 		if i.Bytes > 0 {
-			used = Size(i.Bytes)
+			used = api.Size(i.Bytes)
 		}
 		rows = append(rows,
 			[]string{cmp.Or(i.Guest, "-"), i.Host, string(i.State), generation, used, cmp.Or(i.Path, "-")})

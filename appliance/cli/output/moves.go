@@ -86,7 +86,7 @@ func newMoved(p api.Progress, budget int) Moved {
 func passLine(p api.Progress, budget int) string {
 	return fmt.Sprintf("%s: pass %d  %d pages  held %s  queued %s  link %s at %s/s  estimate %.0f ms%s", p.Guest,
 		p.Pass.Number, p.Pass.Pages,
-		Size(p.Pass.HeldBytes), Size(p.Pass.QueuedBytes), Size(p.Pass.LinkBytes), Size(int64(p.Pass.LinkBytesPerS)),
+		api.Size(p.Pass.HeldBytes), api.Size(p.Pass.QueuedBytes), api.Size(p.Pass.LinkBytes), api.Size(int64(p.Pass.LinkBytesPerS)),
 		p.Pass.EstimateMs, budgetSuffix(budget))
 }
 
@@ -97,9 +97,6 @@ func budgetSuffix(budgetMs int) string {
 	}
 	return fmt.Sprintf(" of %d ms", budgetMs)
 }
-
-// Size formats a byte count in MB (10^6 bytes).
-func Size(bytes int64) string { return fmt.Sprintf("%.1f MB", float64(bytes)/1e6) }
 
 // moveSummary describes a finished move for operators.
 func moveSummary(m Moved) string {
@@ -126,7 +123,7 @@ func (m Moved) figures() []string {
 	if m.Figures.EstimateMs > 0 {
 		list = append(list, fmt.Sprintf("estimate %.1f ms", m.Figures.EstimateMs))
 	}
-	list = append(list, Size(m.Figures.LinkBytes)+" over the link", fmt.Sprintf("%.1f s in all", m.Figures.TotalS))
+	list = append(list, api.Size(m.Figures.LinkBytes)+" over the link", fmt.Sprintf("%.1f s in all", m.Figures.TotalS))
 	if m.compared {
 		list = append(list, "digests "+m.digests())
 	}
@@ -161,7 +158,7 @@ func printMoves(w *Screen, moves []Moved) {
 	for _, m := range moves {
 		row := []string{m.Guest, m.From, m.To, m.Outcome, "-", fmt.Sprintf("%d ms", m.BudgetMs), "-", "-", "-", "-"}
 		if g := m.Figures; g != nil {
-			row[7], row[8], row[9] = Size(g.LinkBytes), fmt.Sprintf("%.1f s", g.TotalS), m.digests()
+			row[7], row[8], row[9] = api.Size(g.LinkBytes), fmt.Sprintf("%.1f s", g.TotalS), m.digests()
 			if row[4] = "never"; g.StopMs > 0 {
 				row[4] = fmt.Sprintf("%.1f ms", g.StopMs)
 			}

@@ -2,7 +2,6 @@ package output
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -19,14 +18,7 @@ func clock(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02 15:04
 func PrintRecords(w io.Writer, list []audit.Record) {
 	rows := [][]string{{"TIME", "RECORD", "WHAT", "VERDICT"}}
 	for _, r := range list {
-		what := r.Text
-		if r.Outcome != "" {
-			what += ": " + r.Outcome
-		}
-		if r.Kind == audit.Note {
-			what = "note about " + r.About + ": " + r.Text
-		}
-		rows = append(rows, []string{clock(r.EndedMs), r.ID, what, cmp.Or(r.Verdict.String(), "-")})
+		rows = append(rows, []string{clock(r.EndedMs), r.ID, r.Headline(), cmp.Or(r.Verdict.String(), "-")})
 	}
 	Table(w, rows)
 }
@@ -34,61 +26,9 @@ func PrintRecords(w io.Writer, list []audit.Record) {
 // PrintRecord prints all details of an audit record.
 func PrintRecord(s *Screen, r audit.Record) {
 	s.Printf("%s  %s\n%s\n", r.ID, clock(r.EndedMs), r.Text)
-	line := func(name, text string) {
-		if text != "" {
-			s.Printf("%-10s %s\n", name, text)
-		}
+	for _, f := range api.RecordFacts(r) {
+		s.Printf("%-10s %s\n", f.Name, f.Text)
 	}
-	outcome := r.Outcome
-	if r.OutcomeReason != "" {
-		outcome += ": " + r.OutcomeReason
-	}
-	line("verdict", r.Conclusion())
-	line("outcome", outcome)
-	line("by", strings.TrimSpace(r.RequestedBy.Name+" "+r.RequestedBy.Role)+
-		Via(r.RequestedBy.Name, r.RequestedBy.Via))
-	if a := r.ApprovedBy; a != nil {
-		line("approved", a.Name+" "+a.Role+Via(a.Name, a.Via))
-	}
-	if o := r.Override; o != nil {
-		line("forced", o.Text)
-	}
-	line("cause", r.Cause)
-	line("reason", r.Reason)
-	line("claim", r.Claim)
-	if b := r.Backup; b != nil {
-		line("index", b.Index)
-		line("guests", strings.Join(b.Guests, ", "))
-		line("read", Size(b.ReadBytes))
-	}
-	for _, l := range r.Limits {
-		text := l.String()
-		if l.By != "" {
-			text += ", measured by " + l.By
-		}
-		line("limit", text+": "+l.Verdict.String())
-	}
-	for _, m := range r.Measured {
-		line("received", fmt.Sprintf("guest %s by %s: %s", m.Guest, m.Host, m))
-	}
-	for _, h := range r.Hosts {
-		tested := ""
-		if h.UnderTest {
-			tested = ", under test"
-		}
-		line("host",
-			fmt.Sprintf("%s%s: release %s, site file %.12s", h.Name, tested, orNone(h.Release), orNone(h.SiteFile)))
-	}
-	for _, p := range r.Steps {
-		line("step", time.UnixMilli(p.AtMs).Format("15:04:05.000")+"  "+p.Text)
-	}
-}
-
-func orNone(text string) string {
-	if text == "" {
-		return "unknown"
-	}
-	return text
 }
 
 // PrintEvidence prints the result of verifying audit records: each record, the gaps, and a summary.
@@ -115,14 +55,6 @@ func PrintEvidence(s *Screen, r audit.Report) {
 		verdicts[audit.NotMeasured])
 	s.Printf("%d of %d records are sound, %s between them\n", len(sound), len(r.Records),
 		api.Count(len(r.Missing), "gap"))
-}
-
-// Via returns the words that name the host on whose statement a user's name rests, or "" if the name shows that host.
-func Via(user, host string) string {
-	if host == "" || user == "root@"+host {
-		return ""
-	}
-	return " via " + host
 }
 
 // PrintRevocations prints one line for each revoked certificate.

@@ -22,8 +22,8 @@ func PrintStreams(w io.Writer, list []api.GuestStreams) {
 				publisher = "(partner of " + g.Guest + ")"
 			}
 			rows = append(rows,
-				[]string{publisher, cmp.Or(s.Ref, "-"), s.State, msText(s.LastFrameMs), msText(s.DeadlineMs),
-					msText(s.IntervalMs),
+				[]string{publisher, cmp.Or(s.Ref, "-"), s.State, api.Milliseconds(s.LastFrameMs), api.Milliseconds(s.DeadlineMs),
+					api.Milliseconds(s.IntervalMs),
 					fmt.Sprint(s.Missed), fmt.Sprint(s.Late), cmp.Or(s.Reason, "-")})
 		}
 	}
@@ -34,11 +34,4 @@ func PrintStreams(w io.Writer, list []api.GuestStreams) {
 				*g.VCPUWaitPercent)
 		}
 	}
-}
-
-func msText(ms float64) string {
-	if ms >= 10 {
-		return fmt.Sprintf("%.0f ms", ms)
-	}
-	return fmt.Sprintf("%.2g ms", ms)
 }

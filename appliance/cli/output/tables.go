@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
 	"bumpless/ha/plan"
 )
 
@@ -115,14 +116,6 @@ func leaderAdvice(s api.Status) string {
 	return fmt.Sprintf("%s does not answer %s, so run `status` on %s", s.Leader, s.Host, s.Leader)
 }
 
-// isUnreachable reports whether the host has missed more than one lease renewal and may be dead. A host renews three
-// times per lease period, and the failover delay is longer than that period.
-func isUnreachable(s api.Status, host string) bool {
-	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool {
-		return h.Name == host && h.LastContactS != nil && *h.LastContactS > s.FailoverDelayS/3
-	})
-}
-
 // PrintGuests prints a table of the guests, and below it the reason for each fault. The STATE column is the same on
 // every host.
 func PrintGuests(w io.Writer, s api.Status) {
@@ -138,17 +131,13 @@ func PrintGuests(w io.Writer, s api.Status) {
 	}
 	for _, g := range s.Guests {
 		owner := cmp.Or(g.Owner, "-")
-		if isUnreachable(s, g.Owner) {
+		if s.Unreachable(g.Owner) {
 			owner += " (unreachable)"
 			if g.Condition != api.ConditionAble { // the guest's network traffic may show that it is still running
 				waits = append(waits, g.Name)
 			}
 		}
-		if g.StartError != "" {
-			fails = append(fails, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
-		} else if g.Reason != "" && g.State() == string(g.Condition) && g.WantRunning && !g.Paused {
-			fails = append(fails, fmt.Sprintf("guest %s is %s: %s", g.Name, g.Condition, g.Reason))
-		}
+		fails = append(fails, g.Faults()...)
 		move := "-"
 		if g.Move != "" {
 			move = fmt.Sprintf("to %s: %s", g.MoveTo, g.MovePhase)
@@ -158,9 +147,6 @@ func PrintGuests(w io.Writer, s api.Status) {
 				cmp.Or(g.Group, "-"), cmp.Or(g.Failover, "-"), move})
 		if last := &rows[len(rows)-1]; g.Replica != nil {
 			*last = append(*last, g.Replica.Host+": "+g.Replica.State())
-			if why := g.Replica.Progress.Error; why != "" && !g.Replica.InSync {
-				fails = append(fails, fmt.Sprintf("the replica of guest %s is not in sync: %s", g.Name, why))
-			}
 		} else if replicas {
 			*last = append(*last, "-")
 		}
@@ -194,5 +180,5 @@ func PrintEvent(w io.Writer, e api.Event) {
 	}
 	// Keep the event on one line, even if the operator's reason contains newlines.
 	what := strings.ReplaceAll(e.Text, "\n", " ")
-	fmt.Fprintf(w, "%d  %s  %s (%s)%s  %s%s\n", e.Index, at, e.By, e.Role, Via(e.By, e.Via), what, about)
+	fmt.Fprintf(w, "%d  %s  %s (%s)%s  %s%s\n", e.Index, at, e.By, e.Role, audit.Via(e.By, e.Via), what, about)
 }

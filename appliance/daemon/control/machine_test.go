@@ -33,7 +33,7 @@ func TestDaemonForwardsCallsToMachineProcess(t *testing.T) {
 
 	var bundle []byte
 	machine := api.NewMux(log)
-	api.Handle(machine, api.GetVersions, func(context.Context, api.Caller, api.Nothing) (api.Versions, error) {
+	api.Handle(machine, api.GetVersions, func(context.Context, api.Caller, api.VersionsRequest) (api.Versions, error) {
 		return api.Versions{Running: "1.2", Good: "1.2"}, nil
 	})
 	api.Handle(machine, api.UploadBundle, func(_ context.Context, _ api.Caller, r api.BundlePart) (api.Nothing, error) {
@@ -51,8 +51,17 @@ func TestDaemonForwardsCallsToMachineProcess(t *testing.T) {
 	go server.Serve(l, nil)
 	defer server.Close()
 
-	if v, err := api.GetVersions.Call(ctx, c, api.Nothing{}); err != nil || v.Running != "1.2" {
+	if v, err := api.GetVersions.Call(ctx, c, api.VersionsRequest{}); err != nil || v.Running != "1.2" {
 		t.Errorf("Versions() = %+v, %v", v, err)
+	}
+	other := api.NewMux(log)
+	Machine{Socket: filepath.Join(dir, "none"), Self: "b", Peer: func(string) api.Conn { return c }}.Register(other)
+	for host, want := range map[string]string{"a": "1.2", "b": "", "": ""} {
+		v, err := api.GetVersions.Call(ctx, other.As(api.Caller{Name: "eva", Role: api.Viewer}),
+			api.VersionsRequest{Host: host})
+		if v.Running != want || (err != nil) != (want == "") {
+			t.Errorf("Versions(%q) on host b, which is no appliance = %+v, %v; want %q", host, v, err, want)
+		}
 	}
 	part := make([]byte, api.MaxBundlePart)
 	for i := range 2 {

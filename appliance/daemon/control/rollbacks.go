@@ -26,7 +26,7 @@ func (r Rollbacks) Read(ctx context.Context) ([]api.Alarm, error) {
 	if _, err := os.Stat(r.Socket); err != nil {
 		return nil, nil
 	}
-	versions, err := api.GetVersions.Call(ctx, rpc.NewLocalClient(r.Socket), api.Nothing{})
+	versions, err := api.GetVersions.Call(ctx, rpc.NewLocalClient(r.Socket), api.VersionsRequest{})
 	if err != nil {
 		return nil, err
 	}

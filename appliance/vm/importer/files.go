@@ -2,12 +2,13 @@ package importer
 
 import (
 	"fmt"
-	"os"
+	"io"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/input"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 )
@@ -27,7 +28,7 @@ func (i *importer) findFile(paths ...string) string {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(i.Folder, path)
 		}
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		if _, regular := i.Files.Exists(path); regular {
 			return path
 		}
 	}
@@ -38,7 +39,7 @@ func (i *importer) findFile(paths ...string) string {
 // of the site it tries the path itself first. On any other machine it first tries a file of the same name next to the
 // imported file.
 func (i *importer) locate(path string) string {
-	if _, err := os.Stat(path); err == nil && i.OnServer && filepath.IsAbs(path) {
+	if exists, _ := i.Files.Exists(path); exists && i.OnServer && filepath.IsAbs(path) {
 		return path // may be a block device
 	}
 	if !filepath.IsAbs(path) {
@@ -63,14 +64,20 @@ func (i *importer) findImage(d *config.Disk) error {
 		return nil
 	}
 	file := i.locate(d.Path)
+	var image input.File
 	if file != "" {
-		if format, err := ImageFormat(file); err != nil {
+		var err error
+		if image, err = i.Files.Open(file); err != nil {
+			return err
+		}
+		defer image.Close()
+		if format, err := FormatOf(image); err != nil {
 			return err
 		} else if format != d.Format {
 			return fmt.Errorf("the image is %s, but is declared as %s: correct that first", format, d.Format)
 		}
 	}
-	if i.Disks == config.DiskShared || i.Disks == "" && i.OnServer && file == d.Path && onSharedStorage(file) {
+	if i.Disks == config.DiskShared || i.Disks == "" && i.OnServer && image.Local != nil && file == d.Path && onSharedStorage(file) {
 		if !d.ReadOnly() {
 			d.Kind = config.DiskShared
 		}
@@ -83,12 +90,16 @@ func (i *importer) findImage(d *config.Disk) error {
 		i.note("disk "+d.Path, "the disc is not on this machine, so every server must have it at this path")
 		return nil
 	}
+	if file == "" && !i.Files.IsLocal() {
+		return fmt.Errorf("the image was not uploaded: choose the file %s too, "+
+			"or set the disks to shared if every server has it at this path", filepath.Base(d.Path))
+	}
 	if file == "" {
 		return fmt.Errorf("the image is not on this machine: put %s into %s, "+
 			"or pass --disks shared if every server has it at this path", filepath.Base(d.Path), i.Folder)
 	}
 	if !d.ReadOnly() {
-		size, err := vm.ImageBytes(file, d.Format)
+		size, err := vm.VirtualBytes(image, d.Format)
 		if err != nil {
 			return err
 		}
@@ -111,8 +122,11 @@ func (m *Imported) Relocate(dir string, here bool) {
 	m.Guest.Disks = slices.Clone(m.Guest.Disks)
 	m.Copies = slices.DeleteFunc(slices.Clone(m.Copies), func(c Copy) bool {
 		d := m.Guest.Disks[c.Disk]
+		if !here || c.From != d.Path || d.Kind != config.DiskLocal {
+			return false
+		}
 		_, err := vm.ImageMiB(c.From, d.Format)
-		return here && c.From == d.Path && d.Kind == config.DiskLocal && err == nil
+		return err == nil
 	})
 	for _, c := range m.Copies {
 		d := &m.Guest.Disks[c.Disk]
@@ -162,18 +176,28 @@ func (i *importer) readState(element, path string) (content []byte, from string)
 	if path == "" {
 		return nil, ""
 	}
-	info, err := os.Stat(path)
-	if err == nil && (!info.Mode().IsRegular() || info.Size() > firmware.MaxFileBytes) {
-		err = fmt.Errorf("%s is not a file of at most %d MiB", path, firmware.MaxFileBytes>>20)
-	}
-	if err == nil {
-		content, err = os.ReadFile(path)
-	}
+	content, err := i.readSmall(path)
 	if err != nil {
 		i.reject(element, "%v", err)
 		return nil, ""
 	}
 	return content, path
+}
+
+func (i *importer) readSmall(path string) ([]byte, error) {
+	unfit := fmt.Errorf("%s is not a file of at most %d MiB", path, firmware.MaxFileBytes>>20)
+	if _, regular := i.Files.Exists(path); !regular {
+		return nil, unfit
+	}
+	f, err := i.Files.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if f.Size() > firmware.MaxFileBytes {
+		return nil, unfit
+	}
+	return io.ReadAll(f)
 }
 
 func (i *importer) keepState(element, name string, content []byte, from string) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/input"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 )
@@ -26,6 +27,8 @@ type Options struct {
 	PreferredHost string
 	// Disks is config.DiskShared or config.DiskLocal, or "" to detect the kind from each image's file system.
 	Disks string
+	// Files holds the disk images and the other files that the imported file names. Nothing else is read.
+	Files input.Files
 	// Folder is the absolute path of the imported file's directory.
 	Folder string
 	// OnServer is true if this machine is a host of the site, so that its paths and file systems are the site's.

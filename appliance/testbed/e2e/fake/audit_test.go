@@ -12,16 +12,15 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/output"
 	. "bumpless/appliance/testbed"
 )
 
 // audit runs `bumpless audit --json` on a host as the user sam, and returns its result and its exit status.
-func (c *fakeCluster) audit(host string, args ...string) (output.Audit, int) {
+func (c *fakeCluster) audit(host string, args ...string) (api.SiteTrail, int) {
 	c.t.Helper()
 	var out strings.Builder
 	status := commands.Run(within(c.t), c.as("sam", host), &out, append([]string{"audit", "--json"}, args...))
-	var line struct{ Audit output.Audit }
+	var line struct{ Audit api.SiteTrail }
 	if err := json.Unmarshal([]byte(out.String()), &line); err != nil {
 		c.t.Fatalf("audit %v printed %q: %v", args, &out, err)
 	}

@@ -17,6 +17,9 @@ import (
 // Run holds the parameters and the state of one rolling update.
 type Run struct {
 	Clients map[string]api.Conn
+	// Only is "" if each of Clients reaches its own host. Otherwise all of them reach the host Only. That host reports
+	// the state of the others, but cannot install on them, so All ends with an *Elsewhere when another host is next.
+	Only    string
 	Site    config.Site
 	Bundle  io.ReaderAt
 	Version string
@@ -37,6 +40,15 @@ type Run struct {
 	retrying map[string]bool
 }
 
+// Elsewhere is the error of a Run whose next step must be sent to a host that the Run cannot reach.
+type Elsewhere struct{ Step Step }
+
+func (e *Elsewhere) Error() string { return "the update continues on " + e.Step.Host }
+
+// DefaultStepTimeout is the usual Run.StepTimeout. A new version has five minutes to become healthy, and the host may
+// boot it several times.
+const DefaultStepTimeout = 20 * time.Minute
+
 const (
 	requestTimeout = 15 * time.Second
 	poll           = 2 * time.Second
@@ -53,7 +65,7 @@ func (r *Run) Survey(ctx context.Context) Site {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		status, err := api.GetStatus.Call(ctx, r.Clients[host.Name], api.Nothing{})
 		if err == nil {
-			h.Versions, err = api.GetVersions.Call(ctx, r.Clients[host.Name], api.Nothing{})
+			h.Versions, err = api.GetVersions.Call(ctx, r.Clients[host.Name], api.VersionsRequest{Host: host.Name})
 		}
 		cancel()
 		if err != nil {
@@ -131,15 +143,15 @@ func (r *Run) CheckPartners(ctx context.Context, s Site) error {
 		if h.Witness || h.Versions.Good == s.Target {
 			continue
 		}
-		if _, err := r.tryDrain(ctx, h.Name); partnerDown(err) {
+		if _, err := r.TryDrain(ctx, h.Name); partnerDown(err) {
 			return err
 		}
 	}
 	return nil
 }
 
-// tryDrain makes a dry run of the drain of a host.
-func (r *Run) tryDrain(ctx context.Context, host string) (api.Accepted, error) {
+// TryDrain makes a dry run of the drain of a host.
+func (r *Run) TryDrain(ctx context.Context, host string) (api.Accepted, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return api.Drain.Call(ctx, r.Clients[host], api.HostRequest{Host: host, Force: r.Force, DryRun: true})
@@ -148,6 +160,11 @@ func (r *Run) tryDrain(ctx context.Context, host string) (api.Accepted, error) {
 func partnerDown(err error) bool {
 	var refusal *api.Refusal
 	return errors.As(err, &refusal) && refusal.Code == string(replicated.PartnerDown)
+}
+
+// IsElsewhere reports whether the step would change a host that r cannot reach.
+func (r *Run) IsElsewhere(s Step) bool {
+	return r.Only != "" && s.Host != r.Only && !slices.Contains([]Action{Wait, Done, Stop}, s.Action)
 }
 
 // All updates every host, one at a time. If it fails or is interrupted, calling it again continues the update.
@@ -165,6 +182,9 @@ func (r *Run) All(ctx context.Context) error {
 			drained[h.Name] = drained[h.Name] || h.Service == draining || h.Service == maintenance
 		}
 		step := Next(site)
+		if r.IsElsewhere(step) {
+			return &Elsewhere{step}
+		}
 		if step.Action == Drain && drained[step.Host] {
 			return fmt.Errorf("a user has returned %s to service before it was updated; "+
 				"run the update again to continue", step.Host)
@@ -212,7 +232,7 @@ func (r *Run) All(ctx context.Context) error {
 // then remains in service, which is better than a drain that cannot finish. If the dry run fails, the real drain
 // reports the error.
 func (r *Run) checkDrain(ctx context.Context, drain Step) Step {
-	a, err := r.tryDrain(ctx, drain.Host)
+	a, err := r.TryDrain(ctx, drain.Host)
 	if partnerDown(err) {
 		return Step{Wait, drain.Host, "cannot be emptied (" + err.Error() + ")"}
 	}
@@ -256,13 +276,13 @@ func (r *Run) do(ctx context.Context, s Step) error {
 // awaitReboot waits until a rebooting host stops answering or reports a new boot ID. Otherwise the next step would
 // reboot it again.
 func (r *Run) awaitReboot(ctx context.Context, host string) error {
-	before, err := api.GetVersions.Call(ctx, r.Clients[host], api.Nothing{})
+	before, err := api.GetVersions.Call(ctx, r.Clients[host], api.VersionsRequest{})
 	if err != nil {
 		return nil // the host is already down
 	}
 	for {
 		ask, cancel := context.WithTimeout(ctx, requestTimeout)
-		now, err := api.GetVersions.Call(ask, r.Clients[host], api.Nothing{})
+		now, err := api.GetVersions.Call(ask, r.Clients[host], api.VersionsRequest{})
 		cancel()
 		if err != nil || now.Boot != before.Boot {
 			return nil
@@ -295,7 +315,7 @@ func (r *Run) install(ctx context.Context, c api.Conn) error {
 		return err
 	}
 	for {
-		v, err := api.GetVersions.Call(ctx, c, api.Nothing{})
+		v, err := api.GetVersions.Call(ctx, c, api.VersionsRequest{})
 		if err == nil && !v.Installing {
 			if v.Problem != "" {
 				return errors.New(v.Problem)

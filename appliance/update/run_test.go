@@ -58,7 +58,7 @@ func (c at) conn() api.Conn {
 	api.Handle(mux, api.Explain, api.IgnoreCaller(c.Explain))
 	api.Handle(mux, api.Drain, c.Drain)
 	api.Handle(mux, api.Resume, c.Resume)
-	api.Handle(mux, api.GetVersions, api.IgnoreRequest(c.Versions))
+	api.Handle(mux, api.GetVersions, api.IgnoreCaller(c.Versions))
 	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(c.Turn))
 	api.Handle(mux, api.UploadBundle, api.IgnoreCaller(c.WriteBundle))
 	api.Handle(mux, api.InstallBundle, api.IgnoreCaller(c.Install))
@@ -103,7 +103,7 @@ func (c at) Status(context.Context) (api.Status, error) {
 	})
 }
 
-func (c at) Versions(context.Context) (api.Versions, error) {
+func (c at) Versions(context.Context, api.VersionsRequest) (api.Versions, error) {
 	return call(c, "", func(h *appliance) api.Versions { return h.Versions })
 }
 
@@ -190,8 +190,12 @@ func newWorld(t *testing.T) *world {
 }
 
 // update runs one `bumpless update` command against the world.
-func (w *world) update() error {
+func (w *world) update() error { return w.updateOnly("") }
+
+// updateOnly runs an update that may change only the given host, or every host if that is "".
+func (w *world) updateOnly(host string) error {
 	r := &Run{
+		Only:    host,
 		Clients: map[string]api.Conn{},
 		Bundle:  bytes.NewReader([]byte("a bundle")),
 		Version: "2",
@@ -213,6 +217,35 @@ func (w *world) update() error {
 		r.Clients[name] = at{w, name}.conn()
 	}
 	return r.All(w.t.Context())
+}
+
+// The web page of each host updates only that host, and names the next.
+func TestUpdateOfOneHostAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		visited := []string{"a"}
+		for range 5 {
+			host, before := visited[len(visited)-1], len(w.log)
+			err := w.updateOnly(host)
+			for _, action := range w.log[before:] {
+				if !strings.HasSuffix(action, " "+host) {
+					t.Errorf("the update on %s did %q", host, action)
+				}
+			}
+			next, ok := errors.AsType[*Elsewhere](err)
+			if !ok {
+				if err != nil {
+					t.Fatal(err)
+				}
+				break
+			}
+			visited = append(visited, next.Step.Host)
+		}
+		if fmt.Sprint(visited) != "[a w b a]" {
+			t.Errorf("the user was sent to %v; want [a w b a]", visited)
+		}
+		w.check("one host at a time")
+	})
 }
 
 // Whichever call fails, repeating the command completes the update, and each host reboots exactly once.

@@ -1,0 +1,206 @@
+package guestadd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/host/input"
+	"bumpless/appliance/stationbus"
+	"bumpless/appliance/vm/importer"
+)
+
+// DefaultBudgetMs is the downtime budget of an imported guest whose file sets none.
+const DefaultBudgetMs = 300
+
+// MaxSourceBytes is the maximum size of a Source. The libvirt XML of a large guest has 20 KiB.
+const MaxSourceBytes = 256 << 10
+
+// Source is a file that defines guests.
+type Source struct {
+	Name string // its path; the files that it names are searched next to it
+	Text []byte
+}
+
+// ReadSource reads the file with the given path from r.
+func ReadSource(path string, r io.Reader) (Source, error) {
+	text, err := io.ReadAll(io.LimitReader(r, MaxSourceBytes+1))
+	if err == nil && len(text) > MaxSourceBytes {
+		err = api.Misuse("%s has more than %d bytes", path, MaxSourceBytes)
+	}
+	return Source{path, text}, err
+}
+
+// Import holds the options of an import. Each corresponds to a flag of `guest add`.
+type Import struct {
+	// Files holds the disk images and the SCL file.
+	Files input.Files
+	// OnHost is true if Files is the file system of a host of the site.
+	OnHost bool
+	// BudgetMs is the budget of imported guests. It also applies to native definitions if BudgetSet is true.
+	BudgetMs  int
+	BudgetSet bool
+	// Networks, Disks and PreferredHost are as in importer.Options.
+	Networks      map[string]string
+	Disks         string
+	PreferredHost string
+	// Only selects one guest of an inventory.
+	Only string
+	// Group makes the guests partners in this redundancy group.
+	Group string
+	// SCD is the path of an SCL file, or "". IEDs maps guests to their IEDs in it, where those cannot be found by name.
+	SCD  string
+	IEDs map[string]string
+}
+
+func refuse(code, format string, args ...any) error {
+	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
+}
+
+// Read returns the guests that the sources define, with the options applied. It validates each guest against the site
+// and the guests before it.
+func (f Import) Read(site config.Site, sources []Source) (all []importer.Imported, err error) {
+	if !slices.Contains([]string{"", config.DiskShared, config.DiskLocal}, f.Disks) {
+		return nil, api.Misuse("guest: --disks %.40q: want shared or local", f.Disks)
+	}
+	for _, from := range sources {
+		list, err := f.read(from, site)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, list...)
+	}
+	if err := f.addStreams(all); err != nil {
+		return nil, err
+	}
+	for _, m := range all {
+		g := m.Guest
+		g.Disks = slices.Clone(g.Disks)
+		for _, c := range m.Copies { // two guests may be made from one image
+			g.Disks[c.Disk].Path = fmt.Sprintf("/%s/%d", g.Name, c.Disk)
+		}
+		if g, err = site.ParseGuest("guest "+g.Name, g.YAML(), site.Guests); err != nil {
+			return nil, refuse("malformed", "guest %s is not valid for this site:\n%v", m.Guest.Name,
+				config.WithoutPositions(err))
+		}
+		site = site.WithGuest(g)
+	}
+	return all, nil
+}
+
+// read returns the guests that one file defines. It converts libvirt and SEAPATH files.
+func (f Import) read(from Source, site config.Site) ([]importer.Imported, error) {
+	folder, err := filepath.Abs(filepath.Dir(from.Name))
+	if err != nil {
+		return nil, err
+	}
+	if !importer.IsForeign(from.Name, from.Text) {
+		text, err := f.complete(from)
+		if err != nil {
+			return nil, err
+		}
+		g, err := site.ParseGuest(from.Name, []byte(text), site.Guests)
+		if err == nil {
+			g, err = stationbus.ExpandSCD(g, f.Files, folder)
+		}
+		if err != nil {
+			return nil, refuse("malformed", "%v", err)
+		}
+		return []importer.Imported{{Guest: g}}, nil
+	}
+	list, err := importer.Import(from.Name, from.Text, f.Only, importer.Options{
+		Site:          site,
+		BudgetMs:      f.BudgetMs,
+		Networks:      f.Networks,
+		Disks:         f.Disks,
+		PreferredHost: f.PreferredHost,
+		Folder:        folder,
+		OnServer:      f.OnHost,
+		Files:         f.Files,
+	})
+	if err != nil {
+		return nil, refuse("malformed", "%s cannot be imported:\n%v", from.Name, err)
+	}
+	for n := range list {
+		list[n].Guest.RedundancyGroup = f.Group
+	}
+	return list, nil
+}
+
+// noIED is the value of --ied for a guest that publishes no streams.
+const noIED = "none"
+
+// addStreams gives each guest the streams of its IED in the file of --scd.
+func (f Import) addStreams(guests []importer.Imported) error {
+	for name := range f.IEDs {
+		if f.SCD == "" {
+			return api.Misuse("guest: --ied needs --scd")
+		}
+		if !slices.ContainsFunc(guests, func(m importer.Imported) bool { return m.Guest.Name == name }) {
+			return api.Misuse("guest: --ied: the files define no guest named %.60q", name)
+		}
+	}
+	if f.SCD == "" {
+		return nil
+	}
+	owners := map[string]string{} // guests, by their IEDs
+	for n := range guests {
+		m := &guests[n]
+		ied, err := f.IEDs[m.Guest.Name], error(nil)
+		if ied == noIED {
+			continue
+		}
+		if ied == "" {
+			if ied, err = stationbus.FindIED(f.Files, f.SCD, m.Guest); err != nil {
+				return refuse("malformed", "%v; pass --ied %[2]s=IED, or --ied %[2]s=none", err, m.Guest.Name)
+			}
+		}
+		if other, taken := owners[ied]; taken {
+			return refuse("malformed", "guests %s and %s both match IED %s: pass --ied GUEST=IED", other,
+				m.Guest.Name, ied)
+		}
+		owners[ied] = m.Guest.Name
+		before := len(m.Guest.Streams)
+		m.Guest.Streams = append(m.Guest.Streams, config.Stream{SCD: f.SCD, IED: ied, RatePerS: config.DefaultRatePerS})
+		if m.Guest, err = stationbus.ExpandSCD(m.Guest, f.Files, "."); err != nil {
+			return refuse("malformed", "%v", err)
+		}
+		for _, s := range m.Guest.Streams[before:] {
+			text := fmt.Sprintf("%s of IED %s is supervised", cmp.Or(s.GOOSE, s.SV), ied)
+			m.Notes = append(m.Notes, importer.Note{Element: "stream", Text: text})
+		}
+	}
+	return nil
+}
+
+// complete adds the values of the flags to a native definition. It rejects the flags that apply only to imports.
+func (f Import) complete(from Source) (text string, err error) {
+	for i, name := range []string{"network", "disks", "only"} {
+		if []bool{len(f.Networks) > 0, f.Disks != "", f.Only != ""}[i] {
+			return "", api.Misuse("guest: --%s is for files of libvirt and SEAPATH; "+
+				"%s is a guest definition, so set the value in that file", name, from.Name)
+		}
+	}
+	text, budget := string(from.Text), ""
+	if f.BudgetSet {
+		budget = strconv.Itoa(f.BudgetMs)
+	}
+	for _, one := range []struct{ flag, field, value string }{
+		{"budget-ms", "budget_ms", budget},
+		{"preferred-host", "preferred_host", f.PreferredHost},
+		{"group", "redundancy_group", f.Group},
+	} {
+		if one.value == "" {
+			continue
+		}
+		if text, err = importer.AddField(text, one.field, one.value); err != nil {
+			return "", api.Misuse("guest: --%s: %s: %v", one.flag, from.Name, err)
+		}
+	}
+	return text, nil
+}

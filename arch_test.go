@@ -149,6 +149,7 @@ var moduleOwners = map[string]string{
 	"github.com/getkin/kin-openapi":       "appliance/api/openapi/conformance", // only tests use this package
 	"github.com/gosnmp/gosnmp":            "appliance/frontend/snmp",
 	"github.com/prometheus/client_golang": "appliance/frontend/metrics",
+	"github.com/coder/websocket":          "appliance/frontend/web",
 	"github.com/yuin/goldmark":            "appliance/frontend/web/manual",
 	"github.com/google/go-tpm":            "image/tpm",
 }

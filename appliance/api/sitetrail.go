@@ -25,10 +25,10 @@ type SiteTrail struct {
 	Hosts    []HostTrail `json:"hosts"`
 }
 
-// SearchSiteTrail returns the newest r.Limit entries of all hosts. timeout applies to each request.
-func SearchSiteTrail(ctx context.Context, conn Conn, r AuditRequest, timeout time.Duration) (list SiteTrail, err error) {
+// SearchSiteTrail returns the newest r.Limit entries of all hosts.
+func SearchSiteTrail(ctx context.Context, conn Conn, r AuditRequest) (list SiteTrail, err error) {
 	fetch := func(r AuditRequest) ([]HostTrail, error) {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := context.WithTimeout(ctx, CallTimeout)
 		defer cancel()
 		return ListAudit.Call(ctx, conn, r)
 	}

@@ -8,16 +8,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/diskimage"
 	"bumpless/appliance/host/input"
 	"bumpless/appliance/vm/importer"
 )
-
-// callTimeout is the timeout of one request that reports no progress.
-const callTimeout = 30 * time.Second
 
 // Options control how new guests are added.
 type Options struct {
@@ -68,7 +64,7 @@ func (a Adder) submit(ctx context.Context, guests []importer.Imported, o Options
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, api.CallTimeout)
 	defer cancel()
 	return api.AddGuest.Call(ctx, a.Conn, r)
 }
@@ -151,7 +147,7 @@ func (a Adder) uploadDisk(ctx context.Context, path string) (string, error) {
 // dropImages removes temporary images.
 func (a Adder) dropImages(ctx context.Context, names []string) (err error) {
 	for _, name := range names {
-		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		ctx, cancel := context.WithTimeout(ctx, api.CallTimeout)
 		failed := api.RemoveImage.Call(ctx, a.Conn, api.ImageRequest{Image: name}, func(api.ImageLine) {})
 		cancel()
 		if failed != nil {
@@ -191,7 +187,7 @@ func (a Adder) SendImage(ctx context.Context, i api.Image, path string) error {
 		return err
 	}
 	defer f.Close()
-	opening, cancel := context.WithTimeout(ctx, callTimeout)
+	opening, cancel := context.WithTimeout(ctx, api.CallTimeout)
 	defer cancel()
 	to, err := api.UploadImage.Open(opening, a.Conn, i)
 	if err != nil {

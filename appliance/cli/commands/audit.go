@@ -42,7 +42,7 @@ func (v *Runner) auditCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list, err := api.SearchSiteTrail(c.Context(), conn, r, CallTimeout)
+			list, err := api.SearchSiteTrail(c.Context(), conn, r)
 			if err == nil {
 				err = v.Answer("audit", "audit", list, func() { output.PrintAudit(v.Screen, list) })
 			}

@@ -141,7 +141,7 @@ func (f frame) May(effect api.Effect) bool { return f.User.May(effect) }
 // Sections returns the major or the minor entries of the navigation.
 func (f frame) Sections(minor bool) []section {
 	return slices.DeleteFunc(slices.Clone(sections), func(s section) bool {
-		return s.Minor != minor || !usedSections[s.Name]
+		return s.Minor != minor || !usedSections[s.Name] || s.Name == "Audit" && !f.May(api.EffectAudit)
 	})
 }
 

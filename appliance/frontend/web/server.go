@@ -57,6 +57,8 @@ type server struct {
 	streams     streams
 	limits      limits
 	jobs        jobs
+
+	uploads, downloads, largeReads slots
 }
 
 func run(ctx context.Context, env frontend.Env[Settings]) error {

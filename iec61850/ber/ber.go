@@ -1,5 +1,5 @@
 // Package ber implements the subset of ASN.1's Basic Encoding Rules (ITU-T X.690) that GOOSE and Sampled Values use:
-// single-byte tags and definite lengths.
+// single-byte tags and definite lengths. NewFullReader adds the long tags and indefinite lengths that MMS may use.
 //
 // encoding/asn1 requires DER, and so rejects what real devices send: non-minimal lengths and integers, TRUE as 0x01,
 // set bits in a bit string's padding, and floating point. Reader accepts all of these. Errors include the element's
@@ -32,6 +32,7 @@ type Element struct {
 	Tag    byte
 	Offset int // position of the value in the outermost input
 	Value  []byte
+	full   bool // it comes from a full Reader
 }
 
 // Reader walks the elements of one constructed value.
@@ -39,13 +40,14 @@ type Reader struct {
 	data []byte
 	base int
 	pos  int
+	full bool // see NewFullReader
 }
 
 // NewReader returns a Reader for the elements in data. base is added to all reported offsets.
 func NewReader(data []byte, base int) *Reader { return &Reader{data: data, base: base} }
 
 // Sub returns a Reader for the elements inside e.
-func (e Element) Sub() *Reader { return NewReader(e.Value, e.Offset) }
+func (e Element) Sub() *Reader { return &Reader{data: e.Value, base: e.Offset, full: e.full} }
 
 // More reports whether unread bytes remain.
 func (r *Reader) More() bool { return r.pos < len(r.data) }
@@ -55,8 +57,11 @@ func (r *Reader) fail(what string, err error) error {
 }
 
 // Next returns the next element. It accepts the short length form, and the long form with up to four bytes, even if it
-// is not minimal. It rejects the indefinite form (X.690, 8.1.3.6), which IEC 61850 does not use.
+// is not minimal. It rejects the indefinite form (X.690, 8.1.3.6), which GOOSE and Sampled Values do not use.
 func (r *Reader) Next() (Element, error) {
+	if r.full {
+		return r.nextFull()
+	}
 	rest := r.data[r.pos:]
 	if len(rest) < 2 {
 		return Element{}, r.fail("tag and length", ErrTruncated)

@@ -133,6 +133,9 @@ func (c *Client) decodeReport(values []data.Value) (r Report, err error) {
 	r.Segment = take(model.OptSegmentation, data.Unsigned).Uint
 	r.More = take(model.OptSegmentation, data.Boolean).Bool
 	included, members := take(0, data.BitString), c.dataSets[r.ID]
+	if members == nil && r.Options&model.OptDataReference != 0 { // the block was enabled with Write
+		members = make([]string, included.Bits())
+	}
 	if included.Bits() != len(members) {
 		return r, fmt.Errorf("report %q has %d inclusion bits for %d members", r.ID, included.Bits(), len(members))
 	}

@@ -59,7 +59,7 @@ var rules = []rule{
 		from: []string{
 			"ha/agent", "ha/plan", "ha/replicated", "image/slot", "migrate/pages", "migrate/policy", "migrate/replay",
 			"watchdog/deadline", "watchdog/health", "appliance/daemon/alarm/annunciator", "iec61850/data",
-			"iec61850/model",
+			"iec61850/mms.", "iec61850/model", "iec61850/osi",
 		},
 		deny:   []string{"net", "os", "sync", "syscall", "math/rand", "crypto/rand", "io/ioutil", "golang.org/x/sys"},
 		reason: "the package is pure: it receives time and randomness as values, so that a simulator can drive it",

@@ -49,7 +49,8 @@ func FuzzFullReader(f *testing.F) {
 	f.Add([]byte{0x30, 0x82, 0, 2, 5, 0})
 	f.Fuzz(func(t *testing.T, input []byte) {
 		full, fullErr := NewFullReader(input).Next()
-		if plain, err := NewReader(input, 0).Next(); err == nil && (fullErr != nil || !bytes.Equal(plain.Value, full.Value)) {
+		plain, err := NewReader(input, 0).Next()
+		if err == nil && (fullErr != nil || !bytes.Equal(plain.Value, full.Value)) {
 			t.Errorf("Next() = %x, %v; want %x", full.Value, fullErr, plain.Value)
 		}
 		full.Path(0xa0, 0x80)

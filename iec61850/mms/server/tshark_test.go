@@ -37,9 +37,11 @@ func capture(t *testing.T, exchanges [][]packet) string {
 				tcp.SrcPort, tcp.DstPort = tcp.DstPort, tcp.SrcPort
 			}
 			b := gopacket.NewSerializeBuffer()
-			err := gopacket.SerializeLayers(b, gopacket.SerializeOptions{FixLengths: true}, ip, tcp, gopacket.Payload(p.data))
+			options := gopacket.SerializeOptions{FixLengths: true}
+			err := gopacket.SerializeLayers(b, options, ip, tcp, gopacket.Payload(p.data))
 			if n := len(b.Bytes()); err == nil {
-				err = w.WritePacket(gopacket.CaptureInfo{Timestamp: time.Unix(1, 0), CaptureLength: n, Length: n}, b.Bytes())
+				info := gopacket.CaptureInfo{Timestamp: time.Unix(1, 0), CaptureLength: n, Length: n}
+				err = w.WritePacket(info, b.Bytes())
 			}
 			if err != nil {
 				t.Fatal(err)

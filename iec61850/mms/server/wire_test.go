@@ -135,7 +135,8 @@ var services = []step{
 		response("ac{80{00} a1" + list("GGIO1$ST$Ind1", "GGIO1$ST$IntIn1$stVal")[2:] + "}"),
 	},
 	{
-		"several variables", read(list("GGIO1$ST$Ind1", "GGIO1$ST$None", "GGIO1$CF$SPCSO1$ctlModel", "", "LLN0$RP$U01$GI$x")),
+		"several variables",
+		read(list("GGIO1$ST$Ind1", "GGIO1$ST$None", "GGIO1$CF$SPCSO1$ctlModel", "", "LLN0$RP$U01$GI$x")),
 		results(ind1 + "80{0a} 85{04} 80{0a} 80{0a}"),
 	},
 	{"functional constraint", read(list("GGIO1$CF")), results("a2{a2{85{04} 86{2710}}}")},
@@ -161,7 +162,10 @@ var services = []step{
 			"LLN0$RP$U01$GI"),
 		response("a5{80{03} 80{0a} 80{03} 80{07} 80{0b} 80{03} 80{0b} 80{07}}"),
 	},
-	{"write to a data set", request("a5{a1{" + name("LLN0$Two") + "} a0{" + ind1 + "85{00}}}"), response("a5{80{03} 80{03}}")},
+	{
+		"write to a data set", request("a5{a1{" + name("LLN0$Two") + "} a0{" + ind1 + "85{00}}}"),
+		response("a5{80{03} 80{03}}"),
+	},
 	{"write to a component", request("a5{" + selecting("LLN0$RP$U02", "81'Resv'") + "a0{83{00}}}"), response("a5{81{}}")},
 }
 
@@ -245,7 +249,8 @@ func (w *wire) session() {
 	}
 
 	const u = "LLN0$RP$U01$"
-	w.send(write("83{01} 8a'LD0/LLN0$Two' 84{067f80} 84{0264} 83{01}", u+"Resv", u+"DatSet", u+"OptFlds", u+"TrgOps", u+"RptEna"))
+	w.send(write("83{01} 8a'LD0/LLN0$Two' 84{067f80} 84{0264} 83{01}",
+		u+"Resv", u+"DatSet", u+"OptFlds", u+"TrgOps", u+"RptEna"))
 	w.expect(response("a5{81{} 81{} 81{} 81{} 81{}}"))
 	w.send(write("83{01}", u+"GI"))
 	w.expect(response("a5{81{}}"))
@@ -261,7 +266,8 @@ func (w *wire) session() {
 	w.send(write("85{05} 84{067f80} 89{0000000000000000} 83{01}", b+"ResvTms", b+"OptFlds", b+"EntryID", b+"RptEna"))
 	w.expect(response("a5{81{} 81{} 81{} 81{}}"))
 	w.expect("a3{a0{a1{80'RPT'} a0{8a'LD0/LLN0$BR$B01' 84{067f80} 86{00} 8c{0000000016d4} 8a'LD0/LLN0$Two' 83{00}" +
-		fmt.Sprintf("89{%016x}", time.Now().UnixNano()+3) + "86{01} 84{0640} 8a'LD0/GGIO1$ST$IntIn1$stVal' 85{05} 84{0240}}}}")
+		fmt.Sprintf("89{%016x}", time.Now().UnixNano()+3) +
+		"86{01} 84{0640} 8a'LD0/GGIO1$ST$IntIn1$stVal' 85{05} 84{0240}}}}")
 
 	const (
 		co      = "GGIO1$CO$SPCSO1$"
@@ -308,7 +314,9 @@ func TestProtocolErrorsAbort(t *testing.T) {
 		"not a TPKT":      func(w *wire) { w.write([]byte("GET / HTTP/1.0\r\n\r\n")) },
 		"another context": func(w *wire) { w.write(w.message("0100 0100 61{30{02{09} a0{8b{}}}}")) },
 		"second connect":  func(w *wire) { w.write(w.message(connectSPDU)) },
-		"endless message": func(w *wire) { w.write(bytes.Repeat(tpkt(append([]byte{2, 0xf0, 0}, make([]byte, 8000)...)), 9)) },
+		"endless message": func(w *wire) {
+			w.write(bytes.Repeat(tpkt(append([]byte{2, 0xf0, 0}, make([]byte, 8000)...)), 9))
+		},
 		"request after conclude": func(w *wire) {
 			w.send("8b{}")
 			w.expect("8c{}")
@@ -330,11 +338,13 @@ func TestProtocolErrorsAbort(t *testing.T) {
 // answer, and the server must go on serving.
 func FuzzServer(f *testing.F) {
 	w := &wire{tpduSize: 8192, context: "03"}
-	f.Add(slices.Concat(tpkt(build(connectTPDU, shortest)), w.message(connectSPDU), w.message(w.envelope("8b{}"))), []byte{})
+	f.Add(slices.Concat(tpkt(build(connectTPDU, shortest)), w.message(connectSPDU), w.message(w.envelope("8b{}"))),
+		[]byte{})
 	for _, s := range slices.Concat(services, mistakes[:5]) {
 		f.Add([]byte{}, build(s.request, shortest))
 	}
-	const b, co, command = "LLN0$BR$B01$", "GGIO1$CO$SPCSO1$", "a2{83{01} a2{85{03} 89{}} 86{00}" + zeroTime + "83{00} 84{0600}}"
+	const b, co = "LLN0$BR$B01$", "GGIO1$CO$SPCSO1$"
+	const command = "a2{83{01} a2{85{03} 89{}} 86{00}" + zeroTime + "83{00} 84{0600}}"
 	f.Add([]byte{}, build(write(command+command, co+"SBOw", co+"Oper"), shortest))
 	f.Add([]byte{}, build(write("8a'LD0/LLN0$Many' 86{64} 85{01} 89{0000000000000000} 83{01} 83{01}",
 		b+"DatSet", b+"IntgPd", b+"ResvTms", b+"EntryID", b+"RptEna", b+"GI"), shortest))

@@ -163,9 +163,7 @@ func (b *block) configure(attribute string, v data.Value) mms.AccessError {
 	case "RptID":
 		b.ID = v.Text
 	case "DatSet":
-		// Some clients write the reference with a dot, as IEC 61850-7-2 does.
-		domain, item, _ := strings.Cut(strings.ReplaceAll(v.Text, ".", "$"), "/")
-		ref := model.Ref{Domain: domain, Item: item}
+		ref := parseReference(v.Text)
 		members, ok := b.server.model.DataSet(ref)
 		if !ok && v.Text != "" {
 			return mms.ValueInvalid
@@ -189,6 +187,12 @@ func (b *block) configure(attribute string, v data.Value) mms.AccessError {
 		b.purge()
 	}
 	return mms.Success
+}
+
+// parseReference parses the name of a data set. Some clients write it with a dot, as IEC 61850-7-2 does.
+func parseReference(name string) model.Ref {
+	domain, item, _ := strings.Cut(strings.ReplaceAll(name, ".", "$"), "/")
+	return model.Ref{Domain: domain, Item: item}
 }
 
 func (b *block) enable() mms.AccessError {

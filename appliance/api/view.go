@@ -32,6 +32,10 @@ type View struct {
 	Streams []GuestStreams `json:"streams"`
 	// Health has an entry for each host, sorted by name.
 	Health []HostHealth `json:"health"`
+	// History summarises the moves, drills and refusals.
+	History History `json:"history"`
+	// Certificates omits a certificate that the host cannot read.
+	Certificates []CertificateExpiry `json:"certificates"`
 }
 
 // AlarmFrontendFailed is raised for a front end that does not run or that reports a problem.

@@ -36,6 +36,7 @@ type Store struct {
 	// number is reused.
 	highest map[string]int
 	damaged []string
+	follow  func(Record) // may be nil
 }
 
 type entry struct {
@@ -107,6 +108,20 @@ func (s *Store) index(r Record, digest string, size int64) {
 	s.known[r.ID] = entry{r, digest, size}
 	s.bytes += size
 	s.noteNumber(r.ID)
+	if s.follow != nil {
+		s.follow(r)
+	}
+}
+
+// Follow calls f for each record that List returns now, and then for each record that is added. f must not use the
+// store.
+func (s *Store) Follow(f func(Record)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.list() {
+		f(r)
+	}
+	s.follow = f
 }
 
 func (s *Store) path(id string) string { return filepath.Join(s.dir, id+".json") }

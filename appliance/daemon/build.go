@@ -378,6 +378,7 @@ func (d *Daemon) buildControl(release string) {
 		Config:        d.config.Live,
 		Self:          d.self.Name,
 		Cert:          d.trust.Files.Cert,
+		Trail:         d.auditor.Trail,
 		Release:       release,
 		Binary:        d.binary,
 		Cluster:       d.cluster,

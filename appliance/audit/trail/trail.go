@@ -25,6 +25,7 @@ type Trail struct {
 
 	mu           sync.Mutex
 	limiter      limiter
+	refusals     map[Category]uint64
 	loaded       bool // the end of the chain on disk is known
 	last, stored Head // the newest entry, and the newest entry on disk
 	pending      []Line
@@ -39,7 +40,8 @@ type Trail struct {
 func Open(dir, host string, capacity int64) *Trail {
 	t := &Trail{
 		host: host, files: files{dir: dir, capacity: capacity, free: freeBytes}, limiter: newLimiter(),
-		wake: make(chan struct{}, 1), reading: make(chan struct{}, 1), changed: make(chan struct{}),
+		refusals: map[Category]uint64{},
+		wake:     make(chan struct{}, 1), reading: make(chan struct{}, 1), changed: make(chan struct{}),
 	}
 	t.err = t.load()
 	return t
@@ -68,6 +70,9 @@ func (t *Trail) Add(e Entry, s Source) (written bool) {
 	parts := e.bounded()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if e.Result == Refused {
+		t.refusals[e.Category] += uint64(max(e.Count, 1))
+	}
 	for _, part := range parts {
 		if part, ok := t.limiter.admit(part, s, t.nearlyFull(), now); ok {
 			t.push(part)
@@ -75,6 +80,13 @@ func (t *Trail) Add(e Entry, s Source) (written bool) {
 		}
 	}
 	return written
+}
+
+// Refusals returns the number of refused events that Add has received since Open, by category.
+func (t *Trail) Refusals() map[Category]uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.refusals)
 }
 
 // Import enters an entry of another trail of this machine. That trail has applied the limits already.

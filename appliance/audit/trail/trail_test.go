@@ -260,3 +260,15 @@ func FuzzParseLine(f *testing.F) {
 		}
 	})
 }
+
+func TestRefusalsAreCountedEvenIfTheirEntriesAreNot(t *testing.T) {
+	tr := Open(t.TempDir(), "host-a", 1<<20)
+	for range 500 {
+		tr.Add(Entry{Category: Access, Action: "user/login", Result: Refused}, Source{})
+	}
+	tr.Add(Entry{Category: Access, Action: "connect", Result: Refused, Count: 7}, Source{})
+	tr.Add(Entry{Category: Command, Action: "host/drain", Result: Done}, Source{})
+	if got := tr.Refusals(); len(got) != 1 || got[Access] != 507 {
+		t.Errorf("Refusals() = %v; want 507 for access", got)
+	}
+}

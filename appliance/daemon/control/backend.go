@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/cluster"
@@ -43,6 +44,7 @@ type Deps struct {
 	Power     *fencing.Fences
 	Survey    *survey.Service
 	Recorder  *recorder.Recorder
+	Trail     *trail.Trail
 
 	Alarms        *alarm.Registry
 	Hardware      *monitor.Hardware

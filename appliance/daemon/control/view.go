@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,9 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/pki"
 )
 
 const (
@@ -30,6 +33,19 @@ type views struct {
 	mu      sync.Mutex
 	readers map[chan api.View]struct{}
 	joined  chan struct{} // has a value after a reader has joined
+
+	// Only the goroutine that makes the views uses these fields.
+	leader        string // the last leader that was known
+	leaderChanges uint64
+}
+
+// countLeaders notes the present leader, which may be "", and returns the number of changes so far.
+func (v *views) countLeaders(leader string) uint64 {
+	if leader != "" && v.leader != "" && leader != v.leader {
+		v.leaderChanges++
+	}
+	v.leader = cmp.Or(leader, v.leader)
+	return v.leaderChanges
 }
 
 // remoteFacts holds what the view needs from other hosts. They are fetched in the background, so a host that does not
@@ -37,6 +53,8 @@ type views struct {
 type remoteFacts struct {
 	contacts atomic.Pointer[map[string]float64]
 	health   atomic.Pointer[healthReports]
+	// certificates are local, but a slow disk must not delay a view either.
+	certificates atomic.Pointer[[]api.CertificateExpiry]
 }
 
 type healthReports struct {
@@ -165,6 +183,7 @@ func (b *Backend) fetchRemoteFacts(ctx context.Context, remote *remoteFacts, bac
 	})
 	background.Go(func() {
 		for more := true; more; more = clock.Tick(ctx, viewHealthInterval) {
+			remote.certificates.Store(new(b.certificates()))
 			list, _ := b.Health(ctx, api.HealthRequest{}) // only a request for an unknown host fails
 			remote.health.Store(&healthReports{list, time.Now()})
 		}
@@ -202,11 +221,27 @@ func (b *Backend) view(remote *remoteFacts) api.View {
 	if v.Streams, _ = b.Streams(context.Background(), api.StreamsRequest{}); v.Streams == nil { // a witness refuses
 		v.Streams = []api.GuestStreams{}
 	}
+	v.History = b.Recorder.History(v.Guests)
+	v.History.LeaderChanges, v.History.Refusals = b.views.countLeaders(leader), b.Trail.Refusals()
+	if list := remote.certificates.Load(); list != nil {
+		v.Certificates = *list
+	}
 	v.Health = []api.HostHealth{}
 	for _, h := range v.Hosts {
 		v.Health = append(v.Health, b.knownHealth(h.Name, remote.health.Load()))
 	}
 	return v
+}
+
+// certificates returns the ends of the host's certificate and of the site's CA. An unreadable file has its own alarm.
+func (b *Backend) certificates() (list []api.CertificateExpiry) {
+	files := trust.FilesOf(b.Config.Current().Site, b.Self)
+	for _, f := range []struct{ use, path string }{{"host", files.Cert}, {"authority", files.CA}} {
+		if c, err := pki.Load(f.path); err == nil {
+			list = append(list, api.CertificateExpiry{Use: f.use, AtMs: c.NotAfter.UnixMilli()})
+		}
+	}
+	return list
 }
 
 // knownHealth returns the newest hardware report of a host. fetched may be nil.

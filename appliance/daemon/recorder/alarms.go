@@ -5,7 +5,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
-	"bumpless/ha/replicated"
 )
 
 // AlarmsOf returns the alarms to raise for an audit record: for a drill that did not pass, and for a move whose
@@ -18,9 +17,8 @@ func AlarmsOf(r audit.Record) (alarms []api.Alarm) {
 				fmt.Sprintf("drill %s: %s; see record %s: %s", r.Drill, r.Verdict, r.ID, r.VerdictReason)))
 		}
 	case audit.Move, audit.Evacuation:
-		stopped := r.Outcome == string(replicated.Moved) || r.Outcome == string(replicated.RolledBack)
 		for _, l := range r.Limits {
-			if l.Metric == audit.Blackout && l.Verdict == audit.Failed && stopped {
+			if l.Metric == audit.Blackout && l.Verdict == audit.Failed && movedGuest(r) {
 				alarms = append(alarms, api.NewAlarm(api.AlarmMoveOverBudget, api.Subject{Guest: l.Guest},
 					fmt.Sprintf("%s; see record %s", l, r.ID)))
 			}

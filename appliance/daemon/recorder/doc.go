@@ -6,4 +6,5 @@
 //	backlog.go   holds the events without a record, and takes over the events that the leader has missed
 //	write.go     measures, numbers, signs and distributes a record
 //	peers.go     handles requests from other hosts
+//	history.go   counts the moves and failovers for the front ends
 package recorder

@@ -50,13 +50,16 @@ type Recorder struct {
 	backlog  backlog
 	reported reportedSet
 	progress progressCache
+	history  *history
 	gapFound chan struct{} // signals CatchUp that records are missing
 	tasks    service.Tasks
 }
 
 // New returns a Recorder. It panics if a dependency is missing.
 func New(d Deps) *Recorder {
-	return &Recorder{Deps: service.Require(d), gapFound: make(chan struct{}, 1)}
+	r := &Recorder{Deps: service.Require(d), history: newHistory(time.Now().UnixMilli()), gapFound: make(chan struct{}, 1)}
+	r.Store.Follow(r.history.add)
+	return r
 }
 
 const (

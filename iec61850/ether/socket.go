@@ -324,10 +324,20 @@ func (c *Conn) decode() (Frame, bool) {
 
 // receiveNow tries one non-blocking read. It reports whether it got a frame or an error, as opposed to EAGAIN.
 func (c *Conn) receiveNow(fd uintptr) bool {
-	var from unix.Sockaddr
-	c.n, c.oobn, _, from, c.err = unix.Recvmsg(int(fd), c.buffer, c.control, unix.MSG_DONTWAIT)
-	port, known := from.(*unix.SockaddrLinklayer)
-	c.leaving = known && port.Pkttype == unix.PACKET_OUTGOING
+	var from unix.RawSockaddrLinklayer
+	data := unix.Iovec{Base: &c.buffer[0]}
+	data.SetLen(len(c.buffer))
+	m := unix.Msghdr{
+		Name: (*byte)(unsafe.Pointer(&from)), Namelen: unix.SizeofSockaddrLinklayer,
+		Iov: &data, Iovlen: 1, Control: &c.control[0],
+	}
+	m.SetControllen(len(c.control))
+	// The call cannot block. unix.Recvmsg would wake the runtime's monitor thread, which costs more than the frame.
+	n, _, errno := unix.RawSyscall(unix.SYS_RECVMSG, fd, uintptr(unsafe.Pointer(&m)), unix.MSG_DONTWAIT)
+	if c.n, c.oobn, c.err = int(n), int(m.Controllen), nil; errno != 0 {
+		c.n, c.oobn, c.err = 0, 0, errno
+	}
+	c.leaving = from.Pkttype == unix.PACKET_OUTGOING
 	return !errors.Is(c.err, unix.EAGAIN)
 }
 

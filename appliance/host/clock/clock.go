@@ -4,6 +4,7 @@ package clock
 import (
 	"context"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -11,7 +12,9 @@ import (
 // Now returns the time since boot. It includes time spent suspended, so that suspending a host cannot extend a lease.
 func Now() time.Duration {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	// unix.ClockGettime would notify Go's scheduler, which in an idle process wakes the runtime's monitor thread.
+	_, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0)
+	if err != 0 {
 		// This fails only on kernels before Linux 2.6.39, which lack CLOCK_BOOTTIME.
 		panic("clock_gettime(CLOCK_BOOTTIME): " + err.Error())
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"bumpless/appliance/host/clock"
+	"bumpless/ha/raftlog/datagram"
 	"bumpless/migrate/listener"
 )
 
@@ -93,6 +94,9 @@ func (s *packetSocket) open() net.PacketConn {
 	if err != nil && err.Error() != s.lastErr {
 		s.lastErr = err.Error()
 		s.log.Warn("cannot receive datagrams on this address; retrying every "+retryInterval.String(), "error", err)
+	}
+	if err == nil {
+		socket = datagram.NewSocket(socket.(*net.UDPConn))
 	}
 	s.bound, s.index = socket, index
 	return socket

@@ -116,30 +116,10 @@ func (p *path) close() {
 	}
 }
 
-// udpConn is a UDP socket that drops a packet if its send buffer is full. The buffer fills while the kernel cannot
-// resolve the peer's MAC address, and waiting for it would hold up the other paths.
-type udpConn struct {
-	net.Conn
-	raw syscall.RawConn
-}
-
 func dialUDP(address string) (net.Conn, error) {
 	conn, err := net.Dial("udp", address)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := conn.(*net.UDPConn).SyscallConn()
-	if err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return udpConn{conn, raw}, nil
-}
-
-func (c udpConn) Write(b []byte) (n int, err error) {
-	closed := c.raw.Write(func(fd uintptr) bool {
-		n, err = syscall.Write(int(fd), b)
-		return true
-	})
-	return max(n, 0), errors.Join(closed, err)
+	return NewSocket(conn.(*net.UDPConn)), nil
 }

@@ -11,6 +11,7 @@ import (
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
+	"bumpless/iec61850/ether"
 )
 
 func (c *fakeCluster) confirmOff(host string) error {
@@ -152,4 +153,48 @@ func TestSpeedElectionDoesNotRestartTheFailoverDelay(t *testing.T) {
 	if took < delay-2*ShippedTiming().Lease/3 || took > delay+e2e.Limit(time.Second) {
 		t.Errorf("the guest was back after %v; want the failover delay of %v", took, delay)
 	}
+}
+
+// host-b is really off, but another device has taken its IP address, and then sends from an address in its guest's
+// source_macs. Each keeps confirm-off refused, with its address in the refusal, until it is disconnected.
+func TestE2ELongForgedEvidenceIsNamedAndCountsUntilItIsRemoved(t *testing.T) {
+	listed := ether.Addr{2, 0, 0, 0, 0x77, 0x77}
+	c := newFakeCluster(t, func(o *ClusterOptions) {
+		o.Guests = []GuestOptions{FakeGuest(1, hostB)}
+		o.EditSite = func(site string) string {
+			return site + "    failover: fenced\n    source_macs: [" + listed.String() + "]\n"
+		}
+	})
+	c.awaitFrame(hostB, 1)
+	c.awaitMembers()
+	c.awaitShell(hostB, "test -e "+c.claimFile(hostB))
+	bus, err := ether.Open(Bus)
+	must(t, err)
+	defer bus.Close()
+	refusedFor := func(address string, forge func()) {
+		t.Helper()
+		c.status(hostA, "a refusal that names "+address+" after the grace period", func(s api.Status) bool {
+			forge()
+			err := c.confirmOff(hostB)
+			if err == nil {
+				t.Fatalf("confirm-off was accepted; want it refused because of %s", address)
+			}
+			return strings.Contains(err.Error(), address) && slices.ContainsFunc(s.Hosts,
+				func(h api.HostStatus) bool { return h.Name == hostB && h.LastContactS != nil && *h.LastContactS > 7 })
+		})
+	}
+	must(t, c.Bed.PowerCut(hostB))
+	address := Address(c.Bed.Host(hostB).Number, LANA)
+	must(t, IP("addr add", address+"/24", "dev", LANA))
+	for _, host := range []string{hostA, WitnessHost} {
+		c.shell(host, "ip neigh flush dev "+LANA) // as when the entries expire
+	}
+	refusedFor(address, func() {})
+	must(t, IP("addr del", address+"/24", "dev", LANA))
+	refusedFor(listed.String(), func() {
+		must(t, bus.Send(ether.Frame{Dst: ether.Addr{1, 0, 0x5e, 0, 0, 1}, Src: listed, EtherType: 0x0800,
+			Payload: make([]byte, 46)}))
+	})
+	c.status(hostA, "confirm-off to be accepted", func(api.Status) bool { return c.confirmOff(hostB) == nil })
+	c.awaitFrame(hostA, 1)
 }

@@ -71,7 +71,7 @@ func (b Batch) Play() Result {
 		wait.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
 				w := New(ForSeed(seed))
-				err := w.Run()
+				err := w.runCatchingPanic()
 				put(seed, w.Stats, err)
 			}
 		})
@@ -79,6 +79,16 @@ func (b Batch) Play() Result {
 	wait.Wait()
 	slices.SortFunc(r.Violations, func(a, b Violation) int { return cmp.Compare(a.Seed, b.Seed) })
 	return r
+}
+
+// runCatchingPanic is like Run, but returns a panic as a violation, so that a batch names the seed and goes on.
+func (w *World) runCatchingPanic() (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("at %.4f s: panic: %v", w.now.Seconds(), p)
+		}
+	}()
+	return w.Run()
 }
 
 // cpuTime returns the CPU time that this process has used.

@@ -30,8 +30,13 @@ func (c *checker) proved(g replicated.Guest) {
 
 // runsOnDisk checks that p, whose vCPUs start to run, has every acknowledged write of its guest.
 func (c *checker) runsOnDisk(p *proc) {
-	newest := c.diskBook[p.guest]
-	if _, local := c.w.disks[p.guest]; local && !p.h.image(p.guest).data.has(newest) {
+	if _, local := c.w.disks[p.guest]; !local {
+		return
+	}
+	switch data, newest := p.h.image(p.guest).data, c.diskBook[p.guest]; {
+	case data == nil:
+		c.fail("%s runs on %s on a missing or unfinished image", p, p.h.name)
+	case !data.has(newest):
 		c.fail("%s runs on %s without the acknowledged write %d", p, p.h.name, newest.writes)
 	}
 }

@@ -195,7 +195,12 @@ func rescueDisk(w *World, h *host) {
 		if to := pick(w, w.hosts); w.chance(0.3) && to.image(name).Exists {
 			c = replicated.Command{By: engineer, AdoptDisks: &replicated.AdoptDisks{Guest: name, Host: to.name}}
 		}
-		w.after(w.between(0, time.Second), func() { w.submit(c) })
+		w.after(w.between(0, time.Second), func() {
+			// The daemon refuses to adopt an unfinished copy before it proposes the command.
+			if c.AdoptDisks == nil || !w.host(c.AdoptDisks.Host).image(name).Incomplete {
+				w.submit(c)
+			}
+		})
 	}
 }
 

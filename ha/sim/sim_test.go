@@ -225,6 +225,7 @@ func TestRegressionSeeds(t *testing.T) {
 		17997: "a daemon restarts after a change of the lease",
 		18498: "a frozen daemon passes an expired lease to the holder",
 		19236: "a daemon restarts after a change of the lease",
+		50768: "an engineer tries to adopt an unfinished copy",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, what, err)

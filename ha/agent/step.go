@@ -167,6 +167,11 @@ func (s *step) stateChanged(next replicated.State) {
 	if next.Config.Revision != s.state.Config.Revision { // the timing may have changed, or changed and changed back
 		s.leader.boundUsed, s.leader.settling = s.now, false
 	}
+	for name := range s.leader.healthySince {
+		if next.Hosts[name].ConditionIndex != s.state.Hosts[name].ConditionIndex { // it may have changed and changed back
+			delete(s.leader.healthySince, name)
+		}
+	}
 	s.state = next
 	for _, m := range next.Moves {
 		if _, seen := s.local.moveSeen[m.ID]; !seen {

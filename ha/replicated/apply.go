@@ -26,6 +26,7 @@ func Apply(s State, c Command) (State, Result) {
 	next.settle(c.By)
 	next.settleVotes()
 	next.settlePolicies(s)
+	next.noteConditions(s)
 	return next, Result{Version: CommandVersion, Index: next.Index, Epoch: epoch}
 }
 

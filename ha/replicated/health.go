@@ -59,3 +59,13 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 	s.Hosts[c.Host] = h
 	return nil
 }
+
+// noteConditions updates Host.ConditionIndex after a command that was applied to the state before.
+func (s *State) noteConditions(before State) {
+	for name, h := range s.Hosts {
+		if was := before.Hosts[name]; h.Service != was.Service || h.Health.State != was.Health.State {
+			h.ConditionIndex = s.Index
+			s.Hosts[name] = h
+		}
+	}
+}

@@ -128,6 +128,9 @@ type Host struct {
 	KeepsVote bool `json:"keeps_vote,omitempty"`
 	// Health is the health that the host last reported.
 	Health plan.Health `json:"health,omitzero"`
+	// ConditionIndex is State.Index of the latest change of Service or Health.State. It reveals a change that was undone
+	// between two states that a reader has seen.
+	ConditionIndex uint64 `json:"condition_index,omitempty"`
 }
 
 // Guest is the cluster state of one guest.

@@ -215,6 +215,7 @@ func TestRegressionSeeds(t *testing.T) {
 	for seed, what := range map[uint64]string{
 		1295:  "the holder stalls just when the watchdog's timeout is raised",
 		1963:  "a second machine with the runner's name ends its drill",
+		3352:  "a host leaves service and returns between two states that the leader sees",
 		4466:  "a daemon restarts without contact after the lease was shortened",
 		4977:  "a daemon restarts with a saved lease that is shorter than the configured one",
 		12624: "a move ends while its source withdraws the claim to an instance that it has yet to start",

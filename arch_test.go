@@ -29,7 +29,6 @@ var layers = map[string][]string{
 	"audit":      {"host"},
 	"backup":     {"host", "config", "audit"},
 	"pki":        {"host", "config"},
-	"syslog":     {"host", "pki"},
 	"vm":         {"host", "config"},
 	"api":        {"host", "config", "audit"},
 	"accounts":   {"host", "config", "api"},
@@ -38,13 +37,13 @@ var layers = map[string][]string{
 	"guestadd":   {"host", "config", "vm", "api", "stationbus", "diskimage"},
 	"update":     {"config", "api"},
 	"docs":       {},
-	"frontend":   {"host", "config", "audit", "syslog", "api", "guestadd", "update", "docs"},
+	"frontend":   {"host", "config", "audit", "pki", "api", "guestadd", "update", "docs"},
 	"daemon": {
-		"host", "config", "accounts", "audit", "pki", "syslog", "vm", "api", "stationbus", "diskimage", "backup",
+		"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup",
 		"frontend",
 	},
 	"cli":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update"},
-	"system":  {"host", "config", "accounts", "audit", "pki", "syslog", "api", "cli"},
+	"system":  {"host", "config", "accounts", "audit", "pki", "api", "cli"},
 	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend"},
 }
 
@@ -147,6 +146,7 @@ var moduleOwners = map[string]string{
 	"github.com/pkg/sftp":                 "appliance/backup",
 	"golang.org/x/crypto":                 "appliance/backup",                  // SSH
 	"github.com/getkin/kin-openapi":       "appliance/api/openapi/conformance", // only tests use this package
+	"github.com/leodido/go-syslog/v4":     "appliance/testbed/station",
 	"github.com/gosnmp/gosnmp":            "appliance/frontend/snmp",
 	"github.com/prometheus/client_golang": "appliance/frontend/metrics",
 	"github.com/coder/websocket":          "appliance/frontend/web",

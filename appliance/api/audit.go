@@ -34,6 +34,9 @@ var (
 // the host's trail.
 const ConsoleTrailDir = "/data/audit-console"
 
+// SystemLog is the newest file of an appliance's system log. The daemon sends it to the syslog server.
+const SystemLog = "/data/log/bumpless.log"
+
 // AuditRequest selects entries of the audit trail.
 type AuditRequest struct {
 	trail.Filter
@@ -98,14 +101,6 @@ var (
 		Consequence: "The trail no longer proves what happened.",
 		Remedy: "Run `bumpless audit`, and compare it with the syslog server's copy. " +
 			"Treat the host as compromised unless a fault of its disk explains the damage.",
-	})
-	AlarmAuditNotSent = defineAlarm(AlarmType{
-		ID:          "audit.not-sent",
-		Priority:    PriorityLow,
-		On:          time.Minute,
-		Title:       "The host cannot send its audit trail to the syslog server.",
-		Consequence: "New entries exist only on the host. It sends them when the server is back.",
-		Remedy:      "Check the server, its certificate, and the setting `syslog`.",
 	})
 )
 

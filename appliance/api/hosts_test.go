@@ -10,6 +10,7 @@ var forWitness = map[string]string{
 	"alarm/lockout":       "it has a serial console",
 	"peer/ping":           "it watches the other hosts",
 	"peer/audit-head":     "it notes the end of the other hosts' audit trails",
+	"peer/channels":       "it tests the alarm channels",
 	"peer/lease":          "it relays a server's request to the leader",
 	"peer/propose":        "ha/replicated limits its commands",
 	"peer/sleep":          "it may lead, and the server checks the cluster state",

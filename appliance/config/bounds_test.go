@@ -41,6 +41,10 @@ hosts:
     lan_a: 10.1.0.1
     lan_b: 10.2.0.1
     bus_address: 10.3.0.1
+    contact:
+      device: /dev/gpiochip0
+      line: 3
+      toggle: true
     management:
       address: 10.4.0.1
     raft_port: 7001
@@ -159,7 +163,6 @@ links:
   lan_b:
     capacity_mbit_per_s: 1000
     reserve_mbit_per_s: 10
-syslog: 10.1.0.9:6514
 vlans: {process: 20}
 ptp:
   client: true
@@ -224,6 +227,16 @@ management:
   web:
     enabled: true
     port: 8443
+  syslog:
+    server: 10.1.0.9:6514
+    ca_file: /etc/bumpless/utility.crt
+    server_name: logs.example
+    cert_file: /etc/bumpless/syslog.crt
+    key_file: /etc/bumpless/syslog.key
+  webhook:
+    url: https://alarms.example/north
+    ca_file: /etc/bumpless/utility.crt
+    token_file: /etc/bumpless/webhook-token
 `
 
 // indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
@@ -268,7 +281,19 @@ var bounds = []struct{ field, value, want string }{
 	{"$.run_dir", "/" + text(40), "41 bytes long, at most 40"},
 	{"$.pki_dir", `""`, "want an absolute path"},
 	{"$.disk_dirs", "/srv", "want a list"},
-	{"$.syslog", "logs.example", "want ADDRESS:PORT"},
+	{"$.management.syslog.server", "logs.example", "want ADDRESS:PORT"},
+	{"$.management.syslog.server", "logs.example:0", "want ADDRESS:PORT"},
+	{"$.management.syslog.ca_file", "ca.crt", "want an absolute path"},
+	{"$.management.syslog.server_name", "a_b", "want a DNS name or an address"},
+	{"$.management.syslog.cert_file", `""`, "want an absolute path"},
+	{"$.management.syslog.key_file", `""`, "want an absolute path"},
+	{"$.management.webhook.url", "http://alarms.example", "want an https URL"},
+	{"$.management.webhook.url", "https://a:b@alarms.example", "must not contain a user or a password"},
+	{"$.management.webhook.ca_file", "ca.crt", "want an absolute path"},
+	{"$.management.webhook.token_file", "token", "want an absolute path"},
+	{"$.hosts[0].contact.device", "ttyS1", "want an absolute path"},
+	{"$.hosts[0].contact.line", "65536", "want 0 to 65535"},
+	{"$.hosts[0].contact.toggle", "false", "connect a watchdog relay"},
 	{"$.timing.lease_ms", "0", "0, want 100 to 600000"},
 	{"$.timing.lease_ms", "99", "99, want 100 to 600000"},
 	{"$.timing.lease_ms", "600001", "600001, want 100 to 600000"},

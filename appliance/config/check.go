@@ -79,10 +79,6 @@ func (c *checker) local(s Local) {
 func (c *checker) site(s Site) {
 	c.local(s.Local())
 	c.must(s.Revision >= 0, "$.revision", "%d, want the number that `bumpless config show` printed", s.Revision)
-	if s.Syslog != "" {
-		_, err := netip.ParseAddrPort(s.Syslog)
-		c.must(err == nil, "$.syslog", "%.60q, want ADDRESS:PORT, such as 10.1.0.9:6514", s.Syslog)
-	}
 	c.vlans(s)
 	c.must(s.PTP.Domain == 0 || s.PTP.Domain == 254, "$.ptp.domain",
 		"%d, want 0 (IEC/IEEE 61850-9-3) or 254 (IEEE C37.238)", s.PTP.Domain)
@@ -214,6 +210,7 @@ func (c *checker) host(at string, h Host, seen map[string]string) {
 		c.address(at+".bus_address", h.BusAddress, seen)
 	}
 	c.hostManagement(at+".management", h, seen)
+	c.contact(at+".contact", h)
 	c.oneOf(at+".hypervisor", h.Hypervisor, QEMUHypervisor, XenHypervisor)
 	c.between(at+".raft_port", h.RaftPort, 1, 65535)
 	c.between(at+".api_port", h.APIPort, 1, 65535)

@@ -10,12 +10,12 @@ import (
 
 func TestFollowRestartsOnlyWhenItsPartChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		live := NewLive(Site{Syslog: "a"})
+		live := NewLive(Site{RunDir: "a"})
 		ctx, cancel := context.WithCancel(t.Context())
 		var calls []string
 		done := make(chan error)
 		go func() {
-			done <- Follow(ctx, live, func(s *Snapshot) string { return s.Syslog },
+			done <- Follow(ctx, live, func(s *Snapshot) string { return s.RunDir },
 				func(ctx context.Context, v string) error {
 					calls = append(calls, "start "+v)
 					if v == "" {
@@ -26,7 +26,7 @@ func TestFollowRestartsOnlyWhenItsPartChanges(t *testing.T) {
 					return ctx.Err()
 				})
 		}()
-		for _, s := range []Site{{Syslog: "a", DrillApprovalS: 5}, {}, {DrillApprovalS: 6}, {Syslog: "b"}} {
+		for _, s := range []Site{{RunDir: "a", DrillApprovalS: 5}, {}, {DrillApprovalS: 6}, {RunDir: "b"}} {
 			synctest.Wait()
 			live.Set(&Snapshot{Site: s})
 		}

@@ -18,6 +18,10 @@ type Management struct {
 	TLS ServerCertificate `yaml:"tls"`
 	// Web configures the web page.
 	Web Web `yaml:"web"`
+	// Syslog sends alarms and the audit trail to a syslog server.
+	Syslog Syslog `yaml:"syslog"`
+	// Webhook posts alarms to an HTTPS server.
+	Webhook Webhook `yaml:"webhook"`
 }
 
 // HostManagement connects a host to the management network.
@@ -60,6 +64,8 @@ func (c *checker) management(s Site) {
 		c.plainAddress("$.management.gateway", m.Gateway)
 	}
 	c.web(m)
+	c.syslog("$.management.syslog", m.Syslog)
+	c.webhook("$.management.webhook", m.Webhook)
 
 	seen := map[string]string{}
 	for _, p := range s.ManagementPorts() {

@@ -49,10 +49,6 @@ type Site struct {
 	// that copy counts, so that no request can extend it. Default /guests, /srv/guests and
 	// /var/lib/libvirt/images.
 	DiskDirs []string `yaml:"disk_dirs"`
-	// Syslog is the ADDRESS:PORT of a syslog server. Every host sends its audit trail there over TLS (RFC 5425), and
-	// an appliance also sends its system log. The server needs a certificate from `bumpless pki log-receiver`. Default
-	// none.
-	Syslog string `yaml:"syslog"`
 
 	// VLANs maps network names to VLAN IDs on the station bus, 1 to 4094. Appliances create the bridge that
 	// hosts[].networks names for each such network. On manually installed hosts, the bridges must already exist.
@@ -249,6 +245,8 @@ type Host struct {
 	Watchdog Watchdog `yaml:"watchdog"`
 	// Console configures the host's serial console. Default none.
 	Console Console `yaml:"console"`
+	// Contact configures the host's alarm contact. Default none.
+	Contact Contact `yaml:"contact"`
 	// Fence is the device that controls this server's power. Not allowed for a witness. Default none.
 	Fence Fence `yaml:"fence"`
 	// WakeMAC is the MAC address of the host's Wake-on-LAN port in LAN A or LAN B. It lets automation.consolidate

@@ -21,10 +21,12 @@ import (
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/firmwarestate"
+	"bumpless/appliance/daemon/frontends"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/daemon/outbox"
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/snapshots"
@@ -191,6 +193,7 @@ func (d *Daemon) buildAuditor(o Options) {
 		Machine:    func() string { return fmt.Sprint(d.machine.hardware()) },
 	})
 	d.trail.Store(d.auditor.Trail)
+	d.outbox = outbox.Open(d.site.StateDir, d.auditor.Trail, api.SystemLog, d.log.With("part", "outbox"))
 }
 
 // buildSupervisor constructs the parts that monitor whether each guest's protection function works ("is able to trip").
@@ -371,7 +374,12 @@ func (d *Daemon) buildBackups() {
 // buildControl constructs the parts that carry out users' requests.
 func (d *Daemon) buildControl(release string) {
 	d.accounts = accounts.New(d.config.Live, d.log.With("part", "accounts"), d.reportLockedAccount)
+	d.tester = &frontends.Tester{
+		Self: d.self.Name, Alarms: d.alarms, Others: d.cluster.Others,
+		Peer: func(host string) api.Conn { return d.cluster.Peer(host) },
+	}
 	d.control = control.New(control.Deps{
+		Announce:      d.outbox.Update,
 		Log:           d.log,
 		Loop:          d.loop,
 		Raft:          d.raft,

@@ -21,10 +21,12 @@ import (
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/firmwarestate"
+	"bumpless/appliance/daemon/frontends"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/daemon/outbox"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/service"
@@ -81,6 +83,8 @@ type Daemon struct {
 	cpus       *instances.CPUComparison
 
 	auditor  *auditor.Auditor
+	outbox   *outbox.Outbox
+	tester   *frontends.Tester
 	recorder *recorder.Recorder
 	control  *control.Backend
 	drills   *runner.Runner

@@ -84,7 +84,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 			Run:  d.poll(d.auditor, alarm.Schedule{Interval: 2 * time.Second, Timeout: 20 * time.Second}),
 		},
 		{Name: "audit-checks", Run: infallible(d.auditor.Check)},
-		{Name: "audit-syslog", Run: d.auditor.Forward},
+		{Name: "outbox", Run: infallible(d.outbox.Run)},
 
 		{Name: "blackouts", Run: d.presence.Run},
 		{Name: "records", Run: d.recorder.Run},
@@ -99,8 +99,10 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 	}
 	deps := frontends.Deps{Log: d.log.With("part", "frontends"), Config: d.config.Live, Self: d.self.Name, Alarms: d.alarms}
 	deps.AuthenticateWeb = mux.AuthenticateWeb
+	deps.Outbox, deps.Revocations = d.outbox, d.trust.Revocations
 	for _, spec := range frontends.Specs(deps) {
 		runner := &frontends.Runner{Deps: deps, Spec: spec, Mux: mux}
+		d.tester.Runners = append(d.tester.Runners, runner)
 		list = append(list, service.Service{Name: "frontend-" + spec.Name, Run: runner.Run})
 	}
 	for _, f := range inProcess {

@@ -30,6 +30,8 @@ type Message struct {
 	Connect bool    `json:"connect,omitempty"`
 	Log     string  `json:"log,omitempty"`
 	Problem *string `json:"problem,omitempty"`
+	Test    *Test   `json:"test,omitempty"`
+	Alive   bool    `json:"alive,omitempty"`
 }
 
 const (
@@ -64,6 +66,15 @@ func (d *daemon) Write(line []byte) (int, error) {
 func (d *daemon) report(problem string) {
 	problem = clip(problem)
 	_ = d.send(Message{Problem: &problem}) // fails only if the daemon is gone, and then this process is killed
+}
+
+func (d *daemon) tested(t Test) {
+	t.Detail = clip(t.Detail)
+	_ = d.send(Message{Test: &t}) // as in report
+}
+
+func (d *daemon) alive() {
+	_ = d.send(Message{Alive: true}) // as in report
 }
 
 func clip(text string) string { return text[:min(len(text), maxText)] }

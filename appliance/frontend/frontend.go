@@ -39,6 +39,10 @@ type Env[Settings any] struct {
 	Log *slog.Logger
 	// Report raises the alarm api.AlarmFrontendFailed with the given text, or clears it if the text is empty.
 	Report func(problem string)
+	// Tested reports that a test alarm has come further than api.ChannelTaken, which is reported automatically.
+	Tested func(Test)
+	// Alive is the sign of life of a front end that the daemon kills if it hangs.
+	Alive func()
 }
 
 // Program returns the child process of a front end. run must serve until ctx ends. If it returns earlier, the daemon
@@ -54,11 +58,14 @@ func Program[Settings any](name string, run func(context.Context, Env[Settings])
 			Conn:   func(token, origin string) api.Conn { return rpc.NewFrontendClient(d.dial, token, origin) },
 			Log:    slog.New(slog.NewTextHandler(d, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
 			Report: d.report,
+			Tested: d.tested,
+			Alive:  d.alive,
 		}
 		if err := errors.Join(json.Unmarshal(setup.Settings, &env.Settings), env.take(setup, files)); err != nil {
 			return err
 		}
 		go env.Views.follow(context.Background(), env.Conn("", ""), env.Log)
+		go env.Views.reportTests(context.Background(), env.Tested)
 		return run(context.Background(), env) // the daemon kills the process
 	}}
 }

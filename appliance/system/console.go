@@ -208,6 +208,12 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Run:   setSite,
 		},
 		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
+		{
+			Use:   "file NAME",
+			Short: "paste a certificate or a secret that the configuration names as " + filesDir + "/NAME",
+			Text:  true,
+			Run:   setFile(filesDir),
+		},
 		{Use: "csr", Short: "print this host's certificate request for `bumpless pki sign`", Run: makeRequest},
 		{Use: "certificate", Short: "paste this host's signed certificate", Text: true, Run: m.setCertificate},
 		{Use: "start", Short: "check the setup and start the daemon", Run: m.finish},

@@ -7,8 +7,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"bumpless/appliance/syslog"
 )
 
 // The system log uses at most logFiles files of logSize bytes each.
@@ -25,17 +23,7 @@ type logFile struct {
 	size int64
 	// dirty is true if lines have been written but not yet synced to disk.
 	dirty bool
-	to    *syslog.Queue // nil if no syslog server is configured
 }
-
-// forward sends all further lines to the syslog server too. A nil argument stops the forwarding.
-func (l *logFile) forward(to *syslog.Queue) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.to = to
-}
-
-func openLog(dir string) *logFile { return &logFile{path: dir + "/bumpless.log"} }
 
 // syncInterval is how often the system log is synced to disk. It is short, because the last lines before a watchdog
 // reset show its cause.
@@ -60,11 +48,6 @@ func (l *logFile) Write(p []byte) (int, error) {
 	defer l.mu.Unlock()
 	if err := l.write(p); err != nil {
 		fmt.Printf("%s", p)
-	}
-	if l.to != nil {
-		for line := range strings.Lines(string(p)) {
-			l.to.Add(line)
-		}
 	}
 	return len(p), nil
 }

@@ -10,7 +10,7 @@ import (
 
 func TestTheLogIsBounded(t *testing.T) {
 	dir := t.TempDir()
-	l := openLog(dir)
+	l := &logFile{path: dir + "/bumpless.log"}
 	line := strings.Repeat("x", 1<<20) + "\n"
 	for range (logFiles + 2) * 4 {
 		if _, err := l.Write([]byte(line)); err != nil {
@@ -29,7 +29,7 @@ func TestTheLogIsBounded(t *testing.T) {
 }
 
 func TestTheNewestLinesAreRead(t *testing.T) {
-	l := openLog(t.TempDir())
+	l := &logFile{path: t.TempDir() + "/bumpless.log"}
 	for i := range 30 {
 		fmt.Fprintln(l, "line", i)
 	}
@@ -42,7 +42,7 @@ func TestTheNewestLinesAreRead(t *testing.T) {
 }
 
 func TestUnwritableLogDoesNotFail(t *testing.T) {
-	l := openLog(t.TempDir() + "/none")
+	l := &logFile{path: t.TempDir() + "/none/bumpless.log"}
 	if n, err := l.Write([]byte("a line for the console\n")); n != 23 || err != nil {
 		t.Errorf("Write() = %d, %v; want it taken", n, err)
 	}

@@ -15,7 +15,6 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
-	"bumpless/appliance/syslog"
 	"bumpless/appliance/system/replace"
 )
 
@@ -32,7 +31,7 @@ func Machine(ctx context.Context, version string) error {
 	mountAll()
 	var notes []error
 	problem := mountData(func(note error) { notes = append(notes, note) })
-	logs := openLog(dataDir + "/log")
+	logs := &logFile{path: api.SystemLog}
 	go logs.syncLoop()
 	log := slog.New(slog.NewTextHandler(logs, nil))
 	log.Info("the appliance is starting", "version", version)
@@ -145,22 +144,6 @@ func (m *machine) mountGuestDisk() {
 	if err := mountGuests(); err != nil {
 		m.log.Error("cannot mount the guests' disk", "error", err)
 	}
-}
-
-// forwardLog forwards the system log to the site's syslog server, if one is configured, until ctx ends.
-func (m *machine) forwardLog(ctx context.Context, site config.Site, host config.Host) {
-	if site.Syslog == "" {
-		m.logs.forward(nil)
-		return
-	}
-	client, err := syslog.NewClient(site.Syslog, host.Name, site.PKIDir)
-	if err != nil {
-		m.log.Error("cannot forward the system log to the syslog server", "error", err)
-		return
-	}
-	queue := syslog.NewQueue(client)
-	m.logs.forward(queue)
-	go queue.Run(ctx, m.log)
 }
 
 // command runs a program with the given standard input. If the program fails, the error includes its output.

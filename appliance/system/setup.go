@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -114,6 +115,28 @@ func setPEM(name string) func(io.Writer, []string) error {
 			return err
 		}
 		return atomicfile.Write(configDir+"/pki/"+name+".crt", []byte(text), 0o644)
+	}
+}
+
+// filesDir holds the certificates and secrets of other systems, such as a syslog server or a fence device.
+const filesDir = configDir + "/files"
+
+var fileName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}$`)
+
+// setFile returns a console command that stores a pasted file in dir, where only root can read it.
+func setFile(dir string) func(io.Writer, []string) error {
+	return func(out io.Writer, args []string) error {
+		if len(args) != 2 || !fileName.MatchString(args[0]) {
+			return errors.New("want a NAME of 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit")
+		}
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+		if err := atomicfile.Write(dir+"/"+args[0], []byte(args[1]), 0o600); err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "stored %s/%s on this host\n", dir, args[0])
+		return nil
 	}
 }
 

@@ -116,9 +116,6 @@ func (m *machine) siteSettings(c machineConfig) []siteSetting {
 	}, {
 		value: func(s config.Site, _ config.Host) any { return s.PTP },
 		apply: func(ctx context.Context, s config.Site, _ config.Host) { m.followClock(ctx, s.PTP, c.Bus) },
-	}, {
-		value: func(s config.Site, _ config.Host) any { return s.Syslog },
-		apply: m.forwardLog,
 	}}
 }
 

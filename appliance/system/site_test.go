@@ -24,9 +24,9 @@ func TestASettingIsAppliedAgainOnlyWhenItChanges(t *testing.T) {
 			defer mu.Unlock()
 			return site, config.Host{}, loadErr
 		}, []siteSetting{{
-			value: func(s config.Site, _ config.Host) any { return s.Syslog },
+			value: func(s config.Site, _ config.Host) any { return s.Site },
 			apply: func(ctx context.Context, s config.Site, _ config.Host) {
-				applied, contexts = append(applied, s.Syslog), append(contexts, ctx)
+				applied, contexts = append(applied, s.Site), append(contexts, ctx)
 			},
 		}})
 		change := func(s config.Site, err error) {
@@ -36,10 +36,10 @@ func TestASettingIsAppliedAgainOnlyWhenItChanges(t *testing.T) {
 			time.Sleep(followInterval)
 			synctest.Wait()
 		}
-		change(config.Site{Syslog: "a"}, nil)
-		change(config.Site{Syslog: "a", Revision: 2}, nil)
+		change(config.Site{Site: "a"}, nil)
+		change(config.Site{Site: "a", Revision: 2}, nil)
 		change(config.Site{}, errors.New("unreadable"))
-		change(config.Site{Syslog: "b"}, nil)
+		change(config.Site{Site: "b"}, nil)
 		if want := []string{"", "a", "b"}; !slices.Equal(applied, want) {
 			t.Fatalf("applied %q; want %q", applied, want)
 		}

@@ -28,6 +28,9 @@ var rootDrivers = []string{
 	"amd64_edac", "skx_edac", "i10nm_edac", "ie31200_edac", "igen6_edac", "sb_edac",
 	// USB serial ports, entropy and storage for panic logs.
 	"usbserial", "ftdi_sio", "pl2303", "cp210x", "virtio_rng", "efi_pstore", "hpwdt", "ehci_pci", "usbhid",
+	// Alarm contacts: further serial ports, and the GPIO lines of chipsets, Super I/O chips and cards.
+	"ch341", "8250_exar", "gpio_exar", "gpio_f7188x", "gpio_amdpt", "gpio_pci_idio_16", "gpio_pcie_idio_24",
+	"pinctrl_alderlake", "pinctrl_elkhartlake", "pinctrl_emmitsburg", "pinctrl_jasperlake", "pinctrl_meteorlake",
 	// The power button, which proves that a user is physically at the machine.
 	"button", "evdev",
 }

@@ -13,13 +13,27 @@ import (
 
 func (v *Runner) alarmsCommand() *cobra.Command {
 	var r api.AlarmsRequest
+	var test, dryRun bool
+	var lasts time.Duration
 	c := &cobra.Command{
 		Use:   "alarms",
 		Short: "list the alarms of the site, with their consequences and remedies",
 		Args:  NoArgs,
 		Long: "Every host lists the same alarms, also without a quorum. Act on an urgent alarm now, on a high one\n" +
-			"today, and on a low one at the next visit. An alarm that another one explains is hidden.",
+			"today, and on a low one at the next visit. An alarm that another one explains is hidden.\n\n" +
+			"--test raises the low alarm alarm.test, which reaches every channel of every host, and drops each\n" +
+			"alarm contact for 3 s. Notify the control centre first. The exit status is 1 if a channel fails.",
 		RunE: func(c *cobra.Command, _ []string) error {
+			switch {
+			case test && r.All:
+				return Misuse("alarms: pass --test or --all, not both")
+			case test && (lasts < api.MinAlarmTest || lasts > api.MaxAlarmTest):
+				return Misuse("alarms: --for must be %v to %v", api.MinAlarmTest, api.MaxAlarmTest)
+			case test:
+				return v.testAlarms(c.Context(), api.AlarmTestRequest{ForMs: lasts.Milliseconds(), DryRun: dryRun})
+			case dryRun || c.Flags().Changed("for"):
+				return Misuse("alarms: --dry-run and --for need --test")
+			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				list, err := api.ListAlarms.Call(ctx, b, r)
 				if err != nil {
@@ -30,6 +44,9 @@ func (v *Runner) alarmsCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&r.All, "all", false, "also list the hidden and the shelved alarms")
+	c.Flags().BoolVar(&test, "test", false, "send a test alarm through every channel")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "with --test: list the channels, but send nothing")
+	c.Flags().DurationVar(&lasts, "for", api.DefaultAlarmTest, "with --test: the `duration` of the test alarm")
 	return c
 }
 

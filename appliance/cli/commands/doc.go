@@ -28,6 +28,7 @@
 //	web           WebLink          of `web`
 //	health        [HostHealth]     of `health`
 //	alarms        [Alarm]          of `alarms`
+//	test          AlarmTestResult  of `alarms --test`
 //	streams       [GuestStreams]   of `streams`
 //	accepted      Accepted         of a request that changes the site; the only line with --dry-run or --no-wait
 //	progress      Progress         of a move or drain, one on each line; of `drill`: DrillLine

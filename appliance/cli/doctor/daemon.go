@@ -34,10 +34,10 @@ func (m *machine) checkDaemon(ctx context.Context) []Finding {
 }
 
 func evaluateStatus(role string, s api.Status) (found []Finding) {
-	// The doctor examines one host, so it leaves out the faults inside other hosts.
+	// The doctor examines one host, so it leaves out the faults inside other hosts. A test alarm is no fault.
 	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(a api.Alarm) bool {
-		return a.Subject.Host != "" && a.Subject.Host != s.Host && a.ID != api.AlarmHostUnreachable &&
-			a.ID != api.AlarmLANPathLost
+		return a.ID == api.AlarmTest || a.Subject.Host != "" && a.Subject.Host != s.Host &&
+			a.ID != api.AlarmHostUnreachable && a.ID != api.AlarmLANPathLost
 	})
 	if s.Leader == "" {
 		found = append(found, Finding{

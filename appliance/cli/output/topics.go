@@ -30,6 +30,7 @@ KIND depends on the command:
   explain            explanations
   advise             advice
   events             events; with --follow: event (many)
+  alarms             alarms; with --test: test
   fence              fences
   sessions           sessions
   audit              audit

@@ -4,7 +4,6 @@
 //	auditor.go   the alarms, and the file that records how far each task has come
 //	follow.go    changes of the configuration, this host's events, and the entries of an appliance's console
 //	check.go     searches, verification, and the newest entry of each host
-//	syslog.go    sending to the syslog server
 //
 // No other part of the daemon waits for the auditor.
 package auditor
@@ -56,7 +55,7 @@ type Auditor struct {
 	progress progress
 }
 
-// progress is saved outside the trail's directory. If it is lost, some entries are made or sent twice.
+// progress is saved outside the trail's directory. If it is lost, some entries are made twice.
 type progress struct {
 	// LogID is the Raft log that Revision and Index refer to, and Replaced lists its predecessors.
 	LogID    string   `json:"log_id"`
@@ -65,9 +64,6 @@ type progress struct {
 	Index    uint64   `json:"index"`
 	// Console is the number of the last entry that was copied from the console's trail.
 	Console uint64 `json:"console"`
-	// Sent is the number of the last entry that Server has received.
-	Server string `json:"server"`
-	Sent   uint64 `json:"sent"`
 	// Own is the newest entry of this host, and Heads has that entry of the other hosts.
 	Own   trail.Head               `json:"own"`
 	Heads map[string]api.AuditHead `json:"heads"`
@@ -94,9 +90,6 @@ func New(d Deps) *Auditor {
 	}
 	if holds, err := a.Trail.Holds(a.progress.Own); err == nil && !holds { // Read reports the error
 		a.reportMissing(d.Self, a.progress.Own)
-		a.progress.Sent = 0 // the trail uses the lost numbers again
-	} else if err == nil {
-		a.progress.Sent = min(a.progress.Sent, a.Trail.Status().Stored.Number)
 	}
 	a.enter(trail.Entry{
 		Category: trail.System, Action: "daemon/start", Result: trail.Done,

@@ -1,26 +1,18 @@
 package auditor
 
 import (
-	"bufio"
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
-	"bumpless/appliance/pki"
 	"bumpless/ha/replicated"
 )
 
@@ -103,43 +95,11 @@ func TestTheEntriesOfTheConsoleAreCopiedOnce(t *testing.T) {
 	}
 }
 
-func TestATrailThatCannotBeWrittenIsAnAlarmAndStillReachesSyslog(t *testing.T) {
-	site := config.Site{StateDir: t.TempDir(), PKIDir: filepath.Join(t.TempDir(), "pki")}
-	ca, err := pki.Init(site.PKIDir, "north")
-	must(t, err)
-	must(t, errors.Join(ca.Host("a"), ca.LogReceiver("logs", net.IPv4(127, 0, 0, 1)),
-		os.WriteFile(filepath.Join(site.StateDir, "audit"), nil, 0o600)))
-	pair, err := tls.LoadX509KeyPair(site.PKIDir+"/logs.crt", site.PKIDir+"/logs.key")
-	must(t, err)
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{pair}})
-	must(t, err)
-	defer l.Close()
-	site.Syslog = l.Addr().String()
+func TestATrailThatCannotBeWrittenIsAnAlarm(t *testing.T) {
+	site := config.Site{StateDir: t.TempDir()}
+	must(t, os.WriteFile(filepath.Join(site.StateDir, "audit"), nil, 0o600))
 	a := newAuditor("a", site)
 	if alarms, err := a.Read(t.Context()); err != nil || len(alarms) != 1 || alarms[0].ID != api.AlarmAuditUnwritable {
 		t.Errorf("Read() = %v, %v; want %s", alarms, err, api.AlarmAuditUnwritable)
-	}
-	// The server ends the first connection. It may not have stored the entry, so it must get the entry again.
-	for i, want := range [][]string{{`"number":1,`, `"number":2,`}, {`"number":1,`, `"number":2,`, `"number":3,`}} {
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() { done <- a.Forward(ctx) }()
-		conn, err := l.Accept()
-		must(t, err)
-		must(t, conn.SetDeadline(time.Now().Add(time.Minute)))
-		a.enter(trail.Entry{Action: fmt.Sprint(i), Result: trail.Done})
-		r := bufio.NewReader(conn)
-		for _, number := range want {
-			var size int
-			_, err := fmt.Fscanf(r, "%d ", &size)
-			must(t, err)
-			b := make([]byte, size)
-			_, err = io.ReadFull(r, b)
-			if must(t, err); !strings.HasPrefix(string(b), "<110>1 ") || !strings.Contains(string(b), number) {
-				t.Errorf("the server got %q; want the facility 13 and %s", b, number)
-			}
-		}
-		cancel()
-		must(t, errors.Join(<-done, conn.Close()))
 	}
 }

@@ -22,7 +22,9 @@ const alarmInterval = 500 * time.Millisecond
 func (b *Backend) WatchAlarms(ctx context.Context) {
 	for clock.Tick(ctx, alarmInterval) {
 		b.refreshMaintenanceAlarms(ctx)
-		b.Alarms.Log(b.siteAlarms())
+		list := b.siteAlarms()
+		b.Alarms.Log(list)
+		b.Announce(alarmList(list, true).Alarms)
 	}
 }
 

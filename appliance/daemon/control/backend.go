@@ -46,7 +46,9 @@ type Deps struct {
 	Recorder  *recorder.Recorder
 	Trail     *trail.Trail
 
-	Alarms        *alarm.Registry
+	Alarms *alarm.Registry
+	// Announce receives all alarms of the site, once per alarmInterval.
+	Announce      func([]api.Alarm)
 	Hardware      *monitor.Hardware
 	CPUs          *instances.CPUComparison
 	StreamMonitor *stationbus.Monitor // observes the guests' streams on the station bus

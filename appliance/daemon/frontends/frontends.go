@@ -18,8 +18,11 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/outbox"
+	"bumpless/appliance/frontend"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/host/lan"
+	"bumpless/ha/replicated"
 )
 
 // Deps are the dependencies of the front ends.
@@ -30,12 +33,18 @@ type Deps struct {
 	Alarms *alarm.Registry
 	// AuthenticateWeb is the method of the daemon's api.Mux.
 	AuthenticateWeb func(token string, r *api.Route) (api.Caller, error)
+
+	Outbox      *outbox.Outbox
+	Revocations func() replicated.Revocations
 }
 
 // Specs returns all front ends.
 func Specs(d Deps) []Spec {
 	return []Spec{
 		webSpec(d),
+		syslogSpec(d),
+		webhookSpec(d),
+		contactSpec(),
 	}
 }
 
@@ -55,6 +64,11 @@ type Spec struct {
 	// Authenticate returns the user for whom the process sends a request with a token that is not empty. The process is
 	// not trusted. If Authenticate is nil, the process can only follow the view.
 	Authenticate func(token string, r *api.Route) (api.Caller, error)
+	// Delivers is true if the process calls frontend.Env.Tested, so that a test alarm has not passed when it is taken.
+	Delivers bool
+	// Deadline, unless it is 0, is the longest time between two calls of frontend.Env.Alive. The daemon then kills the
+	// process.
+	Deadline time.Duration
 }
 
 const (
@@ -64,6 +78,8 @@ const (
 	minRestartDelay, maxRestartDelay = 250 * time.Millisecond, 8 * time.Second
 	// stableAfter is how long a new process must run until the failure of its predecessor no longer counts.
 	stableAfter = 2 * time.Second
+	// startTimeout is the longest time until the first sign of life of a process with a Deadline.
+	startTimeout = 30 * time.Second
 )
 
 // Runner runs one front end.
@@ -74,6 +90,8 @@ type Runner struct {
 
 	mu                sync.Mutex
 	failure, reported string // why no process runs, and the problem that the running process reports
+	enabled           bool
+	tests             []frontend.Test // the newest reports of the process
 }
 
 // setup is everything on which a process depends.
@@ -94,6 +112,9 @@ func (r *Runner) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		site := r.Config.Current().Site
 		s, err := r.prepare(site)
+		r.mu.Lock()
+		r.enabled = s != nil || err != nil
+		r.mu.Unlock()
 		if s == nil && err == nil {
 			r.setAlarm(func() { r.failure = "" })
 			select { // a file cannot enable a front end, so a disabled front end needs no timer
@@ -155,6 +176,11 @@ func (r *Runner) serve(ctx context.Context, site config.Site, s *setup, changes 
 	defer r.setAlarm(func() { r.reported = "" })
 	r.Log.Info("front end started", "name", r.Name, "pid", p.PID())
 	stable := time.After(stableAfter)
+	var hung <-chan time.Time
+	if r.Deadline > 0 {
+		hung = time.After(startTimeout)
+	}
+	check := time.After(time.Until(clock.NextTick(settingsInterval)))
 	for {
 		select {
 		case <-ctx.Done():
@@ -162,11 +188,19 @@ func (r *Runner) serve(ctx context.Context, site config.Site, s *setup, changes 
 			return nil
 		case <-p.ended:
 			return fmt.Errorf("its process has ended: %w", p.stop())
+		case <-p.alive:
+			if r.Deadline > 0 {
+				hung = time.After(r.Deadline)
+			}
+			continue
+		case <-hung:
+			return fmt.Errorf("its process has hung: %w", p.stop())
 		case <-stable:
 			r.setAlarm(func() { r.failure = "" })
 			continue
 		case <-changes:
-		case <-time.After(time.Until(clock.NextTick(settingsInterval))):
+		case <-check:
+			check = time.After(time.Until(clock.NextTick(settingsInterval)))
 		}
 		if next, err := r.prepare(r.Config.Current().Site); err != nil || !s.equal(next) {
 			_ = p.stop() // as above

@@ -96,25 +96,29 @@ func generatedIdentity(site config.Site, host config.Host) (frontend.Identity, e
 	return identity, nil
 }
 
-// newIdentity returns a self-signed identity. Clients pin it, so it does not expire (RFC 5280, 4.1.2.5), and it does not
-// depend on the host's clock.
+// newIdentity returns a self-signed identity for the management address.
 func newIdentity(site string, host config.Host) (frontend.Identity, error) {
 	address := net.ParseIP(host.Management.Address)
 	if address == nil {
 		return frontend.Identity{}, fmt.Errorf("host %s has no management address", host.Name)
 	}
+	return selfSigned(&x509.Certificate{
+		Subject:     pkix.Name{CommonName: host.Name, Organization: []string{site}, OrganizationalUnit: []string{"management"}},
+		IPAddresses: []net.IP{address},
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	})
+}
+
+// selfSigned returns a new key with a certificate for the names in template. Peers pin it, so it does not expire
+// (RFC 5280, 4.1.2.5), and it does not depend on the host's clock.
+func selfSigned(template *x509.Certificate) (frontend.Identity, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return frontend.Identity{}, err
 	}
-	template := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: host.Name, Organization: []string{site}, OrganizationalUnit: []string{"management"}},
-		IPAddresses: []net.IP{address},
-		NotBefore:   time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC),
-		NotAfter:    time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC),
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}
+	template.NotBefore = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	template.NotAfter = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+	template.KeyUsage = x509.KeyUsageDigitalSignature
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
 		return frontend.Identity{}, err

@@ -37,6 +37,7 @@ type process struct {
 	*child.Process
 	server   *rpc.Server
 	requests *requestListener
+	alive    chan struct{} // has a value after a sign of life
 	ended    chan struct{} // closed when the process has ended or has broken the protocol
 	err      error         // how the process has broken the protocol; valid once ended is closed
 }
@@ -76,7 +77,7 @@ func (r *Runner) start(site config.Site, s *setup) (*process, error) {
 	log := r.Log.With("name", r.Name)
 	p := &process{
 		Process: c, server: rpc.NewFrontendServer(r.Name, r.Mux, log, r.authenticate), requests: newRequestListener(),
-		ended: make(chan struct{}),
+		alive: make(chan struct{}, 1), ended: make(chan struct{}),
 	}
 	go p.server.Serve(p.requests, nil) // returns only when stop closes the listener
 	go func() {
@@ -152,6 +153,13 @@ func (r *Runner) read(p *process) error {
 			if err := p.connect(); err != nil {
 				return err
 			}
+		case m.Alive:
+			select {
+			case p.alive <- struct{}{}:
+			default:
+			}
+		case m.Test != nil:
+			r.tested(*m.Test)
 		case m.Problem != nil:
 			r.setAlarm(func() { r.reported = printable(*m.Problem) })
 		case logs.Take() == 0:

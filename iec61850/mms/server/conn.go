@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync"
 	"time"
 
 	"bumpless/iec61850/mms"
@@ -128,16 +129,16 @@ func (c *conn) write(b []byte) error {
 	return err
 }
 
-// send calls decide with the server's lock held, and writes the PDUs that it returns. It returns their number.
-func (c *conn) send(decide func() [][]byte) (int, error) {
-	c.lock()
+// send calls decide with the lock held, and writes the PDUs that it returns. It returns their number.
+func (c *conn) send(lock sync.Locker, decide func() [][]byte) (int, error) {
+	c.sending <- struct{}{}
+	defer func() { <-c.sending }()
 	var pdus [][]byte
+	lock.Lock()
 	if !c.closed() {
 		pdus = decide()
 	}
-	c.server.mu.Unlock()
-	c.server.turn.Unlock()
-	defer func() { <-c.sending }()
+	lock.Unlock()
 	for _, pdu := range pdus {
 		if len(pdu) > c.maxPDU {
 			// Skipping the report would leave the client with old values.
@@ -150,19 +151,13 @@ func (c *conn) send(decide func() [][]byte) (int, error) {
 	return len(pdus), nil
 }
 
-func (c *conn) lock() {
-	c.sending <- struct{}{}
-	c.server.turn.Lock()
-	c.server.mu.Lock()
-}
-
-// unlocked lets the function that was passed to send call f without the locks.
+// unlocked lets the handler of a request call f while other requests and all reports go on.
 func (c *conn) unlocked(f func()) {
-	c.server.mu.Unlock()
 	c.server.turn.Unlock()
 	<-c.sending
-	defer c.lock()
 	f()
+	c.sending <- struct{}{}
+	c.server.turn.Lock()
 }
 
 func (c *conn) answerRequests(in io.Reader) error {
@@ -176,7 +171,8 @@ func (c *conn) answerRequests(in io.Reader) error {
 			if c.concluded {
 				return c.finish(errors.New("received a request after conclude"))
 			}
-			if _, err := c.send(func() [][]byte { return c.handle(pdu) }); err != nil {
+			handle := func() [][]byte { return c.handle(pdu) }
+			if _, err := c.send(&c.server.turn, handle); err != nil {
 				return err
 			}
 		}
@@ -213,7 +209,7 @@ func (c *conn) sendReports() error {
 			return nil
 		case <-c.wake:
 		}
-		n, err := c.send(c.nextReports)
+		n, err := c.send(&c.server.mu, c.nextReports)
 		if err != nil {
 			return err
 		}

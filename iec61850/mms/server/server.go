@@ -12,6 +12,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -24,6 +25,8 @@ const (
 	acceptPause = 50 * time.Millisecond
 	// logInterval is the least time between two messages about failed connections, which strangers can cause.
 	logInterval = 10 * time.Second
+	// timeSlice is the time after which a request with many variables lets others go first.
+	timeSlice = time.Millisecond
 )
 
 // Client identifies the peer of an association.
@@ -48,8 +51,7 @@ type Server struct {
 	ctx    context.Context // ends at Close
 	cancel context.CancelFunc
 
-	// turn is taken before mu for each request. A flood of requests then queues here, and Update waits for only one.
-	turn sync.Mutex
+	turn turn // requests lock mu through it
 
 	mu       sync.Mutex
 	model    *model.Model
@@ -61,10 +63,39 @@ type Server struct {
 	logged   time.Time
 }
 
+// turn locks the server's state for a request. A flood of requests queues for the turn and not for the state, so Update
+// and the reports wait for at most one request, and for only one time slice of it.
+type turn struct {
+	queue sync.Mutex
+	state *sync.Mutex
+	since time.Time
+}
+
+func (t *turn) Lock() {
+	t.queue.Lock()
+	t.state.Lock()
+	t.since = time.Now()
+}
+
+func (t *turn) Unlock() {
+	t.state.Unlock()
+	t.queue.Unlock()
+}
+
+// yield lets others use the state if the request has used up its time slice.
+func (t *turn) yield() {
+	if time.Since(t.since) >= timeSlice {
+		t.Unlock()
+		runtime.Gosched() // or this goroutine would take the locks again before a waiter runs
+		t.Lock()
+	}
+}
+
 // New returns a Server for the model. The caller must call Close.
 func New(m *model.Model, config Config) *Server {
 	// Entry IDs start at the present time, so that a client's ID from before a restart matches no new entry.
 	s := &Server{config: config, controls: map[model.Ref]*control{}, entryID: uint64(time.Now().UnixNano())}
+	s.turn.state = &s.mu
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.mu.Lock()
 	defer s.mu.Unlock()

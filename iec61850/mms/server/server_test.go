@@ -193,3 +193,48 @@ func TestTLSOnTCP(t *testing.T) {
 		t.Errorf("the client is %+v", client)
 	}
 }
+
+// Each flooding client repeats the most expensive request: the server builds a large node for each of 1024 variables.
+func TestSpeedOfReportsDuringAFlood(t *testing.T) {
+	f := &fixture{T: t}
+	f.Server = server.New(f.model(), server.Config{})
+	defer f.Close()
+	connect := func() *mmstest.Client {
+		near, far := net.Pipe()
+		go f.ServeConn(far)
+		c, err := mmstest.Associate(near)
+		f.must(err)
+		return c
+	}
+	flood := build(write(strings.Repeat("83{00}", 1024), slices.Repeat([]string{"GGIO2"}, 1024)...), shortest)
+	var flooders []*mmstest.Client
+	for range 60 {
+		flooders = append(flooders, connect())
+	}
+	c := connect()
+	f.must(c.Enable(urcb))
+	for _, flooder := range flooders {
+		go func() {
+			for err := error(nil); err == nil; {
+				_, err = flooder.Exchange(flood)
+			}
+		}()
+	}
+	var report, response time.Duration
+	for range 10 {
+		start := time.Now()
+		f.read(c, urcb)
+		response = max(response, time.Since(start))
+		f.count++
+		m := f.model()
+		start = time.Now()
+		f.Update(m)
+		_, err := c.Report(time.Minute)
+		f.must(err)
+		report = max(report, time.Since(start))
+	}
+	t.Logf("the slowest report took %v, and the slowest response %v", report, response)
+	if report > 100*time.Millisecond || response > time.Second {
+		t.Error("want at most 100 ms for a report and 1 s for a response")
+	}
+}

@@ -121,6 +121,9 @@ func (s *Server) read(r mms.Request, read mms.Read, maxPDU int) []byte {
 	}
 	var results []byte
 	for _, v := range all {
+		if read.List == nil { // a data set is short, and its values must be of one instant
+			s.turn.yield()
+		}
 		if results = s.appendResult(results, v); len(results) > maxPDU {
 			return r.Fail(mms.TooLarge)
 		}
@@ -165,10 +168,10 @@ func (c *conn) writeVariables(r mms.Request, w mms.Write) (before [][]byte, resp
 	}
 	var results []byte
 	for i, v := range all {
-		result, refusal := c.writeVariable(v, w.Values[i])
-		if c.closed() { // during the check of a command
+		if c.server.turn.yield(); c.closed() {
 			break
 		}
+		result, refusal := c.writeVariable(v, w.Values[i])
 		if results = result.Append(results); refusal != nil && len(refusal) <= c.maxPDU {
 			before = append(before, refusal)
 		}
@@ -206,6 +209,9 @@ func (c *conn) writeVariable(v mms.Variable, encoded ber.Element) (result mms.Ac
 		return mms.TypeInconsistent, nil
 	}
 	value, err := data.Decode(encoded)
+	if n := len(found.typ.Components); path[3] == "Cancel" && len(value.Elements) == n+1 {
+		value.Elements = value.Elements[:n] // the client has included Check, as in Oper
+	}
 	if err != nil || !conform(found.typ, &value) {
 		return mms.TypeInconsistent, nil
 	}

@@ -279,7 +279,7 @@ func (w *wire) session() {
 	w.expect("a3{a0{a0{30{a0{80'LastApplError'}}} a0{" + fmt.Sprintf(refused, 18) + "}}}")
 	w.expect(response("a5{80{03}}"))
 	operate := func() {
-		for _, service := range []string{"SBOw", "Oper"} {
+		for _, service := range []string{"SBOw", "Cancel", "SBOw", "Oper"} {
 			w.send(write(command, co+service))
 			w.expect(response("a5{81{}}"))
 		}

@@ -117,6 +117,8 @@ type Accepted struct {
 	// current conditions.
 	Plan      []string `json:"plan,omitempty"`
 	Remaining int      `json:"remaining,omitempty"`
+	// Drain has the content of Plan for programs.
+	Drain DrainPlan `json:"drain,omitzero"`
 }
 
 // Refusal is the error for a request that the daemon declines to carry out. It does not indicate a fault of the host.

@@ -36,6 +36,10 @@ type View struct {
 	History History `json:"history"`
 	// Certificates omits a certificate that the host cannot read.
 	Certificates []CertificateExpiry `json:"certificates"`
+	// RecentMoves lists the moves in progress and the last MaxRecentMoves finished moves, newest first.
+	RecentMoves []MoveStatus `json:"recent_moves"`
+	// Maintenance has an entry for each host that is being drained or is out of service.
+	Maintenance []MaintenanceStatus `json:"maintenance"`
 }
 
 // AlarmFrontendFailed is raised for a front end that does not run or that reports a problem.

@@ -30,7 +30,8 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	d := b.drainPlan(ctx, state, r)
-	a := api.Accepted{Plan: drainLines(d, r.Host), Remaining: len(d.Stay)}
+	a := api.Accepted{Drain: describeDrain(d, r.Host), Remaining: len(d.Stay)}
+	a.Plan = drainLines(a.Drain)
 	if r.DryRun {
 		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(d.Moves), len(d.Stay)) + forced
 		return a, nil

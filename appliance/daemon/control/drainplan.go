@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"bumpless/appliance/api"
 	"bumpless/ha/plan"
@@ -26,23 +27,35 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, r api.H
 	})
 }
 
-// drainLines returns one line for each guest of a drained host, and a warning for each server that the site could not
-// lose after the drain.
-func drainLines(d plan.Drained, host string) (lines []string) {
+// describeDrain returns an entry for each guest of a drained host, and a caution for each server that the site could
+// not lose after the drain.
+func describeDrain(d plan.Drained, host string) api.DrainPlan {
+	p := api.DrainPlan{Guests: []api.DrainedGuest{}, Cautions: slices.Clone(d.Disks)}
 	for _, m := range d.Moves {
-		lines = append(lines, fmt.Sprintf("guest %s moves to %s: %s", m.Guest, m.To, m.Reason))
+		p.Guests = append(p.Guests, api.DrainedGuest{Guest: m.Guest, To: m.To, Reason: m.Reason})
 	}
 	for _, s := range d.Stay {
-		lines = append(lines, fmt.Sprintf("guest %s stays: %s", s.Guest, s.Reason))
+		p.Guests = append(p.Guests, api.DrainedGuest{Guest: s.Guest, Reason: s.Reason})
 	}
-	lines = append(lines, d.Disks...)
 	for _, loss := range losses(d.After) {
 		switch {
 		case loss.Host == host && (len(d.Stay) > 0 || !loss.Tolerated):
-			lines = append(lines, fmt.Sprintf("if you then switch %s off: %s", host, loss.Consequences()))
+			p.Cautions = append(p.Cautions, fmt.Sprintf("if you then switch %s off: %s", host, loss.Consequences()))
 		case !loss.Tolerated:
-			lines = append(lines, fmt.Sprintf("if %s is lost meanwhile: %s", loss.Host, loss.Consequences()))
+			p.Cautions = append(p.Cautions, fmt.Sprintf("if %s is lost meanwhile: %s", loss.Host, loss.Consequences()))
 		}
 	}
-	return lines
+	return p
+}
+
+// drainLines returns the plan as text.
+func drainLines(p api.DrainPlan) (lines []string) {
+	for _, g := range p.Guests {
+		if g.To != "" {
+			lines = append(lines, fmt.Sprintf("guest %s moves to %s: %s", g.Guest, g.To, g.Reason))
+		} else {
+			lines = append(lines, fmt.Sprintf("guest %s stays: %s", g.Guest, g.Reason))
+		}
+	}
+	return append(lines, p.Cautions...)
 }

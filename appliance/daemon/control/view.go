@@ -226,6 +226,8 @@ func (b *Backend) view(remote *remoteFacts) api.View {
 	if list := remote.certificates.Load(); list != nil {
 		v.Certificates = *list
 	}
+	state := b.Loop.State()
+	v.RecentMoves, v.Maintenance = recentMoves(state), maintenance(state, v.Status, b.Alarms.Reports())
 	v.Health = []api.HostHealth{}
 	for _, h := range v.Hosts {
 		v.Health = append(v.Health, b.knownHealth(h.Name, remote.health.Load()))

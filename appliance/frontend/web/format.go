@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"reflect"
 	"strings"
 	"time"
 	"unicode"
@@ -85,7 +86,7 @@ func prose(text string) template.HTML {
 
 // firstWords lists the words that sentence capitalises. Any other word could be a name, whose case matters.
 var firstWords = strings.Fields("a all an another at both cannot each every guest guests host hosts if it its no none " +
-	"not nothing one only the there this too your bay acknowledged shelved unshelved without")
+	"not nothing one only the there this too your bay acknowledged: shelved: unshelved: without would move")
 
 // sentence is like prose, and turns a message of the daemon into a sentence.
 func sentence(text string) template.HTML {
@@ -94,13 +95,19 @@ func sentence(text string) template.HTML {
 	}
 	for _, word := range firstWords {
 		if strings.HasPrefix(text, word+" ") {
-			text = strings.ToUpper(text[:1]) + text[1:]
+			text = capitalise(text)
 		}
 	}
 	if !strings.ContainsAny(text[len(text)-1:], ".:!?") {
 		text += "."
 	}
 	return prose(text)
+}
+
+// capitalise turns the first letter of an ASCII text into a capital.
+func capitalise(text string) string {
+	first := min(1, len(text))
+	return strings.ToUpper(text[:first]) + text[first:]
 }
 
 // mib shows an amount of memory.
@@ -125,15 +132,20 @@ type meter struct {
 	Over  bool
 }
 
-// newMeter accepts ints and float64s.
-func newMeter(value, limit any) meter {
-	number := func(v any) float64 {
-		if n, ok := v.(int); ok {
-			return float64(n)
-		}
-		f, _ := v.(float64) // other types count as 0
-		return f
+// number converts a number of any type, or a pointer to it. Other values count as 0.
+func number(value any) float64 {
+	switch v := reflect.Indirect(reflect.ValueOf(value)); {
+	case v.CanInt():
+		return float64(v.Int())
+	case v.CanUint():
+		return float64(v.Uint())
+	case v.CanFloat():
+		return v.Float()
 	}
+	return 0
+}
+
+func newMeter(value, limit any) meter {
 	return meter{percent(number(value), number(limit)), number(value) > number(limit)}
 }
 

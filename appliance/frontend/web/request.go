@@ -2,6 +2,7 @@ package web
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -50,6 +51,15 @@ type request struct {
 
 func (r *request) setView(s frontend.Snapshot) {
 	r.View, r.Fresh = cmp.Or(s.View, &api.View{}), s.Fresh
+}
+
+// awaitView waits briefly for a view that shows the effect of a request, so that the next page does not contradict it.
+func (r *request) awaitView(shows func(*api.View) bool) {
+	ctx, cancel := context.WithTimeout(r.Context(), api.ViewLifetime)
+	defer cancel()
+	for s, more := r.server.views.Current(), true; more && (s.View == nil || !shows(s.View)); {
+		s, more = r.server.views.Next(ctx, s)
+	}
 }
 
 type cacheEntry struct {

@@ -20,7 +20,7 @@ import (
 const Name = "web"
 
 // Program is the child process that serves the web page.
-var Program = frontend.Program(Name, run)
+var Program = frontend.Program(Name, Run)
 
 // Settings is what the daemon passes to the child process.
 type Settings struct {
@@ -61,7 +61,8 @@ type server struct {
 	uploads, downloads, largeReads slots
 }
 
-func run(ctx context.Context, env frontend.Env[Settings]) error {
+// Run serves the web page until ctx ends.
+func Run(ctx context.Context, env frontend.Env[Settings]) error {
 	s := &server{settings: env.Settings, views: env.Views, conn: env.Conn, log: env.Log, ctx: ctx}
 	return s.serve(env.Listeners[0])
 }

@@ -151,6 +151,7 @@ var moduleOwners = map[string]string{
 	"github.com/prometheus/client_golang": "appliance/frontend/metrics",
 	"github.com/coder/websocket":          "appliance/frontend/web",
 	"github.com/yuin/goldmark":            "appliance/frontend/web/manual",
+	"github.com/chromedp":                 "appliance/testbed/station",
 	"github.com/google/go-tpm":            "image/tpm",
 }
 

@@ -59,10 +59,7 @@ func (a alarmItem) URL(action string) string {
 
 // RemedyURL returns the path of the alarm's entry in the documentation.
 func (a alarmItem) RemedyURL() string {
-	if !slices.ContainsFunc(api.AlarmCatalogue, func(t api.AlarmType) bool { return t.ID == a.ID }) {
-		return "/health#" + a.Subject.Host // the advice for a hardware alarm is part of its finding
-	}
-	return "/docs/reference/alarms.md#" + string(a.ID)
+	return "/docs/reference/alarms#" + string(a.ID)
 }
 
 // New reports whether the alarm waits for a user to acknowledge it.

@@ -95,19 +95,13 @@ func sentence(text string) template.HTML {
 	}
 	for _, word := range firstWords {
 		if strings.HasPrefix(text, word+" ") {
-			text = capitalise(text)
+			text = capital(text)
 		}
 	}
 	if !strings.ContainsAny(text[len(text)-1:], ".:!?") {
 		text += "."
 	}
 	return prose(text)
-}
-
-// capitalise turns the first letter of an ASCII text into a capital.
-func capitalise(text string) string {
-	first := min(1, len(text))
-	return strings.ToUpper(text[:first]) + text[first:]
 }
 
 // mib shows an amount of memory.

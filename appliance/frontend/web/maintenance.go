@@ -86,7 +86,7 @@ func (r *request) maintenance() (maintenancePage, error) {
 }
 
 func maintenanceOf(v *api.View, h api.HostStatus) maintenancePage {
-	p := maintenancePage{HostStatus: h, State: capitalise(serviceText(v, h)), Reachable: v.Reaches(h.Name), Loss: v.Loss(h.Name)}
+	p := maintenancePage{HostStatus: h, State: capital(serviceText(v, h)), Reachable: v.Reaches(h.Name), Loss: v.Loss(h.Name)}
 	for i, m := range v.Maintenance {
 		if m.Host == h.Name {
 			p.Maintenance = &v.Maintenance[i]

@@ -44,9 +44,7 @@ func init() {
 		return accepted(api.Cancel.Call(r.Context(), r.Conn, api.CancelRequest{Name: m.Guest}))
 	})
 
-	addFuncs(template.FuncMap{"moveOutcome": moveOutcome, "moveCause": moveCause, "megabytes": func(bytes any) string {
-		return fmt.Sprintf("%.1f MB", number(bytes)/1e6)
-	}})
+	addFuncs(template.FuncMap{"moveOutcome": moveOutcome, "moveCause": moveCause})
 }
 
 func findMove(v *api.View, id string) *api.MoveStatus {
@@ -70,7 +68,7 @@ func moveOutcome(m api.MoveStatus) marked {
 	case m.Outcome == replicated.RolledBack:
 		return marked{"caution", "Rolled back"}
 	}
-	return marked{"caution", capitalise(string(m.Outcome))}
+	return marked{"caution", capital(string(m.Outcome))}
 }
 
 func moveCause(m api.MoveStatus) string {
@@ -199,6 +197,9 @@ func (m movePage) Pass() *api.Pass {
 	}
 	return &m.Passes[len(m.Passes)-1]
 }
+
+// Rate returns the bytes per second of the newest pass, which must exist.
+func (m movePage) Rate() int64 { return int64(m.Pass().LinkBytesPerS) }
 
 // budgetBar draws the stop of a guest against its budget.
 type budgetBar struct {

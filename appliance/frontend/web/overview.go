@@ -232,20 +232,20 @@ func tileOf(v *api.View, g api.Guest) guestTile {
 	case "moving":
 		t.State, t.Mark = "Moving to "+g.MoveTo, "busy"
 	case "starting", "stopping":
-		t.State, t.Mark = capitalise(state), "busy"
+		t.State, t.Mark = capital(state), "busy"
 	case "stopped":
 		t.State = "Stopped"
 	case "unknown":
 		t.State, t.Mark = "Unknown", "unknown"
 	default:
-		t.State, t.Mark = capitalise(strings.ReplaceAll(state, "-", " ")), "caution"
+		t.State, t.Mark = capital(strings.ReplaceAll(state, "-", " ")), "caution"
 	}
 	t.Mark = cmp.Or(string(priorityOf(v.Alarms, func(a api.Alarm) bool { return a.Subject.Guest == g.Name })), t.Mark)
 	return t
 }
 
 func replicaTile(g api.Guest, reachable bool) guestTile {
-	t := guestTile{Guest: g.Name, Replica: true, State: capitalise(g.Replica.State())}
+	t := guestTile{Guest: g.Name, Replica: true, State: capital(g.Replica.State())}
 	switch {
 	case !reachable:
 		t.State, t.Mark = "Unknown", "unknown"

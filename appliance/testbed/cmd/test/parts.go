@@ -85,6 +85,16 @@ var parts = []part{
 		timeout: 15 * time.Minute,
 	},
 	{
+		name:  "web",
+		tier:  short,
+		about: "the web page in Chromium",
+		needs: "deps",
+		match: func(t test) bool {
+			return t.dir == testbed+"e2e/web" && !strings.HasPrefix(t.name, "TestE2ELong")
+		},
+		timeout: 10 * time.Minute,
+	},
+	{
 		// These tests run apart from the group "disks", whose many daemons would leave a booted guest no CPU time.
 		name:    "booted-disks",
 		tier:    long,

@@ -14,7 +14,7 @@ import (
 
 func init() {
 	addPage(page{Path: "/alarms", Template: "alarms", Section: "Alarms", Live: true, Load: func(r *request) (any, error) {
-		var lists struct{ Shelved, Hidden []api.Alarm }
+		var lists suppressedAlarms
 		for _, a := range r.View.Suppressed {
 			if a.Shelved != nil {
 				lists.Shelved = append(lists.Shelved, a)
@@ -37,6 +37,8 @@ func init() {
 		return alarmItem{a, f.May(api.EffectOperate)}
 	}})
 }
+
+type suppressedAlarms struct{ Shelved, Hidden []api.Alarm }
 
 // alarmItem is an alarm as the templates show it.
 type alarmItem struct {

@@ -149,18 +149,6 @@ func power(e api.Endpoint[api.PowerRequest, api.Accepted]) func(*request, bool) 
 	}
 }
 
-func moveGuest(r *request, dryRun bool) (result, error) {
-	a, err := api.Move.Call(r.Context(), r.Conn, api.MoveRequest{
-		Guest: r.PathValue("name"), To: r.FormValue("to"), Reason: r.FormValue("reason"),
-		Force: checked(r, "force"), DryRun: dryRun,
-	})
-	done, err := accepted(a, err)
-	if done.Next = guestPath(r.PathValue("name")); a.Move != "" && !dryRun {
-		done.Next = "/moves/" + url.PathEscape(a.Move)
-	}
-	return done, err
-}
-
 func changeSnapshot(e api.Endpoint[api.SnapshotRequest, api.SnapshotDone]) func(*request, bool) (result, error) {
 	return func(r *request, dryRun bool) (result, error) {
 		in := api.SnapshotRequest{

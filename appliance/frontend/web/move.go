@@ -24,17 +24,7 @@ func init() {
 	}})
 	addPage(page{Path: "/moves/{id}", Template: "move", Section: "Moves", Live: true, Load: loadMove, Follow: followMove})
 
-	addConfirmed("/moves", "Move the guest", func(r *request, dryRun bool) (result, error) {
-		a, err := api.Move.Call(r.Context(), r.Conn, api.MoveRequest{
-			Guest: r.FormValue("guest"), To: r.FormValue("to"), Reason: r.FormValue("reason"),
-			Force: r.FormValue("force") != "", DryRun: dryRun,
-		})
-		if err == nil && a.Move != "" && !dryRun {
-			r.awaitView(func(v *api.View) bool { return findMove(v, a.Move) != nil })
-			return result{Next: "/moves/" + url.PathEscape(a.Move)}, nil
-		}
-		return accepted(a, err)
-	})
+	addConfirmed("/moves", "Move the guest", moveGuest)
 	addAction("/moves/{id}/cancel", func(r *request) (result, error) {
 		// The request names only the guest, so a page that shows an earlier move must not send it.
 		m := findMove(r.View, r.PathValue("id"))
@@ -45,6 +35,18 @@ func init() {
 	})
 
 	addFuncs(template.FuncMap{"moveOutcome": moveOutcome, "moveCause": moveCause})
+}
+
+func moveGuest(r *request, dryRun bool) (result, error) {
+	a, err := api.Move.Call(r.Context(), r.Conn, api.MoveRequest{
+		Guest: cmp.Or(r.PathValue("name"), r.FormValue("guest")), To: r.FormValue("to"), Reason: r.FormValue("reason"),
+		Force: checked(r, "force"), DryRun: dryRun,
+	})
+	if err != nil || a.Move == "" || dryRun {
+		return accepted(a, err)
+	}
+	r.awaitView(func(v *api.View) bool { return findMove(v, a.Move) != nil })
+	return result{Next: "/moves/" + url.PathEscape(a.Move)}, nil
 }
 
 func findMove(v *api.View, id string) *api.MoveStatus {

@@ -249,7 +249,7 @@ func replicaTile(g api.Guest, reachable bool) guestTile {
 	switch {
 	case !reachable:
 		t.State, t.Mark = "Unknown", "unknown"
-	case !g.Replica.InSync || g.Replica.Flaw != "":
+	case !g.Replica.Usable():
 		t.Mark = "caution"
 	}
 	return t

@@ -66,7 +66,7 @@ func TestOldDataGivesNoVerdict(t *testing.T) {
 	reassuring := []string{"You can lose", "No alarm needs", "You can switch", "0 alarms"}
 	v := drainedView()
 	for template, data := range map[string]any{
-		"overview": newOverview(&v), "alarms": nil, "maintenance": maintenanceOf(&v, v.Hosts[1]),
+		"overview": newOverview(&v), "alarms": suppressedAlarms{}, "maintenance": maintenanceOf(&v, v.Hosts[1]),
 	} {
 		for _, fresh := range []bool{true, false} {
 			text, err := execute(template, "layout", frame{Data: data, View: &v, Fresh: fresh})
@@ -84,7 +84,7 @@ func TestOldDataGivesNoVerdict(t *testing.T) {
 func TestThePagesWorkBeforeTheFirstView(t *testing.T) {
 	var r request
 	r.setView(frontend.Snapshot{})
-	for template, data := range map[string]any{"overview": newOverview(r.View), "alarms": nil, "moves": ""} {
+	for template, data := range map[string]any{"overview": newOverview(r.View), "alarms": suppressedAlarms{}, "moves": ""} {
 		if text, err := execute(template, "layout", r.frame(page{}, data)); err != nil || !strings.Contains(text, `"stale"`) {
 			t.Errorf("%s: %v\n%s", template, err, text)
 		}

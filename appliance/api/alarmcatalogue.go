@@ -465,7 +465,7 @@ var (
 		Latched:     true,
 		Title:       "An account was locked after too many wrong passwords.",
 		Consequence: "An intruder may be guessing passwords.",
-		Remedy:      "Find out who used the host's serial console. A new password ends the lock.",
+		Remedy:      "Run `bumpless audit` to find where the passwords were entered. A new password ends the lock.",
 	})
 	AlarmStreamsNotKnown = defineAlarm(AlarmType{
 		ID:          "streams.not-known",

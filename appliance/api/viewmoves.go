@@ -39,8 +39,11 @@ type MaintenanceStatus struct {
 // DrainPlan predicts a drain.
 type DrainPlan struct {
 	Guests []DrainedGuest `json:"guests"`
-	// Cautions describes what the site lacks while the host is out of service.
-	Cautions []string `json:"cautions,omitempty"`
+	// Disks describes what happens to the disks and replicas on the host.
+	Disks []string `json:"disks,omitempty"`
+	// IfLost lists the servers that the site could not lose after the drain. It includes the drained server if a guest
+	// stays there.
+	IfLost []plan.Loss `json:"if_lost,omitempty"`
 }
 
 // DrainedGuest states what a drain does with one guest.

@@ -31,7 +31,7 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 	}
 	d := b.drainPlan(ctx, state, r)
 	a := api.Accepted{Drain: describeDrain(d, r.Host), Remaining: len(d.Stay)}
-	a.Plan = drainLines(a.Drain)
+	a.Plan = drainLines(a.Drain, r.Host)
 	if r.DryRun {
 		a.Text = "would take host " + r.Host + " out of service; " + drainText(len(d.Moves), len(d.Stay)) + forced
 		return a, nil

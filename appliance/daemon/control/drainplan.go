@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"bumpless/appliance/api"
 	"bumpless/ha/plan"
@@ -27,10 +26,9 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, r api.H
 	})
 }
 
-// describeDrain returns an entry for each guest of a drained host, and a caution for each server that the site could
-// not lose after the drain.
+// describeDrain converts the prediction of a host's drain for the API.
 func describeDrain(d plan.Drained, host string) api.DrainPlan {
-	p := api.DrainPlan{Guests: []api.DrainedGuest{}, Cautions: slices.Clone(d.Disks)}
+	p := api.DrainPlan{Guests: []api.DrainedGuest{}, Disks: d.Disks}
 	for _, m := range d.Moves {
 		p.Guests = append(p.Guests, api.DrainedGuest{Guest: m.Guest, To: m.To, Reason: m.Reason})
 	}
@@ -38,18 +36,15 @@ func describeDrain(d plan.Drained, host string) api.DrainPlan {
 		p.Guests = append(p.Guests, api.DrainedGuest{Guest: s.Guest, Reason: s.Reason})
 	}
 	for _, loss := range losses(d.After) {
-		switch {
-		case loss.Host == host && (len(d.Stay) > 0 || !loss.Tolerated):
-			p.Cautions = append(p.Cautions, fmt.Sprintf("if you then switch %s off: %s", host, loss.Consequences()))
-		case !loss.Tolerated:
-			p.Cautions = append(p.Cautions, fmt.Sprintf("if %s is lost meanwhile: %s", loss.Host, loss.Consequences()))
+		if !loss.Tolerated || loss.Host == host && len(d.Stay) > 0 {
+			p.IfLost = append(p.IfLost, loss)
 		}
 	}
 	return p
 }
 
 // drainLines returns the plan as text.
-func drainLines(p api.DrainPlan) (lines []string) {
+func drainLines(p api.DrainPlan, host string) (lines []string) {
 	for _, g := range p.Guests {
 		if g.To != "" {
 			lines = append(lines, fmt.Sprintf("guest %s moves to %s: %s", g.Guest, g.To, g.Reason))
@@ -57,5 +52,13 @@ func drainLines(p api.DrainPlan) (lines []string) {
 			lines = append(lines, fmt.Sprintf("guest %s stays: %s", g.Guest, g.Reason))
 		}
 	}
-	return append(lines, p.Cautions...)
+	lines = append(lines, p.Disks...)
+	for _, loss := range p.IfLost {
+		if loss.Host == host {
+			lines = append(lines, fmt.Sprintf("if you then switch %s off: %s", host, loss.Consequences()))
+		} else {
+			lines = append(lines, fmt.Sprintf("if %s is lost meanwhile: %s", loss.Host, loss.Consequences()))
+		}
+	}
+	return lines
 }

@@ -68,11 +68,13 @@ type maintenancePage struct {
 	Maintenance *api.MaintenanceStatus
 	State       string
 	Reachable   bool
-	Guests      []api.Guest
+	// Ready is true if the host answers and renews its lease.
+	Ready  bool
+	Guests []api.Guest
 	// Moves lists the recent moves that drained the host, or that brought guests back to it.
 	Moves   []api.MoveStatus
 	Stalled *api.Alarm
-	Loss    plan.Loss
+	Loss    *lossSummary
 	// Held lists the alarms about the host that are hidden.
 	Held []api.Alarm
 }
@@ -86,7 +88,8 @@ func (r *request) maintenance() (maintenancePage, error) {
 }
 
 func maintenanceOf(v *api.View, h api.HostStatus) maintenancePage {
-	p := maintenancePage{HostStatus: h, State: capital(serviceText(v, h)), Reachable: v.Reaches(h.Name), Loss: v.Loss(h.Name)}
+	p := maintenancePage{HostStatus: h, State: capital(serviceText(v, h)), Reachable: v.Reaches(h.Name)}
+	p.Loss, p.Ready = summariseLoss(v.Loss(h.Name)), p.Reachable && !v.Unreachable(h.Name)
 	for i, m := range v.Maintenance {
 		if m.Host == h.Name {
 			p.Maintenance = &v.Maintenance[i]
@@ -143,7 +146,8 @@ type planPage struct {
 	Problem         *problem
 	Text            string
 	Guests          []plannedGuest
-	Cautions        []string
+	Disks           []string
+	IfLost          []*lossSummary
 	Moving, Staying int
 }
 
@@ -163,7 +167,10 @@ func loadPlan(r *request) (any, error) {
 		p.Problem = new(problemOf(err))
 		return p, nil
 	}
-	p.Text, p.Cautions = a.Text, a.Drain.Cautions
+	p.Text, p.Disks = a.Text, a.Drain.Disks
+	for _, loss := range a.Drain.IfLost {
+		p.IfLost = append(p.IfLost, summariseLoss(loss))
+	}
 	for _, d := range a.Drain.Guests {
 		g := plannedGuest{DrainedGuest: d}
 		if i := slices.IndexFunc(host.Guests, func(g api.Guest) bool { return g.Name == d.Guest }); i >= 0 {

@@ -74,8 +74,8 @@ type guestTile struct {
 }
 
 type lossSummary struct {
-	Mark, Reason string
-	Lines        []lossLine
+	Host, Mark, Reason string
+	Lines              []lossLine
 }
 
 // lossLine groups the guests that would have the same outcome.
@@ -256,7 +256,7 @@ func replicaTile(g api.Guest, reachable bool) guestTile {
 }
 
 func summariseLoss(loss plan.Loss) *lossSummary {
-	s := &lossSummary{Mark: "caution", Reason: loss.Reason}
+	s := &lossSummary{Host: loss.Host, Mark: "caution", Reason: loss.Reason}
 	switch {
 	case loss.Host == "" || loss.Gap == plan.GapUnknown:
 		s.Mark, s.Reason = "unknown", cmp.Or(s.Reason, "the consequences are unknown")
@@ -323,6 +323,9 @@ func verdictOf(v *api.View) verdict {
 		d.Mark, d.Detail = "fine", "every bay is protected, and the site is fully redundant"
 	case v.Redundancy.Redundant && len(can) > 0:
 		d.Mark, d.Detail = "fine", "the site is fully redundant"
+	case len(v.Redundancy.Reasons) > 0 && v.Redundancy.Reasons[0].Code == api.RedundancyLANDown:
+		lan := v.Redundancy.Reasons[0].Subject
+		d.Detail = "the site is not fully redundant: " + lan.Host + " does not answer on " + lan.Component
 	case len(v.Redundancy.Reasons) > 0:
 		d.Detail = "the site is not fully redundant: " + v.Redundancy.Reasons[0].Text
 	default:

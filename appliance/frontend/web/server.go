@@ -13,6 +13,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/frontend"
+	"bumpless/appliance/host/clock"
 	"bumpless/migrate/listener"
 )
 
@@ -64,7 +65,24 @@ type server struct {
 // Run serves the web page until ctx ends.
 func Run(ctx context.Context, env frontend.Env[Settings]) error {
 	s := &server{settings: env.Settings, views: env.Views, conn: env.Conn, log: env.Log, ctx: ctx}
+	go reportExpiry(ctx, env)
 	return s.serve(env.Listeners[0])
+}
+
+// reportExpiry raises the front end's alarm when its certificate has expired. The page stays available, because a user
+// can still accept the certificate.
+func reportExpiry(ctx context.Context, env frontend.Env[Settings]) {
+	certificate, err := env.Settings.Identity.Certificate()
+	if err != nil {
+		return // serve returns this error
+	}
+	for more := true; more; more = clock.Pause(ctx, time.Minute) {
+		problem := ""
+		if time.Now().After(certificate.Leaf.NotAfter) {
+			problem = "its certificate has expired; replace the files in management.tls"
+		}
+		env.Report(problem)
+	}
 }
 
 // serve serves HTTPS on l until s.ctx ends.

@@ -180,14 +180,14 @@ func TestThePlanOfAMaintenanceIsADryRun(t *testing.T) {
 			h.setView(drainedView())
 		}
 		return api.Accepted{Remaining: 1, Drain: api.DrainPlan{
-			Guests:   []api.DrainedGuest{{Guest: "hmi", To: "host-a"}, {Guest: "main2", Reason: "no room"}},
-			Cautions: []string{"if host-a is lost meanwhile: hmi stays down"},
+			Guests: []api.DrainedGuest{{Guest: "hmi", To: "host-a"}, {Guest: "main2", Reason: "no room"}},
+			IfLost: []plan.Loss{{Host: "host-a", Guests: []plan.Fate{{Guest: "hmi", Verdict: plan.StaysDown}}}},
 		}}, nil
 	})
 	b := h.logIn(api.Operator)
 	b.get("/maintenance/host-a/plan").want(http.StatusOK, "Too few hosts would stay.").lacks("Drain host-a", "forced")
 	b.get("/maintenance/host-b/plan").want(http.StatusOK,
-		"1 guest would move, and 1 would stay", "at most 300 ms", "No room.", "hmi stays down")
+		"1 guest would move, and 1 would stay", "at most 300 ms", "No room.", "You cannot lose host-a", "hmi stays down")
 	b.get("/maintenance/host-b").want(http.StatusOK, "host-b is in service")
 	b.post("/maintenance/host-b/drain").want(http.StatusOK, "You can switch host-b off.")
 	v := drainedView()

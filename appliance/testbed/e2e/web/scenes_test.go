@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -151,12 +152,12 @@ func largeSite() *api.View {
 		v.Guests, v.IfLost[n%5].Guests = append(v.Guests, g), append(v.IfLost[n%5].Guests, fate)
 	}
 	for _, priority := range api.Priorities {
-		for _, kind := range api.AlarmCatalogue {
+		for _, kind := range slices.Repeat(api.AlarmCatalogue, 3) {
 			n := len(v.Alarms)
 			if kind.Priority != priority || n >= map[api.Priority]int{"urgent": 2, "high": 30, "low": 60}[priority] {
 				continue
 			}
-			a := api.NewAlarm(kind.ID, api.Subject{Host: host(n)}, kind.Title)
+			a := api.NewAlarm(kind.ID, api.Subject{Host: host(n), Component: fmt.Sprint("port", n)}, kind.Title)
 			if a.SinceMs = now - int64(n)*3600_000; n%10 == 1 {
 				a.Subject = api.Subject{Guest: v.Guests[n/2].Name}
 			}

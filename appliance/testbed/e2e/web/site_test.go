@@ -49,7 +49,9 @@ func TestE2EAnOperatorHandlesAnAlarmAndAMaintenance(t *testing.T) {
 	b := openBrowser(t)
 	main1, main2 := testbed.FakeGuest(1, e2e.HostA), testbed.FakeGuest(2, e2e.HostB)
 	main1.Group, main2.Group = "line1", "line1"
-	timing := testbed.DefaultTiming() // generous, because Chromium competes with the daemons for the CPUs
+	timing := testbed.DefaultTiming()
+	// Chromium competes with the daemons for the CPUs, and this test is not about deadlines.
+	timing.Lease, timing.Watchdog = 8*time.Second, 8*time.Second
 	c := e2e.StartCluster(t, testbed.ClusterOptions{
 		QEMU: e2e.Program(e2e.FakeQEMU), Kernel: "/dev/null", Initrd: "/dev/null", Timing: timing, Policy: "bumpless",
 		Hosts: []string{e2e.HostA, e2e.HostB, testbed.WitnessHost}, MarginMs: 30, NoSampledValues: true,
@@ -123,7 +125,7 @@ func TestE2EAnOperatorHandlesAnAlarmAndAMaintenance(t *testing.T) {
 	b.must(err)
 	var actions []string
 	for _, e := range trails[0].Entries {
-		if e.User == "kim" && strings.HasPrefix(e.Origin, testbed.StationAddress+":") {
+		if e.User == "kim" && strings.HasPrefix(e.Origin, "web "+testbed.StationAddress+":") {
 			actions = append(actions, e.Action)
 		}
 	}

@@ -170,7 +170,7 @@ var parts = []part{
 		tier:    long,
 		about:   "all other tests on real QEMU, with exact time limits",
 		needs:   "other-qemu",
-		match:   in(testbed + "e2e/qemu"),
+		match:   func(t test) bool { return t.dir == testbed+"e2e/qemu" || t.dir == testbed+"e2e/web" },
 		timeout: 90 * time.Minute,
 		env:     []string{speedChecks},
 	},

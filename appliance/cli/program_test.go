@@ -146,6 +146,8 @@ func TestConnectionErrorsGiveRemedy(t *testing.T) {
 		{"status --site $D/none.yaml", "none.yaml: no such file", commands.Failed},
 		{"status --site $D/site.yaml --host host-x --cert $D/pki/eva.crt", `no host "host-x"`, commands.Misused},
 		{"status --site $D/site.yaml --host host-a", "pass --cert FILE", commands.Misused},
+		{"drain host-a --site $D/site.yaml --cert $D/pki/vic.crt", "--cert needs --host", commands.Misused},
+		{"drain host-a --socket $D/api.sock --cert $D/pki/vic.crt", "--cert needs --host", commands.Misused},
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt", "none.crt", commands.Failed},
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt",
 			"load the certificate $D/pki/none.crt and its key", commands.Failed},

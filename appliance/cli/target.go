@@ -87,6 +87,9 @@ func (t *target) open() (api.Conn, error) {
 	if t.socket != "" && t.host != "" {
 		return nil, commands.Misuse("pass --socket or --host, not both")
 	}
+	if t.cert != "" && t.host == "" { // the request would run with root's rights, and be audited in root's name
+		return nil, commands.Misuse("--cert needs --host NAME: the local socket takes no certificate, and acts as root")
+	}
 	if t.socket != "" {
 		return rpc.NewLocalClient(t.socket), nil
 	}

@@ -51,6 +51,9 @@ func (c *Client) certificateError(err error) error {
 	switch reason {
 	case "certificate required", "unknown certificate authority":
 		return fmt.Errorf("%s rejects %s: it is not signed by this site's CA", c.name, mine)
+	case "bad certificate": // the alert does not carry the reason
+		return fmt.Errorf("%s rejects %s: bad certificate: it may be revoked; `bumpless audit --result refused` "+
+			"shows the reason, and `bumpless pki` creates a new certificate", c.name, mine)
 	}
 	if !strings.Contains(reason, "certificate") {
 		return nil

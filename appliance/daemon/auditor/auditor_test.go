@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
@@ -101,5 +102,29 @@ func TestATrailThatCannotBeWrittenIsAnAlarm(t *testing.T) {
 	a := newAuditor("a", site)
 	if alarms, err := a.Read(t.Context()); err != nil || len(alarms) != 1 || alarms[0].ID != api.AlarmAuditUnwritable {
 		t.Errorf("Read() = %v, %v; want %s", alarms, err, api.AlarmAuditUnwritable)
+	}
+}
+
+func TestAReplacementMachineDatesTheEventsOfItsPredecessor(t *testing.T) {
+	a := newAuditor("a", config.Site{StateDir: t.TempDir()})
+	var state replicated.State
+	state.Site.ID, state.Index = "log", 2
+	for i, at := range []time.Time{time.Date(2000, 1, 2, 3, 4, 5, 0, time.UTC), time.Now()} {
+		state.Events = append(state.Events, replicated.Event{
+			Index: uint64(i + 1), Kind: replicated.EventHostHealth,
+			By: replicated.Requester{Name: "a", Role: replicated.RoleHost, AtMs: at.UnixMilli()},
+		})
+	}
+	a.State = func() replicated.State { return state }
+	a.follow(state)
+	runOnce(a.Run)
+	p, err := a.Trail.Search(t.Context(), trail.Filter{Action: "event/"}, 0, 0)
+	must(t, err)
+	var got []string
+	for _, e := range p.Entries {
+		got = append(got, e.Details["occurred"])
+	}
+	if want := []string{"", "2000-01-02T03:04:05Z"}; !slices.Equal(got, want) { // newest first
+		t.Errorf("the events occurred at %q; want %q", got, want)
 	}
 }

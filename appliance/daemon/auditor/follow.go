@@ -35,7 +35,7 @@ func (a *Auditor) follow(state replicated.State) {
 		if e.Index > p.Index && e.By.Role == replicated.RoleHost && e.By.Name == a.Self {
 			a.enter(trail.Entry{
 				Category: trail.System, Action: "event/" + string(e.Kind), Result: trail.Done,
-				Details: map[string]string{"guest": e.Guest, "host": e.Host, "text": e.Text},
+				Details: map[string]string{"guest": e.Guest, "host": e.Host, "text": e.Text, "occurred": late(e.By)},
 			})
 		}
 	}
@@ -45,15 +45,23 @@ func (a *Auditor) follow(state replicated.State) {
 	})
 }
 
+// late returns the time of a Raft command that is entered more than a minute afterwards, and otherwise "". A host that
+// was absent, or a replacement machine, learns of old commands, and their entries must not pass for new ones.
+func late(by replicated.Requester) string {
+	if at := time.UnixMilli(by.AtMs); by.AtMs != 0 && time.Since(at) > time.Minute {
+		return at.UTC().Format(time.RFC3339)
+	}
+	return ""
+}
+
 // enterRevision enters a change of the configuration. last is the revision that was entered before.
 func (a *Auditor) enterRevision(state replicated.State, c replicated.ConfigChange, last uint64) {
 	e := trail.Entry{
 		Category: trail.Configuration, Action: "config/revision", Result: trail.Done,
 		User: c.By.Name, Role: c.By.Role, Via: c.By.Via,
-		Details: map[string]string{"revision": strconv.FormatUint(c.Revision, 10), "comment": c.Comment},
-	}
-	if at := time.UnixMilli(c.By.AtMs); c.By.AtMs != 0 && time.Since(at) > time.Minute {
-		e.Details["requested"] = at.UTC().Format(time.RFC3339) // this host was absent
+		Details: map[string]string{
+			"revision": strconv.FormatUint(c.Revision, 10), "comment": c.Comment, "occurred": late(c.By),
+		},
 	}
 	if c.Revision > last+1 {
 		e.Details["missed_revisions"] = fmt.Sprintf("%d to %d", last+1, c.Revision-1)

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -22,7 +23,12 @@ func (b *Backend) ConfirmOff(ctx context.Context, by api.Caller, r api.HostReque
 	}
 	request := api.ConfirmOffRequest{By: by, HostRequest: r}
 	if leader := b.Cluster.AwaitLeader(ctx); leader != "" && leader != b.Self {
-		return api.PeerConfirmOff.Call(ctx, b.Cluster.Peer(leader), request)
+		accepted, err := api.PeerConfirmOff.Call(ctx, b.Cluster.Peer(leader), request)
+		if _, refused := errors.AsType[*api.Refusal](err); err != nil && !refused {
+			err = fmt.Errorf("the leader %s did not complete the request: keep host %s off, and repeat the command "+
+				"when `bumpless status` shows a leader that answers: %w", leader, r.Host, err)
+		}
+		return accepted, err
 	}
 	return b.LeaderConfirmOff(ctx, request)
 }

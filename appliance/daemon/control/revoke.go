@@ -3,9 +3,11 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/appliance/pki"
 	"bumpless/ha/replicated"
 )
@@ -40,13 +42,23 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 	if err != nil {
 		return api.Accepted{}, err
 	}
+	notes := forced + accountNote(b.Config.Current().Users, r.Name)
 	if r.DryRun {
-		return api.Accepted{Text: "would revoke the certificate " + serial + " for good" + forced}, nil
+		return api.Accepted{Text: "would revoke the certificate " + serial + " for good" + notes}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: "the certificate " + serial + " is revoked for good" + forced}, nil
+	return api.Accepted{Text: "the certificate " + serial + " is revoked for good" + notes}, nil
+}
+
+// accountNote returns a warning if the owner of a revoked certificate can still log in with a password.
+func accountNote(users []config.User, name string) string {
+	if !slices.ContainsFunc(users, func(u config.User) bool { return u.Name == name }) {
+		return ""
+	}
+	return "; " + name + " can still log in with a password: to prevent that, remove the account from `users` with " +
+		"`bumpless config edit`"
 }
 
 // userOf returns the host whose daemon uses the certificate, or "" if no such host is known.

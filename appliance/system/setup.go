@@ -127,7 +127,7 @@ var fileName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}$`)
 func setFile(dir string) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) != 2 || !fileName.MatchString(args[0]) {
-			return errors.New("want a NAME of 1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit")
+			return errors.New("want a NAME of 1 to 64 letters, digits, '.', '_' and '-' that starts with no symbol")
 		}
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err

@@ -36,7 +36,8 @@ func syslogSpec(d Deps) Spec {
 			return s, true, err
 		},
 		Open: func(site config.Site, _ config.Host) ([]*os.File, error) {
-			return d.openFeed(outbox.Subscription{Name: syslog.Name, Address: site.Management.Syslog.Server, Logs: true})
+			server := site.Management.Syslog.Server
+			return d.openFeed(outbox.Subscription{Name: syslog.Name, Address: server, Logs: true})
 		},
 	}
 }

@@ -26,7 +26,8 @@ func TestTheSyslogProcessGetsTheRevocationsAndNoKeyOfTheSite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(ca.Host("a"), ca.Operator("eva", api.Engineer), syscall.Mkfifo(dir+"/pipe", 0o600)); err != nil {
+	err = errors.Join(ca.Host("a"), ca.Operator("eva", api.Engineer), syscall.Mkfifo(dir+"/pipe", 0o600))
+	if err != nil {
 		t.Fatal(err)
 	}
 	d := Deps{Self: "a", Revocations: func() replicated.Revocations { return replicated.Revocations{{Serial: "1f"}} }}

@@ -67,7 +67,8 @@ func (j *journal) last() uint64 {
 
 // after returns the changes with a higher number than n. The caller must not modify them.
 func (j *journal) after(n uint64) []feed.Change {
-	i, _ := slices.BinarySearchFunc(j.changes, n+1, func(c feed.Change, n uint64) int { return cmp.Compare(c.Number, n) })
+	byNumber := func(c feed.Change, n uint64) int { return cmp.Compare(c.Number, n) }
+	i, _ := slices.BinarySearchFunc(j.changes, n+1, byNumber)
 	return j.changes[i:]
 }
 

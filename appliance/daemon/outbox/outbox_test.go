@@ -177,7 +177,8 @@ func TestAFloodOfAlarmsIsBoundedAndDisplacesNeitherAuditEntriesNorStandingAlarms
 		if n := strings.Count(got, " "); n < keptChanges || n > 2*keptChanges+10 {
 			t.Errorf("%d records are kept; want %d to %d", n, keptChanges, 2*keptChanges)
 		}
-		for _, want := range []string{"gap:alarms:2-", " raised:stands ", " login ", fmt.Sprint("raised:", 3*keptChanges-1)} {
+		newest := fmt.Sprint("raised:", 3*keptChanges-1)
+		for _, want := range []string{"gap:alarms:2-", " raised:stands ", " login ", newest} {
 			if !strings.Contains(got, want) {
 				t.Errorf("the records lack %q: %.200s", want, got)
 			}

@@ -42,8 +42,8 @@ const (
 	Deadline = 3 * time.Second
 	// step is the time between two decisions, and between two changes of a toggling output.
 	step = 250 * time.Millisecond
-	// pickUpDelay is how long the site must be free of urgent alarms before the contact is held. It covers the on delays
-	// of urgent alarms after a restart of the daemon, and keeps the relay from chattering.
+	// pickUpDelay is how long the site must be free of urgent alarms before the contact is held. It covers the on
+	// delays of urgent alarms after a restart of the daemon, and keeps the relay from chattering.
 	pickUpDelay = 5 * time.Second
 	// testDrop is how long a test alarm drops the contact.
 	testDrop = 3 * time.Second
@@ -65,7 +65,8 @@ func run(ctx context.Context, env frontend.Env[Settings], set func(high bool) er
 		healthy := now.Sub(lastFault) >= pickUpDelay
 		previous := tests
 		tests = frontend.Tests(view.View)
-		begun := slices.DeleteFunc(slices.Clone(tests), func(s api.Subject) bool { return slices.Contains(previous, s) })
+		known := func(s api.Subject) bool { return slices.Contains(previous, s) }
+		begun := slices.DeleteFunc(slices.Clone(tests), known)
 		if len(begun) > 0 {
 			testEnd = now.Add(testDrop)
 		}

@@ -50,7 +50,8 @@ func levels(t *testing.T, toggle bool, script string) (got string, tests []api.C
 			}
 			time.Sleep(time.Second)
 			mu.Lock()
-			got += map[[2]bool]string{{true, false}: "#", {false, true}: "_", {true, true}: "~"}[[2]bool{seen[true], seen[false]}]
+			symbols := map[[2]bool]string{{true, false}: "#", {false, true}: "_", {true, true}: "~"}
+			got += symbols[[2]bool{seen[true], seen[false]}]
 			mu.Unlock()
 		}
 	})
@@ -87,7 +88,8 @@ func TestATestOfADroppedContactFails(t *testing.T) {
 
 func TestOpenRefusesADeviceWithoutAnOutput(t *testing.T) {
 	for device, want := range map[string]string{
-		"/dev/null": "neither a serial port nor", t.TempDir(): "neither a serial port nor", "/dev/gpiochip9999": "no such file",
+		"/dev/null": "neither a serial port nor", t.TempDir(): "neither a serial port nor",
+		"/dev/gpiochip9999": "no such file",
 	} {
 		if _, err := Open(config.Contact{Device: device}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Open(%s) = %v; want %q", device, err, want)

@@ -56,8 +56,9 @@ func TestTheFieldsOfAnAlarm(t *testing.T) {
 	a.Shelved = &api.Mark{By: "eva", UntilMs: 2000, Reason: "repair"}
 	got := parse(t, alarmMessage(feed.Change{Number: 7, State: feed.Shelved, Alarm: a}))
 	want := map[string]string{
-		"site": "north", "number": "7", "state": "shelved", "id": "host.no-lease", "subject": "b/x", "priority": "urgent",
-		"since": "1970-01-01T00:00:00.000Z", "user": "eva", "reason": "repair", "until": "1970-01-01T00:00:02.000Z",
+		"site": "north", "number": "7", "state": "shelved", "id": "host.no-lease", "subject": "b/x",
+		"priority": "urgent", "since": "1970-01-01T00:00:00.000Z", "user": "eva", "reason": "repair",
+		"until": "1970-01-01T00:00:02.000Z",
 	}
 	if got.ID != "ALARM" || got.Host != "host-a" || got.Severity != notice || !maps.Equal(got.Fields, want) {
 		t.Errorf("the message is %+v; want an ALARM with %v", got, want)
@@ -65,7 +66,9 @@ func TestTheFieldsOfAnAlarm(t *testing.T) {
 }
 
 func FuzzTextCannotForgeAFieldOrAMessage(f *testing.F) {
-	for _, text := range []string{`x" state="cleared`, `a\`, `] [alarm@32473 id="x"]`, "a\n9 <1>1 - - -", "\xff\x00\u2028ä"} {
+	for _, text := range []string{
+		`x" state="cleared`, `a\`, `] [alarm@32473 id="x"]`, "a\n9 <1>1 - - -", "\xff\x00\u2028ä",
+	} {
 		f.Add(text, int64(1<<62))
 	}
 	f.Fuzz(func(t *testing.T, text string, ms int64) {
@@ -136,7 +139,8 @@ func TestRecordsOutlastAnOutageOfTheServerAndOfTheDisk(t *testing.T) {
 		time.Sleep(time.Hour)
 		const all = "ALARM:raised AUDIT:login ALIVE:unknown "
 		if got := receive(timeout); got != all || problem.Load() == "" {
-			t.Errorf("a short connection gets %q, and the problem is %q; want %q, and a problem", got, problem.Load(), all)
+			t.Errorf("a short connection gets %q, and the problem is %q; want %q, and a problem",
+				got, problem.Load(), all)
 		}
 		// That server may not have stored the records.
 		if got, want := receive(90*time.Second), all+"ALIVE:unknown "; got != want {
@@ -149,7 +153,8 @@ func TestRecordsOutlastAnOutageOfTheServerAndOfTheDisk(t *testing.T) {
 		box.Update(nil)
 		s.Views.Set(api.View{})
 		if got := receive(timeout); problem.Load() == "" || !strings.HasPrefix(got, "ALARM:cleared ALIVE:") {
-			t.Errorf("the last connection gets %q, and the problem is %q; want only the new record", got, problem.Load())
+			t.Errorf("the last connection gets %q, and the problem is %q; want only the new record",
+				got, problem.Load())
 		}
 	})
 }
@@ -183,7 +188,8 @@ func TestOnlyTheConfiguredServerIsTrusted(t *testing.T) {
 		cas, err := os.ReadFile(dir + "/" + c.ca + "/ca.crt")
 		must(t, err)
 		s := sender{Env: frontend.Env[Settings]{Settings: Settings{
-			Server: server.Address(), ServerName: c.name, CAs: cas, SiteCA: c.ca == "site", Revoked: []string{c.revoked},
+			Server: server.Address(), ServerName: c.name, CAs: cas, SiteCA: c.ca == "site",
+			Revoked:  []string{c.revoked},
 			Identity: frontend.Identity{CertPEM: string(cert), KeyPEM: string(key)},
 		}}}
 		conn, err := s.dial(t.Context())

@@ -114,7 +114,8 @@ func TestHostileReceivers(t *testing.T) {
 	} {
 		s := Settings{URL: server.URL + c.path, CAs: c.cas, Token: "secret"}
 		p := poster{frontend.Env[Settings]{Settings: s}, newClient(s)}
-		if err := fmt.Sprint(p.post(t.Context(), Body{})); !strings.Contains(err, c.want) || strings.Contains(err, s.URL) {
+		err := fmt.Sprint(p.post(t.Context(), Body{}))
+		if !strings.Contains(err, c.want) || strings.Contains(err, s.URL) {
 			t.Errorf("post() to %s = %s; want %s, and no URL", c.path, err, c.want)
 		}
 	}

@@ -19,10 +19,11 @@ var root = sync.OnceValue(func() string {
 	if err != nil {
 		panic(err)
 	}
-	for dir := start; dir != "/"; dir = filepath.Dir(dir) {
+	for dir := start; ; dir = filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
 			return dir
+		} else if dir == "/" {
+			panic("no go.mod at or above " + start)
 		}
 	}
-	panic("no go.mod at or above " + start)
 })

@@ -1,10 +1,10 @@
 package image
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/exec"
@@ -22,6 +22,7 @@ import (
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/testbed/guests/serverinit"
+	"bumpless/appliance/testbed/repo"
 	"bumpless/image/build"
 	"bumpless/image/drivers"
 )
@@ -35,7 +36,7 @@ func TestE2ETheAlarmContactDropsAfterEveryFault(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := []build.File{fileAt(t, "init", self)}
+	files := []build.File{fileAt(t, "init", self), fileAt(t, "go.mod", repo.Path("go.mod"))} // package repo needs it
 	if exec.Command("ldd", self).Run() == nil {
 		files = append(files, withLibraries(t, self)[1:]...)
 	}
@@ -47,11 +48,13 @@ func TestE2ETheAlarmContactDropsAfterEveryFault(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	// With -icount, the machine notices no delay when the real computer is busy.
-	out, err := exec.CommandContext(ctx, "qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "768",
+	machine := exec.CommandContext(ctx, "qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max", "-m", "768",
 		"-icount", "shift=1,sleep=off", "-nodefaults", "-display", "none", "-no-reboot",
 		"-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", initrd,
-		"-append", "console=ttyS0 quiet mitigations=off panic=1", "-serial", "stdio", "-serial", "null").CombinedOutput()
-	if t.Logf("%s", out); err != nil || !bytes.Contains(out, []byte(contactPassed)) {
+		"-append", "console=ttyS0 quiet mitigations=off panic=1", "-serial", "stdio", "-serial", "null")
+	var out strings.Builder
+	machine.Stdout, machine.Stderr = io.MultiWriter(&out, t.Output()), t.Output()
+	if err := machine.Run(); err != nil || !strings.Contains(out.String(), contactPassed) {
 		t.Fatalf("the emulated machine has not passed: %v", err)
 	}
 }
@@ -162,9 +165,14 @@ func checkContacts() error {
 	if err != nil {
 		return err
 	}
+	var failures error
+	fail := func(err error) {
+		fmt.Println("FAILED:", err)
+		failures = errors.Join(failures, err)
+	}
 	for device, want := range map[string]string{"/dev/ttyS0": "console", "/dev/ttyS3": "input/output error"} {
 		if _, err := contact.Open(config.Contact{Device: device}); !strings.Contains(fmt.Sprint(err), want) {
-			return fmt.Errorf("Open(%s) = %v; want %q", device, err, want)
+			fail(fmt.Errorf("Open(%s) = %v; want %q", device, err, want))
 		}
 	}
 	for name, o := range contactOutputs {
@@ -173,7 +181,7 @@ func checkContacts() error {
 				continue // a documented limit
 			}
 			if err := o.check(name, fault); err != nil {
-				return fmt.Errorf("%s, %s: %w", name, fault.name, err)
+				fail(fmt.Errorf("%s, %s: %w", name, fault.name, err))
 			}
 		}
 	}
@@ -181,7 +189,7 @@ func checkContacts() error {
 	if err != nil || dtrIsHigh() {
 		return fmt.Errorf("opening the port again has raised DTR, or has failed: %v", err)
 	}
-	return f.Close()
+	return errors.Join(failures, f.Close())
 }
 
 type contactFault struct {

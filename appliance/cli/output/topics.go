@@ -52,6 +52,7 @@ KIND depends on the command:
   update             hosts, step (many), updated
   qemu               tested
   relay              relay, rules
+  web                web
   version            release
 
 Any command can end with the kind error, which has code and text: see the topic refusals.

@@ -42,7 +42,10 @@ var layers = map[string][]string{
 		"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup",
 		"frontend",
 	},
-	"cli":     {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update"},
+	"cli": {
+		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update",
+		"frontend",
+	},
 	"system":  {"host", "config", "accounts", "audit", "pki", "api", "cli"},
 	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend"},
 }

@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/cli"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/config"
+	"bumpless/appliance/frontend/metrics"
 	"bumpless/watchdog/health"
 )
 
@@ -33,6 +34,7 @@ var references = map[string]func(*testing.T, *page){
 	"errors.md":        errorReference,
 	"events.md":        eventReference,
 	"fuzz-targets.md":  fuzzReference,
+	"metrics.md":       metricsReference,
 	"health-rules.md":  healthReference,
 }
 
@@ -349,4 +351,22 @@ func healthReference(_ *testing.T, p *page) {
 		rows = append(rows, []string{code(r.Name), r.What, degraded, failing, r.Origin})
 	}
 	p.table("rule|measures|degraded|failing|source of the thresholds", rows)
+}
+
+func metricsReference(_ *testing.T, p *page) {
+	p.text("# Metrics",
+		"[Monitor a site with Prometheus](../howto/prometheus.md) shows how to scrape these metrics. A value that is not\n"+
+			"known has no series. Counters start at 0 when the host's daemon starts.",
+		"Every host reports a metric of the scope `site` for the whole site, so aggregate it with `max` or `min`, and not\n"+
+			"with `sum`. A metric of the scope `host` is the host's own observation. While a host's view is old, it reports\n"+
+			"only the metrics of the scope `always`.")
+	var rows [][]string
+	for _, m := range metrics.All {
+		kind := "gauge"
+		if m.Counter() {
+			kind = "counter"
+		}
+		rows = append(rows, []string{code(m.Name), kind, strings.Join(m.Labels, ", "), string(m.Scope), m.Help})
+	}
+	p.table("metric|type|labels|scope|meaning", rows)
 }

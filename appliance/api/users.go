@@ -12,6 +12,10 @@ var (
 		Name: "user/login", Effect: EffectLogIn,
 		Summary: "check a user's password, and return the user's name and role",
 	})
+	Identify = endpoint[Nothing, Caller](Route{
+		Name: "user/identify", Effect: EffectRead,
+		Summary: "return the caller's name, and the role that applies now",
+	})
 	RunConsoleCommand = endpoint[ConsoleCommand, Nothing](Route{
 		Name: "console/command", Effect: EffectInstall,
 		Summary: "authorise and record a command that an appliance's console carries out itself",

@@ -10,6 +10,8 @@ import (
 
 	"bumpless/appliance/api/openapi"
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/frontend/metrics"
+	"bumpless/appliance/frontend/snmp"
 )
 
 // export is a file that `bumpless export` prints for another system.
@@ -20,7 +22,19 @@ type export struct {
 }
 
 var exports = []export{
+	{"alert-rules", "alert rules for Prometheus", fixed(metrics.AlertRules)},
+	{"dashboard", "a dashboard for Grafana", fixed(metrics.Dashboard)},
+	{"mib", "the SNMP MIB module BUMPLESS-MIB", func(*target) (string, error) { return snmp.MIB(), nil }},
+	{"snmp-engines", "each host's SNMP engine ID, which a trap receiver needs", snmpEngines},
 	{"openapi", "the OpenAPI 3.1 description of the API", fixed(openapi.Description)},
+}
+
+func snmpEngines(t *target) (text string, err error) {
+	site, err := t.load()
+	for _, h := range site.Hosts {
+		text += fmt.Sprintf("%s 0x%x\n", h.Name, snmp.EngineID(site.Site, h.Name))
+	}
+	return text, err
 }
 
 // fixed returns the content function of a file that is the same for every site.

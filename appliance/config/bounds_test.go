@@ -227,6 +227,22 @@ management:
   web:
     enabled: true
     port: 8443
+  metrics:
+    enabled: true
+    port: 9100
+  snmp:
+    enabled: true
+    port: 1161
+    contact: control centre
+    users:
+      - name: noc
+        authentication: sha512
+        authentication_file: /etc/bumpless/snmp-authentication
+        privacy: aes256
+        privacy_file: /etc/bumpless/snmp-privacy
+    traps:
+      - address: 10.4.0.9:1162
+        user: noc
   syslog:
     server: 10.1.0.9:6514
     ca_file: /etc/bumpless/utility.crt
@@ -374,6 +390,19 @@ var bounds = []struct{ field, value, want string }{
 	{"$.management.tls.key_file", `""`, "absolute"},
 	{"$.management.web.enabled", "maybe", "true or false"},
 	{"$.management.web.port", "65536", "0 to 65535"},
+	{"$.management.metrics.enabled", "maybe", "true or false"},
+	{"$.management.metrics.port", "65536", "0 to 65535"},
+	{"$.management.snmp.enabled", "maybe", "true or false"},
+	{"$.management.snmp.port", "-1", "0 to 65535"},
+	{"$.management.snmp.contact", text(256), "at most 255"},
+	{"$.management.snmp.users[0].name", text(33), "want 1 to 32"},
+	{"$.management.snmp.users[0].authentication", "md5", "sha256"},
+	{"$.management.snmp.users[0].authentication_file", `""`, "absolute"},
+	{"$.management.snmp.users[0].privacy", "des", "aes128"},
+	{"$.management.snmp.users[0].privacy_file", "secret", "absolute"},
+	{"$.management.snmp.traps[0].address", "nms.example", "want the IP address of one machine"},
+	{"$.management.snmp.traps[0].address", "224.0.0.1", "want the IP address of one machine"},
+	{"$.management.snmp.traps[0].user", "eva", "is not in management.snmp.users"},
 	{"$.hosts[0].management.address", "10.3.0.1", "address 10.3.0.1 is used by $.hosts[0].bus_address already"},
 	{"$.hosts[0].lan_b", "10.1.0.1", "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].lan_b", `"::ffff:10.1.0.1"`, "address 10.1.0.1 is used by $.hosts[0].lan_a already"},

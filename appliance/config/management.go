@@ -18,6 +18,10 @@ type Management struct {
 	TLS ServerCertificate `yaml:"tls"`
 	// Web configures the web page.
 	Web Web `yaml:"web"`
+	// Metrics configures the metrics for Prometheus.
+	Metrics Metrics `yaml:"metrics"`
+	// SNMP configures the SNMPv3 agent and its traps.
+	SNMP SNMP `yaml:"snmp"`
 	// Syslog sends alarms and the audit trail to a syslog server.
 	Syslog Syslog `yaml:"syslog"`
 	// Webhook posts alarms to an HTTPS server.
@@ -41,6 +45,8 @@ type ListenPort struct {
 // ManagementPorts returns the ports on which the enabled front ends listen.
 func (s Site) ManagementPorts() (ports []ListenPort) {
 	ports = append(ports, s.Management.Web.Ports()...)
+	ports = append(ports, s.Management.Metrics.Ports()...)
+	ports = append(ports, s.Management.SNMP.Ports()...)
 	return ports
 }
 
@@ -64,6 +70,7 @@ func (c *checker) management(s Site) {
 		c.plainAddress("$.management.gateway", m.Gateway)
 	}
 	c.web(m)
+	c.stations(m)
 	c.syslog("$.management.syslog", m.Syslog)
 	c.webhook("$.management.webhook", m.Webhook)
 

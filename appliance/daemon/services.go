@@ -100,6 +100,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 	deps := frontends.Deps{Log: d.log.With("part", "frontends"), Config: d.config.Live, Self: d.self.Name, Alarms: d.alarms}
 	deps.AuthenticateWeb = mux.AuthenticateWeb
 	deps.Outbox, deps.Revocations = d.outbox, d.trust.Revocations
+	deps.AuthenticateCertificate = server.server.Authenticate
 	for _, spec := range frontends.Specs(deps) {
 		runner := &frontends.Runner{Deps: deps, Spec: spec, Mux: mux}
 		d.tester.Runners = append(d.tester.Runners, runner)

@@ -63,7 +63,7 @@ func (s *Server) Recheck() {
 	defer s.callers.mu.Unlock()
 	for key, c := range s.callers.conns {
 		if conn := key.Value(); conn != nil && !c.answering {
-			if _, err := s.authenticate(c.leaf); err != nil {
+			if _, err := s.Authenticate(c.leaf); err != nil {
 				conn.NetConn().Close() // closing the TLS connection would wait for the peer to read an alert
 			}
 		}

@@ -159,7 +159,7 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
 		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller is not authenticated"}
 	}
-	c, err := s.authenticate(r.TLS.PeerCertificates[0])
+	c, err := s.Authenticate(r.TLS.PeerCertificates[0])
 	if err == nil && r.Header.Get(callerHeader) != "" {
 		return c, &api.Refusal{
 			Code: "permission-denied",
@@ -169,8 +169,9 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 	return c, err
 }
 
-// authenticate returns the caller whom a certificate of the site's CA stands for.
-func (s *Server) authenticate(leaf *x509.Certificate) (api.Caller, error) {
+// Authenticate returns the caller whom a certificate stands for. Its signature must have been verified with the site's
+// CA.
+func (s *Server) Authenticate(leaf *x509.Certificate) (api.Caller, error) {
 	if len(leaf.Subject.OrganizationalUnit) != 1 {
 		return api.Caller{}, &api.Refusal{
 			Code: "permission-denied",

@@ -11,6 +11,9 @@ import (
 func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.GetStatus, api.IgnoreRequest(b.Status))
 	api.Handle(mux, api.WatchView, b.watchView)
+	api.Handle(mux, api.Identify, func(_ context.Context, by api.Caller, _ api.Nothing) (api.Caller, error) {
+		return by, nil
+	})
 	api.Handle(mux, api.Explain, api.IgnoreCaller(b.Explain))
 	api.Handle(mux, api.Advise, api.IgnoreRequest(b.Advise))
 	api.Handle(mux, api.ListEvents, api.IgnoreCaller(b.Events))

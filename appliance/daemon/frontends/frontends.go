@@ -7,6 +7,7 @@ package frontends
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ type Deps struct {
 	Alarms *alarm.Registry
 	// AuthenticateWeb is the method of the daemon's api.Mux.
 	AuthenticateWeb func(token string, r *api.Route) (api.Caller, error)
+	// AuthenticateCertificate is the method Authenticate of the daemon's rpc.Server.
+	AuthenticateCertificate func(*x509.Certificate) (api.Caller, error)
 
 	Outbox      *outbox.Outbox
 	Revocations func() replicated.Revocations
@@ -42,6 +45,7 @@ type Deps struct {
 func Specs(d Deps) []Spec {
 	return []Spec{
 		webSpec(d),
+		metricsSpec(d), snmpSpec(d),
 		syslogSpec(d),
 		webhookSpec(d),
 		contactSpec(),
@@ -64,8 +68,9 @@ type Spec struct {
 	// Authenticate returns the user for whom the process sends a request with a token that is not empty. The process is
 	// not trusted. If Authenticate is nil, the process can only follow the view.
 	Authenticate func(token string, r *api.Route) (api.Caller, error)
-	// Delivers is true if the process calls frontend.Env.Tested, so that a test alarm has not passed when it is taken.
-	Delivers bool
+	// Delivers reports whether the process calls frontend.Env.Tested, so that a test alarm has not passed when it is
+	// taken. It may be nil.
+	Delivers func() bool
 	// Deadline, unless it is 0, is the longest time between two calls of frontend.Env.Alive. The daemon then kills the
 	// process.
 	Deadline time.Duration

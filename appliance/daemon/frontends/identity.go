@@ -28,7 +28,7 @@ import (
 const (
 	// identityFile, in state_dir, holds the generated certificate and its key.
 	identityFile = "management.pem"
-	maxPEM       = 64 << 10 // bytes
+	maxSmallFile = 64 << 10 // bytes
 )
 
 // generating keeps two front ends from generating different identities at the same time.
@@ -55,7 +55,7 @@ func Identity(site config.Site, host config.Host) (frontend.Identity, error) {
 func checkPowerless(c *x509.Certificate, site config.Site, host config.Host) error {
 	own := trust.FilesOf(site, host.Name)
 	for _, path := range []string{own.Cert, own.CA} {
-		text, err := readPEM(path)
+		text, err := readSmallFile(path)
 		if err != nil {
 			return err
 		}
@@ -137,21 +137,21 @@ func encodeIdentity(pair tls.Certificate) (i frontend.Identity, err error) {
 }
 
 func readPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, certErr := readPEM(certFile)
-	key, keyErr := readPEM(keyFile)
+	cert, certErr := readSmallFile(certFile)
+	key, keyErr := readSmallFile(keyFile)
 	if err := errors.Join(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err
 	}
 	return tls.X509KeyPair(cert, key)
 }
 
-func readPEM(path string) ([]byte, error) {
+func readSmallFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
-	if !info.Mode().IsRegular() || info.Size() > maxPEM {
-		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", path, maxPEM)
+	if !info.Mode().IsRegular() || info.Size() > maxSmallFile {
+		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", path, maxSmallFile)
 	}
 	return os.ReadFile(path)
 }

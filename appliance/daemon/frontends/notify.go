@@ -27,7 +27,7 @@ import (
 
 func syslogSpec(d Deps) Spec {
 	return Spec{
-		Name: syslog.Name, Delivers: true,
+		Name: syslog.Name, Delivers: always,
 		Settings: func(site config.Site, _ config.Host) (any, bool, error) {
 			if site.Management.Syslog.Server == "" {
 				return nil, false, nil
@@ -91,7 +91,7 @@ var bearerToken = regexp.MustCompile(`^[!-~]+$`)
 
 func webhookSpec(d Deps) Spec {
 	return Spec{
-		Name: webhook.Name, Delivers: true,
+		Name: webhook.Name, Delivers: always,
 		Settings: func(site config.Site, _ config.Host) (_ any, enabled bool, err error) {
 			c := site.Management.Webhook
 			s := webhook.Settings{Site: site.Site, Host: d.Self, URL: c.URL}
@@ -100,7 +100,7 @@ func webhookSpec(d Deps) Spec {
 			}
 			if c.TokenFile != "" && err == nil {
 				var token []byte
-				token, err = readPEM(c.TokenFile)
+				token, err = readSmallFile(c.TokenFile)
 				if s.Token = string(bytes.TrimSpace(token)); err == nil && !bearerToken.MatchString(s.Token) {
 					err = fmt.Errorf("%s must contain one token of ASCII characters without spaces", c.TokenFile)
 				}
@@ -115,7 +115,7 @@ func webhookSpec(d Deps) Spec {
 
 func contactSpec() Spec {
 	return Spec{
-		Name: contact.Name, Delivers: true, Deadline: contact.Deadline,
+		Name: contact.Name, Delivers: always, Deadline: contact.Deadline,
 		Settings: func(_ config.Site, host config.Host) (any, bool, error) {
 			return host.Contact, host.Contact.Device != "", nil
 		},
@@ -145,7 +145,7 @@ func (d Deps) openFeed(s outbox.Subscription) ([]*os.File, error) {
 
 // readCAs returns the certificates in a PEM file, without any key that the file also contains.
 func readCAs(path string) (cas []byte, err error) {
-	text, err := readPEM(path)
+	text, err := readSmallFile(path)
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if _, invalid := x509.ParseCertificate(block.Bytes); invalid == nil {
 			cas = append(cas, pem.EncodeToMemory(block)...)
@@ -156,3 +156,5 @@ func readCAs(path string) (cas []byte, err error) {
 	}
 	return cas, err
 }
+
+func always() bool { return true }

@@ -71,7 +71,8 @@ func TestATestAlarmReportsEachChannelAndEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := slog.New(slog.DiscardHandler)
 		runner := func(name string, delivers bool) *Runner {
-			return &Runner{Deps: Deps{Self: "a"}, Spec: Spec{Name: name, Delivers: delivers}, enabled: name != "off"}
+			spec := Spec{Name: name, Delivers: func() bool { return delivers }}
+			return &Runner{Deps: Deps{Self: "a"}, Spec: spec, enabled: name != "off"}
 		}
 		tester := &Tester{
 			Self: "a", Alarms: alarm.NewRegistry("a", log), Others: func() []string { return []string{"b"} },

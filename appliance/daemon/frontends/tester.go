@@ -143,7 +143,7 @@ func (r *Runner) channel(test api.Subject) (c api.Channel, enabled bool) {
 // tested notes a report of the front end's process, which is not trusted.
 func (r *Runner) tested(t frontend.Test) {
 	final := []api.ChannelState{api.ChannelSent, api.ChannelDelivered, api.ChannelFailed}
-	if !slices.Contains(final, t.State) && (t.State != api.ChannelTaken || r.Delivers) {
+	if !slices.Contains(final, t.State) && (t.State != api.ChannelTaken || r.Delivers != nil && r.Delivers()) {
 		return
 	}
 	t.Detail = printable(t.Detail)

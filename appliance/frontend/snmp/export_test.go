@@ -1,0 +1,4 @@
+package snmp
+
+// Run is the front end without its process.
+var Run = run

@@ -26,6 +26,9 @@ type Description struct {
 	Disarms error
 }
 
+// Software reports whether the device is softdog, a timer of the kernel, which cannot reset a host whose kernel hangs.
+func (d Description) Software() bool { return strings.Contains(d.Identity, "Software Watchdog") }
+
 // Describe returns the description of a watchdog device. It returns an error if the device does not exist.
 func Describe(device string) (Description, error) { return describe("/sys", device) }
 

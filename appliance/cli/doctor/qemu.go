@@ -3,26 +3,20 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/discover"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/compat"
 	"bumpless/appliance/vm/qemu"
 )
 
-// kvmGetAPIVersion is the ioctl KVM_GET_API_VERSION, which always returns 12 (kernel, Documentation/virt/kvm/api.rst,
-// 4.1).
-const kvmGetAPIVersion, kvmAPIVersion = 0xae00, 12
-
 func (m *machine) checkQEMU(ctx context.Context) []Finding {
 	var found []Finding
 	if m.site.QEMU.Accel == "kvm" {
-		found = evaluateKVM(kvm())
+		found = evaluateKVM(discover.KVM())
 	} else {
 		found = []Finding{{
 			Severity: Warning,
@@ -75,20 +69,6 @@ func (m *machine) serverPeers() map[string]peer {
 		}
 	}
 	return servers
-}
-
-// kvm returns an error unless /dev/kvm can be opened and has the expected API version.
-func kvm() error {
-	f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	version, err := unix.IoctlRetInt(int(f.Fd()), kvmGetAPIVersion)
-	if err == nil && version != kvmAPIVersion {
-		err = fmt.Errorf("/dev/kvm: version %d, want %d", version, kvmAPIVersion)
-	}
-	return err
 }
 
 func evaluateKVM(err error) []Finding {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"bumpless/appliance/config"
@@ -82,7 +81,7 @@ func evaluateWatchdog(d device.Description, timeout time.Duration, users []devus
 			Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds()),
 		})
 	}
-	if strings.Contains(d.Identity, "Software Watchdog") {
+	if d.Software() {
 		found = append(found, Finding{
 			Severity: Warning,
 			Summary:  fmt.Sprintf("watchdog %s is the kernel's software watchdog (softdog)", d.Device),

@@ -26,7 +26,8 @@ func TestTheNetworkCannotLockTheConsoleOut(t *testing.T) {
 			t.Error("alice cannot log in at the console; want only the web page locked")
 		}
 		if err := webLogIn(password); err != error(errRefused) || len(h.locked) != 1 {
-			t.Errorf("web login = %v with the locks %q; want one lock, which the console's login does not end", err, h.locked)
+			t.Errorf("web login = %v with the locks %q; want one lock, which the console's login does not end",
+				err, h.locked)
 		}
 		if strings.Contains(h.log.String(), "a guess") {
 			t.Errorf("the log has a password:\n%s", &h.log)

@@ -40,7 +40,8 @@ func (w Web) URL(h Host) string {
 	if !w.Enabled || h.Management.Address == "" {
 		return ""
 	}
-	return "https://" + strings.TrimSuffix(net.JoinHostPort(h.Management.Address, strconv.Itoa(w.Ports()[0].Number)), ":443")
+	address := net.JoinHostPort(h.Management.Address, strconv.Itoa(w.Ports()[0].Number))
+	return "https://" + strings.TrimSuffix(address, ":443")
 }
 
 func (c *checker) web(m Management) {

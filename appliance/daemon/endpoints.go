@@ -21,7 +21,9 @@ func (d *Daemon) mux() (*api.Mux, error) {
 			Socket: api.MachineSocket, Self: d.self.Name,
 			Peer: func(host string) api.Conn { return d.cluster.Peer(host) },
 		},
-		frontends.WebLinks{Config: d.config.Live, Self: d.self.Name, Accounts: d.accounts, Revocations: d.trust.Revocations})
+		frontends.WebLinks{
+			Config: d.config.Live, Self: d.self.Name, Accounts: d.accounts, Revocations: d.trust.Revocations,
+		})
 }
 
 func newMux(log *slog.Logger, parts ...registrar) (*api.Mux, error) {

@@ -25,7 +25,9 @@ func TestADrainedHostCanBeSwitchedOffOnlyIfTheOthersAnswer(t *testing.T) {
 		status := api.Status{Host: "a", Leader: c.leader, Paths: []api.HostPaths{
 			{Host: "b", Paths: []api.PathStatus{{Up: true}}}, {Host: "w", Paths: []api.PathStatus{{Up: c.witnessUp}}},
 		}}
-		for name, service := range map[string]replicated.Service{"a": replicated.InService, "b": c.service, "w": replicated.InService} {
+		for name, service := range map[string]replicated.Service{
+			"a": replicated.InService, "b": c.service, "w": replicated.InService,
+		} {
 			s.Hosts[name] = replicated.Host{Name: name, Service: service}
 			status.Hosts = append(status.Hosts, api.HostStatus{Name: name, Votes: true})
 		}

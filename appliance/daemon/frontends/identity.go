@@ -67,7 +67,7 @@ func checkPowerless(c *x509.Certificate, site config.Site, host config.Host) err
 			client := len(c.ExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 			if bytes.Equal(c.RawSubjectPublicKeyInfo, other.RawSubjectPublicKeyInfo) ||
 				client && c.CheckSignatureFrom(other) == nil {
-				return errors.New("their key gives rights in the site, which a front end must not have; use a separate key")
+				return errors.New("their key gives rights in the site; a front end needs a separate key")
 			}
 		}
 	}
@@ -103,7 +103,9 @@ func newIdentity(site string, host config.Host) (frontend.Identity, error) {
 		return frontend.Identity{}, fmt.Errorf("host %s has no management address", host.Name)
 	}
 	return selfSigned(&x509.Certificate{
-		Subject:     pkix.Name{CommonName: host.Name, Organization: []string{site}, OrganizationalUnit: []string{"management"}},
+		Subject: pkix.Name{
+			CommonName: host.Name, Organization: []string{site}, OrganizationalUnit: []string{"management"},
+		},
 		IPAddresses: []net.IP{address},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	})

@@ -59,14 +59,12 @@ func newHarness(t *testing.T) *harness {
 	h.mux.SetConfig(h.config)
 	h.accounts = accounts.New(h.config, log, func(string, int) {})
 	h.accounts.Register(h.mux)
-	h.server = &server{
-		settings: Settings{Identity: testIdentity(t), Notice: []string{"Authorised use <only>."}},
-		views:    frontend.NewViews(), ctx: t.Context(),
-		log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
-		conn: func(token, origin string) api.Conn {
-			return tokenConn{h.mux, token, origin}
-		},
-	}
+	h.server = newServer(t.Context(), frontend.Env[Settings]{
+		Settings: Settings{Identity: testIdentity(t), Notice: []string{"Authorised use <only>."}},
+		Views:    frontend.NewViews(),
+		Log:      slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
+		Conn:     func(token, origin string) api.Conn { return tokenConn{h.mux, token, origin} },
+	})
 	h.setView(sampleView())
 	go h.repeatView()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -92,7 +90,8 @@ func testUser(t *testing.T, role, password string) config.User {
 		t.Fatal(err)
 	}
 	return config.User{
-		Name: strings.ToLower(role), Role: role, Password: fmt.Sprintf("pbkdf2-sha256:1000:%s:%s", encode(salt), encode(key)),
+		Name: strings.ToLower(role), Role: role,
+		Password: fmt.Sprintf("pbkdf2-sha256:1000:%s:%s", encode(salt), encode(key)),
 	}
 }
 
@@ -271,7 +270,9 @@ func sampleView() api.View {
 			{Name: "line1", State: api.GroupProtected, Able: 2, Members: 2, Guests: []string{"main1", "main2"}},
 		},
 		IfLost: []plan.Loss{
-			{Host: "host-a", Tolerated: true, Guests: []plan.Fate{{Guest: "main1", Verdict: plan.Covered, Partner: "main2"}}},
+			{Host: "host-a", Tolerated: true, Guests: []plan.Fate{
+				{Guest: "main1", Verdict: plan.Covered, Partner: "main2"},
+			}},
 			{Host: "host-b", Tolerated: true, Guests: []plan.Fate{
 				{Guest: "hmi", Verdict: plan.Restarts, Host: "host-a", WithinS: 11},
 				{Guest: "main2", Verdict: plan.Covered, Partner: "main1"},
@@ -286,14 +287,18 @@ func sampleView() api.View {
 		})
 	}
 	v.Hosts = append(v.Hosts, api.HostStatus{Name: "witness", Role: "witness", Service: "in-service", Votes: true})
-	v.Paths = []api.HostPaths{{Host: "host-b", Paths: []api.PathStatus{up, up}}, {Host: "witness", Paths: []api.PathStatus{up, up}}}
+	v.Paths = []api.HostPaths{
+		{Host: "host-b", Paths: []api.PathStatus{up, up}}, {Host: "witness", Paths: []api.PathStatus{up, up}},
+	}
 	guest := func(name, host, group string) api.Guest {
 		return api.Guest{
 			Name: name, WantRunning: true, Owner: host, MayRun: []string{host}, MemoryMiB: 2048, BudgetMs: 300,
 			Group: group, Failover: "auto", Condition: api.ConditionAble,
 		}
 	}
-	v.Guests = []api.Guest{guest("hmi", "host-b", ""), guest("main1", "host-a", "line1"), guest("main2", "host-b", "line1")}
+	v.Guests = []api.Guest{
+		guest("hmi", "host-b", ""), guest("main1", "host-a", "line1"), guest("main2", "host-b", "line1"),
+	}
 	v.Guests[0].Replica, v.Guests[0].WantsReplica = &api.Replica{Host: "host-a", InSync: true}, true
 	return v
 }

@@ -38,7 +38,9 @@ func init() {
 
 // setCookie sets a cookie that lasts until the browser is closed. An empty value deletes the cookie.
 func setCookie(w http.ResponseWriter, name, value string) {
-	c := &http.Cookie{Name: name, Value: value, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode}
+	c := &http.Cookie{
+		Name: name, Value: value, Path: "/", Secure: true, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+	}
 	if value == "" {
 		c.MaxAge = -1
 	}
@@ -172,13 +174,13 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) {
 		s.renderLogin(w, http.StatusTooManyRequests, form)
 		return
 	}
-	session, err := api.WebLogIn.Call(r.Context(), s.conn(api.WebNoUser, r.RemoteAddr), credentials)
+	session, err := s.sendLogin(r, credentials)
 	if refusal, refused := errors.AsType[*api.Refusal](err); refused {
 		form.Error = refusal.Text
 		s.renderLogin(w, http.StatusForbidden, form)
 		return
 	} else if err != nil {
-		form.Error = noDaemon
+		form.Error = "This host's daemon is busy or does not respond. Try again, or use a link from `bumpless web`."
 		s.renderLogin(w, http.StatusServiceUnavailable, form)
 		return
 	}
@@ -186,6 +188,20 @@ func (s *server) logIn(w http.ResponseWriter, r *http.Request) {
 	s.limits.noteToken(session.Token, cmp.Or(credentials.Name, session.Token))
 	setCookie(w, sessionCookie, session.Token)
 	redirect(w, cmp.Or(form.Next, "/"))
+}
+
+func (s *server) sendLogin(r *http.Request, c api.WebCredentials) (api.WebToken, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), api.CallTimeout)
+	defer cancel()
+	if c.Link == "" {
+		select {
+		case s.passwordTurns <- struct{}{}:
+			defer func() { <-s.passwordTurns }()
+		case <-ctx.Done():
+			return api.WebToken{}, ctx.Err()
+		}
+	}
+	return api.WebLogIn.Call(ctx, s.conn(api.WebNoUser, r.RemoteAddr), c)
 }
 
 // redirect sends the browser to a path on this server. Unlike http.Redirect, it does not rewrite the checked path.

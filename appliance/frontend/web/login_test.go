@@ -6,16 +6,20 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/frontend"
 )
 
 func TestNothingIsVisibleWithoutALogin(t *testing.T) {
@@ -217,6 +221,35 @@ func FuzzLocalPath(f *testing.F) {
 		got := strings.NewReplacer("\t", "", "\n", "", "\r", "", `\`, "/").Replace(localPath(target))
 		if !strings.HasPrefix(got, "/") || strings.HasPrefix(got, "//") {
 			t.Errorf("localPath(%q) leads to %q; want a path on this server", target, got)
+		}
+	})
+}
+
+func TestWaitingPasswordsOccupyFewConnectionsAndDoNotDelayALink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mux := api.NewMux(slog.New(slog.DiscardHandler))
+		var waiting atomic.Int32
+		api.Handle(mux, api.WebLogIn,
+			func(ctx context.Context, _ api.Caller, c api.WebCredentials) (api.WebToken, error) {
+				if c.Link == "" {
+					waiting.Add(1)
+					<-ctx.Done()
+				}
+				return api.WebToken{}, nil
+			})
+		s := newServer(t.Context(), frontend.Env[Settings]{
+			Conn: func(string, string) api.Conn { return mux.As(api.Anonymous) },
+		})
+		r := (&http.Request{}).WithContext(t.Context())
+		for range 200 {
+			go s.sendLogin(r, api.WebCredentials{})
+		}
+		synctest.Wait()
+		began := time.Now()
+		_, err := s.sendLogin(r, api.WebCredentials{Link: "a"})
+		if err != nil || time.Since(began) > 0 || waiting.Load() > 2 {
+			t.Errorf("a link takes %v and gives %v, with %d passwords in the daemon",
+				time.Since(began), err, waiting.Load())
 		}
 	})
 }

@@ -136,14 +136,15 @@ func (m moveProgress) with(p api.Progress) moveProgress {
 }
 
 func followMove(r *request, publish func(any)) {
+	request := api.ProgressRequest{Move: r.PathValue("id")}
 	for more := true; more; more = clock.Pause(r.Context(), 2*time.Second) {
 		var m moveProgress
 		// After an error, the page shows what the view knows, and the next attempt gets all lines again.
-		_ = api.WatchProgress.Call(r.Context(), r.Conn, api.ProgressRequest{Move: r.PathValue("id")}, func(p api.Progress) {
+		_ = api.WatchProgress.Call(r.Context(), r.Conn, request, func(p api.Progress) {
 			m = m.with(p)
 			publish(m)
 		})
-		if m.Final || findMove(cmp.Or(r.server.views.Current().View, r.View), r.PathValue("id")) == nil {
+		if m.Final || findMove(cmp.Or(r.server.views.Current().View, r.View), request.Move) == nil {
 			return
 		}
 	}
@@ -253,7 +254,8 @@ func (m movePage) Chart() passChart {
 	for i, p := range m.Passes {
 		c.Bars = append(c.Bars, passBar{
 			Pass: p, X: percent(float64(i)+0.15, maxPasses), Middle: percent(float64(i)+0.5, maxPasses),
-			Y: y(p.EstimateMs), Height: bottom - y(p.EstimateMs), LabelY: y(p.EstimateMs) - 6, Newest: i == len(m.Passes)-1,
+			Y: y(p.EstimateMs), Height: bottom - y(p.EstimateMs), LabelY: y(p.EstimateMs) - 6,
+			Newest: i == len(m.Passes)-1,
 		})
 	}
 	return c

@@ -51,7 +51,8 @@ func (r *request) startJob(
 	title, back string, work func(ctx context.Context, conn api.Conn, print func(string)) error,
 ) (result, error) {
 	ctx, cancel := context.WithCancel(r.server.ctx)
-	js, j := &r.server.jobs, &job{ID: strings.ToLower(rand.Text()), Title: title, Back: back, user: r.User, cancel: cancel}
+	js := &r.server.jobs
+	j := &job{ID: strings.ToLower(rand.Text()), Title: title, Back: back, user: r.User, cancel: cancel}
 	if err := js.add(j); err != nil {
 		cancel()
 		return result{}, err

@@ -226,7 +226,8 @@ func tileOf(v *api.View, g api.Guest) guestTile {
 		if t.State = "Running"; g.Group != "" {
 			t.State = "Able to trip"
 		}
-		if slices.ContainsFunc(v.Groups, func(b api.GroupStatus) bool { return slices.Contains(b.Unsupervised, g.Name) }) {
+		unsupervised := func(b api.GroupStatus) bool { return slices.Contains(b.Unsupervised, g.Name) }
+		if slices.ContainsFunc(v.Groups, unsupervised) {
 			t.State = "Running, unsupervised"
 		}
 	case "moving":
@@ -269,15 +270,17 @@ func summariseLoss(loss plan.Loss) *lossSummary {
 		case f.Verdict == plan.KeepsRunning, f.Verdict == plan.AlreadyDown && !line.Bad:
 			continue
 		case f.Verdict == plan.Covered && f.PartnerUnsupervised:
-			line.Outcome = "partner runs"
+			line.Outcome = "down, partner runs"
 		case f.Verdict == plan.Covered:
-			line.Outcome = "partner can trip"
+			line.Outcome = "down, partner can trip"
 		case f.Verdict == plan.Restarts && line.Bad:
-			line.Outcome = fmt.Sprintf("no protection until it restarts in %d s", f.WithinS)
+			line.Outcome = fmt.Sprintf("bay unprotected, back within %d s", f.WithinS)
 		case f.Verdict == plan.Restarts:
-			line.Outcome = fmt.Sprintf("restarts within %d s", f.WithinS)
+			line.Outcome = fmt.Sprintf("back within %d s", f.WithinS)
+		case f.Gap == plan.GapPartner:
+			line.Outcome = "down, bay unprotected"
 		default:
-			line.Outcome = "stays down"
+			line.Outcome = "down, no failover"
 		}
 		i := slices.IndexFunc(s.Lines, func(l lossLine) bool { return l.Outcome == line.Outcome })
 		if i < 0 {
@@ -315,7 +318,8 @@ func verdictOf(v *api.View) verdict {
 	case len(can) > 2:
 		d.Headline = "You can lose any one server right now, except " + list(cannot) + "."
 	default:
-		d.Headline = fmt.Sprintf("You can lose %s right now, but not %s.", strings.Join(can, " or "), strings.Join(cannot, " or "))
+		d.Headline = fmt.Sprintf("You can lose %s right now, but not %s.",
+			strings.Join(can, " or "), strings.Join(cannot, " or "))
 	}
 	switch {
 	case d.Detail != "":
@@ -334,6 +338,9 @@ func verdictOf(v *api.View) verdict {
 	degraded := slices.IndexFunc(v.Groups, func(g api.GroupStatus) bool { return g.State != api.GroupProtected })
 	if d.Mark == "fine" && degraded >= 0 {
 		d.Mark, d.Detail = "caution", "bay "+v.Groups[degraded].Name+" is degraded: "+v.Groups[degraded].Reason
+	}
+	if len(v.Alarms) > 0 && v.Alarms[0].Priority == api.PriorityUrgent {
+		d.Mark, d.Detail = "urgent", "an urgent alarm is active: "+v.Alarms[0].Text
 	}
 	return d
 }

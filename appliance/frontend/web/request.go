@@ -112,7 +112,9 @@ func problemOf(err error) problem {
 		return problem{Status: f.status, Title: title, Text: f.text}
 	}
 	if refusal, ok := errors.AsType[*api.Refusal](err); ok {
-		p := problem{Status: http.StatusConflict, Title: "The request was refused", Text: refusal.Text, Code: refusal.Code}
+		p := problem{
+			Status: http.StatusConflict, Title: "The request was refused", Text: refusal.Text, Code: refusal.Code,
+		}
 		if refusal.Code == "permission-denied" {
 			p.Status, p.Title = http.StatusForbidden, "Your role does not allow this"
 		}

@@ -60,13 +60,22 @@ type server struct {
 	jobs        jobs
 
 	uploads, downloads, largeReads slots
+	// passwordTurns bounds the logins that wait in the daemon, which checks one password at a time. Otherwise strangers
+	// could occupy all connections that the daemon grants this process.
+	passwordTurns chan struct{}
+}
+
+func newServer(ctx context.Context, env frontend.Env[Settings]) *server {
+	return &server{
+		settings: env.Settings, views: env.Views, conn: env.Conn, log: env.Log, ctx: ctx,
+		passwordTurns: make(chan struct{}, 2),
+	}
 }
 
 // Run serves the web page until ctx ends.
 func Run(ctx context.Context, env frontend.Env[Settings]) error {
-	s := &server{settings: env.Settings, views: env.Views, conn: env.Conn, log: env.Log, ctx: ctx}
 	go reportExpiry(ctx, env)
-	return s.serve(env.Listeners[0])
+	return newServer(ctx, env).serve(env.Listeners[0])
 }
 
 // reportExpiry raises the front end's alarm when its certificate has expired. The page stays available, because a user

@@ -26,9 +26,11 @@ func TestTheHeadlineAnswersWhetherAServerMayBeLost(t *testing.T) {
 	}{
 		{func(*api.View) {}, "fine You can lose any one server right now. every bay is protected"},
 		{func(v *api.View) { v.IfLost[1] = staysDown },
-			"caution You can lose host-a right now, but not host-b. if host-b is lost, hmi stays down, because its replica"},
+			"caution You can lose host-a right now, but not host-b. if host-b is lost, hmi stays down, because"},
 		{func(v *api.View) { v.IfLost = nil }, "caution You cannot lose a server right now."},
-		{func(v *api.View) { v.Redundancy = api.Redundancy{} }, "caution You can lose any one server right now. the site's redundancy is unknown"},
+		{func(v *api.View) { v.Redundancy = api.Redundancy{} },
+			"caution You can lose any one server right now. the site's redundancy is unknown"},
+		{func(v *api.View) { v.Alarms = []api.Alarm{{Priority: api.PriorityUrgent}} }, "urgent"},
 		{func(v *api.View) { v.Leader = "" }, "urgent The site has no leader."},
 		{func(v *api.View) { v.Groups[0].State = api.GroupDegraded }, "caution"},
 		{func(v *api.View) { v.Groups[0].State = api.GroupUnknown }, "unknown The protection of bay line1 is unknown."},
@@ -84,8 +86,10 @@ func TestOldDataGivesNoVerdict(t *testing.T) {
 func TestThePagesWorkBeforeTheFirstView(t *testing.T) {
 	var r request
 	r.setView(frontend.Snapshot{})
-	for template, data := range map[string]any{"overview": newOverview(r.View), "alarms": suppressedAlarms{}, "moves": ""} {
-		if text, err := execute(template, "layout", r.frame(page{}, data)); err != nil || !strings.Contains(text, `"stale"`) {
+	pages := map[string]any{"overview": newOverview(r.View), "alarms": suppressedAlarms{}, "moves": ""}
+	for template, data := range pages {
+		text, err := execute(template, "layout", r.frame(page{}, data))
+		if err != nil || !strings.Contains(text, `"stale"`) {
 			t.Errorf("%s: %v\n%s", template, err, text)
 		}
 	}
@@ -149,7 +153,8 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 		})
 	b := h.logIn(api.Operator)
 	b.post("/moves", "guest", "main1").want(http.StatusOK, "Would move it.", `name="guest" value="main1"`)
-	b.post("/moves", "guest", "main1", confirmField, "/moves").want(http.StatusOK, "main1 is moving from host-a to host-b")
+	b.post("/moves", "guest", "main1", confirmField, "/moves").want(http.StatusOK,
+		"main1 is moving from host-a to host-b")
 	if first, second := <-requests, <-requests; !first.DryRun || second.DryRun || second.Guest != "main1" {
 		t.Errorf("the requests are %+v and %+v; want a dry run and the move", first, second)
 	}
@@ -159,7 +164,8 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 	for _, p := range all[:7] {
 		lines <- p
 	}
-	b.awaitText(next, "27 ms of a budget of 300 ms").want(http.StatusOK, "Estimated stop", "Cancel this move", "98.3 MB/s")
+	b.awaitText(next, "27 ms of a budget of 300 ms").want(http.StatusOK,
+		"Estimated stop", "Cancel this move", "98.3 MB/s")
 	for _, p := range all[7 : len(all)-1] {
 		lines <- p
 	}
@@ -187,13 +193,15 @@ func TestThePlanOfAMaintenanceIsADryRun(t *testing.T) {
 	b := h.logIn(api.Operator)
 	b.get("/maintenance/host-a/plan").want(http.StatusOK, "Too few hosts would stay.").lacks("Drain host-a", "forced")
 	b.get("/maintenance/host-b/plan").want(http.StatusOK,
-		"1 guest would move, and 1 would stay", "at most 300 ms", "No room.", "You cannot lose host-a", "hmi stays down")
+		"1 guest would move, and 1 would stay", "at most 300 ms", "No room.",
+		"You cannot lose host-a", "hmi down, no failover")
 	b.get("/maintenance/host-b").want(http.StatusOK, "host-b is in service")
 	b.post("/maintenance/host-b/drain").want(http.StatusOK, "You can switch host-b off.")
 	v := drainedView()
 	v.Maintenance[0] = api.MaintenanceStatus{Host: "host-b", Caution: "no quorum"}
 	h.setView(v)
-	b.get("/maintenance/host-b").want(http.StatusOK, "Do not switch host-b off yet.", "No quorum.").lacks("You can switch")
+	b.get("/maintenance/host-b").want(http.StatusOK,
+		"Do not switch host-b off yet.", "No quorum.").lacks("You can switch")
 	b.get("/maintenance/nothing").want(http.StatusNotFound)
 }
 

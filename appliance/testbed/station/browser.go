@@ -27,8 +27,10 @@ type Browser struct {
 
 // collectProblems runs at the start of each document.
 const collectProblems = `{
-	const note = text => sessionStorage.problems = (sessionStorage.problems || "") + location.pathname + ": " + text + "\n"
-	addEventListener("securitypolicyviolation", e => note("CSP " + e.effectiveDirective + " " + e.blockedURI + " " + e.sourceFile))
+	const note = text =>
+		sessionStorage.problems = (sessionStorage.problems || "") + location.pathname + ": " + text + "\n"
+	addEventListener("securitypolicyviolation",
+		e => note("CSP " + e.effectiveDirective + " " + e.blockedURI + " " + e.sourceFile))
 	addEventListener("error", e => note(e.message || "cannot load " + (e.target.src || e.target.href)), true)
 	addEventListener("unhandledrejection", e => note(e.reason))
 }`
@@ -118,30 +120,28 @@ func (b *Browser) Type(selector, keys string) error {
 	return b.do(chromedp.KeyEvent(keys))
 }
 
-// Press waits for a visible and enabled button or link whose text starts with label, inside an element that matches the
-// CSS selector within. It activates that element with the keyboard, and waits for the next page.
+// Press waits for a button or link that can take the focus and whose text starts with label, inside an element
+// that matches the CSS selector within. It clicks that element, and waits for the next page.
 func (b *Browser) Press(within, label string) error {
 	err := b.AwaitTrue(fmt.Sprintf(`[...document.querySelectorAll(%q)].some(e =>
-		e.textContent.trim().startsWith(%q) && (e.focus(), window.pressed = document.activeElement === e))`,
+		e.textContent.trim().startsWith(%q) && (e.focus(), document.activeElement === e) &&
+		(window.pressed = true, e.click(), true))`,
 		within+" :is(a, button)", label))
-	if err == nil {
-		err = b.do(chromedp.KeyEvent("\r"))
-	}
 	if err != nil {
 		return err
 	}
 	return b.AwaitTrue(`!window.pressed && document.readyState === "complete"`)
 }
 
-// LogIn logs in with a password. address has the form https://HOST:PORT.
+// LogIn logs in with a password, using only the keyboard. address has the form https://HOST:PORT.
 func (b *Browser) LogIn(address, name, password string) error {
 	if err := b.Open(address); err != nil {
 		return err
 	}
-	if err := b.Type("[name=name]", name+"\t"+password); err != nil {
+	if err := b.Type("[name=name]", name+"\t"+password+"\r"); err != nil {
 		return err
 	}
-	return b.finishLogin()
+	return b.AwaitLive()
 }
 
 // LogInWithLink logs in with a link from `bumpless web`.
@@ -149,10 +149,6 @@ func (b *Browser) LogInWithLink(link string) error {
 	if err := b.Open(link); err != nil {
 		return err
 	}
-	return b.finishLogin()
-}
-
-func (b *Browser) finishLogin() error {
 	if err := b.Press("main", "Log in"); err != nil {
 		return err
 	}

@@ -1,9 +1,9 @@
 // Keeps the page up to date with the server's events, and marks it as stale when they stop.
 import {Idiomorph} from "./vendor/idiomorph/idiomorph.esm.js"
 
-const staleAfterMs = 5000, reconnectAfterMs = 10000, retryMs = 2000
+const staleAfterMs = 5000, reconnectAfterMs = 10000, retryMs = 2000, clickMs = 500
 const body = document.body
-let source, title = document.title, lastEvent = performance.now(), lastAttempt = 0
+let source, main, title = document.title, lastEvent = performance.now(), lastAttempt = 0
 
 // What the user has typed, ticked or opened must survive an update.
 const userState = ["value", "checked", "selected"]
@@ -28,8 +28,12 @@ function connect() {
   source = new EventSource(body.dataset.events)
   source.onmessage = message => {
     const event = JSON.parse(message.data)
-    Idiomorph.morph(document.getElementById("top"), event.top, options)
-    if (event.main) Idiomorph.morph(document.getElementById("content"), event.main, options)
+    main = event.main || main
+    if (!body.hasAttribute("data-keep")) {
+      Idiomorph.morph(document.getElementById("top"), event.top, options)
+      if (main) Idiomorph.morph(document.getElementById("content"), main, options)
+      main = ""
+    }
     title = event.title || title
     lastEvent = performance.now()
     setFresh(event.fresh)
@@ -65,6 +69,12 @@ function check() {
 connect()
 setInterval(check, 500)
 document.addEventListener("visibilitychange", check)
+
+// The page stays as it is during a click, so that no other button moves under the pointer.
+document.addEventListener("pointerdown", () => {
+  body.toggleAttribute("data-keep", true)
+  setTimeout(() => body.toggleAttribute("data-keep", false), clickMs)
+})
 
 // A menu closes on Escape, and on a click elsewhere.
 const closeMenus = except => document.querySelectorAll(".menu[open]").forEach(menu => menu.open = menu.contains(except))

@@ -79,7 +79,9 @@ func (b *browser) check(name string) {
 		b.must(err)
 	}
 	found, err := b.Evaluate(`(async () => {
+		document.body.toggleAttribute("data-keep", true) // holds the updates back
 		const result = await axe.run({resultTypes: ["violations"], preload: false})
+		document.body.toggleAttribute("data-keep", false)
 		const found = result.violations.map(v => v.id + ": " + v.nodes.map(n => n.target + " " + n.failureSummary))
 		if (document.documentElement.scrollWidth > innerWidth) found.push("the page scrolls sideways")
 		return found.join("\n")

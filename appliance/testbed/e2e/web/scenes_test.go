@@ -77,7 +77,9 @@ func serve(t *testing.T, b *browser, view *atomic.Pointer[api.View]) (link strin
 
 	ctx, stop := context.WithCancel(t.Context())
 	env := frontend.Env[web.Settings]{
-		Settings:  web.Settings{Identity: identity, OtherPages: []web.OtherPage{{Host: "host-b", URL: "https://192.0.2.2"}}},
+		Settings: web.Settings{
+			Identity: identity, OtherPages: []web.OtherPage{{Host: "host-b", URL: "https://192.0.2.2"}},
+		},
 		Listeners: []net.Listener{l}, Views: frontend.NewViews(), Log: log, Report: func(string) {},
 		Conn: func(token, _ string) api.Conn {
 			if user, err := mux.AuthenticateWeb(token, api.GetStatus.Route); err == nil {
@@ -94,13 +96,15 @@ func serve(t *testing.T, b *browser, view *atomic.Pointer[api.View]) (link strin
 	done := make(chan error)
 	go func() { done <- web.Run(ctx, env) }()
 	t.Cleanup(func() { e2e.Must(t, <-done) })
-	return b.url + "/login?link=" + users.NewLink(api.Caller{Name: "kim", Role: api.Operator}, func() bool { return true }), stop
+	secret := users.NewLink(api.Caller{Name: "kim", Role: api.Operator}, func() bool { return true })
+	return b.url + "/login?link=" + secret, stop
 }
 
 func sendPasses(ctx context.Context, _ api.Caller, _ api.ProgressRequest, send func(api.Progress)) error {
 	for i, ms := range []float64{2400, 790, 450, 345, 290, 84} {
 		send(api.Progress{Phase: "stream", Pass: &api.Pass{
-			Number: uint32(i + 1), EstimateMs: ms, LinkBytes: 1900e6, QueuedBytes: 2e6, HeldBytes: 4e6, LinkBytesPerS: 92e6,
+			Number: uint32(i + 1), EstimateMs: ms,
+			LinkBytes: 1900e6, QueuedBytes: 2e6, HeldBytes: 4e6, LinkBytesPerS: 92e6,
 		}})
 	}
 	<-ctx.Done()
@@ -126,14 +130,17 @@ func largeSite() *api.View {
 	}
 	others := []string{"gateway", "hmi", "historian", "fault-recorder", "engineering", "intrusion-detection-sensor-north"}
 	for n := range 30 {
-		g := api.Guest{WantRunning: true, Owner: host(n), MayRun: []string{host(n)}, BudgetMs: 300, Condition: api.ConditionAble}
+		g := api.Guest{
+			WantRunning: true, Owner: host(n), MayRun: []string{host(n)}, BudgetMs: 300, Condition: api.ConditionAble,
+		}
 		fate := plan.Fate{Verdict: plan.Covered}
 		if n < 24 {
 			g.Group = fmt.Sprint("feeder", n/2+1)
 			g.Name = fmt.Sprint(g.Group, "-main", n%2+1)
 			if n%2 == 1 {
 				v.Groups = append(v.Groups, api.GroupStatus{
-					Name: g.Group, State: api.GroupProtected, Able: 2, Members: 2, Guests: []string{v.Guests[n-1].Name, g.Name},
+					Name: g.Group, State: api.GroupProtected, Able: 2, Members: 2,
+					Guests: []string{v.Guests[n-1].Name, g.Name},
 				})
 			}
 		} else {

@@ -22,7 +22,8 @@ func withWebPage(t *testing.T) func(*testbed.ClusterOptions) {
 	e2e.Must(t, err)
 	return func(o *testbed.ClusterOptions) {
 		o.EditSite = func(text string) string {
-			return text + fmt.Sprintf("management: {web: {enabled: true}}\naccess: {notice: [For authorised staff only.]}\n"+
+			return text + fmt.Sprintf("management: {web: {enabled: true}}\n"+
+				"access: {notice: [For authorised staff only.]}\n"+
 				"users: [{name: kim, role: ENGINEER, password: %q}]\n", hash)
 		}
 	}
@@ -99,6 +100,10 @@ func TestE2EAnOperatorHandlesAnAlarmAndAMaintenance(t *testing.T) {
 	b.press("Cancel the maintenance")
 	b.await("host-b is in service")
 
+	_, err = c.Wait(time.Minute, "the cancelled move to end", func(s api.Status) bool {
+		return s.Host == e2e.HostA && s.Guests[1].Move == "" && s.Guests[1].State() == "running"
+	})
+	b.must(err)
 	_, err = api.StopGuest.Call(e2e.Within(t), daemon, api.PowerRequest{Guest: main2.Name})
 	b.must(err)
 	_, err = c.Wait(time.Minute, "the guest to stop", func(s api.Status) bool {

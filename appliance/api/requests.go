@@ -48,7 +48,7 @@ var (
 // MoveRequest moves one guest.
 type MoveRequest struct {
 	Guest string `json:"guest"`
-	To    string `json:"to"` // "" lets the leader choose
+	To    string `json:"to"`
 	// Reason is a free-text comment for the event and the audit record.
 	Reason string `json:"reason,omitempty"`
 	// Drill marks the move as a step of the drill that the caller has in progress. Without one, the move is refused.

@@ -208,6 +208,7 @@ func (m movePage) Rate() int64 { return int64(m.Pass().LinkBytesPerS) }
 type budgetBar struct {
 	Ms, SpareMs   float64
 	Measured      bool
+	LabelLeft     bool   // the budget's label has room only on the left of its line
 	Width, Budget string // in percent
 }
 
@@ -224,6 +225,7 @@ func (m movePage) Bar() *budgetBar {
 	}
 	budget := float64(m.BudgetMs)
 	b.SpareMs, b.Width, b.Budget = budget-b.Ms, percent(b.Ms, max(b.Ms, budget)), percent(budget, max(b.Ms, budget))
+	b.LabelLeft = b.Ms < 2*budget
 	return &b
 }
 

@@ -39,6 +39,7 @@ func TestE2ELongThePageShowsAMoveOfARealGuest(t *testing.T) {
 	b.check("real-maintenance-empty")
 	b.press("Return host-b to service")
 	b.press("Move a guest now")
+	b.must(b.Type("[name=to]", e2e.HostB))
 	b.press("Check the move")
 	b.check("real-move-dry-run")
 	b.press("Move the guest")

@@ -1,6 +1,8 @@
 package web
 
 import (
+	"crypto/sha256"
+	"crypto/tls"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,6 +47,20 @@ func linkTo(t *testing.T, c *testbed.Cluster) (link api.WebLink) {
 	return link
 }
 
+// checkFingerprint compares the output of `bumpless web` with the certificate that host-a serves.
+func checkFingerprint(t *testing.T, c *testbed.Cluster) {
+	host := c.Bed.Host(e2e.HostA)
+	out, err := host.Exec(e2e.Within(t), c.Options().Binary, "--host-file", testbed.HostFile, "web")
+	e2e.Must(t, err)
+	conn, err := tls.Dial("tcp", host.Management()+":443", &tls.Config{InsecureSkipVerify: true})
+	e2e.Must(t, err)
+	defer conn.Close()
+	want := fmt.Sprintf("%X", sha256.Sum256(conn.ConnectionState().PeerCertificates[0].Raw))
+	if !strings.Contains(strings.ReplaceAll(string(out), ":", ""), want) {
+		t.Errorf("bumpless web prints\n%s\nwant the fingerprint %s", out, want)
+	}
+}
+
 // The guests of the fake QEMU cannot move, so the server is emptied by stopping its guest.
 func TestE2EAnOperatorHandlesAnAlarmAndAMaintenance(t *testing.T) {
 	b := openBrowser(t)
@@ -60,6 +76,7 @@ func TestE2EAnOperatorHandlesAnAlarmAndAMaintenance(t *testing.T) {
 	}, withWebPage(t))
 	daemon := c.Client(e2e.HostA)
 	b.url = strings.TrimSuffix(linkTo(t, c).URL, "/")
+	checkFingerprint(t, c)
 
 	b.must(b.Open(b.url + "/alarms"))
 	b.await("For authorised staff only.")

@@ -90,6 +90,9 @@ func (s *step) watchLiveness(c Observed) {
 	if l.answered != Running || moving || ending || current && g.Paused() {
 		l.calm = s.now
 	}
+	if s.revoked(c) { // for example the halted source of a finished move, which is killed anyway
+		l.calm = s.now
+	}
 	if c.Status == Panicked && !l.doomed {
 		l.note(s.now, replicated.FaultPanic, "")
 		if moving || ending || l.mayKill(s.now) { // a move or a stop must not wait for a dead guest

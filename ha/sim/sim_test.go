@@ -226,6 +226,7 @@ func TestRegressionSeeds(t *testing.T) {
 		17997: "a daemon restarts after a change of the lease",
 		18498: "a frozen daemon passes an expired lease to the holder",
 		19236: "a daemon restarts after a change of the lease",
+		23205: "the halted source of a finished move survives its first kill",
 		50768: "an engineer tries to adopt an unfinished copy",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {

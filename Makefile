@@ -42,6 +42,7 @@ image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=F
 
 release = $(GO) build -trimpath $(2) -ldflags '-s -w -buildid= -X main.release=$(VERSION)' -o $(OUT)/image/$(1) ./appliance
 MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) \
+	-embedded appliance/frontend/web/static/vendor/PACKAGES \
 	$(if $(KEYS),$(if $(NEW_KEYS),-generate-keys),-generate-keys) $(if $(SECURITY),-security $(SECURITY))
 
 demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (3 min): out/demo.html; ONLY=debian imports a Debian guest

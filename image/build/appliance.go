@@ -21,6 +21,8 @@ type ApplianceOptions struct {
 	// Init is the path of the static program for the initramfs. Program is the path of the bumpless program for the
 	// root file system.
 	Init, Program string
+	// Embedded has the package URLs of the libraries in Program that are not Go modules.
+	Embedded []string
 	// Version is the release's version. It may contain letters, digits, `.`, `-` and `+`.
 	Version string
 	// Signer signs the boot loader and the kernel image for Secure Boot. UpdateKey signs the update bundle.
@@ -123,7 +125,7 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 		Packages: parts.packages,
 	}
 	if err := errors.Join(os.WriteFile(a.Kernel, uki, 0o644), writeBundle(o, a.Bundle, uki, rootFile),
-		writeSBOM(a.SBOM, o.Version, o.Program, parts.packages)); err != nil {
+		writeSBOM(a.SBOM, o.Version, o.Program, parts.packages, o.Embedded)); err != nil {
 		return fail(err)
 	}
 	esp := filepath.Join(work, "esp.img")

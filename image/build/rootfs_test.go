@@ -65,7 +65,8 @@ func TestTheSBOMNamesPackagesAndModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := writeSBOM(path, "1.0",
-		self, []Package{{Name: "libc6", Version: "1:2.41", Architecture: "amd64"}}); err != nil {
+		self, []Package{{Name: "libc6", Version: "1:2.41", Architecture: "amd64"}},
+		[]string{"pkg:npm/%40xterm/xterm@6.0.0"}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(path)
@@ -73,7 +74,7 @@ func TestTheSBOMNamesPackagesAndModules(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"bomFormat": "CycloneDX"`, "pkg:deb/debian/libc6@1%3A2.41?arch=amd64",
-		"pkg:golang/std@"} {
+		"pkg:golang/std@", `"name": "@xterm/xterm"`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the SBOM has no %s", want)
 		}

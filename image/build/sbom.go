@@ -10,9 +10,9 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// writeSBOM writes an image's software bill of materials: the given Debian packages and the program's Go modules. It
-// omits the time stamp and the serial number to stay reproducible.
-func writeSBOM(path, version, program string, packages []Package) error {
+// writeSBOM writes an image's software bill of materials: the given Debian packages, the program's Go modules, and the
+// package URLs in embedded. It omits the time stamp and the serial number to stay reproducible.
+func writeSBOM(path, version, program string, packages []Package, embedded []string) error {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return fmt.Errorf("read the build information of %s: %w", program, err)
@@ -38,6 +38,14 @@ func writeSBOM(path, version, program string, packages []Package) error {
 			m = m.Replace
 		}
 		add(cyclonedx.ComponentTypeLibrary, m.Path, m.Version, "pkg:golang/"+m.Path+"@"+m.Version)
+	}
+	for _, purl := range embedded {
+		_, rest, _ := strings.Cut(purl, "/")
+		name, release, _ := strings.Cut(rest, "@")
+		if !strings.HasPrefix(purl, "pkg:") || name == "" || release == "" {
+			return fmt.Errorf("%.80q is not a package URL such as pkg:npm/NAME@VERSION", purl)
+		}
+		add(cyclonedx.ComponentTypeLibrary, strings.ReplaceAll(name, "%40", "@"), release, purl)
 	}
 	slices.SortFunc(list, func(a, b cyclonedx.Component) int { return strings.Compare(a.BOMRef, b.BOMRef) })
 	bom := cyclonedx.NewBOM()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 
 	"bumpless/image/build"
 )
@@ -20,6 +21,12 @@ func main() {
 	flag.StringVar(&o.Program, "program", "out/image/bumpless", "program that runs the appliance")
 	flag.StringVar(&o.Version, "version", "", "version of the release")
 	flag.IntVar(&o.Security, "security", 1, "security level; a host refuses a release with a lower level than its own")
+	flag.Func("embedded", "`file` with the package URLs of the program's libraries that are not Go modules",
+		func(path string) error {
+			text, err := os.ReadFile(path)
+			o.Embedded = strings.Fields(string(text))
+			return err
+		})
 	keys := flag.String("keys", "out/keys", "folder with sign.key, sign.crt and update.key")
 	generate := flag.Bool("generate-keys", false, "generate the keys that the folder lacks")
 	flag.Parse()

@@ -20,7 +20,9 @@ func init() {
 // loadBackups returns the backups, the newest first.
 func loadBackups(r *request) (any, error) {
 	var list fetched[[]api.Backup]
-	if err := api.ListBackups.Call(r.Context(), r.Conn, api.BackupRequest{}, func(l api.BackupLine) {
+	ctx, cancel := context.WithTimeout(r.Context(), api.CallTimeout)
+	defer cancel()
+	if err := api.ListBackups.Call(ctx, r.Conn, api.BackupRequest{}, func(l api.BackupLine) {
 		if l.Backup != nil {
 			list.Value = append(list.Value, *l.Backup)
 		}

@@ -156,6 +156,7 @@ func changeSnapshot(e api.Endpoint[api.SnapshotRequest, api.SnapshotDone]) func(
 		}
 		if e == api.TakeSnapshot {
 			in.Name = cmp.Or(in.Name, api.DefaultSnapshotName(time.Now().UTC()))
+			r.PostForm.Set("snapshot", in.Name) // the confirmation repeats the name that the dry run has shown
 		}
 		if dryRun {
 			done, err := e.Call(r.Context(), r.Conn, in)

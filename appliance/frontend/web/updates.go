@@ -41,9 +41,13 @@ type updatesPage struct {
 func loadUpdates(r *request) (any, error) {
 	var site config.Site // the survey needs only the names and the roles
 	for _, h := range r.View.Hosts {
-		site.Hosts = append(site.Hosts, config.Host{Name: h.Name, Role: h.Role})
+		if h.Service != "removed" {
+			site.Hosts = append(site.Hosts, config.Host{Name: h.Name, Role: h.Role})
+		}
 	}
-	p := updatesPage{Hosts: newUpdate(r, site).Survey(r.Context()).Hosts}
+	ctx, cancel := context.WithTimeout(r.Context(), api.CallTimeout)
+	defer cancel()
+	p := updatesPage{Hosts: newUpdate(r, site).Survey(ctx).Hosts}
 	for _, h := range p.Hosts {
 		if h.Name == r.View.Host {
 			p.Own = h

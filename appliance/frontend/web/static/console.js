@@ -4,7 +4,9 @@ import {releaseKeyboard, stayConnected} from "./socket.js";
 
 const box = document.getElementById("console"), maxMessage = 16 << 10;
 const terminal = new Terminal({
-  cols: 80, rows: 25, scrollback: 5000, screenReaderMode: true, fontFamily: 'ui-monospace, "DejaVu Sans Mono", monospace',
+  cols: 80, rows: 25, scrollback: 5000, screenReaderMode: true,
+  fontFamily: 'ui-monospace, "DejaVu Sans Mono", monospace',
+  theme: {black: "#000"},
   linkHandler: {activate() {}}, // a guest must not send the user to another site
 });
 terminal.open(box);

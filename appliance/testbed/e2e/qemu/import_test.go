@@ -29,6 +29,8 @@ mcopy -i esp "$KERNEL" ::vmlinuz
 mcopy -i esp "$INITRD" ::initrd
 printf 'title guest\nlinux /vmlinuz\ninitrd /initrd\noptions %s\n' "$CMDLINE" >guest.conf
 mcopy -i esp guest.conf ::loader/entries/guest.conf
+echo "${LOADER:-}" >loader.conf
+mcopy -i esp loader.conf ::loader/loader.conf
 truncate -s 64M raw
 # one partition from 1 MiB on, 63 MiB long, of the type EFI system
 printf '\0\0\0\0\357\0\0\0\0\010\0\0\0\370\001\0' | dd of=raw bs=1 seek=446 conv=notrunc

@@ -150,10 +150,10 @@ func alarmReference(t *testing.T, p *page) {
 		rows = append(rows,
 			[]string{code(a.ID), string(a.Priority), a.Title + " " + a.Consequence, a.Remedy, behaviour(a)})
 	}
-	rows = append(rows, []string{"`hardware.RULE`", "high or low",
+	rows = append(rows, []string{"`" + string(api.HardwareEntry) + "`", "high or low",
 		"A [health rule](health-rules.md) is violated. The priority is high if the component is failing, or if the rule is one of `" +
 			strings.Join(api.HighPriorityRules, "`, `") + "`.",
-		api.AlarmID("hardware.RULE").Type().Remedy, ""})
+		api.HardwareEntry.Type().Remedy, ""})
 	p.table("alarm|priority|meaning|remedy|behaviour", rows)
 	for _, name := range api.HighPriorityRules {
 		if !slices.ContainsFunc(health.Rules, func(r health.Rule) bool { return r.Name == name }) {

@@ -201,6 +201,18 @@ var hardwareCauses = map[AlarmID][]AlarmID{
 // HighPriorityRules lists the hardware checks whose alarm has high priority even if the component is only degraded.
 var HighPriorityRules = []string{"lan_link", "prp_nodes", "bus_link", "ptp_source", "ptp_offset", "disk_failed"}
 
+// HardwareEntry represents the alarms of all health rules in the alarm reference.
+const HardwareEntry AlarmID = hardwarePrefix + "RULE"
+
+// Entry returns the id under which the alarm reference describes id.
+func (id AlarmID) Entry() AlarmID {
+	listed := slices.ContainsFunc(AlarmCatalogue, func(t AlarmType) bool { return t.ID == id })
+	if !listed && strings.HasPrefix(string(id), hardwarePrefix) {
+		return HardwareEntry
+	}
+	return id
+}
+
 // HardwareAlarm returns the alarm "hardware.RULE" for a health finding that is not OK. A finding about a whole sensor
 // source has no rule, and gives AlarmSourceUnreadable.
 func HardwareAlarm(host string, f plan.Finding) Alarm {

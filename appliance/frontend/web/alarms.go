@@ -59,11 +59,6 @@ func (a alarmItem) URL(action string) string {
 	return "/alarms/" + url.PathEscape(string(a.ID)) + action + "?subject=" + url.QueryEscape(a.Subject.String())
 }
 
-// RemedyURL returns the path of the alarm's entry in the documentation.
-func (a alarmItem) RemedyURL() string {
-	return "/docs/reference/alarms#" + string(a.ID)
-}
-
 // New reports whether the alarm waits for a user to acknowledge it.
 func (a alarmItem) New() bool { return a.Acknowledged == nil && a.Shelved == nil && a.HiddenBy == "" }
 

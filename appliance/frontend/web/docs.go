@@ -3,16 +3,19 @@ package web
 import (
 	"bytes"
 	"cmp"
+	"html/template"
 	"io/fs"
 	"net/http"
 	"strings"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/docs"
 	"bumpless/appliance/frontend/web/manual"
 )
 
 func init() {
+	addFuncs(template.FuncMap{"remedyURL": remedyURL})
 	addPage(page{Path: "/docs/{page...}", Template: "docs", Section: "Help", Load: func(r *request) (any, error) {
 		name := cmp.Or(strings.TrimSuffix(r.PathValue("page"), ".md"), "index")
 		if _, err := fs.Stat(docs.Files, name+".md"); err != nil {
@@ -29,3 +32,6 @@ func init() {
 		return nil
 	})
 }
+
+// remedyURL returns the path of an alarm's entry in the alarm reference.
+func remedyURL(id api.AlarmID) string { return "/docs/reference/alarms#" + string(id.Entry()) }

@@ -113,10 +113,11 @@ func loadGuest(r *request) (any, error) {
 		return nil, err
 	}
 	named := api.GuestNameRequest{Guest: g.Name}
+	key := g.Name + " " + g.State() + " " + g.Owner // a change of these makes the responses out of date
 	p := guestPage{
 		Guest:      g,
-		Placement:  fetch(r, g.Name+" "+g.State()+" "+g.Owner, 10*time.Second, api.Explain, api.ExplainRequest(named)),
-		Snapshots:  fetch(r, g.Name, 10*time.Second, api.ListSnapshots, named),
+		Placement:  fetch(r, key, 10*time.Second, api.Explain, api.ExplainRequest(named)),
+		Snapshots:  fetch(r, key, 10*time.Second, api.ListSnapshots, named),
 		Definition: fetch(r, g.Name, 10*time.Second, api.GetDefinition, named),
 	}
 	for _, a := range r.View.Alarms {

@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/audit/trail"
+	"bumpless/ha/plan"
 	"bumpless/watchdog/health"
 )
 
@@ -198,7 +199,7 @@ func TestOldDataIsNotShownAsHealthy(t *testing.T) {
 	v.Health = []api.HostHealth{{Host: "host-a", Report: health.Report{State: health.OK}}}
 	v.Streams = []api.GuestStreams{{Guest: "main1", ReadyToTrip: true, Streams: []api.StreamStatus{{State: "on-time"}}}}
 	for name, texts := range map[string][]string{
-		"guests": {"Running"}, "guest": {"is running", "On time"}, "health": {"healthy"},
+		"guests": {"Running"}, "guest": {"main1 is", "On time"}, "health": {"healthy"},
 		"streams": {"Able to trip", "On time"},
 	} {
 		for _, fresh := range []bool{true, false} {
@@ -268,9 +269,14 @@ func TestAuditSearch(t *testing.T) {
 func TestDocumentationHasTheRemedyOfEveryAlarm(t *testing.T) {
 	b := newHarness(t).logIn(api.Viewer)
 	alarms := b.get("/docs/reference/alarms").want(http.StatusOK)
+	ids := []api.AlarmID{api.HardwareAlarm("host-a", plan.Finding{Rule: health.Rules[0].Name}).ID}
 	for _, a := range api.AlarmCatalogue {
-		if !strings.Contains(alarms.Body, `<tr id="`+string(a.ID)+`">`) {
-			t.Errorf("the alarm reference has no anchor %s", a.ID)
+		ids = append(ids, a.ID)
+	}
+	for _, id := range ids {
+		path, anchor, _ := strings.Cut(remedyURL(id), "#")
+		if path != alarms.Path || !strings.Contains(alarms.Body, `<tr id="`+anchor+`">`) {
+			t.Errorf("the remedy of %s is at %s, which does not exist", id, remedyURL(id))
 		}
 	}
 	b.get("/docs/").want(http.StatusOK, `href="/docs/howto/alarms"`)

@@ -212,7 +212,7 @@ func TestVendoredFilesAreUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = fs.WalkDir(staticFiles, "static/vendor", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || d.Name() == "SHA256SUMS" || path == dir+"README.md" {
+		if err != nil || d.IsDir() || d.Name() == "SHA256SUMS" || d.Name() == "PACKAGES" {
 			return err
 		}
 		content, err := staticFiles.ReadFile(path)

@@ -120,6 +120,11 @@ func (b *Browser) Type(selector, keys string) error {
 	return b.do(chromedp.KeyEvent(keys))
 }
 
+// ChooseFiles puts files into the file input that matches a CSS selector.
+func (b *Browser) ChooseFiles(selector string, paths ...string) error {
+	return b.do(chromedp.SetUploadFiles(chromedp.CSS(selector), paths))
+}
+
 // Press waits for a button or link that can take the focus and whose text starts with label, inside an element
 // that matches the CSS selector within. It clicks that element, and waits for the next page.
 func (b *Browser) Press(within, label string) error {

@@ -28,7 +28,7 @@ func TestE2EThePageShowsALargeSiteAMoveAndOldData(t *testing.T) {
 	b := openBrowser(t)
 	var view atomic.Pointer[api.View]
 	view.Store(largeSite())
-	link, stop := serve(t, b, &view)
+	link, stop := serve(t, b, &view, func(mux *api.Mux) { api.Handle(mux, api.WatchProgress, sendPasses) })
 	b.must(b.LogInWithLink(link))
 	b.await("Show all 60 alarms")
 	b.checkOnPhone("large-overview")
@@ -63,7 +63,9 @@ func TestE2EThePageShowsALargeSiteAMoveAndOldData(t *testing.T) {
 }
 
 // serve runs a web server that shows view. It returns a login link, and a function that ends the server.
-func serve(t *testing.T, b *browser, view *atomic.Pointer[api.View]) (link string, stop func()) {
+func serve(
+	t *testing.T, b *browser, view *atomic.Pointer[api.View], register func(*api.Mux),
+) (link string, stop func()) {
 	b.must(testbed.IP("link set lo up"))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	b.must(err)
@@ -73,7 +75,7 @@ func serve(t *testing.T, b *browser, view *atomic.Pointer[api.View]) (link strin
 	b.must(err)
 	mux, users := api.NewMux(log), accounts.New(config.NewLive(site), log, nil)
 	users.Register(mux)
-	api.Handle(mux, api.WatchProgress, sendPasses)
+	register(mux)
 
 	ctx, stop := context.WithCancel(t.Context())
 	env := frontend.Env[web.Settings]{
@@ -96,7 +98,7 @@ func serve(t *testing.T, b *browser, view *atomic.Pointer[api.View]) (link strin
 	done := make(chan error)
 	go func() { done <- web.Run(ctx, env) }()
 	t.Cleanup(func() { e2e.Must(t, <-done) })
-	secret := users.NewLink(api.Caller{Name: "kim", Role: api.Operator}, func() bool { return true })
+	secret := users.NewLink(api.Caller{Name: "kim", Role: api.Engineer}, func() bool { return true })
 	return b.url + "/login?link=" + secret, stop
 }
 

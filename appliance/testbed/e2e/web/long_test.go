@@ -94,7 +94,7 @@ func TestE2ELongAnEngineerApprovesADrillAndBacksUp(t *testing.T) {
 	})
 	b.url = strings.TrimSuffix(linkTo(t, c).URL, "/")
 	b.must(b.LogIn(b.url, "kim", password))
-	b.await("the site is fully redundant")
+	b.await("The site is fully redundant.")
 
 	drill, ended := api.DrillRequest{Kind: "failover", Target: "prot1", Force: true}, make(chan error)
 	go func() { ended <- drill.Endpoint().Call(t.Context(), c.Client(e2e.HostB), drill, func(api.DrillLine) {}) }()

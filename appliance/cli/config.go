@@ -90,7 +90,9 @@ func (v *localCommands) mayApplyConfig(ctx context.Context, current api.Config) 
 }
 
 // applyConfig submits a site file. Relative paths of SCL files start at dir.
-func (v *localCommands) applyConfig(ctx context.Context, f commands.ConfigFlags, from guestadd.Source, dir string) error {
+func (v *localCommands) applyConfig(
+	ctx context.Context, f commands.ConfigFlags, from guestadd.Source, dir string,
+) error {
 	site, err := config.Parse(from.Name, from.Text)
 	if err != nil {
 		return commands.Refuse("malformed", "%v", err)

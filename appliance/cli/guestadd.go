@@ -17,8 +17,8 @@ func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add FILE...",
 		Short: "add guests to the site, upload their disks, and start them",
-		Long: aboutFiles + "\n\nDisk images, UEFI variables and TPM state are found next to FILE or at the paths that " +
-			"it names.\nPartners start on different servers. Either all guests are added, or none.",
+		Long: aboutFiles + "\n\nDisk images, UEFI variables and TPM state are found next to FILE or at the paths " +
+			"that it names.\nPartners start on different servers. Either all guests are added, or none.",
 		Example: "  bumpless guest add main1.xml main2.xml --scd station.scd --group bay-1",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {

@@ -27,7 +27,8 @@ func TestUploadsCannotNameFilesOfTheHost(t *testing.T) {
 	}
 	dir := t.TempDir()
 	content := map[string][]byte{
-		"disk.raw": make([]byte, 1<<20), "vars.fd": make([]byte, firmware.VariablesBytes), "station.scd": []byte("<SCL/>"),
+		"disk.raw": make([]byte, 1<<20), "vars.fd": make([]byte, firmware.VariablesBytes),
+		"station.scd": []byte("<SCL/>"),
 	}
 	uploads := map[string]*io.SectionReader{}
 	for name, b := range content {

@@ -21,12 +21,13 @@ type Machine struct {
 // Register adds the handlers of the appliance to mux.
 func (m Machine) Register(mux *api.Mux) {
 	local := forward(api.GetVersions, m.Socket)
-	api.Handle(mux, api.GetVersions, func(ctx context.Context, by api.Caller, r api.VersionsRequest) (api.Versions, error) {
-		if r.Host == "" || r.Host == m.Self {
-			return local(ctx, by, api.VersionsRequest{})
-		}
-		return api.GetVersions.Call(ctx, m.Peer(r.Host), api.VersionsRequest{})
-	})
+	api.Handle(mux, api.GetVersions,
+		func(ctx context.Context, by api.Caller, r api.VersionsRequest) (api.Versions, error) {
+			if r.Host == "" || r.Host == m.Self {
+				return local(ctx, by, api.VersionsRequest{})
+			}
+			return api.GetVersions.Call(ctx, m.Peer(r.Host), api.VersionsRequest{})
+		})
 	api.Handle(mux, api.MarkUpdating, forward(api.MarkUpdating, m.Socket))
 	api.Handle(mux, api.UploadBundle, forward(api.UploadBundle, m.Socket))
 	api.Handle(mux, api.InstallBundle, forward(api.InstallBundle, m.Socket))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
@@ -53,8 +54,11 @@ func (b *Backend) Note(ctx context.Context, by api.Caller, r api.NoteRequest) (a
 			Text: fmt.Sprintf("no record %.80q: see `bumpless records`", r.ID),
 		}
 	}
+	now := time.Now().UnixMilli()
 	written, err := b.Recorder.Write(ctx, audit.Draft{Record: audit.Record{
 		Kind:        audit.Note,
+		BeganMs:     now,
+		EndedMs:     now,
 		About:       r.ID,
 		Text:        text,
 		RequestedBy: audit.User{Name: by.Name, Role: by.Role},

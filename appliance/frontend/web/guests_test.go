@@ -57,12 +57,13 @@ func envelopeOf(t *testing.T, r audit.Record) audit.Envelope {
 }
 
 func serveRecords(h *harness, list ...audit.Envelope) {
-	api.Handle(h.mux, api.ListRecords, func(_ context.Context, _ api.Caller, r api.RecordsRequest) ([]audit.Envelope, error) {
-		if r.ID != "" {
-			return list[:1], nil
-		}
-		return list, nil
-	})
+	api.Handle(h.mux, api.ListRecords,
+		func(_ context.Context, _ api.Caller, r api.RecordsRequest) ([]audit.Envelope, error) {
+			if r.ID != "" {
+				return list[:1], nil
+			}
+			return list, nil
+		})
 }
 
 func TestPagesEscapeAllText(t *testing.T) {
@@ -79,7 +80,8 @@ func TestPagesEscapeAllText(t *testing.T) {
 		Sources: []health.SourceStatus{{Name: markup, Failed: markup}},
 	}}}
 	v.Streams = []api.GuestStreams{{Guest: "main1", Streams: []api.StreamStatus{{Ref: markup, Reason: markup}}}}
-	v.Alarms = []api.Alarm{api.NewAlarm(api.AlarmDrillAwaitsApproval, api.Subject{Guest: "main1", Component: markup}, markup)}
+	v.Alarms = []api.Alarm{api.NewAlarm(api.AlarmDrillAwaitsApproval,
+		api.Subject{Guest: "main1", Component: markup}, markup)}
 	h.setView(v)
 	respondWith(h, api.Explain, []api.Explanation{{Text: markup}})
 	respondWith(h, api.GetDefinition, api.GuestDefinition{Text: markup})
@@ -89,14 +91,16 @@ func TestPagesEscapeAllText(t *testing.T) {
 	serveRecords(h,
 		envelopeOf(t, audit.Record{Number: 1, Kind: audit.Drill, Text: markup, Reason: markup, Verdict: audit.Failed}),
 		envelopeOf(t, audit.Record{Number: 2, Kind: audit.Note, About: "host-a-abcd-1", Text: markup}))
-	respondWith(h, api.ListAudit, []api.HostTrail{{Host: markup, Error: markup, Page: trail.Page{Entries: []trail.Entry{{
-		User: markup, Action: markup, Error: markup, Changes: []trail.Change{{Field: markup}},
-	}}}}})
-	api.Handle(h.mux, api.ListBackups, func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
-		send(api.BackupLine{Backup: &api.Backup{ID: markup, Problem: markup}})
-		send(api.BackupLine{Backup: &api.Backup{Guests: []string{markup}, Lacks: []string{markup}}})
-		return nil
-	})
+	respondWith(h, api.ListAudit, []api.HostTrail{{Host: markup, Error: markup,
+		Page: trail.Page{Entries: []trail.Entry{{
+			User: markup, Action: markup, Error: markup, Changes: []trail.Change{{Field: markup}},
+		}}}}})
+	api.Handle(h.mux, api.ListBackups,
+		func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
+			send(api.BackupLine{Backup: &api.Backup{ID: markup, Problem: markup}})
+			send(api.BackupLine{Backup: &api.Backup{Guests: []string{markup}, Lacks: []string{markup}}})
+			return nil
+		})
 	b := h.logIn(api.Engineer)
 	for _, path := range []string{
 		"/guests", "/guests/main1", "/health", "/streams", "/drills", "/records", "/records/host-a-abcd-1", "/audit",
@@ -175,14 +179,17 @@ func TestInterruptionsShowADryRunFirst(t *testing.T) {
 
 func TestJobsReportTheirVerdict(t *testing.T) {
 	h, _ := withDaemon(t)
-	api.Handle(h.mux, api.VerifyBackup, func(_ context.Context, _ api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
-		send(api.BackupLine{Text: "verified " + r.ID, Final: true, Record: "host-a-abcd-7", Verdict: audit.Verdict(r.ID)})
-		return nil
-	})
+	api.Handle(h.mux, api.VerifyBackup,
+		func(_ context.Context, _ api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
+			send(api.BackupLine{Text: "verified " + r.ID, Final: true,
+				Record: "host-a-abcd-7", Verdict: audit.Verdict(r.ID)})
+			return nil
+		})
 	respondWith(h, api.TakeSnapshot, api.SnapshotDone{Accepted: api.Accepted{Text: "copying"}, Pending: true})
-	api.Handle(h.mux, api.AwaitSnapshot, func(context.Context, api.Caller, api.SnapshotRequest) (api.SnapshotDone, error) {
-		return api.SnapshotDone{}, errors.New("the disk is full")
-	})
+	api.Handle(h.mux, api.AwaitSnapshot,
+		func(context.Context, api.Caller, api.SnapshotRequest) (api.SnapshotDone, error) {
+			return api.SnapshotDone{}, errors.New("the disk is full")
+		})
 	b := h.logIn(api.Operator)
 	drill := func(guest string) response {
 		return finishedJob(b, b.post("/drills/run", "kind", "move", "target", guest, confirmField, "/"))
@@ -216,9 +223,10 @@ func TestOldDataIsNotShownAsHealthy(t *testing.T) {
 
 func TestFindingIsAccepted(t *testing.T) {
 	h := newHarness(t)
-	api.Handle(h.mux, api.AcceptFinding, func(_ context.Context, by api.Caller, r api.AcceptRequest) (api.Accepted, error) {
-		return api.Accepted{Text: fmt.Sprint(by.Name, r)}, nil
-	})
+	api.Handle(h.mux, api.AcceptFinding,
+		func(_ context.Context, by api.Caller, r api.AcceptRequest) (api.Accepted, error) {
+			return api.Accepted{Text: fmt.Sprint(by.Name, r)}, nil
+		})
 	h.logIn(api.Operator).post("/health/accept", "host", "host-a", "component", "fan", "rule", "r", "withdraw", "on").
 		want(http.StatusOK, "operator{host-a fan r true false}")
 }
@@ -246,18 +254,20 @@ func TestRecordsAreExportedUnchanged(t *testing.T) {
 
 func TestAuditSearch(t *testing.T) {
 	h := newHarness(t)
-	api.Handle(h.mux, api.ListAudit, func(_ context.Context, _ api.Caller, r api.AuditRequest) ([]api.HostTrail, error) {
-		own := api.HostTrail{Host: "host-a"}
-		for at := int64(150); at > 0; at-- {
-			if r.UntilMs == 0 || at <= r.UntilMs {
-				own.Entries = append(own.Entries, trail.Entry{TimeMs: at, Action: fmt.Sprint(r.User, "-", at, "-", r.SinceMs)})
+	api.Handle(h.mux, api.ListAudit,
+		func(_ context.Context, _ api.Caller, r api.AuditRequest) ([]api.HostTrail, error) {
+			own := api.HostTrail{Host: "host-a"}
+			for at := int64(150); at > 0; at-- {
+				if r.UntilMs == 0 || at <= r.UntilMs {
+					own.Entries = append(own.Entries,
+						trail.Entry{TimeMs: at, Action: fmt.Sprint(r.User, "-", at, "-", r.SinceMs)})
+				}
 			}
-		}
-		if r.User == "eve" {
-			own.Problems = []string{"entry 7 was changed"}
-		}
-		return []api.HostTrail{own}, nil
-	})
+			if r.User == "eve" {
+				own.Problems = []string{"entry 7 was changed"}
+			}
+			return []api.HostTrail{own}, nil
+		})
 	b := h.logIn(api.SecurityAuditor)
 	b.get("/audit?user=kim&since=1970-01-02").want(http.StatusOK, "trail is intact", "kim-51-86400000", "before=51").
 		lacks("kim-50-")

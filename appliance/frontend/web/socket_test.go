@@ -101,16 +101,17 @@ func TestSocketsNeedTheOriginTheLoginAndTheRole(t *testing.T) {
 
 func TestScreenIsCarriedUntilTheLogout(t *testing.T) {
 	h := newHarness(t)
-	api.Handle(h.mux, api.OpenScreen, func(_ context.Context, by api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
-		if r.Guest == "hmi" {
-			return nil, &api.Refusal{Code: "not-allowed", Text: "guest hmi has no screen " + strings.Repeat("ä", 99)}
-		}
-		return func(c io.ReadWriteCloser) {
-			defer c.Close()
-			fmt.Fprint(c, "RFB for ", by.Name)
-			io.Copy(c, c)
-		}, nil
-	})
+	api.Handle(h.mux, api.OpenScreen,
+		func(_ context.Context, by api.Caller, r api.GuestNameRequest) (func(io.ReadWriteCloser), error) {
+			if r.Guest == "hmi" {
+				return nil, &api.Refusal{Code: "not-allowed", Text: "guest hmi has no screen " + strings.Repeat("ä", 99)}
+			}
+			return func(c io.ReadWriteCloser) {
+				defer c.Close()
+				fmt.Fprint(c, "RFB for ", by.Name)
+				io.Copy(c, c)
+			}, nil
+		})
 	b := h.logIn(api.Operator)
 	b.get("/guests/hmi/screen").want(http.StatusConflict, "has no screen")
 	if got := receiveOn(t, b.open("/guests/hmi/screen/socket")); !strings.Contains(got, "has no screen") {
@@ -193,18 +194,22 @@ func TestAddGuestUploadsItsDisk(t *testing.T) {
 	h, daemon := withDaemon(t)
 	disk := bytes.Repeat([]byte("0123456789"), 350_000) // several parts, and a short last part
 	var stored atomic.Value
-	api.Handle(h.mux, api.UploadImage, func(_ context.Context, by api.Caller, i api.Image) (func(io.ReadWriteCloser), error) {
-		return func(c io.ReadWriteCloser) {
-			defer c.Close()
-			const resumeAt = uploadPart + 7
-			binary.Write(c, binary.BigEndian, int64(resumeAt))
-			rest, _ := io.ReadAll(io.LimitReader(c, i.Bytes-resumeAt))
-			stored.Store(fmt.Sprint(by.Name, " ", i.SHA256, " ", bytes.Equal(rest, disk[resumeAt:])))
-			fmt.Fprintln(c, `""`)
-		}, nil
-	})
+	api.Handle(h.mux, api.UploadImage,
+		func(_ context.Context, by api.Caller, i api.Image) (func(io.ReadWriteCloser), error) {
+			return func(c io.ReadWriteCloser) {
+				defer c.Close()
+				const resumeAt = uploadPart + 7
+				binary.Write(c, binary.BigEndian, int64(resumeAt))
+				rest, _ := io.ReadAll(io.LimitReader(c, i.Bytes-resumeAt))
+				stored.Store(fmt.Sprint(by.Name, " ", i.SHA256, " ", bytes.Equal(rest, disk[resumeAt:])))
+				fmt.Fprintln(c, `""`)
+			}, nil
+		})
 	for _, e := range []api.Watch[api.ImageRequest, api.ImageLine]{api.CopyImage, api.CreateDisks, api.RemoveImage} {
-		api.Handle(h.mux, e, func(context.Context, api.Caller, api.ImageRequest, func(api.ImageLine)) error { return nil })
+		api.Handle(h.mux, e, func(context.Context, api.Caller, api.ImageRequest,
+			func(api.ImageLine)) error {
+			return nil
+		})
 	}
 	b := h.logIn(api.Engineer)
 	b.get("/add-guest").want(http.StatusOK, `data-socket="/add-guest/socket"`)
@@ -223,7 +228,8 @@ func TestAddGuestUploadsItsDisk(t *testing.T) {
 		{fields, []chosenFile{xml, image, {"scd", "station.scd", []byte("<SCL/>")}}, "has no IED"},
 		{"network=vendor", []chosenFile{xml, image}, "NAME=VALUE"},
 	} {
-		if _, end := b.upload("/add-guest/socket", c.fields, c.files...); !end.Failed || !strings.Contains(end.Text, c.want) {
+		if _, end := b.upload("/add-guest/socket", c.fields, c.files...); !end.Failed ||
+			!strings.Contains(end.Text, c.want) {
 			t.Errorf("the upload ends with %+v; want the error %q", end, c.want)
 		}
 	}
@@ -231,13 +237,15 @@ func TestAddGuestUploadsItsDisk(t *testing.T) {
 	lines, end := b.upload("/add-guest/socket", fields+"&dry-run=on", xml, image)
 	if end.Failed || !strings.Contains(lines, `"new" replaces "New"`) || stored.Load() != nil ||
 		!strings.HasSuffix(daemon.Last(), `"dry_run":true}`) {
-		t.Errorf("the dry run prints %s, ends with %+v, uploads %v, and sends %s", lines, end, stored.Load(), daemon.Last())
+		t.Errorf("the dry run prints %s, ends with %+v, uploads %v, and sends %s",
+			lines, end, stored.Load(), daemon.Last())
 	}
 	_, end = b.upload("/add-guest/socket", fields, xml, image)
 	if want := fmt.Sprintf("engineer %x true", sha256.Sum256(disk)); end.Failed || stored.Load() != want {
 		t.Errorf("the upload ends with %+v, and has stored %v; want %s", end, stored.Load(), want)
 	}
-	if got := daemon.Last(); !strings.HasPrefix(got, "guest/add ENGINEER") || !strings.Contains(got, "budget_ms: 250") ||
+	if got := daemon.Last(); !strings.HasPrefix(got, "guest/add ENGINEER") ||
+		!strings.Contains(got, "budget_ms: 250") ||
 		strings.Contains(got, "dry_run") || strings.Contains(got, "passwd") {
 		t.Errorf("the last request is %s", got)
 	}
@@ -298,9 +306,10 @@ func TestUpdateChangesOnlyTheOwnHost(t *testing.T) {
 		received = append(received[:p.Offset], p.Data...)
 		return api.Nothing{}, nil
 	})
-	api.Handle(h.mux, api.InstallBundle, func(_ context.Context, by api.Caller, _ api.InstallRequest) (api.Nothing, error) {
-		return api.Nothing{}, fmt.Errorf("%s installs the bundle: %v", by.Name, bytes.Equal(received, file.Bytes()))
-	})
+	api.Handle(h.mux, api.InstallBundle,
+		func(_ context.Context, by api.Caller, _ api.InstallRequest) (api.Nothing, error) {
+			return api.Nothing{}, fmt.Errorf("%s installs the bundle: %v", by.Name, bytes.Equal(received, file.Bytes()))
+		})
 	b, chosen := h.logIn(api.Engineer), chosenFile{"bundle", "2.bundle", file.Bytes()}
 
 	for _, fields := range []string{"dry-run=on", ""} {

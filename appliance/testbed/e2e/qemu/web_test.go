@@ -29,7 +29,8 @@ func TestE2ELongABrowserAddsAGuestAndUsesItsScreenAndConsole(t *testing.T) {
 	c.makeBootDisk(folder, s)
 	must(t, os.Truncate(filepath.Join(folder, "boot.qcow2"), 300<<20)) // more than the web server's memory
 	xml := filepath.Join(folder, "prot2.xml")
-	must(t, os.WriteFile(xml, []byte(strings.NewReplacer("DIR", "/vendor", "BRIDGE", BusBridge).Replace(domain)), 0o600))
+	must(t, os.WriteFile(xml,
+		[]byte(strings.NewReplacer("DIR", "/vendor", "BRIDGE", BusBridge).Replace(domain)), 0o600))
 
 	b, err := station.OpenBrowser(t.Context())
 	must(t, err)
@@ -75,6 +76,7 @@ func TestE2ELongABrowserAddsAGuestAndUsesItsScreenAndConsole(t *testing.T) {
 	show("typed in a browser", "console") // only the guest echoes what is typed
 
 	must(t, b.Open(guest))
+	must(t, b.Type("[name=to]", hostB))
 	must(t, b.Press("main", "Move…"))
 	must(t, b.Press("main", "Move the guest"))
 	must(t, b.AwaitTrue(`location.pathname.startsWith("/moves/")`))

@@ -50,7 +50,8 @@ func TestE2ELongPagesWithFaultsAndFormsAreAccessible(t *testing.T) {
 			func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
 				send(api.BackupLine{Backup: &api.Backup{ID: "000001-20260301T020000Z", Problem: "its index is damaged"}})
 				send(api.BackupLine{Backup: &api.Backup{
-					ID: "000002-20260302T020000Z", AtMs: v.AtMs, Bytes: 9e9, Guests: []string{"hmi"}, Lacks: []string{"gateway"},
+					ID: "000002-20260302T020000Z", AtMs: v.AtMs, Bytes: 9e9, Guests: []string{"hmi"},
+					Lacks: []string{"gateway"},
 				}})
 				return nil
 			})
@@ -97,7 +98,9 @@ func TestE2ELongAnEngineerApprovesADrillAndBacksUp(t *testing.T) {
 	b.await("The site is fully redundant.")
 
 	drill, ended := api.DrillRequest{Kind: "failover", Target: "prot1", Force: true}, make(chan error)
-	go func() { ended <- drill.Endpoint().Call(t.Context(), c.Client(e2e.HostB), drill, func(api.DrillLine) {}) }()
+	go func() {
+		ended <- drill.Endpoint().Call(t.Context(), c.Client(e2e.HostB), drill, func(api.DrillLine) {})
+	}()
 	b.open("/drills")
 	b.press("Approve…")
 	b.check("drill-approval")
@@ -108,6 +111,7 @@ func TestE2ELongAnEngineerApprovesADrillAndBacksUp(t *testing.T) {
 	b.must(b.Type("[name=text]", "witnessed by the <utility>"))
 	b.press("Add the note")
 	b.await("witnessed by the <utility>")
+	b.must(b.AwaitTrue(`document.querySelector("[aria-labelledby=notes] time")`))
 	b.checkOnPhone("record")
 
 	b.open("/backups")

@@ -163,7 +163,7 @@ func TestOnlyAuthenticEncryptedAndTimelyRequestsAreAnswered(t *testing.T) {
 	})
 }
 
-func TestEachAnswerHasANewSalt(t *testing.T) {
+func TestNoSaltIsRepeated(t *testing.T) {
 	a := testAgent(t)
 	message, salts := request(t, a, nil), map[string]bool{"saltsalt": true}
 	for range 10 {

@@ -2,7 +2,7 @@
 // read-only, and accepts only requests that are authenticated and encrypted (authPriv).
 //
 //	objects.go    the objects and the notifications; the agent's answers and the MIB both come from these tables
-//	tree.go       the instances of the objects for one view, in the order of their OIDs
+//	tree.go       the instances of the objects for one view, sorted by OID
 //	mib.go        the text of the MIB module
 //	usm.go        the user-based security model (RFC 3414): which messages are answered, and how
 //	reflection.go the limit on the bytes that go to addresses which may be forged

@@ -194,7 +194,7 @@ func (in instance) binding() (gosnmp.SnmpPDU, bool) {
 	return gosnmp.SnmpPDU{Name: in.oid.String(), Type: in.column.syntax.wire, Value: value}, value != nil
 }
 
-// tree holds the instances for one view, in the order of their OIDs.
+// tree holds the instances for one view, sorted by OID.
 type tree []instance
 
 func newTree(s source) (t tree) {

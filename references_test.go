@@ -36,6 +36,7 @@ var references = map[string]func(*testing.T, *page){
 	"fuzz-targets.md":  fuzzReference,
 	"metrics.md":       metricsReference,
 	"health-rules.md":  healthReference,
+	"iec61850.md":      iedReference,
 }
 
 // With UPDATE=1, which `make docs` sets, this test rewrites the pages.

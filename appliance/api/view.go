@@ -26,6 +26,8 @@ type View struct {
 	UptimeMs int64 `json:"uptime_ms"`
 	// Release is the version of the host's daemon.
 	Release string `json:"release"`
+	// ClockSynchronised is true if NTP or PTP keeps the host's clock right.
+	ClockSynchronised bool `json:"clock_synchronised"`
 	// Suppressed lists the alarms that Alarms leaves out, because they are hidden or shelved.
 	Suppressed []Alarm `json:"suppressed"`
 	// Streams lists the guests' streams as this host receives them. It is empty on a witness.

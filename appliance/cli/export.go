@@ -26,6 +26,7 @@ var exports = []export{
 	{"dashboard", "a dashboard for Grafana", fixed(metrics.Dashboard)},
 	{"mib", "the SNMP MIB module BUMPLESS-MIB", func(*target) (string, error) { return snmp.MIB(), nil }},
 	{"snmp-engines", "each host's SNMP engine ID, which a trap receiver needs", snmpEngines},
+	{"icd", "the SCL file of the IEC 61850 server of the host that answers", exportICD},
 	{"openapi", "the OpenAPI 3.1 description of the API", fixed(openapi.Description)},
 }
 

@@ -253,6 +253,19 @@ management:
     url: https://alarms.example/north
     ca_file: /etc/bumpless/utility.crt
     token_file: /etc/bumpless/webhook-token
+  iec61850:
+    enabled: true
+    name: NORTH_HA
+    client_ca_file: /etc/bumpless/gateways.crt
+    port: 3782
+    plain: false
+    plain_port: 102
+    drain_clients: [gateway]
+    goose:
+      enabled: true
+      address: 01:0c:cd:01:01:00
+      appid: 100
+      vlan: 5
 `
 
 // indexOf returns the index of the line that sets the field in the test configuration named full. It searches for each
@@ -425,6 +438,17 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].console.baud", "115201", "is not a usual rate"},
 	{"$.hosts[0].console.role", "KING", "want one of [VIEWER"},
 	{"$.hosts[0].console.logout_s", "-1", "want 0 to 86400"},
+	{"$.management.iec61850.enabled", "1", "want true or false"},
+	{"$.management.iec61850.name", "BAY1", "no digit at the end"},
+	{"$.management.iec61850.client_ca_file", `""`, "or 'plain: true'"},
+	{"$.management.iec61850.client_ca_file", "ca.crt", "want an absolute path"},
+	{"$.management.iec61850.port", "65536", "want 0 to 65535"},
+	{"$.management.iec61850.plain", "1", "want true or false"},
+	{"$.management.iec61850.plain_port", "-1", "want 0 to 65535"},
+	{"$.management.iec61850.goose.enabled", "1", "want true or false"},
+	{"$.management.iec61850.goose.address", "52:54:00:00:00:01", "is not a multicast address"},
+	{"$.management.iec61850.goose.appid", "16384", "want 0 to 16383"},
+	{"$.management.iec61850.goose.vlan", "4095", "want 0 to 4094"},
 	{"$.vlans", "20", "want names with values"},
 	{"$.numbers.hosts", "1", "want names with values"},
 	{"$.numbers.guests", "1", "want names with values"},
@@ -600,6 +624,7 @@ func TestMemberPositionsStartAtOne(t *testing.T) {
 // unbounded lists the list-valued fields that have their own tests instead of an entry in bounds.
 var unbounded = []string{
 	"$.hosts[0].guest_cpus", "$.guests[0].disks[0].ceph_monitors", "$.backup.public_keys", "$.backup.exclude",
+	"$.management.iec61850.drain_clients",
 	"$.management.ntp",
 }
 

@@ -26,6 +26,8 @@ type Management struct {
 	Syslog Syslog `yaml:"syslog"`
 	// Webhook posts alarms to an HTTPS server.
 	Webhook Webhook `yaml:"webhook"`
+	// IEC61850 configures the IEC 61850 server and the servers' own GOOSE streams.
+	IEC61850 IEC61850 `yaml:"iec61850"`
 }
 
 // HostManagement connects a host to the management network.
@@ -47,6 +49,7 @@ func (s Site) ManagementPorts() (ports []ListenPort) {
 	ports = append(ports, s.Management.Web.Ports()...)
 	ports = append(ports, s.Management.Metrics.Ports()...)
 	ports = append(ports, s.Management.SNMP.Ports()...)
+	ports = append(ports, s.Management.IEC61850.Ports()...)
 	return ports
 }
 
@@ -73,6 +76,7 @@ func (c *checker) management(s Site) {
 	c.stations(m)
 	c.syslog("$.management.syslog", m.Syslog)
 	c.webhook("$.management.webhook", m.Webhook)
+	c.iec61850(s)
 
 	seen := map[string]string{}
 	for _, p := range s.ManagementPorts() {

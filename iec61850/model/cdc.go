@@ -90,6 +90,9 @@ func visible(t *Basic, s string) data.Value {
 	return data.NewText(s[:min(len(s), -t.MMS.Size)])
 }
 
+// Visible returns the value that a VSS has for the text s.
+func Visible(s string) string { return visible(text255, s).Text }
+
 func status(name, cdc string, t *Basic, v data.Value, s Stamp) Object {
 	return Object{Name: name, CDC: cdc, Attributes: []Attribute{
 		{Name: "stVal", FC: ST, Trigger: DataChange, Type: t, Value: v},
@@ -166,17 +169,17 @@ func text(name string, fc FC, s string) Attribute {
 }
 
 // LPL returns the name plate of LLN0. configRev identifies the structure of the logical device.
-func LPL(vendor, swRev, configRev string) Object {
+func LPL(vendor, swRev, description, configRev string) Object {
 	return Object{Name: "NamPlt", CDC: "LPL", Attributes: []Attribute{
-		text("vendor", DC, vendor), text("swRev", DC, swRev), text("configRev", DC, configRev),
-		text("ldNs", EX, "IEC 61850-7-4:2007"),
+		text("vendor", DC, vendor), text("swRev", DC, swRev), text("d", DC, description),
+		text("configRev", DC, configRev), text("ldNs", EX, "IEC 61850-7-4:2007"),
 	}}
 }
 
-// DPL returns the name plate of a physical device.
+// DPL returns the name plate of a physical device. It has an empty serial number, because scanners expect one.
 func DPL(vendor, swRev, model, location, name string) Object {
 	return Object{Name: "PhyNam", CDC: "DPL", Attributes: []Attribute{
-		text("vendor", DC, vendor), text("swRev", DC, swRev), text("model", DC, model),
+		text("vendor", DC, vendor), text("swRev", DC, swRev), text("serNum", DC, ""), text("model", DC, model),
 		text("location", DC, location), text("name", DC, name),
 	}}
 }

@@ -13,7 +13,7 @@ func example(closed bool, s Stamp) IED {
 	return IED{Name: "BAY1", Devices: []Device{{
 		Inst: "LD0",
 		Nodes: []Node{
-			{Class: "LLN0", Objects: []Object{ENC("Mod", BehaviourKind, On, Stamp{}), LPL("v", "1", "2")}},
+			{Class: "LLN0", Objects: []Object{ENC("Mod", BehaviourKind, On, Stamp{}), LPL("v", "1", "", "2")}},
 			{Class: "GGIO", Inst: 1, Objects: []Object{SPS("Ind1", closed, s), SPC("SPCSO1", false, s, time.Second)}},
 		},
 		DataSets: []DataSet{{Name: "Status", Members: []Member{{Node: "GGIO1", Object: "Ind1", FC: ST}}}},

@@ -1,5 +1,6 @@
 // Package scl reads substation configuration files (IEC 61850-6: SCD, CID, ICD): which
-// GOOSE and Sampled Values streams an IED publishes, and how they are addressed and timed.
+// GOOSE and Sampled Values streams an IED publishes, and how they are addressed and timed. It also writes the file
+// that describes a model.
 //
 // The file is untrusted input. It is parsed as a stream, with limits of 32 MiB, 32 nesting levels and 4096 control
 // blocks.

@@ -212,7 +212,7 @@ func (b *Backend) signature() string {
 
 // view returns the present view. It sends no request.
 func (b *Backend) view(remote *remoteFacts) api.View {
-	v := api.View{UptimeMs: clock.Now().Milliseconds(), Release: b.Release}
+	v := api.View{UptimeMs: clock.Now().Milliseconds(), Release: b.Release, ClockSynchronised: clock.Synchronised()}
 	leader, contacts := b.Raft.Leader(), *remote.contacts.Load()
 	if leader == "" || leader == b.Self { // these cases need no request
 		contacts = b.Cluster.LastContacts(context.Background(), leader)

@@ -49,6 +49,7 @@ func Specs(d Deps) []Spec {
 		syslogSpec(d),
 		webhookSpec(d),
 		contactSpec(),
+		mmsSpec(d), gooseSpec(),
 	}
 }
 

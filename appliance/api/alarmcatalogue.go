@@ -82,6 +82,14 @@ var (
 		Consequence: "A failover may take longer than configured.",
 		Remedy:      "Run `bumpless doctor` on the host to see which timeouts the device supports.",
 	})
+	AlarmBusPortUnusable = defineAlarm(AlarmType{
+		ID:          "bridge.port-unusable",
+		Priority:    PriorityHigh,
+		On:          5 * time.Second,
+		Title:       "The daemon cannot attach the host's `bus_port` to the station bus bridge.",
+		Consequence: "The host's guests may not reach the station bus.",
+		Remedy:      "Remove the port from the operating system's network configuration, or correct `bus_port`.",
+	})
 	AlarmHostUnreachable = defineAlarm(AlarmType{
 		ID:          "host.unreachable",
 		Priority:    PriorityHigh,
@@ -324,6 +332,14 @@ var (
 
 // The alarms of low priority.
 var (
+	AlarmSoftdog = defineAlarm(AlarmType{
+		ID:       "host.softdog",
+		Priority: PriorityLow,
+		Title:    "The server's watchdog is softdog, a timer in its kernel.",
+		Consequence: "Softdog resets the server if its daemon hangs, but not if its kernel hangs. A guest could then " +
+			"run twice after a failover.",
+		Remedy: "Before the site protects anything, enable a hardware watchdog and name it in `hosts[].watchdog`.",
+	})
 	AlarmConfigRestartPending = defineAlarm(AlarmType{
 		ID:          "config.restart-pending",
 		Priority:    PriorityLow,

@@ -42,6 +42,7 @@ var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[MoveRequest]():         {"to", "drill"},
 	reflect.TypeFor[NoteRequest]():         {"id", "text"},
 	reflect.TypeFor[PowerRequest]():        {"grace_ms"},
+	reflect.TypeFor[ReadBundleRequest]():   {"offset"},
 	reflect.TypeFor[SnapshotRequest]():     {"name"},
 	reflect.TypeFor[TypeRequest]():         {"text"},
 	reflect.TypeFor[WebCredentials]():      {"link"},

@@ -20,6 +20,10 @@ var (
 		Name: "machine/upload-bundle", Effect: EffectInstall, Frequent: true,
 		Summary: "upload the next part of an update bundle, or an earlier part again",
 	})
+	ReadBundle = endpoint[ReadBundleRequest, ReleasePart](Route{
+		Name: "machine/read-bundle", Effect: EffectInstall, Frequent: true,
+		Summary: "return a part of the update bundle of the running version",
+	})
 	InstallBundle = endpoint[InstallRequest, Nothing](Route{
 		Name: "machine/install", Effect: EffectInstall,
 		Summary: "start to install the uploaded bundle; machine/versions shows the result",
@@ -93,6 +97,18 @@ type BundlePart struct {
 // MaxBundlePart is the maximum size of a BundlePart's data, in bytes. It keeps the base64-encoded request below the
 // server's size limit.
 const MaxBundlePart = 512 << 10
+
+// ReadBundleRequest names the first byte of a ReleasePart.
+type ReadBundleRequest struct {
+	Offset int64 `json:"offset"`
+}
+
+// ReleasePart has at most MaxBundlePart bytes of the bundle of a host's running version. Size is the size of the whole
+// bundle in bytes.
+type ReleasePart struct {
+	Size int64  `json:"size"`
+	Data []byte `json:"data"`
+}
 
 // InstallRequest starts the installation of the uploaded bundle.
 type InstallRequest struct {

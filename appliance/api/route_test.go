@@ -102,6 +102,7 @@ var ungated = map[string]string{
 	"machine/mark-updating": "it only sets a mark",
 	"machine/reboot":        "the host must be empty",
 	"machine/upload-bundle": "it only stores a file",
+	"machine/read-bundle":   "it only reads",
 	"move/cancel":           "the guest keeps running",
 	"record/note":           "it adds a record",
 	"snapshot/remove":       "the guest is not frozen",

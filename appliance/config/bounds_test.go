@@ -53,6 +53,7 @@ hosts:
     guest_cpus: [2, 3]
     hypervisor: qemu
     bus_bridge: br-bus
+    bus_port: eth2
     networks: {process: br-proc}
     devices: {}
     watchdog:
@@ -430,6 +431,8 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].bus_bridge", `""`, "a server needs the name of its station bus bridge"},
 	{"$.hosts[0].bus_bridge", text(16), "1 to 15 of letters"},
 	{"$.hosts[0].bus_bridge", "a,b", "1 to 15 of letters"},
+	{"$.hosts[0].bus_port", text(16), "not the name of a network interface"},
+	{"$.hosts[0].bus_port", "br-bus", "a bus_bridge of another name"},
 	{"$.hosts[0].watchdog.kind", "none", "could run a guest twice"},
 	{"$.hosts[0].watchdog.path", "watchdog", "want an absolute path"},
 	{"$.hosts[0].watchdog.path", "/" + text(107), "at most 107 bytes"},

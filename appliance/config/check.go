@@ -230,6 +230,10 @@ func (c *checker) host(at string, h Host, seen map[string]string) {
 		"missing: a server needs the name of its station bus bridge")
 	c.must(h.BusBridge == "" || iface.MatchString(h.BusBridge), at+".bus_bridge",
 		"%.60q is not the name of a network interface: want 1 to 15 of letters, digits, ., _ and -", h.BusBridge)
+	if h.BusPort != "" {
+		c.must(iface.MatchString(h.BusPort), at+".bus_port", "%.60q is not the name of a network interface", h.BusPort)
+		c.must(h.BusBridge != "" && h.BusBridge != h.BusPort, at+".bus_port", "the port needs a bus_bridge of another name")
+	}
 	for _, network := range slices.Sorted(maps.Keys(h.Networks)) {
 		c.must(name.MatchString(network), at+".networks", "%.60q: %s", network, nameRule)
 		c.must(network != StationNetwork, at+".networks",

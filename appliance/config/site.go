@@ -234,6 +234,9 @@ type Host struct {
 	GuestCPUs []int `yaml:"guest_cpus"`
 	// BusBridge is the name of the Linux bridge that connects guests to the station bus. Required for a server.
 	BusBridge string `yaml:"bus_bridge"`
+	// BusPort is the network port on the station bus. If it is set, the daemon creates bus_bridge with this port. The
+	// port must have no address. Default none: the operating system or the appliance creates the bridge.
+	BusPort string `yaml:"bus_port"`
 	// Networks maps the names of additional networks to the Linux bridges that connect guests to them. Use the same
 	// network names on every server. The name station is reserved for bus_bridge. Default none.
 	Networks map[string]string `yaml:"networks"`

@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
+	"bumpless/watchdog/device"
 )
 
 // services returns everything that the daemon runs.
@@ -22,6 +23,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 	certs := &monitor.Certificates{Cert: d.trust.Files.Cert, CA: d.trust.Files.CA, Log: d.log}
 	wallClock := monitor.Clock{Config: d.config.Live, Synchronised: clock.Synchronised}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
+	busPort := monitor.BusPort{Host: func() config.Host { return d.config.Host(d.self.Name) }}
 	list := []service.Service{
 		{Name: "event-loop", Run: d.runLoop, Critical: true},
 		{Name: "actions", Run: d.actions.tasks.Run, Critical: true},
@@ -46,6 +48,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		},
 		{Name: "neighbours", Run: d.cluster.WatchNeighbours},
 		{Name: "lan-interfaces", Run: infallible(d.keepNeighbours)},
+		{Name: "bus-port", Run: d.poll(busPort, alarm.Schedule{Interval: 2 * time.Second, Timeout: 10 * time.Second})},
 		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},
 		{Name: "fences", Run: d.fences.Run},
 		{Name: "wake-for-quorum", Run: d.fences.WakeForQuorum},
@@ -120,12 +123,14 @@ func (d *Daemon) guestServices() []service.Service {
 	bridges := monitor.NewBridges(d.instances.Bridges, busBridge, d.instances.OnBridge, d.alarms, d.log)
 	often := alarm.Schedule{Interval: time.Second / 2, Timeout: 5 * time.Second}
 	storage := alarm.Schedule{Interval: 2 * time.Second, Timeout: 30 * time.Second}
+	softdog := monitor.Softdog{Watchdog: d.self.Watchdog, Describe: device.Describe}
 	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.PublishLoad)
 	return []service.Service{
 		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
 		{Name: "moves", Run: d.moves.Run, Critical: true},
 
 		{Name: "network-cards", Run: infallible(d.instances.PlugInRegularly)},
+		{Name: "softdog", Run: d.poll(softdog, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		{Name: "firmware-state", Run: d.firmware.Run},
 		{Name: "reservations", Run: d.instances.Reserve},
 		{Name: "disks", Run: infallible(d.disks.Run)},

@@ -3,7 +3,6 @@ package system
 import (
 	"context"
 	"encoding/json"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -49,9 +48,9 @@ func (m *machine) enter(by api.Caller, e trail.Entry) {
 // a command. A machine without a site has no gate, so the start is then entered here.
 func (m *machine) audited(by api.Caller, p *consolePort, commands []console.Command) (list []console.Command) {
 	for _, c := range commands {
-		name, run := strings.Fields(c.Use)[0], c.Run
+		name := strings.Fields(c.Use)[0]
 		if (api.ConsoleCommand{Command: name}).Effect() != api.EffectRead {
-			c.Run = func(out io.Writer, args []string) error {
+			c = c.Around(func(args []string, run func() error) error {
 				e := trail.Entry{
 					Category: trail.Command, Action: "console/" + name, Result: trail.Started, Origin: p.origin(),
 				}
@@ -63,7 +62,7 @@ func (m *machine) audited(by api.Caller, p *consolePort, commands []console.Comm
 					m.enter(by, e)
 				}
 				changes := watchSettings(name == "site")
-				err := run(out, args)
+				err := run()
 				if e.Result, e.Changes = trail.Done, changes(); len(e.Changes) > 0 {
 					e.Category = trail.Configuration
 				}
@@ -74,7 +73,7 @@ func (m *machine) audited(by api.Caller, p *consolePort, commands []console.Comm
 				}
 				m.enter(by, e)
 				return err
-			}
+			})
 		}
 		list = append(list, c)
 	}

@@ -15,6 +15,8 @@ import (
 	"bumpless/appliance/config"
 )
 
+var silent = console.Dialogue{Writer: io.Discard}
+
 func TestConsoleCommandsAreEnteredWithoutTheDaemonAndWithoutKeys(t *testing.T) {
 	m := &machine{log: slog.New(slog.DiscardHandler), trail: trail.Open(t.TempDir(), "", consoleTrailBytes)}
 	ctx, stop := context.WithCancel(t.Context())
@@ -30,9 +32,9 @@ func TestConsoleCommandsAreEnteredWithoutTheDaemonAndWithoutKeys(t *testing.T) {
 	}
 	alice, olga := api.Caller{Name: "alice", Role: api.Engineer}, api.Caller{Name: "olga", Role: api.Operator}
 	// The entries show the results.
-	_ = gate.guard(alice, m.audited(alice, port, commands))[0].Run(io.Discard, []string{"hush"})
-	_ = gate.guard(olga, m.audited(olga, port, commands))[0].Run(io.Discard, []string{"hush"})
-	_ = m.audited(setupUser, port, commands)[1].Run(io.Discard, []string{"host-a"})
+	_ = gate.guard(alice, m.audited(alice, port, commands))[0].Call(t.Context(), silent, []string{"hush"})
+	_ = gate.guard(olga, m.audited(olga, port, commands))[0].Call(t.Context(), silent, []string{"hush"})
+	_ = m.audited(setupUser, port, commands)[1].Call(t.Context(), silent, []string{"host-a"})
 
 	m.trail.Flush(t.Context())
 	var got []string

@@ -75,11 +75,11 @@ func TestConsoleCommandsAreAuthorisedAndRecorded(t *testing.T) {
 				read := slices.Contains(reads, name)
 				want := read || role == api.Engineer || role == api.Installer && slices.Contains(installs, name)
 				if want || name != "name" { // name without arguments is harmless, so it runs as the console offers it
-					c.Run = func(io.Writer, []string) error { ran = true; return nil }
+					c.Converse, c.Run = nil, func(io.Writer, []string) error { ran = true; return nil }
 					c = gate.guard(api.Caller{Name: "u", Role: role}, []console.Command{c})[0]
 				}
 				var refusal *api.Refusal
-				if err := c.Run(io.Discard, nil); ran != want || errors.As(err, &refusal) == want {
+				if err := c.Call(t.Context(), silent, nil); ran != want || errors.As(err, &refusal) == want {
 					t.Errorf("%s runs %s: ran = %v, error %v; want %v", role, name, ran, err, want)
 				}
 				if text := log.take(); !read && !strings.Contains(text, "caller=u role="+role) {
@@ -119,7 +119,7 @@ func TestConsoleDowngradeNeedsEngineer(t *testing.T) {
 		ran := false
 		install := console.Command{Use: "install FILE", Run: func(io.Writer, []string) error { ran = true; return nil }}
 		install = gate.guard(api.Caller{Name: "u", Role: c.role}, []console.Command{install})[0]
-		if err := install.Run(io.Discard, strings.Fields(c.args)); ran != c.want {
+		if err := install.Call(t.Context(), silent, strings.Fields(c.args)); ran != c.want {
 			t.Errorf("%s runs install %s: ran = %v, error %v; want %v", c.role, c.args, ran, err, c.want)
 		}
 	}

@@ -3,7 +3,6 @@ package system
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -58,16 +57,16 @@ func (g consoleGate) logIn(ctx context.Context, c api.Credentials) (api.Caller, 
 // guard returns the commands, each of which runs only if the user may cause its effect.
 func (g consoleGate) guard(by api.Caller, commands []console.Command) (guarded []console.Command) {
 	for _, c := range commands {
-		request, run := api.ConsoleCommand{Command: strings.Fields(c.Use)[0]}, c.Run
+		request := api.ConsoleCommand{Command: strings.Fields(c.Use)[0]}
 		if request.Effect() != api.EffectRead {
-			c.Run = func(out io.Writer, args []string) error {
+			c = c.Around(func(args []string, run func() error) error {
 				request := request
 				request.Downgrade = request.Command == "install" && slices.Contains(args, downgradeWord)
 				if _, err := decide(context.Background(), g, by, api.RunConsoleCommand, request); err != nil {
 					return err
 				}
-				return run(out, args)
-			}
+				return run()
+			})
 		}
 		guarded = append(guarded, c)
 	}

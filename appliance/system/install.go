@@ -1,6 +1,7 @@
 package system
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -146,18 +147,22 @@ func writeVersion(b *bundle.Bundle, running string) error {
 	if err := checkBootSpace(size); err != nil {
 		return err
 	}
+	header := filepath.Join(kernelsDir, disk.HeaderFile(b.Manifest.Version))
+	if err := replaceFile(header, bytes.NewReader(b.Header)); err != nil {
+		return err
+	}
 	return replaceFile(filepath.Join(kernelsDir, disk.KernelFile(b.Manifest.Version)), kernel)
 }
 
-// removeKernels removes all kernel files except the running version's file. This includes partial files from a power
-// cut.
+// removeKernels removes the kernels and headers of all versions except the running version. This includes partial files
+// from a power cut.
 func removeKernels(running string) error {
 	entries, err := os.ReadDir(kernelsDir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if e.Name() == disk.KernelFile(running) {
+		if e.Name() == disk.KernelFile(running) || e.Name() == disk.HeaderFile(running) {
 			continue
 		}
 		if err := os.Remove(filepath.Join(kernelsDir, e.Name())); err != nil {

@@ -63,6 +63,7 @@ func (s *service) register(mux *api.Mux) {
 	api.Handle(mux, api.GetVersions, api.IgnoreCaller(s.Versions))
 	api.Handle(mux, api.MarkUpdating, api.IgnoreCaller(s.MarkUpdating))
 	api.Handle(mux, api.UploadBundle, api.IgnoreCaller(s.WriteBundle))
+	api.Handle(mux, api.ReadBundle, api.IgnoreCaller(s.ReadBundle))
 	api.Handle(mux, api.InstallBundle, api.IgnoreCaller(s.Install))
 	api.Handle(mux, api.Reboot, api.IgnoreRequest(s.Restart))
 }

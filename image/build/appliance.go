@@ -124,7 +124,8 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 		SBOM:     filepath.Join(o.OutDir, "bumpless.cdx.json"),
 		Packages: parts.packages,
 	}
-	if err := errors.Join(os.WriteFile(a.Kernel, uki, 0o644), writeBundle(o, a.Bundle, uki, rootFile),
+	header, err := writeBundle(o, a.Bundle, uki, rootFile)
+	if err := errors.Join(err, os.WriteFile(a.Kernel, uki, 0o644),
 		writeSBOM(a.SBOM, o.Version, o.Program, parts.packages, o.Embedded)); err != nil {
 		return fail(err)
 	}
@@ -132,6 +133,7 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	files := map[string][]byte{
 		"EFI/BOOT/BOOTX64.EFI":                    loader,
 		"EFI/Linux/" + disk.KernelFile(o.Version): uki,
+		"EFI/Linux/" + disk.HeaderFile(o.Version): header,
 		disk.LoaderConfFile:                       []byte(disk.LoaderConf(o.Version)),
 	}
 	if err := makeESP(ctx, work, esp, files); err != nil {
@@ -144,17 +146,21 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	return a, os.Rename(filepath.Join(work, "disk.img"), a.Image)
 }
 
-func writeBundle(o ApplianceOptions, path string, kernel []byte, rootFile string) error {
+// writeBundle writes the update bundle, and returns its header.
+func writeBundle(o ApplianceOptions, path string, kernel []byte, rootFile string) (header []byte, err error) {
 	root, err := readBounded(rootFile, disk.RootSize)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	f, err := os.Create(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m := bundle.Manifest{Version: o.Version, Hardware: bundle.Hardware, Security: o.Security}
-	return errors.Join(bundle.Write(f, m, kernel, root, o.UpdateKey), f.Close())
+	if err = bundle.Write(f, m, kernel, root, o.UpdateKey); err == nil {
+		header, err = bundle.Header(f)
+	}
+	return header, errors.Join(err, f.Close())
 }
 
 // parts holds the unpacked Debian packages for an image.

@@ -26,6 +26,8 @@ var rootDrivers = []string{
 	"acpi_power_meter",
 	"i2c_i801", "i2c_piix4", "lm75",
 	"amd64_edac", "skx_edac", "i10nm_edac", "ie31200_edac", "igen6_edac", "sb_edac",
+	// The software watchdog, which a user may choose for a machine without a hardware watchdog.
+	"softdog",
 	// USB serial ports, entropy and storage for panic logs.
 	"usbserial", "ftdi_sio", "pl2303", "cp210x", "virtio_rng", "efi_pstore", "hpwdt", "ehci_pci", "usbhid",
 	// Alarm contacts: further serial ports, and the GPIO lines of chipsets, Super I/O chips and cards.

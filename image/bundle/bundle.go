@@ -116,7 +116,9 @@ func Write(w io.Writer, m Manifest, kernel, root []byte, key ed25519.PrivateKey)
 // Bundle is an open bundle whose manifest has a valid signature.
 type Bundle struct {
 	Manifest Manifest
-	file     io.ReaderAt
+	// Header holds the verified bytes that precede the files. See Assemble.
+	Header []byte
+	file   io.ReaderAt
 }
 
 // Open reads the manifest and verifies that one of the trusted keys has signed it.
@@ -128,7 +130,7 @@ func Open(file io.ReaderAt, keys []ed25519.PublicKey) (*Bundle, error) {
 	if !signedByAny(keys, signed, signature) {
 		return nil, errors.New("open the bundle: it is not signed by a key that this host trusts")
 	}
-	b := &Bundle{file: file}
+	b := &Bundle{Header: append(signed, signature...), file: file}
 	if b.Manifest, err = parse(signed); err != nil {
 		return nil, fmt.Errorf("open the bundle: %w", err)
 	}

@@ -10,6 +10,9 @@ const (
 // entry name.
 func KernelFile(version string) string { return "bumpless-" + version + ".efi" }
 
+// HeaderFile returns the name of the file beside KernelFile that has the signed header of the version's bundle.
+func HeaderFile(version string) string { return "bumpless-" + version + ".header" }
+
 // LoaderConfFile is the path of systemd-boot's configuration on the ESP.
 const LoaderConfFile = "loader/loader.conf"
 

@@ -16,7 +16,7 @@ import (
 // commandSet is the set of commands that a session offers.
 type commandSet interface {
 	// run executes one command and returns its exit status.
-	run(ctx context.Context, out io.Writer, words []string) int
+	run(ctx context.Context, out Dialogue, words []string) int
 	// completions returns the last word of line and its possible completions.
 	completions(ctx context.Context, line string) (last string, list []string)
 	// pastes returns a collector for the text that follows this command, or nil if the command takes no text.
@@ -26,7 +26,7 @@ type commandSet interface {
 // operator is the command set of a host that belongs to a site.
 type operator struct{ backend api.Conn }
 
-func (o operator) run(ctx context.Context, out io.Writer, words []string) int {
+func (o operator) run(ctx context.Context, out Dialogue, words []string) int {
 	return commands.Run(ctx, o.backend, out, words)
 }
 
@@ -66,9 +66,28 @@ type Command struct {
 	// Text is true if pasted lines follow the command. Run gets them as its last argument.
 	Text bool
 	Run  func(out io.Writer, args []string) error
+	// Converse replaces Run for a command that asks questions. Ctrl-C cancels its context.
+	Converse func(ctx context.Context, d Dialogue, args []string) error
 }
 
 func (c Command) name() string { return strings.Fields(c.Use)[0] }
+
+// Call runs the command.
+func (c Command) Call(ctx context.Context, d Dialogue, args []string) error {
+	if c.Converse != nil {
+		return c.Converse(ctx, d, args)
+	}
+	return c.Run(d, args)
+}
+
+// Around returns the command with a function that decides whether to call run, and sees its result.
+func (c Command) Around(around func(args []string, run func() error) error) Command {
+	inner := c
+	c.Run, c.Converse = nil, func(ctx context.Context, d Dialogue, args []string) error {
+		return around(args, func() error { return inner.Call(ctx, d, args) })
+	}
+	return c
+}
 
 // Appliance is the command set of an appliance. It has the machine's commands, and also the site's commands once a
 // daemon runs.
@@ -108,7 +127,7 @@ func (a Appliance) find(name string) (Command, bool) {
 	return a.Commands[i], true
 }
 
-func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
+func (a Appliance) run(ctx context.Context, out Dialogue, words []string) int {
 	c, ok := a.find(words[0])
 	// If the user has typed arguments that the appliance's own command does not take, run the site's command of the
 	// same name. For example, `start` and `start GUEST` are different commands.
@@ -117,7 +136,7 @@ func (a Appliance) run(ctx context.Context, out io.Writer, words []string) int {
 	}
 	switch {
 	case ok:
-		if err := c.Run(out, words[1:]); err != nil {
+		if err := c.Call(ctx, out, words[1:]); err != nil {
 			fmt.Fprintf(out, "not done: %v\n", err)
 			return commands.Failed
 		}

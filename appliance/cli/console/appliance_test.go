@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"strings"
@@ -26,6 +27,15 @@ func newAppliance(t *testing.T, backend *apitest.Daemon, got *[]string) *pty {
 		{Use: "certificate", Short: "paste it", Text: true, Run: func(out io.Writer, args []string) error {
 			*got = args
 			return nil
+		}},
+		{Use: "create", Converse: func(ctx context.Context, d Dialogue, _ []string) error {
+			name, err := d.Ask(ctx, "Name: ")
+			if err != nil {
+				return err
+			}
+			password, err := d.AskSecret(ctx, "Password: ")
+			fmt.Fprintf(d, "got %s and %d bytes\n", name, len(password))
+			return err
 		}},
 	}}
 	if backend != nil {
@@ -56,6 +66,26 @@ func TestAHostIsSetUpAtItsConsole(t *testing.T) {
 		if out := p.expect("setup> "); !strings.Contains(out, c.want) {
 			t.Errorf("%q = %q; want %q", c.keys, out, c.want)
 		}
+	}
+}
+
+func TestACommandAsksQuestions(t *testing.T) {
+	p := newAppliance(t, nil, new([]string))
+	p.expect("setup> ")
+	p.enter("create\ranna\r") // the answer is typed ahead
+	p.expect("Password: ")
+	p.enter("secret\r")
+	if out := p.expect("setup> "); !strings.Contains(out, "got anna and 6 bytes") || strings.Contains(out, "secret") {
+		t.Errorf("output = %q; want both answers, and no echo of the password", out)
+	}
+
+	p.enter("create\r\r")
+	p.expect("Password: ")
+	p.enter("half\x03")
+	p.expect("setup> ")
+	p.enter("name x y\r")
+	if out := p.expect("setup> "); !strings.Contains(out, "name x y") || !strings.Contains(out, "usage") {
+		t.Errorf("output after Ctrl-C = %q; want the echo and the result of the next command", out)
 	}
 }
 

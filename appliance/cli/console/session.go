@@ -60,6 +60,9 @@ type session struct {
 	written int  // bytes of output; valid once done is closed
 	// ahead holds the input that was typed while the command ran.
 	ahead []byte
+	// questions receives the questions of the command, and asked is the question that waits for its answer.
+	questions chan question
+	asked     *question
 }
 
 // serveSession runs the console on port until the port fails or ctx ends. The port's Read must return (0, nil)
@@ -90,7 +93,7 @@ func (id Identity) Caller(who config.User) api.Caller {
 
 func servePort(ctx context.Context, port io.ReadWriter, e portSettings) error {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &session{portSettings: e, out: newOutbox(port)}
+	s := &session{portSettings: e, out: newOutbox(port), questions: make(chan question)}
 	// Unblock writers that wait for the outbox when ctx ends.
 	context.AfterFunc(ctx, s.out.stop)
 	input, failed := readPort(ctx, port)
@@ -115,6 +118,8 @@ func servePort(ctx context.Context, port io.ReadWriter, e portSettings) error {
 				s.prompt()
 			}
 			s.take(ctx, b)
+		case q := <-s.questions:
+			s.take(ctx, s.ask(q))
 		case <-s.done:
 			s.take(ctx, s.ended())
 		case <-failed.gone:
@@ -130,6 +135,7 @@ func servePort(ctx context.Context, port io.ReadWriter, e portSettings) error {
 // ended cleans up after a command, prints the next prompt, and returns the input that was typed meanwhile.
 func (s *session) ended() (ahead []byte) {
 	s.finishCommand()
+	s.endQuestion()
 	ahead, s.ahead = s.ahead, nil
 	if s.expired {
 		s.expired = false
@@ -195,6 +201,10 @@ func (s *session) greet() {
 }
 
 func (s *session) prompt() {
+	if s.asked != nil {
+		s.printf("%s", s.asked.text)
+		return
+	}
 	if text := s.warning(); text != s.warned {
 		s.warned = text
 		if text != "" {
@@ -234,7 +244,10 @@ func (s *session) take(ctx context.Context, input []byte) {
 		if s.guard.muted {
 			return
 		}
-		if s.stop != nil {
+		if b == ctrlC {
+			s.endQuestion()
+		}
+		if s.stop != nil && s.asked == nil {
 			s.takeAhead(input[i:])
 			return
 		}
@@ -270,7 +283,7 @@ func (s *session) key(ctx context.Context, b byte) {
 	}
 	switch stroke {
 	case complete:
-		if !s.needsLogin() {
+		if !s.needsLogin() && s.asked == nil {
 			s.complete(ctx)
 		}
 	case redraw:
@@ -282,6 +295,10 @@ func (s *session) key(ctx context.Context, b byte) {
 		s.text, s.entry, s.edit.hidden = nil, entry{}, false
 		s.prompt()
 	case finish:
+		if s.asked != nil {
+			s.stop()
+			return
+		}
 		s.reset()
 	case typed:
 	}
@@ -304,6 +321,10 @@ func (s *session) reset() {
 
 // run handles a completed input line: a login step, a line of pasted text, or a command.
 func (s *session) run(ctx context.Context, line string, err error) {
+	if s.asked != nil {
+		s.answer(line, err)
+		return
+	}
 	if s.needsLogin() {
 		s.identify(ctx, line, err)
 		return
@@ -353,7 +374,9 @@ func (s *session) start(ctx context.Context, words []string, err error) {
 		return
 	}
 	commands := s.commandSet
-	s.begin(ctx, func(ctx context.Context, out io.Writer) int { return commands.run(ctx, out, words) })
+	s.begin(ctx, func(ctx context.Context, out io.Writer) int {
+		return commands.run(ctx, Dialogue{out, s.questions}, words)
+	})
 }
 
 // begin runs do in the background. The main loop notices its end through s.done.

@@ -30,6 +30,7 @@ func (m Machine) Register(mux *api.Mux) {
 		})
 	api.Handle(mux, api.MarkUpdating, forward(api.MarkUpdating, m.Socket))
 	api.Handle(mux, api.UploadBundle, forward(api.UploadBundle, m.Socket))
+	api.Handle(mux, api.ReadBundle, forward(api.ReadBundle, m.Socket))
 	api.Handle(mux, api.InstallBundle, forward(api.InstallBundle, m.Socket))
 	api.Handle(mux, api.Reboot, forward(api.Reboot, m.Socket))
 }

@@ -214,6 +214,7 @@ users:
   - name: alice
     role: ENGINEER
     password: pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szThf5ehfyBz991ay6PT8Srwk4M
+    signature: AAAA
 disk_dirs: [/srv/guests]
 numbers:
   hosts: {host-a: 1}
@@ -459,6 +460,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.ptp.client", "perhaps", "want true or false"},
 	{"$.ptp.domain", "7", "7, want 0 (IEC/IEEE 61850-9-3) or 254"},
 	{"$.users[0].name", "Alice B", "want 1 to 32 of a-z"},
+	{"$.users[0].signature", strings.Repeat("A", 129), "at most 128"},
 	{"$.users[0].role", "KING", "want one of [VIEWER"},
 	{"$.users[0].password", "secret", "want the line that `bumpless pki password` prints"},
 	{"$.users[0].password", "pbkdf2-sha256:1:AA:AA", "want the line that `bumpless pki password` prints"},

@@ -21,10 +21,16 @@ type User struct {
 	Role string `yaml:"role"`
 	// Password is the salted password hash that `bumpless pki password` prints. Required.
 	Password string `yaml:"password"`
+	// Signature is the CA's signature of the other fields, which `bumpless user` adds. An account without a valid
+	// signature works at the consoles and the web page, but not for `bumpless login`. Default none.
+	Signature string `yaml:"signature"`
 }
 
 // maxUsers is the maximum number of console users.
 const maxUsers = 64
+
+// maxSignature is the maximum length of User.Signature.
+const maxSignature = 128
 
 func (c *checker) users(s Site) {
 	c.must(len(s.Users) <= maxUsers, "$.users", "%d users, at most %d", len(s.Users), maxUsers)
@@ -36,6 +42,8 @@ func (c *checker) users(s Site) {
 		c.must(slices.Contains(roles, p.Role), at+".role", "%.60q, want one of %v", p.Role, roles)
 		_, err := parseHash(p.Password)
 		c.must(err == nil, at+".password", "%v", err)
+		c.must(len(p.Signature) <= maxSignature, at+".signature", "%d characters, at most %d", len(p.Signature),
+			maxSignature)
 	}
 }
 

@@ -1,7 +1,8 @@
 // Package pki creates a site's CA and issues certificates for its hosts and users. Every network connection in
 // Bumpless is authenticated with one of these certificates.
 //
-//	DIR/ca.crt  DIR/ca.key          the site's CA; keep its key in a safe
+//	DIR/ca.crt  DIR/ca.key          an offline CA (see Authority); keep its key in a safe
+//	DIR/HOST.ca-key                 a server's copy of the key of an online CA (see Online)
 //	DIR/NAME.crt  DIR/NAME.key      a host, a user, a log receiver or a relay
 //	DIR/ca.crl                      the revocation list for relays (see Revoke)
 //
@@ -11,7 +12,6 @@ package pki
 
 import (
 	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -51,7 +51,7 @@ const (
 	leafYears      = 10
 )
 
-// Authority is a site's certificate authority (CA).
+// Authority is an offline certificate authority (CA): a folder on a machine that is not a host.
 type Authority struct {
 	dir  string
 	cert *x509.Certificate
@@ -74,17 +74,12 @@ func Init(dir, site string) (*Authority, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the site's CA: %w", err)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := newKey()
 	if err != nil {
 		return nil, fmt.Errorf("create the site's CA: %w", err)
 	}
-	now := time.Now()
-	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: "Bumpless site " + site},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(authorityYears, 0, 0),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
-		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-	}
+	template := caTemplate(pkix.Name{CommonName: "Bumpless site " + site}, time.Now())
+	template.MaxPathLenZero = true // an offline CA has no successor
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
 		return nil, fmt.Errorf("create the site's CA: %w", err)
@@ -202,7 +197,7 @@ func (a *Authority) issue(name, role string, names []string, addresses []net.IP)
 		return fmt.Errorf("issue a certificate: %q cannot be a name: use 1 to 64 letters, digits, dots, "+
 			"underscores or dashes, starting with a letter or digit; ca is reserved", name)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := newKey()
 	if err != nil {
 		return fmt.Errorf("issue the certificate of %s: %w", name, err)
 	}
@@ -221,19 +216,9 @@ func (a *Authority) certify(
 	name, role string, names []string, addresses []net.IP, key *ecdsa.PublicKey,
 ) ([]byte, error) {
 	now := a.Now()
-	usage := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
-	switch role {
-	case HostRole, relayRole:
-		usage = append(usage, x509.ExtKeyUsageServerAuth)
-	case LogReceiverRole:
-		usage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-	}
-	template := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: name, OrganizationalUnit: []string{role}},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.AddDate(leafYears, 0, 0),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usage,
-		DNSNames: names, IPAddresses: addresses, BasicConstraintsValid: true,
-	}
+	subject := pkix.Name{CommonName: name, OrganizationalUnit: []string{role}}
+	template := leafTemplate(subject, now, now.AddDate(leafYears, 0, 0))
+	template.DNSNames, template.IPAddresses = names, addresses
 	return x509.CreateCertificate(rand.Reader, template, a.cert, key, a.key)
 }
 

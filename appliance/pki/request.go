@@ -2,7 +2,6 @@ package pki
 
 import (
 	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -10,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 
 	"bumpless/appliance/config"
@@ -25,7 +23,7 @@ func Request(dir, name string, addresses ...net.IP) (string, error) {
 	if err := config.HostName(name); err != nil {
 		return "", fmt.Errorf("request a host's certificate: %w", err)
 	}
-	key, err := hostKey(filepath.Join(dir, name+".key"))
+	key, err := ensureKey(filepath.Join(dir, name+".key"))
 	if err != nil {
 		return "", fmt.Errorf("request the certificate of %s: %w", name, err)
 	}
@@ -41,53 +39,39 @@ func Request(dir, name string, addresses ...net.IP) (string, error) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der})), nil
 }
 
-func hostKey(path string) (*ecdsa.PrivateKey, error) {
-	b, err := os.ReadFile(path)
-	if err == nil {
-		block, _ := pem.Decode(b)
-		if block == nil {
-			return nil, fmt.Errorf("%s is not PEM", path)
-		}
-		return x509.ParseECPrivateKey(block.Bytes)
+// parseRequest parses a signing request, and checks that its sender has the key.
+func parseRequest(request []byte) (*x509.CertificateRequest, *ecdsa.PublicKey, error) {
+	if len(request) > maxRequest {
+		return nil, nil, fmt.Errorf("sign a request: it has %d bytes, at most %d are allowed", len(request), maxRequest)
 	}
-	if !errors.Is(err, os.ErrNotExist) {
-		return nil, err
+	block, _ := pem.Decode(request)
+	if block == nil || block.Type != "CERTIFICATE REQUEST" {
+		return nil, nil, errors.New("sign a request: the text must begin with -----BEGIN CERTIFICATE REQUEST-----")
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	r, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
-		return nil, err
+		return nil, nil, fmt.Errorf("sign a request: %w", err)
 	}
-	der, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		return nil, err
+	key, ok := r.PublicKey.(*ecdsa.PublicKey)
+	if !ok {
+		return nil, nil, fmt.Errorf("sign the request of %.64q: its key is not ECDSA", r.Subject.CommonName)
 	}
-	return key, create(path, "EC PRIVATE KEY", der, 0o600)
+	if err := r.CheckSignature(); err != nil {
+		return nil, nil, fmt.Errorf("sign a request: %w", err)
+	}
+	return r, key, nil
 }
 
 // Sign issues a host certificate for a signing request and returns the certificate's path. It uses only the name,
 // the IP addresses and the public key from the request.
 func (a *Authority) Sign(request []byte) (string, error) {
-	if len(request) > maxRequest {
-		return "", fmt.Errorf("sign a request: it has %d bytes, at most %d are allowed", len(request), maxRequest)
-	}
-	block, _ := pem.Decode(request)
-	if block == nil || block.Type != "CERTIFICATE REQUEST" {
-		return "", errors.New("sign a request: the text must begin with -----BEGIN CERTIFICATE REQUEST-----")
-	}
-	r, err := x509.ParseCertificateRequest(block.Bytes)
-	if err == nil {
-		err = r.CheckSignature()
-	}
+	r, key, err := parseRequest(request)
 	if err != nil {
-		return "", fmt.Errorf("sign a request: %w", err)
+		return "", err
 	}
 	name := r.Subject.CommonName
 	if err := config.HostName(name); err != nil {
 		return "", fmt.Errorf("sign a request: invalid host name: %w", err)
-	}
-	key, ok := r.PublicKey.(*ecdsa.PublicKey)
-	if !ok {
-		return "", fmt.Errorf("sign the request of %s: its key is not ECDSA", name)
 	}
 	der, err := a.certify(name, HostRole, []string{name}, r.IPAddresses, key)
 	if err != nil {
@@ -114,7 +98,7 @@ func CheckCertificate(dir, name string, text []byte) error {
 		}
 		return nil
 	}
-	key, err := hostKey(filepath.Join(dir, name+".key"))
+	key, err := ensureKey(filepath.Join(dir, name+".key"))
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Builds CACHE/debian-2.img unless it exists. Increase the number when the content changes.
-# The image is a stock Debian on a GPT disk with an EFI system partition (systemd-boot) and an ext4 root.
+# Builds CACHE/debian-3.img unless it exists. Increase the number when the content changes.
+# The image is a stock Debian 13 on a GPT disk with an EFI system partition (systemd-boot) and an ext4 root.
+# It has the dependencies of the Debian package of Bumpless, because the package's test has no network.
 # Its serial console logs in as root automatically. The packages come from this machine's apt mirror.
 set -euo pipefail
 
 cache=$1
-image=$cache/debian-2.img
+image=$cache/debian-3.img
 [ ! -e "$image" ] || exit 0
 [ "$(id -u)" -eq 0 ] || { echo 'debian: run this script once as root; it installs packages into a chroot' >&2; exit 1; }
 
@@ -37,13 +38,14 @@ clean_up() {
 }
 trap clean_up EXIT
 trap 'exit 1' INT TERM
-. /etc/os-release
+readonly RELEASE=trixie
 mirror=$(apt-get indextargets --format '$(SITE) $(RELEASE) $(REPO_URI)' | awk '$1 !~ /security/ && $2 !~ /security/ {print $3; exit}')
 
-echo "debian: install $VERSION_CODENAME into a folder"
+echo "debian: install $RELEASE into a folder"
 mmdebstrap --quiet --variant=minbase --include=systemd-sysv,dbus,udev,iproute2,qemu-guest-agent,initramfs-tools,linux-image-cloud-amd64 \
+  --include=nftables,qemu-system-x86,qemu-utils --keyring=/usr/share/keyrings/debian-archive-keyring.gpg \
   --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/man/*' \
-  "$VERSION_CODENAME" "$root" "$mirror"
+  "$RELEASE" "$root" "$mirror"
 
 echo debian >"$root/etc/hostname"
 echo 'LABEL=root / ext4 defaults 0 1' >"$root/etc/fstab"

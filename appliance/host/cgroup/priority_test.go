@@ -17,7 +17,7 @@ import (
 )
 
 // debian is the path of a stock Debian disk image, which appliance/testbed/debian.sh builds.
-var debian = repo.Root() + "/out/cache/debian-2.img"
+var debian = repo.Root() + "/out/cache/debian-3.img"
 
 const (
 	prompt   = "root@debian:~# "

@@ -1,20 +1,11 @@
+//go:build linux
+
 package vm
 
 import (
 	"fmt"
-	"io"
 	"os"
 )
-
-// qcow2Magic is the signature at the start of a qcow2 image (QEMU, docs/interop/qcow2.txt).
-const qcow2Magic = "QFI\xfb"
-
-// IsQcow2 reports whether the image starts with the qcow2 signature.
-func IsQcow2(image io.ReaderAt) bool {
-	var magic [len(qcow2Magic)]byte
-	n, _ := image.ReadAt(magic[:], 0) // after a short read, the comparison below fails
-	return string(magic[:n]) == qcow2Magic
-}
 
 // NewDisks lists the problems with the disks of a guest that is being added, as messages for operators. Disks that
 // do not exist on this host are not reported.

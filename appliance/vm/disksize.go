@@ -1,10 +1,9 @@
 package vm
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
-	"os/exec"
+	"io"
 
 	"bumpless/appliance/host/input"
 )
@@ -46,32 +45,12 @@ func VirtualBytes(f input.File, format string) (int64, error) {
 	return size, nil
 }
 
-// mustGrow reports whether a local image is smaller than d.SizeMiB, and returns an error if it cannot be enlarged.
-// It ignores an unreadable image, because QEMU reports that problem with its cause.
-func mustGrow(d Disk) (bool, error) {
-	if !d.Local {
-		return false, nil
-	}
-	has, err := ImageMiB(d.Path, d.Format)
-	if err != nil || has >= d.SizeMiB {
-		return false, nil
-	}
-	if device, _ := IsDevice(d.Path); device { // ImageMiB has just opened the path, so this cannot fail
-		return true, fmt.Errorf("the block device has %d MiB: extend it first", has)
-	}
-	return true, Fits(d)
+// IsQcow2 reports whether the image starts with the qcow2 signature.
+func IsQcow2(image io.ReaderAt) bool {
+	var magic [len(qcow2Magic)]byte
+	n, _ := image.ReadAt(magic[:], 0) // after a short read, the comparison below fails
+	return string(magic[:n]) == qcow2Magic
 }
 
-// Grow enlarges a local image to d.SizeMiB, and never shrinks it. tool is the path of qemu-img. No guest may have
-// the image open.
-func Grow(ctx context.Context, d Disk, tool string) error {
-	if must, err := mustGrow(d); !must || err != nil {
-		return err
-	}
-	out, err := exec.CommandContext(ctx, tool, "resize", "-q", "-f", d.Format, d.Path,
-		fmt.Sprintf("%dM", d.SizeMiB)).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("qemu-img resize: %w: %.200s", err, out)
-	}
-	return nil
-}
+// qcow2Magic is the signature at the start of a qcow2 image (QEMU, docs/interop/qcow2.txt).
+const qcow2Magic = "QFI\xfb"

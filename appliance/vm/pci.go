@@ -11,20 +11,6 @@ import (
 // The zero value lets QEMU choose a slot of bus 0.
 type PCIAddress struct{ Bus, Slot int }
 
-// PCIAddresses returns the fixed addresses of the guest's devices.
-func (s Spec) PCIAddresses() (list []PCIAddress) {
-	for _, p := range s.AllPorts() {
-		list = append(list, p.Address)
-	}
-	for _, d := range s.Disks {
-		list = append(list, d.Address)
-	}
-	for _, device := range s.Devices {
-		list = append(list, s.DeviceAddresses[device])
-	}
-	return slices.DeleteFunc(list, func(a PCIAddress) bool { return a == PCIAddress{} })
-}
-
 // RootPort is a PCI Express root port. The firmware numbers the buses behind the root ports consecutively from 1,
 // and skips Reserve further numbers after Bus.
 type RootPort struct{ Bus, Reserve int }

@@ -1,6 +1,10 @@
+//go:build linux
+
 package vm
 
 import (
+	"slices"
+
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/hostmem"
 	"bumpless/appliance/vm/firmware"
@@ -103,4 +107,18 @@ func (s Spec) AllPorts() (list []Port) {
 		}
 	}
 	return list
+}
+
+// PCIAddresses returns the fixed addresses of the guest's devices.
+func (s Spec) PCIAddresses() (list []PCIAddress) {
+	for _, p := range s.AllPorts() {
+		list = append(list, p.Address)
+	}
+	for _, d := range s.Disks {
+		list = append(list, d.Address)
+	}
+	for _, device := range s.Devices {
+		list = append(list, s.DeviceAddresses[device])
+	}
+	return slices.DeleteFunc(list, func(a PCIAddress) bool { return a == PCIAddress{} })
 }

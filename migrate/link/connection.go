@@ -6,13 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Meter counts the bytes that are sent and received on sockets, including TLS overhead.
@@ -108,43 +105,6 @@ func (c Conn) WriteAtOnce(b []byte) error {
 	return errors.Join(err, c.flush())
 }
 
-// Unsent returns the number of bytes in the kernel's send buffer that the peer has not acknowledged (SIOCOUTQ).
-func (c Conn) Unsent() int64 { return c.queuedBytes(unix.SIOCOUTQ) }
-
-// NotSent returns the number of bytes that the kernel has not sent yet (SIOCOUTQNSD). A large value shows that the link
-// is the bottleneck.
-func (c Conn) NotSent() int64 { return c.queuedBytes(unix.SIOCOUTQNSD) }
-
-// queuedBytes returns the byte count that the ioctl reports, or 0 if the connection is closed.
-func (c Conn) queuedBytes(request uint) int64 {
-	var n int
-	raw, err := c.raw.SyscallConn()
-	if err != nil {
-		return 0
-	}
-	if err := raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), request) }); err != nil {
-		return 0
-	}
-	return int64(n)
-}
-
-// RoundTrip returns the connection's recent minimum round-trip time (TCP_INFO), or 0 if it is not known.
-func (c Conn) RoundTrip() time.Duration {
-	raw, err := c.raw.SyscallConn()
-	if err != nil {
-		return 0
-	}
-	var us uint32
-	if err := raw.Control(func(fd uintptr) {
-		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			us = info.Min_rtt
-		}
-	}); err != nil || us == math.MaxUint32 {
-		return 0
-	}
-	return time.Duration(us) * time.Microsecond
-}
-
 // Shrink lowers the limit on unsent data in the kernel, shortly before the guest is stopped. Pages then wait in the
 // migration process instead, where they can still be replaced by newer contents.
 func (c Conn) Shrink() error { return setNotSent(c.raw, notSentFinal) }
@@ -194,18 +154,6 @@ func tune(c *net.TCPConn) error {
 		return fmt.Errorf("tune connection: %w", err)
 	}
 	return nil
-}
-
-func setNotSent(c *net.TCPConn, bytes int) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var failed error
-	err = raw.Control(func(fd uintptr) {
-		failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes)
-	})
-	return errors.Join(err, failed)
 }
 
 // Linger gives the peer time to read the last data. It closes the write side and discards incoming data until the peer

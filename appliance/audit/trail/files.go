@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -50,12 +48,6 @@ type file struct {
 	first    uint64
 	size     int64
 	modified time.Time
-}
-
-func freeBytes(dir string) (int64, error) {
-	var s unix.Statfs_t
-	err := unix.Statfs(dir, &s)
-	return int64(s.Bavail) * s.Bsize, err
 }
 
 // listFiles returns the files in dir, oldest first, and their total size.

@@ -14,7 +14,6 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/output"
 	"bumpless/watchdog/health"
-	"bumpless/watchdog/sensors"
 )
 
 // healthStatus maps the worst health state to the exit status. An unknown state counts as a warning.
@@ -101,15 +100,6 @@ state gets worse, or when its count of errors grows. The acceptance is stored in
 	c.Flags().StringVar(&r.Reason, "reason", "", "`text` for the configuration's history")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")
 	return c
-}
-
-// localHealth reads this machine's sensors, or the copied files under root if root is set.
-func localHealth(ctx context.Context, root string) api.HostHealth {
-	name, err := os.Hostname()
-	if root != "" || err != nil {
-		name = cmp.Or(root, "this machine")
-	}
-	return api.HostHealth{Host: name, Report: sensors.CheckOnce(ctx, sensors.Options{Root: root})}
 }
 
 func (v *Runner) showHealth(list []api.HostHealth, all, details bool) error {

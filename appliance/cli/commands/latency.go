@@ -1,12 +1,9 @@
 package commands
 
 import (
-	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/output"
@@ -57,22 +54,6 @@ func (v *Runner) latencyCommand() *cobra.Command {
 		c.Flags().IntSliceVar(&cpus, "cpu", nil, "with --local: measure this `CPU`; can be repeated")
 	}
 	return c
-}
-
-// localLatency measures the given CPUs of this machine, or all of them if cpus is empty.
-func (v *Runner) localLatency(ctx context.Context, cpus []int, long time.Duration) error {
-	if len(cpus) == 0 {
-		var usable unix.CPUSet
-		if err := unix.SchedGetaffinity(0, &usable); err != nil {
-			return fmt.Errorf("find this machine's CPUs: %w", err)
-		}
-		for cpu := range len(usable) * 64 {
-			if usable.IsSet(cpu) {
-				cpus = append(cpus, cpu)
-			}
-		}
-	}
-	return v.showLatency(latency.Measure(ctx, cpus, long))
 }
 
 func (v *Runner) showLatency(list []latency.CPU) error {

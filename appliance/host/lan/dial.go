@@ -5,16 +5,17 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"os"
 	"strconv"
 	"syscall"
-
-	"golang.org/x/sys/unix"
+	"time"
 )
 
 // segmentBytes is the TCP maximum segment size in both directions. It makes connections immune to switches that drop
 // large frames, as when only the hosts use jumbo frames. It fits IPv6's minimum MTU of 1280 bytes (RFC 8200, 5).
 const segmentBytes = 1200
+
+// peerTimeout closes a connection whose peer has acknowledged nothing for this long.
+const peerTimeout = 15 * time.Second
 
 // Dial connects to an address ("ip:port") of another host.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
@@ -31,16 +32,6 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 // keepAlive detects a dead peer on an idle connection.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: peerTimeout / 3, Interval: peerTimeout / 3, Count: 2}
 
-// tune sets the segment size and the peer timeout on a socket before it connects or listens. Accepted connections
-// inherit both.
-func tune(fd int) error {
-	return errors.Join(
-		os.NewSyscallError("setsockopt TCP_MAXSEG",
-			unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_MAXSEG, segmentBytes)),
-		os.NewSyscallError("setsockopt TCP_USER_TIMEOUT",
-			unix.SetsockoptInt(fd, unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(peerTimeout.Milliseconds()))))
-}
-
 func control(raw syscall.RawConn, do func(fd int) error) error {
 	var failed error
 	err := raw.Control(func(fd uintptr) { failed = do(int(fd)) })
@@ -53,4 +44,13 @@ func WithPort(addresses []string, port int) (list []string) {
 		list = append(list, net.JoinHostPort(a, strconv.Itoa(port)))
 	}
 	return list
+}
+
+// byNumber formats the address with the interface index as its zone. Package net caches the index of a zone name for
+// a minute, which is wrong after the interface is recreated.
+func byNumber(at netip.AddrPort, index int) string {
+	if index == 0 {
+		return at.String()
+	}
+	return netip.AddrPortFrom(at.Addr().WithZone(strconv.Itoa(index)), at.Port()).String()
 }

@@ -1,8 +1,5 @@
-// Package lan dials other hosts, and accepts connections on this host's addresses, one for each LAN. It serves
-// whichever of those addresses the host currently has.
-//
-// An address can be missing because a cable is unplugged, a switch is still booting, or IPv6 duplicate address
-// detection is still running. The daemon must still start then, because the other LAN may work.
+//go:build linux
+
 package lan
 
 import (
@@ -13,7 +10,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -30,8 +26,6 @@ const (
 	retryInterval = time.Second
 	// acceptPause is the delay after Accept fails, for example because the process has too many open files.
 	acceptPause = 50 * time.Millisecond
-	// peerTimeout closes a connection whose peer has acknowledged nothing for this long.
-	peerTimeout = 15 * time.Second
 )
 
 const unbound = "cannot bind this port to its interface; other networks can reach it"
@@ -283,13 +277,4 @@ func zoneIndex(at netip.AddrPort) int {
 		return 0
 	}
 	return findInterface(func(i net.Interface) bool { return i.Name == at.Addr().Zone() }).Index
-}
-
-// byNumber formats the address with the interface index as its zone. Package net caches the index of a zone name for
-// a minute, which is wrong after the interface is recreated.
-func byNumber(at netip.AddrPort, index int) string {
-	if index == 0 {
-		return at.String()
-	}
-	return netip.AddrPortFrom(at.Addr().WithZone(strconv.Itoa(index)), at.Port()).String()
 }

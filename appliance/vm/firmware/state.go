@@ -153,3 +153,6 @@ func Unpack(packed []byte, names []string) (State, error) {
 		}
 	}
 }
+
+// tpmState is the subdirectory of a guest's state directory in which swtpm stores the TPM's state.
+const tpmState = "tpm"

@@ -1,3 +1,5 @@
+//go:build linux
+
 package firmware
 
 import (
@@ -18,9 +20,6 @@ import (
 
 	"bumpless/appliance/host/child"
 )
-
-// tpmState is the subdirectory of a guest's state directory in which swtpm stores the TPM's state.
-const tpmState = "tpm"
 
 // tpmLock is the file in tpmState that swtpm locks while it runs.
 const tpmLock = ".lock"
@@ -161,15 +160,4 @@ func TPMRuns(dir string) bool {
 func TPMArguments(socket string) []string {
 	return []string{"-chardev", "socket,id=tpm,path=" + socket, "-tpmdev", "emulator,id=tpm0,chardev=tpm", "-device",
 		"tpm-crb,tpmdev=tpm0"}
-}
-
-// Files returns the files that hold a guest's UEFI variables and TPM state, relative to its state directory.
-func Files(kind Kind, tpm bool) (names []string) {
-	if kind.IsUEFI() {
-		names = append(names, VariablesFile)
-	}
-	if tpm {
-		names = append(names, TPMFile)
-	}
-	return names
 }

@@ -12,7 +12,6 @@ import (
 
 	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/config"
-	"bumpless/appliance/daemon"
 	"bumpless/migrate/policy"
 )
 
@@ -182,10 +181,10 @@ hosts: [{name: a, role: server, lan_a: 10.0.0.1, memory_for_guests_mib: 64, bus_
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := daemon.ExplainFailoverDelay(s); err != nil {
+		if err := s.Timing.Agent().Validate(); err != nil {
 			t.Error(err)
 		}
-		row += fmt.Sprintf(" **%.2f s** |", daemon.FailoverDelayS(s))
+		row += fmt.Sprintf(" **%.2f s** |", s.Timing.Agent().FailoverDelay().Seconds())
 	}
 	if !strings.Contains(text, row) {
 		t.Errorf("failover.md lacks the row %q", row)

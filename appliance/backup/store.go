@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"runtime"
 )
 
 // Store is a directory with backups. Names are relative to it.
@@ -87,6 +88,9 @@ func (d directory) rename(from, to string) error {
 	dir, err := d.Open(path.Dir(to))
 	if err != nil {
 		return err
+	}
+	if runtime.GOOS == "windows" { // which cannot flush a directory
+		return dir.Close()
 	}
 	return errors.Join(dir.Sync(), dir.Close())
 }

@@ -165,7 +165,8 @@ func (c *checker) between(field string, n, low, high int) {
 // path checks that value is an absolute path of at most limit bytes. A relative path would depend on the
 // daemon's working directory.
 func (c *checker) path(field, value string, limit int) {
-	c.must(filepath.IsAbs(value) && len(value) <= limit, field,
+	// The command line also checks a host's paths on Windows, where filepath.IsAbs wants a drive letter.
+	c.must((strings.HasPrefix(value, "/") || filepath.IsAbs(value)) && len(value) <= limit, field,
 		"%.200q, want an absolute path of at most %d bytes", value, limit)
 }
 

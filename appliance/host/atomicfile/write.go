@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 )
 
@@ -32,6 +33,9 @@ func Write(path string, data []byte, mode os.FileMode) error {
 
 // syncDir flushes a directory to disk, which makes a rename in it durable.
 func syncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil // Windows cannot flush a directory
+	}
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

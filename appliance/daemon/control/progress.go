@@ -197,12 +197,13 @@ func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Pr
 				return err
 			}
 			h = state.Hosts[host]
+			status, _ := b.status("", nil) // only the votes and the paths matter
 			send(api.Progress{
 				AtMs:   time.Now().UnixMilli(),
 				From:   host,
 				Phase:  string(h.Service),
 				Final:  true,
-				Reason: drainResultMessage(state, h) + caution,
+				Reason: drainResultMessage(state, status, h) + caution,
 			})
 			return nil
 		}
@@ -229,11 +230,11 @@ func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Pr
 }
 
 // drainResultMessage returns the final message of a finished drain.
-func drainResultMessage(s replicated.State, h replicated.Host) string {
+func drainResultMessage(s replicated.State, status api.Status, h replicated.Host) string {
 	if h.Service != replicated.Maintenance {
 		return "host " + h.Name + " is in service"
 	}
-	caution, enough := s.Without(h.Name)
+	caution, enough := canSwitchOff(s, status, h)
 	switch {
 	case !enough:
 		return "host " + h.Name + " runs no guest; " + caution

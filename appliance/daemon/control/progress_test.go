@@ -33,13 +33,24 @@ func TestDrainResultWarnsAboutQuorum(t *testing.T) {
 	out := func(name string) {
 		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.Maintenance}
 	}
+	status := api.Status{Host: "host-b", Paths: []api.HostPaths{
+		{Host: "host-a", Paths: []api.PathStatus{{Up: true}}}, {Host: "witness", Paths: []api.PathStatus{{Up: false}}},
+	}}
+	for name := range s.Hosts {
+		status.Hosts = append(status.Hosts, api.HostStatus{Name: name, Votes: true})
+	}
 	out("host-a")
-	if got, want := drainResultMessage(s, s.Hosts["host-a"]), "host host-a runs no guest and can be switched off; "+
-		"no other host may fail until it is back"; got != want {
+	if got := drainResultMessage(s, status, s.Hosts["host-a"]); strings.Contains(got, "can be switched off") ||
+		!strings.Contains(got, "only 1 of the 3 hosts would answer") {
+		t.Errorf("drainResultMessage() with a dead witness = %q; want a reason not to switch the host off", got)
+	}
+	status.Paths[1].Paths[0].Up = true
+	want := "host host-a runs no guest and can be switched off; no other host may fail until it is back"
+	if got := drainResultMessage(s, status, s.Hosts["host-a"]); got != want {
 		t.Errorf("drainResultMessage() = %q; want %q", got, want)
 	}
 	out("witness")
-	got := drainResultMessage(s, s.Hosts["witness"])
+	got := drainResultMessage(s, status, s.Hosts["witness"])
 	if strings.Contains(got, "can be switched off") ||
 		!strings.Contains(got,
 			"with host-a out of service too, 1 of 3 hosts would be left in service and 2 are needed") {

@@ -33,6 +33,9 @@ func maintenance(s replicated.State, status api.Status, reports map[string]api.A
 		}
 		m := api.MaintenanceStatus{Host: h.Name, By: h.By.Name}
 		m.Caution, m.CanSwitchOff = canSwitchOff(s, status, h)
+		if m.CanSwitchOff && status.Leader == "" {
+			m.Caution, m.CanSwitchOff = "no leader is known, so the state of the other hosts is unknown", false
+		}
 		if pending := pendingReplicas(s, reports); m.CanSwitchOff && len(pending) > 0 {
 			m.CanSwitchOff = false
 			m.Caution = fmt.Sprintf("the replica of %v is not in sync yet, so that guest cannot fail over", pending[0])
@@ -61,10 +64,7 @@ func canSwitchOff(s replicated.State, status api.Status, h replicated.Host) (cau
 			remaining++
 		}
 	}
-	switch {
-	case status.Leader == "":
-		return "no leader is known, so the state of the other hosts is unknown", false
-	case remaining <= voters/2:
+	if remaining <= voters/2 {
 		return fmt.Sprintf("only %d of the %d hosts would answer, which is no quorum: switching it off would stop guests",
 			remaining, voters), false
 	}

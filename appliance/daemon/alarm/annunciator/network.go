@@ -116,7 +116,7 @@ func (in Inputs) lanAlarms(lan string, paths []path) (alarms []api.Alarm) {
 			a.SinceMs = p.SinceMs
 			alarms = append(alarms, a)
 		}
-		const cutOff = "host %s exchanges no answer with any host over %s: check its cable, its port and its address"
+		const cutOff = "host %s reaches no other host over %s: check its cable, its port and its address"
 		switch {
 		case len(connected) == 0:
 			raise(api.AlarmLANLost, "",

@@ -89,6 +89,7 @@ func reexec(role string, userNamespace bool) *exec.Cmd {
 	cmd.Env = append(os.Environ(), roleVariable+"="+role)
 	if role == roleFabric {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+		cmd.ExtraFiles = outside
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: fabricFlags, Pdeathsig: syscall.SIGKILL}
 	if userNamespace {

@@ -32,6 +32,8 @@ var networks = []string{testbed.LANA, testbed.LANB, testbed.Bus, testbed.Managem
 
 func (a *Appliances) settings() []string { return nil }
 
+func (a *Appliances) filesDir() string { return "/etc/bumpless/files" }
+
 func (a *Appliances) hostSettings(host string) []string {
 	lines := []string{"console: {device: /dev/ttyS0, role: ENGINEER}"}
 	if host != Witness {
@@ -175,6 +177,15 @@ func (a *Appliances) setUp(ctx context.Context, m *emulator.Machine, number int)
 		}
 		if err := accepted(m.Paste(emulator.Prompt, paste.command, string(text), consoleTimeout)); err != nil {
 			return fmt.Errorf("%s: %w", paste.command, err)
+		}
+	}
+	files, err := a.site.Centre.Files()
+	if err != nil {
+		return err
+	}
+	for name, content := range files {
+		if err := accepted(m.Paste(emulator.Prompt, "file "+name, content, consoleTimeout)); err != nil {
+			return fmt.Errorf("file %s: %w", name, err)
 		}
 	}
 	if err := m.Type("start"); err != nil {

@@ -37,6 +37,8 @@ func (p *Packages) hostSettings(host string) []string {
 	return lines
 }
 
+func (p *Packages) filesDir() string { return testbed.DiskDir + "/files" }
+
 func (p *Packages) hardware(host string) string { return filepath.Join(p.site.Dir, "hardware", host) }
 
 // disk returns the path of a file on the host's disk.
@@ -51,6 +53,10 @@ func (p *Packages) program(host string) string {
 
 func (p *Packages) install(ctx context.Context) error {
 	s := p.site
+	files, err := s.Centre.Files()
+	if err != nil {
+		return err
+	}
 	for i, host := range Hosts {
 		lanA, lanB := testbed.Address(i+1, testbed.LANA), testbed.Address(i+1, testbed.LANB)
 		if _, err := s.Output(ctx, "", "pki", "host", "pki", host, lanA, lanB); err != nil {
@@ -58,6 +64,11 @@ func (p *Packages) install(ctx context.Context) error {
 		}
 		for _, name := range []string{"ca.crt", host + ".crt", host + ".key"} {
 			if err := copyFile(s.pki(name), p.disk(host, "pki/"+name), 0o600); err != nil {
+				return err
+			}
+		}
+		for name, content := range files {
+			if err := writeFile(p.disk(host, "files/"+name), []byte(content), 0o600); err != nil {
 				return err
 			}
 		}
@@ -145,6 +156,18 @@ func (p *Packages) KillDaemon(host string) error {
 	return p.site.Bed.Host(host).KillDaemon(ctx)
 }
 
+// KillFrontends sends SIGKILL to the unprivileged children of the host's daemon, and returns their number.
+func (p *Packages) KillFrontends(host string) (killed int, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
+	defer cancel()
+	// The host has its own process namespace. pkill exits with 1 if no process matches.
+	out, err := p.site.Bed.Host(host).Exec(ctx, "sh", "-c", `pkill -KILL -c -f '^[^ ]*bumpless child ' || [ $? = 1 ]`)
+	if err == nil {
+		_, err = fmt.Sscan(string(out), &killed)
+	}
+	return killed, err
+}
+
 // ReplaceProgram installs the file binary as the host's bumpless, as dpkg does. Running processes keep the old file.
 func (p *Packages) ReplaceProgram(host, binary string) error {
 	return copyFile(binary, p.program(host), 0o755)
@@ -161,6 +184,11 @@ func copyFile(from, to string, mode os.FileMode) error {
 	if err != nil {
 		return err
 	}
+	return writeFile(to, content, mode)
+}
+
+// writeFile replaces the file to, and creates its folder.
+func writeFile(to string, content []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil {
 		return err
 	}

@@ -12,19 +12,23 @@ package refsite
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/mergingunit"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/appliance/testbed/station"
 	"bumpless/iec61850/ether"
 )
 
@@ -33,6 +37,9 @@ const (
 	HostA, HostB, Witness = "host-a", "host-b", "witness"
 	Main1, Main2, Gateway = "main1", "main2", "gateway"
 	Bay                   = "bay-1"
+
+	// Visitor is an account that may only read.
+	Visitor = "visitor"
 
 	siteName = "reference"
 	engineer = "erin"
@@ -74,6 +81,8 @@ type Machines interface {
 	// settings and hostSettings return the lines of the site file that depend on the kind of machine.
 	settings() []string
 	hostSettings(host string) []string
+	// filesDir returns the hosts' folder for the files that the control centre's channels need.
+	filesDir() string
 	// install sets the hosts up with the site file, and starts their daemons.
 	install(ctx context.Context) error
 }
@@ -88,7 +97,19 @@ type Site struct {
 	Bus *observer.Observer
 	// MergingUnit sends the bay's currents to the protections.
 	MergingUnit *mergingunit.Unit
+	// Centre is the control centre in the management network.
+	Centre *station.Centre
+	// VisitorPassword is the password of Visitor. The appliance image has no accounts, so that its console needs no login.
+	VisitorPassword string
 }
+
+// Management returns a host's address in the management network.
+func Management(host string) string {
+	return testbed.Address(slices.Index(Hosts, host)+1, testbed.Management)
+}
+
+// Certificate returns the path of the engineer's certificate. The key is next to it.
+func (s *Site) Certificate() string { return s.pki(engineer + ".crt") }
 
 // laptopNumber is the host part of the laptop's address in each LAN.
 const laptopNumber = 99
@@ -129,6 +150,10 @@ func (s *Site) connect() (err error) {
 			return err
 		}
 	}
+	s.Centre, err = station.NewCentre(filepath.Join(s.Dir, "centre"), testbed.StationAddress, siteName, Hosts)
+	if err != nil {
+		return err
+	}
 	relay := s.Guest(Main1).Settings
 	s.MergingUnit, err = testbed.PlugInMergingUnit(relay.SvID, relay.SvRatePerS, s.Clock.Real(time.Second))
 	return err
@@ -139,6 +164,9 @@ func (s *Site) Close() error {
 	var errs []error
 	if s.MergingUnit != nil {
 		errs = append(errs, s.MergingUnit.Close())
+	}
+	if s.Centre != nil {
+		s.Centre.Close()
 	}
 	if s.Bed != nil {
 		for _, host := range Hosts {
@@ -161,7 +189,16 @@ func (s *Site) pki(name string) string { return s.Laptop(filepath.Join("pki", na
 // Install creates the site's certificates and its site file, sets the hosts up, and starts their daemons. The site
 // then waits for `bumpless init`.
 func (s *Site) Install(ctx context.Context) error {
-	if err := os.WriteFile(s.Laptop("site.yaml"), []byte(s.siteFile()), 0o644); err != nil {
+	text := s.siteFile()
+	if s.Image == "" {
+		s.VisitorPassword = strings.ToLower(rand.Text()[:12])
+		hash, err := config.HashPassword(s.VisitorPassword)
+		if err != nil {
+			return err
+		}
+		text += fmt.Sprintf("users: [{name: %s, role: VIEWER, password: %q}]\n", Visitor, hash)
+	}
+	if err := os.WriteFile(s.Laptop("site.yaml"), []byte(text), 0o644); err != nil {
 		return err
 	}
 	if _, err := s.Output(ctx, "", "pki", "init", "pki", siteName); err != nil {
@@ -207,7 +244,7 @@ func (s *Site) siteFile() string {
 			"lan_a: " + testbed.Address(i+1, testbed.LANA),
 			"lan_b: " + testbed.Address(i+1, testbed.LANB),
 			"bus_bridge: " + testbed.BusBridge,
-			"management: {address: " + testbed.Address(i+1, testbed.Management) + "}",
+			"management: {address: " + Management(host) + "}",
 		}
 		if host == Witness {
 			fields = append(fields, "role: witness")
@@ -219,7 +256,7 @@ func (s *Site) siteFile() string {
 			lines = append(lines, "    "+field)
 		}
 	}
-	return strings.Join(lines, "\n") + "\n"
+	return strings.Join(lines, "\n") + "\n" + s.Centre.Config(s.filesDir())
 }
 
 // Command returns a bumpless command on the laptop. It connects to the host via with the engineer's certificate.

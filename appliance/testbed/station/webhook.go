@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"io"
+	"log"
 	"net"
 	"net/http"
 	"slices"
@@ -43,7 +45,9 @@ func ListenWebhook(address string, certificate tls.Certificate, token string) (*
 			s.bodies = append(s.bodies, b)
 		}
 	})
-	s.server = &http.Server{Handler: mux, ReadTimeout: time.Minute}
+	s.server = &http.Server{Handler: mux, ReadTimeout: time.Minute,
+		ErrorLog: log.New(io.Discard, "", 0), // a host may lose its power during a handshake
+	}
 	// Serve returns only after Close.
 	go s.server.Serve(tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{certificate}}))
 	return s, nil

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -20,21 +21,28 @@ import (
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/refsite"
+	"bumpless/appliance/testbed/station"
 )
 
 // options holds the command's flags.
 type options struct {
 	*testbed.Tool
-	demo     bool
-	only     string
-	image    string
-	next     string
-	budget   time.Duration
-	pause    time.Duration
-	slowdown int
+	demo       bool
+	only       string
+	image      string
+	next       string
+	budget     time.Duration
+	pause      time.Duration
+	slowdown   int
+	screenshot string
+	webPort    net.Listener // outside the test bed
 }
 
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == floodCommand {
+		flood()
+		return
+	}
 	var o options
 	o.Tool = testbed.NewTool("out", "the results")
 	flag.BoolVar(&o.demo, "demo", false, "run only the steps of the demo")
@@ -46,20 +54,24 @@ func main() {
 	flag.DurationVar(&o.budget, "budget", 800*time.Millisecond, "downtime budget of each guest")
 	flag.IntVar(&o.slowdown, "slowdown", 10, "with -image, slow the site's clock by this `factor`")
 	flag.DurationVar(&o.pause, "pause", 0, "after a failed step, keep the site running for this `time`, for inspection")
+	flag.StringVar(&o.screenshot, "screenshot", "", "save a picture of the web page to this PNG `file` in the step cable")
 	list := flag.Bool("list", false, "list the steps")
 	flag.Parse()
 	if *list {
 		listSteps(os.Stdout)
 		return
 	}
-	testbed.Enter()
+	ports, err := testbed.EnterWithPorts(1)
 	// On a busy disk, one fsync can take longer than an election. Emulated machines do not flush their disks.
-	if o.image == "" {
-		if err := testbed.UseTmpfs(); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			os.Exit(1)
-		}
+	if err == nil && o.image == "" {
+		err = testbed.UseTmpfs()
 	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	o.webPort = ports[0]
+	go testbed.Forward(o.webPort, refsite.Management(refsite.Witness)+":"+station.WebPort)
 	o.Main(o.name()+" failed", func(ctx context.Context, dir string) error { return run(ctx, o, dir) })
 }
 

@@ -22,6 +22,7 @@ type step struct {
 	run         func(*story) error
 	demo        bool   // `make demo` runs it too
 	always      bool   // it runs whatever ONLY selects
+	optional    bool   // it runs only if ONLY names it
 	readOnly    bool   // it does not change the site
 	notOnImage  string // why the step cannot run on the appliance image
 }
@@ -33,6 +34,16 @@ var steps = []step{{
 }, {
 	name: "maintenance", title: "take host-a out of service for maintenance, and return it",
 	run: (*story).maintenance, demo: true,
+}, {
+	name: "cable", title: "a cable is pulled, and the control centre learns of it on every channel",
+	run: (*story).cable, demo: true,
+}, {
+	name: "frontends", title: "all channels are tested, and their processes are killed",
+	run:        (*story).frontendsKilled,
+	notOnImage: "the appliance has no shell",
+}, {
+	name: "load", title: "compare moves with and without load on the front ends (only if named)",
+	run: (*story).movesUnderLoad, optional: true,
 }, {
 	name: "hung", title: "a protection hangs",
 	run: (*story).hung, demo: true,
@@ -95,7 +106,7 @@ func selectSteps(only string, demo, onImage bool) (selected, omitted []step, err
 		}
 	}
 	for _, st := range steps {
-		switch wanted := st.always || slices.Contains(names, st.name) || len(names) == 0 && (st.demo || !demo); {
+		switch wanted := st.always || slices.Contains(names, st.name) || len(names) == 0 && !st.optional && (st.demo || !demo); {
 		case wanted && onImage && st.notOnImage != "":
 			omitted = append(omitted, st)
 		case wanted:
@@ -126,6 +137,7 @@ func (s *story) install() error {
 	if err := s.awaitStatus("the hosts to form a cluster", healthy); err != nil {
 		return err
 	}
+	s.announceWebPage()
 	s.logf("the engineer adds the guests, lets the site restart a hung protection, and replicates the gateway's disk")
 	added := s.now()
 	if err := s.site.AddGuests(s.ctx, s.via, s.do); err != nil {

@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
+	"bumpless/appliance/testbed/station"
 )
 
 // story is one run through the steps.
@@ -30,8 +31,9 @@ type story struct {
 	// allowed is what the current step may do to the guests.
 	allowed allowance
 	steps   []StepResult
-	wipe    wipe // zero until the step restore has wiped the hosts
-	records int  // number of signed records that were checked
+	wipe    wipe            // zero until the step restore has wiped the hosts
+	records int             // number of signed records that were checked
+	pages   []*station.Page // the logins of the step load
 
 	injecting sync.Mutex // held during a fault
 

@@ -294,6 +294,14 @@ var parts = []part{
 		script: program("bench-migrate", `-out out/bench -quick -only "$CASES" -resume=${RESUME:-0} $FLAGS`),
 	},
 	{
+		name:     "frontends",
+		tier:     bench,
+		optional: true,
+		about:    "the blackout of moves with and without clients and floods on the front ends (5 min)",
+		needs:    "story",
+		script:   "exec out/story -out out -binary out/bumpless -cache out/cache -only frontends,load",
+	},
+	{
 		name:     "migrate",
 		tier:     bench,
 		optional: true,

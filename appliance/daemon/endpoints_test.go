@@ -7,10 +7,11 @@ import (
 
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/siteconfig"
 )
 
 func TestEveryEndpointHasHandler(t *testing.T) {
-	d := &Daemon{log: slog.New(slog.DiscardHandler), backups: new(backups.Service)}
+	d := &Daemon{log: slog.New(slog.DiscardHandler), backups: new(backups.Service), config: new(siteconfig.Store)}
 	if _, err := d.mux(); err != nil {
 		t.Error(err)
 	}

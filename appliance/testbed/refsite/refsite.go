@@ -189,7 +189,7 @@ func (s *Site) pki(name string) string { return s.Laptop(filepath.Join("pki", na
 // Install creates the site's certificates and its site file, sets the hosts up, and starts their daemons. The site
 // then waits for `bumpless init`.
 func (s *Site) Install(ctx context.Context) error {
-	text := s.siteFile()
+	text := s.siteFile() + s.Centre.Config(s.filesDir())
 	if s.Image == "" {
 		s.VisitorPassword = strings.ToLower(rand.Text()[:12])
 		hash, err := config.HashPassword(s.VisitorPassword)
@@ -256,7 +256,7 @@ func (s *Site) siteFile() string {
 			lines = append(lines, "    "+field)
 		}
 	}
-	return strings.Join(lines, "\n") + "\n" + s.Centre.Config(s.filesDir())
+	return strings.Join(lines, "\n") + "\n"
 }
 
 // Command returns a bumpless command on the laptop. It connects to the host via with the engineer's certificate.

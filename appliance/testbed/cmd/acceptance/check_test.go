@@ -164,8 +164,9 @@ func TestSelectSteps(t *testing.T) {
 		t.Errorf("selectSteps(update,hung) = %v, %v; want %v", names(selected), err, want)
 	}
 	selected, omitted, err := selectSteps("", false, true)
-	if err != nil || len(selected)+len(omitted) != len(steps) || !slices.Contains(names(omitted), "daemon") {
-		t.Errorf("selectSteps() on the image = %v, %v, %v; want every step in one list",
+	if err != nil || len(selected)+len(omitted) != len(steps)-1 || !slices.Contains(names(omitted), "daemon") ||
+		slices.Contains(names(selected), "load") {
+		t.Errorf("selectSteps() on the image = %v, %v, %v; want every step except load in one list",
 			names(selected), names(omitted), err)
 	}
 	_, _, err = selectSteps("nothing", false, false)

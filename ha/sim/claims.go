@@ -226,6 +226,9 @@ func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 		c.fail("%s is started on %s without a quorum, but its policy is %s", p, p.h.name, policy)
 	}
 	for _, o := range c.running(p.guest) {
+		if o.disowned() && !p.void && !rebooted {
+			continue // the owner restarts its crashed guest; endsSplitBrain checks that the other instance stops
+		}
 		if (rebooted || !p.disowned()) && c.w.now-o.resumed > c.longest(c.w.longestTiming().Lease)+longestFork+rounding {
 			c.fail("%s is started on %s, which could have received frames from %s on %s", p, p.h.name, o, o.h.name)
 		}

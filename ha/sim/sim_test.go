@@ -228,6 +228,7 @@ func TestRegressionSeeds(t *testing.T) {
 		19236: "a daemon restarts after a change of the lease",
 		23205: "the halted source of a finished move survives its first kill",
 		50768: "an engineer tries to adopt an unfinished copy",
+		59252: "the owner restarts a guest while a wrong confirm-off has left an instance on a host without a bus",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, what, err)

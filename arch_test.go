@@ -32,22 +32,27 @@ var layers = map[string][]string{
 	"vm":         {"host", "config"},
 	"api":        {"host", "config", "audit"},
 	"accounts":   {"host", "config", "api"},
+	"enrolment":  {"host", "config", "pki", "api"},
+	"setup":      {"host", "config", "pki", "api", "enrolment"},
 	"stationbus": {"host", "config", "audit", "api"},
 	"diskimage":  {"host", "config", "vm", "api"},
 	"guestadd":   {"host", "config", "vm", "api", "stationbus", "diskimage"},
 	"update":     {"config", "api"},
 	"docs":       {},
-	"frontend":   {"host", "config", "audit", "pki", "api", "guestadd", "update", "docs"},
+	"frontend":   {"host", "config", "audit", "pki", "api", "guestadd", "update", "docs", "enrolment"},
 	"daemon": {
 		"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup",
-		"frontend",
+		"frontend", "enrolment",
 	},
 	"cli": {
 		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update",
-		"frontend",
+		"frontend", "enrolment", "setup",
 	},
-	"system":  {"host", "config", "accounts", "audit", "pki", "api", "cli"},
-	"testbed": {"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend"},
+	"system": {"host", "config", "accounts", "audit", "pki", "api", "cli", "enrolment", "setup"},
+	"testbed": {
+		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend",
+		"enrolment", "setup",
+	},
 }
 
 // A rule forbids the packages in from, other than those in except, to import the packages in deny.

@@ -44,7 +44,7 @@ var users = []string{Viewer, Operator, Engineer, Installer, SecurityAdmin, Secur
 // effectRules is the only place that gives users their rights.
 var effectRules = []EffectRule{
 	{EffectRead, users, "changes nothing"},
-	{EffectLogIn, []string{AnonymousRole}, "checks a password for a front end, such as the serial console"},
+	{EffectLogIn, []string{AnonymousRole}, "checks a password or a join token for a front end, such as the serial console"},
 	{EffectAnnotate, []string{Operator, Engineer, SecurityAuditor}, "adds a note to the records"},
 	{EffectOperate, []string{Operator, Engineer},
 		"starts or moves a guest, handles alarms, or puts load on a host; it keeps every downtime budget"},

@@ -22,7 +22,7 @@ var (
 	})
 )
 
-// AnonymousRole is the role of a caller who has not logged in yet. It may only send LogIn and WebLogIn.
+// AnonymousRole is the role of a caller who has not logged in yet. It may only send requests with EffectLogIn.
 const AnonymousRole = "ANONYMOUS"
 
 // Anonymous is the caller of LogIn.

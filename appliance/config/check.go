@@ -110,8 +110,6 @@ func (c *checker) site(s Site) {
 	if len(s.Hosts) == 0 {
 		return // without hosts, the remaining checks would report misleading errors
 	}
-	c.must(len(s.Hosts)%2 == 1, "$.hosts",
-		"%d hosts: an even number of hosts tolerates no more failures than one host fewer; add a witness", len(s.Hosts))
 	c.must(len(s.Guests) <= maxGuests, "$.guests", "%d guests, at most %d", len(s.Guests), maxGuests)
 	seen := map[string]string{}
 	for i, h := range s.Hosts {
@@ -216,6 +214,8 @@ func (c *checker) host(at string, h Host, seen map[string]string) {
 	c.between(at+".raft_port", h.RaftPort, 1, 65535)
 	c.between(at+".api_port", h.APIPort, 1, 65535)
 	c.must(h.RaftPort != h.APIPort, at+".api_port", "%d is the raft_port too", h.APIPort)
+	c.must(h.RaftPort != EnrolPort, at+".raft_port", "%d is the port for enrolment", EnrolPort)
+	c.must(h.APIPort != EnrolPort, at+".api_port", "%d is the port for enrolment", EnrolPort)
 	c.watchdog(at+".watchdog", h)
 	c.console(at+".console", h.Console)
 	c.fence(at+".fence", h, seen)

@@ -37,6 +37,9 @@ type HostManagement struct {
 	Address string `yaml:"address"`
 }
 
+// EnrolPort is the TCP port of the enrolment front end, on a server's LAN and management addresses.
+const EnrolPort = 7003
+
 // A ListenPort is a port on the management address.
 type ListenPort struct {
 	// Protocol is tcp or udp.
@@ -81,6 +84,7 @@ func (c *checker) management(s Site) {
 	seen := map[string]string{}
 	for _, p := range s.ManagementPorts() {
 		c.unique("$.management", p.Protocol+" port", fmt.Sprint(p.Number), seen)
+		c.must(p != ListenPort{"tcp", EnrolPort}, "$.management", "port %d is the port for enrolment", EnrolPort)
 		for _, h := range s.Hosts {
 			c.must(p.Number != h.RaftPort && p.Number != h.APIPort, "$.management",
 				"port %d is the raft_port or the api_port of host %.60q", p.Number, h.Name)

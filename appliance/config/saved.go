@@ -30,7 +30,8 @@ func LoadLocal(path string) (l Local, problem, err error) {
 		return l, problem, nil
 	}
 	if errors.Is(problem, fs.ErrNotExist) {
-		problem = fmt.Errorf("%w: on a host, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE", problem)
+		problem = fmt.Errorf("%w: on a new host, run `bumpless site create NAME` or `bumpless join TOKEN`; "+
+			"on a host with a site file, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE", problem)
 	}
 	return Local{}, nil, problem
 }

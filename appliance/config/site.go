@@ -69,7 +69,8 @@ type Site struct {
 	Automation Automation `yaml:"automation"`
 	// Health configures the monitoring of the hosts' hardware.
 	Health Health `yaml:"health"`
-	// Hosts lists the servers and witnesses. Their number must be odd and at most 15. Required.
+	// Hosts lists the servers and witnesses. A site has at most 15 hosts, and needs 3 hosts for a failover. An even
+	// number of hosts tolerates no more failures than one host fewer. Required.
 	Hosts []Host `yaml:"hosts"`
 	// Guests lists the virtual machines, at most 64. Default none.
 	Guests []Guest `yaml:"guests"`
@@ -328,6 +329,13 @@ func (h Host) ControlAddresses() []string {
 		return h.Addresses()
 	}
 	return append(h.Addresses(), h.BusAddress)
+}
+
+// Blank returns a site with one host, in which each field has its default. The required fields are empty.
+func Blank() Site {
+	s := Site{Version: Version, Hosts: make([]Host, 1)}
+	s.defaults(func(string) bool { return false })
+	return s
 }
 
 // defaults sets the default of each field for which has returns false. A field that is explicitly 0 or "" keeps

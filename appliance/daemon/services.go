@@ -106,7 +106,9 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 	deps.AuthenticateCertificate = server.server.Authenticate
 	for _, spec := range frontends.Specs(deps) {
 		runner := &frontends.Runner{Deps: deps, Spec: spec, Mux: mux}
-		d.tester.Runners = append(d.tester.Runners, runner)
+		if !spec.NoAlarms {
+			d.tester.Runners = append(d.tester.Runners, runner)
+		}
 		list = append(list, service.Service{Name: "frontend-" + spec.Name, Run: runner.Run})
 	}
 	for _, f := range inProcess {

@@ -48,6 +48,15 @@ type Env[Settings any] struct {
 // Program returns the child process of a front end. run must serve until ctx ends. If it returns earlier, the daemon
 // starts a new process.
 func Program[Settings any](name string, run func(context.Context, Env[Settings]) error) child.Program {
+	return Relay(name, func(ctx context.Context, env Env[Settings]) error {
+		go env.Views.follow(ctx, env.Conn("", ""), env.Log)
+		go env.Views.reportTests(ctx, env.Tested)
+		return run(ctx, env)
+	})
+}
+
+// Relay is like Program, for a front end that only passes requests on. Its Env.Views stays empty.
+func Relay[Settings any](name string, run func(context.Context, Env[Settings]) error) child.Program {
 	return child.Program{Name: name, Run: func(conn net.Conn, files []*os.File) error {
 		d, setup, err := connect(conn)
 		if err != nil {
@@ -64,8 +73,6 @@ func Program[Settings any](name string, run func(context.Context, Env[Settings])
 		if err := errors.Join(json.Unmarshal(setup.Settings, &env.Settings), env.take(setup, files)); err != nil {
 			return err
 		}
-		go env.Views.follow(context.Background(), env.Conn("", ""), env.Log)
-		go env.Views.reportTests(context.Background(), env.Tested)
 		return run(context.Background(), env) // the daemon kills the process
 	}}
 }

@@ -111,6 +111,9 @@ func firewallRules(site config.Site, host config.Host) string {
 				matchAddress("daddr", a), p.Protocol, p.Number)
 		}
 	}
+	if host.Role == config.Server {
+		accept("iifname { %q, %q, %q } tcp dport %d", managementName, lanAName, lanBName, config.EnrolPort)
+	}
 	if host.BusAddress != "" {
 		accept("%s %s", matchAddress("daddr", host.BusAddress), answer)
 		accept("%s %s", matchAddress("daddr", host.BusAddress), ephemeral)

@@ -58,6 +58,8 @@ type ClusterOptions struct {
 	NoSampledValues bool
 	// Off powers the hosts on without starting their daemons.
 	Off bool
+	// Blank powers the hosts on as new machines, without certificates or a host file. See Cluster.Enrol.
+	Blank bool
 }
 
 // Sighting and Sightings are what a cluster's Observer records.
@@ -98,8 +100,10 @@ func (c *Cluster) build() error {
 			return err
 		}
 	}
-	if err := c.certificates(); err != nil {
-		return err
+	if !c.options.Blank {
+		if err := c.certificates(); err != nil {
+			return err
+		}
 	}
 	if c.options.Fences {
 		if err := c.startBMCs(); err != nil {
@@ -139,6 +143,9 @@ func (c *Cluster) build() error {
 				return err
 			}
 		}
+		if c.options.Blank {
+			continue
+		}
 		if err := c.SetUp(host); err != nil {
 			return err
 		}
@@ -149,7 +156,7 @@ func (c *Cluster) build() error {
 			return err
 		}
 	}
-	if c.options.Off {
+	if c.options.Off || c.options.Blank {
 		return nil
 	}
 	return c.Bootstrap()

@@ -48,7 +48,11 @@ func (c *Cluster) siteFile() string {
 	line("site: test-bed")
 	line("state_dir: %s/state", DiskDir)
 	line("run_dir: %s/bumpless", RunDir)
-	line("pki_dir: %s", c.PKIDir())
+	if c.options.Blank {
+		line("pki_dir: %s/pki", DiskDir) // each host has its own keys
+	} else {
+		line("pki_dir: %s", c.PKIDir())
+	}
 	line("disk_dirs: [%s, %s, %s, /dev]", DiskDir, c.options.Dir, os.TempDir())
 	line("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, "+
 		"pet_interval_ms: %d, election_ms: %d}",

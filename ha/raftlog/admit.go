@@ -123,11 +123,26 @@ func (l *Log) promote(r *replica, m store.Member, applied uint64) (joined string
 		return "it is a non-voter"
 	case applied+maxCatchUpLag < r.raft.CommitIndex():
 		return fmt.Sprintf("it is receiving the Raft log (%d of %d entries)", applied, r.raft.CommitIndex())
+	case voters(r.servers()) == 1 && l.State().Hosts[m.Name()].Enrolled:
+		// Two voters are worse than one voter: the loss of either would end all leases, and no third host could join.
+		other := l.candidate
+		if other.Name() == m.Name() || suffrage(r.servers(), other) != nonVoter || !l.reachable(other) {
+			l.candidate = m
+			return "it has the Raft log, and gets its vote when a third host runs"
+		}
+		return l.addVoters(r, m, other)
 	}
-	if err := r.raft.AddVoter(server.ID, server.Address, 0, changeTimeout).Error(); err != nil {
-		return "the leader has not made it a voter yet: " + err.Error()
+	return l.addVoters(r, m)
+}
+
+func (l *Log) addVoters(r *replica, members ...store.Member) (joined string) {
+	for _, m := range members {
+		server := m.Server()
+		if err := r.raft.AddVoter(server.ID, server.Address, 0, changeTimeout).Error(); err != nil {
+			return "the leader has not made it a voter yet: " + err.Error()
+		}
+		l.cfg.Logger.Info("promoted a host to Raft voter", "member", string(m))
 	}
-	l.cfg.Logger.Info("promoted a host to Raft voter", "member", string(m))
 	return "it is a voter"
 }
 

@@ -14,7 +14,8 @@
 // # Membership
 //
 // Begin bootstraps a site's Raft log, once, on one host. Every other host sends join requests until the leader admits
-// it, first as a non-voter and then, once it has caught up, as a voter.
+// it, first as a non-voter and then, once it has caught up, as a voter. A site that grows by join tokens goes from one
+// voter to three voters in one step.
 //
 //	no log --Begin--> voter
 //	no log --join request--> non-voter --caught up--> voter

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/ha/raftlog/store"
 	"bumpless/ha/replicated"
 )
 
@@ -96,6 +97,8 @@ type Log struct {
 	changed chan struct{}
 	// admitting serializes membership changes.
 	admitting sync.Mutex
+	// candidate is the last member that has caught up and waits for a third host. admitting guards it.
+	candidate store.Member
 
 	mu             sync.Mutex
 	replica        *replica

@@ -96,6 +96,12 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return 0, s.removeHost(*c.RemoveHost, c.By)
 	case c.ReplaceHost != nil:
 		return 0, s.replaceHost(*c.ReplaceHost, c.By)
+	case c.AddToken != nil:
+		return 0, s.addToken(*c.AddToken, c.By)
+	case c.CancelToken != nil:
+		return 0, s.cancelToken(*c.CancelToken, c.By)
+	case c.UseToken != nil:
+		return 0, s.useToken(*c.UseToken, c.By)
 	case c.AcceptPolicy != nil:
 		return 0, s.acceptPolicy(*c.AcceptPolicy, c.By)
 	case c.AdoptInstance != nil:

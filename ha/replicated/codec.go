@@ -185,6 +185,10 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.ContinueSite.Origin}
 	case c.AddHost != nil:
 		names = append(append([]string{c.AddHost.Name}, c.AddHost.LogAddresses...), c.AddHost.APIAddresses...)
+	case c.AddToken != nil:
+		texts = append(texts, text{"the replaced host", c.AddToken.Replaces}, text{"the token's seal", c.AddToken.Seal})
+	case c.UseToken != nil:
+		names = slices.Concat([]string{c.UseToken.Name}, c.UseToken.LogAddresses, c.UseToken.APIAddresses)
 	case c.RemoveHost != nil:
 		names, texts = []string{c.RemoveHost.Host}, append(texts, text{theReason, c.RemoveHost.Reason})
 	case c.ReplaceHost != nil:

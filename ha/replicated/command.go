@@ -68,6 +68,10 @@ type Command struct {
 	ReportLevel      *ReportLevel      `json:"report_level,omitempty"`
 	SetLevel         *SetLevel         `json:"set_level,omitempty"`
 
+	AddToken    *AddToken    `json:"add_token,omitempty"`
+	CancelToken *CancelToken `json:"cancel_token,omitempty"`
+	UseToken    *UseToken    `json:"use_token,omitempty"`
+
 	RevokeCertificate *RevokeCertificate `json:"revoke_certificate,omitempty"`
 	RecordCertificate *RecordCertificate `json:"record_certificate,omitempty"`
 

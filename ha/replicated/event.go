@@ -44,6 +44,7 @@ const (
 
 	EventHostConfigured EventKind = "host-configured" // a host's settings were entered or changed
 	EventHostAdded      EventKind = "host-added"      // a host became a member
+	EventTokenChanged   EventKind = "token-changed"   // a join token was created or cancelled
 	EventHostRemoved    EventKind = "host-removed"    // a host was removed
 	EventHostReplaced   EventKind = "host-replaced"   // a host's machine was retired
 	EventHostBooted     EventKind = "host-booted"     // a host reported a new boot

@@ -15,7 +15,7 @@ func MayForward(s State, host string, c Command) bool {
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil || c.Cancel != nil ||
 			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.SetFirmware != nil ||
 			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil ||
-			c.ContinueSite != nil
+			c.ContinueSite != nil || c.AddToken != nil || c.CancelToken != nil || c.UseToken != nil
 	}
 	if c.By.Name != host {
 		return false

@@ -58,6 +58,8 @@ type State struct {
 	Guests map[string]Guest `json:"guests"`
 	// Revocations lists the certificates that every daemon rejects. It has at most MaxRevoked entries.
 	Revocations Revocations `json:"revocations,omitempty"`
+	// Tokens holds at most MaxTokens join tokens, oldest first. It is never modified in place.
+	Tokens []Token `json:"tokens,omitempty"`
 	// RemovedEpoch is the highest epoch of any removed guest. The epochs of a new guest start above it.
 	RemovedEpoch uint64 `json:"removed_epoch,omitempty"`
 	// RemovedDisks holds the disks of the last MaxGuests removed guests that had local disks, oldest first. It is never
@@ -103,6 +105,8 @@ type Host struct {
 	// Certificates lists the serial numbers of the certificates that the host has used, oldest first. Removing or
 	// replacing the host revokes them. The list is never modified in place.
 	Certificates []string `json:"certificates,omitempty"`
+	// Enrolled is true if the host has joined with a token. The leader does not make it the second of only two voters.
+	Enrolled bool `json:"enrolled,omitempty"`
 	// RetiredIDs are the Raft member IDs and boot IDs of previous machines with this name. See State.Retired.
 	RetiredIDs []string `json:"retired_ids,omitempty"`
 	// Level is the highest feature level that the host's release supports, at least 1.

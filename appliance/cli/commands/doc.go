@@ -26,6 +26,9 @@
 //	fences        [Fence]          of `fence`
 //	sessions      SessionList      of `sessions`
 //	web           WebLink          of `web`
+//	setup         setup.Result     of `site create` and `join`
+//	token         NewToken         of `token`
+//	tokens        [Token]          of `token list`
 //	health        [HostHealth]     of `health`
 //	alarms        [Alarm]          of `alarms`
 //	test          AlarmTestResult  of `alarms --test`

@@ -44,8 +44,8 @@ func (v *Runner) commands() []*cobra.Command {
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.auditCommand(), v.latencyCommand()),
 		Backups.Of(v.BackupCommand(nil)),
-		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.pkiCommand(), v.sessionsCommand(),
-			v.webCommand()),
+		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.tokenCommand(), v.pkiCommand(),
+			v.sessionsCommand(), v.webCommand()),
 	)
 }
 

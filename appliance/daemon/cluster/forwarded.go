@@ -28,7 +28,7 @@ func effectOf(c replicated.Command) api.Effect {
 		return api.EffectInterrupt
 	case c.AddHost != nil, c.RemoveHost != nil, c.ReplaceHost != nil:
 		return api.EffectMembership
-	case c.RevokeCertificate != nil:
+	case c.RevokeCertificate != nil, c.CancelToken != nil:
 		return api.EffectAdminister
 	case c.SetConfig != nil:
 		return api.EffectConfigure // the forwarding host has checked each changed field

@@ -61,6 +61,11 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.AddHost, b.addHost)
 	api.Handle(mux, api.RemoveHost, b.removeHost)
 	api.Handle(mux, api.ReplaceHost, b.replaceHost)
+	api.Handle(mux, api.CreateToken, b.createToken)
+	api.Handle(mux, api.ListTokens, api.IgnoreRequest(b.listTokens))
+	api.Handle(mux, api.CancelToken, b.cancelToken)
+	api.Handle(mux, api.GetOffer, api.IgnoreCaller(b.getOffer))
+	api.Handle(mux, api.Join, api.IgnoreCaller(b.join))
 	api.Handle(mux, api.Revoke, b.Revoke)
 	api.Handle(mux, api.ConfirmOff, b.ConfirmOff)
 	api.Handle(mux, api.PeerConfirmOff, func(

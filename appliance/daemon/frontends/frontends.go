@@ -44,6 +44,7 @@ type Deps struct {
 // Specs returns all front ends.
 func Specs(d Deps) []Spec {
 	return []Spec{
+		enrolSpec(),
 		webSpec(d),
 		metricsSpec(d), snmpSpec(d),
 		syslogSpec(d),
@@ -69,6 +70,8 @@ type Spec struct {
 	// Authenticate returns the user for whom the process sends a request with a token that is not empty. The process is
 	// not trusted. If Authenticate is nil, the process can only follow the view.
 	Authenticate func(token string, r *api.Route) (api.Caller, error)
+	// NoAlarms is true if the front end shows no alarms, so that a test alarm does not wait for it.
+	NoAlarms bool
 	// Delivers reports whether the process calls frontend.Env.Tested, so that a test alarm has not passed when it is
 	// taken. It may be nil.
 	Delivers func() bool

@@ -81,7 +81,7 @@ func NewBed(t *testing.T, o testbed.Options) *testbed.Bed {
 }
 
 // StartCluster starts a cluster in a new folder, and closes it when the test ends. The functions in more may change
-// the options after Dir and Binary are set. Unless Off is set, it returns when all hosts are full members.
+// the options after Dir and Binary are set. Unless Off or Blank is set, it waits until all hosts are members.
 func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.ClusterOptions)) *testbed.Cluster {
 	t.Helper()
 	o.Binary = Program(Bumpless)
@@ -106,7 +106,7 @@ func StartCluster(t *testing.T, o testbed.ClusterOptions, more ...func(*testbed.
 			t.Error(err)
 		}
 	})
-	if !o.Off {
+	if !o.Off && !o.Blank {
 		for _, host := range o.Hosts {
 			AwaitMember(t, c, host)
 		}

@@ -1,0 +1,127 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"net/netip"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/cluster"
+	"bumpless/appliance/enrolment"
+	"bumpless/appliance/pki"
+	"bumpless/ha/replicated"
+)
+
+// Lifetimes of a join token.
+const defaultTokenLifetime, maxTokenLifetime = 24 * time.Hour, 7 * 24 * time.Hour
+
+// createToken handles api.CreateToken.
+func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenRequest) (api.NewToken, error) {
+	if err := b.Cluster.RequireServer(); err != nil {
+		return api.NewToken{}, err
+	}
+	if r.ValidS < 0 || r.ValidS > int(maxTokenLifetime.Seconds()) {
+		return api.NewToken{}, refuse(replicated.Malformed, "a token can be valid for at most 7 days")
+	}
+	state, err := b.Cluster.StateForRequest(ctx)
+	if err != nil {
+		return api.NewToken{}, err
+	}
+	add := replicated.AddToken{Role: replicated.Server, Replaces: r.Host}
+	if r.Witness {
+		add.Role = replicated.Witness
+	}
+	if h, known := state.Hosts[r.Host]; known {
+		if r.Witness && h.Role != replicated.Witness {
+			return api.NewToken{}, refuse(replicated.NotAllowed, "host %s is a server: omit --witness", r.Host)
+		}
+		add.Role = h.Role
+	}
+	token, err := b.newToken(add.Role)
+	if err != nil {
+		return api.NewToken{}, err
+	}
+	if r.Host != "" {
+		vacate := api.MemberRequest{Host: r.Host, DiscardDisks: r.DiscardDisks, Vacate: true, DryRun: r.DryRun}
+		if _, err := b.replaceHost(ctx, by, vacate); err != nil {
+			return api.NewToken{}, err
+		}
+	}
+	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), AddToken: &add}
+	lifetime := cmp.Or(time.Duration(r.ValidS)*time.Second, defaultTokenLifetime)
+	add.Hash, add.ExpiresAtMs = token.Hash(), time.Now().Add(lifetime).UnixMilli()
+	seal, err := b.authority().Sign(sealPurpose, sealed(add.Hash, add.Role, add.Replaces, add.ExpiresAtMs))
+	if err != nil && !errors.Is(err, pki.ErrNoKey) { // without the key, the machine must bring its certificate
+		return api.NewToken{}, err
+	}
+	add.Seal = base64.StdEncoding.EncodeToString(seal)
+	created := api.NewToken{Token: describeToken(replicated.Token{
+		Hash: add.Hash, Role: add.Role, Replaces: add.Replaces, ExpiresAtMs: add.ExpiresAtMs, By: c.By,
+	})}
+	if r.DryRun {
+		add.Replaces = "" // the host is not vacant after a dry run
+		return created, cluster.Refusal(replicated.Check(state, c).Err())
+	}
+	if err := b.Cluster.Submit(ctx, c); err != nil {
+		return api.NewToken{}, err
+	}
+	created.Text = token.Text()
+	return created, nil
+}
+
+// newToken returns a token that pins this server.
+func (b *Backend) newToken(role replicated.Role) (enrolment.Token, error) {
+	server, err := b.enrolmentServer()
+	if err != nil {
+		return enrolment.Token{}, err
+	}
+	ca, err := server.Issuer(server.Pair.Leaf)
+	if err != nil {
+		return enrolment.Token{}, err
+	}
+	address, err := netip.ParseAddr(b.Config.Host(b.Self).LanA)
+	return enrolment.NewToken(ca, b.Self, address, role == replicated.Witness), err
+}
+
+func describeToken(t replicated.Token) api.Token {
+	return api.Token{
+		ID: t.ID(), Role: string(t.Role), Replaces: t.Replaces, UsedBy: t.UsedBy,
+		By:          api.Caller{Name: t.By.Name, Role: t.By.Role, Via: t.By.Via},
+		ExpiresAtMs: t.ExpiresAtMs, Expired: time.Now().UnixMilli() >= t.ExpiresAtMs,
+	}
+}
+
+// listTokens handles api.ListTokens.
+func (b *Backend) listTokens(ctx context.Context) ([]api.Token, error) {
+	list := []api.Token{}
+	for _, t := range b.Cluster.NewestState(ctx).Tokens {
+		list = append(list, describeToken(t))
+	}
+	return list, nil
+}
+
+// cancelToken handles api.CancelToken.
+func (b *Backend) cancelToken(ctx context.Context, by api.Caller, r api.CancelTokenRequest) (api.Accepted, error) {
+	return b.changeMembers(ctx, by, api.MemberRequest{DryRun: r.DryRun},
+		func(_ replicated.State, c *replicated.Command) (string, error) {
+			c.CancelToken = &replicated.CancelToken{ID: r.ID}
+			return "token " + r.ID + " is cancelled; a host that has joined with it stays a member", nil
+		})
+}
+
+// incompleteAlarm returns the alarm of a site that has too few hosts for a failover.
+func incompleteAlarm(site config.Site) []api.Alarm {
+	next := "run `bumpless token` on a server, and `bumpless join TOKEN` on the second server"
+	if len(site.Servers()) > 1 {
+		next = "run `bumpless token --witness` on a server, and `bumpless join TOKEN --witness` on the witness"
+	}
+	if len(site.Hosts) >= 3 {
+		return nil
+	}
+	return []api.Alarm{api.NewAlarm(api.AlarmSiteIncomplete, api.Subject{},
+		"the site has "+api.Count(len(site.Hosts), "host")+", and needs 3 hosts for a failover: "+next)}
+}

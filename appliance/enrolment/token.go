@@ -107,6 +107,7 @@ func ParseToken(text string) (Token, error) {
 	}
 	b, err := alphabet.DecodeString(text)
 	end := len(b) - checksumSize
+	// The decoder skips newlines and ignores spare bits, so also compare the text with its canonical form.
 	if err != nil || alphabet.EncodeToString(b) != text || crc(b[:end]) != binary.BigEndian.Uint16(b[end:]) {
 		return Token{}, fmt.Errorf("%w: its check digits do not match; compare it with the original", ErrMistyped)
 	}

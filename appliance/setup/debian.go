@@ -32,7 +32,9 @@ func (Debian) InstallRelease(_ context.Context, _ enrolment.Token, offer enrolme
 }
 
 // LoadSoftdog implements Machine.
-func (Debian) LoadSoftdog(ctx context.Context) (string, error) { return systemd.Local().LoadSoftdog(ctx) }
+func (Debian) LoadSoftdog(ctx context.Context) (string, error) {
+	return systemd.Local().LoadSoftdog(ctx)
+}
 
 // Prepare implements Machine. The daemon creates the bridge of the station bus.
 func (Debian) Prepare(context.Context, config.Host, discover.Proposal) error { return nil }

@@ -42,13 +42,6 @@ func (c *fakeCluster) addFirstGuest() {
 	c.awaitFrame(hostA, 1)
 }
 
-func (c *fakeCluster) awaitMembers() {
-	c.t.Helper()
-	for _, host := range c.Options().Hosts {
-		e2e.AwaitMember(c.t, c.Cluster, host)
-	}
-}
-
 func TestE2ELongInterruptedJoinsCanBeRepeatedAndDisturbNoGuest(t *testing.T) {
 	c := blankCluster(t)
 	created, err := c.CreateSite()
@@ -68,7 +61,7 @@ func TestE2ELongInterruptedJoinsCanBeRepeatedAndDisturbNoGuest(t *testing.T) {
 		c.erase(hostB, missing...)
 	}
 	must(t, c.Join(hostB, created.Tokens[0].Text))
-	awaitStatus(t, c, hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
+	c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
 
 	// The witness uses its token, but does not start. Then host-b dies. Only a single voter survives that.
 	_, err = c.RunSetup(testbed.WitnessHost, "join", created.Tokens[1].Text, "--witness")
@@ -76,7 +69,7 @@ func TestE2ELongInterruptedJoinsCanBeRepeatedAndDisturbNoGuest(t *testing.T) {
 	time.Sleep(c.Options().Timing.Lease) // a wrong promotion needs time to happen
 	must(t, c.Bed.PowerCut(hostB))
 	time.Sleep(2 * c.Options().Timing.Lease)
-	awaitStatus(t, c, hostA, "one voter", func(s api.Status) bool { return s.LeaseLeftS > 0 && votes(s) == 1 })
+	c.status(hostA, "one voter", func(s api.Status) bool { return s.LeaseLeftS > 0 && votes(s) == 1 })
 
 	must(t, errors.Join(c.PowerOn(hostB), c.StartDaemon(testbed.WitnessHost)))
 	c.awaitMembers()

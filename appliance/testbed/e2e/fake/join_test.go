@@ -8,12 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/setup"
 	"bumpless/appliance/testbed"
-	"bumpless/appliance/testbed/e2e"
 )
 
 // blankCluster returns three machines without certificates, configuration or daemon.
@@ -28,13 +26,6 @@ func wantFailure(t *testing.T, what string, err error, text string) {
 	}
 }
 
-func awaitStatus(t *testing.T, c *fakeCluster, host, what string, ok func(api.Status) bool) api.Status {
-	t.Helper()
-	s, err := c.Wait(time.Minute, what, func(s api.Status) bool { return s.Host == host && ok(s) })
-	must(t, err)
-	return s
-}
-
 func isIncomplete(s api.Status) bool {
 	return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.ID == api.AlarmSiteIncomplete })
 }
@@ -44,12 +35,12 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 	created, err := c.CreateSite()
 	must(t, err)
 	server, witness := created.Tokens[0].Text, created.Tokens[1].Text
-	awaitStatus(t, c, hostA, "the alarm of an incomplete site", isIncomplete)
+	c.status(hostA, "the alarm of an incomplete site", isIncomplete)
 
 	_, err = c.RunSetup(hostB, "join", witness)
 	wantFailure(t, "a witness's token on a server", err, "add --witness")
 	must(t, c.Join(hostB, strings.ToLower(server)))
-	if s := awaitStatus(t, c, hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 }); votes(s) != 1 {
+	if s := c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 }); votes(s) != 1 {
 		t.Errorf("a site of two hosts has %d voters; want 1", votes(s))
 	}
 	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "join", server, "--host-file",
@@ -57,10 +48,8 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 	wantFailure(t, "a used token", err, "another machine has used this token")
 
 	must(t, c.Join(testbed.WitnessHost, witness))
-	for _, host := range c.Options().Hosts {
-		e2e.AwaitMember(t, c.Cluster, host)
-	}
-	awaitStatus(t, c, hostA, "redundancy", func(s api.Status) bool { return s.Redundancy.Redundant && !isIncomplete(s) })
+	c.awaitMembers()
+	c.status(hostA, "redundancy", func(s api.Status) bool { return s.Redundancy.Redundant && !isIncomplete(s) })
 
 	for host, args := range map[string][]string{hostA: {"site", "create", "test-bed"}, hostB: {"join", server}} {
 		if r, err := c.RunSetup(host, args...); err != nil || r.Outcome != setup.Unchanged || r.Host != host {

@@ -26,3 +26,7 @@ func (Program) qemuCommand(*localCommands, *target) *cobra.Command   { return on
 func (Program) relayCommand(*localCommands, *target) *cobra.Command  { return onlyOnLinux("relay") }
 func (Program) runCommand(*target) *cobra.Command                    { return onlyOnLinux("run") }
 func (Program) gatewayCommand() *cobra.Command                       { return onlyOnLinux("gateway") }
+
+func (Program) siteCommands(*localCommands, *target) []*cobra.Command {
+	return []*cobra.Command{onlyOnLinux("site"), onlyOnLinux("join")}
+}

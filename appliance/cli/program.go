@@ -18,7 +18,6 @@ import (
 	"bumpless/appliance/cli/output"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/setup"
 )
 
 // RunOptions are the arguments of `bumpless run`.
@@ -88,7 +87,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
 		commands.Prove.Of(drill, p.doctorCommand(v, t)),
 		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
-		commands.SetUp.Of(v.SiteCommands(func() setup.Setup { return p.newSetup(t) })...),
+		commands.SetUp.Of(p.siteCommands(v, t)...),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
 		commands.Tools.Of(p.relayCommand(v, t), p.exportCommand(v, t), p.versionCommand(v),
 			p.completionCommand(), p.gatewayCommand()),

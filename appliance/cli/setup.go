@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -12,22 +10,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
-	"bumpless/appliance/setup"
 )
-
-// newSetup returns what `site create` and `join` need on a host with the package.
-func (p Program) newSetup(t *target) setup.Setup {
-	return setup.Setup{
-		Machine: setup.Debian{}, HostFile: t.hostFilePath(), Release: p.Version,
-		Password: func(ctx context.Context) (string, error) {
-			password, err := terminal.Password(ctx, p.In, p.Err)
-			if errors.Is(err, io.EOF) {
-				err = commands.Misuse("site create: the first user needs a password; pass --password-file FILE")
-			}
-			return password, err
-		},
-	}
-}
 
 func (p Program) setupCommand(v *localCommands, t *target) *cobra.Command {
 	force := false

@@ -17,7 +17,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/clock"
 )
 
 // MaxBody is the maximum size of a request or a response, in bytes.
@@ -37,8 +36,13 @@ func (c Client) Call(ctx context.Context, r *api.Route, request []byte) ([]byte,
 	for {
 		response, err := c.post(ctx, r, request)
 		refusal, refused := errors.AsType[*api.Refusal](err)
-		if !refused || refusal.Code != api.RateLimited || !clock.Pause(ctx, time.Second/2) {
+		if !refused || refusal.Code != api.RateLimited {
 			return response, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(time.Second / 2):
 		}
 	}
 }

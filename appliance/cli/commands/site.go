@@ -1,14 +1,14 @@
+//go:build linux
+
 package commands
 
 import (
 	"context"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"bumpless/appliance/api"
 	"bumpless/appliance/setup"
 )
 
@@ -142,13 +142,3 @@ func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 			r.Address, r.Fingerprint)
 	}
 }
-
-func (v *Runner) printToken(t api.NewToken) {
-	machine := "the new " + t.Role
-	if t.Replaces != "" {
-		machine = "the machine that replaces " + t.Replaces
-	}
-	v.Screen.Printf("\nOn %s, run this command before %s:\n    %s%s\n", machine, expiry(t.Token), v.Prefix, t.JoinCommand())
-}
-
-func expiry(t api.Token) string { return time.UnixMilli(t.ExpiresAtMs).Format("2006-01-02 15:04 MST") }

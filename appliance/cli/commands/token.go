@@ -109,3 +109,13 @@ func (v *Runner) cancelTokenCommand() *cobra.Command {
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")
 	return c
 }
+
+func (v *Runner) printToken(t api.NewToken) {
+	machine := "the new " + t.Role
+	if t.Replaces != "" {
+		machine = "the machine that replaces " + t.Replaces
+	}
+	v.Screen.Printf("\nOn %s, run this command before %s:\n    %s%s\n", machine, expiry(t.Token), v.Prefix, t.JoinCommand())
+}
+
+func expiry(t api.Token) string { return time.UnixMilli(t.ExpiresAtMs).Format("2006-01-02 15:04 MST") }

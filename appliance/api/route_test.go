@@ -82,6 +82,8 @@ var ungated = map[string]string{
 	"disk/repair":           "it changes only the replica",
 	"disk/scrub":            "it changes only the replica",
 	"drill/approve":         "the approved drill passes the gate",
+	"enrol/*":               "it adds a host",
+	"token/*":               "a replaced host must be empty",
 	"guest/add":             "it adds a guest",
 	"guest/edit":            "it takes effect at the next start",
 	"guest/remove":          "the guest must be stopped",

@@ -151,18 +151,20 @@ func TestUTF16IsRejected(t *testing.T) {
 func TestMissingHostFileGivesAdvice(t *testing.T) {
 	_, _, err := LoadLocal("none.yaml")
 	if err == nil || !strings.HasSuffix(err.Error(),
-		"no such file or directory: on a host, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
+		"no such file or directory: on a new host, run `bumpless site create NAME` or `bumpless join TOKEN`; "+
+			"on a host with a site file, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
 		t.Errorf("Load() = %v; want an error with advice", err)
 	}
 }
 
-func TestEvenHostCountIsRejected(t *testing.T) {
+// A site has two hosts while it grows.
+func TestTwoHostsAreAccepted(t *testing.T) {
 	text := string(Example)
 	from := strings.Index(text, "  - name: witness")
 	to := strings.Index(text, "guests:\n")
 	_, err := Parse("site.yaml", []byte(text[:from]+text[to:]))
-	if err == nil || !strings.Contains(err.Error(), "add a witness") {
-		t.Errorf("Parse() = %v; want the advice to add a witness", err)
+	if err != nil {
+		t.Errorf("Parse() = %v; want nil", err)
 	}
 }
 

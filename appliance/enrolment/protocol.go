@@ -11,7 +11,7 @@
 //
 // The token's secret never leaves the machine. The machine derives a key from it and signs each request. The server
 // signs each response, together with the request, with its host key. The token pins that server's name and its CA. So
-// whoever relays the messages, including the front end, can neither change them nor use the token. No message is
+// a relay of the messages, including the front end, can neither change them nor use the token. No message is
 // secret.
 package enrolment
 

@@ -14,7 +14,7 @@ const (
 	tokenIDDigits       = 8
 )
 
-// Token lets one machine join the site. The state has only a hash, from which nobody can derive the token's secret.
+// Token lets one machine join the site. The state has only a hash, which does not reveal the token's secret.
 type Token struct {
 	Hash string `json:"hash"`
 	Role Role   `json:"role"`
@@ -23,7 +23,7 @@ type Token struct {
 	// ExpiresAtMs is a time on the wall clock of the server that has created the token. Only that server accepts it.
 	ExpiresAtMs int64 `json:"expires_at_ms"`
 	// Seal is the CA's signature of the fields above, or "" if the server lacked the CA's key. The daemon issues no
-	// certificate without it, because a witness that is the leader can write any token into the log.
+	// certificate without it, because a witness that is the leader can commit any token.
 	Seal string    `json:"seal,omitempty"`
 	By   Requester `json:"by"`
 	// UsedBy is the host that has joined with the token, and Certificate is the certificate that it got. The daemon

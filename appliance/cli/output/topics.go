@@ -105,6 +105,8 @@ var codes = map[string]string{
 		"or a disk does not support snapshots",
 	"malformed":        "the request is invalid: a name, text or number is not allowed",
 	"update-required":  "a host's release is too old for this request; update that host first",
+	"unknown-token":    "the site does not know the join token; create a new token",
+	"rate-limited":     "this address has sent too many requests to the enrolment port; retry later",
 	"bus-unreachable":  "the guest could not exchange frames with the station bus from that host",
 	"not-found":        "no host, guest, move or record has that name",
 	"stale":            "the guest or the move has changed since the request was made; check the state and retry",

@@ -37,7 +37,7 @@ type Settings struct {
 	Interfaces map[string]int `json:"interfaces"`
 }
 
-// Each limit applies to one source address, so a stranger locks nobody else out.
+// Each limit applies to one source address, so a stranger locks no other address out.
 const (
 	requestInterval, requestBurst = time.Second, 10
 	maxConnections                = 8

@@ -260,11 +260,12 @@ func (s *Site) siteFile() string {
 }
 
 // Command returns a bumpless command on the laptop. It connects to the host via with the engineer's certificate.
-// With "" for via, the command can only work on local files.
+// With "" for via, the command can only work on local files. The paths that Command adds are absolute, so the caller
+// may change the working directory.
 func (s *Site) Command(ctx context.Context, via string, args ...string) *exec.Cmd {
-	global := []string{"--site", "site.yaml", "--ca", "pki/ca.crt"}
+	global := []string{"--site", s.Laptop("site.yaml"), "--ca", s.pki("ca.crt")}
 	if via != "" {
-		global = append(global, "--cert", "pki/"+engineer+".crt", "--host", via)
+		global = append(global, "--cert", s.Certificate(), "--host", via)
 	}
 	cmd := exec.CommandContext(ctx, s.Binary, append(global, args...)...)
 	cmd.Dir = s.Laptop("")

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -17,13 +16,8 @@ import (
 
 // webLink returns a link that logs the engineer in at a host's web page.
 func (s *story) webLink(host string) (string, error) {
-	var answer struct{ Web api.WebLink }
-	out, err := s.site.Output(s.ctx, host, "web", "--json")
-	if err != nil {
-		return "", err
-	}
-	err = json.Unmarshal(out, &answer)
-	return answer.Web.Link, err
+	web, err := s.site.WebLink(s.ctx, host)
+	return web.Link, err
 }
 
 // watch connects the control centre to every channel of a host.

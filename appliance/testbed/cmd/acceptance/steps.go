@@ -121,20 +121,9 @@ func (s *story) install() error {
 	s.logf("two servers and a witness are set up; the engineer's laptop has the vendors' qcow2 images, their")
 	s.logf("libvirt XML and the station's SCD file")
 	stop := s.every(time.Second, s.reminder("the hosts to boot and be set up"))
-	err := errors.Join(s.site.Deliver(s.ctx), s.site.Install(s.ctx))
+	err := s.site.Start(s.ctx, s.operator())
 	stop()
 	if err != nil {
-		return err
-	}
-	for _, host := range refsite.Hosts {
-		if err := s.awaitDaemon(host); err != nil {
-			return err
-		}
-	}
-	if err := s.do("init"); err != nil {
-		return err
-	}
-	if err := s.awaitStatus("the hosts to form a cluster", healthy); err != nil {
 		return err
 	}
 	s.announceWebPage()
@@ -153,30 +142,12 @@ func (s *story) install() error {
 }
 
 // awaitDaemon waits until the host's daemon answers the laptop.
-func (s *story) awaitDaemon(host string) error {
-	return s.await("the daemon of "+host, 200*time.Millisecond, func() error {
-		_, err := s.site.Output(s.ctx, host, "guests")
-		return err
-	})
-}
+func (s *story) awaitDaemon(host string) error { return s.site.AwaitDaemon(s.ctx, s.operator(), host) }
 
-// healthy returns an error unless the site is fully redundant, every bay is protected and only latched alarms stand.
-func healthy(status api.Status) error {
-	if !status.Redundancy.Redundant {
-		return fmt.Errorf("the redundancy is %+v", status.Redundancy)
-	}
-	for _, g := range status.Groups {
-		if g.State != api.GroupProtected {
-			return fmt.Errorf("%s is %s: %s", g.Name, g.State, g.Reason)
-		}
-	}
-	for _, a := range status.Alarms {
-		if !a.Latched {
-			return fmt.Errorf("the alarm %s stands: %s", a.ID, a.Text)
-		}
-	}
-	return nil
-}
+func (s *story) operator() refsite.Operator { return refsite.Operator{Do: s.do, Await: s.await} }
+
+// healthy accepts the status of a site that has no problem.
+var healthy = refsite.Healthy
 
 // acknowledge shows and acknowledges the latched alarms, which report past events.
 func (s *story) acknowledge() error {

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -206,15 +205,7 @@ func (s *story) await(what string, interval time.Duration, check func() error) e
 }
 
 // status returns the output of `bumpless status --json`.
-func (s *story) status() (api.Status, error) {
-	var answer struct{ Status api.Status }
-	out, err := s.quietly("status", "--json")
-	if err != nil {
-		return api.Status{}, err
-	}
-	err = json.Unmarshal(out, &answer)
-	return answer.Status, err
-}
+func (s *story) status() (api.Status, error) { return s.site.Status(s.ctx, s.via) }
 
 // awaitStatus waits until check accepts the site's status.
 func (s *story) awaitStatus(what string, check func(api.Status) error) error {

@@ -62,7 +62,6 @@ const (
 var (
 	text    = syntax{name: "SnmpAdminString", wire: gosnmp.OctetString}
 	number  = syntax{name: "Unsigned32", wire: gosnmp.Gauge32}
-	counter = syntax{name: "Counter32", wire: gosnmp.Counter32}
 	yesOrNo = enumeration("no", "yes")
 )
 

@@ -3,14 +3,18 @@ GO ?= go
 OUT := out
 CACHE := $(OUT)/cache
 PREFIX ?= /usr/local
-export VERSION ?= 0.1.0-dev
+RELEASE := 0.1.0
+export VERSION ?= $(RELEASE)-dev
+ifeq ($(shell command -v $(GO)),)
+$(error Go is not installed: get Go 1.26 or later from https://go.dev/dl)
+endif
 # -trimpath lets all checkouts on a machine share one build cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 TESTBED := ./appliance/testbed
 PARTS = @$(GO) build -o $(OUT)/test/parts $(TESTBED)/cmd/test && $(OUT)/test/parts
 
-.PHONY: build help install image demo acceptance check test test-long bench sim docs vulncheck deps guest clean
+.PHONY: build help install image release fixtures demo acceptance check test test-long bench sim docs vulncheck deps guest clean
 
 build: ## compile out/bumpless
 	@$(GO) build -o $(OUT)/bumpless ./appliance
@@ -20,7 +24,7 @@ help: ## list the targets, and the parts that ONLY selects
 	$(PARTS) -list
 	@$(GO) run $(TESTBED)/cmd/acceptance -list
 
-install: build ## install the program, its systemd units, shell completion and an example site file; DESTDIR, PREFIX
+install: build ## install the program, its systemd units, shell completion, man pages and documentation; DESTDIR, PREFIX
 	install -D -m 755 $(OUT)/bumpless $(DESTDIR)$(PREFIX)/bin/bumpless
 	sed 's|/usr/local/bin/|$(PREFIX)/bin/|' appliance/system/systemd/bumpless.service | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless.service
 	install -D -m 644 appliance/system/systemd/bumpless.slice $(DESTDIR)$(PREFIX)/lib/systemd/system/bumpless.slice
@@ -28,9 +32,11 @@ install: build ## install the program, its systemd units, shell completion and a
 	@$(call completion,bash,bash-completion/completions/bumpless)
 	@$(call completion,zsh,zsh/site-functions/_bumpless)
 	@$(call completion,fish,fish/vendor_completions.d/bumpless.fish)
+	$(OUT)/bumpless man $(DESTDIR)$(PREFIX)/share/man/man1
 	install -d -m 700 $(DESTDIR)/etc/bumpless/pki
 	install -D -m 644 appliance/config/example.yaml $(DESTDIR)$(PREFIX)/share/doc/bumpless/site.example.yaml
 	cp -r appliance/docs $(DESTDIR)$(PREFIX)/share/doc/bumpless/
+	rm -f $(DESTDIR)$(PREFIX)/share/doc/bumpless/docs/*.go
 
 completion = $(OUT)/bumpless completion $(1) | install -D -m 644 /dev/stdin $(DESTDIR)$(PREFIX)/share/$(2)
 
@@ -43,7 +49,19 @@ image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=F
 release = $(GO) build -trimpath $(2) -ldflags '-s -w -buildid= -X main.release=$(VERSION)' -o $(OUT)/image/$(1) ./appliance
 MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) \
 	-embedded appliance/frontend/web/static/vendor/PACKAGES \
-	$(if $(KEYS),$(if $(NEW_KEYS),-generate-keys),-generate-keys) $(if $(SECURITY),-security $(SECURITY))
+	$(if $(KEYS),$(if $(NEW_KEYS),-generate-keys),-development) $(if $(SECURITY),-security $(SECURITY))
+
+# The version of a release has no suffix -dev, unless the user sets VERSION.
+RELEASED = $(if $(filter file,$(origin VERSION)),$(RELEASE),$(VERSION))
+
+release: $(if $(ONLY),$(if $(findstring image,$(ONLY)),deps),deps) ## build a signed release in out/release; KEYS=FOLDER, VERSION, ONLY=package,interfaces,witness,windows,macos,image
+	@$(GO) run ./appliance/release -version '$(RELEASED)' -only '$(ONLY)' -out $(OUT)/release -cache $(CACHE) \
+		-keys '$(KEYS)' -development-keys $(OUT)/keys $(if $(NEW_KEYS),-generate-keys) $(if $(SECURITY),-security $(SECURITY)) \
+		$(if $(ALLOW_DEV_KEYS),-allow-development-keys) $(if $(ALLOW_DIRTY),-allow-dirty)
+
+fixtures: ## write this release's formats as test fixtures, against which later releases are tested; VERSION
+	WRITE_FIXTURES='$(RELEASED)' $(GO) test -vet=off -count=1 -run '^TestReleasedFormat' \
+		$(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=$(OUT) '^func TestReleasedFormat' .)))
 
 demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (3 min): out/demo.html; ONLY=debian imports a Debian guest
 
@@ -91,10 +109,10 @@ clean: ## remove out/
 # The targets below are steps of those above.
 .PHONY: demo-site demo-debian acceptance-package acceptance-image story other-qemu guest-userland debian-disk ceph-deps test-images
 
-# story builds what the demo and the acceptance test need. It prints the details only if that fails.
-story:
+# story builds what the demo and the acceptance test need. It prints the compiler's output only if that fails.
+story: deps
 	@mkdir -p $(OUT)
-	@echo 'Installing packages and compiling. The first run takes some minutes; $(OUT)/prepare.log has the details.'
+	@echo 'Compiling. The first run takes some minutes; $(OUT)/prepare.log has the details.'
 	@{ $(MAKE) guest build && $(GO) build -o $(OUT)/story $(TESTBED)/cmd/acceptance; } >$(OUT)/prepare.log 2>&1 || { cat $(OUT)/prepare.log; exit 1; }
 
 STORY = @$(OUT)/story -out $(OUT) -binary $(OUT)/bumpless -cache $(CACHE) $(FLAGS)

@@ -53,6 +53,7 @@ var layers = map[string][]string{
 		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "cli", "frontend",
 		"enrolment", "setup",
 	},
+	"release": {"config", "api", "frontend"},
 }
 
 // A rule forbids the packages in from, other than those in except, to import the packages in deny.

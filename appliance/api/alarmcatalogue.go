@@ -340,6 +340,13 @@ var (
 			"run twice after a failover.",
 		Remedy: "Before the site protects anything, enable a hardware watchdog and name it in `hosts[].watchdog`.",
 	})
+	AlarmProgramReplaced = defineAlarm(AlarmType{
+		ID:          "host.program-replaced",
+		Priority:    PriorityLow,
+		Title:       "Another version of Bumpless was installed while the daemon was running.",
+		Consequence: "The daemon still runs the previous version.",
+		Remedy:      "Drain the host, run `systemctl restart bumpless` on it, and resume it.",
+	})
 	AlarmConfigRestartPending = defineAlarm(AlarmType{
 		ID:          "config.restart-pending",
 		Priority:    PriorityLow,

@@ -26,6 +26,7 @@ var localOnly = map[string]string{
 	"doctor":           "inspects the machine that it runs on, also without a daemon",
 	"drill verify":     "reads exported records and a CA file",
 	"gateway":          "is a child process of the daemon",
+	"man":              "writes files",
 	"guest add":        "reads a definition file",
 	"guest clone":      "reads the guest's disk files",
 	"guest edit":       "runs an editor or reads a file",

@@ -8,7 +8,7 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-// onlyOnLinux returns a hidden command that tells the user of a laptop where to run the real command.
+// onlyOnLinux returns a hidden command whose error names where to run the real command.
 func onlyOnLinux(name string) *cobra.Command {
 	return &cobra.Command{
 		Use:                name,

@@ -90,7 +90,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.SetUp.Of(p.siteCommands(v, t)...),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
 		commands.Tools.Of(p.relayCommand(v, t), p.exportCommand(v, t), p.versionCommand(v),
-			p.completionCommand(), p.gatewayCommand()),
+			p.completionCommand(), p.manCommand(), p.gatewayCommand()),
 	)
 }
 

@@ -59,6 +59,7 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 		return nil, err
 	}
 	d.site, d.self = d.config.Current().Site, d.config.Host(o.Host)
+	d.release = o.Release
 	if err := d.prepareHost(); err != nil {
 		return nil, err
 	}
@@ -87,9 +88,6 @@ func (d *Daemon) prepareHost() (err error) {
 	}
 	d.log.Info("start", "site", d.site.Site, "revision", d.site.Revision, "timing",
 		d.site.Timing.Agent().ExplainFailoverDelay())
-	if d.binary, err = os.Executable(); err != nil {
-		return err
-	}
 	if err := os.MkdirAll(d.site.RunDir, 0o700); err != nil {
 		return fmt.Errorf("create the run directory: %w", err)
 	}
@@ -286,7 +284,7 @@ func (d *Daemon) buildGuests() {
 		Loop:            d.loop,
 		Self:            d.self.Name,
 		Config:          d.config.Live,
-		Binary:          d.binary,
+		Binary:          program,
 		PrepareLimit:    func() time.Duration { return d.config.Current().Timing.Agent().PrepareLimit() },
 		TLS:             d.trust.ForGateway,
 		Instances:       d.instances,
@@ -388,7 +386,7 @@ func (d *Daemon) buildControl(release string) {
 		Cert:          d.trust.Files.Cert,
 		Trail:         d.auditor.Trail,
 		Release:       release,
-		Binary:        d.binary,
+		Binary:        program,
 		Cluster:       d.cluster,
 		Instances:     d.instances,
 		Disks:         d.disks,
@@ -412,7 +410,7 @@ func (d *Daemon) buildControl(release string) {
 		Config:    d.config.Live,
 		Self:      d.self.Name,
 		Boot:      d.machine.boot,
-		Binary:    d.binary,
+		Binary:    program,
 		UserAPI:   d.control,
 		Cluster:   d.cluster,
 		Instances: d.instances,

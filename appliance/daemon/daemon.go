@@ -49,7 +49,7 @@ type Daemon struct {
 	self    config.Host
 	log     *slog.Logger
 	alarms  *alarm.Registry
-	binary  string // path of this program
+	release string
 	machine machine
 	trust   *trust.Store
 	actions inFlight
@@ -197,3 +197,7 @@ func (d *Daemon) armIdle() error {
 	}
 	return d.watchdog.ArmIdle(d.loop.Snapshot().Permit())
 }
+
+// program is the path of the running program. The daemon starts its helper processes from it, so that they keep the
+// daemon's version when an upgrade replaces the file.
+const program = "/proc/self/exe"

@@ -61,10 +61,10 @@ func (d *Daemon) buildRecorder(o Options) {
 
 // factsOf returns a function that describes this host's program and configuration for a signed record.
 func factsOf(cfg *config.Live, o Options) func() audit.Host {
-	program := sync.OnceValue(func() string { return digest("/proc/self/exe") })
+	hash := sync.OnceValue(func() string { return digest(program) })
 	return func() audit.Host {
 		sum := sha256.Sum256(cfg.Current().YAML())
-		return audit.Host{Name: o.Host, Release: o.Release, Program: program(), SiteFile: hex.EncodeToString(sum[:])}
+		return audit.Host{Name: o.Host, Release: o.Release, Program: hash(), SiteFile: hex.EncodeToString(sum[:])}
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend) []service.Service {
 	certs := &monitor.Certificates{Cert: d.trust.Files.Cert, CA: d.trust.Files.CA, Log: d.log}
 	wallClock := monitor.Clock{Config: d.config.Live, Synchronised: clock.Synchronised}
+	upgrade := monitor.Program{Link: program, Release: d.release}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
 	busPort := monitor.BusPort{Host: func() config.Host { return d.config.Host(d.self.Name) }}
 	list := []service.Service{
@@ -60,6 +61,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
 		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
+		{Name: "program", Run: d.poll(upgrade, alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second})},
 		{Name: "clock", Run: d.poll(wallClock, alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second})},
 		// Delay the first check until the host has replayed its Raft log, which shows the alarms that were already
 		// raised.

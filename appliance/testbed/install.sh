@@ -1,12 +1,20 @@
 #!/usr/bin/env bash
 # Installs the missing dependencies of the build, the tests and the demo: QEMU 10 or later, tshark and some
-# small tools. Installed packages are left alone, so a second run needs no network.
+# small tools. It lists the changes before it makes any. Installed packages are left alone, so a second run needs no
+# network.
 #
 # Debian 13 has QEMU 10. On Debian 12 the script adds bookworm-backports from the machine's apt mirror.
 set -euo pipefail
 
 readonly QEMU_MAJOR=10
 readonly BACKPORTS=/etc/apt/sources.list.d/bumpless-backports.sources
+
+unsupported() {
+  echo "install: $1" >&2
+  echo 'install: the demo and the tests need Debian 12 or 13 on x86-64. Use a virtual machine with that system.' >&2
+  exit 1
+}
+[ "$(uname -sm)" = 'Linux x86_64' ] || unsupported "this machine is $(uname -sm)"
 
 missing=()
 need() { # command, package
@@ -50,6 +58,7 @@ need mcopy mtools
 compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null || missing+=(libfaketime) # slows emulated clocks
 [ -x /usr/sbin/nft ] || missing+=(nftables)
 need chromium chromium # tests the web page
+need ssh-keygen openssh-client # verifies the signature of a release
 need snmpwalk snmp
 need smilint smitools
 [ -e /usr/share/fonts/truetype/dejavu/DejaVuSans.ttf ] || missing+=(fonts-dejavu-core)
@@ -73,8 +82,25 @@ old_libvirt=no
 if [ ${#missing[@]} -eq 0 ] && [ ${#unpack[@]} -eq 0 ] && [ $old_qemu = no ] && [ $old_libvirt = no ] && kernel_known; then
   exit 0
 fi
+
+wanted=("${missing[@]}")
+[ $old_qemu = no ] || wanted+=(qemu-system-x86 qemu-utils)
+[ $old_libvirt = no ] || wanted+=(libvirt-daemon libvirt-daemon-driver-qemu libvirt-clients)
+ID= VERSION_ID= VERSION_CODENAME= PRETTY_NAME='an unknown system'
+[ ! -e "${OS_RELEASE:=/etc/os-release}" ] || . "$OS_RELEASE"
+case $ID-$VERSION_ID in
+debian-12 | debian-13) ;;
+*) unsupported "this machine runs $PRETTY_NAME, and lacks Debian's ${wanted[*]} ${unpack[*]} linux-image-cloud-amd64" ;;
+esac
+backports=no
+[ $old_qemu$old_libvirt = nono ] || [ "$VERSION_CODENAME" != bookworm ] || backports=yes
+
+echo 'install: the demo and the tests need these changes to this machine:'
+echo "  update apt's package lists"
+[ $backports = no ] || [ -e "$BACKPORTS" ] || echo "  add the source bookworm-backports, in $BACKPORTS"
+[ ${#wanted[@]} -eq 0 ] || echo "  install, with their dependencies: $(printf '%s\n' "${wanted[@]}" | sort -u | xargs)"
+[ ${#unpack[@]} -eq 0 ] || echo "  unpack into $UNPACKED, with links in /usr/local/bin: ${unpack[*]}"
 if [ "$(id -u)" -ne 0 ]; then
-  echo "install: missing: ${missing[*]:-} ${unpack[*]:-} $([ $old_qemu = yes ] && echo "QEMU $QEMU_MAJOR with qemu-img") $([ $old_libvirt = yes ] && echo "libvirt $LIBVIRT_MAJOR with virsh")" >&2
   echo "install: run \`make deps\` once as root; the rest needs no root where the kernel allows user namespaces" >&2
   exit 1
 fi
@@ -93,9 +119,8 @@ add_backports() {
 }
 
 export DEBIAN_FRONTEND=noninteractive
-. /etc/os-release
 qemu_from=()
-if [ $old_qemu$old_libvirt != nono ] && [ "${VERSION_CODENAME:-}" = bookworm ]; then
+if [ $backports = yes ]; then
   [ -e "$BACKPORTS" ] || add_backports
   qemu_from=(-t bookworm-backports)
 fi

@@ -126,7 +126,7 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	}
 	header, err := writeBundle(o, a.Bundle, uki, rootFile)
 	if err := errors.Join(err, os.WriteFile(a.Kernel, uki, 0o644),
-		writeSBOM(a.SBOM, o.Version, o.Program, parts.packages, o.Embedded)); err != nil {
+		WriteSBOM(a.SBOM, o.Version, []string{o.Program}, parts.packages, o.Embedded)); err != nil {
 		return fail(err)
 	}
 	esp := filepath.Join(work, "esp.img")

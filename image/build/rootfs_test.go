@@ -64,8 +64,8 @@ func TestTheSBOMNamesPackagesAndModules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := writeSBOM(path, "1.0",
-		self, []Package{{Name: "libc6", Version: "1:2.41", Architecture: "amd64"}},
+	if err := WriteSBOM(path, "1.0",
+		[]string{self}, []Package{{Name: "libc6", Version: "1:2.41", Architecture: "amd64"}},
 		[]string{"pkg:npm/%40xterm/xterm@6.0.0"}); err != nil {
 		t.Fatal(err)
 	}

@@ -10,13 +10,9 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// writeSBOM writes an image's software bill of materials: the given Debian packages, the program's Go modules, and the
+// WriteSBOM writes a software bill of materials: the given Debian packages, the Go modules of the programs, and the
 // package URLs in embedded. It omits the time stamp and the serial number to stay reproducible.
-func writeSBOM(path, version, program string, packages []Package, embedded []string) error {
-	info, err := buildinfo.ReadFile(program)
-	if err != nil {
-		return fmt.Errorf("read the build information of %s: %w", program, err)
-	}
+func WriteSBOM(path, version string, programs []string, packages []Package, embedded []string) error {
 	var list []cyclonedx.Component
 	add := func(kind cyclonedx.ComponentType, name, version, purl string) {
 		list = append(list, cyclonedx.Component{
@@ -31,13 +27,19 @@ func writeSBOM(path, version, program string, packages []Package, embedded []str
 		add(cyclonedx.ComponentTypeLibrary, p.Name, p.Version, fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s&distro=%s",
 			p.Name, strings.ReplaceAll(p.Version, ":", "%3A"), p.Architecture, release))
 	}
-	add(cyclonedx.ComponentTypePlatform, "go",
-		info.GoVersion, "pkg:golang/std@"+strings.TrimPrefix(info.GoVersion, "go"))
-	for _, m := range info.Deps {
-		if m.Replace != nil {
-			m = m.Replace
+	for _, program := range programs {
+		info, err := buildinfo.ReadFile(program)
+		if err != nil {
+			return fmt.Errorf("read the build information of %s: %w", program, err)
 		}
-		add(cyclonedx.ComponentTypeLibrary, m.Path, m.Version, "pkg:golang/"+m.Path+"@"+m.Version)
+		add(cyclonedx.ComponentTypePlatform, "go",
+			info.GoVersion, "pkg:golang/std@"+strings.TrimPrefix(info.GoVersion, "go"))
+		for _, m := range info.Deps {
+			if m.Replace != nil {
+				m = m.Replace
+			}
+			add(cyclonedx.ComponentTypeLibrary, m.Path, m.Version, "pkg:golang/"+m.Path+"@"+m.Version)
+		}
 	}
 	for _, purl := range embedded {
 		_, rest, _ := strings.Cut(purl, "/")
@@ -48,6 +50,7 @@ func writeSBOM(path, version, program string, packages []Package, embedded []str
 		add(cyclonedx.ComponentTypeLibrary, strings.ReplaceAll(name, "%40", "@"), release, purl)
 	}
 	slices.SortFunc(list, func(a, b cyclonedx.Component) int { return strings.Compare(a.BOMRef, b.BOMRef) })
+	list = slices.CompactFunc(list, func(a, b cyclonedx.Component) bool { return a.BOMRef == b.BOMRef })
 	bom := cyclonedx.NewBOM()
 	bom.Metadata = &cyclonedx.Metadata{Component: &cyclonedx.Component{
 		Type:    cyclonedx.ComponentTypeFirmware,

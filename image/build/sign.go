@@ -27,7 +27,7 @@ type Signer struct {
 	cert *x509.Certificate
 }
 
-// secureBootYears is the validity of a development certificate. Firmware ignores the dates, but signing tools check
+// secureBootYears is the validity of a generated certificate. Firmware ignores the dates, but signing tools check
 // them.
 const secureBootYears = 40
 
@@ -62,15 +62,43 @@ func OpenSigner(dir string) (*Signer, error) {
 	return &Signer{private, cert}, nil
 }
 
-// GenerateKeys creates the folder dir, and in it each signing key that is missing.
-func GenerateKeys(dir string) error {
+// The common names of generated certificates. A release refuses the keys of DevelopmentOwner.
+const (
+	DevelopmentOwner = "Bumpless development"
+	ReleaseOwner     = "Bumpless release"
+)
+
+// Owner returns the common name in the signer's certificate.
+func (s *Signer) Owner() string { return s.cert.Subject.CommonName }
+
+// OpenKeys sets the keys of o from the files in dir.
+func (o *ApplianceOptions) OpenKeys(dir string) (err error) {
+	if _, err := os.Stat(dir); err != nil {
+		// New keys would make a release that no installed host accepts.
+		return fmt.Errorf("open the key folder: %w; correct KEYS, or pass NEW_KEYS=1 to generate keys there", err)
+	}
+	if o.Signer, err = OpenSigner(dir); err != nil {
+		return err
+	}
+	if o.Enrollment, err = o.Signer.Enrollment(dir); err != nil {
+		return err
+	}
+	if o.UpdateKey, err = UpdateKey(dir); err != nil {
+		return err
+	}
+	o.Trusted, err = TrustedKeys(dir, o.UpdateKey)
+	return err
+}
+
+// GenerateKeys creates the folder dir, and in it each signing key that is missing. A new certificate names owner.
+func GenerateKeys(dir, owner string) error {
 	missing := func(name string) bool {
 		_, err := os.Stat(filepath.Join(dir, name))
 		return errors.Is(err, os.ErrNotExist)
 	}
 	err := os.MkdirAll(dir, 0o700)
 	if err == nil && missing("sign.key") {
-		err = makeSigner(filepath.Join(dir, "sign.key"), filepath.Join(dir, "sign.crt"))
+		err = makeSigner(filepath.Join(dir, "sign.key"), filepath.Join(dir, "sign.crt"), owner)
 	}
 	if err == nil && missing("update.key") {
 		seed := make([]byte, ed25519.SeedSize)
@@ -83,7 +111,7 @@ func GenerateKeys(dir string) error {
 	return nil
 }
 
-func makeSigner(keyFile, certFile string) error {
+func makeSigner(keyFile, certFile, owner string) error {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return err
@@ -91,7 +119,7 @@ func makeSigner(keyFile, certFile string) error {
 	now := time.Now()
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(now.UnixNano()),
-		Subject:      pkix.Name{CommonName: "Bumpless development"},
+		Subject:      pkix.Name{CommonName: owner},
 		NotBefore:    now.Add(-time.Hour),
 		NotAfter:     now.AddDate(secureBootYears, 0, 0),
 		KeyUsage:     x509.KeyUsageDigitalSignature,

@@ -78,7 +78,7 @@ func TestAWrongTrustedKeyIsNamed(t *testing.T) {
 func newKeys(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := GenerateKeys(dir); err != nil {
+	if err := GenerateKeys(dir, DevelopmentOwner); err != nil {
 		t.Fatal(err)
 	}
 	return dir

@@ -29,38 +29,29 @@ func main() {
 		})
 	keys := flag.String("keys", "out/keys", "folder with sign.key, sign.crt and update.key")
 	generate := flag.Bool("generate-keys", false, "generate the keys that the folder lacks")
+	development := flag.Bool("development", false, "like -generate-keys, but a release refuses the keys")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	if err := make(ctx, o, *keys, *generate); err != nil {
+	if err := make(ctx, o, *keys, *generate, *development); err != nil {
 		fmt.Fprintln(os.Stderr, "mkimage:", err)
 		os.Exit(1)
 	}
 }
 
-func make(ctx context.Context, o build.ApplianceOptions, keys string, generate bool) (err error) {
-	if generate {
-		err = build.GenerateKeys(keys)
-	} else if _, err = os.Stat(keys); err != nil {
-		// New keys would make a release that no installed host accepts.
-		err = fmt.Errorf("open the key folder: %w; correct KEYS, or pass NEW_KEYS=1 to generate keys there", err)
+func make(ctx context.Context, o build.ApplianceOptions, keys string, generate, development bool) (err error) {
+	if development {
+		err = build.GenerateKeys(keys, build.DevelopmentOwner)
+	} else if generate {
+		err = build.GenerateKeys(keys, build.ReleaseOwner)
+	}
+	if err == nil {
+		err = o.OpenKeys(keys)
 	}
 	if err != nil {
 		return err
 	}
 	o.Progress = func(step string) { fmt.Println("image:", step) }
-	if o.Signer, err = build.OpenSigner(keys); err != nil {
-		return err
-	}
-	if o.Enrollment, err = o.Signer.Enrollment(keys); err != nil {
-		return err
-	}
-	if o.UpdateKey, err = build.UpdateKey(keys); err != nil {
-		return err
-	}
-	if o.Trusted, err = build.TrustedKeys(keys, o.UpdateKey); err != nil {
-		return err
-	}
 	a, err := build.Image(ctx, o)
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	_ "embed"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,7 +19,7 @@ import (
 var debian = repo.Root() + "/out/cache/debian-3.img"
 
 const (
-	prompt   = "root@debian:~# "
+	prompt   = emulator.DebianPrompt
 	patience = 8 * time.Minute // long enough for an emulated machine on busy cores
 )
 
@@ -99,7 +98,9 @@ func startDebian(t *testing.T) *emulator.Machine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	unpackKernel(t, dir)
+	if err := emulator.UnpackDebian(debian, dir); err != nil {
+		t.Fatal(err)
+	}
 	const swap = 256 << 20
 	m, err := emulator.Start(emulator.Options{
 		Name:      "debian",
@@ -126,21 +127,6 @@ func startDebian(t *testing.T) *emulator.Machine {
 		command(t, m, line)
 	}
 	return m
-}
-
-// unpackKernel extracts the image's kernel and initrd into dir. Booting them without firmware halves the boot time.
-func unpackKernel(t *testing.T, dir string) {
-	t.Helper()
-	const efiPartition = "@@1M"
-	if out, err := exec.Command("mcopy", "-i", debian+efiPartition, "::vmlinuz", "::initrd",
-		dir).CombinedOutput(); err != nil {
-		t.Fatalf("unpack Debian's kernel: %v: %s", err, out)
-	}
-	// Skip the work that systemd does on the first boot after an installation.
-	const cmdline = "root=LABEL=root console=ttyS0 quiet mitigations=off systemd.condition_needs_update=0"
-	if err := os.WriteFile(filepath.Join(dir, "cmdline"), []byte(cmdline), 0o644); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // files writes the test's files for the machine into a tar archive, to attach as a disk, and returns its path.

@@ -48,6 +48,8 @@ func TestInstallPutsEachFileInItsPlaceAndKeepsTheHostFile(t *testing.T) {
 		"opt/bumpless/share/bash-completion/completions/bumpless":    0o644,
 		"opt/bumpless/share/zsh/site-functions/_bumpless":            0o644,
 		"opt/bumpless/share/fish/vendor_completions.d/bumpless.fish": 0o644,
+		"opt/bumpless/share/man/man1/bumpless.1":                     0o644,
+		"opt/bumpless/share/man/man1/bumpless-guest-add.1":           0o644,
 		"opt/bumpless/share/doc/bumpless/site.example.yaml":          0o644,
 	} {
 		info, err := os.Stat(filepath.Join(folder, path))

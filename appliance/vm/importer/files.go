@@ -130,7 +130,8 @@ func (m *Imported) Relocate(dir string, here bool) {
 	})
 	for _, c := range m.Copies {
 		d := &m.Guest.Disks[c.Disk]
-		path := filepath.Join(dir, fmt.Sprintf("%s.disk%d.%s", m.Guest.Name, c.Disk+1, d.Format))
+		// The path is on a server, also if this machine runs Windows.
+		path := filepath.ToSlash(filepath.Join(dir, fmt.Sprintf("%s.disk%d.%s", m.Guest.Name, c.Disk+1, d.Format)))
 		m.Notes = append(m.Notes, Note{"disk " + d.Path, fmt.Sprintf("%s is uploaded to %s", c.From, path)})
 		d.Path, d.Image = path, pendingImage
 	}

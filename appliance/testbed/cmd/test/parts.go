@@ -191,6 +191,14 @@ var parts = []part{
 		timeout: 30 * time.Minute,
 	},
 	{
+		name:    "package",
+		tier:    long,
+		about:   "the Debian package: built twice, then installed, upgraded and purged on an emulated Debian",
+		needs:   "debian-disk",
+		match:   in("appliance/release"),
+		timeout: 45 * time.Minute,
+	},
+	{
 		name:    "ceph",
 		tier:    long,
 		about:   "a move and a failover with a disk in Ceph (installs 70 MB)",

@@ -38,15 +38,17 @@ var layers = map[string][]string{
 	"diskimage":  {"host", "config", "vm", "api"},
 	"guestadd":   {"host", "config", "vm", "api", "stationbus", "diskimage"},
 	"update":     {"config", "api"},
+	"commission": {"audit", "api"},
+	"support":    {"config", "api"},
 	"docs":       {},
 	"frontend":   {"host", "config", "audit", "pki", "api", "guestadd", "update", "docs", "enrolment"},
 	"daemon": {
 		"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup",
-		"frontend", "enrolment",
+		"frontend", "enrolment", "support",
 	},
 	"cli": {
 		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update",
-		"frontend", "enrolment", "setup",
+		"frontend", "enrolment", "setup", "commission", "support",
 	},
 	"system": {"host", "config", "accounts", "audit", "pki", "api", "cli", "enrolment", "setup"},
 	"testbed": {

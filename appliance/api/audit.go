@@ -126,6 +126,7 @@ func (m *Mux) Trail() *trail.Trail { return m.trail }
 var recordedSteps = []*Route{
 	PeerConfirmOff.Route, PeerApproveDrill.Route, PeerInjectFault.Route, PeerSleep.Route, PeerReadGuest.Route,
 	PeerRestoreFile.Route, PeerChangeDisks.Route, PeerScrub.Route, PeerSnapshot.Route, PeerAudit.Route,
+	PeerCollectSupport.Route,
 }
 
 // publicTexts lists the text fields of requests that are entered. Other texts can be secret, such as keys.

@@ -21,6 +21,7 @@ var commonFields = []string{"guest", "host", "reason", "dry_run"}
 // plainFields lists the other fields that add no effect, by the type that declares them.
 var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[AcceptRequest]():       {"component", "rule", "withdraw"},
+	reflect.TypeFor[AcceptanceRequest]():   {"start", "omitted"},
 	reflect.TypeFor[AlarmTestRequest]():    {"for_ms"},
 	reflect.TypeFor[ApproveRequest]():      {"id"},
 	reflect.TypeFor[AuditRequest]():        {"limit", "before"},

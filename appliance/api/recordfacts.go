@@ -41,6 +41,11 @@ func RecordFacts(r audit.Record) (facts []Fact) {
 		line("guests", strings.Join(b.Guests, ", "))
 		line("read", Size(b.ReadBytes))
 	}
+	if a := r.Acceptance; a != nil {
+		for _, c := range a.Checks {
+			line("check", c.Result.String()+": "+c.String())
+		}
+	}
 	for _, l := range r.Limits {
 		text := l.String()
 		if l.By != "" {

@@ -98,6 +98,9 @@ type DrillRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
+// Name returns the drill's kind and target, as audit.Record.Drill has them.
+func (r DrillRequest) Name() string { return r.Kind + " " + r.Target }
+
 // Endpoint returns the endpoint that runs a drill of this kind.
 func (r DrillRequest) Endpoint() Watch[DrillRequest, DrillLine] {
 	if r.Kind == "move" || r.Kind == "link" {
@@ -130,6 +133,17 @@ type DrillLine struct {
 	Outcome string `json:"outcome,omitempty"`
 	Record  string `json:"record,omitempty"`
 	Final   bool   `json:"final,omitempty"` // no more lines follow
+	// Preview is set in the last line of a dry run.
+	Preview *DrillPreview `json:"preview,omitempty"`
+}
+
+// DrillPreview summarises what a drill would do.
+type DrillPreview struct {
+	Text string `json:"text"`
+	// Down lists the guests that the drill stops.
+	Down []string `json:"down,omitempty"`
+	// EstimateS is a rough estimate of the drill's duration, in seconds. It is no limit.
+	EstimateS int `json:"estimate_s"`
 }
 
 // MeasureRequest asks a host which station bus frames it has received from Guests in the last AgoMs milliseconds.

@@ -63,6 +63,8 @@ func TestAnIncompleteOrDuplicateDeclarationPanics(t *testing.T) {
 // ungated lists the requests that change the site without checking that a guest's redundant partner works. For each, it
 // gives the reason why the request cannot leave a bay unprotected.
 var ungated = map[string]string{
+	"acceptance/write":      "it adds a record",
+	"support/collect":       "it only reads logs and state",
 	"alarm/*":               "it changes only the list of alarms",
 	"audit/list":            "it only reads the audit trail",
 	"backup/create":         "it checks the partner itself before it reads each guest, and stops none",

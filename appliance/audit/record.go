@@ -3,6 +3,7 @@
 //
 //	record.go     the content of a record
 //	verdict.go    the limits, and the one function that computes a verdict
+//	acceptance.go the checks of an acceptance report
 //	envelope.go   the signed form of a record (an in-toto statement in a DSSE envelope)
 //	store.go      an append-only directory of records with a size limit
 //	verify.go     offline verification of signatures and completeness
@@ -93,6 +94,8 @@ type Record struct {
 	After   []Place         `json:"after,omitempty"`
 	// Backup is set in the record of an operation on a backup.
 	Backup *BackupFacts `json:"backup,omitempty"`
+	// Acceptance is set in an acceptance report.
+	Acceptance *AcceptanceFacts `json:"acceptance,omitempty"`
 
 	// Outcome is what happened: moved, rolled-back, refused, cancelled or failed for a move; emptied or taken-back
 	// for a drain; restored, restarted or lost for a failover; and completed or aborted for a drill. OutcomeReason

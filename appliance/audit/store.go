@@ -104,7 +104,7 @@ func (s *Store) load(name string) {
 }
 
 func (s *Store) index(r Record, digest string, size int64) {
-	r.Steps, r.Measured, r.Stops, r.Figures = nil, nil, nil, nil // kept only on disk, to save memory
+	r.Steps, r.Measured, r.Stops, r.Figures, r.Acceptance = nil, nil, nil, nil, nil // kept only on disk, to save memory
 	s.known[r.ID] = entry{r, digest, size}
 	s.bytes += size
 	s.noteNumber(r.ID)

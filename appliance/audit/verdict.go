@@ -96,16 +96,19 @@ func onBus(guest string, blackout Limit) []Limit {
 }
 
 // Evaluate returns r with the Result of each limit and with its verdict. It is the only source of verdicts, and
-// depends only on the record's kind, outcome, limits, hosts, measurements and stops. Note, Forced and Start have no
-// verdict.
+// depends only on the record's kind, outcome, limits, hosts, measurements, stops and checks. Note, Forced and Start
+// have no verdict.
 func (r Record) Evaluate() Record {
 	r.Limits, r.Verdict, r.VerdictReason = slices.Clone(r.Limits), "", ""
 	if r.Kind == Note || r.Kind == Forced || r.Kind == Start {
 		return r
 	}
 	reasons := map[Verdict][]string{}
+	if r.Kind == Acceptance {
+		reasons = r.Acceptance.reasons()
+	}
 	if !slices.Contains(successes, r.Outcome) {
-		reasons[Failed] = []string{strings.TrimSuffix(r.Outcome+": "+r.OutcomeReason, ": ")}
+		reasons[Failed] = append(reasons[Failed], strings.TrimSuffix(r.Outcome+": "+r.OutcomeReason, ": "))
 	}
 	for i := range r.Limits {
 		l := &r.Limits[i]

@@ -47,7 +47,7 @@ type Voids func(serial string, atMs int64) bool
 // the site's CA. voids is nil if the site's revocations are not known.
 func Verify(list []Envelope, authority *x509.CertPool, voids Voids) (Report, error) {
 	report := Report{Records: []Checked{}, Missing: []string{}, RevocationsChecked: voids != nil}
-	digests := map[string]string{}
+	digests, envelopes := map[string]string{}, map[string]Envelope{}
 	for i, e := range list {
 		r, err := e.Record()
 		if err != nil {
@@ -63,8 +63,14 @@ func Verify(list []Envelope, authority *x509.CertPool, voids Voids) (Report, err
 			})
 			continue
 		}
-		digests[r.ID] = digest
+		digests[r.ID], envelopes[r.ID] = digest, e
 		report.Records = append(report.Records, inspect(e, r, authority, voids))
+	}
+	for i, c := range report.Records {
+		report.Records[i].Problem = cmp.Or(c.Problem, c.Misquotation(func(id string) (Envelope, bool) {
+			e, found := envelopes[id]
+			return e, found
+		}))
 	}
 	slices.SortStableFunc(report.Records, func(a, b Checked) int { return cmp.Compare(a.EndedMs, b.EndedMs) })
 	report.Missing = append(report.Missing, chainGaps(report.Records, digests)...)

@@ -20,6 +20,8 @@ var localOnly = map[string]string{
 	"backup keygen":    "writes the backup key",
 	"restore":          "reads the backup key",
 	"export":           "writes a file for another system",
+	"commission":       "writes the report",
+	"support-bundle":   "writes the bundle",
 	"completion":       "writes a script for the caller's shell",
 	"config apply":     "reads a site file",
 	"config edit":      "runs an editor",

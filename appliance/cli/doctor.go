@@ -9,17 +9,11 @@ import (
 
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/doctor"
+	"bumpless/appliance/config"
 )
 
-// doctorStatus maps a report's worst severity to the exit status. A check that could not run counts as a warning.
-var doctorStatus = map[doctor.Severity]int{
-	doctor.OK:         commands.Done,
-	doctor.NotChecked: commands.Warned,
-	doctor.Warning:    commands.Warned,
-	doctor.Critical:   commands.Failed,
-}
-
 func (p Program) doctorCommand(v *localCommands, t *target) *cobra.Command {
+	var all bool
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "check this machine against the site's configuration",
@@ -27,11 +21,15 @@ func (p Program) doctorCommand(v *localCommands, t *target) *cobra.Command {
 		Long: `It checks addresses, LANs, station bus, watchdog, QEMU, guests' files, CPUs, clock,
 certificates and disks. It changes nothing, so you can run it before the first start or at any
 later time. Run it as root on each host. Without --host it identifies the machine by its
-certificate, its addresses or its name.
+certificate, its addresses or its name. With --all, the daemons check every host, which also works
+from a laptop and for appliances.
 
 Exit status: 0 all is fine; 1 a critical problem can stop a guest; 4 there are warnings, or
 something could not be checked.`,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if all {
+				return v.Call(c.Context(), v.examineAll)
+			}
 			site, err := t.load()
 			if err != nil {
 				return err
@@ -53,16 +51,9 @@ something could not be checked.`,
 			return v.showReport(r)
 		},
 	}
+	c.Flags().BoolVar(&all, "all", false, "let the daemons check all hosts")
 	return c
 }
 
-// showReport prints r and returns an error that carries the exit status for its worst finding.
-func (v *localCommands) showReport(r doctor.Report) error {
-	if err := v.Answer("doctor", "report", r, func() { PrintReport(v.Screen, r) }); err != nil {
-		return err
-	}
-	if status := doctorStatus[r.Worst()]; status != commands.Done {
-		return &commands.Ended{Status: status}
-	}
-	return nil
-}
+// identifyHost returns the name of this machine in the site.
+func identifyHost(site config.Site) (string, error) { return doctor.Identify(site) }

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"testing"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/doctor"
 	"bumpless/appliance/cli/output"
 )
 
 func TestDoctorReportAndExitStatus(t *testing.T) {
-	found := []doctor.Finding{
+	found := []api.Finding{
 		{
 			Check:    "watchdog",
 			Severity: doctor.Critical,

@@ -43,6 +43,8 @@ func (f *importFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.Only, "only", "", "import only this `guest` from an inventory")
 	c.Flags().StringVar(&f.Group, "group", "", "make the guests partners in this redundancy `group`")
 	c.Flags().StringVar(&f.SCD, "scd", "", "supervise the streams that this SCL `file` lists for each guest's IED")
+	c.Flags().StringArrayVar(&f.Set, "set", nil,
+		"set a field of each guest's definition, such as restart_when_silent_ms=5000: `FIELD=VALUE`")
 	c.Flags().StringToStringVar(&f.IEDs, "ied", nil,
 		"name a guest's IED in the SCL file, or none: `GUEST=IED`; default: the IED with its name or MAC address")
 }
@@ -87,7 +89,7 @@ func (f importFlags) readAll(t *target, site config.Site, paths []string) ([]imp
 		}
 		sources = append(sources, from)
 	}
-	f.BudgetSet, f.OnHost = f.flags.Changed("budget-ms"), t.host == ""
+	f.BudgetSet, f.OnHost = f.flags.Changed("budget-ms"), t.onHost()
 	return f.Read(site, sources)
 }
 

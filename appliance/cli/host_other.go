@@ -3,9 +3,12 @@
 package cli
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/config"
 )
 
 // onlyOnLinux returns a hidden command whose error names where to run the real command.
@@ -20,7 +23,20 @@ func onlyOnLinux(name string) *cobra.Command {
 	}
 }
 
-func (Program) doctorCommand(*localCommands, *target) *cobra.Command { return onlyOnLinux("doctor") }
+// doctorCommand returns a doctor that always checks all hosts through their daemons.
+func (Program) doctorCommand(v *localCommands, _ *target) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "doctor",
+		Short: "check all hosts against the site's configuration",
+		Args:  commands.NoArgs,
+		RunE:  func(c *cobra.Command, _ []string) error { return v.Call(c.Context(), v.examineAll) },
+	}
+	c.Flags().Bool("all", true, "has no effect on this system, because it cannot be a host")
+	return c
+}
+
+func identifyHost(config.Site) (string, error) { return "", errors.ErrUnsupported }
+
 func (Program) exportCommand(*localCommands, *target) *cobra.Command { return onlyOnLinux("export") }
 func (Program) qemuCommand(*localCommands, *target) *cobra.Command   { return onlyOnLinux("qemu") }
 func (Program) relayCommand(*localCommands, *target) *cobra.Command  { return onlyOnLinux("relay") }

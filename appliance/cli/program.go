@@ -85,7 +85,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 	return slices.Concat(
 		commands.Maintain.Of(p.updateCommand(v, t), p.qemuCommand(v, t)),
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
-		commands.Prove.Of(drill, p.doctorCommand(v, t)),
+		commands.Prove.Of(drill, v.commissionCommand(t), p.doctorCommand(v, t), p.supportCommand(v, t)),
 		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
 		commands.SetUp.Of(p.siteCommands(v, t)...),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),

@@ -100,10 +100,6 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 		}
 		ca = filepath.Join(site.PKIDir, "ca.crt")
 	}
-	authority, err := audit.Authority(ca)
-	if err != nil {
-		return err
-	}
 	var all []audit.Envelope
 	for _, name := range files {
 		list, err := readRecords(t, name)
@@ -112,11 +108,7 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 		}
 		all = append(all, list...)
 	}
-	voids, err := v.voids(t, revoked)
-	if err != nil {
-		return err
-	}
-	report, err := audit.Verify(all, authority, voids)
+	report, err := v.verifyRecords(t, all, ca, revoked)
 	if err != nil {
 		return err
 	}
@@ -132,6 +124,19 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 		return &commands.Ended{Status: commands.Failed}
 	}
 	return nil
+}
+
+// verifyRecords verifies records against the CA in the file ca. revoked is the value of --revoked.
+func (v *localCommands) verifyRecords(t *target, list []audit.Envelope, ca, revoked string) (audit.Report, error) {
+	authority, err := audit.Authority(ca)
+	if err != nil {
+		return audit.Report{}, err
+	}
+	voids, err := v.voids(t, revoked)
+	if err != nil {
+		return audit.Report{}, err
+	}
+	return audit.Verify(list, authority, voids)
 }
 
 func readRecords(t *target, name string) ([]audit.Envelope, error) {

@@ -11,12 +11,14 @@ import (
 	"bumpless/appliance/accounts"
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/acceptance"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/auditor"
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/diagnosis"
 	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
@@ -72,6 +74,7 @@ func newDaemon(ctx context.Context, o Options) (d *Daemon, err error) {
 	d.buildGuests()
 	d.buildBackups()
 	d.buildControl(o.Release)
+	d.buildDiagnosis(o)
 	return d, nil
 }
 
@@ -418,6 +421,18 @@ func (d *Daemon) buildControl(release string) {
 		Recorder:  d.recorder,
 		Alarms:    d.alarms,
 		Hang:      d.watchdog.Hang,
+	})
+}
+
+// buildDiagnosis constructs the parts that examine the site for a user.
+func (d *Daemon) buildDiagnosis(o Options) {
+	d.acceptance = acceptance.New(acceptance.Deps{Config: d.config.Live, Store: d.recorder.Store, Write: d.recorder.Write})
+	d.diagnosis = diagnosis.New(diagnosis.Deps{
+		Config:  d.config.Live,
+		Self:    d.self.Name,
+		Release: o.Release,
+		Peer:    func(host string) api.Conn { return d.cluster.Peer(host) },
+		Doctor:  diagnosis.DoctorProcess(program, o.HostFile, d.self.Name),
 	})
 }
 

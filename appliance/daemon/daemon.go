@@ -11,12 +11,14 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/acceptance"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/auditor"
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/control"
+	"bumpless/appliance/daemon/diagnosis"
 	"bumpless/appliance/daemon/disks"
 	"bumpless/appliance/daemon/drill/runner"
 	"bumpless/appliance/daemon/fencing"
@@ -90,6 +92,9 @@ type Daemon struct {
 	drills   *runner.Runner
 	backups  *backups.Service
 	accounts *accounts.Accounts
+
+	diagnosis  *diagnosis.Service
+	acceptance acceptance.Service
 }
 
 // Options configures a daemon.

@@ -17,6 +17,7 @@ func (d *Daemon) mux() (*api.Mux, error) {
 	return newMux(d.log.With("part", "api"), d.control, d.drills, d.cluster, d.instances, d.claims, d.moves,
 		d.recorder, d.fences, d.partner, d.replicas, d.snapshots, d.images, d.disks, d.backups,
 		d.survey, d.trust, d.accounts, d.auditor, d.tester,
+		d.diagnosis, d.acceptance,
 		control.Machine{
 			Socket: api.MachineSocket, Self: d.self.Name,
 			Peer: func(host string) api.Conn { return d.cluster.Peer(host) },

@@ -56,6 +56,8 @@ type Import struct {
 	// SCD is the path of an SCL file, or "". IEDs maps guests to their IEDs in it, where those cannot be found by name.
 	SCD  string
 	IEDs map[string]string
+	// Set lists fields of each guest's definition as FIELD=VALUE, with the value in YAML.
+	Set []string
 }
 
 func refuse(code, format string, args ...any) error {
@@ -78,7 +80,11 @@ func (f Import) Read(site config.Site, sources []Source) (all []importer.Importe
 	if err := f.addStreams(all); err != nil {
 		return nil, err
 	}
-	for _, m := range all {
+	for n := range all {
+		m := &all[n]
+		if err := f.applySettings(site, m); err != nil {
+			return nil, err
+		}
 		g := m.Guest
 		g.Disks = slices.Clone(g.Disks)
 		for _, c := range m.Copies { // two guests may be made from one image
@@ -122,6 +128,7 @@ func (f Import) read(from Source, site config.Site) ([]importer.Imported, error)
 		Folder:        folder,
 		OnServer:      f.OnHost,
 		Files:         f.Files,
+		Publishes:     func(guest string) bool { return f.SCD != "" && f.IEDs[guest] != noIED },
 	})
 	if err != nil {
 		return nil, refuse("malformed", "%s cannot be imported:\n%v", from.Name, err)

@@ -32,6 +32,7 @@ var computedPrograms = map[string]string{
 	"appliance/cli/terminal editor[0]":        userNamed,
 	"appliance/daemon/backups tool":           "qemu-img",
 	"appliance/daemon/control b.Binary":       self,
+	"appliance/daemon/diagnosis binary":       self,
 	"appliance/daemon/drill binary":           self,
 	"appliance/daemon/moves program":          userNamed,
 	"appliance/daemon/snapshots string(tool)": "qemu-img",

@@ -52,6 +52,7 @@
 //	snapshot      SnapshotDone     of `guest snapshot`, `guest restore` and `guest remove-snapshot`
 //	definition    object           of `guest export`: GuestDefinition; of `guest import`: text, notes
 //	notes         [Note]           of `guest add` and `guest clone`, before accepted: how the source was converted
+//	groups        [GroupStatus]    the last line of `guest add`, if it has waited for the guests
 //	line          ConsoleLine      of `console`, one on each line
 //	address       string           of `screen`: the address for a VNC viewer
 //	latency       [latency.CPU]    of `latency`
@@ -60,6 +61,9 @@
 //	rules         string           of `relay rules`: for `nft -f -`
 //	report        object           of `doctor`: site, host, findings (the worst first);
 //	                               of `drill verify`: audit.Report
+//	plan          commission.Plan  of `commission`, after a report for each host; step is a commission.Step
+//	acceptance    object           the last line of `commission`: record, verdict, reason, signed_by, sound, page, records
+//	bundle        object           the last line of `support-bundle`: file, bytes, problems
 //	records       [audit.Record]  of `records`
 //	record        audit.Record    of `records show`
 //	audit         api.SiteTrail    of `audit`: entries, and for each host the result of verifying its trail

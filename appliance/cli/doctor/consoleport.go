@@ -42,9 +42,10 @@ func (m *machine) checkConsole(context.Context) []Finding {
 	return evaluateConsole(p)
 }
 
-// isDaemon reports whether the process is `bumpless run`.
+// isDaemon reports whether the process is `bumpless run`, or the process that serves an appliance's console.
 func isDaemon(p devusers.Process) bool {
-	return len(p.Words) > 1 && filepath.Base(p.Words[0]) == "bumpless" && p.Words[1] == "run"
+	return len(p.Words) > 1 && filepath.Base(p.Words[0]) == "bumpless" &&
+		(p.Words[1] == "run" || p.Words[1] == "machine")
 }
 
 // isTerminal returns an error if the device cannot be opened as a terminal. O_NONBLOCK keeps the open from waiting for

@@ -68,6 +68,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 		if a.ID != api.AlarmWatchdogWithheld {
 			found = append(found, Finding{
 				Severity: Warning,
+				alarm:    true,
 				topic:    alarmTopic(a),
 				Summary:  "alarm " + a.Key().String() + ": " + a.Text,
 			})

@@ -74,12 +74,14 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		go func() { defer wait.Done(); found[i] = c.runWithLimit(ctx) }()
 	}
 	wait.Wait()
+	all := forRole(self.Role, dropRepeated(slices.Concat(found...)))
+	sortFindings(all)
 	r := Report{Site: o.Site.Site, Host: o.Host}
-	for _, list := range found {
-		r.Findings = append(r.Findings, list...)
+	for _, f := range all {
+		r.Findings = append(r.Findings, api.Finding{
+			Check: f.Check, Severity: f.Severity, Summary: f.Summary, Impact: f.Impact, Remedy: f.Remedy, Alarm: f.alarm,
+		})
 	}
-	r.Findings = forRole(self.Role, dropRepeated(r.Findings))
-	sortFindings(r.Findings)
 	return r, ctx.Err()
 }
 

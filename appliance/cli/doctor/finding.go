@@ -5,60 +5,36 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"bumpless/appliance/api"
 )
 
 // Severity is how serious a finding is.
-type Severity string
+type Severity = api.Severity
 
 // Severities, the worst first.
 const (
-	// Critical means that a guest cannot start or run on this host, or may be stopped needlessly.
-	Critical Severity = "critical"
-	// Warning means that guests run, but redundancy, timing or a planned move is at risk.
-	Warning Severity = "warning"
-	// NotChecked means that the check could not run, so a problem may be hidden.
-	NotChecked Severity = "not-checked"
-	OK         Severity = "ok"
+	Critical   = api.SeverityCritical
+	Warning    = api.SeverityWarning
+	NotChecked = api.SeverityNotChecked
+	OK         = api.SeverityOK
 )
 
 var ranks = map[Severity]int{Critical: 3, Warning: 2, NotChecked: 1, OK: 0}
 
-// Finding is one result of a check.
+// Finding is an api.Finding while the checks run.
 type Finding struct {
-	Check    string   `json:"check"`
-	Severity Severity `json:"severity"`
-	Summary  string   `json:"summary"`          // what the check found
-	Impact   string   `json:"impact,omitempty"` // why it matters
-	Remedy   string   `json:"remedy,omitempty"` // how to fix it, with a command if there is one
+	Check                   string
+	Severity                Severity
+	Summary, Impact, Remedy string
 
+	alarm bool // the finding repeats an alarm
 	// topic is set if both a check and an alarm of the daemon can report the finding. See dropRepeated.
 	topic string
 }
 
 // Report holds the findings of all checks on one host.
-type Report struct {
-	Site     string    `json:"site"`
-	Host     string    `json:"host"`
-	Findings []Finding `json:"findings"` // the worst first
-}
-
-// Worst returns the highest severity in the report.
-func (r Report) Worst() Severity {
-	if len(r.Findings) == 0 {
-		return OK
-	}
-	return r.Findings[0].Severity
-}
-
-// Count returns the number of findings with severity s.
-func (r Report) Count(s Severity) (n int) {
-	for _, f := range r.Findings {
-		if f.Severity == s {
-			n++
-		}
-	}
-	return n
-}
+type Report = api.DoctorReport
 
 func sortFindings(list []Finding) {
 	slices.SortStableFunc(list, func(a, b Finding) int { return cmp.Compare(ranks[b.Severity], ranks[a.Severity]) })

@@ -34,9 +34,11 @@ KIND depends on the command:
   fence              fences
   sessions           sessions
   audit              audit
+  commission         step and report (many), plan, acceptance
+  support-bundle     bundle
   move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
   other changes      accepted
-  guest              definition (import, export), notes (add, clone), snapshots,
+  guest              definition (import, export), notes (add, clone), groups (add), snapshots,
                      snapshot (snapshot, restore, remove-snapshot)
   image              images, progress (many)
   disk               disks, progress (many), accepted

@@ -46,10 +46,19 @@ type plan struct {
 	down   []string // the guests that the drill stops
 	limits []audit.Limit
 	steps  []string // shown to the user in a dry run
+	// estimate is the usual duration, for users who plan their work.
+	estimate time.Duration
 	// run executes the drill up to the first unexpected result. restore undoes the changes, even if run failed.
 	run     func(ctx context.Context, d *drill) error
 	restore func(ctx context.Context, d *drill) error
 }
+
+// Usual durations, for plan.estimate.
+const (
+	usualGuestBoot   = 30 * time.Second
+	usualServerBoot  = 2 * time.Minute
+	usualMoveMiBPerS = 100
+)
 
 // kinds maps each kind of drill to the function that plans it.
 var kinds = map[string]func(ctx context.Context, d *drill) (plan, error){
@@ -100,6 +109,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 			Phase:   "finished",
 			Text:    "nothing was done",
 			Outcome: "planned",
+			Preview: &api.DrillPreview{Text: p.text, Down: p.down, EstimateS: int(p.estimate.Seconds())},
 			Final:   true,
 		})
 		return nil

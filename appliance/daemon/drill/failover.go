@@ -20,13 +20,14 @@ func planFailover(_ context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	return plan{
-		text:   fmt.Sprintf("the instance of guest %s on %s is killed", g.Name, g.Owner),
-		claim:  "a guest that dies is restarted within the time limit, and never runs twice",
-		hosts:  []string{g.Owner},
-		guests: []string{g.Name},
-		down:   []string{g.Name},
-		limits: audit.RestartedWithin(g.Name, (restartTime + d.BootTimeout(g.Name)).Milliseconds()),
-		steps:  []string{"the guest is restarted on the same host"},
+		text:     fmt.Sprintf("the instance of guest %s on %s is killed", g.Name, g.Owner),
+		claim:    "a guest that dies is restarted within the time limit, and never runs twice",
+		hosts:    []string{g.Owner},
+		guests:   []string{g.Name},
+		down:     []string{g.Name},
+		limits:   audit.RestartedWithin(g.Name, (restartTime + d.BootTimeout(g.Name)).Milliseconds()),
+		estimate: usualGuestBoot + settleTime,
+		steps:    []string{"the guest is restarted on the same host"},
 		run: func(ctx context.Context, d *drill) error {
 			if err := d.InjectFault(ctx, g.Owner, api.FaultRequest{
 				Fault: "failover",

@@ -75,9 +75,10 @@ func planLoss(d *drill, text string) (plan, error) {
 				"by logging in there or with --host", host)
 	}
 	p := plan{
-		text:  text,
-		hosts: []string{host},
-		claim: "the guests of a failed host are restarted within the time limit, and never run twice",
+		text:     text,
+		hosts:    []string{host},
+		estimate: usualServerBoot + usualGuestBoot,
+		claim:    "the guests of a failed host are restarted within the time limit, and never run twice",
 	}
 	for _, g := range guests {
 		p.down = append(p.down, g.Name)

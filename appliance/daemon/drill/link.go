@@ -25,9 +25,10 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 			"host %s has one LAN only, and would lose its guests if that LAN were taken down", host)
 	}
 	p := plan{
-		text:  fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown),
-		claim: "guests run on undisturbed when a LAN fails",
-		hosts: []string{host},
+		text:     fmt.Sprintf("each LAN of host %s is down for %v, one at a time", host, linkDown),
+		claim:    "guests run on undisturbed when a LAN fails",
+		hosts:    []string{host},
+		estimate: 2*(linkDown+settleTime) + settleTime,
 	}
 	for _, g := range guests {
 		p.guests = append(p.guests, g.Name)

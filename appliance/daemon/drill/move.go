@@ -24,10 +24,11 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 		text: fmt.Sprintf("guest %s moves from %s to %s and back", g.Name, g.Owner, to),
 		claim: fmt.Sprintf("a planned move never interrupts guest %s for longer than its budget, "+
 			"and only one instance runs", g.Name),
-		hosts:  []string{g.Owner, to},
-		guests: []string{g.Name},
-		limits: audit.WithinBudget(g.Name, g.BudgetMs),
-		steps:  []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
+		hosts:    []string{g.Owner, to},
+		guests:   []string{g.Name},
+		limits:   audit.WithinBudget(g.Name, g.BudgetMs),
+		estimate: 2*time.Duration(1+g.MemoryMiB/usualMoveMiBPerS)*time.Second + 3*settleTime,
+		steps:    []string{"move " + g.Name + " " + to, "move " + g.Name + " " + g.Owner},
 		run: func(ctx context.Context, d *drill) error {
 			if err := d.move(ctx, g, to); err != nil {
 				return err

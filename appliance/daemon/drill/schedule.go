@@ -3,6 +3,7 @@ package drill
 import (
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 )
@@ -12,7 +13,7 @@ import (
 const early = 12 * time.Hour
 
 // Name returns the name under which a drill appears in records.
-func Name(kind, target string) string { return kind + " " + target }
+func Name(kind, target string) string { return api.DrillRequest{Kind: kind, Target: target}.Name() }
 
 // Due returns the first scheduled drill whose time window is open and whose interval has elapsed since its last run.
 func Due(list []config.Drill, done []audit.Record, now time.Time) (config.Drill, bool) {

@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,7 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 
 // Sign handles another host's request to co-sign an audit record (api.PeerSignRecord). The signature certifies that the
 // record belongs to this site, was written by the caller, contains this host's measurements unchanged, and has a
-// verdict that follows from the measurements.
+// verdict that follows from the measurements and agrees with the records that it refers to.
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
 	rec, err := e.Record()
 	refuse := func(format string, args ...any) (audit.Signature, error) {
@@ -73,10 +74,16 @@ func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit
 			return refuse("record %s has a measurement of guest %s that host %s has not made", rec.ID, m.Guest, r.Self)
 		}
 	}
-	if problem := rec.Contradiction(); problem != "" {
+	if problem := cmp.Or(rec.Contradiction(), rec.Misquotation(r.stored)); problem != "" {
 		return refuse("record %s is invalid: %s", rec.ID, problem)
 	}
 	return r.Signer.Sign(e)
+}
+
+// stored returns the record with the given ID, if this host has it.
+func (r *Recorder) stored(id string) (audit.Envelope, bool) {
+	e, err := r.Store.Get(id)
+	return e, err == nil
 }
 
 // Keep handles api.PeerStoreRecord.

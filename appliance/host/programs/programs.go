@@ -45,6 +45,7 @@ var All = []Program{
 	{Name: "dpkg-deb", Package: "dpkg", NotInImage: noQEMUTest},
 	{Name: "nft", Package: "nftables"},
 	{Name: "sh", Package: "dash", NotInImage: "the console of an appliance starts no editor"},
+	{Name: "journalctl", Package: "systemd", NotInImage: "an appliance has log files instead of a journal"},
 	{Name: "systemctl", Package: "systemd", NotInImage: "the daemon runs it only if it is a systemd service"},
 }
 

@@ -1,7 +1,6 @@
 package refsite
 
 import (
-	"bytes"
 	"context"
 	"embed"
 	"fmt"
@@ -117,36 +116,14 @@ func (s *Site) describe() error {
 // restartWhenSilent is how long a protection may be silent before the site restarts it.
 const restartWhenSilent = 6 * time.Second
 
-// AddGuests adds the delivered guests to the site. A protection is restarted when it hangs, and the gateway's disk is
-// replicated. run runs a bumpless command on the laptop, through the host via.
-func (s *Site) AddGuests(ctx context.Context, via string, run func(args ...string) error) error {
+// AddGuests adds the delivered guests to the site. A protection is restarted when it hangs. The gateway's disk is
+// replicated by default. run runs a bumpless command on the laptop.
+func (s *Site) AddGuests(_ context.Context, _ string, run func(args ...string) error) error {
 	budget := fmt.Sprint("--budget-ms=", s.Budget.Milliseconds())
-	err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget)
+	err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget,
+		fmt.Sprint("--set=restart_when_silent_ms=", restartWhenSilent.Milliseconds()))
 	if err != nil {
 		return err
 	}
-	if err := run("guest", "add", "gateway.xml", "--off", budget); err != nil {
-		return err
-	}
-	// libvirt's XML cannot express these settings.
-	restart := fmt.Sprintf("restart_when_silent_ms: %d\n", restartWhenSilent.Milliseconds())
-	for _, edit := range []struct{ guest, old, new string }{
-		{Main1, "budget_ms:", restart + "budget_ms:"},
-		{Main2, "budget_ms:", restart + "budget_ms:"},
-		{Gateway, "kind: local", "kind: local\n    replicate: true"},
-	} {
-		definition, err := s.Output(ctx, via, "guest", "export", edit.guest)
-		if err != nil {
-			return err
-		}
-		file := edit.guest + ".yaml"
-		definition = bytes.Replace(definition, []byte(edit.old), []byte(edit.new), 1)
-		if err := os.WriteFile(s.Laptop(file), definition, 0o644); err != nil {
-			return err
-		}
-		if err := run("guest", "edit", edit.guest, file); err != nil {
-			return err
-		}
-	}
-	return run("start", Gateway)
+	return run("guest", "add", "gateway.xml", budget)
 }

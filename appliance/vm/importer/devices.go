@@ -278,7 +278,7 @@ func (i *importer) libvirtPorts(list []*node, buses map[int]int) {
 		if p.peek("@type") == "hostdev" {
 			continue
 		}
-		port, ok := i.libvirtPort(p, buses)
+		port, ok := i.libvirtPort(p, buses, len(list) == 1)
 		if card := cards[p.peek("alias/@name")]; card != nil {
 			port.StandbyFor = names[card]
 			p.find("teaming").takeAll()
@@ -294,7 +294,7 @@ func (i *importer) libvirtPorts(list []*node, buses map[int]int) {
 	}
 }
 
-func (i *importer) libvirtPort(p *node, buses map[int]int) (port config.Port, ok bool) {
+func (i *importer) libvirtPort(p *node, buses map[int]int, only bool) (port config.Port, ok bool) {
 	port.MAC = strings.ToLower(p.get("mac/@address"))
 	if port.MAC == "" {
 		i.rejectNode(p, "<mac> is missing: libvirt adds it when it defines the guest (`virsh dumpxml`)")
@@ -313,7 +313,7 @@ func (i *importer) libvirtPort(p *node, buses map[int]int) (port config.Port, ok
 			"connect the port to a bridge of the host")
 		return port, false
 	}
-	port.Network = i.network(element, p.get(source))
+	port.Network = i.network(element, p.get(source), only)
 	if kind == "direct" || kind == "ethernet" {
 		i.apply(report("", noOpenVSwitch), element, 0)
 	}

@@ -33,6 +33,8 @@ type Options struct {
 	Folder string
 	// OnServer is true if this machine is a host of the site, so that its paths and file systems are the site's.
 	OnServer bool
+	// Publishes reports whether the named guest is known to publish streams on the station bus. It may be nil.
+	Publishes func(guest string) bool
 }
 
 // Imported is an imported guest, with notes on the parts of the file that were changed or omitted.
@@ -177,8 +179,9 @@ func (i *importer) name(given string) {
 	}
 }
 
-// network returns the site's network for a bridge or network named in the file, or rejects the element.
-func (i *importer) network(element, given string) string {
+// network returns the site's network for a bridge or network named in the file, or rejects the element. only is
+// true for a guest's only port.
+func (i *importer) network(element, given string, only bool) string {
 	if n, mapped := i.Networks[given]; mapped {
 		return n
 	}
@@ -191,6 +194,10 @@ func (i *importer) network(element, given string) string {
 				return name
 			}
 		}
+	}
+	if only && i.Publishes != nil && i.Publishes(i.Guest.Name) {
+		i.note(element, "it is connected to the station bus instead of %q, because the guest publishes through it", given)
+		return config.StationNetwork
 	}
 	i.reject(element,
 		"%q is not a bridge or network of the site: pass --network %s=station for the station bus, "+

@@ -249,7 +249,7 @@ func (i *importer) inventoryPorts(of variables) {
 			name := value[string](i, kind.list+" "+kind.source, p.take(kind.source), "a name")
 			element := kind.list + " " + name
 			mac := value[string](i, element, p.take("mac_address"), "a MAC address in quotes")
-			port := config.Port{Network: i.network(element, name), MAC: strings.ToLower(mac), Model: config.ModelVirtio}
+			port := config.Port{Network: i.network(element, name, false), MAC: strings.ToLower(mac), Model: config.ModelVirtio}
 			vlan := variables(maps.Clone(value[map[string]any](i, element+" vlan", p.take("vlan"), "vlan_tag")))
 			if vlan != nil {
 				port.VLAN = i.number(element+" vlan_tag", vlan.take("vlan_tag"))

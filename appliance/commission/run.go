@@ -1,0 +1,123 @@
+package commission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+)
+
+// Commissioner commissions a site.
+type Commissioner struct {
+	Selection
+	Conn api.Conn
+	// At connects to the named host, or returns an error if the user can reach the site only through Conn.
+	At func(host string) (api.Conn, error)
+	// Wait bounds each wait for guests that boot and for replicas.
+	Wait time.Duration
+	// Reason is stored in the records.
+	Reason string
+	// OnStep reports the progress. While the site is not ready, it is called for each poll.
+	OnStep func(Step)
+	// OnDoctor reports the findings of one host.
+	OnDoctor func(api.DoctorReport)
+}
+
+// Step is a line of progress.
+type Step struct {
+	Phase Phase  `json:"phase"`
+	Text  string `json:"text"`
+	// Approve is the ID of a drill that waits for a second user's approval.
+	Approve string `json:"approve,omitempty"`
+}
+
+// Phase is the part of a commissioning to which a Step belongs.
+type Phase string
+
+// The phases of a commissioning.
+const (
+	PhaseWait   Phase = "wait"
+	PhaseDoctor Phase = "doctor"
+	PhaseDrill  Phase = "drill"
+	PhaseReport Phase = "report"
+)
+
+func (c Commissioner) step(p Phase, format string, args ...any) {
+	c.OnStep(Step{Phase: p, Text: fmt.Sprintf(format, args...)})
+}
+
+// Run runs the drills of the plan, and lets the site write the report. It returns the report's ID and all records since
+// the first drill. No drill starts after a drill has failed, or while the site has not recovered.
+func (c Commissioner) Run(ctx context.Context, plan Plan) (id string, records []audit.Envelope, err error) {
+	request := api.AcceptanceRequest{Reason: c.Reason}
+	if request.Start, err = call(ctx, c.Conn, api.BeginAcceptance, api.Nothing{}); err != nil {
+		return "", nil, err
+	}
+	obstacle, drilled := "", false
+	for _, d := range plan {
+		if d.Runs() && obstacle == "" {
+			if obstacle, err = c.drill(ctx, d); err != nil {
+				return "", nil, err
+			}
+			drilled = true
+		}
+		o := api.OmittedDrill{Drill: d.Name(), Reason: d.Skipped + d.Prevented, Skipped: d.Skipped != ""}
+		if d.Runs() {
+			o.Reason = obstacle // the daemon ignores it for a drill that has a record
+		}
+		if o.Reason != "" {
+			request.Omitted = append(request.Omitted, o)
+		}
+	}
+	if drilled && obstacle == "" {
+		if err := c.awaitQuiet(ctx); err != nil {
+			return "", nil, err
+		}
+	}
+	c.step(PhaseReport, "checking all hosts again, and writing the report")
+	written, err := call(ctx, c.Conn, api.WriteAcceptance, request)
+	if err != nil {
+		return "", nil, err
+	}
+	for _, one := range written.Records {
+		list, err := call(ctx, c.Conn, api.ListRecords, api.RecordsRequest{ID: one})
+		if err != nil {
+			return "", nil, fmt.Errorf("the report is record %s, but record %s cannot be fetched: %w", written.Record, one, err)
+		}
+		records = append(records, list...)
+	}
+	return written.Record, records, nil
+}
+
+// drill runs one drill, and waits until the site has recovered. It returns a reason if no further drill may start.
+func (c Commissioner) drill(ctx context.Context, d Drill) (obstacle string, err error) {
+	// The user may have taken long to confirm the plan.
+	if _, lacking, err := c.awaitReady(ctx); err != nil || lacking != "" {
+		return "the site is not ready: " + lacking, err
+	}
+	r := d.request()
+	r.Reason = c.Reason
+	var last api.DrillLine
+	err = r.Endpoint().Call(ctx, d.conn, r, func(l api.DrillLine) {
+		last = l
+		c.OnStep(Step{Phase: PhaseDrill, Text: d.Name() + ": " + l.Text, Approve: l.Approve})
+	})
+	var refusal *api.Refusal
+	switch {
+	case errors.As(err, &refusal):
+		c.step(PhaseDrill, "%s: refused: %s", d.Name(), refusal.Text)
+		return fmt.Sprintf("drill %s was refused: %s", d.Name(), refusal.Text), nil
+	case err != nil:
+		return "", fmt.Errorf("stopped following drill %s, which ends by itself; no report was written, "+
+			"so repeat the command: %v", d.Name(), err)
+	case last.Outcome != string(audit.Passed) && last.Outcome != string(audit.NotMeasured):
+		return fmt.Sprintf("drill %s has failed", d.Name()), nil
+	}
+	if _, lacking, err := c.awaitReady(ctx); err != nil || lacking != "" {
+		return fmt.Sprintf("the site has not recovered from drill %s: %s", d.Name(), lacking), err
+	}
+	return "", nil
+}

@@ -1,0 +1,102 @@
+// Package acceptance writes the acceptance report of a site. The report holds only what this host has found out itself,
+// and the signed records of drills. Package commission is the client that runs those drills.
+package acceptance
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/service"
+)
+
+// Deps are the dependencies of a Service.
+type Deps struct {
+	Config *config.Live
+	Store  *audit.Store
+	// Write completes, signs and distributes a record.
+	Write func(context.Context, audit.Draft) (audit.Record, error)
+}
+
+// Service handles the requests for an acceptance report.
+type Service struct{ Deps }
+
+// New returns a Service. It panics if a dependency is missing.
+func New(d Deps) Service { return Service{service.Require(d)} }
+
+// Register adds the handlers to mux.
+func (s Service) Register(mux *api.Mux) {
+	api.Handle(mux, api.BeginAcceptance, api.IgnoreRequest(func(context.Context) (api.AcceptanceStart, error) {
+		return api.AcceptanceStart{
+			AtMs: time.Now().UnixMilli(), Newest: s.Store.Newest(false), Revision: s.Config.Current().Revision,
+		}, nil
+	}))
+	api.Handle(mux, api.WriteAcceptance,
+		func(ctx context.Context, by api.Caller, r api.AcceptanceRequest) (api.AcceptanceWritten, error) {
+			return s.write(ctx, mux.As(by), by, r)
+		})
+}
+
+func (s Service) write(
+	ctx context.Context, conn api.Conn, by api.Caller, r api.AcceptanceRequest,
+) (written api.AcceptanceWritten, err error) {
+	if len(r.Reason) > audit.MaxNote {
+		return written, &api.Refusal{
+			Code: "malformed",
+			Text: fmt.Sprintf("the reason (--reason) has %d bytes, but at most %d are allowed", len(r.Reason), audit.MaxNote),
+		}
+	}
+	f, err := s.gather(ctx, conn, r)
+	if err != nil {
+		return written, fmt.Errorf("gather the facts of the acceptance report: %w", err)
+	}
+	now := time.Now()
+	record, err := s.Write(ctx, audit.Draft{Since: now, Record: audit.Record{
+		Kind:        audit.Acceptance,
+		BeganMs:     min(r.Start.AtMs, now.UnixMilli()),
+		EndedMs:     now.UnixMilli(),
+		Text:        fmt.Sprintf("acceptance of site %s with revision %d of its configuration", f.status.Site, f.revision),
+		RequestedBy: audit.User{Name: by.Name, Role: by.Role, Via: by.Via},
+		Reason:      r.Reason,
+		Claim: "the site is fully redundant, its bays are protected, its hosts have no critical problem, " +
+			"and it has withstood the listed drills, except those that were skipped",
+		Outcome:    audit.OutcomeCompleted,
+		Acceptance: &audit.AcceptanceFacts{Revision: f.revision, Checks: fit(f.checks())},
+	}})
+	if err != nil {
+		return written, fmt.Errorf("write the acceptance report: %w", err)
+	}
+	return api.AcceptanceWritten{Record: record.ID, Records: s.Store.After(r.Start.Newest)}, nil
+}
+
+func (s Service) gather(ctx context.Context, conn api.Conn, r api.AcceptanceRequest) (f facts, err error) {
+	f.request = r
+	if f.doctor, err = api.RunDoctor.Call(ctx, conn, api.HostsRequest{}); err != nil {
+		return f, err
+	}
+	if f.status, err = api.GetStatus.Call(ctx, conn, api.Nothing{}); err != nil {
+		return f, err
+	}
+	if f.alarms, err = api.ListAlarms.Call(ctx, conn, api.AlarmsRequest{All: true}); err != nil {
+		return f, err
+	}
+	f.revision = s.Config.Current().Revision
+	for _, record := range s.Store.List() {
+		if record.Kind != audit.Drill || record.Number <= r.Start.Newest[record.Chain] {
+			continue
+		}
+		e, err := s.Store.Get(record.ID)
+		if err != nil {
+			return f, err
+		}
+		c, err := audit.DrillCheck(e)
+		if err != nil {
+			return f, err
+		}
+		f.drills = append(f.drills, c)
+	}
+	return f, nil
+}

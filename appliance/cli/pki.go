@@ -154,7 +154,7 @@ func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 func (p Program) passwordCommand(v *localCommands) *cobra.Command {
 	return &cobra.Command{
 		Use:   "password NAME ROLE",
-		Short: "ask for a password, and print a user entry for login at the serial consoles",
+		Short: "ask for a password, and print a user entry for the web page and the serial consoles",
 		Args:  between(2, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			name, role := args[0], args[1]

@@ -87,6 +87,13 @@ func TestInvalidNetworksAreRejected(t *testing.T) {
 	}
 }
 
+func TestASectionThatIsAddedTwiceIsRejectedWithTheRemedy(t *testing.T) {
+	text := string(Example) + "management:\n  web: {enabled: true}\nmanagement:\n  metrics: {enabled: true}\n"
+	if _, err := Parse("f", []byte(text)); err == nil || !strings.Contains(err.Error(), "write the key once") {
+		t.Errorf("Parse() = %v; want the advice to merge the sections", err)
+	}
+}
+
 func TestDevicesOfHostsAreChecked(t *testing.T) {
 	s := station(t)
 	s.Hosts[0].Devices = map[string]string{"card": "0000:07:00.0"}

@@ -156,6 +156,9 @@ func located(name string, err error) error {
 		if strings.Contains(e.Problem, "character '\t'") {
 			e.Problem = "found a tab: indent with spaces"
 		}
+		if strings.HasPrefix(e.Problem, "mapping key ") && strings.Contains(e.Problem, " already defined") {
+			e.Problem += ": write the key once, and put all its settings under it"
+		}
 		if t := y.GetToken(); t != nil && t.Position != nil {
 			e.Line, e.Column = t.Position.Line, t.Position.Column
 		}

@@ -149,6 +149,9 @@ func readPair(certFile, keyFile string) (tls.Certificate, error) {
 
 func readSmallFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w (copy the file to this host)", err)
+	}
 	if err != nil {
 		return nil, err
 	}

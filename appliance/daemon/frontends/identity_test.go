@@ -57,3 +57,10 @@ func TestAFrontEndGetsNoKeyOfTheSite(t *testing.T) {
 		}
 	}
 }
+
+func TestAMissingFileIsReportedWithTheRemedy(t *testing.T) {
+	_, err := readSmallFile(filepath.Join(t.TempDir(), "utility.crt"))
+	if !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), "copy the file to this host") {
+		t.Errorf("readSmallFile() = %v; want a missing file and the remedy", err)
+	}
+}

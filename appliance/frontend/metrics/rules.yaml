@@ -1,6 +1,7 @@
 # Alert rules for Bumpless. Each target needs the labels job="bumpless", site, and instance with the host's name.
 groups:
   - name: bumpless
+    interval: 15s # Prometheus's default of 1m would delay an urgent alarm, and could miss a test alarm.
     rules:
       # These rules pass the site's own alarms on, once for each site. `bumpless alarms` gives the remedy.
       - alert: BumplessAlarmUrgent

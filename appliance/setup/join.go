@@ -42,6 +42,8 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 		return Result{}, refuse("already-exists", "this machine is host %s of site %s, and the token is from another "+
 			"site: %s", i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
 	case i.site.Revision > 0:
+		s.Printf("A machine that was removed or replaced cannot join again as it is: %s.\n",
+			s.howToWipe(i.site.Local()))
 		return i.result(Unchanged), nil
 	}
 	if s.DryRun {

@@ -18,7 +18,7 @@ func TestAForwardedCommandNeedsItsUsersRole(t *testing.T) {
 		api.Operator: "BeginMove SetMaintenance Cancel MarkAlarms RequestSnapshot SetPower SetPause SetConfig " +
 			members,
 		api.Installer:     members,
-		api.SecurityAdmin: "RevokeCertificate SetConfig",
+		api.SecurityAdmin: "RevokeCertificate CancelToken SetConfig",
 	}
 	kinds := reflect.TypeFor[replicated.Command]()
 	for i := range kinds.NumField() {

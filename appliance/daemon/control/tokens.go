@@ -83,6 +83,10 @@ func (b *Backend) newToken(role replicated.Role) (enrolment.Token, error) {
 	if err != nil {
 		return enrolment.Token{}, err
 	}
+	if _, err := b.authority().Issuer(); err != nil && pki.IsServer(server.Pair.Leaf) {
+		return enrolment.Token{}, refuse(replicated.NotAllowed, "host %s has not received the key of the site's CA "+
+			"yet: try again in a minute, or on another server", b.Self)
+	}
 	address, err := netip.ParseAddr(b.Config.Host(b.Self).LanA)
 	return enrolment.NewToken(ca, b.Self, address, role == replicated.Witness), err
 }

@@ -46,7 +46,7 @@ image: deps ## build the appliance image out/image/bumpless.img; VERSION, KEYS=F
 	@$(call release,bumpless)
 	@$(MKIMAGE) -out $(OUT)/image -version $(VERSION)
 
-release = $(GO) build -trimpath $(2) -ldflags '-s -w -buildid= -X main.release=$(VERSION)' -o $(OUT)/image/$(1) ./appliance
+release = $(GO) build -trimpath $(2) -ldflags "-s -w -buildid= -X main.release=$(VERSION)$(3)" -o $(OUT)/image/$(1) ./appliance
 MKIMAGE = $(GO) run ./image/mkimage -cache $(CACHE) -keys $(or $(KEYS),$(OUT)/keys) \
 	-embedded appliance/frontend/web/static/vendor/PACKAGES \
 	$(if $(KEYS),$(if $(NEW_KEYS),-generate-keys),-development) $(if $(SECURITY),-security $(SECURITY))
@@ -149,5 +149,5 @@ ceph-deps:
 
 # The image, a later release whose daemon accepts injected faults, and a release that is never healthy.
 test-images: image
-	@$(call release,bumpless-faults,-tags faults)
-	@for v in next unwell; do $(MKIMAGE) -out $(OUT)/image/$$v -version $(VERSION).$$v -program $(OUT)/image/bumpless-faults || exit 1; done
+	@for v in next unwell; do $(call release,bumpless-faults,-tags faults,.$$v) && \
+		$(MKIMAGE) -out $(OUT)/image/$$v -version $(VERSION).$$v -program $(OUT)/image/bumpless-faults || exit 1; done

@@ -24,6 +24,10 @@ var (
 		Name: "enrol/offer", Effect: EffectLogIn,
 		Summary: "describe the site to a machine that has a join token",
 	})
+	GetRelease = endpoint[Signed, ReleasePart](Route{
+		Name: "enrol/release", Effect: EffectLogIn, Frequent: true, LargeResponse: true,
+		Summary: "return a part of this appliance's update bundle to a machine that has a join token",
+	})
 	Join = endpoint[Signed, Signed](Route{
 		Name: "enrol/join", Effect: EffectLogIn,
 		Summary: "use a join token: make a machine a host of the site, and return its certificate",
@@ -31,7 +35,7 @@ var (
 )
 
 // EnrolmentRoutes lists the requests that the enrolment front end passes on for callers without a certificate.
-var EnrolmentRoutes = []*Route{GetOffer.Route, Join.Route}
+var EnrolmentRoutes = []*Route{GetOffer.Route, GetRelease.Route, Join.Route}
 
 // TokenRequest asks for a join token.
 type TokenRequest struct {

@@ -21,7 +21,7 @@ var (
 		Summary: "upload the next part of an update bundle, or an earlier part again",
 	})
 	ReadBundle = endpoint[ReadBundleRequest, ReleasePart](Route{
-		Name: "machine/read-bundle", Effect: EffectInstall, Frequent: true,
+		Name: "machine/read-bundle", Effect: EffectInstall, Frequent: true, LargeResponse: true,
 		Summary: "return a part of the update bundle of the running version",
 	})
 	InstallBundle = endpoint[InstallRequest, Nothing](Route{

@@ -19,8 +19,11 @@ import (
 	"bumpless/appliance/config"
 )
 
-// MaxBody is the maximum size of a request or a response, in bytes.
+// MaxBody is the maximum size of a request, in bytes.
 const MaxBody = 128 << 10
+
+// maxResponse is the maximum size of a response, in bytes. It holds an api.ReleasePart in base64.
+const maxResponse = 2 * api.MaxBundlePart
 
 // Client is an api.Conn to the enrolment front end of a server. It does not authenticate the server, so the caller must
 // verify each response. Nothing proves that a refusal comes from the site.
@@ -63,7 +66,7 @@ func (c Client) post(ctx context.Context, r *api.Route, request []byte) ([]byte,
 			"and that the server's daemon runs: %w", c.Address, err)
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, MaxBody))
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	if err != nil {
 		return nil, fmt.Errorf("read the answer of the server at %s: %w", c.Address, err)
 	}

@@ -41,6 +41,8 @@ type Request struct {
 	// Nonce makes the response to an earlier request useless.
 	Nonce   string `json:"nonce"`
 	Release string `json:"release"`
+	// Offset names the part that Token.ReleasePart wants.
+	Offset int64 `json:"offset,omitempty"`
 	// Host has the machine's settings. They are ignored if the machine replaces a host.
 	Host config.Host `json:"host,omitzero"`
 	// CSR is the machine's certificate signing request in PEM. It proves that the machine has its key.
@@ -89,15 +91,30 @@ func (t Token) Join(ctx context.Context, server api.Conn, r Request) (Welcome, e
 	return exchange[Welcome](ctx, t, server, api.Join, r)
 }
 
+// ReleasePart returns a part of the update bundle of the server's release. The server does not sign the part, so the
+// caller must verify the bundle and its version.
+func (t Token) ReleasePart(ctx context.Context, server api.Conn, offset int64) (api.ReleasePart, error) {
+	request, err := t.sign(api.GetRelease.Route, Request{Offset: offset})
+	if err != nil {
+		return api.ReleasePart{}, err
+	}
+	return api.GetRelease.Call(ctx, server, request)
+}
+
+func (t Token) sign(route *api.Route, r Request) (request api.Signed, err error) {
+	r.Nonce, request.Signer = rand.Text(), t.key().Public().(ed25519.PublicKey)
+	request.Message, err = json.Marshal(r)
+	request.Signature = ed25519.Sign(t.key(), requestText(route, request))
+	return request, err
+}
+
 func exchange[Out any](
 	ctx context.Context, t Token, server api.Conn, e api.Endpoint[api.Signed, api.Signed], r Request,
 ) (out Out, err error) {
-	r.Nonce = rand.Text()
-	request := api.Signed{Signer: t.key().Public().(ed25519.PublicKey)}
-	if request.Message, err = json.Marshal(r); err != nil {
+	request, err := t.sign(e.Route, r)
+	if err != nil {
 		return out, err
 	}
-	request.Signature = ed25519.Sign(t.key(), requestText(e.Route, request))
 	response, err := e.Call(ctx, server, request)
 	if err != nil {
 		return out, err

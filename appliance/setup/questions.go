@@ -130,7 +130,7 @@ func (s Setup) chooseNetwork(ctx context.Context, facts discover.Facts, n networ
 			*n.attachment = discover.Attachment{}
 			return nil
 		}
-		a, err := parseAttachment(facts, answer, *n.attachment, s.Machine.Assigns())
+		a, err := ParseAttachment(facts, answer, *n.attachment, s.Machine.Assigns())
 		if err != nil {
 			return err
 		}
@@ -142,9 +142,9 @@ func (s Setup) chooseNetwork(ctx context.Context, facts discover.Facts, n networ
 	})
 }
 
-// parseAttachment parses PORT, ADDRESS[/BITS] or PORT=ADDRESS[/BITS]. It takes the missing part from the machine, or
+// ParseAttachment parses PORT, ADDRESS[/BITS] or PORT=ADDRESS[/BITS]. It takes the missing part from the machine, or
 // from the proposal if the machine's addresses are assigned.
-func parseAttachment(
+func ParseAttachment(
 	facts discover.Facts, answer string, proposal discover.Attachment, assigns bool,
 ) (a discover.Attachment, err error) {
 	name, text, both := strings.Cut(answer, "=")
@@ -181,7 +181,9 @@ func (s Setup) chooseServer(ctx context.Context, facts discover.Facts, h *config
 	if err := s.chooseBus(ctx, facts, p); err != nil {
 		return err
 	}
-	h.BusBridge, h.BusPort = p.Bus.Bridge, p.Bus.Port
+	if h.BusBridge = p.Bus.Bridge; !s.Machine.Assigns() { // an appliance creates its bridge itself
+		h.BusPort = p.Bus.Port
+	}
 	given := ""
 	if s.MemoryMiB != 0 {
 		given = strconv.Itoa(s.MemoryMiB)
@@ -269,7 +271,7 @@ func (s Setup) portsFor(ctx context.Context, h config.Host, peers discover.Peers
 		}
 		n.attachment.Address = netip.PrefixFrom(address, cmp.Or(max(0, n.attachment.Address.Bits()), address.BitLen()*3/4))
 		if !s.Machine.Assigns() {
-			if *n.attachment, err = parseAttachment(facts, *n.address, *n.attachment, false); err != nil {
+			if *n.attachment, err = ParseAttachment(facts, *n.address, *n.attachment, false); err != nil {
 				return p, refuse("missing-prerequisite", "this machine needs the addresses of host %s: %v", h.Name, err)
 			}
 		} else if err := s.chooseNetwork(ctx, facts, n); err != nil {

@@ -160,9 +160,9 @@ func TestAnApplianceCompletesAnAnswerFromTheProposal(t *testing.T) {
 		"eth1": "eth1 10.1.0.1/24", "10.5.0.1": "eth0 10.5.0.1/24", "eth1=10.5.0.1/16": "eth1 10.5.0.1/16",
 		"eth9": "", "eth9=10.5.0.1": "", "eth1=x": "", "": "",
 	} {
-		a, err := parseAttachment(facts, answer, proposal, true)
+		a, err := ParseAttachment(facts, answer, proposal, true)
 		if got := a.Port + " " + a.Address.String(); (err != nil) != (want == "") || err == nil && got != want {
-			t.Errorf("parseAttachment(%q) = %s, %v; want %q", answer, got, err, want)
+			t.Errorf("ParseAttachment(%q) = %s, %v; want %q", answer, got, err, want)
 		}
 	}
 }

@@ -27,6 +27,8 @@ type machineConfig struct {
 	LanB       port   `json:"lan_b"`
 	Bus        bus    `json:"bus"`
 	Management port   `json:"management,omitzero"`
+	// Softdog loads the kernel's software watchdog before the daemon starts.
+	Softdog bool `json:"softdog,omitempty"`
 }
 
 // port is a network port. It is identified by its MAC address, so it keeps its role when another card is added.

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,10 +82,11 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	site, host, err := loadSite()
 	if err != nil {
 		console.ServeAppliance(ctx, p.device, consoleBaud, nil, func(config.User) console.Appliance {
+			hint := *cmp.Or(m.setupHint.Load(), new(""))
 			return m.withDataWarning(console.Appliance{
 				Prompt: "setup",
 				Greeting: "Bumpless: this host belongs to no site yet. " +
-					"Type `help` to list the setup steps." + m.pairingHint(),
+					"Run `site create NAME` or `join TOKEN`; `help` lists all commands." + hint,
 				Commands: m.audited(setupUser, p, m.setupCommands(p, setupUser)),
 			})
 		}, m.log)
@@ -122,16 +124,11 @@ func (m *machine) siteConsole(
 		Backend:  rpc.NewLocalClientAs(config.SocketPath(site), caller),
 	}
 	a.Commands = append(m.setupCommands(p, caller), console.Command{
-		Use:   "replace HOST CODE",
-		Short: "replace a lost host with the new machine whose console shows pairing CODE",
-		Run:   m.replaceHost(a.Backend, caller),
-	},
-		console.Command{
-			Use:   "apply-config",
-			Short: "paste a site file to replace the cluster's configuration",
-			Text:  true,
-			Run:   applyConfig(a.Backend),
-		})
+		Use:   "apply-config",
+		Short: "paste a site file to replace the cluster's configuration",
+		Text:  true,
+		Run:   applyConfig(a.Backend),
+	})
 	a.Commands = gate.guard(caller, m.audited(caller, p, a.Commands))
 	return a
 }
@@ -179,6 +176,12 @@ func (m *machine) plainCommands() []console.Command {
 // setupCommands returns the console commands that configure and maintain this machine. who is the caller to log.
 func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Command {
 	return append([]console.Command{
+		{
+			Use:      "site create NAME",
+			Short:    "make this machine the first server of a new site; --help lists the flags",
+			Converse: m.converse("site"),
+		},
+		{Use: "join TOKEN", Short: "make this machine a host of a site, or replace a host", Converse: m.converse("join")},
 		{Use: "ports", Short: "list the network ports with their MAC address and link state", Run: listPorts},
 		{Use: "name NAME", Short: "set this host's name, as it appears in the site file", Run: setName},
 		{
@@ -215,7 +218,7 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Run:   setFile(filesDir),
 		},
 		{Use: "csr", Short: "print this host's certificate request for `bumpless pki sign`", Run: makeRequest},
-		{Use: "certificate", Short: "paste this host's signed certificate", Text: true, Run: m.setCertificate},
+		{Use: "certificate", Short: "paste this host's signed certificate", Text: true, Run: setPEM("")},
 		{Use: "start", Short: "check the setup and start the daemon", Run: m.finish},
 		{
 			Use:   "factory-reset yes",

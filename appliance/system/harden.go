@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/system/replace"
 )
 
 // sysctls are the kernel settings of an appliance, by their path below /proc/sys. Most are recommendations of the
@@ -79,13 +78,10 @@ func firewallRules(site config.Site, host config.Host) string {
 
 	accept(`iifname "lo"`)
 	accept("icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }")
-	// A new machine is set up over link-local addresses, on any port.
-	accept("ip6 saddr fe80::/10 meta l4proto { tcp, udp } th dport %d", replace.Port)
-	accept("ip6 saddr fe80::/10 tcp sport %d %s", replace.Port, answer)
-	accept("ip6 saddr fe80::/10 udp sport %d %s", replace.Port, ephemeral)
 
 	if host.Name == "" {
-		accept(lans) // the ports are not known, and the daemon must be able to fetch the configuration
+		accept(lans)   // the ports are not known, and the daemon must be able to fetch the configuration
+		accept(answer) // `join` calls a server before the ports have their names
 	} else {
 		accept("%s meta l4proto { icmp, icmpv6 }", lans) // keywords, because the image has no /etc/protocols
 		accept("%s %s", lans, answer)

@@ -15,7 +15,6 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
-	"bumpless/appliance/system/replace"
 )
 
 // Folders of the appliance. The root file system is read-only; /etc/bumpless and
@@ -43,7 +42,7 @@ func Machine(ctx context.Context, version string) error {
 		log.Error("problem with the data partition", "error", note)
 	}
 	loadDrivers(log)
-	m := &machine{log: log, logs: logs, problem: problem, changed: make(chan struct{}, 1)}
+	m := &machine{release: version, log: log, logs: logs, problem: problem, changed: make(chan struct{}, 1)}
 	m.trail = trail.Open(api.ConsoleTrailDir, "", consoleTrailBytes)
 	go m.trail.Run(ctx)
 	m.reportEncryption()
@@ -54,7 +53,7 @@ func Machine(ctx context.Context, version string) error {
 	m.mountGuestDisk()
 	go m.watchdog.run()
 	m.watchdog.take()
-	m.startPairing(ctx)
+	m.resumeJoin(ctx)
 	m.serveConsoles(ctx)
 	go m.markGood(ctx)
 	go func() { log.Error("the machine process stopped serving its API socket", "error", m.serve()) }()
@@ -75,6 +74,7 @@ const crashBackoff = 5 * time.Second
 
 // machine is the running appliance.
 type machine struct {
+	release string // the version and the commit of this program
 	log     *slog.Logger
 	logs    *logFile
 	trail   *trail.Trail  // of the console; the daemon copies its entries
@@ -86,12 +86,9 @@ type machine struct {
 	ports    []*consolePort
 	rescuing sync.Mutex // held while a port waits for the power button
 
-	// While the machine is not set up, code is the pairing code that its console shows. An existing host can use that
-	// code to set the machine up over the LAN. stopPairing stops listening for such a host.
-	code        replace.Code
-	stopPairing context.CancelFunc
-	// replacing is the new machine that this host is setting up, or nil.
-	replacing atomic.Pointer[replacement]
+	settingUp    sync.Mutex             // held while `site create` or `join` runs
+	setupHint    atomic.Pointer[string] // extends the greeting of a machine without a site
+	daemonWanted atomic.Bool            // the machine is set up, and keeps its daemon running
 }
 
 // runDaemon sets up the networks and runs the daemon until it ends or the
@@ -101,7 +98,7 @@ func (m *machine) runDaemon(ctx context.Context) {
 	if err == nil {
 		_, _, err = config.LoadLocal(config.DefaultHostFile)
 	}
-	if err != nil {
+	if m.daemonWanted.Store(err == nil); err != nil {
 		m.log.Info("this host belongs to no site yet; set it up at the console", "missing", err)
 		select {
 		case <-m.changed:
@@ -112,6 +109,9 @@ func (m *machine) runDaemon(ctx context.Context) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	followSite(ctx, loadSite, m.siteSettings(c))
+	if c.Softdog {
+		m.noteProblem("softdog", "this host cannot load its watchdog", loadSoftdog())
+	}
 	m.mountGuestDisk()       // the disk may have been attached since boot
 	_, host, _ := loadSite() // if that fails, the daemon asks its peers for the configuration
 	go func() {

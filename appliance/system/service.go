@@ -36,6 +36,8 @@ type service struct {
 	machine *machine
 	boot    string
 
+	supplying sync.Mutex // held during ReadBundle
+
 	mu         sync.Mutex
 	installing bool
 	problem    string

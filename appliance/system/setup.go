@@ -1,6 +1,7 @@
 package system
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +10,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/atomicfile"
@@ -25,9 +25,14 @@ func draft() machineConfig {
 }
 
 func listPorts(out io.Writer, _ []string) error {
+	if _, _, err := loadSite(); err != nil { // a port of a running host may be down on purpose
+		if err := raisePorts(context.Background()); err != nil {
+			fmt.Fprintln(out, err)
+		}
+	}
 	for _, p := range physicalPorts() {
 		link := "no link"
-		if b, _ := os.ReadFile("/sys/class/net/" + p.Name + "/carrier"); strings.TrimSpace(string(b)) == "1" {
+		if p.Flags&net.FlagRunning != 0 {
 			link = "link"
 		}
 		fmt.Fprintf(out, "  %-10s %s  %s\n", p.Name, p.HardwareAddr, link)
@@ -167,7 +172,8 @@ func (m *machine) finish(out io.Writer, _ []string) error {
 	if err := checkSetup(out); err != nil {
 		return err
 	}
-	m.applySetup()
+	m.restartDaemon()
+	m.endSessions()
 	return nil
 }
 
@@ -190,13 +196,16 @@ func checkSetup(out io.Writer) error {
 	return nil
 }
 
-// applySetup starts the daemon with the new setup and restarts the consoles, which then offer the daemon's commands.
-func (m *machine) applySetup() {
-	m.stopPairing()
+// restartDaemon starts the daemon with the new setup.
+func (m *machine) restartDaemon() {
 	select {
 	case m.changed <- struct{}{}:
 	default: // already signalled
 	}
+}
+
+// endSessions restarts the consoles, which then offer the commands that fit the machine's state.
+func (m *machine) endSessions() {
 	for _, p := range m.ports {
 		p.endSession()
 	}

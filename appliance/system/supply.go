@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -16,9 +17,15 @@ import (
 	"bumpless/image/disk"
 )
 
+// partInterval limits all downloads of the release together to about 55 Mbit/s, because they share a LAN with the leases.
+const partInterval = 100 * time.Millisecond
+
 // ReadBundle returns a part of the running release's bundle, which it assembles from the boot partition and the root
 // partition.
 func (s *service) ReadBundle(_ context.Context, r api.ReadBundleRequest) (part api.ReleasePart, err error) {
+	s.supplying.Lock()
+	defer s.supplying.Unlock()
+	time.Sleep(partInterval)
 	roots := ownPartitions("/sys/class/block", disk.RootA, disk.RootB)
 	i := slices.IndexFunc(roots, func(p disk.Partition) bool { return mapped("/sys/class/block", p) })
 	if i < 0 {

@@ -119,8 +119,18 @@ func ServeAppliance(
 	})
 }
 
-func (a Appliance) find(name string) (Command, bool) {
-	i := slices.IndexFunc(a.Commands, func(c Command) bool { return c.name() == name })
+// find returns the command for a command line. A command may have a second word, such as `site create` beside `site`.
+func (a Appliance) find(words []string) (Command, bool) {
+	i := slices.IndexFunc(a.Commands, func(c Command) bool {
+		return len(words) > 1 && strings.HasPrefix(c.Use, words[0]+" "+words[1]+" ")
+	})
+	if i < 0 {
+		for j, c := range a.Commands { // the last command of a name has no second word
+			if c.name() == words[0] {
+				i = j
+			}
+		}
+	}
 	if i < 0 {
 		return Command{}, false
 	}
@@ -128,7 +138,7 @@ func (a Appliance) find(name string) (Command, bool) {
 }
 
 func (a Appliance) run(ctx context.Context, out Dialogue, words []string) int {
-	c, ok := a.find(words[0])
+	c, ok := a.find(words)
 	// If the user has typed arguments that the appliance's own command does not take, run the site's command of the
 	// same name. For example, `start` and `start GUEST` are different commands.
 	if ok && c.Use == c.name() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
@@ -162,7 +172,7 @@ func (a Appliance) help(ctx context.Context, out io.Writer) {
 }
 
 func (a Appliance) pastes(words []string) *pasted {
-	if c, ok := a.find(words[0]); ok && c.Text {
+	if c, ok := a.find(words); ok && c.Text {
 		return &pasted{words: words}
 	}
 	return nil

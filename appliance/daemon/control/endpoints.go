@@ -65,6 +65,7 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.ListTokens, api.IgnoreRequest(b.listTokens))
 	api.Handle(mux, api.CancelToken, b.cancelToken)
 	api.Handle(mux, api.GetOffer, api.IgnoreCaller(b.getOffer))
+	api.Handle(mux, api.GetRelease, b.getRelease(forward(api.ReadBundle, api.MachineSocket)))
 	api.Handle(mux, api.Join, api.IgnoreCaller(b.join))
 	api.Handle(mux, api.Revoke, b.Revoke)
 	api.Handle(mux, api.ConfirmOff, b.ConfirmOff)

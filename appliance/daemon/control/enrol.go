@@ -47,6 +47,22 @@ func (b *Backend) getOffer(ctx context.Context, request api.Signed) (api.Signed,
 	return j.server.Answer(request, offer)
 }
 
+// getRelease returns the handler of api.GetRelease. read returns a part of this host's release.
+func (b *Backend) getRelease(
+	read func(context.Context, api.Caller, api.ReadBundleRequest) (api.ReleasePart, error),
+) func(context.Context, api.Caller, api.Signed) (api.ReleasePart, error) {
+	return func(ctx context.Context, by api.Caller, request api.Signed) (api.ReleasePart, error) {
+		j, err := b.openJoin(ctx, api.GetRelease.Route, request)
+		if err != nil {
+			return api.ReleasePart{}, err
+		}
+		if refused := j.state.CheckToken(j.token, time.Now().UnixMilli()); refused != nil {
+			return api.ReleasePart{}, cluster.Refusal(refused)
+		}
+		return read(ctx, by, api.ReadBundleRequest{Offset: j.Offset})
+	}
+}
+
 // addressesOf returns the settings that a machine needs to reach host h.
 func addressesOf(h config.Host) config.Host {
 	return config.Host{

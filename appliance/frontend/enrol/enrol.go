@@ -157,5 +157,13 @@ func (r *relay) call(w http.ResponseWriter, post *http.Request, route *api.Route
 	case !r.admit(sourceOf(post.RemoteAddr)):
 		return nil, &api.Refusal{Code: api.RateLimited, Text: "this address has sent too many requests: try again later"}
 	}
-	return r.conn(noUser, post.RemoteAddr).Call(post.Context(), route, request)
+	response, err := r.conn(noUser, post.RemoteAddr).Call(post.Context(), route, request)
+	if err == nil && route == api.GetRelease.Route { // the source has a token, and the host paces the parts
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if pace := r.paces[sourceOf(post.RemoteAddr)]; pace != nil {
+			pace.Return()
+		}
+	}
+	return response, err
 }

@@ -54,6 +54,16 @@ func TestAFloodLocksOutOnlyItsOwnAddress(t *testing.T) {
 	})
 }
 
+func TestTheRateDoesNotLimitAGrantedDownload(t *testing.T) {
+	d, post := newRelay()
+	for range 5 * requestBurst {
+		post("10.0.0.9", api.GetRelease.Name, "{}")
+	}
+	if d.requests != 5*requestBurst {
+		t.Errorf("%d requests have reached the daemon; want %d", d.requests, 5*requestBurst)
+	}
+}
+
 func TestOtherRoutesAndLargeRequestsDoNotReachTheDaemon(t *testing.T) {
 	d, post := newRelay()
 	post("10.0.0.9", api.LogIn.Name, "{}")

@@ -25,6 +25,9 @@ func (p *Pace) Take() time.Duration {
 	return 0
 }
 
+// Return undoes a successful Take.
+func (p *Pace) Return() { p.paidAt = p.paidAt.Add(-p.Every) }
+
 // Wait sleeps until an event is within the pace, and counts it. It reports whether it had to sleep.
 func (p *Pace) Wait() (slept bool) {
 	for wait := p.Take(); wait > 0; wait = p.Take() {

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
+	"bumpless/appliance/pki"
 	. "bumpless/appliance/testbed/emulator"
 )
 
@@ -22,8 +22,8 @@ hosts:
   - {name: witness, lan_a: 10.77.1.3, lan_b: 10.77.2.3, console: {device: /dev/ttyS0, role: ENGINEER}, role: witness}
 `
 
-// startHost boots a host of lostSite from a disk that is already set up.
-func startHost(t *testing.T, pki, name string, number int, lans []*LAN) *Machine {
+// startHost boots a host of lostSite from a disk that is already set up. keys is the folder with its certificates.
+func startHost(t *testing.T, keys, name string, number int, lans []*LAN) *Machine {
 	t.Helper()
 	dir := t.TempDir()
 	o := Options{
@@ -40,21 +40,12 @@ func startHost(t *testing.T, pki, name string, number int, lans []*LAN) *Machine
 		t.Fatal(err)
 	}
 	files := filepath.Join(dir, "data")
-	for _, folder := range []string{"etc/pki", "var/lib/bumpless", "log"} {
+	for _, folder := range []string{"etc", "var/lib/bumpless", "log"} {
 		if err := os.MkdirAll(filepath.Join(files, folder), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	program(t, "pki", "host", pki, name, fmt.Sprintf("10.77.1.%d", number), fmt.Sprintf("10.77.2.%d", number))
-	for _, file := range []string{"ca.crt", name + ".crt", name + ".key"} {
-		b, err := os.ReadFile(filepath.Join(pki, file))
-		if err == nil {
-			err = os.WriteFile(filepath.Join(files, "etc/pki", file), b, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	must(t, os.Rename(keys, filepath.Join(files, "etc/pki")))
 	const machine = `{"version":1,"name":"%[1]s","lan_a":{"mac":"%[2]s1","address":"10.77.1.%[3]d/24"},"lan_b":{"mac":"%[2]s2","address":"10.77.2.%[3]d/24"},"bus":{"mac":"%[2]s3","bridge":"br-bus"}}`
 	configure(t, files, fmt.Sprintf(machine, name, o.MAC[:len(o.MAC)-1], number), lostSite)
 	fillData(t, o, files)
@@ -71,12 +62,19 @@ func run(t *testing.T, o Options) *Machine {
 	return m
 }
 
-func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
+func TestE2EATokenReplacesALostServer(t *testing.T) {
 	passed := stopwatch(t)
 	lans := newLANs(t)
-	pki := filepath.Join(t.TempDir(), "pki")
-	program(t, "pki", "init", pki, "lost")
-	partner, witness := startHost(t, pki, "host-b", 2, lans), startHost(t, pki, "witness", 3, lans)
+	ca, witnessKeys := pki.Online{Dir: t.TempDir(), Host: "host-b"}, t.TempDir()
+	must(t, ca.Create("lost"))
+	request, err := pki.Request(witnessKeys, "witness")
+	must(t, err)
+	certificate, err := ca.IssueHost([]byte(request), "witness", false)
+	must(t, err)
+	trust, err := pki.LoadTrust(ca.Dir)
+	must(t, err)
+	must(t, pki.Install(witnessKeys, "witness", certificate, trust.PEM()))
+	partner, witness := startHost(t, ca.Dir, "host-b", 2, lans), startHost(t, witnessKeys, "witness", 3, lans)
 	lanA, lanB, bus := lans[0], lans[1], lans[2]
 	// The new machine's ports are cabled in a different sequence than the other hosts' ports.
 	newcomer := run(t, Options{
@@ -92,48 +90,26 @@ func TestE2ESurvivingServerSetsUpReplacement(t *testing.T) {
 	const prompt = "host-b> "
 	awaitConsole(t, partner, prompt)
 	awaitConsole(t, witness, "witness> ")
-	greeting, err := newcomer.Expect(Prompt, patience)
-	if err != nil {
-		t.Fatal(err)
-	}
-	code := regexp.MustCompile(`[A-Z2-9]{4}(-[A-Z2-9]{4}){3}`).FindString(greeting)
-	passed("host-b and the witness run; a new machine shows the code " + code)
+	awaitConsole(t, newcomer, Prompt)
+	passed("host-b, the witness and a new machine run")
 	eventuallyAt(t, partner, prompt, "init --absent host-a", "already belongs to a site")
 	eventuallyAt(t, partner, prompt, "status", "s left") // host-b has a lease, whichever host leads
 	passed("the cluster is bootstrapped without host-a")
 
-	for line, want := range map[string]string{
-		"replace witness " + code:            "answers",
-		"replace host-c " + code:             "no host",
-		"replace host-a " + code[:14]:        "16 characters",
-		"replace host-a AAAA-BBBB-CCCC-DDDD": "another code",
-	} {
-		if output, err := partner.Command(prompt, line, patience); !strings.Contains(output, "not done") ||
-			!strings.Contains(output, want) {
-			t.Errorf("%s: %s, %v; want it refused: %s", line, output, err, want)
+	if output, err := partner.Command(prompt, "token --replace witness", patience); !strings.Contains(output, "answers") {
+		t.Errorf("token --replace witness = %s, %v; want a refusal, because the witness answers", output, err)
+	}
+	output, err := partner.Command(prompt, "token --replace host-a", patience)
+	must(t, err)
+	token := tokenIn(t, output)
+	eventuallyAt(t, newcomer, Prompt, "join "+token[:len(token)-1], "typing error")
+	output = converse(t, newcomer, "join "+strings.ToLower(token)+" --yes", "host-a> ")
+	for _, want := range []string{"eth2=10.77.1.1/24", "eth1=10.77.2.1/24", "station bus: eth0"} {
+		if !strings.Contains(output, want) {
+			t.Errorf("join = %s; want %q", output, want)
 		}
 	}
-	passed("invalid replace commands are refused")
-	request, err := partner.Command(prompt, "replace host-a "+strings.ToLower(code), patience)
-	if err != nil || !strings.Contains(request, "BEGIN CERTIFICATE REQUEST") {
-		t.Fatalf("replace: %s, %v", request, err)
-	}
-	passed("the new machine is configured as host-a")
-	file := filepath.Join(pki, "host-a.request")
-	if err := os.WriteFile(file, []byte(request), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	program(t, "pki", "sign", pki, file)
-	certificate, err := os.ReadFile(filepath.Join(pki, "host-a.crt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if output, err := partner.Paste(prompt, "certificate", string(certificate), patience); !strings.Contains(output,
-		"host-a of site lost starts") {
-		t.Fatalf("certificate: %s, %v", output, err)
-	}
-	awaitConsole(t, newcomer, "host-a> ")
-	passed("it has its certificate, and starts")
+	passed("the new machine has found its ports, and is host-a")
 	eventuallyAt(t, newcomer, "host-a> ", "status", "s left")
 	eventuallyAt(t, partner, prompt, "status", "host-a   server   in-service  yes")
 	passed("it has a lease, and votes")

@@ -85,7 +85,8 @@ func TestE2ELongPackageInstallsUpgradesAndPurgesOnDebian(t *testing.T) {
 	must(t, err)
 	m, err := emulator.Start(emulator.Options{
 		Name: "debian", Dir: dir, Direct: dir, Image: debian, DiskSize: image.Size(), MemoryMiB: 1024,
-		Drive: filepath.Join(dir, "files.tar"),
+		Drive:  filepath.Join(dir, "files.tar"),
+		Steady: true, // otherwise systemd's timeouts expire on a busy machine
 	})
 	must(t, err)
 	t.Cleanup(m.Kill)

@@ -20,7 +20,7 @@ shows() { # text, command
   shift
   "$@" 2>&1 | tee /dev/stderr | grep -F -- "$text" >/dev/null
 }
-guest() { grep -l '^qemu-system' /proc/[0-9]*/comm 2>/dev/null | sed 's/comm$/cmdline/' | xargs -r grep -l 'guest=trial'; }
+guest() { grep -l '^qemu-system' /proc/[0-9]*/comm 2>/dev/null | sed 's/comm$/cmdline/' | xargs grep -l 'guest=trial'; }
 daemon() { systemctl show --value -p MainPID bumpless; }
 files() { find / -xdev -iname '*bumpless*' | sort; }
 
@@ -65,6 +65,7 @@ bumpless setup site.yaml
 systemctl enable --now bumpless
 await bumpless init
 await shows running bumpless guests
+await guest
 before="$(daemon) $(guest)"
 
 echo '# upgrade'
@@ -86,7 +87,7 @@ await shows running bumpless guests
 [ "$(guest)" = "$before" ] || fail 'a refused removal stopped the guest'
 
 echo '# purge'
-bumpless stop trial --now --yes --force
+bumpless stop trial --now --force
 systemctl stop bumpless
 shows 'kept /var/lib/bumpless/disks' dpkg --purge bumpless || fail 'purge does not name the disks'
 [ "$(files)" = /var/lib/bumpless ] || fail "purge left $(files)"

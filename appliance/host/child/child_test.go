@@ -38,6 +38,15 @@ func hostile(daemon net.Conn, files []*os.File) error {
 			err = cmd.Start()
 		case "unshare":
 			err = unix.Unshare(unix.CLONE_FS)
+		case "outlive":
+			err = unix.Prctl(unix.PR_SET_PDEATHSIG, 0, 0, 0, 0)
+		case "write":
+			_, err = files[0].WriteString("x")
+		case "share":
+			var id int
+			if id, err = unix.SysvShmGet(unix.IPC_PRIVATE, 4096, 0o600); err == nil {
+				_, _ = unix.SysvShmCtl(id, unix.IPC_RMID, nil) // the test fails either way
+			}
 		case "environment":
 			if os.Getenv("SECRET") == "" {
 				err = os.ErrNotExist
@@ -80,14 +89,16 @@ func ask(p *Process, line string) string {
 func TestChildIsConfined(t *testing.T) {
 	t.Setenv("SECRET", "x")
 	secret := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(secret, nil, 0o600); err != nil {
+	file, err := os.OpenFile(secret, os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
 		t.Fatal(err)
 	}
-	p := start(t, Options{Name: "hostile"})
+	defer file.Close()
+	p := start(t, Options{Name: "hostile", Files: []*os.File{file}})
 	if got := ask(p, "read /proc/self/status"); got != "<nil>" {
 		t.Fatalf("reply = %q; the child has ended with: %v", got, p.Close())
 	}
-	denied, facts := []string{"run", "unshare", "environment"}, []string{"NoNewPrivs:\t1\n", "Seccomp:\t2\n"}
+	denied, facts := []string{"run", "unshare", "outlive", "write", "share", "environment"}, []string{"NoNewPrivs:\t1\n", "Seccomp:\t2\n"}
 	if id := User(Service, "hostile/"); CanChangeUser() {
 		denied = append(denied, "signal", "read "+secret)
 		facts = append(facts, fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\nGid:\t%[1]d\t", id), "Groups:\t \n",

@@ -31,6 +31,9 @@ func confine(startsProcesses bool) error {
 	if unix.Getuid() >= firstUID { // the kernel counts per user
 		limits[unix.RLIMIT_NPROC] = maxThreads
 	}
+	if !startsProcesses { // files in /tmp or /dev/shm would occupy the host's memory after the child has ended
+		limits[unix.RLIMIT_FSIZE] = 0
+	}
 	for resource, limit := range limits {
 		err := unix.Setrlimit(resource, &unix.Rlimit{Cur: limit, Max: limit})
 		if err != nil && !errors.Is(err, unix.EPERM) { // EPERM means that the inherited limit is lower
@@ -58,6 +61,7 @@ var deniedCalls = []uint32{
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_UNSHARE, unix.SYS_SETNS,
 	unix.SYS_MOUNT, unix.SYS_BPF, unix.SYS_PERF_EVENT_OPEN, unix.SYS_USERFAULTFD, unix.SYS_IO_URING_SETUP,
 	unix.SYS_KEYCTL, unix.SYS_ADD_KEY, unix.SYS_REQUEST_KEY,
+	unix.SYS_SHMGET, unix.SYS_MSGGET, unix.SYS_SEMGET, // their memory outlives the child
 	unix.SYS_CLONE3, // a filter cannot read its flags; callers fall back to clone
 }
 
@@ -96,6 +100,11 @@ func systemCallFilter(startsProcesses bool) []unix.SockFilter {
 			when(unix.BPF_JEQ, fork, deny)
 			when(unix.BPF_JEQ, vfork, deny)
 		}
+		// A child that outlived the daemon could keep its sockets, and take the next daemon's ports.
+		f = append(f, unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_PRCTL, Jf: 4})
+		load(firstArgument)
+		when(unix.BPF_JEQ, unix.PR_SET_PDEATHSIG, deny)
+		f = append(f, allow)
 	}
 	unless(unix.BPF_JEQ, unix.SYS_CLONE, allow)
 	load(firstArgument)

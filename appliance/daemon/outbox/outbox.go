@@ -125,14 +125,29 @@ func (o *Outbox) Update(list []api.Alarm) {
 
 // Run writes the journal and the positions to disk until ctx ends.
 func (o *Outbox) Run(ctx context.Context) {
+	changed := o.nextChange()
 	for running, failing := true, false; running; {
-		running = clock.Tick(ctx, saveInterval)
+		// A receiver gets a change at once. If the host then lost it, the receiver might never see that alarm clear.
+		select {
+		case <-changed:
+		case <-time.After(time.Until(clock.NextTick(saveInterval))):
+		case <-ctx.Done():
+			running = false
+		}
+		changed = o.nextChange()
 		err := o.save()
 		if err != nil && !failing { // the audit trail's alarm covers the disk
 			o.log.Warn("cannot save the outbox; a restart of the daemon would lose changes of alarms", "error", err)
 		}
 		failing = err != nil
 	}
+}
+
+// nextChange returns a channel that is closed when the journal grows.
+func (o *Outbox) nextChange() <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.changed
 }
 
 func (o *Outbox) save() error {

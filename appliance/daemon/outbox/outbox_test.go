@@ -232,3 +232,20 @@ func FuzzServe(f *testing.F) {
 		})
 	})
 }
+
+func TestAChangeIsSavedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		o := open(dir)
+		ctx, cancel := context.WithCancel(t.Context())
+		go o.Run(ctx)
+		synctest.Wait()
+		o.Update([]api.Alarm{alarm("lan-a")})
+		synctest.Wait()
+		if got := len(open(dir).journal.standing); got != 1 {
+			t.Errorf("after a loss of power, %d alarms stand; want the alarm, so that it can clear", got)
+		}
+		cancel()
+		synctest.Wait()
+	})
+}

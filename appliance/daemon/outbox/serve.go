@@ -68,9 +68,7 @@ func (o *Outbox) Serve(conn io.ReadWriter, s Subscription) error {
 
 // wait returns the batch after the position from. If there is none, it waits once for a change.
 func (o *Outbox) wait(s Subscription, joined uint64, from feed.Position) feed.Batch {
-	o.mu.Lock()
-	alarms := o.changed
-	o.mu.Unlock()
+	alarms := o.nextChange()
 	var audit <-chan struct{}
 	if s.Logs {
 		audit = o.trail.Status().Changed

@@ -31,9 +31,9 @@ type cachedResponse struct {
 }
 
 // once calls do for the first request with this key, and returns the same result for its duplicates. An empty key
-// bypasses the cache.
+// bypasses the cache, and a nil cache keeps nothing.
 func (r *responseCache) once(key string, do func() ([]byte, error)) ([]byte, error) {
-	if key == "" {
+	if r == nil || key == "" {
 		return do()
 	}
 	r.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"sync"
 
 	"bumpless/appliance/api"
 )
@@ -37,5 +38,50 @@ func NewFrontendServer(
 		c, err := authenticate(values.Get("token"), route)
 		return c, origin, err
 	}
+	s.admit = (&shares{open: map[api.Caller]int{}}).admit
+	// The daemon limits the rate of the process's connections, so each request must need a connection.
+	s.http.SetKeepAlivesEnabled(false)
+	// A front end sends no duplicates, and its users must not be able to fill the daemon's memory with responses.
+	s.responses = nil
 	return s
+}
+
+// Limits of the requests in progress that one front end sends for one caller. No caller can occupy all of the process's
+// connections. A user's share covers all event streams of the web page.
+const (
+	maxForUser, maxForStrangers, maxForProcess = 80, 32, 4
+	// maxBodyWithoutUser is in bytes.
+	maxBodyWithoutUser = 64 << 10
+)
+
+// shares counts the requests in progress of each caller.
+type shares struct {
+	mu   sync.Mutex
+	open map[api.Caller]int
+}
+
+// admit returns a refusal if c has used up its share. Otherwise the caller must call release after the request.
+func (s *shares) admit(c api.Caller, r *http.Request) (release func(), err error) {
+	limit := maxForStrangers
+	switch {
+	case c.IsUser():
+		limit = maxForUser
+	case r.ContentLength < 0 || r.ContentLength > maxBodyWithoutUser:
+		return nil, &api.Refusal{Code: "malformed", Text: "a request without a user must state a length of at most 64 KiB"}
+	case c.Role == api.FrontendRole:
+		limit = maxForProcess
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.open[c] >= limit {
+		return nil, &api.Refusal{Code: "busy", Text: "too many requests are in progress: try again later"}
+	}
+	s.open[c]++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.open[c]--; s.open[c] == 0 {
+			delete(s.open, c)
+		}
+	}, nil
 }

@@ -36,12 +36,14 @@ type Server struct {
 	http      *http.Server
 	mux       *api.Mux
 	guard     listener.Guard
-	responses responseCache
+	responses *responseCache // nil if no client sends duplicates
 	callers   callers
 	callerFor func(*x509.Certificate) (api.Caller, error)
 	// sender returns the caller and the origin of a request.
 	sender func(*http.Request, *api.Route) (api.Caller, string, error)
-	now    func() time.Time
+	// admit, unless it is nil, may refuse an authorised request before its body is read.
+	admit func(api.Caller, *http.Request) (release func(), err error)
+	now   func() time.Time
 }
 
 // httpErrorLog passes the errors of package http to the logger. Dropped connections get the debug level, because a
@@ -77,7 +79,7 @@ type callerKey struct{}
 // NewServer returns a server that authenticates callers and passes their requests to mux. log receives the errors
 // of connections; mux logs the requests.
 func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
-	s := &Server{host: host, mux: mux, callerFor: bySubject, now: time.Now}
+	s := &Server{host: host, mux: mux, responses: new(responseCache), callerFor: bySubject, now: time.Now}
 	s.sender = func(r *http.Request, _ *api.Route) (api.Caller, string, error) {
 		c, err := s.callerOf(r)
 		return c, originOf(r), err
@@ -212,6 +214,12 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	caller, origin, err := s.sender(r, route)
 	if err == nil {
 		err = route.Allow(caller) // the Mux checks it too; this avoids reading the body
+	}
+	if err == nil && s.admit != nil {
+		var release func()
+		if release, err = s.admit(caller, r); err == nil {
+			defer release()
+		}
 	}
 	var request []byte
 	if err == nil {

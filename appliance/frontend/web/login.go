@@ -201,6 +201,9 @@ func (s *server) sendLogin(r *http.Request, c api.WebCredentials) (api.WebToken,
 			return api.WebToken{}, ctx.Err()
 		}
 	}
+	// The daemon finishes a login whose client has left, so the turn must last until the daemon responds.
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), api.CallTimeout)
+	defer cancel()
 	return api.WebLogIn.Call(ctx, s.conn(api.WebNoUser, r.RemoteAddr), c)
 }
 

@@ -251,5 +251,31 @@ func TestWaitingPasswordsOccupyFewConnectionsAndDoNotDelayALink(t *testing.T) {
 			t.Errorf("a link takes %v and gives %v, with %d passwords in the daemon",
 				time.Since(began), err, waiting.Load())
 		}
+		time.Sleep(2 * api.CallTimeout) // lets the waiting logins end
+	})
+}
+
+func TestAbandonedLoginsKeepTheirTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mux := api.NewMux(slog.New(slog.DiscardHandler))
+		var sent atomic.Int32
+		api.Handle(mux, api.WebLogIn, func(ctx context.Context, _ api.Caller, _ api.WebCredentials) (api.WebToken, error) {
+			sent.Add(1)
+			<-ctx.Done()
+			return api.WebToken{}, ctx.Err()
+		})
+		s := newServer(t.Context(), frontend.Env[Settings]{
+			Conn: func(string, string) api.Conn { return mux.As(api.Anonymous) },
+		})
+		for range 200 {
+			ctx, leave := context.WithCancel(t.Context())
+			go s.sendLogin((&http.Request{}).WithContext(ctx), api.WebCredentials{})
+			synctest.Wait()
+			leave()
+		}
+		if got := int(sent.Load()); got > cap(s.passwordTurns) {
+			t.Errorf("%d logins wait in the daemon; want at most %d", got, cap(s.passwordTurns))
+		}
+		time.Sleep(api.CallTimeout)
 	})
 }

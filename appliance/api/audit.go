@@ -163,6 +163,10 @@ func (s *Session) enter(ctx context.Context, r *Route, request []byte, result tr
 		Category: categoryOf(r), Action: r.Name, Result: result, User: by.Name, Role: by.Role, Origin: s.origin,
 	}
 	source := SourceOf(by)
+	if r.Effect == EffectLogIn && by.IsUser() && result != trail.Done {
+		// Anybody can type the name of an account. That is no connection of its user, who must not be charged for it.
+		denied, source = true, trail.Source{Name: "logins as " + by.Name}
+	}
 	if by.IsUser() && !denied && s.origin != OriginConsole && s.mux.isNewConnection(by, s.origin) {
 		login := e
 		login.Category, login.Action, login.Result = trail.Access, "user/connect", trail.Done

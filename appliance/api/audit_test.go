@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/audit/trail"
+	"bumpless/appliance/config"
 	"bumpless/ha/replicated"
 )
 
@@ -92,5 +93,24 @@ func TestAForwardedCommandNamesTheUserAndTheHost(t *testing.T) {
 	if len(got) != 1 || got[0].User != "olga" || got[0].Via != "b" || got[0].Result != trail.Forwarded ||
 		got[0].Details["command"] != "set_power" || got[0].Details["guest"] != "main1" {
 		t.Errorf("got %+v; want one entry for the user's command", got)
+	}
+}
+
+func TestTypingANameForgesNoEntryOfThatUser(t *testing.T) {
+	mux, entries := auditedMux(t)
+	var site config.Site
+	site.Users = []config.User{{Name: "eva", Role: Engineer}}
+	mux.SetConfig(config.NewLive(site))
+	stranger := mux.As(Anonymous).From("web 10.0.0.1:5")
+	_, err := stranger.Call(t.Context(), WebLogIn.Route, []byte(`{"name":"eva","link":"of another user"}`))
+	if got := entries(); err != nil || len(got) != 1 || got[0].User != Anonymous.Name {
+		t.Errorf("a login by a link gives %+v, %v; want no entry of eva", got, err)
+	}
+	mux.handlers[WebLogIn.Route] = handler{route: WebLogIn.Route, call: func(context.Context, Caller, []byte) ([]byte, error) {
+		return nil, &Refusal{Code: "login-failed"}
+	}}
+	_, _ = stranger.Call(t.Context(), WebLogIn.Route, []byte(`{"name":"eva"}`)) // the entry shows the refusal
+	if got := entries(); len(got) != 1 || got[0].User != "eva" || got[0].Result != trail.Refused {
+		t.Errorf("a wrong password gives %+v; want only the refusal", got)
 	}
 }

@@ -91,9 +91,10 @@ func (s Session) recordedAs(by Caller, r *Route, request []byte) (*Session, []by
 	if r.Effect != EffectLogIn {
 		return &s, request
 	}
-	var c Credentials
-	_ = json.Unmarshal(request, &c) // a malformed request names no account
-	if account, known := s.mux.config.Current().User(c.Name); known && by == Anonymous {
+	var c WebCredentials
+	_ = json.Unmarshal(request, &c)               // a malformed request names no account
+	byLink := r == WebLogIn.Route && c.Link != "" // the name beside a link is not checked
+	if account, known := s.mux.config.Current().User(c.Name); known && by == Anonymous && !byLink {
 		s.caller = Caller{Name: account.Name, Role: account.Role}
 	}
 	return &s, nil

@@ -45,11 +45,13 @@ type AlarmList struct {
 }
 
 // MarkRequest acknowledges the alarms with the given ID, shelves them (suppresses them for a time), or unshelves them.
-// Subject, if set, selects only the alarms about that host, group, guest or component, or with that full subject. All
-// acknowledges every listed alarm instead. Shelving needs ForMs and Reason.
+// Subject, if set, selects only the alarms about that host, group, guest or component, or with that full subject. If
+// an alarm has that full subject, or if Exact is set, no other alarm is selected. All acknowledges every listed alarm
+// instead. Shelving needs ForMs and Reason.
 type MarkRequest struct {
 	ID      AlarmID `json:"id,omitempty"`
 	Subject string  `json:"subject,omitempty"`
+	Exact   bool    `json:"exact,omitempty"`
 	All     bool    `json:"all,omitempty"`
 	ForMs   int64   `json:"for_ms,omitempty"`
 	Reason  string  `json:"reason,omitempty"`

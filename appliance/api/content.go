@@ -37,7 +37,7 @@ var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[InstallRequest]():      {"retry"},
 	reflect.TypeFor[LatencyRequest]():      {"seconds"},
 	reflect.TypeFor[LendRequest]():         {"token", "dir"},
-	reflect.TypeFor[MarkRequest]():         {"id", "subject", "all", "for_ms"},
+	reflect.TypeFor[MarkRequest]():         {"id", "subject", "exact", "all", "for_ms"},
 	reflect.TypeFor[MarkUpdatingRequest](): {"version"},
 	reflect.TypeFor[MemberRequest]():       {"vacate"},
 	reflect.TypeFor[MoveRequest]():         {"to", "drill"},

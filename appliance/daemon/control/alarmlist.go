@@ -129,10 +129,12 @@ func selectAlarms(
 		return c, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf(
 			"the alarm %s cannot be shelved: remove its cause, or acknowledge it with `bumpless ack`", r.ID)}
 	}
+	is := func(e annunciator.Entry) bool { return e.ID == r.ID && e.Subject.String() == r.Subject }
+	exact := r.Exact || r.Subject != "" && slices.ContainsFunc(list, is)
 	for _, e := range list {
 		s := e.Subject
-		named := e.ID == r.ID && (r.Subject == "" ||
-			slices.Contains([]string{s.String(), s.Host, s.Group, s.Guest, s.Component}, r.Subject))
+		named := is(e) || !exact && e.ID == r.ID &&
+			(r.Subject == "" || slices.Contains([]string{s.Host, s.Group, s.Guest, s.Component}, r.Subject))
 		shown := e.HiddenBy == "" && e.Shelved == nil
 		if named && (action != replicated.Unshelve || e.Shelved != nil) || r.All && shown && e.Acknowledged == nil {
 			c.Alarms = append(c.Alarms, replicated.MarkedAlarm{Key: e.Key(), Occurrence: e.Occurrence})

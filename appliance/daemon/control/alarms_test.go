@@ -70,6 +70,8 @@ func TestSelectAlarms(t *testing.T) {
 		entry(api.AlarmBridgeDelays, api.Subject{Host: "a", Component: "br0"}),
 		entry(api.AlarmBridgeDelays, api.Subject{Host: "b", Component: "br0"}),
 		entry(api.AlarmGuestDown, api.Subject{Guest: "g"}),
+		entry(api.AlarmFrontendFailed, api.Subject{Host: "a"}),
+		entry(api.AlarmFrontendFailed, api.Subject{Host: "a", Component: "web"}),
 	}
 	list[2].Shelved, list[3].HiddenBy = &api.Mark{}, "x"
 	delays := api.AlarmBridgeDelays
@@ -78,7 +80,10 @@ func TestSelectAlarms(t *testing.T) {
 		request api.MarkRequest
 		want    string // the expected subjects of the alarms, or the expected error code
 	}{
-		{replicated.Acknowledge, api.MarkRequest{All: true}, "bay a"},
+		{replicated.Acknowledge, api.MarkRequest{All: true}, "bay a a a"},
+		{replicated.Shelve, api.MarkRequest{ID: api.AlarmFrontendFailed, Subject: "a"}, "a"},
+		{replicated.Shelve, api.MarkRequest{ID: delays, Subject: "a", Exact: true}, "not-found"},
+		{replicated.Shelve, api.MarkRequest{ID: delays, Exact: true}, "not-found"},
 		{replicated.Acknowledge, api.MarkRequest{ID: delays}, "a b"},
 		{replicated.Acknowledge, api.MarkRequest{ID: delays, Subject: "b/br0"}, "b"},
 		{replicated.Acknowledge, api.MarkRequest{ID: api.AlarmGuestDown, Subject: "g"}, "g"},

@@ -74,7 +74,8 @@ func findAlarm(r *request) (any, error) {
 func markAlarm(e api.Endpoint[api.MarkRequest, api.Accepted]) func(*request) (result, error) {
 	return func(r *request) (result, error) {
 		m := api.MarkRequest{
-			ID: api.AlarmID(r.PathValue("id")), Subject: r.FormValue("subject"), Reason: r.FormValue("reason"),
+			ID: api.AlarmID(r.PathValue("id")), Subject: r.FormValue("subject"), Exact: true,
+			Reason: r.FormValue("reason"),
 		}
 		if e == api.ShelveAlarms {
 			hours, err := strconv.ParseUint(r.FormValue("hours"), 10, 16)

@@ -90,6 +90,39 @@ func (m *Member) AwaitLeader(ctx context.Context) string {
 	}
 }
 
+// AskLeader calls ask with the leader's name, unless this host is the leader or knows none. If the leader changes before
+// it responds, the request is cancelled and sent to the new leader, so it must be safe to repeat. asked is false if
+// this host has to handle the request itself.
+func (m *Member) AskLeader(ctx context.Context, ask func(ctx context.Context, leader string) error) (asked bool, _ error) {
+	return askLeader(ctx, m.Self, m.Raft.Leader, m.AwaitLeader, ask)
+}
+
+func askLeader(
+	ctx context.Context, self string, current func() string, await func(context.Context) string,
+	ask func(context.Context, string) error,
+) (asked bool, err error) {
+	const checkInterval, maxLeaders = 50 * time.Millisecond, 3
+	leader := current()
+	for range maxLeaders {
+		if leader == "" || leader == self {
+			return false, nil
+		}
+		attempt, cancel := context.WithCancel(ctx)
+		go func(asked string) {
+			defer cancel()
+			for clock.Pause(attempt, checkInterval) && current() == asked {
+			}
+		}(leader)
+		err = ask(attempt, leader)
+		deposed := attempt.Err() != nil && ctx.Err() == nil
+		if cancel(); err == nil || !deposed {
+			break
+		}
+		leader = await(ctx)
+	}
+	return true, err
+}
+
 // awaitApplied waits until this host has applied the Raft log up to index, so that callers can read their own writes.
 // If ctx ends first, the command remains committed.
 func (m *Member) awaitApplied(ctx context.Context, index uint64) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -30,6 +31,32 @@ func TestRequestIsRetriedOnlyIfNotAppended(t *testing.T) {
 			})
 			if !errors.Is(err, c.want) || time.Since(began) > 2*leaderTimeout {
 				t.Errorf("%s: acrossElection() = %v after %v; want %v", name, err, time.Since(began), c.want)
+			}
+		})
+	}
+}
+
+func TestARequestFollowsTheLeader(t *testing.T) {
+	for next, want := range map[string]bool{"c": true, "self": false, "": false} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			current := func() string {
+				if time.Since(began) < time.Second {
+					return "dead"
+				}
+				return next
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			asked, err := askLeader(ctx, "self", current, func(context.Context) string { return current() },
+				func(ctx context.Context, leader string) error {
+					if leader == "dead" {
+						<-ctx.Done()
+					}
+					return ctx.Err()
+				})
+			if took := time.Since(began); asked != want || err != nil || took > 2*time.Second {
+				t.Errorf("the next leader is %q: askLeader() = %v, %v after %v; want %v at once", next, asked, err, took, want)
 			}
 		})
 	}

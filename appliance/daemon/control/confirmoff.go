@@ -22,12 +22,17 @@ func (b *Backend) ConfirmOff(ctx context.Context, by api.Caller, r api.HostReque
 		return api.Accepted{}, err
 	}
 	request := api.ConfirmOffRequest{By: by, HostRequest: r}
-	if leader := b.Cluster.AwaitLeader(ctx); leader != "" && leader != b.Self {
-		accepted, err := api.PeerConfirmOff.Call(ctx, b.Cluster.Peer(leader), request)
+	b.Cluster.AwaitLeader(ctx)
+	var accepted api.Accepted
+	// The host that is off may have been the leader. Each leader checks the confirmation itself.
+	if asked, err := b.Cluster.AskLeader(ctx, func(ctx context.Context, leader string) (err error) {
+		accepted, err = api.PeerConfirmOff.Call(ctx, b.Cluster.Peer(leader), request)
 		if _, refused := errors.AsType[*api.Refusal](err); err != nil && !refused {
 			err = fmt.Errorf("the leader %s did not complete the request: keep host %s off, and repeat the command "+
 				"when `bumpless status` shows a leader that answers: %w", leader, r.Host, err)
 		}
+		return err
+	}); asked {
 		return accepted, err
 	}
 	return b.LeaderConfirmOff(ctx, request)

@@ -161,12 +161,19 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 	return line
 }
 
+// fromLeader returns the response of the leader to a query, if another host is the leader and answers.
+func fromLeader[In, Out any](ctx context.Context, b *Backend, e api.Endpoint[In, Out], in In) (out Out, answered bool) {
+	asked, err := b.Cluster.AskLeader(ctx, func(ctx context.Context, leader string) (err error) {
+		out, err = e.Call(ctx, b.Cluster.Peer(leader), in)
+		return err
+	})
+	return out, asked && err == nil
+}
+
 // Explain handles api.Explain. It prefers the leader's answer, because the leader knows which hosts are reachable.
 func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Explanation, error) {
-	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
-		if list, err := api.Explain.Call(ctx, b.Cluster.Peer(leader), r); err == nil {
-			return list, nil
-		}
+	if list, answered := fromLeader(ctx, b, api.Explain, r); answered {
+		return list, nil
 	}
 	agent := b.Loop.Snapshot()
 	names := []string{r.Guest}
@@ -255,10 +262,8 @@ func (b *Backend) explain(ctx context.Context, guest string) (list []plan.Explan
 
 // Advise handles api.Advise. It prefers the leader's answer, because only the leader knows the load of all hosts.
 func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
-	if leader := b.Raft.Leader(); leader != "" && leader != b.Self {
-		if a, err := api.Advise.Call(ctx, b.Cluster.Peer(leader), api.Nothing{}); err == nil {
-			return a, nil
-		}
+	if a, answered := fromLeader(ctx, b, api.Advise, api.Nothing{}); answered {
+		return a, nil
 	}
 	a := plan.AdviceFor(b.Loop.Snapshot().Facts(clock.Now()))
 	detail, err := json.Marshal(a)

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/migrate/listener"
 )
 
 // The daemon and a front end share one unix socket. The daemon sends a Setup, and the front end sends Messages, each as
@@ -27,11 +29,19 @@ type Setup struct {
 type Message struct {
 	// Connect asks for a connection to the API. The daemon answers with one byte. It attaches the connection to that
 	// byte (SCM_RIGHTS, see unix(7)), unless the front end has too many.
-	Connect bool    `json:"connect,omitempty"`
-	Log     string  `json:"log,omitempty"`
-	Problem *string `json:"problem,omitempty"`
-	Test    *Test   `json:"test,omitempty"`
-	Alive   bool    `json:"alive,omitempty"`
+	Connect bool      `json:"connect,omitempty"`
+	Log     string    `json:"log,omitempty"`
+	Problem *string   `json:"problem,omitempty"`
+	Test    *Test     `json:"test,omitempty"`
+	Alive   bool      `json:"alive,omitempty"`
+	Refused *Refusals `json:"refused,omitempty"`
+}
+
+// Refusals reports refused clients. From and Reason describe the last of them.
+type Refusals struct {
+	Count  int    `json:"count"`
+	From   string `json:"from"`
+	Reason string `json:"reason"`
 }
 
 const (
@@ -71,6 +81,10 @@ func (d *daemon) report(problem string) {
 func (d *daemon) tested(t Test) {
 	t.Detail = clip(t.Detail)
 	_ = d.send(Message{Test: &t}) // as in report
+}
+
+func (d *daemon) refused(r listener.Refusals) {
+	_ = d.send(Message{Refused: &Refusals{r.Count, r.From.String(), clip(r.Reason.Error())}}) // as in report
 }
 
 func (d *daemon) alive() {

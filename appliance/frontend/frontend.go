@@ -20,6 +20,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/host/clock"
+	"bumpless/migrate/listener"
 )
 
 // Env is what a front end gets from the daemon.
@@ -39,6 +40,9 @@ type Env[Settings any] struct {
 	Log *slog.Logger
 	// Report raises the alarm api.AlarmFrontendFailed with the given text, or clears it if the text is empty.
 	Report func(problem string)
+	// Refused enters clients into the audit trail that the front end has refused itself. Pass it to a listener.Guard
+	// or a listener.Counter, which limit the rate.
+	Refused func(listener.Refusals)
 	// Tested reports that a test alarm has come further than api.ChannelTaken, which is reported automatically.
 	Tested func(Test)
 	// Alive is the sign of life of a front end that the daemon kills if it hangs.
@@ -63,12 +67,13 @@ func Relay[Settings any](name string, run func(context.Context, Env[Settings]) e
 			return fmt.Errorf("read the settings: %w", err)
 		}
 		env := Env[Settings]{
-			Views:  NewViews(),
-			Conn:   func(token, origin string) api.Conn { return rpc.NewFrontendClient(d.dial, token, origin) },
-			Log:    slog.New(slog.NewTextHandler(d, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
-			Report: d.report,
-			Tested: d.tested,
-			Alive:  d.alive,
+			Views:   NewViews(),
+			Conn:    func(token, origin string) api.Conn { return rpc.NewFrontendClient(d.dial, token, origin) },
+			Log:     slog.New(slog.NewTextHandler(d, &slog.HandlerOptions{ReplaceAttr: withoutTime})),
+			Report:  d.report,
+			Refused: d.refused,
+			Tested:  d.tested,
+			Alive:   d.alive,
 		}
 		if err := errors.Join(json.Unmarshal(setup.Settings, &env.Settings), env.take(setup, files)); err != nil {
 			return err

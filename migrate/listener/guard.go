@@ -46,7 +46,7 @@ type Guard struct {
 	// Report is called with refused connections: at once for the first few, and then at most once a minute.
 	Report func(Refusals)
 
-	refusals counter
+	refusals Counter
 
 	mu      sync.Mutex
 	waiting []*conn            // oldest first

@@ -28,18 +28,20 @@ func (r Refusals) String() string {
 	return fmt.Sprintf("%d connections refused, the latest from %s: %.300s", r.Count, r.From, r.Reason)
 }
 
-// counter limits the rate of reports, so that a stranger cannot fill the log.
-type counter struct {
+// Counter limits the rate of reports about refusals, so that a stranger cannot fill the log. The zero value is ready.
+type Counter struct {
 	mu         sync.Mutex
 	reported   int // reports since the last quiet reportInterval
 	unreported Refusals
 }
 
-func (g *Guard) refuse(from net.Addr, reason error) {
-	c := &g.refusals
+func (g *Guard) refuse(from net.Addr, reason error) { g.refusals.Add(from, reason, g.Report) }
+
+// Add counts a refusal. It calls report at once for the first few refusals, and then at most once a minute.
+func (c *Counter) Add(from net.Addr, reason error, report func(Refusals)) {
 	c.mu.Lock()
 	if c.reported == 0 {
-		time.AfterFunc(reportInterval, g.summarise)
+		time.AfterFunc(reportInterval, func() { c.summarise(report) })
 	}
 	atOnce := c.reported < reportsAtOnce
 	if atOnce {
@@ -49,13 +51,12 @@ func (g *Guard) refuse(from net.Addr, reason error) {
 	}
 	c.mu.Unlock()
 	if atOnce {
-		g.Report(Refusals{1, from, reason})
+		report(Refusals{1, from, reason})
 	}
 }
 
 // summarise reports the refusals of the past reportInterval. It runs again after each interval until there are none.
-func (g *Guard) summarise() {
-	c := &g.refusals
+func (c *Counter) summarise(report func(Refusals)) {
 	c.mu.Lock()
 	r := c.unreported
 	if c.unreported = (Refusals{}); r.Count == 0 {
@@ -63,7 +64,7 @@ func (g *Guard) summarise() {
 	}
 	c.mu.Unlock()
 	if r.Count > 0 {
-		g.Report(r)
-		time.AfterFunc(reportInterval, g.summarise)
+		report(r)
+		time.AfterFunc(reportInterval, func() { c.summarise(report) })
 	}
 }

@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit/trail"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/host/clock"
+	"bumpless/migrate/listener"
 )
 
 func TestMain(m *testing.M) {
@@ -51,6 +53,8 @@ func runProbe(ctx context.Context, env frontend.Env[string]) error {
 			var a api.Accepted
 			a, err = api.Resume.Call(ctx, env.Conn(argument, "192.0.2.7:1"), api.HostRequest{})
 			answer = fmt.Sprint(a.Text, err)
+		case "refuse":
+			env.Refused(listener.Refusals{Count: 3, From: conn.RemoteAddr(), Reason: errors.New(argument)})
 		case "hoard":
 			answer = hoard(ctx, env.Conn("", ""))
 		}
@@ -88,6 +92,7 @@ func startProbe(t *testing.T, viewAge time.Duration) probeSite {
 	port, address := reservePort(t)
 	log := slog.New(slog.DiscardHandler)
 	mux := api.NewMux(log)
+	mux.SetTrail(trail.Open(t.TempDir(), "a", trail.Capacity))
 	api.Handle(mux, api.WatchView, func(ctx context.Context, _ api.Caller, _ api.Nothing, send func(api.View)) error {
 		send(api.View{Status: api.Status{Site: "north"}, UptimeMs: (clock.Now() - viewAge).Milliseconds()})
 		<-ctx.Done()
@@ -221,4 +226,15 @@ func TestAFrontEndHasOnlyTheRightsOfItsTokens(t *testing.T) {
 		t.Errorf("the front end has opened %d connections, %v; want 1 to %d", got, err, maxConnections)
 	}
 	p.expect("resume secret", "resumed by eva")
+}
+
+func TestARefusedClientIsInTheAuditTrail(t *testing.T) {
+	p := startProbe(t, 0)
+	p.expect("refuse \x1bwrong", "ok")
+	p.await("the trail", func() (text string) {
+		for _, l := range p.Mux.Trail().After(0) {
+			text += fmt.Sprintf("%s %d %s %.9s %s;", l.Result, l.Count, l.Details["port"], l.Origin, l.Error)
+		}
+		return text
+	}, "refused 3 probe 127.0.0.1  wrong;")
 }

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net"
+	"net/netip"
 	"os"
 	"strings"
 	"sync"
@@ -140,6 +142,7 @@ func (r *Runner) authenticate(token string, route *api.Route) (api.Caller, error
 func (r *Runner) read(p *process) error {
 	messages := clock.Pace{Every: messageInterval, Burst: messageBurst}
 	logs := clock.Pace{Every: logInterval, Burst: logBurst}
+	refusals := clock.Pace{Every: logInterval, Burst: logBurst}
 	lines := bufio.NewScanner(p)
 	lines.Buffer(nil, frontend.MaxMessage)
 	for lines.Scan() {
@@ -162,11 +165,24 @@ func (r *Runner) read(p *process) error {
 			r.tested(*m.Test)
 		case m.Problem != nil:
 			r.setAlarm(func() { r.reported = printable(*m.Problem) })
+		case m.Refused != nil:
+			if refusals.Take() == 0 {
+				r.enterRefusals(*m.Refused)
+			}
 		case logs.Take() == 0:
 			r.Log.Info("front end reports", "name", r.Name, "text", printable(m.Log))
 		}
 	}
 	return lines.Err()
+}
+
+// enterRefusals logs a report of the process, and adds it to the audit trail.
+func (r *Runner) enterRefusals(m frontend.Refusals) {
+	from, _ := netip.ParseAddrPort(m.From)                           // an invalid address is shown as such
+	from = netip.AddrPortFrom(from.Addr().WithZone(""), from.Port()) // a zone can hold any text
+	count, reason := min(max(m.Count, 1), math.MaxInt32), fmt.Errorf("%.300s", printable(m.Reason))
+	r.Log.Warn("front end refuses clients", "name", r.Name, "count", count, "from", from, "error", reason)
+	api.EnterRefusedConnections(r.Mux.Trail(), r.Name, count, from, reason)
 }
 
 // printable replaces the characters that could control a terminal.

@@ -10,7 +10,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/frontend"
-	"bumpless/ha/replicated"
 	"bumpless/iec61850/mms/server"
 )
 
@@ -90,6 +89,7 @@ func causeOf(err error) server.Cause {
 // Check implements server.Controller. It ignores the command's Check field, because no client may bypass the gate.
 func (s *service) Check(ctx context.Context, c server.Command) error {
 	if !slices.Contains(s.env.Settings.DrainClients, clientName(c.Client)) {
+		s.refuse(c.Client.Addr, fmt.Errorf("the client %.64q is not in drain_clients", clientName(c.Client)))
 		return server.NoAccessAuthority
 	}
 	if c.Test {
@@ -115,7 +115,7 @@ func (s *service) Operate(ctx context.Context, c server.Command) error {
 	}
 	return s.await(ctx, drainTimeout, c, func(h api.HostStatus, v *api.View) (bool, error) {
 		switch {
-		case h.Service == string(replicated.Maintenance):
+		case canSwitchOff(v, h):
 			return true, nil
 		case !drained(h):
 			return false, errors.New("the drain was cancelled")

@@ -46,6 +46,12 @@ func sampleView() api.View {
 	return v
 }
 
+// finishDrain takes host-b out of service.
+func finishDrain(v *api.View, canSwitchOff bool) {
+	v.Hosts[1].Service = "maintenance"
+	v.Maintenance = []api.MaintenanceStatus{{Host: "host-b", CanSwitchOff: canSwitchOff}}
+}
+
 func sampleGuest(number int) api.Guest {
 	return api.Guest{
 		Name: fmt.Sprint("main", number), Number: number, WantRunning: true, Owner: "host-b", Group: "bay",
@@ -111,7 +117,8 @@ func TestPointsFollowTheView(t *testing.T) {
 		{"HostGGIO2.Ind2", "true", "false", func(v *api.View) { v.IfLost[1].Tolerated = false }},
 		{"HostGGIO2.Ind2", "true", "false invalid", func(v *api.View) { v.IfLost[1].Gap = plan.GapUnknown }},
 		{"HostGGIO2.Ind3", "false", "false", func(v *api.View) { v.Hosts[1].Service = "draining" }},
-		{"HostGGIO2.Ind3", "false", "true", func(v *api.View) { v.Hosts[1].Service = "maintenance" }},
+		{"HostGGIO2.Ind3", "false", "false", func(v *api.View) { finishDrain(v, false) }},
+		{"HostGGIO2.Ind3", "false", "true", func(v *api.View) { finishDrain(v, true) }},
 		{"HostGGIO2.SPCSO1", "false", "true", func(v *api.View) { v.Hosts[1].Service = "draining" }},
 		{"GuestGGIO13.Ind1", "true", "false", func(v *api.View) { v.Guests[1].Condition = api.ConditionSilent }},
 		{"GuestGGIO13.Ind1", "true", "false invalid", func(v *api.View) { v.Guests[1].Condition = "unknown" }},

@@ -124,6 +124,13 @@ func drained(h api.HostStatus) bool {
 	return h.Service == string(replicated.Draining) || h.Service == string(replicated.Maintenance)
 }
 
+// canSwitchOff reports whether the host is drained, and the other hosts can keep the guests running without it.
+func canSwitchOff(v *api.View, h api.HostStatus) bool {
+	return slices.ContainsFunc(v.Maintenance, func(m api.MaintenanceStatus) bool {
+		return m.Host == h.Name && m.CanSwitchOff
+	})
+}
+
 func (b *builder) addHosts() {
 	// This host has a node even if the view lacks it, because the GOOSE stream refers to that node.
 	hosts := slices.Concat(b.view.Hosts, []api.HostStatus{{Name: b.Host, Number: b.Number}})
@@ -143,7 +150,7 @@ func (b *builder) addHosts() {
 		if h.Role != string(replicated.Witness) || h.Name == b.Host && b.GOOSE != nil {
 			objects = append(objects,
 				permit("Ind2", loss.Tolerated, b.stamp(loss.Gap != plan.GapUnknown)).Describe(of+"can be lost now"),
-				permit("Ind3", h.Service == string(replicated.Maintenance), s).
+				permit("Ind3", canSwitchOff(b.view, h), s).
 					Describe(of+"drained, can be switched off"),
 				model.SPC(drainObject, drained(h), s, selection).Describe(of+"drain (on) or return to service (off)"))
 		}

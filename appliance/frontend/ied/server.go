@@ -7,12 +7,14 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"bumpless/appliance/frontend"
 	"bumpless/iec61850/mms/server"
+	"bumpless/migrate/listener"
 )
 
 // ServerName is the name of the front end that serves MMS.
@@ -36,8 +38,9 @@ const firstViewTimeout = 2 * time.Second
 
 // service keeps the MMS server's model up to date, and executes its commands.
 type service struct {
-	env    frontend.Env[Settings]
-	server *server.Server
+	env      frontend.Env[Settings]
+	server   *server.Server
+	refusals listener.Counter
 
 	mu sync.Mutex
 	follower
@@ -61,7 +64,7 @@ func Serve(ctx context.Context, env frontend.Env[Settings]) error {
 		return err
 	}
 	shown := s.shown
-	s.server = server.New(s.model, server.Config{Controller: s, Log: env.Log})
+	s.server = server.New(s.model, server.Config{Controller: s, Refused: s.refuse, Log: env.Log})
 	defer s.server.Close()
 	for _, l := range listeners {
 		go s.server.Serve(l)
@@ -73,6 +76,9 @@ func Serve(ctx context.Context, env frontend.Env[Settings]) error {
 		}
 	}
 }
+
+// refuse enters a refused client into the audit trail.
+func (s *service) refuse(from net.Addr, reason error) { s.refusals.Add(from, reason, s.env.Refused) }
 
 // next waits for the snapshot after previous, and returns it once the server answers from it.
 func (s *service) next(ctx context.Context, previous frontend.Snapshot) (frontend.Snapshot, error) {

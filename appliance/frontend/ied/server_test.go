@@ -16,6 +16,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,6 +26,7 @@ import (
 	"bumpless/iec61850/mms/mmstest"
 	"bumpless/iec61850/mms/server"
 	"bumpless/iec61850/model"
+	"bumpless/migrate/listener"
 )
 
 func must(t *testing.T, err error) {
@@ -61,6 +63,7 @@ type site struct {
 	t        *testing.T
 	listener pipes
 	views    *frontend.Views
+	refused  atomic.Int64 // clients that were reported to the audit trail
 
 	mu       sync.Mutex
 	view     api.View
@@ -82,7 +85,8 @@ func start(t *testing.T, settings Settings) *site {
 	running.Go(func() {
 		err := Serve(t.Context(), frontend.Env[Settings]{
 			Settings: settings, Listeners: []net.Listener{s.listener}, Views: s.views, Log: log,
-			Conn: func(token, _ string) api.Conn { return mux.As(api.Caller{Name: token, Role: api.Operator}) },
+			Refused: func(r listener.Refusals) { s.refused.Add(int64(r.Count)) },
+			Conn:    func(token, _ string) api.Conn { return mux.As(api.Caller{Name: token, Role: api.Operator}) },
 		})
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("Serve() = %v", err)
@@ -189,7 +193,7 @@ const drainB = domain + "/HostGGIO2$CO$SPCSO1"
 
 func TestADrainEndsWhenTheServerCanBeSwitchedOff(t *testing.T) {
 	for want, end := range map[error]func(*site, *api.View){
-		nil: func(_ *site, v *api.View) { v.Hosts[1].Service = "maintenance" },
+		nil: func(_ *site, v *api.View) { finishDrain(v, true) },
 		server.BlockedByProcess: func(_ *site, v *api.View) {
 			v.Alarms = []api.Alarm{api.NewAlarm(api.AlarmDrainStalled, api.Subject{Host: "host-b"}, "")}
 		},
@@ -200,6 +204,10 @@ func TestADrainEndsWhenTheServerCanBeSwitchedOff(t *testing.T) {
 			c := s.dial()
 			if err := c.Operate(drainB, true, 20*time.Second); !errors.Is(err, mmstest.ErrTimeout) {
 				t.Fatalf("Operate() = %v; want no termination while guests move", err)
+			}
+			s.change(func(v *api.View) { finishDrain(v, false) })
+			if err := c.Termination(drainB, 20*time.Second); !errors.Is(err, mmstest.ErrTimeout) {
+				t.Fatalf("Termination() = %v; want none while the site needs the server", err)
 			}
 			s.change(func(v *api.View) { end(s, v) })
 			if err := c.Termination(drainB, time.Minute); !errors.Is(err, want) {
@@ -331,6 +339,9 @@ func TestTLSAdmitsOnlyTheClientsOfTheAuthority(t *testing.T) {
 				}
 				client.Close()
 			}
+		}
+		if time.Sleep(2 * time.Minute); s.refused.Load() != 5 {
+			t.Errorf("%d refusals were reported; want 3 handshakes and 2 commands", s.refused.Load())
 		}
 		if _, err := mmstest.Associate(s.connect()); err == nil {
 			t.Error("the port for TLS serves a client without TLS")

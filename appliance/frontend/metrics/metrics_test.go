@@ -23,6 +23,7 @@ import (
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/pki"
+	"bumpless/migrate/listener"
 )
 
 func scrape(t *testing.T, s frontend.Snapshot) string {
@@ -223,6 +224,7 @@ func startServer(t *testing.T) *testServer {
 			Identity: frontend.Identity{CertPEM: read("server.crt"), KeyPEM: read("server.key")}, CAs: []byte(read("ca.crt")),
 		},
 		Listeners: []net.Listener{l}, Views: frontend.NewViews(), Log: log,
+		Refused: func(listener.Refusals) {},
 		Conn: func(token, _ string) api.Conn {
 			c, err := ParseToken(token)
 			if err != nil {

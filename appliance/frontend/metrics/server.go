@@ -65,7 +65,7 @@ func serve(ctx context.Context, env frontend.Env[Settings]) error {
 		ErrorLog: slog.NewLogLogger(env.Log.Handler(), slog.LevelWarn),
 	}
 	defer context.AfterFunc(ctx, func() { server.Close() })()
-	guard := &listener.Guard{Report: func(r listener.Refusals) { env.Log.Warn(r.String()) }}
+	guard := &listener.Guard{Report: env.Refused}
 	return server.Serve(guard.TLS(env.Listeners[0], &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{identity}, NextProtos: []string{"http/1.1"},
 		ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: authorities,

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/netip"
 	"slices"
@@ -16,7 +15,7 @@ import (
 
 	"bumpless/appliance/frontend"
 	"bumpless/appliance/frontend/feed"
-	"bumpless/appliance/host/clock"
+	"bumpless/migrate/listener"
 )
 
 // Name is the name of the front end.
@@ -34,7 +33,7 @@ var Program = frontend.Program(Name, func(ctx context.Context, env frontend.Env[
 
 // run serves until the socket fails, or until the notifier ends. It uses changes only if there are trap receivers.
 func run(ctx context.Context, env frontend.Env[Settings], boots uint32, changes io.ReadWriter) error {
-	a := newAgent(env.Settings, boots, env.Views, env.Log)
+	a := newAgent(env.Settings, boots, env.Views, env.Refused)
 	ended := make(chan error, 2)
 	go func() { ended <- a.serve(env.PacketConns[0].(*net.UDPConn)) }()
 	if len(env.Settings.Receivers) > 0 {
@@ -65,20 +64,20 @@ type agent struct {
 	boots    uint32
 	started  time.Time
 	views    *frontend.Views
-	log      *slog.Logger
+	refused  func(listener.Refusals)
+	refusals listener.Counter
 
 	// Only the goroutine that answers requests uses these fields.
-	faults  [len(faultNames)]uint64
-	guard   *reflectionGuard
-	logPace clock.Pace
-	shown   frontend.Snapshot // the source of tree
-	tree    tree
+	faults [len(faultNames)]uint64
+	guard  *reflectionGuard
+	shown  frontend.Snapshot // the source of tree
+	tree   tree
 }
 
-func newAgent(s Settings, boots uint32, views *frontend.Views, log *slog.Logger) *agent {
+func newAgent(s Settings, boots uint32, views *frontend.Views, refused func(listener.Refusals)) *agent {
 	a := &agent{
-		settings: s, users: map[string]*User{}, boots: boots, started: time.Now(), views: views, log: log,
-		guard: newReflectionGuard(), logPace: clock.Pace{Every: time.Minute, Burst: 5},
+		settings: s, users: map[string]*User{}, boots: boots, started: time.Now(), views: views, refused: refused,
+		guard: newReflectionGuard(),
 	}
 	for _, u := range s.Users {
 		a.users[u.Name] = &u
@@ -113,8 +112,8 @@ func (a *agent) answer(message []byte, from netip.Addr) []byte {
 	} else {
 		a.faults[f]++
 		// The other two faults are steps of every discovery.
-		if f != unknownEngine && f != notInTimeWindow && a.logPace.Take() == 0 {
-			a.log.Warn("an SNMP request was refused", "from", from, "reason", faultNames[f])
+		if f != unknownEngine && f != notInTimeWindow {
+			a.refusals.Add(net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)), errors.New(faultNames[f]), a.refused)
 		}
 		if h.flags&gosnmp.Reportable == 0 { // two engines must not exchange reports for ever
 			return nil

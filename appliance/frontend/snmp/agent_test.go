@@ -10,7 +10,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"strings"
@@ -26,6 +25,7 @@ import (
 	"bumpless/appliance/api/openapi"
 	"bumpless/appliance/config"
 	"bumpless/appliance/frontend"
+	"bumpless/migrate/listener"
 )
 
 const testBoots = 7
@@ -46,7 +46,7 @@ func testAgent(t testing.TB) *agent {
 	return newAgent(Settings{
 		Site: "north", Host: "host-a", EngineID: EngineID("north", "host-a"),
 		Users: []User{newUser(t, config.SNMPUser{Name: "noc"}, "authentication", "privacy-passphrase")},
-	}, testBoots, views, slog.New(slog.DiscardHandler))
+	}, testBoots, views, func(listener.Refusals) {})
 }
 
 type editor = func(*gosnmp.SnmpPacket, *gosnmp.UsmSecurityParameters)
@@ -394,4 +394,23 @@ func authentic(a *agent, scoped []byte) []byte {
 	mac := hmac.New(sha256.New, u.AuthenticationKey)
 	mac.Write(build(make([]byte, 24)))
 	return build(mac.Sum(nil)[:24])
+}
+
+func TestEveryRefusedRequestIsCountedButNoDiscovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, reports := testAgent(t), make(chan listener.Refusals, 100)
+		a.refused = func(r listener.Refusals) { reports <- r }
+		for range 100 {
+			a.answer(request(t, a, discovery), manager)
+			a.answer(request(t, a, func(_ *gosnmp.SnmpPacket, u *gosnmp.UsmSecurityParameters) { u.UserName = "x" }), manager)
+		}
+		time.Sleep(time.Hour)
+		n, sum := len(reports), 0
+		for range n {
+			sum += (<-reports).Count
+		}
+		if n > 10 || sum != 100 {
+			t.Errorf("%d reports count %d refusals; want a few reports of 100", n, sum)
+		}
+	})
 }

@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/frontend/feed"
 	"bumpless/appliance/frontend/snmp"
 	"bumpless/appliance/testbed/station"
+	"bumpless/migrate/listener"
 )
 
 // The tests in this file use the programs of Net-SNMP and libsmi.
@@ -49,7 +50,7 @@ func startAgent(t *testing.T, changes []feed.Change, receivers ...snmp.Receiver)
 			Receivers: receivers,
 		},
 		PacketConns: []net.PacketConn{conn}, Views: frontend.NewViews(), Log: slog.New(slog.DiscardHandler),
-		Report: func(string) {},
+		Report: func(string) {}, Refused: func(listener.Refusals) {},
 	}
 	for _, u := range []config.SNMPUser{
 		{Name: station.SNMPUser}, {Name: "sha384", Authentication: "sha384", Privacy: "aes256"},

@@ -91,6 +91,9 @@ func (c *conn) associate(in io.Reader) error {
 	}
 	if secure, ok := c.stream.(*tls.Conn); ok {
 		if err := secure.Handshake(); err != nil {
+			if s.config.Refused != nil && !c.closed() && !errors.Is(err, io.EOF) {
+				s.config.Refused(c.client.Addr, err)
+			}
 			return fmt.Errorf("TLS handshake: %w", err)
 		}
 		c.client.TLS = new(secure.ConnectionState())

@@ -42,7 +42,9 @@ type Config struct {
 	Authenticate func(Client) error
 	// Controller carries out commands. Without it, all commands are refused.
 	Controller Controller
-	Log        *slog.Logger
+	// Refused is called with the error of a failed TLS handshake.
+	Refused func(net.Addr, error)
+	Log     *slog.Logger
 }
 
 // Server serves one model to many clients.

@@ -50,8 +50,8 @@ func NewFrontendServer(
 // connections. A user's share covers all event streams of the web page.
 const (
 	maxForUser, maxForStrangers, maxForProcess = 80, 32, 4
-	// maxBodyWithoutUser is in bytes.
-	maxBodyWithoutUser = 64 << 10
+	// maxBodyWithoutUser is in bytes. It leaves room for the requests of a host that joins.
+	maxBodyWithoutUser = 128 << 10
 )
 
 // shares counts the requests in progress of each caller.
@@ -67,7 +67,7 @@ func (s *shares) admit(c api.Caller, r *http.Request) (release func(), err error
 	case c.IsUser():
 		limit = maxForUser
 	case r.ContentLength < 0 || r.ContentLength > maxBodyWithoutUser:
-		return nil, &api.Refusal{Code: "malformed", Text: "a request without a user must state a length of at most 64 KiB"}
+		return nil, &api.Refusal{Code: "malformed", Text: "a request without a user must state a length of at most 128 KiB"}
 	case c.Role == api.FrontendRole:
 		limit = maxForProcess
 	}

@@ -14,7 +14,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 TESTBED := ./appliance/testbed
 PARTS = @$(GO) build -o $(OUT)/test/parts $(TESTBED)/cmd/test && $(OUT)/test/parts
 
-.PHONY: build help install image release fixtures demo acceptance check test test-long bench sim docs vulncheck deps guest clean
+.PHONY: build help install image release fixtures try demo acceptance check test test-long bench sim docs vulncheck deps guest clean
 
 build: ## compile out/bumpless
 	@$(GO) build -o $(OUT)/bumpless ./appliance
@@ -63,6 +63,10 @@ fixtures: ## write this release's formats as test fixtures, against which later 
 	WRITE_FIXTURES='$(RELEASED)' $(GO) test -vet=off -count=1 -run '^TestReleasedFormat' \
 		$(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=$(OUT) '^func TestReleasedFormat' .)))
 
+# setpriv ends the site if make is killed.
+try: try-programs ## run the reference site until Ctrl-C, with its web page, the command line and a menu of failures
+	@exec setpriv --pdeathsig TERM $(OUT)/try/site -binary $(OUT)/bumpless -cache $(CACHE)
+
 demo: demo-$(or $(ONLY),site) ## run the reference site with real guests (3 min): out/demo.html; ONLY=debian imports a Debian guest
 
 acceptance: acceptance-$(or $(ON),package) ## run the demo's steps and more faults: out/acceptance.html; ONLY=STEPS, ON=image boots the appliance
@@ -107,7 +111,7 @@ clean: ## remove out/
 	rm -rf $(OUT)
 
 # The targets below are steps of those above.
-.PHONY: demo-site demo-debian acceptance-package acceptance-image story other-qemu guest-userland debian-disk ceph-deps test-images
+.PHONY: try-programs demo-site demo-debian acceptance-package acceptance-image story other-qemu guest-userland debian-disk ceph-deps test-images
 
 # story builds what the demo and the acceptance test need. It prints the compiler's output only if that fails.
 story: deps
@@ -116,6 +120,9 @@ story: deps
 	@{ $(MAKE) guest build && $(GO) build -o $(OUT)/story $(TESTBED)/cmd/acceptance; } >$(OUT)/prepare.log 2>&1 || { cat $(OUT)/prepare.log; exit 1; }
 
 STORY = @$(OUT)/story -out $(OUT) -binary $(OUT)/bumpless -cache $(CACHE) $(FLAGS)
+
+try-programs: story
+	@$(GO) build -o $(OUT)/try/site $(TESTBED)/cmd/try && ln -sf site $(OUT)/try/bumpless
 
 demo-site: story
 	$(STORY) -demo

@@ -169,7 +169,7 @@ func (b *Bed) cut(h *Host) error {
 	b.strip.disarm(h.Name)
 	err := h.PowerCut()
 	b.strip.disarm(h.Name) // a process on the host may have armed the watchdog again before it was killed
-	for _, lan := range []string{Bus, LANA, LANB} {
+	for _, lan := range []string{Bus, LANA, LANB, Management} {
 		_ = IP("link del", Port(h.Name, lan)) // the kernel may already have removed the veth pair
 	}
 	return err

@@ -51,6 +51,11 @@ func UseTmpfs() error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
+	return UseTmpfsAt(dir)
+}
+
+// UseTmpfsAt is like UseTmpfs, but creates no mount point. It hides the content of the existing folder dir.
+func UseTmpfsAt(dir string) error {
 	if err := unix.Mount("test", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777"); err != nil {
 		return fmt.Errorf("mount a tmpfs on %s: %w", dir, err)
 	}

@@ -6,11 +6,12 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 )
 
-// outside holds sockets that listen on the loopback interface of the machine, outside the test bed's namespaces.
+// outside holds sockets that listen on the machine itself, outside the test bed's namespaces.
 var outside []*os.File
 
 // firstOutsideFD is the file descriptor of the first of these sockets inside the namespaces.
@@ -18,10 +19,26 @@ const firstOutsideFD = 3
 
 // EnterWithPorts is like Enter. It also returns count listeners on free ports of the machine's loopback address, through
 // which a user's browser can reach the test bed.
-func EnterWithPorts(count int) (listeners []net.Listener, err error) {
+func EnterWithPorts(count int) ([]net.Listener, error) {
+	return EnterWithListeners(slices.Repeat([]func() (FileListener, error){ListenOnLoopback}, count)...)
+}
+
+// FileListener is a *net.TCPListener or a *net.UnixListener.
+type FileListener interface {
+	net.Listener
+	File() (*os.File, error)
+}
+
+// ListenOnLoopback listens on a free port of the loopback address.
+func ListenOnLoopback() (FileListener, error) {
+	return net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+}
+
+// EnterWithListeners is like Enter. It calls the functions outside the namespaces, and returns their listeners inside.
+func EnterWithListeners(open ...func() (FileListener, error)) (listeners []net.Listener, err error) {
 	if os.Getenv(roleVariable) == "" {
-		for range count {
-			l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+		for _, listen := range open {
+			l, err := listen()
 			if err != nil {
 				return nil, err
 			}
@@ -33,7 +50,7 @@ func EnterWithPorts(count int) (listeners []net.Listener, err error) {
 		}
 	}
 	Enter()
-	for fd := firstOutsideFD; fd < firstOutsideFD+count; fd++ {
+	for fd := firstOutsideFD; fd < firstOutsideFD+len(open); fd++ {
 		syscall.CloseOnExec(fd)
 		f := os.NewFile(uintptr(fd), "outside")
 		l, err := net.FileListener(f)

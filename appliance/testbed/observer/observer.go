@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -33,7 +34,7 @@ type Observer struct {
 	mu     sync.Mutex
 	seen   map[string][]Sighting // by gocbRef
 	frames int
-	conns  []*ether.Conn
+	conns  map[string]*ether.Conn // by port
 	failed error
 }
 
@@ -42,7 +43,7 @@ const maxSightings = 720_000
 
 // New starts an observer. ports maps each source name to the interface on which its frames arrive.
 func New(ports map[string]string) (*Observer, error) {
-	o := &Observer{seen: map[string][]Sighting{}}
+	o := &Observer{seen: map[string][]Sighting{}, conns: map[string]*ether.Conn{}}
 	for source, port := range ports {
 		if err := o.Watch(source, port); err != nil {
 			o.Close()
@@ -59,7 +60,10 @@ func (o *Observer) Watch(source, port string) error {
 		return fmt.Errorf("observe %s: %w", source, err)
 	}
 	o.mu.Lock()
-	o.conns = append(o.conns, c)
+	if old := o.conns[port]; old != nil {
+		_ = old.Close() // its interface no longer exists
+	}
+	o.conns[port] = c
 	o.mu.Unlock()
 	go o.listen(c, source)
 	return nil
@@ -101,6 +105,17 @@ func (o *Observer) add(guest string, s Sighting) {
 	o.frames++
 	if len(o.seen[guest]) < maxSightings {
 		o.seen[guest] = append(o.seen[guest], s)
+	}
+}
+
+// Forget drops the sightings before the given time, except for the latest sighting of each stream.
+func (o *Observer) Forget(before time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for ref, list := range o.seen {
+		last := list[len(list)-1]
+		list = slices.DeleteFunc(list[:len(list)-1], func(s Sighting) bool { return s.At.Before(before) })
+		o.seen[ref] = append(list, last)
 	}
 }
 
@@ -152,6 +167,17 @@ func (o *Observer) Between(gocbRef string, from, to time.Time) Sightings {
 
 // Sightings is a list of sightings, sorted by time.
 type Sightings []Sighting
+
+// Trip returns the first frame of a trip stream that announces a trip in the given period. Repetitions of an earlier
+// trip do not count.
+func (s Sightings) Trip(from, to time.Time) (Sighting, bool) {
+	for _, x := range s {
+		if x.Report.Trip && x.SqNum == 0 && !x.At.Before(from) && !x.At.After(to) {
+			return x, true
+		}
+	}
+	return Sighting{}, false
+}
 
 // LargestGap returns the longest time between two consecutive frames, and when it began.
 func (s Sightings) LargestGap() (gap time.Duration, began time.Time) {

@@ -65,6 +65,17 @@ func (c *Centre) Close() {
 	}
 }
 
+// Forget drops all that the receivers have recorded.
+func (c *Centre) Forget() error {
+	c.Syslog.mu.Lock()
+	c.Syslog.messages, c.Syslog.invalid = nil, nil
+	c.Syslog.mu.Unlock()
+	c.Webhook.mu.Lock()
+	c.Webhook.bodies = nil
+	c.Webhook.mu.Unlock()
+	return os.Truncate(c.SNMP.trapLog(), 0)
+}
+
 // Files returns the content of the files that Config names, by their base names.
 func (c *Centre) Files() (map[string]string, error) {
 	files := map[string]string{}

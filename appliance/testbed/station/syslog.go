@@ -80,6 +80,11 @@ func (s *SyslogServer) Receive(conn net.Conn) {
 	closed := s.closed
 	s.conns = append(s.conns, conn)
 	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.conns = slices.DeleteFunc(s.conns, func(c net.Conn) bool { return c == conn })
+	}()
 	if secure, ok := conn.(*tls.Conn); closed || ok && secure.Handshake() != nil {
 		return
 	}

@@ -53,7 +53,7 @@ func (s *story) capture() capture {
 		budget:       s.site.Budget,
 		interval:     relay.GoosePeriod,
 		tripInterval: relay.TripMaxTime,
-		faultLength:  faultLength,
+		faultLength:  refsite.FaultLength,
 	}
 	if s.site.Image != "" {
 		c.clockError = emulator.ClockError
@@ -179,13 +179,7 @@ func (c capture) at(t time.Time) string { return fmt.Sprintf("%.1f s", t.Sub(c.b
 
 // trip returns the frame with which the guest tripped while the fault current flowed.
 func (c capture) trip(guest string, fault period) (observer.Sighting, bool) {
-	seen := within(c.trips[guest], fault)
-	// Repetitions of an earlier trip do not count.
-	i := slices.IndexFunc(seen, func(x observer.Sighting) bool { return x.Report.Trip && x.SqNum == 0 })
-	if i < 0 {
-		return observer.Sighting{}, false
-	}
-	return seen[i], true
+	return c.trips[guest].Trip(fault.from, fault.to)
 }
 
 // tripped returns the protections that tripped for the fault.

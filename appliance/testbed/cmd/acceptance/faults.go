@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"bumpless/appliance/testbed/mergingunit"
@@ -10,37 +9,17 @@ import (
 	"bumpless/appliance/testbed/refsite"
 )
 
-// faultLength is how long a fault current flows. A protection must trip within that time.
-const faultLength = 500 * time.Millisecond
-
 // inject makes the merging unit send a fault current, prints when each protection tripped, and returns the number of
 // protections that did. situation describes the state of the site.
 func (s *story) inject(situation string) (tripped int) {
 	s.injecting.Lock()
 	defer s.injecting.Unlock()
-	fault := period{from: s.now()}
-	s.site.MergingUnit.SetFault(true)
-	s.sleep(faultLength)
-	s.site.MergingUnit.SetFault(false)
-	fault.to = s.now()
+	fault := s.site.InjectFault(s.ctx)
 	s.mu.Lock()
-	s.faults = append(s.faults, fault)
+	s.faults = append(s.faults, period{fault.From, fault.To})
 	s.mu.Unlock()
-	s.sleep(faultLength / 2) // let the protections reset
-
-	c := s.capture()
-	var answers []string
-	for _, guest := range refsite.Protections {
-		answer := guest + " did not trip"
-		if trip, ok := c.trip(guest, fault); ok {
-			answer = fmt.Sprintf("%s on %s tripped after %d ms", guest, trip.Source,
-				trip.At.Sub(fault.from).Milliseconds())
-			tripped++
-		}
-		answers = append(answers, answer)
-	}
-	s.logf("FAULT of %d kA %s: %s", mergingunit.FaultA/1000, situation, strings.Join(answers, "; "))
-	return tripped
+	s.logf("FAULT of %d kA %s: %s", mergingunit.FaultA/1000, situation, fault.Answers)
+	return fault.Tripped
 }
 
 // fault injects a fault that at least the given number of protections must answer.

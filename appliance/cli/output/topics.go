@@ -47,6 +47,8 @@ KIND depends on the command:
   screen             address
   config             config, history or result
   setup              host_file
+  site, join         setup
+  token              token, tokens (list), accepted (cancel)
   doctor             report
   drill              progress (many), report (verify)
   records            records, record

@@ -40,15 +40,16 @@ var layers = map[string][]string{
 	"update":     {"config", "api"},
 	"commission": {"audit", "api"},
 	"support":    {"config", "api"},
+	"login":      {"host", "config", "pki", "api"},
 	"docs":       {},
 	"frontend":   {"host", "config", "audit", "pki", "api", "guestadd", "update", "docs", "enrolment"},
 	"daemon": {
 		"host", "config", "accounts", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup",
-		"frontend", "enrolment", "support",
+		"frontend", "enrolment", "support", "login",
 	},
 	"cli": {
 		"host", "config", "audit", "pki", "vm", "api", "stationbus", "diskimage", "backup", "guestadd", "update",
-		"frontend", "enrolment", "setup", "commission", "support",
+		"frontend", "enrolment", "setup", "commission", "support", "login",
 	},
 	"system": {"host", "config", "accounts", "audit", "pki", "api", "cli", "enrolment", "setup"},
 	"testbed": {

@@ -300,6 +300,7 @@ func errorReference(t *testing.T, p *page) {
 	p.table("code|meaning", rows)
 
 	used := map[string]bool{"usage": true, api.SessionEnded: true, api.NotAMember: true, api.RateLimited: true}
+	used[api.PasswordNeeded] = true
 	pattern := regexp.MustCompile(`(?:\bCode = |Refusal\{\s*Code: +|[rR]efuse\(\s*)"([a-z-]+)"`)
 	for dir, pkg := range packages(t) {
 		if !matches(dir, "appliance", "ha/replicated") || matches(dir, "appliance/testbed") {

@@ -5,7 +5,7 @@
 //
 // Each host counts for itself, so that a login needs no quorum. A lock lasts for minutes, never permanently, because
 // the serial console is the access of last resort. For the same reason, wrong passwords from the network are counted
-// separately, and lock an account only for the web page.
+// separately, and lock an account only for the web page and `bumpless login`.
 package accounts
 
 import (
@@ -58,7 +58,8 @@ func New(cfg *config.Live, log *slog.Logger, onLocked func(account string, wrong
 // Register adds the handlers of logins and of the console's own commands to mux.
 func (a *Accounts) Register(mux *api.Mux) {
 	api.Handle(mux, api.LogIn, func(ctx context.Context, _ api.Caller, c api.Credentials) (api.Caller, error) {
-		return a.logIn(ctx, c, atConsole)
+		user, err := a.logIn(ctx, c, atConsole)
+		return api.Caller{Name: user.Name, Role: user.Role}, err
 	})
 	a.registerWeb(mux)
 	api.Handle(mux, api.RunConsoleCommand, func(context.Context, api.Caller, api.ConsoleCommand) (api.Nothing, error) {
@@ -67,12 +68,12 @@ func (a *Accounts) Register(mux *api.Mux) {
 }
 
 // logIn does the same work for a known, an unknown and a locked account, so that its duration reveals nothing.
-func (a *Accounts) logIn(ctx context.Context, c api.Credentials, at place) (api.Caller, error) {
+func (a *Accounts) logIn(ctx context.Context, c api.Credentials, at place) (config.User, error) {
 	select {
 	case a.turn <- struct{}{}:
 		defer func() { <-a.turn }()
 	case <-ctx.Done():
-		return api.Caller{}, ctx.Err()
+		return config.User{}, ctx.Err()
 	}
 	site := a.config.Current()
 	var attempt tries
@@ -88,11 +89,23 @@ func (a *Accounts) logIn(ctx context.Context, c api.Credentials, at place) (api.
 	switch {
 	case admitted && correct:
 		a.counts.update(site.Users, func(all map[string]tries) { delete(all, keyOf(user, at)) })
-		return api.Caller{Name: user.Name, Role: user.Role}, nil
+		return user, nil
 	case admitted && attempt.Wrong >= freeTries:
 		a.onLocked(c.Name, attempt.Wrong)
 	}
-	return api.Caller{}, errRefused
+	return config.User{}, errRefused
+}
+
+// Unlock forgets the wrong passwords of an account on this host.
+func (a *Accounts) Unlock(name string) {
+	a.turn <- struct{}{}
+	defer func() { <-a.turn }()
+	site := a.config.Current()
+	account, _ := site.User(name) // an unknown account has no counts
+	a.counts.update(site.Users, func(all map[string]tries) {
+		delete(all, keyOf(account, atConsole))
+		delete(all, keyOf(account, fromNetwork))
+	})
 }
 
 // tries counts the consecutive wrong passwords of one account.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 )
 
 // LinkLifetime is how long a login link can be used.
@@ -61,21 +62,28 @@ func (a *Accounts) webLogIn(ctx context.Context, c api.WebCredentials) (api.Call
 		}
 		return l.user, l.valid, nil
 	}
+	unchanged := a.unchanged(c.Name)
+	user, err := a.LogInFromNetwork(ctx, c.Credentials)
+	return api.Caller{Name: user.Name, Role: user.Role}, unchanged, err
+}
+
+// LogInFromNetwork returns the account that the credentials prove.
+func (a *Accounts) LogInFromNetwork(ctx context.Context, c api.Credentials) (config.User, error) {
 	// Logins from the network queue here, so that a login at the console waits for at most one of them.
 	select {
 	case a.networkTurn <- struct{}{}:
 	case <-ctx.Done():
-		return api.Caller{}, nil, ctx.Err()
+		return config.User{}, ctx.Err()
 	}
-	unchanged, began := a.unchanged(c.Name), time.Now()
-	user, err := a.logIn(ctx, c.Credentials, fromNetwork)
+	began := time.Now()
+	user, err := a.logIn(ctx, c, fromNetwork)
 	// After a wrong password, the pause keeps guessing from taking more than a quarter of a CPU from the daemon.
 	pause := time.Duration(0)
 	if err != nil {
 		pause = min(3*time.Since(began), time.Second)
 	}
 	time.AfterFunc(pause, func() { <-a.networkTurn })
-	return user, unchanged, err
+	return user, err
 }
 
 // unchanged returns a function that reports whether an account is the same as now. That includes an account that

@@ -312,7 +312,8 @@ var (
 		Priority:    PriorityHigh,
 		Title:       "A certificate has expired.",
 		Consequence: "Users and other hosts may refuse it.",
-		Remedy:      "Issue a new one with `bumpless pki`.",
+		Remedy: "Run `bumpless pki renew HOST` or `bumpless pki rotate-ca`. " +
+			"With an offline CA, install a new certificate.",
 	})
 	AlarmCertificateUnreadable = defineAlarm(AlarmType{
 		ID:          "certificate.unreadable",
@@ -398,7 +399,8 @@ var (
 		Priority:    PriorityLow,
 		Title:       "A certificate expires within 180 days.",
 		Consequence: "Users and other hosts may then refuse it.",
-		Remedy:      "Issue a new one with `bumpless pki`.",
+		Remedy: "Run `bumpless pki renew HOST` or `bumpless pki rotate-ca`. " +
+			"With an offline CA, install a new certificate.",
 	})
 	AlarmRaftSetAside = defineAlarm(AlarmType{
 		ID:          "raft.set-aside",
@@ -488,7 +490,7 @@ var (
 		Latched:     true,
 		Title:       "An account was locked after too many wrong passwords.",
 		Consequence: "An intruder may be guessing passwords.",
-		Remedy:      "Run `bumpless audit` to find where the passwords were entered. A new password ends the lock.",
+		Remedy:      "Run `bumpless audit` to find where the passwords were entered. `bumpless user unlock` ends the lock.",
 	})
 	AlarmStreamsNotKnown = defineAlarm(AlarmType{
 		ID:          "streams.not-known",

@@ -127,13 +127,14 @@ var recordedSteps = []*Route{
 	PeerConfirmOff.Route, PeerApproveDrill.Route, PeerInjectFault.Route, PeerSleep.Route, PeerReadGuest.Route,
 	PeerRestoreFile.Route, PeerChangeDisks.Route, PeerScrub.Route, PeerSnapshot.Route, PeerAudit.Route,
 	PeerCollectSupport.Route,
+	PeerRenew.Route, PeerCAKey.Route,
 }
 
 // publicTexts lists the text fields of requests that are entered. Other texts can be secret, such as keys.
 var publicTexts = []string{
 	"guest", "guests", "host", "hosts", "to", "from", "target", "name", "id", "user", "serial", "reason", "comment",
 	"command", "kind", "action", "fault", "version", "file", "path", "dir", "disk", "subject", "component", "rule",
-	"clone_of", "signed_by", "lan", "category", "result",
+	"clone_of", "signed_by", "lan", "category", "result", "role",
 }
 
 const (
@@ -209,7 +210,7 @@ func (s *Session) enter(ctx context.Context, r *Route, request []byte, result tr
 
 func categoryOf(r *Route) trail.Category {
 	switch folder, _, _ := strings.Cut(r.Name, "/"); {
-	case r.Effect == EffectLogIn || r.Effect == EffectAdminister:
+	case slices.Contains([]Effect{EffectLogIn, EffectAdminister, EffectAccounts, EffectOwnPassword}, r.Effect):
 		return trail.Access
 	case r.Effect == EffectAudit || r == PeerAudit.Route:
 		return trail.Audit

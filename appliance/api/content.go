@@ -22,6 +22,8 @@ var commonFields = []string{"guest", "host", "reason", "dry_run"}
 var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[AcceptRequest]():       {"component", "rule", "withdraw"},
 	reflect.TypeFor[AcceptanceRequest]():   {"start", "omitted"},
+	reflect.TypeFor[AccountRequest]():      {"user", "role", "password", "current_password"},
+	reflect.TypeFor[SealedLogin]():         {"name", "sealed"},
 	reflect.TypeFor[AlarmTestRequest]():    {"for_ms"},
 	reflect.TypeFor[ApproveRequest]():      {"id"},
 	reflect.TypeFor[AuditRequest]():        {"limit", "before"},
@@ -35,6 +37,7 @@ var plainFields = map[reflect.Type][]string{
 	reflect.TypeFor[EndSessionsRequest]():  {"id", "user"},
 	reflect.TypeFor[DrillRequest]():        {"kind", "target"}, // the route and the drill's plan check the kind
 	reflect.TypeFor[InstallRequest]():      {"retry"},
+	reflect.TypeFor[IssueRequest]():        {"name", "role", "request"},
 	reflect.TypeFor[LatencyRequest]():      {"seconds"},
 	reflect.TypeFor[LendRequest]():         {"token", "dir"},
 	reflect.TypeFor[MarkRequest]():         {"id", "subject", "exact", "all", "for_ms"},

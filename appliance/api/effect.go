@@ -20,6 +20,8 @@ const (
 	EffectMembership  Effect = "membership"
 	EffectInstall     Effect = "install"
 	EffectAdminister  Effect = "administer"
+	EffectAccounts    Effect = "accounts"
+	EffectOwnPassword Effect = "own-password"
 	EffectAudit       Effect = "audit"
 	EffectConfigure   Effect = "configure"
 	EffectUnprotect   Effect = "unprotect"
@@ -52,7 +54,11 @@ var effectRules = []EffectRule{
 	{EffectAccess, []string{Operator, Engineer}, "reads or writes a guest's serial line or screen"},
 	{EffectMembership, []string{Operator, Engineer, Installer}, "adds a host, or removes a host that runs no guest"},
 	{EffectInstall, []string{Engineer, Installer}, "installs a signed release, or restarts a host that runs no guest"},
-	{EffectAdminister, []string{Engineer, SecurityAdmin}, "revokes a certificate, or limits or ends sessions"},
+	{EffectAdminister, []string{Engineer, SecurityAdmin},
+		"renews or revokes a certificate, rotates the CA, or limits or ends sessions"},
+	{EffectAccounts, []string{Engineer, SecurityAdmin, RoleManager},
+		"removes or unlocks an account, or sets the password of an account that has no more rights than the caller"},
+	{EffectOwnPassword, users, "changes the caller's own password"},
 	{EffectAudit, []string{Engineer, SecurityAdmin, SecurityAuditor}, "reads the audit trail"},
 	{EffectConfigure, []string{Operator, Engineer, SecurityAdmin},
 		"submits a configuration; each changed field adds an effect"},

@@ -35,7 +35,7 @@ var (
 )
 
 // EnrolmentRoutes lists the requests that the enrolment front end passes on for callers without a certificate.
-var EnrolmentRoutes = []*Route{GetOffer.Route, GetRelease.Route, Join.Route}
+var EnrolmentRoutes = []*Route{GetOffer.Route, GetRelease.Route, Join.Route, GetLoginKey.Route, LogInLaptop.Route}
 
 // TokenRequest asks for a join token.
 type TokenRequest struct {

@@ -11,6 +11,8 @@ var forWitness = map[string]string{
 	"peer/ping":           "it watches the other hosts",
 	"peer/audit-head":     "it notes the end of the other hosts' audit trails",
 	"peer/channels":       "it tests the alarm channels",
+	"peer/credentials":    "it learns of a new CA, and each change carries its own proof",
+	"peer/renew":          "it gets only the name and the rights of its present certificate",
 	"peer/lease":          "it relays a server's request to the leader",
 	"peer/propose":        "ha/replicated limits its commands",
 	"peer/sleep":          "it may lead, and the server checks the cluster state",

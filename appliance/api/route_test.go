@@ -13,7 +13,7 @@ import (
 func TestRolesFitTheEffect(t *testing.T) {
 	all := slices.Concat(pki.Roles, hosts, []string{AnonymousRole, FrontendRole})
 	// A daemon forwards these requests to another host, or submits them in its host's name.
-	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/"}
+	forwarded := []string{"guest/console", "guest/screen", "host/latency", "image/", "pki/renew", "user/unlock"}
 	for _, r := range Routes() {
 		has := func(role string) bool { return slices.Contains(r.Roles, role) }
 		for _, role := range r.Roles {
@@ -28,7 +28,7 @@ func TestRolesFitTheEffect(t *testing.T) {
 		case r.Effect == EffectInternal && !slices.Equal(r.Roles, hosts) && !slices.Equal(r.Roles, servers):
 			t.Errorf("%s is internal and has the roles %v; want hosts only", r.Name, r.Roles)
 		case r.Effect == EffectInternal || r.Effect == EffectRead:
-		case has(Viewer) || has(RoleManager):
+		case has(Viewer) && r != SetPassword.Route || has(RoleManager) && !strings.HasPrefix(r.Name, "user/"):
 			t.Errorf("%s has the effect %s and the roles %v; want no read-only role", r.Name, r.Effect, r.Roles)
 		case has(ServerRole) &&
 			!slices.ContainsFunc(forwarded, func(p string) bool { return strings.HasPrefix(r.Name, p) }):
@@ -78,7 +78,10 @@ var ungated = map[string]string{
 	"config/*":              "a running guest keeps its definition until its next start, and cannot be removed",
 	"console/command":       "a command that restarts the host needs it empty",
 	"session/*":             "a guest does not depend on a session",
-	"user/login":            "it only checks a password",
+	"user/*":                "a guest does not depend on an account",
+	"pki/issue":             "it only signs a certificate",
+	"pki/renew":             "open connections continue",
+	"pki/rotate-ca":         "the old CA is trusted until every host has renewed",
 	"web/login":             "it only checks a password",
 	"disk/adopt":            "the guest must be stopped",
 	"disk/delete":           "no guest uses the file",

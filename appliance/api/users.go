@@ -3,7 +3,6 @@ package api
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 )
 
 // Endpoints for front ends that have users of their own, such as the serial console.
@@ -71,9 +70,7 @@ func (m *Mux) identify(c Caller) (Caller, error) {
 	if !known || !c.IsUser() {
 		return c, nil
 	}
-	if slices.ContainsFunc(effectRules, func(r EffectRule) bool {
-		return slices.Contains(r.Roles, account.Role) && !c.May(r.Effect)
-	}) {
+	if !c.Covers(account.Role) {
 		return c, &Refusal{
 			Code: "permission-denied",
 			Text: fmt.Sprintf("%s has authenticated with the role %s, but the account in the configuration has the "+

@@ -21,12 +21,12 @@ import (
 
 // effectsOfRole repeats the rights of the roles other than ENGINEER, so that a slip in effectRules fails a test.
 var effectsOfRole = map[string]string{
-	api.Viewer:          "read",
-	api.RoleManager:     "read",
-	api.SecurityAuditor: "read annotate audit",
-	api.SecurityAdmin:   "read administer audit configure",
-	api.Installer:       "read membership install",
-	api.Operator:        "read annotate operate interrupt access membership configure",
+	api.Viewer:          "read own-password",
+	api.RoleManager:     "read own-password accounts",
+	api.SecurityAuditor: "read own-password annotate audit",
+	api.SecurityAdmin:   "read own-password accounts administer audit configure",
+	api.Installer:       "read own-password membership install",
+	api.Operator:        "read own-password annotate operate interrupt access membership configure",
 }
 
 // engineersOnly lists requests that cause split brain, leave a bay unprotected, change a guest's system or reach host
@@ -34,7 +34,7 @@ var effectsOfRole = map[string]string{
 var engineersOnly = []string{
 	"cluster/recover", "host/confirm-off", "drill/run-disruptive", "backup/restore", "snapshot/restore", "guest/add",
 	"guest/remove", "guest/set-firmware", "guest/use-replica", "image/upload", "image/create-disks", "disk/adopt",
-	"disk/delete", "console/command",
+	"disk/delete", "console/command", "pki/issue",
 }
 
 func mayRequest(role string, r *api.Route, dangerous bool) bool {

@@ -16,6 +16,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"bumpless/migrate/link"
 )
 
 // Types of the payload (in-toto attestation framework, v1).
@@ -124,10 +126,10 @@ func (e Envelope) signedBytes() []byte {
 }
 
 // Signer signs records with a host's certificate and private key.
-type Signer struct {
-	certificate *x509.Certificate
-	key         crypto.Signer
-}
+type Signer struct{ pair func() tls.Certificate }
+
+// NewSigner returns a Signer that calls pair for each signature, so that the host's certificate can be renewed.
+func NewSigner(pair func() tls.Certificate) *Signer { return &Signer{pair} }
 
 // LoadSigner returns a Signer that uses the host's TLS certificate and key files.
 func LoadSigner(cert, key string) (*Signer, error) {
@@ -135,22 +137,21 @@ func LoadSigner(cert, key string) (*Signer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load the key that signs records: %w", err)
 	}
-	signer, ok := pair.PrivateKey.(crypto.Signer)
-	if !ok {
-		return nil, fmt.Errorf("load the key that signs records: %s cannot sign", key)
-	}
-	leaf, err := x509.ParseCertificate(pair.Certificate[0])
-	return &Signer{leaf, signer}, err
+	return NewSigner(func() tls.Certificate { return pair }), nil
 }
 
 // Sign returns this host's signature of the envelope's payload.
 func (s *Signer) Sign(e Envelope) (Signature, error) {
-	sum := sha256.Sum256(e.signedBytes())
-	sig, err := s.key.Sign(rand.Reader, sum[:], crypto.SHA256)
+	pair, sum := s.pair(), sha256.Sum256(e.signedBytes())
+	key, ok := pair.PrivateKey.(crypto.Signer)
+	if !ok {
+		return Signature{}, errors.New("sign a record: the host's key cannot sign")
+	}
+	sig, err := key.Sign(rand.Reader, sum[:], crypto.SHA256)
 	if err != nil {
 		return Signature{}, fmt.Errorf("sign a record: %w", err)
 	}
-	return Signature{KeyID: s.certificate.SerialNumber.Text(16), Sig: sig, Certificate: s.certificate.Raw}, nil
+	return Signature{KeyID: pair.Leaf.SerialNumber.Text(16), Sig: sig, Certificate: pair.Leaf.Raw}, nil
 }
 
 // hostRole is the organisational unit in a host's certificate.
@@ -182,7 +183,7 @@ func withoutExpiry(c *x509.Certificate) *x509.Certificate {
 	return &copied
 }
 
-// Authority reads the site's CA certificate from a PEM file and returns a pool for verifying signatures.
+// Authority reads the site's CAs, also the retired CAs, from a PEM file and returns a pool for verifying signatures.
 func Authority(file string) (*x509.CertPool, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -193,16 +194,21 @@ func Authority(file string) (*x509.CertPool, error) {
 
 // ParseAuthority is like Authority, but takes the content of the file.
 func ParseAuthority(file string, text []byte) (*x509.CertPool, error) {
-	block, _ := pem.Decode(text)
-	if block == nil || block.Type != "CERTIFICATE" {
+	pool, found := x509.NewCertPool(), false
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" && block.Type != link.RetiredCA {
+			continue
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, fmt.Errorf("read the certificate %s: %w", file, err)
+		}
+		pool.AddCert(withoutExpiry(c))
+		found = true
+	}
+	if !found {
 		return nil, fmt.Errorf("read the certificate: %s contains no PEM certificate", file)
 	}
-	c, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("read the certificate %s: %w", file, err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(withoutExpiry(c))
 	return pool, nil
 }
 

@@ -22,7 +22,7 @@ func (v certVerifier) Verify(_ context.Context, data, sig []byte) error {
 
 func TestReferenceImplementationVerifiesEnvelope(t *testing.T) {
 	s := newSite(t)
-	verifier, err := dsse.NewMultiEnvelopeVerifier(2, certVerifier{s.a.certificate}, certVerifier{s.b.certificate})
+	verifier, err := dsse.NewMultiEnvelopeVerifier(2, certVerifier{s.a.pair().Leaf}, certVerifier{s.b.pair().Leaf})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -326,7 +326,7 @@ func TestVerifyIgnoresTheSignatureOfARevokedCertificate(t *testing.T) {
 	list := []Envelope{s.write(store, 1, "before"), s.write(store, 3, "after")}
 	list[1].Signatures[1].KeyID = "1234" // the signature does not cover it
 	r, err := Verify(list, s.authority, func(serial string, atMs int64) bool {
-		return serial == s.b.certificate.SerialNumber.Text(16) && atMs > 2
+		return serial == s.b.pair().Leaf.SerialNumber.Text(16) && atMs > 2
 	})
 	if err != nil || r.Records[0].Problem != "" || !strings.Contains(r.Records[1].Problem, `"host-b" is revoked`) {
 		t.Errorf("Verify() = %+v, %v; want only the second record to be unsound", r, err)

@@ -10,6 +10,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"bumpless/migrate/link"
 )
 
 // Checked is a record together with the result of verifying it. Verify recomputes the verdict.
@@ -103,7 +105,7 @@ func inspect(e Envelope, r Record, authority *x509.CertPool, voids Voids) Checke
 func (e Envelope) withoutVoid(voids Voids, atMs int64) (_ Envelope, revoked []string) {
 	e.Signatures = slices.DeleteFunc(slices.Clone(e.Signatures), func(s Signature) bool {
 		c, err := x509.ParseCertificate(s.Certificate) // the signer chooses KeyID freely; Signers reports err
-		if err != nil || voids == nil || !voids(c.SerialNumber.Text(16), atMs) {
+		if err != nil || voids == nil || !voids(link.SerialOf(c), atMs) {
 			return false
 		}
 		revoked = append(revoked, fmt.Sprintf("%.64q", c.Subject.CommonName))

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/audit"
+	"bumpless/migrate/link"
 )
 
 // Version is the version of the format.
@@ -162,7 +163,7 @@ func (t Trust) Check(b *Backup) error {
 		return fmt.Errorf("backup %s is changed, or is signed under another CA (see --signed-by): %w", b.ID, err)
 	}
 	c, err := x509.ParseCertificate(b.Envelope.Signatures[0].Certificate)
-	if err == nil && t.Revoked != nil && t.Revoked(c.SerialNumber.Text(16), b.AtMs) {
+	if err == nil && t.Revoked != nil && t.Revoked(link.SerialOf(c), b.AtMs) {
 		return fmt.Errorf("backup %s is signed with a revoked certificate of host %s: "+
 			"if it is not forged, pass the CA's certificate with --signed-by", b.ID, hosts[0])
 	}

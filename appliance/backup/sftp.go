@@ -31,9 +31,9 @@ const dialTimeout = 30 * time.Second
 // Login is a host's SSH key for the backup server.
 type Login struct{ signer ssh.Signer }
 
-// NewLogin derives a Login from the content of the host's private key file. So the site has no further secret.
-func NewLogin(hostKey []byte) (Login, error) {
-	seed, err := hkdf.Key(sha256.New, hostKey, nil, "bumpless backup login", ed25519.SeedSize)
+// NewLogin derives a Login from a secret of the host.
+func NewLogin(secret []byte) (Login, error) {
+	seed, err := hkdf.Key(sha256.New, secret, nil, "bumpless backup login", ed25519.SeedSize)
 	if err != nil {
 		return Login{}, err
 	}

@@ -36,7 +36,7 @@ func (v *localCommands) cloneGuestCommand(t *target) *cobra.Command {
 			if err := config.GuestName(args[1]); err != nil {
 				return commands.Misuse("guest clone: NEW is the clone's name: %v", err)
 			}
-			if t.host != "" {
+			if t.remote() {
 				return commands.Misuse("guest clone reads the disks locally: run it on the server that has them, " +
 					"without --host")
 			}

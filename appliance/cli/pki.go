@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -25,14 +26,14 @@ func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 	}
 	c := &cobra.Command{
 		Use:   "pki",
-		Short: "create and revoke the site's certificates",
+		Short: "manage the site's certificates; a command with DIR uses an offline CA",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  v.Family,
 	}
 	c.AddCommand(
 		&cobra.Command{
 			Use:   "init DIR SITE",
-			Short: "create the site's CA; keep its key in a safe",
+			Short: "create an offline CA; keep its key in a safe",
 			Args:  between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
 				if _, err := pki.Init(args[0], args[1]); err != nil {
@@ -115,7 +116,7 @@ func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 			},
 		},
 		&cobra.Command{
-			Use:   "renew DIR HOST",
+			Use:   "renew-relay DIR HOST",
 			Short: "create a new certificate and key for a relay, and revoke its old certificates",
 			Args:  between(2, 2),
 			RunE: func(_ *cobra.Command, args []string) error {
@@ -145,10 +146,47 @@ func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
 				return made(args[0], args[1])
 			},
 		},
+		v.issueCommand(),
 		p.passwordCommand(v),
 		v.revokeCommand(t),
 		v.revocationsCommand())
 	return c
+}
+
+func (v *localCommands) issueCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "issue NAME ROLE",
+		Short: "get a certificate for a program from the servers' CA; it writes NAME.crt, NAME.key and NAME-ca.crt",
+		Args:  between(2, 2),
+		RunE: func(c *cobra.Command, args []string) error {
+			name := args[0]
+			if err := config.HostName(name); err != nil { // user names follow the rules for host names
+				return commands.Misuse("pki issue: name %v", err)
+			}
+			if _, err := os.Lstat(name + ".key"); err == nil {
+				return commands.Misuse("pki issue: %s.key exists and is not replaced: remove it first", name)
+			}
+			key, request, err := pki.NewRequest()
+			if err != nil {
+				return err
+			}
+			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
+				r := api.IssueRequest{Name: name, Role: args[1], Request: string(request)}
+				got, err := api.IssueCertificate.Call(ctx, b, r)
+				if err != nil {
+					return err
+				}
+				if err := errors.Join(os.WriteFile(name+"-ca.crt", []byte(got.CAs), 0o644),
+					os.WriteFile(name+".crt", []byte(got.Certificate), 0o644),
+					os.WriteFile(name+".key", key, 0o600)); err != nil {
+					return err
+				}
+				return v.Answer("pki", "certificate", name+".crt", func() {
+					v.Screen.Printf("made %s.crt and its key\n", name)
+				})
+			})
+		},
+	}
 }
 
 func (p Program) passwordCommand(v *localCommands) *cobra.Command {

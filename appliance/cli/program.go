@@ -89,6 +89,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
 		commands.SetUp.Of(p.siteCommands(v, t)...),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
+		commands.SetUp.Of(p.loginCommand(v, t), v.logoutCommand(t), p.userCommand(v, t)),
 		commands.Tools.Of(p.relayCommand(v, t), p.exportCommand(v, t), p.versionCommand(v),
 			p.completionCommand(), p.manCommand(), p.gatewayCommand()),
 	)

@@ -348,7 +348,7 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 	i := install(t)
 	for _, line := range []string{"pki init $D/new south", "pki host $D/new host-c 10.0.0.1 10.0.0.2",
 		"pki operator $D/new ann ENGINEER",
-		"pki pair $D/relays 10.0.1.2 10.0.2.2", "pki renew $D/relays 10.0.2.2", "pki revoke --relays " +
+		"pki pair $D/relays 10.0.1.2 10.0.2.2", "pki renew-relay $D/relays 10.0.2.2", "pki revoke --relays " +
 			"$D/relays 10.0.1.2"} {
 		if out, errs, status := i.enter(line); status != commands.Done || !strings.Contains(out, "made ") {
 			t.Errorf("%q = %d %q %q; want done", line, status, out, errs)
@@ -380,11 +380,12 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 		{"pki revoke --relays $D/relays 10.0.9.9", "10.0.9.9.crt: no such file", commands.Failed},
 		{"pki revoke --relays $D/relays $D/new/ann.crt", "was not issued by the CA", commands.Failed},
 		{"pki foo",
-			"no command \"foo\"; there are host, init, log-receiver, operator, pair, password, renew, revocations, revoke, " +
-				"sign (see `bumpless help pki`)",
+			"no command \"foo\"; there are host, init, issue, log-receiver, operator, pair, password, renew, " +
+				"renew-relay, revocations, revoke, rotate-ca, sign, status (see `bumpless help pki`)",
 			commands.Misused},
 		{"help pki foo",
-			"there are host, init, log-receiver, operator, pair, password, renew, revocations, revoke, sign (see `bumpless help pki`)",
+			"there are host, init, issue, log-receiver, operator, pair, password, renew, renew-relay, " +
+				"revocations, revoke, rotate-ca, sign, status (see `bumpless help pki`)",
 			commands.Misused},
 		{"pki operator $D/new bob BOSS", `no role "BOSS"`, commands.Failed},
 		{"pki host $D/new host-d 10.0.0.256", "not an IP address", commands.Misused},

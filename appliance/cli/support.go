@@ -91,7 +91,7 @@ func (p Program) bundleOf(ctx context.Context, v *localCommands, t *target) (sup
 }
 
 // onHost reports whether the command runs on a host of the site, and uses that host's daemon.
-func (t *target) onHost() bool { return t.host == "" }
+func (t *target) onHost() bool { return !t.remote() }
 
 // saveBundle writes the bundle to path. The file appears only when it is complete.
 func saveBundle(ctx context.Context, b support.Bundle, path string) (problems []string, size int64, err error) {

@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
+	"bumpless/appliance/login"
 	"bumpless/migrate/link"
 )
 
@@ -27,6 +28,10 @@ type target struct {
 
 	socket, site, hostFile, host string
 	cert, key, ca                string
+	profileFlag                  string
+
+	loggedIn *login.Profile // see profile
+	conn     *login.Conn    // to the site of loggedIn
 }
 
 func (t *target) addFlags(root *cobra.Command) error {
@@ -41,6 +46,8 @@ func (t *target) addFlags(root *cobra.Command) error {
 	f.StringVar(&t.cert, "cert", "", "your certificate `file`")
 	f.StringVar(&t.key, "key", "", "your private key `file`; default: the --cert path with the extension .key")
 	f.StringVar(&t.ca, "ca", "", "the site's CA certificate `file`; default ca.crt in the site's pki_dir")
+	f.StringVar(&t.profileFlag, "profile", "",
+		"use your login at this `site`; default $BUMPLESS_PROFILE, then the site of the last login")
 	return root.RegisterFlagCompletionFunc("host", t.hosts)
 }
 
@@ -52,11 +59,27 @@ func (t *target) hostFilePath() string {
 }
 
 // source names the origin of what load and local return, for messages.
-func (t *target) source() string { return cmp.Or(t.sitePath(), "this host's saved configuration") }
+func (t *target) source() string {
+	if t.loggedIn != nil {
+		return "the site " + t.loggedIn.Site
+	}
+	return cmp.Or(t.sitePath(), "this host's saved configuration")
+}
 
 // load returns the site's configuration without asking a daemon: from the site file if the user has
-// named one, otherwise as this host has saved it.
+// named one, otherwise as this host has saved it. Only after a login does it ask the site.
 func (t *target) load() (config.Site, error) {
+	if p, err := t.profile(); err != nil {
+		return config.Site{}, err
+	} else if p != nil {
+		ctx, cancel := context.WithTimeout(t.ctx, commands.CallTimeout)
+		defer cancel()
+		c, err := api.GetConfig.Call(ctx, t.connection(p), api.Nothing{})
+		if err != nil {
+			return config.Site{}, err
+		}
+		return config.Parse(t.source(), []byte(c.Text))
+	}
 	return terminal.Interruptible(t.ctx, func() (config.Site, error) {
 		if t.sitePath() != "" {
 			return config.Load(t.sitePath())
@@ -73,6 +96,11 @@ func (t *target) load() (config.Site, error) {
 // local returns the directories and addresses of the site. Unlike load, it needs no saved configuration,
 // which only root can read.
 func (t *target) local() (config.Local, error) {
+	if p, err := t.profile(); err != nil {
+		return config.Local{}, err
+	} else if p != nil {
+		return p.Local(), nil
+	}
 	if site, err := t.load(); err == nil || t.sitePath() != "" {
 		return site.Local(), err
 	}
@@ -94,8 +122,13 @@ func (t *target) open() (api.Conn, error) {
 		return rpc.NewLocalClient(t.socket), nil
 	}
 	local, err := t.local()
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) && t.sitePath() == "" {
+		return nil, fmt.Errorf("%w; on a laptop, run `bumpless login HOST`", err)
+	} else if err != nil {
 		return nil, err
+	}
+	if t.host == "" && t.loggedIn != nil {
+		return t.connection(t.loggedIn), nil
 	}
 	if t.host == "" {
 		return rpc.NewLocalClient(local.Socket()), nil
@@ -103,9 +136,17 @@ func (t *target) open() (api.Conn, error) {
 	return t.at(t.host)
 }
 
+// connection returns the connection to the site of a login. All requests of a command share it.
+func (t *target) connection(p *login.Profile) api.Conn {
+	if t.conn == nil {
+		t.conn = connect(p, "")
+	}
+	return t.conn
+}
+
 // hasDaemon reports whether the user has selected a daemon, or this machine has the socket of one.
 func (t *target) hasDaemon() bool {
-	if t.socket != "" || t.host != "" {
+	if t.socket != "" || t.remote() {
 		return true
 	}
 	local, err := t.local()
@@ -127,7 +168,7 @@ func (t *target) caFile() string {
 }
 
 // at returns a TLS client for the named host.
-func (t *target) at(host string) (*rpc.Client, error) {
+func (t *target) at(host string) (api.Conn, error) {
 	site, err := t.local()
 	if err != nil {
 		return nil, err
@@ -137,9 +178,12 @@ func (t *target) at(host string) (*rpc.Client, error) {
 		return nil, commands.Misuse("no host %q in %s, there are %s", host, t.source(),
 			strings.Join(peerNames(site), ", "))
 	}
+	if t.loggedIn != nil {
+		return connect(t.loggedIn, host), nil
+	}
 	if t.cert == "" {
-		return nil, commands.Misuse("host %s needs your certificate: pass --cert FILE (`bumpless pki operator` "+
-			"creates one)", h.Name)
+		return nil, commands.Misuse("host %s needs your certificate: run `bumpless login HOST`, or pass "+
+			"--cert FILE (`bumpless pki operator` creates one)", h.Name)
 	}
 	if strings.HasSuffix(t.cert, ".key") {
 		return nil, commands.Misuse("--cert %s: pass the .crt file; its key is read from the same folder, "+

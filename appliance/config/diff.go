@@ -71,7 +71,7 @@ func Diff(from, to Site) []Change {
 		if c.Old == c.New || (c.Old == "" || c.New == "") && (all[field] == "0" || all[field] == "false") {
 			continue // equal, or an unset field of an item that is added or removed
 		}
-		if strings.HasSuffix(field, "].password") {
+		if strings.HasSuffix(field, "].password") || strings.HasSuffix(field, "].signature") {
 			c.Old, c.New = hide(c.Old), hide(c.New)
 		}
 		changes = append(changes, c)

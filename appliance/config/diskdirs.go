@@ -26,9 +26,17 @@ func (c *checker) diskDirs(dirs []string) {
 	}
 }
 
-// CheckDiskPaths is CheckDiskPath for each disk of g that a server writes to.
+// CheckDiskPaths is CheckDiskPath for each disk of g that a server writes to, and CheckReadable for its other files.
 func (s Site) CheckDiskPaths(g Guest) error {
+	if err := s.CheckReadable(g.Kernel, g.Initrd); err != nil {
+		return err
+	}
 	for _, d := range g.Disks {
+		if d.ReadOnly() {
+			if err := s.CheckReadable(d.Path); err != nil {
+				return err
+			}
+		}
 		if !rbd.Is(d.Path) && (!d.ReadOnly() || d.Image != "") {
 			if err := s.CheckDiskPath(d.Path); err != nil {
 				return err
@@ -74,6 +82,32 @@ func (s Site) CheckDiskPath(path string) error {
 			strings.Join(dirs, ", "))
 	case slices.ContainsFunc([]string{s.StateDir, s.RunDir, s.PKIDir}, below) && !below(s.DiskDir()):
 		return fmt.Errorf("%.255s is in a directory of the daemon: use %s", path, s.DiskDir())
+	}
+	return nil
+}
+
+// CheckReadable returns an error if one of the paths could reveal this host's keys to a guest, a backup or a fence
+// device. The paths are from the configuration, which a witness can write while it is the Raft leader.
+func (s Site) CheckReadable(paths ...string) error {
+	for _, path := range paths {
+		if !filepath.IsAbs(path) { // no file, or an image in Ceph
+			continue
+		}
+		target, err := filepath.EvalSymlinks(path)
+		info, statErr := os.Stat(path)
+		if statErr != nil {
+			continue // the reader reports it
+		}
+		keys, keysErr := os.Stat(s.PKIDir)
+		parent, parentErr := os.Stat(filepath.Dir(target))
+		switch {
+		case err != nil || within("/proc", target) || keysErr == nil && parentErr == nil && os.SameFile(keys, parent):
+			return fmt.Errorf("%.255s is in pki_dir or in /proc, which have this host's keys: use another directory", path)
+		case info.Mode()&fs.ModeDevice != 0 && target != os.DevNull:
+			if err := s.CheckDiskPath(path); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -77,3 +77,23 @@ func TestDiskDirsAreBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestNoPathOfTheConfigurationRevealsAKey(t *testing.T) {
+	s, other := Site{PKIDir: t.TempDir()}, t.TempDir()
+	key, link, kernel := filepath.Join(s.PKIDir, "a.ca-key"), filepath.Join(other, "link"), filepath.Join(other, "kernel")
+	for _, err := range []error{os.WriteFile(key, nil, 0o600), os.WriteFile(kernel, nil, 0o600), os.Symlink(key, link)} {
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for path, allowed := range map[string]bool{
+		kernel: true, "": true, "/dev/null": true, other + "/missing": true,
+		key: false, link: false, "/proc/self/root" + key: false,
+		other + "/../" + filepath.Base(s.PKIDir) + "/a.ca-key": false,
+		"/proc/self/mem": false, "/dev/zero": false,
+	} {
+		if err := s.CheckDiskPaths(Guest{Initrd: path}); (err == nil) != allowed {
+			t.Errorf("CheckDiskPaths() with the initrd %q = %v; want it allowed: %v", path, err, allowed)
+		}
+	}
+}

@@ -12,6 +12,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"bumpless/watchdog/health"
@@ -41,7 +42,7 @@ type Site struct {
 	// It must be on a tmpfs. The path has no comma and at most 40 bytes, because socket paths are limited to 108.
 	// It cannot change after installation. Default /run/bumpless.
 	RunDir string `yaml:"run_dir"`
-	// PKIDir is the directory with ca.crt and the host's NAME.crt and NAME.key (see `bumpless pki`). It cannot
+	// PKIDir is the directory with ca.crt and the host's NAME.crt and NAME.key; the daemon renews them. It cannot
 	// change after installation. Default /etc/bumpless/pki.
 	PKIDir string `yaml:"pki_dir"`
 	// DiskDirs lists at most 16 directories below which a server may write guests' disks, beside state_dir/disks. For
@@ -336,6 +337,15 @@ func Blank() Site {
 	s := Site{Version: Version, Hosts: make([]Host, 1)}
 	s.defaults(func(string) bool { return false })
 	return s
+}
+
+// ManagementAPIAddress returns the management address, at which the API serves users too. It returns "" if the host has
+// none, or if it is one of the ControlAddresses.
+func (h Host) ManagementAPIAddress() string {
+	if slices.Contains(h.ControlAddresses(), h.Management.Address) {
+		return ""
+	}
+	return h.Management.Address
 }
 
 // defaults sets the default of each field for which has returns false. A field that is explicitly 0 or "" keeps

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"sync/atomic"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
@@ -19,6 +20,8 @@ type apiServer struct {
 	server        *rpc.Server
 	local, remote net.Listener
 	tls           *tls.Config
+	// management serves the management address. Its limits are separate, so that strangers there cannot delay a lease.
+	management atomic.Pointer[rpc.Server]
 }
 
 // listen opens the unix socket, and each of this host's addresses as soon as the machine has it.
@@ -51,6 +54,48 @@ func (s *apiServer) serveRemote(ctx context.Context) error { return s.serve(ctx,
 func (s *apiServer) serve(ctx context.Context, l net.Listener, config *tls.Config) error {
 	defer context.AfterFunc(ctx, func() { s.server.Close() })()
 	return s.server.Serve(l, config)
+}
+
+// serveManagement serves the API on the management address, and follows changes of that address, until ctx ends.
+func (d *Daemon) serveManagement(ctx context.Context, s *apiServer, mux *api.Mux) error {
+	log := d.log.With("part", "api")
+	address, stop := "", func() {}
+	defer func() { stop() }()
+	for site := range d.config.Watch(ctx) {
+		host, _ := site.Host(d.self.Name) // a removed host has no address
+		if host.ManagementAPIAddress() == address {
+			continue
+		}
+		stop()
+		if address, stop = host.ManagementAPIAddress(), func() {}; address == "" {
+			continue
+		}
+		l, err := lan.Listen(lan.WithPort([]string{address}, d.self.APIPort), log)
+		if err != nil {
+			return fmt.Errorf("listen for the control API: %w", err)
+		}
+		server := rpc.NewServer(d.self.Name, mux, log)
+		server.SetIdentify(d.trust.Identify)
+		s.management.Store(server)
+		stop = func() {
+			server.Close()
+			l.Close()
+		}
+		go func() {
+			if err := server.Serve(l, s.tls); err != nil {
+				log.Warn("the API no longer serves the management address", "error", err)
+			}
+		}()
+	}
+	return nil
+}
+
+// recheck closes the connections whose certificates are no longer accepted.
+func (s *apiServer) recheck() {
+	s.server.Recheck()
+	if m := s.management.Load(); m != nil {
+		m.Recheck()
+	}
 }
 
 // close releases the listeners, also if they were never served.

@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/daemon/acceptance"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/auditor"
+	"bumpless/appliance/daemon/authority"
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
@@ -105,6 +106,7 @@ func (d *Daemon) prepareHost() (err error) {
 func (d *Daemon) buildCluster() error {
 	role := replicated.Role(d.self.Role)
 	d.trust = trust.Open(d.site, d.self.Name, d.alarms, d.log) // before any port opens
+	d.trust.Config = d.config.Live
 	tls, err := d.trust.HostConfig()
 	if err != nil {
 		return err
@@ -360,7 +362,8 @@ func (d *Daemon) buildBackups() {
 		Hypervisor: d.hypervisor,
 		Cluster:    d.cluster,
 		Recorder:   d.recorder,
-		KeyFile:    d.trust.Files.Key,
+		KeyFile:    filepath.Join(d.site.StateDir, "backup-login.key"),
+		AdoptCAs:   func(text []byte) error { return d.authority.Adopt(text) },
 		CAFile:     d.trust.Files.CA,
 		Instances:  d.observed,
 		SpecOf: func(g config.Guest) vm.Spec {
@@ -375,6 +378,18 @@ func (d *Daemon) buildBackups() {
 // buildControl constructs the parts that carry out users' requests.
 func (d *Daemon) buildControl(release string) {
 	d.accounts = accounts.New(d.config.Live, d.log.With("part", "accounts"), d.reportLockedAccount)
+	d.authority = authority.New(authority.Deps{
+		Log: d.log.With("part", "authority"), Self: d.self.Name, Config: d.config.Live, Trust: d.trust, Alarms: d.alarms,
+		Others: d.cluster.Others,
+		Peer:   func(host string) api.Conn { return d.cluster.Peer(host) },
+		Dial: func(host string) (api.Conn, func()) {
+			c := d.cluster.Peer(host).Fresh()
+			return c, c.Disconnect
+		},
+		HasLeader:     func() bool { return d.raft.Leader() != "" },
+		CheckPassword: d.accounts.LogInFromNetwork,
+		Now:           time.Now,
+	})
 	d.tester = &frontends.Tester{
 		Self: d.self.Name, Alarms: d.alarms, Others: d.cluster.Others,
 		Peer: func(host string) api.Conn { return d.cluster.Peer(host) },

@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/daemon/acceptance"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/auditor"
+	"bumpless/appliance/daemon/authority"
 	"bumpless/appliance/daemon/backups"
 	"bumpless/appliance/daemon/claims"
 	"bumpless/appliance/daemon/cluster"
@@ -84,14 +85,15 @@ type Daemon struct {
 	vcpus      *monitor.VCPUWait
 	cpus       *instances.CPUComparison
 
-	auditor  *auditor.Auditor
-	outbox   *outbox.Outbox
-	tester   *frontends.Tester
-	recorder *recorder.Recorder
-	control  *control.Backend
-	drills   *runner.Runner
-	backups  *backups.Service
-	accounts *accounts.Accounts
+	auditor   *auditor.Auditor
+	outbox    *outbox.Outbox
+	tester    *frontends.Tester
+	recorder  *recorder.Recorder
+	control   *control.Backend
+	drills    *runner.Runner
+	backups   *backups.Service
+	accounts  *accounts.Accounts
+	authority *authority.Service
 
 	diagnosis  *diagnosis.Service
 	acceptance acceptance.Service

@@ -18,6 +18,7 @@ func (d *Daemon) mux() (*api.Mux, error) {
 		d.recorder, d.fences, d.partner, d.replicas, d.snapshots, d.images, d.disks, d.backups,
 		d.survey, d.trust, d.accounts, d.auditor, d.tester,
 		d.diagnosis, d.acceptance,
+		d.authority, control.Users{Backend: d.control, Passwords: d.accounts},
 		control.Machine{
 			Socket: api.MachineSocket, Self: d.self.Name,
 			Peer: func(host string) api.Conn { return d.cluster.Peer(host) },

@@ -25,14 +25,14 @@ func (d *Daemon) buildRecorder(o Options) {
 	if damaged := store.Damaged(); len(damaged) > 0 {
 		d.log.Warn("damaged audit records were moved to records/damaged in state_dir", "files", damaged)
 	}
-	signer, err := audit.LoadSigner(d.trust.Files.Cert, d.trust.Files.Key)
-	if err != nil {
-		d.log.Warn("cannot load the signing key; this host will not sign audit records", "error", err)
-	}
-	authority, err := audit.Authority(d.trust.Files.CA)
-	if err != nil {
-		d.log.Warn("cannot load the CA certificate; this host will not store other hosts' audit records", "error", err)
-		authority = x509.NewCertPool()
+	credentials := d.trust.Credentials()
+	authority := func() *x509.CertPool {
+		pool, err := audit.ParseAuthority(d.trust.Files.CA, credentials.CAs())
+		if err != nil {
+			d.log.Warn("cannot use the CA's certificate; this host will not store other hosts' records", "error", err)
+			return x509.NewCertPool()
+		}
+		return pool
 	}
 	d.recorder = recorder.New(recorder.Deps{
 		Log:       d.log,
@@ -45,7 +45,7 @@ func (d *Daemon) buildRecorder(o Options) {
 		Facts:     factsOf(d.config.Live, o),
 		Presence:  d.presence,
 		Store:     store,
-		Signer:    signer,
+		Signer:    audit.NewSigner(credentials.Pair),
 		Authority: authority,
 		Written: func(r audit.Record) {
 			for _, a := range recorder.AlarmsOf(r) {

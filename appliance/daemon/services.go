@@ -36,6 +36,8 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 
 		{Name: "config", Run: d.config.Run},
 		{Name: "config-bootstrap", Run: func(ctx context.Context) error { return d.config.Bootstrap(ctx, d.raft) }},
+		{Name: "api-management", Run: func(ctx context.Context) error { return d.serveManagement(ctx, server, mux) }},
+		{Name: "authority", Run: d.authority.Run},
 		{Name: "trust-file", Run: d.trust.Save},
 		{Name: "trust-connections", Run: d.enforceTrust(server)},
 		{Name: "trust-certificates", Run: func(ctx context.Context) error { return d.trust.Record(ctx, d.raft) }},

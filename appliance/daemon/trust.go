@@ -13,7 +13,7 @@ import (
 func (d *Daemon) enforceTrust(server *apiServer) func(context.Context) error {
 	return func(ctx context.Context) error {
 		return d.trust.Enforce(ctx, d.raft, trust.Connections{
-			Recheck:    server.server.Recheck,
+			Recheck:    server.recheck,
 			Disconnect: func(host string) { d.disconnect(ctx, host) },
 		})
 	}

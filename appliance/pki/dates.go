@@ -38,22 +38,22 @@ func CheckValidity(now time.Time, file string) (Validity, string) {
 			"Guests keep running. Correct the clock", c.NotBefore.UTC().Format(day), file)
 	case now.After(c.NotAfter):
 		return Expired, fmt.Sprintf("the certificate %s expired on %s, according to this host's clock. "+
-			"Guests keep running. Issue a new one (`bumpless pki`), or correct the clock", file,
+			"Guests keep running. Renew it (`bumpless pki`), or correct the clock", file,
 			c.NotAfter.UTC().Format(day))
 	case now.Add(warnBefore).After(c.NotAfter):
-		return ExpiresSoon, fmt.Sprintf("the certificate %s expires on %s: issue a new one (`bumpless pki`)", file,
+		return ExpiresSoon, fmt.Sprintf("the certificate %s expires on %s: renew it (`bumpless pki`)", file,
 			c.NotAfter.UTC().Format(day))
 	}
 	return Valid, ""
 }
 
-// SerialOf returns the serial number of the certificate in file, in the format of link.Serial.
+// SerialOf returns the serial number of the certificate in file, as link.SerialOf does.
 func SerialOf(file string) (string, error) {
 	c, err := Load(file)
 	if err != nil {
 		return "", err
 	}
-	return link.Serial(c.SerialNumber), nil
+	return link.SerialOf(c), nil
 }
 
 // NameOf returns the subject's common name of the certificate in file.

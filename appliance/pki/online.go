@@ -24,8 +24,9 @@ import (
 
 // The lifetimes of the certificates that an online CA issues.
 const (
-	hostLifetime  = 2 * 365 * 24 * time.Hour
-	loginLifetime = 30 * 24 * time.Hour
+	hostLifetime   = 2 * 365 * 24 * time.Hour
+	clientLifetime = leafYears * 365 * 24 * time.Hour
+	loginLifetime  = 30 * 24 * time.Hour
 )
 
 // maxSuccessions is the number of rotations that a laptop may miss and still recognise the site.
@@ -153,6 +154,10 @@ func (o Online) issue(request []byte, subject pkix.Name, lifetime time.Duration)
 	if err != nil {
 		return nil, err
 	}
+	// A clock that is years behind, as after the loss of its battery, would make the certificate expire at once.
+	if o.now().Before(s.cert.NotBefore) && subject.OrganizationalUnit[0] == HostRole {
+		lifetime += s.cert.NotBefore.Sub(o.now())
+	}
 	template := leafTemplate(subject, o.now(), o.now().Add(lifetime))
 	if subject.OrganizationalUnit[0] == HostRole {
 		template.DNSNames = []string{subject.CommonName}
@@ -210,6 +215,17 @@ func (o Online) IssueLogin(request []byte, account config.User) ([]byte, error) 
 	return o.issue(request, pkix.Name{
 		CommonName: account.Name, OrganizationalUnit: []string{account.Role}, Organization: []string{loginMark(account)},
 	}, loginLifetime)
+}
+
+// IssueClient returns the certificate of a program, such as Prometheus. It needs no account, and is not renewed.
+func (o Online) IssueClient(request []byte, name, role string) ([]byte, error) {
+	if err := config.HostName(name); err != nil { // user names follow the rules for host names
+		return nil, fmt.Errorf("invalid name: %w", err)
+	}
+	if !slices.Contains(Roles, role) {
+		return nil, fmt.Errorf("%.60q is not a role; want one of %v", role, Roles)
+	}
+	return o.issue(request, pkix.Name{CommonName: name, OrganizationalUnit: []string{role}}, clientLifetime)
 }
 
 // Renew returns the successor of a host's or a login's certificate, for the key in request. The caller must have

@@ -2,7 +2,9 @@ package pki
 
 import (
 	"bytes"
+	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"os"
@@ -173,4 +175,23 @@ func FuzzParseTrust(f *testing.F) {
 			t.Error("Merge() has left no CA")
 		}
 	})
+}
+
+func TestSignTurnsNoOtherRoleIntoAHost(t *testing.T) {
+	dir := t.TempDir()
+	a := valueOf(Init(dir, "north"))
+	check(t, a.Operator("alice", "VIEWER"))
+	users, fresh := valueOf(readKeys(filepath.Join(dir, "alice.key")))[0], valueOf(newKey())
+	for name, request := range map[string][]byte{
+		"a user's key": valueOf(x509.CreateCertificateRequest(rand.Reader,
+			&x509.CertificateRequest{Subject: pkix.Name{CommonName: "host-a"}}, users)),
+		"a user's name": valueOf(x509.CreateCertificateRequest(rand.Reader,
+			&x509.CertificateRequest{Subject: pkix.Name{CommonName: "alice"}}, fresh)),
+		"a user's role": valueOf(x509.CreateCertificateRequest(rand.Reader,
+			&x509.CertificateRequest{Subject: pkix.Name{CommonName: "bob", OrganizationalUnit: []string{"VIEWER"}}}, fresh)),
+	} {
+		if _, err := a.Sign(encode("CERTIFICATE REQUEST", request)); err == nil {
+			t.Errorf("Sign() of a request with %s = nil; want an error", name)
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/migrate/link"
@@ -25,7 +26,7 @@ const TrustFile = "ca.crt"
 // PEM types in TrustFile. Other programs read only the first type, so they do not trust a retired CA.
 const (
 	pemCertificate = "CERTIFICATE"
-	pemRetired     = "RETIRED CA"
+	pemRetired     = link.RetiredCA
 	pemSuccession  = "CA SUCCESSION"
 	pemRetirement  = "CA RETIREMENT"
 )
@@ -172,6 +173,30 @@ func (t Trust) IssuerOf(c *x509.Certificate) *x509.Certificate {
 	return nil
 }
 
+// FromRetiredCA reports whether a verified certificate names a retired CA as its issuer.
+func (t Trust) FromRetiredCA(c *x509.Certificate) bool {
+	return slices.ContainsFunc(t.cas, func(issuer ca) bool {
+		return issuer.retired() && len(c.AuthorityKeyId) > 0 && bytes.Equal(c.AuthorityKeyId, issuer.cert.SubjectKeyId)
+	})
+}
+
+// Pinned returns a Trust with only the CA of t that has the fingerprint, and whether there is such a CA. Merge adds its
+// successors.
+func (t Trust) Pinned(fingerprint string) (Trust, bool) {
+	digits := func(s string) string {
+		return strings.ReplaceAll(strings.TrimPrefix(strings.ToLower(s), "sha256:"), ":", "")
+	}
+	for _, c := range t.All() {
+		if digits(Fingerprint(c)) == digits(fingerprint) {
+			return Trust{[]ca{{cert: c}}}, true
+		}
+	}
+	return Trust{}, false
+}
+
+// Equal reports whether t and other have the same content.
+func (t Trust) Equal(other Trust) bool { return bytes.Equal(t.PEM(), other.PEM()) }
+
 // Merge returns t with those changes of offered that t's active CAs prove. offered may come from anyone.
 func (t Trust) Merge(offered Trust) Trust {
 	t.cas = slices.Clone(t.cas)
@@ -255,7 +280,7 @@ func Install(dir, host string, certificate, cas []byte) error {
 			"want a host's certificate from the site's CA", host, name, RoleOf(pair.Leaf))
 	}
 	key, err := encodeKey(pair.PrivateKey)
-	if err == nil {
+	if old, _ := LoadTrust(dir); err == nil && !t.Equal(old) { // a missing or damaged file is replaced
 		err = t.Save(dir)
 	}
 	// The key file has the old and the new key until the certificate is replaced, so a power cut leaves a valid pair.

@@ -23,6 +23,7 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/iec61850/ether"
+	"bumpless/migrate/link"
 )
 
 // A placement frame carries an agent.Placement to a host that may be reachable only over the station bus. It is a
@@ -80,7 +81,7 @@ func (a Arbiter) exchange(ctx context.Context) error {
 	defer conn.Close()
 	for twice := a.Presence.runTwice(); len(twice) > 0 && ctx.Err() == nil; twice = a.Presence.runTwice() {
 		for guest, vlan := range twice {
-			payload, err := signPlacement(a.Placement(guest), a.TLS.Certificates[0])
+			payload, err := signPlacement(a.Placement(guest), link.OwnPair(a.TLS))
 			if err != nil {
 				return err
 			}

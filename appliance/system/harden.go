@@ -102,6 +102,7 @@ func firewallRules(site config.Site, host config.Host) string {
 	accept("%s %s", management, answer)
 	accept("%s %s", management, ephemeral)
 	if a := host.Management.Address; a != "" {
+		accept("%s %s tcp dport %d", management, matchAddress("daddr", a), host.APIPort)
 		for _, p := range site.ManagementPorts() {
 			accept("iifname { %q, %q, %q } %s meta l4proto %s th dport %d", managementName, lanAName, lanBName,
 				matchAddress("daddr", a), p.Protocol, p.Number)

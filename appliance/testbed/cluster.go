@@ -193,7 +193,7 @@ func (c *Cluster) certificates() error {
 	return nil
 }
 
-// RenewCertificate gives a host a new key and certificate, which its daemon reads at its next start.
+// RenewCertificate gives a host a new key and certificate, which a running daemon loads within seconds.
 func (c *Cluster) RenewCertificate(host string) error {
 	a, err := pki.Open(c.PKIDir())
 	if err != nil {

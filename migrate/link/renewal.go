@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// RetiredCA is the PEM type of a CA's certificate that verifies old signatures, but no connection.
+const RetiredCA = "RETIRED CA"
+
 // renewalPrefix begins the subject's serialNumber attribute in a renewed certificate: "renewal N of SERIAL".
 const renewalPrefix = "renewal "
 

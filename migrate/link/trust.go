@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
-	"os"
 	"slices"
 	"time"
 )
@@ -38,7 +37,7 @@ func (f Files) Load() (*tls.Config, error) {
 // lease and stop its protection guests. Servers that accept users must check the dates of user certificates themselves.
 func (f Files) LoadRevoking(revoked func(serial string) bool) (*tls.Config, error) {
 	return f.LoadAdmitting(func(c *x509.Certificate) error {
-		if serial := Serial(c.SerialNumber); revoked(serial) {
+		if serial := SerialOf(c); revoked(serial) {
 			return fmt.Errorf("the certificate of %s with the serial number %s is revoked", c.Subject.CommonName, serial)
 		}
 		return nil
@@ -47,24 +46,11 @@ func (f Files) LoadRevoking(revoked func(serial string) bool) (*tls.Config, erro
 
 // LoadAdmitting is like LoadRevoking, but refuses each certificate of the CA for which admit returns an error.
 func (f Files) LoadAdmitting(admit func(*x509.Certificate) error) (*tls.Config, error) {
-	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
-	if err != nil {
-		return nil, fmt.Errorf("load the certificate %s and its key %s: %w", f.Cert, f.Key, err)
+	var c Credentials
+	if _, err := c.Load(f); err != nil {
+		return nil, err
 	}
-	authority, err := loadCA(f.CA)
-	if err != nil {
-		return nil, fmt.Errorf("load the site's CA: %w", err)
-	}
-	t := trust{authority, f.Role, admit}
-	config := &tls.Config{
-		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: authority, ClientCAs: authority,
-		InsecureSkipVerify: true, // crypto/tls would check the dates; VerifyConnection checks everything else
-		VerifyConnection:   t.server,
-	}
-	serving := config.Clone()
-	serving.ClientAuth, serving.VerifyConnection = tls.RequireAnyClientCert, t.client // also without dates
-	config.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return serving, nil }
-	return config, nil
+	return c.config(f.Role, admit), nil
 }
 
 // Serial formats a certificate's serial number in hexadecimal, without leading zeros.
@@ -80,11 +66,7 @@ func dateless(c *x509.Certificate) *x509.Certificate {
 	return &copied
 }
 
-func loadCA(path string) (*x509.CertPool, error) {
-	rest, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
+func parseCAs(path string, rest []byte) (*x509.CertPool, error) {
 	pool, found := x509.NewCertPool(), false
 	for {
 		var block *pem.Block

@@ -97,6 +97,18 @@ func plainPath(dial func(context.Context) (net.Conn, error)) *path {
 	return &path{url: "http://bumpless/v1/", hedge: hedgeAfter, http: client, urgent: client, longLived: client}
 }
 
+// Fresh returns a client for the same host with connections of its own, which present the newest certificate.
+func (c *Client) Fresh() *Client {
+	fresh := &Client{name: c.name}
+	for _, p := range c.preferredPaths() {
+		if p.config != nil {
+			p = newPath(p.address, p.config)
+		}
+		fresh.paths = append(fresh.paths, p)
+	}
+	return fresh
+}
+
 // Paths returns the status of each network path to the host.
 func (c *Client) Paths() (list []api.PathStatus) {
 	for _, p := range c.paths {

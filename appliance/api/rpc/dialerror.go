@@ -50,13 +50,21 @@ func (c *Client) certificateError(err error) error {
 	mine, reason := cmp.Or(c.cert, "this certificate"), strings.TrimPrefix(alert.Err.Error(), "tls: ")
 	switch reason {
 	case "certificate required", "unknown certificate authority":
-		return fmt.Errorf("%s rejects %s: it is not signed by this site's CA", c.name, mine)
+		return rejection("%s rejects %s: it is not signed by this site's CA", c.name, mine)
 	case "bad certificate": // the alert does not carry the reason
-		return fmt.Errorf("%s rejects %s: bad certificate: it may be revoked; `bumpless audit --result refused` "+
+		return rejection("%s rejects %s: bad certificate: it may be revoked; `bumpless audit --result refused` "+
 			"shows the reason, and `bumpless pki` creates a new certificate", c.name, mine)
 	}
 	if !strings.Contains(reason, "certificate") {
 		return nil
 	}
-	return fmt.Errorf("%s rejects %s: %s", c.name, mine, reason)
+	return rejection("%s rejects %s: %s", c.name, mine, reason)
 }
+
+// rejectionError is a message whose cause is api.ErrCertificateRejected.
+type rejectionError string
+
+func rejection(format string, args ...any) error { return rejectionError(fmt.Sprintf(format, args...)) }
+
+func (e rejectionError) Error() string { return string(e) }
+func (e rejectionError) Unwrap() error { return api.ErrCertificateRejected }

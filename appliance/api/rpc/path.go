@@ -23,6 +23,7 @@ import (
 type path struct {
 	address string // "ip:port", or "" for a unix socket
 	url     string
+	config  *tls.Config // nil for a unix socket
 	// header is added to every request. It may be nil.
 	header http.Header
 	// Ordinary requests, urgent requests and long-lived responses (watches and streams) have separate connection pools,
@@ -66,6 +67,7 @@ const connsPerPath = 8 * attemptsPerPath
 
 func newPath(address string, config *tls.Config) *path {
 	p := &path{address: address, url: "https://bumpless/v1/", hedge: hedgeAfter, state: api.PathStatus{Address: address}}
+	p.config = config
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return p.dialled.add(lan.Dial(ctx, address)) }
 	client := func(most int) *http.Client {
 		return &http.Client{Transport: &http.Transport{
@@ -164,7 +166,7 @@ func (p *path) readResponse(ctx context.Context, route *api.Route, id string, bo
 	defer response.Body.Close()
 	a := answer{status: response.StatusCode, text: response.Status}
 	if response.TLS != nil && len(response.TLS.PeerCertificates) > 0 {
-		a.serial = link.Serial(response.TLS.PeerCertificates[0].SerialNumber)
+		a.serial = link.SerialOf(response.TLS.PeerCertificates[0])
 	}
 	if a.body, err = io.ReadAll(io.LimitReader(response.Body, maxResponse+1)); err == nil && len(a.body) > maxResponse {
 		err = fmt.Errorf("the response is longer than %d bytes", maxResponse)

@@ -190,7 +190,7 @@ func (s *Server) checkDates(c api.Caller, leaf *x509.Certificate) error {
 		return &api.Refusal{
 			Code: "invalid-certificate",
 			Text: fmt.Sprintf("the certificate of %s expired on %s, and %s: "+
-				"issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
+				"run `bumpless login`, issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
 				leaf.NotAfter.UTC().Format(day), clock),
 		}
 	case now.Before(leaf.NotBefore):
@@ -237,7 +237,11 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 		response, err := s.responses.once(duplicateKey(caller, route, r), func() ([]byte, error) {
 			// Do not cancel the handler if this connection closes. The same request may have arrived over the other LAN
 			// too, and be waiting for the same response.
-			return session.Call(context.WithoutCancel(r.Context()), route, request)
+			ctx := context.WithoutCancel(r.Context())
+			if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
+				ctx = api.WithCertificate(ctx, r.TLS.PeerCertificates[0])
+			}
+			return session.Call(ctx, route, request)
 		})
 		if s.answered(w, r); err != nil {
 			fail(w, err)

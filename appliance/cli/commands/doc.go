@@ -67,6 +67,9 @@
 //	records       [audit.Record]  of `records`
 //	record        audit.Record    of `records show`
 //	audit         api.SiteTrail    of `audit`: entries, and for each host the result of verifying its trail
+//	users         [Account]        of `user list`
+//	login         object           of `login`: site, name, role; of `logout`: site
+//	certificates  Certificates     of `pki status`, and the last line of `pki rotate-ca`
 //	certificate   string           of `pki`: the file that was created
 //	revocations   string           of `pki`: the revocation list for relays
 //	revoked       list             of `pki revocations`: serial, name, and retired_at_ms for a removed or replaced host

@@ -1,18 +1,102 @@
 package commands
 
 import (
-	"github.com/spf13/cobra"
+	"context"
+	"fmt"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
 )
 
 func (v *Runner) pkiCommand() *cobra.Command {
-	c := &cobra.Command{Use: "pki", Short: "revoke a certificate", Args: cobra.ArbitraryArgs, RunE: v.Family}
+	c := &cobra.Command{Use: "pki", Short: "manage the site's certificates", Args: cobra.ArbitraryArgs, RunE: v.Family}
 	c.AddCommand(v.RevokeCommand("SERIAL", func(serial string) (api.RevokeRequest, error) {
 		return api.RevokeRequest{Serial: serial}, nil
-	}))
+	}), v.renewCommand(), v.rotateCommand(), &cobra.Command{
+		Use:   "status",
+		Short: "show the fingerprints of the site's CAs, and the hosts' certificates",
+		Args:  NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			status, err := v.certificates(c.Context())
+			if err != nil {
+				return err
+			}
+			return v.Answer("pki", "certificates", status, func() { output.PrintCertificates(v.Screen, status) })
+		},
+	})
 	return c
+}
+
+func (v *Runner) certificates(ctx context.Context) (status api.Certificates, err error) {
+	err = v.Call(ctx, func(ctx context.Context, b api.Conn) (err error) {
+		status, err = api.GetCertificates.Call(ctx, b, api.Nothing{})
+		return err
+	})
+	return status, err
+}
+
+func (v *Runner) renewCommand() *cobra.Command {
+	var r api.RenewRequest
+	c := &cobra.Command{
+		Use:   "renew HOST",
+		Short: "give a host a new key and a new certificate now; it does so by itself once a year",
+		Args:  AtMost("HOST"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return Misuse("pki renew: HOST is missing; `%spki status` lists the hosts", v.Prefix)
+			}
+			r.Host = args[0]
+			return Submit(c.Context(), v, "pki", api.RenewCertificate, r)
+		},
+	}
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
+	return c
+}
+
+func (v *Runner) rotateCommand() *cobra.Command {
+	var r api.RotateRequest
+	var noWait bool
+	c := &cobra.Command{
+		Use:   "rotate-ca",
+		Short: "replace the site's CA and every host's certificate; guests are not affected",
+		Long: "The hosts complete the rotation by themselves, also after a restart. The old CA is trusted until every\n" +
+			"host has a new certificate, so a host that is off delays the end.",
+		Args: NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := Submit(c.Context(), v, "pki", api.RotateCA, r); err != nil || r.DryRun || noWait {
+				return err
+			}
+			return v.awaitRotation(c.Context())
+		},
+	}
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
+	c.Flags().BoolVar(&noWait, "no-wait", false, "return as soon as the rotation has begun")
+	return c
+}
+
+// rotationTimeout is how long `pki rotate-ca` waits. A rotation takes a few seconds if every host answers.
+const rotationTimeout = 45 * time.Second
+
+func (v *Runner) awaitRotation(ctx context.Context) error {
+	for end := time.Now().Add(rotationTimeout); ; {
+		status, err := v.certificates(ctx)
+		switch {
+		case err == nil && status.Waiting == "":
+			return v.Answer("pki", "certificates", status, func() { output.PrintCertificates(v.Screen, status) })
+		case time.Now().After(end) && err != nil:
+			return fmt.Errorf("the rotation continues by itself, but its state is unknown: %w", err)
+		case time.Now().After(end):
+			return fmt.Errorf("the rotation continues by itself, and the old CA is still trusted: %s", status.Waiting)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pollInterval):
+		}
+	}
 }
 
 // RevokeCommand returns `pki revoke ARGUMENT`. identify converts the argument to a request with a serial number.

@@ -45,7 +45,7 @@ func (v *Runner) commands() []*cobra.Command {
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.auditCommand(), v.latencyCommand()),
 		Backups.Of(v.BackupCommand(nil)),
 		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.tokenCommand(), v.pkiCommand(),
-			v.sessionsCommand(), v.webCommand()),
+			v.userCommand(), v.sessionsCommand(), v.webCommand()),
 	)
 }
 

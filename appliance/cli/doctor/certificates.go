@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -25,11 +26,11 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 		}}
 	}
 	own, err := pki.Load(files.Cert)
-	ca, err2 := pki.Load(files.CA)
+	cas, err2 := pki.LoadTrust(m.site.PKIDir)
 	if err := errors.Join(err, err2); err != nil {
 		return []Finding{notChecked("the certificate", err, "")}
 	}
-	found := evaluateCertificate(m.self.Name, own, ca)
+	found := evaluateCertificate(m.self.Name, own, cmp.Or(cas.IssuerOf(own), cas.Newest()))
 	for _, file := range []string{files.Cert, files.CA} {
 		if state, text := pki.CheckValidity(time.Now(), file); state != pki.Valid {
 			found = append(found, Finding{
@@ -38,8 +39,8 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 				Summary:  text,
 				Impact: "users' clients reject a certificate outside its validity period; " +
 					"the hosts' daemons still accept it",
-				Remedy: "check the date (`timedatectl`), then create a new certificate on the machine " +
-					"that has ca.key",
+				Remedy: "check the date (`timedatectl`), then run `bumpless pki renew " + m.self.Name +
+					"`, or install a certificate from the offline CA",
 			})
 		}
 	}

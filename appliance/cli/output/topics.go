@@ -52,7 +52,9 @@ KIND depends on the command:
   doctor             report
   drill              progress (many), report (verify)
   records            records, record
-  pki                certificate, revocations, revoked, person
+  pki                certificate, certificates, revocations, revoked, person
+  user               users (list)
+  login, logout      login
   update             hosts, step (many), updated
   qemu               tested
   relay              relay, rules
@@ -100,6 +102,7 @@ var codes = map[string]string{
 	"not-a-member":        "the caller's certificate names a host that is not a member, as far as the answering host knows",
 	"permission-denied":   "the caller is not authenticated, or the caller's role may not send this request",
 	"login-failed":        "the name or the password is wrong, or the account is locked",
+	"password-needed":     "a change of your own password needs your present password",
 	"session-ended":       "the session was idle, its user's account was changed, or an administrator ended it",
 	"no-leader":           "the cluster has no leader at the moment; check that most hosts are running, and retry",
 	"no-quorum":           "too few hosts would stay in service to form a quorum",

@@ -37,6 +37,14 @@ func readLine(ctx context.Context, in io.Reader) (string, error) {
 // Password reads a new password. If in is a terminal, it prompts twice without echo and returns an error if the
 // answers differ; Ctrl-C returns context.Canceled. Otherwise it reads one line.
 func Password(ctx context.Context, in io.Reader, prompts io.Writer) (string, error) {
+	return Secret(ctx, in, prompts, NewPassword...)
+}
+
+// NewPassword lists the questions for a new password.
+var NewPassword = []string{"Password: ", "Repeat password: "}
+
+// Secret is like Password, but asks the given questions.
+func Secret(ctx context.Context, in io.Reader, prompts io.Writer, questions ...string) (string, error) {
 	// Raw mode spans both prompts, so that input typed between them is not echoed.
 	isTerminal, restore := Raw(in)
 	defer restore()
@@ -51,8 +59,8 @@ func Password(ctx context.Context, in io.Reader, prompts io.Writer) (string, err
 		io.Reader
 		io.Writer
 	}{in, prompts}, "")
-	var answers [2]string
-	for i, prompt := range []string{"Password: ", "Repeat password: "} {
+	answers := make([]string, len(questions))
+	for i, prompt := range questions {
 		answer, err := Interruptible(ctx, func() (string, error) { return editor.ReadPassword(prompt) })
 		if errors.Is(err, io.EOF) { // Ctrl-C or Ctrl-D
 			err = context.Canceled
@@ -63,7 +71,7 @@ func Password(ctx context.Context, in io.Reader, prompts io.Writer) (string, err
 		}
 		answers[i] = answer
 	}
-	if answers[0] != answers[1] {
+	if answers[0] != answers[len(answers)-1] {
 		return "", errors.New("the passwords do not match")
 	}
 	return answers[0], nil

@@ -87,7 +87,7 @@ func (o *operation) plan(ctx context.Context) (*plan, error) {
 }
 
 // readSite reads the files that belong to no guest. The configuration keeps the hosts of the present site, because
-// their hardware may be new.
+// their hardware may be new, and its accounts.
 func (o *operation) readSite(ctx context.Context, p *plan) error {
 	text, err := p.reader.ReadAll(ctx, backup.SiteFile)
 	if err != nil {
@@ -101,6 +101,9 @@ func (o *operation) readSite(ctx context.Context, p *plan) error {
 		o.step("the section hosts differs from the backup, and stays as it is")
 	}
 	saved.Hosts = p.site.Hosts
+	for _, u := range p.site.Users { // otherwise the restore would end the login of the user who runs it
+		saved.Users = append(slices.DeleteFunc(saved.Users, func(old config.User) bool { return old.Name == u.Name }), u)
+	}
 	saved.StateDir, saved.RunDir, saved.PKIDir = p.site.StateDir, p.site.RunDir, p.site.PKIDir
 	if p.site, err = config.Parse("the restored configuration", saved.YAML()); err != nil {
 		return config.WithoutPositions(err)
@@ -558,6 +561,11 @@ func (o *operation) restoreRest(ctx context.Context, p *plan) error {
 	}
 	if _, err := o.configure(ctx, p, p.configuration, false); err != nil {
 		return err
+	}
+	if o.SignedBy != "" && o.AdoptCAs != nil {
+		if err := o.AdoptCAs([]byte(o.SignedBy)); err != nil {
+			o.step("the signatures of the former CA stay unknown: %v", err)
+		}
 	}
 	kept := 0
 	for _, e := range p.records {

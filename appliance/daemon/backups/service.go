@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
@@ -47,10 +49,13 @@ type Deps struct {
 	Hypervisor Hypervisor
 	Cluster    Cluster
 	Recorder   *recorder.Recorder
-	// KeyFile and CAFile are the paths of this host's private key and of the CA's certificate.
+	// KeyFile is the path of the secret behind this host's SFTP login, which is created when it is first needed. CAFile
+	// is the path of the CA's certificate.
 	KeyFile, CAFile string
-	Instances       func() []agent.Observed // returns the instances on this host
-	SpecOf          func(config.Guest) vm.Spec
+	// AdoptCAs makes the signatures of a former site's CAs verifiable. It may be nil.
+	AdoptCAs  func(text []byte) error `dep:"optional"`
+	Instances func() []agent.Observed // returns the instances on this host
+	SpecOf    func(config.Guest) vm.Spec
 	// Release stops all replication into this host's replicas of a guest's disks.
 	Release func(ctx context.Context, guest string) error
 	// Firmware returns a guest's UEFI variables and TPM state as package firmware packs them, or nil.
@@ -104,8 +109,18 @@ func (s *Service) checkServer() error {
 	return nil
 }
 
+// creatingLogin keeps two requests from creating different secrets.
+var creatingLogin sync.Mutex
+
+// login does not use the key of the host's certificate, because the SFTP server would not know its renewals.
 func (s *Service) login() (backup.Login, error) {
+	creatingLogin.Lock()
+	defer creatingLogin.Unlock()
 	key, err := os.ReadFile(s.KeyFile)
+	if errors.Is(err, os.ErrNotExist) {
+		key = []byte(rand.Text() + rand.Text())
+		err = atomicfile.Write(s.KeyFile, key, 0o600)
+	}
 	if err != nil {
 		return backup.Login{}, err
 	}
@@ -220,7 +235,7 @@ func (s *Service) target(
 
 // trust returns which backups the request accepts.
 func (s *Service) trust(ctx context.Context, r api.BackupRequest) (backup.Trust, error) {
-	t := backup.Trust{Site: s.Config.Current().Site.Site, Authority: s.Recorder.Authority}
+	t := backup.Trust{Site: s.Config.Current().Site.Site, Authority: s.Recorder.Authority()}
 	if r.SignedBy == "" {
 		t.Revoked = s.Cluster.NewestState(ctx).Revocations.Voids
 		return t, nil

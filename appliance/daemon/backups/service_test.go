@@ -2,6 +2,7 @@ package backups
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -135,7 +136,8 @@ func newBench(t *testing.T, schedule string) *bench {
 	must(t, err)
 	r.Signer, err = audit.LoadSigner(dir+"/pki/host-b.crt", dir+"/pki/host-b.key")
 	must(t, err)
-	r.Authority, err = audit.Authority(dir + "/pki/ca.crt")
+	authority, err := audit.Authority(dir + "/pki/ca.crt")
+	r.Authority = func() *x509.CertPool { return authority }
 	must(t, err)
 	b.Service = New(Deps{
 		Log:         log,

@@ -44,6 +44,9 @@ func itemsOf(g config.Guest) (list []item) {
 
 // open opens a file or a block device that no guest writes to. If d has a format, it returns what a guest would read.
 func (s *Service) open(ctx context.Context, d vm.Disk) (content, error) {
+	if err := s.Config.Current().CheckReadable(d.Path); err != nil {
+		return content{}, err
+	}
 	if d.Format != "" {
 		disk, err := diskview.OpenImage(ctx, d, s.Config.Current().RunDir)
 		if err != nil {

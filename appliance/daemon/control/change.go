@@ -29,7 +29,9 @@ type configEdit struct {
 	restored map[string]string
 	// firmware holds the UEFI variables and TPM state of new guests, by name.
 	firmware map[string]replicated.SealedFirmware
-	dryRun   bool
+	// onlyUsers states that apply changes only accounts, and has authorised the change itself.
+	onlyUsers bool
+	dryRun    bool
 }
 
 // maxEditAttempts bounds how often an edit is recomputed because another one was committed first.
@@ -80,7 +82,7 @@ func (b *Backend) prepareEdit(
 	if len(r.Changes) == 0 {
 		return c, r, nil
 	}
-	if err := authoriseChange(by, state, old, next); err != nil {
+	if err := authoriseChange(by, state, old, next); err != nil && !e.onlyUsers {
 		return c, api.ConfigResult{}, err
 	}
 	if err := siteconfig.Check(state, old, next); err != nil {

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/ecdsa"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -129,7 +127,7 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 		return "", err
 	}
 	if c, err := parseCertificate(j.token.Certificate); err == nil && key.Equal(c.PublicKey) {
-		if j.state.Revoked(link.Serial(c.SerialNumber)) {
+		if j.state.Revoked(link.SerialOf(c)) {
 			return "", refuse(replicated.NotAllowed, "this machine has joined with the token, but its certificate "+
 				"was revoked since: run `bumpless token` on a server for a new token")
 		}
@@ -233,14 +231,14 @@ func checkCertificate(server enrolment.Server, text, host string, key *ecdsa.Pub
 	if err != nil {
 		return "", refuse(replicated.Malformed, "the site cannot accept the machine's certificate: %v", err)
 	}
-	return link.Serial(c.SerialNumber), nil
+	return link.SerialOf(c), nil
 }
 
 // enrolmentServer reads this host's identity, which changes when its certificate is renewed.
 func (b *Backend) enrolmentServer() (s enrolment.Server, err error) {
-	files := trust.FilesOf(b.Config.Current().Site, b.Self)
-	if s.Pair, err = tls.LoadX509KeyPair(files.Cert, files.Key); err == nil {
-		s.CAs, err = os.ReadFile(files.CA)
+	var own link.Credentials
+	if _, err = own.Load(trust.FilesOf(b.Config.Current().Site, b.Self)); err == nil {
+		s.Pair, s.CAs = own.Pair(), own.CAs()
 	}
 	return s, err
 }

@@ -134,6 +134,10 @@ func (b *Backend) changeMembers(
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
+	if _, offline := b.authority().Issuer(); offline == nil && c.AddHost == nil &&
+		state.Hosts[r.Host].Role == replicated.Server {
+		text += ". The old machine has the CA's key: unless you wipe it, run `bumpless pki rotate-ca`"
+	}
 	if r.DryRun {
 		return api.Accepted{Text: api.DryRunText(text)}, nil
 	}

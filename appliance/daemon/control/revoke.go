@@ -21,7 +21,7 @@ func (b *Backend) Revoke(ctx context.Context, by api.Caller, r api.RevokeRequest
 			Code: string(replicated.NotAllowed),
 			Text: fmt.Sprintf("host %s uses this certificate: without it, it gets no lease and its guests are "+
 				"stopped. "+
-				"Give it a new one first (`bumpless pki host`) and restart its daemon; "+
+				"Replace the host (`bumpless token --replace`), or install a certificate from an offline CA; "+
 				"or pass --force if a stolen key is the greater risk", host),
 		}
 	}
@@ -57,8 +57,7 @@ func accountNote(users []config.User, name string) string {
 	if !slices.ContainsFunc(users, func(u config.User) bool { return u.Name == name }) {
 		return ""
 	}
-	return "; " + name + " can still log in with a password: to prevent that, remove the account from `users` with " +
-		"`bumpless config edit`"
+	return "; " + name + " can still log in with a password: to prevent that, run `bumpless user remove " + name + "`"
 }
 
 // userOf returns the host whose daemon uses the certificate, or "" if no such host is known.

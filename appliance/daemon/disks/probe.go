@@ -52,6 +52,20 @@ func (s *Service) Probe(ctx context.Context, g config.Guest, hosts, mark []strin
 	return nil
 }
 
+// checkReadable returns an error if the guest could read this host's keys.
+func (s *Service) checkReadable(ctx context.Context, spec vm.Spec) error {
+	paths := []string{spec.Kernel, spec.Initrd}
+	for _, d := range spec.Disks {
+		if d.ReadOnly && d.Ceph == nil {
+			paths = append(paths, d.Path)
+		}
+	}
+	_, err := unlessHung(ctx, func() (api.Nothing, error) {
+		return api.Nothing{}, s.Config.Current().CheckReadable(paths...)
+	})
+	return err
+}
+
 // unlessHung returns the result of f, or an error when ctx ends first. A file system can block f for ever.
 func unlessHung[T any](ctx context.Context, f func() (T, error)) (zero T, _ error) {
 	var result T

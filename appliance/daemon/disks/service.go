@@ -138,7 +138,9 @@ func (s *Service) Open(ctx context.Context, guest string, claim *agent.Claim, in
 		}
 	}
 	spec, _ := s.Hypervisor.Spec(guest) // the hypervisor rejects an unknown guest
-	err = s.checkShared(ctx, spec, !incoming && g.StartCause == plan.CauseFirstStart)
+	if err = s.checkReadable(ctx, spec); err == nil {
+		err = s.checkShared(ctx, spec, !incoming && g.StartCause == plan.CauseFirstStart)
+	}
 	for _, image := range s.localImages(spec) {
 		var release func()
 		switch {

@@ -18,8 +18,11 @@ var (
 func serve(daemon net.Conn, _ []*os.File) error { return fence.Serve(daemon) }
 
 // Open returns the host's fence device. Its driver runs in an unprivileged child process, which is started on demand.
-func Open(h config.Host) (*fence.Remote, error) {
+func Open(site config.Site, h config.Host) (*fence.Remote, error) {
 	f := h.Fence
+	if err := site.CheckReadable(f.PasswordFile); err != nil {
+		return nil, err
+	}
 	return fence.OpenRemote(fence.Config{
 		Host:         h.Name,
 		Kind:         f.Kind,

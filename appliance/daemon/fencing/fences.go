@@ -111,7 +111,7 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 		if h.Fence.Kind == "" {
 			continue
 		}
-		d, err := Open(h)
+		d, err := Open(s.Site, h)
 		if err != nil {
 			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
 			continue

@@ -60,6 +60,9 @@ func checkPowerless(c *x509.Certificate, site config.Site, host config.Host) err
 			return err
 		}
 		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+			if block.Type != "CERTIFICATE" { // ca.crt also has retired CAs and their proofs
+				continue
+			}
 			other, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
 				return fmt.Errorf("%s: %w", path, err)

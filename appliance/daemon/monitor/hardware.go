@@ -69,7 +69,7 @@ func (h *Hardware) configure() {
 		return
 	}
 	// An invalid device has no sensors. The fence service raises the alarm about it.
-	if board, err := fencing.Open(config.Host{Name: h.host, Fence: bmc}); err == nil {
+	if board, err := fencing.Open(h.config.Current().Site, config.Host{Name: h.host, Fence: bmc}); err == nil {
 		h.poller.SetBMC(bmc.Kind, board)
 	}
 }

@@ -105,7 +105,7 @@ func (r *Recorder) keep(e audit.Envelope) error {
 	rec, err := e.Record()
 	if err == nil {
 		var by []string
-		if by, err = e.Signers(r.Authority); err == nil && !slices.Contains(by, rec.Writer) {
+		if by, err = e.Signers(r.Authority()); err == nil && !slices.Contains(by, rec.Writer) {
 			err = fmt.Errorf("host %s has not signed record %s", rec.Writer, rec.ID)
 		}
 	}

@@ -34,7 +34,7 @@ type Deps struct {
 	Presence  *stationbus.Presence
 	Store     *audit.Store
 	Signer    *audit.Signer `dep:"optional"` // nil if this host has no usable key
-	Authority *x509.CertPool
+	Authority func() *x509.CertPool
 	// Written is called with each record that this host has written.
 	Written func(audit.Record)
 	// Progress replays the progress of a finished move, like api.WatchProgress.

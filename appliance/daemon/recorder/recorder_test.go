@@ -2,6 +2,7 @@ package recorder
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"log/slog"
@@ -108,7 +109,9 @@ func (h *hosts) start(name string) {
 		r.Signer, err = audit.LoadSigner(files.Cert, files.Key)
 	}
 	if err == nil {
-		r.Authority, err = audit.Authority(files.CA)
+		var authority *x509.CertPool
+		authority, err = audit.Authority(files.CA)
+		r.Authority = func() *x509.CertPool { return authority }
 	}
 	if err != nil {
 		h.t.Fatal(err)
@@ -166,7 +169,7 @@ func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 			}
 			list = append(list, e)
 		}
-		report, err := audit.Verify(list, r.Authority, nil)
+		report, err := audit.Verify(list, r.Authority(), nil)
 		if err != nil || !report.Sound() || len(report.Records) != 2 ||
 			fmt.Sprint(report.Records[0].SignedBy) != "[host-a witness]" {
 			t.Errorf("%s has %+v, %v; want both records, signed by host-a and the witness", name, report, err)

@@ -37,6 +37,8 @@ type list struct {
 	Revoked replicated.Revocations     `json:"revoked"`
 	// FirstCertificate is the serial number of this host's certificate when the file was first written.
 	FirstCertificate string `json:"first_certificate,omitempty"`
+	// Renewals has the newest renewal that this host has seen of each certificate, by serial number.
+	Renewals map[string]uint64 `json:"renewals,omitempty"`
 }
 
 // after returns the list that includes what state knows.

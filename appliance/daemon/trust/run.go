@@ -9,8 +9,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/pki"
 	"bumpless/ha/replicated"
+	"bumpless/migrate/link"
 )
 
 // Raft is the part of the Raft log that a Store uses.
@@ -43,7 +43,8 @@ func (s *Store) Enforce(ctx context.Context, raft Raft, open Connections) error 
 	var enforced list
 	for {
 		now, leaving := s.current(), false
-		if !maps.Equal(now.Members, enforced.Members) || !slices.Equal(now.Revoked, enforced.Revoked) {
+		if s.stale.Swap(false) || !maps.Equal(now.Members, enforced.Members) ||
+			!slices.Equal(now.Revoked, enforced.Revoked) {
 			open.Recheck()
 		}
 		for host, serials := range s.certificates() {
@@ -94,8 +95,7 @@ const proposeTimeout = 5 * time.Second
 // Record commits, while this host is the leader, the certificates that the members use, so that removing a host can
 // revoke them. It also commits the revocations that a recovered or new Raft log lacks. It returns when ctx ends.
 func (s *Store) Record(ctx context.Context, raft Raft) error {
-	own, err := pki.SerialOf(s.Files.Cert)
-	if err != nil {
+	if err := s.Reload(); err != nil && s.cas.Load() == nil {
 		return err
 	}
 	// A command is tried once in each term. Otherwise a command that is always refused would fill the log.
@@ -109,7 +109,7 @@ func (s *Store) Record(ctx context.Context, raft Raft) error {
 			term = now
 			clear(tried)
 		}
-		for _, c := range s.missing(raft.State(), own) {
+		for _, c := range s.missing(raft.State(), link.SerialOf(s.credentials.Pair().Leaf)) {
 			a := attempt{revoke: c.RevokeCertificate != nil}
 			if a.revoke {
 				a.serial = c.RevokeCertificate.Serial

@@ -16,12 +16,14 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
@@ -41,6 +43,13 @@ func FilesOf(s config.Site, host string) link.Files {
 type Store struct {
 	// Files are the TLS files of this host.
 	Files link.Files
+	// Config supplies the accounts. Set it before the first request.
+	Config *config.Live
+
+	loading     sync.Mutex // held by Reload
+	credentials link.Credentials
+	cas         atomic.Pointer[pki.Trust]
+	stale       atomic.Bool // see Recheck
 
 	self       string
 	path       string
@@ -57,6 +66,7 @@ type Store struct {
 	raft   Raft // nil until Enforce starts
 	// presented lists, by host, the serial numbers of the certificates that Store.admitHost has accepted.
 	presented map[string][]string
+	sighted   map[string]sighting // by serial number
 }
 
 // Open reads the members and revocations that this host has saved. A host that has saved none takes the hosts of its
@@ -64,6 +74,8 @@ type Store struct {
 func Open(site config.Site, self string, alarms *alarm.Registry, log *slog.Logger) *Store {
 	s := &Store{
 		Files:      FilesOf(site, self),
+		Config:     config.NewLive(site),
+		sighted:    map[string]sighting{},
 		self:       self,
 		path:       filepath.Join(site.StateDir, FileName),
 		log:        log,
@@ -162,7 +174,7 @@ func (s *Store) Identify(c *x509.Certificate) (api.Caller, error) {
 	s.mu.Lock()
 	damage := s.damage
 	s.mu.Unlock()
-	switch err := s.checkRevoked(c.Subject.CommonName, link.Serial(c.SerialNumber)); {
+	switch err := s.checkRevoked(c.Subject.CommonName, link.SerialOf(c)); {
 	case err != nil:
 		return caller, err
 	case caller.Role == pki.HostRole:
@@ -173,7 +185,18 @@ func (s *Store) Identify(c *x509.Certificate) (api.Caller, error) {
 		return caller, rejected("host %s does not know which certificates are revoked: "+
 			"ask another host, or use this host's console", s.self)
 	}
+	if err := s.checkUser(c); err != nil {
+		return caller, rejected("%v", err)
+	}
 	return caller, nil
+}
+
+// CheckRevoked returns an error if a certificate is revoked, or if this host cannot know that.
+func (s *Store) CheckRevoked(c *x509.Certificate) error {
+	s.mu.Lock()
+	damage := s.damage
+	s.mu.Unlock()
+	return errors.Join(damage, s.checkRevoked(c.Subject.CommonName, link.SerialOf(c)))
 }
 
 func (s *Store) checkRevoked(name, serial string) error {
@@ -195,22 +218,23 @@ func (s *Store) checkRevoked(name, serial string) error {
 // The handshake of a revoked host succeeds, so that the host gets a refusal that it can authenticate: a replaced
 // machine must learn that it may not start its guests.
 func (s *Store) APIConfig() (*tls.Config, error) {
-	files := s.Files
-	files.Role = ""
-	return files.LoadAdmitting(func(c *x509.Certificate) error {
-		if slices.Equal(c.Subject.OrganizationalUnit, []string{pki.HostRole}) {
-			return nil
+	return s.config("", func(c *x509.Certificate) error {
+		if pki.RoleOf(c) == pki.HostRole {
+			return s.CheckRenewal(c)
 		}
-		return s.checkRevoked(c.Subject.CommonName, link.Serial(c.SerialNumber))
+		return s.checkRevoked(c.Subject.CommonName, link.SerialOf(c))
 	})
 }
 
 // HostConfig returns the TLS configuration of the Raft port, and of the connections that this host opens to other
 // hosts. It accepts only hosts that are members.
 func (s *Store) HostConfig() (*tls.Config, error) {
-	return s.Files.LoadAdmitting(func(c *x509.Certificate) error {
-		host, serial := c.Subject.CommonName, link.Serial(c.SerialNumber)
+	return s.config(pki.HostRole, func(c *x509.Certificate) error {
+		host, serial := c.Subject.CommonName, link.SerialOf(c)
 		if err := s.admitHost(host, serial); err != nil {
+			return err
+		}
+		if err := s.CheckRenewal(c); err != nil {
 			return err
 		}
 		s.mu.Lock()
@@ -221,6 +245,14 @@ func (s *Store) HostConfig() (*tls.Config, error) {
 		}
 		return nil
 	})
+}
+
+// config returns a TLS configuration that follows Reload.
+func (s *Store) config(role string, admit func(*x509.Certificate) error) (*tls.Config, error) {
+	if err := s.Reload(); err != nil {
+		return nil, err
+	}
+	return s.credentials.Config(role, admit), nil
 }
 
 // admitHost returns an error unless the host is a member and its certificate is not revoked. There are two exceptions:

@@ -43,7 +43,12 @@ func (a *Appliances) hostSettings(host string) []string {
 }
 
 func (a *Appliances) install(ctx context.Context) error {
-	a.machines = map[string]*emulator.Machine{}
+	a.machines, a.site.offlineCA = map[string]*emulator.Machine{}, true
+	for _, args := range [][]string{{"pki", "init", "pki", siteName}, {"pki", "operator", "pki", engineer, "ENGINEER"}} {
+		if _, err := a.site.Output(ctx, "", args...); err != nil {
+			return err
+		}
+	}
 	for _, host := range Hosts {
 		for _, network := range networks {
 			port := testbed.Port(host, network)

@@ -2,13 +2,18 @@ package refsite
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"bumpless/appliance/host/atomicfile"
+	"bumpless/appliance/setup"
 	"bumpless/appliance/testbed"
 )
 
@@ -51,42 +56,67 @@ func (p *Packages) program(host string) string {
 	return filepath.Join(p.site.Dir, "bin", host, "bumpless")
 }
 
+// install forms the site with `site create` and `join`. The laptop's site file supplies the settings that real
+// machines would not need, such as the test bed's watchdog.
 func (p *Packages) install(ctx context.Context) error {
 	s := p.site
 	files, err := s.Centre.Files()
+	errs := []error{err, writeFile(s.Laptop(passwordFile), []byte(rand.Text()), 0o600)}
+	for _, host := range Hosts {
+		for name, content := range files {
+			errs = append(errs, writeFile(p.disk(host, "files/"+name), []byte(content), 0o600))
+		}
+		errs = append(errs, p.ReplaceProgram(host, s.Binary), p.SetDiskWarnings(host, 0))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	site, err := p.create(ctx)
 	if err != nil {
 		return err
 	}
-	for i, host := range Hosts {
-		lanA, lanB := testbed.Address(i+1, testbed.LANA), testbed.Address(i+1, testbed.LANB)
-		if _, err := s.Output(ctx, "", "pki", "host", "pki", host, lanA, lanB); err != nil {
-			return err
-		}
-		for _, name := range []string{"ca.crt", host + ".crt", host + ".key"} {
-			if err := copyFile(s.pki(name), p.disk(host, "pki/"+name), 0o600); err != nil {
-				return err
-			}
-		}
-		for name, content := range files {
-			if err := writeFile(p.disk(host, "files/"+name), []byte(content), 0o600); err != nil {
-				return err
-			}
-		}
-		if err := p.ReplaceProgram(host, s.Binary); err != nil {
-			return err
-		}
-		if err := p.SetDiskWarnings(host, 0); err != nil {
-			return err
-		}
-		setup := []string{p.program(host), "setup", "--host-file", testbed.HostFile, s.Laptop("site.yaml")}
-		if _, err := s.Bed.Host(host).Exec(ctx, setup...); err != nil {
+	for i, join := range [][]string{{HostB}, {Witness, "--witness"}} {
+		host, flags := join[0], join[1:]
+		s.logf("%s# bumpless join %s", host, strings.Join(append([]string{"TOKEN"}, flags...), " "))
+		if _, err := p.setUp(ctx, host, append([]string{"join", site.Tokens[i].Text}, flags...)...); err != nil {
 			return err
 		}
 		if err := p.booted(host); err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.logIn(ctx, site.Fingerprint)
+}
+
+// create runs `site create` on HostA. The host has no systemd, so the test bed starts the daemon, and the command is
+// repeated until it has finished.
+func (p *Packages) create(ctx context.Context) (setup.Result, error) {
+	p.site.logf("%s# bumpless site create %s", HostA, siteName)
+	args := []string{"site", "create", siteName, "--user", engineer, "--password-file", p.site.Laptop(passwordFile)}
+	r, err := p.setUp(ctx, HostA, args...)
+	if err == nil {
+		err = p.booted(HostA)
+	}
+	for end := time.Now().Add(daemonTimeout); err == nil && r.Outcome == setup.Prepared && time.Now().Before(end); {
+		time.Sleep(100 * time.Millisecond)
+		r, err = p.setUp(ctx, HostA, args...)
+	}
+	if err == nil && len(r.Tokens) != 2 {
+		err = fmt.Errorf("site create has ended with the outcome %s and %d tokens; want 2", r.Outcome, len(r.Tokens))
+	}
+	return r, err
+}
+
+// setUp runs `site create` or `join` on a host.
+func (p *Packages) setUp(ctx context.Context, host string, args ...string) (setup.Result, error) {
+	out, err := p.site.Bed.Host(host).Exec(ctx, slices.Concat([]string{p.program(host)}, args, []string{
+		"--host-file", testbed.HostFile, "--name", host, "--defaults", p.site.Laptop("site.yaml"), "--no-start", "--json",
+	})...)
+	var answer struct{ Setup setup.Result }
+	if err == nil {
+		err = json.Unmarshal(out, &answer)
+	}
+	return answer.Setup, err
 }
 
 // PowerOn boots a host and starts its daemon.

@@ -43,6 +43,8 @@ const (
 
 	siteName = "reference"
 	engineer = "erin"
+	// The laptop's folder for `bumpless login`, and its file with the engineer's password.
+	loginDir, passwordFile = "login", "password"
 )
 
 // Hosts, Guests and Protections list the names of the site's hosts and guests.
@@ -101,6 +103,10 @@ type Site struct {
 	Centre *station.Centre
 	// VisitorPassword is the password of Visitor. The appliance image has no accounts, so that its console needs no login.
 	VisitorPassword string
+	// Logf receives the commands of the installation. It may be nil.
+	Logf func(format string, args ...any)
+
+	offlineCA bool // the CA is on the laptop, which then needs flags instead of a login
 }
 
 // Management returns a host's address in the management network.
@@ -108,8 +114,18 @@ func Management(host string) string {
 	return testbed.Address(slices.Index(Hosts, host)+1, testbed.Management)
 }
 
-// Certificate returns the path of the engineer's certificate. The key is next to it.
-func (s *Site) Certificate() string { return s.pki(engineer + ".crt") }
+// Certificate returns the path of the engineer's certificate. The key is in that file or next to it.
+func (s *Site) Certificate() string {
+	if s.offlineCA {
+		return s.pki(engineer + ".crt")
+	}
+	return s.Laptop(filepath.Join(loginDir, "sites", siteName, "user.pem"))
+}
+
+// SaveCA copies the certificate of the site's CA from the laptop's login to a file on the laptop.
+func (s *Site) SaveCA(name string) error {
+	return copyFile(filepath.Join(filepath.Dir(s.Certificate()), "ca.crt"), s.Laptop(name), 0o644)
+}
 
 // laptopNumber is the host part of the laptop's address in each LAN.
 const laptopNumber = 99
@@ -186,8 +202,7 @@ func (s *Site) Laptop(name string) string { return filepath.Join(s.Dir, "laptop"
 // pki returns the path of a file in the folder of the site's certificates.
 func (s *Site) pki(name string) string { return s.Laptop(filepath.Join("pki", name)) }
 
-// Install creates the site's certificates and its site file, sets the hosts up, and starts their daemons. The site
-// then waits for `bumpless init`.
+// Install sets the hosts up and starts their daemons. It gives the laptop access to them.
 func (s *Site) Install(ctx context.Context) error {
 	text := s.siteFile() + s.Centre.Config(s.filesDir())
 	if s.Image == "" {
@@ -201,26 +216,29 @@ func (s *Site) Install(ctx context.Context) error {
 	if err := os.WriteFile(s.Laptop("site.yaml"), []byte(text), 0o644); err != nil {
 		return err
 	}
-	if _, err := s.Output(ctx, "", "pki", "init", "pki", siteName); err != nil {
-		return err
-	}
-	if _, err := s.Output(ctx, "", "pki", "operator", "pki", engineer, "ENGINEER"); err != nil {
+	return s.install(ctx)
+}
+
+// Reinstall is like Install for wiped hosts, with the settings of a site file on the laptop. The site gets a new CA.
+func (s *Site) Reinstall(ctx context.Context, siteFile string) error {
+	if err := copyFile(s.Laptop(siteFile), s.Laptop("site.yaml"), 0o644); err != nil {
 		return err
 	}
 	return s.install(ctx)
 }
 
-// Reinstall is like Install for wiped hosts. They get new certificates from the existing CA, and the site file that is
-// on the laptop under the given name.
-func (s *Site) Reinstall(ctx context.Context, siteFile string) error {
-	errs := []error{copyFile(s.Laptop(siteFile), s.Laptop("site.yaml"), 0o644)}
-	for _, host := range Hosts {
-		errs = append(errs, os.RemoveAll(s.pki(host+".crt")), os.RemoveAll(s.pki(host+".key")))
+// logIn logs the laptop in at HostA, whose CA must have the fingerprint.
+func (s *Site) logIn(ctx context.Context, fingerprint string) error {
+	s.logf("laptop$ bumpless login %s", HostA)
+	_, err := s.Output(ctx, "", "login", Management(HostA), "--user", engineer, "--password-file", passwordFile,
+		"--fingerprint", fingerprint)
+	return err
+}
+
+func (s *Site) logf(format string, args ...any) {
+	if s.Logf != nil {
+		s.Logf(format, args...)
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	return s.install(ctx)
 }
 
 // linkMbitPerS is the speed of each LAN.
@@ -259,16 +277,20 @@ func (s *Site) siteFile() string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// Command returns a bumpless command on the laptop. It connects to the host via with the engineer's certificate.
-// With "" for via, the command can only work on local files. The paths that Command adds are absolute, so the caller
-// may change the working directory.
+// Command returns a bumpless command on the laptop. It connects to the host via as the engineer. With "" for via, the
+// command must only work on local files.
 func (s *Site) Command(ctx context.Context, via string, args ...string) *exec.Cmd {
-	global := []string{"--site", s.Laptop("site.yaml"), "--ca", s.pki("ca.crt")}
+	var global []string
 	if via != "" {
-		global = append(global, "--cert", s.Certificate(), "--host", via)
+		global = []string{"--host", via}
+	}
+	if s.offlineCA {
+		if global = append(global, "--site", "site.yaml", "--ca", "pki/ca.crt"); via != "" {
+			global = append(global, "--cert", s.Certificate())
+		}
 	}
 	cmd := exec.CommandContext(ctx, s.Binary, append(global, args...)...)
-	cmd.Dir = s.Laptop("")
+	cmd.Dir, cmd.Env = s.Laptop(""), append(os.Environ(), "BUMPLESS_CONFIG_DIR="+s.Laptop(loginDir))
 	return cmd
 }
 

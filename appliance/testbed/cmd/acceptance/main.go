@@ -106,6 +106,7 @@ func run(ctx context.Context, o options, dir string) (err error) {
 	defer func() { err = errors.Join(err, site.Close()) }()
 
 	s := newStory(ctx, site, o, os.Stdout)
+	site.Logf = s.logf
 	failed := s.runSteps(selected)
 	if failed != nil && o.pause > 0 {
 		s.logf("%v; the site keeps running for %v or until Ctrl-C; its files are in %s",

@@ -49,7 +49,7 @@ func (s *story) restore() error {
 	); err != nil {
 		return err
 	}
-	s.logf("all hosts lose their power and their disks; the laptop has the CA, the backup and its key")
+	s.logf("all hosts lose their power and their disks; the laptop has the backup, its key and the CA's certificate")
 	s.allowed = allowance{restarts: refsite.Guests, unprotected: true}
 	if err := s.site.Machines.(*refsite.Packages).Wipe(); err != nil {
 		return err
@@ -58,11 +58,11 @@ func (s *story) restore() error {
 	s.wipe = wipe{period{cut, cut}, written}
 	if err := inSequence(
 		s.command(append([]string{"backup", "extract", "saved"}, from...)...),
+		func() error { return s.site.SaveCA("old-ca.crt") },
 		func() error { return s.site.Reinstall(s.ctx, "saved/install.yaml") },
 		func() error { return s.awaitDaemon(refsite.HostA) },
-		s.command("init"),
 		func() error { return s.awaitStatus("the hosts to form a cluster", healthy) },
-		s.command(append([]string{"restore", "--all"}, from...)...),
+		s.command(append([]string{"restore", "--all", "--signed-by", "old-ca.crt"}, from...)...),
 	); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -31,6 +32,9 @@ type step struct {
 var steps = []step{{
 	name: "install", title: "install the site and add the vendors' guests",
 	run: (*story).install, demo: true, always: true,
+}, {
+	name: "commission", title: "commission the site, and get a signed acceptance report",
+	run: (*story).commission,
 }, {
 	name: "maintenance", title: "take host-a out of service for maintenance, and return it",
 	run: (*story).maintenance, demo: true,
@@ -224,6 +228,16 @@ func (s *story) drain(host string) error {
 // resume returns a host to service, and waits until the site has separated the protections.
 func (s *story) resume(host string) error {
 	return s.moving(s.command("resume", host), s.awaitApart)
+}
+
+// commission omits the hang drills, because the test bed does not switch a host on after its watchdog has expired.
+func (s *story) commission() error {
+	s.allowed.restarts = refsite.Guests
+	report, err := filepath.Abs(filepath.Join(s.options.Out, s.options.name()+"-report.html"))
+	if err != nil {
+		return err
+	}
+	return s.moving(s.command("commission", "--yes", "--skip", "hang", "--out", report), s.awaitApart)
 }
 
 func (s *story) maintenance() error {

@@ -119,7 +119,7 @@ func (c *commandOutput) Write(b []byte) (int, error) {
 
 // Time limits. They only end a run that is stuck; check.go has the limits that count.
 const (
-	commandTimeout = 3 * time.Minute
+	commandTimeout = 6 * time.Minute
 	waitTimeout    = 2 * time.Minute
 )
 

@@ -72,7 +72,8 @@ func (r *Runner) Watch(ctx context.Context, guest string, epoch uint64, handle f
 	defer context.AfterFunc(ctx, func() { q.Close() })()
 	pace := clock.Pace{Every: 10 * time.Millisecond, Burst: 200}
 	for e := range q.Events {
-		if pace.Take() > 0 {
+		// A move can make hundreds of passes in a second, which is not the guest's doing.
+		if e.Name != "MIGRATION_PASS" && pace.Take() > 0 {
 			return vm.ErrFlood
 		}
 		if event, matters := events[e.Name]; matters {

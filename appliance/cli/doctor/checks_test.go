@@ -286,6 +286,7 @@ func TestEvaluateDisks(t *testing.T) {
 			[]string{"warning 3 MiB are free"}},
 		{"another size", image{disk: local, sizeMiB: 9}, []string{"warning has 9 MiB"}},
 		{"in use", image{disk: local, sizeMiB: 10, locked: true}, []string{"critical locked by another program"}},
+		{"in use as a replica", image{disk: local, sizeMiB: 10, locked: true, replica: true}, nil},
 		{"in use by the guest", image{disk: local, sizeMiB: 10, locked: true, here: true}, nil},
 		{"in use by the guest on another host", image{disk: shared, locked: true}, nil},
 		{"not mounted", image{disk: shared, err: fs.ErrNotExist}, []string{"critical does not exist"}},

@@ -13,10 +13,14 @@ import (
 // statusTimeout is the timeout of the status request to this host's daemon.
 const statusTimeout = 3 * time.Second
 
-func (m *machine) checkDaemon(ctx context.Context) []Finding {
+func (m *machine) status(ctx context.Context) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	s, err := api.GetStatus.Call(ctx, rpc.NewLocalClient(m.socket), api.Nothing{})
+	return api.GetStatus.Call(ctx, rpc.NewLocalClient(m.socket), api.Nothing{})
+}
+
+func (m *machine) checkDaemon(ctx context.Context) []Finding {
+	s, err := m.status(ctx)
 	if err != nil {
 		found := []Finding{{
 			Severity: Warning,

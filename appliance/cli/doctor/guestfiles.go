@@ -27,6 +27,7 @@ type image struct {
 	lock    error // error from querying the lock
 	sizeMiB int64
 	here    bool  // the guest has an instance on this host
+	replica bool  // the image is the guest's replica, which the daemon's NBD server locks
 	room    error // set if a move could not create the image here for lack of space
 	first   bool  // the guest's first start may be on this host
 }
@@ -40,6 +41,11 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	here := map[string]bool{}
 	for _, c := range copies {
 		here[c.Guest] = true
+	}
+	replica := map[string]bool{}
+	status, _ := m.status(ctx) // a daemon that does not run serves no replica
+	for _, g := range status.Guests {
+		replica[g.Name] = g.Replica != nil && g.Replica.Host == m.self.Name
 	}
 	var found []Finding
 	for _, g := range m.site.Guests {
@@ -74,10 +80,11 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 				continue
 			}
 			i := image{
-				guest: g.Name,
-				disk:  d,
-				here:  here[g.Name],
-				first: g.PreferredHost == "" || g.PreferredHost == m.self.Name,
+				guest:   g.Name,
+				disk:    d,
+				here:    here[g.Name],
+				replica: replica[g.Name],
+				first:   g.PreferredHost == "" || g.PreferredHost == m.self.Name,
 			}
 			i.inspect()
 			found = append(found, evaluateImage(i)...)
@@ -214,7 +221,7 @@ func evaluateImage(i image) []Finding {
 	case i.direct != nil:
 		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name,
 			i.direct), "move the disk to a file system that supports O_DIRECT"
-	case local && i.locked && !i.here:
+	case local && i.locked && !i.here && !i.replica:
 		costs.Summary, costs.Remedy = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
 	case i.disk.SizeMiB > 0 && i.disk.Format == config.FormatRaw && i.sizeMiB < int64(i.disk.SizeMiB):
 		return []Finding{{

@@ -15,6 +15,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"bumpless/appliance/host/clock"
@@ -63,7 +65,9 @@ func main() {
 	}
 	ports, err := testbed.EnterWithPorts(1)
 	// On a busy disk, one fsync can take longer than an election. Emulated machines do not flush their disks.
-	if err == nil && o.image == "" {
+	// Commissioning needs real disks, because it rejects a host that would lose its state.
+	commissions := !o.demo && o.only == "" || slices.Contains(strings.Split(o.only, ","), "commission")
+	if err == nil && o.image == "" && !commissions {
 		err = testbed.UseTmpfs()
 	}
 	if err != nil {

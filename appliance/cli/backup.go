@@ -201,10 +201,10 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 	c.Flags().StringVar(&dir, "dir", "", "the `directory` with the backups; required")
 	c.Flags().StringVar(&keyFile, "backup-key", "", keyUsage)
 	c.Flags().StringVar(&id, "backup", "", "the backup's `ID` or number; default: the newest complete one")
-	c.Flags().StringVar(&signedBy, "signed-by", "", "the certificate `file` of the site's CA; default: the file of --ca")
+	c.Flags().StringVar(&signedBy, "signed-by", "", "the certificate `file` of the site's CA; default: the CA of --ca or of your login")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "decrypt and check the files, but write nothing")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if signedBy = cmp.Or(signedBy, t.ca); len(args) == 0 || dir == "" || signedBy == "" {
+		if signedBy = cmp.Or(signedBy, t.caFile()); len(args) == 0 || dir == "" || signedBy == "" {
 			return commands.Misuse("run `%sbackup extract DESTINATION --dir DIR --backup-key FILE --ca FILE`", v.Prefix)
 		}
 		guest := strings.Join(args[1:], "")

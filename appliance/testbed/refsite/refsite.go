@@ -202,7 +202,7 @@ func (s *Site) Laptop(name string) string { return filepath.Join(s.Dir, "laptop"
 // pki returns the path of a file in the folder of the site's certificates.
 func (s *Site) pki(name string) string { return s.Laptop(filepath.Join("pki", name)) }
 
-// Install sets the hosts up and starts their daemons. It gives the laptop access to them.
+// Install sets the hosts up and starts their daemons. It gives the laptop access to them. Wiped hosts get a new CA.
 func (s *Site) Install(ctx context.Context) error {
 	text := s.siteFile() + s.Centre.Config(s.filesDir())
 	if s.Image == "" {
@@ -214,14 +214,6 @@ func (s *Site) Install(ctx context.Context) error {
 		text += fmt.Sprintf("users: [{name: %s, role: VIEWER, password: %q}]\n", Visitor, hash)
 	}
 	if err := os.WriteFile(s.Laptop("site.yaml"), []byte(text), 0o644); err != nil {
-		return err
-	}
-	return s.install(ctx)
-}
-
-// Reinstall is like Install for wiped hosts, with the settings of a site file on the laptop. The site gets a new CA.
-func (s *Site) Reinstall(ctx context.Context, siteFile string) error {
-	if err := copyFile(s.Laptop(siteFile), s.Laptop("site.yaml"), 0o644); err != nil {
 		return err
 	}
 	return s.install(ctx)

@@ -59,7 +59,7 @@ func (s *story) restore() error {
 	if err := inSequence(
 		s.command(append([]string{"backup", "extract", "saved"}, from...)...),
 		func() error { return s.site.SaveCA("old-ca.crt") },
-		func() error { return s.site.Reinstall(s.ctx, "saved/install.yaml") },
+		func() error { return s.site.Install(s.ctx) },
 		func() error { return s.awaitDaemon(refsite.HostA) },
 		func() error { return s.awaitStatus("the hosts to form a cluster", healthy) },
 		s.command(append([]string{"restore", "--all", "--signed-by", "old-ca.crt"}, from...)...),

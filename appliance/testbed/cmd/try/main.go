@@ -78,6 +78,7 @@ func run(ctx context.Context, o refsite.Options, laptops *net.UnixListener, page
 		go testbed.Forward(pages[i], refsite.Management(host)+":"+station.WebPort)
 	}
 	m := newMenu(p, os.Stdout, laptopCommand(os.Args[0], laptops.Addr().String()))
+	site.Logf = m.logf
 	ready := make(chan struct{})
 	if err := serveLaptops(laptops, func() invitation {
 		select {

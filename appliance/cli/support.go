@@ -75,7 +75,10 @@ func (p Program) bundleOf(ctx context.Context, v *localCommands, t *target) (sup
 		if direct, err := t.at(host); err == nil && host != status.Host { // root on a host has no certificate
 			ways = append(ways, support.Through(direct, host))
 		}
-		if site, err := t.load(); err == nil && unanswered != nil && t.onHost() {
+		if unanswered == nil || !t.onHost() {
+			return ways
+		}
+		if site, err := t.load(); err == nil {
 			if self, err := identifyHost(site); err == nil && self == host {
 				ways = append(ways, support.Host{Name: host, Release: p.Version, Site: site}.Collect)
 			}

@@ -14,7 +14,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 TESTBED := ./appliance/testbed
 PARTS = @$(GO) build -o $(OUT)/test/parts $(TESTBED)/cmd/test && $(OUT)/test/parts
 
-.PHONY: build help install image release fixtures try demo acceptance check test test-long bench sim docs vulncheck deps guest clean
+.PHONY: build help install image release fixtures try demo acceptance check test test-long bench sim docs vulncheck deps guest protections clean
 
 build: ## compile out/bumpless
 	@$(GO) build -o $(OUT)/bumpless ./appliance
@@ -106,6 +106,9 @@ deps: ## install the Debian packages that the tests need (QEMU 10, tshark and ot
 
 guest: deps ## build the test guest in out/cache, for running single tests with `go test`
 	@$(GO) run $(TESTBED)/cmd/guest -cache $(CACHE)
+
+protections: guest ## write two test protections and their SCD file to out/protections, for the tutorial
+	@$(GO) run $(TESTBED)/cmd/protections -cache $(CACHE) -out $(OUT)/protections
 
 clean: ## remove out/
 	rm -rf $(OUT)

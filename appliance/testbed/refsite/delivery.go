@@ -86,6 +86,32 @@ func (s *Site) Deliver(ctx context.Context) error {
 	return nil
 }
 
+// WriteProtections writes the vendor's files of the two protections to dir, for a site that a user builds. cache is as
+// in Options.
+func WriteProtections(ctx context.Context, dir, cache string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	work, err := os.MkdirTemp(dir, ".work")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(work)
+	s := &Site{Options: Options{Dir: work, Cache: cache}}
+	if err := os.MkdirAll(s.Laptop(""), 0o700); err != nil {
+		return err
+	}
+	if err := s.Deliver(ctx); err != nil {
+		return err
+	}
+	for _, name := range []string{Main1 + ".xml", Main1 + ".qcow2", Main2 + ".xml", Main2 + ".qcow2", "station.scd"} {
+		if err := os.Rename(s.Laptop(name), filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // describe writes the libvirt XML files and the SCD file.
 func (s *Site) describe() error {
 	templates, err := template.New("").Funcs(template.FuncMap{

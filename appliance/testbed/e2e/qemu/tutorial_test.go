@@ -4,120 +4,133 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"bumpless/appliance/api"
-	"bumpless/appliance/api/rpc"
+	"bumpless/appliance/setup"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
+	"bumpless/appliance/testbed/refsite"
 	"bumpless/appliance/testbed/repo"
 )
 
-// TestE2ETheTutorialWorks runs every command of the tutorial, in order, with the files that the page shows.
-//
-// The test bed differs from real machines in three ways. All hosts share one root file system, so absolute paths are
-// moved to the host's own disk. There is no KVM and no hardware watchdog. And there is no sshd or systemd, so the test
-// provides scp and systemctl.
+// TestE2ETheTutorialWorks leaves out the drills, which take minutes.
 func TestE2ETheTutorialWorks(t *testing.T) {
+	if out := followTutorial(t, "--dry-run"); !strings.Contains(out, "guest main1 moves from") {
+		t.Errorf("commission --dry-run plans no move of main1:\n%s", out)
+	}
+}
+
+// TestE2ELongTheTutorialEndsWithAPassedReport answers no to the disruptive drills, as the page allows.
+func TestE2ELongTheTutorialEndsWithAPassedReport(t *testing.T) {
+	if out := followTutorial(t, ""); !strings.Contains(out, "acceptance of site north: PASSED") {
+		t.Errorf("commission printed no verdict:\n%s", out)
+	}
+}
+
+// followTutorial runs every command of the tutorial on three blank hosts, and returns the output of the last command.
+//
+// Flags answer the commands' questions. The hosts have no KVM, no hardware watchdog and no systemd. So they take their
+// settings from the test bed's site file, and the test starts their daemons.
+func followTutorial(t *testing.T, commissionFlags string) (last string) {
 	page, err := os.ReadFile(repo.Path("appliance/docs/tutorial/first-site.md"))
 	must(t, err)
-	hosts := []string{hostA, hostB, testbed.WitnessHost}
-	bed := newBed(t, testbed.Options{Hosts: hosts})
-	dir := filepath.Dir(bed.Host(hostA).Dir)
-	r := tutorialReader{t: t, dir: dir, bed: bed}
-	for _, host := range hosts {
-		must(t, os.MkdirAll(filepath.Join(dir, host, "etc/bumpless/pki"), 0o700)) // as `make install` does
-	}
-	must(t, os.MkdirAll(filepath.Join(dir, "pc"), 0o700))
-	must(t, os.Symlink(repo.Path("out"), filepath.Join(dir, "pc/out")))
-
+	e2e.OnDisk(t) // the doctor reports a state folder on a tmpfs
+	c := launchCluster(t, testBudget, testbed.DefaultTiming(), func(o *testbed.ClusterOptions) {
+		o.Blank, o.Guests = true, nil
+	})
+	r := &tutorialReader{testCluster: c, laptop: filepath.Join(c.Options().Dir, "laptop"), commissionFlags: commissionFlags}
+	must(t, os.Mkdir(r.laptop, 0o700))
+	r.password = filepath.Join(r.laptop, "password")
+	must(t, os.WriteFile(r.password, []byte(testbed.FirstPassword), 0o600))
+	var all strings.Builder
 	commands := 0
-	for _, block := range regexp.MustCompile("(?ms)^```(console|yaml) ?(.*?)\n(.*?)^```").FindAllStringSubmatch(
-		string(page), -1) {
-		if block[1] == "yaml" {
-			r.save(block[2], block[3])
-			continue
-		}
-		for line := range strings.Lines(block[3]) {
+	for _, block := range regexp.MustCompile("(?ms)^```console\n(.*?)^```").FindAllStringSubmatch(string(page), -1) {
+		for line := range strings.Lines(block[1]) {
+			began := time.Now()
 			prompt, command, _ := strings.Cut(strings.TrimSpace(line), " ")
-			where := []string{prompt[:len(prompt)-1]}
-			if prompt == "every-host#" {
-				where = hosts
+			if host, onHost := strings.CutSuffix(prompt, "#"); onHost {
+				r.onHost(host, command)
+			} else {
+				last = r.onLaptop(command)
+				all.WriteString(last)
 			}
-			for _, machine := range where {
-				r.run(machine, command)
-			}
+			t.Logf("%s %s (%.1f s)\n%s", prompt, command, time.Since(began).Seconds(), last)
 			commands++
 		}
 	}
-	if commands < 20 {
-		t.Errorf("found %d commands in the tutorial; want at least 20", commands)
+	if commands != 7 {
+		t.Errorf("the tutorial has %d commands; it promises seven", commands)
 	}
+	if want := "bay-1: PROTECTED (2 of 2)"; !strings.Contains(all.String(), want) {
+		t.Errorf("no command printed %q", want)
+	}
+	return last
 }
 
 // tutorialReader follows the tutorial on a test bed.
 type tutorialReader struct {
-	t   *testing.T
-	dir string // contains the disk of each host, and the working directory of the PC
-	bed *testbed.Bed
+	*testCluster
+	laptop          string // the working directory
+	password        string // the path of a file
+	commissionFlags string
+	created         setup.Result // what `site create` has printed
 }
 
-var onHostDisk = strings.NewReplacer(
-	"/etc/bumpless", testbed.DiskDir+"/etc/bumpless",
-	"/srv/guests", testbed.DiskDir+"/srv/guests",
-)
-
-// save writes a file on the simulated PC of the tutorial's reader.
-func (r tutorialReader) save(name, text string) {
-	text = onHostDisk.Replace(text)
-	if name == "site.yaml" {
-		for _, host := range []string{hostA, hostB} {
-			text = strings.Replace(text, "{kind: device}", "{kind: power-strip, path: "+r.bed.StripSocket(host)+"}", 1)
-		}
-		text += fmt.Sprintf("state_dir: %s/state\npki_dir: %[1]s/etc/bumpless/pki\nqemu: {accel: tcg}\n",
-			testbed.DiskDir)
-		text += "health: {thresholds: [{rule: disk_write, degraded: 0}]}\n"
+// onHost runs `site create` or `join`, and starts the daemon.
+func (r *tutorialReader) onHost(host, command string) {
+	if tokens := r.created.Tokens; len(tokens) == 2 {
+		command = strings.NewReplacer("TOKEN2", tokens[1].Text, "TOKEN", tokens[0].Text).Replace(command)
 	}
-	must(r.t, os.WriteFile(filepath.Join(r.dir, "pc", name), []byte(text), 0o600))
-}
-
-// run runs a command on a host or on the PC, and ends the test if the command fails.
-func (r tutorialReader) run(machine, command string) {
-	ctx, cancel := context.WithTimeout(r.t.Context(), 3*time.Minute)
-	defer cancel()
-	program, hostFile := e2e.Program(e2e.Bumpless), testbed.DiskDir+"/etc/bumpless/host.yaml"
-	if command == "systemctl enable --now bumpless" {
-		_, err := r.bed.Host(machine).StartDaemon(ctx, program, "run", "--host-file", hostFile, "--host", machine)
-		must(r.t, err)
-		r.await(machine, "answer", func(api.Status) bool { return true })
-		return
+	args := strings.Fields(strings.TrimPrefix(command, "bumpless "))
+	creates := args[0] == "site"
+	if creates {
+		args = append(args, "--user", testbed.FirstUser, "--password-file", r.password)
 	}
-	host, setup := r.bed.Host(machine), "cd "+testbed.DiskDir+"; export BUMPLESS_HOST_FILE="+hostFile
-	if machine == "pc" {
-		host = r.bed.Host(testbed.WitnessHost)
-		setup = fmt.Sprintf(
-			`cd %s/pc; scp() { to=${!#}; to=${to#root@}; path=${to#*:}; cp "${@:1:$#-1}" "%[1]s/${to%%%%:*}/${path#%s}"; }`,
-			r.dir, testbed.DiskDir)
-	}
-	script := fmt.Sprintf("set -e; PATH=%s:$PATH; %s; %s", filepath.Dir(program), setup, onHostDisk.Replace(command))
-	out, err := host.Exec(ctx, "bash", "-c", script)
-	r.t.Logf("%s: %s\n%s", machine, command, out)
+	_, err := r.RunSetup(host, args...)
 	must(r.t, err)
-	if command == "bumpless init" { // "after a few seconds"
-		for _, server := range []string{hostA, hostB} {
-			r.await(server, "have a lease", func(s api.Status) bool { return e2e.Votes(s) == 3 && s.LeaseLeftS > 0 })
-		}
+	must(r.t, r.StartDaemon(host))
+	if creates {
+		waitFor(r.t, "the tokens", func() bool {
+			r.created, err = r.RunSetup(host, args...)
+			must(r.t, err)
+			return r.created.Outcome != setup.Prepared
+		})
 	}
 }
 
-func (r tutorialReader) await(host, what string, ok func(api.Status) bool) {
-	client := rpc.NewLocalClient(fmt.Sprintf("/proc/%d/root/run/bumpless/api.sock", r.bed.Host(host).PID()))
-	waitFor(r.t, host+" to "+what, func() bool {
-		s, err := api.GetStatus.Call(within(r.t), client, api.Nothing{})
-		return err == nil && ok(s)
-	})
+// onLaptop runs a command in the test's own network, and returns its output.
+func (r *tutorialReader) onLaptop(command string) string {
+	ctx, cancel := context.WithTimeout(r.t.Context(), 10*time.Minute)
+	defer cancel()
+	switch words := strings.Fields(command); words[1] {
+	case "protections": // make would compile, and write into the repository
+		makefile, err := os.ReadFile(repo.Path("Makefile"))
+		if err != nil || !strings.Contains(string(makefile), "\nprotections:") {
+			r.t.Fatalf("the Makefile has no target for %q: %v", command, err)
+		}
+		cache := filepath.Dir(guestFile(r.t, "guest-vmlinuz"))
+		must(r.t, refsite.WriteProtections(ctx, filepath.Join(r.laptop, "out/protections"), cache))
+		return ""
+	case "login":
+		command = fmt.Sprintf("%s --user %s --password-file %s --fingerprint %s",
+			strings.Replace(command, "ADDRESS", r.created.Address, 1), testbed.FirstUser, r.password, r.created.Fingerprint)
+	case "guest":
+		command += " --budget-ms 2000" // as the page advises without KVM
+	case "commission":
+		command += " " + r.commissionFlags
+	}
+	cmd := exec.CommandContext(ctx, "bash", "-c", "exec "+command)
+	cmd.Dir = r.laptop
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(r.Options().Binary)+":"+os.Getenv("PATH"),
+		"BUMPLESS_CONFIG_DIR="+filepath.Join(r.laptop, "config"), "BUMPLESS_HOST_FILE="+filepath.Join(r.laptop, "none"))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		r.t.Fatalf("%s: %v\n%s", command, err, out)
+	}
+	return string(out)
 }

@@ -87,7 +87,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 				Prompt: "setup",
 				Greeting: "Bumpless: this host belongs to no site yet. " +
 					"Run `site create NAME` or `join TOKEN`; `help` lists all commands." + hint,
-				Commands: m.audited(setupUser, p, m.setupCommands(p, setupUser)),
+				Commands: m.thenLogIn(m.audited(setupUser, p, m.setupCommands(p, setupUser))),
 			})
 		}, m.log)
 		return

@@ -30,7 +30,26 @@ func (m *machine) converse(first string) func(context.Context, console.Dialogue,
 	}
 }
 
-// setUp runs the command of n. If the machine has become a host, the consoles then start again and ask for a login.
+// thenLogIn returns the commands of a machine without a site. Once `site create` or `join` has made the machine a host,
+// the consoles start again and ask for a login. That discards unsent output, so it must follow the audit entry, which
+// can take longer than responseDelay.
+func (m *machine) thenLogIn(commands []console.Command) []console.Command {
+	for i, c := range commands {
+		if !strings.HasPrefix(c.Use, "site create") && !strings.HasPrefix(c.Use, "join") {
+			continue
+		}
+		commands[i] = c.Around(func(_ []string, run func() error) error {
+			err := run()
+			if _, _, noSite := loadSite(); noSite == nil {
+				time.AfterFunc(responseDelay, m.endSessions)
+			}
+			return err
+		})
+	}
+	return commands
+}
+
+// setUp runs the command of n.
 func (m *machine) setUp(ctx context.Context, n *newHost) error {
 	if m.problem != nil {
 		return errors.New("the data partition is unusable, so the setup would be lost at the next boot")
@@ -40,12 +59,7 @@ func (m *machine) setUp(ctx context.Context, n *newHost) error {
 	}
 	defer m.settingUp.Unlock()
 	n.m, n.release, n.answers = m, m.release, map[string]string{}
-	_, _, before := loadSite()
-	err := n.execute(ctx)
-	if _, _, after := loadSite(); before != nil && after == nil {
-		time.AfterFunc(responseDelay, m.endSessions)
-	}
-	return err
+	return n.execute(ctx)
 }
 
 // execute runs the command line, and records the answers.
@@ -181,8 +195,8 @@ func (m *machine) resumeJoin(ctx context.Context) {
 		m.log.Info("the join has ended", "error", errors.Join(err, os.Remove(pendingFile)))
 		if m.setupHint.Store(nil); err != nil {
 			m.setupHint.Store(new(fmt.Sprintf("\n`join` has failed after the reboot: %v", err)))
-			m.endSessions()
 		}
+		m.endSessions()
 	}()
 }
 
@@ -194,7 +208,7 @@ func (m *machine) joinUnattended(ctx context.Context, pending pendingJoin) (err 
 	}
 	for range joinAttempts {
 		err = m.setUp(ctx, &newHost{out: m.logs, words: pending.Words, ask: recall})
-		if err == nil || !clock.Pause(ctx, joinInterval) {
+		if _, _, noSite := loadSite(); err == nil || noSite == nil || !clock.Pause(ctx, joinInterval) {
 			break
 		}
 	}

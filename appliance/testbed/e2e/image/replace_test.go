@@ -58,7 +58,12 @@ func run(t *testing.T, o Options) *Machine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(m.Kill)
+	t.Cleanup(func() {
+		m.Kill()
+		if text, _ := os.ReadFile(m.Path("serial.log")); t.Failed() { // a missing file shows nothing
+			t.Logf("the console of %s ends with:\n%s", m.Name, text[max(0, len(text)-8000):])
+		}
+	})
 	return m
 }
 

@@ -103,7 +103,7 @@ func TestE2ERaftDiskFailureStopsNoGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.BeforeStart = func(c *Cluster, host string) error {
 			_, err := c.Bed.Host(host).Exec(within(t), "sh",
-				"-ec", fmt.Sprintf("mkdir -p %[1]s; mount -t tmpfs -o size=16m tmpfs %[1]s", state))
+				"-ec", fmt.Sprintf("mkdir -p %[1]s; mount -t tmpfs -o size=16m,mode=0700 tmpfs %[1]s", state))
 			return err
 		}
 	})

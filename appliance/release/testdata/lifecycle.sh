@@ -34,6 +34,8 @@ echo '# start a site with one guest'
 modprobe softdog soft_noboot=1
 ip address add 10.77.1.1/32 dev lo
 ip link add br-bus up type bridge
+ip link add bus0 up master br-bus type veth peer name cable
+ip link set cable up
 mkdir -p /srv/guests /var/lib/bumpless/disks
 echo data >/var/lib/bumpless/disks/kept.img
 # The smallest kernel that QEMU accepts. It only halts the CPU.

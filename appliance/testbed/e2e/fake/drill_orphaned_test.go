@@ -17,7 +17,7 @@ import (
 // Two users request drills on two hosts, and only one drill runs at a time. The host that runs a power drill dies just
 // after switching another host off, which leaves the site without a leader. That other host must still be switched on
 // again, and the drill must get a record.
-func TestE2EDrillSurvivesLossOfItsRunner(t *testing.T) {
+func TestE2ELongDrillSurvivesLossOfItsRunner(t *testing.T) {
 	c := fencedCluster(t, func(o *ClusterOptions) {
 		o.EditSite = func(site string) string { // the guests must keep running on an isolated host
 			return strings.ReplaceAll(site, "    budget_ms:", "    failover: fenced\n    budget_ms:")

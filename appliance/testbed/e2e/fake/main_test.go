@@ -10,7 +10,7 @@ func TestMain(m *testing.M) {
 	e2e.Suite{
 		PerCPU:   2,
 		Programs: []string{e2e.Bumpless, e2e.FakeQEMU},
-		Longest:  "TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN",
+		Longest:  "TestE2EWithAFenceFailoverBeginsWithinTwoSeconds",
 	}.Main(m)
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // A server without a BMC switches itself off when it is not needed, and is woken over its LAN.
-func TestE2EAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
+func TestE2ELongAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 	const hostC = "host-c"
 	c := newFakeCluster(t, func(o *ClusterOptions) {
 		o.Hosts = []string{hostA, hostB, hostC, WitnessHost, "witness2"}

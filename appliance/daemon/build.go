@@ -314,6 +314,7 @@ func (d *Daemon) buildDisks() {
 		Config:     d.config.Live,
 		Hypervisor: d.hypervisor,
 		State:      d.loop.State,
+		BootIndex:  func() uint64 { return d.loop.View().BootIndex },
 	})
 	d.replicas = replication.NewKeeper(replication.KeeperDeps{
 		Partner:    d.partner,

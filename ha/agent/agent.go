@@ -271,6 +271,9 @@ type View struct {
 	Index, NeedIndex uint64
 	// CaughtUp is true if this daemon has been granted a lease, and has applied the Raft log up to NeedIndex.
 	CaughtUp bool `json:"-"`
+	// BootIndex is the State.Index of this daemon's first lease, or 0. An earlier daemon may have acted on the commands
+	// up to that index.
+	BootIndex uint64 `json:"-"`
 }
 
 // View returns the agent's status at time now.
@@ -286,6 +289,7 @@ func (a Agent) View(now time.Duration) View {
 		Index:        a.state.Index,
 		NeedIndex:    a.lease.needIndex,
 		CaughtUp:     a.caughtUp(),
+		BootIndex:    a.lease.bootIndex,
 	}
 	if v.Leased {
 		v.LeaseLeft = a.lease.until - now

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -177,9 +178,13 @@ type PlacementReceived struct{ Placement Placement }
 
 func (PlacementReceived) event() {}
 
-// Placement returns the Placement of the guest according to this host's cluster state.
+// Placement returns the Placement of the guest according to this host's cluster state. After a restart without a
+// quorum that state can be older than the host's claim, which then shows the guest's only instance.
 func (a Agent) Placement(guest string) Placement {
-	g := a.state.Guests[guest]
+	g, c := a.state.Guests[guest], a.local.claims[guest].claim
+	if c.Epoch > g.Epoch && c.Host == a.cfg.Self && cmp.Or(a.state.Site.ID, c.Site) == c.Site {
+		return Placement{Guest: guest, Site: c.Site, Epoch: c.Epoch, MayRun: map[string]uint64{c.Host: c.Epoch}}
+	}
 	return Placement{Guest: guest, Site: a.state.Site.ID, Epoch: g.Epoch, MayRun: g.MayRun}
 }
 

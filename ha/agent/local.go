@@ -77,6 +77,8 @@ func (s *step) killReason(c Observed) string {
 		return ""
 	case g.Owner != s.cfg.Self || c.Epoch != g.Instance:
 		return "another instance of the guest has replaced this instance"
+	case s.haltedByLostCommand(g, c):
+		return "a pause or a move that was lost in the recovery of the cluster has left the instance halted"
 	}
 	return s.requestedKillReason(g, c)
 }
@@ -213,15 +215,18 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 	s.propose(key("stopped", g.Name, tag), replicated.Command{ReportStopped: new(c)})
 }
 
-// resumeAfterMove resumes an instance that a finished move left paused on this host. The caller has checked that the
-// cluster state names this instance as the one to run.
-func (s *step) resumeAfterMove(g replicated.Guest, c Observed) {
+// abortedMove returns the guest's last move if that move may have left its instance halted on this host.
+func (s *step) abortedMove(g replicated.Guest) (replicated.Move, bool) {
 	m, ok := s.state.FindMove(g.LastMove)
-	if c.Status != Paused || !ok || m.From != s.cfg.Self || m.Outcome == replicated.Moved ||
-		s.gatewayAlive(m.ID) || !s.mayStart(s.now) {
-		return
+	return m, ok && m.From == s.cfg.Self && m.Outcome != replicated.Moved
+}
+
+// resumeAfterMove resumes an instance that a finished move left paused on this host. The caller has checked that the
+// cluster state names this instance as the one to run, and that no later move has started a migration process.
+func (s *step) resumeAfterMove(g replicated.Guest, c Observed) {
+	if m, ok := s.abortedMove(g); ok && c.Status == Paused && !s.gatewayAlive(m.ID) && s.mayStart(s.now) {
+		s.resume(g, m)
 	}
-	s.resume(g, m)
 }
 
 // resumeTimeout is the timeout for one attempt to resume a source instance. Measured attempts took 1 to 18 ms.

@@ -51,7 +51,12 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.abandon(m, replicated.Refused, err.Error())
 		return
 	}
-	s.unpause(g, c) // a drain starts its move as soon as the guest is unpaused
+	// This move may have begun before the guest has resumed from a pause or from the previous move.
+	if g.Unpaused() {
+		s.unpause(g, c)
+	} else {
+		s.resumeAfterMove(g, c)
+	}
 	ready := m.Phase == replicated.Ready && !s.Claims(g.Name)
 	if ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
 		s.local.gateways[m.ID] = gateway{started: true}

@@ -69,6 +69,14 @@ func (s *step) revoked(c Observed) bool {
 	return s.state.Site.ID == s.log.ID && c.Epoch <= g.Epoch && g.MayRun[s.cfg.Self] < c.Epoch
 }
 
+// haltedByLostCommand reports whether the guest's current instance c is halted for a reason that only an earlier log
+// knew. That reason may be a move that has handed the guest over, so the instance is restarted instead of resumed.
+func (s *step) haltedByLostCommand(g replicated.Guest, c Observed) bool {
+	_, aborted := s.abortedMove(g)
+	return c.Status == Paused && g.SurvivedRecovery() && g.Pause.Instance != g.Instance && !aborted &&
+		s.local.starting[g.Name].epoch != c.Epoch
+}
+
 // forgetForeignEpochs forgets the epochs of g that only another log has allocated, because this log may allocate them
 // again. The host's cluster state must be up to date.
 func (s *step) forgetForeignEpochs(g replicated.Guest) {

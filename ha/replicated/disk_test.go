@@ -244,17 +244,20 @@ func TestDestinationThatMayHaveRunAcceptsNoReplica(t *testing.T) {
 		name     string
 		mayRun   map[string]uint64
 		neverRan bool
+		boot     uint64
 		want     bool
 	}{
-		{"waits for the guest", map[string]uint64{"a": 1, "b": 2}, false, false},
-		{"has ended", map[string]uint64{"a": 1}, false, true},
-		{"never ran", map[string]uint64{"a": 1}, true, false},
+		{"waits for the guest", map[string]uint64{"a": 1, "b": 2}, false, 4, false},
+		{"was created by an earlier daemon", map[string]uint64{"a": 1, "b": 2}, false, 5, true},
+		{"is listed before the daemon's first lease", map[string]uint64{"a": 1, "b": 2}, false, 0, true},
+		{"has ended", map[string]uint64{"a": 1}, false, 4, true},
+		{"never ran", map[string]uint64{"a": 1}, true, 4, false},
 	} {
 		s := State{
 			Guests: map[string]Guest{"g": {MayRun: tt.mayRun}},
-			Moves:  map[string]Move{"g": {From: "a", To: "b", Phase: Ready, NeverRan: tt.neverRan}},
+			Moves:  map[string]Move{"g": {From: "a", To: "b", Index: 5, Phase: Ready, NeverRan: tt.neverRan}},
 		}
-		if got := s.MayHaveArrived("g", "b"); got != tt.want {
+		if got := s.MayHaveArrived("g", "b", tt.boot); got != tt.want {
 			t.Errorf("the destination instance %s: MayHaveArrived() = %v; want %v", tt.name, got, tt.want)
 		}
 	}

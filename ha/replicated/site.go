@@ -89,6 +89,10 @@ func (s *State) skipLostEpochs(highest uint64) {
 	}
 }
 
+// SurvivedRecovery reports whether the guest's current instance is older than the last recovery of the Raft log, so
+// that commands about the instance may have been lost.
+func (g Guest) SurvivedRecovery() bool { return g.Instance+lostEpochs <= g.Epoch }
+
 // HighestEpoch returns the highest epoch that was allocated to any guest.
 func (s State) HighestEpoch() uint64 {
 	highest := s.RemovedEpoch

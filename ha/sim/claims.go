@@ -122,7 +122,8 @@ func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 			}
 			w.pids++
 			p := &proc{h: h, guest: c.Guest, epoch: c.Epoch, status: agent.Incoming, born: w.now}
-			p.loaded, p.marked, p.alone, p.void, p.pid = true, true, true, void || p.disowned(), w.pids
+			void = void || h.claims[c.Guest].void || p.disowned()
+			p.loaded, p.marked, p.alone, p.void, p.pid = true, true, true, void, w.pids
 			h.procs = append(h.procs, p)
 			w.check.createdAlone(p, c)
 			w.Stats.Starts++
@@ -140,6 +141,15 @@ func (w *World) voidClaims(name string) {
 			if h.name == name {
 				h.claims[guest] = storedClaim{c.Claim, true}
 			}
+		}
+	}
+}
+
+// adopted ends the exemption of an instance from a void claim once the cluster has accepted that instance.
+func (w *World) adopted(c replicated.Command) {
+	if a := c.AdoptInstance; a != nil {
+		if p := w.host(c.By.Name).find(a.Guest, a.Instance); p != nil && !p.disowned() {
+			p.void = false
 		}
 	}
 }

@@ -37,6 +37,8 @@ type image struct {
 	damaged bool
 	// vouched is the newest generation of this image that a host has reported to the cluster.
 	vouched uint64
+	// ownWrites counts the writes of instances on the image's own host.
+	ownWrites int
 }
 
 func diskPath(guest string) string { return "/disks/" + guest }

@@ -246,6 +246,9 @@ func (l *raftLog) apply(e *entry) {
 	l.states, l.entries = append(l.states, next), append(l.entries, e)
 	l.leader.raft.stored = len(l.entries)
 	l.w.disown(before, next, e.command)
+	if result.OK() {
+		l.w.adopted(e.command)
+	}
 	if l == &l.w.log {
 		l.w.check.applied(before, next, e.command, result)
 	}

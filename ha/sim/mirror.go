@@ -22,8 +22,9 @@ const (
 
 // mirror is the state of an instance's mirror job. It survives the daemon.
 type mirror struct {
-	to   *host
-	boot int // the boot of that host in which the mirror was connected
+	to *host
+	// connected is the replica's lineage when the mirror was connected. The mirror cannot continue with another lineage.
+	connected lineage
 	// forwards is true if the replica has every acknowledged write, and further writes wait for it.
 	forwards   bool
 	lost       bool   // the replica has failed, so writes wait until the host may write alone
@@ -32,6 +33,14 @@ type mirror struct {
 	pending *content // the write in progress, or nil
 	since   time.Duration
 }
+
+// lineage changes when the host of an image boots, and when an instance on that host writes to the image.
+type lineage struct{ boot, ownWrites int }
+
+func (h *host) lineage(guest string) lineage { return lineage{h.boots, h.image(guest).ownWrites} }
+
+// continues reports whether the mirror of p can write to its replica without a resynchronisation.
+func (p *proc) continues() bool { return p.mirror.to.lineage(p.guest) == p.mirror.connected }
 
 // keeper holds a daemon's knowledge of its mirrors.
 type keeper struct {
@@ -63,9 +72,10 @@ func (p *proc) write() {
 			return
 		}
 		i.data = &content{before: i.data, writes: i.data.writes + 1}
+		i.ownWrites++
 		m.pending, m.since = i.data, w.now
 	}
-	if m.forwards && !m.lost && p.reaches(m.to) && m.to.boots == m.boot && p.treatment(m.to) == replicated.Resynchronise {
+	if m.forwards && !m.lost && p.reaches(m.to) && p.continues() && p.treatment(m.to) == replicated.Resynchronise {
 		w.check.mirrors(p, m.to)
 		m.to.image(p.guest).data = m.pending
 	} else if m.forwards {
@@ -117,7 +127,7 @@ func (p *proc) reaches(to *host) bool {
 	theirs := to.d.agent.State()
 	g := theirs.Guests[p.guest]
 	return theirs.Index >= p.h.d.agent.State().Index && g.Owner == p.h.name && g.Instance == p.epoch &&
-		!theirs.MayHaveArrived(p.guest, to.name) &&
+		!theirs.MayHaveArrived(p.guest, to.name, to.d.agent.View(to.clock()).BootIndex) &&
 		!slices.ContainsFunc(to.procs, func(o *proc) bool { return o.guest == p.guest && o.loaded })
 }
 
@@ -157,7 +167,7 @@ func (m mirror) complete() bool { return m.forwards && !m.lost && m.pending == n
 // keepReplica advances the mirror of p, the current instance of g.
 func (d *daemon) keepReplica(s replicated.State, g replicated.Guest, p *proc) {
 	m, to := &p.mirror, d.place(s, g)
-	if m.forwards && (m.to != to || m.to.boots != m.boot) {
+	if m.forwards && (m.to != to || !p.continues()) {
 		m.lost = true
 	}
 	switch {
@@ -236,7 +246,7 @@ func (d *daemon) resynchronise(p *proc, to *host, end func()) {
 		w.check.overwrites(p, to)
 		i.mark(p.guest, s.Guests[p.guest].Disks)
 		i.data = d.h.image(p.guest).data
-		p.mirror = mirror{to: to, boot: boot, forwards: true, generation: i.Generation}
+		p.mirror = mirror{to: to, connected: to.lineage(p.guest), forwards: true, generation: i.Generation}
 		w.logf(to.name, "has a complete replica of %s with generation %d", p, i.Generation)
 	})
 }
@@ -261,11 +271,12 @@ func (g *gateway) reverseMirror() bool {
 	if _, local := g.h.w.disks[g.move.Guest]; !local {
 		return true
 	}
-	if from == nil || to == nil || !from.mirror.complete() || from.mirror.to != to.h || from.mirror.boot != to.h.boots {
+	if from == nil || to == nil || !from.mirror.complete() || from.mirror.to != to.h || !from.continues() {
 		return false
 	}
 	if g.move.Replicate {
-		to.mirror = mirror{to: g.h, boot: g.h.boots, forwards: true, generation: g.h.image(from.guest).Generation}
+		to.mirror = mirror{to: g.h, connected: g.h.lineage(from.guest), forwards: true,
+			generation: g.h.image(from.guest).Generation}
 	}
 	return true
 }

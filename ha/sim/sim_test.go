@@ -227,8 +227,15 @@ func TestRegressionSeeds(t *testing.T) {
 		18498: "a frozen daemon passes an expired lease to the holder",
 		19236: "a daemon restarts after a change of the lease",
 		23205: "the halted source of a finished move survives its first kill",
+		32441: "the policy changes while the cluster adopts an instance that started from a void claim",
+		32586: "a move begins before its source has resumed from the previous move",
+		38076: "the host of the newer instance restarts without a quorum, with a state that is older than its claim",
+		38347: "an engineer confirms that a host is off while it starts a guest without a quorum",
+		39030: "the destination of a move that is rolled back late has written to its image",
 		50768: "an engineer tries to adopt an unfinished copy",
 		59252: "the owner restarts a guest while a wrong confirm-off has left an instance on a host without a bus",
+		72261: "the destination of a move reboots after it has written alone, and before it has reported the move",
+		76576: "a recovery loses the pause of a guest",
 	} {
 		if err := New(ForSeed(seed)).Run(); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, what, err)

@@ -30,6 +30,7 @@ type PartnerDeps struct {
 	Config     *config.Live
 	Hypervisor Hypervisor
 	State      func() replicated.State
+	BootIndex  func() uint64 // see agent.View.BootIndex
 }
 
 // Partner stores the disk replicas of guests that run on other hosts.
@@ -119,7 +120,7 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 			why = "the guest does not run there"
 		case here && (move.To != p.Self || move.Epoch == p.slot(guest).taken.Load()):
 			why = "the guest may run here"
-		case s.MayHaveArrived(guest, p.Self):
+		case s.MayHaveArrived(guest, p.Self, p.BootIndex()):
 			why = "the guest may have run here during its move"
 		default:
 			return s, nil

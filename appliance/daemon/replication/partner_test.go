@@ -33,6 +33,7 @@ func TestAdmit(t *testing.T) {
 	for _, c := range []struct {
 		name, owner  string
 		epoch, index uint64
+		boot         uint64 // added to the index of the daemon's first lease
 		here, moving bool
 		taken, want  bool
 	}{
@@ -40,6 +41,7 @@ func TestAdmit(t *testing.T) {
 		{name: "after the guest has left this host", owner: "a", epoch: 1, taken: true, want: true},
 		{name: "during a move to this host", owner: "a", epoch: 1, here: true, moving: true, want: true},
 		{name: "in the switchover", owner: "a", epoch: 1, here: true, moving: true, taken: true},
+		{name: "during a move that an earlier daemon received", owner: "a", epoch: 1, here: true, moving: true, boot: 3},
 		{name: "an instance may run here", owner: "a", epoch: 1, here: true},
 		{name: "another host", owner: "c", epoch: 1},
 		{name: "an earlier instance", owner: "a", epoch: 2},
@@ -52,9 +54,10 @@ func TestAdmit(t *testing.T) {
 				g.MayRun["b"] = 2
 			}
 			if c.moving {
-				s.Moves = map[string]replicated.Move{"g": {To: "b", Epoch: 2}}
+				s.Moves = map[string]replicated.Move{"g": {To: "b", Epoch: 2, Index: 4, Phase: replicated.Ready}}
 			}
-			p := &Partner{PartnerDeps: PartnerDeps{Self: "b", State: func() replicated.State { return s }}}
+			p := &Partner{PartnerDeps: PartnerDeps{Self: "b", State: func() replicated.State { return s },
+				BootIndex: func() uint64 { return 1 + c.boot }}}
 			if c.taken {
 				p.slot("g").taken.Store(2)
 			}

@@ -14,6 +14,7 @@ type leaseBook struct {
 	lease       map[string]time.Duration // end of the machine's lease
 	terms       map[string]agent.Timing  // timing of that lease
 	expiry      map[string]time.Duration // latest watchdog expiry that the machine's leases allow
+	graceEnds   map[string]time.Duration // end of the grace period after the lease that ends last
 	dead        map[string]time.Duration // earliest time at which the machine may be declared stopped
 	holder      map[string]*daemon       // daemon that received the lease
 	leasedSince map[string]time.Duration // since when the machine has held a lease without a gap
@@ -26,6 +27,7 @@ func newLeaseBook() leaseBook {
 		lease:       map[string]time.Duration{},
 		terms:       map[string]agent.Timing{},
 		expiry:      map[string]time.Duration{},
+		graceEnds:   map[string]time.Duration{},
 		dead:        map[string]time.Duration{},
 		holder:      map[string]*daemon{},
 		leasedSince: map[string]time.Duration{},
@@ -139,6 +141,9 @@ func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 			}
 		}
 	}
+	if end >= c.lease[h.machine] {
+		c.graceEnds[h.machine] = end + h.trueTime(t.Grace())
+	}
 	if end >= c.lease[h.machine] || c.holder[h.machine] != h.d {
 		c.terms[h.machine] = t
 	}
@@ -233,7 +238,9 @@ func (c *checker) killedByHolder(p *proc) {
 	c.w.Stats.HolderKills++
 	c.stopped(p)
 	renews := h.up() && h.d.slow == 0 && c.w.now > max(h.d.awake, h.edge)+c.w.longestTiming().WatchdogTimeout
-	grace := c.holder[h.machine] == h.d && c.w.now < c.lease[h.machine]+h.trueTime(c.terms[h.machine].Grace())-rounding
+	// The holder keeps the lease that ends last, with its grace period, even if a later daemon has another timing.
+	ends := min(c.graceEnds[h.machine], c.lease[h.machine]+h.trueTime(c.terms[h.machine].Grace()))
+	grace := c.holder[h.machine] == h.d && c.w.now < ends-rounding
 	if p.marked && p.markedAt < h.holder.scannedAt ||
 		renews && (c.held(h) || grace) && c.leasedSince[h.machine] < p.born-2*time.Second {
 		c.fail("the holder of %s kills %s, which may run there", h.name, p)

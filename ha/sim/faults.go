@@ -214,6 +214,9 @@ func cutPair(w *World, h *host) {
 func isolate(w *World, h *host) { cutOffFor(w, h, w.between(100*time.Millisecond, 15*time.Second)) }
 
 func cutOffFor(w *World, h *host, t time.Duration) {
+	if w.faultsEnded {
+		return // a timer has fired after the faults have ended
+	}
 	for _, o := range w.hosts {
 		if o != h {
 			w.net.cutFor(h, o, t)

@@ -233,6 +233,7 @@ func TestRegressionSeeds(t *testing.T) {
 		38347: "an engineer confirms that a host is off while it starts a guest without a quorum",
 		39030: "the destination of a move that is rolled back late has written to its image",
 		50768: "an engineer tries to adopt an unfinished copy",
+		56924: "a timer isolates the leader after the faults have ended",
 		59252: "the owner restarts a guest while a wrong confirm-off has left an instance on a host without a bus",
 		72261: "the destination of a move reboots after it has written alone, and before it has reported the move",
 		76576: "a recovery loses the pause of a guest",

@@ -150,6 +150,9 @@ func (c *checker) leased(h *host, asked time.Duration, terms agent.Terms) {
 	if c.holder[h.machine] != h.d {
 		h.d.keepsUntil = 0
 	}
+	if end >= h.d.keepsUntil {
+		h.d.graceEnds = end + c.longest(t.Grace())
+	}
 	h.d.keepsUntil = max(h.d.keepsUntil, end)
 	c.lease[h.machine], c.holder[h.machine] = max(c.lease[h.machine], end), h.d
 	c.expiry[h.machine] = max(c.expiry[h.machine], end+c.longest(terms.MaxWatchdogTimeout))
@@ -278,7 +281,7 @@ func (c *checker) lapsed(h *host) {
 	if !h.up() || c.w.now < h.edge+c.w.longestTiming().Lease || h.d.slow > 0 {
 		return
 	}
-	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()),
+	end := max(c.lease[h.machine]+c.longest(c.terms[h.machine].Grace()), h.d.graceEnds,
 		h.d.awake+c.longest(h.d.longestLease)) + killsWithin
 	for _, p := range h.procs {
 		if !p.stuck && !c.free(p) && c.w.now > end && c.w.now > max(p.born, p.freed)+killsWithin {

@@ -28,6 +28,8 @@ type daemon struct {
 	// These fields are for the checker. They hold the simulated time until which this daemon must keep guests alive,
 	// and the longest lease duration in any configuration that the daemon has seen.
 	keepsUntil, longestLease time.Duration
+	// graceEnds is the end of the grace period after the lease that ends at keepsUntil.
+	graceEnds time.Duration
 
 	gaveUpLog time.Duration // simulated time at which the daemon gave up a superseded log, or 0
 

@@ -83,6 +83,9 @@ type ExpectMove struct {
 type RunMove struct {
 	Move  replicated.Move
 	Epoch uint64
+	// TakesOver is true if RunStandby has started the process, which must now move the guest. The daemon then starts no
+	// other process. If it finds none, it responds with MoveResult.
+	TakesOver bool
 }
 
 // AllowStop permits the source's migration process to stop the guest. It is the response to MoveAsksToStop.

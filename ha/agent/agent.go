@@ -95,8 +95,10 @@ type localView struct {
 	tries    map[string]tries   // by guest: consecutive start attempts
 	gateways map[string]gateway // by move ID: the migration processes that this daemon started
 	moveSeen map[string]time.Duration
-	marks    map[string]marking   // by guest
-	claims   map[string]claimView // by guest
+	// standbySeen holds, by ID, when this daemon first saw each standby.
+	standbySeen map[string]time.Duration
+	marks       map[string]marking   // by guest
+	claims      map[string]claimView // by guest
 	// givenUp holds, by guest, the epoch of an instance that another host's Placement no longer allows.
 	givenUp map[string]uint64
 	// shutdowns holds, by guest, the instances that are shutting down gracefully.
@@ -137,6 +139,8 @@ type tries struct {
 // gateway is the state of a migration process that this daemon runs, or ran, for a move.
 type gateway struct {
 	started   bool
+	sends     string // on the source: the guest whose memory the process sends
+	standby   bool   // the process keeps a standby current, and has not been told to move the guest
 	addresses []string
 	asks      bool // the process asked at asksAt to stop the guest, and has no answer yet
 	asksAt    time.Duration
@@ -148,6 +152,8 @@ type gateway struct {
 
 // leaderView is the state that only the leader keeps. It is empty on other hosts.
 type leaderView struct {
+	standbys map[string]attempts // by guest
+
 	leads     bool
 	term      uint64
 	since     time.Duration
@@ -187,16 +193,17 @@ func New(cfg Config, now time.Duration) Agent {
 			PetInterval: cfg.Timing.PetInterval,
 		}},
 		local: localView{
-			seen:     cfg.Role == replicated.Witness,
-			starting: map[string]start{},
-			used:     map[string]uint64{},
-			ran:      map[string]uint64{},
-			tries:    map[string]tries{},
-			gateways: map[string]gateway{},
-			moveSeen: map[string]time.Duration{},
-			marks:    map[string]marking{},
-			claims:   loadClaims(cfg.Claims),
-			givenUp:  map[string]uint64{},
+			seen:        cfg.Role == replicated.Witness,
+			starting:    map[string]start{},
+			used:        map[string]uint64{},
+			ran:         map[string]uint64{},
+			tries:       map[string]tries{},
+			gateways:    map[string]gateway{},
+			standbySeen: map[string]time.Duration{},
+			moveSeen:    map[string]time.Duration{},
+			marks:       map[string]marking{},
+			claims:      loadClaims(cfg.Claims),
+			givenUp:     map[string]uint64{},
 
 			shutdowns: map[string]shutdown{},
 			liveness:  map[string]liveness{},
@@ -213,6 +220,7 @@ func newLeaderView() leaderView {
 	return leaderView{
 		lastGrant:    map[string]time.Duration{},
 		pendingGone:  map[string]replicated.HostGone{},
+		standbys:     map[string]attempts{},
 		moveEnded:    map[string]time.Duration{},
 		healthySince: map[string]time.Duration{},
 		loads:        map[string]loadView{},
@@ -230,6 +238,8 @@ func (a Agent) clone() Agent {
 	a.local.tries = maps.Clone(a.local.tries)
 	a.local.gateways = maps.Clone(a.local.gateways)
 	a.local.moveSeen = maps.Clone(a.local.moveSeen)
+	a.local.standbySeen = maps.Clone(a.local.standbySeen)
+	a.leader.standbys = maps.Clone(a.leader.standbys)
 	a.local.claims = maps.Clone(a.local.claims)
 	a.local.givenUp = maps.Clone(a.local.givenUp)
 	a.local.marks = maps.Clone(a.local.marks)

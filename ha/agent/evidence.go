@@ -185,6 +185,9 @@ func (a Agent) Placement(guest string) Placement {
 	if c.Epoch > g.Epoch && c.Host == a.cfg.Self && cmp.Or(a.state.Site.ID, c.Site) == c.Site {
 		return Placement{Guest: guest, Site: c.Site, Epoch: c.Epoch, MayRun: map[string]uint64{c.Host: c.Epoch}}
 	}
+	if b, ok := a.state.Standbys[guest]; ok {
+		g.Epoch = b.Epoch - 1 // a later move may allow the standby's instance, so the Placement must not cover it
+	}
 	return Placement{Guest: guest, Site: a.state.Site.ID, Epoch: g.Epoch, MayRun: g.MayRun}
 }
 

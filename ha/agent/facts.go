@@ -101,6 +101,7 @@ func (a *Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Forced:        a.state.Hosts[g.Owner].Override.Covers(g.Name),
 		Unfit:         g.StartFailedOn,
 		Hypervisor:    g.Hypervisor,
+		StandbyHost:   a.state.Standbys[g.Name].To,
 	}
 	if g.Replica.Proved {
 		p.ReplicaHost = g.Replica.Host
@@ -134,6 +135,7 @@ func (a *Agent) moveFacts(m replicated.Move) plan.Move {
 		Generation: m.Generation,
 		Index:      m.Index,
 		Prepared:   len(m.Addresses) > 0,
+		Standby:    m.Standby,
 	}
 	p.Ended, p.EndSeen = a.leader.moveEnded[m.ID]
 	return p

@@ -41,6 +41,9 @@ func (s *step) lead(tick bool) {
 	if tick || s.urgent() {
 		s.proposePlan()
 	}
+	if tick {
+		s.beginStandbys()
+	}
 }
 
 // SilencesLearned reports to a new leader for how long the earlier leaders have granted each host no lease. The daemon
@@ -192,7 +195,7 @@ func (s *step) proposePlan() {
 		}
 		g := s.state.Guests[p.Guest]
 		if p.From != "" {
-			id := replicated.MoveID(g.Name, g.Epoch+1)
+			id := s.state.NextMoveID(g.Name, p.To)
 			s.propose("begin/"+id, replicated.Command{BeginMove: &replicated.BeginMove{
 				ID:         id,
 				Guest:      g.Name,

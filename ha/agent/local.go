@@ -37,6 +37,7 @@ func (s *step) reconcile() {
 	for _, name := range sortedKeys(s.state.Guests) {
 		g := s.state.Guests[name]
 		s.forgetForeignEpochs(g)
+		s.keepStandby(g)
 		m, moving := s.state.Moves[name]
 		switch {
 		case moving && m.From == s.cfg.Self:
@@ -66,6 +67,8 @@ func (s *step) killReason(c Observed) string {
 	switch {
 	case !known:
 		return "no such guest in this site"
+	case s.state.IsStandby(c.Guest, c.Epoch) && c.Status != Running:
+		return ""
 	case g.MayRun[s.cfg.Self] != c.Epoch:
 		return fmt.Sprintf("the cluster state does not allow this instance (epoch %d) on this host", c.Epoch)
 	}

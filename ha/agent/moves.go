@@ -30,7 +30,7 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 		s.leave(g, "the source instance has exited")
 	case m.Cancelled != "" && s.gatewayAlive(m.ID) && !gt.allowed:
 		s.emitThrottled(AbortMove{Move: m.ID, Why: m.Cancelled})
-	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) || !there:
+	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) && !gt.standby || !there:
 		// Wait for the result of the migration process, or for a change of the cluster state.
 	case known && gt.ended:
 		s.sourceEnded(g, m, gt)
@@ -58,12 +58,13 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.resumeAfterMove(g, c)
 	}
 	ready := m.Phase == replicated.Ready && !s.Claims(g.Name)
-	if ready && c.Status == Running && !s.pausing(g) && s.mayStart(s.now) && !s.resuming(g) {
-		s.local.gateways[m.ID] = gateway{started: true}
-		s.emit(RunMove{Move: m, Epoch: g.Instance})
+	warm := s.gatewayAlive(m.ID)
+	if ready && s.mayMigrate(g, m) {
+		s.local.gateways[m.ID] = gateway{started: true, sends: g.Name}
+		s.emit(RunMove{Move: m, Epoch: g.Instance, TakesOver: warm})
 		return
 	}
-	if m.Phase == replicated.Preparing && c.Status == Running {
+	if m.Phase == replicated.Preparing && c.Status == Running && !(warm && s.state.DisksReady(m)) {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if m.Phase == replicated.Preparing && c.Status == Running && !s.state.DisksReady(m) {
@@ -79,10 +80,31 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	}
 }
 
-// abandon ends a move whose migration process has not started on the source. The decision is permanent: the FinishMove
-// command may take effect at any time from now on, and a process that started later could hand the guest over in a move
-// that has already finished.
+// mayMigrate reports whether the migration process of m, a move or a standby, may start to send the guest now.
+func (s *step) mayMigrate(g replicated.Guest, m replicated.Move) bool {
+	c, _ := s.observed(g.Name, g.Instance)
+	return c.Status == Running && !s.pausing(g) && !s.resuming(g) && !s.sends(g.Name, m.ID) && s.mayStart(s.now)
+}
+
+// sends reports whether a migration process is sending the guest, apart from the process of the move named except. A
+// hypervisor runs only one migration of a guest at a time.
+func (s *step) sends(guest, except string) bool {
+	for id, gt := range s.local.gateways {
+		if gt.sends == guest && !gt.ended && id != except {
+			return true
+		}
+	}
+	return false
+}
+
+// abandon ends a move that RunMove has not started on the source. The decision is permanent: the FinishMove command may
+// take effect at any time from now on, and a process that started later could hand the guest over in a move that has
+// already finished.
 func (s *step) abandon(m replicated.Move, outcome replicated.Outcome, why string) {
+	if s.gatewayAlive(m.ID) { // the process of the move's standby, whose exit ends the move
+		s.emitThrottled(AbortMove{Move: m.ID, Why: why})
+		return
+	}
 	result := MoveResult{Move: m.ID, Outcome: outcome, Why: why}
 	s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: result}
 	s.finish(m, outcome, why)
@@ -177,10 +199,13 @@ func (s *step) liveGateways() (ids []string) {
 	return ids
 }
 
-// endStrayGateways terminates the migration processes whose move is finished in the cluster state.
+// endStrayGateways terminates the migration processes whose move or standby has ended in the cluster state.
 func (s *step) endStrayGateways() {
 	for _, id := range s.liveGateways() {
-		if m, ok := s.state.FindMove(id); ok && m.Phase == replicated.Finished {
+		m, move := s.state.FindMove(id)
+		if _, standby := s.state.FindStandby(id); !move && !standby {
+			s.emitThrottled(AbortMove{Move: id, Why: "the standby has ended"})
+		} else if m.Phase == replicated.Finished {
 			s.emitThrottled(AbortMove{Move: id, Why: "the move has ended: " + string(m.Outcome)})
 		}
 	}
@@ -238,7 +263,7 @@ func (s *step) mayStop(id string, gt gateway) bool {
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]
 	covered := s.leased(s.now) && s.lease.until-s.now >= s.lease.timing.stopNeeds(m.BudgetMs)
 	switch {
-	case !ok || m.Phase != replicated.Ready || m.From != s.cfg.Self:
+	case !ok || m.Phase != replicated.Ready || m.From != s.cfg.Self || gt.standby:
 		s.emit(AbortMove{Move: id, Why: notReady})
 	case !may:
 		s.emit(AbortMove{Move: id, Why: "the destination has abandoned the move"})

@@ -17,9 +17,10 @@ type PauseGuest struct {
 // Key implements Action.
 func (a PauseGuest) Key() string { return key("pause", a.Guest, a.Epoch) }
 
-// pause emits a PauseGuest action for a running instance, at most one at a time.
+// pause emits a PauseGuest action for a running instance, at most one at a time. It first waits for the migration
+// process of a dropped standby to exit, because the hypervisor would mistake the halt for the start of a switchover.
 func (s *step) pause(c Observed) {
-	if c.Status == Running {
+	if c.Status == Running && !s.sends(c.Guest, "") {
 		s.emitThrottled(PauseGuest{Guest: c.Guest, Epoch: c.Epoch, NotAfter: s.now + repeatInterval})
 	}
 }

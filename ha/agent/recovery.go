@@ -66,7 +66,8 @@ func (s *step) abandonsInherited() bool {
 // because no instance is allowed again.
 func (s *step) revoked(c Observed) bool {
 	g := s.state.Guests[c.Guest]
-	return s.state.Site.ID == s.log.ID && c.Epoch <= g.Epoch && g.MayRun[s.cfg.Self] < c.Epoch
+	return s.state.Site.ID == s.log.ID && c.Epoch <= g.Epoch && g.MayRun[s.cfg.Self] < c.Epoch &&
+		!s.state.IsStandby(c.Guest, c.Epoch)
 }
 
 // haltedByLostCommand reports whether the guest's current instance c is halted for a reason that only an earlier log

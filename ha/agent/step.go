@@ -81,8 +81,19 @@ func (s *step) forget() {
 		}
 	}
 	for id, g := range s.local.gateways {
-		if _, known := s.state.FindMove(id); !known && g.ended {
+		_, move := s.state.FindMove(id)
+		if _, standby := s.state.FindStandby(id); !move && !standby && g.ended {
 			delete(s.local.gateways, id)
+		}
+	}
+	for id := range s.local.standbySeen {
+		if _, known := s.state.FindStandby(id); !known {
+			delete(s.local.standbySeen, id)
+		}
+	}
+	for guest := range s.leader.standbys {
+		if _, known := s.state.Guests[guest]; !known {
+			delete(s.leader.standbys, guest)
 		}
 	}
 	for guest, l := range s.local.liveness {
@@ -176,6 +187,11 @@ func (s *step) stateChanged(next replicated.State) {
 	for _, m := range next.Moves {
 		if _, seen := s.local.moveSeen[m.ID]; !seen {
 			s.local.moveSeen[m.ID] = s.now
+		}
+	}
+	for _, b := range next.Standbys {
+		if _, seen := s.local.standbySeen[b.ID]; !seen {
+			s.local.standbySeen[b.ID] = s.now
 		}
 	}
 	s.settleGone()

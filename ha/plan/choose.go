@@ -14,6 +14,7 @@ const (
 	costRefuses      = 5_000 // the host's daemon would refuse the move
 	costShared       = 3_000 // another guest of the same redundancy group runs on the host
 	costDegraded     = 1_000
+	costNoStandby    = 600 // a move would have to copy the guest's memory, which another host already has
 	costDiskCopy     = 500 // a move would have to copy the guest's local disks
 	costNotPreferred = 100
 	costUnknown      = 40 // the host's health is unknown
@@ -132,6 +133,9 @@ var items = []item{
 	{"disk", func(p pair) float64 {
 		return count(costDiskCopy, (p.g.ReplicaHost != "" || p.g.Unproved) && !p.g.mirrorsTo(p.h.Name))
 	}, func(pair) string { return "it has no replica of the guest's disks, but another host has" }},
+	{"standby", func(p pair) float64 {
+		return count(costNoStandby, p.runs() && p.g.StandbyHost != "" && p.g.StandbyHost != p.h.Name)
+	}, func(p pair) string { return "the guest's standby is on host " + p.g.StandbyHost }},
 	{"ping-pong", func(p pair) float64 { return costRecentMove * float64(p.departures[[2]string{p.g.Name, p.h.Name}]) },
 		func(p pair) string {
 			return fmt.Sprintf("the guest recently left this host %d times",

@@ -14,10 +14,11 @@
 //  2. The host failed to start the guest, or would refuse the move.
 //  3. The host runs the guest's partner. A site can exclude such a host; see Facts.KeepApart.
 //  4. The host is degraded.
-//  5. The host is not the guest's preferred host.
-//  6. The host's health is unknown.
-//  7. The guest recently left the host. This term prevents moves back and forth.
-//  8. The host runs one more guest.
+//  5. Another host has the guest's standby, or the replica of its disks.
+//  6. The host is not the guest's preferred host.
+//  7. The host's health is unknown.
+//  8. The guest recently left the host. This term prevents moves back and forth.
+//  9. The host runs one more guest.
 //
 // A guest is placed on a failing host only if it is not running and would otherwise stay down. An optional move never
 // goes to a degraded host or to a partner's host.

@@ -98,6 +98,8 @@ type Guest struct {
 	ReplicaDiffers bool
 	// DiskFaults lists the hosts on which the guest cannot start because of an image.
 	DiskFaults []DiskFault
+	// StandbyHost is the host that keeps a copy of the guest's memory, or "".
+	StandbyHost string
 	// LastMove is the ID of the guest's latest finished move. Tries counts its consecutive unsuccessful moves.
 	LastMove string
 	Tries    int
@@ -158,6 +160,7 @@ type Move struct {
 	Generation          uint64 // Facts.Generation when the move finished
 	Index               uint64 // index in the Raft log at which the move began
 	Prepared            bool   // the destination became ready to receive the guest
+	Standby             bool   // the move has taken a standby over
 	// Ended is when this leader first saw the move as finished. It is valid only if EndSeen is true.
 	Ended   time.Duration
 	EndSeen bool

@@ -27,7 +27,7 @@ func (p pair) refusedBefore() bool {
 
 // retriesRefusal reports whether the refused move m is retried after a delay, even if the site does not change.
 func (p pair) retriesRefusal(m *Move) bool {
-	return p.exposed() || m.Cause == CauseDrain && !m.Prepared && p.g.Tries < prepareTries
+	return p.exposed() || m.Standby && !m.Prepared || m.Cause == CauseDrain && !m.Prepared && p.g.Tries < prepareTries
 }
 
 // cancelled reports whether a user has cancelled an automatic move of the guest, and the leader must respect that.
@@ -56,6 +56,9 @@ func (p pair) pauseLeft() time.Duration {
 	m := p.last()
 	if m == nil || m.Outcome == Cancelled || !m.EndSeen || p.RetryPause == nil {
 		return 0
+	}
+	if m.Standby && m.Outcome != RolledBack && p.g.Tries == 1 {
+		return 0 // the standby may have been broken before the move began
 	}
 	if m.Outcome == Refused && (!p.retriesRefusal(m) || p.Generation > m.Generation) {
 		return 0

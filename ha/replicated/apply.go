@@ -24,6 +24,7 @@ func Apply(s State, c Command) (State, Result) {
 	}
 	next.keepOverride(c, override)
 	next.settle(c.By)
+	next.settleStandbys(s, c.By)
 	next.settleVotes()
 	next.settlePolicies(s)
 	next.noteConditions(s)
@@ -74,6 +75,14 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return s.beginMove(*c.BeginMove, c.Force, c.By)
 	case c.Cancel != nil:
 		return 0, s.cancel(*c.Cancel, c.By)
+	case c.BeginStandby != nil:
+		return s.beginStandby(*c.BeginStandby, c.By)
+	case c.EndStandby != nil:
+		return 0, s.endStandby(*c.EndStandby, c.By)
+	case c.PrepareDrain != nil:
+		return 0, s.prepareDrain(*c.PrepareDrain, c.By)
+	case c.DestinationReady != nil && c.DestinationReady.Standby:
+		return 0, s.standbyReady(*c.DestinationReady, c.By)
 	case c.DestinationReady != nil:
 		return 0, s.destinationReady(*c.DestinationReady, c.By)
 	case c.FinishMove != nil:
@@ -200,6 +209,9 @@ func (s *State) setGuestSpec(c GuestSpec, wanted bool) *Refusal {
 	if c.Failover != "" && !slices.Contains(failovers, c.Failover) {
 		return refuse(Malformed, "guest %s has failover %.40q: want auto, fenced or pinned", c.Name, c.Failover)
 	}
+	if c.Standby != plan.StandbyAuto && c.Standby != plan.StandbyWarm && c.Standby != plan.StandbyOff {
+		return refuse(Malformed, "guest %s has standby %.40q: want auto, warm or off", c.Name, c.Standby)
+	}
 	if len(c.Needs) > maxResources {
 		return refuse(Malformed, "the names of guest %s's devices and networks have more than %d bytes",
 			c.Name, maxResources)
@@ -236,6 +248,12 @@ func (s *State) setMaintenance(c SetMaintenance, by Requester) *Refusal {
 		s.Hosts[c.Host] = h
 		s.note(by, Event{Kind: EventHostDraining, Host: c.Host, Text: "drain of host " + c.Host + " requested again"})
 		return nil
+	}
+	if !c.On && h.Prepared {
+		if refusal := s.prepareDrain(PrepareDrain{Host: c.Host, Reason: c.Reason}, by); refusal != nil {
+			return refusal
+		}
+		h = s.Hosts[c.Host]
 	}
 	if c.On == (h.Service != InService) {
 		return nil
@@ -343,6 +361,10 @@ func (s *State) settle(by Requester) {
 			h.Service = Maintenance
 			s.Hosts[name] = h
 			s.note(by, Event{Kind: EventHostDrained, Host: name, Text: "host " + name + " is empty"})
+		}
+		if h.Prepared && h.Service != InService && h.Service != Draining {
+			h.Prepared = false
+			s.Hosts[name] = h
 		}
 		if h.Service != Draining && h.Override != nil {
 			h.Override = nil

@@ -106,7 +106,19 @@ func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refus
 	if refusal := s.mayMoveToReplica(g, c.To, force, by); refusal != nil {
 		return 0, refusal
 	}
-	g.Epoch++
+	index := s.Index
+	b, warm := s.Standbys[g.Name]
+	switch {
+	case warm && b.ID == c.ID && b.To == c.To:
+		// The standby has the guest's newest epoch. Its index shows the hosts whether an earlier daemon has acted on it.
+		index, g.LastStandby = b.Index, EndedStandby{}
+		s.removeStandby(g.Name)
+	case c.ID == b.ID || c.ID == g.LastStandby.ID:
+		return 0, refuse(Stale, "the standby of guest %s has changed: try again", g.Name)
+	default:
+		warm = false
+		g.Epoch++
+	}
 	g.Disks.BeforeStart = nil
 	g.MayRun[c.To] = g.Epoch
 	s.Guests[c.Guest] = g
@@ -116,7 +128,8 @@ func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refus
 		From:      g.Owner,
 		To:        c.To,
 		Epoch:     g.Epoch,
-		Index:     s.Index,
+		Index:     index,
+		Standby:   warm,
 		BudgetMs:  g.BudgetMs,
 		Phase:     Preparing,
 		Cause:     cause,
@@ -130,6 +143,9 @@ func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refus
 	}
 	s.Moves[c.Guest] = m
 	text := fmt.Sprintf("move %s of guest %s from %s to %s begins", m.ID, m.Guest, m.From, m.To)
+	if warm {
+		text += " from its standby"
+	}
 	if m.Retry {
 		text += " again over the remaining LAN"
 	}

@@ -46,7 +46,7 @@ func (s *State) cancelDrain(c Cancel, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	case h.Service == Maintenance:
 		return refuse(TooLate, "the drain of host %s has finished: `bumpless resume %[1]s` returns it to service", c.Host)
-	case h.Service != Draining:
+	case h.Service != Draining && !h.Prepared:
 		return refuse(NotFound, "host %s is not being drained; `bumpless cancel GUEST` cancels the move of a guest",
 			c.Host)
 	}

@@ -167,6 +167,12 @@ func (c Command) strings() (names []string, texts []text) {
 		if len(c.DestinationReady.Addresses) > MaxAddresses {
 			names = append(names, "") // refused as malformed
 		}
+	case c.BeginStandby != nil:
+		names = []string{c.BeginStandby.Guest, c.BeginStandby.To}
+	case c.EndStandby != nil:
+		names, texts = []string{c.EndStandby.ID}, append(texts, text{theWhy, c.EndStandby.Reason})
+	case c.PrepareDrain != nil:
+		names, texts = []string{c.PrepareDrain.Host}, append(texts, text{theReason, c.PrepareDrain.Reason})
 	case c.FinishMove != nil:
 		names, texts = []string{c.FinishMove.ID}, append(texts, text{theWhy, c.FinishMove.Reason})
 	case c.MoveInDoubt != nil:

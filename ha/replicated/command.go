@@ -68,6 +68,10 @@ type Command struct {
 	ReportLevel      *ReportLevel      `json:"report_level,omitempty"`
 	SetLevel         *SetLevel         `json:"set_level,omitempty"`
 
+	BeginStandby *BeginStandby `json:"begin_standby,omitempty"`
+	EndStandby   *EndStandby   `json:"end_standby,omitempty"`
+	PrepareDrain *PrepareDrain `json:"prepare_drain,omitempty"`
+
 	AddToken    *AddToken    `json:"add_token,omitempty"`
 	CancelToken *CancelToken `json:"cancel_token,omitempty"`
 	UseToken    *UseToken    `json:"use_token,omitempty"`
@@ -131,7 +135,7 @@ type Assign struct {
 	Retry bool `json:"retry,omitempty"`
 }
 
-// BeginMove starts a planned move. Epoch is Guest.Epoch as the proposer knew it.
+// BeginMove starts a planned move. ID comes from State.NextMoveID, and Epoch is Guest.Epoch as the proposer knew it.
 type BeginMove struct {
 	ID    string `json:"id"`
 	Guest string `json:"guest"`
@@ -155,6 +159,8 @@ func MoveID(guest string, epoch uint64) string { return fmt.Sprintf("%s-%d", gue
 type DestinationReady struct {
 	ID        string   `json:"id"`
 	Addresses []string `json:"addresses"`
+	// Standby is true if the report is about a standby. It then has no effect on a move that has taken the standby over.
+	Standby bool `json:"standby,omitempty"`
 }
 
 // FinishMove ends a move. Either host may report Moved once the guest runs on the destination. Only the source may

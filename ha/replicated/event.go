@@ -84,6 +84,10 @@ const (
 	EventMoveInDoubt   EventKind = "move-in-doubt"  // a move's destination did not confirm that it runs the guest
 	EventMoveFinished  EventKind = "move-finished"  // a move ended; see its outcome
 
+	EventStandbyBegun EventKind = "standby-begun" // a host began to keep a copy of a guest's memory
+	EventStandbyEnded EventKind = "standby-ended" // a standby ended without a move
+	EventHostPrepared EventKind = "host-prepared" // `drain --prepare` was requested or withdrawn
+
 	EventReplicaInSync            EventKind = "replica-in-sync"            // a replica is in sync
 	EventReplicaOutOfSync         EventKind = "replica-out-of-sync"        // a replica fell behind
 	EventReplicaPromoted          EventKind = "replica-promoted"           // a replica became the guest's disk

@@ -15,7 +15,8 @@ func MayForward(s State, host string, c Command) bool {
 			c.AddHost != nil || c.RemoveHost != nil || c.ReplaceHost != nil || c.Cancel != nil ||
 			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.SetFirmware != nil ||
 			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil ||
-			c.ContinueSite != nil || c.AddToken != nil || c.CancelToken != nil || c.UseToken != nil
+			c.ContinueSite != nil || c.AddToken != nil || c.CancelToken != nil || c.UseToken != nil ||
+			c.PrepareDrain != nil
 	}
 	if c.By.Name != host {
 		return false
@@ -37,7 +38,7 @@ func MayForward(s State, host string, c Command) bool {
 	}
 	return c.AcceptPolicy != nil || c.AdoptInstance != nil || c.DestinationReady != nil || c.FinishMove != nil ||
 		c.MoveInDoubt != nil || c.EndSnapshot != nil || c.ReportFault != nil || c.ConfirmDisks != nil ||
-		c.ReportDiskFault != nil
+		c.ReportDiskFault != nil || c.EndStandby != nil
 }
 
 // From returns c as a command that the given host has submitted: each user in it has that host as its Via. It
@@ -72,7 +73,8 @@ func (s *State) checkWitness(c Command) *Refusal {
 	case c.SetPause != nil:
 		harmless = !c.SetPause.On
 	default:
-		harmless = c.BeginMove != nil || c.SetMaintenance != nil || c.Cancel != nil || c.MarkAlarms != nil
+		harmless = c.BeginMove != nil || c.SetMaintenance != nil || c.Cancel != nil || c.MarkAlarms != nil ||
+			c.PrepareDrain != nil
 	}
 	if s.Hosts[host].Role != Witness || harmless && !c.Force {
 		return nil

@@ -65,6 +65,9 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.EndSnapshot != nil }},
 	{1, func(c Command) bool { return c.ReportFault != nil }},
 	{1, func(c Command) bool { return c.SetPause != nil }},
+	{1, func(c Command) bool { return c.BeginStandby != nil }},
+	{1, func(c Command) bool { return c.EndStandby != nil }},
+	{1, func(c Command) bool { return c.PrepareDrain != nil }},
 }
 
 // Level returns the feature level that the command requires, or 0 if this release does not know its kind.

@@ -67,6 +67,8 @@ type State struct {
 	RemovedDisks []RemovedDisks `json:"removed_disks,omitempty"`
 	// Moves holds the moves in progress, by guest.
 	Moves map[string]Move `json:"moves"`
+	// Standbys holds the standbys by guest, in the phase Preparing or Ready. It is never modified in place.
+	Standbys map[string]Move `json:"standbys,omitempty"`
 	// PastMoves holds finished moves, oldest first, at most MaxPastMoves.
 	PastMoves []Move `json:"past_moves"`
 	// Drill is the drill in progress, or the most recent drill.
@@ -95,6 +97,8 @@ type Host struct {
 	By Requester `json:"by"`
 	// ServiceIndex is State.Index of the latest request to drain or resume the host.
 	ServiceIndex uint64 `json:"service_index,omitempty"`
+	// Prepared is true from a PrepareDrain command until the host is drained or resumed.
+	Prepared bool `json:"prepared,omitempty"`
 	// Override is set during a drain that needed --force because a guest's redundant partner was not able to trip. It
 	// also applies to the moves off the host.
 	Override *Override `json:"override,omitempty"`
@@ -166,6 +170,8 @@ type Guest struct {
 	LastMove string `json:"last_move"`
 	// FailedMoves counts consecutive moves whose outcome was not Moved.
 	FailedMoves int `json:"failed_moves"`
+	// LastStandby is the guest's last standby that ended without a move. A move that takes a standby over clears it.
+	LastStandby EndedStandby `json:"last_standby,omitzero"`
 	// DiskHost is the host that has the current data of the guest's local disk. It is "" if the guest has no local
 	// disk or has never run. A start on another host changes it, unless the start fails before the guest has run.
 	DiskHost string `json:"disk_host,omitempty"`
@@ -229,6 +235,8 @@ type GuestSpec struct {
 	HostDevice bool `json:"host_device,omitempty"`
 	// Failover is the configured failover policy, or "" for the default. Guest.Policy is the policy in force.
 	Failover Failover `json:"failover,omitempty"`
+	// Standby determines when the guest has a standby. See BeginStandby.
+	Standby plan.StandbyPolicy `json:"standby,omitempty"`
 	// Needs lists the devices and networks that the guest's host must have, separated by spaces. See Host.Offers.
 	Needs string `json:"needs,omitempty"`
 	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
@@ -284,6 +292,9 @@ type Move struct {
 	Cancelled string `json:"cancelled,omitempty"`
 	// Replicate is true if the destination mirrors the guest's writes back to the source from its first write on.
 	Replicate bool `json:"replicate,omitempty"`
+	// Standby is true for a standby, and for a move that has taken a standby over. Such a move keeps the standby's ID,
+	// Epoch and Index.
+	Standby bool `json:"standby,omitempty"`
 	// NeverRan is true if the destination has reported that its instance ended without having run.
 	NeverRan bool `json:"never_ran,omitempty"`
 	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move went through the phase

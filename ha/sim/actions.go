@@ -86,6 +86,11 @@ func (d *daemon) do(a agent.Action) {
 		d.expectMove(a.Move)
 	case agent.RunMove:
 		d.job(key, func(end func()) { d.runMove(a, end) })
+	case agent.RunStandby:
+		d.job(key, func(end func()) {
+			d.runGateway(a.Move, source, a.Epoch).standby = true
+			end()
+		})
 	case agent.AllowStop:
 		if g := d.gates[a.Move]; g != nil {
 			g.later(time.Millisecond, g.stop)

@@ -106,6 +106,7 @@ type Stats struct {
 	Steps, Starts, Faults, Elections            int
 	Moves, RolledBack, Refused, Failed, InDoubt int
 	Cancelled, CancelledTooLate                 int // cancelled moves, and moves that succeeded although they were cancelled
+	WarmMoves                                   int // guests that have moved from a standby
 	// guests that a daemon resumed after a move's COMMIT message was resent
 	SecondCommits              int
 	HolderKills, DaemonsKilled int // instances and daemons that a watchdog holder process killed

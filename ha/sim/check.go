@@ -258,7 +258,7 @@ func (c *checker) snapshot(s replicated.State) replicated.State {
 // agree checks that hosts that applied the same entries hold equal states.
 func (c *checker) agree(h *host, own, log replicated.State) {
 	if !reflect.DeepEqual(own.Guests, log.Guests) || !reflect.DeepEqual(own.Hosts, log.Hosts) ||
-		!reflect.DeepEqual(own.Moves, log.Moves) {
+		!reflect.DeepEqual(own.Moves, log.Moves) || !reflect.DeepEqual(own.Standbys, log.Standbys) {
 		c.fail("the state of %s differs from the reference state at index %d", h.name, log.Index)
 	}
 }
@@ -300,6 +300,9 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 			replicated.Cancelled: &s.Cancelled}[end.Outcome]++
 		if end.Cancelled != "" && end.Outcome == replicated.Moved {
 			s.CancelledTooLate++
+		}
+		if end.Standby && end.Outcome == replicated.Moved {
+			s.WarmMoves++
 		}
 		if end.Late {
 			s.InDoubt++
@@ -368,7 +371,7 @@ func (c *checker) notConverged() string {
 	if state.Drill.On() {
 		return fmt.Sprintf("drill %d is still in progress", state.Drill.Number)
 	}
-	return cmp.Or(c.notSeparated(), c.notReplicated())
+	return cmp.Or(c.notSeparated(), c.notReplicated(), c.notWarm())
 }
 
 func guests(s replicated.State) (list []string) {

@@ -52,6 +52,7 @@ type gateway struct {
 	dieAt phase // phase in which an injected fault kills this migration process; "" for none
 	alive bool
 
+	standby  bool // on the source: the process keeps a standby current, and does not ask to stop the guest
 	listens  bool
 	peer     *gateway
 	broken   bool // this side knows that the connection is broken
@@ -199,7 +200,9 @@ func (g *gateway) listen() {
 	if !g.enter(connecting) {
 		return
 	}
-	g.later(moveTimeout+5*time.Second, func() { g.abort("timed out") })
+	if !g.move.Standby {
+		g.later(moveTimeout+5*time.Second, func() { g.abort("timed out") })
+	}
 	g.later(g.h.w.often(10*time.Millisecond, time.Second), func() {
 		if g.instance() == nil {
 			g.finish(replicated.Failed, "no QEMU")
@@ -218,12 +221,19 @@ func (g *gateway) connect() {
 	if !g.enter(connecting) {
 		return
 	}
-	g.later(moveTimeout, func() { g.abort("timed out") })
+	if !g.standby {
+		g.later(moveTimeout, func() { g.abort("timed out") })
+	}
 	g.later(w.often(20*time.Millisecond, 2*time.Second), func() {
 		p := g.instance()
 		if p == nil || p.status != agent.Running {
 			g.finish(replicated.Failed, "the guest does not run")
 			return
+		}
+		if slices.ContainsFunc(g.h.gateways, func(o *gateway) bool {
+			return o != g && o.d == g.d && o.role == source && o.instance() == p && o.phase == streaming
+		}) && w.faultsEnded {
+			w.check.fail("two migration processes of one daemon send %s", p)
 		}
 		for _, o := range w.host(g.move.To).gateways {
 			if o.move.ID == g.move.ID && o.role == destination && o.listens && o.peer == nil && w.net.linked(g.h, o.h) {
@@ -244,19 +254,22 @@ func (g *gateway) stream() {
 	if !g.enter(streaming) {
 		return
 	}
-	g.later(w.between(50*time.Millisecond, pick(w, []time.Duration{200 * time.Millisecond, 3 * time.Second})), func() {
-		if g.phase != streaming {
-			return
-		}
-		if !w.faultsEnded && w.chance(0.1) {
-			g.finish(replicated.Refused, "needs 1.4x the link")
-			return
-		}
-		if !g.enter(asking) {
-			return
-		}
+	if g.standby {
+		g.keepWarm()
+		return
+	}
+	g.later(w.between(50*time.Millisecond, pick(w, []time.Duration{200 * time.Millisecond, 3 * time.Second})), g.ask)
+}
+
+// ask asks the daemon for permission to stop the guest.
+func (g *gateway) ask() {
+	switch w := g.h.w; {
+	case g.phase != streaming:
+	case !w.faultsEnded && w.chance(0.1):
+		g.finish(replicated.Refused, "needs 1.4x the link")
+	case g.enter(asking):
 		g.d.after(time.Millisecond, func() { g.d.post(agent.MoveAsksToStop{Move: g.move.ID}) })
-	})
+	}
 }
 
 // stop stops the guest for the switchover. It is called when the daemon gives its permission.

@@ -53,11 +53,15 @@ func (d *daemon) prepare(a agent.PrepareIncoming, end func()) {
 }
 
 func (d *daemon) runMove(a agent.RunMove, end func()) {
-	d.runGateway(a.Move, source, a.Epoch)
+	if a.TakesOver {
+		d.takeOver(a.Move)
+	} else {
+		d.runGateway(a.Move, source, a.Epoch)
+	}
 	end()
 }
 
-func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) {
+func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) *gateway {
 	g := &gateway{h: d.h, d: d, move: m, role: role, epoch: epoch, alive: true}
 	if w := d.h.w; !w.faultsEnded && w.chance(0.15) {
 		g.dieAt = pick(w, phases)
@@ -71,6 +75,7 @@ func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) {
 		d.arrivals[m.ID] = &arrival{}
 	}
 	g.later(d.h.w.often(20*time.Millisecond, time.Second), g.begin)
+	return g
 }
 
 // gatewayEnded models the real daemon's followGateway. After the migration process has exited, it checks the marker

@@ -57,6 +57,7 @@ func (w *World) spec(name string) replicated.GuestSpec {
 		Group:     groups[name],
 		BudgetMs:  300,
 		Failover:  w.isolated[name],
+		Standby:   w.standby[name],
 	}
 }
 
@@ -139,7 +140,7 @@ func (w *World) operate() {
 				to = pick(w, w.hosts)
 			}
 		}
-		c.BeginMove = &replicated.BeginMove{ID: replicated.MoveID(name, g.Epoch+1), Guest: name, To: to.name,
+		c.BeginMove = &replicated.BeginMove{ID: state.NextMoveID(name, to.name), Guest: name, To: to.name,
 			Epoch:  g.Epoch,
 			Reason: "operator"}
 	}

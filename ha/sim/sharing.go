@@ -43,6 +43,9 @@ func (c *checker) notSeparated() string {
 	for _, h := range c.w.hosts {
 		seen := map[string]string{} // by group
 		for _, p := range h.procs {
+			if c.w.log.state().IsStandby(p.guest, p.epoch) {
+				continue
+			}
 			if group := groups[p.guest]; group != "" && seen[group] != "" && seen[group] != p.guest {
 				return fmt.Sprintf("partners %s and %s still share host %s", seen[group], p.guest, h.name)
 			}

@@ -240,7 +240,9 @@ func TestRegressionSeeds(t *testing.T) {
 		76608: "a restarted daemon gets a longer grace period while its predecessor's lease lasts",
 		90300: "a restarted daemon has a shorter lease and a longer grace period than the holder",
 	} {
-		if err := New(ForSeed(seed)).Run(); err != nil {
+		o := ForSeed(seed)
+		o.Standby = false // these seeds are older than the standbys
+		if err := New(o).Run(); err != nil {
 			t.Errorf("seed %d (%s): %v", seed, what, err)
 		}
 	}

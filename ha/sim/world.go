@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -25,6 +26,8 @@ type Options struct {
 	Lies bool
 	// Disks gives guests local disks, most of them with a replica.
 	Disks bool
+	// Standby gives most guests a standby. Otherwise no guest has one.
+	Standby bool
 	// Recovery makes the site lose its quorum, so that an operator recovers it. See recovery.go.
 	Recovery bool
 	// Break selects a rule to break on purpose, to show that the checkers detect it.
@@ -41,6 +44,7 @@ func ForSeed(seed uint64) Options {
 	if o.TimingChanges = seed%7 == 0; o.TimingChanges {
 		o.Faults = 100 * time.Second // a shortened lease timing needs up to 30 s to take full effect
 	}
+	o.Standby = seed%3 == 1
 	o.Lies = seed%8 == 4 && !o.TimingChanges
 	if o.Recovery = seed%13 == 6 && !o.Disks && !o.TimingChanges && !o.Lies; o.Recovery {
 		o.Faults = 70 * time.Second
@@ -98,7 +102,8 @@ type World struct {
 	replaced         *host // the host that a spare has impersonated, if any
 	// isolated is the configured failover policy of each guest.
 	isolated map[string]replicated.Failover
-	disks    map[string]diskChoice // by guest; only for guests with a local disk
+	standby  map[string]plan.StandbyPolicy // by guest
+	disks    map[string]diskChoice         // by guest; only for guests with a local disk
 	// probability of a fault at a critical moment, such as a step of a move, before that moment's weight is applied
 	eager  float64
 	pace   float64 // scales the intervals between random faults
@@ -147,6 +152,7 @@ func New(o Options) *World {
 		}
 	}
 	w.chooseDisks()
+	w.chooseStandbys()
 	w.chooseFaults()
 	for _, h := range w.hosts {
 		w.after(w.between(0, time.Second), h.powerOn)

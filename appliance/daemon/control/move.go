@@ -42,7 +42,7 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 		Version: replicated.CommandVersion,
 		By:      requester(by),
 		BeginMove: &replicated.BeginMove{
-			ID:     replicated.MoveID(g.Name, g.Epoch+1),
+			ID:     state.NextMoveID(g.Name, r.To),
 			Guest:  g.Name,
 			To:     r.To,
 			Epoch:  g.Epoch,

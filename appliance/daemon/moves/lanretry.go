@@ -29,7 +29,7 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 		Version: replicated.CommandVersion,
 		By:      m.By,
 		BeginMove: &replicated.BeginMove{
-			ID:     replicated.MoveID(g.Name, g.Epoch+1),
+			ID:     s.NextMoveID(g.Name, m.To),
 			Guest:  g.Name,
 			To:     m.To,
 			Epoch:  g.Epoch,

@@ -1,0 +1,128 @@
+package agent
+
+import (
+	"time"
+
+	"bumpless/ha/replicated"
+)
+
+// This file holds the duties of the two hosts of a standby, and of the leader. See replicated.BeginStandby.
+//
+//	leader       BeginStandby for each guest that wants a standby, with a growing delay after each attempt
+//	destination  preparing: PrepareIncoming, once; DestinationReady
+//	source       ready: RunStandby, once
+//	both         the migration process has exited, or an earlier daemon has started it: EndStandby
+//
+// A host kills the instance and the migration process only once the cluster state no longer lists the standby, so that
+// no kill is in progress when a move takes the standby over.
+
+// RunStandby starts the source's migration process for the instance with the given epoch. The process keeps the
+// standby's memory current, and does not stop the guest before RunMove. The daemon responds with MoveResult when the
+// process has exited.
+type RunStandby struct {
+	Move  replicated.Move
+	Epoch uint64
+}
+
+// Key implements Action.
+func (a RunStandby) Key() string { return "standby/" + a.Move.ID }
+
+// keepStandby advances this host's part of the guest's standby, if it has a part.
+func (s *step) keepStandby(g replicated.Guest) {
+	b, ok := s.state.Standbys[g.Name]
+	if !ok || b.From != s.cfg.Self && b.To != s.cfg.Self {
+		return
+	}
+	switch gt, known := s.local.gateways[b.ID]; {
+	case gt.ended:
+		s.endStandby(b, "the migration process on host "+s.cfg.Self+" has ended"+because(gt.result.Why))
+	case !known && b.Index <= s.lease.bootIndex:
+		s.endStandby(b, "the daemon on host "+s.cfg.Self+" was restarted")
+	case b.To == s.cfg.Self:
+		s.standbyDestination(g, b)
+	case !known:
+		s.standbySource(g, b)
+	}
+}
+
+func (s *step) standbySource(g replicated.Guest, b replicated.Move) {
+	if b.Phase == replicated.Ready && s.mayMigrate(g, b) {
+		s.local.gateways[b.ID] = gateway{started: true, standby: true, sends: g.Name}
+		s.emit(RunStandby{Move: b, Epoch: g.Instance})
+	} else if limit := s.cfg.Timing.PrepareLimit(); s.now-s.local.standbySeen[b.ID] > limit {
+		s.endStandby(b, "the guest or host "+b.To+" was not ready within "+limit.String())
+	}
+}
+
+func (s *step) standbyDestination(g replicated.Guest, b replicated.Move) {
+	gt, known := s.local.gateways[b.ID]
+	_, there := s.observed(g.Name, b.Epoch)
+	switch {
+	case there:
+		if len(gt.addresses) > 0 && b.Phase == replicated.Preparing && s.mayStart(s.now) {
+			ready := replicated.DestinationReady{ID: b.ID, Addresses: gt.addresses, Standby: true}
+			s.propose("standby-ready/"+b.ID, replicated.Command{DestinationReady: &ready})
+		}
+	case s.anyInstance(g.Name):
+		// The standby instance is being created, or an old instance is being killed.
+	case known:
+		s.emitThrottled(AbortMove{Move: b.ID, Why: "the standby instance has exited"})
+	case s.local.used[g.Name] < b.Epoch:
+		s.prepare(g, b)
+	}
+}
+
+func (s *step) endStandby(b replicated.Move, why string) {
+	end := replicated.EndStandby{ID: b.ID, Reason: replicated.Clip(why)}
+	s.propose("end-standby/"+b.ID, replicated.Command{EndStandby: &end})
+}
+
+// attempts records the leader's recent BeginStandby commands for one guest.
+type attempts struct {
+	count int
+	last  time.Duration
+}
+
+// beginStandbys runs on the leader. It leaves the link to the moves that leave the guest's host.
+func (s *step) beginStandbys() {
+	for _, name := range sortedKeys(s.state.Guests) {
+		g := s.state.Guests[name]
+		if _, exists := s.state.Standbys[name]; exists || s.state.WantsStandby(g) == "" || s.movesFrom(g.Owner) {
+			continue
+		}
+		tried := s.leader.standbys[name]
+		if !g.LastStandby.Failed || s.now-tried.last > 2*s.cfg.Timing.RetryMax {
+			tried.count = 0
+		}
+		if tried.count > 0 && s.now-tried.last < s.cfg.Timing.backOff(tried.count) {
+			continue
+		}
+		to := s.standbyHost(g)
+		begin := replicated.BeginStandby{Guest: name, To: to, Epoch: g.Epoch}
+		if to != "" && s.propose(key("begin-standby", name, g.Epoch), replicated.Command{BeginStandby: &begin}) {
+			s.leader.standbys[name] = attempts{count: tried.count + 1, last: s.now}
+		}
+	}
+}
+
+func (s *step) movesFrom(host string) bool {
+	for _, m := range s.state.Moves {
+		if m.From == host {
+			return true
+		}
+	}
+	return false
+}
+
+// standbyHost returns the best destination of a move of g that can keep a standby, or "".
+func (s *step) standbyHost(g replicated.Guest) string {
+	if !s.contact(s.now, g.Owner) || s.state.NoStandby(g) != "" {
+		return ""
+	}
+	for _, c := range s.choose(s.now, g).Candidates {
+		if c.RuledOut == "" && s.state.StandbyObstacle(g, c.Host) == "" {
+			return c.Host
+		}
+	}
+	return ""
+}

@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"bumpless/ha/agent"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
+)
+
+// This file models standbys. The general checkers cover their safety: an instance may run only on a host that
+// Guest.MayRun has listed for its epoch.
+
+// standbyPoll is the interval at which a migration process that keeps a standby notices a fault.
+const standbyPoll = 700 * time.Millisecond
+
+// chooseStandbys gives each guest of a run with Options.Standby a policy, and lets an operator prepare drains.
+func (w *World) chooseStandbys() {
+	w.standby = map[string]plan.StandbyPolicy{}
+	for _, name := range siteGuests {
+		w.standby[name] = plan.StandbyOff
+		if w.Standby {
+			w.standby[name] = pick(w, []plan.StandbyPolicy{plan.StandbyWarm, plan.StandbyWarm, plan.StandbyAuto})
+		}
+	}
+	if w.Standby {
+		w.every(5*time.Second, func() {
+			if c := (replicated.PrepareDrain{Host: pick(w, w.hosts).name, On: w.chance(0.7)}); w.faulty() {
+				w.submit(replicated.Command{By: engineer, PrepareDrain: &c})
+			}
+		})
+	}
+}
+
+// keepWarm is the source's migration process between the first copy and the move.
+func (g *gateway) keepWarm() {
+	g.later(standbyPoll, func() {
+		switch p := g.instance(); {
+		case !g.standby:
+		case p == nil || p.status != agent.Running:
+			g.finish(replicated.Failed, "the guest does not run")
+		case !g.h.w.net.linked(g.h, g.peer.h):
+			g.linkBroke()
+		default:
+			g.keepWarm()
+		}
+	})
+}
+
+// takeOver tells the migration process of a standby to move the guest.
+func (d *daemon) takeOver(m replicated.Move) {
+	g := d.gates[m.ID]
+	if g == nil {
+		d.post(agent.MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: "the standby has no migration process"})
+		return
+	}
+	g.later(time.Millisecond, func() {
+		g.move, g.standby = m, false
+		g.later(moveTimeout, func() { g.abort("timed out") })
+		if g.phase == streaming {
+			g.ask()
+		}
+	})
+}
+
+// notWarm describes a guest that lacks a standby although it could have one, or an instance that a standby has left
+// behind. Otherwise it returns "".
+func (c *checker) notWarm() string {
+	s := c.w.log.state()
+	for _, name := range guests(s) {
+		g, b := s.Guests[name], s.Standbys[name]
+		warms := func(o *gateway) bool { return o.move.ID == b.ID && o.phase == streaming }
+		if s.WantsStandby(g) != "" && s.NoStandby(g) == "" && !slices.ContainsFunc(c.w.host(g.Owner).gateways, warms) {
+			return fmt.Sprintf("guest %s has no standby; the last one: %+v", name, g.LastStandby)
+		}
+	}
+	for _, h := range c.w.hosts {
+		for _, p := range h.procs {
+			if c.w.Standby && p.status == agent.Incoming && !s.IsStandby(p.guest, p.epoch) {
+				return fmt.Sprintf("%s still waits on %s", p, h.name)
+			}
+		}
+	}
+	return ""
+}

@@ -299,6 +299,13 @@ var (
 		Consequence: "It may use an older configuration.",
 		Remedy:      "Remove the cause that the alarm's text gives.",
 	})
+	AlarmConfigUnsigned = defineAlarm(AlarmType{
+		ID:          "config.unsigned",
+		Priority:    PriorityHigh,
+		Title:       "The cluster has a configuration that no server has signed.",
+		Consequence: "The host keeps its last verified configuration. An attacker may control a member.",
+		Remedy:      "Remove a host that may be compromised, then run `bumpless config rollback` on a server.",
+	})
 	AlarmServiceFailed = defineAlarm(AlarmType{
 		ID:          "service.failed",
 		Priority:    PriorityHigh,

@@ -32,6 +32,14 @@ type Config struct {
 	Revision int `json:"revision"`
 	// Text is the configuration in YAML. Password hashes are redacted unless the caller is an ENGINEER or a host.
 	Text string `json:"text"`
+	// Verified is set only for a host. It states what a server has signed, so that a new host accepts nothing older.
+	Verified string `json:"verified,omitempty"`
+}
+
+// Saved returns the configuration as a new host saves it.
+func (c Config) Saved() (config.Saved, error) {
+	site, err := c.Site()
+	return config.Saved{Site: site, Verified: []byte(c.Verified)}, err
 }
 
 // Site parses the configuration.

@@ -106,3 +106,13 @@ var AlarmSiteIncomplete = defineAlarm(AlarmType{
 	Consequence: "No guest fails over if the voting server is lost.",
 	Remedy:      "Run `bumpless token` on a server, and `bumpless join` on the next machine.",
 })
+
+// AlarmSiteEven is raised while a site has an even number of members, and at least four.
+var AlarmSiteEven = defineAlarm(AlarmType{
+	ID:          "site.even",
+	Priority:    PriorityLow,
+	SiteWide:    true,
+	Title:       "The site has an even number of hosts.",
+	Consequence: "It tolerates no more failures than with one host fewer. Neither half of it has a quorum.",
+	Remedy:      "Add a witness with `bumpless token --witness`, or remove a witness with `bumpless host remove`.",
+})

@@ -41,6 +41,8 @@ type Peer struct {
 	Addresses []string `yaml:"addresses"`
 	// APIPort is the TCP port of the host's API, the same on all its addresses. Required.
 	APIPort int `yaml:"api_port"`
+	// Witness is true if the host is a witness. The daemon takes no configuration from a witness. Default false.
+	Witness bool `yaml:"witness"`
 }
 
 // Local returns the host file that belongs to the site.
@@ -48,7 +50,9 @@ func (s Site) Local() Local {
 	l := Local{Version: s.Version, Site: s.Site, StateDir: s.StateDir, RunDir: s.RunDir, PKIDir: s.PKIDir}
 	l.DiskDirs = s.DiskDirs
 	for _, h := range s.Hosts {
-		l.Peers = append(l.Peers, Peer{Name: h.Name, Addresses: h.ControlAddresses(), APIPort: h.APIPort})
+		l.Peers = append(l.Peers, Peer{
+			Name: h.Name, Addresses: h.ControlAddresses(), APIPort: h.APIPort, Witness: h.Role == Witness,
+		})
 	}
 	return l
 }

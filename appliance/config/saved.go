@@ -79,20 +79,23 @@ type Saved struct {
 	// cannot be compared.
 	LogID        string
 	ReplacedLogs []string
+	// Verified is what a server has signed about the configuration. Only package daemon/siteconfig reads it.
+	Verified json.RawMessage
 }
 
 // savedFile is the format of Saved on disk.
 type savedFile struct {
-	Version      int      `json:"version"`
-	LogID        string   `json:"log_id,omitempty"`
-	ReplacedLogs []string `json:"replaced_logs,omitempty"`
-	Site         string   `json:"site"`
+	Version      int             `json:"version"`
+	LogID        string          `json:"log_id,omitempty"`
+	ReplacedLogs []string        `json:"replaced_logs,omitempty"`
+	Site         string          `json:"site"`
+	Verified     json.RawMessage `json:"verified,omitempty"`
 }
 
 // Write stores the configuration in dir, atomically. Only root can read it, because it contains
 // password hashes.
 func (s Saved) Write(dir string) error {
-	b, err := json.Marshal(savedFile{savedVersion, s.LogID, s.ReplacedLogs, string(s.Site.YAML())})
+	b, err := json.Marshal(savedFile{savedVersion, s.LogID, s.ReplacedLogs, string(s.Site.YAML()), s.Verified})
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)
 	}
@@ -137,7 +140,7 @@ func parseSaved(name string, b []byte) (Saved, error) {
 		return Saved{}, fmt.Errorf("%s has version %d; this release reads version %d", name, f.Version, savedVersion)
 	}
 	site, err := Parse(name, []byte(f.Site))
-	return Saved{Site: site, LogID: f.LogID, ReplacedLogs: f.ReplacedLogs}, err
+	return Saved{Site: site, LogID: f.LogID, ReplacedLogs: f.ReplacedLogs, Verified: f.Verified}, err
 }
 
 // ErrAlreadyMember is returned by Setup for a host that has applied a configuration from the cluster.
@@ -147,7 +150,11 @@ var ErrAlreadyMember = errors.New("this host already has the cluster's configura
 // initial configuration. The first leader of a new cluster commits its initial configuration as
 // revision 1; every other host replaces its own by the cluster's. Unless force is set, Setup changes
 // nothing on a host that has the cluster's configuration, and returns ErrAlreadyMember.
-func Setup(path string, site Site, force bool) error {
+func Setup(path string, site Site, force bool) error { return Saved{Site: site}.Setup(path, force) }
+
+// Setup is like the function Setup, and also saves s.Verified.
+func (s Saved) Setup(path string, force bool) error {
+	site := s.Site
 	l := site.Local()
 	if old, err := l.Saved(); err == nil && old.Site.Revision > 0 && !force {
 		return fmt.Errorf("%w (revision %d)", ErrAlreadyMember, old.Site.Revision)
@@ -156,7 +163,7 @@ func Setup(path string, site Site, force bool) error {
 	if _, err := Parse("in canonical form", site.YAML()); err != nil {
 		return fmt.Errorf("the daemon could not read this configuration back: %w", WithoutPositions(err))
 	}
-	if err := l.Save(Saved{Site: site}); err != nil {
+	if err := l.Save(Saved{Site: site, Verified: s.Verified}); err != nil {
 		return err
 	}
 	return l.Write(path)

@@ -106,7 +106,7 @@ func (d *Daemon) prepareHost() (err error) {
 func (d *Daemon) buildCluster() error {
 	role := replicated.Role(d.self.Role)
 	d.trust = trust.Open(d.site, d.self.Name, d.alarms, d.log) // before any port opens
-	d.trust.Config = d.config.Live
+	d.trust.Config, d.config.Keys = d.config.Live, d.trust
 	tls, err := d.trust.HostConfig()
 	if err != nil {
 		return err
@@ -190,7 +190,7 @@ func (d *Daemon) buildAuditor(o Options) {
 		Config:     d.config.Live,
 		Alarms:     d.alarms,
 		ConsoleDir: api.ConsoleTrailDir,
-		State:      d.loop.State,
+		State:      d.raft.State, // also what no server has signed
 		Others:     d.cluster.Others,
 		Peer:       func(host string) api.Conn { return d.cluster.Peer(host) },
 		Machine:    func() string { return fmt.Sprint(d.machine.hardware()) },
@@ -363,6 +363,7 @@ func (d *Daemon) buildBackups() {
 		Hypervisor: d.hypervisor,
 		Cluster:    d.cluster,
 		Recorder:   d.recorder,
+		Newest:     d.config.Newest,
 		KeyFile:    filepath.Join(d.site.StateDir, "backup-login.key"),
 		AdoptCAs:   func(text []byte) error { return d.authority.Adopt(text) },
 		CAFile:     d.trust.Files.CA,
@@ -397,6 +398,7 @@ func (d *Daemon) buildControl(release string) {
 	}
 	d.control = control.New(control.Deps{
 		Announce:      d.outbox.Update,
+		Revisions:     d.config,
 		Log:           d.log,
 		Loop:          d.loop,
 		Raft:          d.raft,

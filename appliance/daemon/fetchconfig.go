@@ -15,16 +15,16 @@ import (
 const fetchTimeout = 10 * time.Second
 
 // fetchConfig asks a peer for the configuration, with the certificate of host self.
-func fetchConfig(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Site, error) {
+func fetchConfig(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Saved, error) {
 	tls, err := trust.FilesOf(config.Site{}.On(local), self).Load()
 	if err != nil {
-		return config.Site{}, err
+		return config.Saved{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	c, err := api.GetConfig.Call(ctx, rpc.NewClient(peer.Name, peer.Addresses, peer.APIPort, tls), api.Nothing{})
 	if err != nil {
-		return config.Site{}, fmt.Errorf("ask host %s: %w", peer.Name, err)
+		return config.Saved{}, fmt.Errorf("ask host %s: %w", peer.Name, err)
 	}
-	return config.Parse("from host "+peer.Name, []byte(c.Text))
+	return c.Saved()
 }

@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
+	"bumpless/ha/replicated"
 	"bumpless/migrate/listener"
 )
 
@@ -59,10 +60,28 @@ func (d *Daemon) followLog(ctx context.Context) {
 	var applied *config.Snapshot
 	updates, cancel := d.raft.Subscribe()
 	defer cancel()
+	var (
+		state replicated.State
+		again <-chan time.Time
+	)
+	follow := func() {
+		// apply the configuration first, because the agent's actions for this state need it
+		screened := d.config.Follow(state)
+		d.trust.Follow(screened)
+		if s := d.config.Current(); s != applied {
+			applied = s
+			d.applyConfig(ctx, s)
+		}
+		d.presence.FollowPauses(screened)
+		d.loop.Post(ctx, agent.StateChanged{State: screened})
+		again = d.config.Again()
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-again:
+			follow()
 		case u, open := <-updates:
 			if !open {
 				return
@@ -71,15 +90,8 @@ func (d *Daemon) followLog(ctx context.Context) {
 				d.loop.Post(ctx, agent.LogChanged{Log: *u.Log})
 			}
 			if u.State != nil {
-				d.trust.Follow(*u.State)
-				// apply the configuration first, because the agent's actions for this state need it
-				d.config.Follow(*u.State)
-				if s := d.config.Current(); s != applied {
-					applied = s
-					d.applyConfig(ctx, s)
-				}
-				d.presence.FollowPauses(*u.State)
-				d.loop.Post(ctx, agent.StateChanged{State: *u.State})
+				state = *u.State
+				follow()
 			}
 			if u.Leader != nil {
 				d.log.Info("leadership", "leads", u.Leader.Leads, "term", u.Leader.Term)

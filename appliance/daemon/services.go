@@ -36,6 +36,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 
 		{Name: "config", Run: d.config.Run},
 		{Name: "config-bootstrap", Run: func(ctx context.Context) error { return d.config.Bootstrap(ctx, d.raft) }},
+		{Name: "config-seal", Run: infallible(func(ctx context.Context) { d.config.KeepSealed(ctx, d.raft, d.submit) })},
 		{Name: "api-management", Run: func(ctx context.Context) error { return d.serveManagement(ctx, server, mux) }},
 		{Name: "authority", Run: d.authority.Run},
 		{Name: "trust-file", Run: d.trust.Save},
@@ -135,6 +136,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
 		{Name: "moves", Run: d.moves.Run, Critical: true},
 
+		{Name: "tokens", Run: infallible(d.control.ForgetSpentTokens)},
 		{Name: "network-cards", Run: infallible(d.instances.PlugInRegularly)},
 		{Name: "softdog", Run: d.poll(softdog, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		{Name: "firmware-state", Run: d.firmware.Run},

@@ -87,7 +87,7 @@ func (s Setup) prepareSite(ctx context.Context, name string) (*installed, error)
 	if err := s.certifySite(&site, host.Name); err != nil {
 		return nil, err
 	}
-	return s.install(ctx, site, host, ports)
+	return s.install(ctx, config.Saved{Site: site}, host, ports)
 }
 
 // withFirstUser returns users with the account of the first ENGINEER.

@@ -104,13 +104,14 @@ func (s Setup) enrol(ctx context.Context, token enrolment.Token) (*installed, er
 	if err != nil {
 		return nil, err
 	}
-	site, err := fetchConfig(ctx, offer.Server, local.PKIDir, host.Name)
+	first, err := fetchConfig(ctx, offer.Server, local.PKIDir, host.Name)
 	if err != nil {
 		return nil, fmt.Errorf("this machine has joined as host %s, but cannot fetch the configuration; check that it "+
 			"reaches port %d of %s and that its clock is right, and repeat this command: %w",
 			host.Name, offer.Server.APIPort, offer.Server.LanA, err)
 	}
-	return s.install(ctx, site.On(local), host, ports)
+	first.Site = first.Site.On(local)
+	return s.install(ctx, first, host, ports)
 }
 
 // hostFor returns the settings with which this machine joins.
@@ -147,26 +148,26 @@ func peersOf(hosts []config.Host) (p discover.Peers) {
 }
 
 // fetchConfig asks the server for the configuration over mutual TLS. It waits until the server knows the new host.
-func fetchConfig(ctx context.Context, server config.Host, pkiDir, self string) (site config.Site, err error) {
+func fetchConfig(ctx context.Context, server config.Host, pkiDir, self string) (first config.Saved, err error) {
 	base := filepath.Join(pkiDir, self)
 	files := link.Files{Cert: base + ".crt", Key: base + ".key", CA: filepath.Join(pkiDir, pki.TrustFile), Role: pki.HostRole}
 	tls, err := files.Load()
 	if err != nil {
-		return site, err
+		return first, err
 	}
 	client := rpc.NewClient(server.Name, server.Addresses(), server.APIPort, tls)
 	defer client.Disconnect()
 	err = await(ctx, func(ctx context.Context) error {
 		c, err := api.GetConfig.Call(ctx, client, api.Nothing{})
 		if err == nil {
-			site, err = config.Parse("from host "+server.Name, []byte(c.Text))
+			first, err = c.Saved()
 		}
-		if err == nil && !slices.Contains(site.HostNames(), self) {
+		if err == nil && !slices.Contains(first.Site.HostNames(), self) {
 			err = errors.New("the configuration lacks this host")
 		}
 		return err
 	})
-	return site, err
+	return first, err
 }
 
 // awaitMembership waits until the daemon has the Raft log.

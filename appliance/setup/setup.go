@@ -163,13 +163,16 @@ func (i installed) result(o Outcome) Result {
 func (i installed) daemon() api.Conn { return rpc.NewLocalClient(i.site.Local().Socket()) }
 
 // install makes the machine a host. It writes the host file last.
-func (s Setup) install(ctx context.Context, site config.Site, host config.Host, ports discover.Proposal) (*installed, error) {
+func (s Setup) install(
+	ctx context.Context, first config.Saved, host config.Host, ports discover.Proposal,
+) (*installed, error) {
+	site := first.Site
 	trust, err := pki.LoadTrust(site.PKIDir)
 	if err == nil {
 		err = s.Machine.Prepare(ctx, host, ports)
 	}
 	if err == nil {
-		err = config.Setup(s.HostFile, site, false)
+		err = first.Setup(s.HostFile, false)
 	}
 	return &installed{site, host, trust}, err
 }

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ type Config struct {
 	// Numbers is the YAML of the stable numbers of hosts, guests and streams. This package does not read it. It has no
 	// history, because a rollback must not change a number.
 	Numbers string `json:"numbers,omitempty"`
+	// Seal is a server's signature of the configuration. This package does not read it.
+	Seal string `json:"seal,omitempty"`
 	// Timing is the timing section of Settings, with its defaults filled in.
 	Timing Timing `json:"timing,omitzero"`
 	// TimingBound has, for each field, the largest value with which a lease that is still valid may have been granted.
@@ -63,6 +66,8 @@ type SetConfig struct {
 	KeepApart bool   `json:"keep_apart,omitempty"`
 	// Numbers replaces Config.Numbers; "" keeps them.
 	Numbers string `json:"numbers,omitempty"`
+	// Seal replaces Config.Seal; "" keeps it. A new seal alone is not a revision.
+	Seal string `json:"seal,omitempty"`
 	// Hosts lists every host that Settings configures. A configured host belongs to the cluster only once it is a
 	// member, which means that it has an entry in State.Hosts. In the first revision, all listed hosts become members.
 	// A later revision must list every existing member, and updates their settings. A host that it newly lists becomes
@@ -204,6 +209,7 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 			return refusal
 		}
 	}
+	s.Config.Seal = cmp.Or(c.Seal, s.Config.Seal)
 	if s.Generation != generation {
 		s.addRevision(change)
 	}
@@ -221,6 +227,8 @@ func (c SetConfig) check() *Refusal {
 	case len(c.Numbers) > MaxSettings || !utf8.ValidString(c.Numbers):
 		return refuse(Malformed, "the numbers have %d bytes: want at most %d bytes of UTF-8",
 			len(c.Numbers), MaxSettings)
+	case len(c.Seal) > MaxSettings || !utf8.ValidString(c.Seal):
+		return refuse(Malformed, "the seal has %d bytes: want at most %d bytes of UTF-8", len(c.Seal), MaxSettings)
 	case c.Settings != "" && (len(c.Hosts) == 0 || len(c.Hosts) > MaxHosts):
 		return refuse(Malformed, "the settings have %d hosts: want 1 to %d", len(c.Hosts), MaxHosts)
 	}

@@ -70,13 +70,9 @@ func (l *loaded) accepts(pair tls.Certificate, like *x509.Certificate) error {
 	if now.CommonName != before.CommonName {
 		return fmt.Errorf("it names %.64q instead of %s", now.CommonName, before.CommonName)
 	}
-	var state tls.ConnectionState
-	for _, der := range pair.Certificate {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return err
-		}
-		state.PeerCertificates = append(state.PeerCertificates, c)
+	state, err := presenting(pair.Certificate)
+	if err != nil {
+		return err
 	}
 	t := trust{authority: l.authority, admit: func(*x509.Certificate) error { return nil }}
 	if len(before.OrganizationalUnit) == 1 {
@@ -84,6 +80,32 @@ func (l *loaded) accepts(pair tls.Certificate, like *x509.Certificate) error {
 	}
 	state.ServerName = now.CommonName
 	return errors.Join(t.client(state), t.server(state))
+}
+
+// presenting returns the state of a connection whose peer has presented a chain of certificates in DER.
+func presenting(chain [][]byte) (state tls.ConnectionState, _ error) {
+	for _, der := range chain {
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			return state, err
+		}
+		state.PeerCertificates = append(state.PeerCertificates, c)
+	}
+	return state, nil
+}
+
+// Verify returns the first certificate of a chain in DER, if a server with Config(role, admit) would accept the chain.
+func (c *Credentials) Verify(
+	chain [][]byte, role string, admit func(*x509.Certificate) error,
+) (*x509.Certificate, error) {
+	state, err := presenting(chain)
+	if err == nil {
+		err = trust{c.current.Load().authority, role, admit}.client(state)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return state.PeerCertificates[0], nil
 }
 
 // Pair returns the present certificate with its key. Load must have succeeded.

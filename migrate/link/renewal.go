@@ -34,6 +34,14 @@ func SerialOf(c *x509.Certificate) string {
 	return first
 }
 
+// Superseded returns an error if renewals, the highest known counts by serial number, has a later renewal of c.
+func Superseded(c *x509.Certificate, renewals map[string]uint64) error {
+	if first, n := Renewal(c); n < renewals[first] {
+		return fmt.Errorf("the certificate of %s was renewed, and this is an older copy", c.Subject.CommonName)
+	}
+	return nil
+}
+
 // NextRenewal returns the subject's serialNumber attribute for the certificate that renews c.
 func NextRenewal(c *x509.Certificate) string {
 	first, n := Renewal(c)

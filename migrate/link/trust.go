@@ -18,6 +18,8 @@ type Files struct {
 	CA   string `json:"ca"`
 	// Revoked lists serial numbers (Serial) of certificates that are refused.
 	Revoked []string `json:"revoked,omitempty"`
+	// Renewals has, by serial number, the lowest count of renewals that a certificate must have. See Superseded.
+	Renewals map[string]uint64 `json:"renewals,omitempty"`
 	// Role, if not "", is the organisational unit that the peer's certificate must have. Without it, any certificate
 	// of the CA that has the peer's name is accepted.
 	Role string `json:"role,omitempty"`
@@ -40,7 +42,7 @@ func (f Files) LoadRevoking(revoked func(serial string) bool) (*tls.Config, erro
 		if serial := SerialOf(c); revoked(serial) {
 			return fmt.Errorf("the certificate of %s with the serial number %s is revoked", c.Subject.CommonName, serial)
 		}
-		return nil
+		return Superseded(c, f.Renewals)
 	})
 }
 

@@ -234,6 +234,11 @@ func TestARenewalEndsTheOldKeyAlsoAfterARestart(t *testing.T) {
 			if s.accepts("a", old) || !s.accepts("a", s.stolen(name)) {
 				t.Errorf("after a renewal of %s, host a accepts the old key or refuses the new key", name)
 			}
+			gateway := valueOf(s.daemon("a").Trust.ForGateway().Load())
+			if gateway.VerifyConnection(presented(old, name)) == nil ||
+				gateway.VerifyConnection(presented(s.stolen(name), name)) != nil {
+				t.Errorf("after a renewal of %s, the migration port accepts the old key or refuses the new key", name)
+			}
 			if bytes.Equal(link.OwnPair(old).Leaf.RawSubjectPublicKeyInfo, s.daemon(name).own().RawSubjectPublicKeyInfo) {
 				t.Errorf("host %s has kept its key", name)
 			}

@@ -16,7 +16,6 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
-	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
@@ -117,7 +116,7 @@ func (o *operation) found(b *backup.Backup) {
 
 // addSite adds the files that belong to no guest.
 func (o *operation) addSite(w *backup.Writer, state replicated.State) error {
-	site, err := siteconfig.Read(state, state.Config.Revision)
+	site, err := o.Newest(state)
 	if err != nil {
 		return err
 	}

@@ -49,6 +49,8 @@ type Deps struct {
 	Hypervisor Hypervisor
 	Cluster    Cluster
 	Recorder   *recorder.Recorder
+	// Newest returns the configuration of a state, if a server has signed it.
+	Newest func(replicated.State) (config.Site, error)
 	// KeyFile is the path of the secret behind this host's SFTP login, which is created when it is first needed. CAFile
 	// is the path of the CA's certificate.
 	KeyFile, CAFile string

@@ -146,6 +146,7 @@ func newBench(t *testing.T, schedule string) *bench {
 		Hypervisor:  struct{ Hypervisor }{}, // the guest never runs
 		Cluster:     b,
 		Recorder:    r,
+		Newest:      func(s replicated.State) (config.Site, error) { return siteconfig.Read(s, s.Config.Revision) },
 		KeyFile:     dir + "/pki/host-b.key",
 		CAFile:      dir + "/pki/ca.crt",
 		Instances:   func() []agent.Observed { return nil },

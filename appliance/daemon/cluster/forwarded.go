@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"reflect"
+
 	"bumpless/appliance/api"
 	"bumpless/ha/replicated"
 )
@@ -17,6 +19,14 @@ func authoriseForwarded(c replicated.Command) error {
 		}
 	}
 	return by.Require(effectOf(c), "this command")
+}
+
+// onlySeals reports whether c is a server's new signature of the configuration, and changes nothing else.
+func onlySeals(s replicated.State, host string, c replicated.Command) bool {
+	if c.SetConfig == nil || !s.IsMember(host) || s.Hosts[host].Role != replicated.Server || c.By.Name != host {
+		return false
+	}
+	return reflect.DeepEqual(*c.SetConfig, replicated.SetConfig{Base: c.SetConfig.Base, Seal: c.SetConfig.Seal})
 }
 
 // effectOf returns the effect of the requests that submit a user's command. A command that is not listed equals root.

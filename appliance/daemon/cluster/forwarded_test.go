@@ -38,3 +38,23 @@ func TestAForwardedCommandNeedsItsUsersRole(t *testing.T) {
 		}
 	}
 }
+
+func TestAServerForwardsOnlyASealInItsOwnName(t *testing.T) {
+	s := replicated.NewState()
+	s.Hosts["a"], s.Hosts["w"] = replicated.Host{Role: replicated.Server}, replicated.Host{Role: replicated.Witness}
+	for _, c := range []struct {
+		host, by string
+		set      replicated.SetConfig
+		want     bool
+	}{
+		{"a", "a", replicated.SetConfig{Base: 1, Seal: "x"}, true},
+		{"a", "a", replicated.SetConfig{Base: 1, Seal: "x", Settings: "y"}, false},
+		{"a", "w", replicated.SetConfig{Base: 1, Seal: "x"}, false},
+		{"w", "w", replicated.SetConfig{Base: 1, Seal: "x"}, false},
+	} {
+		command := replicated.Command{By: replicated.Requester{Name: c.by, Role: replicated.RoleHost}, SetConfig: &c.set}
+		if got := onlySeals(s, c.host, command); got != c.want {
+			t.Errorf("onlySeals(%+v) = %v", c, got)
+		}
+	}
+}

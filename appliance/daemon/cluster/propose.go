@@ -89,7 +89,7 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 	if err != nil {
 		return api.ProposeAnswer{}, &api.Refusal{Code: "malformed", Text: err.Error()}
 	}
-	if !replicated.MayForward(m.Raft.State(), host, c) {
+	if state := m.Raft.State(); !replicated.MayForward(state, host, c) && !onlySeals(state, host, c) {
 		return api.ProposeAnswer{}, &api.Refusal{
 			Code: "permission-denied",
 			Text: "host " + host + " may not propose this command",

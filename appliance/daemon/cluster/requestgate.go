@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ type commandGate struct {
 	term        func() uint64           // the term in which this host leads, or 0
 	state       func() replicated.State // the state after the commands applied so far
 	unreachable func() []string         // the hosts that this leader has lost contact with
+	votes       func() map[string]bool  // the voters in the Raft configuration
 	propose     func(context.Context, replicated.Command) (replicated.Result, error)
 	// mayLeave returns an error if the Raft cluster cannot afford to lose the host.
 	mayLeave func(host string) error
@@ -26,6 +28,7 @@ func (m *Member) newCommandGate() *commandGate {
 	return &commandGate{
 		term:        m.Raft.Term,
 		state:       m.Raft.State,
+		votes:       m.Raft.Votes,
 		propose:     m.Raft.Propose,
 		mayLeave:    m.Raft.MayLeave,
 		timeout:     m.Config.Current().Timing.PeerTimeout(ProposeTimeout),
@@ -44,7 +47,7 @@ func (a *commandGate) submit(ctx context.Context, c replicated.Command) (replica
 	// The caller may disconnect before the command is applied. Keep waiting, because the next command must see it.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.timeout)
 	defer cancel()
-	if refused := replicated.Admit(a.state(), a.unreachable(), c); refused != nil {
+	if refused := Admit(a.state(), a.votes(), a.unreachable(), c); refused != nil {
 		return replicated.Result{Version: replicated.CommandVersion, Code: refused.Code, Text: refused.Text}, nil
 	}
 	if c.RemoveHost != nil {
@@ -58,4 +61,22 @@ func (a *commandGate) submit(ctx context.Context, c replicated.Command) (replica
 	}
 	c.Term = term // reject the command if another leader has appended entries since the check
 	return a.propose(ctx, c)
+}
+
+// Admit is like replicated.Admit, but counts the quorum as WithVoters does.
+func Admit(s replicated.State, votes map[string]bool, unreachable []string, c replicated.Command) *replicated.Refusal {
+	if c.SetMaintenance != nil {
+		s = WithVoters(s, votes)
+	}
+	return replicated.Admit(s, unreachable, c)
+}
+
+// WithVoters returns the state in which to count a quorum. In a site that is still being built, only the first server
+// votes until two more hosts run. The cluster state does not show that, so the result then has only that server.
+func WithVoters(s replicated.State, votes map[string]bool) replicated.State {
+	if len(votes) == 1 {
+		s.Hosts = maps.Clone(s.Hosts)
+		maps.DeleteFunc(s.Hosts, func(name string, _ replicated.Host) bool { return !votes[name] })
+	}
+	return s
 }

@@ -26,6 +26,7 @@ func newFakeLeader(hosts ...string) *fakeLeader {
 		l.log.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
 	}
 	l.term = func() uint64 { return 7 }
+	l.votes = func() map[string]bool { return nil }
 	l.unreachable = func() []string { return nil }
 	l.state = func() replicated.State { l.mu.Lock(); defer l.mu.Unlock(); return l.log }
 	l.commandGate.propose = func(ctx context.Context, c replicated.Command) (replicated.Result, error) {
@@ -94,5 +95,17 @@ func TestHostIsUnreachableAfterOneLease(t *testing.T) {
 	if got, want := longerThan(3*time.Second, lastContacts,
 		"host-a"), []string{"host-b", "host-c"}; !slices.Equal(got, want) {
 		t.Errorf("longerThan() = %q; want %q", got, want)
+	}
+}
+
+func TestOnlyTheVoterOfAnIncompleteSiteCannotBeDrained(t *testing.T) {
+	for _, hosts := range [][]string{{"host-a", "host-b"}, {"host-a", "host-b", "not-started"}} {
+		for host, want := range map[string]replicated.Code{"host-a": replicated.NoQuorum, "host-b": ""} {
+			l := newFakeLeader(hosts...)
+			l.votes = func() map[string]bool { return map[string]bool{"host-a": true} }
+			if r, err := l.submit(t.Context(), drainCommand(host)); err != nil || r.Code != want {
+				t.Errorf("drain of %s among %v = %+v, %v; want the code %q", host, hosts, r, err, want)
+			}
+		}
 	}
 }

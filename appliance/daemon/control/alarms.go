@@ -41,6 +41,7 @@ func (b *Backend) refreshAlarms() {
 		raftAlarms(health, b.Raft.Leader()),
 		stateAlarms(a.State(), b.Config.Current().Timing.Agent()),
 		incompleteAlarm(b.Config.Current().Site),
+		evenAlarm(a.State()),
 	)...)
 }
 

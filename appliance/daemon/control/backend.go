@@ -20,6 +20,7 @@ import (
 	"bumpless/appliance/daemon/moves"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/daemon/survey"
 	"bumpless/appliance/stationbus"
 	"bumpless/ha/raftlog"
@@ -27,14 +28,16 @@ import (
 
 // Deps are the dependencies of a Backend.
 type Deps struct {
-	Log     *slog.Logger
-	Loop    *loop.Loop
-	Raft    *raftlog.Log
-	Config  *config.Live
-	Self    string // this host
-	Cert    string // file of this host's certificate
-	Binary  string // this program, for latency measurements
-	Release string `dep:"optional"` // the version of this program
+	Log    *slog.Logger
+	Loop   *loop.Loop
+	Raft   *raftlog.Log
+	Config *config.Live
+	// Revisions verifies and signs revisions of the configuration.
+	Revisions *siteconfig.Store
+	Self      string // this host
+	Cert      string // file of this host's certificate
+	Binary    string // this program, for latency measurements
+	Release   string `dep:"optional"` // the version of this program
 
 	Cluster   *cluster.Member
 	Instances *instances.Host

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/daemon/siteconfig"
+	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
 
@@ -31,11 +33,16 @@ type configEdit struct {
 	firmware map[string]replicated.SealedFirmware
 	// onlyUsers states that apply changes only accounts, and has authorised the change itself.
 	onlyUsers bool
-	dryRun    bool
+	// replaces states that apply returns a whole configuration, which may overwrite a revision that is not verified.
+	replaces bool
+	dryRun   bool
 }
 
 // maxEditAttempts bounds how often an edit is recomputed because another one was committed first.
 const maxEditAttempts = 5
+
+// editPause lets this host apply the other edit.
+const editPause = 10 * time.Millisecond
 
 // changeConfig validates an edit and commits it as one revision. If another revision is committed
 // first, the edit is applied to that one; e.apply decides whether this is a conflict.
@@ -49,16 +56,15 @@ func (b *Backend) changeConfig(ctx context.Context, by api.Caller, e configEdit)
 			return api.ConfigResult{}, err
 		}
 		c, result, err := b.prepareEdit(ctx, state, by, e)
-		if err != nil || e.dryRun || len(result.Changes) == 0 {
-			return result, err
+		if err == nil && !e.dryRun && len(result.Changes) > 0 {
+			err = b.Cluster.Submit(ctx, c)
+			result.Revision = int(c.SetConfig.Base) + 1
 		}
 		var refusal *api.Refusal
-		err = b.Cluster.Submit(ctx, c)
-		if errors.As(err, &refusal) && refusal.Code == string(replicated.Stale) && attempt < maxEditAttempts {
-			continue
+		if !errors.As(err, &refusal) || refusal.Code != string(replicated.Stale) || attempt == maxEditAttempts ||
+			!clock.Pause(ctx, editPause) {
+			return result, err
 		}
-		result.Revision++
-		return result, err
 	}
 }
 
@@ -66,8 +72,11 @@ func (b *Backend) changeConfig(ctx context.Context, by api.Caller, e configEdit)
 func (b *Backend) prepareEdit(
 	ctx context.Context, state replicated.State, by api.Caller, e configEdit,
 ) (c replicated.Command, r api.ConfigResult, err error) {
-	old, err := newestConfig(state)
-	if err != nil {
+	old, err := b.newestConfig(state)
+	repairs := e.replaces && errors.Is(err, siteconfig.ErrUnverified)
+	if repairs {
+		old = b.Revisions.Applied()
+	} else if err != nil {
 		return c, r, err
 	}
 	next, err := e.apply(state, old)
@@ -79,6 +88,12 @@ func (b *Backend) prepareEdit(
 		return c, r, refuse(replicated.Malformed, "%v", config.WithoutPositions(err))
 	}
 	r = api.ConfigResult{Revision: old.Revision, Changes: allChanges(old, next)}
+	if repairs {
+		if err := by.Require(api.EffectHostFiles, "replacing a configuration that is not verified"); err != nil {
+			return c, api.ConfigResult{}, err
+		}
+		r.Changes = append(r.Changes, config.Change{Field: "signature", Old: "not verified", New: "host " + b.Self})
+	}
 	if len(r.Changes) == 0 {
 		return c, r, nil
 	}
@@ -117,6 +132,14 @@ func (b *Backend) prepareEdit(
 		}
 	}
 	r.Notes = slices.Concat(r.Notes, budgetNotes(old, next), hostNotes(state, old, next))
+	if repairs {
+		err = b.Revisions.Overwrite(set, next)
+	} else {
+		err = b.Revisions.Seal(set)
+	}
+	if err != nil {
+		return c, r, cluster.Refusal(err)
+	}
 	c = replicated.Command{Version: replicated.CommandVersion, By: requester(by), SetConfig: set}
 	return c, r, cluster.Refusal(replicated.Check(state, c).Err())
 }
@@ -133,15 +156,15 @@ func keepsHardware(state replicated.State, next config.Site, guest string) bool 
 	return err == nil && running.SameHardware(g)
 }
 
-// newestConfig returns the configuration of state.
-func newestConfig(state replicated.State) (config.Site, error) {
+// newestConfig returns the configuration of state, if this host has verified it.
+func (b *Backend) newestConfig(state replicated.State) (config.Site, error) {
 	if state.Config.Revision == 0 {
 		return config.Site{}, &api.Refusal{
 			Code: "no-leader",
 			Text: "the cluster has no configuration yet: run `bumpless init` once, or repeat the command",
 		}
 	}
-	return siteconfig.Read(state, state.Config.Revision)
+	return b.Revisions.Newest(state)
 }
 
 // checkBinary refuses a new QEMU binary that a server lacks: no guest could start there or move there. A

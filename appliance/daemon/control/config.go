@@ -3,7 +3,9 @@ package control
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"bumpless/appliance/api"
@@ -23,13 +25,17 @@ func (b *Backend) registerConfig(mux *api.Mux) {
 func (b *Backend) getConfig(ctx context.Context, by api.Caller, _ api.Nothing) (api.Config, error) {
 	state := b.Cluster.NewestState(ctx)
 	site := b.Config.Current().Site
-	if newest, err := newestConfig(state); err == nil && newest.Revision >= site.Revision {
+	if newest, err := b.newestConfig(state); err == nil && newest.Revision >= site.Revision {
 		site = newest
 	}
 	if by.IsUser() && !by.May(api.EffectHostFiles) {
 		site = site.Redact()
 	}
-	return api.Config{Revision: site.Revision, Text: string(site.YAML())}, nil
+	c := api.Config{Revision: site.Revision, Text: string(site.YAML())}
+	if by.IsHost() {
+		c.Verified = b.Revisions.Verified()
+	}
+	return c, nil
 }
 
 // configHistory returns the revisions that the cluster keeps, oldest first.
@@ -57,6 +63,7 @@ func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyCon
 		dryRun:   r.DryRun,
 		restored: r.Restored,
 		stopped:  len(r.Restored) > 0,
+		replaces: true,
 		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
 			next := next.Unredact(old)
 			return next, mayReplace(old, next, r.ConfigOptions)
@@ -71,29 +78,47 @@ func (b *Backend) rollbackConfig(
 	if err != nil {
 		return api.ConfigResult{}, err
 	}
-	// read the current revision number once, so that a concurrent change cannot alter which revision is the previous
-	// one
-	if r.Revision == 0 {
-		r.Base = cmp.Or(r.Base, int(state.Config.Revision))
-		if r.Base == 1 {
-			return api.ConfigResult{}, refuse(replicated.NotFound,
-				"revision 1 is the first configuration: there is nothing to roll back")
-		}
-		r.Revision = r.Base - 1
-	}
-	next, err := siteconfig.Read(state, uint64(max(0, r.Revision)))
+	next, err := b.rollbackTarget(state, &r)
 	if err != nil {
 		return api.ConfigResult{}, refuse(replicated.NotFound, "%v", err)
 	}
-	comment := strings.TrimSuffix(fmt.Sprintf("rollback to revision %d: %s", r.Revision, r.Comment), ": ")
-	next.Revision = 0
-	return b.changeConfig(ctx, by, configEdit{
-		comment: comment,
-		dryRun:  r.DryRun,
+	var kept bool
+	result, err := b.changeConfig(ctx, by, configEdit{
+		comment:  strings.TrimSuffix(fmt.Sprintf("rollback to revision %d: %s", next.Revision, r.Comment), ": "),
+		dryRun:   r.DryRun,
+		replaces: true,
 		apply: func(_ replicated.State, old config.Site) (config.Site, error) {
+			kept = !slices.Equal(next.Users, old.Users)
+			next := rolledBack(old, next)
 			return next, mayReplace(old, next, r.ConfigOptions)
 		},
 	})
+	if kept {
+		result.Notes = append(result.Notes, "a rollback does not change accounts: use `bumpless user`")
+	}
+	return result, err
+}
+
+// rollbackTarget returns the configuration that r asks for. It sets r.Base for a rollback to the previous revision, so
+// that a concurrent change cannot alter which revision that is.
+func (b *Backend) rollbackTarget(state replicated.State, r *api.RollbackConfigRequest) (config.Site, error) {
+	if r.Revision != 0 {
+		return b.Revisions.Read(state, uint64(max(0, r.Revision)))
+	}
+	if _, err := b.Revisions.Newest(state); errors.Is(err, siteconfig.ErrUnverified) {
+		return b.Revisions.Applied(), nil
+	}
+	if r.Base = cmp.Or(r.Base, int(state.Config.Revision)); r.Base == 1 {
+		return config.Site{}, errors.New("revision 1 is the first configuration: there is nothing to roll back")
+	}
+	return b.Revisions.Read(state, uint64(max(0, r.Base-1)))
+}
+
+// rolledBack returns the configuration that replaces now in a rollback to earlier. It has the present accounts, because
+// a removed account, an old password or a former role must not give access again.
+func rolledBack(now, earlier config.Site) config.Site {
+	earlier.Revision, earlier.Users = 0, now.Users
+	return earlier
 }
 
 // mayReplace refuses to replace old by next if that would undo a change that the user has not seen, or

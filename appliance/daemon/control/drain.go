@@ -26,7 +26,8 @@ func (b *Backend) Drain(ctx context.Context, by api.Caller, r api.HostRequest) (
 		return api.Accepted{}, err
 	}
 	// The leader makes the same check, but a leader that runs an older release does not.
-	if refused := replicated.Admit(state, b.Cluster.UnreachableServers(ctx, b.Raft.Leader()), c); refused != nil {
+	unreachable := b.Cluster.UnreachableServers(ctx, b.Raft.Leader())
+	if refused := cluster.Admit(state, b.Raft.Votes(), unreachable, c); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
 	d := b.drainPlan(ctx, state, r)

@@ -92,10 +92,10 @@ func (b *Backend) openJoin(ctx context.Context, route *api.Route, request api.Si
 		return j, err
 	}
 	var known bool
-	if j.token, known = j.state.Token(hash); !known || j.token.By.Via != b.Self {
+	if j.token, known = j.state.Token(hash); !known || j.token.By.Via != b.Self || !b.ownTokens().confirm(j.token) {
 		return j, enrolment.ErrUnknownToken
 	}
-	if j.site, err = newestConfig(j.state); err != nil {
+	if j.site, err = b.newestConfig(j.state); err != nil {
 		return j, err
 	}
 	j.server, err = b.enrolmentServer()
@@ -157,6 +157,9 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 	c.By.AtMs = now
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return "", err
+	}
+	if err := b.ownTokens().remove(j.token.Hash); err != nil {
+		b.Log.Warn("cannot delete the record of a used token", "token", j.token.ID(), "error", err)
 	}
 	b.Log.Info("a machine has joined with a token", "name", host.Name, "token", j.token.ID(), "from", api.OriginOf(ctx))
 	return use.Certificate, nil

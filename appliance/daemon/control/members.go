@@ -66,7 +66,7 @@ func (b *Backend) bootstrap(ctx context.Context, r api.InitRequest, recovery boo
 
 func (b *Backend) addHost(ctx context.Context, by api.Caller, r api.MemberRequest) (api.Accepted, error) {
 	return b.changeMembers(ctx, by, r, func(state replicated.State, c *replicated.Command) (text string, err error) {
-		site, err := newestConfig(state)
+		site, err := b.newestConfig(state)
 		if err != nil {
 			return "", err
 		}

@@ -18,7 +18,7 @@ func (b *Backend) resizeGuest(ctx context.Context, by api.Caller, r api.ResizeRe
 	if err != nil {
 		return api.Accepted{}, err
 	}
-	site, err := newestConfig(state)
+	site, err := b.newestConfig(state)
 	if err != nil {
 		return api.Accepted{}, err
 	}

@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"bumpless/appliance/api"
@@ -21,7 +23,7 @@ const defaultTokenLifetime, maxTokenLifetime = 24 * time.Hour, 7 * 24 * time.Hou
 
 // createToken handles api.CreateToken.
 func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenRequest) (api.NewToken, error) {
-	if err := b.Cluster.RequireServer(); err != nil {
+	if err := cmp.Or(mayReplaceByToken(b.Config.Current().Site, b.Self, r.Host), b.Cluster.RequireServer()); err != nil {
 		return api.NewToken{}, err
 	}
 	if r.ValidS < 0 || r.ValidS > int(maxTokenLifetime.Seconds()) {
@@ -59,18 +61,37 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 		return api.NewToken{}, err
 	}
 	add.Seal = base64.StdEncoding.EncodeToString(seal)
-	created := api.NewToken{Token: describeToken(replicated.Token{
-		Hash: add.Hash, Role: add.Role, Replaces: add.Replaces, ExpiresAtMs: add.ExpiresAtMs, By: c.By,
-	})}
+	own := replicated.Token{
+		Hash: add.Hash, Role: add.Role, Replaces: add.Replaces, ExpiresAtMs: add.ExpiresAtMs, Seal: add.Seal, By: c.By,
+	}
+	created := api.NewToken{Token: describeToken(own)}
 	if r.DryRun {
 		add.Replaces = "" // the host is not vacant after a dry run
 		return created, cluster.Refusal(replicated.Check(state, c).Err())
+	}
+	if err := b.ownTokens().add(own); err != nil {
+		return api.NewToken{}, err
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.NewToken{}, err
 	}
 	created.Text = token.Text()
 	return created, nil
+}
+
+// mayReplaceByToken refuses a token for the replacement of a host if no server would be left to accept the token.
+func mayReplaceByToken(site config.Site, self, host string) error {
+	servers := site.Servers()
+	switch {
+	case slices.Equal(servers, []string{host}):
+		return refuse(replicated.NotAllowed, "host %[1]s is the only server, and a token needs a server that keeps "+
+			"running: with `bumpless token`, add a second server, and a witness if there is none, and then replace "+
+			"%[1]s from the second server; if the only server is dead, restore the site from a backup", host)
+	case host == self && slices.Contains(servers, host):
+		return refuse(replicated.NotAllowed, "host %s cannot accept the token for its own replacement: "+
+			"switch it off, and run the command on another server", host)
+	}
+	return nil
 }
 
 // newToken returns a token that pins this server.
@@ -128,4 +149,19 @@ func incompleteAlarm(site config.Site) []api.Alarm {
 	}
 	return []api.Alarm{api.NewAlarm(api.AlarmSiteIncomplete, api.Subject{},
 		"the site has "+api.Count(len(site.Hosts), "host")+", and needs 3 hosts for a failover: "+next)}
+}
+
+// evenAlarm returns the alarm of a site whose last host adds no tolerance of failures.
+func evenAlarm(s replicated.State) []api.Alarm {
+	members := 0
+	for name := range s.Hosts {
+		if s.IsMember(name) {
+			members++
+		}
+	}
+	if members < 4 || members%2 == 1 {
+		return nil
+	}
+	return []api.Alarm{api.NewAlarm(api.AlarmSiteEven, api.Subject{}, fmt.Sprintf("the site has %d hosts, and loses its "+
+		"quorum if %d of them fail or are cut off: add or remove a witness", members, members/2))}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/cluster"
 	"bumpless/ha/replicated"
 )
 
@@ -51,16 +52,19 @@ func canSwitchOff(s replicated.State, status api.Status, h replicated.Host) (cau
 	if h.Service != replicated.Maintenance {
 		return "", false
 	}
-	if caution, ok = s.Without(h.Name); !ok {
+	votes := map[string]bool{}
+	for _, other := range status.Hosts {
+		if other.Votes {
+			votes[other.Name] = true
+		}
+	}
+	if caution, ok = cluster.WithVoters(s, votes).Without(h.Name); !ok {
 		return caution, false
 	}
 	// State.Without does not know which hosts are unreachable.
-	voters, remaining := 0, 0
-	for _, other := range status.Hosts {
-		if !other.Votes {
-			continue
-		}
-		if voters++; other.Name != h.Name && status.Reaches(other.Name) {
+	voters, remaining := len(votes), 0
+	for name := range votes {
+		if name != h.Name && status.Reaches(name) {
 			remaining++
 		}
 	}

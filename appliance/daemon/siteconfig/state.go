@@ -9,7 +9,8 @@ import (
 )
 
 // Read returns the configuration at a revision. It fails if the history no longer has that revision, or
-// if this release cannot parse it. Every revision has the newest numbers.
+// if this release cannot parse it. Every revision has the newest numbers. Read verifies nothing: use Store.Read
+// for a configuration that anything depends on.
 func Read(state replicated.State, revision uint64) (config.Site, error) {
 	settings, guests, ok := state.ConfigAt(revision)
 	if !ok {

@@ -1,7 +1,9 @@
 package siteconfig
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,8 +30,8 @@ const retryInterval = time.Second
 type Options struct {
 	// HostFile is the path of the host file, and Self the name of this host.
 	HostFile, Self string
-	// Fetch asks another host for the configuration. Open calls it only if this host has none saved.
-	Fetch  func(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Site, error)
+	// Fetch asks another server for the configuration. Open calls it only if this host has none saved.
+	Fetch  func(ctx context.Context, local config.Local, self string, peer config.Peer) (config.Saved, error)
 	Alarms *alarm.Registry
 	Log    *slog.Logger
 }
@@ -37,27 +39,39 @@ type Options struct {
 // Store keeps a config.Live, and its copy on disk, up to date with the cluster state.
 type Store struct {
 	*config.Live
+	// Keys signs and verifies the configuration. Set it before the first call of Follow.
+	Keys Keys
+
 	o       Options
 	local   config.Local
 	started config.Site
 
 	// followed identifies the last state that Follow has processed.
 	followed version
+	running  map[string]string // Guest.Running by name
 	// validFile describes the host file as it was at validAt, when checkHostFile last found it valid.
 	validFile fs.FileInfo
 	validAt   time.Time
 
-	mu      sync.Mutex
-	applied config.Saved
-	unsaved bool
-	changed chan struct{} // wakes Run
+	mu        sync.Mutex
+	applied   config.Saved
+	evaluated evaluation
+	unsaved   bool
+	changed   chan struct{} // wakes Run
 }
 
-// version identifies the content of a Snapshot.
+// version identifies the configuration of a state. It has the texts, because a hostile leader can change them without
+// a new revision.
 type version struct {
 	logID    string
 	revision uint64
-	running  map[string]string // Guest.Running by name
+	seal     string
+	texts    texts
+}
+
+func (v version) equal(o version) bool {
+	return v.logID == o.logID && v.revision == o.revision && v.seal == o.seal && v.texts.settings == o.texts.settings &&
+		v.texts.numbers == o.texts.numbers && maps.Equal(v.texts.guests, o.texts.guests)
 }
 
 // Open loads the host file and the last applied configuration. If the host has none, as after the loss
@@ -70,10 +84,15 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	s := &Store{o: o, local: local, changed: make(chan struct{}, 1)}
 	if s.applied, err = local.Saved(); err != nil {
 		o.Log.Warn("this host has no usable configuration and waits for another host to send it", "error", err)
-		if s.applied.Site, err = s.fetch(ctx); err != nil {
+		if s.applied, err = s.fetch(ctx); err != nil {
 			return nil, err
 		}
 		s.unsaved = true
+	}
+	if len(s.applied.Verified) > 0 {
+		if err := json.Unmarshal(s.applied.Verified, &s.evaluated.statement); err != nil {
+			o.Log.Warn("cannot read which configuration this host has verified last", "error", err)
+		}
 	}
 	s.started = s.applied.Site
 	if _, ok := s.started.Host(o.Self); !ok {
@@ -85,30 +104,31 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	return s, nil
 }
 
-func (s *Store) fetch(ctx context.Context) (config.Site, error) {
+func (s *Store) fetch(ctx context.Context) (config.Saved, error) {
 	for attempt := 0; ; attempt++ {
 		var errs []error
 		for _, p := range s.local.Peers {
-			if p.Name == s.o.Self {
+			if p.Name == s.o.Self || p.Witness {
 				continue
 			}
-			site, err := s.o.Fetch(ctx, s.local, s.o.Self, p)
+			got, err := s.o.Fetch(ctx, s.local, s.o.Self, p)
 			if err == nil {
-				s.o.Log.Info("received the configuration", "from", p.Name, "revision", site.Revision)
-				return site.On(s.local), nil
+				s.o.Log.Info("received the configuration", "from", p.Name, "revision", got.Site.Revision)
+				got.Site = got.Site.On(s.local)
+				return got, nil
 			}
 			errs = append(errs, err)
 		}
 		if len(errs) == 0 {
-			return config.Site{}, errors.New("this host has no configuration and no peer to ask: " +
+			return config.Saved{}, errors.New("this host has no configuration and no other server to ask: " +
 				"run `bumpless setup SITE-FILE`")
 		}
 		if attempt%60 == 0 {
-			s.o.Log.Warn("no host sends the configuration; in a new site, run `bumpless setup SITE-FILE`", "error",
-				errors.Join(errs...))
+			s.o.Log.Warn("no server sends the configuration; if none is left, or in a new site, run "+
+				"`bumpless setup SITE-FILE`", "error", errors.Join(errs...))
 		}
 		if !clock.Pause(ctx, retryInterval) {
-			return config.Site{}, ctx.Err()
+			return config.Saved{}, ctx.Err()
 		}
 	}
 }
@@ -117,30 +137,42 @@ func (s *Store) fetch(ctx context.Context) (config.Site, error) {
 // values of settings that take effect only after a restart of the daemon.
 func (s *Store) Applied() config.Site { return s.saved().Site }
 
+// Verified returns config.Saved.Verified. A new host that starts with it accepts no older configuration.
+func (s *Store) Verified() string { return string(s.saved().Verified) }
+
 func (s *Store) saved() config.Saved {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.applied
 }
 
-// Follow publishes the configuration of state if it has changed. Call it with each new state, from one
-// goroutine, before anything acts on that state. It does not wait for the disk.
-func (s *Store) Follow(state replicated.State) {
-	v := version{logID: state.Site.ID, revision: state.Config.Revision, running: map[string]string{}}
+// Follow publishes the configuration of state if it has changed and a server has signed it. Call it with each new
+// state, from one goroutine, and act only on the state that it returns; see Store.screen. It does not wait for the disk.
+func (s *Store) Follow(state replicated.State) replicated.State {
+	v := version{state.Site.ID, state.Config.Revision, state.Config.Seal, textsOf(state)}
+	running := map[string]string{}
 	for name, g := range state.Guests {
-		if g.Running != "" {
-			v.running[name] = g.Running
-		}
+		running[name] = g.Running
 	}
-	sameRevision := v.logID == s.followed.logID && v.revision == s.followed.revision
-	if sameRevision && maps.Equal(v.running, s.followed.running) {
-		return
+	changed := !v.equal(s.followed)
+	s.mu.Lock()
+	evaluated := s.evaluated
+	s.mu.Unlock()
+	// A doubt can end without a change of the state, as when this host learns of a new CA.
+	if changed || evaluated.doubt != nil && time.Since(evaluated.at) >= retryInterval {
+		evaluated, changed = s.evaluate(state, evaluated), true
 	}
-	s.followed = v
-	if !sameRevision && supersedes(state, s.saved()) {
-		s.apply(state)
+	evaluated.state = state
+	screened, unsigned := s.screen(state, evaluated)
+	evaluated.unsigned = unsigned
+	s.mu.Lock()
+	s.evaluated = evaluated
+	s.mu.Unlock()
+	if changed || !maps.Equal(running, s.running) {
+		s.publish(screened, evaluated.doubt == nil)
 	}
-	s.publish(state)
+	s.followed, s.running = v, running
+	return screened
 }
 
 // supersedes reports whether state has a configuration that is at least as new as the saved one. A
@@ -155,7 +187,8 @@ func supersedes(state replicated.State, saved config.Saved) bool {
 	return !slices.Contains(saved.ReplacedLogs, state.Site.ID)
 }
 
-func (s *Store) apply(state replicated.State) {
+// apply takes the configuration of a state that this host has verified.
+func (s *Store) apply(state replicated.State, verified statement) {
 	site, err := Read(state, state.Config.Revision)
 	if err != nil {
 		s.o.Alarms.Set("config/read", api.NewAlarm(api.AlarmConfigNotApplied, api.Subject{}, fmt.Sprintf(
@@ -167,8 +200,11 @@ func (s *Store) apply(state replicated.State) {
 	site = site.On(s.local)
 	s.mu.Lock()
 	old := s.applied
-	s.applied = config.Saved{Site: site, LogID: state.Site.ID, ReplacedLogs: state.Site.Replaced}
-	s.unsaved = s.unsaved || old.LogID != state.Site.ID || old.Site.Revision != site.Revision
+	s.applied = config.Saved{
+		Site: site, LogID: state.Site.ID, ReplacedLogs: state.Site.Replaced, Verified: verified.encode(),
+	}
+	s.unsaved = s.unsaved || old.LogID != state.Site.ID || old.Site.Revision != site.Revision ||
+		!bytes.Equal(old.Verified, s.applied.Verified)
 	s.mu.Unlock()
 	select {
 	case s.changed <- struct{}{}:
@@ -181,15 +217,16 @@ func (s *Store) apply(state replicated.State) {
 }
 
 // publish publishes a configuration made of the applied site settings and the guest definitions in state. The agent
-// acts on that state, so a guest must never be started with a definition from another revision.
-func (s *Store) publish(state replicated.State) {
+// acts on that state, so a guest must never be started with a definition from another revision. If state is not
+// verified, all guests of the applied configuration stay.
+func (s *Store) publish(state replicated.State, verified bool) {
 	applied := s.saved()
 	next := &config.Snapshot{
 		Site:    applied.Site.KeepStartupSettings(s.started, s.o.Self),
 		Running: map[string]config.Guest{},
 	}
-	inSync := applied.LogID == state.Site.ID && uint64(applied.Site.Revision) == state.Config.Revision
-	if !inSync && state.Config.Revision > 0 {
+	inSync := !verified || applied.LogID == state.Site.ID && uint64(applied.Site.Revision) == state.Config.Revision
+	if !inSync {
 		next.Guests = nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
@@ -319,7 +356,12 @@ func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
 			SetConfig: firstRevision(s.Applied()),
 		}
 		proposal, cancel := context.WithTimeout(ctx, s.started.Timing.PeerTimeout(5*time.Second))
-		r, err := raft.Propose(proposal, c)
+		var r replicated.Result
+		// The signature of a witness does not count. A server that has the same configuration then signs it.
+		err := s.sign(s.evaluation().statement, replicated.State{Site: raft.State().Site}, c.SetConfig, 1)
+		if err == nil {
+			r, err = raft.Propose(proposal, c)
+		}
 		cancel()
 		if err != nil || !r.OK() && r.Code != replicated.Stale { // Stale: the log had not been replayed yet
 			s.o.Log.Warn("cannot commit the initial configuration", "error", errors.Join(err, r.Err()))

@@ -2,6 +2,7 @@ package siteconfig
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/trust"
+	"bumpless/appliance/pki"
 	"bumpless/ha/replicated"
 )
 
@@ -20,6 +23,8 @@ type host struct {
 	t       *testing.T
 	site    config.Site
 	options Options
+	// keys has the keys of host-a, host-b and the witness.
+	keys map[string]*trust.Store
 }
 
 func newHost(t *testing.T) *host {
@@ -30,7 +35,36 @@ func newHost(t *testing.T) *host {
 	must(t, err)
 	site = site.On(config.Local{StateDir: dir + "/state", RunDir: dir + "/run", PKIDir: dir + "/pki"})
 	must(t, config.Setup(dir+"/host.yaml", site, false))
-	return &host{t, site, Options{HostFile: dir + "/host.yaml", Self: "host-a", Log: slog.New(slog.DiscardHandler)}}
+	h := &host{t, site, Options{HostFile: dir + "/host.yaml", Self: "host-a", Log: slog.New(slog.DiscardHandler)}, nil}
+	h.newCA(site.PKIDir)
+	return h
+}
+
+// newCA gives each host a certificate of a new offline CA in dir.
+func (h *host) newCA(dir string) {
+	ca, err := pki.Init(dir, h.site.Site)
+	must(h.t, err)
+	site := h.site
+	site.PKIDir, h.keys = dir, map[string]*trust.Store{}
+	for _, name := range site.HostNames() {
+		must(h.t, ca.Host(name))
+		h.keys[name] = trust.Open(site, name, alarm.NewRegistry(name, h.options.Log), h.options.Log)
+		must(h.t, h.keys[name].Reload())
+	}
+}
+
+// signed returns c with the seal of a host that believes state.
+func (h *host) signed(signer string, state replicated.State, c *replicated.SetConfig) *replicated.SetConfig {
+	var last struct{ Statement statement }
+	if state.Config.Seal != "" {
+		must(h.t, json.Unmarshal([]byte(state.Config.Seal), &last))
+	}
+	revision := c.Base + 1
+	if c.Settings == "" && len(c.Define) == 0 {
+		revision = c.Base
+	}
+	must(h.t, (&Store{Keys: h.keys[signer], started: h.site}).sign(last.Statement, state, c, revision))
+	return c
 }
 
 func must(t *testing.T, err error) {
@@ -46,6 +80,7 @@ func (h *host) start() *Store {
 	h.options.Alarms = alarm.NewRegistry("host-a", h.options.Log)
 	s, err := Open(h.t.Context(), h.options)
 	must(h.t, err)
+	s.Keys = h.keys["host-a"]
 	return s
 }
 
@@ -67,7 +102,12 @@ func (h *host) firstRevision(logID string) replicated.State {
 	return h.commit(state, Command(config.Site{}, h.site))
 }
 
+// commit returns the state after a change that host-b has signed.
 func (h *host) commit(state replicated.State, c *replicated.SetConfig) replicated.State {
+	return h.apply(state, h.signed("host-b", state, c))
+}
+
+func (h *host) apply(state replicated.State, c *replicated.SetConfig) replicated.State {
 	h.t.Helper()
 	state, result := replicated.Apply(state, replicated.Command{SetConfig: c})
 	must(h.t, result.Err())
@@ -114,6 +154,7 @@ func TestRecoveredLogWinsEvenIfOlder(t *testing.T) {
 	recovered := h.firstRevision("log-1")
 	lost := h.edit(recovered, "margin_ms: 30", "margin_ms: 40")
 	recovered.Site = replicated.Site{Lineage: replicated.Lineage{ID: "log-2"}, Replaced: []string{"log-1"}}
+	recovered = h.commit(recovered, &replicated.SetConfig{Base: 1})
 	s := h.start()
 	for _, state := range []replicated.State{lost, recovered, lost} {
 		s.Follow(state)
@@ -172,18 +213,22 @@ func TestBrokenHostFileAndFailedSaveRaiseAlarms(t *testing.T) {
 	}
 }
 
-func TestHostWithoutConfigAsksPeers(t *testing.T) {
+func TestHostWithoutConfigAsksOnlyServers(t *testing.T) {
 	h := newHost(t)
 	must(t, errors.Join(os.RemoveAll(h.site.StateDir), os.RemoveAll(h.site.RunDir)))
-	h.options.Fetch = func(_ context.Context, _ config.Local, _ string, p config.Peer) (config.Site, error) {
-		if p.Name != "witness" {
-			return config.Site{}, errors.New("no answer")
+	asked := 0
+	h.options.Fetch = func(_ context.Context, _ config.Local, _ string, p config.Peer) (config.Saved, error) {
+		if p.Name == "witness" {
+			t.Error("the host has asked the witness")
 		}
-		return h.site, nil
+		if asked++; asked == 1 {
+			return config.Saved{}, errors.New("no answer")
+		}
+		return config.Saved{Site: h.site}, nil
 	}
 	h.flush(h.start())
 	if saved, err := h.site.Local().Saved(); err != nil || len(saved.Site.Guests) != 2 {
-		t.Errorf("Saved() = %d guests, %v; want the witness's configuration", len(saved.Site.Guests), err)
+		t.Errorf("Saved() = %d guests, %v; want the other server's configuration", len(saved.Site.Guests), err)
 	}
 }
 

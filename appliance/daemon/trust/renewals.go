@@ -65,12 +65,11 @@ func (s *Store) CheckRenewal(c *x509.Certificate) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.settleRenewals()
-	known := s.list.Renewals[serial]
-	if count < known {
-		return rejected("the certificate of %s was renewed, and this is an older copy: if the host's disk was restored "+
-			"from an image, run `bumpless token --replace %[1]s`", c.Subject.CommonName)
+	if err := link.Superseded(c, s.list.Renewals); err != nil {
+		return rejected("%v: if the host's disk was restored from an image, run `bumpless token --replace %s`", err,
+			c.Subject.CommonName)
 	}
-	if count > known && count > s.sighted[serial].count {
+	if count > s.list.Renewals[serial] && count > s.sighted[serial].count {
 		s.sighted[serial] = sighting{count, time.Now()}
 	}
 	return nil

@@ -140,10 +140,12 @@ func (s *Store) Revocations() replicated.Revocations { return s.current().Revoke
 // certificates of this host belong to other machines.
 func (s *Store) FirstCertificate() string { return s.current().FirstCertificate }
 
-// ForGateway returns the TLS files for a migration process (gateway). It includes the revoked serial numbers, because
-// that process cannot read the cluster state.
+// ForGateway returns the TLS files for a migration process (gateway). It includes the revocations and the renewals,
+// because that process cannot ask the Store.
 func (s *Store) ForGateway() link.Files {
+	s.SettleRenewals()
 	f := s.Files
+	f.Renewals = s.current().Renewals
 	for _, r := range s.Revocations() {
 		f.Revoked = append(f.Revoked, r.Serial)
 	}

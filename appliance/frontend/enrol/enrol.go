@@ -41,6 +41,8 @@ type Settings struct {
 const (
 	requestInterval, requestBurst = time.Second, 10
 	maxConnections                = 8
+	// maxRequests bounds the requests that the daemon is handling. All strangers share a limit there.
+	maxRequests = 2
 	// maxSources bounds the number of addresses whose rate is remembered.
 	maxSources = 4096
 	// ioTimeout bounds the time for which a connection sends or receives.
@@ -79,10 +81,11 @@ type relay struct {
 	mu          sync.Mutex
 	paces       map[netip.Addr]*clock.Pace
 	connections map[netip.Addr]int
+	requests    map[netip.Addr]int
 }
 
 func newServer(conn func(token, origin string) api.Conn) *http.Server {
-	r := &relay{conn: conn, connections: map[netip.Addr]int{}}
+	r := &relay{conn: conn, connections: map[netip.Addr]int{}, requests: map[netip.Addr]int{}}
 	mux := http.NewServeMux()
 	for _, route := range api.EnrolmentRoutes {
 		mux.HandleFunc("POST /v1/"+route.Name, func(w http.ResponseWriter, post *http.Request) { r.serve(w, post, route) })
@@ -118,7 +121,8 @@ func (r *relay) count(c net.Conn, state http.ConnState) {
 	}
 }
 
-// admit reports whether the source may send one more request, and counts the request if so.
+// admit reports whether the source may send one more request, and counts the request if so. The caller must
+// then call done.
 func (r *relay) admit(source netip.Addr) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +132,23 @@ func (r *relay) admit(source netip.Addr) bool {
 		}
 		r.paces[source] = &clock.Pace{Every: requestInterval, Burst: requestBurst}
 	}
-	return r.paces[source].Take() == 0
+	if r.requests[source] >= maxRequests || r.paces[source].Take() != 0 {
+		return false
+	}
+	r.requests[source]++
+	return true
+}
+
+// done ends a request. A free request does not count towards the source's rate.
+func (r *relay) done(source netip.Addr, free bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.requests[source]--; r.requests[source] == 0 {
+		delete(r.requests, source)
+	}
+	if pace := r.paces[source]; free && pace != nil {
+		pace.Return()
+	}
 }
 
 // noUser is the token of every request. An empty token would give a request the front end's own role.
@@ -157,13 +177,11 @@ func (r *relay) call(w http.ResponseWriter, post *http.Request, route *api.Route
 	case !r.admit(sourceOf(post.RemoteAddr)):
 		return nil, &api.Refusal{Code: api.RateLimited, Text: "this address has sent too many requests: try again later"}
 	}
-	response, err := r.conn(noUser, post.RemoteAddr).Call(post.Context(), route, request)
-	if err == nil && route == api.GetRelease.Route { // the source has a token, and the host paces the parts
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if pace := r.paces[sourceOf(post.RemoteAddr)]; pace != nil {
-			pace.Return()
-		}
-	}
+	// The daemon finishes a request whose sender has gone, so the request must count until then.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(post.Context()), api.CallTimeout)
+	defer cancel()
+	response, err := r.conn(noUser, post.RemoteAddr).Call(ctx, route, request)
+	// A download is free, because the source has a token, and the host paces the parts.
+	r.done(sourceOf(post.RemoteAddr), err == nil && route == api.GetRelease.Route)
 	return response, err
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,4 +73,38 @@ func TestOtherRoutesAndLargeRequestsDoNotReachTheDaemon(t *testing.T) {
 	if d.requests != 0 {
 		t.Errorf("%d requests have reached the daemon; want 0", d.requests)
 	}
+}
+
+// slowDaemon needs some seconds for each request, and finishes it even if the caller has gone, as the daemon does.
+type slowDaemon struct {
+	api.Conn
+	busy atomic.Int32
+}
+
+func (d *slowDaemon) Call(ctx context.Context, _ *api.Route, _ []byte) ([]byte, error) {
+	d.busy.Add(1)
+	finished, cancel := context.WithCancel(ctx)
+	time.AfterFunc(5*time.Second, func() { d.busy.Add(-1); cancel() })
+	<-finished.Done()
+	return []byte("{}"), ctx.Err()
+}
+
+func TestAbortedRequestsCountUntilTheDaemonHasFinishedThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &slowDaemon{}
+		server := newServer(func(string, string) api.Conn { return d })
+		aborted, abort := context.WithCancel(t.Context())
+		abort()
+		for round := range 2 {
+			for range requestBurst {
+				r := httptest.NewRequestWithContext(aborted, "POST", "/v1/"+api.LogInLaptop.Name, strings.NewReader("{}"))
+				go server.Handler.ServeHTTP(httptest.NewRecorder(), r)
+				synctest.Wait()
+			}
+			if busy := d.busy.Load(); busy != maxRequests {
+				t.Errorf("round %d: one address occupies the daemon with %d requests; want %d", round, busy, maxRequests)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
 }

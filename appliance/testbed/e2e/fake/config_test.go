@@ -122,7 +122,10 @@ func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 		"settings changed, guest prot1 changed, guest prot2 added", "rollback to revision 1"} {
 		c.expect(want, WitnessHost, "config", "history")
 	}
-	c.expect("no change; revision 3", hostA, "config", "apply", c.SiteFile())
+	// A rollback neither removes an account nor restores it.
+	c.expect("done", hostA, "user", "remove", "ann")
+	c.expect("no change; revision 4", hostA, "config", "rollback")
+	c.expect("no change; revision 4", hostA, "config", "apply", c.SiteFile())
 	c.waitFor("has kept its number", guest1, func(g api.Guest) bool { return g.Number == 1 })
 	c.expect(`"prot2": 2`, hostB, "config", "show") // the number of a removed guest stays reserved
 	c.undisturbed(1, from)

@@ -86,9 +86,22 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 	must(t, err)
 	time.Sleep(time.Until(time.UnixMilli(brief.ExpiresAtMs + 1)))
 	wantFailure(t, "an expired token", join(brief.Text), "the token has expired")
+	front := enrolment.Dial(c.Bed.Host(hostA).Management())
+	download := func(text string) error {
+		token, err := enrolment.ParseToken(text)
+		must(t, err)
+		_, err = token.ReleasePart(within(t), front, 0)
+		return err
+	}
+	wantFailure(t, "a download with an expired token", download(brief.Text), "the token has expired")
 	_, err = c.bumpless(hostA, "token", "cancel", brief.ID)
 	must(t, err)
 	wantFailure(t, "a cancelled token", join(brief.Text), "does not know this token")
+	wantFailure(t, "a download with a cancelled token", download(brief.Text), "does not know this token")
+	// A valid token passes the check. The request then fails, because this host is no appliance and has no bundle.
+	if err := download(created.Tokens[0].Text); err == nil || strings.Contains(err.Error(), "token") {
+		t.Errorf("a download with a valid token = %v; want it to fail only for the missing bundle", err)
+	}
 	if out, err := c.bumpless(hostA, "audit"); err != nil || !strings.Contains(out, "unknown-token") {
 		t.Errorf("audit = %s, %v; want the refused token", out, err)
 	}
@@ -96,7 +109,6 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 	// The holder of the witness's token, who has changed the program, asks to become a server.
 	token, err := enrolment.ParseToken(created.Tokens[1].Text)
 	must(t, err)
-	front := enrolment.Dial(c.Bed.Host(hostA).Management())
 	offer, err := token.Offer(within(t), front, "")
 	must(t, err)
 	site, err := config.Load(c.SiteFile())
@@ -122,6 +134,8 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 		wantFailure(t, "a guessed token", err, "does not know this token")
 	}
 	must(t, c.Join(hostB, created.Tokens[0].Text))
+	wantFailure(t, "a download with a used token", download(created.Tokens[0].Text),
+		"another machine has used this token")
 
 	// The site file has no entry with this name, so the command finds the ports by itself.
 	out, err := c.bumpless(testbed.WitnessHost, "join", created.Tokens[1].Text, "--witness", "--name", "third",

@@ -20,3 +20,4 @@ peers:
       - 10.1.0.3
       - 10.2.0.3
     api_port: 7002
+    witness: true

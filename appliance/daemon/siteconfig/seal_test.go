@@ -3,6 +3,7 @@ package siteconfig
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -166,13 +167,14 @@ func TestAHostileLeaderForgesNothingBesideTheConfiguration(t *testing.T) {
 		}
 		forged.Moves["main1"] = replicated.Move{ID: "main1-2", Guest: "main1", From: "host-a", To: "witness"}
 		forged.Moves["main2"] = replicated.Move{ID: "../pki", Guest: "main2", From: "host-a", To: "host-b"}
+		forged.Standbys = maps.Clone(forged.Moves)
 		forged.Config.History = slices.Clone(now.Config.History)
 		forged.Config.History[1].Guests = []replicated.GuestChange{
 			{Name: "main1", Kind: replicated.GuestChanged, Previous: strings.Replace(now.Guests["main1"].Running, "300", "250", 1)},
 		}
 		got := s.Follow(forged)
 		if got.Guests["main1"].Running != "" || len(s.Current().Running) > 0 || len(got.Guests) != 1 ||
-			len(got.Moves) > 0 || got.Hosts["witness"].Role != replicated.Witness {
+			len(got.Moves)+len(got.Standbys) > 0 || got.Hosts["witness"].Role != replicated.Witness {
 			t.Errorf("the daemon acts on %+v, %+v and %+v", got.Guests, got.Moves, got.Hosts)
 		}
 		if _, err := s.Read(forged, 1); err == nil {

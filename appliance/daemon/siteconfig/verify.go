@@ -151,11 +151,21 @@ func (s *Store) screen(state replicated.State, e evaluation) (_ replicated.State
 			screened.Guests[name] = g
 		}
 	}
+	invalid := func(guest string, m replicated.Move) bool {
+		return m.Guest != guest || !isFileName(guest) || !isFileName(m.ID) ||
+			!slices.Contains(servers, m.From) || !slices.Contains(servers, m.To)
+	}
 	for _, guest := range slices.Sorted(maps.Keys(state.Moves)) {
-		if m := state.Moves[guest]; m.Guest != guest || !isFileName(guest) || !isFileName(m.ID) ||
-			!slices.Contains(servers, m.From) || !slices.Contains(servers, m.To) {
+		if m := state.Moves[guest]; invalid(guest, m) {
 			replace("the invalid move %.64q", m.ID)
 			delete(screened.Moves, guest)
+		}
+	}
+	for _, guest := range slices.Sorted(maps.Keys(state.Standbys)) {
+		if m := state.Standbys[guest]; invalid(guest, m) {
+			replace("the invalid standby %.64q", m.ID)
+			screened.Standbys = maps.Clone(screened.Standbys) // State.Clone shares this map
+			delete(screened.Standbys, guest)
 		}
 	}
 	return screened, unsigned

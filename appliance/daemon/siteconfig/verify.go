@@ -71,7 +71,8 @@ func (s *Store) evaluate(state replicated.State, e evaluation) evaluation {
 			e.definitions[g.Name] = string(g.YAML())
 		}
 	}
-	if err != nil && supersedes(state, s.saved()) &&
+	// A new host replays older revisions, which needs no warning.
+	if saved := s.saved(); err != nil && saved.LogID != "" && supersedes(state, saved) &&
 		(e.doubt == nil || e.state.Config.Revision != state.Config.Revision) {
 		s.o.Log.Warn("the configuration is not verified; the previous configuration stays in force",
 			"revision", state.Config.Revision, "error", err)

@@ -25,6 +25,8 @@ type AcceptanceStart struct {
 	Newest map[string]int `json:"newest"`
 	// Revision is the revision of the configuration.
 	Revision int `json:"revision"`
+	// Signature is a host's signature of the other fields. Without it, a client could choose which drills count.
+	Signature audit.Signature `json:"signature"`
 }
 
 // AcceptanceRequest asks for an acceptance report. The host gathers all facts itself, and lists every drill since Start.

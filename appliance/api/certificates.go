@@ -191,7 +191,7 @@ var (
 		SiteWide:    true,
 		Title:       "The rotation of the site's CA cannot be completed.",
 		Consequence: "Guests are not affected. The old CA is still trusted.",
-		Remedy:      "Start the host that the alarm names, or remove it from the site.",
+		Remedy:      "Start the host that the alarm names, or remove it. If the new key is lost, rotate the CA again.",
 	})
 	AlarmCAKeyMissing = defineAlarm(AlarmType{
 		ID:          "certificate.no-ca-key",

@@ -101,6 +101,8 @@ func confirmCA(
 	ask func(context.Context, string) (string, error),
 ) (pki.Trust, error) {
 	shown := pki.Fingerprint(g.CAs.Newest())
+	// The server's other CAs may be an attacker's, so confirming a fingerprint confirms only that CA.
+	confirmed, _ := g.CAs.Pinned(shown) // the fingerprint is from that list
 	if f.fingerprint != "" {
 		if pinned, found := g.CAs.Pinned(f.fingerprint); found {
 			return pinned, nil
@@ -114,7 +116,7 @@ func confirmCA(
 	}
 	text := fmt.Sprintf("The CA of the site %s has the fingerprint\n  %s\n", g.Site, shown)
 	if errors.Is(err, fs.ErrNotExist) && f.yes {
-		return g.CAs, nil
+		return confirmed, nil
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		text += "WARNING: it differs from the CA of your last login. The site was set up again, or this is an attack.\n"
 	}
@@ -127,7 +129,7 @@ func confirmCA(
 	} else if !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
 		return pki.Trust{}, errors.New("the CA was not confirmed; no password was sent")
 	}
-	return g.CAs, nil
+	return confirmed, nil
 }
 
 func (v *localCommands) logoutCommand(t *target) *cobra.Command {

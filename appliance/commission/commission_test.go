@@ -24,6 +24,8 @@ type site struct {
 	silentAfter  string            // main1 does not return from this drill
 	outcomes     map[string]string // by drill; default passed
 	refuses      string            // the drill that is not approved
+	later        func(*site)       // changes the site while the user reads the plan
+	alsoOnA      []string          // further guests of host a
 	ran          []string
 	request      *api.AcceptanceRequest
 }
@@ -51,6 +53,9 @@ func (s *site) drill(host string, r api.DrillRequest, send func(api.DrillLine)) 
 	preview := &api.DrillPreview{}
 	if r.Endpoint() == api.RunDisruptiveDrill {
 		preview.Down = []string{map[string]string{"a": "main1", "b": "main2", "main1": "main1", "main2": "main2"}[r.Target]}
+		if r.Target == "a" {
+			preview.Down = append(preview.Down, s.alsoOnA...)
+		}
 	}
 	switch {
 	case r.Force:
@@ -134,7 +139,14 @@ func TestCommissioning(t *testing.T) {
 		"unmeasured drill":     {site: site{outcomes: map[string]string{"link a": "not-measured"}}, ran: all},
 		"no recovery":          {site: site{silentAfter: "failover main1"}, ran: links + ",failover main1", missed: 3},
 		"no approval":          {site: site{refuses: "link b"}, ran: "link a", missed: 5},
-		"lost connection":      {site: site{outcomes: map[string]string{"link a": "lost"}}, ran: "link a", err: "repeat"},
+		"a guest that the plan lacks": {
+			site: site{later: func(s *site) { s.alsoOnA = []string{"new"} }},
+			ran:  links + ",failover main1,failover main2", missed: 2,
+		},
+		"a partner that is no longer supervised": {
+			site: site{later: func(s *site) { s.unsupervised = []string{"main2"} }}, ran: links, missed: 4,
+		},
+		"lost connection": {site: site{outcomes: map[string]string{"link a": "lost"}}, ran: "link a", err: "repeat"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -153,6 +165,9 @@ func TestCommissioning(t *testing.T) {
 				plan, err := m.Plan(t.Context())
 				if len(s.ran) > 0 {
 					t.Errorf("Plan() ran %q", s.ran)
+				}
+				if s.later != nil {
+					s.later(s)
 				}
 				if c.decline {
 					plan.SkipDisruptive("declined")

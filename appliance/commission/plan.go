@@ -130,6 +130,23 @@ func (c Commissioner) preview(ctx context.Context, s api.Status, d *Drill) error
 	return nil
 }
 
+// outdated returns a reason if d would now stop a guest that the user has not seen in the plan, or a guest whose
+// partner is not supervised. Guests can be added and moved while the user reads the plan, and between the drills.
+func (p Plan) outdated(ctx context.Context, s api.Status, d Drill) string {
+	if !d.Disruptive() {
+		return ""
+	}
+	if err := d.dryRun(ctx); err != nil {
+		return err.Error()
+	}
+	for _, guest := range d.Preview.Down {
+		if !slices.ContainsFunc(p, func(o Drill) bool { return o.Runs() && slices.Contains(o.Preview.Down, guest) }) {
+			return "it would also stop guest " + guest
+		}
+	}
+	return unproved(s, d.Preview.Down)
+}
+
 // statusOr returns the present status, or last if the daemon does not answer.
 func (c Commissioner) statusOr(ctx context.Context, last api.Status) api.Status {
 	if s, err := call(ctx, c.Conn, api.GetStatus, api.Nothing{}); err == nil {

@@ -59,7 +59,7 @@ func (c Commissioner) Run(ctx context.Context, plan Plan) (id string, records []
 	obstacle, drilled := "", false
 	for _, d := range plan {
 		if d.Runs() && obstacle == "" {
-			if obstacle, err = c.drill(ctx, d); err != nil {
+			if obstacle, err = c.drill(ctx, plan, d); err != nil {
 				return "", nil, err
 			}
 			drilled = true
@@ -93,10 +93,14 @@ func (c Commissioner) Run(ctx context.Context, plan Plan) (id string, records []
 }
 
 // drill runs one drill, and waits until the site has recovered. It returns a reason if no further drill may start.
-func (c Commissioner) drill(ctx context.Context, d Drill) (obstacle string, err error) {
+func (c Commissioner) drill(ctx context.Context, plan Plan, d Drill) (obstacle string, err error) {
 	// The user may have taken long to confirm the plan.
-	if _, lacking, err := c.awaitReady(ctx); err != nil || lacking != "" {
+	s, lacking, err := c.awaitReady(ctx)
+	if err != nil || lacking != "" {
 		return "the site is not ready: " + lacking, err
+	}
+	if change := plan.outdated(ctx, s, d); change != "" {
+		return fmt.Sprintf("the site has changed since drill %s was planned: %s", d.Name(), change), nil
 	}
 	r := d.request()
 	r.Reason = c.Reason

@@ -34,14 +34,19 @@ const nameRule = "want 1 to 32 of a-z, 0-9 and -, with no - at the start or end"
 
 // HostName returns an error if n is not a valid host name.
 func HostName(n string) error {
+	if n == "ca" {
+		return errors.New(`"ca" is reserved, because ca.crt is the certificate of the site's CA: choose another name`)
+	}
+	return GuestName(n)
+}
+
+// GuestName returns an error if n is not a valid guest name.
+func GuestName(n string) error {
 	if !name.MatchString(n) {
 		return fmt.Errorf("%.60q: %s", n, nameRule)
 	}
 	return nil
 }
-
-// GuestName returns an error if n is not a valid guest name.
-func GuestName(n string) error { return HostName(n) }
 
 // InterfaceName returns an error if n is not a valid name for a network interface or a bridge.
 func InterfaceName(n string) error {
@@ -55,6 +60,9 @@ func InterfaceName(n string) error {
 func SiteName(n string) error {
 	if n == "" || len(n) > 64 {
 		return errors.New("want a name of 1 to 64 bytes")
+	}
+	if strings.ContainsFunc(n, unprintable) {
+		return fmt.Errorf("%+q has an unprintable character", n)
 	}
 	return nil
 }

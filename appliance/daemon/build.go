@@ -444,7 +444,10 @@ func (d *Daemon) buildControl(release string) {
 
 // buildDiagnosis constructs the parts that examine the site for a user.
 func (d *Daemon) buildDiagnosis(o Options) {
-	d.acceptance = acceptance.New(acceptance.Deps{Config: d.config.Live, Store: d.recorder.Store, Write: d.recorder.Write})
+	d.acceptance = acceptance.New(acceptance.Deps{
+		Config: d.config.Live, Store: d.recorder.Store, Write: d.recorder.Write,
+		Signer: d.recorder.Signer, Authority: d.recorder.Authority,
+	})
 	d.diagnosis = diagnosis.New(diagnosis.Deps{
 		Config:  d.config.Live,
 		Self:    d.self.Name,

@@ -2,6 +2,8 @@ package login
 
 import (
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -29,6 +31,41 @@ func TestALogoutMakesNoOtherSiteCurrent(t *testing.T) {
 	}
 	if err := f.Remove("south"); err != nil || f.Current() != "" || !slices.Equal(f.Sites(), []string{"north"}) {
 		t.Errorf("after Remove() = %v: Current() = %q, Sites() = %v; want none, and north", err, f.Current(), f.Sites())
+	}
+}
+
+// The name of a site comes from a server that is not verified yet, and a substation's name can have any character.
+func TestEverySiteHasItsOwnDirectoryInTheFolder(t *testing.T) {
+	outer := t.TempDir()
+	f := Folder(filepath.Join(outer, "bumpless"))
+	sites := []string{"../../escaped", "..", ".", "North 110/20 kV", `a\b:c`, "north", "x/../north", "north ", "%6Eorth"}
+	for _, site := range sites {
+		if err := f.Add(&Profile{Site: site}, "10.1.0.1"); err != nil || f.Current() != site {
+			t.Errorf("after Add(%q) = %v, Current() = %q", site, err, f.Current())
+		}
+	}
+	if got := slices.Sorted(slices.Values(f.Sites())); !slices.Equal(got, slices.Sorted(slices.Values(sites))) {
+		t.Errorf("Sites() = %q; want %q", got, sites)
+	}
+	if entries, err := os.ReadDir(outer); err != nil || len(entries) != 1 {
+		t.Errorf("next to the folder: %v, %v; want only the folder", entries, err)
+	}
+}
+
+func TestAGreetingCannotControlTheTerminal(t *testing.T) {
+	ca := pki.Online{Dir: t.TempDir(), Host: "a"}
+	if err := ca.Create("north"); err != nil {
+		t.Fatal(err)
+	}
+	cas, err := pki.LoadTrust(ca.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for site, valid := range map[string]bool{"Nörd 110/20 kV": true, "north\x1b[8m": false, "a\nb": false, "a\u202eb": false} {
+		message, _ := json.Marshal(offer{Site: site, Host: "a"}) // it has only strings
+		if _, err := parseGreeting(api.Signed{Message: message, Signer: cas.PEM()}); (err == nil) != valid {
+			t.Errorf("parseGreeting() for the site %q = %v; want it valid: %v", site, err, valid)
+		}
 	}
 }
 

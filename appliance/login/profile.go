@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -58,14 +59,18 @@ func UserFolder() (Folder, error) {
 	return Folder(filepath.Join(dir, "bumpless")), nil
 }
 
-func (f Folder) dir(site string) string { return filepath.Join(string(f), "sites", site) }
+// dir escapes the site's name, which may have slashes and dots, and may come from a server that is not verified yet.
+func (f Folder) dir(site string) string {
+	return filepath.Join(string(f), "sites", strings.ReplaceAll(url.QueryEscape(site), ".", "%2E"))
+}
 
 // Sites returns the sites at which the user is logged in.
 func (f Folder) Sites() (sites []string) {
 	entries, _ := os.ReadDir(f.dir("")) // without the directory there is no site
 	for _, e := range entries {
-		if _, err := os.Stat(filepath.Join(f.dir(e.Name()), userFile)); err == nil {
-			sites = append(sites, e.Name())
+		site, malformed := url.QueryUnescape(e.Name())
+		if _, err := os.Stat(filepath.Join(f.dir(site), userFile)); err == nil && malformed == nil {
+			sites = append(sites, site)
 		}
 	}
 	return sites
@@ -75,7 +80,7 @@ func (f Folder) Sites() (sites []string) {
 // command must not go to a substation that the user has not chosen.
 func (f Folder) Current() string {
 	text, _ := os.ReadFile(filepath.Join(string(f), currentFile)) // without the file there is no current site
-	if site := strings.TrimSpace(string(text)); slices.Contains(f.Sites(), site) {
+	if site := strings.TrimRight(string(text), "\r\n"); slices.Contains(f.Sites(), site) {
 		return site
 	}
 	return ""

@@ -268,9 +268,6 @@ func TestInvalidNamesAndRolesAreRejected(t *testing.T) {
 	} {
 		for what, err := range map[string]error{"Host": a.Host(name), "Operator": a.Operator(name, "VIEWER")} {
 			want := map[string]string{"Host": "invalid host name", "Operator": "cannot be a name"}[what]
-			if name == "ca" {
-				want = "cannot be a name" // a valid host name, but reserved for the CA's files
-			}
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s(%q) = %v; want a refusal", what, name, err)
 			}

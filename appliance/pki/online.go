@@ -95,6 +95,23 @@ func (o Online) Create(site string) error {
 	return Install(o.Dir, o.Host, cert, s.trust.PEM())
 }
 
+// Forget deletes what an earlier site has left of this host in Dir, before the machine joins a site. Otherwise the new
+// certificate would be for a key that may be stolen, and a witness could keep the key of the CA. A key without a
+// certificate stays, because a join that was interrupted may have sent it.
+func (o Online) Forget() error {
+	base := filepath.Join(o.Dir, o.Host)
+	files := []string{o.keyFile(), o.loginsFile()}
+	if _, err := os.Stat(base + ".crt"); err == nil {
+		files = append(files, base+".key", base+".crt") // the certificate goes last, so that Forget can be repeated
+	}
+	for _, path := range files {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("delete the keys of an earlier site: %w", err)
+		}
+	}
+	return nil
+}
+
 // Certificate returns this host's own certificate.
 func (o Online) Certificate() (*x509.Certificate, error) {
 	return Load(filepath.Join(o.Dir, o.Host+".crt"))
@@ -213,7 +230,7 @@ func (o Online) IssueLogin(request []byte, account config.User) ([]byte, error) 
 			"check its role, and run `bumpless user passwd %[1]s` as ENGINEER or on a server", account.Name)
 	}
 	return o.issue(request, pkix.Name{
-		CommonName: account.Name, OrganizationalUnit: []string{account.Role}, Organization: []string{loginMark(account)},
+		CommonName: account.Name, OrganizationalUnit: []string{account.Role}, Organization: []string{AccountMark(account)},
 	}, loginLifetime)
 }
 
@@ -272,8 +289,8 @@ func (t Trust) Signed(u config.User) bool {
 
 const loginPrefix = "login "
 
-// loginMark identifies an account with its role and its password. It reveals nothing, because the salt is secret.
-func loginMark(u config.User) string {
+// AccountMark identifies an account with its role and its password. It reveals nothing, because the salt is secret.
+func AccountMark(u config.User) string {
 	sum := sha256.Sum256(accountBytes(u))
 	return loginPrefix + hex.EncodeToString(sum[:16])
 }
@@ -289,7 +306,7 @@ func CheckLogin(c *x509.Certificate, site config.Site) error {
 	if !IsLogin(c) {
 		return nil
 	}
-	if account, known := site.User(c.Subject.CommonName); !known || loginMark(account) != c.Subject.Organization[0] {
+	if account, known := site.User(c.Subject.CommonName); !known || AccountMark(account) != c.Subject.Organization[0] {
 		return fmt.Errorf("the account %s was removed, or its password or role has changed: run `bumpless login` again",
 			c.Subject.CommonName)
 	}

@@ -7,10 +7,13 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"testing"
+	"time"
 
 	"bumpless/appliance/config"
 	"bumpless/migrate/link"
@@ -124,6 +127,20 @@ func TestLoginNeedsASignedAccountAndEndsWithIt(t *testing.T) {
 				t.Errorf("CheckLogin() with the accounts %v = nil; want an error", users)
 			}
 		}
+	}
+}
+
+func TestAThiefCannotAddACAThatNoSuccessorCanRetire(t *testing.T) {
+	a := newOnline(t)
+	s, key := valueOf(a.signer()), valueOf(newKey())
+	template := caTemplate(pkix.Name{CommonName: "thief", SerialNumber: strconv.Itoa(math.MaxInt)}, time.Now())
+	last := ca{
+		cert:       valueOf(sign(template, template, &key.PublicKey, key)),
+		succession: valueOf(sign(template, s.cert, &key.PublicKey, s.key)),
+	}
+	check(t, errors.Join(s.trust.Merge(Trust{[]ca{last}}).Save(a.Dir), a.Rotate(), a.Retire()))
+	if active := valueOf(LoadTrust(a.Dir)).Active(); len(active) != 1 || SameCA(active[0], s.cert) {
+		t.Errorf("after a rotation, %d CAs are active; want only a new CA", len(active))
 	}
 }
 

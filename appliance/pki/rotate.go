@@ -15,17 +15,18 @@ import (
 	"bumpless/appliance/host/atomicfile"
 )
 
-// Rotate creates a successor of the CA, and trusts both. It does nothing while an earlier rotation lasts.
+// Rotate creates a successor of the CA, and trusts both. It does nothing while this host can complete an earlier
+// rotation. If this host lacks the key of the newest CA, the successor supersedes that CA too.
 func (o Online) Rotate() error {
 	s, err := o.signer()
-	if err != nil || len(s.trust.Active()) > 1 {
+	if err != nil || len(s.trust.Active()) > 1 && SameCA(s.cert, s.trust.Newest()) {
 		return err
 	}
 	key, err := newKey()
 	if err != nil {
 		return err
 	}
-	subject := pkix.Name{CommonName: s.cert.Subject.CommonName, SerialNumber: strconv.Itoa(generation(s.cert) + 1)}
+	subject := pkix.Name{CommonName: s.cert.Subject.CommonName, SerialNumber: strconv.Itoa(s.trust.nextGeneration())}
 	template := caTemplate(subject, o.now())
 	next, err1 := sign(template, template, &key.PublicKey, key)
 	succession, err2 := sign(caTemplate(subject, o.now()), s.cert, &key.PublicKey, s.key)

@@ -59,6 +59,8 @@ func generation(c *x509.Certificate) int {
 	return n
 }
 
+func (t Trust) nextGeneration() int { return generation(t.Newest()) + 1 }
+
 // compareAge sorts CAs from old to new. The bytes decide between two CAs that two servers have made at the same time.
 func compareAge(a, b *x509.Certificate) int {
 	return cmp.Or(cmp.Compare(generation(a), generation(b)), bytes.Compare(a.RawTBSCertificate, b.RawTBSCertificate))
@@ -231,7 +233,9 @@ func (t Trust) provesSuccession(c ca) bool {
 		return false
 	}
 	issuer := t.IssuerOf(s)
-	return issuer != nil && generation(c.cert) > generation(issuer) && c.cert.CheckSignatureFrom(s) == nil
+	// Without the upper bound, the thief of a key could add a CA with the highest number, which no CA could retire.
+	n := generation(c.cert)
+	return issuer != nil && n > generation(issuer) && n <= t.nextGeneration() && c.cert.CheckSignatureFrom(s) == nil
 }
 
 // Purposes of the CA's signatures in this package.

@@ -39,6 +39,30 @@ func TestDpkgSortsACandidateBeforeItsRelease(t *testing.T) {
 	command(t, ".", "dpkg", "--compare-versions", debianVersion("1.0.0-rc1"), "lt", debianVersion("1.0.0"))
 }
 
+func TestAPurgeKeepsEveryFolderWithDisks(t *testing.T) {
+	root := t.TempDir()
+	below := strings.NewReplacer("/var/", root+"/var/", "/etc/", root+"/etc/", "/run/", root+"/run/", "/sys/", root+"/sys/")
+	stays := map[string]bool{
+		"disks/a.img": true, "state/disks/b.img": true, "pool/vms/c.img": true, "records/1": false,
+	}
+	write := func(path, text string) {
+		must(t, os.MkdirAll(filepath.Dir(below.Replace(path)), 0o700))
+		must(t, os.WriteFile(below.Replace(path), []byte(below.Replace(text)), 0o600))
+	}
+	for file := range stays {
+		write("/var/lib/bumpless/"+file, "")
+	}
+	write("/etc/bumpless/host.yaml", "state_dir: /var/lib/bumpless/state\ndisk_dirs: [/var/lib/bumpless/pool/vms]\n")
+	script, err := debianFiles.ReadFile("debian/postrm")
+	must(t, err)
+	command(t, root, "sh", "-c", below.Replace(string(script)), "postrm", "purge")
+	for file, want := range stays {
+		if _, err := os.Stat(root + "/var/lib/bumpless/" + file); (err == nil) != want {
+			t.Errorf("after a purge, %s gives %v; want it kept: %v", file, err, want)
+		}
+	}
+}
+
 // buildPackage returns the path of a new package. It compiles the program only if programs lacks it.
 func buildPackage(t *testing.T, version string, programs map[string]string) string {
 	t.Helper()

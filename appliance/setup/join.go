@@ -86,6 +86,11 @@ func (s Setup) enrol(ctx context.Context, token enrolment.Token) (*installed, er
 	if err != nil || s.DryRun {
 		return &installed{site: config.Site{Site: offer.Local.Site}, host: host}, err
 	}
+	if !offer.Used && !offer.OfflineCA { // an offline CA may have made this machine's key
+		if err := (pki.Online{Dir: local.PKIDir, Host: host.Name}).Forget(); err != nil {
+			return nil, err
+		}
+	}
 	r := enrolment.Request{Release: s.Release, Host: host}
 	if r.CSR, err = signingRequest(local.PKIDir, host.Name); err != nil {
 		return nil, err

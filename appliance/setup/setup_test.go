@@ -138,6 +138,7 @@ func TestARefusalOrADryRunWritesNothing(t *testing.T) {
 		"is used by":         func(o *Options) { o.LanB = "eth0" },
 		"needs its own port": func(o *Options) { o.Bus = "eth0" },
 		"want kvm or tcg":    func(o *Options) { o.Accel = "fast" },
+		"is reserved":        func(o *Options) { o.Name = "ca" },
 		"--host-cert needs":  func(o *Options) { o.HostCertFile = "x" },
 	} {
 		s := blank(t)

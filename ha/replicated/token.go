@@ -26,6 +26,9 @@ type Token struct {
 	// certificate without it, because a witness that is the leader can commit any token.
 	Seal string    `json:"seal,omitempty"`
 	By   Requester `json:"by"`
+	// Account identifies the account of By with its password, or is "" if By has no account. The daemon refuses the
+	// token after a change of that account.
+	Account string `json:"account,omitempty"`
 	// UsedBy is the host that has joined with the token, and Certificate is the certificate that it got. The daemon
 	// sends the certificate again if that machine repeats its request.
 	UsedBy      string `json:"used_by,omitempty"`
@@ -35,6 +38,15 @@ type Token struct {
 // ID returns the name by which users refer to the token.
 func (t Token) ID() string { return t.Hash[:min(len(t.Hash), tokenIDDigits)] }
 
+// maxSetBackMs is how far a clock may be set back before the tokens that it has dated end.
+const maxSetBackMs = 3600_000
+
+// Expired reports whether the token has ended at that Unix time in milliseconds. That includes a time before its
+// creation. Otherwise a server that boots with a date in the past would accept all its expired tokens again.
+func (t Token) Expired(atMs int64) bool {
+	return atMs >= t.ExpiresAtMs || atMs < t.By.AtMs-maxSetBackMs
+}
+
 // AddToken adds a Token. A host must be vacant before it gets a token for its replacement; see ReplaceHost.
 type AddToken struct {
 	Hash        string `json:"hash"`
@@ -42,6 +54,7 @@ type AddToken struct {
 	Replaces    string `json:"replaces,omitempty"`
 	ExpiresAtMs int64  `json:"expires_at_ms"`
 	Seal        string `json:"seal,omitempty"`
+	Account     string `json:"account,omitempty"`
 }
 
 // CancelToken removes the token with that Token.ID.
@@ -73,8 +86,9 @@ func (s State) CheckToken(t Token, atMs int64) *Refusal {
 	switch {
 	case t.UsedBy != "":
 		return TokenUsed(t.UsedBy)
-	case atMs >= t.ExpiresAtMs:
-		return refuse(Stale, "the token has expired: run `bumpless token` on a server for a new token")
+	case t.Expired(atMs):
+		return refuse(Stale, "the token has expired, or the server's clock has changed: "+
+			"run `bumpless token` on a server for a new token")
 	case t.Replaces != "":
 		return s.checkVacant(t.Replaces, t.Role)
 	}
@@ -105,6 +119,7 @@ func (s *State) addToken(c AddToken, by Requester) *Refusal {
 		return nil
 	}
 	t := Token{Hash: c.Hash, Role: c.Role, Replaces: c.Replaces, ExpiresAtMs: c.ExpiresAtMs, Seal: c.Seal, By: by}
+	t.Account = c.Account
 	what := fmt.Sprintf("join token %s created for a %s", t.ID(), t.Role)
 	if t.Replaces != "" {
 		if refused := s.checkVacant(t.Replaces, t.Role); refused != nil {
@@ -114,7 +129,7 @@ func (s *State) addToken(c AddToken, by Requester) *Refusal {
 	}
 	tokens := slices.Clone(s.Tokens)
 	if len(tokens) >= MaxTokens {
-		spent := slices.IndexFunc(tokens, func(t Token) bool { return t.UsedBy != "" || by.AtMs >= t.ExpiresAtMs })
+		spent := slices.IndexFunc(tokens, func(t Token) bool { return t.UsedBy != "" || t.Expired(by.AtMs) })
 		if spent < 0 {
 			return refuse(LimitExceeded, "the site has %d unused tokens: run `bumpless token cancel ID` first", MaxTokens)
 		}

@@ -61,6 +61,23 @@ func TestAReplacementNeedsAVacantHost(t *testing.T) {
 	wantCode(t, "a second replacement", l.try(engineer, usingToken(2, server("b"))), Stale)
 }
 
+// A server whose battery is empty boots with a date in the past.
+func TestAClockThatIsSetBackRevivesNoToken(t *testing.T) {
+	const hour = 3600_000
+	l, by := site(t), engineer
+	by.AtMs = 1000 * hour
+	for n := range MaxTokens {
+		l.do(by, Command{AddToken: &AddToken{Hash: tokenHash(n), Role: Server, ExpiresAtMs: by.AtMs + 24*hour}})
+	}
+	by.AtMs -= hour / 2
+	wantCode(t, "after a small correction", l.try(by, usingToken(0, server("d"))), "")
+	by.AtMs = 0
+	wantCode(t, "long before its creation", l.try(by, usingToken(1, server("e"))), Stale)
+	for n := range 2 {
+		l.do(by, Command{AddToken: &AddToken{Hash: tokenHash(100 + n), Role: Server, ExpiresAtMs: hour}})
+	}
+}
+
 func TestOnlySpentTokensMakeRoom(t *testing.T) {
 	l := site(t)
 	for n := range MaxTokens {

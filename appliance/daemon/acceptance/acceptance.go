@@ -4,6 +4,8 @@ package acceptance
 
 import (
 	"context"
+	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -17,6 +19,9 @@ import (
 type Deps struct {
 	Config *config.Live
 	Store  *audit.Store
+	// Signer and Authority sign and verify the start of a commissioning. No host keeps it, because drills reset hosts.
+	Signer    *audit.Signer
+	Authority func() *x509.CertPool
 	// Write completes, signs and distributes a record.
 	Write func(context.Context, audit.Draft) (audit.Record, error)
 }
@@ -29,15 +34,23 @@ func New(d Deps) Service { return Service{service.Require(d)} }
 
 // Register adds the handlers to mux.
 func (s Service) Register(mux *api.Mux) {
-	api.Handle(mux, api.BeginAcceptance, api.IgnoreRequest(func(context.Context) (api.AcceptanceStart, error) {
-		return api.AcceptanceStart{
-			AtMs: time.Now().UnixMilli(), Newest: s.Store.Newest(false), Revision: s.Config.Current().Revision,
-		}, nil
+	api.Handle(mux, api.BeginAcceptance, api.IgnoreRequest(func(context.Context) (a api.AcceptanceStart, err error) {
+		a.AtMs, a.Newest, a.Revision = time.Now().UnixMilli(), s.Store.Newest(false), s.Config.Current().Revision
+		a.Signature, err = s.Signer.Sign(envelopeOf(a))
+		return a, err
 	}))
 	api.Handle(mux, api.WriteAcceptance,
 		func(ctx context.Context, by api.Caller, r api.AcceptanceRequest) (api.AcceptanceWritten, error) {
 			return s.write(ctx, mux.As(by), by, r)
 		})
+}
+
+// envelopeOf returns the start in the form that is signed. Its payload type differs from the type of a record.
+func envelopeOf(a api.AcceptanceStart) audit.Envelope {
+	e := audit.Envelope{PayloadType: "application/vnd.bumpless.acceptance-start+json"}
+	e.Signatures, a.Signature = []audit.Signature{a.Signature}, audit.Signature{}
+	e.Payload, _ = json.Marshal(a) // it has only numbers and strings
+	return e
 }
 
 func (s Service) write(
@@ -47,6 +60,12 @@ func (s Service) write(
 		return written, &api.Refusal{
 			Code: "malformed",
 			Text: fmt.Sprintf("the reason (--reason) has %d bytes, but at most %d are allowed", len(r.Reason), audit.MaxNote),
+		}
+	}
+	if _, err := envelopeOf(r.Start).Signers(s.Authority()); err != nil {
+		return written, &api.Refusal{
+			Code: "not-allowed",
+			Text: "no host has signed this start of a commissioning, so no report was written: repeat `bumpless commission`",
 		}
 	}
 	f, err := s.gather(ctx, conn, r)

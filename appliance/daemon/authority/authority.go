@@ -216,10 +216,18 @@ func (ms members) lacking(condition func(member) bool) string {
 	return ""
 }
 
+// keyLost reports whether no server has the key of the newest CA, as after the loss of the server that has made it.
+func (ms members) keyLost() bool {
+	return ms.lacking(func(m member) bool { return m.err == nil && !(m.signs && pki.IsServer(m.cert)) }) == ""
+}
+
 // waiting returns why the old CA cannot be retired yet, or "".
 func (ms members) waiting() string {
 	if host := ms.lacking(func(m member) bool { return m.err == nil }); host != "" {
 		return fmt.Sprintf("host %[1]s does not answer; start it, or run `bumpless host remove %[1]s`", host)
+	}
+	if ms.keyLost() {
+		return "no server has the key of the new CA; run `bumpless pki rotate-ca` again, on the oldest server"
 	}
 	if host := ms.lacking(func(m member) bool { return m.trusts }); host != "" {
 		return "host " + host + " does not trust the new CA yet"

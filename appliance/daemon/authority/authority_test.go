@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -308,6 +309,36 @@ func TestTwoRotationsAtOnceEndWithOneCA(t *testing.T) {
 		}
 		pass(idleInterval + 10*tick)
 		s.wantSettled(3)
+	})
+}
+
+// Server b begins a rotation while a is off, and is then replaced. Only the witness remembers b's CA.
+func TestARotationWhoseKeyIsLostCanBeRepeated(t *testing.T) {
+	inSite(t, func(t *testing.T, s *site) {
+		laptop := valueOf(s.logIn("a", "olga"))
+		s.hosts["a"].stop()
+		valueOf(api.RotateCA.Call(t.Context(), s.engineer("b"), api.RotateRequest{}))
+		pass(2 * tick)
+		s.hosts["b"].stop()
+		s.start("a")
+		pass(2 * tick)
+		if valueOf(api.RotateCA.Call(t.Context(), s.engineer("a"), api.RotateRequest{})); len(s.status().CAs) != 2 {
+			t.Errorf("while b may return with the key: %+v; want no third CA", s.status().CAs)
+		}
+
+		a, dir := s.hosts["a"].ca, s.hosts["b"].ca.Dir
+		must(t, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)))
+		cert := valueOf(a.IssueHost([]byte(valueOf(pki.Request(dir, "b"))), "b", true))
+		must(t, pki.Install(dir, "b", cert, []byte(casOf(a))))
+		s.start("b")
+		pass(10 * tick)
+		if got := s.status().Waiting; !strings.Contains(got, "pki rotate-ca") {
+			t.Errorf("the rotation waits because %q; want the remedy", got)
+		}
+		valueOf(api.RotateCA.Call(t.Context(), s.engineer("a"), api.RotateRequest{}))
+		pass(10 * tick)
+		s.wantSettled(3)
+		valueOf(api.GetCertificates.Call(t.Context(), laptop, api.Nothing{}))
 	})
 }
 

@@ -96,15 +96,16 @@ func (s *Service) renewHost(ctx context.Context, by api.Caller, r api.RenewReque
 }
 
 func (s *Service) rotate(ctx context.Context, r api.RotateRequest) (api.Accepted, error) {
-	s.exchange(ctx) // another server may have begun a rotation
+	ms := s.exchange(ctx) // another server may have begun a rotation
+	_, noKey := s.ca.Issuer()
 	switch {
 	case !pki.Renews(s.own()):
 		return api.Accepted{}, errOffline
-	case len(s.Trust.CAs().Active()) > 1:
+	case len(s.Trust.CAs().Active()) > 1 && !ms.keyLost():
 		newest := pki.Fingerprint(s.Trust.CAs().Newest())
 		return api.Accepted{Text: "an earlier rotation continues; the new CA is " + newest}, nil
-	case !s.credentials().Signs:
-		return api.Accepted{}, refuse("host %s does not have the CA's key: send the request to a server", s.Self)
+	case noKey != nil:
+		return api.Accepted{}, refuse("host %s does not have the CA's key: pass --host with a server that has it", s.Self)
 	case r.DryRun:
 		return api.Accepted{Text: "would create a new CA, renew every host's certificate, and retire the old CA"}, nil
 	}

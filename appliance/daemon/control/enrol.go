@@ -99,7 +99,7 @@ func (b *Backend) openJoin(ctx context.Context, route *api.Route, request api.Si
 		return j, err
 	}
 	j.server, err = b.enrolmentServer()
-	return j, err
+	return j, cmp.Or(err, checkCreator(j.site, j.token))
 }
 
 // join handles api.Join. It starts again if the configuration changes meanwhile, as when two machines join at once.

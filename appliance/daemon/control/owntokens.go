@@ -25,7 +25,8 @@ func (b *Backend) ownTokens() ownTokens {
 func (d ownTokens) file(hash string) string { return filepath.Join(string(d), filepath.Base(hash)) }
 
 func tokenRecord(t replicated.Token) string {
-	return fmt.Sprintf("%s %q %q %q\n", sealed(t.Hash, t.Role, t.Replaces, t.ExpiresAtMs), t.Seal, t.By.Name, t.By.Role)
+	return fmt.Sprintf("%s %q %q %q %q\n", sealed(t.Hash, t.Role, t.Replaces, t.ExpiresAtMs), t.Seal, t.By.Name,
+		t.By.Role, t.Account)
 }
 
 func (d ownTokens) add(t replicated.Token) error {

@@ -34,6 +34,9 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 		return api.NewToken{}, err
 	}
 	add := replicated.AddToken{Role: replicated.Server, Replaces: r.Host}
+	if account, known := b.Config.Current().User(by.Name); known {
+		add.Account = pki.AccountMark(account)
+	}
 	if r.Witness {
 		add.Role = replicated.Witness
 	}
@@ -63,6 +66,7 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 	add.Seal = base64.StdEncoding.EncodeToString(seal)
 	own := replicated.Token{
 		Hash: add.Hash, Role: add.Role, Replaces: add.Replaces, ExpiresAtMs: add.ExpiresAtMs, Seal: add.Seal, By: c.By,
+		Account: add.Account,
 	}
 	created := api.NewToken{Token: describeToken(own)}
 	if r.DryRun {
@@ -112,11 +116,22 @@ func (b *Backend) newToken(role replicated.Role) (enrolment.Token, error) {
 	return enrolment.NewToken(ca, b.Self, address, role == replicated.Witness), err
 }
 
+// checkCreator refuses an unused token whose creator has since lost the account or its password. Otherwise a dismissed
+// engineer, or the thief of a laptop, would keep a way to become a server.
+func checkCreator(site config.Site, t replicated.Token) error {
+	account, _ := site.User(t.By.Name) // a missing account has another mark
+	if t.UsedBy != "" || t.Account == "" || t.Account == pki.AccountMark(account) {
+		return nil
+	}
+	return refuse(replicated.NotAllowed, "the token has ended, because the account that has created it was removed or "+
+		"changed: run `bumpless token` on a server for a new token")
+}
+
 func describeToken(t replicated.Token) api.Token {
 	return api.Token{
 		ID: t.ID(), Role: string(t.Role), Replaces: t.Replaces, UsedBy: t.UsedBy,
 		By:          api.Caller{Name: t.By.Name, Role: t.By.Role, Via: t.By.Via},
-		ExpiresAtMs: t.ExpiresAtMs, Expired: time.Now().UnixMilli() >= t.ExpiresAtMs,
+		ExpiresAtMs: t.ExpiresAtMs, Expired: t.Expired(time.Now().UnixMilli()),
 	}
 }
 
@@ -124,7 +139,9 @@ func describeToken(t replicated.Token) api.Token {
 func (b *Backend) listTokens(ctx context.Context) ([]api.Token, error) {
 	list := []api.Token{}
 	for _, t := range b.Cluster.NewestState(ctx).Tokens {
-		list = append(list, describeToken(t))
+		described := describeToken(t)
+		described.Expired = described.Expired || checkCreator(b.Config.Current().Site, t) != nil
+		list = append(list, described)
 	}
 	return list, nil
 }

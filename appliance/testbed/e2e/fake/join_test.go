@@ -2,6 +2,8 @@ package fake
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/pki"
 	"bumpless/appliance/setup"
 	"bumpless/appliance/testbed"
 )
@@ -47,7 +50,21 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 		testbed.HostFile, "--defaults", c.SiteFile(), "--name", hostB, "--no-start")
 	wantFailure(t, "a used token", err, "another machine has used this token")
 
+	wantATokenToEndWithItsCreatorsPassword(t, c)
+
+	// The witness has the files of a server that it once was.
+	keys := filepath.Join(c.Bed.Host(testbed.WitnessHost).Dir, "pki")
+	former := pki.Online{Dir: keys, Host: testbed.WitnessHost}
+	must(t, former.Create("former"))
+	old, err := former.Certificate()
+	must(t, err)
 	must(t, c.Join(testbed.WitnessHost, witness))
+	own, err := former.Certificate()
+	must(t, err)
+	if left, _ := filepath.Glob(keys + "/*.ca-key"); len(left) > 0 || own.Equal(old) ||
+		bytes.Equal(own.RawSubjectPublicKeyInfo, old.RawSubjectPublicKeyInfo) {
+		t.Errorf("the witness has kept its former key, or the keys %q of a CA", left)
+	}
 	c.awaitMembers()
 	c.status(hostA, "redundancy", func(s api.Status) bool { return s.Redundancy.Redundant && !isIncomplete(s) })
 
@@ -57,6 +74,28 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 		}
 	}
 	wantOnNoDisk(t, c, server, witness, testbed.FirstPassword)
+}
+
+func wantATokenToEndWithItsCreatorsPassword(t *testing.T, c *fakeCluster) {
+	t.Helper()
+	ca := pki.Online{Dir: filepath.Join(c.Bed.Host(hostA).Dir, "pki"), Host: hostA}
+	key, request, err := pki.NewRequest()
+	must(t, err)
+	cert, err := ca.IssueClient(request, testbed.FirstUser, api.Engineer)
+	must(t, err)
+	base := filepath.Join(c.Options().Dir, testbed.FirstUser)
+	must(t, errors.Join(os.WriteFile(base+".crt", cert, 0o600), os.WriteFile(base+".key", key, 0o600)))
+	out, err := c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "token", "--json", "--site",
+		c.SiteFile(), "--host", hostA, "--cert", base+".crt", "--ca", filepath.Join(ca.Dir, pki.TrustFile))
+	must(t, err)
+	var created struct{ Token api.NewToken }
+	must(t, json.Unmarshal(out, &created))
+	_, err = api.SetPassword.Call(within(t), c.Client(hostA),
+		api.AccountRequest{User: testbed.FirstUser, Password: "the laptop was stolen"})
+	must(t, err)
+	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "join", created.Token.Text, "--host-file",
+		testbed.HostFile, "--defaults", c.SiteFile(), "--name", hostB, "--no-start")
+	wantFailure(t, "a token from before the change of a password", err, "the account that has created it")
 }
 
 // wantOnNoDisk searches the hosts' disks, which also hold their logs and audit trails.

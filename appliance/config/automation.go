@@ -7,7 +7,7 @@ import (
 // Automation sets what the leader does automatically in each situation. The modes are off (do nothing),
 // advise (show the suggestion in `bumpless advise` and let an operator decide) and act (carry it out).
 type Automation struct {
-	// Evacuate sets the response to a host whose hardware is failing: its guests are moved away, one at a time.
+	// Evacuate sets the response to a host whose hardware is failing: its guests are moved away.
 	// One of off, advise and act. Default act.
 	Evacuate string `yaml:"evacuate"`
 	// Restore moves guests back to a host that was drained or failing, once that host has been healthy for

@@ -140,7 +140,7 @@ type tries struct {
 type gateway struct {
 	started   bool
 	sends     string // on the source: the guest whose memory the process sends
-	standby   bool   // the process keeps a standby current, and has not been told to move the guest
+	standby   bool   // the process keeps a standby current, and has had no RunMove yet
 	addresses []string
 	asks      bool // the process asked at asksAt to stop the guest, and has no answer yet
 	asksAt    time.Duration

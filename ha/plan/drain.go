@@ -29,9 +29,8 @@ func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
 			h.Service = "draining"
 		}
 	}
-	for i := range after.Guests {
-		g := &after.Guests[i]
-		if g.Owner != host || !g.WantRunning {
+	for _, g := range newSite(after).leavingOrder(host) {
+		if !g.WantRunning {
 			continue
 		}
 		s := newSite(after)

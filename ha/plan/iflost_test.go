@@ -101,12 +101,12 @@ func TestIfDrained(t *testing.T) {
 		refused Route
 		want    string
 	}{
-		{"two servers", reference(), Route{}, "main1 to b; scada to b"},
+		{"two servers", reference(), Route{}, "scada to b; main1 to b"},
 		{"memory for one guest", reference(func(f *Facts) { f.host("b").MemoryMiB = 2048 }), Route{},
-			"main1 to b; scada stays: cannot move scada: b: 0 MiB free, 1024 MiB needed"},
+			"scada to b; main1 stays: cannot move main1: b: 0 MiB free, 1024 MiB needed"},
 		{"a refused guest takes no memory", reference(func(f *Facts) { f.host("b").MemoryMiB = 2048 }),
-			Route{"main1", "a", "b"}, "scada to b; main1 stays: refused"},
-		{"the best server refuses", three(), Route{"scada", "a", "b"}, "main1 to c; scada to c"},
+			Route{"scada", "a", "b"}, "main1 to b; scada stays: refused"},
+		{"the best server refuses", three(), Route{"scada", "a", "b"}, "scada to c; main1 to c"},
 	} {
 		d := IfDrained(tt.facts, "a", func(r Route) string { return map[Route]string{tt.refused: "refused"}[r] })
 		var got []string

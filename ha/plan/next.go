@@ -23,8 +23,8 @@ type Proposal struct {
 }
 
 // Next returns what should happen now, most urgent first. It places at most one guest at a time, because the next
-// placement depends on the result. It moves at most one guest off each host at a time, because moves that share a
-// link would invalidate each other's estimates.
+// placement depends on the result. For the same reason it begins at most one move off each host, although earlier moves
+// may still be in progress.
 func Next(f Facts) []Proposal {
 	s := newSite(&f)
 	list := s.placeNext()
@@ -118,23 +118,26 @@ func (s *site) bestOf(g *Guest, eligible func(pair) bool) *place {
 	return best
 }
 
+// Limits on the moves that leave one host at the same time. Two copies keep the LANs busy while one of them is being
+// prepared or switched over. More copies would only take bandwidth from the most critical guest. A move from a standby
+// needs almost no bandwidth, but its switchover needs CPU time at both ends.
+const (
+	maxCopying = 2
+	maxLeaving = 4
+)
+
 // emptyHost proposes to move the next guest off a draining or failing host.
 func (s *site) emptyHost(h *place) []Proposal {
 	why, text := s.mustEmpty(h)
-	if why == "" || h.leaving > 0 {
+	if why == "" || h.leaving >= maxLeaving {
 		return nil
 	}
-	list := s.on[h.Name]
-	if why == Evacuate {
-		list = slices.Clone(list)
-		slices.SortStableFunc(list, s.byEvacuationPriority)
-	}
-	for _, g := range list {
+	for _, g := range s.leavingOrder(h.Name) {
 		if (pair{s, g, h}).blocked(guestRules) {
 			continue // try the next guest; `bumpless explain` shows why this guest is blocked
 		}
 		to := s.best(g)
-		if to == nil {
+		if to == nil || h.copying >= maxCopying && to.Name != g.StandbyHost {
 			continue
 		}
 		partner := pair{s, g, to}.partner()
@@ -159,9 +162,9 @@ func (s *site) mustEmpty(h *place) (why Situation, text string) {
 	return Evacuate, fmt.Sprintf("%s: host %s is %s", Evacuate, h.Name, h.Health.String())
 }
 
-// byEvacuationPriority determines the sequence in which two guests leave a failing host. Guests without a running
-// redundant partner come first, then guests with less memory, which move faster.
-func (s *site) byEvacuationPriority(a, b *Guest) int {
+// leavingOrder returns the guests of a draining or failing host in the sequence in which they leave. Guests without a
+// running redundant partner come first, then guests with less memory, which move faster.
+func (s *site) leavingOrder(host string) []*Guest {
 	alone := func(g *Guest) int {
 		for _, o := range s.groups[g.Group] {
 			if o.Name != g.Name && o.Settled {
@@ -170,7 +173,9 @@ func (s *site) byEvacuationPriority(a, b *Guest) int {
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(alone(a), alone(b)), cmp.Compare(a.MemoryMiB, b.MemoryMiB))
+	return slices.SortedStableFunc(slices.Values(s.on[host]), func(a, b *Guest) int {
+		return cmp.Or(cmp.Compare(alone(a), alone(b)), cmp.Compare(a.MemoryMiB, b.MemoryMiB))
+	})
 }
 
 // commonFault returns the cause of a failing host's hardware problems if every other server in service reports the same

@@ -56,6 +56,13 @@ func running(name, host, group string) Guest {
 	}
 }
 
+// leaving adds n moves of other guests off host a.
+func leaving(n int, standby bool) func(*Facts) {
+	return func(f *Facts) {
+		f.Moves = slices.Repeat([]Move{{Guest: "other", From: "a", To: "c", Standby: standby}}, n)
+	}
+}
+
 // asleep puts host c to sleep and removes all guests except scada.
 func asleep(f *Facts) {
 	h := f.host("c")
@@ -160,7 +167,7 @@ func TestNext(t *testing.T) {
 		want  string // "" for nothing
 	}{
 		{"everything is healthy", two(), ""},
-		{"a drained host is emptied", two(service("a", "draining")), "drain main1 a to b, act"},
+		{"a drained host is emptied", two(service("a", "draining")), "drain scada a to b, act"},
 		{"a drained host keeps a partner if the site forbids sharing", two(service("a", "draining"), keepApart),
 			"drain scada a to b, act"},
 		{"a third server is better than sharing, even if it is degraded",
@@ -177,8 +184,16 @@ func TestNext(t *testing.T) {
 		{"a failing host is emptied", two(sick("a", "nvme", Failing)), "evacuate scada a to b, act"},
 		{"a failing host of three: the guest without a partner moves first", three(sick("a", "nvme", Failing)),
 			"evacuate scada a to c, act"},
-		{"one guest at a time", three(sick("a", "nvme", Failing),
-			func(f *Facts) { f.Moves = []Move{{ID: "scada-2", Guest: "scada", From: "a", To: "c"}} }), ""},
+		{"a second guest is copied at the same time", three(sick("a", "nvme", Failing), leaving(1, false)),
+			"evacuate scada a to c, act"},
+		{"a third guest waits for the LANs", three(sick("a", "nvme", Failing), leaving(2, false)), ""},
+		{"a guest with a standby does not wait for the LANs, and goes to its standby", three(sick("a", "nvme", Failing),
+			leaving(2, false), func(f *Facts) { f.Guests[2].StandbyHost = "b" }), "evacuate scada a to b, act"},
+		{"a fifth guest waits", three(sick("a", "nvme", Failing), leaving(4, true)), ""},
+		{"partners never move at once", three(service("a", "draining"), func(f *Facts) {
+			f.Guests, f.Guests[1].Owner, f.Guests[1].On = f.Guests[:2], "a", []string{"a", "b"}
+			f.Moves = []Move{{ID: "main2-2", Guest: "main2", From: "a", To: "b"}}
+		}), ""},
 		{"evacuation in advise mode", two(sick("a", "nvme", Failing), mode(Evacuate, Advise)),
 			"evacuate scada a to b, advise"},
 		{"evacuation turned off", two(sick("a", "nvme", Failing), mode(Evacuate, Off)), ""},

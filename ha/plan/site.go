@@ -22,6 +22,7 @@ type place struct {
 	usedMiB int
 	ownCPUs int // number of CPUs that guests have for themselves
 	leaving int // number of moves in progress away from the host
+	copying int // number of those moves that have no standby, and so must copy all memory
 }
 
 // pair is a guest and a candidate destination host.
@@ -66,6 +67,7 @@ func newSite(f *Facts) *site {
 		s.moving[m.Guest] = m
 		if h := s.places[m.From]; h != nil {
 			h.leaving++
+			h.copying += btoi(!m.Standby)
 		}
 	}
 	for i := range f.Past {

@@ -170,7 +170,7 @@ func (h *host) dependsOnOldLog() bool {
 	}
 	return h.raft.lineage != state.Site.Lineage || slices.ContainsFunc(h.procs, func(p *proc) bool {
 		g := state.Guests[p.guest]
-		return g.MayRun[h.name] != p.epoch || p.marked && !g.OutlivesWaiting()
+		return g.MayRun[h.name] != p.epoch && !state.IsStandby(p.guest, p.epoch) || p.marked && !g.OutlivesWaiting()
 	})
 }
 

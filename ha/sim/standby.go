@@ -49,7 +49,7 @@ func (g *gateway) keepWarm() {
 	})
 }
 
-// takeOver tells the migration process of a standby to move the guest.
+// takeOver makes the migration process of a standby move the guest.
 func (d *daemon) takeOver(m replicated.Move) {
 	g := d.gates[m.ID]
 	if g == nil {

@@ -7,6 +7,13 @@ var mutants = []mutant{
 	{"a guest restart that a user requested is treated as a crash of the guest", "ha/replicated/cause.go",
 		"case g.Restarts():", "case g.Restarts() && len(g.MayRun) == 0:",
 		"a requested restart backs off and is recorded as a failover"},
+	// --- standbys
+	{"a move from a standby skips the destination's confirmation", "ha/replicated/apply_move.go",
+		"		Phase:     Preparing,", "		Phase:     map[bool]Phase{false: Preparing, true: Ready}[warm],",
+		"the guest runs on a host that does not know of the move"},
+	{"a standby survives a restart of its guest", "ha/replicated/standby.go",
+		"case !g.hasInstance() || g.Instance != was.Instance || g.Adopted != was.Adopted:", "case false:",
+		"a move takes over a standby of an instance that has ended"},
 	// --- local disks and their replicas
 	{"a guest starts on a replica that is in sync but not proved", "ha/replicated/disk.go",
 		"|| g.Replica.Proved && g.Replica.Host == host {",

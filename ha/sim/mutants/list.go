@@ -385,7 +385,7 @@ var mutants = []mutant{
 		"a source is resumed when its next move has committed"},
 	{"a migration begins while an earlier request to resume the guest on the source host is still pending",
 		"ha/agent/moves.go",
-		"&& s.mayStart(s.now) && !s.resuming(g) {", "&& s.mayStart(s.now) {",
+		" && !s.resuming(g) && ", " && ",
 		"a source is resumed when its next move has committed"},
 	{"the source host of a migration resumes the guest after handing it over to the destination", "ha/agent/moves.go",
 		"	if gt.result.Committed {\n", "	if gt.result.Committed && gt.result.Why == \"\" {\n",

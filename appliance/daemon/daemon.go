@@ -141,6 +141,8 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 		return err
 	}
 	defer server.close()
+	// After a boot, create the bridge before a service finds it missing. The service bus-port reports a failure.
+	_, _ = d.busPort().Read(ctx)
 	// Arm the watchdog last. From here on, the process that holds the watchdog kills this daemon unless the daemon
 	// keeps sending it permits to pet.
 	if err := d.armIdle(); err != nil {

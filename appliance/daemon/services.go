@@ -24,7 +24,6 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 	wallClock := monitor.Clock{Config: d.config.Live, Synchronised: clock.Synchronised}
 	upgrade := monitor.Program{Link: program, Release: d.release}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
-	busPort := monitor.BusPort{Host: func() config.Host { return d.config.Host(d.self.Name) }}
 	list := []service.Service{
 		{Name: "event-loop", Run: d.runLoop, Critical: true},
 		{Name: "actions", Run: d.actions.tasks.Run, Critical: true},
@@ -52,7 +51,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		},
 		{Name: "neighbours", Run: d.cluster.WatchNeighbours},
 		{Name: "lan-interfaces", Run: infallible(d.keepNeighbours)},
-		{Name: "bus-port", Run: d.poll(busPort, alarm.Schedule{Interval: 2 * time.Second, Timeout: 10 * time.Second})},
+		{Name: "bus-port", Run: d.poll(d.busPort(), alarm.Schedule{Interval: 2 * time.Second, Timeout: 10 * time.Second})},
 		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},
 		{Name: "fences", Run: d.fences.Run},
 		{Name: "wake-for-quorum", Run: d.fences.WakeForQuorum},
@@ -198,6 +197,10 @@ func (d *Daemon) runLoop(ctx context.Context) error {
 func (d *Daemon) runWatchdog(ctx context.Context) error {
 	d.watchdog.Run(ctx, d.loop.Post)
 	return nil
+}
+
+func (d *Daemon) busPort() monitor.BusPort {
+	return monitor.BusPort{Host: func() config.Host { return d.config.Host(d.self.Name) }}
 }
 
 // poll returns the Run function of a service that reads a source of alarms.

@@ -61,7 +61,9 @@ func (c Client) post(ctx context.Context, r *api.Route, request []byte) ([]byte,
 		DisableKeepAlives: true, DisableCompression: true, MaxResponseHeaderBytes: 4 << 10,
 	}
 	response, err := transport.RoundTrip(post)
-	if err != nil {
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
+		return nil, fmt.Errorf("this machine cannot resolve the name %s: use the server's IP address: %w", lookup.Name, err)
+	} else if err != nil {
 		return nil, fmt.Errorf("no answer from the server at %s: check the cables, this machine's addresses, "+
 			"and that the server's daemon runs: %w", c.Address, err)
 	}
@@ -75,7 +77,10 @@ func (c Client) post(ctx context.Context, r *api.Route, request []byte) ([]byte,
 	}
 	var refusal api.Refusal
 	_ = json.Unmarshal(body, &refusal) // the status is reported in any case
-	if refusal.Code == "" {
+	if refusal.Code == "" && refusal.Text == "" {
+		return nil, fmt.Errorf("%s answers with HTTP status %d, so it is not a Bumpless server of this release: "+
+			"check the address", c.Address, response.StatusCode)
+	} else if refusal.Code == "" {
 		return nil, fmt.Errorf("the server at %s has failed with status %d: %s", c.Address, response.StatusCode,
 			printable(refusal.Text))
 	}

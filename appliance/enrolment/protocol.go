@@ -59,6 +59,8 @@ type Offer struct {
 	// Server has the addresses of the answering server, and Hosts has the addresses of all hosts.
 	Server config.Host   `json:"server"`
 	Hosts  []config.Host `json:"hosts"`
+	// Members lists the names that a new host cannot take.
+	Members []string `json:"members,omitempty"`
 	// Role is the role that the token grants.
 	Role string `json:"role"`
 	// Host has the settings that the machine must take, because it replaces that host or has joined as that host.

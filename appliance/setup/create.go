@@ -63,7 +63,7 @@ func (s Setup) prepareSite(ctx context.Context, name string) (*installed, error)
 	if err := s.checkBlank(site.Local()); err != nil {
 		return nil, err
 	}
-	host, ports, err := s.chooseHost(ctx, config.Server, defaults, discover.Peers{})
+	host, ports, err := s.chooseHost(ctx, config.Server, defaults, discover.Peers{}, nil)
 	if err != nil {
 		return nil, err
 	}

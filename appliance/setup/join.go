@@ -42,7 +42,7 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 		return Result{}, refuse("already-exists", "this machine is host %s of site %s, and the token is from another "+
 			"site: %s", i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
 	case i.site.Revision > 0:
-		s.Printf("A machine that was removed or replaced cannot join again as it is: %s.\n",
+		s.Printf("This machine has joined before. Wipe it only if the site has removed or replaced it since: %s.\n",
 			s.howToWipe(i.site.Local()))
 		return i.result(Unchanged), nil
 	}
@@ -124,7 +124,7 @@ func (s Setup) hostFor(
 	ctx context.Context, offer enrolment.Offer, defaults *config.Site, pkiDir string,
 ) (config.Host, discover.Proposal, error) {
 	if offer.Host == nil {
-		return s.chooseHost(ctx, offer.Role, defaults, peersOf(offer.Hosts))
+		return s.chooseHost(ctx, offer.Role, defaults, peersOf(offer.Hosts), offer.Members)
 	}
 	host := *offer.Host
 	if keys, _ := filepath.Glob(filepath.Join(pkiDir, host.Name+".key")); offer.Used && len(keys) == 0 {

@@ -54,8 +54,9 @@ func (s Setup) question(ctx context.Context, text, flag, given, proposal string,
 }
 
 // chooseHost returns the settings of a new host. They come from the host's entry in defaults, or else from questions.
+// taken lists the names that other machines have.
 func (s Setup) chooseHost(
-	ctx context.Context, role string, defaults *config.Site, peers discover.Peers,
+	ctx context.Context, role string, defaults *config.Site, peers discover.Peers, taken []string,
 ) (h config.Host, p discover.Proposal, err error) {
 	if defaults != nil && slices.Contains(defaults.HostNames(), s.Name) {
 		if h, _ = defaults.Host(s.Name); h.Role != role {
@@ -69,7 +70,14 @@ func (s Setup) chooseHost(
 	}
 	h = config.Blank().Hosts[0]
 	h.Role = role
+	if slices.Contains(taken, p.Name) { // Debian's installer proposes the same name on every machine
+		p.Name = ""
+	}
 	err = s.question(ctx, "Name of this host", "--name", s.Name, p.Name, func(answer string) error {
+		if slices.Contains(taken, answer) {
+			return fmt.Errorf("the site already has a host %[1]s; to replace it, get a token from "+
+				"`bumpless token --replace %[1]s`", answer)
+		}
 		h.Name, p.Name = answer, answer
 		return config.HostName(answer)
 	})
@@ -107,13 +115,14 @@ type network struct {
 	required           bool
 	address            *string
 	attachment         *discover.Attachment
+	differsFrom        *string // the host's address in LAN A, if this network must have another address
 }
 
 func (s Setup) networks(h *config.Host, p *discover.Proposal) []network {
 	return []network{
-		{"LAN A", "--lan-a", s.LanA, true, &h.LanA, &p.LanA},
-		{"LAN B", "--lan-b", s.LanB, false, &h.LanB, &p.LanB},
-		{"Management network", "--management", s.Management, false, &h.Management.Address, &p.Management},
+		{"LAN A", "--lan-a", s.LanA, true, &h.LanA, &p.LanA, nil},
+		{"LAN B", "--lan-b", s.LanB, false, &h.LanB, &p.LanB, &h.LanA},
+		{"Management network", "--management", s.Management, false, &h.Management.Address, &p.Management, nil},
 	}
 }
 
@@ -133,6 +142,9 @@ func (s Setup) chooseNetwork(ctx context.Context, facts discover.Facts, n networ
 		a, err := ParseAttachment(facts, answer, *n.attachment, s.Machine.Assigns())
 		if err != nil {
 			return err
+		}
+		if n.differsFrom != nil && *n.differsFrom == a.Address.Addr().String() {
+			return fmt.Errorf("the address %s is used by LAN A", *n.differsFrom)
 		}
 		if fixed != "" && a.Address.Addr().String() != fixed {
 			return fmt.Errorf("the host has the address %s in this network", fixed)

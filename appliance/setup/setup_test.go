@@ -84,7 +84,7 @@ func wantError(t *testing.T, what string, err error, text string) {
 func TestCreateAsksAgainAfterAWrongAnswer(t *testing.T) {
 	s := blank(t)
 	s.User, s.Softdog = "", false
-	answers := []string{"", "10.7.7.7", "eth1", "10.1.0.1", "eth1", "eth0", "", "many", "", "y", "Anna B", "anna"}
+	answers := []string{"", "10.7.7.7", "eth1", "eth1", "10.1.0.1", "eth1", "eth0", "", "many", "", "y", "Anna B", "anna"}
 	s.Ask = func(_ context.Context, question string) (answer string, _ error) {
 		answer, answers = answers[0], answers[1:]
 		t.Log(question + answer)
@@ -100,6 +100,20 @@ func TestCreateAsksAgainAfterAWrongAnswer(t *testing.T) {
 	}
 	if user, ok := i.site.LogIn("anna", "correct horse battery"); !ok || user.Role != "ENGINEER" || !i.trust.Signed(user) {
 		t.Errorf("first user = %+v; want a signed ENGINEER", user)
+	}
+}
+
+func TestAJoiningHostIsNeitherOfferedNorGivenTheNameOfAMember(t *testing.T) {
+	s, asked := blank(t), []string{}
+	answers := []string{"host-a", "third", "", "", ""}
+	s.Ask = func(_ context.Context, question string) (string, error) {
+		asked = append(asked, question)
+		return answers[len(asked)-1], nil
+	}
+	offer := enrolment.Offer{Role: config.Witness, Members: []string{"host-a"}, Hosts: []config.Host{{LanA: "10.1.0.9"}}}
+	h, _, err := s.hostFor(t.Context(), offer, nil, "")
+	if err != nil || h.Name != "third" || asked[0] != "Name of this host: " {
+		t.Errorf("hostFor() = %s, %v after the questions %q; want third, and no proposed name", h.Name, err, asked)
 	}
 }
 

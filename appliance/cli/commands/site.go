@@ -4,6 +4,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strings"
 
@@ -86,7 +87,7 @@ With --no-start, start the daemon yourself and then repeat it.`,
 		}
 		r, err := v.newSetup(base(), o).Create(c.Context(), args[0])
 		if err != nil {
-			return err
+			return setupError(c.Context(), err)
 		}
 		return v.Answer("site", "setup", r, func() { v.printSetup(r, "start the daemon, and repeat this command") })
 	}
@@ -109,33 +110,43 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 		}
 		r, err := v.newSetup(base(), o).Join(c.Context(), strings.Join(args, ""))
 		if err != nil {
-			return err
+			return setupError(c.Context(), err)
 		}
 		return v.Answer("join", "setup", r, func() { v.printSetup(r, "start the daemon") })
 	}
 	return c
 }
 
+// setupError returns the error of `site create` or `join`. After Ctrl-C, the error of the interrupted step would blame
+// the network or the daemon.
+func setupError(ctx context.Context, err error) error {
+	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, context.Canceled) {
+		return errors.New("interrupted: repeat the same command to finish the setup of this machine")
+	}
+	return err
+}
+
 // printSetup shows the result of `site create` or `join`. afterPrepared is the next step if the daemon is not started.
 func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
-	printf, host := v.Screen.Printf, r.Role+" "+r.Host+" of site "+r.Site
+	printf, host := v.Screen.Printf, "host "+r.Host+", a "+r.Role+" of site "+r.Site
 	switch r.Outcome {
 	case setup.Planned:
-		printf("This machine would become the %s. Nothing was changed.\n", host)
+		printf("This machine would become %s. Nothing was changed.\n", host)
 		return
 	case setup.Prepared:
-		printf("This machine is set up as the %s. Now %s.\n", host, afterPrepared)
+		printf("This machine is set up as %s. Now %s.\n", host, afterPrepared)
 		return
 	case setup.Unchanged:
-		printf("This machine is already the %s. Nothing was changed.\n", host)
+		printf("This machine is already %s. Nothing was changed.\n", host)
 	default:
-		printf("\nThis machine is now the %s.\n", host)
+		printf("\nThis machine is now %s.\n", host)
 	}
 	for _, t := range r.Tokens {
 		v.printToken(t)
 	}
 	if r.Hosts < 3 && len(r.Tokens) == 0 {
-		printf("A failover needs 3 hosts. Join the next machine; `%stoken` on a server creates a token.\n", v.Prefix)
+		printf("A failover needs 3 hosts. Join the next machine. If you have no token for it, run `%stoken` on a server, "+
+			"with --witness for a witness.\n", v.Prefix)
 	}
 	if r.Role == "server" {
 		printf("\nOn your laptop, run this command, and compare the CA's fingerprint:\n    bumpless login %s\n    %s\n",

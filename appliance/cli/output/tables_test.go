@@ -15,6 +15,16 @@ func shown(s api.Status) string {
 	return b.String()
 }
 
+func TestOneHostIsNotShownAsRedundant(t *testing.T) {
+	for service, want := range map[string]string{"in-service": "redundancy: full", "removed": "redundancy: NONE"} {
+		got := shown(api.Status{Host: "host-a", Redundancy: api.Redundancy{Redundant: true},
+			Hosts: []api.HostStatus{{Name: "host-a"}, {Name: "host-b", Service: service}}})
+		if !strings.Contains(got, want) {
+			t.Errorf("status with host-b %s = %s; want %q", service, got, want)
+		}
+	}
+}
+
 func TestStatusShowsEachAlarm(t *testing.T) {
 	since := time.Date(2026, 3, 1, 14, 5, 0, 0, time.Local).UnixMilli()
 	got := shown(api.Status{Site: "north", Host: "host-a", Alarms: []api.Alarm{

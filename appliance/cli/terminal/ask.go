@@ -14,8 +14,11 @@ import (
 // maxAnswer is the maximum length of an answer to a prompt, in bytes.
 const maxAnswer = 4096
 
+// maxPasswordAttempts is how often a user may try to type a new password twice alike.
+const maxPasswordAttempts = 3
+
 // Asker returns a function that shows a question and reads the answer from in. It returns nil if in is not a
-// terminal.
+// terminal. Ctrl-C and Ctrl-D return context.Canceled.
 func Asker(in io.Reader, show func(question string)) func(context.Context, string) (string, error) {
 	if _, ok := descriptor(in); !ok {
 		return nil
@@ -23,6 +26,12 @@ func Asker(in io.Reader, show func(question string)) func(context.Context, strin
 	return func(ctx context.Context, question string) (string, error) {
 		show(question)
 		line, err := readLine(ctx, in)
+		if err != nil {
+			show("\n") // the cursor is still behind the question
+		}
+		if errors.Is(err, io.EOF) {
+			err = context.Canceled
+		}
 		return strings.TrimSpace(line), err
 	}
 }
@@ -34,8 +43,8 @@ func readLine(ctx context.Context, in io.Reader) (string, error) {
 	})
 }
 
-// Password reads a new password. If in is a terminal, it prompts twice without echo and returns an error if the
-// answers differ; Ctrl-C returns context.Canceled. Otherwise it reads one line.
+// Password reads a new password. If in is a terminal, it prompts twice without echo, and starts again if the answers
+// differ; Ctrl-C returns context.Canceled. Otherwise it reads one line.
 func Password(ctx context.Context, in io.Reader, prompts io.Writer) (string, error) {
 	return Secret(ctx, in, prompts, NewPassword...)
 }
@@ -60,19 +69,24 @@ func Secret(ctx context.Context, in io.Reader, prompts io.Writer, questions ...s
 		io.Writer
 	}{in, prompts}, "")
 	answers := make([]string, len(questions))
-	for i, prompt := range questions {
-		answer, err := Interruptible(ctx, func() (string, error) { return editor.ReadPassword(prompt) })
-		if errors.Is(err, io.EOF) { // Ctrl-C or Ctrl-D
-			err = context.Canceled
+	for attempt := 1; ; attempt++ {
+		for i, prompt := range questions {
+			answer, err := Interruptible(ctx, func() (string, error) { return editor.ReadPassword(prompt) })
+			if errors.Is(err, io.EOF) { // Ctrl-C or Ctrl-D
+				err = context.Canceled
+			}
+			if err != nil {
+				fmt.Fprint(prompts, "\r\n")
+				return "", err
+			}
+			answers[i] = answer
 		}
-		if err != nil {
-			fmt.Fprint(prompts, "\r\n")
-			return "", err
+		if answers[0] == answers[len(answers)-1] {
+			return answers[0], nil
 		}
-		answers[i] = answer
+		if attempt == maxPasswordAttempts {
+			return "", errors.New("the passwords do not match")
+		}
+		fmt.Fprint(prompts, "The passwords do not match.\r\n")
 	}
-	if answers[0] != answers[len(answers)-1] {
-		return "", errors.New("the passwords do not match")
-	}
-	return answers[0], nil
 }

@@ -50,7 +50,8 @@ func openPTY(t *testing.T) (master, tty *os.File) {
 func TestPasswordAtATerminal(t *testing.T) {
 	for _, c := range []struct{ name, typed, want, wantErr string }{
 		{"equal", "secret\rsecret\r", "secret", "<nil>"},
-		{"different", "secret\rsecond\r", "", "the passwords do not match"},
+		{"different once", "secret\rsecond\rsector\rsector\r", "sector", "<nil>"},
+		{"always different", strings.Repeat("secret\rsecond\r", maxPasswordAttempts), "", "the passwords do not match"},
 		{"Ctrl-C", "secret\x03", "", "context canceled"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -77,6 +78,18 @@ func TestPasswordAtATerminal(t *testing.T) {
 				t.Errorf("screen = %q; want no echo of the password", got)
 			}
 		})
+	}
+}
+
+func TestCtrlDCancelsAQuestionAndEndsItsLine(t *testing.T) {
+	master, tty := openPTY(t)
+	if _, err := io.WriteString(master, "\x04"); err != nil {
+		t.Fatal(err)
+	}
+	shown := ""
+	_, err := Asker(tty, func(text string) { shown += text })(t.Context(), "Name: ")
+	if err != context.Canceled || shown != "Name: \n" {
+		t.Errorf("ask() = %v after showing %q; want it cancelled, and the line ended", err, shown)
 	}
 }
 

@@ -38,6 +38,9 @@ func (b *Backend) getOffer(ctx context.Context, request api.Signed) (api.Signed,
 	}
 	for _, h := range j.site.Hosts {
 		offer.Hosts = append(offer.Hosts, addressesOf(h))
+		if j.state.IsMember(h.Name) {
+			offer.Members = append(offer.Members, h.Name)
+		}
 	}
 	if h, ok := j.site.Host(cmp.Or(j.token.UsedBy, j.token.Replaces)); ok {
 		offer.Host = &h

@@ -252,10 +252,12 @@ func (s *Store) publish(state replicated.State, verified bool) {
 	s.Set(next)
 
 	var restart []api.Alarm
+	// A host that has just joined replays revisions that lack it. No restart would apply them.
+	_, listed := applied.Site.Host(s.o.Self)
 	if applied.Site.NeedsReboot(s.started, s.o.Self) {
 		restart = append(restart,
 			api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, config.RebootAdvice(s.o.Self)))
-	} else if pending := config.Diff(next.Site.WithoutGuests(), applied.Site.WithoutGuests()); len(pending) > 0 {
+	} else if pending := config.Diff(next.Site.WithoutGuests(), applied.Site.WithoutGuests()); listed && len(pending) > 0 {
 		restart = append(restart, api.NewAlarm(api.AlarmConfigRestartPending, api.Subject{}, fmt.Sprintf(
 			"the change of %s takes effect when this host's daemon is restarted; restart one daemon at a time, "+
 				"guests keep running",

@@ -195,6 +195,18 @@ func TestWatchdogChangeWaitsForRestart(t *testing.T) {
 	}
 }
 
+func TestARevisionFromBeforeTheHostJoinedNeedsNoRestart(t *testing.T) {
+	h := newHost(t)
+	s := h.start()
+	var err error
+	h.site, err = config.Parse("earlier", []byte(strings.ReplaceAll(string(h.site.YAML()), "host-a", "host-c")))
+	must(t, err)
+	s.Follow(h.firstRevision("log-1"))
+	if alarms := h.flush(s); slices.Contains(alarms, api.AlarmConfigRestartPending) {
+		t.Errorf("alarms = %v; want no pending restart", alarms)
+	}
+}
+
 func TestBrokenHostFileAndFailedSaveRaiseAlarms(t *testing.T) {
 	h := newHost(t)
 	must(t, os.WriteFile(h.options.HostFile, []byte("site: ["), 0o644))

@@ -13,6 +13,7 @@ type Interface struct {
 	Kind      string // such as bridge, bond or tun; "" for hardware
 	Master    string // the bridge or bond to which the interface belongs, or ""
 	Ethernet  bool
+	Down      bool // switched off by the operating system, so Carrier is false even with a cable
 	Carrier   bool
 	// DefaultRoute is true if a default route of the main table leaves through the interface.
 	DefaultRoute bool
@@ -37,6 +38,7 @@ func Interfaces() (list []Interface, err error) {
 		list = append(list, Interface{
 			Name: a.Name, MAC: a.Address.String(), Kind: value(a.Info).Kind, Master: names[value(a.Master)],
 			Ethernet: l.Type == unix.ARPHRD_ETHER, Carrier: l.Flags&unix.IFF_LOWER_UP != 0, DefaultRoute: routed[l.Index],
+			Down: l.Flags&unix.IFF_UP == 0,
 		})
 	}
 	return list, nil

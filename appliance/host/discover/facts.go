@@ -25,7 +25,9 @@ type Port struct {
 	Name string
 	MAC  string
 	// Uplinks lists the ports of a bridge. It is empty for any other interface.
-	Uplinks       []string
+	Uplinks []string
+	// Down is true if the operating system has not brought the port up. Its link is then unknown.
+	Down          bool
 	Link          bool
 	SpeedMbitPerS int // 0 if unknown
 	// Addresses lists the IP addresses, except for link-local addresses. IPv4 addresses come first.
@@ -61,6 +63,8 @@ func (p Port) String() string {
 	parts := []string{"no link"}
 	if p.Link {
 		parts[0] = "link"
+	} else if p.Down {
+		parts[0] = "not in use, link unknown"
 	}
 	if p.Link && p.SpeedMbitPerS > 0 {
 		parts = append(parts, fmt.Sprintf("%d Mbit/s", p.SpeedMbitPerS))

@@ -27,7 +27,7 @@ import (
 const ListenTime = 1200 * time.Millisecond
 
 // Observe returns the facts of this machine. It listens for GOOSE and Sampled Values for the given time, which needs
-// CAP_NET_RAW. A port that is down stays down, and so shows no link.
+// CAP_NET_RAW. A port that is down stays down.
 func Observe(listen time.Duration) (f Facts, err error) {
 	all, err := bridge.Interfaces()
 	if err != nil {
@@ -67,7 +67,7 @@ func portsOf(all []bridge.Interface) (ports []Port) {
 		if !i.Ethernet || i.Master != "" || i.Kind == "tun" || private.MatchString(i.Name) {
 			continue
 		}
-		p := Port{Name: i.Name, MAC: i.MAC, Link: i.Carrier, DefaultRoute: i.DefaultRoute}
+		p := Port{Name: i.Name, MAC: i.MAC, Down: i.Down, Link: i.Carrier, DefaultRoute: i.DefaultRoute}
 		for _, member := range all {
 			if i.Kind == "bridge" && member.Master == i.Name && member.Kind != "tun" {
 				p.Uplinks = append(p.Uplinks, member.Name)

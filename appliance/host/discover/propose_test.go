@@ -147,6 +147,13 @@ func TestFollowingSkipsTheNetworkAndBroadcastAddresses(t *testing.T) {
 	}
 }
 
+func TestAPortThatIsDownDoesNotSeemToLackItsCable(t *testing.T) {
+	got := portsOf([]bridge.Interface{{Name: "e0", Ethernet: true, Down: true}})[0].String()
+	if !strings.HasSuffix(got, "link unknown") {
+		t.Errorf("String() = %q; want an unknown link", got)
+	}
+}
+
 func TestPortsLeadOutOfTheMachine(t *testing.T) {
 	got := portsOf([]bridge.Interface{
 		{Name: "lo"}, {Name: "e0", Ethernet: true}, {Name: "e1", Ethernet: true, Master: "br0"},

@@ -74,6 +74,10 @@ func (c *fakeCluster) awaitCertificates(what string, ok func(api.Certificates) b
 func TestE2ELongUsersLogInAndAreManaged(t *testing.T) {
 	c, anna := enrolledSite(t)
 	const first, second = "the first password", "the second password"
+	// The exit status depends on the findings.
+	if out, _ := anna.run("", "doctor"); !strings.Contains(out, "host-b of test-bed") {
+		t.Errorf("doctor on a laptop = %s; want the reports of the hosts", out)
+	}
 	anna.succeeds(first, "user add olga OPERATOR", "done")
 	anna.succeeds(first, "user add rita RBACMNT", "done")
 	anna.fails(first, "user add host-b VIEWER", "name of a host")

@@ -69,6 +69,10 @@ type SourceConfig struct {
 	// pending writes to these disks before it commits the move. QEMU does that itself.
 	WrittenDisks []string `json:"written_disks,omitempty"`
 
+	// Standby makes the migration process keep the destination's copy of the memory up to date until it receives the
+	// command "move". Until then it has no time limit, and it never stops the guest or asks to stop it.
+	Standby bool `json:"standby,omitempty"`
+
 	// PauseAt lets a test hold the move in one phase. After reporting that phase, the migration process waits until it
 	// receives the command "on", the deadline passes, the move is aborted or the process is killed.
 	PauseAt Phase `json:"pause_at,omitempty"`
@@ -138,6 +142,8 @@ type DestinationConfig struct {
 	// disables the cache.
 	DeltaCacheMiB int   `json:"delta_cache_mib"`
 	PauseAt       Phase `json:"pause_at,omitempty"`
+	// Standby is true if the source begins as a standby. TimeoutS then counts from the source's command "move".
+	Standby bool `json:"standby,omitempty"`
 }
 
 // Defaults fills in the unset fields.

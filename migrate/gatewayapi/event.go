@@ -32,6 +32,21 @@ type Event struct {
 	ResumeLatencyMs int      `json:"resume_latency_ms,omitempty"` // budget reserved for it; set in phase Stopped
 	Pass            *Pass    `json:"pass,omitempty"`
 	Result          *Result  `json:"result,omitempty"` // set in the last event
+	// Standby replaces Pass until the source of a standby receives the command "move". It comes about once a second.
+	Standby *StandbyReport `json:"standby,omitempty"`
+}
+
+// StandbyReport describes the state and the cost of a standby.
+type StandbyReport struct {
+	// Warm is true if the first copy is complete and a move could stop the guest within its budget.
+	Warm          bool    `json:"warm"`
+	CopiedPercent int     `json:"copied_percent"` // progress of the first copy
+	LagBytes      int64   `json:"lag_bytes"`      // modified memory that the destination does not have yet
+	LagMs         float64 `json:"lag_ms"`         // time to send LagBytes
+	// MoveMs estimates the time from the command "move" until the guest runs at the destination.
+	MoveMs        float64 `json:"move_ms"`
+	LinkBytesPerS float64 `json:"link_bytes_per_s"` // recent traffic in both directions
+	CPUPercent    float64 `json:"cpu_percent"`      // recent CPU use of the source's migration process; 100 is one core
 }
 
 // Pass holds the statistics of one pass over the guest's memory.
@@ -55,7 +70,11 @@ type Pass struct {
 
 // Command is a line that the daemon sends to the migration process after the configuration.
 type Command struct {
-	// Command is "go" or "no" (to a request to stop the guest), "disks", "abort", "runs", or "on" (tests).
+	// Command is "go" or "no" (to a request to stop the guest), "disks", "abort", "runs", "move" (to the source of a
+	// standby), or "on" (tests).
 	Command string `json:"command"`
 	Reason  string `json:"reason"`
+	// Source is the argument of "move". It replaces the standby's budget, margin, resume latency, expected downtime,
+	// timeout, pass interval, AskToStop, CommitAgain and PauseAt. The other fields cannot change and are ignored.
+	Source *SourceConfig `json:"source,omitempty"`
 }

@@ -128,6 +128,12 @@ func (g *Gateway) hand(what any) error {
 	return nil
 }
 
+// Move turns the source of a standby into a move with the given configuration. Events still go to the callback that was
+// passed to Begin, and their times count from now. The command is lost if the process has exited.
+func (g *Gateway) Move(config gatewayapi.SourceConfig) {
+	g.send(gatewayapi.Command{Command: "move", Source: &config})
+}
+
 // Send sends the migration process a command that has no argument, such as "go". The command is lost if the process has
 // exited.
 func (g *Gateway) Send(word string) { g.command(word, "") }
@@ -145,8 +151,12 @@ func (g *Gateway) AnswerDisks(err error) {
 }
 
 func (g *Gateway) command(word, reason string) {
-	if line, err := json.Marshal(gatewayapi.Command{Command: word, Reason: reason}); err == nil { // encoding strings cannot fail
-		_, _ = g.stdin.Write(append(line, '\n'))
+	g.send(gatewayapi.Command{Command: word, Reason: reason})
+}
+
+func (g *Gateway) send(c gatewayapi.Command) {
+	if line, err := json.Marshal(c); err == nil { // a Command holds nothing that JSON cannot encode
+		_, _ = g.stdin.Write(append(line, '\n')) // the caller learns of the process's exit from Done
 	}
 }
 

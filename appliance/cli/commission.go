@@ -53,7 +53,8 @@ func (v *localCommands) commissionCommand(t *target) *cobra.Command {
 	f.StringVar(&m.page, "out", "",
 		"save the report in this `file`, and the signed records next to it; default acceptance-ID.html")
 	f.StringVar(&m.Reason, "reason", "", "a `text` for the records, such as the number of a work permit")
-	f.DurationVar(&m.Wait, "wait", 15*time.Minute, "longest `time` to wait for a guest to boot or for a replica")
+	f.DurationVar(&m.Wait, "wait", commission.DefaultWait,
+		"longest `time` to wait for a guest to boot or for a replica; a longer time also extends the other waits")
 	return c
 }
 

@@ -10,9 +10,16 @@ import (
 
 const (
 	pollInterval = 500 * time.Millisecond
-	// patience is how long to wait for a site in which nothing is booting, moving or synchronising.
-	patience = 20 * time.Second
+	// DefaultWait is the default of Commissioner.Wait.
+	DefaultWait = 15 * time.Minute
+	minPatience = 20 * time.Second
 )
+
+// patience returns how long to wait for a site in which nothing is booting, moving or synchronising. It grows with
+// c.Wait, because a site whose guests are slow also recovers slowly.
+func (c Commissioner) patience() time.Duration {
+	return max(minPatience, c.Wait/(DefaultWait/minPatience))
+}
 
 // lack is what keeps a site from being ready. The zero value means that the site is ready.
 type lack struct {
@@ -51,7 +58,7 @@ func (c Commissioner) await(ctx context.Context, poll func(context.Context) (lac
 		if l.passing {
 			progress = time.Now()
 		}
-		if l.text == "" || time.Since(progress) > patience || time.Since(began) > c.Wait {
+		if l.text == "" || time.Since(progress) > c.patience() || time.Since(began) > c.Wait {
 			return l.text, err
 		}
 		c.step(PhaseWait, "%s", l.text)

@@ -278,20 +278,32 @@ func (m *Machine) Write(b []byte) (int, error) {
 
 // Expect waits until the serial port prints text, and returns the output before it.
 func (m *Machine) Expect(text string, wait time.Duration) (string, error) {
+	output, _, err := m.ExpectOneOf(wait, text)
+	return output, err
+}
+
+// ExpectOneOf waits until the serial port prints one of the texts. It returns the first such text, and the output
+// before it.
+func (m *Machine) ExpectOneOf(wait time.Duration, texts ...string) (output, seen string, err error) {
 	for end := time.Now().Add(wait); ; time.Sleep(20 * time.Millisecond) {
 		m.mu.Lock()
-		before, _, found := bytes.Cut(m.pending.Bytes(), []byte(text))
-		output := strings.ReplaceAll(string(before), "\r", "")
+		before, found := m.pending.Bytes(), false
+		for _, text := range texts {
+			if i := bytes.Index(before, []byte(text)); i >= 0 {
+				before, seen, found = before[:i], text, true
+			}
+		}
+		output = strings.ReplaceAll(string(before), "\r", "")
 		if found {
-			m.pending.Next(len(before) + len(text))
+			m.pending.Next(len(before) + len(seen))
 		}
 		m.mu.Unlock()
 		if found {
-			return output, nil
+			return output, seen, nil
 		}
 		if !m.Runs() || time.Now().After(end) {
-			return output, fmt.Errorf("%s did not print %q within %v; its output: %s",
-				m.Name, text, wait, output[max(0, len(output)-2000):])
+			return output, "", fmt.Errorf("%s did not print %q within %v; its output: %s",
+				m.Name, texts, wait, output[max(0, len(output)-2000):])
 		}
 	}
 }

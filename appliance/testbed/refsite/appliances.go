@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -20,7 +21,7 @@ import (
 type Appliances struct {
 	site *Site
 
-	mu       sync.Mutex // guards machines, and the CA's folder
+	mu       sync.Mutex // guards machines
 	machines map[string]*emulator.Machine
 }
 
@@ -34,21 +35,16 @@ func (a *Appliances) settings() []string { return nil }
 
 func (a *Appliances) filesDir() string { return "/etc/bumpless/files" }
 
+// hostSettings only makes the site file valid. The machines take their own settings from `site create` and `join`.
 func (a *Appliances) hostSettings(host string) []string {
-	lines := []string{"console: {device: /dev/ttyS0, role: ENGINEER}"}
-	if host != Witness {
-		lines = append(lines, "watchdog: {kind: device}")
+	if host == Witness {
+		return nil
 	}
-	return lines
+	return []string{"watchdog: {kind: device}"}
 }
 
 func (a *Appliances) install(ctx context.Context) error {
-	a.machines, a.site.offlineCA = map[string]*emulator.Machine{}, true
-	for _, args := range [][]string{{"pki", "init", "pki", siteName}, {"pki", "operator", "pki", engineer, "ENGINEER"}} {
-		if _, err := a.site.Output(ctx, "", args...); err != nil {
-			return err
-		}
-	}
+	a.machines = map[string]*emulator.Machine{}
 	for _, host := range Hosts {
 		for _, network := range networks {
 			port := testbed.Port(host, network)
@@ -70,17 +66,81 @@ func (a *Appliances) install(ctx context.Context) error {
 			a.machine(host).Kill()
 		}
 	})()
+	files, err := a.site.Centre.Files()
+	if err != nil {
+		return err
+	}
 	var all sync.WaitGroup
 	errs := make([]error, len(Hosts))
 	for i, host := range Hosts {
 		all.Go(func() {
-			if err := a.setUp(ctx, a.machine(host), i+1); err != nil {
-				errs[i] = fmt.Errorf("set up %s: %w", host, err)
+			if _, errs[i] = a.machine(host).Expect(emulator.Prompt, consoleTimeout); errs[i] == nil {
+				errs[i] = a.paste(host, files)
 			}
 		})
 	}
 	all.Wait()
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return a.form(ctx)
+}
+
+// joinCommand and fingerprint match the output of `site create`.
+var (
+	joinCommand = regexp.MustCompile(`join ([0-9A-Z-]{20,})`)
+	fingerprint = regexp.MustCompile(`SHA256:\S+`)
+)
+
+// form runs `site create` and `join` at the consoles, and logs the laptop in. Only the first server is told its ports
+// and addresses. The other machines find theirs.
+func (a *Appliances) form(ctx context.Context) error {
+	s := a.site
+	defaults, err := os.ReadFile(s.Laptop("site.yaml"))
+	if err != nil {
+		return err
+	}
+	s.announce("%s> file site.yaml", HostA)
+	if err := a.paste(HostA, map[string]string{"site.yaml": string(defaults)}); err != nil {
+		return err
+	}
+	port := func(network string) string { return fmt.Sprint("eth", slices.Index(networks, network)) }
+	at := func(network string) string { return port(network) + "=" + testbed.Address(1, network) + "/24" }
+	memory := fmt.Sprint(" --memory-mib ", serverMiB)
+	s.announce("%s> site create %s", HostA, siteName)
+	output, err := a.setUp(HostA, fmt.Sprintf(
+		"site create %s --user %s --defaults site.yaml --lan-a %s --lan-b %s --management %s --bus %s%s",
+		siteName, engineer, at(testbed.LANA), at(testbed.LANB), at(testbed.Management), port(testbed.Bus), memory))
+	if err != nil {
+		return err
+	}
+	tokens := joinCommand.FindAllStringSubmatch(output, -1)
+	if len(tokens) != 2 {
+		return fmt.Errorf("site create has printed %d tokens; want 2: %s", len(tokens), output)
+	}
+	for i, join := range []struct{ host, flags string }{{HostB, memory}, {Witness, " --witness"}} {
+		s.Secrets = append(s.Secrets, tokens[i][1])
+		s.announce("%s> join TOKEN%s", join.host, join.flags)
+		if _, err := a.setUp(join.host, "join "+tokens[i][1]+join.flags); err != nil {
+			return err
+		}
+	}
+	return s.logIn(ctx, fingerprint.FindString(output))
+}
+
+// setUp runs `site create` or `join`, accepts all proposals, enters the engineer's password, and returns the output.
+func (a *Appliances) setUp(host, command string) (output string, err error) {
+	const asksPassword = "assword: " // also in "Repeat password: "
+	m := a.machine(host)
+	for line, seen := command+" --yes", asksPassword; seen == asksPassword && err == nil; line = a.site.password {
+		if err = m.Type(line); err == nil {
+			output, seen, err = m.ExpectOneOf(consoleTimeout, asksPassword, emulator.Prompt)
+		}
+	}
+	if err := accepted(output, err); err != nil {
+		return "", fmt.Errorf("set up %s: %w", host, err)
+	}
+	return output, nil
 }
 
 func (a *Appliances) machine(host string) *emulator.Machine {
@@ -105,7 +165,7 @@ func (a *Appliances) PowerOn(host string) error {
 		KernelOptions: "setcpuid=constant_tsc tsc=reliable no_timer_check mitigations=off",
 	}
 	if host == Witness {
-		o.MemoryMiB = 512
+		o.MemoryMiB = 768
 	}
 	for _, network := range networks {
 		o.Taps = append(o.Taps, testbed.Port(host, network))
@@ -142,78 +202,14 @@ func (a *Appliances) SetDiskWarnings(host string, bits byte) error {
 // Log returns the path of the file with all output of the host's serial port.
 func (a *Appliances) Log(host string) string { return filepath.Join(a.site.Dir, host, "serial.log") }
 
-// setUp configures a new machine by typing at its console. number is the host part of its addresses.
-func (a *Appliances) setUp(ctx context.Context, m *emulator.Machine, number int) error {
-	if _, err := m.Expect(emulator.Prompt, consoleTimeout); err != nil {
-		return err
-	}
-	list, err := m.Command(emulator.Prompt, "ports", consoleTimeout)
-	if err != nil {
-		return err
-	}
-	ports := map[string]string{}
-	for i, network := range networks {
-		if ports[network], err = portName(list, m.PortMAC(i)); err != nil {
-			return err
-		}
-	}
-	for _, line := range []string{
-		"name " + m.Name,
-		fmt.Sprintf("lan-a %s %s/24", ports[testbed.LANA], testbed.Address(number, testbed.LANA)),
-		fmt.Sprintf("lan-b %s %s/24", ports[testbed.LANB], testbed.Address(number, testbed.LANB)),
-		fmt.Sprintf("management %s %s/24", ports[testbed.Management], testbed.Address(number, testbed.Management)),
-		fmt.Sprintf("bus %s %s", ports[testbed.Bus], testbed.BusBridge),
-	} {
-		if err := accepted(m.Command(emulator.Prompt, line, consoleTimeout)); err != nil {
-			return fmt.Errorf("%s: %w", line, err)
-		}
-	}
-	if err := a.sign(ctx, m); err != nil {
-		return err
-	}
-	for _, paste := range []struct{ command, file string }{
-		{"ca", a.site.pki("ca.crt")},
-		{"certificate", a.site.pki(m.Name + ".crt")},
-		{"site", a.site.Laptop("site.yaml")},
-	} {
-		text, err := os.ReadFile(paste.file)
-		if err != nil {
-			return err
-		}
-		if err := accepted(m.Paste(emulator.Prompt, paste.command, string(text), consoleTimeout)); err != nil {
-			return fmt.Errorf("%s: %w", paste.command, err)
-		}
-	}
-	files, err := a.site.Centre.Files()
-	if err != nil {
-		return err
-	}
+// paste stores files, by their names, on a machine that is not set up yet.
+func (a *Appliances) paste(host string, files map[string]string) error {
 	for name, content := range files {
-		if err := accepted(m.Paste(emulator.Prompt, "file "+name, content, consoleTimeout)); err != nil {
-			return fmt.Errorf("file %s: %w", name, err)
+		if err := accepted(a.machine(host).Paste(emulator.Prompt, "file "+name, content, consoleTimeout)); err != nil {
+			return fmt.Errorf("paste %s at the console of %s: %w", name, host, err)
 		}
 	}
-	if err := m.Type("start"); err != nil {
-		return err
-	}
-	_, err = m.Expect(m.Name+"> ", consoleTimeout)
-	return err
-}
-
-// sign has the machine request its certificate, and signs the request on the laptop.
-func (a *Appliances) sign(ctx context.Context, m *emulator.Machine) error {
-	request, err := m.Command(emulator.Prompt, "csr", consoleTimeout)
-	if err != nil {
-		return err
-	}
-	file := a.site.Laptop(m.Name + ".request")
-	if err := os.WriteFile(file, []byte(request), 0o644); err != nil {
-		return err
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	_, err = a.site.Output(ctx, "", "pki", "sign", "pki", file)
-	return err
+	return nil
 }
 
 // accepted returns an error if a setup command has failed. The console has no exit status, so it reads the output.
@@ -222,14 +218,4 @@ func accepted(output string, err error) error {
 		return errors.New(output)
 	}
 	return err
-}
-
-// portName finds the port with the given MAC address in the output of the `ports` command.
-func portName(list, mac string) (string, error) {
-	for line := range strings.Lines(list) {
-		if words := strings.Fields(line); len(words) > 1 && words[1] == mac {
-			return words[0], nil
-		}
-	}
-	return "", fmt.Errorf("no port has the address %s: %s", mac, list)
 }

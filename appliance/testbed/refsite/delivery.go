@@ -146,10 +146,16 @@ const restartWhenSilent = 6 * time.Second
 // replicated by default. run runs a bumpless command on the laptop.
 func (s *Site) AddGuests(_ context.Context, _ string, run func(args ...string) error) error {
 	budget := fmt.Sprint("--budget-ms=", s.Budget.Milliseconds())
-	err := run("guest", "add", "main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay, budget,
-		fmt.Sprint("--set=restart_when_silent_ms=", restartWhenSilent.Milliseconds()))
-	if err != nil {
-		return err
+	protections := []string{"main1.xml", "main2.xml", "--scd", "station.scd", "--group", Bay,
+		fmt.Sprint("--set=restart_when_silent_ms=", restartWhenSilent.Milliseconds())}
+	if s.Clock.Slowdown > 1 { // the laptop's clock is not slowed, so the command would give up too early
+		protections = append(protections, "--no-wait")
 	}
-	return run("guest", "add", "gateway.xml", budget)
+	for _, args := range [][]string{protections, {"gateway.xml"}} {
+		s.Commands++
+		if err := run(slices.Concat([]string{"guest", "add"}, args, []string{budget})...); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package refsite
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -61,7 +60,7 @@ func (p *Packages) program(host string) string {
 func (p *Packages) install(ctx context.Context) error {
 	s := p.site
 	files, err := s.Centre.Files()
-	errs := []error{err, writeFile(s.Laptop(passwordFile), []byte(rand.Text()), 0o600)}
+	errs := []error{err}
 	for _, host := range Hosts {
 		for name, content := range files {
 			errs = append(errs, writeFile(p.disk(host, "files/"+name), []byte(content), 0o600))
@@ -77,7 +76,8 @@ func (p *Packages) install(ctx context.Context) error {
 	}
 	for i, join := range [][]string{{HostB}, {Witness, "--witness"}} {
 		host, flags := join[0], join[1:]
-		s.logf("%s# bumpless join %s", host, strings.Join(append([]string{"TOKEN"}, flags...), " "))
+		s.Secrets = append(s.Secrets, site.Tokens[i].Text)
+		s.announce("%s# bumpless join %s", host, strings.Join(append([]string{"TOKEN"}, flags...), " "))
 		if _, err := p.setUp(ctx, host, append([]string{"join", site.Tokens[i].Text}, flags...)...); err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (p *Packages) install(ctx context.Context) error {
 // create runs `site create` on HostA. The host has no systemd, so the test bed starts the daemon, and the command is
 // repeated until it has finished.
 func (p *Packages) create(ctx context.Context) (setup.Result, error) {
-	p.site.logf("%s# bumpless site create %s", HostA, siteName)
+	p.site.announce("%s# bumpless site create %s", HostA, siteName)
 	args := []string{"site", "create", siteName, "--user", engineer, "--password-file", p.site.Laptop(passwordFile)}
 	r, err := p.setUp(ctx, HostA, args...)
 	if err == nil {

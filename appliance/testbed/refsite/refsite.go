@@ -101,12 +101,17 @@ type Site struct {
 	MergingUnit *mergingunit.Unit
 	// Centre is the control centre in the management network.
 	Centre *station.Centre
-	// VisitorPassword is the password of Visitor. The appliance image has no accounts, so that its console needs no login.
+	// VisitorPassword is the password of Visitor.
 	VisitorPassword string
 	// Logf receives the commands of the installation. It may be nil.
 	Logf func(format string, args ...any)
+	// Commands is the number of commands that Install and AddGuests have needed. The control centre's files are not
+	// counted, because a site does not need them.
+	Commands int
+	// Secrets lists the passwords, passphrases and tokens that Install has given to the hosts.
+	Secrets []string
 
-	offlineCA bool // the CA is on the laptop, which then needs flags instead of a login
+	password string // the engineer's
 }
 
 // Management returns a host's address in the management network.
@@ -116,9 +121,6 @@ func Management(host string) string {
 
 // Certificate returns the path of the engineer's certificate. The key is in that file or next to it.
 func (s *Site) Certificate() string {
-	if s.offlineCA {
-		return s.pki(engineer + ".crt")
-	}
 	return s.Laptop(filepath.Join(loginDir, "sites", siteName, "user.pem"))
 }
 
@@ -199,21 +201,20 @@ func (s *Site) Close() error {
 // Laptop returns the path of a file in the engineer's working directory.
 func (s *Site) Laptop(name string) string { return filepath.Join(s.Dir, "laptop", name) }
 
-// pki returns the path of a file in the folder of the site's certificates.
-func (s *Site) pki(name string) string { return s.Laptop(filepath.Join("pki", name)) }
-
 // Install sets the hosts up and starts their daemons. It gives the laptop access to them. Wiped hosts get a new CA.
 func (s *Site) Install(ctx context.Context) error {
 	text := s.siteFile() + s.Centre.Config(s.filesDir())
-	if s.Image == "" {
-		s.VisitorPassword = strings.ToLower(rand.Text()[:12])
-		hash, err := config.HashPassword(s.VisitorPassword)
-		if err != nil {
-			return err
-		}
-		text += fmt.Sprintf("users: [{name: %s, role: VIEWER, password: %q}]\n", Visitor, hash)
+	s.VisitorPassword = strings.ToLower(rand.Text()[:12])
+	hash, err := config.HashPassword(s.VisitorPassword)
+	if err != nil {
+		return err
 	}
-	if err := os.WriteFile(s.Laptop("site.yaml"), []byte(text), 0o644); err != nil {
+	text += fmt.Sprintf("users: [{name: %s, role: VIEWER, password: %q}]\n", Visitor, hash)
+	s.password = rand.Text()
+	s.Secrets = append(s.Secrets, s.password, s.VisitorPassword, hash,
+		station.SNMPAuthenticationPassphrase, station.SNMPPrivacyPassphrase)
+	if err := errors.Join(os.WriteFile(s.Laptop("site.yaml"), []byte(text), 0o644),
+		writeFile(s.Laptop(passwordFile), []byte(s.password), 0o600)); err != nil {
 		return err
 	}
 	return s.install(ctx)
@@ -221,14 +222,15 @@ func (s *Site) Install(ctx context.Context) error {
 
 // logIn logs the laptop in at HostA, whose CA must have the fingerprint.
 func (s *Site) logIn(ctx context.Context, fingerprint string) error {
-	s.logf("laptop$ bumpless login %s", HostA)
+	s.announce("laptop$ bumpless login %s", HostA)
 	_, err := s.Output(ctx, "", "login", Management(HostA), "--user", engineer, "--password-file", passwordFile,
 		"--fingerprint", fingerprint)
 	return err
 }
 
-func (s *Site) logf(format string, args ...any) {
-	if s.Logf != nil {
+// announce counts and logs one command of the installation.
+func (s *Site) announce(format string, args ...any) {
+	if s.Commands++; s.Logf != nil {
 		s.Logf(format, args...)
 	}
 }
@@ -275,11 +277,6 @@ func (s *Site) Command(ctx context.Context, via string, args ...string) *exec.Cm
 	var global []string
 	if via != "" {
 		global = []string{"--host", via}
-	}
-	if s.offlineCA {
-		if global = append(global, "--site", "site.yaml", "--ca", "pki/ca.crt"); via != "" {
-			global = append(global, "--cert", s.Certificate())
-		}
 	}
 	cmd := exec.CommandContext(ctx, s.Binary, append(global, args...)...)
 	cmd.Dir, cmd.Env = s.Laptop(""), append(os.Environ(), "BUMPLESS_CONFIG_DIR="+s.Laptop(loginDir))

@@ -29,11 +29,6 @@ func (s *Site) Start(ctx context.Context, o Operator) error {
 			return err
 		}
 	}
-	if s.offlineCA {
-		if err := o.Do("init"); err != nil {
-			return err
-		}
-	}
 	return s.AwaitHealthy(ctx, o, "the hosts to form a cluster")
 }
 

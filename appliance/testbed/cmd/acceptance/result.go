@@ -28,6 +28,28 @@ type Result struct {
 	Restarts []Restart    `json:"restarts"`
 	// RecordsChecked is the number of signed records that agree with the listener.
 	RecordsChecked int `json:"records_checked"`
+	// Setup is nil unless the step commission has got a report that has passed.
+	Setup *Setup `json:"setup,omitempty"`
+}
+
+// Setup is the effort from blank machines to a protected bay with a signed acceptance report.
+type Setup struct {
+	Commands int     `json:"commands"`
+	TookS    float64 `json:"took_s"`
+}
+
+func (s Setup) String() string {
+	return fmt.Sprintf("From three blank machines to the signed acceptance report: %d commands and %.0f s.",
+		s.Commands, s.TookS)
+}
+
+// check returns an error if the setup takes more effort than the documentation promises.
+func (s Setup) check() error {
+	const maxCommands, maxTime = 8, 10 * time.Minute
+	if s.Commands > maxCommands || s.TookS > maxTime.Seconds() {
+		return fmt.Errorf("the setup has exceeded %d commands or %v", maxCommands, maxTime)
+	}
+	return nil
 }
 
 // StepResult is one step that was run.
@@ -85,7 +107,7 @@ func (s *story) result(failed error) Result {
 	c := s.capture()
 	r := Result{
 		Version: 1, Passed: failed == nil, TookS: s.seconds(c.ended), Steps: s.steps, RecordsChecked: s.records,
-		Faults: []Fault{}, Moves: []Move{}, Restarts: []Restart{},
+		Faults: []Fault{}, Moves: []Move{}, Restarts: []Restart{}, Setup: s.setup,
 	}
 	if failed != nil {
 		r.Error = failed.Error()
@@ -186,6 +208,9 @@ func (r Result) print(out io.Writer) {
 	}
 	w.Flush()
 	fmt.Fprintf(out, "\n%s\n", r.Summary())
+	if r.Setup != nil {
+		fmt.Fprintln(out, r.Setup)
+	}
 }
 
 func (r Result) writeJSON(path string) error {

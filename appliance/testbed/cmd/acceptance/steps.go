@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/commission"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
@@ -35,6 +36,9 @@ var steps = []step{{
 }, {
 	name: "commission", title: "commission the site, and get a signed acceptance report",
 	run: (*story).commission,
+}, {
+	name: "support", title: "save a support bundle, and search it for secrets",
+	run: (*story).supportBundle, readOnly: true,
 }, {
 	name: "maintenance", title: "take host-a out of service for maintenance, and return it",
 	run: (*story).maintenance, demo: true,
@@ -237,7 +241,16 @@ func (s *story) commission() error {
 	if err != nil {
 		return err
 	}
-	return s.moving(s.command("commission", "--yes", "--skip", "hang", "--out", report), s.awaitApart)
+	args := []string{"commission", "--yes", "--skip", "hang", "--out", report}
+	if wait := s.site.Clock.Real(commission.DefaultWait); wait != commission.DefaultWait {
+		args = append(args, "--wait", wait.String()) // the laptop's clock is not slowed
+	}
+	if err := s.moving(s.command(args...)); err != nil {
+		return err
+	}
+	s.setup = &Setup{Commands: s.site.Commands + 1, TookS: s.seconds(s.now())}
+	s.logf("%s", s.setup)
+	return errors.Join(s.setup.check(), s.moving(s.awaitApart))
 }
 
 func (s *story) maintenance() error {

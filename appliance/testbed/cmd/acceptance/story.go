@@ -31,6 +31,7 @@ type story struct {
 	allowed allowance
 	steps   []StepResult
 	wipe    wipe            // zero until the step restore has wiped the hosts
+	setup   *Setup          // nil until the step commission has its report
 	records int             // number of signed records that were checked
 	pages   []*station.Page // the logins of the step load
 

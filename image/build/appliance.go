@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 
 	"bumpless/image/bundle"
 	"bumpless/image/disk"
@@ -81,6 +82,8 @@ func Image(ctx context.Context, o ApplianceOptions) (a Appliance, err error) {
 	if !validVersion.MatchString(o.Version) {
 		return fail(fmt.Errorf("version %.80q: want 1 to 64 letters, digits, '.', '-' and '+'", o.Version))
 	}
+	// With a stricter umask of the user, the image would differ, and its unprivileged processes could not start.
+	defer syscall.Umask(syscall.Umask(0o022))
 	for _, dir := range []*string{&o.CacheDir, &o.OutDir} {
 		if *dir, err = filepath.Abs(*dir); err == nil {
 			err = os.MkdirAll(*dir, 0o755)

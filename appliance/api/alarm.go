@@ -257,6 +257,27 @@ type HostReport struct {
 	Guests *GuestsReport `json:"guests,omitempty"`
 	// Replicas has an entry for each guest whose disks the host mirrors.
 	Replicas map[string]ReplicaProgress `json:"replicas,omitempty"`
+	// Standbys has an entry for each of the host's guests whose standby the host keeps current.
+	Standbys map[string]StandbyReport `json:"standbys,omitempty"`
+}
+
+// StandbyReport is the latest report of the migration process that keeps a guest's standby current.
+type StandbyReport struct {
+	// ID identifies the standby. The report is obsolete if the cluster state lists no standby with this ID.
+	ID string `json:"id"`
+	// Warm is true once all of the guest's memory has been copied. Until then, CopiedPercent is the progress.
+	Warm          bool `json:"warm"`
+	CopiedPercent int  `json:"copied_percent"`
+	// LagBytes is the memory that a move would still have to send, and LagMs is how far the copy is behind the guest.
+	LagBytes int64   `json:"lag_bytes"`
+	LagMs    float64 `json:"lag_ms"`
+	// MoveMs estimates the time from the start of a move until the guest runs on the other server.
+	MoveMs float64 `json:"move_ms"`
+	// LinkBytesPerS and CPUPercent are the standby's cost on the guest's host. 100 % is one CPU.
+	LinkBytesPerS float64 `json:"link_bytes_per_s"`
+	CPUPercent    float64 `json:"cpu_percent"`
+	// AgeMs is the time from the process's report until the HostReport was made. The process reports once a second.
+	AgeMs int64 `json:"age_ms"`
 }
 
 // PathReport is the state of the path to another host over one LAN.

@@ -121,6 +121,7 @@ guests:
     preferred_host: host-a
     autostart: true
     failover: auto
+    standby: auto
     disks:
       - path: /var/lib/main1.img
         kind: local
@@ -525,6 +526,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].preferred_host", "unknown", "is not a server of this site"},
 	{"$.guests[0].autostart", "maybe", "want true or false"},
 	{"$.guests[0].failover", "walk", "want auto, fenced or pinned"},
+	{"$.guests[0].standby", "hot", "want auto, warm or off"},
 	{"$.guests[0].disks[0].path", "main1.img", "want an absolute path"},
 	{"$.guests[0].disks[0].path", "/" + text(255), "at most 255 bytes"},
 	{"$.guests[0].disks[0].kind", "remote", `"remote", want shared, local, read-only or cd`},

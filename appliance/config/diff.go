@@ -128,7 +128,7 @@ func flatten(v reflect.Value, path string, fields map[string]string) {
 func (g Guest) SameHardware(other Guest) bool {
 	hardware := func(g Guest) string {
 		g.Streams, g.BudgetMs, g.RedundancyGroup, g.Failover, g.PreferredHost, g.Autostart = nil, 0, "", "", "", nil
-		g.BootTimeoutS, g.RestartWhenSilentMs, g.SourceMACs, g.MaxFramesPerS = 0, 0, nil, 0
+		g.BootTimeoutS, g.RestartWhenSilentMs, g.SourceMACs, g.MaxFramesPerS, g.Standby = 0, 0, nil, 0, ""
 		// only the presence of the heartbeat port affects the virtual hardware, not the cycle time
 		g.HeartbeatMs = min(g.HeartbeatMs, 1)
 		g.Disks = slices.Clone(g.Disks)

@@ -103,6 +103,11 @@ type Guest struct {
 	// pinned, its host also starts it after a reboot without a quorum, and only an operator's confirmation lets another
 	// server start it. Default: auto while another server could take the guest, otherwise pinned.
 	Failover string `yaml:"failover"`
+	// Standby selects when another server keeps a copy of the guest's memory current, so that a move has almost nothing
+	// left to send. With auto, it does so while the guest's server is unhealthy or prepared for a drain. With warm, it
+	// always does so, and with off, never. Tracking the guest's writes adds to its latency, and the copy takes the
+	// guest's memory on the other server. A guest under Xen or with devices has no standby. Default auto.
+	Standby string `yaml:"standby"`
 	// PreferredHost names the server on which the guest should preferably run. Default none.
 	PreferredHost string `yaml:"preferred_host"`
 	// Autostart starts the guest when it is added. After that, the operator's last start or stop request applies.
@@ -247,6 +252,17 @@ const (
 	FailoverPinned = "pinned"
 )
 
+// Values of Guest.Standby.
+const (
+	StandbyAuto = "auto"
+	StandbyWarm = "warm"
+	StandbyOff  = "off"
+)
+
+// AllowsStandby reports whether the guest can have a standby. Xen's migration cannot be kept open, and QEMU unplugs a
+// passed-through card for as long as a migration lasts.
+func (g Guest) AllowsStandby() bool { return g.Hypervisor != XenHypervisor && len(g.Devices) == 0 }
+
 // DefaultCPU returns the CPU model of a QEMU guest whose definition names none.
 func (s Site) DefaultCPU() string {
 	if s.QEMU.Accel == "tcg" {
@@ -329,6 +345,11 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 	if g.Failover != "" {
 		c.oneOf(at+".failover", g.Failover, FailoverAuto, FailoverFenced, FailoverPinned)
 	}
+	if g.Standby != "" {
+		c.oneOf(at+".standby", g.Standby, StandbyAuto, StandbyWarm, StandbyOff)
+	}
+	c.must(g.Standby != StandbyWarm || g.AllowsStandby(), at+".standby",
+		"a guest under Xen or with devices cannot have a standby")
 	if g.PreferredHost != "" {
 		h, ok := s.Host(g.PreferredHost)
 		c.must(ok && mayServe(h), at+".preferred_host", "%.60q is not a server of this site", g.PreferredHost)

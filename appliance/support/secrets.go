@@ -41,7 +41,7 @@ var classes = map[reflect.Type]map[class]string{
 	reflect.TypeFor[config.Fence](): {public: "kind address user ca_file program", secretFile: "password_file"},
 	reflect.TypeFor[config.Guest](): {
 		public: "name huge_pages hypervisor machine cpu cpus uuid clock disable firmware kernel initrd os mac " +
-			"source_macs redundancy_group failover preferred_host devices device_addresses watchdog",
+			"source_macs redundancy_group failover standby preferred_host devices device_addresses watchdog",
 		secret: "cmdline smbios oem_strings", // they pass credentials and licence keys to a guest
 	},
 	reflect.TypeFor[config.Host](): {

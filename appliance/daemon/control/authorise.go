@@ -76,7 +76,7 @@ func effectOfField(field string) api.Effect {
 	case "kernel", "initrd", "disks", "devices", "tpm":
 		return api.EffectHostFiles
 	case "redundancy_group", "streams", "heartbeat_ms", "budget_ms", "failover", "boot_timeout_s",
-		"restart_when_silent_ms", "source_macs", "max_frames_per_s":
+		"restart_when_silent_ms", "source_macs", "max_frames_per_s", "standby":
 		return api.EffectUnprotect
 	}
 	return api.EffectGuestSystem

@@ -126,9 +126,20 @@ func Registration(g config.Guest) replicated.GuestSpec {
 		ReplicaOptional: byDefault,
 		HostDevice:      tied(g),
 		Failover:        replicated.Failover(g.Failover),
+		Standby:         standbyPolicy(g),
 		Needs:           needs(g),
 		Hypervisor:      LogName(g.Hypervisor),
 	}
+}
+
+func standbyPolicy(g config.Guest) plan.StandbyPolicy {
+	switch {
+	case g.Standby == config.StandbyOff || !g.AllowsStandby():
+		return plan.StandbyOff
+	case g.Standby == config.StandbyWarm:
+		return plan.StandbyWarm
+	}
+	return plan.StandbyAuto
 }
 
 // ownCPUs returns the number of host CPUs that the guest needs for itself alone.

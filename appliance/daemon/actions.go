@@ -75,12 +75,18 @@ func (d *Daemon) do(a agent.Action) {
 		run(func(ctx context.Context) { d.moves.ExpectMove(ctx, a) })
 	case agent.RunMove:
 		run(func(ctx context.Context) { d.moves.RunMove(ctx, a) })
+	case agent.RunStandby:
+		run(func(ctx context.Context) { d.moves.RunStandby(ctx, a) })
 	case agent.AllowStop:
 		d.moves.AllowStop(a)
 	case agent.AbortMove:
 		run(func(ctx context.Context) { d.moves.AbortMove(ctx, a) })
 	case agent.Propose:
-		run(func(ctx context.Context) { d.cluster.SubmitProposal(ctx, a) })
+		run(func(ctx context.Context) {
+			if r := a.Command.DestinationReady; r == nil || r.Standby || d.moves.ConfirmDestination(ctx, r.ID) {
+				d.cluster.SubmitProposal(ctx, a)
+			}
+		})
 	case agent.ReadPower:
 		run(func(ctx context.Context) { d.fences.ReadPower(ctx, a) })
 	case agent.Fence:

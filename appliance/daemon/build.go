@@ -304,6 +304,7 @@ func (d *Daemon) buildGuests() {
 			return d.recorder.LastMoves(of, n, time.Now().UnixMilli())
 		},
 	})
+	d.alarms.Contribute(d.moves.Report)
 }
 
 func (d *Daemon) buildDisks() {
@@ -457,8 +458,9 @@ func (d *Daemon) buildDiagnosis(o Options) {
 	})
 }
 
-// observed returns the guest instances that were found on this host when they were last listed.
-func (d *Daemon) observed() []agent.Observed { return d.loop.View().Instances }
+// observed returns the guest instances that were found on this host when they were last listed, without the
+// standbys.
+func (d *Daemon) observed() []agent.Observed { return d.loop.Guests() }
 
 // mayStop returns nil once the guest may be stopped for the move. It may wait for some seconds.
 func (d *Daemon) mayStop(ctx context.Context, m replicated.Move) error {

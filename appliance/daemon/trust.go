@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"bumpless/appliance/api"
@@ -26,7 +28,8 @@ const answerGrace = time.Second
 func (d *Daemon) disconnect(ctx context.Context, host string) {
 	d.raft.Reconnect()
 	time.AfterFunc(answerGrace, d.cluster.Peer(host).Disconnect)
-	for _, m := range d.raft.State().Moves {
+	s := d.raft.State()
+	for _, m := range slices.AppendSeq(slices.Collect(maps.Values(s.Moves)), maps.Values(s.Standbys)) {
 		if m.From == host && m.To == d.self.Name || m.From == d.self.Name && m.To == host {
 			d.moves.AbortMove(ctx, agent.AbortMove{Move: m.ID, Why: "a certificate of host " + host + " is revoked"})
 		}

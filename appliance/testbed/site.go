@@ -17,6 +17,7 @@ type GuestOptions struct {
 	BudgetMs  int
 	Preferred string // preferred host
 	Group     string // redundancy group
+	Standby   string // see config.Guest.Standby
 	Settings  protection.Settings
 	DiskMiB   int // size of the local disk (see LocalDisk); 0 means no disk
 	// Replicate keeps a replica of the disk on the other server.
@@ -108,6 +109,9 @@ func (c *Cluster) siteFile() string {
 		line("    cmdline: %q", BootLine+" "+g.Settings.CommandLine())
 		line("    mac: 52:54:00:00:01:%02x", i+1)
 		line("    budget_ms: %d", g.BudgetMs)
+		if g.Standby != "" {
+			line("    standby: %q", g.Standby)
+		}
 		if g.Preferred != "" {
 			line("    preferred_host: %s", g.Preferred)
 		}

@@ -72,11 +72,12 @@ func (b *Backend) Move(ctx context.Context, by api.Caller, r api.MoveRequest) (a
 				budgetText(g.BudgetMs, latency)) + b.sharingNote(state, g, r.To) + forced,
 		}, nil
 	}
-	if err := b.Cluster.Submit(ctx, c); err != nil {
+	id, err := b.Moves.Begin(ctx, state, c)
+	if err != nil {
 		return api.Accepted{}, err
 	}
 	return api.Accepted{
-		Move: c.BeginMove.ID,
+		Move: id,
 		Text: fmt.Sprintf("guest %s moves from %s to %s", g.Name, g.Owner, r.To) +
 			b.sharingNote(state, g, r.To) + forced,
 	}, nil

@@ -151,7 +151,7 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 	}
 	slices.Sort(line.MayRun)
 	for _, c := range view.Instances {
-		if c.Guest == g.Name {
+		if c.Guest == g.Name && !state.IsStandby(c.Guest, c.Epoch) {
 			line.LocalState = string(c.Status)
 		}
 	}

@@ -70,7 +70,8 @@ const CapabilitiesTimeout = 5 * time.Second
 // CapabilitiesOf returns the capabilities of the named host, which may be this host.
 func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities, err error) {
 	if host == h.Self {
-		return h.capabilities(ctx)
+		a, err = h.capabilities(ctx)
+		return h.withoutStandbys(a), err
 	}
 	raw, err := api.PeerCapabilities.Call(ctx, h.Peer(host), api.Nothing{})
 	if err != nil {
@@ -105,7 +106,7 @@ func (h *Host) Capabilities(ctx context.Context) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(a)
+	return json.Marshal(h.withoutStandbys(a))
 }
 
 // CheckGuest handles api.PeerCheckGuest.

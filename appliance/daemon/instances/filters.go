@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/agent"
 )
 
@@ -21,7 +22,12 @@ const filterInterval = 2 * time.Second
 // startInstance starts an instance, and has its ports filtered at once. It does not wait for the filters, because they
 // must never delay a failover or make it fail. An operating system needs far longer to send its first frame.
 func (h *Host) startInstance(ctx context.Context, guest string, epoch uint64, incoming bool) error {
-	err := h.Hypervisor.Start(ctx, guest, epoch, incoming)
+	var err error
+	if q, ok := h.Hypervisor.(*qemu.Runner); ok && incoming && h.Loop.State().IsStandby(guest, epoch) {
+		err = q.StartStandby(ctx, guest, epoch)
+	} else {
+		err = h.Hypervisor.Start(ctx, guest, epoch, incoming)
+	}
 	select {
 	case h.unfiltered <- agent.Observed{Guest: guest, Epoch: epoch}:
 	default: // the next regular check finds the instance

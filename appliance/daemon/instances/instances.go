@@ -32,6 +32,7 @@ func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context
 
 // StartGuest carries out agent.StartGuest.
 func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
+	h.awaitRoom(ctx, a.Guest, a.NotAfter)
 	err := h.start(ctx, a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
 	if err != nil {
 		h.Log.Error("cannot start the guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
@@ -89,6 +90,7 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
 	bounded, cancel := h.within(ctx, startTimeout)
 	defer cancel()
+	h.awaitRoom(bounded, m.Guest, notAfter)
 	settings := settingsOf(h.Config.Current(), h.Self)
 	err := h.checkIncoming(bounded, m.Guest, m.From, settings.Accel)
 	if err == nil {

@@ -195,18 +195,28 @@ func (OutdatedSettings) Name() string { return "guest settings" }
 
 // Read implements alarm.Source.
 func (o OutdatedSettings) Read(context.Context) (alarms []api.Alarm, _ error) {
-	h := o.Host
+	for _, name := range o.Host.outdated() {
+		if o.Host.Loop.State().Standbys[name].To == o.Host.Self {
+			continue // the standby is built again; see StandbyCheck
+		}
+		alarms = append(alarms, api.NewAlarm(api.AlarmGuestOldSettings, api.Subject{Guest: name}, fmt.Sprintf(
+			"guest %s still runs with the accelerator, bridges, devices or CPUs that it was started with: "+
+				"run `bumpless restart %s`",
+			name, name)))
+	}
+	return alarms, nil
+}
+
+// outdated returns the guests whose instance on this host would be different with the current settings.
+func (h *Host) outdated() (guests []string) {
 	h.started.mu.Lock()
 	defer h.started.mu.Unlock()
 	s := h.Config.Current()
 	for _, g := range s.Instances() {
 		kept, exists := h.started.guests[g.Name]
 		if exists && !reflect.DeepEqual(kept.spec(s.Site, g), settingsOf(s, h.Self).spec(s.Site, g)) {
-			alarms = append(alarms, api.NewAlarm(api.AlarmGuestOldSettings, api.Subject{Guest: g.Name}, fmt.Sprintf(
-				"guest %s still runs with the accelerator, bridges, devices or CPUs that it was started with: "+
-					"run `bumpless restart %s`",
-				g.Name, g.Name)))
+			guests = append(guests, g.Name)
 		}
 	}
-	return alarms, nil
+	return guests
 }

@@ -2,6 +2,7 @@ package loop
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -79,6 +80,15 @@ func (l *Loop) State() replicated.State { return l.Snapshot().State() }
 
 // View returns the agent's current view of this host, such as its lease and its instances.
 func (l *Loop) View() agent.View { return l.Snapshot().View(clock.Now()) }
+
+// Guests returns the instances on this host without the standbys. A standby holds memory, ports and files, but it is
+// no guest to supervise or to show until a move takes it over.
+func (l *Loop) Guests() []agent.Observed {
+	a := l.Snapshot()
+	return slices.DeleteFunc(slices.Clone(a.View(clock.Now()).Instances), func(c agent.Observed) bool {
+		return c.Status != agent.Running && a.State().IsStandby(c.Guest, c.Epoch)
+	})
+}
 
 // Running reports whether the loop has processed an event recently. A working loop has at least its ticks.
 func (l *Loop) Running() bool {

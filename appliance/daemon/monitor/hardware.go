@@ -98,6 +98,10 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 		list = append(list, a)
 	}
 	h.onHealth(ctx, facts)
+	// Save only now, so that an evacuation does not wait for a disk that may be failing.
+	h.pollMu.Lock()
+	defer h.pollMu.Unlock()
+	h.memory.save(h.tracker, r.State, time.Now())
 	return list, nil
 }
 
@@ -109,7 +113,6 @@ func (h *Hardware) poll(ctx context.Context) health.Report {
 	readings := h.poller.Poll(ctx)
 	now := time.Now()
 	r := h.tracker.Evaluate(readings, now).Tolerating(h.config.Current().Health.Acceptances(h.host))
-	h.memory.save(h.tracker, r.State, now)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.report, h.at = r, now

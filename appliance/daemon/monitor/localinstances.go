@@ -41,7 +41,7 @@ func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
 // instance that has stopped sending frames or heartbeats.
 func (s *Supervisor) silences() (list []agent.SilenceObserved) {
 	site, a := s.Config.Current(), s.Loop.Snapshot()
-	observed := a.View(clock.Now()).Instances
+	observed := s.Loop.Guests()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for guest, in := range s.instances {
@@ -124,7 +124,7 @@ func (s *Supervisor) Listen(ctx context.Context) error {
 
 func (s *Supervisor) sources() (list []source) {
 	site := s.Config.Current()
-	for _, c := range s.Loop.View().Instances {
+	for _, c := range s.Loop.Guests() {
 		list = append(list, source{c.Guest, c.Epoch, c.PID, ""})
 		if def, _ := site.Guest(c.Guest); def.RestartWhenSilentMs > 0 && def.Publishes() {
 			for port := range def.AllPorts() {

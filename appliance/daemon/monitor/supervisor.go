@@ -104,7 +104,7 @@ func (s *Supervisor) report() *api.GuestsReport {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, c := range view.Instances {
+	for _, c := range s.Loop.Guests() {
 		entry := r.Guests[c.Guest]
 		def, _ := site.Guest(c.Guest)
 		in := s.instanceOf(c, def)

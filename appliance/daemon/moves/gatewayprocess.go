@@ -5,19 +5,25 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"bumpless/migrate/supervise"
 )
 
-// gatewayProcess is this host's migration process for one move. It stays in the daemon's session. If the daemon exits,
-// the process aborts the move, unless the guest has already been handed over to the destination.
+// gatewayProcess is this host's migration process for one move or standby. It stays in the daemon's session. If the
+// daemon exits, the process aborts the move, unless the guest has already been handed over to the destination.
 type gatewayProcess struct {
 	*supervise.Gateway
 	// arrival tracks whether the incoming guest has resumed. It is nil on the source.
 	arrival *supervise.Completion
 	// blocked is true if stopping the guest was refused for a temporary reason.
 	blocked atomic.Bool
+
+	mu         sync.Mutex
+	supervised *supervision // nil while the process keeps a standby
+	ended      bool         // the process has exited
+	standby    sourceStandby
 }
 
 // spawnGateway starts a migration process, which then waits for its configuration.

@@ -1,6 +1,8 @@
 package moves
 
 import (
+	"maps"
+	"slices"
 	"sync"
 )
 
@@ -23,6 +25,12 @@ func (r *gateways) get(id string) *gatewayProcess {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.live[id]
+}
+
+func (r *gateways) all() []*gatewayProcess {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.live))
 }
 
 func (r *gateways) remove(id string) {

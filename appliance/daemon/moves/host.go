@@ -52,7 +52,7 @@ type Host struct {
 
 	tasks     service.Tasks
 	gateways  gateways
-	beginning sync.Map // the IDs of the moves for which RunMove is in progress
+	beginning sync.Map // by ID: a channel that is closed when the source's migration process has been started
 	copying   sync.Map // the IDs of the moves for which awaitDisks is in progress
 	expected  expected
 	Progress  ProgressHub

@@ -47,10 +47,11 @@ func (h *Host) tryAgain(ctx context.Context, m replicated.Move, r gatewayapi.Res
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
-		if c, ok := retryOverOtherLAN(h.Loop.State(), m, r); ok {
+		s := h.Loop.State()
+		if c, ok := retryOverOtherLAN(s, m, r); ok {
 			h.Log.Info("a LAN failure ended the move; it is tried once more", "move", m.ID, "as", c.BeginMove.ID,
 				"reason", r.Reason)
-			if err := h.Submit(ctx, c); err != nil {
+			if _, err := h.Begin(ctx, s, c); err != nil {
 				h.Log.Warn("cannot retry the move; the guest stays on this host", "move", m.ID, "error", err)
 			}
 			return

@@ -25,7 +25,8 @@ func (h *Host) moveDir(id string) moveDir {
 	return moveDir(filepath.Join(h.Config.Current().RunDir, "moves", id))
 }
 
-// moveDirMaxAge is the age at which a move's run directory is removed, unless the cluster state still lists the move.
+// moveDirMaxAge is the age at which a move's run directory is removed, unless the cluster state still lists the move
+// or its migration process still runs.
 const moveDirMaxAge = time.Hour
 
 // removeOldMoves deletes the run directories of old moves, because they occupy the host's memory (tmpfs).
@@ -34,7 +35,7 @@ func (h *Host) removeOldMoves(now time.Time) {
 	for _, d := range dirs {
 		_, listed := h.Loop.State().FindMove(d.Name())
 		info, err := d.Info()
-		if listed || err != nil || now.Sub(info.ModTime()) < moveDirMaxAge {
+		if listed || h.gateways.get(d.Name()) != nil || err != nil || now.Sub(info.ModTime()) < moveDirMaxAge {
 			continue
 		}
 		if err := os.RemoveAll(string(h.moveDir(d.Name()))); err != nil {

@@ -4,12 +4,10 @@ import (
 	"context"
 	"time"
 
-	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/supervise"
-	"bumpless/migrate/xen"
 )
 
 const (
@@ -26,18 +24,28 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
 	err := h.Instances.StartIncoming(ctx, m, a.NotAfter)
 	if err == nil {
-		err = h.runGateway(ctx, m, destination, h.destinationConfig(m))
+		cfg := h.destinationConfig(m)
+		cfg.Standby = m.Standby
+		err = h.runGateway(ctx, m, destination, cfg)
 	}
-	if err != nil {
+	switch {
+	case err != nil && m.Standby:
+		h.standbyFailed(ctx, m, err)
+	case err != nil:
 		h.Log.Error("cannot prepare to receive the guest; it stays on its source host", "move", m.ID, "error", err)
 		h.Loop.Post(ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()})
+	case m.Standby:
+		h.watchStandby(ctx, m, h.Instances.StandbyCheck(m))
 	}
 }
 
 // RunMove runs the migration process on the source of a move.
 func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
-	h.beginning.Store(a.Move.ID, true)
-	defer h.beginning.Delete(a.Move.ID)
+	if a.TakesOver {
+		h.moveFromStandby(ctx, a)
+		return
+	}
+	defer h.begin(a.Move.ID)()
 	bounded, cancel := context.WithTimeout(ctx, h.PrepareLimit())
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)
@@ -67,71 +75,49 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	}
 }
 
-// runGateway starts a migration process and supervises it until it exits. ctx must last as long as the move.
+// begin records that the source's migration process of a move or a standby is being started, until done is called.
+func (h *Host) begin(id string) (done func()) {
+	started := make(chan struct{})
+	h.beginning.Store(id, started)
+	return func() {
+		h.beginning.Delete(id)
+		close(started)
+	}
+}
+
+// runGateway starts the migration process of a move or a standby, and supervises it until it exits. ctx must last as
+// long as the process.
 func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, cfg any) error {
-	dir := h.moveDir(m.ID)
-	if err := dir.create(); err != nil {
+	if err := h.moveDir(m.ID).create(); err != nil {
 		return err
-	}
-	f := supervision{move: m, role: role}
-	f.again = supervise.NewCommitRetry(func() bool { return h.resendCommit(ctx, m) })
-	onTimeout := func() { h.onCommitTimeout(m, f.again) }
-	if h.underXen(m) {
-		onTimeout = func() {} // under Xen, the message that hands the guest over cannot be resent; see Commit
-	}
-	f.guard = supervise.NewStopTimer(m.BudgetMs, h.Config.Current().Move.MarginMs, func() { h.killHungGateway(m) },
-		onTimeout)
-	if h.underXen(m) {
-		f.guard.LetRollBack(xen.EndTimeout + time.Second)
-	}
-	var arrives *supervise.Completion
-	if role == destination {
-		arrives = supervise.NewCompletion()
-		f.listener = h.listenFor(m)
 	}
 	g, err := h.gatewayOf(m, role)
 	if err != nil {
-		f.listener.Close()
-		return err
-	}
-	alive, exited := context.WithCancel(ctx)
-	waiting, endWaiting := context.WithCancel(alive) // the destination instance waits for the source to stop
-	disks := h.newHandover(m, role)
-	err = g.Begin(cfg, func(e gatewayapi.Event) {
-		switch e.Phase {
-		case gatewayapi.AskingDisks:
-			h.tasks.Go(func(context.Context) { g.AnswerDisks(disks.answer(alive)) })
-			return
-		case gatewayapi.Stopped:
-			disks.stopping.Store(true)
-		}
-		if role == source {
-			f.guard.Observe(e)
-		} else {
-			if e.Phase == gatewayapi.Draining {
-				endWaiting()
-			}
-			arrives.Observe(e)
-			f.listener.OnEvent(e)
-		}
-		h.onGatewayEvent(ctx, m, role, e)
-	})
-	if err != nil {
-		endWaiting()
-		exited()
-		f.listener.Close()
 		return err
 	}
 	if role == destination {
-		h.tasks.Go(func(context.Context) { h.dropStaleFrames(waiting, m) })
+		g.arrival = supervise.NewCompletion()
 	}
-	g.arrival = arrives
-	h.gateways.add(m.ID, g)
-	h.tasks.Go(func(ctx context.Context) {
-		defer endWaiting()
-		h.followGateway(ctx, g, f)
+	if !isStandby(cfg) {
+		g.supervise(func() *supervision { return h.newSupervision(ctx, m, role) })
+	}
+	err = g.Begin(cfg, func(e gatewayapi.Event) {
+		if role == destination {
+			g.arrival.Observe(e)
+		}
+		if f := g.supervision(); f != nil {
+			h.observe(g, f, e)
+			h.onGatewayEvent(ctx, f.move, role, e)
+		} else {
+			h.onStandbyEvent(ctx, g, m, role, e)
+		}
 	})
-	go func() { <-g.Done; exited() }()
+	if err != nil {
+		g.endSupervision()
+		return err
+	}
+	h.gateways.add(m.ID, g)
+	h.tasks.Go(func(ctx context.Context) { h.followGateway(ctx, g, m, role) })
 	return nil
 }
 
@@ -148,15 +134,6 @@ func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error
 		}
 	}
 	return spawnGateway(h.Binary, role, string(h.moveDir(m.ID)))
-}
-
-// supervision holds the state that the daemon needs to supervise one migration process.
-type supervision struct {
-	move     replicated.Move
-	role     string
-	guard    *supervise.StopTimer
-	again    *supervise.CommitRetry    // used on the source
-	listener *stationbus.FrameListener // used on the destination; may be nil
 }
 
 // onCommitTimeout is called when the source's migration process has handed the guest over (COMMIT message) and has
@@ -182,15 +159,22 @@ func (h *Host) killHungGateway(m replicated.Move) {
 	}
 }
 
-// followGateway waits for the migration process to exit and reports the outcome of the move to the agent.
-func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervision) {
+// followGateway waits for the migration process of m to exit and reports the outcome to the agent.
+func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, m replicated.Move, role string) {
 	select {
 	case <-g.Done:
 	case <-ctx.Done():
 		return // the daemon is shutting down, and the migration process keeps running
 	}
-	f.guard.Ended()
-	f.listener.Close()
+	if f := g.endSupervision(); f != nil {
+		h.moveEnded(ctx, g, f)
+	} else {
+		h.standbyEnded(ctx, g, m, role)
+	}
+	h.removeOldMoves(time.Now())
+}
+
+func (h *Host) moveEnded(ctx context.Context, g *gatewayProcess, f *supervision) {
 	r := agent.MoveResult{
 		Move:    f.move.ID,
 		Outcome: replicated.Failed,
@@ -229,10 +213,9 @@ func (h *Host) followGateway(ctx context.Context, g *gatewayProcess, f supervisi
 	if f.role == source && g.Result != nil && g.Result.LinkBroke {
 		h.tryAgain(ctx, f.move, *g.Result)
 	}
-	h.removeOldMoves(time.Now())
 }
 
-func (h *Host) sourceEnded(f supervision, r *agent.MoveResult) {
+func (h *Host) sourceEnded(f *supervision, r *agent.MoveResult) {
 	r.Committed = r.Outcome != replicated.Moved && h.moveDir(f.move.ID).committed(gatewayapi.CommittedMarker)
 	if r.Committed && f.again.Soon() {
 		r.Outcome, r.Committed, r.Why = replicated.Moved, false, "the destination's daemon confirms that the guest "+
@@ -267,7 +250,7 @@ var outcomes = map[gatewayapi.Outcome]replicated.Outcome{
 // whether the guest was handed over, because a running process could still hand it over.
 func (h *Host) AbortMove(ctx context.Context, a agent.AbortMove) {
 	if _, beginning := h.beginning.Load(a.Move); beginning {
-		return // RunMove is about to start the migration process; the agent repeats the abort
+		return // the migration process is about to start; the agent repeats the abort
 	}
 	bounded, cancel := context.WithTimeout(ctx, abortTimeout)
 	defer cancel()

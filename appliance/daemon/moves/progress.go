@@ -103,6 +103,8 @@ func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, onLine 
 // onGatewayEvent handles one event from a migration process.
 func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role string, e gatewayapi.Event) {
 	switch {
+	case e.Phase == gatewayapi.AskingDisks || e.Standby != nil:
+		return
 	case role == destination:
 		if len(e.Addresses) > 0 {
 			h.Loop.Post(ctx, agent.IncomingReady{Move: m.ID, Addresses: e.Addresses})

@@ -12,15 +12,23 @@ import (
 // tapQueue is the length of a new tap's queue, in frames (DEFAULT_TX_QUEUE_LEN).
 const tapQueue = 1000
 
-// DropQueued discards the frames that are queued in a tap for its guest. It briefly sets the queue length to 0,
-// which makes the kernel drop them (tun_queue_resize).
+// DropQueued discards the frames that are queued in a tap for its guest, and lets the tap queue new frames.
 func DropQueued(tap string) error {
-	for _, frames := range []uint32{0, tapQueue} {
-		attributes := netlink.NewAttributeEncoder()
-		attributes.Uint32(unix.IFLA_TXQLEN, frames)
-		if err := setLink(tap, attributes); err != nil {
-			return fmt.Errorf("set the queue of %s to %d frames: %w", tap, frames, err)
-		}
+	if err := CloseQueue(tap); err != nil {
+		return err
+	}
+	return setQueue(tap, tapQueue)
+}
+
+// CloseQueue makes a tap discard the frames for its guest until DropQueued is called. It sets the queue length to 0,
+// which also makes the kernel drop the queued frames (tun_queue_resize).
+func CloseQueue(tap string) error { return setQueue(tap, 0) }
+
+func setQueue(tap string, frames uint32) error {
+	attributes := netlink.NewAttributeEncoder()
+	attributes.Uint32(unix.IFLA_TXQLEN, frames)
+	if err := setLink(tap, attributes); err != nil {
+		return fmt.Errorf("set the queue of %s to %d frames: %w", tap, frames, err)
 	}
 	return nil
 }

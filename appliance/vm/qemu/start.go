@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
@@ -24,12 +25,22 @@ import (
 // Start creates an instance and returns when its monitor answers. If it returns an error, no process remains. An
 // incoming instance stays paused and waits for a move.
 func (r *Runner) Start(ctx context.Context, guest string, epoch uint64, incoming bool) error {
+	return r.start(ctx, guest, epoch, incoming, false)
+}
+
+// StartStandby is like Start for an incoming instance that may wait for days. Its ports discard all frames until
+// bridge.DropQueued is called. QEMU would otherwise read the first frame, keep it, and deliver it after the move.
+func (r *Runner) StartStandby(ctx context.Context, guest string, epoch uint64) error {
+	return r.start(ctx, guest, epoch, true, true)
+}
+
+func (r *Runner) start(ctx context.Context, guest string, epoch uint64, incoming, standby bool) error {
 	spec, ok := r.Spec(guest)
 	if !ok {
 		return errors.New("the guest is not in this host's configuration")
 	}
 	dir := r.Dir(guest, epoch)
-	cmd, err := r.launch(r.withAvailableVhost(spec), dir, incoming)
+	cmd, err := r.launch(r.withAvailableVhost(spec), dir, incoming, standby)
 	if err != nil {
 		firmware.EndTPM(filepath.Join(dir, tpmSocket))
 		_ = os.RemoveAll(dir) // no QEMU process was started
@@ -101,7 +112,7 @@ func startError(err error, output string) error {
 }
 
 // launch prepares the instance's files and devices, and starts its QEMU process.
-func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error) {
+func (r *Runner) launch(s vm.Spec, dir string, incoming, standby bool) (*exec.Cmd, error) {
 	if err := os.MkdirAll(r.Root(), 0o700); err != nil {
 		return nil, err
 	}
@@ -153,6 +164,11 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming bool) (*exec.Cmd, error)
 		return nil, err
 	}
 	defer closeAll(taps)
+	for i := 0; standby && i < len(taps); i++ {
+		if err := bridge.CloseQueue(vm.PortTap(filepath.Base(dir), i)); err != nil {
+			return nil, err
+		}
+	}
 	folder, err := openFolder(s, dir)
 	if err != nil {
 		return nil, err

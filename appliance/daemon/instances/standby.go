@@ -1,0 +1,97 @@
+package instances
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"time"
+
+	"bumpless/appliance/host/bridge"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/hostmem"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+)
+
+// StandbyCheck returns a function that repeats those checks of StartIncoming whose result can change while standby m
+// waits on this host. The function returns an error if the standby must end.
+func (h *Host) StandbyCheck(m replicated.Move) func(context.Context) error {
+	var accepted []bridge.Problem // the problems of the station bus that the source has too
+	return func(ctx context.Context) error {
+		if slices.Contains(h.outdated(), m.Guest) {
+			return errors.New("the accelerator, bridges, devices or CPUs of host " + h.Self + " have changed")
+		}
+		bus, err := bridge.Inspect(h.Config.Host(h.Self).BusBridge)
+		if err != nil { // as in capabilities, a move is not refused for that
+			return nil
+		}
+		problems := bus.Problems()
+		if len(problems) > 0 && !reflect.DeepEqual(problems, accepted) {
+			ctx, cancel := context.WithTimeout(ctx, CapabilitiesTimeout)
+			defer cancel()
+			there, err := h.CapabilitiesOf(ctx, m.From)
+			if err == nil {
+				err = bridge.Refusal(there.Bridge, problems)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		accepted = problems
+		return nil
+	}
+}
+
+// withoutStandbys returns the capabilities c as they would be if this host kept no standby. A move takes over the
+// guest's own standby, and the cluster drops the standbys that are in its way.
+func (h *Host) withoutStandbys(c Capabilities) Capabilities {
+	s := h.Loop.State()
+	for _, in := range h.Loop.View().Instances {
+		if !s.IsStandby(in.Guest, in.Epoch) {
+			continue
+		}
+		spec, _ := h.Hypervisor.Spec(in.Guest) // a removed guest has no standby
+		c.FreeMiB += spec.NeedMiB() + spec.DeltaCacheMiB
+		if _, reserved := c.FreeHugeMiB[spec.HugePages]; reserved {
+			c.FreeHugeMiB[spec.HugePages] += spec.MemoryMiB
+		}
+	}
+	return c
+}
+
+const roomPoll = 20 * time.Millisecond
+
+// awaitRoom waits until the standbys that the cluster has dropped no longer hold what the guest needs. The command that
+// starts a guest drops them, so their end coincides with its start. awaitRoom uses at most half of the time until
+// notAfter; the start then fails or succeeds by itself.
+func (h *Host) awaitRoom(ctx context.Context, guest string, notAfter time.Duration) {
+	spec, _ := h.Hypervisor.Spec(guest) // the hypervisor rejects an unknown guest
+	ctx, cancel := context.WithTimeout(ctx, (notAfter-clock.Now())/2)
+	defer cancel()
+	dropped := func() bool { return hasDropped(h.Loop.State(), h.Self, h.Loop.View().Instances) }
+	if !dropped() {
+		return
+	}
+	ownCPUs := spec.Processors == vm.Dedicated || spec.Processors == vm.Realtime
+	// The memory is free only once the standby's migration process has exited too.
+	for (ownCPUs && dropped() || !memoryIsFree(spec)) && clock.Pause(ctx, roomPoll) {
+	}
+}
+
+// hasDropped reports whether one of the instances on host self waits for a move that will not come.
+func hasDropped(s replicated.State, self string, instances []agent.Observed) bool {
+	return slices.ContainsFunc(instances, func(c agent.Observed) bool {
+		return (c.Status == agent.Incoming || c.Status == agent.Unclear) && !s.IsStandby(c.Guest, c.Epoch) &&
+			s.Guests[c.Guest].MayRun[self] != c.Epoch
+	})
+}
+
+func memoryIsFree(s vm.Spec) bool {
+	if s.HugePages != "" && hostmem.FreeHugeMiB()[s.HugePages] < s.MemoryMiB {
+		return false
+	}
+	free, err := hostmem.FreeMiB()
+	return err != nil || free >= s.NeedMiB() // waiting does not cure an error
+}

@@ -1,0 +1,215 @@
+package moves
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
+	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
+)
+
+// A standby's migration processes run for days, and a move that takes them over must stop the guest within a fraction
+// of a second. So the slow steps of a move happen when the standby begins: probing QEMU, checking the destination and
+// starting the instance. The steps that cost something while they last begin with the move: see supervision.
+
+// sourceStandby is what the source's daemon knows about a standby.
+type sourceStandby struct {
+	guest      string
+	here       vm.Capabilities // of this host, when the standby began
+	wasWarm    bool
+	report     api.StandbyReport
+	reportedAt time.Duration // 0 before the first report
+}
+
+// RunStandby carries out agent.RunStandby.
+func (h *Host) RunStandby(ctx context.Context, a agent.RunStandby) {
+	settings := h.standbySettings()
+	if err := h.startStandby(ctx, a); err != nil {
+		h.expected.ended(a.Move.ID)
+		h.standbyFailed(ctx, a.Move, err)
+		return
+	}
+	h.watchStandby(ctx, a.Move, func(context.Context) error {
+		if !reflect.DeepEqual(settings, h.standbySettings()) {
+			return errors.New("the site's settings for moves or links have changed")
+		}
+		return nil
+	})
+}
+
+// standbySettings returns the site's settings that a migration process reads only when it starts.
+func (h *Host) standbySettings() []any {
+	site := h.Config.Current()
+	return []any{site.Links, site.Move.Policy, site.Move.Connections, site.Move.DeltaCachePercent}
+}
+
+func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
+	defer h.begin(a.Move.ID)()
+	bounded, cancel := context.WithTimeout(ctx, h.PrepareLimit())
+	defer cancel()
+	here, err := h.Instances.Hypervisor.Probe(bounded)
+	if err == nil {
+		err = here.CheckOutgoing(h.Instances.Hypervisor.AllSpecs()[a.Move.Guest])
+	}
+	if err == nil {
+		err = h.Instances.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
+	}
+	if err != nil {
+		return err
+	}
+	cfg := h.sourceConfig(agent.RunMove{Move: a.Move, Epoch: a.Epoch}, here)
+	cfg.Standby = true
+	if err := h.runGateway(ctx, a.Move, source, cfg); err != nil {
+		return err
+	}
+	if g := h.gateways.get(a.Move.ID); g != nil { // otherwise the process has exited already
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.standby.here = here
+	}
+	return nil
+}
+
+// isStandby reports whether cfg configures a migration process for a standby.
+func isStandby(cfg any) bool {
+	src, _ := cfg.(gatewayapi.SourceConfig)
+	dst, _ := cfg.(gatewayapi.DestinationConfig)
+	return src.Standby || dst.Standby
+}
+
+func (h *Host) standbyFailed(ctx context.Context, m replicated.Move, err error) {
+	h.Log.Warn("cannot keep a standby of the guest; the guest is not affected", "standby", m.ID, "error", err)
+	h.Loop.Post(ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: err.Error()})
+}
+
+// standbyCheckInterval is how often a host checks that a standby is still usable.
+const standbyCheckInterval = 2 * time.Second
+
+// watchStandby ends standby m as soon as check returns an error. It returns when the standby has ended, or a move has
+// taken it over.
+func (h *Host) watchStandby(ctx context.Context, m replicated.Move, check func(context.Context) error) {
+	waits := func() bool {
+		_, listed := h.Loop.State().FindStandby(m.ID)
+		return listed && h.gateways.get(m.ID) != nil
+	}
+	for clock.Tick(ctx, standbyCheckInterval) && waits() {
+		if err := check(ctx); err != nil && waits() {
+			h.AbortMove(ctx, agent.AbortMove{Move: m.ID, Why: err.Error()})
+		}
+	}
+}
+
+// onStandbyEvent handles one event from the migration process g of standby m. Clients get no progress lines, because no
+// move has begun.
+func (h *Host) onStandbyEvent(
+	ctx context.Context, g *gatewayProcess, m replicated.Move, role string, e gatewayapi.Event,
+) {
+	if role == destination || e.Unreachable != "" {
+		h.onGatewayEvent(ctx, m, role, e)
+	}
+	r := e.Standby
+	if r == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if r.Warm && !g.standby.wasWarm {
+		g.standby.wasWarm = true
+		h.Log.Info("the standby is warm", "standby", m.ID, "on", m.To)
+	}
+	g.standby.guest, g.standby.reportedAt = m.Guest, clock.Now()
+	g.standby.report = api.StandbyReport{
+		ID:            m.ID,
+		Warm:          r.Warm,
+		CopiedPercent: r.CopiedPercent,
+		LagBytes:      r.LagBytes,
+		LagMs:         r.LagMs,
+		MoveMs:        r.MoveMs,
+		LinkBytesPerS: r.LinkBytesPerS,
+		CPUPercent:    r.CPUPercent,
+	}
+}
+
+// Report adds the standbys that this host keeps current to its report.
+func (h *Host) Report(r *api.HostReport) {
+	for _, g := range h.gateways.all() {
+		g.mu.Lock()
+		s, moving := g.standby, g.supervised != nil
+		g.mu.Unlock()
+		if moving || s.reportedAt == 0 {
+			continue
+		}
+		if r.Standbys == nil {
+			r.Standbys = map[string]api.StandbyReport{}
+		}
+		s.report.AgeMs = (clock.Now() - s.reportedAt).Milliseconds()
+		r.Standbys[s.guest] = s.report
+	}
+}
+
+// standbyEnded reports the exit of the migration process g of standby m. The guest cannot have been handed over,
+// because the destination has not confirmed a move, or the source has not sent the command for it.
+func (h *Host) standbyEnded(ctx context.Context, g *gatewayProcess, m replicated.Move, role string) {
+	r := agent.MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: "it exited without reporting a result"}
+	if g.Result != nil {
+		r.Why = g.Result.Reason
+	}
+	h.gateways.remove(m.ID)
+	h.expected.ended(m.ID)
+	h.Loop.Post(ctx, r)
+	h.Log.Info("the migration process of a standby has ended", "standby", m.ID, "side", role, "reason", r.Why)
+	h.Instances.Observe(ctx)
+}
+
+// ConfirmDestination reports whether this host may submit the DestinationReady command of a move. If the move has taken
+// a standby over, it first prepares the standby for the guest's arrival. The source starts only after that command, so
+// the guest cannot arrive before.
+func (h *Host) ConfirmDestination(ctx context.Context, id string) bool {
+	m, known := h.Loop.State().FindMove(id)
+	if !m.Standby {
+		return known
+	}
+	g := h.gateways.get(id)
+	if g == nil {
+		return false // the process has just started or exited; the agent repeats the command if it is still needed
+	}
+	if g.supervision() != nil {
+		return true
+	}
+	if err := h.Instances.DropQueuedFrames(m.Guest, m.Epoch); err != nil { // this also opens the standby's ports
+		h.AbortMove(ctx, agent.AbortMove{Move: id, Why: fmt.Sprintf("cannot open the guest's ports: %v", err)})
+		return false
+	}
+	g.supervise(func() *supervision { return h.newSupervision(ctx, m, destination) })
+	return g.supervision() != nil
+}
+
+// moveFromStandby lets the source's migration process of a standby move the guest. Unlike RunMove, it does not check
+// early whether the guest may stop, because the memory has been sent already.
+func (h *Host) moveFromStandby(ctx context.Context, a agent.RunMove) {
+	if started, beginning := h.beginning.Load(a.Move.ID); beginning {
+		<-started.(chan struct{})
+	}
+	g := h.gateways.get(a.Move.ID)
+	if g == nil {
+		h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed,
+			Why: "the migration process of the standby has exited"})
+		return
+	}
+	if err := h.carrySnapshots(ctx, a.Move); err != nil {
+		h.AbortMove(ctx, agent.AbortMove{Move: a.Move.ID, Why: err.Error()})
+		return
+	}
+	g.supervise(func() *supervision { return h.newSupervision(ctx, a.Move, source) })
+	g.mu.Lock()
+	here := g.standby.here
+	g.mu.Unlock()
+	g.Move(h.sourceConfig(a, here)) // if the migration process has died, followGateway reports that
+}

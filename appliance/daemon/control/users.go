@@ -93,11 +93,14 @@ func (u Users) remove(ctx context.Context, by api.Caller, r api.AccountRequest) 
 func withoutAccount(by api.Caller, site config.Site, r api.AccountRequest) ([]config.User, error) {
 	account, known := site.User(r.User)
 	rest := slices.DeleteFunc(slices.Clone(site.Users), func(u config.User) bool { return u.Name == r.User })
+	last := account.Role == api.Engineer &&
+		!slices.ContainsFunc(rest, func(u config.User) bool { return u.Role == api.Engineer })
 	switch {
 	case !known:
 		return nil, noAccount(r.User)
-	case account.Role == api.Engineer && !r.Force &&
-		!slices.ContainsFunc(rest, func(u config.User) bool { return u.Role == api.Engineer }):
+	case last && r.Force: // no other role could add an ENGINEER afterwards
+		return rest, by.Require(api.EffectHostFiles, "removing the last ENGINEER")
+	case last:
 		return nil, refuse(replicated.NotAllowed, "%s is the last ENGINEER, and only that role can do everything: "+
 			"add another ENGINEER first, or pass --force", r.User)
 	case r.User == by.Name: // the account may limit a certificate that has more rights

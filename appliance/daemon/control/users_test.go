@@ -37,6 +37,7 @@ func TestRemovingAnAccount(t *testing.T) {
 		{anna, api.AccountRequest{User: "anna", Force: true}, true},
 		{anna, api.AccountRequest{User: "eve"}, false},
 		{sam, api.AccountRequest{User: "anna"}, false},
+		{sam, api.AccountRequest{User: "anna", Force: true}, false},
 		{sam, api.AccountRequest{User: "sam"}, false},
 	} {
 		if rest, err := withoutAccount(c.by, site, c.request); (err == nil) != c.allowed || err == nil && len(rest) != 1 {

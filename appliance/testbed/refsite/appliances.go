@@ -92,8 +92,8 @@ var (
 	fingerprint = regexp.MustCompile(`SHA256:\S+`)
 )
 
-// form runs `site create` and `join` at the consoles, and logs the laptop in. Only the first server is told its ports
-// and addresses. The other machines find theirs.
+// form runs `site create` and `join` at the consoles, and logs the laptop in. Only the first server gets its ports
+// and addresses as flags. The other machines find theirs.
 func (a *Appliances) form(ctx context.Context) error {
 	s := a.site
 	defaults, err := os.ReadFile(s.Laptop("site.yaml"))

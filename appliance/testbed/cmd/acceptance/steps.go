@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/commission"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
@@ -242,8 +241,8 @@ func (s *story) commission() error {
 		return err
 	}
 	args := []string{"commission", "--yes", "--skip", "hang", "--out", report}
-	if wait := s.site.Clock.Real(commission.DefaultWait); wait != commission.DefaultWait {
-		args = append(args, "--wait", wait.String()) // the laptop's clock is not slowed
+	if s.site.Clock.Slowdown > 1 { // the laptop's clock is not slowed
+		args = append(args, "--wait", s.site.Clock.Real(15*time.Minute).String())
 	}
 	if err := s.moving(s.command(args...)); err != nil {
 		return err

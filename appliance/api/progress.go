@@ -57,6 +57,8 @@ type Event struct {
 type ProgressRequest struct {
 	Move string `json:"move,omitempty"`
 	Host string `json:"host,omitempty"`
+	// Prepare selects the preparation of the host's drain instead of the drain.
+	Prepare bool `json:"prepare,omitempty"`
 }
 
 // Progress reports one step of a move or a drain. The last line has Final set.
@@ -72,6 +74,9 @@ type Progress struct {
 	Pass *Pass `json:"pass,omitempty"`
 	// Percent is the part of the data that the destination has, in a phase that copies disks.
 	Percent *int `json:"percent,omitempty"`
+	// Standby is set in the lines about a guest while a drain is prepared. Evacuation is set in the last line.
+	Standby    *Standby    `json:"standby,omitempty"`
+	Evacuation *Evacuation `json:"evacuation,omitempty"`
 	// Outcome and Reason are set when the move has finished. Result holds the measurements of the migration process.
 	Outcome string          `json:"outcome,omitempty"`
 	Reason  string          `json:"reason,omitempty"`
@@ -85,6 +90,12 @@ type Progress struct {
 const (
 	PhaseDisks     = "disks"
 	PhaseSnapshots = "snapshots"
+)
+
+// The phases of the preparation of a drain.
+const (
+	PhaseStandby  = "standby"  // not all standbys are warm
+	PhasePrepared = "prepared" // each guest that allows a standby has a warm standby
 )
 
 // FirstFrame reports whether a moved guest has sent a frame to the station bus from its new host.

@@ -16,7 +16,7 @@ var (
 	})
 	Cancel = endpoint[CancelRequest, Accepted](Route{
 		Name: "move/cancel", Effect: EffectOperate,
-		Summary: "cancel the move of a guest or the drain of a host",
+		Summary: "cancel the move of a guest, or the drain of a host or its preparation",
 	})
 	Init = endpoint[InitRequest, Accepted](Route{
 		Name: "cluster/init", Effect: EffectMembership,

@@ -103,6 +103,7 @@ var ungated = map[string]string{
 	"host/add":              "it adds a host",
 	"host/confirm-off":      "the host is already off",
 	"host/latency":          "it only measures",
+	"host/prepare-drain":    "a standby never stops its guest",
 	"host/remove":           "the host must be empty",
 	"host/replace":          "the host must be empty",
 	"host/resume":           "the moves that can follow pass the gate",

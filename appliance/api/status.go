@@ -86,6 +86,10 @@ type HostStatus struct {
 	Health        string `json:"health,omitempty"`
 	MemoryMiB     int    `json:"memory_mib"`
 	FreeMemoryMiB int    `json:"free_memory_mib"`
+	// Prepared is true from `drain --prepare` until the server is drained or the request is withdrawn.
+	Prepared bool `json:"prepared,omitempty"`
+	// Evacuation is how long it would take to move all guests away now. It is null if the host runs no guest.
+	Evacuation *Evacuation `json:"evacuation,omitempty"`
 }
 
 // HostPaths lists the network paths to one other host.
@@ -136,6 +140,8 @@ type Guest struct {
 	Replica *Replica `json:"replica,omitempty"`
 	// WantsReplica is true if the guest should have a replica: its definition asks for one, or another server has room.
 	WantsReplica bool `json:"wants_replica,omitempty"`
+	// Standby describes the copy of the guest's memory on another server. It is null if the guest needs none now.
+	Standby *Standby `json:"standby,omitempty"`
 	// Move is the ID of the move in progress, or "" if there is none.
 	Move      string `json:"move,omitempty"`
 	MoveTo    string `json:"move_to,omitempty"`

@@ -46,6 +46,7 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(f.Definition))
 	accepts(f, mux, "host-a can run it", api.AddGuest, api.EditGuest)
 	accepts(f, mux, "", api.ResizeGuest)
+	accepts(f, mux, "", api.PrepareDrain)
 	accepts(f, mux, "", api.AcknowledgeAlarms, api.ShelveAlarms, api.UnshelveAlarms)
 	api.Handle(mux, api.ListAlarms,
 		func(_ context.Context, by api.Caller, r api.AlarmsRequest) (api.AlarmList, error) {

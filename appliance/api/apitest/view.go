@@ -29,6 +29,16 @@ func View() api.View {
 	v.Guests = slices.Clone(v.Guests)
 	v.Guests[0].Condition, v.Guests[0].Replica = api.ConditionAble, &api.Replica{Host: "host-b", InSync: true}
 	v.Guests[1].Condition = api.ConditionStartFailed
+	v.Guests[0].Standby = &api.Standby{
+		State: api.StandbyWarm, Host: "host-b", Purpose: "its configuration has standby: warm",
+		Report: &api.StandbyReport{Warm: true, LagBytes: 2e6, LagMs: 20, MoveMs: 150, LinkBytesPerS: 5e4, CPUPercent: 3},
+	}
+	v.Guests[1].Standby = &api.Standby{State: api.StandbyUnknown, Host: "host-a", Reason: "host host-b sends no report"}
+	v.Hosts = slices.Clone(v.Hosts)
+	v.Hosts[0].Evacuation = &api.Evacuation{
+		Basis: api.EvacuationFromStandbys, TimeS: 0.25, Reason: "every guest has a warm standby",
+	}
+	v.Hosts[1].Evacuation = &api.Evacuation{Basis: api.EvacuationUnknown, Reason: "host host-b sends no report"}
 	v.Streams = []api.GuestStreams{
 		{Guest: "main1", VCPUWaitPercent: new(1.5), Streams: []api.StreamStatus{{Kind: "sv", Ref: "MU01", State: "on-time"}}},
 		{Guest: "main2"},

@@ -57,27 +57,37 @@ func (v *Runner) moveCommand() *cobra.Command {
 
 func (v *Runner) drainCommand() *cobra.Command {
 	var o RequestFlags
-	var force bool
+	var force, prepare bool
 	c := &cobra.Command{
-		Use:               "drain HOST",
-		Short:             "take a host out of service and move its guests away",
+		Use:   "drain HOST",
+		Short: "take a host out of service and move its guests away",
+		Long: "With --prepare, the host stays in service and no guest moves. Other servers keep a standby of each guest,\n" +
+			"so that the later drain has almost nothing to copy. `cancel HOST` withdraws the preparation.",
 		Args:              AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.RequireArgs(c, args, Argument{"HOST", hostNames}); err != nil {
 				return err
 			}
+			if force && prepare {
+				return Misuse("drain: --prepare interrupts no guest, so it takes no --force")
+			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
 			return v.Send(c.Context(), "drain", o,
 				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					a, err := api.Drain.Call(ctx, b, r)
-					return a, api.ProgressRequest{Host: r.Host}, err
+					endpoint := api.Drain
+					if prepare {
+						endpoint = api.PrepareDrain
+					}
+					a, err := endpoint.Call(ctx, b, r)
+					return a, api.ProgressRequest{Host: r.Host, Prepare: prepare}, err
 				})
 		},
 	}
 	o.Add(c, true)
 	c.Flags().BoolVar(&force, "force", false,
 		"drain even if a guest's partner is not able to trip, or no quorum stays in service (role ENGINEER)")
+	c.Flags().BoolVar(&prepare, "prepare", false, "only copy the guests' memory to other servers, and keep it current")
 	return c
 }
 
@@ -111,7 +121,8 @@ func (v *Runner) cancelCommand() *cobra.Command {
 		Use:   "cancel GUEST|HOST",
 		Short: "cancel the move of a guest or the drain of a host",
 		Long: "A cancelled move leaves the guest running on its host. Once the guest has been stopped for the\n" +
-			"switchover, it is too late, and the move runs to its end. A cancelled drain returns the host to service.",
+			"switchover, it is too late, and the move runs to its end. A cancelled drain returns the host to service.\n" +
+			"`cancel HOST` also withdraws `drain --prepare`.",
 		Args:              AtMost("GUEST|HOST"),
 		ValidArgsFunction: v.Complete(names),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -144,7 +155,7 @@ func (v *Runner) Send(
 	}
 	err = v.ShowAccepted(command, a)
 	if err == nil && o.DryRun && a.Remaining > 0 {
-		return &Ended{Refused} // the drain would not finish
+		return &Ended{Refused} // the drain or its preparation would not finish
 	}
 	if err != nil || o.DryRun || o.noWait || follow == (api.ProgressRequest{}) {
 		return err
@@ -247,7 +258,7 @@ func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.P
 	switch {
 	case err != nil:
 		return err
-	case outcome == "moved", outcome == "maintenance":
+	case outcome == "moved", outcome == "maintenance", outcome == api.PhasePrepared:
 		return nil
 	case outcome == "refused":
 		return &Ended{Refused}
@@ -258,6 +269,9 @@ func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.P
 // interruptedText returns the message for a user who interrupts the command: the operation itself continues.
 func (v *Runner) interruptedText(r api.ProgressRequest) string {
 	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%sevents`", v.Prefix)
+	if r.Prepare {
+		return text + fmt.Sprintf("; `%scancel %s` withdraws the preparation", v.Prefix, r.Host)
+	}
 	if r.Host != "" {
 		return text + fmt.Sprintf("; `%scancel %s` cancels the drain", v.Prefix, r.Host)
 	}

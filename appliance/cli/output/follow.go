@@ -3,6 +3,8 @@ package output
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +18,8 @@ type Result struct {
 	Outcome string  `json:"outcome"`
 	Reason  string  `json:"reason,omitempty"`
 	Moves   []Moved `json:"moves"`
+	// Evacuation is set after `drain --prepare`, whose Outcome is "prepared" if all standbys are warm.
+	Evacuation *api.Evacuation `json:"evacuation,omitempty"`
 }
 
 // Follower prints the progress of a move or a drain, and collects its result.
@@ -26,6 +30,7 @@ type Follower struct {
 	budgets map[string]int // downtime budget of each guest, in ms
 	began   time.Time
 	phase   map[string]string // last printed phase of each move
+	copying map[string]string // short progress of each guest that is being copied
 	result  Result
 }
 
@@ -38,6 +43,7 @@ func NewFollower(s *Screen, json bool, command string, budgets map[string]int) *
 		budgets: budgets,
 		began:   s.Now(),
 		phase:   map[string]string{},
+		copying: map[string]string{},
 		result:  Result{Moves: []Moved{}},
 	}
 }
@@ -48,7 +54,7 @@ func (f *Follower) Update(p api.Progress) error {
 		f.result.Moves = append(f.result.Moves, newMoved(p, f.budgets[p.Guest]))
 	}
 	if p.Final {
-		f.result.Outcome, f.result.Reason = cmp.Or(p.Outcome, p.Phase), p.Reason
+		f.result.Outcome, f.result.Reason, f.result.Evacuation = cmp.Or(p.Outcome, p.Phase), p.Reason, p.Evacuation
 	}
 	if f.json {
 		return f.screen.Emit(f.command, "progress", p)
@@ -59,21 +65,38 @@ func (f *Follower) Update(p api.Progress) error {
 
 func (f *Follower) show(p api.Progress) {
 	at := fmt.Sprintf("%7.1f s  ", f.screen.Now().Sub(f.began).Seconds())
+	delete(f.copying, p.Guest)
 	switch {
+	case p.Standby != nil && p.Standby.State == api.StandbyCopying:
+		f.live(p, at, fmt.Sprintf("%s: standby: %v", p.Guest, p.Standby), p.Standby.Summary())
+	case p.Standby != nil:
+		f.screen.Printf("%s%s: standby: %v\n", at, p.Guest, p.Standby)
 	case p.Move == "":
 		f.screen.Printf("%s%s\n", at, cmp.Or(p.Reason, p.Phase))
 	case p.Outcome != "":
 		f.screen.Printf("%s%s\n", at, moveSummary(f.result.Moves[len(f.result.Moves)-1]))
 	case p.Percent != nil:
 		what := strings.Replace(p.Phase, api.PhaseDisks, "local disks", 1)
-		f.screen.Live(p.Move+p.Phase,
-			fmt.Sprintf("%s%s: %d %% of the %s are on %s, the guest runs", at, p.Guest, *p.Percent, what, p.To))
+		f.live(p, at, fmt.Sprintf("%s: %d %% of the %s are on %s, the guest runs", p.Guest, *p.Percent, what, p.To),
+			fmt.Sprintf("%d %% of the %s", *p.Percent, what))
 	case p.Pass != nil:
-		f.screen.Live(p.Move+p.Phase, at+passLine(p, f.budgets[p.Guest]))
+		f.live(p, at, passLine(p, f.budgets[p.Guest]),
+			fmt.Sprintf("pass %d, %s sent", p.Pass.Number, api.Size(p.Pass.LinkBytes)))
 	case f.phase[p.Move] != p.Phase:
 		f.screen.Printf("%s%s: %s\n", at, p.Guest, f.phaseText(p))
 		f.phase[p.Move] = p.Phase
 	}
+}
+
+// live shows the progress of a copy. While several guests are being copied, one line has the short text of each guest,
+// because alternating lines could be neither read nor limited in rate.
+func (f *Follower) live(p api.Progress, at, long, short string) {
+	f.copying[p.Guest] = p.Guest + ": " + short
+	if len(f.copying) == 1 {
+		f.screen.Live(p.Guest+"/"+p.Move+p.Phase, at+long)
+		return
+	}
+	f.screen.Live("several", at+strings.Join(slices.Sorted(maps.Values(f.copying)), "; "))
 }
 
 // phaseText describes the phase of the move in p. The cluster state and the migration process each have a phase named

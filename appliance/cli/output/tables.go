@@ -67,6 +67,7 @@ func PrintStatus(w io.Writer, s api.Status) {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
 	fmt.Fprintf(w, "failover delay: %.1f s\n", s.FailoverDelayS)
+	printEvacuations(w, s)
 	if s.Index == 0 {
 		return
 	}
@@ -87,6 +88,7 @@ func PrintStatus(w io.Writer, s api.Status) {
 	}
 	fmt.Fprintln(w)
 	PrintGuests(w, s)
+	printStandbys(w, s)
 }
 
 // runsGuests reports whether the answering host is a server. A witness runs no guests and has no lease.

@@ -68,6 +68,7 @@ type Backend struct {
 	setAside         string                    // the value of raftlog.Health.SetAside for which an alarm was last raised
 	electionGraceEnd time.Duration             // see annunciator.ElectionGrace; guarded by alarmsMu
 	checked          atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
+	coldStandbys     coldSince                 // only WatchAlarms uses it
 	views            views
 }
 

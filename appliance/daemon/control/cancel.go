@@ -32,13 +32,19 @@ func (b *Backend) Cancel(ctx context.Context, by api.Caller, r api.CancelRequest
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
-	if r.DryRun && cancel.Move != "" {
+	onlyPrepared := cancel.Move == "" && state.Hosts[r.Name].Service == replicated.InService
+	if r.DryRun && onlyPrepared {
+		return api.Accepted{Text: "would withdraw the preparation of host " + r.Name + " for a drain"}, nil
+	} else if r.DryRun && cancel.Move != "" {
 		return api.Accepted{Text: fmt.Sprintf("would cancel move %s of guest %s", cancel.Move, r.Name)}, nil
 	} else if r.DryRun {
 		return api.Accepted{Text: "would cancel the drain of host " + r.Name + " and return it to service"}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
+	}
+	if onlyPrepared {
+		return api.Accepted{Text: "host " + r.Name + " is no longer prepared for a drain"}, nil
 	}
 	ctx, stop := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(cancelTimeout))
 	defer stop()

@@ -61,13 +61,18 @@ func (b *Backend) Resume(ctx context.Context, by api.Caller, r api.HostRequest) 
 	if refused := replicated.Check(state, c).Err(); refused != nil {
 		return api.Accepted{}, cluster.Refusal(refused)
 	}
+	would, done := "would take host "+r.Host+" back into service", "host "+r.Host+" is in service"
+	if h := state.Hosts[r.Host]; h.Prepared && h.Service == replicated.InService {
+		would = "would withdraw the preparation of host " + r.Host + " for a drain"
+		done += ", and is no longer prepared for a drain"
+	}
 	if r.DryRun {
-		return api.Accepted{Text: "would take host " + r.Host + " back into service"}, nil
+		return api.Accepted{Text: would}, nil
 	}
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return api.Accepted{}, err
 	}
-	return api.Accepted{Text: "host " + r.Host + " is in service"}, nil
+	return api.Accepted{Text: done}, nil
 }
 
 // drainText describes how many guests move and how many stay.

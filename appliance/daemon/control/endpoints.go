@@ -30,6 +30,7 @@ func (b *Backend) Register(mux *api.Mux) {
 
 	api.Handle(mux, api.Move, b.Move)
 	api.Handle(mux, api.Drain, b.Drain)
+	api.Handle(mux, api.PrepareDrain, b.PrepareDrain)
 	api.Handle(mux, api.Resume, b.Resume)
 	api.Handle(mux, api.Cancel, b.Cancel)
 	api.Handle(mux, api.WatchProgress, func(

@@ -13,14 +13,18 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// refreshMaintenanceAlarms updates the alarms about drains and about the placement of guests. Only the leader raises
-// those that depend on which hosts are reachable.
+// refreshMaintenanceAlarms updates the alarms about drains, standbys and the placement of guests. Only the leader raises
+// the alarms that depend on which hosts are reachable.
 func (b *Backend) refreshMaintenanceAlarms(ctx context.Context) {
 	a := b.Loop.Snapshot()
 	alarms := slices.Concat(sharingAlarms(a.Facts(clock.Now())), overdueAlarms(a.State(), time.Now()))
 	if a.View(clock.Now()).Leader {
 		f := b.facts(a, b.Self, b.Cluster.LastContacts(ctx, ""))
-		alarms = slices.Concat(alarms, cannotLoseAlarms(f), stallAlarms(f))
+		var cold []api.Alarm
+		cold, b.coldStandbys = b.coldStandbys.alarms(b.standbys(a.State(), f), clock.Now())
+		alarms = slices.Concat(alarms, cannotLoseAlarms(f), stallAlarms(f), cold)
+	} else {
+		b.coldStandbys = nil
 	}
 	b.Alarms.Set("maintenance", alarms...)
 }

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"bumpless/appliance/api"
@@ -19,6 +20,9 @@ const (
 
 // Progress handles api.WatchProgress.
 func (b *Backend) Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error {
+	if r.Prepare {
+		return followPreparation(ctx, r.Host, func() standbys { return b.currentStandbys(ctx) }, send)
+	}
 	if r.Host != "" {
 		return b.followDrain(ctx, r.Host, send)
 	}
@@ -162,6 +166,19 @@ func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Pr
 	for _, m := range b.Loop.State().PastMoves {
 		reported[m.ID] = true
 	}
+	// Several moves can be in progress. Each is followed by a goroutine, and only this goroutine calls send.
+	var followers sync.WaitGroup
+	defer followers.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	lines, following := make(chan api.Progress), 0
+	ended := make(chan api.Progress)
+	pass := func(to chan<- api.Progress, p api.Progress) {
+		select {
+		case to <- p:
+		case <-ctx.Done():
+		}
+	}
 	var stall debouncer
 	asked := time.Time{}
 	for {
@@ -170,20 +187,31 @@ func (b *Backend) followDrain(ctx context.Context, host string, send func(api.Pr
 		if !known {
 			return &api.Refusal{Code: "not-found", Text: "no host " + host}
 		}
-		followed := false
 		for _, m := range append(movesOf(state), state.PastMoves...) {
 			if m.From != host || reported[m.ID] {
 				continue
 			}
-			reported[m.ID], followed = true, true
-			last, err := b.followMove(ctx, m, send)
-			if err != nil {
-				return err
-			}
-			send(last)
+			reported[m.ID] = true
+			following++
+			followers.Go(func() {
+				// followMove fails only when ctx has ended, which also ends the loop.
+				if last, err := b.followMove(ctx, m, func(p api.Progress) { pass(lines, p) }); err == nil {
+					pass(ended, last)
+				}
+			})
 		}
-		if followed {
+		if following > 0 {
 			stall = debouncer{}
+			select {
+			case p := <-lines:
+				send(p)
+			case last := <-ended:
+				following--
+				send(last)
+			case <-time.After(pollInterval):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 			continue
 		}
 		if h.Service != replicated.Draining {

@@ -45,9 +45,11 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 	evidence := b.Supervisor.Evidence()
 	evidence.State = state
 	reports := b.Alarms.Reports()
+	facts := b.facts(agent, leader, lastContacts)
+	standbys := b.standbys(state, facts)
 	numbers := b.Config.Current().Numbers
 	for i, g := range guests {
-		guests[i].Number = numbers.Guests[g.Name]
+		guests[i].Number, guests[i].Standby = numbers.Guests[g.Name], standbys.of(g.Name)
 		a := evidence.Ability(g.Name)
 		guests[i].Condition, guests[i].Reason = a.Condition, a.Reason
 		progress := reports[g.Owner].Replicas[g.Name]
@@ -62,6 +64,7 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 	votes := b.Raft.Votes()
 	for i := range hosts {
 		hosts[i].Votes, hosts[i].Number = votes[hosts[i].Name], numbers.Hosts[hosts[i].Name]
+		hosts[i].Evacuation = standbys.evacuation(hosts[i].Name)
 	}
 	entries, suppressed := b.alarmsWith(evidence), []api.Alarm{}
 	for _, e := range entries {
@@ -85,7 +88,7 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 		Notes:          slices.Concat(drillNotes(state), machineNotes(api.MachineNotes)),
 		Groups:         evidence.Groups(),
 		Hosts:          hosts,
-		IfLost:         losses(b.facts(agent, leader, lastContacts)),
+		IfLost:         losses(facts),
 		Paths:          b.Cluster.Paths(),
 		Guests:         guests,
 	}
@@ -111,6 +114,7 @@ func statusLists(
 			Service:   cmp.Or(string(h.Sleep), string(h.Service)),
 			Boot:      h.Boot,
 			MemoryMiB: h.MemoryMiB,
+			Prepared:  h.Prepared,
 		}
 		if h.Role == replicated.Server {
 			line.FreeMemoryMiB = state.FreeMiB(h.Name, "")
@@ -184,6 +188,12 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		}
 		slices.Sort(names)
 	}
+	leader := b.Raft.Leader()
+	var contacts map[string]float64 // another leader has just failed to answer
+	if leader == b.Self {
+		contacts = b.Cluster.LastContacts(ctx, leader)
+	}
+	standbys := b.standbys(agent.State(), b.facts(agent, leader, contacts))
 	list := []api.Explanation{}
 	for _, name := range names {
 		e, err := agent.Explain(clock.Now(), name)
@@ -203,6 +213,9 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		}
 		if g := agent.State().Guests[name]; g.Hypervisor == config.XenHypervisor {
 			text += "; " + xenBudget(g, b.checked.Load())
+		}
+		if s := standbys.of(name); s != nil {
+			text += fmt.Sprintf("; it needs a standby, because %s; its standby: %v", s.Purpose, s)
 		}
 		text += fmt.Sprintf("; its failover policy is %s: %s", e.Failover, e.FailoverReason)
 		list = append(list, api.Explanation{Guest: name, Text: text, Detail: detail})

@@ -77,7 +77,7 @@ func metric(name, labels string, scope Scope, help string, collect func(source, 
 func seconds(ms int64) float64 { return float64(ms) / 1000 }
 
 // All lists the metrics.
-var All = slices.Concat(siteMetrics, hostMetrics, sensorMetrics, guestMetrics, historyMetrics)
+var All = slices.Concat(siteMetrics, hostMetrics, sensorMetrics, guestMetrics, standbyMetrics, historyMetrics)
 
 var siteMetrics = []Metric{
 	metric("view_fresh", "", Always,

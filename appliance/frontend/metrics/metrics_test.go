@@ -67,6 +67,8 @@ func TestAScrapeHasEveryMetricAndPassesPromtool(t *testing.T) {
 		`guest_able{guest="main2"} 0`, `guest_budget_seconds{guest="main1"} 0.3`,
 		`move_last_blackout_seconds{guest="main1"} 0.0425`, `moves_total{guest="main1",outcome="moved"} 2`,
 		`moves_total{guest="main2",outcome="failed"} 0`, `moves_over_budget_total{guest="main2"} 0`,
+		`standby_state{guest="main1",host="host-b",state="warm"} 1`, `standby_cpu_ratio{guest="main1"} 0.03`,
+		`host_evacuation_seconds{basis="standbys",host="host-a"} 0.25`,
 		`refusals_total{category="access"} 0`, `disk_wear_ratio{component="nvme0",source="nvme"} 0.25`,
 	} {
 		if !strings.Contains(text, "\nbumpless_"+want+"\n") {
@@ -75,6 +77,7 @@ func TestAScrapeHasEveryMetricAndPassesPromtool(t *testing.T) {
 	}
 	for _, unknown := range []string{
 		`path_round_trip_seconds{lan="lan-b"`, `move_last_blackout_seconds{guest="main2"`,
+		`standby_lag_bytes{guest="main2"`, `host_evacuation_seconds{basis="unknown"`,
 		`host_loss_tolerated{host="host-b"`, `temperature_celsius{component="broken"`,
 		`drill_last_pass_timestamp_seconds{kind="power"`, `guest_cpu_wait_ratio{guest="main2"`,
 	} {

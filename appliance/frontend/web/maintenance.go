@@ -38,6 +38,24 @@ func init() {
 		})
 		return r.showService(false, result{}, err)
 	})
+	addAction("/maintenance/{host}/prepare", func(r *request) (result, error) {
+		res, err := accepted(api.PrepareDrain.Call(r.Context(), r.Conn, api.HostRequest{Host: r.PathValue("host")}))
+		res.Next = "/maintenance"
+		return res, err
+	})
+	addAction("/maintenance/{host}/withdraw", func(r *request) (result, error) {
+		// A page that is out of date must not cancel a drain that another user has begun since.
+		h, err := r.maintenance()
+		if err != nil {
+			return result{}, err
+		}
+		if !h.Prepared || h.Maintenance != nil {
+			return result{}, notFound("This host is no longer prepared for a drain, or its drain has begun.")
+		}
+		res, err := accepted(api.Resume.Call(r.Context(), r.Conn, api.HostRequest{Host: h.Name}))
+		res.Next = "/maintenance"
+		return res, err
+	})
 	addAction("/maintenance/{host}/cancel", func(r *request) (result, error) {
 		res, err := accepted(api.Cancel.Call(r.Context(), r.Conn, api.CancelRequest{Name: r.PathValue("host")}))
 		return r.showService(true, res, err)

@@ -1,0 +1,44 @@
+package output
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/apitest"
+)
+
+func TestStatusShowsStandbysOnlyIfAGuestNeedsOne(t *testing.T) {
+	var with, without strings.Builder
+	PrintStatus(&with, apitest.View().Status)
+	for _, want := range []string{
+		"evacuation time: host-a 0.2 s, host-b unknown\n",
+		"main1       warm     host-b  2.0 MB, 20 ms  0.4 Mbit/s, 3 % of a core\n",
+		"the standby of guest main2 is unknown: host host-b sends no report\n",
+	} {
+		if !strings.Contains(with.String(), want) {
+			t.Errorf("PrintStatus() lacks %q:\n%s", want, &with)
+		}
+	}
+	if PrintStatus(&without, apitest.Site); strings.Contains(strings.ToLower(without.String()), "standby") {
+		t.Errorf("PrintStatus() mentions standbys although there are none:\n%s", &without)
+	}
+}
+
+func TestInterleavedMovesShareOneLine(t *testing.T) {
+	var out strings.Builder
+	now := time.Unix(1e9, 0)
+	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false, "drain", nil)
+	for pass := range uint32(200) {
+		now = now.Add(10 * time.Millisecond)
+		for _, guest := range []string{"a", "b"} {
+			if err := f.Update(api.Progress{Move: guest + "-2", Guest: guest, Pass: &api.Pass{Number: pass}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if n := strings.Count(out.String(), "\n"); n > 6 || !strings.Contains(out.String(), "a: pass 0, 0.0 MB sent; b: pass 0") {
+		t.Errorf("two moves of 2 s have printed %d lines; want a few lines that show both:\n%s", n, &out)
+	}
+}

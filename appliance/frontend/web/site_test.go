@@ -237,3 +237,19 @@ func FuzzProse(f *testing.F) {
 		}
 	})
 }
+
+func TestADrainIsPreparedAndItsStandbysAreShown(t *testing.T) {
+	h := newHarness(t)
+	api.Handle(h.mux, api.PrepareDrain, func(_ context.Context, _ api.Caller, r api.HostRequest) (api.Accepted, error) {
+		return api.Accepted{Text: "preparing " + r.Host}, nil
+	})
+	b := h.logIn(api.Operator)
+	b.get("/maintenance").want(http.StatusOK, "Prepare the drain of host-a").lacks("Standbys", "Withdraw")
+	b.post("/maintenance/host-a/withdraw").want(http.StatusNotFound)
+	v := sampleView()
+	v.Hosts[0].Prepared, v.Hosts[0].Evacuation = true, &api.Evacuation{Basis: api.EvacuationEstimated, TimeS: 12}
+	v.Guests[0].Standby = &api.Standby{State: api.StandbyCopying, Report: &api.StandbyReport{CopiedPercent: 40}}
+	h.setView(v)
+	b.post("/maintenance/host-a/prepare").want(http.StatusOK,
+		"Prepared for a drain", "About 12 s", "Copying 40 %", "Withdraw the preparation of host-a")
+}

@@ -28,6 +28,13 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 	c.expect("it then shares that server with its partner prot1", hostA, "move", "prot2", hostA, "--dry-run")
 	c.expect("WARNING: the partner prot1 runs, but is unsupervised", hostA, "stop", "prot2", "--dry-run")
 	c.expectRefusal("is not being moved", hostA, "cancel", "prot2")
+	c.expect("guest prot2 gets a standby on host-a", hostA, "drain", hostB, "--prepare", "--dry-run")
+	c.expectRefusal("is not being drained", hostA, "cancel", hostB)
+	for _, withdraw := range []string{"cancel", "resume"} {
+		c.expect("is being prepared", hostA, "drain", hostB, "--prepare", "--no-wait")
+		c.expect("host host-b is prepared for a drain", hostA, "status")
+		c.expect("no longer prepared", hostA, withdraw, hostB)
+	}
 
 	shareHost := func(value string) {
 		c.changeSiteFile(func(text string) string {

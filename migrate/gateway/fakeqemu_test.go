@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"encoding/json"
@@ -39,6 +40,9 @@ type fakeQEMU struct {
 	// configured is true if QEMU has been set not to stop the guest by itself in the next migration.
 	configured bool
 	migration  string
+	// continued is not nil if the migration pauses before the switchover. It is closed to end that pause.
+	continued  chan struct{}
+	released   bool // the guest's disks have been given up
 	stops      int
 	pipe       *os.File
 	clients    map[net.Conn]bool
@@ -143,6 +147,11 @@ func (q *fakeQEMU) serve(c *net.UnixConn) {
 		if err := json.Unmarshal(buffer[:n], &command); err != nil {
 			return
 		}
+		if bytes.Contains(buffer[:n], []byte(`"pause-before-switchover","state":true`)) {
+			q.mu.Lock()
+			q.continued = make(chan struct{})
+			q.mu.Unlock()
+		}
 		var got *os.File
 		if messages, err := unix.ParseSocketControlMessage(rights[:r]); err == nil && len(messages) == 1 {
 			if fds, err := unix.ParseUnixRights(&messages[0]); err == nil {
@@ -210,13 +219,21 @@ func (q *fakeQEMU) execute(command string, got *os.File) (answer string, err err
 		go q.write(q, q.pipe)
 	case "migrate-incoming":
 		go q.read(q, q.pipe)
+	case "migrate-continue":
+		q.migration = "active"
+		close(q.continued)
 	case "migrate_cancel":
+		if q.migration == "pre-switchover" {
+			q.migration = "active"
+			close(q.continued)
+		}
 		if q.migration == "active" {
 			q.migration = "cancelled"
 			q.pipe.Close()
 		}
 	case "stop":
 		q.status, q.stops = "paused", q.stops+1
+		q.emit(`{"event": "STOP"}`)
 	case "cont":
 		if q.refuseCont--; q.refuseCont >= 0 || q.migration == "active" {
 			return "", fmt.Errorf("Migration is not finalized yet")
@@ -256,7 +273,9 @@ func (q *fakeQEMU) send(pipe *os.File) {
 	_, err := out.Write(append(b, end...))
 	for last := false; err == nil && !last; {
 		var pages map[uint64]uint32
-		pages, last = q.collect()
+		if pages, last = q.collect(); last && !q.switchOver() {
+			return
+		}
 		b := u32([]byte{map[bool]byte{false: 2, true: 3}[last]}, fakeSection)
 		for offset := range uint64(fakePages) {
 			fill, sent := pages[offset*stream.PageSize]
@@ -293,6 +312,21 @@ func (q *fakeQEMU) send(pipe *os.File) {
 		}
 	}
 	q.ended("failed")
+}
+
+// switchOver gives up the disks of the stopped guest, after a pause if that is configured. It returns false if the
+// migration was cancelled first.
+func (q *fakeQEMU) switchOver() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if continued := q.continued; continued != nil && q.migration == "active" {
+		q.migration = "pre-switchover"
+		q.mu.Unlock()
+		<-continued
+		q.mu.Lock()
+	}
+	q.released = q.migration == "active"
+	return q.released
 }
 
 // collect returns the dirty pages and marks them clean. last is true if the guest is no longer running.

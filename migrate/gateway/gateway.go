@@ -59,7 +59,7 @@ func Main(role string, in io.Reader, out io.Writer) int {
 
 // run decodes the configuration and runs the source or destination side of the move.
 func (p *process) run(ctx context.Context, role string, config []byte, scanner *memory.Scanner) (gatewayapi.Result, error) {
-	daemon := move.Daemon{Report: p.report, Disks: p.askDisks, Runs: p.runs, GoOn: p.on}
+	daemon := move.Daemon{Report: p.report, Disks: p.askDisks, Runs: p.runs, Move: p.move, GoOn: p.on}
 	switch role {
 	case "source":
 		var c gatewayapi.SourceConfig
@@ -67,8 +67,9 @@ func (p *process) run(ctx context.Context, role string, config []byte, scanner *
 			return gatewayapi.Result{}, err
 		}
 		if c.AskToStop {
-			daemon.AllowStop = p.ask
+			p.mustAsk.Store(true)
 		}
+		daemon.AllowStop = p.ask
 		return move.RunSource(ctx, c, sourceOf(c), scanner, daemon)
 	case "destination":
 		var c gatewayapi.DestinationConfig
@@ -119,6 +120,8 @@ type process struct {
 	disks   chan gatewayapi.Command // the answer to gatewayapi.AskingDisks
 	on      chan struct{}           // continues a move that a test has paused
 	runs    chan struct{}           // signals that the guest runs at the destination
+	move    chan move.Order         // the command that turns a standby into a move
+	mustAsk atomic.Bool             // the configuration or the command "move" has set AskToStop
 	asked   atomic.Bool             // the process is waiting for permission to stop the guest
 }
 
@@ -130,6 +133,7 @@ func newProcess(out io.Writer) *process {
 		answers: make(chan gatewayapi.Command, 1),
 		disks:   make(chan gatewayapi.Command, 1),
 		on:      make(chan struct{}, 1),
+		move:    make(chan move.Order, 1),
 		runs:    make(chan struct{}, 1),
 	}
 	go p.write(json.NewEncoder(out))
@@ -187,6 +191,10 @@ func (p *process) listen(lines *bufio.Scanner, cancel context.CancelCauseFunc) {
 			cancel(errors.New("aborted by the daemon: " + c.Reason))
 			continue
 		}
+		if c.Command == "move" {
+			p.order(c.Source, cancel)
+			continue
+		}
 		if c.Command == "disks" {
 			select {
 			case p.disks <- c:
@@ -211,8 +219,26 @@ func (p *process) listen(lines *bufio.Scanner, cancel context.CancelCauseFunc) {
 	cancel(errors.New("the daemon is gone"))
 }
 
+// order passes the command "move" on to a standby.
+func (p *process) order(config *gatewayapi.SourceConfig, cancel context.CancelCauseFunc) {
+	if config == nil {
+		cancel(errors.New(`the command "move" has no configuration`))
+		return
+	}
+	if config.AskToStop {
+		p.mustAsk.Store(true)
+	}
+	select {
+	case p.move <- move.Order{Config: *config, At: time.Now()}:
+	default: // only the first command counts
+	}
+}
+
 // ask waits for the daemon's answer to the request to stop the guest. It returns nil if the guest may be stopped.
 func (p *process) ask(ctx context.Context) error {
+	if !p.mustAsk.Load() {
+		return nil
+	}
 	select {
 	case c := <-p.answers:
 		if c.Command == "go" {

@@ -70,7 +70,8 @@ type SourceConfig struct {
 	WrittenDisks []string `json:"written_disks,omitempty"`
 
 	// Standby makes the migration process keep the destination's copy of the memory up to date until it receives the
-	// command "move". Until then it has no time limit, and it never stops the guest or asks to stop it.
+	// command "move". Until then it has no time limit, and it never stops the guest or asks to stop it. Policy is
+	// ignored; see policy.ForStandby.
 	Standby bool `json:"standby,omitempty"`
 
 	// PauseAt lets a test hold the move in one phase. After reporting that phase, the migration process waits until it

@@ -75,6 +75,7 @@ type Command struct {
 	Command string `json:"command"`
 	Reason  string `json:"reason"`
 	// Source is the argument of "move". It replaces the standby's budget, margin, resume latency, expected downtime,
-	// timeout, pass interval, AskToStop, CommitAgain and PauseAt. The other fields cannot change and are ignored.
+	// timeout, pass interval, CommitAgain and PauseAt, and it can set AskToStop. Move must be the standby's. The other
+	// fields are ignored.
 	Source *SourceConfig `json:"source,omitempty"`
 }

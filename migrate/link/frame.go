@@ -30,11 +30,12 @@ const (
 	Abort                    // both: the reason as text; Count is LinkBroke, Refusal or 0
 	Ping                     // S->D: a u64 that the destination returns in Pong
 	Pong                     // D->S: the hypervisor has read all data that preceded the Ping
+	Move                     // S->D: the standby becomes a move
 )
 
 var names = [...]string{
 	"", "HELLO", "CONFIG", "COMMAND", "RAM-START", "PAGES", "BARRIER", "TAIL",
-	"DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG",
+	"DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG", "MOVE",
 }
 
 func (t Type) String() string {

@@ -60,7 +60,7 @@ func (d *destination) accept(ctx context.Context) error {
 	}
 	d.daemon.Report(gatewayapi.Event{
 		Phase:     gatewayapi.Connecting,
-		AtMs:      gatewayapi.Ms(time.Since(d.began)),
+		AtMs:      d.atMs(),
 		Addresses: addresses,
 	})
 	for left := -1; left != 0; {
@@ -94,7 +94,7 @@ func (d *destination) accept(ctx context.Context) error {
 func (d *destination) reportRefusals(r listener.Refusals) {
 	d.daemon.Report(gatewayapi.Event{
 		Phase:  gatewayapi.Connecting,
-		AtMs:   gatewayapi.Ms(time.Since(d.began)),
+		AtMs:   d.atMs(),
 		Result: &gatewayapi.Result{Outcome: gatewayapi.Refused, Reason: r.String()},
 	})
 }
@@ -162,6 +162,14 @@ func (d *destination) admit(c peer) error {
 		h, err := digest.NewHasher(c.hello.Key)
 		if err != nil {
 			return err
+		}
+		if c.hello.Standby && !d.cfg.Standby {
+			return errors.New("the source is a standby, but this host expects a move")
+		}
+		if c.hello.Standby {
+			d.life.rest()
+		} else if d.cfg.Standby { // the move took the standby over before its source had started
+			d.life.begin(0)
 		}
 		d.memory.Hasher = h
 		d.source.kept = min(c.hello.Slots, slotsFor(d.cfg.DeltaCacheMiB, d.cfg.RAMBytes, len(d.source.slots)))

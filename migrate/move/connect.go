@@ -63,7 +63,9 @@ func (s *source) readAnswer(c link.Conn) error {
 	if err := c.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
-	if err := s.reserveResumeLatency(answer.ResumeLatencyMs); err != nil {
+	s.remote.resumeLatencyMs = answer.ResumeLatencyMs
+	s.reserveResumeLatency()
+	if err := s.checkBudget(); err != nil && !s.cfg.Standby { // a standby's move brings its own budget
 		return err
 	}
 	s.remote.slots, s.remote.kinds, s.remote.pings = answer.Slots, answer.kinds(), answer.Pings
@@ -79,6 +81,7 @@ func (s *source) readAnswer(c link.Conn) error {
 func (s *source) introduction(key []byte, number, total int) hello {
 	h := hello{Move: s.cfg.Move, Guest: s.cfg.Guest, Connection: number, Total: total, Disks: s.cfg.LocalDisks}
 	if number == 0 {
+		h.Standby = s.cfg.Standby
 		h.Key, h.Slots, h.Kinds = key, slots(s.policy, s.cfg.DeltaCacheMiB, s.cfg.RAMBytes, total), int(link.LastKind)
 	}
 	return h

@@ -32,6 +32,9 @@ func (c *connections) missing() (n int) {
 	return n
 }
 
+// traffic returns the bytes that have crossed the link in both directions.
+func (c *connections) traffic() int64 { return c.meter.Sent.Load() + c.meter.Received.Load() }
+
 // send writes a frame over connection 0.
 func (c *connections) send(f link.Frame, wait time.Duration) error {
 	c.sending.Lock()

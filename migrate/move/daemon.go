@@ -2,6 +2,7 @@ package move
 
 import (
 	"context"
+	"time"
 
 	"bumpless/migrate/gatewayapi"
 )
@@ -20,8 +21,16 @@ type Daemon struct {
 	Disks func(ctx context.Context) error
 	// Runs signals that the destination's daemon has confirmed to this host's daemon that the guest runs there.
 	Runs <-chan struct{}
+	// Move delivers the command that turns a standby into a move.
+	Move <-chan Order
 	// GoOn lets a move continue that a test has paused with the PauseAt setting.
 	GoOn <-chan struct{}
+}
+
+// Order is the daemon's command to move the guest of a standby.
+type Order struct {
+	Config gatewayapi.SourceConfig // see gatewayapi.Command.Source
+	At     time.Time               // when the command arrived
 }
 
 // pause lets a test hold the move in one phase. If now equals at, it blocks until GoOn is signalled.

@@ -21,7 +21,7 @@ type destination struct {
 	cfg    gatewayapi.DestinationConfig
 	guest  Destination
 	daemon Daemon
-	began  time.Time
+	life   lifetime
 
 	sink    Sink
 	memory  receive.Receiver
@@ -51,13 +51,13 @@ func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon 
 		cfg:     cfg,
 		guest:   guest,
 		daemon:  daemon,
-		began:   time.Now(),
+		life:    lifetime{limit: time.Duration(cfg.TimeoutS) * time.Second, began: time.Now()},
 		started: make(chan struct{}),
 		over:    make(chan struct{}),
 		source: connections{
 			all:     make(chan struct{}),
 			control: make(chan link.Frame, 4),
-			failed:  make(chan error, gatewayapi.MaxConnections+2),
+			failed:  make(chan error, gatewayapi.MaxConnections+3),
 		},
 	}
 }
@@ -69,10 +69,10 @@ func RunDestination(
 	ctx context.Context, cfg gatewayapi.DestinationConfig, guest Destination, daemon Daemon,
 ) (gatewayapi.Result, error) {
 	cfg.Defaults()
-	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second,
-		"the destination's time of %d s", cfg.TimeoutS)
-	defer cancel()
 	d := newDestination(cfg, guest, daemon)
+	var cancel context.CancelFunc
+	ctx, d.life.timer, cancel = timeout.Timer(ctx, d.life.limit, "the destination's time of %d s", cfg.TimeoutS)
+	defer cancel()
 	defer d.close()
 	result := gatewayapi.Result{Outcome: gatewayapi.Failed}
 	err := d.run(ctx)
@@ -84,8 +84,8 @@ func RunDestination(
 		result.Reason = err.Error()
 		d.source.abort(err)
 	}
-	result.TotalS = time.Since(d.began).Seconds()
-	result.LinkBytes = d.source.meter.Sent.Load() + d.source.meter.Received.Load()
+	total, traffic := d.life.since(d.source.traffic())
+	result.TotalS, result.LinkBytes = total.Seconds(), traffic
 	result.WrittenBytes = d.memory.Written()
 	return result, nil
 }
@@ -100,6 +100,7 @@ func (d *destination) run(ctx context.Context) error {
 		return err
 	}
 	d.phase(gatewayapi.Streaming)
+	go d.watchSilence()
 	for i, s := range d.source.slots {
 		go d.receive(s.reader, i)
 	}
@@ -205,7 +206,7 @@ func (d *destination) commit() error {
 	// Ignore the error: the guest keeps running here even if the source cannot be notified.
 	_ = d.source.send(link.Frame{Type: link.Running}, runningTimeout)
 	if err := d.guest.Announce(ctx); err != nil {
-		d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Running, AtMs: gatewayapi.Ms(time.Since(d.began)),
+		d.daemon.Report(gatewayapi.Event{Phase: gatewayapi.Running, AtMs: d.atMs(),
 			Result: &gatewayapi.Result{Outcome: gatewayapi.Moved, Reason: "announce the guest: " + err.Error()}})
 	}
 	return nil
@@ -228,8 +229,14 @@ func (d *destination) rootCause(err error) error {
 	}
 }
 
+// atMs returns the time since the move began.
+func (d *destination) atMs() float64 {
+	elapsed, _ := d.life.since(0)
+	return gatewayapi.Ms(elapsed)
+}
+
 func (d *destination) phase(p gatewayapi.Phase) {
-	d.daemon.Report(gatewayapi.Event{Phase: p, AtMs: gatewayapi.Ms(time.Since(d.began))})
+	d.daemon.Report(gatewayapi.Event{Phase: p, AtMs: d.atMs()})
 }
 
 // pause lets a test hold the move in phase p. It blocks only if p is the phase named in the PauseAt setting.

@@ -21,10 +21,14 @@ const (
 	disksTimeout = 2 * time.Second
 )
 
-// stillRuns returns an error if another client has paused a guest with local disks. QEMU then waits for ReleaseDisks, so
-// its stream does not reveal the pause as it does for other guests.
+// hypervisorWaits reports whether the hypervisor must wait for ReleaseDisks after the guest has stopped. With local
+// disks, the move checks the replica first. During a standby, anybody may pause the guest, and it must keep its disks.
+func (s *source) hypervisorWaits() bool { return s.cfg.LocalDisks > 0 || s.cfg.Standby }
+
+// stillRuns returns an error if another client has paused the guest. Only the stream of a hypervisor that does not wait
+// for ReleaseDisks reveals the pause.
 func (s *source) stillRuns() error {
-	if s.cfg.LocalDisks == 0 {
+	if !s.hypervisorWaits() {
 		return nil
 	}
 	// Cancelling the move's context during a command would close the monitor connection, which the move still needs.
@@ -50,8 +54,11 @@ func (s *source) checkDisks(ctx context.Context) error {
 // releaseDisks confirms that the destination has every write of the stopped guest, and then lets the hypervisor give up
 // the disks. The sequence matters: QEMU aborts if a mirror job writes to a disk that it has given up.
 func (s *source) releaseDisks(ctx context.Context, t0 time.Time) error {
-	if s.cfg.LocalDisks == 0 {
+	switch {
+	case !s.hypervisorWaits():
 		return nil
+	case s.cfg.LocalDisks == 0:
+		return s.guest.ReleaseDisks(ctx)
 	}
 	if err := s.daemon.Disks(ctx); err != nil {
 		return fmt.Errorf("confirm the replica of the local disks: %w", err)

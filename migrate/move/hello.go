@@ -23,6 +23,8 @@ type hello struct {
 	// Kinds is the highest page encoding (link.Kind) that the sender supports. Both hosts use the smaller of their two
 	// values. A peer that omits the field supports the encodings up to link.Delta.
 	Kinds int `json:"kinds,omitempty"`
+	// Standby is true if the source is a standby. It then sends a MOVE frame before it stops the guest.
+	Standby bool `json:"standby,omitempty"`
 	// Pings is true if the destination answers PING frames. If it is false, the source sends none.
 	Pings bool `json:"pings,omitempty"`
 	// ResumeLatencyMs is the time from resuming the guest at the destination until the guest sends its first network

@@ -15,13 +15,13 @@ type Source interface {
 	// Memory returns a scanner of the guest's memory file, or nil if page contents are available only from the stream.
 	// started is a scanner that was started before the move, or nil.
 	Memory(started *memory.Scanner) (*memory.Scanner, error)
-	// Configure sets the hypervisor's migration parameters. If withDisks is true, the hypervisor must wait after it has
-	// stopped the guest, and send the device state only after ReleaseDisks has been called.
-	Configure(ctx context.Context, withDisks bool) error
+	// Configure sets the hypervisor's migration parameters. If waits is true, the hypervisor must wait after the guest
+	// has stopped, and give up the disks and send the device state only after ReleaseDisks has been called.
+	Configure(ctx context.Context, waits bool) error
 	// Begin starts the hypervisor's migration and returns its stream. The stream carries several rounds (passes) of
 	// modified memory pages, followed by the state of the guest's devices.
 	Begin(ctx context.Context) (Stream, error)
-	// Running returns an error if the guest has been paused. It is called only for a guest with local disks.
+	// Running returns an error if the guest has been paused. It is called only if the hypervisor waits.
 	Running(ctx context.Context) error
 
 	// Pause stops the guest, which begins the downtime. The guest stays stopped until Resume is called, or until this
@@ -42,6 +42,17 @@ type Source interface {
 	Cancel() error
 	// Close closes the stream and the connection to the hypervisor. It does not change the guest's state.
 	Close()
+}
+
+// StandbySource is a Source whose migration can last indefinitely.
+type StandbySource interface {
+	Source
+	// BeginStandby replaces Begin.
+	BeginStandby(ctx context.Context) (Stream, error)
+	// Watch returns an error as soon as the guest stops or the migration ends. It returns nil when ctx ends.
+	Watch(ctx context.Context) error
+	// Rest notifies the hypervisor that the stream will not be read for a while, or that it is read again.
+	Rest(on bool)
 }
 
 // Stream is the migration stream that the source's hypervisor produces.

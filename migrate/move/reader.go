@@ -1,6 +1,8 @@
 package move
 
 import (
+	"cmp"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +18,7 @@ import (
 // reader reads the hypervisor's migration stream and enters its pages in the table of pages to send. After each of the
 // hypervisor's passes over guest memory, it asks the policy whether the guest can be stopped.
 type reader struct {
-	cfg    *gatewayapi.SourceConfig
+	cfg    gatewayapi.SourceConfig // set before run
 	policy policy.Policy
 	remote *remote
 	began  time.Time // start of the move
@@ -29,6 +31,7 @@ type reader struct {
 	passes  atomic.Uint32 // once this is at least 1, other goroutines may use table
 	dirty   policy.DirtyRate
 	clock   passClock
+	rest    rest
 
 	// Delivers the policy's decision to stop or refuse; the reader then waits for another or hurry.
 	decided chan policy.Decision
@@ -40,11 +43,12 @@ type reader struct {
 
 // passClock records when the hypervisor's passes over guest memory started and ended.
 type passClock struct {
-	first     time.Time    // start of the first pass
-	bulk      time.Time    // when every page had been sent once or postponed by the policy; zero until then
-	started   time.Time    // start of the current pass
-	scannedAt time.Time    // QEMU's last known scan for dirty pages
-	found     [2]time.Time // times of the dirty-page scan that found this pass's pages, and of the scan before
+	first     time.Time     // start of the first pass
+	bulk      time.Time     // when every page had been sent once or postponed by the policy; zero until then
+	rested    time.Duration // time for which a standby had rested when its move was commanded
+	started   time.Time     // start of the current pass
+	scannedAt time.Time     // QEMU's last known scan for dirty pages
+	found     [2]time.Time  // times of the dirty-page scan that found this pass's pages, and of the scan before
 }
 
 // ending is the result of reading the source's stream to its end.
@@ -54,11 +58,14 @@ type ending struct {
 	err              error
 }
 
-func newReader(
-	cfg *gatewayapi.SourceConfig, p policy.Policy, to *remote, began time.Time, report func(gatewayapi.Event),
-) *reader {
+// early returns the error for a stream that has ended although the move did not stop the guest. Either the hypervisor
+// has failed or another client has paused the guest.
+func (e ending) early() error {
+	return cmp.Or(e.err, errors.New("the source's migration ended before the switchover (was the guest paused?)"))
+}
+
+func newReader(p policy.Policy, to *remote, began time.Time, report func(gatewayapi.Event)) *reader {
 	return &reader{
-		cfg:     cfg,
 		policy:  p,
 		remote:  to,
 		began:   began,
@@ -85,15 +92,6 @@ func (r *reader) findMemory(guest Source) (err error) {
 // readToEnd makes the reader read the rest of the stream without pausing between passes.
 func (r *reader) readToEnd() { r.once.Do(func() { close(r.hurry) }) }
 
-func (r *reader) hurries() bool {
-	select {
-	case <-r.hurry:
-		return true
-	default:
-		return false
-	}
-}
-
 // run reads the stream until it ends.
 func (r *reader) run() { r.ended <- r.read() }
 
@@ -114,8 +112,8 @@ func (r *reader) read() ending {
 		case stream.Page:
 			err = r.table.Arrive(record.Block, record.Offset, record.Data, time.Since(r.clock.first))
 		case stream.PassEnd, stream.StalePassEnd:
-			if !r.hurries() {
-				r.endPass(record)
+			if !closed(r.hurry) {
+				err = r.endPass(record)
 			}
 		case stream.SectionEnd:
 			if record.Last {
@@ -167,18 +165,14 @@ func (c *passClock) start(now time.Time) {
 	*c = passClock{first: now, started: now, scannedAt: now, found: [2]time.Time{now, now}}
 }
 
-// endPass handles the end of one of the hypervisor's passes over guest memory. It asks the policy whether to stop the
-// guest, and then waits until the next pass is due. Without the wait, QEMU would scan for dirty pages continuously. A
-// pass whose pages QEMU found before the previous wait (StalePassEnd) is out of date, so it counts as part of the next
-// pass.
-//
-// Some hypervisors stop the guest after a fixed number of passes. Before their last pass ends, endPass waits until the
-// queued pages have been sent, because they would otherwise lengthen the downtime. After that pass, it does not wait.
-func (r *reader) endPass(end stream.Record) {
+// endPass handles the end of one of the hypervisor's passes over guest memory, and waits until the next pass is due.
+// Without the wait, QEMU would scan for dirty pages continuously. A pass whose pages QEMU found before the previous wait
+// (StalePassEnd) is out of date, so it counts as part of the next pass.
+func (r *reader) endPass(end stream.Record) (err error) {
 	found := r.clock.scannedAt
 	r.clock.scannedAt = time.Now()
 	if end.Kind == stream.StalePassEnd {
-		return
+		return nil
 	}
 	r.clock.found = [2]time.Time{found, r.clock.found[0]}
 	took := time.Since(r.clock.started)
@@ -186,16 +180,44 @@ func (r *reader) endPass(end stream.Record) {
 		r.clock.bulk = time.Now()
 		r.remote.ForgetRatio()
 	}
-	longest := time.Duration(r.cfg.PassIntervalMs) * time.Millisecond
-	if end.Last {
-		r.wait(took+lastPassTimeout, func() bool { return r.table.Idle() && r.remote.AnsweredSince(r.clock.bulk) })
+	switch {
+	case r.rest.guest == nil:
+		r.moveAfterPass(end, took)
+	case closed(r.rest.woken):
+		r.endRest()
+		r.moveAfterPass(end, 0) // count the pass as quiet, although it brought the pages of a whole rest
+	default:
+		err = r.restAfterPass(took)
 	}
-	brought := r.table.EndPass(policy.LinkState{
+	r.clock.started = time.Now()
+	return err
+}
+
+// longest returns the longest interval between two passes of a move.
+func (r *reader) longest() time.Duration {
+	return time.Duration(r.cfg.PassIntervalMs) * time.Millisecond
+}
+
+func (r *reader) linkState() policy.LinkState {
+	return policy.LinkState{
 		Now:           r.clock.scannedAt.Sub(r.clock.first),
 		Ratio:         r.remote.Ratio(),
 		LinkBytesPerS: r.remote.bytesPerS(),
-		Interval:      policy.PassInterval(longest, 0),
-	})
+		Interval:      policy.PassInterval(r.longest(), 0),
+	}
+}
+
+// moveAfterPass asks the policy whether to stop the guest after a pass that lasted for took. If not, it waits until the
+// next pass is due.
+//
+// Some hypervisors stop the guest after a fixed number of passes. Before their last pass ends, moveAfterPass waits until
+// the queued pages have been sent, because they would otherwise lengthen the downtime. After that pass, it does not wait.
+func (r *reader) moveAfterPass(end stream.Record, took time.Duration) {
+	longest := r.longest()
+	if end.Last {
+		r.wait(took+lastPassTimeout, func() bool { return r.table.Idle() && r.remote.AnsweredSince(r.clock.bulk) })
+	}
+	brought := r.table.EndPass(r.linkState())
 	bulk := r.clock.bulk
 	arrived := !bulk.IsZero() && r.remote.AnsweredSince(bulk)
 	d := r.decide(brought, arrived, end.Last)
@@ -221,7 +243,6 @@ func (r *reader) endPass(end stream.Record) {
 	default:
 		r.wait(policy.PassInterval(longest, took), nil)
 	}
-	r.clock.started = time.Now()
 }
 
 // stops hands the policy's decision to the move's main goroutine and reports whether that goroutine is now stopping the
@@ -263,43 +284,56 @@ func (r *reader) wait(interval time.Duration, enough func() bool) {
 		case <-time.After(left):
 		case <-r.hurry:
 			hurried = true
+		case <-r.rest.wakes():
+			hurried = true
 		}
 	}
 	r.stream.Paused()
 }
 
-// decide reports a finished pass over guest memory to the daemon, and returns the policy's decision on stopping the
-// guest. arrived is true if every page has been sent once or postponed, and the destination has confirmed the sent
-// pages. last is true if the hypervisor will make no further pass.
+// conditions returns the part of the policy's situation that does not depend on the guest's writes.
+func (r *reader) conditions() policy.Situation {
+	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+	return policy.Situation{
+		InFlightBytes: r.remote.Unsent(), Lag: r.remote.Lag(time.Now()), LinkBytesPerS: r.remote.bytesPerS(),
+		Fixed:  ms(r.cfg.FixedMs) + r.remote.Waits(),
+		Budget: ms(r.cfg.BudgetMs), Margin: ms(r.cfg.MarginMs), ResumeLatency: ms(r.cfg.ResumeLatencyMs),
+	}
+}
+
+// situation counts a finished pass over guest memory and returns the measurements for the policy. arrived is true if
+// every page has been sent once or postponed, and the destination has confirmed the sent pages.
 //
 // Times for the policy count from the start of the migration stream, because earlier steps such as connecting
 // reveal nothing about the guest's memory.
-func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Decision {
+func (r *reader) situation(brought policy.PassStats, arrived bool) (policy.Situation, send.Load) {
 	c := &r.clock
 	before := c.found[0].Sub(c.found[1])   // the period in which this pass's pages were written
 	elapsed := c.scannedAt.Sub(c.found[0]) // time since QEMU's scan that found them
 	l := r.table.Load(brought.Fresh)
 	r.dirty = r.dirty.Add(brought, before)
 	brought.SentSteady, brought.Rate = l.SentSteady, r.dirty
-	n := r.passes.Add(1) - 1
-	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
-	situation := policy.Situation{
-		Now: time.Since(c.first), Pass: n, AllSentOnce: arrived,
-		PendingBytes:  l.ContentBytes + l.LeavingBytes,
-		ArrivedBytes:  int64(brought.Arrived) * stream.PageSize,
-		Dirtying:      before,
-		FreshBytes:    brought.FinalScan(before, elapsed+policy.StopAllowance) * stream.PageSize,
-		InFlightBytes: r.remote.Unsent(), Lag: r.remote.Lag(time.Now()),
-		Ratio: l.Ratio, LinkBytesPerS: r.remote.bytesPerS(),
-		Fixed: ms(r.cfg.FixedMs) + r.remote.Waits(), Regions: l.Regions,
-		Budget: ms(r.cfg.BudgetMs), Margin: ms(r.cfg.MarginMs), ResumeLatency: ms(r.cfg.ResumeLatencyMs),
-	}
+	s := r.conditions()
+	s.Now, s.Pass, s.AllSentOnce = time.Since(c.first)-c.rested, r.passes.Add(1)-1, arrived
+	s.PendingBytes, s.Ratio, s.Regions = l.ContentBytes+l.LeavingBytes, l.Ratio, l.Regions
+	s.ArrivedBytes, s.Dirtying = int64(brought.Arrived)*stream.PageSize, before
+	s.FreshBytes = brought.FinalScan(before, elapsed+policy.StopAllowance) * stream.PageSize
 	if l.LinkWaits {
-		situation.ContentBytesPerS = r.remote.content.BytesPerS()
+		s.ContentBytesPerS = r.remote.content.BytesPerS()
 	}
-	firstPassMs := 0.0
 	if !c.bulk.IsZero() {
-		situation.FirstPass, firstPassMs = c.bulk.Sub(c.first), gatewayapi.Ms(c.bulk.Sub(r.began))
+		s.FirstPass = c.bulk.Sub(c.first) - c.rested
+	}
+	return s, l
+}
+
+// decide reports a finished pass over guest memory to the daemon, and returns the policy's decision on stopping the
+// guest. last is true if the hypervisor will make no further pass.
+func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Decision {
+	situation, l := r.situation(brought, arrived)
+	firstPassMs := 0.0
+	if !r.clock.bulk.IsZero() {
+		firstPassMs = gatewayapi.Ms(r.clock.bulk.Sub(r.began))
 	}
 	d := r.policy.Decide(situation)
 	if last {
@@ -307,7 +341,7 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 	}
 	_, kept, _ := r.remote.pace.Limit()
 	pass := &gatewayapi.Pass{
-		Number:        n,
+		Number:        situation.Pass,
 		AllSentOnce:   arrived,
 		FirstPassMs:   firstPassMs,
 		Pages:         brought.Arrived,

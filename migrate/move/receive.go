@@ -55,7 +55,12 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 			err = d.memory.PassOn(f.Body)
 		case link.RAMStart:
 			err = d.start(f)
+		case link.Move:
+			err = d.wake()
 		case link.Tail, link.Digest, link.Commit, link.Abort:
+			if f.Type != link.Abort && d.life.rests() {
+				return fmt.Errorf("received a %s frame from a standby whose move has not begun", f.Type)
+			}
 			if number != 0 {
 				return fmt.Errorf("received a %s frame on a connection other than the first, "+
 					"which carries all control frames", f.Type)

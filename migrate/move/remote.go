@@ -28,6 +28,8 @@ type remote struct {
 	slots int
 	kinds link.Kind
 	pings bool
+	// resumeLatencyMs is the destination's hello.ResumeLatencyMs.
+	resumeLatencyMs int
 
 	frames chan link.Frame // frames received from the destination
 	early  *link.Frame     // the destination's READY frame, if it arrived before the last write returned
@@ -65,6 +67,9 @@ func (r *remote) listen(from *link.Reader) {
 		}
 	}
 }
+
+// traffic returns the bytes that have crossed the link in both directions.
+func (r *remote) traffic() int64 { return r.meter.Sent.Load() + r.meter.Received.Load() }
 
 // fail records an error that ends the move. Only the first error is kept.
 func (r *remote) fail(err error) {

@@ -1,9 +1,7 @@
 package move
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -21,13 +19,20 @@ type source struct {
 	guest  Source
 	daemon Daemon
 	policy policy.Policy
-	began  time.Time
+	began  time.Time // start of the move, or of the standby until the move is commanded
+	before totals    // what the standby had done until then
 
 	remote  remote
 	reader  *reader
 	reading sync.WaitGroup
 	grant   stopGrant
 	result  gatewayapi.Result
+}
+
+// totals counts the work of a migration process.
+type totals struct {
+	linkBytes int64
+	passes    uint32
 }
 
 // Timeouts for single steps. Each is far above the longest time observed.
@@ -46,21 +51,31 @@ func RunSource(
 	if err := cfg.Defaults(); err != nil {
 		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
+	standby, stands := guest.(StandbySource)
+	if cfg.Standby {
+		if !stands {
+			return gatewayapi.Result{}, fmt.Errorf("move %s: the guest's hypervisor cannot keep a standby", cfg.Move)
+		}
+		cfg.Policy = policy.ForStandby
+	}
 	p, err := policy.New(cfg.Policy)
 	if err != nil {
 		return gatewayapi.Result{}, fmt.Errorf("move %s: %w", cfg.Move, err)
 	}
-	ctx, cancel := timeout.After(ctx, time.Duration(cfg.TimeoutS)*time.Second,
-		"the move's time of %d s (move.timeout_s)", cfg.TimeoutS)
-	defer cancel()
 	s := newSource(cfg, guest, daemon, p)
 	s.reader.scanner = scanner
 	defer s.close()
-	if err := s.prepare(ctx); err != nil {
-		s.finish(gatewayapi.Failed, err)
-		return s.result, nil
+	if cfg.Standby {
+		s.reader.rest.guest, s.reader.rest.woken = standby, make(chan struct{})
+		s.reader.rest.fixed = time.Duration(cfg.FixedMs) * time.Millisecond
+		if !s.start(ctx, standby.BeginStandby) || !s.standBy(ctx, standby) {
+			return s.result, nil
+		}
 	}
-	if s.stream(ctx) {
+	ctx, cancel := timeout.After(ctx, time.Duration(s.cfg.TimeoutS)*time.Second,
+		"the move's time of %d s (move.timeout_s)", s.cfg.TimeoutS)
+	defer cancel()
+	if (cfg.Standby || s.start(ctx, guest.Begin)) && s.stream(ctx) {
 		s.switchover(ctx)
 	}
 	return s.result, nil
@@ -82,13 +97,32 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 			DevicesMs: cfg.DevicesMs,
 		},
 	}
-	s.reader = newReader(&s.cfg, p, &s.remote, s.began, daemon.Report)
+	s.reader = newReader(p, &s.remote, s.began, daemon.Report)
 	return s
+}
+
+// start prepares the move and starts sending the guest's memory in the background. It returns false if the move has
+// failed. begin starts the hypervisor's migration.
+func (s *source) start(ctx context.Context, begin func(context.Context) (Stream, error)) (ok bool) {
+	if err := s.prepare(ctx, begin); err != nil {
+		s.finish(gatewayapi.Failed, err)
+		return false
+	}
+	s.phase(gatewayapi.Streaming)
+	// Start measuring the link's rate now instead of at the first tick. On a fast link, a small guest's memory would
+	// otherwise be sent before the first measurement is complete.
+	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load(), false)
+	s.reader.cfg = s.cfg
+	s.reading.Go(s.reader.run)
+	go s.remote.measureRate(ctx, s.reader.hurry, s.reader.saturates)
+	go s.remote.watchLANs(s.reader.hurry)
+	s.remote.Ping(s.reader.rest.woken, s.reader.hurry)
+	return true
 }
 
 // prepare connects to the destination and starts the hypervisor's migration. The guest is not affected until the
 // destination has accepted the move.
-func (s *source) prepare(ctx context.Context) error {
+func (s *source) prepare(ctx context.Context, begin func(context.Context) (Stream, error)) error {
 	s.phase(gatewayapi.Connecting)
 	within, cancel := timeout.After(ctx, prepareTimeout, "the %s to prepare a move", prepareTimeout)
 	defer cancel()
@@ -102,7 +136,7 @@ func (s *source) prepare(ctx context.Context) error {
 		return err
 	}
 	var err error
-	s.reader.stream, err = s.guest.Begin(within)
+	s.reader.stream, err = begin(within)
 	return err
 }
 
@@ -112,7 +146,7 @@ func (s *source) connectAndConfigure(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	configured := make(chan error, 1)
-	go func() { configured <- s.guest.Configure(ctx, s.cfg.LocalDisks > 0) }()
+	go func() { configured <- s.guest.Configure(ctx, s.hypervisorWaits()) }()
 	if err := s.connect(ctx); err != nil {
 		cancel()
 		<-configured // the hypervisor must not be used until Configure has returned
@@ -121,17 +155,9 @@ func (s *source) connectAndConfigure(ctx context.Context) error {
 	return <-configured
 }
 
-// stream sends the running guest's memory, and then repeatedly the pages modified since, until the guest may be
-// stopped. It returns false if the move was aborted.
+// stream supervises the transfer of the running guest's memory until the guest may be stopped. It returns false if the
+// move was aborted.
 func (s *source) stream(ctx context.Context) (stop bool) {
-	s.phase(gatewayapi.Streaming)
-	// Start measuring the link's rate now instead of at the first tick. On a fast link, a small guest's memory would
-	// otherwise be sent before the first measurement is complete.
-	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load(), false)
-	s.reading.Go(s.reader.run)
-	go s.remote.measureRate(ctx, s.reader.hurry, s.reader.saturates)
-	go s.remote.watchLANs(s.reader.hurry)
-	s.remote.Ping(s.reader.hurry)
 	ticker := time.NewTicker(runningPoll)
 	defer ticker.Stop()
 	for {
@@ -154,10 +180,7 @@ func (s *source) stream(ctx context.Context) (stop bool) {
 				return false
 			}
 		case e := <-s.reader.ended:
-			// The stream ended although the move did not stop the guest. Either the hypervisor failed or another client
-			// paused the guest.
-			early := errors.New("the source's migration ended before the switchover (was the guest paused?)")
-			s.abandonOn(cmp.Or(e.err, early))
+			s.abandonOn(e.early())
 			return false
 		case f := <-s.remote.frames:
 			s.abandonOn(unexpected(f))
@@ -198,8 +221,9 @@ func (s *source) finish(o gatewayapi.Outcome, err error) {
 	}
 	s.result.LinkBroke = o == gatewayapi.Failed && len(s.cfg.Addresses) > 1 && link.IsBroken(err)
 	s.result.TotalS = time.Since(s.began).Seconds()
-	s.result.LinkBytes = s.remote.meter.Sent.Load() + s.remote.meter.Received.Load()
-	if s.result.Passes = s.reader.passes.Load(); s.result.Passes > 0 {
+	s.result.LinkBytes = s.remote.traffic() - s.before.linkBytes
+	if passes := s.reader.passes.Load(); passes > 0 {
+		s.result.Passes = passes - s.before.passes
 		s.result.RAMBytes, s.result.ReadBytes = s.reader.ram, s.reader.table.ReadBytes()
 	}
 }

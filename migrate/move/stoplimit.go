@@ -1,6 +1,7 @@
 package move
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -8,13 +9,14 @@ import (
 )
 
 // reserveResumeLatency subtracts from the downtime budget the time that the guest needs after its resume to send its
-// first network frame. It refuses the move if too little of the budget remains. reportedMs is the destination's value
-// for that time. If it is 0, as with an earlier release, the source's configured value applies.
-func (s *source) reserveResumeLatency(reportedMs int) error {
-	if reportedMs > 0 {
-		s.cfg.ResumeLatencyMs = reportedMs
-	}
+// first network frame. If the destination has reported no value for that time, the configured value applies.
+func (s *source) reserveResumeLatency() {
+	s.cfg.ResumeLatencyMs = cmp.Or(s.remote.resumeLatencyMs, s.cfg.ResumeLatencyMs)
 	s.result.ResumeLatencyMs = s.cfg.ResumeLatencyMs
+}
+
+// checkBudget refuses the move if too little of the downtime budget remains for the stop.
+func (s *source) checkBudget() error {
 	err := gatewayapi.CheckResumeLatency(s.cfg.Peer, s.cfg.BudgetMs, s.cfg.MarginMs, s.cfg.ResumeLatencyMs)
 	if err != nil {
 		return err

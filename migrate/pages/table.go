@@ -250,10 +250,14 @@ func (t *Table[Tag]) PassEnd(link policy.LinkState) policy.PassStats {
 	t.size.lastFresh, t.size.fresh = t.size.fresh, 0
 	t.size.last, t.size.now = t.size.now, sample{}
 	t.idle.clear()
+	releases := func(e *entry[Tag]) bool { return t.policy.Release(e.history, t.linkState(link.Now)) }
+	if link.Resting {
+		releases = t.restRule(link.RestBytes)
+	}
 	still := t.waiting[:0]
 	for _, at := range t.waiting {
 		e := &t.entries[at]
-		if e.state == held && t.policy.Release(e.history, t.linkState(link.Now)) {
+		if e.state == held && releases(e) {
 			t.release(at, link.Now)
 		}
 		if e.listed = e.state == held; e.listed {

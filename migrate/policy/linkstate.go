@@ -11,6 +11,10 @@ type LinkState struct {
 	Ratio         float64       // bytes sent / bytes of content
 	LinkBytesPerS float64       // 0: not measured yet
 	Interval      time.Duration // minimum time from one pass over guest memory to the next
+
+	// Resting is true for a standby after its first copy. Page.Heat and RestBytes then replace Policy.Release.
+	Resting   bool
+	RestBytes int64 // see Situation.RestBytes
 }
 
 // Backlog returns the time that the link needs to send the queue, or one Interval if the link has not been measured.

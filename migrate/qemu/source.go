@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"strings"
 	"time"
 
@@ -32,6 +33,7 @@ type Source struct {
 	socket  string // path of the QEMU monitor socket reserved for migrations
 	monitor *qmp.Client
 	stream  *Stream
+	brake   brake
 	// unplugTimeout is how long the guest's operating system gets to release its passed-through network cards.
 	unplugTimeout time.Duration
 }
@@ -111,13 +113,12 @@ func (s *Source) Memory(started *memory.Scanner) (*memory.Scanner, error) {
 
 // Configure sets QEMU's migration parameters so that QEMU never stops the guest by itself to finish the migration (see
 // package stream). Only Pause stops the guest.
-func (s *Source) Configure(ctx context.Context, withDisks bool) error {
+func (s *Source) Configure(ctx context.Context, waits bool) error {
 	if err := configureMigration(ctx, s.monitor, map[string]bool{
 		"return-path": true, "events": true, "switchover-ack": true,
 		"xbzrle": false, "multifd": false, "auto-converge": false, "postcopy-ram": false,
-		// With local disks, QEMU must pause after stopping the guest, so that the move can check the replica before QEMU
-		// gives up the disks.
-		"pause-before-switchover": withDisks,
+		// QEMU then pauses after the guest has stopped, and gives up the disks only in ReleaseDisks.
+		"pause-before-switchover": waits,
 	}); err != nil {
 		return err
 	}
@@ -137,12 +138,17 @@ func configureMigration(ctx context.Context, q *qmp.Client, capabilities map[str
 
 // Begin starts QEMU's migration into a socket pair and returns the stream from the other end.
 func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
+	return s.begin(ctx, func(theirs *os.File) { theirs.Close() })
+}
+
+// begin implements Begin. It passes QEMU's end of the socket pair to sent once QEMU has its own copy.
+func (s *Source) begin(ctx context.Context, sent func(theirs *os.File)) (move.Stream, error) {
 	ours, theirs, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
 	err = s.monitor.SendFD(ctx, "bumpless", int(theirs.Fd()))
-	theirs.Close()
+	sent(theirs)
 	if err == nil {
 		err = s.monitor.Execute(ctx, "migrate", map[string]string{"uri": "fd:bumpless"}, nil)
 	}
@@ -325,6 +331,7 @@ func (s *Source) closeStream() {
 
 // Close closes the stream and the monitor connection.
 func (s *Source) Close() {
+	s.brake.release()
 	s.closeStream()
 	if s.monitor != nil {
 		s.monitor.Close()

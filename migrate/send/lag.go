@@ -22,18 +22,22 @@ type lag struct {
 	answers []chan struct{}
 }
 
-// pingInterval is the time from a PONG to the next PING.
-const pingInterval = 10 * time.Millisecond
+// The time from a PONG to the next PING, during a move and during a standby.
+const (
+	pingInterval    = 10 * time.Millisecond
+	standbyInterval = 500 * time.Millisecond
+)
 
 // MeasureLag enables measuring how long sent pages take to reach the destination's QEMU. Call it only if the
 // destination answers PING frames.
 func (s *Sender) MeasureLag() { s.lag = newLag(len(s.conns)) }
 
-// Ping starts sending PINGs on each connection until stop is closed. It does nothing unless MeasureLag was called.
-func (s *Sender) Ping(stop <-chan struct{}) {
+// Ping starts sending PINGs on each connection until stop is closed. A standby passes the channel moves, and its PINGs
+// are rare until that is closed. Ping does nothing unless MeasureLag was called.
+func (s *Sender) Ping(moves, stop <-chan struct{}) {
 	if s.lag != nil {
 		for i, o := range s.conns {
-			go s.lag.run(i, o, stop)
+			go s.lag.run(i, o, moves, stop)
 		}
 	}
 }
@@ -62,7 +66,7 @@ func newLag(connections int) *lag {
 }
 
 // run sends PINGs on one connection until stop is closed. It leaves error reporting to the connection's sender.
-func (l *lag) run(connection int, o *outlet, stop <-chan struct{}) {
+func (l *lag) run(connection int, o *outlet, moves, stop <-chan struct{}) {
 	body := binary.BigEndian.AppendUint64(nil, uint64(connection))
 	for {
 		l.mu.Lock()
@@ -76,8 +80,14 @@ func (l *lag) run(connection int, o *outlet, stop <-chan struct{}) {
 		case <-stop:
 			return
 		}
+		interval := pingInterval
+		if moves != nil {
+			interval = standbyInterval
+		}
 		select {
-		case <-time.After(pingInterval):
+		case <-time.After(interval):
+		case <-moves:
+			moves = nil
 		case <-stop:
 			return
 		}

@@ -31,12 +31,15 @@ type Table struct {
 	leaving int       // upper bound on the number of full pages in the batches being written
 	link    saturation
 	closed  bool
+	resting bool // see policy.LinkState.Resting
 	dry     bool // the senders have been idle since the last call of RanDry
 
 	probes [][]int // for each connection, sample pages whose delta size it should measure; see deltasample.go
 
 	stored    int // number of pages that have a buffered copy in data
 	maxStored int // the move fails if more pages than this are buffered
+
+	scrub *scrubber // nil unless the table belongs to a standby
 
 	readAhead
 	// Detects regions that the guest keeps writing; set only during the first pass over memory, and used only by the
@@ -133,6 +136,9 @@ func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration)
 		}
 		t.changed.Wait()
 	}
+	if t.memory.Has(block) && t.pages.Delivered(at) != t.pages.Pass() {
+		t.scrub.note(at)
+	}
 	queued := t.pages.Queued()
 	was, kept := t.pages.Arrive(at, tagged, data == nil, written, now)
 	t.sum.Replace(was, tagged)
@@ -205,7 +211,7 @@ func (t *Table) EndPass(link policy.LinkState) policy.PassStats {
 	defer t.mu.Unlock()
 	defer t.changed.Broadcast()
 	brought := t.pages.PassEnd(link)
-	t.Hotspots = nil
+	t.Hotspots, t.resting = nil, link.Resting
 	t.askProbes()
 	return brought
 }
@@ -215,6 +221,13 @@ func (t *Table) BulkSent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.pages.BulkSent()
+}
+
+// Progress returns the number of pages that the first copy has dealt with, and the most pages that remain to be sent.
+func (t *Table) Progress() (copied, left int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.pages.Copied(), t.pages.Pages() - t.pages.Seen() + t.pages.Pending()
 }
 
 // Idle reports whether no page is queued or being written.
@@ -372,7 +385,9 @@ func (t *Table) put(batch *batch) (more bool) {
 	batch.shares(t.pages.Learn)
 	t.sending--
 	t.leaving -= batch.room
-	t.link.add(batch.behind, time.Now())
+	if !t.resting { // short bursts do not show where the bottleneck is
+		t.link.add(batch.behind, time.Now())
+	}
 	t.changed.Broadcast()
 	return t.pages.Waits()
 }
@@ -400,7 +415,7 @@ func (t *Table) RanDry() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	dry := t.dry || !t.pages.Waits()
-	t.dry = false
+	t.dry = !t.pages.Waits() // sleeping senders do not set it again
 	return dry
 }
 

@@ -23,6 +23,18 @@ func After(ctx context.Context, d time.Duration, what string, args ...any) (cont
 	return context.WithTimeoutCause(ctx, d, limit{fmt.Sprintf(what, args...)})
 }
 
+// Timer is like After, but also returns the timer, which the caller may stop and reset.
+func Timer(
+	ctx context.Context, d time.Duration, what string, args ...any,
+) (context.Context, *time.Timer, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(d, func() { cancel(limit{fmt.Sprintf(what, args...)}) })
+	return ctx, timer, func() {
+		timer.Stop()
+		cancel(nil)
+	}
+}
+
 // At is like After, but takes an absolute deadline.
 func At(ctx context.Context, end time.Time, what string) (context.Context, context.CancelFunc) {
 	return context.WithDeadlineCause(ctx, end, limit{what})

@@ -1,0 +1,137 @@
+package move
+
+import (
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/policy"
+	"bumpless/migrate/stream"
+)
+
+// rest is the part of the reader that only a standby uses.
+type rest struct {
+	guest StandbySource // nil if the move did not begin as a standby, or once the reader has woken
+	fixed time.Duration // SourceConfig.FixedMs of the standby
+
+	woken chan struct{} // closed when the move is commanded; cfg and began are valid from then on
+	cfg   gatewayapi.SourceConfig
+	began time.Time
+
+	assessed atomic.Pointer[assessment] // nil until the destination has confirmed the first copy
+}
+
+// assessment is the state of a resting standby after a pass.
+type assessment struct {
+	gatewayapi.StandbyReport
+	at time.Time
+}
+
+// wake passes the move's configuration and start time to the reader's goroutine.
+func (r *rest) wake(cfg gatewayapi.SourceConfig, began time.Time) {
+	r.cfg, r.began = cfg, began
+	close(r.woken)
+}
+
+// wakes returns the channel that ends a standby's wait for the next pass. It returns nil during a move.
+func (r *rest) wakes() <-chan struct{} {
+	if r.guest == nil {
+		return nil
+	}
+	return r.woken
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// restAfterPass handles the end of a standby's pass, and waits until the next pass is due or the move is commanded. It
+// does not consult the policy's Decide, so no decision to stop the guest or to refuse can arise.
+func (r *reader) restAfterPass(took time.Duration) error {
+	r.rest.guest.Rest(true)
+	defer r.rest.guest.Rest(false)
+	defer r.stream.Paused()
+	state, copied := r.linkState(), !r.clock.bulk.IsZero()
+	if state.Resting = copied; copied {
+		state.RestBytes = r.conditions().RestBytes()
+	}
+	brought := r.table.EndPass(state)
+	if !copied {
+		r.wait(r.longest(), r.table.BulkSent)
+		r.situation(brought, false)
+		return nil
+	}
+	if err := r.table.Recheck(state.Now); err != nil {
+		return err
+	}
+	if err := r.table.Sweep(state.Now, r.rest.woken); err != nil {
+		return err
+	}
+	r.wait(policy.RestInterval, nil)
+	// Assess the standby now that the link has had its time for the pass. Right after the pass, every guest would seem
+	// to lag by a whole interval.
+	s, _ := r.situation(brought, r.remote.AnsweredSince(r.clock.bulk))
+	if s.AllSentOnce && !closed(r.rest.woken) {
+		r.assess(s, took)
+	}
+	return nil
+}
+
+// assess publishes the state of a resting standby. took is the duration of the last pass.
+func (r *reader) assess(s policy.Situation, took time.Duration) {
+	// A move begins with a pass like the last one. It then sends the pages of that pass and the held pages.
+	lag := s.PendingBytes + s.ArrivedBytes
+	report := gatewayapi.StandbyReport{
+		Warm:          s.Estimate() <= s.Limit(),
+		CopiedPercent: 100,
+		LagBytes:      lag,
+		LagMs:         sendingMs(lag, s.Ratio, s.LinkBytesPerS),
+		MoveMs:        sendingMs(lag, s.Ratio, s.LinkBytesPerS) + gatewayapi.Ms(2*took+s.Lag+policy.StopAllowance+s.Fixed),
+	}
+	if r.rest.assessed.Swap(&assessment{report, time.Now()}) == nil {
+		go debug.FreeOSMemory() // a resting process allocates too little to get rid of the first copy's garbage
+	}
+}
+
+// sendingMs returns the time to send that much memory, or 0 if the link's rate is unknown.
+func sendingMs(bytes int64, ratio, linkBytesPerS float64) float64 {
+	if linkBytesPerS <= 0 {
+		return 0
+	}
+	return 1000 * float64(bytes) * ratio / linkBytesPerS
+}
+
+// standbyReport returns the state of the standby, without its cost. Any goroutine may call it.
+func (r *reader) standbyReport() (report gatewayapi.StandbyReport) {
+	if assessed := r.rest.assessed.Load(); assessed != nil {
+		report = assessed.StandbyReport
+		report.Warm = report.Warm && time.Since(assessed.at) < silenceTimeout // the hypervisor may hang
+		return report
+	}
+	if r.passes.Load() == 0 {
+		return report
+	}
+	copied, left := r.table.Progress()
+	report.CopiedPercent = min(99, 100*copied/r.table.Pages())
+	report.LagBytes = int64(left) * stream.PageSize
+	report.LagMs = sendingMs(report.LagBytes, r.remote.Ratio(), r.remote.bytesPerS())
+	report.MoveMs = report.LagMs + gatewayapi.Ms(r.rest.fixed)
+	return report
+}
+
+// endRest makes the reader continue as the commanded move. If the first copy is complete, the move continues as if that
+// copy had only just ended. The policy's time limits then exclude the rest, and the destination must answer again
+// before the guest is stopped.
+func (r *reader) endRest() {
+	r.rest.guest, r.cfg, r.began = nil, r.rest.cfg, r.rest.began
+	if c := &r.clock; !c.bulk.IsZero() {
+		now := time.Now()
+		c.rested, c.bulk = now.Sub(c.bulk), now
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/signal"
 	"sync/atomic"
 	"syscall"
@@ -75,6 +76,9 @@ func (p *process) run(ctx context.Context, role string, config []byte, scanner *
 		var c gatewayapi.DestinationConfig
 		if err := decode(config, &c); err != nil {
 			return gatewayapi.Result{}, err
+		}
+		if c.SeedFD > syscall.Stderr {
+			daemon.Seed = os.NewFile(uintptr(c.SeedFD), "seed")
 		}
 		return move.RunDestination(ctx, c, destinationOf(c), daemon)
 	}

@@ -143,6 +143,9 @@ type DestinationConfig struct {
 	// disables the cache.
 	DeltaCacheMiB int   `json:"delta_cache_mib"`
 	PauseAt       Phase `json:"pause_at,omitempty"`
+	// SeedFD is an inherited file descriptor with an earlier copy of the guest's memory, or 0. The migration process
+	// empties that file. The source sends only the pages that differ from it.
+	SeedFD int `json:"seed_fd,omitempty"`
 	// Standby is true if the source begins as a standby. TimeoutS then counts from the source's command "move".
 	Standby bool `json:"standby,omitempty"`
 }

@@ -31,11 +31,13 @@ const (
 	Ping                     // S->D: a u64 that the destination returns in Pong
 	Pong                     // D->S: the hypervisor has read all data that preceded the Ping
 	Move                     // S->D: the standby becomes a move
+	Seed                     // D->S: the hashes of pages that the destination already has; see Seeded
+	Padding                  // S->D: bytes without meaning, which measure the link's rate
 )
 
 var names = [...]string{
 	"", "HELLO", "CONFIG", "COMMAND", "RAM-START", "PAGES", "BARRIER", "TAIL",
-	"DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG", "MOVE",
+	"DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG", "MOVE", "SEED", "PADDING",
 }
 
 func (t Type) String() string {

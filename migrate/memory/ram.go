@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"time"
@@ -128,6 +129,14 @@ func (r *RAM) Read(offset uint64, page []byte) error {
 
 // zeros is a zero page.
 var zeros [stream.PageSize]byte
+
+// OrNil returns nil if the page is zero, which is how the other functions expect a zero page. Otherwise it returns page.
+func OrNil(page []byte) []byte {
+	if bytes.Equal(page, zeros[:]) {
+		return nil
+	}
+	return page
+}
 
 // maxPieces is the maximum number of buffers in one pwritev call (writev(2), IOV_MAX).
 const maxPieces = 1024

@@ -84,6 +84,7 @@ func (d *destination) accept(ctx context.Context) error {
 		Total:           len(d.source.slots),
 		Slots:           d.source.kept,
 		Kinds:           int(link.LastKind),
+		Seeded:          d.seed != nil,
 		Pings:           true,
 		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gatewayapi.MaxResumeLatencyMs),
 	})

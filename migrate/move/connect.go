@@ -63,7 +63,7 @@ func (s *source) readAnswer(c link.Conn) error {
 	if err := c.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
-	s.remote.resumeLatencyMs = answer.ResumeLatencyMs
+	s.remote.resumeLatencyMs, s.remote.seeded = answer.ResumeLatencyMs, answer.Seeded
 	s.reserveResumeLatency()
 	if err := s.checkBudget(); err != nil && !s.cfg.Standby { // a standby's move brings its own budget
 		return err

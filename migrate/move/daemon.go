@@ -2,6 +2,7 @@ package move
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"bumpless/migrate/gatewayapi"
@@ -23,6 +24,8 @@ type Daemon struct {
 	Runs <-chan struct{}
 	// Move delivers the command that turns a standby into a move.
 	Move <-chan Order
+	// Seed is an earlier copy of the guest's memory, or nil. The destination consumes and closes it.
+	Seed *os.File
 	// GoOn lets a move continue that a test has paused with the PauseAt setting.
 	GoOn <-chan struct{}
 }

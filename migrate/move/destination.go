@@ -10,6 +10,7 @@ import (
 
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/link"
+	"bumpless/migrate/memory"
 	"bumpless/migrate/receive"
 	"bumpless/migrate/timeout"
 
@@ -23,6 +24,7 @@ type destination struct {
 	daemon Daemon
 	life   lifetime
 
+	seed    *memory.File // nil if there is none
 	sink    Sink
 	memory  receive.Receiver
 	source  connections
@@ -57,7 +59,7 @@ func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon 
 		source: connections{
 			all:     make(chan struct{}),
 			control: make(chan link.Frame, 4),
-			failed:  make(chan error, gatewayapi.MaxConnections+3),
+			failed:  make(chan error, gatewayapi.MaxConnections+5),
 		},
 	}
 }
@@ -70,6 +72,10 @@ func RunDestination(
 ) (gatewayapi.Result, error) {
 	cfg.Defaults()
 	d := newDestination(cfg, guest, daemon)
+	if daemon.Seed != nil {
+		d.seed = memory.NewFile(daemon.Seed, -1)
+		go d.sow()
+	}
 	var cancel context.CancelFunc
 	ctx, d.life.timer, cancel = timeout.Timer(ctx, d.life.limit, "the destination's time of %d s", cfg.TimeoutS)
 	defer cancel()

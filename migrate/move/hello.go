@@ -25,6 +25,8 @@ type hello struct {
 	Kinds int `json:"kinds,omitempty"`
 	// Standby is true if the source is a standby. It then sends a MOVE frame before it stops the guest.
 	Standby bool `json:"standby,omitempty"`
+	// Seeded is true if the destination has an earlier copy of the memory, and will describe it in SEED frames.
+	Seeded bool `json:"seeded,omitempty"`
 	// Pings is true if the destination answers PING frames. If it is false, the source sends none.
 	Pings bool `json:"pings,omitempty"`
 	// ResumeLatencyMs is the time from resuming the guest at the destination until the guest sends its first network

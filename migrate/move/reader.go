@@ -141,9 +141,6 @@ func (r *reader) startTable(record stream.Record) error {
 	if err := gatewayapi.CheckRAM(ram, r.cfg.RAMBytes); err != nil {
 		return err
 	}
-	if err := r.remote.Control(link.Frame{Type: link.RAMStart, Body: record.Raw}); err != nil {
-		return err
-	}
 	file, spots, err := r.scanner.Find(record.Blocks)
 	r.scanner = nil
 	if err != nil {
@@ -153,6 +150,13 @@ func (r *reader) startTable(record stream.Record) error {
 	r.table.Hotspots = spots
 	r.ram = ram
 	r.passes.Store(1)
+	if r.remote.seeded {
+		r.table.AwaitSeed()
+		r.remote.seeding.Store(r.table)
+	}
+	if err := r.remote.Control(link.Frame{Type: link.RAMStart, Body: record.Raw}); err != nil {
+		return err
+	}
 	perConnection := slots(r.policy, r.cfg.DeltaCacheMiB, ram, r.remote.Connections())
 	r.remote.Start(r.table, min(r.remote.slots, perConnection), r.remote.kinds)
 	return nil

@@ -55,6 +55,7 @@ func (d *destination) receiveAll(r *link.Reader, number int) error {
 			err = d.memory.PassOn(f.Body)
 		case link.RAMStart:
 			err = d.start(f)
+		case link.Padding:
 		case link.Move:
 			err = d.wake()
 		case link.Tail, link.Digest, link.Commit, link.Abort:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"bumpless/migrate/bandwidth"
@@ -31,6 +32,9 @@ type remote struct {
 	// resumeLatencyMs is the destination's hello.ResumeLatencyMs.
 	resumeLatencyMs int
 
+	seeded  bool                       // see hello.Seeded
+	seeding atomic.Pointer[send.Table] // takes the destination's SEED frames
+
 	frames chan link.Frame // frames received from the destination
 	early  *link.Frame     // the destination's READY frame, if it arrived before the last write returned
 	broken chan error      // the first error that ends the move
@@ -53,6 +57,13 @@ func (r *remote) listen(from *link.Reader) {
 		}
 		if f.Type == link.Pong && r.pings {
 			if err := r.Pong(f.Body, time.Now()); err != nil {
+				r.fail(fmt.Errorf("the destination sent %w", err))
+				return
+			}
+			continue
+		}
+		if table := r.seeding.Load(); f.Type == link.Seed && table != nil {
+			if err := table.Seed(f.Body); err != nil {
 				r.fail(fmt.Errorf("the destination sent %w", err))
 				return
 			}

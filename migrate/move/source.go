@@ -111,7 +111,7 @@ func (s *source) start(ctx context.Context, begin func(context.Context) (Stream,
 	s.phase(gatewayapi.Streaming)
 	// Start measuring the link's rate now instead of at the first tick. On a fast link, a small guest's memory would
 	// otherwise be sent before the first measurement is complete.
-	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load(), false)
+	s.remote.rate.Sample(time.Now(), s.remote.meter.Sent.Load()-s.remote.Unsent(), false)
 	s.reader.cfg = s.cfg
 	s.reading.Go(s.reader.run)
 	go s.remote.measureRate(ctx, s.reader.hurry, s.reader.saturates)
@@ -134,6 +134,11 @@ func (s *source) prepare(ctx context.Context, begin func(context.Context) (Strea
 	}
 	if err := s.connectAndConfigure(within); err != nil {
 		return err
+	}
+	if s.remote.seeded {
+		if err := s.remote.probeRate(); err != nil {
+			return err
+		}
 	}
 	var err error
 	s.reader.stream, err = begin(within)

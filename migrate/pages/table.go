@@ -155,6 +155,7 @@ func (t *Table[Tag]) forget(e *entry[Tag]) Kept {
 		t.held--
 	}
 	e.state = idle
+	t.clearBulk(e)
 	return t.keep(e, false)
 }
 
@@ -293,6 +294,10 @@ func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {
 		e.sent, e.reading = is, false
 	}
 }
+
+// Seed records that the destination has version 1 of a page before the page arrives, with the content that is
+// identifies.
+func (t *Table[Tag]) Seed(at int, is Tag) { t.entries[at].version, t.entries[at].sent = 1, is }
 
 // Holds reports whether the policy has postponed the transfer of a page.
 func (t *Table[Tag]) Holds(at int) bool { return t.entries[at].state == held }

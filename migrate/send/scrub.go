@@ -1,7 +1,6 @@
 package send
 
 import (
-	"bytes"
 	"time"
 
 	"bumpless/migrate/memory"
@@ -90,8 +89,6 @@ func (t *Table) Sweep(now time.Duration, stop <-chan struct{}) error {
 	return nil
 }
 
-var zeroPage memory.Page
-
 // check compares n consecutive pages with the memory file. A page that the guest is writing differs too. Delivering it
 // early is harmless, because the hypervisor delivers it again.
 func (t *Table) check(first, n int, now time.Duration) error {
@@ -105,9 +102,7 @@ func (t *Table) check(first, n int, now time.Duration) error {
 		return err
 	}
 	for i, data := range buffers[:n] {
-		if bytes.Equal(data, zeroPage[:]) {
-			data = nil
-		}
+		data = memory.OrNil(data)
 		is := t.hasher.Tag(block, index+uint64(i), data)
 		t.mu.Lock()
 		outdated := t.pages.Outdated(first+i, is)

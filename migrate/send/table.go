@@ -39,7 +39,9 @@ type Table struct {
 	stored    int // number of pages that have a buffered copy in data
 	maxStored int // the move fails if more pages than this are buffered
 
-	scrub *scrubber // nil unless the table belongs to a standby
+	// unsettled is the number of pages, at the end of the table, that the destination may still report in a SEED frame.
+	unsettled int
+	scrub     *scrubber // nil unless the table belongs to a standby
 
 	readAhead
 	// Detects regions that the guest keeps writing; set only during the first pass over memory, and used only by the
@@ -130,6 +132,9 @@ func (t *Table) Arrive(block int, offset uint64, data []byte, now time.Duration)
 	written := t.memory.Has(block) && t.Hotspots.IsHot(offset/stream.PageSize, data)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for at >= t.pages.Pages()-t.unsettled && !t.closed {
+		t.changed.Wait()
+	}
 	for t.full(block) {
 		if t.readsAhead() && t.memory.Has(block) {
 			break

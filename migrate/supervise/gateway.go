@@ -50,6 +50,19 @@ func Start(binary, role, dir string, start func(*exec.Cmd) error) (*Gateway, err
 	return g, nil
 }
 
+// SeedFD is the file descriptor at which a migration process finds the file of WithSeed.
+const SeedFD = 3
+
+// WithSeed returns an argument for Start that passes the file to the migration process. seed may be nil.
+func WithSeed(seed *os.File) (start func(*exec.Cmd) error) {
+	return func(c *exec.Cmd) error {
+		if seed != nil {
+			c.ExtraFiles = []*os.File{seed}
+		}
+		return c.Start()
+	}
+}
+
 func (g *Gateway) start(log string, start func(*exec.Cmd) error) error {
 	stderr, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

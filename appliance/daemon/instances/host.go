@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/iec61850/ether"
+	"bumpless/migrate/memory"
 )
 
 // Deps are the dependencies of a Host.
@@ -45,6 +46,8 @@ type Host struct {
 	failed    failedStarts
 	// unfiltered passes new instances to FilterPorts.
 	unfiltered chan agent.Observed
+	// Seeds holds the memory of instances that have just ended. It counts as free, and a start releases it if necessary.
+	Seeds memory.Seeds
 }
 
 // New returns a Host, and passes the current configuration to its hypervisor. It panics if a dependency is missing.

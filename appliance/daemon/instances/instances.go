@@ -50,6 +50,8 @@ func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 // StartAlone carries out agent.StartAlone.
 func (h *Host) StartAlone(ctx context.Context, a agent.StartAlone) {
 	c := a.Claim
+	spec, _ := h.Hypervisor.Spec(c.Guest) // the hypervisor rejects an unknown guest
+	h.yieldSeeds(spec)
 	err := h.startAlone(ctx, c, a.NotAfter)
 	if err != nil {
 		h.Log.Error("cannot start the guest without a quorum", "guest", c.Guest, "epoch", c.Epoch, "error", err)

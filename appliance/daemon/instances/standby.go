@@ -44,10 +44,11 @@ func (h *Host) StandbyCheck(m replicated.Move) func(context.Context) error {
 	}
 }
 
-// withoutStandbys returns the capabilities c as they would be if this host kept no standby. A move takes over the
-// guest's own standby, and the cluster drops the standbys that are in its way.
+// withoutStandbys returns the capabilities c as they would be if this host kept no standby and no seed. A move takes
+// over the guest's own standby, and the cluster drops the standbys that are in its way.
 func (h *Host) withoutStandbys(c Capabilities) Capabilities {
 	s := h.Loop.State()
+	c.FreeMiB += h.Seeds.MiB()
 	for _, in := range h.Loop.View().Instances {
 		if !s.IsStandby(in.Guest, in.Epoch) {
 			continue
@@ -68,6 +69,7 @@ const roomPoll = 20 * time.Millisecond
 // notAfter; the start then fails or succeeds by itself.
 func (h *Host) awaitRoom(ctx context.Context, guest string, notAfter time.Duration) {
 	spec, _ := h.Hypervisor.Spec(guest) // the hypervisor rejects an unknown guest
+	h.yieldSeeds(spec)
 	ctx, cancel := context.WithTimeout(ctx, (notAfter-clock.Now())/2)
 	defer cancel()
 	dropped := func() bool { return hasDropped(h.Loop.State(), h.Self, h.Loop.View().Instances) }
@@ -77,6 +79,13 @@ func (h *Host) awaitRoom(ctx context.Context, guest string, notAfter time.Durati
 	ownCPUs := spec.Processors == vm.Dedicated || spec.Processors == vm.Realtime
 	// The memory is free only once the standby's migration process has exited too.
 	for (ownCPUs && dropped() || !memoryIsFree(spec)) && clock.Pause(ctx, roomPoll) {
+	}
+}
+
+// yieldSeeds frees the memory that is kept for later standbys, if the guest needs it.
+func (h *Host) yieldSeeds(s vm.Spec) {
+	if !memoryIsFree(s) {
+		h.Seeds.ReleaseAll()
 	}
 }
 

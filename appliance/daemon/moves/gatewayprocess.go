@@ -27,8 +27,8 @@ type gatewayProcess struct {
 }
 
 // spawnGateway starts a migration process, which then waits for its configuration.
-func spawnGateway(binary, role, moveDir string) (*gatewayProcess, error) {
-	g, err := supervise.Start(binary, role, moveDir, nil)
+func spawnGateway(binary, role, moveDir string, seed *os.File) (*gatewayProcess, error) {
+	g, err := supervise.Start(binary, role, moveDir, supervise.WithSeed(seed))
 	if err != nil {
 		return nil, err
 	}

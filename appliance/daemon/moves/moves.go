@@ -2,6 +2,7 @@ package moves
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"bumpless/ha/agent"
@@ -35,6 +36,7 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 		h.Log.Error("cannot prepare to receive the guest; it stays on its source host", "move", m.ID, "error", err)
 		h.Loop.Post(ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()})
 	case m.Standby:
+		h.keepSeed(m, m.Epoch)
 		h.watchStandby(ctx, m, h.Instances.StandbyCheck(m))
 	}
 }
@@ -91,7 +93,16 @@ func (h *Host) runGateway(ctx context.Context, m replicated.Move, role string, c
 	if err := h.moveDir(m.ID).create(); err != nil {
 		return err
 	}
-	g, err := h.gatewayOf(m, role)
+	var seed *os.File
+	if c, receives := cfg.(gatewayapi.DestinationConfig); receives && c.Standby {
+		if seed = h.Instances.Seeds.Take(m.Guest); seed != nil {
+			defer seed.Close()
+			h.Log.Info("the standby starts from the memory of the guest's last instance here", "standby", m.ID)
+			c.SeedFD = supervise.SeedFD
+			cfg = c
+		}
+	}
+	g, err := h.gatewayOf(m, role, seed)
 	if err != nil {
 		return err
 	}
@@ -127,13 +138,13 @@ func (h *Host) underXen(m replicated.Move) bool {
 }
 
 // gatewayOf returns an idle migration process for the move. If ExpectMove has started a process early, it is used.
-func (h *Host) gatewayOf(m replicated.Move, role string) (*gatewayProcess, error) {
+func (h *Host) gatewayOf(m replicated.Move, role string, seed *os.File) (*gatewayProcess, error) {
 	if role == source {
 		if g := h.expected.begin(m.ID); g != nil && g.Alive() {
 			return g, nil
 		}
 	}
-	return spawnGateway(h.Binary, role, string(h.moveDir(m.ID)))
+	return spawnGateway(h.Binary, role, string(h.moveDir(m.ID)), seed)
 }
 
 // onCommitTimeout is called when the source's migration process has handed the guest over (COMMIT message) and has

@@ -130,7 +130,7 @@ func (h *Host) spawnExpected(a agent.ExpectMove) (*gatewayProcess, error) {
 	if err := dir.create(); err != nil {
 		return nil, err
 	}
-	g, err := spawnGateway(h.Binary, source, string(dir))
+	g, err := spawnGateway(h.Binary, source, string(dir), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func ends(t *testing.T, done <-chan struct{}) {
 // arrives late.
 func TestMoveWorksWithoutPrestartedGateway(t *testing.T) {
 	h, dir, _ := expecting(t)
-	dead, err := spawnGateway("/bin/true", source, dir)
+	dead, err := spawnGateway("/bin/true", source, dir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,6 +36,7 @@ func (h *Host) RunStandby(ctx context.Context, a agent.RunStandby) {
 		h.standbyFailed(ctx, a.Move, err)
 		return
 	}
+	h.keepSeed(a.Move, a.Epoch)
 	h.watchStandby(ctx, a.Move, func(context.Context) error {
 		if !reflect.DeepEqual(settings, h.standbySettings()) {
 			return errors.New("the site's settings for moves or links have changed")
@@ -75,6 +76,28 @@ func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
 		g.standby.here = here
 	}
 	return nil
+}
+
+// seedLasts is how long the memory of an instance is kept after the migration process of its standby has exited.
+const seedLasts = time.Minute
+
+// keepSeed keeps the memory of this host's instance for the guest's next standby, which follows a move or a failure of
+// standby m. It must begin now, because the destination's QEMU exits by itself when its standby fails.
+func (h *Host) keepSeed(m replicated.Move, epoch uint64) {
+	g := h.gateways.get(m.ID)
+	pid, err := h.pidOf(m.Guest, epoch)
+	if g == nil || err != nil {
+		return // the standby has already failed
+	}
+	release := h.Instances.Seeds.Hold(m.Guest, pid)
+	h.tasks.Go(func(ctx context.Context) {
+		defer release()
+		select {
+		case <-g.Done:
+			clock.Pause(ctx, seedLasts)
+		case <-ctx.Done():
+		}
+	})
 }
 
 // isStandby reports whether cfg configures a migration process for a standby.

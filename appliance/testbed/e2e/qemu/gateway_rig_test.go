@@ -37,6 +37,7 @@ type rig struct {
 	epoch    uint64
 	last     uint64 // last epoch assigned
 	bootID   uint32
+	seed     *os.File // for a destination whose configuration has a SeedFD
 	// enter, if set, starts a gateway in its host's own network.
 	enter func(role string, start func() error) error
 }
@@ -163,6 +164,9 @@ func (r *rig) start(role string, config any) *side {
 	must(r.t, err)
 	s.stdout = out
 	s.cmd.Stderr = os.Stderr
+	if d, is := config.(gatewayapi.DestinationConfig); is && d.SeedFD != 0 {
+		s.cmd.ExtraFiles = []*os.File{r.seed}
+	}
 	if r.enter != nil {
 		err = r.enter(role, s.cmd.Start)
 	} else {

@@ -15,12 +15,15 @@ import (
 	"bumpless/appliance/testbed/e2e"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/memory"
+	"bumpless/migrate/supervise"
 )
 
 // standby is a move that waits for its command.
 type standby struct {
 	*move
-	config gatewayapi.SourceConfig
+	config      gatewayapi.SourceConfig
+	bytesToWarm float64 // traffic until the standby was warm
 }
 
 // beginStandby starts a standby on the other host.
@@ -33,7 +36,7 @@ func (r *rig) beginStandby(change func(*gatewayapi.SourceConfig, *gatewayapi.Des
 		}
 	})
 	m.source = r.start("source", config)
-	return standby{m, config}
+	return standby{move: m, config: config}
 }
 
 // report returns the standby's next report.
@@ -49,7 +52,8 @@ func (s standby) report() gatewayapi.StandbyReport {
 func (s standby) warm() standby {
 	s.t.Helper()
 	for range 60 {
-		if s.report().Warm {
+		report := s.report()
+		if s.bytesToWarm += report.LinkBytesPerS; report.Warm {
 			return s
 		}
 	}
@@ -174,7 +178,23 @@ func TestE2EStandbyIsCheapAndMovesAtOnce(t *testing.T) {
 	if sum := percent[0] + percent[1] + percent[2]; e2e.SpeedChecks && (sum > 5 || traffic > 1e6) {
 		t.Errorf("the standby takes %.1f %% of a core and %.0f bit/s; want at most 5 %% and 1 Mbit/s", sum, traffic)
 	}
+	var seeds memory.Seeds
+	defer seeds.Hold(rigGuest, r.pid(r.at, r.epoch))()
 	s.moveAndCompare()
+
+	if r.seed = seeds.Take(rigGuest); r.seed == nil {
+		t.Fatal("the old instance has left no seed")
+	}
+	defer r.seed.Close()
+	back := r.beginStandby(func(s *gatewayapi.SourceConfig, d *gatewayapi.DestinationConfig) {
+		comparesMemory(s, d)
+		d.SeedFD = supervise.SeedFD
+	}).warm()
+	t.Logf("warm after %.0f bytes, and after %.0f bytes with a seed", s.bytesToWarm, back.bytesToWarm)
+	if back.bytesToWarm > s.bytesToWarm/2 {
+		t.Error("the seed has saved less than half of the traffic")
+	}
+	back.moveAndCompare()
 
 	s = r.beginStandby(nil) // this move is commanded before the first copy
 	s.order()

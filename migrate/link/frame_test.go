@@ -54,7 +54,7 @@ func TestFramesAreBounded(t *testing.T) {
 		"nothing":             {nil, io.EOF},
 		"half a header":       {[]byte{1, 0, 0}, io.ErrUnexpectedEOF},
 		"type 0":              {frameBytes(0, 0, 0, 0), nil},
-		"unknown type":        {frameBytes(Type(len(names)), 0, 0, 0), nil},
+		"unknown type":        {frameBytes(byte(len(names)), 0, 0, 0), nil},
 		"truncated body":      {frameBytes(byte(Hello), 0, 0, 4, 1), io.ErrUnexpectedEOF},
 		"body missing":        {frameBytes(byte(Hello), 0, 0, 4), io.ErrUnexpectedEOF},
 		"control of 64 KiB+1": {frameBytes(byte(Hello), 0, 0, maxControl+1), ErrTooLong},

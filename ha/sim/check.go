@@ -154,6 +154,7 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 		c.checkEpoch(before, cmd)
 		c.checkSharing(before, cmd)
 		c.appliedToDisks(before, after, cmd)
+		c.appliedToStandbys(after)
 		c.checkGate(before, after, cmd)
 		if cmd.BeginMove != nil {
 			c.w.cancelSometimes(after.Moves[cmd.BeginMove.Guest])

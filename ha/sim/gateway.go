@@ -278,6 +278,7 @@ func (g *gateway) stop() {
 	if g.phase != asking || !g.enter(stopped) {
 		return
 	}
+	w.check.standbyCommits(g)
 	g.deadline = w.now + time.Duration(g.move.BudgetMs)*time.Millisecond - margin
 	g.later(g.deadline-w.now, func() {
 		if g.phase == stopped || g.phase == draining || g.phase == atReady {

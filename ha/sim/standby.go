@@ -65,6 +65,23 @@ func (d *daemon) takeOver(m replicated.Move) {
 	})
 }
 
+// standbyCommits checks that the destination of a move knows of that move when the source may stop the guest. It would
+// otherwise take the running guest for a standby, and kill it.
+func (c *checker) standbyCommits(g *gateway) {
+	if d := g.peer.d; d == g.peer.h.d && d.agent.State().IsStandby(g.move.Guest, g.move.Epoch) {
+		c.fail("move %s stops the guest, but host %s knows only its standby", g.move.ID, g.move.To)
+	}
+}
+
+// appliedToStandbys checks that no standby outlives the instance whose memory it has.
+func (c *checker) appliedToStandbys(after replicated.State) {
+	for name, b := range after.Standbys {
+		if g := after.Guests[name]; g.Owner != b.From || g.Instance > b.Epoch {
+			c.fail("standby %s outlives its source", b.ID)
+		}
+	}
+}
+
 // notWarm describes a guest that lacks a standby although it could have one, or an instance that a standby has left
 // behind. Otherwise it returns "".
 func (c *checker) notWarm() string {

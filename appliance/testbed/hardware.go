@@ -6,6 +6,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/host/atomicfile"
 )
@@ -44,6 +47,36 @@ func (c *Cluster) WarnOfDisk(host string, warnings byte) error {
 	return WriteDiskHealth(c.hardwareDir(host), warnings)
 }
 
+// WarnOfDiskUntilRead calls WarnOfDisk, waits until the host's daemon opens the disk's new health log, and returns the
+// time of that reading.
+func (c *Cluster) WarnOfDiskUntilRead(host string, warnings byte, limit time.Duration) (time.Time, error) {
+	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+	if err != nil {
+		return time.Time{}, err
+	}
+	events := os.NewFile(uintptr(fd), "inotify")
+	defer events.Close()
+	// Watch the new file before it replaces the old one, so that no reading is missed.
+	next := filepath.Join(c.options.Dir, "next-hardware")
+	if err := WriteDiskHealth(next, warnings); err != nil {
+		return time.Time{}, err
+	}
+	if _, err := unix.InotifyAddWatch(fd, filepath.Join(next, diskHealthFile), unix.IN_OPEN); err != nil {
+		return time.Time{}, err
+	}
+	err = errors.Join(events.SetReadDeadline(time.Now().Add(limit)),
+		os.Rename(filepath.Join(next, diskHealthFile), filepath.Join(c.hardwareDir(host), diskHealthFile)))
+	if err == nil {
+		_, err = events.Read(make([]byte, 4096))
+	}
+	if err != nil {
+		return time.Time{}, fmt.Errorf("wait for %s to read its disk's health: %w", host, err)
+	}
+	return time.Now(), nil
+}
+
+const diskHealthFile = "dev/nvme0"
+
 // WriteDiskHealth gives the hardware fixture in dir an NVMe disk that reports the critical warning bits.
 func WriteDiskHealth(dir string, warnings byte) error {
 	if err := os.MkdirAll(filepath.Join(dir, "dev"), 0o755); err != nil {
@@ -52,6 +85,6 @@ func WriteDiskHealth(dir string, warnings byte) error {
 	page := make([]byte, 512)
 	page[0] = warnings
 	// Write atomically, because the daemon may be reading the file.
-	path := filepath.Join(dir, "dev/nvme0")
+	path := filepath.Join(dir, diskHealthFile)
 	return atomicfile.Write(path, page, 0o644)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/migrate/policy"
 )
@@ -105,9 +106,8 @@ func linkName(bitsPerS int64, rttMs float64) string {
 
 // native is one of QEMU's built-in migration methods.
 type native struct {
-	name         string
-	capabilities []string
-	compression  string // the multifd-compression parameter
+	name string
+	pair.Native
 }
 
 // nativePrefix distinguishes QEMU's methods from the Bumpless policies, which also include one named precopy.
@@ -116,11 +116,11 @@ const nativePrefix = "qemu-"
 func isNative(method string) bool { return strings.HasPrefix(method, nativePrefix) }
 
 var natives = []native{
-	{name: nativePrefix + "precopy", compression: "none"},
-	{name: nativePrefix + "xbzrle", capabilities: []string{"xbzrle"}, compression: "none"},
-	{name: nativePrefix + "auto-converge", capabilities: []string{"auto-converge"}, compression: "none"},
-	{name: nativePrefix + "multifd-zstd", capabilities: []string{"multifd"}, compression: "zstd"},
-	{name: nativePrefix + "multifd-zero-page", capabilities: []string{"multifd"}, compression: "none"},
+	{nativePrefix + "precopy", pair.Native{Compression: "none"}},
+	{nativePrefix + "xbzrle", pair.Native{Capabilities: []string{"xbzrle"}, Compression: "none"}},
+	{nativePrefix + "auto-converge", pair.Native{Capabilities: []string{"auto-converge"}, Compression: "none"}},
+	{nativePrefix + "multifd-zstd", pair.MultifdZstd},
+	{nativePrefix + "multifd-zero-page", pair.Native{Capabilities: []string{"multifd"}, Compression: "none"}},
 }
 
 // defaultPolicy is the migration policy that a site uses by default.

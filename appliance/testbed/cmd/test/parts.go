@@ -250,6 +250,14 @@ var parts = []part{
 		script:   program("move-faults", "-count ${COUNT:-200} -seed ${SEED:-1} -resume=${RESUME:-0} $FLAGS"),
 	},
 	{
+		name:     "standby-faults",
+		tier:     long,
+		optional: true,
+		about:    "COUNT=100 moves from a warm standby with real daemons, half of them with a fault; SEED, CASES=REGEXP",
+		needs:    "guest build",
+		script:   program("standby", `-faults ${COUNT:-100} -seed ${SEED:-1} -only "$CASES" $FLAGS`),
+	},
+	{
 		name:     "site-faults",
 		tier:     long,
 		optional: true,
@@ -316,6 +324,14 @@ var parts = []part{
 		about:    "every load, link and method (hours); CASES=LOADS/LINKS/METHODS, RESUME=1",
 		needs:    "guest-userland build",
 		script:   program("bench-migrate", `-out out/bench -only "$CASES" -resume=${RESUME:-0} $FLAGS`),
+	},
+	{
+		name:     "standby",
+		tier:     bench,
+		optional: true,
+		about:    "evacuation of guests of SIZES=1024,4096,8192 MiB, and a standby's cost over MINUTES=60; CASES=REGEXP",
+		needs:    "guest build",
+		script:   program("standby", `-sizes ${SIZES:-1024,4096,8192} -minutes ${MINUTES:-60} -only "$CASES" $FLAGS`),
 	},
 	{
 		name:     "wan",

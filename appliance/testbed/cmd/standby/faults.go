@@ -1,0 +1,272 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/rows"
+	"bumpless/ha/replicated"
+)
+
+// The phases of a round in which a fault can begin.
+const (
+	warming    = "warming"    // the first copy is in progress
+	warm       = "warm"       // the standby is warm
+	switchover = "switchover" // the source is about to stop the guest, or has stopped it
+)
+
+// outage is how long a fault lasts that does not end by itself.
+const outage = time.Second
+
+// fault is something that goes wrong while the guest runs on the server from. inject returns when the fault is over.
+type fault struct {
+	name   string
+	inject func(s *site, from string) error
+	// beforeStop is true if the fault must precede the guest's stop. After the handover it would kill the guest, or leave
+	// the move in doubt, which the budget does not cover.
+	beforeStop bool
+}
+
+var faults = []fault{
+	{name: "kill-source-process", inject: func(s *site, from string) error {
+		return s.signal(syscall.SIGKILL, isGateway(source), from)
+	}},
+	{name: "kill-destination-process", inject: func(s *site, from string) error {
+		return s.signal(syscall.SIGKILL, isGateway(destination), other(from))
+	}},
+	{name: "freeze-destination-process", inject: func(s *site, from string) error {
+		defer s.signal(syscall.SIGCONT, isGateway(destination), other(from)) // its daemon may have killed it
+		return errors.Join(s.signal(syscall.SIGSTOP, isGateway(destination), other(from)), sleep(s.ctx, outage))
+	}},
+	{name: "kill-standby-qemu", beforeStop: true, inject: func(s *site, from string) error {
+		return s.signal(syscall.SIGKILL, isQEMU, other(from))
+	}},
+	{name: "kill-source-daemon", inject: func(s *site, from string) error { return s.restartDaemon(from) }},
+	{name: "kill-destination-daemon", inject: func(s *site, from string) error { return s.restartDaemon(other(from)) }},
+	{name: "cut-lan-a", inject: func(s *site, from string) error { return s.breakLAN(s.Bed.Cut, from, testbed.LANA) }},
+	{name: "stall-lan-b", inject: func(s *site, from string) error {
+		return s.breakLAN(s.Bed.Stall, other(from), testbed.LANB)
+	}},
+	{name: "power-cut-destination", beforeStop: true, inject: func(s *site, from string) error {
+		return errors.Join(s.Bed.PowerCut(other(from)), s.PowerOn(other(from)))
+	}},
+}
+
+// errNoTarget means that a fault came too late, because its process had exited.
+var errNoTarget = errors.New("the fault's process does not exist")
+
+func (s *site) signal(signal syscall.Signal, match func(process) bool, host string) error {
+	err := errNoTarget
+	for _, p := range s.processes(match, host) {
+		if syscall.Kill(p.pid, signal) == nil {
+			err = nil
+		}
+	}
+	return err
+}
+
+func (s *site) restartDaemon(host string) error {
+	return errors.Join(s.Bed.Host(host).KillDaemon(s.ctx), s.StartDaemon(host))
+}
+
+func (s *site) breakLAN(how func(host, lan string) error, host, lan string) error {
+	return errors.Join(how(host, lan), sleep(s.ctx, outage), s.Bed.Heal(host, lan))
+}
+
+// trial is a fault in a phase. The zero value has no fault.
+type trial struct {
+	phase string
+	fault
+}
+
+// Round is one line of faults.json.
+type Round struct {
+	N     int    `json:"n"`
+	Phase string `json:"phase,omitempty"`
+	Fault string `json:"fault,omitempty"`
+	// Injected is false if the round has no fault, or if its fault came too late.
+	Injected   bool     `json:"injected"`
+	Outcome    string   `json:"outcome"`
+	Reason     string   `json:"reason,omitempty"`
+	StopMs     float64  `json:"stop_ms"`
+	BlackoutMs float64  `json:"blackout_ms"` // the longest in the whole round
+	TookS      float64  `json:"took_s"`
+	Violations []string `json:"violations,omitempty"`
+}
+
+// campaign runs the rounds. A round waits for a warm standby and moves the guest. The observer on the station bus and
+// the guest's own checks decide whether it has kept the guarantees.
+func campaign(ctx context.Context, o options, dir string) error {
+	var deck []trial
+	for _, phase := range []string{warming, warm, switchover} {
+		for _, f := range faults {
+			if o.only.MatchString(phase + "/" + f.name) {
+				deck = append(deck, trial{phase, f})
+			}
+		}
+	}
+	if len(deck) == 0 {
+		return fmt.Errorf("-only %q selects no fault", o.only)
+	}
+	random := rand.New(rand.NewPCG(o.seed, 0))
+	random.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
+	results, err := rows.Open[Round](o.Out, "faults.json", false)
+	if err != nil {
+		return err
+	}
+	defer results.Close()
+	s := newSite(ctx, o, kernelMiB)
+	s.standby, s.withHook = "warm", true
+	s.guest.Settings.SvID, s.guest.Settings.VerifyPassMs = "", 500
+	err = s.run(o, filepath.Join(dir, "faults"), func() error {
+		for n := 1; n <= o.faults; n++ {
+			var t trial
+			if n%2 == 0 {
+				t = deck[(n/2-1)%len(deck)]
+			}
+			r := Round{N: n, Phase: t.phase, Fault: t.name}
+			if err := s.round(&r, t, time.Duration(random.IntN(40))*time.Millisecond); err != nil {
+				return fmt.Errorf("round %d (%s %s): %w", n, t.phase, t.name, err)
+			}
+			logf("%3d  %-10s %-26s %s, stop %.0f ms, blackout %.0f ms %s %s", n, r.Phase, r.Fault, r.Outcome, r.StopMs,
+				r.BlackoutMs, r.Reason, strings.ToUpper(strings.Join(r.Violations, "; ")))
+			if err := results.Add(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return errors.Join(err, summarize(results.Rows))
+}
+
+// round runs one round. A fault in the switchover begins delay after the source is allowed to stop the guest.
+func (s *site) round(r *Round, t trial, delay time.Duration) error {
+	began, from := time.Now(), s.at()
+	s.Observer.Forget(began.Add(-time.Second))
+	inject := func() error {
+		err := t.inject(s, from)
+		if r.Injected = err == nil; errors.Is(err, errNoTarget) {
+			return nil
+		}
+		return err
+	}
+	if err := s.prepare(t, inject); err != nil {
+		return err
+	}
+	before, err := s.status()
+	if err != nil {
+		return err
+	}
+	over := func() error { return nil }
+	if t.phase == switchover {
+		if over, err = s.atStop(inject, t.beforeStop, delay); err != nil {
+			return err
+		}
+	}
+	id, err := s.move()
+	if err != nil {
+		return errors.Join(err, over())
+	}
+	end, result, err := s.outcome(id)
+	if err := errors.Join(err, over()); err != nil {
+		return err
+	}
+	r.Outcome, r.Reason, r.StopMs = end.Outcome, end.Reason, result.StopMs
+	if err := s.await("the guest to check itself", s.verifies()); err != nil {
+		return err
+	}
+	broken, blackout := s.violations(began)
+	if id != replicated.MoveID(guestName, before.Epoch) {
+		broken = append(broken, "the move did not use the standby")
+	}
+	if t.phase != switchover && r.Outcome != string(replicated.Moved) {
+		broken = append(broken, "a move without a fault has failed")
+	}
+	r.Violations, r.BlackoutMs, r.TookS = broken, ms(blackout), time.Since(began).Seconds()
+	return nil
+}
+
+// prepare injects a fault that precedes the move, and waits for a warm standby.
+func (s *site) prepare(t trial, inject func() error) error {
+	if t.phase == warming {
+		if err := s.awaitWarming(); err != nil {
+			return err
+		}
+	} else if err := s.await("a warm standby", s.warm); err != nil || t.phase != warm {
+		return err
+	}
+	// The status lags behind the fault by up to two reports of the migration process.
+	return errors.Join(inject(), sleep(s.ctx, 2*time.Second), s.await("the standby to recover", s.warm))
+}
+
+// awaitWarming restarts the guest's standby, and returns when the first copy of the new standby is in progress.
+func (s *site) awaitWarming() error {
+	if err := s.await("a warm standby", s.warm); err != nil {
+		return err
+	}
+	if err := s.signal(syscall.SIGKILL, isGateway(source), s.at()); err != nil {
+		return err
+	}
+	// A first copy fills the LANs for about half a second. Nothing else sends 1 MiB in 50 ms.
+	for end := time.Now().Add(patience); time.Now().Before(end); {
+		before, errBefore := s.Bed.LinkBytes(s.at())
+		slept := sleep(s.ctx, 50*time.Millisecond)
+		after, errAfter := s.Bed.LinkBytes(s.at())
+		if err := errors.Join(errBefore, slept, errAfter); err != nil || after-before > 1<<20 {
+			return err
+		}
+	}
+	return fmt.Errorf("waited %v for the first copy of a standby", patience)
+}
+
+// atStop arranges for inject to be called when the next move stops the guest. over waits for inject's result.
+func (s *site) atStop(inject func() error, before bool, delay time.Duration) (over func() error, err error) {
+	ctx, cancel := context.WithCancel(s.ctx)
+	injected := make(chan error, 1)
+	asked, err := s.BeforeStop(ctx, func() error {
+		if before {
+			go func() { injected <- inject() }()
+			return sleep(s.ctx, 100*time.Millisecond) // for the fault to take effect
+		}
+		time.AfterFunc(delay, func() { injected <- inject() })
+		return nil
+	})
+	if err != nil {
+		cancel()
+		return nil, err
+	}
+	return func() error {
+		cancel()
+		if err := <-asked; err != nil {
+			return fmt.Errorf("the move has ended before its switchover: %w", err)
+		}
+		return <-injected
+	}, nil
+}
+
+// summarize prints the totals, and returns an error if a round has violated a guarantee.
+func summarize(rounds []Round) error {
+	outcomes, injected, longest := map[string]int{}, 0, 0.0
+	for _, r := range rounds {
+		outcomes[r.Outcome]++
+		longest = max(longest, r.BlackoutMs)
+		if r.Injected {
+			injected++
+		}
+	}
+	fmt.Printf("\n%d moves, %d faults injected, outcomes %v, longest blackout %.0f ms\n", len(rounds), injected,
+		outcomes, longest)
+	broken := slices.DeleteFunc(slices.Clone(rounds), func(r Round) bool { return len(r.Violations) == 0 })
+	if len(broken) > 0 {
+		return fmt.Errorf("%d rounds have violated a guarantee, first round %d", len(broken), broken[0].N)
+	}
+	return nil
+}

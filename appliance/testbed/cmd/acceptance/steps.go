@@ -58,7 +58,7 @@ var steps = []step{{
 	name: "panic", title: "a protection's kernel panics",
 	run: (*story).panicked,
 }, {
-	name: "disk", title: "a server's disk is failing",
+	name: "disk", title: "a server's disk is failing, and its guests leave from warm standbys",
 	run: (*story).failingDisk, demo: true,
 }, {
 	name: "power", title: "a server loses its power",
@@ -320,10 +320,10 @@ func (s *story) panicked() error {
 func (s *story) failingDisk() error {
 	host := refsite.HostB
 	s.via = other(host)
-	s.logf("the NVMe disk of %s reports that it has become read-only; the site reacts by itself", host)
+	s.logf("the NVMe disk of %s reports that it wears out; the site warms standbys of its guests by itself", host)
 	return s.moving(
-		func() error { return s.site.SetDiskWarnings(host, testbed.DiskReadOnly) },
-		func() error { return s.awaitOn(other(host), refsite.Guests...) },
+		func() error { return s.site.SetDiskWarnings(host, testbed.DiskSpareLow) },
+		func() error { return s.evacuate(host) },
 		s.command("status"),
 		func() error {
 			s.logf("%s is empty, and its disk is repaired; it reports a better health after at most 20 s", host)
@@ -331,6 +331,48 @@ func (s *story) failingDisk() error {
 		},
 		s.awaitApart,
 	)
+}
+
+// evacuate waits for warm standbys of the host's guests, lets its disk fail, and checks that the moves use the standbys.
+func (s *story) evacuate(host string) error {
+	guests, epochs := s.guestsOn(host, refsite.Guests), map[string]uint64{}
+	err := s.awaitStatus("warm standbys", func(status api.Status) error {
+		for _, g := range status.Guests {
+			if slices.Contains(guests, g.Name) && (g.Standby == nil || g.Standby.State != api.StandbyWarm) {
+				return fmt.Errorf("the standby of %s is %+v", g.Name, g.Standby)
+			}
+			epochs[g.Name] = g.Epoch
+		}
+		return nil
+	})
+	if err := errors.Join(err, s.do("status")); err != nil {
+		return err
+	}
+	s.logf("the disk of %s becomes read-only; the site reads its sensors once a second", host)
+	failed := s.now()
+	if err := s.site.SetDiskWarnings(host, testbed.DiskReadOnly); err != nil {
+		return err
+	}
+	if err := s.awaitOn(other(host), guests...); err != nil {
+		return err
+	}
+	status, err := s.status()
+	if err != nil {
+		return err
+	}
+	for _, g := range status.Guests {
+		if !slices.Contains(guests, g.Name) {
+			continue
+		}
+		if g.Epoch != epochs[g.Name] { // any other move needs a new instance
+			return fmt.Errorf("%s has not moved from its standby", g.Name)
+		}
+		seen := s.site.Bus.Between(s.site.Guest(g.Name).Settings.GocbRef, failed, s.now())
+		first := seen[slices.IndexFunc(seen, func(x observer.Sighting) bool { return x.Source != host })]
+		s.logf("%s has moved from its warm standby, and publishes from %s %.2f s after the disk's failure",
+			g.Name, first.Source, first.At.Sub(failed).Seconds())
+	}
+	return nil
 }
 
 func (s *story) powerCut() error {

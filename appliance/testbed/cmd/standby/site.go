@@ -180,7 +180,11 @@ func (s *site) settled() error {
 
 // warm returns an error unless the guest has a warm standby.
 func (s *site) warm() error {
-	return errors.New("TODO")
+	g, err := s.status()
+	if err == nil && (g.Standby == nil || g.Standby.State != api.StandbyWarm) {
+		err = fmt.Errorf("the guest's standby is %+v", g.Standby)
+	}
+	return err
 }
 
 // move requests a move to the other server and returns its ID.

@@ -45,13 +45,12 @@ type site struct {
 	ctx      context.Context
 	guest    testbed.GuestOptions
 	logs     string // folder for the daemons' logs
-	standby  string // the guest's standby setting
 	withHook bool   // whether moves call the before_stop program
 }
 
 // newSite describes a site whose guest has a replicated disk and the default standby setting.
 func newSite(ctx context.Context, o options, mib int) *site {
-	return &site{ctx: ctx, logs: o.Out, standby: "auto", guest: testbed.GuestOptions{
+	return &site{ctx: ctx, logs: o.Out, guest: testbed.GuestOptions{
 		Name: guestName, MemoryMiB: mib, BudgetMs: o.budgetMs, Preferred: servers[0], Settings: protection.Defaults(),
 		DiskMiB: diskMiB, Replicate: true,
 	}}
@@ -98,7 +97,6 @@ func (s *site) edit(text string) string {
 	return strings.NewReplacer(
 		"memory_for_guests_mib: 2048", fmt.Sprint("memory_for_guests_mib: ", 2*s.guest.MemoryMiB+2048),
 		testbed.BootLine, bootLine,
-		"    budget_ms:", "    standby: "+s.standby+"\n    budget_ms:",
 	).Replace(text)
 }
 

@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
 	"bumpless/appliance/testbed/refsite"
+	"bumpless/ha/replicated"
 )
 
 // step is one part of the story. It begins with a healthy site. After run, the story waits until the site is healthy
@@ -335,13 +336,16 @@ func (s *story) failingDisk() error {
 
 // evacuate waits for warm standbys of the host's guests, lets its disk fail, and checks that the moves use the standbys.
 func (s *story) evacuate(host string) error {
-	guests, epochs := s.guestsOn(host, refsite.Guests), map[string]uint64{}
+	guests, standbys := s.guestsOn(host, refsite.Guests), map[string]string{}
 	err := s.awaitStatus("warm standbys", func(status api.Status) error {
 		for _, g := range status.Guests {
-			if slices.Contains(guests, g.Name) && (g.Standby == nil || g.Standby.State != api.StandbyWarm) {
-				return fmt.Errorf("the standby of %s is %+v", g.Name, g.Standby)
+			if !slices.Contains(guests, g.Name) {
+				continue
 			}
-			epochs[g.Name] = g.Epoch
+			if g.Standby == nil || g.Standby.State != api.StandbyWarm {
+				return fmt.Errorf("the standby of %s is %v", g.Name, g.Standby)
+			}
+			standbys[g.Name] = g.Standby.Report.ID
 		}
 		return nil
 	})
@@ -356,23 +360,19 @@ func (s *story) evacuate(host string) error {
 	if err := s.awaitOn(other(host), guests...); err != nil {
 		return err
 	}
-	status, err := s.status()
-	if err != nil {
-		return err
-	}
-	for _, g := range status.Guests {
-		if !slices.Contains(guests, g.Name) {
-			continue
-		}
-		if g.Epoch != epochs[g.Name] { // any other move needs a new instance
-			return fmt.Errorf("%s has not moved from its standby", g.Name)
-		}
-		seen := s.site.Bus.Between(s.site.Guest(g.Name).Settings.GocbRef, failed, s.now())
+	for _, guest := range guests {
+		seen := s.site.Bus.Between(s.site.Guest(guest).Settings.GocbRef, failed, s.now())
 		first := seen[slices.IndexFunc(seen, func(x observer.Sighting) bool { return x.Source != host })]
-		s.logf("%s has moved from its warm standby, and publishes from %s %.2f s after the disk's failure",
-			g.Name, first.Source, first.At.Sub(failed).Seconds())
+		s.logf("%s publishes from %s, %.2f s after the disk's failure", guest, first.Source, first.At.Sub(failed).Seconds())
 	}
-	return nil
+	return s.awaitStatus("the standbys to be the guests' instances", func(status api.Status) error {
+		for _, g := range status.Guests {
+			if id, ok := standbys[g.Name]; ok && replicated.MoveID(g.Name, g.Epoch) != id {
+				return fmt.Errorf("%s runs as instance %d, and its standby was %s", g.Name, g.Epoch, id)
+			}
+		}
+		return nil
+	})
 }
 
 func (s *story) powerCut() error {

@@ -161,10 +161,7 @@ func (s *site) round(r *Round, t trial, delay time.Duration) error {
 	if err := s.prepare(t, inject); err != nil {
 		return err
 	}
-	before, err := s.status()
-	if err != nil {
-		return err
-	}
+	var err error
 	over := func() error { return nil }
 	if t.phase == switchover {
 		if over, err = s.atStop(inject, t.beforeStop, delay); err != nil {
@@ -184,7 +181,7 @@ func (s *site) round(r *Round, t trial, delay time.Duration) error {
 		return err
 	}
 	broken, blackout := s.violations(began)
-	if id != replicated.MoveID(guestName, before.Epoch) {
+	if id != s.standbyID {
 		broken = append(broken, "the move did not use the standby")
 	}
 	if t.phase != switchover && r.Outcome != string(replicated.Moved) {
@@ -204,7 +201,8 @@ func (s *site) prepare(t trial, inject func() error) error {
 		return err
 	}
 	// The status lags behind the fault by up to two reports of the migration process.
-	return errors.Join(inject(), sleep(s.ctx, 2*time.Second), s.await("the standby to recover", s.warm))
+	reported := time.Now().Add(2 * time.Second)
+	return errors.Join(inject(), sleep(s.ctx, time.Until(reported)), s.await("the standby to recover", s.warm))
 }
 
 // awaitWarming restarts the guest's standby, and returns when the first copy of the new standby is in progress.

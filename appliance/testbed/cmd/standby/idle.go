@@ -51,20 +51,17 @@ func measureIdle(ctx context.Context, o options, dir string) (idle *Idle, err er
 		if err := s.warmUp(); err != nil {
 			return err
 		}
-		before, err := s.status()
-		if err != nil {
-			return err
-		}
+		first := s.standbyID
 		logf("with a warm standby")
 		with, err := s.observe(length)
 		if err != nil {
 			return err
 		}
 		idle = &Idle{without, with}
-		if after, err := s.status(); err != nil || after.Epoch != before.Epoch {
-			return errors.Join(err, errors.New("the standby or the guest was restarted"))
+		if err := s.warm(); err != nil || s.standbyID != first {
+			return errors.Join(err, errors.New("the standby has not lasted"))
 		}
-		return s.warm()
+		return nil
 	})
 	return idle, err
 }

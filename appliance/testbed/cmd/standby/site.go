@@ -22,7 +22,7 @@ const (
 	// kernelMiB is the memory that the guest's kernel uses. The benchmark fills the rest from outside.
 	kernelMiB = 160
 	bootLine  = testbed.BootLine + " mem=160M"
-	diskMiB   = 8
+	diskMiB   = 2
 	// linkBitsPerS is the bandwidth between the servers. A site's two LANs have half of it each, because a move uses
 	// both and QEMU's migration can use only one.
 	linkBitsPerS = 1_000_000_000
@@ -42,16 +42,19 @@ func other(server string) string {
 // site is two servers and a witness with one guest.
 type site struct {
 	*testbed.Cluster
-	ctx      context.Context
-	guest    testbed.GuestOptions
-	logs     string // folder for the daemons' logs
-	withHook bool   // whether moves call the before_stop program
+	ctx       context.Context
+	guest     testbed.GuestOptions
+	logs      string // folder for the daemons' logs
+	standbyID string // of the last standby that was seen warm
+	withHook  bool   // whether moves call the before_stop program
 }
 
 // newSite describes a site whose guest has a replicated disk and the default standby setting.
 func newSite(ctx context.Context, o options, mib int) *site {
+	settings := protection.Defaults()
+	settings.DiskMiB = diskMiB
 	return &site{ctx: ctx, logs: o.Out, guest: testbed.GuestOptions{
-		Name: guestName, MemoryMiB: mib, BudgetMs: o.budgetMs, Preferred: servers[0], Settings: protection.Defaults(),
+		Name: guestName, MemoryMiB: mib, BudgetMs: o.budgetMs, Preferred: servers[0], Settings: settings,
 		DiskMiB: diskMiB, Replicate: true,
 	}}
 }
@@ -179,10 +182,14 @@ func (s *site) settled() error {
 // warm returns an error unless the guest has a warm standby.
 func (s *site) warm() error {
 	g, err := s.status()
-	if err == nil && (g.Standby == nil || g.Standby.State != api.StandbyWarm) {
-		err = fmt.Errorf("the guest's standby is %+v", g.Standby)
+	if err != nil {
+		return err
 	}
-	return err
+	if g.Standby == nil || g.Standby.State != api.StandbyWarm {
+		return fmt.Errorf("the guest's standby is %v", g.Standby)
+	}
+	s.standbyID = g.Standby.Report.ID
+	return nil
 }
 
 // move requests a move to the other server and returns its ID.

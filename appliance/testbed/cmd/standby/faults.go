@@ -127,13 +127,14 @@ func campaign(ctx context.Context, o options, dir string) error {
 	s.guest.Standby, s.withHook = "warm", true
 	s.guest.Settings.SvID, s.guest.Settings.VerifyPassMs = "", 500
 	err = s.run(o, filepath.Join(dir, "faults"), func() error {
+		s.checked = time.Now()
 		for n := 1; n <= o.faults; n++ {
 			var t trial
 			if n%2 == 0 {
 				t = deck[(n/2-1)%len(deck)]
 			}
 			r := Round{N: n, Phase: t.phase, Fault: t.name}
-			if err := s.round(&r, t, time.Duration(random.IntN(40))*time.Millisecond); err != nil {
+			if err := s.round(&r, t, time.Duration(random.IntN(40))*time.Millisecond, n == o.faults); err != nil {
 				return fmt.Errorf("round %d (%s %s): %w", n, t.phase, t.name, err)
 			}
 			logf("%3d  %-10s %-26s %s, stop %.0f ms, blackout %.0f ms %s %s", n, r.Phase, r.Fault, r.Outcome, r.StopMs,
@@ -148,9 +149,9 @@ func campaign(ctx context.Context, o options, dir string) error {
 }
 
 // round runs one round. A fault in the switchover begins delay after the source is allowed to stop the guest.
-func (s *site) round(r *Round, t trial, delay time.Duration) error {
-	began, from := time.Now(), s.at()
-	s.Observer.Forget(began.Add(-time.Second))
+// To save time, the guest checks its memory after a move while the next round's standby warms up.
+func (s *site) round(r *Round, t trial, delay time.Duration, last bool) (err error) {
+	began, from, verified := time.Now(), s.at(), s.verifies()
 	inject := func() error {
 		err := t.inject(s, from)
 		if r.Injected = err == nil; errors.Is(err, errNoTarget) {
@@ -158,10 +159,12 @@ func (s *site) round(r *Round, t trial, delay time.Duration) error {
 		}
 		return err
 	}
-	if err := s.prepare(t, inject); err != nil {
+	if err := s.beforeMove(r, inject); err != nil {
 		return err
 	}
-	var err error
+	if err := errors.Join(s.await("the guest to check itself", verified), s.await("a warm standby", s.warm)); err != nil {
+		return err
+	}
 	over := func() error { return nil }
 	if t.phase == switchover {
 		if over, err = s.atStop(inject, t.beforeStop, delay); err != nil {
@@ -177,52 +180,60 @@ func (s *site) round(r *Round, t trial, delay time.Duration) error {
 		return err
 	}
 	r.Outcome, r.Reason, r.StopMs = end.Outcome, end.Reason, result.StopMs
-	if err := s.await("the guest to check itself", s.verifies()); err != nil {
-		return err
+	moved := r.Outcome == string(replicated.Moved)
+	if moved {
+		err = s.awaitOn(other(from))
 	}
-	broken, blackout := s.violations(began)
+	if last {
+		err = errors.Join(err, s.await("the guest to check itself", s.verifies()))
+	}
+	checked := time.Now()
+	broken, blackout := s.violations(s.checked)
+	s.checked = checked
+	s.Observer.Forget(began)
 	if id != s.standbyID {
 		broken = append(broken, "the move did not use the standby")
 	}
-	if t.phase != switchover && r.Outcome != string(replicated.Moved) {
+	if t.phase != switchover && !moved {
 		broken = append(broken, "a move without a fault has failed")
 	}
 	r.Violations, r.BlackoutMs, r.TookS = broken, ms(blackout), time.Since(began).Seconds()
-	return nil
+	return err
 }
 
-// prepare injects a fault that precedes the move, and waits for a warm standby.
-func (s *site) prepare(t trial, inject func() error) error {
-	if t.phase == warming {
-		if err := s.awaitWarming(); err != nil {
-			return err
+// beforeMove injects the round's fault if it precedes the move.
+func (s *site) beforeMove(r *Round, inject func() error) (err error) {
+	switch r.Phase {
+	case warming:
+		if err = s.awaitFirstCopy(); s.warm() == nil {
+			r.Phase = warm // the copy was quicker than this program
 		}
-	} else if err := s.await("a warm standby", s.warm); err != nil || t.phase != warm {
+	case warm:
+		err = s.await("a warm standby", s.warm)
+	default:
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	// The status lags behind the fault by up to two reports of the migration process.
 	reported := time.Now().Add(2 * time.Second)
-	return errors.Join(inject(), sleep(s.ctx, time.Until(reported)), s.await("the standby to recover", s.warm))
+	return errors.Join(inject(), sleep(s.ctx, time.Until(reported)))
 }
 
-// awaitWarming restarts the guest's standby, and returns when the first copy of the new standby is in progress.
-func (s *site) awaitWarming() error {
-	if err := s.await("a warm standby", s.warm); err != nil {
-		return err
-	}
-	if err := s.signal(syscall.SIGKILL, isGateway(source), s.at()); err != nil {
-		return err
-	}
-	// A first copy fills the LANs for about half a second. Nothing else sends 1 MiB in 50 ms.
-	for end := time.Now().Add(patience); time.Now().Before(end); {
-		before, errBefore := s.Bed.LinkBytes(s.at())
-		slept := sleep(s.ctx, 50*time.Millisecond)
-		after, errAfter := s.Bed.LinkBytes(s.at())
-		if err := errors.Join(errBefore, slept, errAfter); err != nil || after-before > 1<<20 {
-			return err
+// awaitFirstCopy waits until the standby that follows a move has received its first MiB.
+func (s *site) awaitFirstCopy() error {
+	from, before := s.at(), int64(0)
+	return s.await("the first copy of a standby", func() error {
+		sent, err := s.Bed.LinkBytes(from)
+		if before == 0 || len(s.processes(isGateway(destination), other(from))) == 0 {
+			before = sent
 		}
-	}
-	return fmt.Errorf("waited %v for the first copy of a standby", patience)
+		if err == nil && sent-before < 1<<20 {
+			err = errors.New("it has not begun")
+		}
+		return err
+	})
 }
 
 // atStop arranges for inject to be called when the next move stops the guest. over waits for inject's result.

@@ -44,9 +44,10 @@ type site struct {
 	*testbed.Cluster
 	ctx       context.Context
 	guest     testbed.GuestOptions
-	logs      string // folder for the daemons' logs
-	standbyID string // of the last standby that was seen warm
-	withHook  bool   // whether moves call the before_stop program
+	logs      string    // folder for the daemons' logs
+	standbyID string    // of the last standby that was seen warm
+	checked   time.Time // until when the rounds have evaluated the guest's frames
+	withHook  bool      // whether moves call the before_stop program
 }
 
 // newSite describes a site whose guest has a replicated disk and the default standby setting.
@@ -106,7 +107,7 @@ func (s *site) edit(text string) string {
 // await polls until done returns nil. It returns the last error if that takes longer than patience.
 func (s *site) await(what string, done func() error) error {
 	began := time.Now()
-	for reminded := began; ; time.Sleep(min(10*time.Millisecond+time.Since(began)/10, 200*time.Millisecond)) {
+	for reminded := began; ; time.Sleep(min(10*time.Millisecond+time.Since(began)/50, 200*time.Millisecond)) {
 		err := done()
 		switch {
 		case err == nil:

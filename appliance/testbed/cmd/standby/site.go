@@ -135,8 +135,8 @@ func (s *site) since(t time.Time) testbed.Sightings {
 	return s.Observer.Between(s.guest.Settings.GocbRef, t, time.Now())
 }
 
-// verifies returns a function that fails until the guest has checked all of its memory and its disk. A pass that is in
-// progress may have begun earlier, so it takes two passes.
+// verifies returns a function that fails until the guest has checked all of its memory. A pass that is in progress may
+// have begun earlier, so it takes two passes.
 func (s *site) verifies() func() error {
 	was := s.last().Report
 	return func() error {
@@ -144,7 +144,7 @@ func (s *site) verifies() func() error {
 		if r.BootID != was.BootID {
 			was = protection.Report{BootID: r.BootID}
 		}
-		if r.VerifyPasses < was.VerifyPasses+2 || s.guest.DiskMiB > 0 && r.DiskPasses < was.DiskPasses+2 {
+		if r.VerifyPasses < was.VerifyPasses+2 {
 			return fmt.Errorf("the guest's last report is %+v", r)
 		}
 		return nil

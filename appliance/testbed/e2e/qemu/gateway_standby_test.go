@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"bumpless/appliance/testbed/e2e"
+	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/memory"
@@ -156,7 +157,7 @@ func (s standby) cpuTimes() [3]time.Duration {
 }
 
 func TestE2EStandbyIsCheapAndMovesAtOnce(t *testing.T) {
-	r := newRig(t, 2000)
+	r := newRig(t, 2000, []protection.Region{}...) // an idle guest
 	r.boot()
 	shapeLoopback(t, "1gbit")
 	s := r.beginStandby(comparesMemory).warm()

@@ -41,6 +41,7 @@ type hello struct {
 	Connection int    `json:"connection"`
 	Total      int    `json:"connections"`
 	Key        []byte `json:"key,omitempty"`
+	Standby    bool   `json:"standby,omitempty"`
 }
 
 func sendHello(c link.Conn, h hello) error {
@@ -88,7 +89,7 @@ func newPeers(t *testing.T, b *bench, connections int) (*peer, []link.Conn) {
 		must(t, c.Handshake())
 		h := hello{Version: link.Version, Move: "m", Guest: "g", Connection: i, Total: connections}
 		if i == 0 {
-			h.Key = make([]byte, 16)
+			h.Key, h.Standby = make([]byte, 16), b.source.Standby
 		}
 		must(t, sendHello(c, h))
 		conns = append(conns, c)
@@ -121,6 +122,25 @@ func digestOf(t *testing.T, pages ...link.Page) link.Frame {
 		d.Replace(digest.Tag{}, h.Tag(int(p.Block), uint64(p.Index), p.Data))
 	}
 	return link.Frame{Type: link.Digest, Body: d.Bytes()}
+}
+
+func TestStandbyDestinationRejectsShortcuts(t *testing.T) {
+	tail, commit, move := link.Frame{Type: link.Tail}, link.Frame{Type: link.Commit}, link.Frame{Type: link.Move}
+	for want, frames := range map[string][]link.Frame{
+		"a TAIL frame from a standby":                 {tail},
+		"a COMMIT frame from a standby":               {commit},
+		"a COMMIT frame instead of the expected TAIL": {move, commit},
+		"not a standby":                               {move, move},
+	} {
+		p, _ := newPeers(t, newStandby(t).bench, 1)
+		for _, f := range append([]link.Frame{configFrame, startFrame(64 * stream.PageSize)}, frames...) {
+			must(t, link.Write(p.conn, f))
+		}
+		r := <-p.result
+		if status, _ := p.dst.is(); status == "running" || !strings.Contains(r.Reason, want) {
+			t.Errorf("%s %q, QEMU %s; want a failure with %q", r.Outcome, r.Reason, status, want)
+		}
+	}
 }
 
 func TestDestinationRejectsBadFrames(t *testing.T) {
@@ -161,6 +181,7 @@ func TestDestinationRejectsBadFrames(t *testing.T) {
 		{"COMMIT first", []link.Frame{configFrame, startFrame(size), commit}, "a COMMIT frame instead of the expected TAIL"},
 		{"COMMIT instead of a digest", []link.Frame{configFrame, startFrame(size), barrier, tail, commit},
 			"a COMMIT frame instead of the expected DIGEST"},
+		{"MOVE without a standby", []link.Frame{configFrame, {Type: link.Move}}, "not a standby"},
 		{"a frame of the destination", []link.Frame{configFrame, {Type: link.Ready}}, "unexpected READY"},
 		{"the source gives up", []link.Frame{configFrame, startFrame(size), {Type: link.Abort, Body: []byte("tired")}},
 			"gave up: tired"},

@@ -8,8 +8,8 @@ import (
 
 // Times that a move needs in addition to its transfer. They are rough, because they depend on the hardware.
 const (
-	// takeOverTime covers the Raft commits and the checks before a move takes a standby over.
-	takeOverTime = 100 * time.Millisecond
+	// takeOverTime covers the leader's decision, the Raft commits and the checks before a move takes a standby over.
+	takeOverTime = 200 * time.Millisecond
 	// startTime covers the start of the destination's hypervisor and of the migration processes.
 	startTime = time.Second
 )

@@ -74,7 +74,7 @@ func TestStandbyStateEvacuationTimeAndAlarm(t *testing.T) {
 		{"not begun", func(*standbys) {}, "preparing", "about 10 s", true},
 		{"copying", func(v *standbys) { v.report(api.StandbyReport{ID: "g-2", CopiedPercent: 50}, 0) },
 			"copying 50 % on b", "about 6 s", true},
-		{"warm", func(v *standbys) { v.report(warmReport, 0) }, "warm on b", "0.3 s", false},
+		{"warm", func(v *standbys) { v.report(warmReport, 0) }, "warm on b", "0.4 s", false},
 		{"lagging", func(v *standbys) { v.report(api.StandbyReport{ID: "g-2", CopiedPercent: 100}, 0) },
 			"lagging on b", "unknown", true},
 		{"the report of an earlier standby", func(v *standbys) { v.report(api.StandbyReport{ID: "g-1", Warm: true}, 0) },
@@ -165,7 +165,7 @@ func TestFollowPreparation(t *testing.T) {
 		later func(*standbys) // after 3 s
 		want  string
 	}{
-		{"warm", func(v *standbys) { v.report(warmReport, 0) }, "preparing, warm, prepared after 3s: 0.3 s"},
+		{"warm", func(v *standbys) { v.report(warmReport, 0) }, "preparing, warm, prepared after 3s: 0.4 s"},
 		{"no room", func(v *standbys) { v.editHost("b", func(h *replicated.Host) { h.MemoryMiB = 10 }) },
 			"preparing, none, standbyrefused after 8s: about 10 s"},
 		{"stuck", func(*standbys) {}, "preparing, standbyrefused after 1m37.5s: about 10 s"},

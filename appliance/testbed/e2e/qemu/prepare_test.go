@@ -58,10 +58,12 @@ func TestE2EAPreparedDrainMovesItsGuestsFromStandbys(t *testing.T) {
 		t.Fatalf("the guests are %+v; want two standbys", s.Guests)
 	}
 	expect("drain host-a", "guest "+guest1+" moved", "guest "+guest2+" moved", "can be switched off")
+	var moves []string
 	for _, g := range s.Guests {
 		if g.Standby.Report == nil {
 			t.Fatalf("the standby of %s is %v; want a report", g.Name, g.Standby)
 		}
-		expect("events", "move="+g.Standby.Report.ID)
+		moves = append(moves, "move="+g.Standby.Report.ID)
 	}
+	expect("events", moves...)
 }

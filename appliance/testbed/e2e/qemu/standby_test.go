@@ -1,0 +1,177 @@
+package qemu
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"bumpless/appliance/api"
+	"bumpless/appliance/config"
+	. "bumpless/appliance/testbed"
+	"bumpless/appliance/testbed/e2e"
+	"bumpless/ha/replicated"
+)
+
+// newStandbyCluster starts a cluster whose guest has a replicated disk and always has a standby.
+func newStandbyCluster(t *testing.T) *testCluster {
+	t.Helper()
+	return newDiskCluster(t, lightLoad, func(o *ClusterOptions) {
+		o.Guests[0].Replicate, o.Guests[0].Standby = true, config.StandbyWarm
+	})
+}
+
+var warmInLog = regexp.MustCompile(`the standby is warm.*?(` + guest1 + `-\d+)`)
+
+// warm waits until the guest on host has a warm standby other than the standby old, and returns its ID.
+func (c *testCluster) warm(host, old string) string {
+	c.t.Helper()
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		b, err := os.ReadFile(filepath.Join(c.Options().Dir, host, "daemon.log"))
+		must(c.t, err)
+		if all := warmInLog.FindAllSubmatch(b, -1); all != nil && string(all[len(all)-1][1]) != old {
+			return string(all[len(all)-1][1])
+		}
+	}
+	c.t.Fatalf("the guest on %s has no new warm standby%s", host, c.Logs())
+	return ""
+}
+
+// evacuatedFrom makes host-a fail, and checks that the given standby becomes the running guest.
+func (c *testCluster) evacuatedFrom(standby string) {
+	t := c.t
+	t.Helper()
+	before, _ := c.Observer.Last(c.settings.GocbRef)
+	from := time.Now()
+	must(t, c.WarnOfDisk(hostA, DiskReadOnly))
+	c.awaitFrame(hostB, from)
+	_, err := c.Wait(time.Minute, "the move to end", func(s api.Status) bool {
+		return len(s.Guests) == 1 && s.Guests[0].Owner == hostB && s.Guests[0].Move == ""
+	})
+	must(t, err)
+	events, err := api.ListEvents.Call(t.Context(), c.Client(hostB), api.EventsRequest{})
+	must(t, err)
+	var failing, finished int64
+	tookOver := false
+	for _, e := range events {
+		if e.AtMs < from.UnixMilli() {
+			continue
+		}
+		t.Logf("%5d ms  %s", e.AtMs-from.UnixMilli(), e.Text)
+		switch {
+		case failing == 0 && strings.Contains(e.Text, "failing"):
+			failing = e.AtMs
+		case finished == 0 && e.Kind == replicated.EventMoveFinished:
+			finished = e.AtMs
+		}
+		tookOver = tookOver || e.Kind == replicated.EventMoveBegun && strings.Contains(e.Text, "move "+standby+" ")
+	}
+	if !tookOver {
+		t.Errorf("no move has taken standby %s over", standby)
+	}
+	if took := time.Duration(finished-failing) * time.Millisecond; e2e.SpeedChecks && took > time.Second {
+		t.Errorf("the move ended %v after the host had reported its failure; want at most 1 s", took)
+	}
+	if after := c.diskVerified(hostB); after.Report.BootID != before.Report.BootID {
+		t.Error("the guest was booted again")
+	}
+	c.neverSilent(from, testBudget)
+}
+
+// neverSilent checks that the guest has not been silent for longer than limit since the given time.
+func (c *testCluster) neverSilent(from time.Time, limit time.Duration) {
+	c.t.Helper()
+	c.awaitFrame(c.since(from).Source(), time.Now())
+	gap, _ := c.since(from).LargestGap()
+	c.t.Logf("largest gap %v", gap)
+	if gap-c.settings.GoosePeriod > e2e.Limit(limit) {
+		c.t.Errorf("the guest was silent for %v; want at most %v", gap-c.settings.GoosePeriod, limit)
+	}
+}
+
+func TestE2EAFailingHostIsEvacuatedFromAWarmStandby(t *testing.T) {
+	c := newStandbyCluster(t)
+	c.awaitFrame(hostA, time.Now())
+	c.evacuatedFrom(c.warm(hostA, ""))
+}
+
+// killGateway kills the migration process of a standby on a host.
+func (c *testCluster) killGateway(host, standby, role string) {
+	c.t.Helper()
+	pid, err := os.ReadFile(filepath.Join(filepath.Dir(c.Socket(host)), "moves", standby, role+".pid"))
+	must(c.t, err)
+	must(c.t, c.signalDaemon(host, strings.TrimSpace(string(pid)), "KILL"))
+}
+
+func TestE2EAStandbyIsRebuiltAfterEveryFault(t *testing.T) {
+	c := newStandbyCluster(t)
+	c.awaitFrame(hostA, time.Now())
+	standby := c.warm(hostA, "")
+	restartDaemon := func(host string) {
+		must(t, c.Bed.Host(host).KillDaemon(within(t)))
+		must(t, c.StartDaemon(host))
+	}
+	for _, fault := range []struct {
+		name  string
+		cause func()
+	}{
+		{"the source's migration process", func() { c.killGateway(hostA, standby, "source") }},
+		{"the destination's migration process", func() { c.killGateway(hostB, standby, "destination") }},
+		{"the standby's QEMU", func() { c.killQEMU(hostB) }},
+		{"the other daemon", func() { restartDaemon(hostB) }},
+		{"the guest's daemon", func() { restartDaemon(hostA) }},
+		{"a LAN", func() { must(t, c.Bed.Stall(hostB, LANB)) }},
+	} {
+		c.awaitFrame(hostA, time.Now())
+		from := time.Now()
+		fault.cause()
+		standby = c.warm(hostA, standby)
+		t.Logf("warm again %v after the loss of %s", time.Since(from).Round(time.Millisecond), fault.name)
+		c.neverSilent(from, 300*time.Millisecond)
+	}
+	c.evacuatedFrom(standby)
+}
+
+func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
+	c := newStandbyCluster(t)
+	c.awaitFrame(hostA, time.Now())
+	standby := c.warm(hostA, "")
+	s, err := api.GetStatus.Call(within(t), c.Client(hostB), api.Nothing{})
+	must(t, err)
+	if g := s.Guests[0]; g.LocalState != "" || fmt.Sprint(g.MayRun) != "["+hostA+"]" {
+		t.Errorf("host-b shows the guest as %+v; want it only on host-a", g)
+	}
+	for _, a := range s.Alarms {
+		if a.Subject.Guest == guest1 {
+			t.Logf("alarm: %s", a.Text)
+		}
+	}
+
+	c.mustRun(hostB, "guest", "snapshot", guest1, "before")
+	standby = c.warm(hostA, standby)
+
+	c.mustRun(hostA, "pause", guest1, "--yes")
+	c.mustRun(hostA, "unpause", guest1)
+	standby = c.warm(hostA, standby)
+
+	before := c.verified(hostA)
+	c.mustRun(hostA, "restart", guest1, "--yes")
+	_, err = c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
+		return s.At.After(before.At) && s.Report.BootID != before.Report.BootID
+	})
+	must(t, err)
+	standby = c.warm(hostA, standby)
+
+	if last := c.move(hostB); last.Outcome != "moved" || last.Move != standby {
+		t.Fatalf("move %s ended %q (%s); want move %s to succeed", last.Move, last.Outcome, last.Reason, standby)
+	}
+	c.diskVerified(hostB)
+	standby = c.warm(hostB, "")
+	if last := c.move(hostA); last.Outcome != "moved" || last.Move != standby {
+		t.Fatalf("move %s ended %q (%s); want move %s to succeed", last.Move, last.Outcome, last.Reason, standby)
+	}
+	c.diskVerified(hostA)
+}

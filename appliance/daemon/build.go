@@ -269,6 +269,7 @@ func (d *Daemon) buildGuests() {
 		OpenDisks:  d.disks.Open,
 		Firmware:   d.firmware,
 		Peer:       d.cluster.Peer,
+		Submit:     d.submit,
 		ResumeLatencyMs: func(guest string) int {
 			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
 		},

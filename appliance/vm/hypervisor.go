@@ -102,5 +102,8 @@ type MayHaveRun struct{ Err error }
 func (e MayHaveRun) Error() string { return e.Err.Error() }
 func (e MayHaveRun) Unwrap() error { return e.Err }
 
+// ErrCPUsTaken is wrapped by the error of a start that found too few free CPUs for a guest with CPUs of its own.
+var ErrCPUsTaken = errors.New("other guests use too many CPUs")
+
 // ErrFlood is returned by Watch if a guest causes events faster than the host accepts them.
 var ErrFlood = errors.New("the guest causes too many events")

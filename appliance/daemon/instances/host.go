@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
+	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
 	"bumpless/migrate/memory"
 )
@@ -36,6 +37,8 @@ type Deps struct {
 	Firmware *firmwarestate.Keeper
 	// Peer returns the API client for another host's daemon.
 	Peer func(host string) *rpc.Client
+	// Submit submits a Raft command in this host's name.
+	Submit func(context.Context, replicated.Command) error
 }
 
 // Host runs the instances of guests on this host.

@@ -32,7 +32,7 @@ func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context
 
 // StartGuest carries out agent.StartGuest.
 func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
-	h.awaitRoom(ctx, a.Guest, a.NotAfter)
+	h.makeRoom(ctx, a.Guest, a.Epoch, a.NotAfter)
 	err := h.start(ctx, a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
 	if err != nil {
 		h.Log.Error("cannot start the guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
@@ -92,7 +92,7 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
 	bounded, cancel := h.within(ctx, startTimeout)
 	defer cancel()
-	h.awaitRoom(bounded, m.Guest, notAfter)
+	h.makeRoom(bounded, m.Guest, m.Epoch, notAfter)
 	settings := settingsOf(h.Config.Current(), h.Self)
 	err := h.checkIncoming(bounded, m.Guest, m.From, settings.Accel)
 	if err == nil {
@@ -143,7 +143,11 @@ func (h *Host) start(
 		return errors.New("the lease ran out while the start was being prepared")
 	}
 	defer h.keepSettings(guest, settings)()
-	return h.startInstance(ctx, guest, epoch, incoming)
+	err = h.startInstance(ctx, guest, epoch, incoming)
+	if errors.Is(err, vm.ErrCPUsTaken) { // on isolated CPUs, each vCPU of a standby takes a CPU even if it is shared
+		h.endStandbys(ctx, guest, epoch, "CPUs") // for the next attempt
+	}
+	return err
 }
 
 // hasFirmwareState reports whether the guest has UEFI variables or a TPM.

@@ -55,6 +55,7 @@ func newTestHost(t *testing.T) *Host {
 		ResumeLatencyMs: func(string) int { return 0 },
 		Firmware:        &firmwarestate.Keeper{},
 		Peer:            rpc.NewAbsentClient,
+		Submit:          func(context.Context, replicated.Command) error { return nil },
 	})
 }
 

@@ -64,22 +64,41 @@ func (h *Host) withoutStandbys(c Capabilities) Capabilities {
 
 const roomPoll = 20 * time.Millisecond
 
-// awaitRoom waits until the standbys that the cluster has dropped no longer hold what the guest needs. The command that
-// starts a guest drops them, so their end coincides with its start. awaitRoom uses at most half of the time until
-// notAfter; the start then fails or succeeds by itself.
-func (h *Host) awaitRoom(ctx context.Context, guest string, notAfter time.Duration) {
+// makeRoom waits until no standby holds what the guest's new instance needs. The command that starts a guest drops the
+// standbys that are in its way, so their end coincides with the start. The cluster state does not know how much memory
+// and how many huge pages are really free, so makeRoom ends the other standbys if either is short. It uses at most half
+// of the time until notAfter; the start then fails or succeeds by itself.
+func (h *Host) makeRoom(ctx context.Context, guest string, epoch uint64, notAfter time.Duration) {
 	spec, _ := h.Hypervisor.Spec(guest) // the hypervisor rejects an unknown guest
 	h.yieldSeeds(spec)
 	ctx, cancel := context.WithTimeout(ctx, (notAfter-clock.Now())/2)
 	defer cancel()
 	dropped := func() bool { return hasDropped(h.Loop.State(), h.Self, h.Loop.View().Instances) }
-	if !dropped() {
+	if !dropped() && (memoryIsFree(spec) || !h.endStandbys(ctx, guest, epoch, "memory")) {
 		return
 	}
 	ownCPUs := spec.Processors == vm.Dedicated || spec.Processors == vm.Realtime
 	// The memory is free only once the standby's migration process has exited too.
 	for (ownCPUs && dropped() || !memoryIsFree(spec)) && clock.Pause(ctx, roomPoll) {
 	}
+}
+
+// endStandbys ends the standbys of other guests on this host, because an instance lacks the named resource. It reports
+// whether it has ended any. A standby displaces no other standby.
+func (h *Host) endStandbys(ctx context.Context, guest string, epoch uint64, resource string) (ended bool) {
+	s := h.Loop.State()
+	for _, b := range s.Standbys {
+		if b.To != h.Self || b.Guest == guest || s.IsStandby(guest, epoch) {
+			continue
+		}
+		end := replicated.EndStandby{ID: b.ID, Reason: "guest " + guest + " needs the " + resource + " of host " + h.Self}
+		if err := h.Submit(ctx, replicated.Command{EndStandby: &end}); err != nil {
+			h.Log.Warn("cannot end a standby that is in the way of a guest", "standby", b.ID, "guest", guest, "error", err)
+			continue
+		}
+		ended = true
+	}
+	return ended
 }
 
 // yieldSeeds frees the memory that is kept for later standbys, if the guest needs it.

@@ -1,9 +1,14 @@
 package instances
 
 import (
+	"context"
+	"slices"
 	"testing"
+	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
@@ -41,6 +46,33 @@ func TestAStartWaitsOnlyForDroppedStandbys(t *testing.T) {
 	} {
 		if got := hasDropped(s, "b", []agent.Observed{c}); got != want {
 			t.Errorf("hasDropped(%+v) = %v; want %v", c, got, want)
+		}
+	}
+}
+
+func TestAStartEndsTheStandbysThatHoldItsMemory(t *testing.T) {
+	for _, tt := range []struct {
+		name, guest string
+		memoryMiB   int
+		want        []string
+	}{
+		{"the memory is free", "new", 16, nil},
+		{"the memory is short", "new", 1 << 30, []string{"here-2"}},
+		{"a standby lacks memory", "there", 1 << 30, nil},
+	} {
+		h := newTestHost(t)
+		h.Hypervisor.SetSpecs(map[string]vm.Spec{tt.guest: {MemoryMiB: tt.memoryMiB}})
+		h.Loop.Step(agent.StateChanged{State: replicated.State{Index: 1, Standbys: map[string]replicated.Move{
+			"here":  {ID: "here-2", Guest: "here", To: h.Self, Epoch: 2},
+			"there": {ID: "there-2", Guest: "there", To: "host-b", Epoch: 2},
+		}}})
+		var ended []string
+		h.Submit = func(_ context.Context, c replicated.Command) error {
+			ended = append(ended, c.EndStandby.ID)
+			return nil
+		}
+		if h.makeRoom(t.Context(), tt.guest, 2, clock.Now()+100*time.Millisecond); !slices.Equal(ended, tt.want) {
+			t.Errorf("%s: ended %q; want %q", tt.name, ended, tt.want)
 		}
 	}
 }

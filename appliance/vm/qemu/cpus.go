@@ -121,9 +121,8 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 	for vcpu, thread := range threads {
 		cpu := chooseCPU(s, vcpu, used)
 		if own && used[cpu] > 0 {
-			return fmt.Errorf(
-				"the guest needs %d CPUs of its own (cpus: %s), but other guests already use %d of guest_cpus",
-				len(threads), s.Processors, len(used))
+			return fmt.Errorf("the guest needs %d CPUs of its own (cpus: %s), but %w: %d of guest_cpus are in use",
+				len(threads), s.Processors, vm.ErrCPUsTaken, len(used))
 		}
 		used[cpu]++
 		if own {

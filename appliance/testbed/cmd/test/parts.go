@@ -52,6 +52,7 @@ var mainPaths = []string{
 	"TestE2EAMoveWhoseLinkStallsIsRolledBackWithinItsBudget",
 	"TestE2EFailoverWaitsForTheFailoverDelay",
 	"TestE2EAReplicatedDiskKeepsAcknowledgedWritesInAFailover",
+	"TestE2EAFailingHostIsEvacuatedFromAWarmStandby",
 	"TestE2EAGuestImportedFromLibvirtBootsAndMovesWithItsLocalDisks",
 }
 
@@ -114,7 +115,7 @@ var parts = []part{
 	{
 		name:    "main-paths",
 		tier:    short,
-		about:   "boot, move, roll-back, drain, failover, replicated disk and import on real QEMU",
+		about:   "boot, move, roll-back, drain, failover, replicated disk, standby and import on real QEMU",
 		needs:   "guest",
 		match:   named(mainPaths...),
 		timeout: 15 * time.Minute,

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -24,20 +23,18 @@ func newStandbyCluster(t *testing.T) *testCluster {
 	})
 }
 
-var warmInLog = regexp.MustCompile(`the standby is warm.*?(` + guest1 + `-\d+)`)
-
 // warm waits until the guest on host has a warm standby other than the standby old, and returns its ID.
 func (c *testCluster) warm(host, old string) string {
 	c.t.Helper()
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		b, err := os.ReadFile(filepath.Join(c.Options().Dir, host, "daemon.log"))
-		must(c.t, err)
-		if all := warmInLog.FindAllSubmatch(b, -1); all != nil && string(all[len(all)-1][1]) != old {
-			return string(all[len(all)-1][1])
+	s, err := c.Wait(2*time.Minute, "a new warm standby", func(s api.Status) bool {
+		if len(s.Guests) != 1 || s.Guests[0].Owner != host {
+			return false
 		}
-	}
-	c.t.Fatalf("the guest on %s has no new warm standby%s", host, c.Logs())
-	return ""
+		b := s.Guests[0].Standby
+		return b != nil && b.State == api.StandbyWarm && b.Report.ID != old
+	})
+	must(c.t, err)
+	return s.Guests[0].Standby.Report.ID
 }
 
 // evacuatedFrom makes host-a fail, and checks that the given standby becomes the running guest.
@@ -106,33 +103,42 @@ func (c *testCluster) killGateway(host, standby, role string) {
 	must(c.t, c.signalDaemon(host, strings.TrimSpace(string(pid)), "KILL"))
 }
 
-func TestE2EAStandbyIsRebuiltAfterEveryFault(t *testing.T) {
-	c := newStandbyCluster(t)
+// rebuiltAfter causes each fault to a warm standby, and checks that the standby is rebuilt while the guest goes on
+// sending. The last standby must be good for an evacuation. The delay before a rebuild doubles with each fault.
+func (c *testCluster) rebuiltAfter(faults ...func(standby string)) {
+	c.t.Helper()
 	c.awaitFrame(hostA, time.Now())
 	standby := c.warm(hostA, "")
+	for i, fault := range faults {
+		from := time.Now()
+		fault(standby)
+		standby = c.warm(hostA, standby)
+		c.t.Logf("warm again %v after fault %d", time.Since(from).Round(time.Millisecond), i+1)
+		c.neverSilent(from, 300*time.Millisecond)
+	}
+	c.evacuatedFrom(standby)
+}
+
+func TestE2EAStandbyIsRebuiltAfterTheLossOfAProcess(t *testing.T) {
+	c := newStandbyCluster(t)
+	c.rebuiltAfter(
+		func(standby string) { c.killGateway(hostA, standby, "source") },
+		func(standby string) { c.killGateway(hostB, standby, "destination") },
+		func(string) { c.killQEMU(hostB) },
+	)
+}
+
+func TestE2EAStandbyIsRebuiltAfterTheLossOfADaemonOrALAN(t *testing.T) {
+	c := newStandbyCluster(t)
 	restartDaemon := func(host string) {
 		must(t, c.Bed.Host(host).KillDaemon(within(t)))
 		must(t, c.StartDaemon(host))
 	}
-	for _, fault := range []struct {
-		name  string
-		cause func()
-	}{
-		{"the source's migration process", func() { c.killGateway(hostA, standby, "source") }},
-		{"the destination's migration process", func() { c.killGateway(hostB, standby, "destination") }},
-		{"the standby's QEMU", func() { c.killQEMU(hostB) }},
-		{"the other daemon", func() { restartDaemon(hostB) }},
-		{"the guest's daemon", func() { restartDaemon(hostA) }},
-		{"a LAN", func() { must(t, c.Bed.Stall(hostB, LANB)) }},
-	} {
-		c.awaitFrame(hostA, time.Now())
-		from := time.Now()
-		fault.cause()
-		standby = c.warm(hostA, standby)
-		t.Logf("warm again %v after the loss of %s", time.Since(from).Round(time.Millisecond), fault.name)
-		c.neverSilent(from, 300*time.Millisecond)
-	}
-	c.evacuatedFrom(standby)
+	c.rebuiltAfter(
+		func(string) { restartDaemon(hostB) },
+		func(string) { restartDaemon(hostA) },
+		func(string) { must(t, c.Bed.Stall(hostB, LANB)) },
+	)
 }
 
 func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
@@ -146,7 +152,7 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 	}
 	for _, a := range s.Alarms {
 		if a.Subject.Guest == guest1 {
-			t.Logf("alarm: %s", a.Text)
+			t.Errorf("alarm %s: %s; want none for a guest with a warm standby", a.ID, a.Text)
 		}
 	}
 
@@ -158,7 +164,7 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 	standby = c.warm(hostA, standby)
 
 	before := c.verified(hostA)
-	c.mustRun(hostA, "restart", guest1, "--yes")
+	c.mustRun(hostA, "restart", guest1)
 	_, err = c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
 		return s.At.After(before.At) && s.Report.BootID != before.Report.BootID
 	})
@@ -174,4 +180,24 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 		t.Fatalf("move %s ended %q (%s); want move %s to succeed", last.Move, last.Outcome, last.Reason, standby)
 	}
 	c.diskVerified(hostA)
+}
+
+// A standby's port is on the station bus for days. After the move, the guest must receive new samples and no old ones.
+func TestE2EAGuestReceivesNoFrameFromItsTimeAsAStandby(t *testing.T) {
+	c := newTestCluster(t, func(o *ClusterOptions) {
+		o.Guests[0].Standby, o.Guests[0].Settings = config.StandbyWarm, lightened(o.Guests[0].Settings)
+	})
+	c.warm(hostA, "")
+	must(t, IP("link set", MergingUnitPort, "down"))
+	c.verified(hostA) // the guest processes the samples that are queued for it
+	before := c.verified(hostA).Report.SVReceived
+	c.moved(hostB)
+	if got := c.verified(hostB).Report.SVReceived; got != before {
+		t.Errorf("the guest has received %d samples from before its move; want none", got-before)
+	}
+	must(t, IP("link set", MergingUnitPort, "up"))
+	_, err := c.Observer.Wait(c.settings.GocbRef, time.Minute, func(s Sighting) bool {
+		return s.Report.SVReceived > before+100
+	})
+	must(t, err)
 }

@@ -18,6 +18,10 @@ var (
 		Name: "move/cancel", Effect: EffectOperate,
 		Summary: "cancel the move of a guest, or the drain of a host or its preparation",
 	})
+	ResetEstimates = endpoint[ResetEstimatesRequest, Accepted](Route{
+		Name: "move/reset-estimates", Effect: EffectOperate,
+		Summary: "discard the measurements from which a guest's moves are estimated",
+	})
 	Init = endpoint[InitRequest, Accepted](Route{
 		Name: "cluster/init", Effect: EffectMembership,
 		Summary: "bootstrap the Raft log on this host",
@@ -72,6 +76,13 @@ type HostRequest struct {
 type CancelRequest struct {
 	// Name is a guest or a host. If both have this name, it is the guest while the guest is being moved.
 	Name   string `json:"name"`
+	Reason string `json:"reason,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
+}
+
+// ResetEstimatesRequest discards the measurements from which a guest's moves are estimated.
+type ResetEstimatesRequest struct {
+	Guest  string `json:"guest"`
 	Reason string `json:"reason,omitempty"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }

@@ -840,3 +840,11 @@ func TestAllErrorsAreReported(t *testing.T) {
 		t.Errorf("Parse() = %v; want both problems", err)
 	}
 }
+
+func TestMoveTimeoutFollowsMemory(t *testing.T) {
+	for mib, want := range map[int]int{256: 600, 4096: 600, 6144: 900, 32768: 4800} {
+		if got := (Move{TimeoutS: 600}).TimeoutSFor(mib); got != want {
+			t.Errorf("TimeoutSFor(%d) = %d; want %d", mib, got, want)
+		}
+	}
+}

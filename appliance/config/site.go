@@ -152,13 +152,13 @@ type Move struct {
 	// Connections is the number of network connections of a move, 1 to 16. They alternate between the two LANs.
 	// Default 2, one for each LAN.
 	Connections int `yaml:"connections"`
-	// TimeoutS is the time limit for a move, in seconds, 1 to 86400. It does not include the time to copy local disks.
-	// Default 600.
+	// TimeoutS is the time limit for the move of a guest with up to 4 GiB of memory, in seconds, 1 to 86400. A larger
+	// guest gets proportionally more. It does not include the time to copy local disks. Default 600.
 	TimeoutS int `yaml:"timeout_s"`
-	// DeltaCachePercent is the size of the migration process's page cache, in percent of the guest's memory, 0 to
-	// 100. If a cached page must be sent again, only its changes are sent. Both hosts need this much free memory
-	// to admit a move. A smaller cache only increases network traffic. Default 50, because a busy guest has data in
-	// about half of its memory.
+	// DeltaCachePercent is the largest size of the migration process's page cache, in percent of the guest's memory,
+	// 0 to 100. If a cached page must be sent again, only its changes are sent. The cache is smaller if either host
+	// has little free memory, and a standby's cache has at most 64 MiB. A smaller cache only increases network
+	// traffic. Default 50, because a busy guest has data in about half of its memory.
 	DeltaCachePercent int `yaml:"delta_cache_percent"`
 	// BeforeStop is the absolute path of a program that runs on the source just before a move pauses the guest. Its
 	// arguments are the guest, the source and the destination. A non-zero exit status prevents the pause, and the
@@ -167,6 +167,14 @@ type Move struct {
 	BeforeStop string `yaml:"before_stop"`
 	// BeforeStopMs is the time limit for the before_stop program, in milliseconds, 1 to 60000. Default 2000.
 	BeforeStopMs int `yaml:"before_stop_ms"`
+}
+
+// timeoutMiB is the guest memory that Move.TimeoutS is meant for.
+const timeoutMiB = 4096
+
+// TimeoutSFor returns the time limit for the move of a guest with the given memory, in seconds.
+func (m Move) TimeoutSFor(memoryMiB int) int {
+	return int(int64(m.TimeoutS) * int64(max(memoryMiB, timeoutMiB)) / timeoutMiB)
 }
 
 // Links describes the LANs between the hosts, which moves share with other traffic.

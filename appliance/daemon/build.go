@@ -271,7 +271,8 @@ func (d *Daemon) buildGuests() {
 		Peer:       d.cluster.Peer,
 		Submit:     d.submit,
 		ResumeLatencyMs: func(guest string) int {
-			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs)
+			sinceMs := d.loop.State().Guests[guest].MeasuredSinceMs(time.Now().UnixMilli())
+			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs, sinceMs)
 		},
 	})
 	d.claims = claims.New(claims.Deps{
@@ -301,8 +302,8 @@ func (d *Daemon) buildGuests() {
 		CarrySnapshots:  d.snapshots.Carry,
 		Peer:            d.cluster.Peer,
 		Submit:          d.cluster.Submit,
-		LastMoves: func(of func(guest string) bool, n int) []gatewayapi.Result {
-			return d.recorder.LastMoves(of, n, time.Now().UnixMilli())
+		LastMoves: func(of func(guest string) bool, n int, sinceMs int64) []gatewayapi.Result {
+			return d.recorder.LastMoves(of, n, sinceMs, time.Now().UnixMilli())
 		},
 	})
 	d.alarms.Contribute(d.moves.Report)

@@ -212,9 +212,9 @@ func (r *Run) All(ctx context.Context) error {
 		case Stop:
 			return errors.New(step.Reason)
 		case Wait:
-			if time.Since(since) > r.StepTimeout {
+			if limit := r.waitLimit(); time.Since(since) > limit {
 				return fmt.Errorf("%s %s for %v: check the cause, then run the update again to continue", step.Host,
-					step.Reason, r.StepTimeout)
+					step.Reason, limit)
 			}
 		}
 		if err := r.do(ctx, step); err != nil {
@@ -226,6 +226,15 @@ func (r *Run) All(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// waitLimit returns how long a step may wait: StepTimeout, plus the time that the moves of large guests get in addition.
+func (r *Run) waitLimit() time.Duration {
+	limit := r.StepTimeout
+	for _, g := range r.Site.Guests {
+		limit += time.Duration(r.Site.Move.TimeoutSFor(g.MemoryMiB)-r.Site.Move.TimeoutS) * time.Second
+	}
+	return limit
 }
 
 // checkDrain replaces a drain step by a Wait step if a dry run shows that a guest could not leave the host. The host

@@ -47,16 +47,30 @@ func (s Spec) NeedMiB() int {
 	return s.MemoryMiB + OverheadMiB
 }
 
-// CheckOutgoing returns an error if this host has too little free memory to move the guest away. The move may use
-// memory that is reserved for other guests (PromisedMiB), because it frees the guest's memory when it ends.
-func (a Capabilities) CheckOutgoing(s Spec) error {
-	// skip Xen hosts: dom0, where the migration process runs, cannot use Xen's free memory
-	if need := s.DeltaCacheMiB; a.XenVersion == "" && a.FreeMiB < need {
-		return fmt.Errorf(
-			"the migration process for guest %s needs %d MiB, %d MiB are free: stop or move a smaller guest first",
-			s.Name, need, a.FreeMiB)
+// MoveMiB returns the memory that the guest's migration processes need apart from their caches. It is an upper bound
+// for both together, and therefore for each.
+func (s Spec) MoveMiB() int { return (3*s.MemoryMiB + 99) / 100 }
+
+// standbyCacheMiB is the largest page cache of a standby, which lives for long and mostly sends the same few pages.
+const standbyCacheMiB = 64
+
+// CacheMiB returns the size of the page cache for a migration process of the guest on this host. guests is the number
+// of the site's guests. Each has at most one migration process here, so all caches together take at most half of the
+// memory that is free.
+func (a Capabilities) CacheMiB(s Spec, guests int, standby bool) int {
+	mib := min(s.DeltaCacheMiB, a.SpareMiB(s, guests))
+	if standby {
+		return min(mib, standbyCacheMiB)
 	}
-	return nil
+	return mib
+}
+
+// SpareMiB returns the part of the free memory that a migration process of the guest may use for caching.
+func (a Capabilities) SpareMiB(s Spec, guests int) int {
+	if a.XenVersion != "" {
+		return s.MemoryMiB // FreeMiB is Xen's memory, but the process runs in dom0
+	}
+	return max(0, a.FreeMiB-a.PromisedMiB-s.MoveMiB()) / (2 * max(1, guests))
 }
 
 // CheckIncoming returns an error if a guest that runs under QEMU sourceVersion cannot move to this host. tested
@@ -86,10 +100,10 @@ func (a Capabilities) checkRoom(s Spec) error {
 		return fmt.Errorf(
 			"guest %s needs %d MiB of huge pages of %s, %d MiB are free here: reserve more, or move another guest",
 			s.Name, s.MemoryMiB, s.HugePages, a.FreeHugeMiB[s.HugePages])
-	case a.FreeMiB-a.PromisedMiB < s.NeedMiB()+s.DeltaCacheMiB:
+	case a.FreeMiB-a.PromisedMiB < s.NeedMiB()+s.MoveMiB():
 		return fmt.Errorf("guest %s needs %d MiB, including the migration process; %d MiB are free here, "+
 			"of which %d MiB are reserved for other guests: stop or move another guest",
-			s.Name, s.NeedMiB()+s.DeltaCacheMiB, a.FreeMiB, a.PromisedMiB)
+			s.Name, s.NeedMiB()+s.MoveMiB(), a.FreeMiB, a.PromisedMiB)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 func TestCheckIncoming(t *testing.T) {
 	spec := Spec{Name: "main1", MemoryMiB: 1024, Machine: "pc-q35-10.0", DeltaCacheMiB: 256}
-	here := Capabilities{QEMUVersion: "10.0.2", Machines: []string{"pc-q35-10.0"}, FreeMiB: 1024 + 256 + OverheadMiB}
+	here := Capabilities{QEMUVersion: "10.0.2", Machines: []string{"pc-q35-10.0"}, FreeMiB: 1024 + 31 + OverheadMiB}
 	for _, c := range []struct {
 		what   string
 		change func(*Capabilities)
@@ -35,14 +35,24 @@ func TestCheckIncoming(t *testing.T) {
 	}
 }
 
-func TestCheckOutgoingNeedsMemory(t *testing.T) {
-	spec := Spec{Name: "main1", MemoryMiB: 1024, DeltaCacheMiB: 256}
-	if err := (Capabilities{FreeMiB: 256, PromisedMiB: 100}).CheckOutgoing(spec); err != nil {
-		t.Errorf("CheckOutgoing() with 256 MiB free = %v; want nil", err)
-	}
-	if err := (Capabilities{FreeMiB: 255}).CheckOutgoing(spec); err == nil ||
-		!strings.Contains(err.Error(), "needs 256 MiB") {
-		t.Errorf("CheckOutgoing() with 255 MiB free = %v; want an error with the memory needed", err)
+func TestCacheFitsFreeMemory(t *testing.T) {
+	spec := Spec{Name: "main1", MemoryMiB: 10_000, DeltaCacheMiB: 5000} // its tables take 300 MiB
+	for _, c := range []struct {
+		free, promised, guests int
+		standby                bool
+		want                   int
+	}{
+		{100_000, 0, 4, false, 5000},
+		{100_000, 0, 4, true, 64},
+		{8300, 0, 4, false, 1000},
+		{8300, 4000, 4, false, 500},
+		{380, 0, 4, true, 10},
+		{100, 0, 4, false, 0},
+	} {
+		a := Capabilities{FreeMiB: c.free, PromisedMiB: c.promised}
+		if got := a.CacheMiB(spec, c.guests, c.standby); got != c.want {
+			t.Errorf("%+v: CacheMiB() = %d", c, got)
+		}
 	}
 }
 

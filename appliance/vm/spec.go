@@ -51,7 +51,7 @@ type Spec struct {
 	Disable          []string
 	SourceMACs       []string
 	MaxFramesPerS    int
-	// DeltaCacheMiB is the size of the cache in which each migration process keeps recently transferred memory pages.
+	// DeltaCacheMiB is the largest size of the cache in which a migration process keeps recently transferred pages.
 	// If a cached page must be sent again, only its changes are sent.
 	DeltaCacheMiB int
 	// Heartbeat is true if the guest has a heartbeat port (qemu.HeartbeatPort).

@@ -79,6 +79,8 @@ func (s *State) do(c Command) (uint64, *Refusal) {
 		return s.beginStandby(*c.BeginStandby, c.By)
 	case c.EndStandby != nil:
 		return 0, s.endStandby(*c.EndStandby, c.By)
+	case c.ResetEstimates != nil:
+		return 0, s.resetEstimates(*c.ResetEstimates, c.By)
 	case c.PrepareDrain != nil:
 		return 0, s.prepareDrain(*c.PrepareDrain, c.By)
 	case c.DestinationReady != nil && c.DestinationReady.Standby:

@@ -171,6 +171,8 @@ func (c Command) strings() (names []string, texts []text) {
 		names = []string{c.BeginStandby.Guest, c.BeginStandby.To}
 	case c.EndStandby != nil:
 		names, texts = []string{c.EndStandby.ID}, append(texts, text{theWhy, c.EndStandby.Reason})
+	case c.ResetEstimates != nil:
+		names, texts = []string{c.ResetEstimates.Guest}, append(texts, text{theReason, c.ResetEstimates.Reason})
 	case c.PrepareDrain != nil:
 		names, texts = []string{c.PrepareDrain.Host}, append(texts, text{theReason, c.PrepareDrain.Reason})
 	case c.FinishMove != nil:

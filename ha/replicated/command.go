@@ -72,6 +72,8 @@ type Command struct {
 	EndStandby   *EndStandby   `json:"end_standby,omitempty"`
 	PrepareDrain *PrepareDrain `json:"prepare_drain,omitempty"`
 
+	ResetEstimates *ResetEstimates `json:"reset_estimates,omitempty"`
+
 	AddToken    *AddToken    `json:"add_token,omitempty"`
 	CancelToken *CancelToken `json:"cancel_token,omitempty"`
 	UseToken    *UseToken    `json:"use_token,omitempty"`

@@ -88,6 +88,8 @@ const (
 	EventStandbyEnded EventKind = "standby-ended" // a standby ended without a move
 	EventHostPrepared EventKind = "host-prepared" // `drain --prepare` was requested or withdrawn
 
+	EventEstimatesReset EventKind = "estimates-reset" // a user discarded the measurements of a guest's moves
+
 	EventReplicaInSync            EventKind = "replica-in-sync"            // a replica is in sync
 	EventReplicaOutOfSync         EventKind = "replica-out-of-sync"        // a replica fell behind
 	EventReplicaPromoted          EventKind = "replica-promoted"           // a replica became the guest's disk

@@ -16,7 +16,7 @@ func MayForward(s State, host string, c Command) bool {
 			c.SetConfig != nil || c.SetPower != nil || c.SetPause != nil || c.SetFirmware != nil ||
 			c.MarkAlarms != nil || c.UseReplica != nil || c.RequestSnapshot != nil || c.AdoptDisks != nil ||
 			c.ContinueSite != nil || c.AddToken != nil || c.CancelToken != nil || c.UseToken != nil ||
-			c.PrepareDrain != nil
+			c.PrepareDrain != nil || c.ResetEstimates != nil
 	}
 	if c.By.Name != host {
 		return false

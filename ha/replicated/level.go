@@ -68,6 +68,7 @@ var kindsOfCommand = []struct {
 	{1, func(c Command) bool { return c.BeginStandby != nil }},
 	{1, func(c Command) bool { return c.EndStandby != nil }},
 	{1, func(c Command) bool { return c.PrepareDrain != nil }},
+	{1, func(c Command) bool { return c.ResetEstimates != nil }},
 }
 
 // Level returns the feature level that the command requires, or 0 if this release does not know its kind.

@@ -170,6 +170,8 @@ type Guest struct {
 	LastMove string `json:"last_move"`
 	// FailedMoves counts consecutive moves whose outcome was not Moved.
 	FailedMoves int `json:"failed_moves"`
+	// EstimatesResetMs is the time of the last ResetEstimates command, in milliseconds since 1970. See MeasuredSinceMs.
+	EstimatesResetMs int64 `json:"estimates_reset_ms,omitempty"`
 	// LastStandby is the guest's last standby that ended without a move. A move that takes a standby over clears it.
 	LastStandby EndedStandby `json:"last_standby,omitzero"`
 	// DiskHost is the host that has the current data of the guest's local disk. It is "" if the guest has no local

@@ -30,6 +30,9 @@ func (w *World) chooseStandbys() {
 			if c := (replicated.PrepareDrain{Host: pick(w, w.hosts).name, On: w.chance(0.7)}); w.faulty() {
 				w.submit(replicated.Command{By: engineer, PrepareDrain: &c})
 			}
+			if c := (replicated.ResetEstimates{Guest: pick(w, siteGuests[:])}); w.faulty() && w.chance(0.1) {
+				w.submit(replicated.Command{By: engineer, ResetEstimates: &c})
+			}
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,12 +30,20 @@ const bytesPerMbit = 1e6 / 8
 // paceWindow is the interval at which the other traffic on a LAN is measured.
 const paceWindow = 50 * time.Millisecond
 
+// busyShare is the fraction of a LAN's capacity from which a move counts as busy, even if its limit is much higher.
+const busyShare = 1.0 / 64
+
 // Pacer limits the rate of a move's connections on each LAN. A nil Pacer sets no limit.
 type Pacer struct {
 	mu   sync.Mutex
 	lans []*pacedLAN
 	// unpaced is true if a connection uses a LAN without a rate limit. The move's total rate then has no known bound.
 	unpaced bool
+
+	peers   Peers
+	claim   claim
+	hasTurn bool
+	closed  bool
 
 	once        sync.Once
 	stop, ended chan struct{}
@@ -47,6 +56,15 @@ type pacedLAN struct {
 	conns     []*paced
 	last      traffic
 	sampledAt time.Time
+
+	part   float64 // fraction of the allowed rate that this move holds
+	theirs float64 // rate that the host's other moves hold, in bytes per second on the wire
+	busy   bool    // the move sent a considerable amount in the last interval
+}
+
+// rate returns the payload rate, in bytes per second, that all of the move's connections together may send.
+func (l *pacedLAN) rate() float64 {
+	return min(l.allowed(), max(l.part*l.allowed(), trickle*payloadShare*l.capacity))
 }
 
 // paced is a connection with its last known send counters. The counters are cached because a connection may
@@ -59,7 +77,12 @@ type paced struct {
 // NewPacer starts pacing the connections. lans[i] describes the LAN of the destination address addresses[i].
 // NewPacer finds the local interfaces itself.
 func NewPacer(addresses []string, lans []LAN, conns []link.Conn) *Pacer {
-	p := &Pacer{stop: make(chan struct{}), ended: make(chan struct{})}
+	return Peers{}.NewPacer(addresses, lans, conns)
+}
+
+// NewPacer is like the function NewPacer, but divides each LAN with the other moves that use the directory.
+func (peers Peers) NewPacer(addresses []string, lans []LAN, conns []link.Conn) *Pacer {
+	p := &Pacer{peers: peers, claim: claim{Name: peers.Name}, stop: make(chan struct{}), ended: make(chan struct{})}
 	byAddress := map[string]*pacedLAN{}
 	find := func(c link.Conn) *pacedLAN {
 		address := c.Remote().String()
@@ -93,7 +116,7 @@ func newPacedLAN(addresses []string, lans []LAN, address string, local net.IP) *
 			continue
 		}
 		lan := lans[i]
-		l := &pacedLAN{share: share{
+		l := &pacedLAN{busy: true, share: share{
 			capacity: float64(lan.CapacityMbitPerS) * bytesPerMbit,
 			reserve:  float64(lan.ReserveMbitPerS) * bytesPerMbit,
 		}}
@@ -114,7 +137,7 @@ func newPacedLAN(addresses []string, lans []LAN, address string, local net.IP) *
 // run measures the LANs and updates the rate limits until Close. The limits also apply while the guest is stopped.
 func (p *Pacer) run() {
 	defer close(p.ended)
-	if len(p.lans) == 0 {
+	if len(p.lans) == 0 && p.peers.Dir == "" {
 		return
 	}
 	ticker := time.NewTicker(paceWindow)
@@ -141,6 +164,30 @@ func (p *Pacer) Close() {
 	}
 	p.once.Do(func() { close(p.stop) })
 	<-p.ended
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
+	p.peers.withdraw()
+}
+
+// turnPoll is the shortest interval at which Turn reads the other moves' claims.
+const turnPoll = 5 * time.Millisecond
+
+// Turn asks for the move's turn to finish, and reports whether the turn has begun. The move then has nearly the whole
+// rate of each LAN until Close.
+func (p *Pacer) Turn() bool {
+	if p == nil {
+		return true
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if now := hostTime(); p.claim.Asked == 0 {
+		p.claim.Asked = now
+		p.apply()
+	} else if !p.hasTurn && now-p.claim.At >= turnPoll {
+		p.apply()
+	}
+	return p.hasTurn
 }
 
 // Guarantee gives the connections at least that fraction of each LAN's capacity, whatever the other traffic. It is for
@@ -154,13 +201,27 @@ func (p *Pacer) Guarantee(part float64) {
 	p.apply()
 }
 
-// apply sets the rate limit of each connection. It ignores errors, because a closed connection needs no limit.
+// apply divides the LANs with the other moves, sets the rate limit of each connection, and publishes the claim.
 func (p *Pacer) apply() {
+	if p.closed {
+		return
+	}
+	c := &p.claim
+	c.At, c.Parts, c.Rates = hostTime(), map[string]float64{}, map[string]float64{}
+	c.Busy = slices.ContainsFunc(p.lans, func(l *pacedLAN) bool { return l.busy })
+	others := p.peers.others(c.At)
+	turn := c.first(others)
 	for _, l := range p.lans {
-		for _, c := range l.conns {
-			_ = c.Pace(l.allowed() / float64(len(l.conns)))
+		var due float64
+		l.part, due, l.theirs = c.divide(l.name, others)
+		turn = turn && l.part >= wholeTurn*due
+		c.Parts[l.name], c.Rates[l.name] = l.part, l.rate()/payloadShare
+		for _, conn := range l.conns {
+			_ = conn.Pace(l.rate() / float64(len(l.conns))) // a closed connection needs no limit
 		}
 	}
+	p.hasTurn = p.hasTurn || turn
+	p.peers.publish(*c)
 }
 
 // Limit returns the payload rate at which the guest's memory may be sent on all LANs together, and the rate on the wire
@@ -172,7 +233,7 @@ func (p *Pacer) Limit() (bytesPerS, kept float64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range p.lans {
-		bytesPerS += l.allowed()
+		bytesPerS += l.rate()
 		kept += l.kept()
 	}
 	return bytesPerS, kept, !p.unpaced && len(p.lans) > 0
@@ -191,7 +252,11 @@ func (l *pacedLAN) sample(now time.Time) {
 	}
 	seen.ours, seen.segments = sentBy(l.conns)
 	if elapsed := now.Sub(l.sampledAt); !l.sampledAt.IsZero() && elapsed > 0 {
-		l.measured(elapsed, seen.since(l.last).service()/elapsed.Seconds())
+		sent := seen.since(l.last)
+		// The other moves' limits count as their traffic. What they leave unused can hide as much service, which then
+		// has that room.
+		l.measured(elapsed, max(0, sent.service()/elapsed.Seconds()-l.theirs))
+		l.busy = float64(sent.ours)/elapsed.Seconds() >= min(l.rate()/2, busyShare*l.capacity)
 	}
 	l.last, l.sampledAt = seen, now
 }

@@ -16,7 +16,7 @@ import (
 // sent minus the bytes that the move's connections sent, and is then smoothed. A rise takes effect sooner than a
 // fall, because a starved move only takes longer, while a starved service loses frames.
 //
-// Another move over the same LAN counts as service. The first move keeps its rate, and the second gets the rest.
+// The moves of one host divide that rate between them, and do not count as service; see Peers.
 
 // share divides the capacity of one LAN between a move and other traffic. It has no clock and no side effects.
 type share struct {
@@ -47,8 +47,8 @@ func (s *share) measured(elapsed time.Duration, service float64) {
 
 const (
 	// headroom is the fraction of the other traffic's mean rate that is additionally kept free for its bursts. The
-	// amount is capped at the configured reserve. Otherwise two moves on one LAN, each of which counts the other as
-	// other traffic, would starve each other.
+	// amount is capped at the configured reserve. Otherwise a move and a replica's copy, each of which counts the other
+	// as other traffic, would starve each other.
 	headroom = 0.25
 	// trickle is the fraction of the LAN's capacity that a move gets however much other traffic there is. A move that
 	// gets too little bandwidth then fails with the accurate reason that its estimated downtime is too long, and not
@@ -70,7 +70,7 @@ func (s *share) kept() float64 {
 	return max(s.reserve, s.service+min(headroom*s.service, s.reserve))
 }
 
-// allowed returns the payload rate, in bytes per second, that all of a move's connections together may send.
+// allowed returns the payload rate, in bytes per second, that the connections of all moves together may send.
 func (s *share) allowed() float64 {
 	return payloadShare * max(max(trickle, s.least)*s.capacity, s.capacity-s.kept())
 }

@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/bits"
+	"sync"
 )
 
 // Tag is the keyed hash of a page's content and address. A zero page has the zero tag, so untouched memory does not
@@ -54,21 +55,32 @@ func (h *Hasher) Tag(block int, index uint64, data []byte) (t Tag) {
 	if data == nil {
 		return Tag{}
 	}
-	var nonce [12]byte
-	binary.BigEndian.PutUint32(nonce[:], uint32(block))
-	binary.BigEndian.PutUint64(nonce[4:], index)
-	h.aead.Seal(t[:0], nonce[:], nil, data)
-	return t
+	s := scratches.Get().(*scratch)
+	defer scratches.Put(s)
+	binary.BigEndian.PutUint32(s.nonce[:], uint32(block))
+	binary.BigEndian.PutUint64(s.nonce[4:], index)
+	h.aead.Seal(s.out[:0], s.nonce[:], nil, data)
+	return s.out
 }
+
+// scratch holds the arguments of the ciphers. Local variables would escape to the heap, once for every page.
+type scratch struct {
+	nonce [12]byte
+	out   [aes.BlockSize]byte
+}
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 // Content derives the address-independent hash of a page's content from the page's tag. GMAC masks a hash of the
 // content with the encrypted nonce block (NIST SP 800-38D, 7.1), and Content removes that mask. The result identifies
 // equal contents without access to the contents, with an error probability of 2^-120.
 func (h *Hasher) Content(block int, index uint64, t Tag) ContentHash {
-	var mask [aes.BlockSize]byte
+	s := scratches.Get().(*scratch)
+	defer scratches.Put(s)
+	mask := &s.out
 	binary.BigEndian.PutUint32(mask[:], uint32(block))
 	binary.BigEndian.PutUint64(mask[4:], index)
-	mask[15] = 1
+	binary.BigEndian.PutUint32(mask[12:], 1)
 	h.block.Encrypt(mask[:], mask[:])
 	return ContentHash{
 		binary.BigEndian.Uint64(t[:]) ^ binary.BigEndian.Uint64(mask[:]),

@@ -62,8 +62,9 @@ func TestLongResumeLatencyIsRefused(t *testing.T) {
 		}
 	}
 	b.begin()
-	const want = "the guest needs 250 ms after its resume at host dst until its first frame; " +
-		"with a margin of 50 ms that leaves nothing of the budget of 300 ms; needs a budget of more than 300 ms"
+	want := "the guest needs 250 ms after its resume at host dst until its first frame; " +
+		"with a margin of 50 ms that leaves nothing of the budget of 300 ms; needs a budget of more than 300 ms; " +
+		gatewayapi.ResetHint("g")
 	if r := b.result(0); r.Outcome != gatewayapi.Refused || r.Reason != want {
 		t.Errorf("%s %q; want refused: %s", r.Outcome, r.Reason, want)
 	}

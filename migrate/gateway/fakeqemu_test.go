@@ -61,6 +61,7 @@ type fakeQEMU struct {
 	backends  string        // JSON list of memory backends, used if shared is nil; "" for none
 	table     string        // table of RAM blocks as QEMU prints it; "" for none
 	kvm       bool          // the guest runs under KVM instead of TCG
+	allocates chan struct{} // if not nil, preallocating waits until it is closed
 	populated bool          // the guest's memory has been preallocated
 	clock     bool          // page 1 contains the time in ms at which it was found dirty
 
@@ -158,7 +159,12 @@ func (q *fakeQEMU) serve(c *net.UnixConn) {
 				got = os.NewFile(uintptr(fds[0]), "pipe")
 			}
 		}
-		if answer, err := q.execute(command.Execute, got); err != nil {
+		if bytes.Contains(buffer[:n], []byte("prealloc-threads")) {
+			if q.allocates != nil {
+				<-q.allocates
+			}
+			fmt.Fprintln(c, `{"return": {}}`)
+		} else if answer, err := q.execute(command.Execute, got); err != nil {
 			fmt.Fprintf(c, `{"error": {"class": "GenericError", "desc": %q}}`+"\n", err)
 		} else {
 			fmt.Fprintf(c, `{"return": %s}`+"\n", answer)

@@ -43,6 +43,7 @@ func Main(role string, in io.Reader, out io.Writer) int {
 	// that writes to it (see os/signal), and this process could then not resume a guest that it has stopped.
 	signal.Ignore(syscall.SIGPIPE)
 	slackTimers(timerSlack)
+	limitGarbage()
 	p := newProcess(out)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)

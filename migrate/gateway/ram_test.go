@@ -36,18 +36,34 @@ func TestPagesGoToSharedMemory(t *testing.T) {
 	}
 }
 
-// A destination without enough memory fails before it listens, so the source never starts.
-func TestOutOfMemoryFailsEarly(t *testing.T) {
-	b := newBench(t)
-	b.dst.shared, b.dst.noMemory = memorytest.Shared(t, fakePages*stream.PageSize), true
-	b.dst.run()
-	r, err := runDestination(t.Context(), b.destination, func(e gatewayapi.Event) {
-		if len(e.Addresses) > 0 {
-			t.Error("the destination listens; want it to fail first")
+// The source sends while the destination allocates, but stops the guest only after the allocation has succeeded.
+func TestStopWaitsForAllocation(t *testing.T) {
+	for _, noMemory := range []bool{false, true} {
+		b := newBench(t)
+		b.dst.shared, b.dst.noMemory = memorytest.Shared(t, fakePages*stream.PageSize), noMemory
+		b.dst.allocates = make(chan struct{})
+		b.src.memory = map[uint64]uint32{} // zero pages do not wait for memory, so only the rule holds the stop back
+		b.onEvent = func(side string, e gatewayapi.Event) {
+			if side != "source" || e.Pass == nil || e.Pass.Number > 4 {
+				return
+			}
+			if e.Pass.AllSentOnce {
+				t.Errorf("pass %d may stop the guest, although its memory is not allocated", e.Pass.Number)
+			}
+			if e.Pass.Number == 4 {
+				close(b.dst.allocates)
+			}
 		}
-	})
-	if err != nil || r.Outcome != gatewayapi.Failed || !strings.Contains(r.Reason, "out of memory") {
-		t.Errorf("%+v, %v; want failed because the host is out of memory", r, err)
+		b.begin()
+		r, _ := b.result(0), b.result(1)
+		_, stops := b.src.is()
+		if noMemory && (r.Outcome != gatewayapi.Failed || stops != 0 || !strings.Contains(r.Reason, "out of memory")) {
+			t.Errorf("%+v after %d stops; want failed without a stop, because the host is out of memory", r, stops)
+		}
+		if !noMemory && r.Outcome != gatewayapi.Moved {
+			t.Errorf("%+v; want moved", r)
+		}
+		must(t, b.dst.shared.Close())
 	}
 }
 

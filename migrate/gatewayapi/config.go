@@ -14,6 +14,8 @@ const CommittedMarker = "committed"
 const (
 	// DefaultRAMBytes is the limit on a guest's RAM if the configuration sets none.
 	DefaultRAMBytes = 64 << 30
+	// DefaultHeldMiB is the default of SourceConfig.HeldMiB.
+	DefaultHeldMiB = 512
 	// MaxConnections is the maximum number of TCP connections that carry a guest's memory in one move.
 	MaxConnections = 16
 )
@@ -32,6 +34,9 @@ type SourceConfig struct {
 	Addresses []string   `json:"addresses"` // where the destination's migration process listens, on each LAN
 	// LANs[i] describes the LAN of Addresses[i]. An address without an entry has no rate limit.
 	LANs []bandwidth.LAN `json:"lans,omitempty"`
+	// ShareDir is the directory through which the host's migration processes divide the LANs. If it is "", other moves
+	// count as other traffic.
+	ShareDir string `json:"share_dir,omitempty"`
 
 	BudgetMs int `json:"budget_ms"`
 	// MarginMs is the part of the downtime budget (BudgetMs) that is reserved for a rollback; the default is 20. The
@@ -60,7 +65,7 @@ type SourceConfig struct {
 	// 0 means half of the guest's RAM, and -1 disables the cache. A small cache only costs bandwidth.
 	DeltaCacheMiB int `json:"delta_cache_mib"`
 	// RAMBytes is the largest guest RAM that is accepted; the default is 64 GiB. It thereby limits the migration
-	// process's own memory, which is about 3 % of the guest's RAM plus HeldMiB.
+	// process's own memory, which is about 2 % of the guest's RAM plus HeldMiB.
 	RAMBytes uint64 `json:"ram_bytes"`
 	// LocalDisks is the number of the guest's local disks. If it is not 0, the daemon must keep their replica on the
 	// destination in sync, and answer the event AskingDisks.
@@ -98,7 +103,7 @@ func (c *SourceConfig) Defaults() error {
 	fill(&c.FixedMs, 25)
 	fill(&c.DevicesMs, c.FixedMs)
 	fill(&c.TimeoutS, 600)
-	fill(&c.HeldMiB, 512)
+	fill(&c.HeldMiB, DefaultHeldMiB)
 	if c.RAMBytes == 0 {
 		c.RAMBytes = DefaultRAMBytes
 	}

@@ -13,11 +13,11 @@ const MaxResumeLatencyMs = 600_000
 // CheckResumeLatency refuses a move that cannot fit into the guest's downtime budget. The budget must exceed the sum of
 // latency, the time that the resumed guest needs on the destination host to send its first frame, and margin, the time
 // reserved for a rollback. All values are in ms.
-func CheckResumeLatency(host string, budget, margin, latency int) error {
+func CheckResumeLatency(guest, host string, budget, margin, latency int) error {
 	if budget > margin+latency {
 		return nil
 	}
 	return Refuse(fmt.Errorf("the guest needs %d ms after its resume at host %s until its first frame; "+
-		"with a margin of %d ms that leaves nothing of the budget of %d ms; needs a budget of more than %d ms",
-		latency, host, margin, budget, margin+latency))
+		"with a margin of %d ms that leaves nothing of the budget of %d ms; needs a budget of more than %d ms; %s",
+		latency, host, margin, budget, margin+latency, ResetHint(guest)))
 }

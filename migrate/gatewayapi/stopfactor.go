@@ -49,13 +49,18 @@ func ExpectedStopFactor(last []Result) (factor float64, known bool) {
 }
 
 // CheckFixed returns a refusal if the downtime would exceed the budget even with no page to send. All values are in ms.
-func CheckFixed(budget, margin, latency, fixed int) error {
+func CheckFixed(guest string, budget, margin, latency, fixed int) error {
 	if budget-margin-latency >= fixed {
 		return nil
 	}
 	return Refuse(fmt.Errorf("even without memory to send, the guest's stop takes %d ms "+
 		"(estimated from its last moves, its devices and its hypervisor); "+
 		"with a margin of %d ms and %d ms resume latency that exceeds the budget of %d ms; "+
-		"needs a budget of %d ms, or fewer devices",
-		fixed, margin, latency, budget, fixed+margin+latency))
+		"needs a budget of %d ms, or fewer devices; %s",
+		fixed, margin, latency, budget, fixed+margin+latency, ResetHint(guest)))
+}
+
+// ResetHint returns the advice for a refusal that rests on the measurements of the guest's earlier moves.
+func ResetHint(guest string) string {
+	return "if earlier moves were slow for a cause that is gone, run `bumpless reset-estimates " + guest + "`"
 }

@@ -39,10 +39,10 @@ func TestExpectedStopFactor(t *testing.T) {
 }
 
 func TestCheckFixed(t *testing.T) {
-	if err := CheckFixed(300, 30, 100, 170); err != nil {
+	if err := CheckFixed("g", 300, 30, 100, 170); err != nil {
 		t.Errorf("CheckFixed() of a budget that just fits = %v", err)
 	}
-	if err := CheckFixed(300, 30, 100, 171); !IsRefusal(err) ||
+	if err := CheckFixed("g", 300, 30, 100, 171); !IsRefusal(err) ||
 		!strings.Contains(err.Error(), "needs a budget of 301 ms") {
 		t.Errorf("CheckFixed() = %v; want a refusal that names the budget", err)
 	}

@@ -33,11 +33,15 @@ const (
 	Move                     // S->D: the standby becomes a move
 	Seed                     // D->S: the hashes of pages that the destination already has; see Seeded
 	Padding                  // S->D: bytes without meaning, which measure the link's rate
+
+	Allocating // D->S: the allocation of the guest's memory has made progress
+	Allocated  // D->S: the guest's memory is allocated
 )
 
 var names = [...]string{
 	"", "HELLO", "CONFIG", "COMMAND", "RAM-START", "PAGES", "BARRIER", "TAIL",
 	"DIGEST", "READY", "COMMIT", "RUNNING", "ABORT", "PING", "PONG", "MOVE", "SEED", "PADDING",
+	"ALLOCATING", "ALLOCATED",
 }
 
 func (t Type) String() string {

@@ -27,13 +27,21 @@ type mapping struct {
 // mapMemory maps a memory file if it cannot shrink (QEMU seals it) and is fully allocated, so that no page fault can
 // fail. Otherwise it returns nil, and the caller must use system calls.
 func mapMemory(file *os.File) *mapping {
+	if !allocated(file) {
+		return nil
+	}
+	return mapSealed(file)
+}
+
+// mapSealed maps a memory file if it cannot shrink, and otherwise returns nil.
+func mapSealed(file *os.File) *mapping {
 	fd := file.Fd()
 	seals, err := unix.FcntlInt(fd, unix.F_GET_SEALS, 0)
 	if err != nil || seals&unix.F_SEAL_SHRINK == 0 {
 		return nil
 	}
 	var about unix.Stat_t
-	if err := unix.Fstat(int(fd), &about); err != nil || about.Blocks*statBlock < about.Size {
+	if err := unix.Fstat(int(fd), &about); err != nil {
 		return nil
 	}
 	b, err := unix.Mmap(int(fd), 0, int(about.Size), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -79,13 +87,16 @@ func (m *mapping) read(offset uint64, into []byte) error {
 // writing the memory with system calls is faster.
 const MaxFirstUse = time.Microsecond
 
+// firstUseBytes is the length of the start of the memory that firstUse reads from.
+const firstUseBytes = 1 << 20
+
 // firstUse measures how long the first access to a page takes. It returns the minimum of four samples, because the
 // process may be interrupted.
 func (m *mapping) firstUse() time.Duration {
 	const around = 16 // pages that a fault maps
 	least := time.Duration(math.MaxInt64)
 	for place := range 4 {
-		at := len(m.bytes) / 4 * place &^ (around*stream.PageSize - 1)
+		at := min(len(m.bytes), firstUseBytes) / 4 * place &^ (around*stream.PageSize - 1)
 		end := min(at+around*stream.PageSize, len(m.bytes))
 		begun := time.Now()
 		for ; at < end; at += stream.PageSize {

@@ -22,6 +22,10 @@ type RAM struct {
 	File
 	mapped *mapping // nil if the file is not mapped
 
+	allocation *Allocation // nil unless Allocate was called
+	writable   uint64      // length of the start of the file that is known to be allocated
+	mapTried   bool
+
 	at      uint64 // file offset of the first page in waiting
 	waiting [][]byte
 	bytes   int64 // bytes written so far
@@ -58,7 +62,12 @@ func (r *RAM) empty() error {
 // MapIfCheap maps the memory if the first access to a page takes no longer than limit. Otherwise system calls are
 // faster than a mapping.
 func (r *RAM) MapIfCheap(limit time.Duration) {
-	m := mapMemory(r.file)
+	var m *mapping
+	if ended, _ := r.allocation.Wait(0); ended {
+		m = mapMemory(r.file)
+	} else {
+		m = mapSealed(r.file) // Write waits until its page is allocated
+	}
 	if m != nil && !onHugePages(r.file) && m.firstUse() > limit {
 		m.close()
 		m = nil
@@ -99,6 +108,9 @@ func (r *RAM) Write(offset uint64, data []byte, held bool) error {
 			return nil // the page is still zero
 		}
 		data = zeros[:]
+	}
+	if err := r.await(offset + stream.PageSize); err != nil {
+		return err
 	}
 	if r.mapped != nil {
 		if err := r.mapped.write(offset, data); err != nil {

@@ -74,11 +74,17 @@ func (d *destination) accept(ctx context.Context) error {
 				continue
 			}
 			left = d.source.missing()
+		case err := <-d.source.failed:
+			return err
 		case <-ctx.Done():
 			return timeout.Error(ctx, "waiting for the source's gateway")
 		}
 	}
-	return writeHello(d.source.slots[0].conn, hello{
+	ended, err := d.allocation.Wait(0)
+	if err != nil {
+		return err
+	}
+	err = writeHello(d.source.slots[0].conn, hello{
 		Move:            d.cfg.Move,
 		Guest:           d.cfg.Guest,
 		Total:           len(d.source.slots),
@@ -86,8 +92,13 @@ func (d *destination) accept(ctx context.Context) error {
 		Kinds:           int(link.LastKind),
 		Seeded:          d.seed != nil,
 		Pings:           true,
+		Allocating:      !ended,
 		ResumeLatencyMs: min(max(0, d.cfg.ResumeLatencyMs), gatewayapi.MaxResumeLatencyMs),
 	})
+	if err == nil && !ended {
+		go d.reportAllocation()
+	}
+	return err
 }
 
 // reportRefusals reports connections of unknown clients or of another move. The move goes on, because its source may

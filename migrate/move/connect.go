@@ -46,7 +46,7 @@ func (s *source) connect(ctx context.Context) error {
 		return err
 	}
 	s.remote.Sender = send.New(conns, &s.remote.meter, s.policy.Traits().Compress)
-	s.remote.pace = bandwidth.NewPacer(s.cfg.Addresses, s.cfg.LANs, conns)
+	s.remote.pace = bandwidth.Peers{Dir: s.cfg.ShareDir, Name: s.cfg.Move}.NewPacer(s.cfg.Addresses, s.cfg.LANs, conns)
 	return s.readAnswer(conns[0])
 }
 
@@ -69,6 +69,7 @@ func (s *source) readAnswer(c link.Conn) error {
 		return err
 	}
 	s.remote.slots, s.remote.kinds, s.remote.pings = answer.Slots, answer.kinds(), answer.Pings
+	s.remote.allocating.Store(answer.Allocating)
 	if s.remote.pings {
 		s.remote.MeasureLag()
 	}

@@ -24,12 +24,13 @@ type destination struct {
 	daemon Daemon
 	life   lifetime
 
-	seed    *memory.File // nil if there is none
-	sink    Sink
-	memory  receive.Receiver
-	source  connections
-	started chan struct{} // closed when the guest's blocks of memory are known
-	over    chan struct{} // closed when the move ends
+	seed       *memory.File // nil if there is none
+	sink       Sink
+	memory     receive.Receiver
+	allocation *memory.Allocation
+	source     connections
+	started    chan struct{} // closed when the guest's blocks of memory are known
+	over       chan struct{} // closed when the move ends
 }
 
 // connections holds the source's connections at the destination.
@@ -59,7 +60,7 @@ func newDestination(cfg gatewayapi.DestinationConfig, guest Destination, daemon 
 		source: connections{
 			all:     make(chan struct{}),
 			control: make(chan link.Frame, 4),
-			failed:  make(chan error, gatewayapi.MaxConnections+5),
+			failed:  make(chan error, gatewayapi.MaxConnections+6),
 		},
 	}
 }
@@ -131,7 +132,8 @@ func (d *destination) prepare(ctx context.Context) (err error) {
 	if d.sink, d.memory.RAM, err = d.guest.Prepare(ctx); err != nil {
 		return err
 	}
-	d.memory.Out = d.sink
+	d.memory.Out, d.allocation = d.sink, d.memory.RAM.Allocation()
+	go d.watchAllocation()
 	go d.watchGuest()
 	return nil
 }

@@ -29,6 +29,8 @@ type hello struct {
 	Seeded bool `json:"seeded,omitempty"`
 	// Pings is true if the destination answers PING frames. If it is false, the source sends none.
 	Pings bool `json:"pings,omitempty"`
+	// Allocating is true if the destination is still allocating the guest's memory, and will send ALLOCATED.
+	Allocating bool `json:"allocating,omitempty"`
 	// ResumeLatencyMs is the time from resuming the guest at the destination until the guest sends its first network
 	// frame. Only the destination sets it; 0 means unknown.
 	ResumeLatencyMs int `json:"resume_latency_ms,omitempty"`
@@ -49,8 +51,11 @@ func slotsFor(deltaCacheMiB int, ram uint64, connections int) int {
 	case deltaCacheMiB == 0:
 		bytes = ram / deltaShare
 	}
-	return int(bytes / link.PageSize / uint64(connections))
+	return int(bytes / (link.PageSize + slotOverhead) / uint64(connections))
 }
+
+// slotOverhead is the memory that a cache needs to find a page, in bytes. It counts towards the cache's size.
+const slotOverhead = 128
 
 // deltaShare sets the default size of the cache of sent pages, which is the guest's RAM divided by deltaShare. The
 // cache should hold all pages in use: 21 % of the RAM in a freshly booted Debian guest, and half or more in a busy

@@ -69,8 +69,8 @@ type Stream interface {
 
 // Destination is the interface to the hypervisor that receives the guest. A move calls the methods from top to bottom.
 type Destination interface {
-	// Prepare allocates the guest's memory and opens the stream from which the guest is loaded. If the returned RAM is
-	// nil, all pages go through the stream. Writes to the stream fail once ctx is done.
+	// Prepare opens the stream from which the guest is loaded. The returned RAM may still be being allocated. If it is
+	// nil, all pages go through the stream. Writes to the stream fail, and the allocation ends, once ctx is done.
 	Prepare(ctx context.Context) (Sink, *memory.RAM, error)
 	// Gone returns a channel that is closed when the hypervisor exits or the connection to it ends.
 	Gone() <-chan struct{}

@@ -62,13 +62,16 @@ func (d *destination) wake() error {
 // watchSilence fails a standby whose source has stopped sending, within twice silenceTimeout. TCP's keepalive would not
 // reveal a frozen process.
 func (d *destination) watchSilence() {
-	for heard, limit := int64(-1), prepareTimeout; d.life.rests(); {
+	for received, limit := int64(-1), prepareTimeout; d.life.rests(); {
 		now := d.source.meter.Received.Load()
-		if now == heard {
+		if now == received {
 			d.source.failed <- link.Broken(fmt.Errorf("the source has sent nothing for %s", limit))
 			return
 		}
-		heard = now
+		received = now
+		if ended, _ := d.allocation.Wait(0); !ended { // watchAllocation reports the error
+			received = -1 // this host does not read while a page waits for its memory
+		}
 		started := d.started
 		if closed(started) { // the source sends PINGs once its migration has begun
 			started, limit = nil, silenceTimeout
@@ -77,7 +80,7 @@ func (d *destination) watchSilence() {
 		case <-d.over:
 			return
 		case <-started:
-			heard = -1
+			received = -1
 		case <-time.After(limit):
 		}
 	}

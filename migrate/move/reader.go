@@ -180,7 +180,7 @@ func (r *reader) endPass(end stream.Record) (err error) {
 	}
 	r.clock.found = [2]time.Time{found, r.clock.found[0]}
 	took := time.Since(r.clock.started)
-	if r.clock.bulk.IsZero() && r.table.BulkSent() {
+	if r.clock.bulk.IsZero() && r.bulkSent() {
 		r.clock.bulk = time.Now()
 		r.remote.ForgetRatio()
 	}
@@ -221,9 +221,13 @@ func (r *reader) moveAfterPass(end stream.Record, took time.Duration) {
 	if end.Last {
 		r.wait(took+lastPassTimeout, func() bool { return r.table.Idle() && r.remote.AnsweredSince(r.clock.bulk) })
 	}
+	waitsForTurn := !r.clock.bulk.IsZero() && !r.remote.pace.Turn()
+	if waitsForTurn {
+		r.clock.bulk = time.Now() // the wait counts as part of the first copy
+	}
 	brought := r.table.EndPass(r.linkState())
 	bulk := r.clock.bulk
-	arrived := !bulk.IsZero() && r.remote.AnsweredSince(bulk)
+	arrived := !bulk.IsZero() && !waitsForTurn && r.remote.AnsweredSince(bulk)
 	d := r.decide(brought, arrived, end.Last)
 	for d.Verdict != policy.Wait && !(end.More && d.Verdict == policy.Switch) {
 		if r.stops(d) {
@@ -238,7 +242,9 @@ func (r *reader) moveAfterPass(end stream.Record, took time.Duration) {
 	case bulk.IsZero():
 		// Some pages have not been sent yet, so the guest cannot be stopped. Until then, further passes serve only to
 		// find out which pages the guest rewrites.
-		r.wait(longest, r.table.BulkSent)
+		r.wait(longest, r.bulkSent)
+	case waitsForTurn:
+		r.wait(longest, r.remote.pace.Turn)
 	case !arrived && took < policy.QuietPass:
 		// The policy can decide only after a pass that follows the arrival of all pages at the destination. Start that
 		// pass as soon as they have arrived, because the link is idle from then on.
@@ -248,6 +254,10 @@ func (r *reader) moveAfterPass(end stream.Record, took time.Duration) {
 		r.wait(policy.PassInterval(longest, took), nil)
 	}
 }
+
+// bulkSent reports whether the first copy has ended: every page has been sent once or postponed, and the destination
+// has allocated the guest's memory. The policy decides nothing before that.
+func (r *reader) bulkSent() bool { return r.table.BulkSent() && !r.remote.allocating.Load() }
 
 // stops hands the policy's decision to the move's main goroutine and reports whether that goroutine is now stopping the
 // guest. It returns false if the daemon has not allowed the stop yet, in which case the reader continues with another

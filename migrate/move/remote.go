@@ -35,6 +35,9 @@ type remote struct {
 	seeded  bool                       // see hello.Seeded
 	seeding atomic.Pointer[send.Table] // takes the destination's SEED frames
 
+	allocating  atomic.Bool               // the destination is still allocating the guest's memory
+	allocatedAt atomic.Pointer[time.Time] // when it last reported progress with that
+
 	frames chan link.Frame // frames received from the destination
 	early  *link.Frame     // the destination's READY frame, if it arrived before the last write returned
 	broken chan error      // the first error that ends the move
@@ -60,6 +63,9 @@ func (r *remote) listen(from *link.Reader) {
 				r.fail(fmt.Errorf("the destination sent %w", err))
 				return
 			}
+			continue
+		}
+		if r.allocationFrame(f) {
 			continue
 		}
 		if table := r.seeding.Load(); f.Type == link.Seed && table != nil {

@@ -63,7 +63,7 @@ func (r *reader) restAfterPass(took time.Duration) error {
 	}
 	brought := r.table.EndPass(state)
 	if !copied {
-		r.wait(r.longest(), r.table.BulkSent)
+		r.wait(r.longest(), r.bulkSent)
 		r.situation(brought, false)
 		return nil
 	}

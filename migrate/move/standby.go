@@ -75,7 +75,7 @@ func (s *source) checkSilence() error {
 	if s.reader.rest.assessed.Load() != nil {
 		limit = silenceTimeout
 	}
-	if s.remote.Lag(time.Now()) > limit {
+	if s.remote.Lag(time.Now()) > limit && !s.remote.allocatedWithin(limit) {
 		return link.Broken(fmt.Errorf("the destination has not answered for %s; check its host and the LANs", limit))
 	}
 	return nil

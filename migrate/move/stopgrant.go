@@ -41,12 +41,20 @@ const (
 func (s *source) mayStop(ctx context.Context, d policy.Decision) (stop bool, err error) {
 	s.result.EstimateMs = gatewayapi.Ms(d.Estimate)
 	if d.Verdict == policy.Refuse {
-		return false, gatewayapi.Refuse(errors.New(d.Reason))
+		return false, gatewayapi.Refuse(errors.New(d.Reason + s.resetHint()))
 	}
 	if granted, err := s.requestStop(ctx); !granted || err != nil {
 		return false, err
 	}
 	return s.checkBeforeStop(ctx)
+}
+
+// resetHint returns the advice to add to a refusal, if earlier moves have raised the estimate of the stop.
+func (s *source) resetHint() string {
+	if s.cfg.FixedMs <= s.cfg.DevicesMs && s.cfg.ResumeLatencyMs == 0 {
+		return ""
+	}
+	return "; " + gatewayapi.ResetHint(s.cfg.Guest)
 }
 
 // requestStop reports whether the daemon has allowed the guest to be stopped. It asks the daemon, unless a request is

@@ -54,12 +54,16 @@ func (t *Table[Tag]) Learn(at int, share uint8) {
 		return
 	}
 	e := &t.entries[at]
-	if e.content {
+	if e.has(hasContent) {
 		t.expects(e, false)
 		defer t.expects(e, true)
 	}
-	e.share, e.again = share, e.version > 1
+	e.share = share
+	e.set(sentAgain, e.version > 1)
 }
+
+// LastSize returns the size of a page's last transfer in bytes, or Size if it is unknown.
+func (t *Table[Tag]) LastSize(at int) int { return t.entries[at].expected() * Size / Sixteenths }
 
 func (e *entry[Tag]) expected() int {
 	if e.share == 0 {

@@ -5,8 +5,8 @@ package pages
 // difference. A page that has never been sent waits for the connection that sends equal pages, which can send just a
 // reference to one of them.
 type queue struct {
-	anyone []int
-	own    [][]int // one list for each connection; empty if the connections cache no sent pages
+	anyone []uint32
+	own    [][]uint32 // one list for each connection; empty if the connections cache no sent pages
 	length int
 }
 
@@ -16,13 +16,13 @@ type queue struct {
 const stealFrom = 64
 
 func (q *queue) add(at int) {
-	q.anyone = append(q.anyone, at)
+	q.anyone = append(q.anyone, uint32(at))
 	q.length++
 }
 
 // addFor queues a page for one particular connection.
 func (q *queue) addFor(connection, at int) {
-	q.own[connection] = append(q.own[connection], at)
+	q.own[connection] = append(q.own[connection], uint32(at))
 	q.length++
 }
 
@@ -37,16 +37,17 @@ func (q *queue) of(connection int) int {
 
 // all returns the queued pages of all connections.
 func (q *queue) all() (list []int) {
-	list = append(list, q.anyone...)
-	for _, own := range q.own {
-		list = append(list, own...)
+	for _, line := range append([][]uint32{q.anyone}, q.own...) {
+		for _, at := range line {
+			list = append(list, int(at))
+		}
 	}
 	return list
 }
 
 // Line is a list of queued pages from which one connection's sender takes pages.
 type Line struct {
-	list       *[]int
+	list       *[]uint32
 	connection int
 	Stolen     bool // the line belongs to another connection
 	Anyones    bool
@@ -56,7 +57,7 @@ type Line struct {
 // again waits for the connection that caches its previous content. likes is optional and must return the same value for
 // pages with equal content. It is used to assign equal pages to the same connection when they are first sent.
 func (t *Table[Tag]) Carry(connections int, likes func(at int) uint64) {
-	t.queue.own, t.likes = make([][]int, connections), likes
+	t.queue.own, t.likes = make([][]uint32, connections), likes
 	t.idle.own = make([]idleLine, connections)
 }
 
@@ -96,9 +97,9 @@ type Out struct {
 // takes only a zero page. ok is false if no page was taken.
 func (t *Table[Tag]) Pop(l Line, room bool) (out Out, ok bool) {
 	for len(*l.list) > 0 {
-		at := (*l.list)[0]
+		at := int((*l.list)[0])
 		e := &t.entries[at]
-		if e.content && !room {
+		if e.has(hasContent) && !room {
 			break
 		}
 		*l.list = (*l.list)[1:]
@@ -117,14 +118,16 @@ func (t *Table[Tag]) leave(at int, l Line) Out {
 	t.countSteady(e.history)
 	t.clearBulk(e)
 	e.version++
-	e.sent, e.reading = e.newest, t.ahead && e.content
-	out := Out{At: at, Version: e.version, Content: e.content}
-	if !e.content {
+	e.sent = e.newest
+	e.set(beingRead, t.ahead && e.has(hasContent))
+	out := Out{At: at, Version: e.version, Content: e.has(hasContent)}
+	if !e.has(hasContent) {
 		return out
 	}
 	t.keep(e, false)
-	if len(t.queue.own) > 0 && !(l.Stolen && e.carried) {
-		out.Keep, e.carrier, e.carried = true, uint8(l.connection), true
+	if len(t.queue.own) > 0 && !(l.Stolen && e.has(isCarried)) {
+		out.Keep, e.carrier = true, uint8(l.connection)
+		e.set(isCarried, true)
 	}
 	return out
 }

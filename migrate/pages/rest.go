@@ -16,7 +16,7 @@ func (r *room) add(other room, sign int) {
 }
 
 func (t *Table[Tag]) roomOf(e *entry[Tag]) room {
-	if !e.content {
+	if !e.has(hasContent) {
 		return room{pages: 1}
 	}
 	return room{1, int64(t.willTake(e)) * Size / Sixteenths}
@@ -55,7 +55,7 @@ func (t *Table[Tag]) Delivered(at int) uint32 { return t.entries[at].history.Las
 // caller corrects the record with Arrive.
 func (t *Table[Tag]) Outdated(at int, is Tag) bool {
 	e := &t.entries[at]
-	return is != e.newest || e.state == idle && !e.reading && is != e.sent
+	return is != e.newest || e.state == idle && !e.has(beingRead) && is != e.sent
 }
 
 // Copied returns the number of pages that have been sent once, are postponed, or are zero.

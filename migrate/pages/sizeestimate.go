@@ -54,9 +54,10 @@ func (g *sizeEstimate) shares() float64 {
 func (t *Table[Tag]) expects(e *entry[Tag], waits bool) {
 	sign := -1
 	if waits {
-		sign, e.estimated = 1, t.estimates(e)
+		sign = 1
+		e.set(isEstimated, t.estimates(e))
 	}
-	if e.estimated {
+	if e.has(isEstimated) {
 		t.size.pages += sign
 		t.size.own += sign * e.expected()
 	} else {
@@ -73,7 +74,7 @@ func (t *Table[Tag]) willTake(e *entry[Tag]) int {
 }
 
 func (t *Table[Tag]) estimates(e *entry[Tag]) bool {
-	return e.carried && !e.again && !e.history.Hot(t.pass)
+	return e.has(isCarried) && !e.has(sentAgain) && !e.history.Hot(t.pass)
 }
 
 // Sample picks up to n random pages among the postponed pages that have been sent once, so that the caller can measure
@@ -85,7 +86,7 @@ func (t *Table[Tag]) Sample(n int, random func(below int) int, measure func(at, 
 	}
 	for range n {
 		at := t.waiting[random(len(t.waiting))]
-		if e := &t.entries[at]; e.state == held && e.content && e.estimated {
+		if e := &t.entries[at]; e.state == held && e.has(hasContent) && e.has(isEstimated) {
 			measure(at, int(e.carrier))
 		}
 	}

@@ -27,20 +27,35 @@ const (
 
 // entry is the table's record of one page.
 type entry[Tag comparable] struct {
-	history   policy.Page
-	newest    Tag    // hash of the content that the hypervisor delivered last
-	sent      Tag    // hash of the content that was sent last
-	version   uint32 // version that was sent last; 0 if never sent
-	state     state
-	content   bool  // the page is waiting and is not zero
-	listed    bool  // the page is in Table.waiting
-	carrier   uint8 // connection that sent the page last and caches its content
-	carried   bool  // carrier is valid
-	share     uint8 // size of the page's last transfer, in sixteenths of a page; see Learn
-	again     bool  // share was measured on the second or a later transfer
-	estimated bool  // the page's expected size comes from a measured sample; see sizeEstimate
-	bulk      bool  // the page is queued for its first transfer
-	reading   bool  // the page was taken for sending, but Sent has not reported its content yet
+	history policy.Page
+	newest  Tag    // hash of the content that the hypervisor delivered last
+	sent    Tag    // hash of the content that was sent last
+	version uint32 // version that was sent last; 0 if never sent
+	state   state
+	carrier uint8 // connection that sent the page last and caches its content
+	share   uint8 // size of the page's last transfer, in sixteenths of a page; see Learn
+	flags
+}
+
+// flags are the properties of a page. They are bits, because each byte of an entry costs 0.025 % of the guest's RAM.
+type flags uint8
+
+const (
+	hasContent  flags = 1 << iota // the page is waiting and is not zero
+	isListed                      // the page is in Table.waiting
+	isCarried                     // carrier is valid
+	sentAgain                     // share was measured on the second or a later transfer
+	isEstimated                   // the page's expected size comes from a measured sample; see sizeEstimate
+	inBulk                        // the page is queued for its first transfer
+	beingRead                     // the page was taken for sending, but Sent has not reported its content yet
+)
+
+func (f flags) has(flag flags) bool { return f&flag != 0 }
+
+func (f *flags) set(flag flags, on bool) {
+	if *f &^= flag; on {
+		*f |= flag
+	}
 }
 
 // Table tracks the transfer state of all pages of a guest. Pages are numbered from 0.
@@ -100,7 +115,7 @@ func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duratio
 	was, e.newest = e.newest, is
 	if e.history.Dirtied == 0 {
 		t.seen++
-		if e.bulk = !zero; e.bulk {
+		if e.set(inBulk, !zero); !zero {
 			t.unsent++
 		}
 		if written {
@@ -112,7 +127,7 @@ func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duratio
 	if e.state == idle {
 		t.size.fresh += t.willTake(e)
 	}
-	if t.traits.DropUnchanged && e.version != 0 && is == e.sent && !e.reading {
+	if t.traits.DropUnchanged && e.version != 0 && is == e.sent && !e.has(beingRead) {
 		return was, t.forget(e)
 	}
 	kept = t.keep(e, !zero)
@@ -129,8 +144,8 @@ func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duratio
 
 // keep records whether the page has content to send, and returns the action for its buffer.
 func (t *Table[Tag]) keep(e *entry[Tag], content bool) Kept {
-	was := e.content
-	e.content = content
+	was := e.has(hasContent)
+	e.set(hasContent, content)
 	switch {
 	case content && was:
 		t.expects(e, false)
@@ -168,8 +183,8 @@ func (t *Table[Tag]) hold(at int) {
 		e.state = held
 		t.held++
 	}
-	if !e.listed {
-		e.listed = true
+	if !e.has(isListed) {
+		e.set(isListed, true)
 		t.waiting = append(t.waiting, at)
 	}
 }
@@ -190,9 +205,9 @@ func (t *Table[Tag]) enqueue(at int) {
 // connectionOf returns the connection that should send a page, or false if any connection may send it.
 func (t *Table[Tag]) connectionOf(at int) (connection int, is bool) {
 	switch e, connections := &t.entries[at], uint64(len(t.queue.own)); {
-	case e.carried:
+	case e.has(isCarried):
 		return int(e.carrier), true
-	case e.content && connections > 0 && t.likes != nil:
+	case e.has(hasContent) && connections > 0 && t.likes != nil:
 		return int(t.likes(at) % connections), true // the connection that carries equal contents
 	}
 	return 0, false
@@ -200,8 +215,8 @@ func (t *Table[Tag]) connectionOf(at int) (connection int, is bool) {
 
 // clearBulk removes the page from the count of pages that await their first transfer.
 func (t *Table[Tag]) clearBulk(e *entry[Tag]) {
-	if e.bulk {
-		e.bulk = false
+	if e.has(inBulk) {
+		e.set(inBulk, false)
 		t.unsent--
 	}
 }
@@ -261,7 +276,7 @@ func (t *Table[Tag]) PassEnd(link policy.LinkState) policy.PassStats {
 		if e.state == held && releases(e) {
 			t.release(at, link.Now)
 		}
-		if e.listed = e.state == held; e.listed {
+		if e.set(isListed, e.state == held); e.has(isListed) {
 			still = append(still, at)
 		}
 	}
@@ -291,7 +306,8 @@ func (t *Table[Tag]) ReleaseAll() {
 func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {
 	e := &t.entries[at]
 	if e.version == version { // otherwise the page has been sent again since
-		e.sent, e.reading = is, false
+		e.sent = is
+		e.set(beingRead, false)
 	}
 }
 

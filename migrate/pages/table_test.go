@@ -296,7 +296,8 @@ func BenchmarkReleaseAll(b *testing.B) {
 		large.stopped, large.queue = false, queue{}
 		for i := range 2000 {
 			e := &large.entries[i*1000]
-			e.state, e.listed = idle, false
+			e.state = idle
+			e.set(isListed, false)
 			large.Arrive(i*1000, 1, false, false, 0)
 		}
 		b.StartTimer()

@@ -32,13 +32,13 @@ var _ move.Destination = (*Destination)(nil)
 // NewDestination returns the Destination for the QEMU with the given monitor socket. Prepare connects to it.
 func NewDestination(socket string) *Destination { return &Destination{socket: socket} }
 
-// Prepare allocates the guest's memory and makes QEMU wait for its migration stream on a socket pair.
+// Prepare makes QEMU wait for its migration stream on a socket pair, and starts the allocation of the guest's memory.
 func (d *Destination) Prepare(ctx context.Context) (move.Sink, *memory.RAM, error) {
 	var err error
 	if d.monitor, err = qmp.Dial(ctx, d.socket); err != nil {
 		return nil, nil, err
 	}
-	ram, err := d.takeRAM(ctx)
+	ram, err := memory.OpenRAM(d.monitor.PeerPID())
 	if err == nil {
 		d.blocks, err = queryBlocks(ctx, d.monitor)
 	}
@@ -49,19 +49,10 @@ func (d *Destination) Prepare(ctx context.Context) (move.Sink, *memory.RAM, erro
 		ram.Close()
 		return nil, nil, err
 	}
+	if ram != nil {
+		ram.Allocate(func() error { return populate(ctx, d.monitor) })
+	}
 	return sink{stream.NewWriter(d.pipe, streamBuffer), d.pipe}, ram, nil
-}
-
-func (d *Destination) takeRAM(ctx context.Context) (*memory.RAM, error) {
-	ram, err := memory.OpenRAM(d.monitor.PeerPID())
-	if ram == nil || err != nil {
-		return ram, err
-	}
-	if err := populate(ctx, d.monitor); err != nil {
-		return ram, err
-	}
-	ram.MapIfCheap(memory.MaxFirstUse)
-	return ram, nil
 }
 
 // startIncoming starts the incoming migration. It disables QEMU's automatic network announcement after loading,

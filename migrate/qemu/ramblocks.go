@@ -11,9 +11,9 @@ import (
 	"bumpless/migrate/stream"
 )
 
-// populate makes the destination's QEMU allocate and map all of the guest's memory before the move begins. A memory
-// shortage is then detected early, and neither writing the received pages nor the resumed guest's first accesses cause
-// page faults. It takes 16 ms for 160 MiB and 90 ms for 1 GiB.
+// populate makes the destination's QEMU allocate and map all of the guest's memory, from the lowest address up. A
+// memory shortage is then detected before the stop, and the resumed guest's first accesses cause no page faults. QEMU
+// answers no command and does not read its stream meanwhile.
 func populate(ctx context.Context, q *qmp.Client) error {
 	var backends []struct {
 		ID       string `json:"id"`
@@ -27,8 +27,15 @@ func populate(ctx context.Context, q *qmp.Client) error {
 		if !b.Share || b.Prealloc || b.ID == "" {
 			continue
 		}
-		property := map[string]any{"path": "/objects/" + b.ID, "property": "prealloc", "value": true}
-		if err := q.Execute(ctx, "qom-set", property, nil); err != nil {
+		set := func(property string, value any) error {
+			return q.Execute(ctx, "qom-set", map[string]any{"path": "/objects/" + b.ID, "property": property,
+				"value": value}, nil)
+		}
+		err := set("prealloc-threads", 1) // several threads would each begin at another address
+		if err == nil {
+			err = set("prealloc", true)
+		}
+		if err != nil {
 			return fmt.Errorf("allocate the guest's memory (is this host out of memory?): %w", err)
 		}
 	}

@@ -24,19 +24,19 @@ type Connection struct {
 
 	r     *Receiver // r.mu guards the fields below, which other connections also access
 	slots []kept
-	lent  []uint32 // for each guest page, 1 + the number of the cache slot that points to it; 0 if none
+	lent  map[uint32]uint32 // maps a guest page to 1 + the number of the cache slot that points to it
 	pool  memory.Pool
 }
 
 // kept is a cached page content, stored either in its own buffer or in a page of the guest's RAM.
 type kept struct {
 	own *memory.Page // nil if the content is in the guest's RAM
-	to  uint64       // index of the RAM page that has the content
+	to  uint32       // index of the RAM page that has the content
 }
 
 // NewConnection returns a Connection that caches up to the given number of received pages.
 func (r *Receiver) NewConnection(slots int) *Connection {
-	c := &Connection{limit: slots, fresh: map[uint32][]byte{}, r: r}
+	c := &Connection{limit: slots, fresh: map[uint32][]byte{}, lent: map[uint32]uint32{}, r: r}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.connections = append(r.connections, c)
@@ -112,7 +112,7 @@ func (c *Connection) read(slot uint32, into []byte) error {
 	defer c.r.mu.Unlock()
 	s := &c.slots[slot]
 	if s.own == nil {
-		return c.r.RAM.Read(s.to*stream.PageSize, into)
+		return c.r.RAM.Read(uint64(s.to)*stream.PageSize, into)
 	}
 	copy(into, s.own[:])
 	return nil
@@ -126,10 +126,10 @@ func (c *Connection) put(p link.Page, lend bool) {
 	}
 	s := &c.slots[p.Slot]
 	if s.own == nil {
-		c.lent[s.to] = 0
+		delete(c.lent, s.to)
 	}
-	to := uint64(p.Index)
-	if lend = lend && c.lends(to) == 0; lend {
+	to := p.Index
+	if lend = lend && c.lent[to] == 0; lend {
 		if s.own != nil {
 			c.pool.Put(s.own)
 		}
@@ -142,26 +142,18 @@ func (c *Connection) put(p link.Page, lend bool) {
 	copy(s.own[:], p.Data)
 }
 
-// lends returns 1 + the number of the cache slot that points to the given page of guest RAM, or 0 if there is none.
-func (c *Connection) lends(page uint64) uint32 {
-	if c.lent == nil {
-		c.lent = make([]uint32, c.r.blocks[c.r.RAM.Block()].Pages())
-	}
-	return c.lent[page]
-}
-
 // preserve must be called before a page of guest RAM is overwritten. Each cache slot that points to the page gets its
 // own copy of the old content. The slot identified by the arguments but and slot is skipped, because it is about to get
 // the new content. The caller must hold mu.
 func (r *Receiver) preserve(page uint64, but *Connection, slot uint32) error {
 	for _, c := range r.connections {
-		lent := c.lends(page)
+		lent := c.lent[uint32(page)]
 		if lent == 0 || c == but && lent == slot+1 {
 			continue
 		}
 		s := &c.slots[lent-1]
 		s.own = c.pool.Get()
-		c.lent[page] = 0
+		delete(c.lent, uint32(page))
 		if err := r.RAM.Flush(); err != nil {
 			return err
 		}

@@ -14,7 +14,8 @@ import (
 // destination computes the tag from that content, so the digest still proves what QEMU received. Only the source fills
 // and evicts slots. A cache bug at either end produces a different content, a different digest and thus a rollback.
 //
-// For a page that is sent once over a fast link, the source keeps only the hash and the destination keeps the content.
+// For a page that is sent once over a fast link, or late in a large guest's first copy, the source keeps only the hash
+// and the destination keeps the content.
 // Such a slot can serve as a reference, but not as the base of a delta.
 //
 // Any page whose content equals a slot's content is sent as a reference, which is just the slot's number. That page

@@ -52,6 +52,7 @@ func (t *Table) probe(connection int, s *contentCache) error {
 		return nil
 	}
 	var page memory.Page
+	var uncached []int
 	pages, bytes := 0, 0
 	for _, at := range list {
 		block := t.blockOf(at)
@@ -64,10 +65,15 @@ func (t *Table) probe(connection int, s *contentCache) error {
 		}
 		if n, known := s.measure(block, index, &page); known {
 			pages, bytes = pages+1, bytes+n
+		} else {
+			uncached = append(uncached, at)
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	for _, at := range uncached { // without a base for a delta, the page is as large as it was the first time
+		pages, bytes = pages+1, bytes+t.pages.LastSize(at)
+	}
 	t.pages.Sampled(pages, bytes)
 	return nil
 }

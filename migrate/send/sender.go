@@ -54,6 +54,13 @@ func (s *Sender) ControlWithin(f link.Frame, wait time.Duration) error {
 	return s.conns[0].write(f, wait)
 }
 
+// ExtendWrites restarts the timeout of the writes that are in progress.
+func (s *Sender) ExtendWrites() {
+	for _, o := range s.conns {
+		_ = o.conn.SetWriteDeadline(time.Now().Add(link.WriteTimeout)) // fails only if the connection is closed
+	}
+}
+
 // Connections returns the number of connections.
 func (s *Sender) Connections() int { return len(s.conns) }
 

@@ -19,7 +19,7 @@ type Table struct {
 	mu      sync.Mutex
 	changed sync.Cond // signalled when the queue changes or the guest is stopped
 	pages   *pages.Table[digest.Tag]
-	data    []*memory.Page // buffered copy of each unsent page; nil for a zero page or a page that is read when sent
+	data    map[int]*memory.Page // buffered copies of unsent pages, except of pages that are read when sent
 	pool    memory.Pool
 	hasher  *digest.Hasher
 	sum     digest.Sum
@@ -36,6 +36,7 @@ type Table struct {
 
 	probes [][]int // for each connection, sample pages whose delta size it should measure; see deltasample.go
 
+	taken     int // number of non-zero pages that the senders have taken
 	stored    int // number of pages that have a buffered copy in data
 	maxStored int // the move fails if more pages than this are buffered
 
@@ -73,7 +74,7 @@ func NewTable(p policy.Policy, h *digest.Hasher, blocks []stream.Block, maxHeld 
 		t.first = append(t.first, total)
 		total += int(b.Pages())
 	}
-	t.pages, t.data = pages.New[digest.Tag](p, total, maxHeld), make([]*memory.Page, total)
+	t.pages, t.data = pages.New[digest.Tag](p, total, maxHeld), map[int]*memory.Page{}
 	if file != nil {
 		t.pages.ReadAhead()
 	}
@@ -168,7 +169,7 @@ func (t *Table) Place(block int, offset uint64) int {
 }
 
 // Pages returns the guest's total number of pages.
-func (t *Table) Pages() int { return len(t.data) }
+func (t *Table) Pages() int { return t.pages.Pages() }
 
 func (t *Table) blockOf(at int) int {
 	block := 0
@@ -183,8 +184,9 @@ func (t *Table) keep(at int, data []byte, kept pages.Kept) {
 	switch kept {
 	case pages.Taken:
 		t.stored++
-		t.data[at] = t.pool.Get()
-		copy(t.data[at][:], data)
+		c := t.pool.Get()
+		copy(c[:], data)
+		t.data[at] = c
 	case pages.Overwritten:
 		if c := t.data[at]; c != nil { // otherwise the content is read when the page is sent
 			copy(c[:], data)
@@ -199,7 +201,7 @@ func (t *Table) drop(at int) {
 	if c := t.data[at]; c != nil {
 		t.stored--
 		t.pool.Put(c)
-		t.data[at] = nil
+		delete(t.data, at)
 	}
 }
 
@@ -349,18 +351,26 @@ func (t *Table) fillFrom(batch *batch, line pages.Line, bare bool) {
 			batch.addZero(p, t.kinds)
 			continue
 		}
+		t.taken++
 		c, kept := t.leave(out)
 		if p.Kind, p.Data = link.Whole, c[:]; out.Keep {
 			p.Kind = link.Keep
 		}
 		if kept {
-			batch.add(p, out.At, leaving{c, t.contentOf(out.At), bare})
+			batch.add(p, out.At, leaving{c, t.contentOf(out.At), bare || t.bulkCached()})
 			continue
 		}
 		batch.unread = append(batch.unread, unread{len(batch.pages), len(batch.contents), out.At})
-		batch.add(p, out.At, leaving{Page: c})
+		batch.add(p, out.At, leaving{Page: c, bare: t.bulkCached()})
 	}
 }
+
+// maxBulkCached is the number of pages whose contents are cached on their first transfer (256 MiB). A large guest never
+// rewrites most of its pages during a move, and new memory for their contents costs as much CPU time as compressing them.
+const maxBulkCached = 1 << 16
+
+// bulkCached reports whether so many pages have been sent that only the hash of a further first transfer is cached.
+func (t *Table) bulkCached() bool { return t.taken > maxBulkCached }
 
 // leave removes a page's buffer from the table and returns it for sending. If the page has no buffered content, leave
 // returns an empty buffer and false, and the caller must read the content from guest memory.
@@ -372,7 +382,7 @@ func (t *Table) leave(out pages.Out) (c *memory.Page, kept bool) {
 	if t.memory != nil {
 		t.pages.Sent(out.At, out.Version, t.pages.Newest(out.At))
 	}
-	t.data[out.At] = nil
+	delete(t.data, out.At)
 	t.stored--
 	return c, true
 }

@@ -137,6 +137,28 @@ func (v *Runner) cancelCommand() *cobra.Command {
 	return c
 }
 
+func (v *Runner) resetEstimatesCommand() *cobra.Command {
+	var o RequestFlags
+	c := &cobra.Command{
+		Use:   "reset-estimates GUEST",
+		Short: "forget the slow moves of a guest",
+		Long: "The stop, the resume latency and the cost of a move are estimated from the guest's last moves. After\n" +
+			"slow moves, the estimate can exceed the budget, so that every move is refused. Remove the cause, and\n" +
+			"then reset the estimates on all hosts with this command. The records of the moves are kept.",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.RequireArgs(c, args, Argument{"GUEST", GuestNames}); err != nil {
+				return err
+			}
+			r := api.ResetEstimatesRequest{Guest: args[0], Reason: o.Reason, DryRun: o.DryRun}
+			return Submit(c.Context(), v, "reset-estimates", api.ResetEstimates, r)
+		},
+	}
+	o.Add(c, false)
+	return c
+}
+
 // Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Send then
 // prints the progress until the operation ends.
 func (v *Runner) Send(

@@ -34,6 +34,8 @@ func effectOf(c replicated.Command) api.Effect {
 	switch {
 	case c.BeginMove != nil, c.SetMaintenance != nil, c.Cancel != nil, c.MarkAlarms != nil, c.RequestSnapshot != nil:
 		return api.EffectOperate // the cluster state requires more to restore or remove a snapshot
+	case c.ResetEstimates != nil:
+		return api.EffectOperate
 	case c.SetPower != nil, c.SetPause != nil:
 		return api.EffectInterrupt
 	case c.AddHost != nil, c.RemoveHost != nil, c.ReplaceHost != nil:

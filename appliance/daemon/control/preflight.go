@@ -81,9 +81,6 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if here.err != nil {
 		return 0, fmt.Errorf("cannot get the capabilities of source host %s: %w", g.Owner, here.err)
 	}
-	if err := here.CheckOutgoing(spec); err != nil {
-		return 0, fmt.Errorf("host %s: %w", g.Owner, err)
-	}
 	version, err := here.Version(g.Name)
 	if err != nil {
 		return 0, fmt.Errorf("host %s: %w", g.Owner, err)
@@ -98,10 +95,10 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 		return 0, &busUnreachableError{fmt.Errorf("host %s: %w", to, err)}
 	}
 	resumeLatencyMs = there.ResumeLatencyMs[g.Name]
-	if err := gatewayapi.CheckResumeLatency(to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {
+	if err := gatewayapi.CheckResumeLatency(g.Name, to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {
 		return 0, err
 	}
-	if err := gatewayapi.CheckFixed(g.BudgetMs, p.marginMs, resumeLatencyMs,
+	if err := gatewayapi.CheckFixed(g.Name, g.BudgetMs, p.marginMs, resumeLatencyMs,
 		p.fixedMs(g.Name, there.Capabilities.Capabilities)); err != nil {
 		return 0, err
 	}

@@ -7,6 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
@@ -56,12 +57,12 @@ func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 	return "", err
 }
 
-// moveTimeout is the timeout of a drill's move. It is longer than the site's own limit for a move.
-const moveTimeout = 15 * time.Minute
+// moveLimit holds the timeout of a drill's move. It is longer than the default of move.timeout_s, and grows likewise.
+var moveLimit = config.Move{TimeoutS: 900}
 
 // move moves the guest and measures its blackout. It returns an error if the move fails or exceeds a limit.
 func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
-	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(moveLimit.TimeoutSFor(g.MemoryMiB))*time.Second)
 	defer cancel()
 	began := time.Now()
 	a, err := d.Move(ctx, d.by, api.MoveRequest{Guest: g.Name, To: to, Drill: true, Force: d.request.Force})

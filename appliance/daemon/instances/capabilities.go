@@ -20,11 +20,7 @@ import (
 )
 
 // checkIncoming returns an error if the named guest cannot move here from host from and run with accelerator accel.
-func (h *Host) checkIncoming(ctx context.Context, name, from, accel string) error {
-	here, err := h.capabilities(ctx)
-	if err != nil {
-		return err
-	}
+func (h *Host) checkIncoming(ctx context.Context, here Capabilities, name, from, accel string) error {
 	here.Accels[name] = accel
 	spec, ok := h.Hypervisor.Spec(name)
 	if !ok {

@@ -22,6 +22,18 @@ const (
 	resumeTimeout = 5 * time.Second
 )
 
+// The time that the kernel may take to allocate and to free one GiB of a guest's memory. 2.7 s and 0.25 s were measured.
+const (
+	allocatePerGiB = 5 * time.Second
+	freePerGiB     = time.Second
+)
+
+// forMemory returns perGiB for each GiB of the guest's memory.
+func (h *Host) forMemory(guest string, perGiB time.Duration) time.Duration {
+	spec, _ := h.Hypervisor.Spec(guest) // an unknown guest gets no extra time
+	return perGiB / 1024 * time.Duration(spec.MemoryMiB)
+}
+
 // lease returns the configured length of a lease.
 func (h *Host) lease() time.Duration { return config.Ms(h.Config.Current().Timing.LeaseMs) }
 
@@ -66,7 +78,7 @@ func (h *Host) StartAlone(ctx context.Context, a agent.StartAlone) {
 // startAlone starts an instance without a quorum. It uses the disks and the firmware state that the guest's previous
 // instance left on this host.
 func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Duration) error {
-	ctx, cancel := h.within(ctx, startTimeout)
+	ctx, cancel := h.within(ctx, startTimeout+h.forMemory(c.Guest, allocatePerGiB))
 	defer cancel()
 	if err := h.cleanUp(ctx, c.Guest, c.Epoch); err != nil {
 		return err
@@ -89,12 +101,16 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 }
 
 // StartIncoming starts the destination instance of a move. It refuses an incompatible guest before any memory is sent.
-func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) error {
+// It returns this host's capabilities, in which the guest's memory counts as promised.
+func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) (vm.Capabilities, error) {
 	bounded, cancel := h.within(ctx, startTimeout)
 	defer cancel()
 	h.makeRoom(bounded, m.Guest, m.Epoch, notAfter)
 	settings := settingsOf(h.Config.Current(), h.Self)
-	err := h.checkIncoming(bounded, m.Guest, m.From, settings.Accel)
+	here, err := h.capabilities(bounded)
+	if err == nil {
+		err = h.checkIncoming(bounded, here, m.Guest, m.From, settings.Accel)
+	}
 	if err == nil {
 		err = h.start(ctx, m.Guest, m.Epoch, notAfter, settings, true)
 	}
@@ -102,14 +118,16 @@ func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter ti
 	if err == nil {
 		h.Observe(ctx)
 	}
-	return err
+	spec, _ := h.Hypervisor.Spec(m.Guest) // checkIncoming has refused an unknown guest
+	here.PromisedMiB += spec.NeedMiB()
+	return here.Capabilities, err
 }
 
 // start starts an instance of the guest. It fails if the guest already has a process on this host.
 func (h *Host) start(
 	ctx context.Context, guest string, epoch uint64, notAfter time.Duration, settings hostSettings, incoming bool,
 ) error {
-	ctx, cancel := h.within(ctx, startTimeout)
+	ctx, cancel := h.within(ctx, startTimeout+h.forMemory(guest, allocatePerGiB))
 	defer cancel()
 	if err := h.cleanUp(ctx, guest, epoch-1); err != nil {
 		return err
@@ -191,7 +209,7 @@ func (h *Host) growDisks(ctx context.Context, name string) {
 
 // KillGuest carries out agent.KillGuest.
 func (h *Host) KillGuest(ctx context.Context, a agent.KillGuest) {
-	bounded, cancel := h.within(ctx, killTimeout)
+	bounded, cancel := h.within(ctx, killTimeout+h.forMemory(a.Guest, freePerGiB))
 	defer cancel()
 	_, err := h.Hypervisor.Kill(bounded, a.Guest, a.Epoch)
 	h.Log.Info("kill guest", "guest", a.Guest, "epoch", a.Epoch, "reason", a.Why)

@@ -1,6 +1,9 @@
 package moves
 
 import (
+	"cmp"
+	"path/filepath"
+
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/host/lan"
 	"bumpless/appliance/vm"
@@ -11,17 +14,27 @@ import (
 
 // deltaCacheMiB returns the size of the cache that lets the migration process send only the changed parts of a page. It
 // returns -1 for no cache, because the migration process treats 0 as its default size.
-func (h *Host) deltaCacheMiB(name string) int {
-	if m := h.Instances.Hypervisor.AllSpecs()[name].DeltaCacheMiB; m > 0 {
-		return m
-	}
-	return -1
+func (h *Host) deltaCacheMiB(m replicated.Move, here vm.Capabilities) int {
+	specs := h.Instances.Hypervisor.AllSpecs()
+	return cmp.Or(here.CacheMiB(specs[m.Guest], len(specs), m.Standby), -1)
+}
+
+// heldMiB returns the memory for the pages that a policy postpones, if it cannot read them from the guest's memory
+// later. The migration process may use twice as much while the guest is stopped.
+func (h *Host) heldMiB(guest string, here vm.Capabilities) int {
+	specs := h.Instances.Hypervisor.AllSpecs()
+	return min(max(here.SpareMiB(specs[guest], len(specs))/2, 16), gatewayapi.DefaultHeldMiB)
+}
+
+// timeoutS returns the time limit of a move of the guest, in seconds.
+func (h *Host) timeoutS(guest string) int {
+	return h.Config.Current().Move.TimeoutSFor(h.Instances.Hypervisor.AllSpecs()[guest].MemoryMiB)
 }
 
 // snapshotsTimeoutS is how long a destination waits while the source sends the snapshots of one disk, in seconds.
 const snapshotsTimeoutS = 24 * 3600
 
-func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig {
+func (h *Host) destinationConfig(m replicated.Move, here vm.Capabilities) gatewayapi.DestinationConfig {
 	disks := len(h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes())
 	domain, interfaces := h.Instances.Hypervisor.Domain(m.Guest, m.Epoch)
 	return gatewayapi.DestinationConfig{
@@ -34,10 +47,10 @@ func (h *Host) destinationConfig(m replicated.Move) gatewayapi.DestinationConfig
 		Peer:            m.From,
 		Listen:          lan.WithPort(h.Config.Host(h.Self).Addresses(), 0),
 		RAMBytes:        h.Instances.RAMBytes(m.Guest),
-		TimeoutS:        h.Config.Current().Move.TimeoutS + 60 + disks*snapshotsTimeoutS,
+		TimeoutS:        h.timeoutS(m.Guest) + 60 + disks*snapshotsTimeoutS,
 		ResumeLatencyMs: h.Instances.ResumeLatencyMs(m.Guest),
 		LocalDisks:      disks,
-		DeltaCacheMiB:   h.deltaCacheMiB(m.Guest),
+		DeltaCacheMiB:   h.deltaCacheMiB(m, here),
 	}
 }
 
@@ -57,6 +70,7 @@ func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.So
 		Peer:            m.To,
 		Addresses:       m.Addresses,
 		LANs:            rpc.Limits(h.Config.Current().Links),
+		ShareDir:        filepath.Join(h.Config.Current().RunDir, "lan-shares"),
 		RAMBytes:        h.Instances.RAMBytes(m.Guest),
 		FixedMs:         h.FixedMs(m.Guest, here),
 		DevicesMs:       here.DevicesMs(h.Instances.Hypervisor.AllSpecs()[m.Guest]),
@@ -64,11 +78,12 @@ func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.So
 		MarginMs:        move.MarginMs,
 		ResumeLatencyMs: move.ResumeLatencyMs,
 		Connections:     move.Connections,
-		TimeoutS:        move.TimeoutS,
+		TimeoutS:        h.timeoutS(m.Guest),
 		AskToStop:       true,
 		CommitAgain:     domain == "",
 		LocalDisks:      len(h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes()),
 		WrittenDisks:    h.Instances.Hypervisor.AllSpecs()[m.Guest].WrittenDisks(),
-		DeltaCacheMiB:   h.deltaCacheMiB(m.Guest),
+		DeltaCacheMiB:   h.deltaCacheMiB(m, here),
+		HeldMiB:         h.heldMiB(m.Guest, here),
 	}
 }

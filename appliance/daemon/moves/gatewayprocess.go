@@ -32,6 +32,8 @@ func spawnGateway(binary, role, moveDir string, seed *os.File) (*gatewayProcess,
 	if err != nil {
 		return nil, err
 	}
+	// If the host runs out of memory, the kernel must end a move and not a guest. Without this, the move still works.
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", g.Cmd.Process.Pid), []byte("1000"), 0)
 	if err := writePID(filepath.Join(moveDir, role+".pid"), g.Cmd.Process.Pid); err != nil {
 		g.End()
 		return nil, fmt.Errorf("start the %s migration process: %w", role, err)

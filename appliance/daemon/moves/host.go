@@ -33,8 +33,9 @@ type Deps struct {
 	// MayStop returns nil once the guest may be stopped for the move. That requires that its redundant partners work,
 	// and that no protection event is being retransmitted on the station bus. It may block for several seconds.
 	MayStop func(context.Context, replicated.Move) error
-	// LastMoves returns the results of the last n moves of the matching guests, from the audit records.
-	LastMoves func(of func(guest string) bool, n int) []gatewayapi.Result
+	// LastMoves returns the results of the last n moves of the matching guests that ended after the Unix time
+	// sinceMs, from the audit records.
+	LastMoves func(of func(guest string) bool, n int, sinceMs int64) []gatewayapi.Result
 	Replicas  Replicas
 	// CarrySnapshots returns once the host to has all snapshots of the guest's local disks.
 	CarrySnapshots func(ctx context.Context, guest, to string, progress func(percent int)) error

@@ -78,7 +78,7 @@ func newTestHost(t *testing.T) *Host {
 			PrepareLimit:    timing.PrepareLimit,
 			TLS:             func() link.Files { return link.Files{} },
 			ResumeLatencies: &ResumeLatencies{},
-			LastMoves:       func(func(string) bool, int) []gatewayapi.Result { return nil },
+			LastMoves:       func(func(string) bool, int, int64) []gatewayapi.Result { return nil },
 			Replicas:        &hurriedReplicas{},
 			CarrySnapshots:  func(context.Context, string, string, func(int)) error { return nil },
 			Instances: instances.New(instances.Deps{

@@ -92,13 +92,13 @@ func TestGatewayConfigUsesActionEpochAndRAMLimit(t *testing.T) {
 	if want := h.Instances.Hypervisor.MoveSocket("g", 7); c.QMP != want {
 		t.Errorf("QMP = %s; want %s, the action's epoch", c.QMP, want)
 	}
-	if d := h.destinationConfig(m); c.ResumeLatencyMs != 40 || d.ResumeLatencyMs != 70 {
+	if d := h.destinationConfig(m, vm.Capabilities{}); c.ResumeLatencyMs != 40 || d.ResumeLatencyMs != 70 {
 		t.Errorf("ResumeLatencyMs = %d at the source, %d at the destination; want the site's 40, "+
 			"and 70 that were measured", c.ResumeLatencyMs, d.ResumeLatencyMs)
 	}
-	if want := uint64(100+512+64) << 20; c.RAMBytes != want || h.destinationConfig(m).RAMBytes != want {
+	if want := uint64(100+512+64) << 20; c.RAMBytes != want || h.destinationConfig(m, vm.Capabilities{}).RAMBytes != want {
 		t.Errorf("RAMBytes = %d at the source, %d at the destination; want %d at both", c.RAMBytes,
-			h.destinationConfig(m).RAMBytes, want)
+			h.destinationConfig(m, vm.Capabilities{}).RAMBytes, want)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestLocalDisksReachBothGateways(t *testing.T) {
 	h.Instances.ResumeLatencyMs = func(string) int { return 0 }
 	m := replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Epoch: 2}
 	source, destination := h.sourceConfig(agent.RunMove{Move: m, Epoch: 1},
-		vm.Capabilities{}).LocalDisks, h.destinationConfig(m).LocalDisks
+		vm.Capabilities{}).LocalDisks, h.destinationConfig(m, vm.Capabilities{}).LocalDisks
 	if source != 1 || destination != 1 {
 		t.Errorf("the gateways get %d and %d local disks; want 1", source, destination)
 	}

@@ -23,9 +23,9 @@ const (
 // before any memory is sent.
 func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
-	err := h.Instances.StartIncoming(ctx, m, a.NotAfter)
+	here, err := h.Instances.StartIncoming(ctx, m, a.NotAfter)
 	if err == nil {
-		cfg := h.destinationConfig(m)
+		cfg := h.destinationConfig(m, here)
 		cfg.Standby = m.Standby
 		err = h.runGateway(ctx, m, destination, cfg)
 	}
@@ -51,12 +51,8 @@ func (h *Host) RunMove(ctx context.Context, a agent.RunMove) {
 	bounded, cancel := context.WithTimeout(ctx, h.PrepareLimit())
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)
-	if err == nil {
-		// Check here too, because the moves of a drain skip the checks that are made when a user requests a move.
-		if err := here.CheckOutgoing(h.Instances.Hypervisor.AllSpecs()[a.Move.Guest]); err != nil {
-			h.Loop.Post(ctx, agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Refused, Why: err.Error()})
-			return
-		}
+	if err != nil { // the guest must be able to leave anyway; it then moves without a cache
+		h.Log.Warn("cannot read this host's capabilities before a move", "move", a.Move.ID, "error", err)
 	}
 	if err := h.MayStop(ctx, a.Move); err != nil { // check early, to avoid sending the memory for nothing
 		h.Log.Warn("the move is not started; the guest keeps running here", "move", a.Move.ID, "error", err)

@@ -91,13 +91,13 @@ func (w *ResumeLatencies) read(r io.Reader) error {
 }
 
 // Keep returns how many ms of the guest's blackout budget to reserve for the time from its resume to its first frame.
-// standard is the configured default.
-func (w *ResumeLatencies) Keep(guest string, standard int) int {
+// standard is the configured default. Only measurements after the Unix time sinceMs count.
+func (w *ResumeLatencies) Keep(guest string, standard int, sinceMs int64) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var recent policy.ResumeLatencies
 	for _, m := range w.guests[guest] {
-		if w.counts(m) {
+		if w.counts(m) && m.At*1000 > sinceMs {
 			recent = recent.Add(m.Ms)
 		}
 	}

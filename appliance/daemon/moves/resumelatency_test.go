@@ -15,8 +15,8 @@ func TestResumeLatenciesSurviveRestart(t *testing.T) {
 	known := func(guest string) bool { return guest != "gone" }
 	var w, again ResumeLatencies
 	err := w.Open(path)
-	if err != nil || w.Keep("g", 40) != 40 {
-		t.Fatalf("a new host reserves %d ms, %v; want the site's", w.Keep("g", 40), err)
+	if err != nil || w.Keep("g", 40, 0) != 40 {
+		t.Fatalf("a new host reserves %d ms, %v; want the site's", w.Keep("g", 40, 0), err)
 	}
 	for _, ms := range []int{90, 110, 1 << 40} {
 		if err := w.Add("gone", 5, known); err != nil {
@@ -27,8 +27,8 @@ func TestResumeLatenciesSurviveRestart(t *testing.T) {
 		}
 	}
 	err = again.Open(path)
-	if err != nil || again.Keep("g", 40) != 110 || again.Keep("another", 40) != 40 || len(again.guests) != 1 {
-		t.Errorf("a new daemon reserves %d ms of %v, %v; want 110", again.Keep("g", 40), again.guests, err)
+	if err != nil || again.Keep("g", 40, 0) != 110 || again.Keep("another", 40, 0) != 40 || len(again.guests) != 1 {
+		t.Errorf("a new daemon reserves %d ms of %v, %v; want 110", again.Keep("g", 40, 0), again.guests, err)
 	}
 }
 
@@ -44,14 +44,17 @@ func TestSlowResumeLatenciesExpire(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if ms := w.Keep("g", 100); ms != 400 {
+	if ms := w.Keep("g", 100, 0); ms != 400 {
 		t.Errorf("then it reserves %d ms; want 400", ms)
 	}
-	if now = now.Add(latencyLifetime); w.Keep("g", 100) != 100 {
-		t.Errorf("%v later it reserves %d ms; want the site's 100", latencyLifetime, w.Keep("g", 100))
+	if ms := w.Keep("g", 100, now.UnixMilli()); ms != 100 {
+		t.Errorf("after a reset it reserves %d ms; want the site's 100", ms)
 	}
-	if now = now.Add(-2 * latencyLifetime); w.Keep("g", 100) != 400 {
-		t.Errorf("with a clock that was set back it reserves %d ms; want 400", w.Keep("g", 100))
+	if now = now.Add(latencyLifetime); w.Keep("g", 100, 0) != 100 {
+		t.Errorf("%v later it reserves %d ms; want the site's 100", latencyLifetime, w.Keep("g", 100, 0))
+	}
+	if now = now.Add(-2 * latencyLifetime); w.Keep("g", 100, 0) != 400 {
+		t.Errorf("with a clock that was set back it reserves %d ms; want 400", w.Keep("g", 100, 0))
 	}
 }
 
@@ -73,8 +76,8 @@ func TestInvalidLatencyFileDoesNotBlockMoves(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v; want %q and the file", name, err, c.want)
 		}
-		if err := w.Add("g", 7, func(string) bool { return true }); err != nil || w.Keep("g", 3) != 3 {
-			t.Errorf("%s: then %v; it reserves %d ms, want 3", name, err, w.Keep("g", 3))
+		if err := w.Add("g", 7, func(string) bool { return true }); err != nil || w.Keep("g", 3, 0) != 3 {
+			t.Errorf("%s: then %v; it reserves %d ms, want 3", name, err, w.Keep("g", 3, 0))
 		}
 	}
 }
@@ -89,7 +92,7 @@ func FuzzResumeLatencies(f *testing.F) {
 			return
 		}
 		for g := range w.guests {
-			if ms := w.Keep(g, 0); ms < 0 || ms > gatewayapi.MaxResumeLatencyMs {
+			if ms := w.Keep(g, 0, 0); ms < 0 || ms > gatewayapi.MaxResumeLatencyMs {
 				t.Errorf("%q reserves %d ms of %v", g, ms, w.guests[g])
 			}
 		}

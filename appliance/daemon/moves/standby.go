@@ -57,9 +57,6 @@ func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)
 	if err == nil {
-		err = here.CheckOutgoing(h.Instances.Hypervisor.AllSpecs()[a.Move.Guest])
-	}
-	if err == nil {
 		err = h.Instances.Hypervisor.MarkRan(a.Move.Guest, a.Epoch)
 	}
 	if err != nil {

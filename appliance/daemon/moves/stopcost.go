@@ -2,6 +2,7 @@ package moves
 
 import (
 	"math"
+	"time"
 
 	"bumpless/appliance/vm"
 	"bumpless/migrate/gatewayapi"
@@ -15,12 +16,13 @@ const learnFrom = 5
 // never moved, it uses the moves of other guests with the same hypervisor.
 func (h *Host) FixedMs(name string, at vm.Capabilities) int {
 	guests := h.Loop.State().Guests
+	sinceMs := guests[name].MeasuredSinceMs(time.Now().UnixMilli())
 	devices := at.DevicesMs(h.Instances.Hypervisor.AllSpecs()[name])
 	factor, known := gatewayapi.ExpectedStopFactor(h.LastMoves(func(other string) bool { return other == name },
-		learnFrom))
+		learnFrom, sinceMs))
 	if !known {
 		alike := func(other string) bool { return guests[other].Hypervisor == guests[name].Hypervisor }
-		factor, _ = gatewayapi.ExpectedStopFactor(h.LastMoves(alike, learnFrom))
+		factor, _ = gatewayapi.ExpectedStopFactor(h.LastMoves(alike, learnFrom, sinceMs))
 	}
 	return int(math.Ceil(float64(devices) * factor))
 }

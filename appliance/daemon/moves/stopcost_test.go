@@ -21,7 +21,7 @@ func TestFirstMoveEstimateUsesSameHypervisor(t *testing.T) {
 		return gatewayapi.Result{Outcome: gatewayapi.Moved, DevicesMs: 100, StopMs: 100 * times}
 	}
 	moved := map[string]gatewayapi.Result{"q1": took(3), "x1": took(2)}
-	h.LastMoves = func(of func(string) bool, _ int) (list []gatewayapi.Result) {
+	h.LastMoves = func(of func(string) bool, _ int, _ int64) (list []gatewayapi.Result) {
 		for name, r := range moved {
 			if of(name) {
 				list = append(list, r)

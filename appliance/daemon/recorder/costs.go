@@ -3,6 +3,7 @@ package recorder
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,11 +24,18 @@ const (
 // PublishCosts posts the measured costs of each guest's recent moves to the agent, which uses them to plan moves.
 // It returns when ctx ends.
 func (r *Recorder) PublishCosts(ctx context.Context) {
-	newest := ""
+	newest, resets := "", map[string]int64{}
 	for clock.Pause(ctx, costsInterval) {
 		list := r.Store.List()
-		if len(list) > 0 && list[len(list)-1].ID != newest {
-			newest = list[len(list)-1].ID
+		sinceMs := map[string]int64{}
+		for name, g := range r.Loop.State().Guests {
+			sinceMs[name] = g.MeasuredSinceMs(time.Now().UnixMilli())
+		}
+		if len(list) > 0 && (list[len(list)-1].ID != newest || !maps.Equal(sinceMs, resets)) {
+			newest, resets = list[len(list)-1].ID, sinceMs
+			list = slices.DeleteFunc(slices.Clone(list), func(head audit.Record) bool {
+				return len(head.Limits) > 0 && head.EndedMs <= sinceMs[head.Limits[0].Guest]
+			})
 			r.Loop.Post(ctx, agent.MovesMeasured{Costs: costs(list, r.loadRecord)})
 		}
 	}

@@ -40,7 +40,7 @@ func TestLastMovesReadsRecords(t *testing.T) {
 		want  string
 	}{{"g", 5, "[3 2]"}, {"g", 1, "[3]"}, {"", 5, "[4 3 2]"}, {"unknown", 5, "[]"}} {
 		stops := []float64{}
-		for _, m := range r.LastMoves(func(guest string) bool { return c.guest == "" || c.guest == guest }, c.most,
+		for _, m := range r.LastMoves(func(guest string) bool { return c.guest == "" || c.guest == guest }, c.most, 0,
 			45*day) {
 			stops = append(stops, m.StopMs)
 		}

@@ -237,7 +237,10 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 		"-device", "virtio-rng-pci",
 	}
 	a = slices.Concat(a, userArguments(s, child.CanChangeUser()), identityArguments(s), chipsetArguments(s))
-	if s.Processors == vm.Realtime {
+	if s.Processors == vm.Realtime && incoming {
+		// "on" would allocate all memory before the move can begin. The migration process has it allocated meanwhile.
+		a = append(a, "-overcommit", "mem-lock=on-fault")
+	} else if s.Processors == vm.Realtime {
 		a = append(a, "-overcommit", "mem-lock=on")
 	}
 	if s.BareChipset() {

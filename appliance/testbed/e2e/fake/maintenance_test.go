@@ -35,6 +35,9 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 		c.expect("host host-b is prepared for a drain", hostA, "status")
 		c.expect("no longer prepared", hostA, withdraw, hostB)
 	}
+	c.expect("would reset the estimates", hostA, "reset-estimates", "prot2", "--dry-run")
+	c.expect("reset the estimates for moves of guest prot2", hostB, "reset-estimates", "prot2")
+	c.expect("the estimates for moves of guest prot2 are reset", hostB, "events")
 
 	shareHost := func(value string) {
 		c.changeSiteFile(func(text string) string {

@@ -73,6 +73,10 @@ func (r *reader) restAfterPass(took time.Duration) error {
 	if err := r.table.Sweep(state.Now, r.rest.woken); err != nil {
 		return err
 	}
+	if !r.table.Swept() { // the first copy counts only once it has been checked
+		r.situation(brought, false)
+		return nil
+	}
 	r.wait(policy.RestInterval, nil)
 	// Assess the standby now that the link has had its time for the pass. Right after the pass, every guest would seem
 	// to lag by a whole interval.

@@ -11,14 +11,15 @@ import (
 //
 // Under TCG, QEMU sometimes clears a page's dirty bit but leaves the page writable in the emulated TLB, until a later
 // scan resets the TLB. If the guest never writes the page again, QEMU never reports the writes in between. The digest
-// covers only the reported contents, so it need not reveal the loss. A standby would collect such pages for days.
+// covers only the reported contents, so it need not reveal the loss.
 //
 // Only the goroutine that calls Arrive uses the scrubber.
 type scrubber struct {
 	// now and last list the pages that the current and the last pass delivered. The pages of the last pass that the
 	// current pass does not deliver again are the likely victims.
 	now, last []int
-	next      int // the page at which the sweep through all memory continues
+	next      int  // the page at which the sweep through all memory continues
+	swept     bool // the sweep has been through all memory once
 	buffer    [scrubRun]memory.Page
 }
 
@@ -27,6 +28,9 @@ const (
 	maxSuspects = 8192
 	// sweepPages is the number of pages that each call of Sweep checks. These 16 MiB take about 5 ms.
 	sweepPages = 4096
+	// firstSweepPages replaces sweepPages in the first sweep, because writes are lost mostly during the first pass. QEMU
+	// is blocked for about 0.3 s while this 1 GiB is checked.
+	firstSweepPages = 1 << 18
 	// scrubRun is the number of pages that one system call reads.
 	scrubRun = 32
 )
@@ -74,7 +78,11 @@ func (t *Table) Sweep(now time.Duration, stop <-chan struct{}) error {
 	}
 	s, block := t.scrub, t.memory.Block()
 	all := int(t.blocks[block].Pages())
-	for left := min(sweepPages, all); left > 0; {
+	left := min(sweepPages, all)
+	if !s.swept {
+		left = min(firstSweepPages, all-s.next)
+	}
+	for left > 0 {
 		select {
 		case <-stop:
 			return nil
@@ -85,9 +93,13 @@ func (t *Table) Sweep(now time.Duration, stop <-chan struct{}) error {
 			return err
 		}
 		s.next, left = (s.next+n)%all, left-n
+		s.swept = s.swept || s.next == 0
 	}
 	return nil
 }
+
+// Swept reports whether Sweep has checked all memory once, or has no memory file to check. It must follow Recheck.
+func (t *Table) Swept() bool { return t.memory == nil || t.scrub.swept }
 
 // check compares n consecutive pages with the memory file. A page that the guest is writing differs too. Delivering it
 // early is harmless, because the hypervisor delivers it again.

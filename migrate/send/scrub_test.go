@@ -52,7 +52,10 @@ func TestUnreportedWritesAreFound(t *testing.T) {
 		"in pages that were never reported again": func(r *running) {
 			r.write(0, 0)
 			r.write(movingPages-1, 3)
-			must(t, r.table.Sweep(0, nil))
+			before := r.table.Swept()
+			if must(t, r.table.Sweep(0, nil)); before || !r.table.Swept() {
+				t.Errorf("Swept() = %t before and %t after the first sweep; want false, true", before, r.table.Swept())
+			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -37,7 +37,7 @@ type bench struct {
 	destination gatewayapi.DestinationConfig
 	ask         func(context.Context) error
 	on, runs    <-chan struct{} // signals from the daemon; see move.Daemon
-	orders      chan move.Order
+	moves       chan move.Order
 	valve       *pairtest.Valve
 	lans        func(address string) []string // returns the addresses that the source dials instead of the test proxy's
 	onEvent     func(side string, e gatewayapi.Event)
@@ -116,7 +116,7 @@ func (b *bench) begin() {
 // daemon returns the fake daemon for the source.
 func (b *bench) daemon() move.Daemon {
 	return move.Daemon{Report: func(e gatewayapi.Event) { b.notify("source", e) }, AllowStop: b.ask, GoOn: b.on,
-		Runs: b.runs, Move: b.orders}
+		Runs: b.runs, Move: b.moves}
 }
 
 func ended(r gatewayapi.Result, err error) gatewayapi.Result {

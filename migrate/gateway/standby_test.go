@@ -21,7 +21,7 @@ type standby struct {
 
 func newStandby(t *testing.T) *standby {
 	s := &standby{bench: newBench(t), reports: make(chan gatewayapi.StandbyReport, 1000)}
-	s.source.Standby, s.destination.Standby, s.orders, s.src.hot = true, true, make(chan move.Order, 1), 20
+	s.source.Standby, s.destination.Standby, s.moves, s.src.hot = true, true, make(chan move.Order, 1), 20
 	s.ask = func(context.Context) error { s.asked.Add(1); return nil }
 	s.onEvent = func(_ string, e gatewayapi.Event) {
 		if e.Standby != nil {
@@ -59,7 +59,7 @@ func (s *standby) order(change func(*gatewayapi.SourceConfig)) {
 	if change != nil {
 		change(&c)
 	}
-	s.orders <- move.Order{Config: c, At: time.Now()}
+	s.moves <- move.Order{Config: c, At: time.Now()}
 }
 
 func (s *standby) moved() gatewayapi.Result {

@@ -39,6 +39,13 @@ func (r *Rate) Sample(now time.Time, wire int64, saturated bool) {
 	}
 }
 
+// AtLeast raises the estimate to a throughput that was measured separately.
+func (r *Rate) AtLeast(bytesPerS float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.estimate = max(r.estimate, bytesPerS)
+}
+
 // BytesPerS returns the estimated throughput, or 0 before the first measurement.
 func (r *Rate) BytesPerS() float64 {
 	r.mu.Lock()

@@ -36,3 +36,11 @@ func TestRateUsesSaturatedWindows(t *testing.T) {
 		}
 	}
 }
+
+func TestSeparateMeasurementOnlyRaisesTheRate(t *testing.T) {
+	var r Rate
+	r.AtLeast(2e6)
+	if r.AtLeast(1e6); r.BytesPerS() != 2e6 {
+		t.Errorf("BytesPerS() = %v; want 2e6", r.BytesPerS())
+	}
+}

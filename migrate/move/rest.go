@@ -15,6 +15,8 @@ type rest struct {
 	guest StandbySource // nil if the move did not begin as a standby, or once the reader has woken
 	fixed time.Duration // SourceConfig.FixedMs of the standby
 
+	probed time.Time // when the link was last measured with padding
+
 	woken chan struct{} // closed when the move is commanded; cfg and began are valid from then on
 	cfg   gatewayapi.SourceConfig
 	began time.Time
@@ -81,11 +83,20 @@ func (r *reader) restAfterPass(took time.Duration) error {
 	// Assess the standby now that the link has had its time for the pass. Right after the pass, every guest would seem
 	// to lag by a whole interval.
 	s, _ := r.situation(brought, r.remote.AnsweredSince(r.clock.bulk))
-	if s.AllSentOnce && !closed(r.rest.woken) {
-		r.assess(s, took)
+	if !s.AllSentOnce || closed(r.rest.woken) {
+		return nil
 	}
-	return nil
+	r.assess(s, took)
+	if s.Estimate() <= s.Limit() || time.Since(r.rest.probed) < probeInterval {
+		return nil
+	}
+	// The rate may date from a time when the link or the CPUs were busy, and a rest's short bursts never correct it.
+	r.rest.probed = time.Now()
+	return r.remote.probeRate()
 }
+
+// probeInterval is how often a standby that is not warm measures the link again. That takes 0.6 Mbit/s on average.
+const probeInterval = time.Minute
 
 // assess publishes the state of a resting standby. took is the duration of the last pass.
 func (r *reader) assess(s policy.Situation, took time.Duration) {

@@ -27,12 +27,12 @@ const (
 	probeTime  = 200 * time.Millisecond
 )
 
-// probeRate measures the link's rate with padding. With a seed, too few pages may be sent to fill the link.
+// probeRate measures the link's rate with padding. With a seed or at rest, too few pages are sent to fill the link.
 func (r *remote) probeRate() error {
-	r.rate.Sample(time.Now(), r.meter.Sent.Load(), false)
+	began, before := time.Now(), r.meter.Sent.Load()
 	if err := r.Pad(probeBytes, probeTime); err != nil {
-		return r.linkError(err)
+		return err
 	}
-	r.rate.Sample(time.Now(), r.meter.Sent.Load()-r.Unsent(), true)
+	r.rate.AtLeast(float64(r.meter.Sent.Load()-r.Unsent()-before) / time.Since(began).Seconds())
 	return nil
 }

@@ -137,7 +137,7 @@ func (s *source) prepare(ctx context.Context, begin func(context.Context) (Strea
 	}
 	if s.remote.seeded {
 		if err := s.remote.probeRate(); err != nil {
-			return err
+			return s.remote.linkError(err)
 		}
 	}
 	var err error

@@ -83,6 +83,10 @@ type attempts struct {
 	last  time.Duration
 }
 
+// maxStandbyDelay limits the delay between two attempts. It is shorter than the limit for moves, because an attempt does
+// not interrupt the guest.
+const maxStandbyDelay = time.Minute
+
 // beginStandbys runs on the leader. It leaves the link to the moves that leave the guest's host.
 func (s *step) beginStandbys() {
 	for _, name := range sortedKeys(s.state.Guests) {
@@ -94,7 +98,7 @@ func (s *step) beginStandbys() {
 		if !g.LastStandby.Failed || s.now-tried.last > 2*s.cfg.Timing.RetryMax {
 			tried.count = 0
 		}
-		if tried.count > 0 && s.now-tried.last < s.cfg.Timing.backOff(tried.count) {
+		if tried.count > 0 && s.now-tried.last < min(maxStandbyDelay, s.cfg.Timing.backOff(tried.count)) {
 			continue
 		}
 		to := s.standbyHost(g)

@@ -34,7 +34,7 @@ func effectOf(c replicated.Command) api.Effect {
 	switch {
 	case c.BeginMove != nil, c.SetMaintenance != nil, c.Cancel != nil, c.MarkAlarms != nil, c.RequestSnapshot != nil:
 		return api.EffectOperate // the cluster state requires more to restore or remove a snapshot
-	case c.ResetEstimates != nil:
+	case c.ResetEstimates != nil, c.PrepareDrain != nil:
 		return api.EffectOperate
 	case c.SetPower != nil, c.SetPause != nil:
 		return api.EffectInterrupt

@@ -16,7 +16,7 @@ func TestAForwardedCommandNeedsItsUsersRole(t *testing.T) {
 	const members = "AddHost RemoveHost ReplaceHost"
 	allowed := map[string]string{
 		api.Operator: "BeginMove SetMaintenance Cancel MarkAlarms RequestSnapshot SetPower SetPause SetConfig " +
-			"ResetEstimates " + members,
+			"ResetEstimates PrepareDrain " + members,
 		api.Installer:     members,
 		api.SecurityAdmin: "RevokeCertificate CancelToken SetConfig",
 	}

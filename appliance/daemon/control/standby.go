@@ -68,7 +68,8 @@ func (v standbys) of(guest string) *api.Standby {
 		s.State, s.Report = api.StandbyWarm, &r
 	case r.CopiedPercent >= 100:
 		s.State, s.Report = api.StandbyLagging, &r
-		s.Reason = "the guest has changed more memory than a move could send within its budget"
+		s.Reason = "a move would exceed the budget: the guest changes too much memory, or slow moves have inflated " +
+			"the estimates (see `bumpless reset-estimates`)"
 	default:
 		s.State, s.Report = api.StandbyCopying, &r
 	}

@@ -230,12 +230,20 @@ func TestAbortBeforeCommitDoesNotResume(t *testing.T) {
 func TestWorkingGatewayIsNotKilled(t *testing.T) {
 	a := newArriving(t, replicated.Ready, runsThenHangs)
 	a.loaded(t)
+	g := a.gateways.get("g-2")
+	once, cancel := context.WithCancel(t.Context())
+	cancel()
+	for end := time.Now().Add(patience); time.Now().Before(end); { // wait for the process's second line
+		if runs, _ := g.arrival.Settle(once, func() {}); runs { // Commit reports a failure below
+			break
+		}
+	}
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
 	if err != nil || !answer.Running {
 		t.Errorf("Commit() = %+v, %v; want that it runs", answer, err)
 	}
 	select {
-	case <-a.gateways.get("g-2").Done:
+	case <-g.Done:
 		t.Error("the gateway was ended")
 	case <-time.After(50 * time.Millisecond):
 	}

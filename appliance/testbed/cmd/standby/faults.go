@@ -171,6 +171,7 @@ func (s *site) round(r *Round, t trial, delay time.Duration, last bool) (err err
 			return err
 		}
 	}
+	standby := s.standbyID
 	id, err := s.move()
 	if err != nil {
 		return errors.Join(err, over())
@@ -183,6 +184,9 @@ func (s *site) round(r *Round, t trial, delay time.Duration, last bool) (err err
 	moved := r.Outcome == string(replicated.Moved)
 	if moved {
 		err = s.awaitOn(other(from))
+	} else {
+		// The site retries a move whose link broke. The guest's place is certain only when it has a standby again.
+		err = s.await("a warm standby", s.warm)
 	}
 	if last {
 		err = errors.Join(err, s.await("the guest to check itself", s.verifies()))
@@ -191,7 +195,7 @@ func (s *site) round(r *Round, t trial, delay time.Duration, last bool) (err err
 	broken, blackout := s.violations(s.checked)
 	s.checked = checked
 	s.Observer.Forget(began)
-	if id != s.standbyID {
+	if id != standby {
 		broken = append(broken, "the move did not use the standby")
 	}
 	if t.phase != switchover && !moved {

@@ -65,6 +65,11 @@ func (s State) FindStandby(id string) (Move, bool) {
 	return Move{}, false
 }
 
+// HasMoveOrStandby reports whether m is still a standby, or a move in progress.
+func (s State) HasMoveOrStandby(m Move) bool {
+	return s.Standbys[m.Guest].ID == m.ID || s.Moves[m.Guest].ID == m.ID
+}
+
 // IsStandby reports whether the guest's instance with the given epoch is a standby.
 func (s State) IsStandby(guest string, epoch uint64) bool {
 	b, ok := s.Standbys[guest]

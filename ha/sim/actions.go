@@ -88,7 +88,11 @@ func (d *daemon) do(a agent.Action) {
 		d.job(key, func(end func()) { d.runMove(a, end) })
 	case agent.RunStandby:
 		d.job(key, func(end func()) {
-			d.runGateway(a.Move, source, a.Epoch).standby = true
+			if d.agent.State().HasMoveOrStandby(a.Move) {
+				d.runGateway(a.Move, source, a.Epoch).standby = true
+			} else {
+				d.post(agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed, Why: "the standby has ended"})
+			}
 			end()
 		})
 	case agent.AllowStop:

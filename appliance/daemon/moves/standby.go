@@ -53,6 +53,9 @@ func (h *Host) standbySettings() []any {
 
 func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
 	defer h.begin(a.Move.ID)()
+	if !h.Loop.State().HasMoveOrStandby(a.Move) { // a late process would take QEMU from the guest's next standby
+		return errors.New("the standby has already ended")
+	}
 	bounded, cancel := context.WithTimeout(ctx, h.PrepareLimit())
 	defer cancel()
 	here, err := h.Instances.Hypervisor.Probe(bounded)

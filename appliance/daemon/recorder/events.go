@@ -262,6 +262,9 @@ func (e *event) limit(s replicated.State, last time.Duration) {
 	}) {
 		e.until = max(e.ended, last-applyLag)
 	}
+	if e.until == 0 {
+		e.after = places(s) // another guest may move at the same time, and arrive before the period ends
+	}
 }
 
 // places returns the current host of each guest that should be running, sorted by guest.

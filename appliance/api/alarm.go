@@ -144,6 +144,9 @@ type AlarmType struct {
 	Essential bool
 	// SiteWide alarms are about the whole site. Their subject names no host, so the hosts' reports merge into one.
 	SiteWide bool
+	// FromState alarms follow from the cluster state alone, so every host raises them, and they have no delays. A host
+	// that knows the leader lists only its own version, because the other hosts' reports describe an older state.
+	FromState bool
 	// HiddenBy lists the kinds of alarm that can be the cause of this one. While such a cause is active, this alarm is
 	// hidden, provided that the cause is about the whole site, or about a host, guest or group that this alarm
 	// concerns. An alarm about a guest also concerns the guest's group and, unless its subject names a host, the

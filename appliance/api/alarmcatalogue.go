@@ -450,6 +450,7 @@ var (
 	AlarmLeaseShort = defineAlarm(AlarmType{
 		ID:          "lease.short",
 		Priority:    PriorityLow,
+		FromState:   true,
 		Title:       "The lease is too short to cover the guest's budget.",
 		Consequence: "The guest cannot be moved.",
 		Remedy:      "Raise `timing.lease_ms`, or lower the guest's `budget_ms`.",

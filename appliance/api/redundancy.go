@@ -10,9 +10,9 @@ import (
 	"bumpless/ha/plan"
 )
 
-// Redundancy reports whether the site is as redundant as its configuration allows. That is the case if every host, LAN
-// and guest works, and the loss of any one server would cause no avoidable outage (see Status.IfLost). The zero value
-// means that the site is not redundant.
+// Redundancy reports whether the site is fully redundant. That is the case if it has enough hosts for a failover, every
+// host, LAN and guest works, and the loss of any one server would cause no avoidable outage (see Status.IfLost). The
+// zero value means that the site is not redundant.
 type Redundancy struct {
 	Redundant bool `json:"redundant"`
 	// Reasons lists what is missing. It is empty if Redundant is true.
@@ -33,6 +33,7 @@ type RedundancyCode string
 // The reasons why a site is not fully redundant.
 const (
 	RedundancyNoLeader        RedundancyCode = "no-leader"           // the answering host knows no Raft leader
+	RedundancyIncomplete      RedundancyCode = "incomplete"          // the site has too few hosts or servers for a failover
 	RedundancyOutOfService    RedundancyCode = "host-out-of-service" // a host is not in service
 	RedundancyNoVote          RedundancyCode = "host-without-vote"   // a host has no Raft vote
 	RedundancyHostUnreachable RedundancyCode = "host-unreachable"    // a host does not answer or renew its lease
@@ -58,10 +59,11 @@ func (r Redundancy) Missing() string {
 }
 
 // IgnoringPartners returns r without the reasons that only concern a partner's ability to trip.
-func (r Redundancy) IgnoringPartners() Redundancy {
-	rest := slices.DeleteFunc(slices.Clone(r.Reasons), func(reason RedundancyReason) bool {
-		return reason.Code == RedundancyNoPartner
-	})
+func (r Redundancy) IgnoringPartners() Redundancy { return r.Ignoring(RedundancyNoPartner) }
+
+// Ignoring returns r without the reasons that have the given code.
+func (r Redundancy) Ignoring(code RedundancyCode) Redundancy {
+	rest := slices.DeleteFunc(slices.Clone(r.Reasons), func(reason RedundancyReason) bool { return reason.Code == code })
 	return Redundancy{Redundant: r.Redundant || len(r.Reasons) > 0 && len(rest) == 0, Reasons: rest}
 }
 
@@ -105,8 +107,37 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 	if len(r.Reasons) == 0 {
 		r.addGaps(s.IfLost)
 	}
+	if lack, _ := Incomplete(s.Hosts); lack != "" { // last, so that Ignoring it reveals all other reasons
+		r.add(RedundancyIncomplete, Subject{}, "%s", lack)
+	}
 	r.Redundant = len(r.Reasons) == 0
 	return r
+}
+
+// Incomplete describes what a site with these hosts lacks for a failover, and how to add the next host. Both results
+// are "" if the site has enough hosts.
+func Incomplete(hosts []HostStatus) (lack, remedy string) {
+	const addServer = "run `bumpless token` on a server, and `bumpless join TOKEN` on the second server"
+	var members, servers int
+	for _, h := range hosts {
+		if h.Service != "removed" {
+			if members++; h.Role == "server" {
+				servers++
+			}
+		}
+	}
+	tooFew := "the site has " + Count(members, "host") + ", and needs 3 hosts for a failover"
+	switch {
+	case members == 0:
+		return "the site's hosts are not known", ""
+	case members < 3 && servers < 2:
+		return tooFew, addServer
+	case members < 3:
+		return tooFew, "run `bumpless token --witness` on a server, and `bumpless join TOKEN --witness` on the witness"
+	case servers < 2:
+		return "the site has " + Count(servers, "server") + ", and needs 2 servers for a failover", addServer
+	}
+	return "", ""
 }
 
 func (r *Redundancy) addReplicas(guests []Guest) {

@@ -26,7 +26,11 @@ func TestAssessRedundancy(t *testing.T) {
 		{"drained", lease, func(s *Status) { s.Hosts[1].Service = "maintenance" }, "host-out-of-service b"},
 		{"asleep", lease, func(s *Status) { s.Hosts[1] = HostStatus{Name: "b", Role: "server", Service: "asleep"} },
 			""},
-		{"removed", lease, func(s *Status) { s.Hosts[2].Service, s.Paths[1].Paths = "removed", nil }, ""},
+		{"removed", lease, func(s *Status) { s.Hosts = append(s.Hosts, HostStatus{Name: "c", Service: "removed"}) }, ""},
+		{"witness removed", lease, func(s *Status) { s.Hosts[2].Service, s.Paths[1].Paths = "removed", nil }, "incomplete "},
+		{"one host", lease, func(s *Status) { s.Hosts, s.Paths, s.Guests = s.Hosts[:1], nil, nil }, "incomplete "},
+		{"one server", lease, func(s *Status) { s.Hosts[1].Role = "witness" }, "incomplete "},
+		{"unknown hosts", lease, func(s *Status) { s.Hosts = nil }, "incomplete "},
 		{"no vote", lease, func(s *Status) { s.Hosts[2].Votes = false }, "host-without-vote w"},
 		{"old lease", lease, func(s *Status) { s.Hosts[1].LastContactS = old }, "host-unreachable b"},
 		{"old lease of a minute", time.Minute, func(s *Status) { s.Hosts[1].LastContactS = old }, ""},
@@ -121,6 +125,10 @@ func TestForcedUpdateDoesNotWaitForAReplicaThatKeepsFailing(t *testing.T) {
 			Host:   "a",
 			Guests: []plan.Fate{{Guest: "g", Gap: plan.GapReplica}, {Guest: "other", Gap: plan.Gap(c.otherGap)}},
 		}}}
+		for _, host := range []string{"a", "b", "c"} {
+			s.Hosts = append(s.Hosts,
+				HostStatus{Name: host, Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.5)})
+		}
 		s.Redundancy = AssessRedundancy(s, time.Second)
 		drill, update := s.ForcedRedundancy(), s.ForcedUpdateRedundancy()
 		if s.Redundancy.Redundant || drill.Redundant != c.drill || update.Redundant != c.update {

@@ -106,8 +106,9 @@ func Next(s Site) Step {
 		}
 	}
 	i := slices.IndexFunc(hosts, func(h Host) bool { return h.Versions.Good != s.Target })
-	if !s.Redundancy.Redundant {
-		return Step{Action: Wait, Reason: s.Redundancy.Missing()}
+	// Waiting adds no host, and a machine with a newer release can join only after the update.
+	if r := s.Redundancy.Ignoring(api.RedundancyIncomplete); !r.Redundant {
+		return Step{Action: Wait, Reason: r.Missing()}
 	}
 	if i < 0 {
 		return Step{Action: Done}

@@ -172,3 +172,11 @@ func TestAnOlderVersionDrainsNoHostUnlessItIsADowngrade(t *testing.T) {
 		t.Errorf("Next() with Downgrade = %v; want %v", step, Install)
 	}
 }
+
+func TestUpdateDoesNotWaitForMoreHosts(t *testing.T) {
+	s := Site{Target: "2", Leader: "a", Hosts: []Host{{Name: "a", Service: inService, Versions: api.Versions{Good: "1"}}}}
+	s.Redundancy.Reasons = []api.RedundancyReason{{Code: api.RedundancyIncomplete}}
+	if got := Next(s); got.Action != Drain {
+		t.Errorf("Next() = %v; want a drain", got)
+	}
+}

@@ -45,13 +45,10 @@ func PrintStatus(w io.Writer, s api.Status) {
 		}
 		fmt.Fprintf(w, "can lose %s: %s: %s\n", loss.Host, answer, loss.Consequences())
 	}
-	switch {
-	case !s.Redundancy.Redundant:
-		fmt.Fprintf(w, "redundancy: REDUCED: %s\n", s.Redundancy.Missing())
-	case slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name != s.Host && h.Service != "removed" }):
+	if s.Redundancy.Redundant {
 		fmt.Fprintln(w, "redundancy: full")
-	default: // Redundant only means that nothing in the configuration is missing
-		fmt.Fprintln(w, "redundancy: NONE: the site has only one host")
+	} else {
+		fmt.Fprintf(w, "redundancy: REDUCED: %s\n", s.Redundancy.Missing())
 	}
 	for _, a := range s.Alarms {
 		fmt.Fprintf(w, "ALARM %s: %s\n", alarmHeading(a), alarmText(a))

@@ -16,12 +16,12 @@ func shown(s api.Status) string {
 }
 
 func TestOneHostIsNotShownAsRedundant(t *testing.T) {
-	for service, want := range map[string]string{"in-service": "redundancy: full", "removed": "redundancy: NONE"} {
-		got := shown(api.Status{Host: "host-a", Redundancy: api.Redundancy{Redundant: true},
-			Hosts: []api.HostStatus{{Name: "host-a"}, {Name: "host-b", Service: service}}})
-		if !strings.Contains(got, want) {
-			t.Errorf("status with host-b %s = %s; want %q", service, got, want)
-		}
+	s := api.Status{Host: "host-a", Leader: "host-a", Hosts: []api.HostStatus{
+		{Name: "host-a", Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.1)},
+	}}
+	s.Redundancy = api.AssessRedundancy(s, time.Second)
+	if got, want := shown(s), "redundancy: REDUCED: the site has 1 host,"; !strings.Contains(got, want) {
+		t.Errorf("status = %s; want %q", got, want)
 	}
 }
 

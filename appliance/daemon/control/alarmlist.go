@@ -44,6 +44,7 @@ func (b *Backend) alarmInputs() annunciator.Inputs {
 	})
 	return annunciator.Inputs{
 		NowMs:       time.Now().UnixMilli(),
+		Self:        b.Self,
 		Reports:     reports,
 		Voters:      b.Raft.Votes(),
 		State:       b.Loop.State(),

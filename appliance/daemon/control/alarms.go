@@ -40,7 +40,7 @@ func (b *Backend) refreshAlarms() {
 		leaseAlarms(a.View(clock.Now())),
 		raftAlarms(health, b.Raft.Leader()),
 		stateAlarms(a.State(), b.Config.Current().Timing.Agent()),
-		incompleteAlarm(b.Config.Current().Site),
+		incompleteAlarm(a.State()),
 		evenAlarm(a.State()),
 	)...)
 }

@@ -102,6 +102,8 @@ func TestNotRedundantIfGuestCannotFailOver(t *testing.T) {
 			Leader: "w",
 			Hosts: []api.HostStatus{
 				{Name: "b", Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.1)},
+				{Name: "a", Role: "server", Service: "in-service", Votes: true, LastContactS: new(0.1)},
+				{Name: "w", Role: "witness", Service: "in-service", Votes: true},
 			},
 			Guests: []api.Guest{{Name: "gateway", WantRunning: true, Owner: "a", MayRun: []string{"a"}}},
 		}

@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/daemon/cluster"
 	"bumpless/appliance/enrolment"
 	"bumpless/appliance/pki"
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -156,16 +157,13 @@ func (b *Backend) cancelToken(ctx context.Context, by api.Caller, r api.CancelTo
 }
 
 // incompleteAlarm returns the alarm of a site that has too few hosts for a failover.
-func incompleteAlarm(site config.Site) []api.Alarm {
-	next := "run `bumpless token` on a server, and `bumpless join TOKEN` on the second server"
-	if len(site.Servers()) > 1 {
-		next = "run `bumpless token --witness` on a server, and `bumpless join TOKEN --witness` on the witness"
-	}
-	if len(site.Hosts) >= 3 {
+func incompleteAlarm(s replicated.State) []api.Alarm {
+	hosts, _ := statusLists(replicated.State{Hosts: s.Hosts}, agent.View{}, nil)
+	lack, remedy := api.Incomplete(hosts)
+	if remedy == "" { // the site is complete, or this host does not have the Raft log yet
 		return nil
 	}
-	return []api.Alarm{api.NewAlarm(api.AlarmSiteIncomplete, api.Subject{},
-		"the site has "+api.Count(len(site.Hosts), "host")+", and needs 3 hosts for a failover: "+next)}
+	return []api.Alarm{api.NewAlarm(api.AlarmSiteIncomplete, api.Subject{}, lack+": "+remedy)}
 }
 
 // evenAlarm returns the alarm of a site whose last host adds no tolerance of failures.

@@ -58,3 +58,19 @@ func TestAnEvenNumberOfMembersIsAnAlarm(t *testing.T) {
 		}
 	}
 }
+
+func TestIncompleteAlarmNamesTheNextHost(t *testing.T) {
+	for roles, want := range map[string]string{
+		"": "", "s": "second server", "sw": "second server", "ss": "--witness", "sww": "needs 2 servers", "ssw": "",
+	} {
+		s := replicated.NewState()
+		s.Hosts["gone"] = replicated.Host{Role: replicated.Server, Service: replicated.Removed}
+		for i, letter := range roles {
+			role := map[rune]replicated.Role{'s': replicated.Server, 'w': replicated.Witness}[letter]
+			s.Hosts[fmt.Sprint(i)] = replicated.Host{Role: role, Service: replicated.InService}
+		}
+		if got := incompleteAlarm(s); (len(got) == 0) != (want == "") || want != "" && !strings.Contains(got[0].Text, want) {
+			t.Errorf("incompleteAlarm(%q) = %+v; want %q", roles, got, want)
+		}
+	}
+}

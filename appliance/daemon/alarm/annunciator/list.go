@@ -14,6 +14,8 @@ import (
 // Inputs are the values from which List computes the site's alarms.
 type Inputs struct {
 	NowMs int64 // wall clock in ms since 1970; used only to decide whether a shelved alarm is due to reappear
+	// Self is the host that computes the list.
+	Self string
 	// Reports holds the newest report of each host of the site, by host.
 	Reports map[string]api.AgedReport
 	// Voters lists the hosts that vote in the Raft cluster. These hosts are expected to answer pings.
@@ -134,6 +136,15 @@ func merge(in Inputs) []Entry {
 			alarms = append(alarms, a)
 		}
 		for _, a := range alarms {
+			if a.ID.Type().FromState && in.Reports[in.Self].Leader != "" {
+				own := in.Reports[in.Self].Alarms
+				i := slices.IndexFunc(own, func(o api.Alarm) bool { return o.Key() == a.Key() })
+				if i >= 0 {
+					a.Text = own[i].Text // keep the other host's start time, to which an acknowledgement may refer
+				} else if in.Reports[in.Self].Omitted == 0 {
+					continue
+				}
+			}
 			switch {
 			// only the reporting host lacks a leader, and the raft.waiting alarm covers that
 			case a.ID == api.AlarmNoLeader && in.hasLeader():

@@ -390,3 +390,28 @@ func TestConsequencesOfAMissingLeaderStayHiddenJustAfterAnElection(t *testing.T)
 		}
 	}
 }
+
+func TestAnOlderReportDoesNotChangeAnAlarmFromTheClusterState(t *testing.T) {
+	for _, tt := range []struct{ own, leader, want string }{
+		{"2 hosts", "a", "2 hosts"},
+		{"", "a", ""},
+		{"", "", "1 host"}, // without a leader, this host's state may be the older state
+	} {
+		s := newSite()
+		s.Self = "b"
+		s.raise("a", api.AlarmSiteIncomplete, api.Subject{})
+		s.Reports["a"].Alarms[0].Text = "1 host"
+		own := s.Reports["b"]
+		if own.Leader = tt.leader; tt.own != "" {
+			own.Alarms = []api.Alarm{api.NewAlarm(api.AlarmSiteIncomplete, api.Subject{}, tt.own)}
+		}
+		s.Reports["b"] = own
+		got := ""
+		for _, e := range List(s.Inputs) {
+			got += e.Text
+		}
+		if got != tt.want {
+			t.Errorf("own text %q, leader %q: List() has the text %q; want %q", tt.own, tt.leader, got, tt.want)
+		}
+	}
+}

@@ -38,7 +38,9 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 	created, err := c.CreateSite()
 	must(t, err)
 	server, witness := created.Tokens[0].Text, created.Tokens[1].Text
-	c.status(hostA, "the alarm of an incomplete site", isIncomplete)
+	if s := c.status(hostA, "the alarm of an incomplete site", isIncomplete); s.Redundancy.Redundant {
+		t.Error("a site of one host is redundant")
+	}
 
 	_, err = c.RunSetup(hostB, "join", witness)
 	wantFailure(t, "a witness's token on a server", err, "add --witness")

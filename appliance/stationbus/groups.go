@@ -11,6 +11,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 	"bumpless/watchdog/deadline"
 )
 
@@ -108,43 +110,86 @@ func (e Evidence) group(name string, members []member) api.GroupStatus {
 // A healthy guest may briefly be in an unknown state or down, so these conditions raise an alarm only after a delay.
 const (
 	unknownDelay = time.Second     // a report is late, or a server is busy
-	downDelay    = 5 * time.Second // the guest is being started
+	downDelay    = 5 * time.Second // the guest is being started, or resumed after a pause
 )
 
 // AlarmTracker turns a sequence of Evidence into the alarms about groups, guests and streams. The zero value is ready
 // to use.
+//
+// The first boot of a new guest raises no alarm about its group. A guest or a group is new only if the tracker has seen
+// it being added. So whatever exists when the daemon starts counts as having been protected.
 type AlarmTracker struct {
-	// since maps each member of a redundancy group to its current condition and the time at which that condition began.
-	since map[string]began
+	members map[string]history // by member.String; nil before the first Evidence
+	// protected has an entry for each group. It is false while the group is new and no member has been able to trip.
+	protected map[string]bool
 }
 
-type began struct {
+// history is what an AlarmTracker remembers of one member.
+type history struct {
 	condition api.Condition
-	at        time.Duration
+	since     time.Duration // when the condition began
+	// firstBootEnd is when a new member must be able to trip. It is 0 once the member has been able, or has failed.
+	firstBootEnd time.Duration
+	// resumeEnd is when a paused guest must be able to trip after its pause. It is 0 once the guest has been able.
+	resumeEnd time.Duration
+}
+
+// next returns the history of m at time now.
+func (h history) next(m member, g replicated.Guest, now time.Duration) history {
+	condition := m.Condition
+	if condition == api.ConditionStartFailed {
+		// Treat a guest that failed to start as down. While its host retries, the guest alternates between "failed" and
+		// "down", which would otherwise restart the alarm's delay.
+		condition = api.ConditionDown
+	}
+	if h.condition != condition {
+		h.condition, h.since = condition, now
+	}
+	booting := condition == api.ConditionStarting || h.passing(now)
+	if !booting || now >= h.firstBootEnd || g.Instance > 0 && g.StartCause != plan.CauseFirstStart {
+		h.firstBootEnd = 0
+	}
+	switch {
+	case condition == api.ConditionPaused:
+		h.resumeEnd = now + downDelay
+	case m.Able() || !g.Unpaused() || g.Ended() != "" || now >= h.resumeEnd:
+		h.resumeEnd = 0
+	}
+	return h
+}
+
+// passing reports whether the condition is too young for an alarm.
+func (h history) passing(now time.Duration) bool {
+	return h.condition == api.ConditionUnknown && now-h.since < unknownDelay ||
+		h.condition == api.ConditionDown && now-h.since < downDelay
 }
 
 // Alarms returns the alarms that follow from e at time now, which must never decrease.
 func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm) {
-	before, groups := t.since, e.members()
-	t.since = map[string]began{}
+	before, groups := *t, e.members()
+	t.members, t.protected = map[string]history{}, map[string]bool{}
+	watching := before.members != nil
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		g := e.group(name, groups[name])
-		undecided := 0 // the number of members whose condition has only just become unknown
+		t.protected[name] = !watching || before.protected[name] || g.Able > 0
+		undecided := 0 // the number of members that have only just become unknown, or that boot for the first time
 		for _, m := range groups[name] {
-			b, condition := before[m.String()], m.Condition
-			if condition == api.ConditionStartFailed {
-				// Treat a guest that failed to start as down. While its host retries, the guest alternates between
-				// "failed" and "down", which would otherwise restart the alarm's delay.
-				condition = api.ConditionDown
+			h, known := before.members[m.String()]
+			if watching && !known {
+				h.firstBootEnd = now + downDelay + e.definition(m.guest).BootTimeout()
 			}
-			if b.condition != condition {
-				b = began{condition, now}
-			}
-			t.since[m.String()] = b
-			if condition == api.ConditionUnknown && now-b.at < unknownDelay {
-				undecided++
-			} else if condition != api.ConditionDown || now-b.at >= downDelay {
+			guest := e.State.Guests[m.guest]
+			h = h.next(m, guest, now)
+			t.members[m.String()] = h
+			switch {
+			case h.resumeEnd > 0: // the servers' reports show the pause for a moment after its end
+				alarms = append(alarms, pausedAlarm(guest))
+			case !h.passing(now):
 				alarms = append(alarms, m.alarms(g)...)
+			}
+			if h.condition == api.ConditionUnknown && h.passing(now) ||
+				h.firstBootEnd > 0 && (g.Able > 0 || !t.protected[name]) {
+				undecided++
 			}
 		}
 		if name != "" && (undecided == 0 || g.Able+undecided < g.Members) {
@@ -152,6 +197,16 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 		}
 	}
 	return alarms
+}
+
+func pausedAlarm(g replicated.Guest) api.Alarm {
+	text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name, g.Pause.By.Name)
+	if !g.Paused() {
+		text = fmt.Sprintf("guest %s was paused, and is being resumed", g.Name)
+	}
+	a := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: g.Name}, text)
+	a.SinceMs = g.Pause.By.AtMs
+	return a
 }
 
 func groupAlarms(g api.GroupStatus) []api.Alarm {

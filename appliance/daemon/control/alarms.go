@@ -74,7 +74,7 @@ func raftAlarms(h raftlog.Health, leader string) []api.Alarm {
 	)
 }
 
-// stateAlarms returns the alarms for guests that are paused, in doubt, or cannot move with the site's timing.
+// stateAlarms returns the alarms for guests that are in doubt, or cannot move with the site's timing.
 func stateAlarms(s replicated.State, timing agent.Timing) (alarms []api.Alarm) {
 	for _, g := range s.Guests {
 		if m := s.Moves[g.Name]; m.Phase == replicated.InDoubt {
@@ -84,13 +84,6 @@ func stateAlarms(s replicated.State, timing agent.Timing) (alarms []api.Alarm) {
 		if err := timing.CoversStop(g.BudgetMs); err != nil {
 			alarms = append(alarms, api.NewAlarm(api.AlarmLeaseShort, api.Subject{Guest: g.Name},
 				"guest "+g.Name+" cannot be moved: "+err.Error()))
-		}
-		if g.Paused() {
-			text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name,
-				g.Pause.By.Name)
-			a := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: g.Name}, text)
-			a.SinceMs = g.Pause.By.AtMs
-			alarms = append(alarms, a)
 		}
 	}
 	return alarms

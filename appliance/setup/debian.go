@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 
 	"bumpless/appliance/config"
@@ -42,4 +43,9 @@ func (Debian) Prepare(context.Context, config.Host, discover.Proposal) error { r
 // Start implements Machine.
 func (Debian) Start(ctx context.Context, host, hostFile string) error {
 	return systemd.Local().Start(ctx, host, hostFile)
+}
+
+// HowToWipe implements Machine.
+func (Debian) HowToWipe(hostFile string, l config.Local) string {
+	return fmt.Sprintf("stop its daemon, move %s*, %s and %s away, and reboot", hostFile, l.PKIDir, l.StateDir)
 }

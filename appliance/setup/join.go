@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
 
@@ -12,6 +13,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
 	"bumpless/appliance/enrolment"
+	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/host/discover"
 	"bumpless/appliance/pki"
 	"bumpless/migrate/link"
@@ -41,9 +43,14 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 	case !token.IsFrom(i.trust.All(), i.site.HostNames()):
 		return Result{}, refuse("already-exists", "this machine is host %s of site %s, and the token is from another "+
 			"site: %s", i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
-	case i.site.Revision > 0:
-		s.Printf("This machine has joined before. Wipe it only if the site has removed or replaced it since: %s.\n",
+	case !joinedWith(i.site.PKIDir, token):
+		return Result{}, refuse("already-exists", "this machine is already host %s of site %s, so it has not used the "+
+			"token, and nothing was changed. If the token is for another machine, run the command there. If the site has "+
+			"removed or replaced this host, wipe the machine and repeat the command: %s", i.host.Name, i.site.Site,
 			s.howToWipe(i.site.Local()))
+	case i.site.Revision > 0:
+		s.Printf("This machine has joined with this token before. If the site has removed or replaced it since, it "+
+			"needs a new token and must be wiped: %s.\n", s.howToWipe(i.site.Local()))
 		return i.result(Unchanged), nil
 	}
 	if s.DryRun {
@@ -56,6 +63,15 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 		return Result{}, err
 	}
 	return i.result(Running), awaitMembership(ctx, *i)
+}
+
+// tokenFile is the file in pki_dir with the hash of the token with which this machine has joined. It distinguishes a
+// repeated command from a command with another token, also while the site is unreachable.
+const tokenFile = "joined-with"
+
+func joinedWith(pkiDir string, token enrolment.Token) bool {
+	hash, err := os.ReadFile(filepath.Join(pkiDir, tokenFile))
+	return err == nil && string(hash) == token.Hash()
 }
 
 // enrol uses the token, and installs the certificate and the configuration.
@@ -105,6 +121,9 @@ func (s Setup) enrol(ctx context.Context, token enrolment.Token) (*installed, er
 	welcome, err := token.Join(ctx, server, r)
 	if err == nil {
 		err = pki.Install(local.PKIDir, host.Name, []byte(welcome.Certificate), []byte(welcome.CAs))
+	}
+	if err == nil {
+		err = atomicfile.Write(filepath.Join(local.PKIDir, tokenFile), []byte(token.Hash()), 0o600)
 	}
 	if err != nil {
 		return nil, err

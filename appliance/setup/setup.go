@@ -42,6 +42,8 @@ type Machine interface {
 	Prepare(ctx context.Context, host config.Host, ports discover.Proposal) error
 	// Start starts the daemon of the named host, also at later boots.
 	Start(ctx context.Context, host, hostFile string) error
+	// HowToWipe returns the instruction that makes the machine blank again.
+	HowToWipe(hostFile string, l config.Local) string
 }
 
 // Options has the answers that the user has given as flags. An empty field is asked for, or gets its proposed value.
@@ -142,8 +144,7 @@ func (s Setup) load() (*installed, error) {
 }
 
 func (s Setup) howToWipe(l config.Local) string {
-	return fmt.Sprintf("to start afresh, stop its daemon, move %s*, %s and %s away, and reboot",
-		s.HostFile, l.PKIDir, l.StateDir)
+	return "to start afresh, " + s.Machine.HowToWipe(s.HostFile, l)
 }
 
 func (i installed) result(o Outcome) Result {

@@ -181,3 +181,26 @@ func TestAnApplianceCompletesAnAnswerFromTheProposal(t *testing.T) {
 		}
 	}
 }
+
+func TestAHostAcceptsOnlyTheTokenThatItHasUsed(t *testing.T) {
+	s := blank(t)
+	_, err := s.Create(t.Context(), "north")
+	must(t, err)
+	i, err := s.load()
+	must(t, err)
+	used := enrolment.NewToken(i.trust.Newest(), i.host.Name, netip.IPv6Loopback(), false)
+	other := enrolment.NewToken(i.trust.Newest(), i.host.Name, netip.IPv6Loopback(), false)
+	_, err = s.Join(t.Context(), used.Text())
+	wantError(t, "a token on the first server", err, "has not used the token")
+
+	must(t, os.WriteFile(filepath.Join(i.site.PKIDir, tokenFile), []byte(used.Hash()), 0o600))
+	for revision, want := range []Outcome{Prepared, Unchanged} {
+		i.site.Revision = revision
+		must(t, i.site.Local().Save(config.Saved{Site: i.site}))
+		if r, err := s.Join(t.Context(), used.Text()); err != nil || r.Outcome != want {
+			t.Errorf("Join() with the used token = %+v, %v; want %s", r, err, want)
+		}
+		_, err = s.Join(t.Context(), other.Text())
+		wantError(t, "another token", err, "wipe the machine and repeat the command")
+	}
+}

@@ -88,6 +88,9 @@ type GuestsObserved struct {
 	// Unsaved lists the guests whose last instance on this host may have changed firmware state that the daemon has not
 	// saved yet. A guest is listed from before its start until that save. The list is made after the scan.
 	Unsaved []string
+	// Killed holds, by guest, the epoch of an instance that the watchdog holder has killed because the lease had ended.
+	// That may have happened before this daemon started. Each kill is reported once. The map is made after the scan.
+	Killed map[string]uint64
 }
 
 // GuestStarted is the response to StartGuest, StartAlone and PrepareIncoming. If Err is "", the process exists.

@@ -19,6 +19,11 @@ func (s *step) checkLease() {
 	if s.now >= end && !s.lease.lapsed {
 		s.lapse()
 	}
+	for _, c := range s.local.instances {
+		if s.lease.lapsed && !c.RunsIsolated {
+			s.noteLeaseKill(c.Guest, c.Epoch)
+		}
+	}
 	if s.lease.lapsed && !s.needsLease() && s.leased(s.now) {
 		s.lease.lapsed = false
 	}

@@ -143,12 +143,29 @@ func (s *step) guestWatchdogExpired(e GuestWatchdogExpired) {
 	}
 }
 
+// noteLeaseKill records that an instance is killed, or was killed, because this host has lost its lease.
+func (s *step) noteLeaseKill(guest string, epoch uint64) {
+	if c, there := s.observed(guest, epoch); there {
+		s.watchLiveness(c)
+	}
+	l := s.local.liveness[guest]
+	if l.epoch < epoch { // this daemon has never seen the instance
+		l.epoch, l.gone, l.calm, l.doomed = epoch, true, s.now, false
+	}
+	if l.epoch == epoch && !l.doomed {
+		l.note(s.now, replicated.FaultLease, "")
+		s.local.liveness[guest] = l
+	}
+}
+
 // note records a fault of the current instance. A fault that continues keeps its ID.
 func (l *liveness) note(now time.Duration, kind replicated.FaultKind, detail string) {
 	same := l.fault.Epoch == l.epoch && !l.fault.Replaced && now-l.fault.At < faultGap
 	switch {
 	case same && l.fault.Kind == kind:
 		l.fault.At = now
+	case same && l.fault.Kind == replicated.FaultLease:
+		// The instance is being killed, so a later fault is not the cause of its end.
 	case same && l.fault.Kind == replicated.FaultWatchdog && !kind.Fatal():
 		// Do not record the silence as a separate fault: the expiry of the guest's watchdog explains it.
 	default:

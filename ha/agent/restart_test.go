@@ -32,7 +32,7 @@ func (b *restartBench) replaceInstance() time.Duration {
 		actions = append(actions, b.step(b.now, StateChanged{State: b.state})...)
 		actions = append(actions, b.lease(b.now)...)
 		for _, p := range find[Propose](actions) {
-			if p.Command.Assign != nil {
+			if p.Command.Assign != nil || p.Command.ReportFault != nil {
 				b.do(asHost("a"), p.Command)
 				actions = append(actions, b.step(b.now, StateChanged{State: b.state})...)
 			}
@@ -124,5 +124,34 @@ func TestRepeatedStartWithoutQuorumHasNewKey(t *testing.T) {
 	}
 	if key := first[0].Key(); key == second[0].Key() {
 		t.Errorf("both starts have the key %q; want different keys", key)
+	}
+}
+
+func TestKillForALostLeaseIsNotACrash(t *testing.T) {
+	running := []Observed{{Guest: "scada", Epoch: 1, Status: Running}}
+	for name, lose := range map[string]func(*restartBench){
+		"the daemon kills the guest": func(b *restartBench) {
+			b.step(b.now, GuestsObserved{Asked: b.now, Instances: running})
+			b.step(b.now, SilenceObserved{Guest: "scada", Epoch: 1, At: b.now + 1})
+		},
+		"the holder kills it while the daemon is stalled": func(*restartBench) {},
+		"the holder kills it before the daemon restarts": func(b *restartBench) {
+			b.agent = New(b.agent.cfg, b.now)
+			b.step(b.now, GuestsObserved{Asked: b.now, Killed: map[string]uint64{"scada": 1}})
+		},
+		"the holder kills it after the daemon has restarted": func(b *restartBench) {
+			b.agent = New(b.agent.cfg, b.now)
+			b.step(b.now, GuestsObserved{Asked: b.now, Instances: running, Killed: map[string]uint64{"scada": 1}})
+		},
+	} {
+		b := newRestartBench(t)
+		b.now += 10 * s
+		lose(b)
+		for _, want := range []plan.Cause{plan.CauseLeaseLost, plan.CauseCrash} {
+			b.replaceInstance()
+			if got := b.state.Guests["scada"].StartCause; got != want {
+				t.Errorf("%s: StartCause = %q; want %q", name, got, want)
+			}
+		}
 	}
 }

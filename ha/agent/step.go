@@ -208,6 +208,9 @@ func (s *step) guestsObserved(e GuestsObserved) {
 	s.checkLease()
 	s.local.seen, s.local.seenAt = true, e.Asked
 	s.local.instances = slices.Clone(e.Instances)
+	for guest, epoch := range e.Killed {
+		s.noteLeaseKill(guest, epoch)
+	}
 	s.noteGone()
 	s.noteUnsaved(e.Unsaved)
 	for guest, st := range s.local.starting {

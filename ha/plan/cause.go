@@ -26,6 +26,7 @@ const (
 	CauseCrash      Cause = "crash"       // the instance ended; its host starts it again
 	CausePanic      Cause = "panic"       // the guest's kernel panicked; its host starts it again
 	CauseHang       Cause = "hang"        // the guest was silent for too long; its host starts it again
+	CauseLeaseLost  Cause = "lease-lost"  // the host lost its lease and killed the guest; it starts the guest again
 	CauseHostReboot Cause = "host-reboot" // the host rebooted before a failover; it starts the guest again
 	CauseFailover   Cause = "failover"    // the host was lost, or cannot start the guest again
 )
@@ -34,12 +35,13 @@ const (
 var Causes = []Cause{
 	CauseUser, CauseDrill,
 	CauseDrain, CauseEvacuation, CauseSeparate, CauseRestore, CauseRelieve, CauseSpread,
-	CauseFirstStart, CauseRestart, CauseCrash, CausePanic, CauseHang, CauseHostReboot, CauseFailover,
+	CauseFirstStart, CauseRestart, CauseCrash, CausePanic, CauseHang, CauseLeaseLost, CauseHostReboot, CauseFailover,
 }
 
 // Unplanned reports whether a start with this cause follows the loss of an instance that was meant to keep running.
 func (c Cause) Unplanned() bool {
-	return c == CauseCrash || c == CausePanic || c == CauseHang || c == CauseHostReboot || c == CauseFailover
+	return c == CauseCrash || c == CausePanic || c == CauseHang || c == CauseLeaseLost || c == CauseHostReboot ||
+		c == CauseFailover
 }
 
 // Automatic reports whether only the leader begins moves with this cause.

@@ -71,6 +71,7 @@ const (
 	EventGuestSilent   EventKind = "guest-silent"   // a guest's streams or its heartbeat stopped
 	EventGuestHung     EventKind = "guest-hung"     // a silent guest is killed, to be restarted
 	EventGuestPanicked EventKind = "guest-panicked" // a guest's kernel panicked
+	EventGuestKilled   EventKind = "guest-killed"   // a host killed a guest because the host had lost its lease
 	EventGuestWatchdog EventKind = "guest-watchdog" // a guest's own watchdog expired
 	EventPolicyChanged EventKind = "policy-changed" // a guest's failover policy changed
 

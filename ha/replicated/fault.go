@@ -6,7 +6,7 @@ import (
 	"bumpless/ha/plan"
 )
 
-// FaultKind is a way in which an instance fails while its process is alive.
+// FaultKind is a way in which an instance fails, other than the unexpected exit of its process.
 type FaultKind string
 
 // The kinds of faults.
@@ -15,6 +15,7 @@ const (
 	FaultWatchdog FaultKind = "watchdog" // the guest's own watchdog device has expired
 	FaultHung     FaultKind = "hung"     // the guest has been silent for so long that its host restarts it
 	FaultPanic    FaultKind = "panic"    // the guest's kernel has panicked, so its host restarts it
+	FaultLease    FaultKind = "lease"    // the guest's host has lost its lease, so it kills the guest
 )
 
 // faultKinds maps each kind of guest fault to the event that records it, and to the cause that is recorded for the
@@ -28,6 +29,7 @@ var faultKinds = map[FaultKind]struct {
 	FaultWatchdog: {EventGuestWatchdog, "has let its watchdog expire", ""},
 	FaultHung:     {EventGuestHung, "has hung and will be restarted", plan.CauseHang},
 	FaultPanic:    {EventGuestPanicked, "has panicked and will be restarted", plan.CausePanic},
+	FaultLease:    {EventGuestKilled, "was killed, because the host had lost its lease", plan.CauseLeaseLost},
 }
 
 // Fatal reports whether the host ends an instance with this fault.

@@ -350,7 +350,12 @@ func (h *holder) kill(list []agent.Observed, found []vm.Instance) {
 			defer h.killing.Delete(c.Dir)
 			ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 			defer cancel()
+			// Record the kill first, so that the daemon never finds the instance gone without knowing why.
+			unrecorded := recordKill(h.options.RunDir, c.Guest, c.Epoch)
 			err := h.guests.Destroy(ctx, c)
+			if unrecorded != nil {
+				h.notes <- "cannot record a kill, so it may be listed as a crash: " + unrecorded.Error()
+			}
 			h.notes <- fmt.Sprintf("killed guest %s, epoch %d, because the host's lease has ended%s", c.Guest, c.Epoch,
 				failure(err))
 		}()

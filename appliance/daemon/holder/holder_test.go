@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -151,6 +152,11 @@ func TestHolderPetsOnlyAfterProof(t *testing.T) {
 	if s := b.await(permit(0), "a pet", petting); s.Guards != 0 || b.has("g/scada.1") || !b.has("g/main1.1") {
 		t.Errorf("status = %+v, scada: %v, main1: %v; want no lease, and only main1 alive",
 			s, b.has("g/scada.1"), b.has("g/main1.1"))
+	}
+	for _, want := range []map[string]uint64{{"scada": 1}, {}} {
+		if got, err := TakeKills(b.RunDir); err != nil || !maps.Equal(got, want) {
+			t.Errorf("TakeKills() = %v, %v; want %v", got, err, want)
+		}
 	}
 }
 

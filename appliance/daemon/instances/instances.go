@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/holder"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
@@ -301,7 +302,12 @@ func (h *Host) Observe(ctx context.Context) {
 		return
 	}
 	h.releaseSettings(asked, existing)
-	h.Loop.Post(ctx, agent.GuestsObserved{Asked: asked, Instances: existing, Unsaved: h.Firmware.Unsaved()})
+	killed, err := holder.TakeKills(h.Config.Current().RunDir)
+	if err != nil {
+		h.Log.Warn("cannot read which guests the watchdog holder has killed", "error", err)
+	}
+	h.Loop.Post(ctx,
+		agent.GuestsObserved{Asked: asked, Instances: existing, Unsaved: h.Firmware.Unsaved(), Killed: killed})
 }
 
 // ObserveRegularly calls Observe eight times per lease until ctx ends.

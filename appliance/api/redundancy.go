@@ -33,7 +33,7 @@ type RedundancyCode string
 // The reasons why a site is not fully redundant.
 const (
 	RedundancyNoLeader        RedundancyCode = "no-leader"           // the answering host knows no Raft leader
-	RedundancyIncomplete      RedundancyCode = "incomplete"          // the site has too few hosts or servers for a failover
+	RedundancyIncomplete      RedundancyCode = "incomplete"          // the site has too few hosts for a failover
 	RedundancyOutOfService    RedundancyCode = "host-out-of-service" // a host is not in service
 	RedundancyNoVote          RedundancyCode = "host-without-vote"   // a host has no Raft vote
 	RedundancyHostUnreachable RedundancyCode = "host-unreachable"    // a host does not answer or renew its lease

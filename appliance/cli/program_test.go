@@ -154,7 +154,8 @@ func TestConnectionErrorsGiveRemedy(t *testing.T) {
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.key", "pass the .crt file", commands.Misused},
 		{"status --socket $D/none.sock",
 			"the daemon of this host does not answer ($D/none.sock): " +
-				"check `systemctl status bumpless`, or ask another host with --host NAME --cert FILE\n",
+				"check `systemctl status bumpless` (on an appliance: `log`), " +
+				"or ask another host with --host NAME --cert FILE\n",
 			commands.Failed},
 		{"status --socket $D/stale.sock",
 			"the daemon of this host does not answer ($D/stale.sock): check `systemctl status bumpless`",

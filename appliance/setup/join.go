@@ -45,9 +45,9 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 			"site: %s", i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
 	case !joinedWith(i.site.PKIDir, token):
 		return Result{}, refuse("already-exists", "this machine is already host %s of site %s, so it has not used the "+
-			"token, and nothing was changed. If the token is for another machine, run the command there. If the site has "+
-			"removed or replaced this host, wipe the machine and repeat the command: %s", i.host.Name, i.site.Site,
-			s.howToWipe(i.site.Local()))
+			"token, and nothing was changed. If the token is for another machine, run the command there. "+
+			"If the site has removed or replaced this host, wipe the machine and repeat the command: %s",
+			i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
 	case i.site.Revision > 0:
 		s.Printf("This machine has joined with this token before. If the site has removed or replaced it since, it "+
 			"needs a new token and must be wiped: %s.\n", s.howToWipe(i.site.Local()))

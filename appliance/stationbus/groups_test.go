@@ -98,7 +98,8 @@ func TestOnlyTheFirstBootOfANewBayRaisesNoAlarm(t *testing.T) {
 func TestEndOfAPauseRaisesNoOtherAlarm(t *testing.T) {
 	const one, paused = "group.one-left ", "group.one-left guest.paused"
 	unpaused := func(more ...moment) []moment {
-		return append([]moment{{0, "able paused", paused}, {60, "able paused", paused}, {61, "able unpaused", paused}}, more...)
+		start := []moment{{0, "able paused", paused}, {60, "able paused", paused}, {61, "able unpaused", paused}}
+		return append(start, more...)
 	}
 	checkStories(t, map[string][]moment{
 		"resumes":      unpaused(moment{62, "able resumed-silent", paused}, moment{63, "able resumed", ""}),

@@ -35,7 +35,9 @@ type newHost struct {
 func (*newHost) Assigns() bool { return true }
 
 // HowToWipe implements setup.Machine.
-func (*newHost) HowToWipe(string, config.Local) string { return "run `factory-reset yes` at its console" }
+func (*newHost) HowToWipe(string, config.Local) string {
+	return "run `factory-reset yes` at its console"
+}
 
 // linkTimeout is how long a port that was down may take to negotiate its link.
 const linkTimeout = 5 * time.Second

@@ -174,7 +174,7 @@ func TestAnOlderVersionDrainsNoHostUnlessItIsADowngrade(t *testing.T) {
 }
 
 func TestUpdateDoesNotWaitForMoreHosts(t *testing.T) {
-	s := Site{Target: "2", Leader: "a", Hosts: []Host{{Name: "a", Service: inService, Versions: api.Versions{Good: "1"}}}}
+	s := Site{Target: "2", Hosts: []Host{{Name: "a", Service: inService, Versions: api.Versions{Good: "1"}}}}
 	s.Redundancy.Reasons = []api.RedundancyReason{{Code: api.RedundancyIncomplete}}
 	if got := Next(s); got.Action != Drain {
 		t.Errorf("Next() = %v; want a drain", got)

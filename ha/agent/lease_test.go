@@ -158,10 +158,14 @@ func TestLostLeaseCausesNoBackOff(t *testing.T) {
 	epoch := uint64(1)
 	for round := range 8 {
 		at := time.Duration(round) * 10 * s
-		if n := len(find[Propose](b.lease(at))); round > 0 && n != 1 {
-			t.Fatalf("round %d: %d proposals to restart the guest; want one at once", round, n)
-		}
-		if round > 0 {
+		if report := find[Propose](b.lease(at)); round > 0 {
+			if len(report) != 1 || report[0].Command.ReportFault == nil {
+				t.Fatalf("round %d: proposals = %+v; want the report of the kill", round, report)
+			}
+			b.do(asHost("a"), report[0].Command)
+			if p := find[Propose](b.step(at, StateChanged{State: b.state})); len(p) != 1 || p[0].Command.Assign == nil {
+				t.Fatalf("round %d: proposals = %+v; want one to restart the guest at once", round, p)
+			}
 			b.do(asHost("a"), replicated.Command{Assign: &replicated.Assign{Guest: "scada", To: "a", Epoch: epoch}})
 			epoch++
 		}

@@ -203,6 +203,9 @@ func (s *step) reportFault(g replicated.Guest) bool {
 	if f.Kind == "" || !g.LacksFault(f.Fault) {
 		return false
 	}
+	if f.Kind == replicated.FaultLease && !s.leased(s.now) {
+		return false // the host probably has no quorum, and it cannot restart the guest yet
+	}
 	report := replicated.ReportFault{Guest: g.Name, Fault: f.Fault, Detail: replicated.Clip(f.detail)}
 	s.propose(key("fault-"+string(f.Kind), g.Name, f.Epoch), replicated.Command{ReportFault: &report})
 	return true

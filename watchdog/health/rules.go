@@ -69,7 +69,7 @@ var Rules = []Rule{
 		Name: "machine_check", Unit: "errors", Failing: 1, OfDaemon: true,
 		What:   "uncorrected machine checks since boot that the server survived",
 		Origin: "Intel SDM 3B, IA32_MCi_STATUS: the UC bit marks an uncorrected error",
-		Advice: "drain the host, and check `journalctl -k -g mce` and the BMC's event log",
+		Advice: "drain the host, and check the kernel's log for machine checks, and the BMC's event log",
 	},
 	{
 		Name: "nvme_damage", Failing: 1,
@@ -217,7 +217,7 @@ var Rules = []Rule{
 		Name: "disk_failed", Degraded: 1, DegradedAfter: 5 * time.Second,
 		What:   "writes to `state_dir` fail",
 		Origin: "the host can neither vote nor become the Raft leader",
-		Advice: "check `dmesg` for disk errors",
+		Advice: "check the kernel's log for disk errors",
 	},
 	{
 		Name: "pressure", Unit: "%",

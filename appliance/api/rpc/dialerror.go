@@ -20,8 +20,8 @@ func (c *Client) connectionError(route *api.Route, err error) error {
 	case c.socket != "" && errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("only root may use %s: run as root, or pass --host NAME --cert FILE", c.socket)
 	case c.socket != "" && (errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, fs.ErrNotExist)):
-		return fmt.Errorf("the daemon of this host does not answer (%s): check `systemctl status bumpless`, "+
-			"or ask another host with --host NAME --cert FILE", c.socket)
+		return fmt.Errorf("the daemon of this host does not answer (%s): check `systemctl status bumpless` "+
+			"(on an appliance: `log`), or ask another host with --host NAME --cert FILE", c.socket)
 	}
 	if mistrust := c.certificateError(err); mistrust != nil {
 		return mistrust

@@ -71,11 +71,14 @@ func evaluateAddresses(self config.Host, list []nic) (found []Finding) {
 		switch {
 		case !ok:
 			f.Summary = fmt.Sprintf("no interface has the address %s (%s)", address, lanNames[i])
-			f.Remedy = fmt.Sprintf("configure the address, or correct the configuration; "+
-				"until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address)
+			f.Remedy = remedy(
+				fmt.Sprintf("configure the address, or correct the configuration; "+
+					"until the next boot: `ip address add %s/PREFIX dev INTERFACE`", address),
+				"set the port and the address with `lan-a` or `lan-b` at this host's console, "+
+					"or correct the configuration")
 		case !n.up:
-			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) is down", n.name,
-				lanNames[i]), fmt.Sprintf("`ip link set %s up`", n.name)
+			f.Summary = fmt.Sprintf("interface %s (%s) is down", n.name, lanNames[i])
+			f.Remedy = remedy("`ip link set "+n.name+" up`", rebootHost)
 		case !n.carrier:
 			f.Summary, f.Remedy = fmt.Sprintf("interface %s (%s) has no link", n.name,
 				lanNames[i]), "check the cable and the switch"

@@ -16,7 +16,9 @@ func (m *machine) checkBus(context.Context) []Finding {
 			Severity: Critical,
 			Summary:  fmt.Sprintf("guests have no network device: %v", err),
 			Impact:   "no guest starts here",
-			Remedy:   "`modprobe tun`; the systemd unit loads it at boot",
+			Remedy: remedy(
+				"`modprobe tun`; the systemd unit loads it at boot",
+				reportDefect),
 		})
 	}
 	s, err := bridge.Inspect(m.self.BusBridge)
@@ -29,6 +31,8 @@ func (m *machine) checkBus(context.Context) []Finding {
 // evaluateBridge converts the problems that package bridge detects into findings.
 func evaluateBridge(s bridge.State) (found []Finding) {
 	for _, p := range s.Problems() {
+		p.Remedy = remedy(p.Remedy, "check the station bus's cables with `ports` at this host's console; "+
+			"to create the bridge again, "+rebootHost)
 		f := Finding{
 			Severity: Warning,
 			Summary:  p.Summary,

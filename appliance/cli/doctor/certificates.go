@@ -21,8 +21,10 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 			Severity: Critical,
 			Summary:  err.Error(),
 			Impact:   "the daemon does not start",
-			Remedy: fmt.Sprintf("create the certificate on the machine that has ca.key (`bumpless pki host DIR %s`), "+
-				"and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir),
+			Remedy: remedy(
+				fmt.Sprintf("create the certificate on the machine that has ca.key (`bumpless pki host DIR %s`), "+
+					"and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir),
+				"run `factory-reset yes` at this host's console, and join with a token from `bumpless token --replace`"),
 		}}
 	}
 	own, err := pki.Load(files.Cert)
@@ -39,7 +41,7 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 				Summary:  text,
 				Impact: "users' clients reject a certificate outside its validity period; " +
 					"the hosts' daemons still accept it",
-				Remedy: "check the date (`timedatectl`), then run `bumpless pki renew " + m.self.Name +
+				Remedy: "check the date (see the check `clock`), then run `bumpless pki renew " + m.self.Name +
 					"`, or install a certificate from the offline CA",
 			})
 		}
@@ -49,7 +51,9 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 			Severity: Warning,
 			Summary:  err.Error(),
 			Impact:   "anyone who can read the key can act as this host",
-			Remedy:   "`chmod 600 " + files.Key + "`",
+			Remedy: remedy(
+				"`chmod 600 "+files.Key+"`",
+				"open a shell with `rescue` at this host's console, and set the file's mode to 600"),
 		})
 	}
 	if _, err := os.Stat(filepath.Join(m.site.PKIDir, "ca.key")); err == nil {
@@ -57,8 +61,10 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 			Severity: Warning,
 			Summary:  "the private key of the site's CA is on this host",
 			Impact:   "anyone who obtains it can create certificates for any role",
-			Remedy: "keep it in a safe, and remove it here: `shred -u " + filepath.Join(m.site.PKIDir, "ca.key") +
-				"`",
+			Remedy: remedy(
+				"keep it in a safe, and remove it here: `shred -u "+filepath.Join(m.site.PKIDir, "ca.key")+
+					"`",
+				"keep it in a safe, open a shell with `rescue` at this host's console, and delete the file"),
 		})
 	}
 	return found

@@ -26,6 +26,8 @@ func evaluateLimits(root string) Finding {
 		Severity: Warning,
 		Summary:  "the kernel has no control groups (version 2) for " + strings.Join(missing, ", "),
 		Impact:   "other programs on this host may take what guests need",
-		Remedy:   "boot with `systemd.unified_cgroup_hierarchy=1`; until then run nothing else on this host",
+		Remedy: remedy(
+			"boot with `systemd.unified_cgroup_hierarchy=1`; until then run nothing else on this host",
+			reportDefect),
 	}
 }

@@ -41,7 +41,9 @@ func evaluateClocks(c clocks) (found []Finding) {
 			Severity: Warning,
 			Summary:  "the clock is not synchronised",
 			Impact:   why,
-			Remedy:   "`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`",
+			Remedy: remedy(
+				"`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`",
+				checkTime),
 		})
 	}
 	var apart []string
@@ -56,7 +58,9 @@ func evaluateClocks(c clocks) (found []Finding) {
 			Severity: Warning,
 			Summary:  "other hosts' clocks differ from this one: " + strings.Join(apart, ", "),
 			Impact:   why,
-			Remedy:   "find the host whose date is wrong: `date` on each",
+			Remedy: remedy(
+				"find the host whose date is wrong: `date` on each",
+				"find the host whose clock is not synchronised: `bumpless doctor --all`"),
 		})
 	}
 	return ifNone(found, fine("the clock is synchronised, and agrees with %s", api.Count(len(c.ahead), "other host")))

@@ -19,8 +19,8 @@ type port struct {
 	name   string             // path of the device
 	err    error              // why the port cannot be used
 	usedBy []devusers.Process // processes other than the daemon
-	// kernel is true if the port is a kernel console. systemd then starts a getty on it at each boot, unless the
-	// getty's unit is masked.
+	// kernel is true if the port is a kernel console on a host with systemd, which then starts a getty on it at each
+	// boot, unless the getty's unit is masked.
 	kernel, masked bool
 }
 
@@ -36,7 +36,7 @@ func (m *machine) checkConsole(context.Context) []Finding {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return []Finding{notChecked("the kernel's consoles", err, "run it as root")}
 	}
-	p.kernel = slices.Contains(strings.Fields(string(active)), name)
+	p.kernel = !isAppliance() && slices.Contains(strings.Fields(string(active)), name)
 	link, _ := os.Readlink("/etc/systemd/system/serial-getty@" + name + ".service") // no link means not masked
 	p.masked = link == "/dev/null"
 	return evaluateConsole(p)
@@ -62,7 +62,7 @@ func isTerminal(path string) error {
 
 func evaluateConsole(p port) (found []Finding) {
 	getty := "serial-getty@" + filepath.Base(p.name) + ".service"
-	mask := "`systemctl mask --now " + getty + "`"
+	mask := remedy("`systemctl mask --now "+getty+"`", rebootHost)
 	const why = "the operator's console receives only some of the keys, " +
 		"and its output is mixed with the other program's"
 	switch {

@@ -96,8 +96,10 @@ func evaluateCPUs(guests []int, c cpus) (found []Finding) {
 			Severity: Warning,
 			Summary:  fmt.Sprintf("services of this host run on the guests' CPUs %v", shared),
 			Impact:   "they take time from protection functions",
-			Remedy: fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot",
-				strings.Trim(fmt.Sprint(free), "[]")),
+			Remedy: remedy(
+				fmt.Sprintf("set `CPUAffinity=%s` in /etc/systemd/system.conf, then reboot",
+					strings.Trim(fmt.Sprint(free), "[]")),
+				"remove guest_cpus, or accept the delays: an appliance has no setting for the CPUs of its services"),
 		})
 	}
 	return ifNone(found, fine("CPUs %v are reserved for guests", guests))

@@ -26,7 +26,9 @@ func (m *machine) checkDaemon(ctx context.Context) []Finding {
 			Severity: Warning,
 			Summary:  "this host's daemon does not answer",
 			Impact:   "without it this host neither runs guests nor votes",
-			Remedy:   "`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`",
+			Remedy: remedy(
+				"`systemctl enable --now bumpless`; its log: `journalctl -u bumpless`",
+				"the appliance restarts it by itself; to see why it fails, "+readLog),
 		}}
 		if m.self.Role == config.Server { // only the daemon compares the CPU flags
 			found = append(found,
@@ -57,7 +59,9 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 			Severity: Critical,
 			Summary:  a.Text,
 			Impact:   "this host will be reset unless it gets a lease or the guests that need one stop",
-			Remedy:   "`bumpless status` and `journalctl -u bumpless`",
+			Remedy: remedy(
+				"`bumpless status` and `journalctl -u bumpless`",
+				"see `bumpless status`, and "+readLog),
 		})
 	}
 	if role == config.Server && s.LeaseLeftS <= 0 {

@@ -175,7 +175,9 @@ func (c check) runWithLimit(ctx context.Context) []Finding {
 	case <-ctx.Done():
 	case <-timer.C:
 		found = []Finding{notChecked("no answer within "+c.limit.String(), errTimeout,
-			"check `dmesg` for a disk or a network file system that hangs")}
+			remedy(
+				"check `dmesg` for a disk or a network file system that hangs",
+				readLog+", and look for a disk that hangs"))}
 	}
 	for i := range found {
 		found[i].Check = c.name

@@ -55,7 +55,9 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 					Severity: Critical,
 					Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
 					Impact:   "it does not start on this host",
-					Remedy:   "`apt install ovmf`",
+					Remedy: remedy(
+						"`apt install ovmf`",
+						reportDefect),
 				})
 			}
 		}
@@ -65,7 +67,10 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 					Severity: Critical,
 					Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
 					Impact:   "it does not start on this host",
-					Remedy:   "copy the file from another server: `scp -p HOST:" + path + " " + path + "`",
+					Remedy: remedy(
+						"copy the file from another server: `scp -p HOST:"+path+" "+path+"`",
+						"copy the file from another server to this host's guests' disk, "+
+							"or correct the path with `bumpless guest edit`"),
 				})
 			}
 		}
@@ -109,7 +114,9 @@ func checkPrograms(g config.Guest) (found []Finding) {
 			Severity: Critical,
 			Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
 			Impact:   "this host cannot take the guest over, and the guest cannot be moved to it",
-			Remedy:   "install that package with `apt install`",
+			Remedy: remedy(
+				"install that package with `apt install`",
+				"an appliance cannot install it: change the guest with `bumpless guest edit`"),
 		})
 	}
 	return found
@@ -222,7 +229,8 @@ func evaluateImage(i image) []Finding {
 		costs.Summary, costs.Remedy = fmt.Sprintf("%s: its file system has no direct I/O: %v", name,
 			i.direct), "move the disk to a file system that supports O_DIRECT"
 	case local && i.locked && !i.here && !i.replica:
-		costs.Summary, costs.Remedy = name+" is locked by another program", "end that program: `lsof "+i.disk.Path+"`"
+		costs.Summary = name + " is locked by another program"
+		costs.Remedy = remedy("end that program: `lsof "+i.disk.Path+"`", rebootHost)
 	case i.disk.SizeMiB > 0 && i.disk.Format == config.FormatRaw && i.sizeMiB < int64(i.disk.SizeMiB):
 		return []Finding{{
 			Severity: Warning,

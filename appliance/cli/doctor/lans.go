@@ -177,13 +177,15 @@ func (p *path) evaluate(all []*path) []Finding {
 			Severity: Warning,
 			Summary:  fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
 			Impact:   "moves are slow or refused, and leases are renewed late",
-			Remedy:   "check the cable and the error counters: `ip -s link`",
+			Remedy: remedy(
+				"check the cable and the error counters: `ip -s link`",
+				"check the cable, and the error counters of the switch"),
 		}}
 	}
 	list := []Finding{fine("%s: packets of %d bytes pass both ways", at, p.mtu())}
 	if !answers && p == all[0] {
 		list = append(list,
-			notChecked("the daemon of host "+p.host, p.api, "start it: `systemctl start bumpless` there"))
+			notChecked("the daemon of host "+p.host, p.api, startPeer))
 	}
 	return list
 }
@@ -193,8 +195,10 @@ func (p *path) tooSmall(all []*path, at string) Finding {
 		Severity: Critical,
 		Summary:  fmt.Sprintf("packets of %d bytes to %s are lost; packets of %d bytes pass", p.mtu(), at, p.largest()),
 		Impact:   "small messages pass but large messages do not, so Raft replication and moves hang",
-		Remedy: fmt.Sprintf("set the same MTU on both hosts and all switches between them; "+
-			"until then `ip link set INTERFACE mtu %d` on both hosts", p.largest()),
+		Remedy: remedy(
+			fmt.Sprintf("set the same MTU on both hosts and all switches between them; "+
+				"until then `ip link set INTERFACE mtu %d` on both hosts", p.largest()),
+			"let all switches between the hosts pass frames of the hosts' MTU"),
 	}
 	if slices.ContainsFunc(all, func(p *path) bool { return p.api == nil && p.passesMTU() }) {
 		f.Severity = Warning
@@ -207,7 +211,9 @@ func (p *path) blocked(what string, err error, at string) Finding {
 		Severity: Warning,
 		Summary:  fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
 		Impact:   "the hosts cannot use this LAN, although it answers pings",
-		Remedy: "let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports, " +
-			"and UDP on raft_port: `nft list ruleset`",
+		Remedy: remedy(
+			"let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports, "+
+				"and UDP on raft_port: `nft list ruleset`",
+			"let the switches pass TCP on raft_port, api_port and the ephemeral ports, and UDP on raft_port"),
 	}
 }

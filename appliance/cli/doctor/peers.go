@@ -75,7 +75,7 @@ func unreachablePeers(what string, peers map[string]peer) (found []Finding) {
 		return nil
 	}
 	slices.Sort(names)
-	do := "if the daemon is not running on such a host, run `systemctl start bumpless` there"
+	do := "if the daemon is not running on such a host, " + startPeer
 	if peers[names[0]].unasked {
 		do = "give this host its certificate first: see the check `certificates`"
 	}

@@ -31,8 +31,10 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 			Severity: Critical,
 			Summary:  err.Error(),
 			Impact:   "no guest starts here",
-			Remedy: "`apt install qemu-system-x86` (Debian 12: from bookworm-backports), " +
-				"or correct qemu.binary in the configuration",
+			Remedy: remedy(
+				"`apt install qemu-system-x86` (Debian 12: from bookworm-backports), "+
+					"or correct qemu.binary in the configuration",
+				"remove qemu.binary with `bumpless config edit`"),
 		})
 	}
 	for _, g := range m.site.Guests {
@@ -42,15 +44,19 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 				Summary: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion,
 					g.Machine, g.Name),
 				Impact: "the guest does not start here",
-				Remedy: "install the same QEMU as on the other servers, " +
-					"or choose a machine type that all servers have: `" + m.site.QEMU.Binary + " -M help`",
+				Remedy: remedy(
+					"install the same QEMU as on the other servers, "+
+						"or choose a machine type that all servers have: `"+m.site.QEMU.Binary+" -M help`",
+					updateSite+", or choose another machine type with `bumpless guest edit`"),
 			})
 		}
 	}
 	here.Tested, err = compat.Known(compat.FileIn(m.site.StateDir))
 	if err != nil {
 		found = append(found,
-			notChecked("moves between QEMU's point releases", err, "repeat the tests: `bumpless qemu test PROGRAM`"))
+			notChecked("moves between QEMU's point releases", err, remedy(
+				"repeat the tests: `bumpless qemu test PROGRAM`",
+				updateSite)))
 	}
 	var guests []compat.Pair
 	for _, machine := range m.site.QEMUMachines() {
@@ -77,7 +83,9 @@ func evaluateKVM(err error) []Finding {
 			Severity: Critical,
 			Summary:  "KVM cannot be used: " + err.Error(),
 			Impact:   "no guest starts here",
-			Remedy:   "switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`",
+			Remedy: remedy(
+				"switch on VT-x or AMD-V in the firmware, then `modprobe kvm_intel` or `modprobe kvm_amd`",
+				"switch on VT-x or AMD-V in the firmware"),
 		}}
 	}
 	return []Finding{fine("KVM can be used")}
@@ -110,7 +118,9 @@ func evaluateVersions(here vm.Capabilities, guests []compat.Pair, peers map[stri
 // both directions were tested.
 func evaluateDifference(here vm.Capabilities, guests []compat.Pair, host string, there vm.Capabilities) Finding {
 	differ := fmt.Sprintf("QEMU is %s here, and %s on host %s", here.QEMUVersion, there.QEMUVersion, host)
-	const install = "install the same version on all servers, then `apt-mark hold qemu-system-x86`"
+	install := remedy(
+		"install the same version on all servers, then `apt-mark hold qemu-system-x86`",
+		updateSite)
 	if !compat.Comparable(here.QEMUVersion, there.QEMUVersion) {
 		return Finding{
 			Severity: Warning,
@@ -131,7 +141,9 @@ func evaluateDifference(here vm.Capabilities, guests []compat.Pair, host string,
 					Summary:  differ,
 					Impact: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused",
 						p.Machine, p.From, p.To),
-					Remedy: "`" + compat.Command(p.Machine) + "`, with the other host's QEMU; or " + install,
+					Remedy: remedy(
+						"`"+compat.Command(p.Machine)+"`, with the other host's QEMU; or "+install,
+						updateSite),
 				}
 			case test.Failed != "":
 				return Finding{

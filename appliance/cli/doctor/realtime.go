@@ -92,28 +92,38 @@ func evaluateTiming(t timing) (found []Finding) {
 		if governor != "performance" {
 			warn(fmt.Sprintf("the frequency governor of CPUs %v is %s", t.governors[governor], governor),
 				"a guest that wakes up runs slowly at first",
-				"`cpupower frequency-set -g performance`, and the same at each boot, "+
-					"as by tuned's profile realtime-virtual-host")
+				remedy(
+					"`cpupower frequency-set -g performance`, and the same at each boot, "+
+						"as by tuned's profile realtime-virtual-host",
+					"select the profile for maximum performance in the firmware"))
 		}
 	}
 	if t.slowest.us > latency.VendorsUs {
 		warn(fmt.Sprintf("the guests' CPUs may enter idle state %s, and need %d µs to wake up", t.slowest.state,
 			t.slowest.us), "each interrupt and timer of a guest can be late by that time",
-			fmt.Sprintf("`cpupower idle-set -D %d`, and the same at each boot", latency.VendorsUs))
+			remedy(
+				fmt.Sprintf("`cpupower idle-set -D %d`, and the same at each boot", latency.VendorsUs),
+				"disable the deep C-states in the firmware"))
 	}
 	if len(t.siblings) > 0 {
 		warn(fmt.Sprintf("CPUs %v share cores with the guests' CPUs (SMT)", t.siblings),
 			"programs on those CPUs slow the guests down",
-			"add them to guest_cpus, or disable SMT: `echo off > /sys/devices/system/cpu/smt/control`")
+			remedy(
+				"add them to guest_cpus, or disable SMT: `echo off > /sys/devices/system/cpu/smt/control`",
+				"add them to guest_cpus, or disable SMT in the firmware"))
 	}
 	if slices.Contains([]string{"hpet", "acpi_pm", "jiffies"}, t.clock) {
 		warn("the host's clocksource is "+t.clock, "each read of the clock takes a microsecond or more",
-			"find out why the kernel rejected the TSC (`dmesg | grep -i tsc`), and check for a firmware update")
+			remedy(
+				"find out why the kernel rejected the TSC (`dmesg | grep -i tsc`), and check for a firmware update",
+				"check for a firmware update, because the kernel has rejected the TSC"))
 	}
 	if t.throttled >= 0 {
 		warn(fmt.Sprintf("realtime threads may run for only %d µs of each second", t.throttled),
 			"a realtime guest that is always busy is stopped for the rest of each second",
-			"`sysctl kernel.sched_rt_runtime_us=-1`, and the same in /etc/sysctl.d")
+			remedy(
+				"`sysctl kernel.sched_rt_runtime_us=-1`, and the same in /etc/sysctl.d",
+				"an appliance has no setting for this: do not run a realtime guest that is always busy"))
 	}
 	if t.virtual {
 		warn("this host is a virtual machine", "the underlying hypervisor can delay guests at any time",

@@ -110,14 +110,18 @@ func evaluateState(v volume) (found []Finding) {
 			Severity: Critical,
 			Summary:  name + " is read-only",
 			Impact:   lost,
-			Remedy:   "check `dmesg` for disk errors, then remount it with `mount -o remount,rw`",
+			Remedy: remedy(
+				"check `dmesg` for disk errors, then remount it with `mount -o remount,rw`",
+				readLog+", and look for disk errors; then "+rebootHost),
 		})
 	case v.failed != nil:
 		found = append(found, Finding{
 			Severity: Critical,
 			Summary:  fmt.Sprintf("%s cannot be written: %v", name, v.failed),
 			Impact:   lost,
-			Remedy:   "check `dmesg` for disk errors, and `df` for free space",
+			Remedy: remedy(
+				"check `dmesg` for disk errors, and `df` for free space",
+				readLog+", and look for disk errors; `bumpless health` shows the free space"),
 		})
 	case v.freeMiB < minFreeMiB:
 		found = append(found, Finding{
@@ -132,7 +136,8 @@ func evaluateState(v volume) (found []Finding) {
 			Severity: Warning,
 			Summary:  fmt.Sprintf("a small synced write to %s takes %v", name, v.syncs[n/2].Round(time.Millisecond)),
 			Impact:   "every cluster decision waits for such a write on a quorum of hosts",
-			Remedy:   "use a disk with power-loss protection, or a disk that nothing else loads: `iostat -x 1`",
+			Remedy: "use a disk with power-loss protection, or a disk that nothing else loads" +
+				remedy(": `iostat -x 1`", ""),
 		})
 	}
 	switch {
@@ -151,8 +156,10 @@ func evaluateRun(v volume) []Finding {
 			Severity: Critical,
 			Summary:  fmt.Sprintf("run_dir %s is not on a tmpfs", v.dir),
 			Impact:   "the state files of guests and moves survive a reboot, and are mistaken for current state",
-			Remedy: "set run_dir to a folder on a tmpfs: `findmnt -t tmpfs` lists them; " +
-				"with systemd, /run is a tmpfs",
+			Remedy: remedy(
+				"set run_dir to a folder on a tmpfs: `findmnt -t tmpfs` lists them; "+
+					"with systemd, /run is a tmpfs",
+				"remove run_dir from the configuration"),
 		}}
 	}
 	return []Finding{fine("run_dir %s is on a tmpfs", v.dir)}

@@ -29,7 +29,8 @@ func evaluateWake(mac string, p fence.WakePort, err error) Finding {
 			Severity: Warning,
 			Summary:  "no port of this host has the address " + mac + " (hosts[].wake_mac)",
 			Impact:   "the host is never switched off to save power, because it could not be woken",
-			Remedy:   "set wake_mac to the MAC address of the host's port in LAN A or LAN B: `ip link`",
+			Remedy: "set wake_mac to the MAC address of the host's port in LAN A or LAN B: " +
+				remedy("`ip link`", "`ports` at its console"),
 		}
 	case err != nil:
 		return notChecked("whether a magic packet wakes this host", err, "run it as root")
@@ -43,7 +44,9 @@ func evaluateWake(mac string, p fence.WakePort, err error) Finding {
 			Summary:  "port " + p.Name + " does not listen for magic packets while this host is off",
 			Impact: "the daemon enables Wake-on-LAN before the host sleeps, " +
 				"but after a power failure the host could not be woken",
-			Remedy: "`ethtool -s " + p.Name + " wol g`, and Wake-on-LAN in the firmware's setup",
+			Remedy: remedy(
+				"`ethtool -s "+p.Name+" wol g`, and Wake-on-LAN in the firmware's setup",
+				"switch on Wake-on-LAN in the firmware's setup"),
 		}
 	}
 	return fine("port %s wakes this host by a magic packet", p.Name)

@@ -24,8 +24,10 @@ func (m *machine) checkWatchdog(context.Context) []Finding {
 	d, err := device.Describe(w.Path)
 	if err != nil {
 		return []Finding{noWatchdog(err,
-			"load its driver, for example `modprobe iTCO_wdt` (`wdctl` lists devices), "+
-				"and name it in /etc/modules-load.d")}
+			remedy(
+				"load its driver, for example `modprobe iTCO_wdt` (`wdctl` lists devices), "+
+					"and name it in /etc/modules-load.d",
+				"enable the watchdog in the firmware, or correct hosts[].watchdog with `bumpless config edit`"))}
 	}
 	return evaluateWatchdog(d, timeout, devusers.Users(w.Path, d.Numbered))
 }
@@ -48,8 +50,10 @@ func evaluateWatchdog(d device.Description, timeout time.Duration, users []devus
 				Severity: Critical,
 				Summary:  fmt.Sprintf("watchdog %s is used by %v", d.Device, p),
 				Impact:   "the watchdog's holder cannot open it, so this host runs no guest",
-				Remedy: "set RuntimeWatchdogSec=off in /etc/systemd/system.conf, " +
-					"or remove the package that pets it; then reboot",
+				Remedy: remedy(
+					"set RuntimeWatchdogSec=off in /etc/systemd/system.conf, "+
+						"or remove the package that pets it; then reboot",
+					rebootHost),
 			})
 		}
 	}
@@ -57,11 +61,15 @@ func evaluateWatchdog(d device.Description, timeout time.Duration, users []devus
 		return append(found,
 			notChecked("timeouts and nowayout of watchdog "+d.Device,
 				errors.New("the kernel does not expose its attributes"),
-				"run `wdctl "+d.Device+"` only while no guest runs here, because that arms the watchdog"))
+				remedy(
+					"run `wdctl "+d.Device+"` only while no guest runs here, because that arms the watchdog",
+					"test the watchdog with `bumpless drill hang`")))
 	}
 	if d.Disarms != nil {
 		found = append(found,
-			noWatchdog(d.Disarms, "`echo 'options DRIVER nowayout=1' >/etc/modprobe.d/watchdog.conf`, then reboot"))
+			noWatchdog(d.Disarms, remedy(
+				"`echo 'options DRIVER nowayout=1' >/etc/modprobe.d/watchdog.conf`, then reboot",
+				"choose another device in hosts[].watchdog with `bumpless config edit`")))
 	}
 	switch {
 	case d.Min > timeout:

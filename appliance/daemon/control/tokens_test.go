@@ -69,7 +69,8 @@ func TestIncompleteAlarmNamesTheNextHost(t *testing.T) {
 			role := map[rune]replicated.Role{'s': replicated.Server, 'w': replicated.Witness}[letter]
 			s.Hosts[fmt.Sprint(i)] = replicated.Host{Role: role, Service: replicated.InService}
 		}
-		if got := incompleteAlarm(s); (len(got) == 0) != (want == "") || want != "" && !strings.Contains(got[0].Text, want) {
+		got := incompleteAlarm(s)
+		if (len(got) == 0) != (want == "") || want != "" && !strings.Contains(got[0].Text, want) {
 			t.Errorf("incompleteAlarm(%q) = %+v; want %q", roles, got, want)
 		}
 	}

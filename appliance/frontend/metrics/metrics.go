@@ -112,7 +112,7 @@ var siteMetrics = []Metric{
 		}
 	}),
 	metric("site_redundant", "", Site,
-		"1 if the site is complete, every host, LAN and guest works, and the loss of one server would cause no avoidable outage.",
+		"1 if every host, LAN and guest works, and the loss of one server would cause no avoidable outage.",
 		func(s source, e emit) { e.flag(s.Redundancy.Redundant) }),
 	metric("failover_delay_seconds", "", Site, "Time until the guests of an unreachable server start on another server.",
 		func(s source, e emit) { e(s.FailoverDelayS) }),

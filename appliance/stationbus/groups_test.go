@@ -74,7 +74,7 @@ func checkStories(t *testing.T, stories map[string][]moment) {
 	}
 }
 
-func TestOnlyTheFirstBootOfANewBayRaisesNoAlarm(t *testing.T) {
+func TestOnlyTheFirstBootOfAnAddedBayRaisesNoAlarm(t *testing.T) {
 	const none, one = "group.unprotected", "group.one-left"
 	added := func(more ...moment) []moment {
 		return append([]moment{{0, "- -", ""}, {1, "down down", ""}, {2, "booting booting", ""}}, more...)

@@ -75,6 +75,8 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 			t.Errorf("%s again on %s = %+v, %v; want it unchanged", args[0], host, r, err)
 		}
 	}
+	_, err = c.RunSetup(hostA, "join", server)
+	wantFailure(t, "a token on a host that has not used it", err, "has not used the token")
 	wantOnNoDisk(t, c, server, witness, testbed.FirstPassword)
 }
 

@@ -17,6 +17,7 @@ type standby struct {
 	*bench
 	reports chan gatewayapi.StandbyReport
 	asked   atomic.Int32 // requests to stop the guest
+	first   atomic.Pointer[gatewayapi.Pass]
 }
 
 func newStandby(t *testing.T) *standby {
@@ -27,6 +28,7 @@ func newStandby(t *testing.T) *standby {
 		if e.Standby != nil {
 			s.reports <- *e.Standby
 		}
+		s.first.CompareAndSwap(nil, e.Pass)
 	}
 	return s
 }
@@ -102,6 +104,8 @@ func TestStandbyWaitsForItsCommand(t *testing.T) {
 	if r := s.moved(); r.BudgetMs != 5000 || r.TotalS > time.Since(ordered).Seconds() || s.asked.Load() == 0 {
 		t.Errorf("result %+v after %d requests to stop; want the command's budget, the time since the command "+
 			"and a request", r, s.asked.Load())
+	} else if p := s.first.Load(); p.Number != 1 || p.LinkBytes > r.LinkBytes {
+		t.Errorf("the first pass is %+v; want pass 1, with at most the move's %d bytes", p, r.LinkBytes)
 	}
 }
 

@@ -73,6 +73,8 @@ type SourceConfig struct {
 	// WrittenDisks lists the paths of all disks that the guest writes to. Under Xen, the migration process waits for
 	// pending writes to these disks before it commits the move. QEMU does that itself.
 	WrittenDisks []string `json:"written_disks,omitempty"`
+	// Flash is set if the guest has UEFI variables.
+	Flash Flash `json:"flash,omitzero"`
 
 	// Standby makes the migration process keep the destination's copy of the memory up to date until it receives the
 	// command "move". Until then it has no time limit, and it never stops the guest or asks to stop it. Policy is
@@ -88,6 +90,12 @@ type SourceConfig struct {
 	// The migration process then waits until the daemon either reports with the command "runs" that the guest runs at
 	// the destination, or kills the process (migrate/DESIGN.md, "COMMIT is sent twice").
 	CommitAgain bool `json:"commit_again"`
+}
+
+// Flash describes a guest's flash memory, whose changes the hypervisor writes to a file but does not migrate.
+type Flash struct {
+	Block string `json:"block"` // the name of the memory in the migration stream
+	File  string `json:"file"`
 }
 
 // Defaults fills in the unset fields and returns an error if a field is out of range.

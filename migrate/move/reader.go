@@ -27,6 +27,8 @@ type reader struct {
 	stream  Stream
 	scanner *memory.Scanner // finds the guest's memory file before the first page arrives; nil if the file is not used
 	table   *send.Table     // nil until the stream has listed the guest's RAM blocks
+	blocks  []stream.Block
+	flash   *flash // may be nil
 	ram     uint64
 	passes  atomic.Uint32 // once this is at least 1, other goroutines may use table
 	dirty   policy.DirtyRate
@@ -128,7 +130,9 @@ func (r *reader) read() ending {
 
 func (r *reader) readTail() ending {
 	e := ending{ramEnd: time.Now()}
-	e.tail, e.err = r.stream.Tail()
+	if e.err = r.deliverFlash(); e.err == nil {
+		e.tail, e.err = r.stream.Tail()
+	}
 	e.tailDone = time.Now()
 	return e
 }
@@ -148,7 +152,7 @@ func (r *reader) startTable(record stream.Record) error {
 	}
 	r.table = send.NewTable(r.policy, r.remote.hasher, record.Blocks, r.cfg.HeldMiB<<20/stream.PageSize, file)
 	r.table.Hotspots = spots
-	r.ram = ram
+	r.blocks, r.ram = record.Blocks, ram
 	r.passes.Store(1)
 	if r.remote.seeded {
 		r.table.AwaitSeed()
@@ -355,13 +359,13 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 	}
 	_, kept, _ := r.remote.pace.Limit()
 	pass := &gatewayapi.Pass{
-		Number:        situation.Pass,
+		Number:        situation.Pass - r.rest.passes,
 		AllSentOnce:   arrived,
 		FirstPassMs:   firstPassMs,
 		Pages:         brought.Arrived,
 		HeldBytes:     l.HeldBytes,
 		QueuedBytes:   l.QueuedBytes(),
-		LinkBytes:     r.remote.meter.Sent.Load(),
+		LinkBytes:     r.remote.meter.Sent.Load() - r.rest.sentBytes,
 		LinkBytesPerS: situation.LinkBytesPerS,
 		Ratio:         r.remote.Ratio(),
 		EstimateMs:    gatewayapi.Ms(d.Estimate),

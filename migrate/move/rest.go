@@ -21,6 +21,10 @@ type rest struct {
 	cfg   gatewayapi.SourceConfig
 	began time.Time
 
+	// passes and sentBytes count the work of the standby, which the progress of its move leaves out.
+	passes    uint32
+	sentBytes int64
+
 	assessed atomic.Pointer[assessment] // nil until the destination has confirmed the first copy
 }
 
@@ -145,6 +149,7 @@ func (r *reader) standbyReport() (report gatewayapi.StandbyReport) {
 // before the guest is stopped.
 func (r *reader) endRest() {
 	r.rest.guest, r.cfg, r.began = nil, r.rest.cfg, r.rest.began
+	r.rest.passes, r.rest.sentBytes = r.passes.Load()-1, r.remote.meter.Sent.Load()
 	if c := &r.clock; !c.bulk.IsZero() {
 		now := time.Now()
 		c.rested, c.bulk = now.Sub(c.bulk), now

@@ -140,6 +140,7 @@ func (s *source) prepare(ctx context.Context, begin func(context.Context) (Strea
 			return s.remote.linkError(err)
 		}
 	}
+	s.reader.flash = watchFlash(s.cfg.Flash)
 	var err error
 	s.reader.stream, err = begin(within)
 	return err
@@ -251,6 +252,7 @@ func (s *source) close() {
 		s.reader.stream.Close()
 	}
 	s.reading.Wait()
+	s.reader.flash.close()
 	s.reader.scanner.Discard() // in case the reader never used it
 	s.guest.Close()
 }

@@ -7,6 +7,7 @@ import (
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/host/lan"
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
@@ -83,7 +84,16 @@ func (h *Host) sourceConfig(a agent.RunMove, here vm.Capabilities) gatewayapi.So
 		CommitAgain:     domain == "",
 		LocalDisks:      len(h.Instances.Hypervisor.AllSpecs()[m.Guest].LocalNodes()),
 		WrittenDisks:    h.Instances.Hypervisor.AllSpecs()[m.Guest].WrittenDisks(),
+		Flash:           flashOf(h.Instances.Hypervisor.AllSpecs()[m.Guest]),
 		DeltaCacheMiB:   h.deltaCacheMiB(m, here),
 		HeldMiB:         h.heldMiB(m.Guest, here),
 	}
+}
+
+// flashOf returns the flash memory that holds the guest's UEFI variables, if it has any.
+func flashOf(s vm.Spec) gatewayapi.Flash {
+	if !s.Firmware.IsUEFI() {
+		return gatewayapi.Flash{}
+	}
+	return gatewayapi.Flash{Block: firmware.VariablesBlock, File: filepath.Join(s.StateDir, firmware.VariablesFile)}
 }

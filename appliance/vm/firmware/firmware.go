@@ -102,6 +102,9 @@ func writeVariables(path string, content []byte) error {
 	return nil
 }
 
+// VariablesBlock is QEMU's name for the flash memory that Arguments fills with the UEFI variables.
+const VariablesBlock = "system.flash1"
+
 // Arguments returns the QEMU arguments for the firmware. dir contains the guest's UEFI variables.
 func Arguments(kind Kind, dir string) ([]string, error) {
 	if !kind.IsUEFI() {

@@ -27,6 +27,8 @@ type diskLab struct {
 	*Cluster
 	t     *testing.T
 	began time.Time
+	// socket is the QMP socket for the test. Bumpless needs move.sock only for a move or a standby.
+	socket string
 }
 
 // labDir is the folder in which each server keeps its own disk images. labDisk is the image that most tests use.
@@ -61,7 +63,7 @@ func newDiskLab(t *testing.T, roomMiB map[string]int, more ...func(*ClusterOptio
 		ResumeLatencyMs: ResumeLatencyMs,
 	}
 	o.EditSite = func(site string) string { return strings.TrimSuffix(site, "guests:\n") }
-	return &diskLab{startCluster(t, o, append([]func(*ClusterOptions){folders}, more...)...), t, began}
+	return &diskLab{startCluster(t, o, append([]func(*ClusterOptions){folders}, more...)...), t, began, "move.sock"}
 }
 
 func (l *diskLab) logf(format string, args ...any) {
@@ -200,8 +202,7 @@ func (l *diskLab) instanceDir(host, name string) string {
 func (l *diskLab) monitor(host, name, command string, arguments, result any) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	// The test can use this QMP socket, because Bumpless needs it only during a move.
-	q, err := qmp.Dial(ctx, filepath.Join(l.instanceDir(host, name), "move.sock"))
+	q, err := qmp.Dial(ctx, filepath.Join(l.instanceDir(host, name), l.socket))
 	if err != nil {
 		return err
 	}

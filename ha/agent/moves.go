@@ -34,7 +34,7 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 		// Wait for the result of the migration process, or for a change of the cluster state.
 	case known && gt.ended:
 		s.sourceEnded(g, m, gt)
-	case m.Index <= s.lease.bootIndex:
+	case m.Inherited(s.lease.bootIndex):
 		// A previous daemon may have started a migration process. Terminate it and find out whether it handed the guest
 		// over.
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the daemon on the source host was restarted"})
@@ -139,13 +139,13 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 		}
 	case s.anyInstance(g.Name):
 		// The incoming instance is being created, or an old instance is being killed.
-	case m.Phase == replicated.Preparing && m.Index > s.lease.bootIndex && s.local.used[g.Name] < m.Epoch &&
+	case m.Phase == replicated.Preparing && !m.Inherited(s.lease.bootIndex) && s.local.used[g.Name] < m.Epoch &&
 		s.sourceMayRun(g, m):
 		s.prepare(g, m)
 	case !s.gatewayAlive(m.ID):
 		s.reportStopped(g, replicated.ReportStopped{
 			Reason:   "the destination instance never ran and no longer exists" + because(gt.result.Why),
-			NeverRan: m.Index > s.lease.bootIndex, // an earlier daemon may have seen it run
+			NeverRan: !m.Inherited(s.lease.bootIndex), // an earlier daemon may have seen it run
 		})
 	default:
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance has exited"})

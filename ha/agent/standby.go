@@ -36,7 +36,7 @@ func (s *step) keepStandby(g replicated.Guest) {
 	switch gt, known := s.local.gateways[b.ID]; {
 	case gt.ended:
 		s.endStandby(b, "the migration process on host "+s.cfg.Self+" has ended"+because(gt.result.Why))
-	case !known && b.Index <= s.lease.bootIndex:
+	case !known && b.Inherited(s.lease.bootIndex):
 		s.endStandby(b, "the daemon on host "+s.cfg.Self+" was restarted")
 	case b.To == s.cfg.Self:
 		s.standbyDestination(g, b)

@@ -106,12 +106,10 @@ func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refus
 	if refusal := s.mayMoveToReplica(g, c.To, force, by); refusal != nil {
 		return 0, refusal
 	}
-	index := s.Index
 	b, warm := s.Standbys[g.Name]
 	switch {
 	case warm && b.ID == c.ID && b.To == c.To:
-		// The standby has the guest's newest epoch. Its index shows the hosts whether an earlier daemon has acted on it.
-		index, g.LastStandby = b.Index, EndedStandby{}
+		g.LastStandby = EndedStandby{} // the standby has the guest's newest epoch
 		s.removeStandby(g.Name)
 	case c.ID == b.ID || c.ID == g.LastStandby.ID:
 		return 0, refuse(Stale, "the standby of guest %s has changed: try again", g.Name)
@@ -128,7 +126,7 @@ func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refus
 		From:      g.Owner,
 		To:        c.To,
 		Epoch:     g.Epoch,
-		Index:     index,
+		Index:     s.Index,
 		Standby:   warm,
 		BudgetMs:  g.BudgetMs,
 		Phase:     Preparing,
@@ -137,6 +135,9 @@ func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refus
 		Reason:    c.Reason,
 		By:        by,
 		Replicate: s.Replicates(g),
+	}
+	if warm {
+		m.StandbyIndex = b.Index
 	}
 	if o := s.Hosts[m.From].Override; o.Covers(m.Guest) {
 		m.Override = o

@@ -162,7 +162,7 @@ func (g Guest) MayOverwrite(host, path string, image Image) Treatment {
 func (s State) MayHaveArrived(guest, host string, bootIndex uint64) bool {
 	m, moving := s.Moves[guest]
 	_, there := s.Guests[guest].MayRun[host]
-	inherited := m.Phase != Preparing && (bootIndex == 0 || m.Index <= bootIndex)
+	inherited := m.Phase != Preparing && (bootIndex == 0 || m.Inherited(bootIndex))
 	return moving && m.To == host && (!there || inherited) && !m.NeverRan
 }
 

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,6 +55,10 @@ func (s State) NextMoveID(guest, to string) string {
 	}
 	return MoveID(guest, s.Guests[guest].Epoch+1)
 }
+
+// Inherited reports whether an earlier daemon may have acted on the move or the standby m. bootIndex is the State.Index
+// of the present daemon's first lease.
+func (m Move) Inherited(bootIndex uint64) bool { return cmp.Or(m.StandbyIndex, m.Index) <= bootIndex }
 
 // FindStandby returns the standby with the given ID.
 func (s State) FindStandby(id string) (Move, bool) {

@@ -36,7 +36,7 @@ func TestAMoveTakesTheStandbyOverAndIsConfirmedAgain(t *testing.T) {
 	}
 	l.do(operator, l.nextMove("scada", "b"))
 	m := l.state.Moves["scada"]
-	if m.ID != b.ID || m.Epoch != b.Epoch || m.Index != b.Index || !m.Standby || m.Phase != Preparing ||
+	if m.ID != b.ID || m.Epoch != b.Epoch || !m.Inherited(b.Index) || !m.Standby || m.Phase != Preparing ||
 		len(l.state.Standbys) != 0 || l.state.Guests["scada"].MayRun["b"] != b.Epoch {
 		t.Fatalf("move = %+v, standbys = %v; want the standby %+v as a move in preparation", m, l.state.Standbys, b)
 	}
@@ -104,5 +104,20 @@ func TestAPreparedDrainKeepsItsStandbysUntilTheHostIsResumed(t *testing.T) {
 	l.do(operator, Command{Cancel: &Cancel{Host: "a"}})
 	if l.state.Hosts["a"].Prepared || len(l.state.Standbys) != 0 {
 		t.Errorf("after cancel: Prepared = %v, standbys = %v; want neither", l.state.Hosts["a"].Prepared, l.state.Standbys)
+	}
+}
+
+// A standby may be days older than its move. What has happened meanwhile precedes the move.
+func TestAMoveFromAStandbyIsDatedToItsOwnCommand(t *testing.T) {
+	l := withStandby(t)
+	l.maintain("a")
+	seen := &Observations{Index: l.state.Index, Guests: map[string]Ability{"scada": {}}}
+	l.do(operator, l.nextMove("scada", "b"))
+	if m := l.state.Moves["scada"]; m.Index < l.state.Hosts["a"].ServiceIndex {
+		t.Errorf("the move has index %d; want it after its drain, which would otherwise ignore a cancellation", m.Index)
+	}
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
+	if seen.of(l.state.Guests["scada"]).Obstacle == "" {
+		t.Error("an observation from before the move shows that the moved guest is able to trip; want an obstacle")
 	}
 }

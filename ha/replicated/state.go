@@ -294,9 +294,10 @@ type Move struct {
 	Cancelled string `json:"cancelled,omitempty"`
 	// Replicate is true if the destination mirrors the guest's writes back to the source from its first write on.
 	Replicate bool `json:"replicate,omitempty"`
-	// Standby is true for a standby, and for a move that has taken a standby over. Such a move keeps the standby's ID,
-	// Epoch and Index.
-	Standby bool `json:"standby,omitempty"`
+	// Standby is true for a standby, and for a move that has taken a standby over. Such a move keeps the standby's ID
+	// and Epoch, and has the standby's Index in StandbyIndex.
+	Standby      bool   `json:"standby,omitempty"`
+	StandbyIndex uint64 `json:"standby_index,omitempty"`
 	// NeverRan is true if the destination has reported that its instance ended without having run.
 	NeverRan bool `json:"never_ran,omitempty"`
 	// Outcome and OutcomeReason are set when the move is Finished. Late is true if the move went through the phase

@@ -270,10 +270,8 @@ func (d *Daemon) buildGuests() {
 		Firmware:   d.firmware,
 		Peer:       d.cluster.Peer,
 		Submit:     d.submit,
-		ResumeLatencyMs: func(guest string) int {
-			sinceMs := d.loop.State().Guests[guest].MeasuredSinceMs(time.Now().UnixMilli())
-			return resumeLatencies.Keep(guest, d.config.Current().Move.ResumeLatencyMs, sinceMs)
-		},
+
+		ResumeLatencyMs: func(guest string) int { return d.moves.ResumeLatencyMs(guest) },
 	})
 	d.claims = claims.New(claims.Deps{
 		Log:      d.log,

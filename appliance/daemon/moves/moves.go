@@ -23,9 +23,10 @@ const (
 // before any memory is sent.
 func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 	m := a.Move
+	var cfg gatewayapi.DestinationConfig
 	here, err := h.Instances.StartIncoming(ctx, m, a.NotAfter)
 	if err == nil {
-		cfg := h.destinationConfig(m, here)
+		cfg = h.destinationConfig(m, here)
 		cfg.Standby = m.Standby
 		err = h.runGateway(ctx, m, destination, cfg)
 	}
@@ -37,7 +38,7 @@ func (h *Host) PrepareIncoming(ctx context.Context, a agent.PrepareIncoming) {
 		h.Loop.Post(ctx, agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: err.Error()})
 	case m.Standby:
 		h.keepSeed(m, m.Epoch)
-		h.watchStandby(ctx, m, h.Instances.StandbyCheck(m))
+		h.watchStandby(ctx, m, h.destinationCheck(m, cfg.ResumeLatencyMs))
 	}
 }
 

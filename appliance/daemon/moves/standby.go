@@ -23,6 +23,7 @@ import (
 type sourceStandby struct {
 	guest      string
 	here       vm.Capabilities // of this host, when the standby began
+	fixedMs    int             // the estimate that the migration process was given
 	wasWarm    bool
 	report     api.StandbyReport
 	reportedAt time.Duration // 0 before the first report
@@ -41,14 +42,41 @@ func (h *Host) RunStandby(ctx context.Context, a agent.RunStandby) {
 		if !reflect.DeepEqual(settings, h.standbySettings()) {
 			return errors.New("the site's settings for moves or links have changed")
 		}
-		return nil
+		return h.checkLagging(a.Move)
 	})
+}
+
+// checkLagging returns an error if standby m lags according to an estimate of the stop that has since fallen.
+func (h *Host) checkLagging(m replicated.Move) error {
+	g := h.gateways.get(m.ID)
+	if g == nil {
+		return nil
+	}
+	g.mu.Lock()
+	s := g.standby
+	g.mu.Unlock()
+	if s.report.CopiedPercent == 100 && !s.report.Warm && h.FixedMs(m.Guest, s.here) < s.fixedMs {
+		return errors.New("the estimate of the guest's stop has fallen")
+	}
+	return nil
+}
+
+// destinationCheck returns the check of standby m on its destination. resumeLatencyMs is the value that the standby has
+// announced to its source, which would also use it for the move.
+func (h *Host) destinationCheck(m replicated.Move, resumeLatencyMs int) func(context.Context) error {
+	check := h.Instances.StandbyCheck(m)
+	return func(ctx context.Context) error {
+		if h.Instances.ResumeLatencyMs(m.Guest) != resumeLatencyMs {
+			return errors.New("the estimate of the guest's resume latency has changed")
+		}
+		return check(ctx)
+	}
 }
 
 // standbySettings returns the site's settings that a migration process reads only when it starts.
 func (h *Host) standbySettings() []any {
 	site := h.Config.Current()
-	return []any{site.Links, site.Move.Policy, site.Move.Connections, site.Move.DeltaCachePercent}
+	return []any{site.Links, site.Move.Policy, site.Move.Connections, site.Move.DeltaCachePercent, site.Move.MarginMs}
 }
 
 func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
@@ -73,7 +101,7 @@ func (h *Host) startStandby(ctx context.Context, a agent.RunStandby) error {
 	if g := h.gateways.get(a.Move.ID); g != nil { // otherwise the process has exited already
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.standby.here = here
+		g.standby.here, g.standby.fixedMs = here, cfg.FixedMs
 	}
 	return nil
 }

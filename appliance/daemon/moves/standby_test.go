@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
@@ -133,6 +134,27 @@ func TestBeginIsRepeatedOnlyForAChangeOfTheStandby(t *testing.T) {
 			replicated.Command{BeginMove: &replicated.BeginMove{ID: "g-2", Guest: "g", To: "b", Epoch: 1}})
 		if tt.want == "" && !errors.Is(err, stale) || tt.want != "" && (err != nil || id != tt.want) {
 			t.Errorf("%s: Begin() = %q, %v; want %q", tt.name, id, err, tt.want)
+		}
+	}
+}
+
+func TestAStandbyEndsWhenItsEstimatesAreOutdated(t *testing.T) {
+	h := newStandbyHost(t)
+	check := h.destinationCheck(testStandby, 900)
+	if err := check(t.Context()); err == nil {
+		t.Error("the destination keeps a standby that has announced an old resume latency; want an error")
+	}
+	g, now := h.gateways.get(testStandby.ID), h.FixedMs("g", vm.Capabilities{})
+	for _, tt := range []struct {
+		warm    bool
+		fixedMs int
+		ends    bool
+	}{{false, now + 1, true}, {false, now, false}, {true, now + 1, false}} {
+		g.mu.Lock()
+		g.standby.report.Warm, g.standby.fixedMs = tt.warm, tt.fixedMs
+		g.mu.Unlock()
+		if err := h.checkLagging(testStandby); (err != nil) != tt.ends {
+			t.Errorf("%+v: checkLagging() = %v", tt, err)
 		}
 	}
 }

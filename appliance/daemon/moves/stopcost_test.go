@@ -2,6 +2,7 @@ package moves
 
 import (
 	"testing"
+	"time"
 
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
@@ -42,5 +43,29 @@ func TestFirstMoveEstimateUsesSameHypervisor(t *testing.T) {
 	delete(moved, "x1")
 	if got := h.FixedMs("x2", underXen); got != 400 {
 		t.Errorf("FixedMs(x2) where no guest under Xen was moved = %d; want 400, as xl is quick here", got)
+	}
+}
+
+func TestAnInflatedStopEstimateRecovers(t *testing.T) {
+	h, devices := newTestHost(t), vm.Spec{}.DevicesMs()
+	h.Loop.Step(agent.StateChanged{State: replicated.State{Index: 1, Guests: map[string]replicated.Guest{
+		"g": {GuestSpec: replicated.GuestSpec{BudgetMs: 9 * devices}},
+	}}})
+	for _, tt := range []struct {
+		factor int
+		ago    time.Duration
+		want   int
+	}{{15, time.Minute, 15}, {15, time.Hour, 3}, {5, time.Hour, 5}} {
+		h.LastMoves = func(_ func(string) bool, _ int, sinceMs int64) []gatewayapi.Result {
+			list := []gatewayapi.Result{{Outcome: gatewayapi.Refused}} // a refusal measures nothing
+			if time.Now().Add(-tt.ago).UnixMilli() > sinceMs {
+				list = append(list,
+					gatewayapi.Result{Outcome: gatewayapi.Moved, DevicesMs: 100, StopMs: float64(100 * tt.factor)})
+			}
+			return list
+		}
+		if got := h.FixedMs("g", vm.Capabilities{}); got != tt.want*devices {
+			t.Errorf("%+v: FixedMs() = %d; want %d", tt, got, tt.want*devices)
+		}
 	}
 }

@@ -61,6 +61,8 @@ type Instance struct {
 	RunsIsolated bool
 	// StartedAlone is true if the host started the instance without a quorum.
 	StartedAlone bool
+	// Exiting is true if the instance can no longer run, send or write, and only waits for the kernel to free its memory.
+	Exiting bool
 	// Arrived is true if the instance was created by a move.
 	Arrived bool
 	CPU     string // CPU model and options that the instance was started with

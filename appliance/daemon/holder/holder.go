@@ -31,6 +31,9 @@ const (
 	retryArmAfter = 500 * time.Millisecond
 	// killTimeout is the time limit of one attempt to kill a guest instance.
 	killTimeout = 10 * time.Second
+	// exitTimeout is how long the kernel may take to free the memory of a killed instance. It needs about 0.25 s for each
+	// GiB. A process that takes longer is stuck, and may keep the guest's disks locked until the host is reset.
+	exitTimeout = 2 * time.Minute
 	// maxNotes and maxNote limit the number and the length of the log lines in Status.Notes, so that a reply to the
 	// daemon fits into one packet.
 	maxNotes, maxNote = 8, 300
@@ -56,7 +59,8 @@ type holder struct {
 	packets  chan packet
 	scans    chan scan
 	scanning bool
-	killing  sync.Map // the instances that a goroutine is killing, by directory
+	exiting  exitingSince // only the scan in progress uses it
+	killing  sync.Map     // the instances that a goroutine is killing, by directory
 	notes    chan string
 	lastNote string
 }
@@ -330,10 +334,35 @@ func (h *holder) scan() {
 	if s.Starting, s.err = h.guests.Starting(); s.err == nil {
 		s.found, s.err = h.guests.Find()
 	}
+	if s.err == nil {
+		s.found, h.exiting = h.exiting.omit(s.found, s.At)
+	}
 	for _, c := range s.found {
 		s.Instances = append(s.Instances, agent.Observed{Guest: c.Guest, Epoch: c.Epoch, RunsIsolated: c.RunsIsolated})
 	}
 	h.scans <- s
+}
+
+// exitingSince holds, by directory, when each exiting instance was first found.
+type exitingSince map[string]time.Duration
+
+// omit returns the instances without those that have been exiting for less than exitTimeout, and the next value of e.
+// Such an instance has stopped as surely as after a reset, which would also stop the guests that need no lease.
+func (e exitingSince) omit(found []vm.Instance, now time.Duration) (left []vm.Instance, next exitingSince) {
+	next = exitingSince{}
+	for _, c := range found {
+		since, known := e[c.Dir]
+		if !known {
+			since = now
+		}
+		if c.Exiting {
+			next[c.Dir] = since
+		}
+		if !c.Exiting || now-since > exitTimeout {
+			left = append(left, c)
+		}
+	}
+	return left, next
 }
 
 // kill begins to kill the listed guest instances in parallel, without waiting. A later scan shows whether they are

@@ -34,7 +34,8 @@ func TestMain(m *testing.M) {
 }
 
 // fileGuests is a fake hypervisor that represents each guest instance by a directory. Killing an instance has no effect
-// while the file "stuck" exists, and Find fails while the file "blind" exists.
+// while the file "stuck" exists, and Find fails while the file "blind" exists. The file "exiting" sets
+// Instance.Exiting.
 type fileGuests struct{ vm.Store }
 
 func (g *fileGuests) has(name string) bool {
@@ -49,7 +50,9 @@ func (g *fileGuests) Find() (list []vm.Instance, err error) {
 	dirs, _ := os.ReadDir(g.Root())
 	for _, d := range dirs {
 		guest, epoch, _ := vm.ParseDir(d.Name())
-		list = append(list, g.Instance(guest, epoch))
+		c := g.Instance(guest, epoch)
+		c.Exiting = g.has("exiting")
+		list = append(list, c)
 	}
 	return list, nil
 }
@@ -157,6 +160,21 @@ func TestHolderPetsOnlyAfterProof(t *testing.T) {
 		if got, err := TakeKills(b.RunDir); err != nil || !maps.Equal(got, want) {
 			t.Errorf("TakeKills() = %v, %v; want %v", got, err, want)
 		}
+	}
+}
+
+func TestHolderPetsWhileTheKernelFreesAKilledInstance(t *testing.T) {
+	b := newBench(t)
+	must(t, errors.Join(os.MkdirAll(b.Dir("scada", 1), 0o700), os.WriteFile(b.RunDir+"/stuck", nil, 0o600)))
+	b.await(permit(0), "a failed kill", noted("the kill failed"))
+	must(t, os.WriteFile(b.RunDir+"/exiting", nil, 0o600))
+	b.await(permit(0), "a pet", petting)
+
+	found := []vm.Instance{{Dir: "scada.1", Exiting: true}}
+	_, since := exitingSince{}.omit(found, time.Hour)
+	_, since = since.omit(found, time.Hour+exitTimeout)
+	if left, _ := since.omit(found, time.Hour+exitTimeout+1); len(left) != 1 {
+		t.Errorf("omit() = %v after exitTimeout; want the stuck instance", left)
 	}
 }
 

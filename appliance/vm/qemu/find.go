@@ -61,6 +61,7 @@ func (r *Runner) instanceOf(pid int, records map[string]process) (c vm.Instance,
 	}
 	c = r.Instance(guest, epoch)
 	c.PID, c.Arrived = pid, slices.Contains(words, "-incoming")
+	c.Exiting = len(line) == 0 && r.exiting(c) // a process loses its command line when it begins to exit
 	if i := slices.Index(words, "-cpu"); i >= 0 && i+1 < len(words) {
 		c.CPU = cpuModel(words[i+1])
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/vm"
 )
 
 // processFile is the file in an instance's directory that identifies the instance's process. Only root can write it.
@@ -27,6 +29,8 @@ type process struct {
 type processStat struct {
 	process
 	session int
+	threads int
+	exiting bool // the thread has left the program for good
 	exited  bool
 }
 
@@ -47,17 +51,45 @@ func (r *Runner) stat(pid int) (processStat, error) {
 
 func parseStat(pid int, b []byte) (processStat, error) {
 	// The process chooses its name, which may contain spaces and parentheses. The fields count from the state.
-	const state, session, threads, started = 0, 3, 17, 19
+	const state, session, flags, threads, started = 0, 3, 6, 17, 19
 	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
 	if len(fields) <= started {
 		return processStat{}, fmt.Errorf("the status of process %d has only %d fields", pid, len(fields))
 	}
 	s := processStat{process: process{pid: pid}}
-	s.exited = (fields[state] == "Z" || fields[state] == "X") && (fields[threads] == "1" || fields[threads] == "0")
-	if _, err := fmt.Sscan(fields[session]+" "+fields[started], &s.session, &s.started); err != nil {
+	var bits uint64
+	numbers := strings.Join([]string{fields[session], fields[flags], fields[threads], fields[started]}, " ")
+	if _, err := fmt.Sscan(numbers, &s.session, &bits, &s.threads, &s.started); err != nil {
 		return processStat{}, fmt.Errorf("the status of process %d: %w", pid, err)
 	}
+	s.exiting, s.exited = bits&pfExiting != 0, (fields[state] == "Z" || fields[state] == "X") && s.threads <= 1
 	return s, nil
+}
+
+// pfExiting is the kernel's flag PF_EXITING.
+const pfExiting = 0x4
+
+// devicesFlag is a file in the directory of an instance that has passed-through devices.
+const devicesFlag = "devices"
+
+// exiting reports whether all threads of the instance's process are exiting. QEMU's disks are uncached and use no
+// asynchronous system calls, so no write is in progress then. A passed-through device works until the process is gone.
+func (r *Runner) exiting(c vm.Instance) bool {
+	if _, err := os.Lstat(filepath.Join(c.Dir, devicesFlag)); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	threads, err := os.ReadDir(r.procFile(c.PID, "task"))
+	// A listing can miss a new thread. The second round sees the number of threads at a time when none could create one.
+	for _, t := range append(threads, threads...) {
+		b, err := os.ReadFile(r.procFile(c.PID, filepath.Join("task", t.Name(), "stat")))
+		if err != nil {
+			return false
+		}
+		if s, err := parseStat(c.PID, b); err != nil || !s.exiting || s.threads != len(threads) {
+			return false
+		}
+	}
+	return err == nil && len(threads) > 0
 }
 
 // recordProcess writes the processFile of a new instance.

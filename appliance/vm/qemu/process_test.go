@@ -1,6 +1,7 @@
 package qemu
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -65,6 +66,46 @@ func TestOnlyRootCanCreateAnInstance(t *testing.T) {
 		}
 		if found, err := r.Find(); err != nil || (len(found) == 1 && found[0].Epoch == 3) != c.want {
 			t.Errorf("%s: Find() = %v, %v; want an instance: %v", c.what, found, err, c.want)
+		}
+	}
+}
+
+func TestAnInstanceIsExitingOnceAllItsThreadsAre(t *testing.T) {
+	const pid, runs, exits = 40, 0x400040, 0x40044c
+	for _, c := range []struct {
+		what    string
+		flags   []int // of each listed thread
+		threads int
+		devices bool
+		want    bool
+	}{
+		{"the last thread frees the memory", []int{exits, exits}, 2, false, true},
+		{"a thread is still in a write", []int{exits, runs}, 2, false, false},
+		{"a thread is not listed", []int{exits, exits}, 3, false, false},
+		{"no thread is listed", nil, 2, false, false},
+		{"a device may still send", []int{exits, exits}, 2, true, false},
+	} {
+		r := &Runner{Store: vm.Store{RunDir: t.TempDir()}, proc: t.TempDir()}
+		dir := r.Dir("main1", 3)
+		stat := func(flags int) string {
+			return fmt.Sprintf("%d (qemu) Z 1 1 %[1]d 0 0 %d 0 0 0 0 0 0 0 0 20 0 %d 0 5000 0\n", pid, flags, c.threads)
+		}
+		files := map[string]string{r.procFile(pid, "cmdline"): "", r.procFile(pid, "stat"): stat(exits),
+			filepath.Join(dir, processFile): fmt.Sprintln(pid, 5000)}
+		for i, flags := range c.flags {
+			files[r.procFile(pid, fmt.Sprintf("task/%d/stat", pid+i))] = stat(flags)
+		}
+		if c.devices {
+			files[filepath.Join(dir, devicesFlag)] = ""
+		}
+		for name, content := range files {
+			err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(content), 0o600))
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if found, err := r.Find(); err != nil || len(found) != 1 || found[0].Exiting != c.want {
+			t.Errorf("%s: Find() = %+v, %v; want an instance with Exiting = %v", c.what, found, err, c.want)
 		}
 	}
 }

@@ -122,6 +122,11 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming, standby bool) (*exec.Cm
 	if err := vm.MarkAlone(s, dir); err != nil {
 		return nil, err
 	}
+	if len(s.Devices) > 0 {
+		if err := os.WriteFile(filepath.Join(dir, devicesFlag), nil, 0o600); err != nil {
+			return nil, err
+		}
+	}
 	log, err := r.openOutput(dir)
 	if err != nil {
 		return nil, err

@@ -39,3 +39,12 @@ func TestUnseenInterruptionRestartsTheHealthyTime(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailureIsReportedBeforeTheNextTick(t *testing.T) {
+	b := newBench(t, site(t), "a")
+	b.lease(s)
+	proposals := find[Propose](b.step(s, HealthObserved{plan.Health{State: plan.Failing}}))
+	if len(proposals) != 1 || proposals[0].Command.ReportHealth == nil {
+		t.Errorf("proposals = %+v; want the health report", proposals)
+	}
+}

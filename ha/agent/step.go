@@ -37,8 +37,10 @@ func (a *Agent) Advance(now time.Duration, e Event) []Action {
 	s.switchOn()
 	if tick {
 		s.reportLevel()
-		s.reportHealth()
 		s.forget()
+	}
+	if _, observed := e.(HealthObserved); tick || observed { // an evacuation must not wait for the next tick
+		s.reportHealth()
 	}
 	s.renewPermit(tick)
 	return s.actions

@@ -78,8 +78,20 @@ func (l *level) step(crossed bool, after, wellAfter time.Duration, now time.Time
 	l.Active = l.Active || now.Sub(l.From) >= after
 }
 
-// Evaluate records the readings of one poll and returns the host's health. now must not decrease between calls.
+// Evaluate records the readings of one poll, or a part of them, and returns the host's health. now must not decrease
+// between calls.
 func (t *Tracker) Evaluate(readings []Reading, now time.Time) Report {
+	for _, r := range readings {
+		for _, o := range numberDuplicates(r.Observations) {
+			t.observe(r.Source, o, now)
+		}
+		t.missing(r, now)
+	}
+	return t.Report(readings, now)
+}
+
+// Report returns the host's health after Evaluate has recorded the readings of a poll in several parts.
+func (t *Tracker) Report(readings []Reading, now time.Time) Report {
 	sources, silent := []SourceStatus{}, map[string]bool{}
 	for _, r := range readings {
 		silent[r.Source] = r.Failed != ""
@@ -90,10 +102,6 @@ func (t *Tracker) Evaluate(readings []Reading, now time.Time) Report {
 			Failed:   r.Failed,
 			TookMs:   float64(r.Took.Microseconds()) / 1000,
 		})
-		for _, o := range numberDuplicates(r.Observations) {
-			t.observe(r.Source, o, now)
-		}
-		t.missing(r, now)
 	}
 	var all []Finding
 	for k, track := range t.tracks {

@@ -60,14 +60,33 @@ func (p *Poller) SetBMC(kind string, board fence.Board) {
 
 // Poll returns the latest reading of each source.
 func (p *Poller) Poll(ctx context.Context) []health.Reading {
+	return p.PollInParts(ctx, func([]health.Reading) {})
+}
+
+// partInterval is the longest time for which a slow source delays the readings of the other sources.
+const partInterval = 50 * time.Millisecond
+
+// PollInParts is like Poll, but also passes the readings to onPart as they arrive. It passes each reading once.
+func (p *Poller) PollInParts(ctx context.Context, onPart func([]health.Reading)) []health.Reading {
 	waiting, cancel := context.WithTimeout(ctx, p.wait)
 	defer cancel()
 	for _, s := range p.polled {
 		s.ask(ctx)
 	}
-	list := []health.Reading{}
-	for _, s := range p.polled {
-		list = append(list, s.reading(waiting))
+	list, done := make([]health.Reading, len(p.polled)), make([]bool, len(p.polled))
+	for slices.Contains(done, false) {
+		var part []health.Reading
+		soon, cancel := context.WithTimeout(waiting, partInterval)
+		for i, s := range p.polled {
+			if !done[i] && (s.await(soon) || waiting.Err() != nil) {
+				list[i], done[i] = s.reading(), true
+				part = append(part, list[i])
+			}
+		}
+		cancel()
+		if len(part) > 0 {
+			onPart(part)
+		}
 	}
 	return list
 }
@@ -95,14 +114,14 @@ func (s *polled) ask(ctx context.Context) {
 	}()
 }
 
-// reading returns the source's new reading if it arrives before waiting is done. Otherwise it returns the previous
-// reading, or a failure if the read has exceeded the source's timeout.
-func (s *polled) reading(waiting context.Context) health.Reading {
-	if s.open && (s.last == nil || s.every == 0 && time.Since(s.asked) < s.limit) {
+// await waits for the source's answer until ctx ends. It reports whether the poll need not wait for the source any more.
+func (s *polled) await(ctx context.Context) bool {
+	due := s.open && (s.last == nil || s.every == 0 && time.Since(s.asked) < s.limit)
+	if due {
 		select {
 		case r := <-s.answer:
 			s.take(r)
-		case <-waiting.Done():
+		case <-ctx.Done():
 		}
 	}
 	select {
@@ -110,6 +129,11 @@ func (s *polled) reading(waiting context.Context) health.Reading {
 		s.take(r)
 	default:
 	}
+	return !due || !s.open
+}
+
+// reading returns the source's last reading, or a failure if the read in progress has exceeded the source's timeout.
+func (s *polled) reading() health.Reading {
 	open := time.Since(s.asked)
 	silent := fmt.Sprintf("no answer for %.0f s", open.Seconds())
 	switch {

@@ -80,21 +80,10 @@ func (h *Hardware) Name() string { return "hardware" }
 // Read implements Source.
 func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 	r := h.poll(ctx)
-	facts := plan.Health{State: plan.HealthState(r.State)}
-	for _, f := range r.Findings {
-		// Leave the measured value out of the problem's description. Otherwise every new measurement would cause an
-		// entry in the Raft log.
-		finding := plan.Finding{
-			Source:    f.Source,
-			Rule:      f.Rule,
-			Component: f.Component,
-			State:     plan.HealthState(f.State),
-			Cause:     f.Cause,
-			Text:      f.Component + ": " + f.Summary,
-		}
-		facts.Findings = append(facts.Findings, finding)
-		a := api.HardwareAlarm(h.host, finding)
-		a.SinceMs = f.Since.UnixMilli()
+	facts := factsOf(r)
+	for i, f := range facts.Findings {
+		a := api.HardwareAlarm(h.host, f)
+		a.SinceMs = r.Findings[i].Since.UnixMilli()
 		list = append(list, a)
 	}
 	h.onHealth(ctx, facts)
@@ -105,14 +94,39 @@ func (h *Hardware) Read(ctx context.Context) (list []api.Alarm, _ error) {
 	return list, nil
 }
 
-// poll polls all sensors and returns the new health report. It takes at most sensors.Limit.
+// factsOf returns a report without its measured values. Otherwise every new measurement would cause an entry in the
+// Raft log.
+func factsOf(r health.Report) plan.Health {
+	facts := plan.Health{State: plan.HealthState(r.State)}
+	for _, f := range r.Findings {
+		facts.Findings = append(facts.Findings, plan.Finding{
+			Source:    f.Source,
+			Rule:      f.Rule,
+			Component: f.Component,
+			State:     plan.HealthState(f.State),
+			Cause:     f.Cause,
+			Text:      f.Component + ": " + f.Summary,
+		})
+	}
+	return facts
+}
+
+// poll polls all sensors and returns the new health report. It takes at most sensors.Limit. If the host begins to fail,
+// poll passes that to onHealth without waiting for slow sensors.
 func (h *Hardware) poll(ctx context.Context) health.Report {
 	h.pollMu.Lock()
 	defer h.pollMu.Unlock()
 	h.configure()
-	readings := h.poller.Poll(ctx)
+	tolerated := h.config.Current().Health.Acceptances(h.host)
+	r, _, _ := h.Last()
+	readings := h.poller.PollInParts(ctx, func(part []health.Reading) {
+		was, now := r.State, time.Now()
+		if r = h.tracker.Evaluate(part, now).Tolerating(tolerated); r.State == health.Failing && was != r.State {
+			h.onHealth(ctx, factsOf(r))
+		}
+	})
 	now := time.Now()
-	r := h.tracker.Evaluate(readings, now).Tolerating(h.config.Current().Health.Acceptances(h.host))
+	r = h.tracker.Report(readings, now).Tolerating(tolerated)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.report, h.at = r, now

@@ -8,11 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/ha/plan"
 	"bumpless/watchdog/health"
+	"bumpless/watchdog/sensors"
 )
 
 // The test simulates a disk fault with a health fixture, as the test bed does.
@@ -85,4 +88,43 @@ func TestThresholdsAndTheBMCFollowTheConfiguration(t *testing.T) {
 			t.Errorf("%+v: worn = %v, BMC asked = %v", tt, worn, asksBMC)
 		}
 	}
+}
+
+// sensor is a source that reports one observation after a delay.
+type sensor struct {
+	takes time.Duration
+	health.Observation
+}
+
+func (s sensor) Name() string { return s.Component }
+
+func (s sensor) Read(context.Context) ([]health.Observation, error) {
+	time.Sleep(s.takes)
+	return []health.Observation{s.Observation}, nil
+}
+
+func TestASlowSensorDoesNotDelayAFailure(t *testing.T) {
+	cfg := config.NewLive(config.Site{
+		StateDir: t.TempDir(),
+		Hosts:    []config.Host{{Name: "host-a", HealthFixture: t.TempDir()}},
+	})
+	var failingAt []time.Time
+	h := NewHardware(cfg, "host-a", "boot-1", func(_ context.Context, h plan.Health) {
+		if h.State == plan.Failing {
+			failingAt = append(failingAt, time.Now())
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		h.poller = sensors.NewPoller([]sensors.Source{
+			sensor{4 * time.Second, health.Observation{Rule: "nvme_damage", Component: "nvme0"}},
+			sensor{0, health.Observation{Rule: "nvme_damage", Component: "nvme1", Value: 1}},
+		}, 0)
+		began := time.Now()
+		if r := h.poll(t.Context()); len(r.Sources) != 2 || r.Sources[0].Readings != 1 || r.State != health.Failing {
+			t.Errorf("poll() = %+v; want both readings, and a failure", r)
+		}
+		if len(failingAt) != 1 || failingAt[0].Sub(began) > 100*time.Millisecond {
+			t.Errorf("a poll at %v has reported the failure at %v; want once, within 100 ms", began, failingAt)
+		}
+	})
 }

@@ -51,8 +51,8 @@ func (s Spec) NeedMiB() int {
 // for both together, and therefore for each.
 func (s Spec) MoveMiB() int { return (3*s.MemoryMiB + 99) / 100 }
 
-// standbyCacheMiB is the largest page cache of a standby, which lives for long and mostly sends the same few pages.
-const standbyCacheMiB = 64
+// StandbyCacheMiB is the largest page cache of a standby, which lives for long and mostly sends the same few pages.
+const StandbyCacheMiB = 64
 
 // CacheMiB returns the size of the page cache for a migration process of the guest on this host. guests is the number
 // of the site's guests. Each has at most one migration process here, so all caches together take at most half of the
@@ -60,7 +60,7 @@ const standbyCacheMiB = 64
 func (a Capabilities) CacheMiB(s Spec, guests int, standby bool) int {
 	mib := min(s.DeltaCacheMiB, a.SpareMiB(s, guests))
 	if standby {
-		return min(mib, standbyCacheMiB)
+		return min(mib, StandbyCacheMiB)
 	}
 	return mib
 }
@@ -85,11 +85,11 @@ func (a Capabilities) CheckIncoming(s Spec, sourceVersion string, tested []compa
 			return err
 		}
 	}
-	return a.checkRoom(s)
+	return a.CheckRoom(s)
 }
 
-// checkRoom returns an error if this host has too little free memory for the guest.
-func (a Capabilities) checkRoom(s Spec) error {
+// CheckRoom returns an error if this host has too little free memory to receive the guest.
+func (a Capabilities) CheckRoom(s Spec) error {
 	switch {
 	case a.XenVersion != "" && a.FreeMiB < s.MemoryMiB:
 		return fmt.Errorf("guest %s needs %d MiB, and Xen has %d MiB free here: stop or move another guest", s.Name,

@@ -45,7 +45,7 @@ func (h *Host) within(ctx context.Context, bound time.Duration) (context.Context
 
 // StartGuest carries out agent.StartGuest.
 func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
-	h.makeRoom(ctx, a.Guest, a.Epoch, a.NotAfter)
+	h.makeRoom(ctx, a.Guest, a.Epoch, a.NotAfter, false)
 	err := h.start(ctx, a.Guest, a.Epoch, a.NotAfter, settingsOf(h.Config.Current(), h.Self), false)
 	if err != nil {
 		h.Log.Error("cannot start the guest", "guest", a.Guest, "epoch", a.Epoch, "error", err)
@@ -64,7 +64,7 @@ func (h *Host) StartGuest(ctx context.Context, a agent.StartGuest) {
 func (h *Host) StartAlone(ctx context.Context, a agent.StartAlone) {
 	c := a.Claim
 	spec, _ := h.Hypervisor.Spec(c.Guest) // the hypervisor rejects an unknown guest
-	h.yieldSeeds(spec)
+	h.yieldSeeds(spec, false)
 	err := h.startAlone(ctx, c, a.NotAfter)
 	if err != nil {
 		h.Log.Error("cannot start the guest without a quorum", "guest", c.Guest, "epoch", c.Epoch, "error", err)
@@ -106,7 +106,7 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 func (h *Host) StartIncoming(ctx context.Context, m replicated.Move, notAfter time.Duration) (vm.Capabilities, error) {
 	bounded, cancel := h.within(ctx, startTimeout)
 	defer cancel()
-	h.makeRoom(bounded, m.Guest, m.Epoch, notAfter)
+	h.makeRoom(bounded, m.Guest, m.Epoch, notAfter, true)
 	settings := settingsOf(h.Config.Current(), h.Self)
 	here, err := h.capabilities(bounded)
 	if err == nil {

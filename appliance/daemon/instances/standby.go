@@ -9,8 +9,8 @@ import (
 
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/host/hostmem"
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
@@ -54,7 +54,7 @@ func (h *Host) withoutStandbys(c Capabilities) Capabilities {
 			continue
 		}
 		spec, _ := h.Hypervisor.Spec(in.Guest) // a removed guest has no standby
-		c.FreeMiB += spec.NeedMiB() + spec.DeltaCacheMiB
+		c.FreeMiB += spec.NeedMiB() + spec.MoveMiB() + min(spec.DeltaCacheMiB, vm.StandbyCacheMiB)
 		if _, reserved := c.FreeHugeMiB[spec.HugePages]; reserved {
 			c.FreeHugeMiB[spec.HugePages] += spec.MemoryMiB
 		}
@@ -68,18 +68,19 @@ const roomPoll = 20 * time.Millisecond
 // standbys that are in its way, so their end coincides with the start. The cluster state does not know how much memory
 // and how many huge pages are really free, so makeRoom ends the other standbys if either is short. It uses at most half
 // of the time until notAfter; the start then fails or succeeds by itself.
-func (h *Host) makeRoom(ctx context.Context, guest string, epoch uint64, notAfter time.Duration) {
+func (h *Host) makeRoom(ctx context.Context, guest string, epoch uint64, notAfter time.Duration, incoming bool) {
 	spec, _ := h.Hypervisor.Spec(guest) // the hypervisor rejects an unknown guest
-	h.yieldSeeds(spec)
+	free := func() bool { return h.memoryIsFree(spec, incoming) }
+	fitted := h.yieldSeeds(spec, incoming)
 	ctx, cancel := context.WithTimeout(ctx, (notAfter-clock.Now())/2)
 	defer cancel()
 	dropped := func() bool { return hasDropped(h.Loop.State(), h.Self, h.Loop.View().Instances) }
-	if !dropped() && (memoryIsFree(spec) || !h.endStandbys(ctx, guest, epoch, "memory")) {
+	if !dropped() && (fitted || free() || !h.endStandbys(ctx, guest, epoch, "memory")) {
 		return
 	}
 	ownCPUs := spec.Processors == vm.Dedicated || spec.Processors == vm.Realtime
 	// The memory is free only once the standby's migration process has exited too.
-	for (ownCPUs && dropped() || !memoryIsFree(spec)) && clock.Pause(ctx, roomPoll) {
+	for (ownCPUs && dropped() || !free()) && clock.Pause(ctx, roomPoll) {
 	}
 }
 
@@ -101,11 +102,12 @@ func (h *Host) endStandbys(ctx context.Context, guest string, epoch uint64, reso
 	return ended
 }
 
-// yieldSeeds frees the memory that is kept for later standbys, if the guest needs it.
-func (h *Host) yieldSeeds(s vm.Spec) {
-	if !memoryIsFree(s) {
+// yieldSeeds frees the memory that is kept for later standbys, unless the guest fits beside it.
+func (h *Host) yieldSeeds(s vm.Spec, incoming bool) (fitted bool) {
+	if fitted = h.memoryIsFree(s, incoming); !fitted {
 		h.Seeds.ReleaseAll()
 	}
+	return fitted
 }
 
 // hasDropped reports whether one of the instances on host self waits for a move that will not come.
@@ -116,10 +118,17 @@ func hasDropped(s replicated.State, self string, instances []agent.Observed) boo
 	})
 }
 
-func memoryIsFree(s vm.Spec) bool {
-	if s.HugePages != "" && hostmem.FreeHugeMiB()[s.HugePages] < s.MemoryMiB {
-		return false
+func (h *Host) memoryIsFree(s vm.Spec, incoming bool) bool {
+	var here vm.Capabilities
+	q, ok := h.Hypervisor.(*qemu.Runner)
+	// Xen has no standbys, and waiting does not cure an error.
+	return !ok || q.ProbeMemory(&here) != nil || fits(here, s, incoming)
+}
+
+// fits applies the rule that admits a move. It also counts the memory that a new standby has not allocated yet.
+func fits(here vm.Capabilities, s vm.Spec, incoming bool) bool {
+	if !incoming {
+		here.FreeMiB += s.MoveMiB() // a start needs no migration process
 	}
-	free, err := hostmem.FreeMiB()
-	return err != nil || free >= s.NeedMiB() // waiting does not cure an error
+	return here.CheckRoom(s) == nil
 }

@@ -71,8 +71,28 @@ func TestAStartEndsTheStandbysThatHoldItsMemory(t *testing.T) {
 			ended = append(ended, c.EndStandby.ID)
 			return nil
 		}
-		if h.makeRoom(t.Context(), tt.guest, 2, clock.Now()+100*time.Millisecond); !slices.Equal(ended, tt.want) {
+		h.makeRoom(t.Context(), tt.guest, 2, clock.Now()+100*time.Millisecond, false)
+		if !slices.Equal(ended, tt.want) {
 			t.Errorf("%s: ended %q; want %q", tt.name, ended, tt.want)
+		}
+	}
+}
+
+func TestStandbysGiveWayWheneverAnInstanceWouldNotFit(t *testing.T) {
+	s := vm.Spec{MemoryMiB: 10000}
+	for _, tt := range []struct {
+		name           string
+		spare, promise int
+		start, move    bool
+	}{
+		{"enough", s.MoveMiB(), 0, true, true},
+		{"no room for the migration process", s.MoveMiB() - 1, 0, true, false},
+		{"a standby is still allocating", 4000, 8000, false, false},
+	} {
+		here := vm.Capabilities{FreeMiB: s.NeedMiB() + tt.spare, PromisedMiB: tt.promise}
+		if start, move := fits(here, s, false), fits(here, s, true); start != tt.start || move != tt.move {
+			t.Errorf("%s: fits() = %v for a start and %v for a move; want %v and %v", tt.name, start, move, tt.start,
+				tt.move)
 		}
 	}
 }

@@ -50,13 +50,9 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	if err != nil {
 		return a, err
 	}
-	if a.FreeMiB, err = hostmem.FreeMiB(); err != nil {
+	if err := r.ProbeMemory(&a); err != nil {
 		return a, err
 	}
-	if a.PromisedMiB, err = r.promisedMiB(); err != nil {
-		return a, err
-	}
-	a.FreeHugeMiB = hostmem.FreeHugeMiB()
 	a.Tested, _ = compat.Known(r.Tested) // `bumpless doctor` reports an unreadable file
 	instances, err := r.newest()
 	if err != nil {
@@ -64,6 +60,16 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	}
 	a.GuestVersions, a.CPUs = r.runningVersions(ctx, instances), r.learnCPUs(ctx, a.QEMUVersion, instances)
 	return a, nil
+}
+
+// ProbeMemory fills in the fields of a that describe this host's memory.
+func (r *Runner) ProbeMemory(a *vm.Capabilities) (err error) {
+	if a.FreeMiB, err = hostmem.FreeMiB(); err != nil {
+		return err
+	}
+	a.FreeHugeMiB = hostmem.FreeHugeMiB()
+	a.PromisedMiB, err = r.promisedMiB()
+	return err
 }
 
 // promisedMiB returns the memory that this host's instances need but have not allocated yet. The kernel still counts

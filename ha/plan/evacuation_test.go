@@ -22,6 +22,8 @@ func TestIfEvacuated(t *testing.T) {
 		{name: "copies share the link", standbys: []StandbyProgress{{}, {}, {}}, want: 32000 * ms},
 		{name: "a measured move", standbys: []StandbyProgress{{}}, want: 3000 * ms,
 			change: func(f *Facts) { f.Guests[0].Cost = MoveCost{MiB: 200, Moves: 1} }},
+		{name: "only moves from standbys were measured", standbys: []StandbyProgress{{}}, want: 11000 * ms,
+			change: func(f *Facts) { f.Guests[0].Cost = MoveCost{PauseMs: 50, Moves: 5} }},
 		{name: "a standby that is being copied", standbys: []StandbyProgress{{CopiedPercent: 75}}, want: 3500 * ms},
 		{name: "four standbys at once", standbys: []StandbyProgress{warm, warm, warm, warm}, want: 300 * ms},
 		{name: "the fifth standby waits", standbys: []StandbyProgress{warm, warm, warm, warm, warm}, want: 600 * ms},

@@ -104,7 +104,7 @@ func TestStandbyWaitsForItsCommand(t *testing.T) {
 	if r := s.moved(); r.BudgetMs != 5000 || r.TotalS > time.Since(ordered).Seconds() || s.asked.Load() == 0 {
 		t.Errorf("result %+v after %d requests to stop; want the command's budget, the time since the command "+
 			"and a request", r, s.asked.Load())
-	} else if p := s.first.Load(); p.Number != 1 || p.LinkBytes > r.LinkBytes {
+	} else if p := s.first.Load(); !r.Standby || p.Number != 1 || p.LinkBytes > r.LinkBytes {
 		t.Errorf("the first pass is %+v; want pass 1, with at most the move's %d bytes", p, r.LinkBytes)
 	}
 }

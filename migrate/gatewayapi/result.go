@@ -34,6 +34,8 @@ type Result struct {
 	TotalS          float64 `json:"total_s"`
 	LinkBytes       int64   `json:"link_bytes"` // both ways, TLS included
 	RAMBytes        uint64  `json:"ram_bytes"`
+	// Standby is true if the move has taken a standby over, whose work the figures leave out.
+	Standby bool `json:"standby,omitempty"`
 	// WrittenBytes is the amount of guest RAM that the destination wrote directly into the guest's memory file instead
 	// of passing it through QEMU.
 	WrittenBytes int64 `json:"written_bytes,omitempty"`

@@ -92,6 +92,7 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 		remote: remote{frames: make(chan link.Frame, 16), broken: make(chan error, 1)},
 		result: gatewayapi.Result{
 			Policy:    cfg.Policy,
+			Standby:   cfg.Standby,
 			BudgetMs:  cfg.BudgetMs,
 			FixedMs:   cfg.FixedMs,
 			DevicesMs: cfg.DevicesMs,

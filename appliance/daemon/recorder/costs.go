@@ -62,6 +62,7 @@ func costs(list []audit.Record, load func(id string) (audit.Record, error)) map[
 		r, err := load(head.ID)
 		var figures struct {
 			LinkBytes int64 `json:"link_bytes"`
+			Standby   bool  `json:"standby"`
 		}
 		if err != nil || json.Unmarshal(r.Figures, &figures) != nil || figures.LinkBytes == 0 {
 			continue // the record was just deleted, or has no statistics
@@ -69,7 +70,9 @@ func costs(list []audit.Record, load func(id string) (audit.Record, error)) map[
 		for _, l := range r.Limits {
 			if l.Metric == audit.Blackout && l.Measured != nil {
 				pauses[l.Guest] = append(pauses[l.Guest], int(*l.Measured+0.5))
-				sizes[l.Guest] = append(sizes[l.Guest], int(figures.LinkBytes>>20))
+				if !figures.Standby { // a move from a standby does not show the size of a copy
+					sizes[l.Guest] = append(sizes[l.Guest], max(1, int(figures.LinkBytes>>20)))
+				}
 			}
 		}
 	}
@@ -80,7 +83,11 @@ func costs(list []audit.Record, load func(id string) (audit.Record, error)) map[
 	return result
 }
 
+// median returns 0 for an empty list.
 func median(list []int) int {
+	if len(list) == 0 {
+		return 0
+	}
 	slices.Sort(list)
 	return list[len(list)/2]
 }

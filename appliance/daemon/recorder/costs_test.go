@@ -30,10 +30,18 @@ func TestCostsAreMedianOfRecentMoves(t *testing.T) {
 	}
 	add("scada", "rolled-back", 250, 1<<20)
 	add("main1", "refused", 0, 7<<20)
-	got := costs(list, func(id string) (audit.Record, error) {
+	load := func(id string) (audit.Record, error) {
 		return list[slices.IndexFunc(list, func(r audit.Record) bool { return r.ID == id })], nil
-	})
+	}
+	got := costs(list, load)
 	if want := (plan.MoveCost{PauseMs: 102, MiB: 42, Moves: 5}); len(got) != 1 || got["scada"] != want {
 		t.Errorf("costs() = %+v; want %+v of scada alone", got, want)
+	}
+	for _, wantMiB := range []int{43, 43, 44, 44, 0} {
+		add("scada", "moved", 100, 0)
+		list[len(list)-1].Figures = json.RawMessage(`{"link_bytes":2000000,"standby":true}`)
+		if got := costs(list, load)["scada"]; got.MiB != wantMiB || got.Moves != 5 {
+			t.Errorf("after a move from a standby, costs() = %+v; want %d MiB and 5 moves", got, wantMiB)
+		}
 	}
 }

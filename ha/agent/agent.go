@@ -152,7 +152,8 @@ type gateway struct {
 
 // leaderView is the state that only the leader keeps. It is empty on other hosts.
 type leaderView struct {
-	standbys map[string]attempts // by guest
+	standbys     map[string]attempts    // by guest
+	preparations map[string]preparation // by host
 
 	leads     bool
 	term      uint64
@@ -221,6 +222,7 @@ func newLeaderView() leaderView {
 		lastGrant:    map[string]time.Duration{},
 		pendingGone:  map[string]replicated.HostGone{},
 		standbys:     map[string]attempts{},
+		preparations: map[string]preparation{},
 		moveEnded:    map[string]time.Duration{},
 		healthySince: map[string]time.Duration{},
 		loads:        map[string]loadView{},
@@ -240,6 +242,7 @@ func (a Agent) clone() Agent {
 	a.local.moveSeen = maps.Clone(a.local.moveSeen)
 	a.local.standbySeen = maps.Clone(a.local.standbySeen)
 	a.leader.standbys = maps.Clone(a.leader.standbys)
+	a.leader.preparations = maps.Clone(a.leader.preparations)
 	a.local.claims = maps.Clone(a.local.claims)
 	a.local.givenUp = maps.Clone(a.local.givenUp)
 	a.local.marks = maps.Clone(a.local.marks)

@@ -43,6 +43,7 @@ func (s *step) lead(tick bool) {
 	}
 	if tick {
 		s.beginStandbys()
+		s.expirePreparations()
 	}
 }
 

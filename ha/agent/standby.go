@@ -91,7 +91,8 @@ const maxStandbyDelay = time.Minute
 func (s *step) beginStandbys() {
 	for _, name := range sortedKeys(s.state.Guests) {
 		g := s.state.Guests[name]
-		if _, exists := s.state.Standbys[name]; exists || s.state.WantsStandby(g) == "" || s.movesFrom(g.Owner) {
+		b, exists := s.state.Standbys[name]
+		if exists && !s.mayReplace(b) || s.state.WantsStandby(g) == "" || s.movesFrom(g.Owner) {
 			continue
 		}
 		tried := s.leader.standbys[name]
@@ -103,8 +104,44 @@ func (s *step) beginStandbys() {
 		}
 		to := s.standbyHost(g)
 		begin := replicated.BeginStandby{Guest: name, To: to, Epoch: g.Epoch}
-		if to != "" && s.propose(key("begin-standby", name, g.Epoch), replicated.Command{BeginStandby: &begin}) {
+		if to != "" && to != b.To &&
+			s.propose(key("begin-standby", name, g.Epoch), replicated.Command{BeginStandby: &begin}) {
 			s.leader.standbys[name] = attempts{count: tried.count + 1, last: s.now}
+		}
+	}
+}
+
+// mayReplace reports whether a third server could keep standby b instead. A standby is useless on a host that a move
+// would avoid, for example because the guest's partner has arrived there. A new leader cannot evaluate that host before
+// it has contact.
+func (s *step) mayReplace(b replicated.Move) bool {
+	for name, h := range s.state.Hosts {
+		if h.Role == replicated.Server && name != b.To && s.state.StandbyObstacle(s.state.Guests[b.Guest], name) == "" {
+			return s.contact(s.now, b.To)
+		}
+	}
+	return false
+}
+
+// preparation records since when this leader has known a request to prepare a drain.
+type preparation struct {
+	by    replicated.Requester
+	since time.Duration
+}
+
+// expirePreparations runs on the leader. It counts from the leader's election at the earliest, because the time of a
+// request comes from a wall clock.
+func (s *step) expirePreparations() {
+	for _, name := range sortedKeys(s.state.Hosts) {
+		h := s.state.Hosts[name]
+		switch p, known := s.leader.preparations[name]; {
+		case !h.Prepared:
+			delete(s.leader.preparations, name)
+		case !known || p.by != h.PreparedBy:
+			s.leader.preparations[name] = preparation{h.PreparedBy, s.now}
+		case s.now-p.since >= replicated.PreparationLasts && h.Service == replicated.InService:
+			end := replicated.PrepareDrain{Host: name, Reason: "the preparation has expired"}
+			s.propose("end-preparation/"+name, replicated.Command{PrepareDrain: &end})
 		}
 	}
 }

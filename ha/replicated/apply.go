@@ -365,7 +365,7 @@ func (s *State) settle(by Requester) {
 			s.note(by, Event{Kind: EventHostDrained, Host: name, Text: "host " + name + " is empty"})
 		}
 		if h.Prepared && h.Service != InService && h.Service != Draining {
-			h.Prepared = false
+			h.Prepared, h.PreparedBy = false, Requester{}
 			s.Hosts[name] = h
 		}
 		if h.Service != Draining && h.Override != nil {

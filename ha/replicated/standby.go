@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"bumpless/ha/plan"
 )
@@ -19,7 +20,7 @@ import (
 // each standby that a command has made useless or that stands in its way.
 
 // BeginStandby is the leader's decision to keep a copy of a guest's memory on host To. Epoch is Guest.Epoch as the leader
-// knew it.
+// knew it. The command replaces a standby on another host.
 type BeginStandby struct {
 	Guest string `json:"guest"`
 	To    string `json:"to"`
@@ -33,12 +34,16 @@ type EndStandby struct {
 }
 
 // PrepareDrain requests standbys for all guests of a host whose policy allows them, or withdraws that request. The
-// request also ends when the host has been drained, or when it is resumed.
+// request also ends when the host has been drained, or when it is resumed. The leader withdraws a request that has not
+// been repeated for PreparationLasts.
 type PrepareDrain struct {
 	Host   string `json:"host"`
 	On     bool   `json:"on"`
 	Reason string `json:"reason,omitempty"`
 }
+
+// PreparationLasts limits how long a forgotten PrepareDrain command costs the guests latency.
+const PreparationLasts = 24 * time.Hour
 
 // EndedStandby describes a standby that has ended without a move.
 type EndedStandby struct {
@@ -157,7 +162,7 @@ func (s State) NoStandby(g Guest) string {
 
 func (s *State) beginStandby(c BeginStandby, by Requester) (uint64, *Refusal) {
 	g, ok := s.Guests[c.Guest]
-	_, exists := s.Standbys[c.Guest]
+	old, exists := s.Standbys[c.Guest]
 	why := s.WantsStandby(g)
 	switch {
 	case !ok:
@@ -166,11 +171,15 @@ func (s *State) beginStandby(c BeginStandby, by Requester) (uint64, *Refusal) {
 		return 0, refuse(NotAllowed, "only the leader begins a standby: run `bumpless drain %s --prepare`", g.Owner)
 	case c.Epoch != g.Epoch:
 		return 0, staleEpoch(g, c.Epoch)
-	case exists || why == "":
+	case exists && old.To == c.To || why == "":
 		return 0, refuse(Stale, "guest %s needs no new standby", c.Guest)
 	}
 	if obstacle := s.StandbyObstacle(g, c.To); obstacle != "" {
 		return 0, refuse(Stale, "cannot keep a standby of guest %s on host %s: %s", c.Guest, c.To, obstacle)
+	}
+	if exists {
+		s.dropStandby(old, "a move would now go to host "+c.To, false, by)
+		g = s.Guests[c.Guest]
 	}
 	g.Epoch++
 	s.Guests[c.Guest] = g
@@ -278,19 +287,19 @@ func (s *State) prepareDrain(c PrepareDrain, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	case h.Role != Server:
 		return refuse(NotInService, "host %s is a %s and runs no guests", c.Host, h.Role)
-	case c.On == h.Prepared:
+	case !c.On && !h.Prepared:
 		return nil
 	case c.On:
 		if refusal := h.checkInService(); refusal != nil {
 			return refusal
 		}
 	}
-	h.Prepared = c.On
-	s.Hosts[c.Host] = h
+	h.Prepared, h.PreparedBy = c.On, Requester{}
 	text := "host " + c.Host + " is no longer prepared for a drain"
 	if c.On {
-		text = "host " + c.Host + " is being prepared for a drain: its guests get standbys"
+		h.PreparedBy, text = by, "host "+c.Host+" is being prepared for a drain: its guests get standbys"
 	}
+	s.Hosts[c.Host] = h
 	s.note(by, Event{Kind: EventHostPrepared, Host: c.Host, Text: withReason(text, c.Reason)})
 	return nil
 }

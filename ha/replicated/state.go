@@ -97,8 +97,10 @@ type Host struct {
 	By Requester `json:"by"`
 	// ServiceIndex is State.Index of the latest request to drain or resume the host.
 	ServiceIndex uint64 `json:"service_index,omitempty"`
-	// Prepared is true from a PrepareDrain command until the host is drained or resumed.
-	Prepared bool `json:"prepared,omitempty"`
+	// Prepared is true from a PrepareDrain command until the host is drained or resumed, or the request expires.
+	// PreparedBy is the requester of the latest such command.
+	Prepared   bool      `json:"prepared,omitempty"`
+	PreparedBy Requester `json:"prepared_by,omitzero"`
 	// Override is set during a drain that needed --force because a guest's redundant partner was not able to trip. It
 	// also applies to the moves off the host.
 	Override *Override `json:"override,omitempty"`

@@ -85,6 +85,17 @@ func TestMaintenanceOverdue(t *testing.T) {
 	}
 }
 
+func TestAForgottenPreparationRaisesAnAlarm(t *testing.T) {
+	began := time.UnixMilli(1_800_000_000_000)
+	h := replicated.Host{Service: replicated.InService, Prepared: true,
+		PreparedBy: replicated.Requester{AtMs: began.UnixMilli()}}
+	s := replicated.State{Hosts: map[string]replicated.Host{"a": h}}
+	early, late := overdueAlarms(s, began.Add(7*time.Hour)), overdueAlarms(s, began.Add(9*time.Hour))
+	if len(early) != 0 || len(late) != 1 || late[0].ID != api.AlarmStillPrepared {
+		t.Errorf("overdueAlarms() = %v after 7 hours, and %v after 9 hours; want only the later alarm", early, late)
+	}
+}
+
 func TestNotRedundantIfGuestCannotFailOver(t *testing.T) {
 	for name, spoil := range map[string]func(*plan.Facts, *api.Status){
 		"":                                       func(*plan.Facts, *api.Status) {},

@@ -76,18 +76,18 @@ func TestE2ELongStandbyDuringBackupsAndASnapshot(t *testing.T) {
 
 	l.wrote(hostA, "vm", 0, 0x22)
 	moved := false
-	err := api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.BackupLine) {
+	must(t, api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.BackupLine) {
 		if line.Total > 0 && !moved {
 			moved = true
 			l.movedFrom(standby, hostB)
 		}
-	})
-	t.Logf("the backup during the move: %v", err)
+	}))
 	if !moved || !l.reads(hostB, "vm", 0, 0x22) {
 		t.Fatalf("moved during the backup = %v; want the guest on host-b, with its data", moved)
 	}
 
 	l.warm(hostB)
+	l.do(hostA, "backup")
 	l.do(hostB, "guest", "snapshot", "vm", "before")
 	l.wrote(hostB, "vm", 0, 0x33)
 	l.movedFrom(l.warm(hostB), hostA)

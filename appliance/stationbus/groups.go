@@ -183,7 +183,7 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 			t.members[m.String()] = h
 			switch {
 			case h.resumeEnd > 0: // the servers' reports show the pause for a moment after its end
-				alarms = append(alarms, pausedAlarm(guest))
+				alarms = append(alarms, PausedAlarm(guest))
 			case !h.passing(now):
 				alarms = append(alarms, m.alarms(g)...)
 			}
@@ -199,7 +199,8 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 	return alarms
 }
 
-func pausedAlarm(g replicated.Guest) api.Alarm {
+// PausedAlarm returns the alarm of a guest that is paused, or is being resumed after a pause.
+func PausedAlarm(g replicated.Guest) api.Alarm {
 	text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name, g.Pause.By.Name)
 	if !g.Paused() {
 		text = fmt.Sprintf("guest %s was paused, and is being resumed", g.Name)

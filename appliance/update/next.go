@@ -106,6 +106,14 @@ func Next(s Site) Step {
 		}
 	}
 	i := slices.IndexFunc(hosts, func(h Host) bool { return h.Versions.Good != s.Target })
+	if len(hosts) == 2 && s.lacks(api.RedundancyIncomplete) && s.lacks(api.RedundancyNoVote) {
+		// The second host gets its vote only together with the third host, so waiting does not help.
+		if i < 0 {
+			return Step{Action: Done}
+		}
+		return Step{Action: Stop, Reason: "the site has two hosts, and only the first host votes, so its restart would " +
+			"end the other host's lease: add the third host with `bumpless token`, then run the update again"}
+	}
 	// Waiting adds no host, and a machine with a newer release can join only after the update.
 	if r := s.Redundancy.Ignoring(api.RedundancyIncomplete); !r.Redundant {
 		return Step{Action: Wait, Reason: r.Missing()}
@@ -114,6 +122,11 @@ func Next(s Site) Step {
 		return Step{Action: Done}
 	}
 	return s.stepFor(hosts[i])
+}
+
+// lacks reports whether the site is not redundant for the given reason.
+func (s Site) lacks(code api.RedundancyCode) bool {
+	return slices.ContainsFunc(s.Redundancy.Reasons, func(r api.RedundancyReason) bool { return r.Code == code })
 }
 
 // updateSequence returns the hosts in update sequence: first the witness, which has no guests, and the leader last.

@@ -180,3 +180,22 @@ func TestUpdateDoesNotWaitForMoreHosts(t *testing.T) {
 		t.Errorf("Next() = %v; want a drain", got)
 	}
 }
+
+func TestUpdateDoesNotWaitForTheVoteOfTheSecondHost(t *testing.T) {
+	for _, tt := range []struct {
+		hosts []string
+		good  string
+		want  Action
+	}{{[]string{"a", "b"}, "1", Stop}, {[]string{"a", "b"}, "2", Done}, {[]string{"a", "b", "c"}, "1", Wait}} {
+		s, status := Site{Target: "2", Leader: "a"}, api.Status{Leader: "a"}
+		for _, name := range tt.hosts {
+			s.Hosts = append(s.Hosts, Host{Name: name, Service: inService, Versions: api.Versions{Good: tt.good}})
+			status.Hosts = append(status.Hosts,
+				api.HostStatus{Name: name, Role: "server", Service: inService, Votes: name == "a", LastContactS: new(0.1)})
+		}
+		s.Redundancy = api.AssessRedundancy(status, 0)
+		if got := Next(s); got.Action != tt.want {
+			t.Errorf("hosts %q with version %s: Next() = %v; want %s", tt.hosts, tt.good, got, tt.want)
+		}
+	}
+}

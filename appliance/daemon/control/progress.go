@@ -76,13 +76,14 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, send func(a
 		}
 	}
 	var result *api.Progress
+	sourceBegan := false
 	phase, ended := replicated.Phase(""), time.Time{}
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
 	for {
 		select {
 		case p := <-lines:
-			p.Final = false
+			p.Final, sourceBegan = false, true
 			if p.Result != nil {
 				result = &p
 				continue
@@ -93,8 +94,8 @@ func (b *Backend) followMove(ctx context.Context, m replicated.Move, send func(a
 			if ok && is.Phase != phase {
 				phase = is.Phase
 				// The move's Ready phase is not reported, because the migration process on the source sends its own
-				// progress next.
-				if phase == replicated.Preparing || phase == replicated.InDoubt {
+				// progress next. The source's lines may also arrive before this host's state has left Preparing.
+				if phase == replicated.Preparing && !sourceBegan || phase == replicated.InDoubt {
 					send(line(string(phase)))
 				}
 			}

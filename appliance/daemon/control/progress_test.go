@@ -2,11 +2,17 @@ package control
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/moves"
+	"bumpless/appliance/host/clock"
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -25,6 +31,28 @@ func TestMoveResultIncludesFirstFrame(t *testing.T) {
 	cancel()
 	if got := b.firstFrame(ctx, replicated.Move{ID: "main1-5", To: "host-a"}); got != nil {
 		t.Errorf("firstFrame() of a move of which nothing is known = %+v; want nil", got)
+	}
+}
+
+func TestPreparingIsNotReportedAfterTheSourceHasBegun(t *testing.T) {
+	m := replicated.Move{ID: "main1-4", Guest: "main1", From: "host-a", To: "host-b", Phase: replicated.Preparing}
+	l := loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: agent.DefaultTiming()},
+		clock.Now()))
+	l.Step(agent.StateChanged{State: replicated.State{Index: 1, Moves: map[string]replicated.Move{m.Guest: m}}})
+	for _, want := range []string{"preparing", "stream"} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &Backend{Deps: Deps{Self: "host-a", Loop: l, Moves: &moves.Host{}}}
+			if want == "stream" {
+				b.Moves.Progress.Publish(api.Progress{Move: m.ID, Phase: want})
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			var got []string
+			_, err := b.followMove(ctx, m, func(p api.Progress) { got = append(got, p.Phase) })
+			if !slices.Equal(got, []string{want}) {
+				t.Errorf("followMove() sent %q and returned %v; want only %q", got, err, want)
+			}
+		})
 	}
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"bumpless/migrate/gatewayapi"
@@ -46,4 +48,21 @@ func TestAMoveCarriesLateWritesToTheFlashMemory(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAMoveReportsAFlashFileThatItCannotOpen(t *testing.T) {
+	s := newStandby(t)
+	s.source.Standby, s.source.BudgetMs, s.src.hot = false, 5000, 0
+	s.source.Flash = gatewayapi.Flash{Block: "pc.ram", File: filepath.Join(t.TempDir(), "missing")}
+	var reported atomic.Bool
+	s.onEvent = func(_ string, e gatewayapi.Event) {
+		if strings.Contains(e.FlashError, "missing") {
+			reported.Store(true)
+		}
+	}
+	s.begin()
+	if r := s.result(0); r.Outcome != gatewayapi.Moved || !reported.Load() {
+		t.Errorf("result = %+v, error reported = %v; want a move that reports the error", r, reported.Load())
+	}
+	s.result(1)
 }

@@ -29,6 +29,7 @@ type Event struct {
 	AtMs            float64  `json:"at_ms"`
 	Addresses       []string `json:"addresses,omitempty"`         // where the destination listens
 	Unreachable     string   `json:"unreachable,omitempty"`       // destination addresses that failed, with reasons
+	FlashError      string   `json:"flash_error,omitempty"`       // why the source cannot open SourceConfig.Flash
 	ResumeLatencyMs int      `json:"resume_latency_ms,omitempty"` // budget reserved for it; set in phase Stopped
 	Pass            *Pass    `json:"pass,omitempty"`
 	Result          *Result  `json:"result,omitempty"` // set in the last event

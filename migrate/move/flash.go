@@ -29,18 +29,18 @@ type flash struct {
 }
 
 // watchFlash records the state of the file. It must be called before the hypervisor's migration begins. It returns nil
-// if the guest has no flash memory, or if the file cannot be opened: a guest must be able to leave a failing disk.
-func watchFlash(c gatewayapi.Flash) *flash {
+// if the guest has no flash memory.
+func watchFlash(c gatewayapi.Flash) (*flash, error) {
 	if c.File == "" {
-		return nil
+		return nil, nil
 	}
 	file, err := os.Open(c.File)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	f := &flash{Flash: c, file: file}
 	f.content, f.modified, _ = f.read() // changed reads the file again, and decides whether an error matters
-	return f
+	return f, nil
 }
 
 func (f *flash) read() (content []byte, modified time.Time, err error) {

@@ -141,8 +141,14 @@ func (s *source) prepare(ctx context.Context, begin func(context.Context) (Strea
 			return s.remote.linkError(err)
 		}
 	}
-	s.reader.flash = watchFlash(s.cfg.Flash)
 	var err error
+	if s.reader.flash, err = watchFlash(s.cfg.Flash); err != nil { // go on: a guest must be able to leave a failing disk
+		s.daemon.Report(gatewayapi.Event{
+			Phase:      gatewayapi.Connecting,
+			AtMs:       gatewayapi.Ms(time.Since(s.began)),
+			FlashError: err.Error(),
+		})
+	}
 	s.reader.stream, err = begin(within)
 	return err
 }

@@ -119,6 +119,10 @@ func (h *Host) onGatewayEvent(ctx context.Context, m replicated.Move, role strin
 		h.Log.Warn("a LAN does not reach the destination: the move goes over the other one", "move", m.ID, "to", m.To,
 			"reason", e.Unreachable)
 		return
+	case e.FlashError != "":
+		h.Log.Warn("cannot open the guest's UEFI variables: the move loses the changes that the guest makes to them "+
+			"from now on", "move", m.ID, "guest", m.Guest, "error", e.FlashError)
+		return
 	}
 	p := api.Progress{
 		AtMs:  time.Now().UnixMilli(),

@@ -162,7 +162,7 @@ func (h *Host) watchStandby(ctx context.Context, m replicated.Move, check func(c
 func (h *Host) onStandbyEvent(
 	ctx context.Context, g *gatewayProcess, m replicated.Move, role string, e gatewayapi.Event,
 ) {
-	if role == destination || e.Unreachable != "" {
+	if role == destination || e.Unreachable != "" || e.FlashError != "" {
 		h.onGatewayEvent(ctx, m, role, e)
 	}
 	r := e.Standby

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/ha/replicated"
@@ -51,7 +52,7 @@ func (p Plan) SkipDisruptive(reason string) {
 
 // Plan waits for the site, checks the hosts, and plans the drills. It changes nothing.
 func (c Commissioner) Plan(ctx context.Context) (Plan, error) {
-	s, err := call(ctx, c.Conn, api.GetStatus, api.Nothing{})
+	s, err := call(ctx, c.callTimeout(), c.Conn, api.GetStatus, api.Nothing{})
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func (c Commissioner) Plan(ctx context.Context) (Plan, error) {
 		obstacle = "the site is not ready: " + obstacle
 	}
 	c.step(PhaseDoctor, "checking all hosts")
-	reports, err := call(ctx, c.Conn, api.RunDoctor, api.HostsRequest{})
+	reports, err := call(ctx, c.callTimeout(), c.Conn, api.RunDoctor, api.HostsRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -97,11 +98,11 @@ func (c Commissioner) Plan(ctx context.Context) (Plan, error) {
 func (c Commissioner) preview(ctx context.Context, s api.Status, d *Drill) error {
 	var refusal *api.Refusal
 	prevented, err := c.await(ctx, func(ctx context.Context) (lack, error) {
-		err := d.dryRun(ctx)
+		err := d.dryRun(ctx, c.callTimeout())
 		if errors.As(err, &refusal) && refusal.Code == "wrong-host" {
 			if other := c.otherHost(ctx, s); other != nil {
 				d.conn = other
-				err = d.dryRun(ctx)
+				err = d.dryRun(ctx, c.callTimeout())
 			}
 		}
 		if refusal = nil; !errors.As(err, &refusal) {
@@ -132,11 +133,11 @@ func (c Commissioner) preview(ctx context.Context, s api.Status, d *Drill) error
 
 // outdated returns a reason if d would now stop a guest that the user has not seen in the plan, or a guest whose
 // partner is not supervised. Guests can be added and moved while the user reads the plan, and between the drills.
-func (p Plan) outdated(ctx context.Context, s api.Status, d Drill) string {
+func (c Commissioner) outdated(ctx context.Context, p Plan, s api.Status, d Drill) string {
 	if !d.Disruptive() {
 		return ""
 	}
-	if err := d.dryRun(ctx); err != nil {
+	if err := d.dryRun(ctx, c.callTimeout()); err != nil {
 		return err.Error()
 	}
 	for _, guest := range d.Preview.Down {
@@ -149,14 +150,14 @@ func (p Plan) outdated(ctx context.Context, s api.Status, d Drill) string {
 
 // statusOr returns the present status, or last if the daemon does not answer.
 func (c Commissioner) statusOr(ctx context.Context, last api.Status) api.Status {
-	if s, err := call(ctx, c.Conn, api.GetStatus, api.Nothing{}); err == nil {
+	if s, err := call(ctx, c.callTimeout(), c.Conn, api.GetStatus, api.Nothing{}); err == nil {
 		return s
 	}
 	return last
 }
 
-func (d *Drill) dryRun(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, api.CallTimeout)
+func (d *Drill) dryRun(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r := d.request()
 	r.DryRun, d.Preview, d.Details = true, nil, nil
@@ -179,7 +180,7 @@ func (c Commissioner) otherHost(ctx context.Context, s api.Status) api.Conn {
 		}
 		// On an error, try the next host. If none answers, the refusal names the remedy.
 		if conn, err := c.At(h.Name); err == nil {
-			if _, err := call(ctx, conn, api.GetStatus, api.Nothing{}); err == nil {
+			if _, err := call(ctx, c.callTimeout(), conn, api.GetStatus, api.Nothing{}); err == nil {
 				return conn
 			}
 		}

@@ -53,7 +53,7 @@ func (c Commissioner) step(p Phase, format string, args ...any) {
 // the first drill. No drill starts after a drill has failed, or while the site has not recovered.
 func (c Commissioner) Run(ctx context.Context, plan Plan) (id string, records []audit.Envelope, err error) {
 	request := api.AcceptanceRequest{Reason: c.Reason}
-	if request.Start, err = call(ctx, c.Conn, api.BeginAcceptance, api.Nothing{}); err != nil {
+	if request.Start, err = call(ctx, c.callTimeout(), c.Conn, api.BeginAcceptance, api.Nothing{}); err != nil {
 		return "", nil, err
 	}
 	obstacle, drilled := "", false
@@ -78,12 +78,12 @@ func (c Commissioner) Run(ctx context.Context, plan Plan) (id string, records []
 		}
 	}
 	c.step(PhaseReport, "checking all hosts again, and writing the report")
-	written, err := call(ctx, c.Conn, api.WriteAcceptance, request)
+	written, err := call(ctx, c.callTimeout(), c.Conn, api.WriteAcceptance, request)
 	if err != nil {
 		return "", nil, err
 	}
 	for _, one := range written.Records {
-		list, err := call(ctx, c.Conn, api.ListRecords, api.RecordsRequest{ID: one})
+		list, err := call(ctx, c.callTimeout(), c.Conn, api.ListRecords, api.RecordsRequest{ID: one})
 		if err != nil {
 			return "", nil, fmt.Errorf("the report is record %s, but record %s cannot be fetched: %w", written.Record, one, err)
 		}
@@ -99,7 +99,7 @@ func (c Commissioner) drill(ctx context.Context, plan Plan, d Drill) (obstacle s
 	if err != nil || lacking != "" {
 		return "the site is not ready: " + lacking, err
 	}
-	if change := plan.outdated(ctx, s, d); change != "" {
+	if change := c.outdated(ctx, plan, s, d); change != "" {
 		return fmt.Sprintf("the site has changed since drill %s was planned: %s", d.Name(), change), nil
 	}
 	r := d.request()

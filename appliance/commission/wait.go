@@ -21,6 +21,11 @@ func (c Commissioner) patience() time.Duration {
 	return max(minPatience, c.Wait/(DefaultWait/minPatience))
 }
 
+// callTimeout returns the timeout of one request. Like patience, it grows with c.Wait.
+func (c Commissioner) callTimeout() time.Duration {
+	return max(api.CallTimeout, c.Wait/(DefaultWait/api.CallTimeout))
+}
+
 // lack is what keeps a site from being ready. The zero value means that the site is ready.
 type lack struct {
 	text string
@@ -73,7 +78,7 @@ func (c Commissioner) await(ctx context.Context, poll func(context.Context) (lac
 // awaitReady waits until the site is ready for a drill. It returns the last status, and what is still lacking.
 func (c Commissioner) awaitReady(ctx context.Context) (s api.Status, lacking string, err error) {
 	lacking, err = c.await(ctx, func(ctx context.Context) (l lack, err error) {
-		s, err = call(ctx, c.Conn, api.GetStatus, api.Nothing{})
+		s, err = call(ctx, c.callTimeout(), c.Conn, api.GetStatus, api.Nothing{})
 		return lackOf(s), err
 	})
 	return s, lacking, err
@@ -82,7 +87,7 @@ func (c Commissioner) awaitReady(ctx context.Context) (s api.Status, lacking str
 // awaitQuiet waits for the alarms that the drills have raised to clear. The report lists the alarms that remain.
 func (c Commissioner) awaitQuiet(ctx context.Context) error {
 	_, err := c.await(ctx, func(ctx context.Context) (l lack, err error) {
-		list, err := call(ctx, c.Conn, api.ListAlarms, api.AlarmsRequest{All: true})
+		list, err := call(ctx, c.callTimeout(), c.Conn, api.ListAlarms, api.AlarmsRequest{All: true})
 		if list.BlockAcceptance() {
 			l.text = "alarms stand"
 		}
@@ -91,8 +96,10 @@ func (c Commissioner) awaitQuiet(ctx context.Context) error {
 	return err
 }
 
-func call[In, Out any](ctx context.Context, conn api.Conn, e api.Endpoint[In, Out], in In) (Out, error) {
-	ctx, cancel := context.WithTimeout(ctx, api.CallTimeout)
+func call[In, Out any](
+	ctx context.Context, timeout time.Duration, conn api.Conn, e api.Endpoint[In, Out], in In,
+) (Out, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return e.Call(ctx, conn, in)
 }

@@ -3,6 +3,7 @@ package xen
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -74,7 +75,7 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 	want gatewayapi.Outcome) gatewayapi.Result {
 	m.t.Helper()
 	m.n++
-	id := "m" + string(rune('0'+m.n))
+	id := fmt.Sprint("m", m.n)
 	dir := "/run/move/" + id
 	ctx, cancel := context.WithTimeout(m.t.Context(), 4*time.Minute)
 	defer cancel()
@@ -115,7 +116,10 @@ func (m *mover) move(from, to *Host, guest string, change func(*gatewayapi.Sourc
 	defer source.Close()
 	began := time.Now()
 	logPhase := func(e gatewayapi.Event) {
-		if e.Pass == nil {
+		if p := e.Pass; p != nil {
+			m.t.Logf("%6.2f s  pass %d: %d pages, %d KiB held, %d KiB queued", time.Since(began).Seconds(), p.Number,
+				p.Pages, p.HeldBytes>>10, p.QueuedBytes>>10)
+		} else {
 			m.t.Logf("%6.2f s  %s", time.Since(began).Seconds(), e.Phase)
 		}
 	}

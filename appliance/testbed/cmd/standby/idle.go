@@ -44,7 +44,7 @@ func measureIdle(ctx context.Context, o options, dir string) (idle *Idle, err er
 			return err
 		}
 		logf("without a standby")
-		without, err := s.observe(min(length, max(length/4, time.Minute)))
+		without, err := s.observe(min(length, 2*time.Minute))
 		if err != nil {
 			return err
 		}

@@ -86,6 +86,15 @@ func cpuTime(path string) (name string, used time.Duration) {
 	return string(b[bytes.IndexByte(b, '(')+1 : end]), used
 }
 
+// cpuS returns the CPU time of the processes in seconds.
+func cpuS(list []process) (sum float64) {
+	for _, p := range list {
+		_, used := cpuTime(p.file("stat"))
+		sum += used.Seconds()
+	}
+	return sum
+}
+
 // serversCPU returns the CPU time of the guest's vCPU, and the CPU time of everything else on both servers.
 func (s *site) serversCPU() (vcpu, rest time.Duration) {
 	for _, p := range s.processes(anyProcess, servers...) {

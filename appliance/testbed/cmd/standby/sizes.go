@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
+	"bumpless/migrate/gatewayapi"
 )
 
 // Size has the moves of a guest of one size. A move that has not been measured is null.
@@ -40,6 +42,10 @@ type Move struct {
 	// SourceMiB and DestinationMiB are the peaks of the migration processes' memory, their page caches included.
 	SourceMiB      float64 `json:"source_mib,omitempty"`
 	DestinationMiB float64 `json:"destination_mib,omitempty"`
+	// CPUS is the CPU time of each kind of process during a move without a standby, in seconds.
+	CPUS map[string]float64 `json:"cpu_s,omitempty"`
+	// Parts divides the stop of a move by Bumpless.
+	Parts gatewayapi.StopParts `json:"parts,omitzero"`
 }
 
 func (m *Move) String() string {
@@ -60,14 +66,14 @@ func (z *Size) measureMoves(ctx context.Context, o options, dir string) error {
 		if z.Cold, err = s.moveCold(); err != nil {
 			return err
 		}
-		logf("without a standby: %v", z.Cold)
+		logf("without a standby: %v\n  CPU seconds: %v\n  stop: %+v", z.Cold, z.Cold.CPUS, z.Cold.Parts)
 		if err := s.withOnlyInstance(checkFill); err != nil {
 			return err
 		}
 		if z.Warm, err = s.evacuate(); err != nil {
 			return err
 		}
-		logf("from a warm standby: %v", z.Warm)
+		logf("from a warm standby: %v\n  stop: %+v", z.Warm, z.Warm.Parts)
 		return s.withOnlyInstance(checkFill)
 	})
 }
@@ -88,10 +94,18 @@ func (s *site) withOnlyInstance(use func(qemu process, guestMiB int) error) erro
 }
 
 func (s *site) moveCold() (*Move, error) {
-	m, from := &Move{}, s.at()
-	stop := every(100*time.Millisecond, func() {
-		m.SourceMiB = max(m.SourceMiB, ownMiB(s.processes(isGateway(source), from)))
-		m.DestinationMiB = max(m.DestinationMiB, ownMiB(s.processes(isGateway(destination), other(from))))
+	m, from := &Move{CPUS: map[string]float64{}}, s.at()
+	before := cpuS(s.processes(isQEMU, from))
+	// A reading scans all processes, so frequent readings would take CPU time from the move.
+	stop := every(time.Second, func() {
+		sources, destinations := s.processes(isGateway(source), from), s.processes(isGateway(destination), other(from))
+		m.SourceMiB, m.DestinationMiB = max(m.SourceMiB, ownMiB(sources)), max(m.DestinationMiB, ownMiB(destinations))
+		for name, used := range map[string]float64{
+			"source's process": cpuS(sources), "source's QEMU": cpuS(s.processes(isQEMU, from)) - before,
+			"destination's process": cpuS(destinations), "destination's QEMU": cpuS(s.processes(isQEMU, other(from))),
+		} {
+			m.CPUS[name] = max(m.CPUS[name], math.Round(10*used)/10)
+		}
 	})
 	began := time.Now()
 	id, err := s.move()
@@ -175,7 +189,7 @@ func (s *site) complete(m *Move, id, from string, began time.Time) (*Move, error
 	last, first := handover(s.since(began), from)
 	broken, blackout := s.violations(began)
 	m.FirstFrameS, m.RunningS = first.Sub(began).Seconds(), last.Sub(began).Seconds()+result.StopMs/1000
-	m.StopMs, m.BlackoutMs = result.StopMs, ms(blackout)
+	m.StopMs, m.BlackoutMs, m.Parts = result.StopMs, ms(blackout), result.Parts
 	if len(broken) > 0 {
 		return m, fmt.Errorf("move %s: %s", id, strings.Join(broken, "; "))
 	}

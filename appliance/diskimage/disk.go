@@ -15,6 +15,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/background"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/appliance/vm/importer"
@@ -177,7 +178,7 @@ func (s *Service) Recreate(
 
 func imageTool(ctx context.Context, steps [][]string) error {
 	for _, words := range steps {
-		if out, err := exec.CommandContext(ctx, "qemu-img", words...).CombinedOutput(); err != nil {
+		if out, err := background.Output(exec.CommandContext(ctx, "qemu-img", words...)); err != nil {
 			return fmt.Errorf("qemu-img %s: %w: %.300s", words[0], err, out)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/background"
 )
 
 const (
@@ -154,7 +155,7 @@ func journal(match string) func(context.Context) ([]byte, error) {
 		cmd := exec.CommandContext(ctx, "journalctl", "--no-pager", "--quiet", "--output=short-iso-precise",
 			"--lines="+journalLines, match)
 		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &messages, time.Second
-		if err := cmd.Run(); err != nil {
+		if err := background.Run(cmd); err != nil {
 			return lastLines(out.text), fmt.Errorf("read the journal: %w %.200s", err, bytes.TrimSpace(messages.text))
 		}
 		if len(out.text) == 0 {

@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/background"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/ha/replicated"
@@ -149,7 +150,7 @@ func (s *Service) fill(ctx context.Context, conn io.ReadWriteCloser, path string
 	if raw != path {
 		tool := vm.ImageTool(s.Config.Current().QEMU.Binary)
 		convert := exec.CommandContext(ctx, tool, "convert", "-t", "none", "-f", "raw", "-O", r.Format, raw, path)
-		if out, err := convert.CombinedOutput(); err != nil {
+		if out, err := background.Output(convert); err != nil {
 			return fmt.Errorf("qemu-img convert: %w: %.300s", err, out)
 		}
 	}

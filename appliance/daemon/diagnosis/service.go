@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os/exec"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/service"
+	"bumpless/appliance/host/background"
 	"bumpless/appliance/support"
 )
 
@@ -159,8 +161,8 @@ func DoctorProcess(binary, hostFile, self string) func(context.Context) (api.Doc
 	return func(ctx context.Context) (api.DoctorReport, error) {
 		cmd := exec.CommandContext(ctx, binary, "doctor", "--json", "--host-file", hostFile, "--host", self)
 		cmd.Env = append(cmd.Environ(), "BUMPLESS_SITE=")
-		cmd.WaitDelay = time.Second
-		out, ended := cmd.Output() // the exit status is not 0 if there are findings
+		cmd.Stderr, cmd.WaitDelay = io.Discard, time.Second
+		out, ended := background.Output(cmd) // the exit status is not 0 if there are findings
 		var answer struct {
 			Report api.DoctorReport
 			Error  api.Refusal

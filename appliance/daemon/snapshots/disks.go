@@ -11,6 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/background"
 	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/qmp"
@@ -217,7 +218,7 @@ func (tool closedImages) run(ctx context.Context, words ...string) ([]byte, erro
 	var errs strings.Builder
 	c := exec.CommandContext(ctx, string(tool), words...)
 	c.Stderr = &errs
-	out, err := c.Output()
+	out, err := background.Output(c)
 	if err != nil {
 		return nil, fmt.Errorf("qemu-img %s: %w: %.300s", words[0], err, errs.String())
 	}

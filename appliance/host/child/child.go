@@ -29,6 +29,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/host/background"
 )
 
 // Options describe a child.
@@ -55,7 +57,6 @@ type Process struct {
 }
 
 const (
-	nice = 5 // added to the daemon's value
 	// maxOutput is the number of bytes that are read from a child's standard error. Later writes fail.
 	maxOutput = 1024
 	// outputDelay is how long the output of a child that has ended may take to arrive.
@@ -114,11 +115,9 @@ func (p *Process) run(cmd *exec.Cmd, started chan<- error) {
 		return
 	}
 	p.pid = cmd.Process.Pid
-	// The child has inherited the daemon's privileged values. The calls fail only if it has already ended.
+	// The child has inherited the daemon's privileged values. The call fails only if it has already ended.
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", p.pid), []byte("1000"), 0)
-	if priority, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil { // the kernel returns 20 minus nice
-		_ = unix.Setpriority(unix.PRIO_PGRP, p.pid, 20-priority+nice)
-	}
+	background.Lower(p.pid)
 	started <- nil
 
 	text := make(chan []byte, 1)

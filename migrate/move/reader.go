@@ -218,11 +218,13 @@ func (r *reader) linkState() policy.LinkState {
 // moveAfterPass asks the policy whether to stop the guest after a pass that lasted for took. If not, it waits until the
 // next pass is due.
 //
-// Some hypervisors stop the guest after a fixed number of passes. Before their last pass ends, moveAfterPass waits until
-// the queued pages have been sent, because they would otherwise lengthen the downtime. After that pass, it does not wait.
+// Some hypervisors stop the guest after a fixed number of passes, which is too few for a policy to release the pages that
+// the guest has stopped writing. Before each of their last passes ends, moveAfterPass releases those pages and waits
+// until the queue has been sent, because it would otherwise lengthen the downtime. After the last pass, it does not wait.
 func (r *reader) moveAfterPass(end stream.Record, took time.Duration) {
 	longest := r.longest()
-	if end.Last {
+	if end.Closing {
+		r.table.ReleaseQuiet()
 		r.wait(took+lastPassTimeout, func() bool { return r.table.Idle() && r.remote.AnsweredSince(r.clock.bulk) })
 	}
 	waitsForTurn := !r.clock.bulk.IsZero() && !r.remote.pace.Turn()
@@ -282,7 +284,7 @@ func (r *reader) stops(d policy.Decision) bool {
 
 // lastPassTimeout limits the wait for queued pages to be sent before a hypervisor with a fixed number of passes over
 // memory (Xen) may stop the guest. The guest keeps modifying pages during the wait.
-const lastPassTimeout = 2 * time.Second
+const lastPassTimeout = 10 * time.Second
 
 // enoughPoll is the interval at which reader.wait checks whether the next pass over memory can start early.
 const enoughPoll = time.Millisecond

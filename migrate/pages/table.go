@@ -301,6 +301,16 @@ func (t *Table[Tag]) ReleaseAll() {
 	}
 }
 
+// ReleaseQuiet queues the postponed pages that the current pass has not delivered, whatever the policy decides.
+func (t *Table[Tag]) ReleaseQuiet() {
+	t.idle.clear() // PassEnd fills it again
+	for _, at := range t.waiting {
+		if e := &t.entries[at]; e.state == held && e.history.LastPass < t.pass {
+			t.enqueue(at)
+		}
+	}
+}
+
 // Sent records the tag (hash) of the content that was sent as the given version of a page. After ReadAhead, that
 // content is read from guest memory and may be newer than the content that the hypervisor delivered.
 func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {

@@ -104,6 +104,23 @@ func TestOldestPagesGoFirstAtStop(t *testing.T) {
 	}
 }
 
+func TestOnlyQuietPagesAreReleasedEarly(t *testing.T) {
+	b := tableOf(rule{Holds: func(policy.Page, uint32) bool { return true }})
+	b.page(1, 1)
+	b.page(2, 2)
+	b.PassEnd(policy.LinkState{})
+	b.page(2, 3)
+	b.ReleaseQuiet()
+	if got, want := takeAll(b), []sent{{1, 1, 1}}; !slices.Equal(got, want) {
+		t.Errorf("taken %v; want %v", got, want)
+	}
+	b.PassEnd(policy.LinkState{})
+	b.ReleaseAll()
+	if got, want := takeAll(b), []sent{{2, 1, 3}}; !slices.Equal(got, want) {
+		t.Errorf("taken %v at the stop; want %v", got, want)
+	}
+}
+
 func TestUnchangedPageIsNotResent(t *testing.T) {
 	b := tableOf(rule{Has: policy.Traits{DropUnchanged: true}})
 	b.page(1, 1)

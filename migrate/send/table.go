@@ -252,6 +252,14 @@ func (t *Table) ReleaseAll() {
 	t.changed.Broadcast()
 }
 
+// ReleaseQuiet queues the postponed pages that the guest has stopped writing; see pages.Table.ReleaseQuiet.
+func (t *Table) ReleaseQuiet() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.pages.ReleaseQuiet()
+	t.changed.Broadcast()
+}
+
 // carry sets the number of connections and the highest page encoding that the destination supports. keep is true if the
 // connections cache the pages that they send. A page is then assigned to the connection that caches its previous
 // content or an equal page, because only that connection can send it in a shorter form.

@@ -105,6 +105,7 @@ type Record struct {
 	Data    []byte // PageSize bytes, nil when Zero
 	Delta   []byte // changes to the page's previous content, in the format of link.ApplyDelta
 	Last    bool   // marks the last SectionEnd, or a PassEnd after which the hypervisor stops the guest
+	Closing bool   // marks a PassEnd of one of the last passes before the hypervisor stops the guest by itself
 	More    bool   // marks a PassEnd at which the guest cannot be stopped; another pass follows
 }
 

@@ -9,6 +9,10 @@ const (
 	fewEnough = 50 // libxc also suspends the guest after a pass, other than the first, with fewer pages than this
 )
 
+// closingPass is the first pass that can show which pages the guest has stopped writing. The second pass has all pages
+// that were written during the long first pass.
+const closingPass = 3
+
 // passes tracks the passes that Xen's migration library makes over the guest's memory. The stream does not mark the end
 // of a pass. It is inferred from two facts: every record of a pass except the last contains the maximum number of
 // pages, and page frame numbers increase within a pass.

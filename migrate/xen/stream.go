@@ -94,7 +94,8 @@ func (s *Stream) endPass() (stream.Record, error) {
 		return stream.Record{}, errSuspended
 	}
 	s.passes.endReported, s.mayStop = true, last
-	return stream.Record{Kind: stream.PassEnd, Last: last, More: !last}, nil
+	closing := last || s.passes.number >= closingPass
+	return stream.Record{Kind: stream.PassEnd, Last: last, Closing: closing, More: !last}, nil
 }
 
 // bulkIsOver reports whether Xen's first pass over the guest's memory is complete or nearly complete.

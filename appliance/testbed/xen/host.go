@@ -49,6 +49,9 @@ const (
 	kernelOptions = "console=hvc0 mitigations=off nokaslr panic=1 audit=0"
 )
 
+// cpuModel has nested paging for PVH guests, and the instructions with which a server encrypts and hashes pages.
+const cpuModel = "qemu64,+svm,+npt,+aes,+pclmulqdq,+ssse3,+sse4.1,+sse4.2,+popcnt"
+
 // Start boots a host and waits until xl works there, which takes 20 to 40 s.
 func Start(ctx context.Context, p Parts, o Options) (*Host, error) {
 	port, err := freePort()
@@ -64,7 +67,7 @@ func Start(ctx context.Context, p Parts, o Options) (*Host, error) {
 	// Run QEMU with its own libraries and loader, because this machine may have a different Debian release.
 	args := []string{"--library-path", libraries + ":" + more, filepath.Join(p.root, "usr/bin/qemu-system-x86_64"),
 		"-L", filepath.Join(p.root, "usr/share/qemu"), "-L", filepath.Join(p.root, "usr/share/seabios"),
-		"-name", o.Name, "-accel", "tcg,thread=multi", "-cpu", "qemu64,+svm,+npt",
+		"-name", o.Name, "-accel", "tcg,thread=multi", "-cpu", cpuModel,
 		"-m", strconv.Itoa(o.MemoryMiB), "-smp", "1", "-display", "none", "-nodefaults", "-serial", "file:" + o.Log,
 		"-kernel", p.hypervisor, "-append", hypervisorOptions,
 		"-initrd", fmt.Sprintf("%s %s host=%s,%s", p.kernel, kernelOptions, o.Name, p.initramfs),

@@ -43,7 +43,7 @@ func setting(t *testing.T, name, otherwise string) int {
 // An emulated CPU is so slow that it limits every method. So the LAN is shaped to MBIT Mbit/s, at which it limits
 // `xl migrate`, as on real hardware. MBIT=0 removes the limit.
 func TestE2ELongXenPoliciesBesideXL(t *testing.T) {
-	mbit, rounds := setting(t, "MBIT", "16"), setting(t, "ROUNDS", "3")
+	mbit, rounds := setting(t, "MBIT", "12"), setting(t, "ROUNDS", "3")
 	methods := strings.Split(cmp.Or(os.Getenv("POLICIES"), "xl,layered,delayed,ar,bumpless"), ",")
 	lan, err := NewLAN()
 	if err != nil {

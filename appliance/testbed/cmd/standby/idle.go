@@ -36,7 +36,7 @@ type Period struct {
 // measureIdle observes a guest that receives Sampled Values, publishes GOOSE and has no other work.
 func measureIdle(ctx context.Context, o options, dir string) (idle *Idle, err error) {
 	s := newSite(ctx, o, idleMiB)
-	s.guest.DiskMiB, s.guest.Replicate = 0, false
+	s.removeDisk()
 	s.guest.Settings.Dirty = []protection.Region{{Name: "still", MiB: 4, WriteBytes: 64}}
 	length := max(time.Duration(o.minutes*float64(time.Minute)), 4*window)
 	err = s.run(o, dir, func() error {

@@ -35,6 +35,7 @@ type options struct {
 	faults   int
 	seed     uint64
 	budgetMs int
+	noDisk   bool
 }
 
 func main() {
@@ -46,6 +47,7 @@ func main() {
 	flag.IntVar(&o.faults, "faults", 0, "instead of measuring, run this many moves, half of them with a fault")
 	flag.Uint64Var(&o.seed, "seed", 1, "random seed for the sequence of faults")
 	flag.IntVar(&o.budgetMs, "budget", 300, "the guest's downtime budget in ms")
+	flag.BoolVar(&o.noDisk, "no-disk", false, "in the part move, give the guest no disk, like multifd's guest")
 	flag.Parse()
 	o.Main("standby", func(ctx context.Context, dir string) (err error) {
 		if o.only, err = regexp.Compile(*only); err != nil {

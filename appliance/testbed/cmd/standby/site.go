@@ -60,6 +60,10 @@ func newSite(ctx context.Context, o options, mib int) *site {
 	}}
 }
 
+func (s *site) removeDisk() {
+	s.guest.DiskMiB, s.guest.Settings.DiskMiB, s.guest.Replicate = 0, 0, false
+}
+
 // run builds the site, waits until the guest works, calls use, and removes the site.
 func (s *site) run(o options, dir string, use func() error) (err error) {
 	if err := os.MkdirAll(filepath.Join(dir, servers[0]), 0o700); err != nil {

@@ -58,6 +58,9 @@ func (m *Move) String() string {
 func (z *Size) measureMoves(ctx context.Context, o options, dir string) error {
 	s := newSite(ctx, o, z.MiB)
 	s.guest.Settings.SvID = "" // multifd's guest gets no Sampled Values either
+	if o.noDisk {
+		s.removeDisk()
+	}
 	return s.run(o, dir, func() (err error) {
 		if err := s.withOnlyInstance(fill); err != nil {
 			return err

@@ -37,6 +37,9 @@ type Period struct {
 func measureIdle(ctx context.Context, o options, dir string) (idle *Idle, err error) {
 	s := newSite(ctx, o, idleMiB)
 	s.removeDisk()
+	if o.noSV {
+		s.guest.Settings.SvID = ""
+	}
 	s.guest.Settings.Dirty = []protection.Region{{Name: "still", MiB: 4, WriteBytes: 64}}
 	length := max(time.Duration(o.minutes*float64(time.Minute)), 4*window)
 	err = s.run(o, dir, func() error {

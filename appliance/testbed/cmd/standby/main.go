@@ -36,6 +36,7 @@ type options struct {
 	seed     uint64
 	budgetMs int
 	noDisk   bool
+	noSV     bool
 }
 
 func main() {
@@ -48,6 +49,7 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "random seed for the sequence of faults")
 	flag.IntVar(&o.budgetMs, "budget", 300, "the guest's downtime budget in ms")
 	flag.BoolVar(&o.noDisk, "no-disk", false, "in the part move, give the guest no disk, like multifd's guest")
+	flag.BoolVar(&o.noSV, "no-samples", false, "in the part idle, send no Sampled Values, which saves half a core")
 	flag.Parse()
 	o.Main("standby", func(ctx context.Context, dir string) (err error) {
 		if o.only, err = regexp.Compile(*only); err != nil {

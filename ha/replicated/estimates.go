@@ -1,7 +1,7 @@
 package replicated
 
 // ResetEstimates makes every host ignore the moves up to now when it estimates a move of the guest. Only a move yields
-// a new measurement, so a guest whose estimate exceeds its budget could otherwise not move until the estimate falls.
+// a new measurement, so a guest whose estimate exceeds its budget could otherwise not move until the old ones expire.
 type ResetEstimates struct {
 	Guest  string `json:"guest"`
 	Reason string `json:"reason"`

@@ -19,7 +19,8 @@ import (
 // (see policy.ResumeLatencies). The data is kept in a file in the state directory. If the file is lost or damaged,
 // the next moves measure the latencies again.
 //
-// Only a move produces a new measurement, so slow moves could bar a guest from this host forever. See Keep.
+// Only a move produces a new measurement. Measurements expire after latencyLifetime, so that two slow moves cannot
+// bar a guest from this host forever.
 type ResumeLatencies struct {
 	path string
 	now  func() time.Time
@@ -90,44 +91,18 @@ func (w *ResumeLatencies) read(r io.Reader) error {
 }
 
 // Keep returns how many ms of the guest's blackout budget to reserve for the time from its resume to its first frame.
-// standard is the configured default. Only measurements after the Unix time sinceMs count. slackMs is the result of
-// Host.slackMs.
-//
-// A value above two thirds of the slack may bar every move. It falls to half of the slack once the slow moves are
-// unlikely to recur; see slowHolds.
-func (w *ResumeLatencies) Keep(guest string, standard, slackMs int, sinceMs int64) int {
+// standard is the configured default. Only measurements after the Unix time sinceMs count.
+func (w *ResumeLatencies) Keep(guest string, standard int, sinceMs int64) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var recent policy.ResumeLatencies
-	var lastSlow time.Time
-	incidents := 0 // since the last move that was not slow
 	for _, m := range w.guests[guest] {
-		if !w.counts(m) || m.At*1000 <= sinceMs {
-			continue
+		if w.counts(m) && m.At*1000 > sinceMs {
+			recent = recent.Add(m.Ms)
 		}
-		recent = recent.Add(m.Ms)
-		if 3*m.Ms <= 2*slackMs {
-			incidents = 0
-			continue
-		}
-		at := time.Unix(m.At, 0)
-		if incidents == 0 || at.Sub(lastSlow) >= slowHolds[0] {
-			incidents++
-		}
-		lastSlow = at
 	}
-	ms := recent.Keep(standard)
-	held := incidents > len(slowHolds) || incidents > 0 && w.now().Sub(lastSlow).Abs() < slowHolds[incidents-1]
-	if 3*ms <= 2*slackMs || held || slackMs <= 0 {
-		return ms
-	}
-	return min(ms, max(standard, slackMs/2))
+	return recent.Keep(standard)
 }
-
-// slowHolds is how long slow moves count in full after the first and after the second incident. Slow moves in quick
-// succession are one incident, as on a host that is overloaded for a while. The hold grows, because a guest that really
-// is slow may exceed its budget in each move that tests it. After a third incident, the measurements must expire.
-var slowHolds = [...]time.Duration{10 * time.Minute, 24 * time.Hour}
 
 func (w *ResumeLatencies) counts(m resumeLatency) bool {
 	return w.now().Sub(time.Unix(m.At, 0)) < latencyLifetime

@@ -15,8 +15,8 @@ func TestResumeLatenciesSurviveRestart(t *testing.T) {
 	known := func(guest string) bool { return guest != "gone" }
 	var w, again ResumeLatencies
 	err := w.Open(path)
-	if err != nil || w.Keep("g", 40, 1000, 0) != 40 {
-		t.Fatalf("a new host reserves %d ms, %v; want the site's", w.Keep("g", 40, 1000, 0), err)
+	if err != nil || w.Keep("g", 40, 0) != 40 {
+		t.Fatalf("a new host reserves %d ms, %v; want the site's", w.Keep("g", 40, 0), err)
 	}
 	for _, ms := range []int{90, 110, 1 << 40} {
 		if err := w.Add("gone", 5, known); err != nil {
@@ -27,8 +27,8 @@ func TestResumeLatenciesSurviveRestart(t *testing.T) {
 		}
 	}
 	err = again.Open(path)
-	if err != nil || again.Keep("g", 40, 1000, 0) != 110 || again.Keep("another", 40, 1000, 0) != 40 || len(again.guests) != 1 {
-		t.Errorf("a new daemon reserves %d ms of %v, %v; want 110", again.Keep("g", 40, 1000, 0), again.guests, err)
+	if err != nil || again.Keep("g", 40, 0) != 110 || again.Keep("another", 40, 0) != 40 || len(again.guests) != 1 {
+		t.Errorf("a new daemon reserves %d ms of %v, %v; want 110", again.Keep("g", 40, 0), again.guests, err)
 	}
 }
 
@@ -44,52 +44,17 @@ func TestSlowResumeLatenciesExpire(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if ms := w.Keep("g", 100, 1000, 0); ms != 400 {
+	if ms := w.Keep("g", 100, 0); ms != 400 {
 		t.Errorf("then it reserves %d ms; want 400", ms)
 	}
-	if ms := w.Keep("g", 100, 1000, now.UnixMilli()); ms != 100 {
+	if ms := w.Keep("g", 100, now.UnixMilli()); ms != 100 {
 		t.Errorf("after a reset it reserves %d ms; want the site's 100", ms)
 	}
-	if now = now.Add(latencyLifetime); w.Keep("g", 100, 1000, 0) != 100 {
-		t.Errorf("%v later it reserves %d ms; want the site's 100", latencyLifetime, w.Keep("g", 100, 1000, 0))
+	if now = now.Add(latencyLifetime); w.Keep("g", 100, 0) != 100 {
+		t.Errorf("%v later it reserves %d ms; want the site's 100", latencyLifetime, w.Keep("g", 100, 0))
 	}
-	if now = now.Add(-2 * latencyLifetime); w.Keep("g", 100, 1000, 0) != 400 {
-		t.Errorf("with a clock that was set back it reserves %d ms; want 400", w.Keep("g", 100, 1000, 0))
-	}
-}
-
-func TestAnInflatedResumeLatencyRecovers(t *testing.T) {
-	const standard, slack, slow, day = 20, 240, 900, 24 * time.Hour
-	type move struct {
-		ms  int
-		ago time.Duration
-	}
-	for _, tt := range []struct {
-		name  string
-		moves []move
-		want  int
-	}{
-		{"an incident that may not be over", []move{{slow, 12 * time.Minute}, {slow, 9 * time.Minute}}, slow},
-		{"an incident that is over", []move{{slow, time.Hour}, {slow, 55 * time.Minute}, {slow, 50 * time.Minute}}, 120},
-		{"a quick move since", []move{{slow, day}, {slow, time.Hour}, {50, 0}}, 120},
-		{"slow again", []move{{slow, 3 * time.Hour}, {slow, 3 * time.Hour}, {slow, 2 * time.Hour}}, slow},
-		{"slow again yesterday", []move{{slow, 2 * day}, {slow, day}}, 120},
-		{"slow three times", []move{{slow, 9 * day}, {slow, 8 * day}, {slow, 7 * day}}, slow},
-		{"quick between incidents", []move{{slow, 9 * day}, {slow, 8 * day}, {50, day}, {slow, time.Hour}}, 120},
-		{"a latency that leaves time for a stop", []move{{160, day}, {160, day}}, 160},
-		{"a clock that was set back", []move{{slow, -day}, {slow, -day}}, 120},
-	} {
-		now := time.Unix(1_800_000_000, 0)
-		w := ResumeLatencies{now: func() time.Time { return now }, guests: map[string][]resumeLatency{}}
-		for _, m := range tt.moves {
-			w.guests["g"] = append(w.guests["g"], resumeLatency{m.ms, now.Add(-m.ago).Unix()})
-		}
-		if got := w.Keep("g", standard, slack, 0); got != tt.want {
-			t.Errorf("%s: Keep() = %d; want %d", tt.name, got, tt.want)
-		}
-		if got := w.Keep("g", 200, slack, 0); got < 200 {
-			t.Errorf("%s: Keep() = %d; want at least the configured 200", tt.name, got)
-		}
+	if now = now.Add(-2 * latencyLifetime); w.Keep("g", 100, 0) != 400 {
+		t.Errorf("with a clock that was set back it reserves %d ms; want 400", w.Keep("g", 100, 0))
 	}
 }
 
@@ -111,8 +76,8 @@ func TestInvalidLatencyFileDoesNotBlockMoves(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v; want %q and the file", name, err, c.want)
 		}
-		if err := w.Add("g", 7, func(string) bool { return true }); err != nil || w.Keep("g", 3, 1000, 0) != 3 {
-			t.Errorf("%s: then %v; it reserves %d ms, want 3", name, err, w.Keep("g", 3, 1000, 0))
+		if err := w.Add("g", 7, func(string) bool { return true }); err != nil || w.Keep("g", 3, 0) != 3 {
+			t.Errorf("%s: then %v; it reserves %d ms, want 3", name, err, w.Keep("g", 3, 0))
 		}
 	}
 }
@@ -127,7 +92,7 @@ func FuzzResumeLatencies(f *testing.F) {
 			return
 		}
 		for g := range w.guests {
-			if ms := w.Keep(g, 0, 1000, 0); ms < 0 || ms > gatewayapi.MaxResumeLatencyMs {
+			if ms := w.Keep(g, 0, 0); ms < 0 || ms > gatewayapi.MaxResumeLatencyMs {
 				t.Errorf("%q reserves %d ms of %v", g, ms, w.guests[g])
 			}
 		}

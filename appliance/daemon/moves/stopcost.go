@@ -12,6 +12,9 @@ import (
 // learnFrom is the number of recent moves that FixedMs uses to estimate a guest's blackout.
 const learnFrom = 5
 
+// slowStopHolds is how long an inflated estimate of the stop counts in full after the last measured move.
+const slowStopHolds = 10 * time.Minute
+
 // FixedMs estimates the part of a guest's blackout that does not depend on its memory pages, in ms. It scales the
 // expected time for the guest's devices on a host by the results of the guest's recent moves. For a guest that has
 // never moved, it uses the moves of other guests with the same hypervisor.
@@ -31,7 +34,7 @@ func (h *Host) FixedMs(name string, at vm.Capabilities) int {
 	ms, slack := int(math.Ceil(float64(devices)*factor)), h.slackMs(name, devices)
 	measured := func(r gatewayapi.Result) bool { return r.StopFactor() > 0 }
 	if slack <= 0 || ms <= devices+slack/2 ||
-		slices.ContainsFunc(h.LastMoves(of, learnFrom, time.Now().Add(-slowHolds[0]).UnixMilli()), measured) {
+		slices.ContainsFunc(h.LastMoves(of, learnFrom, time.Now().Add(-slowStopHolds).UnixMilli()), measured) {
 		return ms
 	}
 	return devices + slack/4
@@ -43,9 +46,8 @@ func (h *Host) slackMs(guest string, devicesMs int) int {
 }
 
 // ResumeLatencyMs returns the part of the guest's budget that is reserved for the time from its resume on this host to
-// its first frame.
+// its first frame. Unlike FixedMs, an inflated value is not lowered, because a slow resume cannot be rolled back.
 func (h *Host) ResumeLatencyMs(guest string) int {
-	spec, _ := h.Instances.Hypervisor.Spec(guest) // an unknown guest is not moved
-	return h.ResumeLatencies.Keep(guest, h.Config.Current().Move.ResumeLatencyMs, h.slackMs(guest, spec.DevicesMs()),
+	return h.ResumeLatencies.Keep(guest, h.Config.Current().Move.ResumeLatencyMs,
 		h.Loop.State().Guests[guest].MeasuredSinceMs(time.Now().UnixMilli()))
 }

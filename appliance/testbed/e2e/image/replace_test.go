@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"bumpless/appliance/pki"
 	. "bumpless/appliance/testbed/emulator"
@@ -23,7 +24,7 @@ hosts:
 `
 
 // startHost boots a host of lostSite from a disk that is already set up. keys is the folder with its certificates.
-func startHost(t *testing.T, keys, name string, number int, lans []*LAN) *Machine {
+func startHost(t *testing.T, keys, name string, number int, lans []*LAN, clock Clock) *Machine {
 	t.Helper()
 	dir := t.TempDir()
 	o := Options{
@@ -35,6 +36,7 @@ func startHost(t *testing.T, keys, name string, number int, lans []*LAN) *Machin
 		MemoryMiB: 512,
 		LANs:      lans,
 		MAC:       fmt.Sprintf("52:54:00:77:%02x:00", number),
+		Clock:     clock,
 	}
 	if err := o.Prepare(); err != nil {
 		t.Fatal(err)
@@ -69,7 +71,8 @@ func run(t *testing.T, o Options) *Machine {
 
 func TestE2EATokenReplacesALostServer(t *testing.T) {
 	passed := stopwatch(t)
-	lans := newLANs(t)
+	// Three machines on two cores are too slow for the daemon's timeouts.
+	lans, clock := newLANs(t), Clock{Start: time.Now(), Slowdown: 3}
 	ca, witnessKeys := pki.Online{Dir: t.TempDir(), Host: "host-b"}, t.TempDir()
 	must(t, ca.Create("lost"))
 	request, err := pki.Request(witnessKeys, "witness")
@@ -79,7 +82,8 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 	trust, err := pki.LoadTrust(ca.Dir)
 	must(t, err)
 	must(t, pki.Install(witnessKeys, "witness", certificate, trust.PEM()))
-	partner, witness := startHost(t, ca.Dir, "host-b", 2, lans), startHost(t, witnessKeys, "witness", 3, lans)
+	partner := startHost(t, ca.Dir, "host-b", 2, lans, clock)
+	witness := startHost(t, witnessKeys, "witness", 3, lans, clock)
 	lanA, lanB, bus := lans[0], lans[1], lans[2]
 	// The new machine's ports are cabled in a different sequence than the other hosts' ports.
 	newcomer := run(t, Options{
@@ -91,6 +95,7 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 		MemoryMiB: 512,
 		LANs:      []*LAN{bus, lanB, lanA},
 		MAC:       "52:54:00:77:09:00",
+		Clock:     clock,
 	})
 	const prompt = "host-b> "
 	awaitConsole(t, partner, prompt)

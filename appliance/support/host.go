@@ -17,7 +17,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/background"
 )
 
 const (
@@ -155,7 +154,7 @@ func journal(match string) func(context.Context) ([]byte, error) {
 		cmd := exec.CommandContext(ctx, "journalctl", "--no-pager", "--quiet", "--output=short-iso-precise",
 			"--lines="+journalLines, match)
 		cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &messages, time.Second
-		if err := background.Run(cmd); err != nil {
+		if err := cmd.Run(); err != nil {
 			return lastLines(out.text), fmt.Errorf("read the journal: %w %.200s", err, bytes.TrimSpace(messages.text))
 		}
 		if len(out.text) == 0 {

@@ -87,7 +87,7 @@ func (r *reader) restAfterPass(took time.Duration) error {
 	// Assess the standby now that the link has had its time for the pass. Right after the pass, every guest would seem
 	// to lag by a whole interval.
 	s, _ := r.situation(brought, r.remote.AnsweredSince(r.clock.bulk))
-	if !s.AllSentOnce || closed(r.rest.woken) {
+	if !s.AllSentOnce || s.Pass == 1 || closed(r.rest.woken) { // the first pass has all memory, and shows no lag
 		return nil
 	}
 	r.assess(s, took)

@@ -152,7 +152,7 @@ var parts = []part{
 		name:     "xen-policies",
 		tier:     bench,
 		optional: true,
-		about:    "each policy and `xl migrate` on emulated Xen hosts (20 min); POLICIES, ROUNDS, MBIT",
+		about:    "each policy and `xl migrate` on emulated Xen hosts (35 min); POLICIES, ROUNDS, MBIT",
 		needs:    "deps",
 		match:    named("TestE2ELongXenPoliciesBesideXL"),
 		timeout:  time.Hour,

@@ -40,7 +40,7 @@ func TestAStandbyFollowsTheBestDestination(t *testing.T) {
 	b.decide(s, "a", "b", "c")
 	first := b.state.Standbys["main1"]
 	if b.decide(10*s, "a", "b"); first.To != "c" || b.state.Standbys["main1"].ID != first.ID {
-		t.Fatalf("standbys = %+v, then %+v; want one that stays on host c", first, b.state.Standbys)
+		t.Fatalf("standbys = %+v, then %+v; want the standby to stay on host c", first, b.state.Standbys)
 	}
 	b.move("main2", "c").ready("main2")
 	b.do(asHost("c"), replicated.Command{
@@ -49,7 +49,7 @@ func TestAStandbyFollowsTheBestDestination(t *testing.T) {
 	b.decide(20*s, "a", "b", "c")
 	second := b.state.Standbys["main1"]
 	if b.decide(30*s, "a", "b", "c"); second.To != "b" || b.state.Standbys["main1"].ID != second.ID {
-		t.Errorf("standbys = %+v, then %+v; want one that stays on host b, away from main2", second, b.state.Standbys)
+		t.Errorf("standbys = %+v, then %+v; want the standby to stay on host b, away from main2", second, b.state.Standbys)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"bumpless/migrate/link/linktest"
 	"bumpless/migrate/link/pairtest"
 	"bumpless/migrate/move"
+	"bumpless/migrate/policy"
 )
 
 func must(t testing.TB, err error) {
@@ -42,6 +43,7 @@ type bench struct {
 	lans        func(address string) []string // returns the addresses that the source dials instead of the test proxy's
 	onEvent     func(side string, e gatewayapi.Event)
 	strangers   func(address string) // connects unknown clients before the source
+	measured    bool                 // the policy gets the real measurements of the link
 
 	stopSource, stopDestination context.CancelCauseFunc
 	results                     [2]chan gatewayapi.Result
@@ -116,7 +118,17 @@ func (b *bench) begin() {
 // daemon returns the fake daemon for the source.
 func (b *bench) daemon() move.Daemon {
 	return move.Daemon{Report: func(e gatewayapi.Event) { b.notify("source", e) }, AllowStop: b.ask, GoOn: b.on,
-		Runs: b.runs, Move: b.moves}
+		Runs: b.runs, Move: b.moves, Measurements: b.fixMeasurements}
+}
+
+// fixMeasurements gives the policy an idle link of 100 MB/s, unless b.measured is set. What a move measures on a busy
+// machine would decide whether it stops the guest or is refused.
+func (b *bench) fixMeasurements(s *policy.Situation) {
+	if b.measured {
+		return
+	}
+	s.LinkBytesPerS, s.ContentBytesPerS, s.InFlightBytes, s.Lag = 100e6, 0, 0, 0
+	s.FreshBytes, s.Fixed = s.ArrivedBytes, time.Duration(b.source.FixedMs)*time.Millisecond
 }
 
 func ended(r gatewayapi.Result, err error) gatewayapi.Result {
@@ -161,7 +173,7 @@ func (b *bench) guest(where string) {
 
 // On a high-latency link, each TLS handshake noticeably lengthens the move, so the handshakes of all connections must
 // be concurrent.
-func TestHandshakesAreConcurrent(t *testing.T) {
+func TestSpeedHandshakesAreConcurrent(t *testing.T) {
 	const delay, connections = 150 * time.Millisecond, 8
 	b := newBench(t)
 	b.source.Connections = connections
@@ -187,6 +199,7 @@ func TestMoveCopiesAllMemory(t *testing.T) {
 		for _, connections := range []int{1, 2, 5} {
 			b := newBench(t)
 			b.source.Policy, b.source.Connections, b.src.hot = policy, connections, 40
+			b.measured, b.source.BudgetMs = true, 20_000
 			b.begin()
 			s, d := b.result(0), b.result(1)
 			if s.Outcome != gatewayapi.Moved || d.Outcome != gatewayapi.Moved || !s.DigestEqual || !b.committed() {
@@ -658,6 +671,7 @@ func TestNoCommitAfterDestinationLoss(t *testing.T) {
 func TestSpeedSlowDestinationDelaysStop(t *testing.T) {
 	b := newBench(t)
 	b.source.Policy, b.source.BudgetMs, b.source.MarginMs = "bumpless", 1000, 300
+	b.measured = true
 	b.dst.slow = 4 * time.Millisecond // for each page: 1.4 s in all
 	b.begin()
 	if r := b.result(0); r.Outcome != gatewayapi.Moved || r.StopMs > 1000 {

@@ -216,6 +216,7 @@ func BenchmarkGateway(b *testing.B) {
 					g.shared = memorytest.Shared(b, pages*stream.PageSize)
 				}
 				m := newBench(b)
+				m.measured = true
 				m.src.write, m.dst.read, m.dst.take, m.dst.shared = g.write, g.read, g.take, g.shared
 				m.lans = func(a string) []string { return []string{a} }
 				m.source.Policy, m.source.RAMBytes, m.destination.RAMBytes = c.policy, 1<<30, 1<<30

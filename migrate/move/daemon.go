@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/migrate/gatewayapi"
+	"bumpless/migrate/policy"
 )
 
 // Daemon connects a move to the host's daemon that started it.
@@ -28,6 +29,8 @@ type Daemon struct {
 	Seed *os.File
 	// GoOn lets a move continue that a test has paused with the PauseAt setting.
 	GoOn <-chan struct{}
+	// Measurements lets a test replace the measurements from which the policy estimates the downtime. It may be nil.
+	Measurements func(*policy.Situation)
 }
 
 // Order is the daemon's command to move the guest of a standby.

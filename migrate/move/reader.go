@@ -41,6 +41,8 @@ type reader struct {
 	hurry   chan struct{} // closed when the guest is being stopped; reading no longer pauses
 	once    sync.Once
 	ended   chan ending // receives a value when the stream has ended
+
+	measurements func(*policy.Situation) // see Daemon.Measurements
 }
 
 // passClock records when the hypervisor's passes over guest memory started and ended.
@@ -354,6 +356,9 @@ func (r *reader) decide(brought policy.PassStats, arrived, last bool) policy.Dec
 	firstPassMs := 0.0
 	if !r.clock.bulk.IsZero() {
 		firstPassMs = gatewayapi.Ms(r.clock.bulk.Sub(r.began))
+	}
+	if r.measurements != nil {
+		r.measurements(&situation)
 	}
 	d := r.policy.Decide(situation)
 	if last {

@@ -99,6 +99,7 @@ func newSource(cfg gatewayapi.SourceConfig, guest Source, daemon Daemon, p polic
 		},
 	}
 	s.reader = newReader(p, &s.remote, s.began, daemon.Report)
+	s.reader.measurements = daemon.Measurements
 	return s
 }
 

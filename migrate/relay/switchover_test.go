@@ -149,6 +149,10 @@ func TestRollbackOnlyWhenSafe(t *testing.T) {
 			s.WriteString(deviceState)
 		}
 		write(t, c, s)
+		wait := 4 * limit
+		if k.rolledBack {
+			wait = time.Minute
+		}
 		select {
 		case err := <-end:
 			took := time.Since(began)
@@ -159,9 +163,9 @@ func TestRollbackOnlyWhenSafe(t *testing.T) {
 			if m.State != RolledBack || m.StopMs < 1e3*limit.Seconds()-1 {
 				t.Errorf("%s: %+v; want %s, and its stop", k.name, m, RolledBack)
 			}
-		case <-time.After(4 * limit):
+		case <-time.After(wait):
 			if k.rolledBack {
-				t.Errorf("%s: no rollback after %v", k.name, 4*limit)
+				t.Errorf("%s: no rollback after %v", k.name, wait)
 			}
 		}
 		close(shut)

@@ -85,8 +85,8 @@ check: deps ## run gofmt, vet, staticcheck and the unit tests
 test: $(if $(ONLY),,check) ## run check, the end-to-end tests with the fake QEMU, and the main paths on real QEMU; V=1 prints their logs
 	$(PARTS) -tier test -only '$(ONLY)'
 
-test-long: ## run all other tests, Xen and the image included, on an idle machine (hours)
-	$(PARTS) -tier test-long -only '$(ONLY)'
+test-long: ## run all other tests, Xen and the image included, on an idle machine (hours): out/test-long.md; RESUME=1
+	$(PARTS) -tier test-long -only '$(ONLY)' -resume=$(or $(RESUME),0)
 
 bench: ## measure live migration
 	$(PARTS) -tier bench -only '$(ONLY)'

@@ -38,14 +38,16 @@ func main() {
 	only := flag.String("only", "", "run only the mutants whose name matches this regular expression")
 	seeds := flag.Uint64("seeds", 20_000, "maximum number of seeds for each mutant")
 	asJSON := flag.Bool("json", false, "print JSON")
+	shards := flag.Int("shards", 1, "split the mutants into this many sets")
+	shard := flag.Int("shard", 0, "run only this set, counted from 0")
 	flag.Parse()
-	if err := run(*only, *seeds, *asJSON); err != nil {
+	if err := run(*only, *shard, max(*shards, 1), *seeds, *asJSON); err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
 		os.Exit(1)
 	}
 }
 
-func run(only string, seeds uint64, asJSON bool) error {
+func run(only string, shard, shards int, seeds uint64, asJSON bool) error {
 	wanted, err := regexp.Compile(only)
 	if err != nil {
 		return fmt.Errorf("-only: %w", err)
@@ -62,7 +64,7 @@ func run(only string, seeds uint64, asJSON bool) error {
 	var all []verdict
 	found := 0
 	for i, m := range mutants {
-		if !wanted.MatchString(m.name) {
+		if i%shards != shard || !wanted.MatchString(m.name) {
 			continue
 		}
 		v, err := detect(program, i+1, m, seeds)

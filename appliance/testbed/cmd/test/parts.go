@@ -23,15 +23,24 @@ type part struct {
 	about    string // for `make help`
 	needs    string // make targets to build first
 
-	// script runs in the repository's root. Variables of the make command are in its environment.
+	// script runs in the repository's root. Variables of the make command are in its environment, and so are
+	// PART (the name), SHARD and SHARDS.
 	script string
 
+	// shards is the number of parts into which shardsOf splits this one, so that none exceeds partLimit.
+	shards int
+	shard  int    // from 0; set by shardsOf
+	group  string // the name without the shard's number; set by shardsOf
+
 	match   func(test) bool
-	timeout time.Duration // for the tests of one package
+	timeout time.Duration // for the tests of one package; default partLimit
 	tags    string
 	flags   []string // of the test binaries
 	env     []string
 }
+
+// partLimit is the longest time that a part of `make test` or `make test-long` may run.
+const partLimit = 25 * time.Minute
 
 // Names of the test groups for which the functions assign and owner have special rules.
 const (
@@ -83,7 +92,6 @@ var parts = []part{
 			return t.dir == testbed+"e2e/fake" && !strings.HasPrefix(t.name, "TestSpeed") &&
 				!strings.HasPrefix(t.name, "TestE2ELong")
 		},
-		timeout: 15 * time.Minute,
 	},
 	{
 		name:  "web",
@@ -93,40 +101,35 @@ var parts = []part{
 		match: func(t test) bool {
 			return t.dir == testbed+"e2e/web" && !strings.HasPrefix(t.name, "TestE2ELong")
 		},
-		timeout: 10 * time.Minute,
 	},
 	{
 		// These tests run apart from the group "disks", whose many daemons would leave a booted guest no CPU time.
-		name:    "booted-disks",
-		tier:    long,
-		about:   "disk faults under a booted guest",
-		needs:   "guest",
-		match:   func(t test) bool { return isDiskTest(t) && strings.Contains(t.name, "Booted") },
-		timeout: 15 * time.Minute,
+		name:  "booted-disks",
+		tier:  long,
+		about: "disk faults under a booted guest",
+		needs: "guest",
+		match: func(t test) bool { return isDiskTest(t) && strings.Contains(t.name, "Booted") },
 	},
 	{
-		name:    "disks",
-		tier:    short,
-		about:   "full, slow, old and lost disks on real QEMU",
-		needs:   "guest",
-		match:   isDiskTest,
-		timeout: 15 * time.Minute,
+		name:  "disks",
+		tier:  short,
+		about: "full, slow, old and lost disks on real QEMU",
+		needs: "guest",
+		match: isDiskTest,
 	},
 	{
-		name:    "main-paths",
-		tier:    short,
-		about:   "boot, move, roll-back, drain, failover, replicated disk, standby and import on real QEMU",
-		needs:   "guest",
-		match:   named(mainPaths...),
-		timeout: 15 * time.Minute,
+		name:  "main-paths",
+		tier:  short,
+		about: "boot, move, roll-back, drain, failover, replicated disk, standby and import on real QEMU",
+		needs: "guest",
+		match: named(mainPaths...),
 	},
 	{
-		name:    "fake-xen",
-		tier:    short,
-		about:   "a move, a roll-back and a failover with the fake xl",
-		needs:   "deps",
-		match:   named("TestE2EXenDaemonsMoveAndRestoreAGuest"),
-		timeout: 15 * time.Minute,
+		name:  "fake-xen",
+		tier:  short,
+		about: "a move, a roll-back and a failover with the fake xl",
+		needs: "deps",
+		match: named("TestE2EXenDaemonsMoveAndRestoreAGuest"),
 	},
 	{
 		name:     "devices",
@@ -158,79 +161,74 @@ var parts = []part{
 		timeout:  time.Hour,
 	},
 	{
-		name:    speedPart,
-		tier:    long,
-		about:   "the tests of `make test` with exact time limits, and TestSpeed*; needs an idle machine",
-		needs:   "guest",
-		match:   func(t test) bool { return strings.HasPrefix(t.name, "TestSpeed") },
-		timeout: time.Hour,
-		env:     []string{speedChecks, "STARVED_S=60"},
+		name:   speedPart,
+		tier:   long,
+		shards: 4,
+		about:  "the tests of `make test` with exact time limits, and TestSpeed*; needs an idle machine",
+		needs:  "guest",
+		match:  func(t test) bool { return strings.HasPrefix(t.name, "TestSpeed") },
+		env:    []string{speedChecks, "STARVED_S=60"},
 	},
 	{
-		name:    "qemu",
-		tier:    long,
-		about:   "all other tests on real QEMU, with exact time limits",
-		needs:   "other-qemu",
-		match:   func(t test) bool { return t.dir == testbed+"e2e/qemu" || t.dir == testbed+"e2e/web" },
-		timeout: 90 * time.Minute,
-		env:     []string{speedChecks},
+		name:   "qemu",
+		tier:   long,
+		shards: 4,
+		about:  "all other tests on real QEMU, with exact time limits",
+		needs:  "other-qemu",
+		match:  func(t test) bool { return t.dir == testbed+"e2e/qemu" || t.dir == testbed+"e2e/web" },
+		env:    []string{speedChecks},
 	},
 	{
-		name:    "relay",
-		tier:    long,
-		about:   "migrations of libvirt and Proxmox through a pair of relays",
-		needs:   "guest",
-		match:   in(testbed + "cmd/bench-wan"),
-		timeout: 30 * time.Minute,
+		name:  "relay",
+		tier:  long,
+		about: "migrations of libvirt and Proxmox through a pair of relays",
+		needs: "guest",
+		match: in(testbed + "cmd/bench-wan"),
 	},
 	{
-		name:    "debian",
-		tier:    long,
-		about:   "guests have priority over other programs on an emulated Debian",
-		needs:   "debian-disk",
-		match:   in("appliance/host/cgroup"),
-		timeout: 30 * time.Minute,
+		name:  "debian",
+		tier:  long,
+		about: "guests have priority over other programs on an emulated Debian",
+		needs: "debian-disk",
+		match: in("appliance/host/cgroup"),
 	},
 	{
-		name:    "package",
-		tier:    long,
-		about:   "the Debian package: built twice, then installed, upgraded and purged on an emulated Debian",
-		needs:   "debian-disk",
-		match:   in("appliance/release"),
-		timeout: 45 * time.Minute,
+		name:  "package",
+		tier:  long,
+		about: "the Debian package: built twice, then installed, upgraded and purged on an emulated Debian",
+		needs: "debian-disk",
+		match: in("appliance/release"),
 	},
 	{
-		name:    "ceph",
-		tier:    long,
-		about:   "a move and a failover with a disk in Ceph (installs 70 MB)",
-		needs:   "guest ceph-deps",
-		match:   in(testbed + "ceph"),
-		timeout: 10 * time.Minute,
+		name:  "ceph",
+		tier:  long,
+		about: "a move and a failover with a disk in Ceph (installs 70 MB)",
+		needs: "guest ceph-deps",
+		match: in(testbed + "ceph"),
 	},
 	{
-		name:    restPart,
-		tier:    long,
-		about:   "all tests of no other part: systemd, the fault harness, killed Xen gateways",
-		needs:   "guest",
-		timeout: 30 * time.Minute,
-		env:     []string{speedChecks},
+		name:  restPart,
+		tier:  long,
+		about: "all tests of no other part: systemd, the fault harness, killed Xen gateways",
+		needs: "guest",
+		env:   []string{speedChecks},
 	},
 	{
-		name:    "xen",
-		tier:    long,
-		about:   "emulated Xen hosts (fetches 150 MB; 15 min)",
-		needs:   "deps",
-		match:   in(testbed + "e2e/xen"),
-		timeout: 40 * time.Minute,
+		name:   "xen",
+		tier:   long,
+		shards: 2,
+		about:  "emulated Xen hosts (fetches 150 MB)",
+		needs:  "deps",
+		match:  in(testbed + "e2e/xen"),
 	},
 	{
-		name:    "image",
-		tier:    long,
-		about:   "the appliance image under emulation: set-up, updates, damage (17 to 27 min)",
-		needs:   "guest test-images",
-		match:   in(testbed + "e2e/image"),
-		timeout: time.Hour,
-		flags:   []string{"-test.parallel=2"},
+		name:   "image",
+		tier:   long,
+		shards: 5,
+		about:  "the appliance image under emulation: set-up, updates, damage",
+		needs:  "guest test-images",
+		match:  in(testbed + "e2e/image"),
+		flags:  []string{"-test.parallel=2"},
 	},
 	{
 		name:     knownBugsPart,
@@ -239,24 +237,25 @@ var parts = []part{
 		about:    "tests of open bugs, which are expected to fail",
 		needs:    "guest",
 		match:    func(test) bool { return true },
-		timeout:  time.Hour,
 		tags:     "knownbugs",
 	},
 	{
 		name:     "move-faults",
 		tier:     long,
 		optional: true,
-		about:    "COUNT=200 moves of a real guest, half of them with a fault; SEED, RESUME=1, FLAGS=-quick",
+		shards:   2,
+		about:    "COUNT=200 moves of a real guest, half of them with a fault; SEED, FLAGS=-quick",
 		needs:    "guest build",
-		script:   program("move-faults", "-count ${COUNT:-200} -seed ${SEED:-1} -resume=${RESUME:-0} $FLAGS"),
+		script:   program("move-faults", "-count "+share(200)+" $FLAGS"),
 	},
 	{
 		name:     "standby-faults",
 		tier:     long,
 		optional: true,
+		shards:   2,
 		about:    "COUNT=100 moves from a warm standby with real daemons, half of them with a fault; SEED, CASES=REGEXP",
 		needs:    "guest build",
-		script:   program("standby", `-faults ${COUNT:-100} -seed ${SEED:-1} -only "$CASES" $FLAGS`),
+		script:   program("standby", "-faults "+share(100)+` -only "$CASES" $FLAGS`),
 	},
 	{
 		name:     "site-faults",
@@ -273,9 +272,10 @@ var parts = []part{
 		name:     "disk-faults",
 		tier:     long,
 		optional: true,
-		about:    "COUNT=100 faults while a guest writes to a replicated disk (root; 25 min); SEED, CASES=REGEXP",
+		shards:   2,
+		about:    "COUNT=100 faults while a guest writes to a replicated disk (root); SEED, CASES=REGEXP",
 		needs:    "guest build",
-		script:   program("disk-faults", `-count ${COUNT:-100} -seed ${SEED:-1} -only "$CASES" $FLAGS`),
+		script:   program("disk-faults", "-count "+share(100)+` -only "$CASES" $FLAGS`),
 	},
 	{
 		name:     "update-faults",
@@ -300,8 +300,10 @@ var parts = []part{
 		name:     "mutants",
 		tier:     long,
 		optional: true,
+		shards:   24,
 		about:    "how many of SEEDS=20000 simulator seeds find each deliberate bug in ha/; CASES=REGEXP, FLAGS=-json",
-		script:   `exec go run ./ha/sim/mutants -only "$CASES" -seeds ${SEEDS:-20000} $FLAGS`,
+		script: "go build -o out/mutants.bin ./ha/sim/mutants; " +
+			`exec out/mutants.bin -shard $SHARD -shards $SHARDS -only "$CASES" -seeds ${SEEDS:-20000} $FLAGS`,
 	},
 	{
 		name:   "quick",

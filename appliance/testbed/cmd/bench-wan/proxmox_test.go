@@ -250,6 +250,11 @@ func (r *rig) goesThroughThePair(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	must(t, r.relays(ctx))
+	// QEMU need not send the holes of an image, so only the blocks that the guest has written must cross the link.
+	const writtenBlocks = 256
+	_, err := r.observer.Wait(r.settings.GocbRef, time.Minute,
+		func(s testbed.Sighting) bool { return s.Report.DiskWritten >= writtenBlocks })
+	must(t, err)
 	r.qmMigrate(t, r.address(2))
 	r.intact(t)
 	status, err := relay.Ask(ctx, r.bed.Host("host-a").Dir+"/relay.sock")
@@ -264,7 +269,7 @@ func (r *rig) goesThroughThePair(t *testing.T) {
 		m.To != net.JoinHostPort(r.address(2), proxmoxMemory) {
 		t.Errorf("the guest's memory: %+v; want it done, with its stop and savings", m)
 	}
-	if m := kinds["NBD"]; m.State != relay.Done || m.TakenBytes < int64(r.settings.DiskMiB)<<20 {
+	if m := kinds["NBD"]; m.State != relay.Done || m.TakenBytes < writtenBlocks*protection.BlockSize {
 		t.Errorf("the guest's disk: %+v; want it done", m)
 	}
 }

@@ -42,7 +42,11 @@ func (c *testCluster) diskVerified(host string) Sighting {
 }
 
 func TestE2ELocalDiskMovesAndIsRequiredToStart(t *testing.T) {
-	c := newDiskCluster(t)
+	c := newDiskCluster(t, func(o *ClusterOptions) {
+		o.EditSite = func(site string) string { // by default, the guest would be pinned and keep its owner
+			return strings.Replace(site, "    budget_ms:", "    failover: auto\n    budget_ms:", 1)
+		}
+	})
 	c.diskVerified(hostA)
 	if last := c.move(hostB); last.Outcome != "moved" {
 		t.Fatalf("the move ended %q (%s); want moved", last.Outcome, last.Reason)

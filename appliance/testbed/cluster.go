@@ -303,7 +303,8 @@ func (c *Cluster) Logs() (text string) {
 	return text
 }
 
-// SaveLogs copies every daemon's log into dir, as PREFIX-HOST.log.
+// SaveLogs copies every daemon's log into dir, as PREFIX-HOST.log. It also saves the console of each running guest,
+// as PREFIX-GUEST.console.
 func (c *Cluster) SaveLogs(dir, prefix string) error {
 	var errs []error
 	for _, host := range c.options.Hosts {
@@ -313,7 +314,25 @@ func (c *Cluster) SaveLogs(dir, prefix string) error {
 		}
 		errs = append(errs, err)
 	}
+	for _, g := range c.options.Guests {
+		if text := c.GuestConsole(g.Name); text != "" {
+			errs = append(errs, os.WriteFile(filepath.Join(dir, prefix+"-"+g.Name+".console"), []byte(text), 0o644))
+		}
+	}
 	return errors.Join(errs...)
+}
+
+// GuestConsole returns the recent output of a guest's serial line, or "" if no host provides it.
+func (c *Cluster) GuestConsole(guest string) (text string) {
+	for _, host := range c.options.Hosts {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		err := api.WatchConsole.Call(ctx, c.Client(host), api.ConsoleRequest{Guest: guest, NoFollow: true},
+			func(l api.ConsoleLine) { text += string(l.Text) })
+		if cancel(); err == nil {
+			break
+		}
+	}
+	return text
 }
 
 // Close powers off all hosts and releases the cluster's resources.

@@ -28,6 +28,7 @@ func (r *Runner) State(ctx context.Context, c vm.Instance) vm.State {
 		}
 		return vm.Running
 	case status == "guest-panicked":
+		r.Serial(c.Guest, c.Epoch).keepPanic(ctx)
 		return vm.Panicked
 	case c.Incoming:
 		return vm.Incoming

@@ -7,7 +7,9 @@ import (
 	"io"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/vm"
@@ -25,6 +27,8 @@ type SerialLine struct {
 	text []byte // the most recent output
 	end  int64  // total number of bytes read
 	read time.Time
+
+	panicText atomic.Pointer[[]byte] // see keepPanic
 
 	typing sync.Mutex
 	in     net.Conn // input connection; nil while no client is typing
@@ -50,8 +54,37 @@ func (r *Runner) Serial(guest string, epoch uint64) *SerialLine {
 	if r.lines == nil {
 		r.lines = map[string]*SerialLine{}
 	}
-	r.lines[guest] = &SerialLine{runner: r, guest: guest, epoch: epoch}
-	return r.lines[guest]
+	l := &SerialLine{runner: r, guest: guest, epoch: epoch}
+	if previous := r.lines[guest]; previous != nil {
+		if text := previous.panicText.Load(); text != nil {
+			l.text, l.end = *text, int64(len(*text))
+		}
+	}
+	r.lines[guest] = l
+	return l
+}
+
+// keepPanic reads the last output of an instance whose kernel has panicked. The console of the guest's next instance
+// on this host begins with that output.
+func (l *SerialLine) keepPanic(ctx context.Context) {
+	if l.panicText.Load() != nil || !l.mu.TryLock() { // a client must not delay the restart
+		return
+	}
+	defer l.mu.Unlock()
+	if l.fetch(ctx) == nil {
+		l.panicText.Store(new(slices.Clone(l.text)))
+	}
+}
+
+// fetch appends QEMU's new output to l.text. l.mu must be held.
+func (l *SerialLine) fetch(ctx context.Context) error {
+	more, err := l.runner.console(ctx, l.guest, l.epoch)
+	if err != nil {
+		return err
+	}
+	l.text, l.end, l.read = append(l.text, more...), l.end+int64(len(more)), time.Now()
+	l.text = l.text[max(0, len(l.text)-lineKept):]
+	return nil
 }
 
 // Since returns the guest's output after byte offset from, and the offset to pass to the next call. With offset 0,
@@ -60,12 +93,9 @@ func (l *SerialLine) Since(ctx context.Context, from int64) (text []byte, next i
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.read) >= readInterval {
-		more, err := l.runner.console(ctx, l.guest, l.epoch)
-		if err != nil {
+		if err := l.fetch(ctx); err != nil {
 			return nil, from, err
 		}
-		l.text, l.end, l.read = append(l.text, more...), l.end+int64(len(more)), time.Now()
-		l.text = l.text[max(0, len(l.text)-lineKept):]
 	}
 	missing := min(l.end-from, int64(len(l.text)))
 	return append([]byte(nil), l.text[int64(len(l.text))-missing:]...), l.end, nil

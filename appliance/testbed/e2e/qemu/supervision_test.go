@@ -3,6 +3,7 @@ package qemu
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,5 +76,8 @@ func TestE2EMoveIsNoFaultButAPanicIs(t *testing.T) {
 	must(t, err)
 	if !slices.ContainsFunc(events, func(e api.Event) bool { return e.Cause == plan.CausePanic }) {
 		t.Errorf("events = %+v; want a start with the cause panic", events)
+	}
+	if text := c.GuestConsole(guest1); !strings.Contains(text, "Kernel panic") {
+		t.Errorf("the console of the restarted guest is %q; want it to show the panic", text)
 	}
 }

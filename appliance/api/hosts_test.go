@@ -23,7 +23,6 @@ var forWitness = map[string]string{
 	"peer/check-guest":    "it checks a move",
 	"peer/probe-disks":    "it checks a move, and may mark no disk",
 	"peer/progress":       "it follows a move",
-	"peer/list-snapshots": "it forwards a query",
 	"peer/measure":        "it writes records",
 	"peer/sign-record":    "it writes records",
 	"peer/store-record":   "it writes records",

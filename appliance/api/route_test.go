@@ -116,8 +116,6 @@ var ungated = map[string]string{
 	"move/reset-estimates":  "the guest keeps running",
 	"move/cancel":           "the guest keeps running",
 	"record/note":           "it adds a record",
-	"snapshot/remove":       "the guest is not frozen",
-	"snapshot/restore":      "the guest must be stopped",
 }
 
 func TestEveryRequestThatChangesTheSiteIsGatedOrHarmless(t *testing.T) {

@@ -32,7 +32,7 @@ var effectsOfRole = map[string]string{
 // engineersOnly lists requests that cause split brain, leave a bay unprotected, change a guest's system or reach host
 // files, whatever effect they declare.
 var engineersOnly = []string{
-	"cluster/recover", "host/confirm-off", "drill/run-disruptive", "backup/restore", "snapshot/restore", "guest/add",
+	"cluster/recover", "host/confirm-off", "drill/run-disruptive", "backup/restore", "guest/add",
 	"guest/remove", "guest/set-firmware", "guest/use-replica", "image/upload", "image/create-disks", "disk/adopt",
 	"disk/delete", "console/command", "pki/issue",
 }

@@ -102,16 +102,3 @@ func TestGuestCommands(t *testing.T) {
 		}
 	}
 }
-
-func TestSnapshotUsageErrors(t *testing.T) {
-	for line, want := range map[string]string{
-		"guest restore main1":  "see `bumpless guest snapshots main1`",
-		"guest restore":        "GUEST is one of: main1, main2",
-		"guest snapshot a b c": "takes only [GUEST NAME]",
-	} {
-		out, status := guestLine(t, &apitest.Daemon{}, "", strings.Fields(line)...)
-		if status != commands.Misused || !strings.Contains(out, want) {
-			t.Errorf("%s = %d: %s; want %q", line, status, out, want)
-		}
-	}
-}

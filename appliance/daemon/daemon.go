@@ -25,6 +25,7 @@ import (
 	"bumpless/appliance/daemon/fencing"
 	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/frontends"
+	"bumpless/appliance/daemon/guestagent"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/monitor"
@@ -34,7 +35,6 @@ import (
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/daemon/siteconfig"
-	"bumpless/appliance/daemon/snapshots"
 	"bumpless/appliance/daemon/survey"
 	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/diskimage"
@@ -71,7 +71,7 @@ type Daemon struct {
 	claims     *claims.Keeper
 	firmware   *firmwarestate.Keeper
 	moves      *moves.Host
-	snapshots  *snapshots.Service
+	agents     *guestagent.Service
 	replicas   *replication.Keeper  // replicates the disks of this host's guests
 	partner    *replication.Partner // holds the replicas of other hosts' guests
 	images     *diskimage.Service

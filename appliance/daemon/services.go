@@ -148,7 +148,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "replication", Run: d.replicas.Run},
 		{Name: "disk-errors", Run: d.poll(&replication.DiskErrors{Keeper: d.replicas}, storage)},
 		{Name: "disk-space", Run: d.poll(replication.DiskSpace{Keeper: d.replicas}, storage)},
-		{Name: "guest-agents", Run: d.snapshots.Run},
+		{Name: "guest-agents", Run: d.agents.Run},
 		{Name: "backup-schedule", Run: infallible(d.backups.RunSchedule)},
 		{Name: "backup-views", Run: infallible(d.backups.RemoveViews)},
 		{Name: "backup-alarms", Run: d.poll(d.backups, alarm.Schedule{Interval: time.Second, Timeout: time.Minute})},

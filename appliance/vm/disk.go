@@ -51,7 +51,7 @@ func DataNode(i int) string { return Node(i) + "-data" }
 
 // TopNode returns QEMU's options for Node(i), which passes every request on to the node named child. The child is
 // DataNode(i), except while a backup has put a filter between the two. Such a filter cannot be above Node(i), because
-// QEMU starts mirrors and takes snapshots only on a node that has no parent.
+// QEMU starts mirrors only on a node that has no parent.
 func (d Disk) TopNode(i int, child string) map[string]any {
 	return map[string]any{
 		"driver":    "raw",

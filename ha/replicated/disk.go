@@ -232,7 +232,7 @@ func (d *Disks) update(change func(*Disk)) {
 }
 
 // AdoptDisks is a user's decision that the images on Host are the current data of a guest's local disks, whatever their
-// marks. It follows a restore by hand, from a backup or from a snapshot. Every other image is set aside before it is
+// marks. It follows a restore by hand or from a backup. Every other image is set aside before it is
 // replaced.
 type AdoptDisks struct {
 	Guest  string `json:"guest"`

@@ -15,7 +15,6 @@ func (l *log) interrupting(guest, host string) map[string]Command {
 		"stop":           {SetPower: &SetPower{Guest: guest, To: PowerOff}},
 		"restart":        {SetPower: &SetPower{Guest: guest, To: PowerRestart}},
 		"pause":          l.pause(guest, true),
-		"snapshot":       {RequestSnapshot: &RequestSnapshot{Guest: guest, Change: TakeSnapshot, Name: "s"}},
 		"drain":          {SetMaintenance: &SetMaintenance{Host: host, On: true}},
 		"revoke":         {RevokeCertificate: &RevokeCertificate{Serial: "1" + host, Host: host}},
 		"drill move":     drill(DrillMove, guest),

@@ -56,11 +56,8 @@ func TestAStandbyBlocksNoCommand(t *testing.T) {
 		"restart": {func(l *log) {
 			l.do(operator, Command{SetPower: &SetPower{Guest: "scada", To: PowerRestart}})
 		}, "restarted"},
-		"pause": {func(l *log) { l.do(operator, l.pause("scada", true)) }, "paused"},
-		"edit":  {func(l *log) { l.changeSpec("scada", func(s *GuestSpec) { s.BudgetMs++ }) }, "definition"},
-		"snapshot": {func(l *log) {
-			l.do(operator, Command{RequestSnapshot: &RequestSnapshot{Guest: "scada", Change: TakeSnapshot, Name: "x"}})
-		}, "snapshot"},
+		"pause":                    {func(l *log) { l.do(operator, l.pause("scada", true)) }, "paused"},
+		"edit":                     {func(l *log) { l.changeSpec("scada", func(s *GuestSpec) { s.BudgetMs++ }) }, "definition"},
 		"move to a third server":   {func(l *log) { l.do(operator, l.nextMove("scada", "c")) }, "being moved"},
 		"drain of its host":        {func(l *log) { l.maintain("b") }, "out of service"},
 		"loss of the guest's host": {func(l *log) { l.gone("a") }, "stopped"},

@@ -38,8 +38,7 @@ KIND depends on the command:
   support-bundle     bundle
   move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
   other changes      accepted
-  guest              definition (import, export), notes (add, clone), groups (add), snapshots,
-                     snapshot (snapshot, restore, remove-snapshot)
+  guest              definition (import, export), notes (add, clone), groups (add)
   image              images, progress (many)
   disk               disks, progress (many), accepted
   backup, restore    progress (many), backups (list), logins, public_key (keygen), files (extract)
@@ -96,36 +95,35 @@ var rules = map[string]string{
 
 // codes maps each error code that --json prints to its meaning.
 var codes = map[string]string{
-	"usage":               "the command line is invalid (exit status 2)",
-	"failed":              "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
-	"invalid-certificate": "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
-	"not-a-member":        "the caller's certificate names a host that is not a member, as far as the answering host knows",
-	"permission-denied":   "the caller is not authenticated, or the caller's role may not send this request",
-	"login-failed":        "the name or the password is wrong, or the account is locked",
-	"password-needed":     "a change of your own password needs your present password",
-	"session-ended":       "the session was idle, its user's account was changed, or an administrator ended it",
-	"no-leader":           "the cluster has no leader at the moment; check that most hosts are running, and retry",
-	"no-quorum":           "too few hosts would stay in service to form a quorum",
-	"busy":                "another drill is running, the host to reboot still has guests, or the disk is in use",
-	"wrong-host":          "this host cannot handle the request; send it to another host, such as the guest's",
-	"missing-prerequisite": "the host lacks an image, network or firmware that the guest needs, " +
-		"or a disk does not support snapshots",
-	"malformed":        "the request is invalid: a name, text or number is not allowed",
-	"update-required":  "a host's release is too old for this request; update that host first",
-	"unknown-token":    "the site does not know the join token; create a new token",
-	"rate-limited":     "this address has sent too many requests to the enrolment port; retry later",
-	"bus-unreachable":  "the guest could not exchange frames with the station bus from that host",
-	"not-found":        "no host, guest, move or record has that name",
-	"stale":            "the guest or the move has changed since the request was made; check the state and retry",
-	"already-exists":   "the name or file already exists, or the guest already runs on that host",
-	"moving":           "the guest is being moved; retry when the move has finished",
-	"not-in-service":   "the host accepts no guests, because it is out of service or a witness",
-	"host-device":      "the guest uses a device of its host, so it cannot move while it runs",
-	"unhealthy":        "the host is failing, or it is degraded and the move is optional; a user may move guests there",
-	"too-late":         "the move or the drain can no longer be cancelled",
-	"anti-affinity":    "a partner from the guest's redundancy group is on that host",
-	"wrong-hypervisor": "the host's hypervisor differs from the guest's hypervisor",
-	"partner-moving":   "a partner of the guest is being moved; retry when that move has finished",
+	"usage":                "the command line is invalid (exit status 2)",
+	"failed":               "the operation was attempted and failed, or the daemon does not answer (exit status 1)",
+	"invalid-certificate":  "the caller's certificate is revoked, or is expired or not yet valid by the host's clock",
+	"not-a-member":         "the caller's certificate names a host that is not a member, as far as the answering host knows",
+	"permission-denied":    "the caller is not authenticated, or the caller's role may not send this request",
+	"login-failed":         "the name or the password is wrong, or the account is locked",
+	"password-needed":      "a change of your own password needs your present password",
+	"session-ended":        "the session was idle, its user's account was changed, or an administrator ended it",
+	"no-leader":            "the cluster has no leader at the moment; check that most hosts are running, and retry",
+	"no-quorum":            "too few hosts would stay in service to form a quorum",
+	"busy":                 "another drill is running, the host to reboot still has guests, or the disk is in use",
+	"wrong-host":           "this host cannot handle the request; send it to another host, such as the guest's",
+	"missing-prerequisite": "the host lacks an image, network or firmware that the guest needs",
+	"malformed":            "the request is invalid: a name, text or number is not allowed",
+	"update-required":      "a host's release is too old for this request; update that host first",
+	"unknown-token":        "the site does not know the join token; create a new token",
+	"rate-limited":         "this address has sent too many requests to the enrolment port; retry later",
+	"bus-unreachable":      "the guest could not exchange frames with the station bus from that host",
+	"not-found":            "no host, guest, move or record has that name",
+	"stale":                "the guest or the move has changed since the request was made; check the state and retry",
+	"already-exists":       "the name or file already exists, or the guest already runs on that host",
+	"moving":               "the guest is being moved; retry when the move has finished",
+	"not-in-service":       "the host accepts no guests, because it is out of service or a witness",
+	"host-device":          "the guest uses a device of its host, so it cannot move while it runs",
+	"unhealthy":            "the host is failing, or it is degraded and the move is optional; a user may move guests there",
+	"too-late":             "the move or the drain can no longer be cancelled",
+	"anti-affinity":        "a partner from the guest's redundancy group is on that host",
+	"wrong-hypervisor":     "the host's hypervisor differs from the guest's hypervisor",
+	"partner-moving":       "a partner of the guest is being moved; retry when that move has finished",
 	"partner-down": "no partner of the guest is proved able to trip; see `bumpless status`; " +
 		"an ENGINEER may pass --force",
 	"may-still-run":          "the guest may still run on another host, which has not been proved stopped",

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/ha/replicated"
 )
 
 func TestMoveWaitsForItsDisksWhileTheyMakeProgress(t *testing.T) {
@@ -82,13 +81,5 @@ func TestWritesHaveTheShortLimitOnlyDuringTheStop(t *testing.T) {
 				t.Errorf("%s: %d limits apply; want none", name, r.hurried.Load())
 			}
 		})
-	}
-}
-
-func TestSnapshotThatCannotBeCopiedDoesNotFailAMove(t *testing.T) {
-	h := newTestHost(t)
-	h.CarrySnapshots = func(context.Context, string, string, func(int)) error { return errors.New("no room") }
-	if err := h.carrySnapshots(t.Context(), replicated.Move{}); err != nil {
-		t.Errorf("carrySnapshots() = %v; want nil", err)
 	}
 }

@@ -80,7 +80,6 @@ func newTestHost(t *testing.T) *Host {
 			ResumeLatencies: &ResumeLatencies{},
 			LastMoves:       func(func(string) bool, int, int64) []gatewayapi.Result { return nil },
 			Replicas:        &hurriedReplicas{},
-			CarrySnapshots:  func(context.Context, string, string, func(int)) error { return nil },
 			Instances: instances.New(instances.Deps{
 				OpenDisks: func(context.Context, string, *agent.Claim, bool) (func(), error) {
 					return func() {}, nil

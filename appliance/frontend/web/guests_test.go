@@ -3,7 +3,6 @@ package web
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -85,7 +84,6 @@ func TestPagesEscapeAllText(t *testing.T) {
 	h.setView(v)
 	respondWith(h, api.Explain, []api.Explanation{{Text: markup}})
 	respondWith(h, api.GetDefinition, api.GuestDefinition{Text: markup})
-	respondWith(h, api.ListSnapshots, []api.Snapshot{{Name: markup, Missing: []string{markup}}})
 	respondWith(h, api.GetStatus, v.Status)
 	respondWith(h, api.GetVersions, api.Versions{Running: markup, UpdatingTo: markup})
 	serveRecords(h,
@@ -114,7 +112,6 @@ func TestPagesEscapeAllText(t *testing.T) {
 
 func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 	h, _ := withDaemon(t)
-	respondWith(h, api.ListSnapshots, []api.Snapshot{{Name: "before"}})
 	respondWith(h, api.GetVersions, api.Versions{Running: "1"})
 	v := sampleView()
 	v.Health = []api.HostHealth{{Host: "host-a", Report: health.Report{Findings: []health.Finding{{Component: "fan"}}}}}
@@ -129,7 +126,6 @@ func TestPagesOfferOnlyWhatTheRoleAllows(t *testing.T) {
 		{"/guests/main1", "/main1/stop", operators},
 		{"/guests/main1", "/main1/move", operators},
 		{"/guests/main1", "/main1/console", operators},
-		{"/guests/main1", "/main1/remove-snapshot", api.Engineer},
 		{"/guests/main1", `name="force"`, api.Engineer},
 		{"/health", "/health/accept", operators},
 		{"/drills", "drill-move", operators},
@@ -185,11 +181,6 @@ func TestJobsReportTheirVerdict(t *testing.T) {
 				Record: "host-a-abcd-7", Verdict: audit.Verdict(r.ID)})
 			return nil
 		})
-	respondWith(h, api.TakeSnapshot, api.SnapshotDone{Accepted: api.Accepted{Text: "copying"}, Pending: true})
-	api.Handle(h.mux, api.AwaitSnapshot,
-		func(context.Context, api.Caller, api.SnapshotRequest) (api.SnapshotDone, error) {
-			return api.SnapshotDone{}, errors.New("the disk is full")
-		})
 	b := h.logIn(api.Operator)
 	drill := func(guest string) response {
 		return finishedJob(b, b.post("/drills/run", "kind", "move", "target", guest, confirmField, "/"))
@@ -198,7 +189,6 @@ func TestJobsReportTheirVerdict(t *testing.T) {
 	drill("main2").want(http.StatusOK, `verdict is "failed"`).lacks("Finished.")
 	finishedJob(b, b.post("/backups/verify", "id", "passed")).want(http.StatusOK, "Finished.", "host-a-abcd-7")
 	finishedJob(b, b.post("/backups/verify", "id", "failed")).lacks("Finished.")
-	finishedJob(b, b.post("/guests/hmi/snapshot", confirmField, "/")).want(http.StatusOK, "copying", "disk is full")
 }
 
 func TestOldDataIsNotShownAsHealthy(t *testing.T) {

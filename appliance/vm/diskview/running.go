@@ -51,7 +51,7 @@ func (c Instance) flag() string { return filepath.Join(filepath.Dir(c.Monitor), 
 var inUse sync.Map
 
 // ErrBusy is the error of Open if the instance has an open View.
-var ErrBusy = errors.New("a backup or a snapshot is reading the guest's disks: try again later")
+var ErrBusy = errors.New("another backup is reading the guest's disks: try again later")
 
 // removeTimeout limits the removal of a view by Close.
 const removeTimeout = 20 * time.Second

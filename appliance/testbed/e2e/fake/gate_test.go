@@ -54,7 +54,6 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 		api.StopGuest.Route:          {"guest": guest1},
 		api.RestartGuest.Route:       {"guest": guest1},
 		api.PauseGuest.Route:         {"guest": guest1},
-		api.TakeSnapshot.Route:       {"guest": guest1, "name": "s"},
 		api.Drain.Route:              {"host": hostA},
 		api.RunDrill.Route:           {"kind": "link", "target": hostA},
 		api.RunDisruptiveDrill.Route: {"kind": "failover", "target": guest1},

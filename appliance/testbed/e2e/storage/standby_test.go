@@ -88,10 +88,8 @@ func TestE2ELongStandbyDuringBackupsAndASnapshot(t *testing.T) {
 
 	l.warm(hostB)
 	l.do(hostA, "backup")
-	l.do(hostB, "guest", "snapshot", "vm", "before")
 	l.wrote(hostB, "vm", 0, 0x33)
 	l.movedFrom(l.warm(hostB), hostA)
 	l.mustRead(hostA, 0, 0x33)
 	l.warm(hostA)
-	l.restored(hostA, "before", 0x22)
 }

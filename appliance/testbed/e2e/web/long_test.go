@@ -44,7 +44,6 @@ func TestE2ELongPagesWithFaultsAndFormsAreAccessible(t *testing.T) {
 	daemon.Known = &v.Status
 	link, _ := serve(t, b, &view, func(mux *api.Mux) {
 		daemon.Register(mux)
-		respond(mux, api.ListSnapshots, []api.Snapshot{{Name: "before-update", AtMs: v.AtMs}})
 		respond(mux, api.GetVersions, api.Versions{Running: "1.1", Good: "1.1", Previous: "1.0", UpdatingTo: "1.2"})
 		api.Handle(mux, api.ListBackups,
 			func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {

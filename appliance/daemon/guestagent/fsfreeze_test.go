@@ -1,4 +1,4 @@
-package snapshots
+package guestagent
 
 import (
 	"bufio"
@@ -29,9 +29,8 @@ type fakeGuest struct {
 	clock  time.Duration // offset of the guest's clock from the host's
 }
 
-func (g *fakeGuest) Spec(string) (vm.Spec, bool)        { return vm.Spec{Agent: true}, true }
-func (g *fakeGuest) DaemonSocket(string, uint64) string { return "" }
-func (g *fakeGuest) AgentSocket(string, uint64) string  { return g.socket }
+func (g *fakeGuest) Spec(string) (vm.Spec, bool)       { return vm.Spec{Agent: true}, true }
+func (g *fakeGuest) AgentSocket(string, uint64) string { return g.socket }
 func (g *fakeGuest) Find() ([]vm.Instance, error) {
 	return []vm.Instance{{Guest: "scada", Epoch: 2, Arrived: true}}, nil
 }
@@ -115,16 +114,16 @@ func newTestService(t *testing.T, h Hypervisor) *Service {
 	}
 }
 
-func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
+func TestFileSystemsAreFrozenOnlyDuringBackup(t *testing.T) {
 	for _, c := range []struct {
 		what        string
 		slow, takes time.Duration
 		fails       error
 		why         string // empty if the file systems stay frozen throughout
 	}{
-		{what: "a snapshot"},
-		{what: "a snapshot that fails", fails: errors.New("no space")},
-		{what: "a snapshot that takes long", takes: 300 * time.Millisecond, why: "longer than the guest's budget"},
+		{what: "a backup"},
+		{what: "a backup that fails", fails: errors.New("no space")},
+		{what: "a backup that takes long", takes: 300 * time.Millisecond, why: "longer than the guest's budget"},
 		{
 			what: "a guest that is slow to flush its writes",
 			slow: 300 * time.Millisecond,
@@ -134,7 +133,7 @@ func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 		g := newFakeGuest(t)
 		g.slow = c.slow
 		during, atLimit := false, false
-		_, why, err := newTestService(t, g).withFrozenFS(context.Background(), "scada", 2, 100*time.Millisecond,
+		_, why, err := newTestService(t, g).WithFrozenFS(context.Background(), "scada", 2, 100*time.Millisecond,
 			func() error {
 				during = g.isFrozen()
 				time.Sleep(c.takes)
@@ -143,7 +142,7 @@ func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 			})
 		if !errors.Is(err, c.fails) || (why == nil) != (c.why == "") ||
 			why != nil && !strings.Contains(why.Error(), c.why) {
-			t.Errorf("%s: withFrozenFS() = %v, %v; want %q, %v", c.what, why, err, c.why, c.fails)
+			t.Errorf("%s: WithFrozenFS() = %v, %v; want %q, %v", c.what, why, err, c.why, c.fails)
 		}
 		if g.isFrozen() || c.slow == 0 && !during || c.takes > 0 && atLimit {
 			t.Errorf("%s: frozen at the start %v, after the limit %v, afterwards %v; want only the first", c.what,
@@ -152,12 +151,12 @@ func TestFileSystemsAreFrozenOnlyDuringSnapshot(t *testing.T) {
 	}
 }
 
-func TestSnapshotIsTakenWithoutAgent(t *testing.T) {
+func TestBackupIsTakenWithoutAgent(t *testing.T) {
 	done := false
-	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).withFrozenFS(context.Background(), "scada", 2,
+	_, why, err := newTestService(t, &fakeGuest{socket: "/none"}).WithFrozenFS(context.Background(), "scada", 2,
 		time.Second, func() error { done = true; return nil })
 	if !done || why == nil || err != nil {
-		t.Errorf("withFrozenFS() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err,
+		t.Errorf("WithFrozenFS() = %v, %v, done %v; want it done, and a reason why the guest was not frozen", why, err,
 			done)
 	}
 }

@@ -1,4 +1,4 @@
-package snapshots
+package guestagent
 
 import (
 	"context"
@@ -18,11 +18,13 @@ const (
 	thawRetryDelay = 200 * time.Millisecond
 )
 
-// withFrozenFS freezes the guest's file systems while do runs, for at most limit. It calls do even if freezing fails.
+// WithFrozenFS freezes the guest's file systems while do runs, for at most limit. It calls do even if freezing fails.
 // freezeErr is the reason if the file systems were not frozen throughout, and err is the result of do.
-func (s *Service) withFrozenFS(
+func (s *Service) WithFrozenFS(
 	ctx context.Context, guest string, epoch uint64, limit time.Duration, do func() error,
 ) (held time.Duration, freezeErr, err error) {
+	s.freezing.Store(guest, true)
+	defer s.freezing.Delete(guest)
 	finding, cancel := context.WithTimeout(ctx, agentTimeout)
 	defer cancel()
 	agent, freezeErr := qga.Dial(finding, s.Hypervisor.AgentSocket(guest, epoch))

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/audit"
+	"bumpless/appliance/host/sparse"
 	"bumpless/migrate/link"
 )
 
@@ -19,7 +20,7 @@ import (
 const Version = 1
 
 // ChunkBytes is the size of a chunk. Only the last chunk of a file is smaller.
-const ChunkBytes = 4 << 20
+const ChunkBytes = sparse.ChunkBytes
 
 const (
 	payloadType = "application/vnd.bumpless.backup+json"

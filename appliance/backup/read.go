@@ -12,6 +12,8 @@ import (
 	"io"
 	"io/fs"
 
+	"bumpless/appliance/host/sparse"
+
 	"filippo.io/age"
 )
 
@@ -32,7 +34,7 @@ type Chunk struct {
 
 // Note appends a chunk to f without storing it, unless it has only zeros. It serves to compute a Digest.
 func (f *File) Note(offset int64, chunk []byte) {
-	if !IsZero(chunk) {
+	if !sparse.IsZero(chunk) {
 		f.Chunks = append(f.Chunks, Chunk{Offset: offset, SHA256: hash(chunk)})
 	}
 }

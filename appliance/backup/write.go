@@ -16,6 +16,7 @@ import (
 	"filippo.io/age"
 
 	"bumpless/appliance/audit"
+	"bumpless/appliance/host/sparse"
 )
 
 // Writer adds one backup to a Store. It holds the Store's lock until Close.
@@ -110,14 +111,9 @@ func dataFiles(s Store) (map[string]int64, error) {
 	return sizes, nil
 }
 
-var zeros [ChunkBytes]byte
-
-// IsZero reports whether a chunk has only zeros.
-func IsZero(chunk []byte) bool { return bytes.Equal(chunk, zeros[:len(chunk)]) }
-
 // Put stores a chunk of f, and appends it to f.Chunks. The file belongs to the backup only after Add.
 func (w *Writer) Put(f *File, offset int64, chunk []byte) error {
-	if IsZero(chunk) {
+	if sparse.IsZero(chunk) {
 		return nil
 	}
 	sum := hash(chunk)

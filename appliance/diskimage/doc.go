@@ -4,7 +4,6 @@
 //	STATE_DIR/images/SHA256.image  the complete image
 //	STATE_DIR/images/SHA256.part   the received part of an unfinished upload
 //
-// Uploads are resumable. The receiver first sends the number of bytes that it already has (8 bytes, big-endian).
-// The sender then sends the rest. The receiver replies with one line, a JSON string that is empty if the hash
-// matches and otherwise holds the error.
+// An upload uses package sparse, and can be resumed. The receiver sends the offset from which it needs the file, the
+// sender sends that part, and the receiver sends the result of checking the hash.
 package diskimage

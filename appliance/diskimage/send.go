@@ -1,17 +1,15 @@
 package diskimage
 
 import (
-	"bufio"
+	"context"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/input"
+	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/vm"
 )
 
@@ -57,7 +55,7 @@ func (c *counted) Read(b []byte) (int, error) {
 }
 
 // Send uploads the file at path to a receiver (see Store.Take), resuming where an earlier upload stopped.
-func Send(to io.ReadWriter, i api.Image, path string, progress func(bytes int64)) error {
+func Send(to io.ReadWriteCloser, i api.Image, path string, progress func(bytes int64)) error {
 	f, err := input.Open(path)
 	if err != nil {
 		return err
@@ -67,30 +65,23 @@ func Send(to io.ReadWriter, i api.Image, path string, progress func(bytes int64)
 }
 
 // SendFrom is like Send, for an open file.
-func SendFrom(to io.ReadWriter, i api.Image, f io.ReadSeeker, progress func(bytes int64)) error {
-	var have int64
-	if err := binary.Read(to, binary.BigEndian, &have); err != nil {
-		return fmt.Errorf("send image %s: %w", i.Name, err)
+func SendFrom(to io.ReadWriteCloser, i api.Image, f io.ReadSeeker, progress func(bytes int64)) error {
+	stream := sparse.Stream{ReadWriteCloser: to}
+	start, err := stream.ReceiveNumber()
+	if err == nil && start > i.Bytes {
+		err = fmt.Errorf("the receiver claims to have %d of %d bytes", start, i.Bytes)
 	}
-	if have < 0 || have > i.Bytes {
-		return fmt.Errorf("send image %s: the receiver claims to have %d of %d bytes", i.Name, have, i.Bytes)
+	if err == nil {
+		_, err = f.Seek(start, io.SeekStart)
 	}
-	if _, err := f.Seek(have, io.SeekStart); err != nil {
-		return err
+	if err == nil {
+		err = sparse.Scan(context.Background(), &counted{f, start, progress}, start, i.Bytes, stream.SendChunk)
 	}
-	if _, err := io.CopyN(to, &counted{f, have, progress}, i.Bytes-have); err != nil {
-		return fmt.Errorf("send image %s: %w", i.Name, err)
+	if err == nil {
+		_, err = stream.Confirm()
 	}
-	line, err := bufio.NewReader(io.LimitReader(to, 4<<10)).ReadBytes('\n')
 	if err != nil {
 		return fmt.Errorf("send image %s: %w", i.Name, err)
-	}
-	var text string
-	if err := json.Unmarshal(line, &text); err != nil {
-		return fmt.Errorf("send image %s: invalid reply: %w", i.Name, err)
-	}
-	if text != "" {
-		return errors.New(text)
 	}
 	return nil
 }

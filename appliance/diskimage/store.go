@@ -3,9 +3,6 @@
 package diskimage
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +17,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/atomicfile"
+	"bumpless/appliance/host/sparse"
 )
 
 // Store holds the disk images of one host.
@@ -126,15 +124,12 @@ func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 	}
 	s.receiving[i.SHA256] = true
 	return func(from io.ReadWriteCloser) {
-		err := s.read(i, from)
+		stream := sparse.Stream{ReadWriteCloser: from}
+		err := s.read(i, stream)
 		s.mu.Lock()
 		delete(s.receiving, i.SHA256)
 		s.mu.Unlock()
-		text := ""
-		if err != nil {
-			text = err.Error()
-		}
-		_ = json.NewEncoder(from).Encode(text) // a sender that misses the reply repeats the upload
+		_ = stream.SendResult("", err) // a sender that misses the reply repeats the upload
 	}, nil
 }
 
@@ -158,9 +153,12 @@ func (s *Store) checkSpace(i api.Image) error {
 	return nil
 }
 
-func (s *Store) read(i api.Image, from io.ReadWriter) error {
+func (s *Store) read(i api.Image, from sparse.Stream) error {
 	if info, err := os.Stat(s.Path(i)); err == nil && info.Size() == i.Bytes {
-		if err := binary.Write(from, binary.BigEndian, i.Bytes); err != nil {
+		if err := from.SendNumber(i.Bytes); err != nil {
+			return err
+		}
+		if _, err := from.ReceiveResult(); err != nil {
 			return err
 		}
 		return s.writeMetadata(i)
@@ -170,18 +168,25 @@ func (s *Store) read(i api.Image, from io.ReadWriter) error {
 		return err
 	}
 	defer f.Close()
-	hash := sha256.New()
-	have, err := io.Copy(hash, io.LimitReader(f, i.Bytes))
-	if err == nil {
-		err = binary.Write(from, binary.BigEndian, have)
-	}
-	if err == nil {
-		_, err = io.CopyN(io.MultiWriter(f, hash), from, i.Bytes-have)
-	}
-	if err = errors.Join(err, f.Sync()); err != nil {
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
 		return err
 	}
-	if got := hex.EncodeToString(hash.Sum(nil)); got != i.SHA256 {
+	start := min(size, i.Bytes) / sparse.ChunkBytes * sparse.ChunkBytes
+	if err := f.Truncate(start); err != nil {
+		return err
+	}
+	if err := from.SendNumber(start); err != nil {
+		return err
+	}
+	if err := from.ReceiveFile(f, i.Bytes); err != nil {
+		return err
+	}
+	got, err := Hash(s.part(i), func(int64) {})
+	if err != nil {
+		return err
+	}
+	if got != i.SHA256 {
 		return errors.Join(fmt.Errorf("the received data of image %s has the hash %s, want %s: copy it again", i.Name,
 			got, i.SHA256), os.Remove(s.part(i)))
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/sparse"
 )
 
 func must(t *testing.T, err error) {
@@ -39,7 +40,7 @@ func send(t *testing.T, s *Store, path string, i api.Image, limit int64) (sent i
 	ours, theirs := net.Pipe()
 	done := make(chan struct{})
 	go func() { read(theirs); theirs.Close(); close(done) }()
-	to := io.ReadWriter(ours)
+	to := io.ReadWriteCloser(ours)
 	if limit > 0 {
 		to = &broken{ours, limit}
 	}
@@ -63,9 +64,9 @@ func (b *broken) Write(p []byte) (int, error) {
 }
 
 func TestInterruptedUploadResumes(t *testing.T) {
-	path, i := file(t, "debian", bytes.Repeat([]byte("0123456789abcdef"), 64<<10))
+	path, i := file(t, "debian", bytes.Repeat([]byte("0123456789abcdef"), 320<<10))
 	s := &Store{Dir: t.TempDir()}
-	if _, err := send(t, s, path, i, 512<<10); err == nil {
+	if _, err := send(t, s, path, i, sparse.ChunkBytes+512<<10); err == nil {
 		t.Fatal("an upload over a broken connection succeeded; want an error")
 	}
 	if list, err := s.List(); err != nil || len(list) != 0 {
@@ -76,7 +77,7 @@ func TestInterruptedUploadResumes(t *testing.T) {
 	if have.Size() == 0 {
 		t.Fatal("the store did not keep the partial upload")
 	}
-	if _, err := send(t, s, path, i, i.Bytes-have.Size()+1); err != nil { // the limit allows only the missing bytes
+	if _, err := send(t, s, path, i, i.Bytes-have.Size()+100); err != nil { // the limit allows only the missing bytes
 		t.Fatal(err)
 	}
 	got, err := s.Get("debian")

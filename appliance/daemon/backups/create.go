@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/sparse"
 	"bumpless/ha/replicated"
 )
 
@@ -238,39 +239,26 @@ func (o *operation) receiveGuest(
 		return nil, err
 	}
 	defer conn.Close()
-	idle := time.AfterFunc(idleTimeout, func() { conn.Close() })
+	idle := time.AfterFunc(sparse.IdleTimeout, func() { conn.Close() })
 	defer idle.Stop()
-	next := func(kind byte) (frame, error) {
-		idle.Reset(idleTimeout)
-		f, err := readFrame(conn)
-		if err == nil && f.kind != kind {
-			err = fmt.Errorf("received frame %q, want %q", f.kind, kind)
-		}
-		return f, err
-	}
 	for _, i := range itemsOf(g) {
-		head, err := next(frameFile)
-		if err != nil {
+		file := backup.File{Name: backup.GuestFile(r.Guest, i.name)}
+		if file.Bytes, err = conn.ReceiveNumber(); err != nil {
 			return nil, err
 		}
-		file := backup.File{Name: backup.GuestFile(r.Guest, i.name), Bytes: head.number}
-		for offset := int64(0); offset < file.Bytes; offset += backup.ChunkBytes {
-			chunk, err := next(frameChunk)
-			if err != nil {
-				return nil, err
+		if err := conn.ReceiveChunks(file.Bytes, func(offset int64, chunk []byte) error {
+			idle.Reset(sparse.IdleTimeout)
+			if err := w.Put(&file, offset, chunk); err != nil {
+				return storeError{err}
 			}
-			if n := int64(len(chunk.data)); string(head.data) != i.name || chunk.number != offset ||
-				n > 0 && n != min(backup.ChunkBytes, file.Bytes-offset) {
-				return nil, fmt.Errorf("%s: received a wrong chunk at offset %d", i.path, offset)
-			}
-			if err := w.Put(&file, offset, chunk.data); err != nil {
-				return nil, storeError{err}
-			}
-			o.read(ctx, int64(len(chunk.data)))
+			o.read(ctx, int64(len(chunk)))
 			o.progress("read "+file.Name, offset, file.Bytes)
+			return nil
+		}); err != nil {
+			return nil, err
 		}
 		files = append(files, file)
 	}
-	_, err = next(frameDone)
+	_, err = conn.ReceiveResult()
 	return files, err
 }

@@ -16,6 +16,7 @@ import (
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/background"
+	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/ha/replicated"
@@ -23,11 +24,11 @@ import (
 
 // restoreFile handles api.PeerRestoreFile:
 //
-//	this host   frameDone if it needs no file; the stream then ends. Otherwise frameWanted.
-//	caller      the chunks, and frameDone
-//	this host   frameDone, when it has written the scratch file and read it back
-//	caller      frameCommit, or it closes the stream, which deletes the scratch file
-//	this host   frameDone, when the file is in its place
+//	this host   0 if it needs no file, followed by its result. Otherwise 1.
+//	caller      the file
+//	this host   its result, when it has written the scratch file and read it back
+//	caller      a confirmation, or it closes the stream, which deletes the scratch file
+//	this host   its result, when the file is in its place
 func (s *Service) restoreFile(
 	_ context.Context, _ api.Caller, r api.RestoreFileRequest,
 ) (func(io.ReadWriteCloser), error) {
@@ -37,13 +38,13 @@ func (s *Service) restoreFile(
 	}
 	return func(conn io.ReadWriteCloser) {
 		defer conn.Close()
-		note, err := s.receiveFile(context.Background(), conn, r)
-		finish(conn, note, err)
+		stream := sparse.Stream{ReadWriteCloser: conn}
+		_ = stream.SendResult(s.receiveFile(context.Background(), stream, r)) // the peer may be gone
 	}, nil
 }
 
 // receiveFile returns the result of the last step, after it has deleted its scratch files.
-func (s *Service) receiveFile(ctx context.Context, conn io.ReadWriteCloser, r api.RestoreFileRequest) (string, error) {
+func (s *Service) receiveFile(ctx context.Context, conn sparse.Stream, r api.RestoreFileRequest) (string, error) {
 	info, err := os.Stat(r.Path)
 	exists := err == nil
 	regular := exists && info.Mode().IsRegular()
@@ -52,12 +53,12 @@ func (s *Service) receiveFile(ctx context.Context, conn io.ReadWriteCloser, r ap
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return "", err
 	case exists && r.Format == "" && s.matches(ctx, r.Path, r) == nil:
-		return "", nil
+		return "", conn.SendNumber(0)
 	case exists && !regular:
 		return "", errors.New("it is a device, which a restore does not overwrite: " +
 			"write the output of `bumpless backup extract` to it")
 	case exists && r.Keep:
-		return "it differs from the backup, and is kept because other guests use it", nil
+		return "it differs from the backup, and is kept because other guests use it", conn.SendNumber(0)
 	}
 	store := diskmark.In(s.Config.Current().Site)
 	disk := vm.Disk{Path: r.Path, Format: r.Format, SizeMiB: int(r.Bytes >> 20)}
@@ -84,11 +85,8 @@ func (s *Service) receiveFile(ctx context.Context, conn io.ReadWriteCloser, r ap
 	if err := s.fill(ctx, conn, scratch, r); err != nil || r.Drill {
 		return "", err
 	}
-	if !finish(conn, "", nil) {
-		return "", io.ErrClosedPipe
-	}
-	if f, err := readFrame(conn); err != nil || f.kind != frameCommit {
-		return "", errors.Join(err, errors.New("the restore was given up"))
+	if _, err := conn.Confirm(); err != nil {
+		return "", fmt.Errorf("the restore was given up: %w", err)
 	}
 	if r.Format == "" && s.matches(ctx, r.Path, r) == nil {
 		return "", nil // another server has restored the file on shared storage
@@ -113,7 +111,7 @@ func (s *Service) receiveFile(ctx context.Context, conn io.ReadWriteCloser, r ap
 const closeTimeout = 30 * time.Second
 
 // fill receives the chunks into the empty file at path, converts it to the disk's format, and checks the result.
-func (s *Service) fill(ctx context.Context, conn io.ReadWriteCloser, path string, r api.RestoreFileRequest) error {
+func (s *Service) fill(ctx context.Context, conn sparse.Stream, path string, r api.RestoreFileRequest) error {
 	raw := path
 	if r.Format == config.FormatQcow2 {
 		raw += ".raw"
@@ -124,27 +122,10 @@ func (s *Service) fill(ctx context.Context, conn io.ReadWriteCloser, path string
 		return err
 	}
 	defer f.Close()
-	if err := errors.Join(f.Truncate(r.Bytes), writeFrame(conn, frame{kind: frameWanted})); err != nil {
+	if err := conn.SendNumber(1); err != nil {
 		return err
 	}
-	var failed error // reported after the last chunk, because the caller reads nothing before
-	for {
-		chunk, err := readFrame(conn)
-		if err != nil {
-			return err
-		}
-		if chunk.kind == frameDone {
-			break
-		}
-		if chunk.kind != frameChunk || chunk.number > r.Bytes-int64(len(chunk.data)) {
-			return errors.New("a chunk is outside the file")
-		}
-		if failed == nil {
-			_, failed = f.WriteAt(chunk.data, chunk.number)
-			failed = errors.Join(failed, f.Sync()) // one large flush would delay the guests' writes
-		}
-	}
-	if err := errors.Join(failed, f.Sync()); err != nil {
+	if err := conn.ReceiveFile(f, r.Bytes); err != nil {
 		return err
 	}
 	if raw != path {
@@ -165,7 +146,7 @@ func (s *Service) matches(ctx context.Context, path string, r api.RestoreFileReq
 	}
 	defer c.Close()
 	found := backup.File{Bytes: c.size}
-	if err := scan(ctx, c, func(offset int64, chunk []byte) error {
+	if err := c.scan(ctx, func(offset int64, chunk []byte) error {
 		found.Note(offset, chunk)
 		return nil
 	}); err != nil {

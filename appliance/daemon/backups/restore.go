@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"reflect"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/replicated"
 )
@@ -158,7 +158,7 @@ func (p *plan) readGuest(ctx context.Context, name string) (g savedGuest, err er
 
 // stagedFile is a scratch file that a host is ready to put in its place.
 type stagedFile struct {
-	conn       io.ReadWriteCloser
+	conn       sparse.Stream
 	host, path string
 }
 
@@ -183,15 +183,14 @@ func (o *operation) stage(
 	if err != nil {
 		return nil, fmt.Errorf("%s on host %s: %v", i.path, host, err)
 	}
-	answer, err := readFrame(conn)
-	wanted := err == nil && answer.kind == frameWanted
+	answer, err := conn.ReceiveNumber()
+	wanted, note := answer > 0, ""
 	if wanted {
-		err = o.readFile(ctx, p, file, func(offset int64, chunk []byte) error {
-			return writeFrame(conn, frame{frameChunk, offset, chunk})
-		})
-		if err == nil {
-			_, err = request(conn, frameDone)
+		if err = o.readFile(ctx, p, file, conn.SendChunk); err == nil {
+			_, err = conn.Confirm()
 		}
+	} else if err == nil {
+		note, err = conn.ReceiveResult()
 	}
 	if err != nil || !wanted || drill {
 		conn.Close()
@@ -202,8 +201,8 @@ func (o *operation) stage(
 	case wanted:
 		o.step("wrote %s (%s) to a scratch file on host %s, and read it back unchanged", file.Name,
 			size(file.Bytes), host)
-	case len(answer.data) > 0:
-		o.step("%s on host %s: %s", i.path, host, answer.data)
+	case note != "":
+		o.step("%s on host %s: %s", i.path, host, note)
 	}
 	if !wanted || drill {
 		return nil, nil
@@ -211,16 +210,7 @@ func (o *operation) stage(
 	return &stagedFile{conn, host, i.path}, nil
 }
 
-// request sends a frame without data, and returns the note of the answer.
-func request(conn io.ReadWriteCloser, kind byte) (string, error) {
-	if err := writeFrame(conn, frame{kind: kind}); err != nil {
-		return "", err
-	}
-	answer, err := readFrame(conn)
-	return string(answer.data), err
-}
-
-func (o *operation) readFile(ctx context.Context, p *plan, f backup.File, write func(int64, []byte) error) error {
+func (o *operation) readFile(ctx context.Context, p *plan, f backup.File, write sparse.Visitor) error {
 	return p.reader.Read(ctx, f, func(offset int64, chunk []byte) error {
 		o.read(ctx, int64(len(chunk)))
 		o.progress("restore "+f.Name, offset, f.Bytes)
@@ -348,7 +338,7 @@ func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile) er
 		}
 	}
 	for _, f := range staged {
-		note, err := request(f.conn, frameCommit)
+		note, err := f.conn.Confirm()
 		if err != nil {
 			return fmt.Errorf("%s on host %s: %w", f.path, f.host, err)
 		}

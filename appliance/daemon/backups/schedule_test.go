@@ -1,13 +1,11 @@
 package backups
 
 import (
-	"bytes"
 	"fmt"
 	"testing"
 	"time"
 
 	"bumpless/appliance/audit"
-	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
 )
 
@@ -59,14 +57,4 @@ func TestScheduleAndAlarmsFollowTheRecords(t *testing.T) {
 				c.alarms)
 		}
 	}
-}
-
-func FuzzFrame(f *testing.F) {
-	f.Add([]byte("C\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x01x"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if got, err := readFrame(bytes.NewReader(b)); err == nil && (got.number < 0 ||
-			len(got.data) > backup.ChunkBytes) {
-			t.Errorf("readFrame() accepts the number %d and %d bytes", got.number, len(got.data))
-		}
-	})
 }

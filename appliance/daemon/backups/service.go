@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -384,7 +385,7 @@ func (o *operation) read(ctx context.Context, n int64) {
 // openStream opens a stream to a host, which may be this one. The stream is closed when ctx ends.
 func openStream[In any](
 	ctx context.Context, s *Service, host string, e api.Stream[In], in In,
-) (io.ReadWriteCloser, error) {
+) (sparse.Stream, error) {
 	opening, cancel := context.WithTimeout(ctx, api.CallTimeout)
 	defer cancel()
 	var conn io.ReadWriteCloser
@@ -395,10 +396,10 @@ func openStream[In any](
 		conn, err = rpc.OpenOverLAN(opening, s.Cluster.Peer(host), e, in, len(at.Addresses()))
 	}
 	if err != nil {
-		return nil, err
+		return sparse.Stream{}, err
 	}
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	return closer{conn, func() { stop() }}, nil
+	return sparse.Stream{ReadWriteCloser: closer{conn, func() { stop() }}}, nil
 }
 
 // size formats a number of bytes.

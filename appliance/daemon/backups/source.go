@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/sparse"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/appliance/vm/diskview"
@@ -40,6 +41,17 @@ func itemsOf(g config.Guest) (list []item) {
 	}
 	list = append(list, item{"kernel", g.Kernel, -1}, item{"initrd", g.Initrd, -1})
 	return slices.DeleteFunc(list, func(i item) bool { return i.path == "" })
+}
+
+// content is an open file or disk.
+type content struct {
+	io.ReaderAt
+	io.Closer
+	size int64
+}
+
+func (c content) scan(ctx context.Context, visit sparse.Visitor) error {
+	return sparse.Scan(ctx, io.NewSectionReader(c, 0, c.size), 0, c.size, visit)
 }
 
 // open opens a file or a block device that no guest writes to. If d has a format, it returns what a guest would read.
@@ -133,17 +145,19 @@ func (s *Service) RemoveViews(ctx context.Context) {
 	}
 }
 
-// readGuest handles api.PeerReadGuest. It sends a frameFile and the chunks for each of the guest's items.
+// readGuest handles api.PeerReadGuest. It sends the size and the content of each of the guest's items, and then its
+// result.
 func (s *Service) readGuest(
 	_ context.Context, _ api.Caller, r api.ReadGuestRequest,
 ) (func(io.ReadWriteCloser), error) {
 	return func(conn io.ReadWriteCloser) {
 		defer conn.Close()
-		finish(conn, "", s.sendGuest(conn, r))
+		stream := sparse.Stream{ReadWriteCloser: conn}
+		_ = stream.SendResult("", s.sendGuest(stream, r)) // the peer may be gone
 	}, nil
 }
 
-func (s *Service) sendGuest(conn io.ReadWriteCloser, r api.ReadGuestRequest) error {
+func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	go func() {
@@ -249,7 +263,7 @@ func (s *Service) openView(
 }
 
 func (s *Service) sendItem(
-	ctx context.Context, conn io.WriteCloser, i item, disks []vm.Disk, view *diskview.View,
+	ctx context.Context, conn sparse.Stream, i item, disks []vm.Disk, view *diskview.View,
 ) error {
 	var c content
 	if i.disk >= 0 && view != nil {
@@ -269,10 +283,11 @@ func (s *Service) sendItem(
 		}
 	}
 	defer c.Close()
-	if err := writeFrame(conn, frame{frameFile, c.size, []byte(i.name)}); err != nil {
+	if err := conn.SendNumber(c.size); err != nil {
 		return err
 	}
-	return scan(ctx, c, func(offset int64, chunk []byte) error {
-		return writeFrame(conn, frame{frameChunk, offset, chunk})
-	})
+	if err := c.scan(ctx, conn.SendChunk); err != nil {
+		return err
+	}
+	return conn.SendResult("", nil)
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/ed25519"
 	"crypto/sha256"
 	"crypto/tls"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -21,6 +20,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/sparse"
 	"bumpless/image/bundle"
 )
 
@@ -192,17 +192,21 @@ const uploadedDomain = `<domain type="kvm"><name>New</name><memory unit="MiB">64
 
 func TestAddGuestUploadsItsDisk(t *testing.T) {
 	h, daemon := withDaemon(t)
-	disk := bytes.Repeat([]byte("0123456789"), 350_000) // several parts, and a short last part
+	disk := bytes.Repeat([]byte("0123456789"), 750_000) // several parts, and a short last part
 	var stored atomic.Value
 	api.Handle(h.mux, api.UploadImage,
 		func(_ context.Context, by api.Caller, i api.Image) (func(io.ReadWriteCloser), error) {
 			return func(c io.ReadWriteCloser) {
 				defer c.Close()
-				const resumeAt = uploadPart + 7
-				binary.Write(c, binary.BigEndian, int64(resumeAt))
-				rest, _ := io.ReadAll(io.LimitReader(c, i.Bytes-resumeAt))
+				const resumeAt = sparse.ChunkBytes
+				stream, rest := sparse.Stream{ReadWriteCloser: c}, []byte{}
+				stream.SendNumber(resumeAt)
+				err := stream.ReceiveChunks(i.Bytes, func(_ int64, chunk []byte) error {
+					rest = append(rest, chunk...)
+					return nil
+				})
 				stored.Store(fmt.Sprint(by.Name, " ", i.SHA256, " ", bytes.Equal(rest, disk[resumeAt:])))
-				fmt.Fprintln(c, `""`)
+				stream.SendResult("", err)
 			}, nil
 		})
 	for _, e := range []api.Watch[api.ImageRequest, api.ImageLine]{api.CopyImage, api.CreateDisks, api.RemoveImage} {

@@ -301,7 +301,7 @@ func errorReference(t *testing.T, p *page) {
 
 	used := map[string]bool{"usage": true, api.SessionEnded: true, api.NotAMember: true, api.RateLimited: true}
 	used[api.PasswordNeeded] = true
-	pattern := regexp.MustCompile(`(?:\bCode = |Refusal\{\s*Code: +|[rR]efuse\(\s*)"([a-z-]+)"`)
+	pattern := regexp.MustCompile(`(?:\bCode = |Refusal\{\s*Code: +|[rR]efusef?\(\s*)"([a-z-]+)"`)
 	for dir, pkg := range packages(t) {
 		if !matches(dir, "appliance", "ha/replicated") || matches(dir, "appliance/testbed") {
 			continue

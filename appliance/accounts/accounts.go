@@ -10,7 +10,6 @@ package accounts
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -25,12 +24,10 @@ const (
 )
 
 // errRefused is the response to every failed login. It does not reveal whether the account exists or is locked.
-var errRefused = &api.Refusal{
-	Code: "login-failed",
-	Text: fmt.Sprintf("the name or the password is wrong, or the account is locked; "+
+var errRefused = api.Refusef("login-failed",
+	"the name or the password is wrong, or the account is locked; "+
 		"%d wrong passwords lock an account for %.0f to %.0f minutes", freeTries, firstLock.Minutes(),
-		longestLock.Minutes()),
-}
+	longestLock.Minutes())
 
 // Accounts handles api.LogIn and api.WebLogIn.
 type Accounts struct {

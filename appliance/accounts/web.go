@@ -18,10 +18,8 @@ const LinkLifetime = time.Minute
 // maxLinks is the number of unused login links that one user may have.
 const maxLinks = 16
 
-var errBadLink = &api.Refusal{
-	Code: "login-failed",
-	Text: "the login link has expired or was already used; run `bumpless web` for a new link",
-}
+var errBadLink = api.Refusef("login-failed",
+	"the login link has expired or was already used; run `bumpless web` for a new link")
 
 // links holds the login links that have not been used.
 type links struct {

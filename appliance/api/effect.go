@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -96,9 +95,6 @@ func (c Caller) Require(e Effect, what string) error {
 		return nil
 	}
 	rule, _ := e.rule() // no role has an unknown effect
-	return &Refusal{
-		Code: "permission-denied",
-		Text: fmt.Sprintf("%s has the role %s: %s needs the role %s (effect %s)", c.Name, c.Role, what,
-			strings.Join(rule.Roles, " or "), e),
-	}
+	return Refusef("permission-denied", "%s has the role %s: %s needs the role %s (effect %s)", c.Name, c.Role, what,
+		strings.Join(rule.Roles, " or "), e)
 }

@@ -172,5 +172,5 @@ func decodeInto(request []byte, into any) (err error) {
 			err = errors.New("data follows the request")
 		}
 	}
-	return &Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
+	return Refusef("malformed", "invalid request: %v", err)
 }

@@ -1,5 +1,11 @@
 package api
 
+import (
+	"fmt"
+
+	"bumpless/ha/replicated"
+)
+
 // Endpoints that move guests and change the cluster.
 var (
 	Move = endpoint[MoveRequest, Accepted](Route{
@@ -140,3 +146,8 @@ type Refusal struct {
 }
 
 func (r *Refusal) Error() string { return "refused: " + r.Text }
+
+// Refusef returns a *Refusal with the given code. It formats the text like fmt.Sprintf.
+func Refusef(code replicated.Code, format string, args ...any) error {
+	return &Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
+}

@@ -69,10 +69,7 @@ func (r *Route) Allow(c Caller) error {
 	if slices.Contains(r.Roles, c.Role) {
 		return nil
 	}
-	return &Refusal{
-		Code: "permission-denied",
-		Text: fmt.Sprintf("%s has the role %s; %s needs one of %v", c.Name, c.Role, r.Name, r.Roles),
-	}
+	return Refusef("permission-denied", "%s has the role %s; %s needs one of %v", c.Name, c.Role, r.Name, r.Roles)
 }
 
 // Authorise is like Allow, and also requires the effects that the content of a user's request adds.

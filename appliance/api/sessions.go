@@ -59,7 +59,7 @@ type OpenSession struct {
 // SessionEnded is the code of the refusal with which the daemon ends a session.
 const SessionEnded = "session-ended"
 
-var errAccountChanged = &Refusal{Code: SessionEnded, Text: "the session has ended, because your account was changed"}
+var errAccountChanged = Refusef(SessionEnded, "the session has ended, because your account was changed")
 
 // sessionCheckInterval is the interval at which an open session is compared with the configuration.
 const sessionCheckInterval = time.Second
@@ -97,7 +97,7 @@ func (m *Mux) Sessions(r EndSessionsRequest) (list []OpenSession) {
 		s.IdleS = int(time.Since(t.active).Seconds())
 		list = append(list, s)
 		if !r.DryRun {
-			t.end(&Refusal{Code: SessionEnded, Text: "an administrator has ended this session"})
+			t.end(Refusef(SessionEnded, "an administrator has ended this session"))
 		}
 	}
 	return list
@@ -146,10 +146,8 @@ func (s *Session) supervise(ctx context.Context, t *tracked, request []byte) {
 		if _, err := s.authorise(t.route, request); err != nil || !s.mux.sessions.stillValid(t) {
 			t.end(errAccountChanged)
 		} else if limit > 0 && s.mux.sessions.idle(t) >= limit {
-			t.end(&Refusal{
-				Code: SessionEnded,
-				Text: fmt.Sprintf("the session has ended, because it was idle for %v (access.idle_timeout_s)", limit),
-			})
+			t.end(Refusef(SessionEnded,
+				"the session has ended, because it was idle for %v (access.idle_timeout_s)", limit))
 		}
 	}
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"encoding/json"
-	"fmt"
 )
 
 // Endpoints for front ends that have users of their own, such as the serial console.
@@ -71,11 +70,9 @@ func (m *Mux) identify(c Caller) (Caller, error) {
 		return c, nil
 	}
 	if !c.Covers(account.Role) {
-		return c, &Refusal{
-			Code: "permission-denied",
-			Text: fmt.Sprintf("%s has authenticated with the role %s, but the account in the configuration has the "+
-				"role %s: use a certificate with that role, or correct the account", c.Name, c.Role, account.Role),
-		}
+		return c, Refusef("permission-denied",
+			"%s has authenticated with the role %s, but the account in the configuration has the role %s: "+
+				"use a certificate with that role, or correct the account", c.Name, c.Role, account.Role)
 	}
 	c.Role = account.Role
 	return c, nil

@@ -62,7 +62,7 @@ type WebCheck struct {
 // maxWebSessions is the number of web sessions that one user may have on a host.
 const maxWebSessions = 32
 
-var errNoWebSession = &Refusal{Code: SessionEnded, Text: "your session has ended; log in again"}
+var errNoWebSession = Refusef(SessionEnded, "your session has ended; log in again")
 
 // webSession is the part of a tracked session that only sessions of the web page have.
 type webSession struct {
@@ -92,7 +92,7 @@ func (m *Mux) StartWebSession(user Caller, origin string, valid func() bool) Web
 	})
 	if len(own) > maxWebSessions {
 		slices.MinFunc(own, func(a, b *tracked) int { return a.active.Compare(b.active) }).
-			end(&Refusal{Code: SessionEnded, Text: "the user has too many sessions"})
+			end(Refusef(SessionEnded, "the user has too many sessions"))
 	}
 	return WebToken{token}
 }
@@ -121,7 +121,7 @@ func (m *Mux) AuthenticateWeb(token string, r *Route) (Caller, error) {
 	}
 	user, err := m.WebUser(WebCheck{WebToken: WebToken{token}})
 	if err == nil && r == GetWebLink.Route { // a link would let a stolen token outlive its session
-		err = &Refusal{Code: "permission-denied", Text: "a session of the web page cannot create a login link"}
+		err = Refusef("permission-denied", "a session of the web page cannot create a login link")
 	}
 	return user, err
 }
@@ -145,7 +145,7 @@ func (m *Mux) WebUser(c WebCheck) (Caller, error) {
 // EndWebSession ends a session of the web page. It does nothing if there is no such session.
 func (m *Mux) EndWebSession(token WebToken) {
 	if t := m.sessions.findWeb(token); t != nil {
-		t.end(&Refusal{Code: SessionEnded, Text: "the user has logged out"})
+		t.end(Refusef(SessionEnded, "the user has logged out"))
 	}
 }
 

@@ -241,7 +241,7 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 			}
 		}
 		if len(names) == 0 {
-			return commands.Refuse("not-found", "backup %s has no guest %.80q", b.ID, guest)
+			return api.Refusef("not-found", "backup %s has no guest %.80q", b.ID, guest)
 		}
 		return v.Answer("backup", "files", names, func() {
 			v.Screen.Printf("%s %s of backup %s\n", map[bool]string{false: "wrote", true: "would write"}[dryRun],

@@ -88,7 +88,7 @@ func (v *localCommands) cloneOf(
 		return made, err
 	}
 	if made, err = importer.Clone(g, as); err != nil {
-		return made, commands.Refuse("malformed", "guest %s cannot be cloned:\n%v", name, err)
+		return made, api.Refusef("malformed", "guest %s cannot be cloned:\n%v", name, err)
 	}
 	for _, c := range made.Copies {
 		if err := checkCopy(c.From, made.Guest.Disks[c.Disk].Path); err != nil {
@@ -104,14 +104,14 @@ func (v *localCommands) mayClone(s api.Status, was api.GuestDefinition, as strin
 	for _, g := range s.Guests {
 		switch {
 		case g.Name == as:
-			return commands.Refuse("already-exists", "guest %s already exists: give the clone another name", as)
+			return api.Refusef("already-exists", "guest %s already exists: give the clone another name", as)
 		case g.Name == was.Guest && (g.WantRunning || len(g.MayRun) > 0):
-			return commands.Refuse("busy", "guest %s is not stopped, so its disks may change: run `%sstop %s` first",
+			return api.Refusef("busy", "guest %s is not stopped, so its disks may change: run `%sstop %s` first",
 				g.Name, v.Prefix, g.Name)
 		}
 	}
 	if was.DiskHost != "" && was.DiskHost != s.Host {
-		return commands.Refuse("disk-elsewhere", "the current disks of guest %s are on host %s: run the command there",
+		return api.Refusef("disk-elsewhere", "the current disks of guest %s are on host %s: run the command there",
 			was.Guest, was.DiskHost)
 	}
 	return nil
@@ -122,16 +122,16 @@ func checkCopy(from, to string) error {
 	info, err := os.Stat(from)
 	switch {
 	case err != nil:
-		return commands.Refuse("missing-prerequisite",
+		return api.Refusef("missing-prerequisite",
 			"disk %s cannot be read here (%v): run the command on the server that has it", from, err)
 	case !info.Mode().IsRegular():
-		return commands.Refuse("malformed",
+		return api.Refusef("malformed",
 			"disk %s is a block device: copy it with `qemu-img convert`, "+
 				"then add the clone from a definition that names the copy (see `bumpless guest export`)",
 			from)
 	}
 	if _, err := os.Stat(to); !errors.Is(err, fs.ErrNotExist) {
-		return commands.Refuse("already-exists",
+		return api.Refusef("already-exists",
 			"%s already exists, so disk %s cannot be copied there: remove the file if nothing needs it", to, from)
 	}
 	return nil

@@ -95,12 +95,12 @@ func (v *localCommands) applyConfig(
 ) error {
 	site, err := config.Parse(from.Name, from.Text)
 	if err != nil {
-		return commands.Refuse("malformed", "%v", err)
+		return api.Refusef("malformed", "%v", err)
 	}
 	r := api.ApplyConfigRequest{Text: string(from.Text), File: from.Name}
 	if slices.ContainsFunc(site.Guests, refersToSCD) {
 		if site, err = expandSCD(site, dir); err != nil {
-			return commands.Refuse("malformed", "%v", err)
+			return api.Refusef("malformed", "%v", err)
 		}
 		r.Text, r.File = string(site.YAML()), from.Name+" (with the streams of its SCL files)"
 	}
@@ -169,7 +169,7 @@ func (v *localCommands) expandDefinition(ctx context.Context, r *api.GuestReques
 		g, err = stationbus.ExpandSCD(g, input.Files{}, dir)
 	}
 	if err != nil {
-		return commands.Refuse("malformed", "%v", err)
+		return api.Refusef("malformed", "%v", err)
 	}
 	r.Definition, r.File = string(g.YAML()), r.File+" (with the streams of its SCL files)"
 	return nil

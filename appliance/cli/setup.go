@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
@@ -37,7 +38,7 @@ cluster. After that, FILE is not read again: use ` + "`bumpless config edit` or 
 			}
 			err = config.Setup(t.hostFilePath(), site, force)
 			if errors.Is(err, config.ErrAlreadyMember) {
-				return commands.Refuse("already-exists",
+				return api.Refusef("already-exists",
 					"%v: change it with `bumpless config apply %s`, or pass --force to set this host up again", err,
 					args[0])
 			}

@@ -29,10 +29,10 @@ func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequ
 	site := s.Config.Current()
 	g, err := site.ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
-		return refuse("malformed", "%v", err)
+		return api.Refusef("malformed", "%v", err)
 	}
 	if g.PreferredHost == "" && !slices.Contains(site.Servers(), s.Self) {
-		return refuse("missing-prerequisite",
+		return api.Refusef("missing-prerequisite",
 			"host %s runs no guests: set preferred_host, or send the request to a server", s.Self)
 	}
 	g.PreferredHost = cmp.Or(g.PreferredHost, s.Self)
@@ -84,7 +84,7 @@ func (s *Service) isCopyOf(ctx context.Context, d config.Disk, i api.Image) bool
 func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r api.ImageRequest,
 	progress func(api.ImageLine)) error {
 	if err := s.Config.Current().CheckDiskPath(d.Path); err != nil {
-		return refuse("not-allowed", "host %s: disk %v", s.Self, err)
+		return api.Refusef("not-allowed", "host %s: disk %v", s.Self, err)
 	}
 	i, err := s.Get(d.Image)
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r a
 	switch {
 	case !exists(d.Path):
 	case !s.isLeftover(d.Path):
-		return refuse("already-exists",
+		return api.Refusef("already-exists",
 			"disk %s already exists on host %s: remove it, or leave `image` out to use the existing disk", d.Path,
 			s.Self)
 	case s.isCopyOf(ctx, d, i):
@@ -105,7 +105,7 @@ func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r a
 		}
 		return s.imageOf(d, 0).Unmark()
 	case !r.Replace:
-		return refuse("already-exists", "disk %s on host %s has the data of a removed guest: "+
+		return api.Refusef("already-exists", "disk %s on host %s has the data of a removed guest: "+
 			"pass --replace-disks to set it aside, or give the new guest another name", d.Path, s.Self)
 	}
 	return s.Recreate(ctx, d, guest, "a new guest's disk has replaced it", r.DryRun, progress)
@@ -114,7 +114,7 @@ func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r a
 // checkSource returns a refusal unless qemu-img may read the image in its declared format.
 func (s *Service) checkSource(i api.Image) error {
 	if format, err := importer.ImageFormat(s.Path(i)); err != nil || format != i.Format {
-		return refuse("malformed", "image %s is %s, but is declared as %s: %v", i.Name, format, i.Format, err)
+		return api.Refusef("malformed", "image %s is %s, but is declared as %s: %v", i.Name, format, i.Format, err)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (s *Service) Recreate(
 	}
 	image := s.imageOf(d, max(d.SizeMiB, int(i.Bytes>>20)))
 	if err := image.Fits(); err != nil {
-		return refuse("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
+		return api.Refusef("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
 	}
 	line := api.ImageLine{Host: s.Self, Phase: "make", Total: i.Bytes}
 	if progress(line); dryRun {

@@ -28,7 +28,7 @@ func Hash(path string, progress func(bytes int64)) (string, error) {
 func HashOf(f input.File, progress func(bytes int64)) (string, error) {
 	if f.Local != nil {
 		if used, err := vm.InUse(f.Local); err == nil && used {
-			return "", refuse("busy",
+			return "", api.Refusef("busy",
 				"%s is in use by a virtual machine: shut the machine down first (for a guest of this site, "+
 					"run `bumpless stop`)", f.Path)
 		}
@@ -84,8 +84,4 @@ func SendFrom(to io.ReadWriteCloser, i api.Image, f io.ReadSeeker, progress func
 		return fmt.Errorf("send image %s: %w", i.Name, err)
 	}
 	return nil
-}
-
-func refuse(code, format string, args ...any) error {
-	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
 }

@@ -77,7 +77,7 @@ func (s *Service) listOf(ctx context.Context, host string) ([]api.Image, error) 
 // TakeImage handles api.UploadImage.
 func (s *Service) TakeImage(_ context.Context, _ api.Caller, i api.Image) (func(io.ReadWriteCloser), error) {
 	if !slices.Contains(s.Config.Current().Servers(), s.Self) {
-		return nil, refuse("not-in-service",
+		return nil, api.Refusef("not-in-service",
 			"host %s runs no guests and stores no images: send the request to a server", s.Self)
 	}
 	return s.Take(i)
@@ -105,7 +105,7 @@ func (s *Service) onEachServer(
 		}
 		n := slices.IndexFunc(all, func(i api.Image) bool { return i.Name == r.Image })
 		if n < 0 {
-			return refuse("not-found", "no server has an image %.80q: see `bumpless image list`", r.Image)
+			return api.Refusef("not-found", "no server has an image %.80q: see `bumpless image list`", r.Image)
 		}
 		var errs []error
 		for _, host := range all[n].Hosts {

@@ -39,13 +39,13 @@ var (
 func check(i api.Image) error {
 	switch {
 	case !goodName.MatchString(i.Name):
-		return refuse("malformed",
+		return api.Refusef("malformed",
 			"%.80q is not a valid image name: want 1 to 32 of a-z, 0-9 and -, with no - at the start or end", i.Name)
 	case !goodHash.MatchString(i.SHA256) || i.Bytes <= 0:
-		return refuse("malformed",
+		return api.Refusef("malformed",
 			"image %s has %d bytes and the hash %.80q: want a SHA-256 in hex", i.Name, i.Bytes, i.SHA256)
 	case i.Format != "raw" && i.Format != "qcow2":
-		return refuse("malformed", "image %s has the format %.20q: want raw or qcow2", i.Name, i.Format)
+		return api.Refusef("malformed", "image %s has the format %.20q: want raw or qcow2", i.Name, i.Format)
 	}
 	return nil
 }
@@ -92,7 +92,7 @@ func (s *Store) Get(name string) (api.Image, error) {
 		}
 	}
 	if err == nil {
-		err = refuse("not-found", "this host has no image %.80q: see `bumpless image list`", name)
+		err = api.Refusef("not-found", "this host has no image %.80q: see `bumpless image list`", name)
 	}
 	return api.Image{}, err
 }
@@ -104,7 +104,7 @@ func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 		return nil, err
 	}
 	if had, err := s.Get(i.Name); err == nil && had.SHA256 != i.SHA256 {
-		return nil, refuse("already-exists",
+		return nil, api.Refusef("already-exists",
 			"another image is named %s: remove it (`bumpless image remove %s`), or give this one another --name",
 			i.Name, i.Name)
 	}
@@ -117,7 +117,7 @@ func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.receiving[i.SHA256] {
-		return nil, refuse("busy", "image %s is already being copied to this host", i.Name)
+		return nil, api.Refusef("busy", "image %s is already being copied to this host", i.Name)
 	}
 	if s.receiving == nil {
 		s.receiving = map[string]bool{}
@@ -146,7 +146,7 @@ func (s *Store) checkSpace(i api.Image) error {
 		}
 	}
 	if free := int64(f.Bavail) * f.Bsize; need > 0 && free-need < keptFree {
-		return refuse("limit-exceeded",
+		return api.Refusef("limit-exceeded",
 			"image %s needs %d MiB more, and %d MiB are free in %s, of which %d MiB are reserved for the Raft log",
 			i.Name, need>>20, free>>20, s.Dir, keptFree>>20)
 	}

@@ -163,16 +163,14 @@ func certificates(text []byte) (list []*x509.Certificate) {
 }
 
 // ErrUnknownToken is the refusal of a request that no token of the site has signed.
-var ErrUnknownToken = &api.Refusal{
-	Code: "unknown-token",
-	Text: "the site does not know this token: it was cancelled, or belongs to another site; " +
-		"run `bumpless token` on a server for a new token",
-}
+var ErrUnknownToken = api.Refusef("unknown-token",
+	"the site does not know this token: it was cancelled, or belongs to another site; "+
+		"run `bumpless token` on a server for a new token")
 
 // Used returns the refusal of a token that another machine has used to join as the named host.
 func Used(host string) error {
 	r := replicated.TokenUsed(host)
-	return &api.Refusal{Code: string(r.Code), Text: r.Text}
+	return api.Refusef(r.Code, "%s", r.Text)
 }
 
 // Open returns the message of a request. known reports whether the site has a token with that Token.Hash. The message
@@ -183,7 +181,7 @@ func Open(route *api.Route, request api.Signed, known func(hash string) bool) (r
 		return r, ErrUnknownToken
 	}
 	if err := json.Unmarshal(request.Message, &r); err != nil {
-		return r, &api.Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
+		return r, api.Refusef("malformed", "invalid request: %v", err)
 	}
 	return r, nil
 }

@@ -28,7 +28,7 @@ func ChooseServers(
 		}
 		if g.PreferredHost == "" && createsLocalDisk(*m) {
 			if g.PreferredHost = bestServer(site, status, *g, taken); g.PreferredHost == "" {
-				return refuse("insufficient-resources",
+				return api.Refusef("insufficient-resources",
 					"guest %s: every server has a guest of group %s, or runs another hypervisor: "+
 						"choose a server with --preferred-host", g.Name, cmp.Or(g.RedundancyGroup, "-"))
 			}

@@ -60,10 +60,6 @@ type Import struct {
 	Set []string
 }
 
-func refuse(code, format string, args ...any) error {
-	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
-}
-
 // Read returns the guests that the sources define, with the options applied. It validates each guest against the site
 // and the guests before it.
 func (f Import) Read(site config.Site, sources []Source) (all []importer.Imported, err error) {
@@ -91,7 +87,7 @@ func (f Import) Read(site config.Site, sources []Source) (all []importer.Importe
 			g.Disks[c.Disk].Path = fmt.Sprintf("/%s/%d", g.Name, c.Disk)
 		}
 		if g, err = site.ParseGuest("guest "+g.Name, g.YAML(), site.Guests); err != nil {
-			return nil, refuse("malformed", "guest %s is not valid for this site:\n%v", m.Guest.Name,
+			return nil, api.Refusef("malformed", "guest %s is not valid for this site:\n%v", m.Guest.Name,
 				config.WithoutPositions(err))
 		}
 		site = site.WithGuest(g)
@@ -115,7 +111,7 @@ func (f Import) read(from Source, site config.Site) ([]importer.Imported, error)
 			g, err = stationbus.ExpandSCD(g, f.Files, folder)
 		}
 		if err != nil {
-			return nil, refuse("malformed", "%v", err)
+			return nil, api.Refusef("malformed", "%v", err)
 		}
 		return []importer.Imported{{Guest: g}}, nil
 	}
@@ -131,7 +127,7 @@ func (f Import) read(from Source, site config.Site) ([]importer.Imported, error)
 		Publishes:     func(guest string) bool { return f.SCD != "" && f.IEDs[guest] != noIED },
 	})
 	if err != nil {
-		return nil, refuse("malformed", "%s cannot be imported:\n%v", from.Name, err)
+		return nil, api.Refusef("malformed", "%s cannot be imported:\n%v", from.Name, err)
 	}
 	for n := range list {
 		list[n].Guest.RedundancyGroup = f.Group
@@ -164,18 +160,18 @@ func (f Import) addStreams(guests []importer.Imported) error {
 		}
 		if ied == "" {
 			if ied, err = stationbus.FindIED(f.Files, f.SCD, m.Guest); err != nil {
-				return refuse("malformed", "%v; pass --ied %[2]s=IED, or --ied %[2]s=none", err, m.Guest.Name)
+				return api.Refusef("malformed", "%v; pass --ied %[2]s=IED, or --ied %[2]s=none", err, m.Guest.Name)
 			}
 		}
 		if other, taken := owners[ied]; taken {
-			return refuse("malformed", "guests %s and %s both match IED %s: pass --ied GUEST=IED", other,
+			return api.Refusef("malformed", "guests %s and %s both match IED %s: pass --ied GUEST=IED", other,
 				m.Guest.Name, ied)
 		}
 		owners[ied] = m.Guest.Name
 		before := len(m.Guest.Streams)
 		m.Guest.Streams = append(m.Guest.Streams, config.Stream{SCD: f.SCD, IED: ied, RatePerS: config.DefaultRatePerS})
 		if m.Guest, err = stationbus.ExpandSCD(m.Guest, f.Files, "."); err != nil {
-			return refuse("malformed", "%v", err)
+			return api.Refusef("malformed", "%v", err)
 		}
 		for _, s := range m.Guest.Streams[before:] {
 			text := fmt.Sprintf("%s of IED %s is supervised", cmp.Or(s.GOOSE, s.SV), ied)

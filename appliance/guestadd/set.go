@@ -35,7 +35,8 @@ func (f Import) applySettings(site config.Site, m *importer.Imported) error {
 	// Read compares the guest with the others later, when the paths of its disks are known.
 	g, err := site.ParseGuest("guest "+m.Guest.Name, []byte(text), nil)
 	if err != nil {
-		return refuse("malformed", "guest %s is not valid with --set:\n%v", m.Guest.Name, config.WithoutPositions(err))
+		return api.Refusef("malformed",
+			"guest %s is not valid with --set:\n%v", m.Guest.Name, config.WithoutPositions(err))
 	}
 	m.Guest = g
 	return nil

@@ -128,7 +128,7 @@ func (s *Server) LogIn(ctx context.Context, sealed api.SealedLogin) (api.Signed,
 		r, err = parseSecret(sealed.Name, text)
 	}
 	if err != nil { // the error could quote a password
-		return api.Signed{}, &api.Refusal{Code: "malformed", Text: "the server cannot read the login: repeat it"}
+		return api.Signed{}, api.Refusef("malformed", "the server cannot read the login: repeat it")
 	}
 	cert, err := s.Issue(ctx, r)
 	if err != nil {

@@ -29,8 +29,8 @@ func (s Setup) Create(ctx context.Context, name string) (Result, error) {
 			return Result{}, err
 		}
 	case i.site.Site != name:
-		return Result{}, refuse("already-exists", "this machine is host %s of site %s: %s", i.host.Name, i.site.Site,
-			s.howToWipe(i.site.Local()))
+		return Result{}, api.Refusef("already-exists",
+			"this machine is host %s of site %s: %s", i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
 	case i.site.Revision > 0 || len(i.site.Hosts) > 1:
 		return i.result(Unchanged), nil
 	}

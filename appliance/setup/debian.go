@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/enrolment"
 	"bumpless/appliance/host/discover"
@@ -27,8 +28,9 @@ func (Debian) Reach(context.Context, netip.Addr, string) error { return nil }
 
 // InstallRelease implements Machine.
 func (Debian) InstallRelease(_ context.Context, _ enrolment.Token, offer enrolment.Offer) error {
-	return refuse("update-required", "site %[1]s runs release %[2]s, and this machine has another release: install "+
-		"version %[2]s of the package bumpless, and repeat this command; the token is not used up",
+	return api.Refusef("update-required",
+		"site %[1]s runs release %[2]s, and this machine has another release: "+
+			"install version %[2]s of the package bumpless, and repeat this command; the token is not used up",
 		offer.Local.Site, offer.Release)
 }
 

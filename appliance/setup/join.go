@@ -26,10 +26,10 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 	case err != nil:
 		return Result{}, api.Misuse("join: %v", err)
 	case token.Witness && !s.Witness:
-		return Result{}, refuse("not-allowed", "this token is for a witness: add --witness, "+
+		return Result{}, api.Refusef("not-allowed", "this token is for a witness: add --witness, "+
 			"or get a server's token from `bumpless token`")
 	case !token.Witness && s.Witness:
-		return Result{}, refuse("not-allowed", "this token is for a server: omit --witness, "+
+		return Result{}, api.Refusef("not-allowed", "this token is for a server: omit --witness, "+
 			"or get a witness's token from `bumpless token --witness`")
 	}
 	i, err := s.load()
@@ -41,12 +41,14 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 			return Result{}, err
 		}
 	case !token.IsFrom(i.trust.All(), i.site.HostNames()):
-		return Result{}, refuse("already-exists", "this machine is host %s of site %s, and the token is from another "+
-			"site: %s", i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
+		return Result{}, api.Refusef("already-exists",
+			"this machine is host %s of site %s, and the token is from another site: %s", i.host.Name, i.site.Site,
+			s.howToWipe(i.site.Local()))
 	case !joinedWith(i.site.PKIDir, token):
-		return Result{}, refuse("already-exists", "this machine is already host %s of site %s, so it has not used the "+
-			"token, and nothing was changed. If the token is for another machine, run the command there. "+
-			"If the site has removed or replaced this host, wipe the machine and repeat the command: %s",
+		return Result{}, api.Refusef("already-exists",
+			"this machine is already host %s of site %s, so it has not used the token, and nothing was changed. "+
+				"If the token is for another machine, run the command there. "+
+				"If the site has removed or replaced this host, wipe the machine and repeat the command: %s",
 			i.host.Name, i.site.Site, s.howToWipe(i.site.Local()))
 	case i.site.Revision > 0:
 		s.Printf("This machine has joined with this token before. If the site has removed or replaced it since, it "+

@@ -255,7 +255,7 @@ func (s Setup) chooseWatchdog(ctx context.Context, facts discover.Facts, h *conf
 		agreed = strings.EqualFold(answer, "y") || strings.EqualFold(answer, "yes")
 	}
 	if !agreed {
-		return refuse("missing-prerequisite", "a server needs a watchdog: load its driver, or pass --softdog")
+		return api.Refusef("missing-prerequisite", "a server needs a watchdog: load its driver, or pass --softdog")
 	}
 	var err error
 	if !s.DryRun {
@@ -284,7 +284,8 @@ func (s Setup) portsFor(ctx context.Context, h config.Host, peers discover.Peers
 		n.attachment.Address = netip.PrefixFrom(address, cmp.Or(max(0, n.attachment.Address.Bits()), address.BitLen()*3/4))
 		if !s.Machine.Assigns() {
 			if *n.attachment, err = ParseAttachment(facts, *n.address, *n.attachment, false); err != nil {
-				return p, refuse("missing-prerequisite", "this machine needs the addresses of host %s: %v", h.Name, err)
+				return p, api.Refusef("missing-prerequisite",
+					"this machine needs the addresses of host %s: %v", h.Name, err)
 			}
 		} else if err := s.chooseNetwork(ctx, facts, n); err != nil {
 			return p, err

@@ -111,10 +111,6 @@ type Result struct {
 	Tokens []api.NewToken `json:"tokens,omitempty"`
 }
 
-func refuse(code, format string, args ...any) error {
-	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
-}
-
 // installed is a machine that has a host file.
 type installed struct {
 	site  config.Site
@@ -190,7 +186,8 @@ func (s Setup) defaults() (*config.Site, error) {
 // checkBlank refuses a machine that still has the data of a site, although its host file is gone.
 func (s Setup) checkBlank(l config.Local) error {
 	if saved, err := l.Saved(); err == nil && saved.Site.Revision > 0 {
-		return refuse("already-exists", "this machine has the state of site %s: %s", saved.Site.Site, s.howToWipe(l))
+		return api.Refusef("already-exists",
+			"this machine has the state of site %s: %s", saved.Site.Site, s.howToWipe(l))
 	}
 	return nil
 }
@@ -213,9 +210,11 @@ func (s Setup) offlineCertificate(dir, host, request string) ([]byte, error) {
 	if err := os.WriteFile(path, []byte(request), 0o644); err != nil {
 		return nil, err
 	}
-	return nil, refuse("missing-prerequisite", "the site's CA is offline, so it must sign this host's request %s first: "+
-		"run `bumpless pki sign CA-DIR %s.csr` where its key is, or have it issue a TLS client and server certificate "+
-		"with CN=%[2]s, OU=HOST and the DNS name %[2]s; then repeat this command with --host-cert FILE", path, host)
+	return nil, api.Refusef("missing-prerequisite",
+		"the site's CA is offline, so it must sign this host's request %s first: "+
+			"run `bumpless pki sign CA-DIR %s.csr` where its key is, "+
+			"or have it issue a TLS client and server certificate with CN=%[2]s, OU=HOST and the DNS name %[2]s; "+
+			"then repeat this command with --host-cert FILE", path, host)
 }
 
 // patience is how long a step waits for a daemon.

@@ -156,7 +156,7 @@ func (s *service) Install(_ context.Context, r api.InstallRequest) (none api.Not
 
 func (s *service) Restart(context.Context) (none api.Nothing, err error) {
 	if err := checkIdle("/proc"); err != nil {
-		return none, &api.Refusal{Code: "busy", Text: err.Error()}
+		return none, api.Refusef("busy", "%v", err)
 	}
 	time.AfterFunc(responseDelay, func() {
 		if err := s.machine.restartIdle(); err != nil {

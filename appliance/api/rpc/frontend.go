@@ -67,14 +67,14 @@ func (s *shares) admit(c api.Caller, r *http.Request) (release func(), err error
 	case c.IsUser():
 		limit = maxForUser
 	case r.ContentLength < 0 || r.ContentLength > maxBodyWithoutUser:
-		return nil, &api.Refusal{Code: "malformed", Text: "a request without a user must state a length of at most 128 KiB"}
+		return nil, api.Refusef("malformed", "a request without a user must state a length of at most 128 KiB")
 	case c.Role == api.FrontendRole:
 		limit = maxForProcess
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open[c] >= limit {
-		return nil, &api.Refusal{Code: "busy", Text: "too many requests are in progress: try again later"}
+		return nil, api.Refusef("busy", "too many requests are in progress: try again later")
 	}
 	s.open[c]++
 	return func() {

@@ -132,14 +132,11 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 		return onBehalfOf(c, r.Header.Get(callerHeader))
 	}
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 {
-		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the caller is not authenticated"}
+		return api.Caller{}, api.Refusef("permission-denied", "the caller is not authenticated")
 	}
 	c, err := s.Authenticate(r.TLS.PeerCertificates[0])
 	if err == nil && r.Header.Get(callerHeader) != "" {
-		return c, &api.Refusal{
-			Code: "permission-denied",
-			Text: "only root at the unix socket may send a request for another user",
-		}
+		return c, api.Refusef("permission-denied", "only root at the unix socket may send a request for another user")
 	}
 	return c, err
 }
@@ -148,10 +145,8 @@ func (s *Server) callerOf(r *http.Request) (api.Caller, error) {
 // CA.
 func (s *Server) Authenticate(leaf *x509.Certificate) (api.Caller, error) {
 	if len(leaf.Subject.OrganizationalUnit) != 1 {
-		return api.Caller{}, &api.Refusal{
-			Code: "permission-denied",
-			Text: "the certificate of " + leaf.Subject.CommonName + " names no role",
-		}
+		return api.Caller{}, api.Refusef("permission-denied",
+			"the certificate of %s names no role", leaf.Subject.CommonName)
 	}
 	c, err := s.callerFor(leaf)
 	if err != nil {
@@ -169,10 +164,8 @@ func onBehalfOf(root api.Caller, header string) (api.Caller, error) {
 	values, err := url.ParseQuery(header)
 	user := api.Caller{Name: values.Get("name"), Role: values.Get("role")}
 	if err != nil || user.Name == "" || user.Role == "" || user.IsHost() {
-		return root, &api.Refusal{
-			Code: "permission-denied",
-			Text: fmt.Sprintf("%s %.80q: want the name and the role of a user", callerHeader, header),
-		}
+		return root, api.Refusef("permission-denied",
+			"%s %.80q: want the name and the role of a user", callerHeader, header)
 	}
 	return user, nil
 }
@@ -187,18 +180,14 @@ func (s *Server) checkDates(c api.Caller, leaf *x509.Certificate) error {
 	case c.IsHost():
 		return nil
 	case now.After(leaf.NotAfter):
-		return &api.Refusal{
-			Code: "invalid-certificate",
-			Text: fmt.Sprintf("the certificate of %s expired on %s, and %s: "+
-				"run `bumpless login`, issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
-				leaf.NotAfter.UTC().Format(day), clock),
-		}
+		return api.Refusef("invalid-certificate",
+			"the certificate of %s expired on %s, and %s: run `bumpless login`, "+
+				"issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
+			leaf.NotAfter.UTC().Format(day), clock)
 	case now.Before(leaf.NotBefore):
-		return &api.Refusal{
-			Code: "invalid-certificate",
-			Text: fmt.Sprintf("the certificate of %s is not valid before %s, and %s: correct the clock", c.Name,
-				leaf.NotBefore.UTC().Format(day), clock),
-		}
+		return api.Refusef("invalid-certificate",
+			"the certificate of %s is not valid before %s, and %s: correct the clock", c.Name,
+			leaf.NotBefore.UTC().Format(day), clock)
 	}
 	return nil
 }
@@ -273,9 +262,9 @@ func readRequest(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	var long *http.MaxBytesError
 	switch {
 	case errors.As(err, &long):
-		return nil, &api.Refusal{Code: "malformed", Text: tooLongMessage}
+		return nil, api.Refusef("malformed", "%s", tooLongMessage)
 	case err != nil:
-		return nil, &api.Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
+		return nil, api.Refusef("malformed", "invalid request: %v", err)
 	}
 	return request, nil
 }

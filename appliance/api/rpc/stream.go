@@ -33,7 +33,7 @@ type ByteStream struct {
 func serveStream(w http.ResponseWriter, r *http.Request, session *api.Session, route *api.Route, request []byte) {
 	if r.Header.Get("Upgrade") != streamProtocol {
 		fail(w,
-			&api.Refusal{Code: "malformed", Text: route.Name + " is a stream: ask for an upgrade to " + streamProtocol})
+			api.Refusef("malformed", "%s is a stream: ask for an upgrade to %s", route.Name, streamProtocol))
 		return
 	}
 	serve, err := session.Accept(r.Context(), route, request)

@@ -20,11 +20,6 @@ const (
 // Misuse returns a usage error, which gives the exit status Misused.
 func Misuse(format string, args ...any) error { return api.Misuse(format, args...) }
 
-// Refuse returns a refusal that the client itself has decided. It uses the same codes as the daemon.
-func Refuse(code, format string, args ...any) error {
-	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
-}
-
 // Ended is the error of a command that has already printed its result and only needs to set the exit status.
 type Ended struct{ Status int } // the exit status
 

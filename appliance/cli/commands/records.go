@@ -36,7 +36,7 @@ func (v *Runner) recordsCommand() *cobra.Command {
 			RunE: func(c *cobra.Command, args []string) error {
 				return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
 					if len(list) == 0 {
-						return &api.Refusal{Code: "not-found", Text: "there is no record yet"}
+						return api.Refusef("not-found", "there is no record yet")
 					}
 					return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
 				})

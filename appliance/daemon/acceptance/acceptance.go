@@ -57,16 +57,12 @@ func (s Service) write(
 	ctx context.Context, conn api.Conn, by api.Caller, r api.AcceptanceRequest,
 ) (written api.AcceptanceWritten, err error) {
 	if len(r.Reason) > audit.MaxNote {
-		return written, &api.Refusal{
-			Code: "malformed",
-			Text: fmt.Sprintf("the reason (--reason) has %d bytes, but at most %d are allowed", len(r.Reason), audit.MaxNote),
-		}
+		return written, api.Refusef("malformed",
+			"the reason (--reason) has %d bytes, but at most %d are allowed", len(r.Reason), audit.MaxNote)
 	}
 	if _, err := envelopeOf(r.Start).Signers(s.Authority()); err != nil {
-		return written, &api.Refusal{
-			Code: "not-allowed",
-			Text: "no host has signed this start of a commissioning, so no report was written: repeat `bumpless commission`",
-		}
+		return written, api.Refusef("not-allowed",
+			"no host has signed this start of a commissioning, so no report was written: repeat `bumpless commission`")
 	}
 	f, err := s.gather(ctx, conn, r)
 	if err != nil {

@@ -39,10 +39,8 @@ func (a *Auditor) Register(mux *api.Mux) {
 func (a *Auditor) list(ctx context.Context, r api.AuditRequest) ([]api.HostTrail, error) {
 	hosts := slices.Sorted(slices.Values(append(a.Others(), a.Self)))
 	if r.Host != "" && !slices.Contains(hosts, r.Host) {
-		return nil, &api.Refusal{
-			Code: "not-found", Text: fmt.Sprintf("the site has no host %.80q; its hosts are %s", r.Host,
-				strings.Join(hosts, ", ")),
-		}
+		return nil, api.Refusef("not-found",
+			"the site has no host %.80q; its hosts are %s", r.Host, strings.Join(hosts, ", "))
 	} else if r.Host != "" {
 		hosts = []string{r.Host}
 	}

@@ -37,11 +37,8 @@ func (s *Service) Register(mux *api.Mux) {
 	})
 }
 
-func refuse(format string, args ...any) error {
-	return &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf(format, args...)}
-}
-
-var errOffline = refuse("the site has an offline CA: issue the certificate there, and copy it into the host's pki_dir")
+var errOffline = api.Refusef(replicated.NotAllowed,
+	"the site has an offline CA: issue the certificate there, and copy it into the host's pki_dir")
 
 func (s *Service) status(ctx context.Context) (api.Certificates, error) {
 	ms := s.exchange(ctx)
@@ -70,15 +67,13 @@ func (s *Service) status(ctx context.Context) (api.Certificates, error) {
 
 func (s *Service) renewHost(ctx context.Context, by api.Caller, r api.RenewRequest) (api.Accepted, error) {
 	if _, err := s.Trust.Caller(r.Host); err != nil {
-		return api.Accepted{}, &api.Refusal{
-			Code: string(replicated.NotFound), Text: fmt.Sprintf("the site has no host %.60q", r.Host),
-		}
+		return api.Accepted{}, api.Refusef(replicated.NotFound, "the site has no host %.60q", r.Host)
 	}
 	switch {
 	case !pki.Renews(s.own()):
 		return api.Accepted{}, errOffline
 	case r.Host != s.Self && (by.IsHost() || !pki.IsServer(s.own())):
-		return api.Accepted{}, refuse("send the request to a server, or to host %s", r.Host)
+		return api.Accepted{}, api.Refusef(replicated.NotAllowed, "send the request to a server, or to host %s", r.Host)
 	case r.Host != s.Self:
 		return api.RenewCertificate.Call(ctx, s.Peer(r.Host), r)
 	case r.DryRun:
@@ -86,7 +81,8 @@ func (s *Service) renewHost(ctx context.Context, by api.Caller, r api.RenewReque
 	}
 	ms := s.exchange(ctx)
 	if len(s.Trust.CAs().Active()) > 1 && ms.lacking(func(m member) bool { return m.trusts }) != "" {
-		return api.Accepted{}, refuse("the rotation of the CA will renew every certificate, but %s", ms.waiting())
+		return api.Accepted{}, api.Refusef(replicated.NotAllowed,
+			"the rotation of the CA will renew every certificate, but %s", ms.waiting())
 	}
 	if err := s.renew(ctx, ms); err != nil {
 		return api.Accepted{}, fmt.Errorf("host %s keeps its certificate: %w", s.Self, err)
@@ -105,7 +101,8 @@ func (s *Service) rotate(ctx context.Context, r api.RotateRequest) (api.Accepted
 		newest := pki.Fingerprint(s.Trust.CAs().Newest())
 		return api.Accepted{Text: "an earlier rotation continues; the new CA is " + newest}, nil
 	case noKey != nil:
-		return api.Accepted{}, refuse("host %s does not have the CA's key: pass --host with a server that has it", s.Self)
+		return api.Accepted{}, api.Refusef(replicated.NotAllowed,
+			"host %s does not have the CA's key: pass --host with a server that has it", s.Self)
 	case r.DryRun:
 		return api.Accepted{Text: "would create a new CA, renew every host's certificate, and retire the old CA"}, nil
 	}
@@ -118,11 +115,11 @@ func (s *Service) rotate(ctx context.Context, r api.RotateRequest) (api.Accepted
 
 func (s *Service) issueClient(_ context.Context, r api.IssueRequest) (api.Issued, error) {
 	if _, isHost := s.Config.Current().Host(r.Name); isHost {
-		return api.Issued{}, refuse("%s is the name of a host: choose another name", r.Name)
+		return api.Issued{}, api.Refusef(replicated.NotAllowed, "%s is the name of a host: choose another name", r.Name)
 	}
 	cert, err := s.ca.IssueClient([]byte(r.Request), r.Name, r.Role)
 	if err != nil {
-		return api.Issued{}, refuse("%v", err)
+		return api.Issued{}, api.Refusef(replicated.NotAllowed, "%v", err)
 	}
 	return api.Issued{Certificate: string(cert), CAs: string(s.Trust.CAs().PEM())}, nil
 }
@@ -147,7 +144,7 @@ func (s *Service) exchangeWith(_ context.Context, host string, c api.HostCredent
 func (s *Service) caller(ctx context.Context) (*x509.Certificate, error) {
 	c := api.CertificateOf(ctx)
 	if c == nil || pki.RoleOf(c) != pki.HostRole {
-		return nil, refuse("this request needs a host's certificate")
+		return nil, api.Refusef(replicated.NotAllowed, "this request needs a host's certificate")
 	}
 	return c, s.Trust.CheckRenewal(c)
 }
@@ -206,7 +203,5 @@ func (s *Service) issueLogin(ctx context.Context, r login.Request) (cert []byte,
 	return cert, nil
 }
 
-var errLoginEnded = &api.Refusal{
-	Code: api.InvalidCertificate,
-	Text: "your login has expired or was revoked, or your account was changed: run `bumpless login`",
-}
+var errLoginEnded = api.Refusef(api.InvalidCertificate,
+	"your login has expired or was revoked, or your account was changed: run `bumpless login`")

@@ -41,8 +41,9 @@ const settleTimeout = 15 * time.Second
 func (o *operation) create(ctx context.Context) error {
 	settings := o.Config.Current().Backup
 	if len(settings.PublicKeys) == 0 {
-		return refuse("missing-prerequisite", "the site has no key for backups: run `bumpless backup keygen FILE`, "+
-			"and add its output with `bumpless config edit`")
+		return api.Refusef("missing-prerequisite",
+			"the site has no key for backups: run `bumpless backup keygen FILE`, "+
+				"and add its output with `bumpless config edit`")
 	}
 	if o.Recorder.Signer == nil {
 		return errors.New("this host has no key to sign a backup with")

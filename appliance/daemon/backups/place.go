@@ -34,7 +34,7 @@ func (s *Service) restoreFile(
 ) (func(io.ReadWriteCloser), error) {
 	if !filepath.IsAbs(r.Path) && !r.Drill || r.Bytes < 0 ||
 		r.Format != "" && r.Format != config.FormatRaw && r.Format != config.FormatQcow2 {
-		return nil, refuse(replicated.Malformed, "the file to restore has an invalid path, size or format")
+		return nil, api.Refusef(replicated.Malformed, "the file to restore has an invalid path, size or format")
 	}
 	return func(conn io.ReadWriteCloser) {
 		defer conn.Close()

@@ -46,7 +46,7 @@ type savedGuest struct {
 func (o *operation) plan(ctx context.Context) (*plan, error) {
 	key, err := backup.ParseKey(o.Key)
 	if err != nil {
-		return nil, refuse(replicated.Malformed, "%v", err)
+		return nil, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	state, err := o.Cluster.StateForRequest(ctx)
 	if err != nil {
@@ -66,8 +66,8 @@ func (o *operation) plan(ctx context.Context) (*plan, error) {
 			return nil, err
 		}
 	} else if !slices.Contains(p.backup.Guests, o.Guest) {
-		return nil, refuse(replicated.NotFound, "backup %s has no guest %.80q: see `bumpless backup list`", p.backup.ID,
-			o.Guest)
+		return nil, api.Refusef(replicated.NotFound,
+			"backup %s has no guest %.80q: see `bumpless backup list`", p.backup.ID, o.Guest)
 	}
 	for _, name := range names {
 		g, err := p.readGuest(ctx, name)
@@ -221,7 +221,7 @@ func (o *operation) readFile(ctx context.Context, p *plan, f backup.File, write 
 // restore restores one guest or the whole site.
 func (o *operation) restore(ctx context.Context) error {
 	if o.All == (o.Guest != "") {
-		return refuse(replicated.Malformed, "name one guest, or pass --all")
+		return api.Refusef(replicated.Malformed, "name one guest, or pass --all")
 	}
 	if o.All {
 		o.record.Kind = audit.SiteRestore
@@ -256,7 +256,7 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 	for _, g := range p.guests {
 		for _, i := range itemsOf(g.Guest) {
 			if i.path[0] != '/' {
-				return refuse("missing-prerequisite",
+				return api.Refusef("missing-prerequisite",
 					"disk %s of guest %s is in Ceph, which a restore does not overwrite: import the output of "+
 						"`bumpless backup extract`, and restore the other guests by name", i.path, g.Name)
 			}
@@ -266,7 +266,7 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 			continue
 		}
 		if o.All && len(now.MayRun) > 0 && !o.Force {
-			return refuse(replicated.MayStillRun, "guest %s is running, and a restore of the site would stop it: "+
+			return api.Refusef(replicated.MayStillRun, "guest %s is running, and a restore of the site would stop it: "+
 				"restore single guests, or pass --force", g.Name)
 		}
 		stop := api.PowerRequest{Guest: g.Name, Force: o.Force, DryRun: true}
@@ -277,8 +277,9 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 	if slices.ContainsFunc(p.guests, func(g savedGuest) bool { return len(g.firmware) > 0 }) &&
 		// The servers of a new site publish their keys when they have a lease.
 		!o.await(ctx, settleTimeout, func(s replicated.State) bool { return len(s.FirmwareReaders()) > 0 }) {
-		return refuse("missing-prerequisite", "no server has published its key for UEFI variables and TPM state yet: "+
-			"repeat the command when `bumpless status` shows a server with a lease")
+		return api.Refusef("missing-prerequisite",
+			"no server has published its key for UEFI variables and TPM state yet: "+
+				"repeat the command when `bumpless status` shows a server with a lease")
 	}
 	if err := o.revoke(ctx, p, true); err != nil {
 		return err

@@ -99,14 +99,10 @@ func (s *Service) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerRestoreFile, s.restoreFile)
 }
 
-func refuse(code replicated.Code, format string, args ...any) error {
-	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
-}
-
 // checkServer refuses on a witness, which must see neither guests' data nor the private key.
 func (s *Service) checkServer() error {
 	if servers := s.Config.Current().Servers(); !slices.Contains(servers, s.Self) {
-		return refuse(replicated.NotInService, "host %s is a witness and handles no backups: use one of %v",
+		return api.Refusef(replicated.NotInService, "host %s is a witness and handles no backups: use one of %v",
 			s.Self, servers)
 	}
 	return nil
@@ -133,7 +129,7 @@ func (s *Service) login() (backup.Login, error) {
 func (s *Service) getLogin(ctx context.Context, r api.BackupLoginRequest) (api.BackupLogin, error) {
 	if r.Host != "" && r.Host != s.Self {
 		if !slices.Contains(s.Config.Current().Servers(), r.Host) {
-			return api.BackupLogin{}, refuse(replicated.NotFound, "no server is named %.80q", r.Host)
+			return api.BackupLogin{}, api.Refusef(replicated.NotFound, "no server is named %.80q", r.Host)
 		}
 		return api.GetBackupLogin.Call(ctx, s.Cluster.Peer(r.Host), api.BackupLoginRequest{})
 	}
@@ -207,7 +203,7 @@ func (s *Service) target(
 		defer s.mu.Unlock()
 		dir, known := s.lent[loan{by, r.Lent}]
 		if !known {
-			return "", nil, refuse(replicated.NotFound, "the caller serves no directory to host %s", s.Self)
+			return "", nil, api.Refusef(replicated.NotFound, "the caller serves no directory to host %s", s.Self)
 		}
 		return "directory " + dir.name, func(ctx context.Context) (backup.Store, error) {
 			select {
@@ -220,7 +216,7 @@ func (s *Service) target(
 	}
 	settings := s.Config.Current().Backup
 	if settings.Target == "" {
-		return "", nil, refuse("missing-prerequisite",
+		return "", nil, api.Refusef("missing-prerequisite",
 			"the site has no backup.target: set it with `bumpless config edit`, or pass --dir")
 	}
 	return settings.Target, func(ctx context.Context) (backup.Store, error) {
@@ -245,7 +241,7 @@ func (s *Service) trust(ctx context.Context, r api.BackupRequest) (backup.Trust,
 	}
 	var err error
 	if t.Authority, err = audit.ParseAuthority("--signed-by", []byte(r.SignedBy)); err != nil {
-		return t, refuse(replicated.Malformed, "%v", err)
+		return t, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	return t, nil
 }
@@ -312,7 +308,7 @@ func (s *Service) handler(kind audit.Kind, run func(*operation, context.Context)
 			return err
 		}
 		if !s.busy.TryLock() {
-			return refuse(replicated.Busy, "host %s is running another backup or restore: try again later", s.Self)
+			return api.Refusef(replicated.Busy, "host %s is running another backup or restore: try again later", s.Self)
 		}
 		defer s.busy.Unlock()
 		o.facts.Target = name

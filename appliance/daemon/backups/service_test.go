@@ -57,7 +57,7 @@ func (b *bench) StateForRequest(context.Context) (replicated.State, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.noLeader {
-		return b.state, refuse("no-leader", "no leader is known")
+		return b.state, api.Refusef("no-leader", "no leader is known")
 	}
 	return b.state, nil
 }
@@ -234,7 +234,7 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 				api.Handle(b.mux, api.ApplyConfig, api.IgnoreCaller(
 					func(_ context.Context, r api.ApplyConfigRequest) (_ api.ConfigResult, err error) {
 						if dryRuns = append(dryRuns, r.DryRun); accepted < 2 && len(dryRuns) > accepted {
-							err = refuse("missing-prerequisite", "no server can run guest vm")
+							err = api.Refusef("missing-prerequisite", "no server can run guest vm")
 						}
 						return api.ConfigResult{}, err
 					}))

@@ -14,7 +14,7 @@ import (
 func (o *operation) find(ctx context.Context) (*backup.Backup, error) {
 	b, err := backup.Find(o.store, o.trust, o.ID, o.Guest)
 	if errors.Is(err, backup.ErrNotFound) {
-		return nil, refuse(replicated.NotFound, "%v", err)
+		return nil, api.Refusef(replicated.NotFound, "%v", err)
 	}
 	if err != nil {
 		return nil, err

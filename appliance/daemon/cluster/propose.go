@@ -87,13 +87,10 @@ func (m *Member) forward(ctx context.Context, leader string, c replicated.Comman
 func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest) (api.ProposeAnswer, error) {
 	c, err := replicated.DecodeCommand(r.Command)
 	if err != nil {
-		return api.ProposeAnswer{}, &api.Refusal{Code: "malformed", Text: err.Error()}
+		return api.ProposeAnswer{}, api.Refusef("malformed", "%v", err)
 	}
 	if state := m.Raft.State(); !replicated.MayForward(state, host, c) && !onlySeals(state, host, c) {
-		return api.ProposeAnswer{}, &api.Refusal{
-			Code: "permission-denied",
-			Text: "host " + host + " may not propose this command",
-		}
+		return api.ProposeAnswer{}, api.Refusef("permission-denied", "host %s may not propose this command", host)
 	}
 	if err := authoriseForwarded(c); err != nil {
 		return api.ProposeAnswer{}, err

@@ -125,10 +125,10 @@ func selectAlarms(
 	c := replicated.MarkAlarms{Action: action, ForMs: r.ForMs, Reason: r.Reason}
 	switch {
 	case r.All && (action != replicated.Acknowledge || r.ID != ""):
-		return c, &api.Refusal{Code: string(replicated.Malformed), Text: "only `ack` takes --all, and without an id"}
+		return c, api.Refusef(replicated.Malformed, "only `ack` takes --all, and without an id")
 	case action == replicated.Shelve && r.ID.Type().Essential:
-		return c, &api.Refusal{Code: string(replicated.NotAllowed), Text: fmt.Sprintf(
-			"the alarm %s cannot be shelved: remove its cause, or acknowledge it with `bumpless ack`", r.ID)}
+		return c, api.Refusef(replicated.NotAllowed,
+			"the alarm %s cannot be shelved: remove its cause, or acknowledge it with `bumpless ack`", r.ID)
 	}
 	is := func(e annunciator.Entry) bool { return e.ID == r.ID && e.Subject.String() == r.Subject }
 	exact := r.Exact || r.Subject != "" && slices.ContainsFunc(list, is)
@@ -147,9 +147,8 @@ func selectAlarms(
 		if action == replicated.Unshelve {
 			state = "shelved"
 		}
-		return c, &api.Refusal{Code: string(replicated.NotFound), Text: fmt.Sprintf(
-			"no alarm %.200q is %s: see `bumpless alarms --all`",
-			replicated.AlarmKey{ID: string(r.ID), Component: r.Subject}, state)}
+		return c, api.Refusef(replicated.NotFound, "no alarm %.200q is %s: see `bumpless alarms --all`",
+			replicated.AlarmKey{ID: string(r.ID), Component: r.Subject}, state)
 	}
 	return c, nil
 }

@@ -56,7 +56,7 @@ func (b *Backend) configHistory(ctx context.Context) ([]api.ConfigRevision, erro
 func (b *Backend) applyConfig(ctx context.Context, by api.Caller, r api.ApplyConfigRequest) (api.ConfigResult, error) {
 	next, err := config.Parse(r.File, []byte(r.Text))
 	if err != nil {
-		return api.ConfigResult{}, refuse(replicated.Malformed, "%v", err)
+		return api.ConfigResult{}, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	return b.changeConfig(ctx, by, configEdit{
 		comment:  r.Comment,
@@ -80,7 +80,7 @@ func (b *Backend) rollbackConfig(
 	}
 	next, err := b.rollbackTarget(state, &r)
 	if err != nil {
-		return api.ConfigResult{}, refuse(replicated.NotFound, "%v", err)
+		return api.ConfigResult{}, api.Refusef(replicated.NotFound, "%v", err)
 	}
 	var kept bool
 	result, err := b.changeConfig(ctx, by, configEdit{
@@ -129,7 +129,7 @@ func mayReplace(old, next config.Site, o api.ConfigOptions) error {
 	}
 	for _, base := range []int{next.Revision, o.Base} {
 		if base != 0 && base != old.Revision {
-			return refuse(replicated.Stale,
+			return api.Refusef(replicated.Stale,
 				"the change is based on revision %d, but revision %d is in force, and nothing was changed: "+
 					"repeat your change on the output of `bumpless config show`, "+
 					"or delete the file's revision line to overwrite", base, old.Revision)
@@ -142,8 +142,9 @@ func mayReplace(old, next config.Site, o api.ConfigOptions) error {
 		}
 	}
 	if len(removed) > 0 && !o.Prune {
-		return refuse(replicated.NotAllowed, "the change would remove %s, including UEFI variables and TPM state: "+
-			"pass --prune to confirm, or keep the definition (`bumpless guest export`)", strings.Join(removed, ", "))
+		return api.Refusef(replicated.NotAllowed,
+			"the change would remove %s, including UEFI variables and TPM state: pass --prune to confirm, "+
+				"or keep the definition (`bumpless guest export`)", strings.Join(removed, ", "))
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 	}
 	// Use the newest state, because the guest may just have been added through another host.
 	if _, known := b.Cluster.NewestState(ctx).Guests[r.Guest]; !known {
-		return refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	}
 	b.Log.Info("console", "guest", r.Guest, "by", by.Name, "role", by.Role)
 	announced := ""
@@ -34,7 +34,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			send(api.ConsoleLine{Host: owner})
 		}
 		if owner == "" && r.NoFollow {
-			return refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
+			return api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
 				r.Guest)
 		}
 		if owner != "" {
@@ -81,7 +81,7 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, send fu
 		from = next
 		g := b.Loop.State().Guests[r.Guest]
 		if r.NoFollow && errors.Is(err, fs.ErrNotExist) {
-			return refuse(replicated.NotRunning, "guest %s is being started on %s: try again in a moment", r.Guest,
+			return api.Refusef(replicated.NotRunning, "guest %s is being started on %s: try again in a moment", r.Guest,
 				b.Self)
 		}
 		if err != nil && r.NoFollow {
@@ -104,7 +104,7 @@ func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (a
 	g := b.Loop.State().Guests[r.Guest]
 	switch g.Owner {
 	case "":
-		return api.Nothing{}, refuse(replicated.NotRunning, "guest %s does not run", r.Guest)
+		return api.Nothing{}, api.Refusef(replicated.NotRunning, "guest %s does not run", r.Guest)
 	case b.Self:
 		line, err := b.Instances.Serial(r.Guest, g.Instance)
 		if err != nil {
@@ -113,7 +113,7 @@ func (b *Backend) Type(ctx context.Context, by api.Caller, r api.TypeRequest) (a
 		return api.Nothing{}, line.Type(r.Text)
 	}
 	if by.IsHost() {
-		return api.Nothing{}, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
+		return api.Nothing{}, api.Refusef("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
 	return api.WriteConsole.Call(ctx, b.Cluster.Peer(g.Owner), r)
 }

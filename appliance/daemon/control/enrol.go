@@ -131,8 +131,9 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 	}
 	if c, err := parseCertificate(j.token.Certificate); err == nil && key.Equal(c.PublicKey) {
 		if j.state.Revoked(link.SerialOf(c)) {
-			return "", refuse(replicated.NotAllowed, "this machine has joined with the token, but its certificate "+
-				"was revoked since: run `bumpless token` on a server for a new token")
+			return "", api.Refusef(replicated.NotAllowed,
+				"this machine has joined with the token, but its certificate was revoked since: "+
+					"run `bumpless token` on a server for a new token")
 		}
 		return j.token.Certificate, nil
 	}
@@ -141,7 +142,7 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 		return "", cluster.Refusal(refused)
 	}
 	if j.Release != b.Release {
-		return "", refuse(replicated.UpdateRequired, "the site runs release %s, and the machine runs %.60q: "+
+		return "", api.Refusef(replicated.UpdateRequired, "the site runs release %s, and the machine runs %.60q: "+
 			"install the site's release there", b.Release, j.Release)
 	}
 	use, host, err := b.prepareJoin(ctx, j)
@@ -177,7 +178,7 @@ func (b *Backend) prepareJoin(ctx context.Context, j joining) (use replicated.Us
 			return use, host, cluster.Refusal(replicated.NameTaken(name))
 		}
 		if j.Host.Role != string(j.token.Role) {
-			return use, host, refuse(replicated.NotAllowed, "the token is for a %s", j.token.Role)
+			return use, host, api.Refusef(replicated.NotAllowed, "the token is for a %s", j.token.Role)
 		}
 		site.Hosts = append(slices.DeleteFunc(slices.Clone(site.Hosts), func(h config.Host) bool { return h.Name == name }),
 			j.Host)
@@ -235,7 +236,7 @@ func checkCertificate(server enrolment.Server, text, host string, key *ecdsa.Pub
 		err = errors.New("it does not belong to this machine's signing request")
 	}
 	if err != nil {
-		return "", refuse(replicated.Malformed, "the site cannot accept the machine's certificate: %v", err)
+		return "", api.Refusef(replicated.Malformed, "the site cannot accept the machine's certificate: %v", err)
 	}
 	return link.SerialOf(c), nil
 }
@@ -266,5 +267,5 @@ func requestedKey(text string) (*ecdsa.PublicKey, error) {
 			}
 		}
 	}
-	return nil, refuse(replicated.Malformed, "the request has no valid signing request for an ECDSA key")
+	return nil, api.Refusef(replicated.Malformed, "the request has no valid signing request for an ECDSA key")
 }

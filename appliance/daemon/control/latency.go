@@ -18,11 +18,11 @@ import (
 // Latency handles api.MeasureLatency. It forwards the request to the host whose CPUs are to be measured.
 func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, send func(api.LatencyLine)) error {
 	if r.Seconds < 1 || r.Seconds > api.MaxLatencySeconds {
-		return refuse(replicated.Malformed, "the duration of %d seconds is out of range: it must be 1 to %d", r.Seconds,
-			api.MaxLatencySeconds)
+		return api.Refusef(replicated.Malformed,
+			"the duration of %d seconds is out of range: it must be 1 to %d", r.Seconds, api.MaxLatencySeconds)
 	}
 	if hosts := append(b.Cluster.Others(), b.Self); !slices.Contains(hosts, r.Host) {
-		return refuse(replicated.NotFound, "no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", "))
+		return api.Refusef(replicated.NotFound, "no host %q: the hosts are %s", r.Host, strings.Join(hosts, ", "))
 	}
 	if r.Host != b.Self {
 		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, send)

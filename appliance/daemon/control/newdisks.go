@@ -39,18 +39,18 @@ func chooseImages(
 	maps.DeleteFunc(checks, func(host string, _ api.GuestCheck) bool { return !slices.Contains(hosts, host) })
 	switch newer := newerDisks(checks, g.PreferredHost); {
 	case len(hosts) == 0:
-		return refuse(replicated.DiskElsewhere,
+		return api.Refusef(replicated.DiskElsewhere,
 			"the servers have only unfinished or outdated copies of guest %s's local disks: see `bumpless disk list`",
 			g.Name)
 	case newer != "" && !preferredWins:
-		return refuse(replicated.DiskElsewhere,
+		return api.Refusef(replicated.DiskElsewhere,
 			"%s have images of guest %s's local disks, and its preferred host has the older images: "+
 				"set preferred_host to %s, or delete the images that are outdated", strings.Join(written, " and "),
 			g.Name, newer)
 	case slices.Contains(hosts, g.PreferredHost):
 		define.DiskHost = g.PreferredHost
 	case len(hosts) > 1:
-		return refuse(replicated.DiskElsewhere,
+		return api.Refusef(replicated.DiskElsewhere,
 			"%s have images of guest %s's local disks: pass --preferred-host HOST to choose which images to use",
 			strings.Join(written, " and "), g.Name)
 	default:

@@ -82,13 +82,13 @@ func resized(g config.Guest, size api.GuestSize) (_ config.Guest, changes []stri
 		i := slices.IndexFunc(g.Disks, func(d config.Disk) bool { return d.Path == path })
 		switch {
 		case i < 0:
-			return g, nil, refuse(replicated.NotFound,
+			return g, nil, api.Refusef(replicated.NotFound,
 				"guest %s has no disk %.200q: `bumpless guest export %s` shows their paths", g.Name, path, g.Name)
 		case g.Disks[i].Kind != config.DiskLocal:
-			return g, nil, refuse(replicated.Malformed,
+			return g, nil, api.Refusef(replicated.Malformed,
 				"disk %s is not local: stop the guest, and use the storage's own tool, such as `qemu-img resize`", path)
 		case size.DisksMiB[path] < g.Disks[i].SizeMiB:
-			return g, nil, refuse(replicated.Malformed,
+			return g, nil, api.Refusef(replicated.Malformed,
 				"disk %s has %d MiB, and is not made smaller: that would lose data", path, g.Disks[i].SizeMiB)
 		}
 		set("size_mib of "+path, &g.Disks[i].SizeMiB, size.DisksMiB[path])
@@ -108,7 +108,7 @@ func neededHosts(g replicated.Guest) []string {
 func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 	for _, host := range neededHosts(g) {
 		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
-			return refuse(replicated.InsufficientResources, "%s: move this guest or another one first", lacks)
+			return api.Refusef(replicated.InsufficientResources, "%s: move this guest or another one first", lacks)
 		}
 	}
 	left, lost := 0, ""
@@ -125,7 +125,7 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 		}
 	}
 	if lost != "" && left < 2 {
-		return refuse(replicated.InsufficientResources,
+		return api.Refusef(replicated.InsufficientResources,
 			"%s: the guest could neither move nor fail over; free memory there, "+
 				"or accept the risk by using `bumpless guest edit %s`", lost, g.Name)
 	}

@@ -16,12 +16,12 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	switch {
 	case !known:
-		return nil, refuse(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return nil, api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
 	case g.Owner == "":
-		return nil, refuse(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
+		return nil, api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
 			r.Guest)
 	case g.Owner != b.Self && by.IsHost():
-		return nil, refuse("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
+		return nil, api.Refusef("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
 	}
 	screen, err := b.screenAt(ctx, g)
 	if err != nil {
@@ -39,7 +39,7 @@ func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWrit
 	}
 	screen, err := b.Instances.Screen(g.Name, g.Instance)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, refuse(replicated.NotAllowed,
+		return nil, api.Refusef(replicated.NotAllowed,
 			"guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), "+
 				"then `bumpless restart %s`", g.Name, g.Name, g.Name)
 	}

@@ -21,11 +21,11 @@ func (b *Backend) registerSessions(mux *api.Mux) {
 	api.Handle(mux, api.EndSessions,
 		api.IgnoreCaller(func(ctx context.Context, r api.EndSessionsRequest) (api.SessionList, error) {
 			if r.ID == "" && r.User == "" {
-				return api.SessionList{}, refuse(replicated.Malformed, "the request names no session and no user")
+				return api.SessionList{}, api.Refusef(replicated.Malformed, "the request names no session and no user")
 			}
 			list, err := b.sessions(ctx, mux, r)
 			if err == nil && len(list.Sessions)+len(list.Unreachable) == 0 {
-				return list, refuse(replicated.NotFound, "no such session is open: see `bumpless sessions`; "+
+				return list, api.Refusef(replicated.NotFound, "no such session is open: see `bumpless sessions`; "+
 					"to end a login at a serial console, change or remove the account with `bumpless config edit`")
 			}
 			return list, err
@@ -39,7 +39,8 @@ func (b *Backend) registerSessions(mux *api.Mux) {
 // sessions lists or ends the selected sessions on every host.
 func (b *Backend) sessions(ctx context.Context, mux *api.Mux, r api.EndSessionsRequest) (api.SessionList, error) {
 	if b.Config.Host(b.Self).Role == config.Witness { // a witness must not be able to cancel a restore on a server
-		return api.SessionList{}, refuse("wrong-host", "host %s is a witness: send the request to a server", b.Self)
+		return api.SessionList{}, api.Refusef("wrong-host",
+			"host %s is a witness: send the request to a server", b.Self)
 	}
 	ctx, cancel := context.WithTimeout(ctx, b.Config.Current().Timing.PeerTimeout(sessionsTimeout))
 	defer cancel()

@@ -198,7 +198,7 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 	for _, name := range names {
 		e, err := agent.Explain(clock.Now(), name)
 		if err != nil {
-			return nil, &api.Refusal{Code: string(replicated.NotFound), Text: err.Error()}
+			return nil, api.Refusef(replicated.NotFound, "%v", err)
 		}
 		detail, err := json.Marshal(e)
 		if err != nil {

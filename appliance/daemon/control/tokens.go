@@ -28,7 +28,7 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 		return api.NewToken{}, err
 	}
 	if r.ValidS < 0 || r.ValidS > int(maxTokenLifetime.Seconds()) {
-		return api.NewToken{}, refuse(replicated.Malformed, "a token can be valid for at most 7 days")
+		return api.NewToken{}, api.Refusef(replicated.Malformed, "a token can be valid for at most 7 days")
 	}
 	state, err := b.Cluster.StateForRequest(ctx)
 	if err != nil {
@@ -43,7 +43,7 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 	}
 	if h, known := state.Hosts[r.Host]; known {
 		if r.Witness && h.Role != replicated.Witness {
-			return api.NewToken{}, refuse(replicated.NotAllowed, "host %s is a server: omit --witness", r.Host)
+			return api.NewToken{}, api.Refusef(replicated.NotAllowed, "host %s is a server: omit --witness", r.Host)
 		}
 		add.Role = h.Role
 	}
@@ -89,11 +89,12 @@ func mayReplaceByToken(site config.Site, self, host string) error {
 	servers := site.Servers()
 	switch {
 	case slices.Equal(servers, []string{host}):
-		return refuse(replicated.NotAllowed, "host %[1]s is the only server, and a token needs a server that keeps "+
-			"running: with `bumpless token`, add a second server, and a witness if there is none, and then replace "+
-			"%[1]s from the second server; if the only server is dead, restore the site from a backup", host)
+		return api.Refusef(replicated.NotAllowed,
+			"host %[1]s is the only server, and a token needs a server that keeps running: with `bumpless token`, "+
+				"add a second server, and a witness if there is none, and then replace %[1]s from the second server; "+
+				"if the only server is dead, restore the site from a backup", host)
 	case host == self && slices.Contains(servers, host):
-		return refuse(replicated.NotAllowed, "host %s cannot accept the token for its own replacement: "+
+		return api.Refusef(replicated.NotAllowed, "host %s cannot accept the token for its own replacement: "+
 			"switch it off, and run the command on another server", host)
 	}
 	return nil
@@ -110,8 +111,9 @@ func (b *Backend) newToken(role replicated.Role) (enrolment.Token, error) {
 		return enrolment.Token{}, err
 	}
 	if _, err := b.authority().Issuer(); err != nil && pki.IsServer(server.Pair.Leaf) {
-		return enrolment.Token{}, refuse(replicated.NotAllowed, "host %s has not received the key of the site's CA "+
-			"yet: try again in a minute, or on another server", b.Self)
+		return enrolment.Token{}, api.Refusef(replicated.NotAllowed,
+			"host %s has not received the key of the site's CA yet: try again in a minute, or on another server",
+			b.Self)
 	}
 	address, err := netip.ParseAddr(b.Config.Host(b.Self).LanA)
 	return enrolment.NewToken(ca, b.Self, address, role == replicated.Witness), err
@@ -124,8 +126,9 @@ func checkCreator(site config.Site, t replicated.Token) error {
 	if t.UsedBy != "" || t.Account == "" || t.Account == pki.AccountMark(account) {
 		return nil
 	}
-	return refuse(replicated.NotAllowed, "the token has ended, because the account that has created it was removed or "+
-		"changed: run `bumpless token` on a server for a new token")
+	return api.Refusef(replicated.NotAllowed,
+		"the token has ended, because the account that has created it was removed or changed: "+
+			"run `bumpless token` on a server for a new token")
 }
 
 func describeToken(t replicated.Token) api.Token {

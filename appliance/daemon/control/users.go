@@ -45,7 +45,7 @@ func (u Users) list(context.Context) ([]api.Account, error) {
 func (u Users) add(ctx context.Context, by api.Caller, r api.AccountRequest) (api.Accepted, error) {
 	hash, err := config.HashPassword(r.Password)
 	if err != nil {
-		return api.Accepted{}, refuse(replicated.Malformed, "%v", err)
+		return api.Accepted{}, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	text := fmt.Sprintf("add the account %s with the role %s", r.User, r.Role)
 	return u.change(ctx, by, r, text, func(site config.Site) ([]config.User, error) {
@@ -62,14 +62,14 @@ func mayAddAccount(by api.Caller, site config.Site, r api.AccountRequest) error 
 	_, isHost := site.Host(r.User)
 	switch {
 	case !slices.Contains(pki.Roles, r.Role):
-		return refuse(replicated.Malformed, "%.60q is not a role; want one of %v", r.Role, pki.Roles)
+		return api.Refusef(replicated.Malformed, "%.60q is not a role; want one of %v", r.Role, pki.Roles)
 	case exists:
-		return refuse(replicated.NotAllowed, "the account %[1]s exists: run `bumpless user passwd %[1]s`, "+
+		return api.Refusef(replicated.NotAllowed, "the account %[1]s exists: run `bumpless user passwd %[1]s`, "+
 			"or remove it first to change its role", r.User)
 	case isHost:
-		return refuse(replicated.NotAllowed, "%s is the name of a host: choose another name", r.User)
+		return api.Refusef(replicated.NotAllowed, "%s is the name of a host: choose another name", r.User)
 	case len(site.Users) == 0 && r.Role != api.Engineer && !r.Force:
-		return refuse(replicated.NotAllowed, "the first account makes every console require a login: "+
+		return api.Refusef(replicated.NotAllowed, "the first account makes every console require a login: "+
 			"add an ENGINEER first, or pass --force")
 	}
 	return mayKnowPassword(by, r.Role)
@@ -101,8 +101,9 @@ func withoutAccount(by api.Caller, site config.Site, r api.AccountRequest) ([]co
 	case last && r.Force: // no other role could add an ENGINEER afterwards
 		return rest, by.Require(api.EffectHostFiles, "removing the last ENGINEER")
 	case last:
-		return nil, refuse(replicated.NotAllowed, "%s is the last ENGINEER, and only that role can do everything: "+
-			"add another ENGINEER first, or pass --force", r.User)
+		return nil, api.Refusef(replicated.NotAllowed,
+			"%s is the last ENGINEER, and only that role can do everything: add another ENGINEER first, "+
+				"or pass --force", r.User)
 	case r.User == by.Name: // the account may limit a certificate that has more rights
 		return rest, by.Require(api.EffectHostFiles, "removing your own account")
 	}
@@ -110,7 +111,7 @@ func withoutAccount(by api.Caller, site config.Site, r api.AccountRequest) ([]co
 }
 
 func noAccount(name string) error {
-	return refuse(replicated.NotFound, "there is no account %.60q: `bumpless user list` shows the accounts", name)
+	return api.Refusef(replicated.NotFound, "there is no account %.60q: `bumpless user list` shows the accounts", name)
 }
 
 func (u Users) setPassword(ctx context.Context, by api.Caller, r api.AccountRequest) (api.Accepted, error) {
@@ -119,7 +120,7 @@ func (u Users) setPassword(ctx context.Context, by api.Caller, r api.AccountRequ
 	}
 	hash, err := config.HashPassword(r.Password)
 	if err != nil {
-		return api.Accepted{}, refuse(replicated.Malformed, "%v", err)
+		return api.Accepted{}, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	text := "change the password of " + r.User + " and end its logins"
 	return u.change(ctx, by, r, text, func(site config.Site) (users []config.User, err error) {
@@ -143,7 +144,7 @@ func (u Users) proveOwner(ctx context.Context, by api.Caller, r api.AccountReque
 	case by.May(api.EffectAccounts) || r.User != by.Name:
 		return by.Require(api.EffectAccounts, "changing another user's password")
 	case r.CurrentPassword == "":
-		return &api.Refusal{Code: api.PasswordNeeded, Text: "give your present password too: pass --current-password-file"}
+		return api.Refusef(api.PasswordNeeded, "give your present password too: pass --current-password-file")
 	}
 	_, err := u.Passwords.LogInFromNetwork(ctx, api.Credentials{Name: r.User, Password: r.CurrentPassword})
 	return err

@@ -90,7 +90,7 @@ func (s *Service) Examine(ctx context.Context, r api.HostsRequest) ([]api.Doctor
 	hosts := site.HostNames()
 	if r.Host != "" {
 		if _, known := site.Host(r.Host); !known {
-			return nil, &api.Refusal{Code: "not-found", Text: fmt.Sprintf("no host %.80q: see `bumpless status`", r.Host)}
+			return nil, api.Refusef("not-found", "no host %.80q: see `bumpless status`", r.Host)
 		}
 		hosts = []string{r.Host}
 	}

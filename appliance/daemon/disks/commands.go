@@ -22,7 +22,7 @@ func (s *Service) forward(
 	ctx context.Context, by api.Caller, route string, r api.DiskActionRequest, progress func(api.ImageLine),
 ) (text string, err error) {
 	if servers := s.Config.Current().Servers(); !slices.Contains(servers, r.Host) {
-		return "", refuse(replicated.NotFound, "no server is named %.80q: want %s", r.Host,
+		return "", api.Refusef(replicated.NotFound, "no server is named %.80q: want %s", r.Host,
 			strings.Join(servers, " or "))
 	}
 	change := api.ChangeDisksRequest{DiskActionRequest: r, Route: route, User: by.Name}
@@ -109,10 +109,10 @@ func (s *Service) change(
 	case api.DeleteDisk.Name:
 		text, err = s.delete(r)
 	default:
-		err = refuse(replicated.Malformed, "%.40q is not a request about disks", r.Route)
+		err = api.Refusef(replicated.Malformed, "%.40q is not a request about disks", r.Route)
 	}
 	if errors.Is(err, diskmark.ErrBusy) {
-		return refuse("busy", "host %s: %v", s.Self, err)
+		return api.Refusef("busy", "host %s: %v", s.Self, err)
 	}
 	if err == nil {
 		progress(api.ImageLine{Host: s.Self, Phase: "done", Final: true, Text: text})
@@ -152,7 +152,7 @@ func (s *Service) prepareAdoption(
 	// A guest whose shared image is not marked keeps trying to start here.
 	for host := range g.MayRun {
 		if replaced >= 0 || host != s.Self {
-			return "", refuse(replicated.MayStillRun,
+			return "", api.Refusef(replicated.MayStillRun,
 				"guest %s may still run on host %s: run `bumpless stop %[1]s` first", g.Name, host)
 		}
 	}
@@ -176,7 +176,7 @@ func (s *Service) prepareAdoption(
 			source = fmt.Sprintf(" (%s until now)", state)
 		}
 		if err := s.checkAdoptable(d, path); err != nil {
-			return "", refuse(replicated.Malformed, "%s on host %s cannot be a disk of guest %s: %v", path, s.Self,
+			return "", api.Refusef(replicated.Malformed, "%s on host %s cannot be a disk of guest %s: %v", path, s.Self,
 				g.Name, err)
 		}
 		sources = append(sources, d.Path+source)
@@ -211,14 +211,14 @@ func diskToReplace(disks []config.Disk, r api.DiskActionRequest, setAside func(c
 	}
 	switch {
 	case len(disks) == 0:
-		return -1, refuse(replicated.NotFound, "guest %s has no writable image", r.Guest)
+		return -1, api.Refusef(replicated.NotFound, "guest %s has no writable image", r.Guest)
 	case r.Image != "" && r.File != "", r.Image == "" && r.Disk != "":
-		return -1, refuse(replicated.Malformed, "pass either --from, or --image with an optional --disk")
+		return -1, api.Refusef(replicated.Malformed, "pass either --from, or --image with an optional --disk")
 	case r.Image != "":
-		return -1, refuse(replicated.Malformed, "name the disk to replace with --disk: want %s",
+		return -1, api.Refusef(replicated.Malformed, "name the disk to replace with --disk: want %s",
 			strings.Join(paths, " or "))
 	case r.File != "":
-		return -1, refuse(replicated.NotFound, "%.200q was not set aside from a disk of guest %s on host %s: "+
+		return -1, api.Refusef(replicated.NotFound, "%.200q was not set aside from a disk of guest %s on host %s: "+
 			"see `bumpless disk list %[2]s`", r.File, r.Guest, r.Host)
 	}
 	return -1, nil
@@ -255,8 +255,9 @@ func (s *Service) setAside(ctx context.Context, r api.ChangeDisksRequest) (strin
 		return "", err
 	}
 	if g.DiskHost == s.Self || g.DiskHost == "" {
-		return "", refuse(replicated.NotAllowed, "no other host has the current data of a local disk of guest %s, "+
-			"so nothing on host %s is in its way", g.Name, s.Self)
+		return "", api.Refusef(replicated.NotAllowed,
+			"no other host has the current data of a local disk of guest %s, so nothing on host %s is in its way",
+			g.Name, s.Self)
 	}
 	defer s.lock(g.Name)()
 	var texts []string
@@ -286,8 +287,9 @@ func (s *Service) delete(r api.ChangeDisksRequest) (string, error) {
 	list, _ := s.givenUp() // a file whose record cannot be read is not listed
 	n := slices.IndexFunc(list, func(i api.DiskImage) bool { return i.Path == r.File })
 	if n < 0 {
-		return "", refuse(replicated.NotFound, "%.200q on host %s was neither set aside nor left by a removed guest: "+
-			"see `bumpless disk list`", r.File, s.Self)
+		return "", api.Refusef(replicated.NotFound,
+			"%.200q on host %s was neither set aside nor left by a removed guest: see `bumpless disk list`", r.File,
+			s.Self)
 	}
 	text := fmt.Sprintf("%s on host %s, with %d MiB of guest %s's data, is deleted", r.File, s.Self,
 		(list[n].Bytes+1<<20-1)>>20, list[n].Guest)

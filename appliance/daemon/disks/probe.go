@@ -88,10 +88,10 @@ func (s *Service) probeFromHere(ctx context.Context, r api.ProbeRequest) (none a
 	site := s.Config.Current()
 	g, err := site.ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
-		return none, refuse(replicated.Malformed, "%v", err)
+		return none, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	if err := site.CheckDiskPaths(g); err != nil {
-		return none, refuse(replicated.NotAllowed, "host %s: disk %v", s.Self, err)
+		return none, api.Refusef(replicated.NotAllowed, "host %s: disk %v", s.Self, err)
 	}
 	ask, here := api.FindDisksRequest{Tokens: map[string]string{}}, map[string]api.DiskSighting{}
 	for _, d := range writable(g) {
@@ -100,7 +100,7 @@ func (s *Service) probeFromHere(ctx context.Context, r api.ProbeRequest) (none a
 		if found.Device == nil {
 			token, remove, err := diskmark.PlaceProbe(d.Path)
 			if err != nil && found.Exists && d.Kind == config.DiskShared && !found.Shared {
-				return none, refuse(wrongKind, "host %s cannot write the mark of the shared disk %s: %v",
+				return none, api.Refusef(wrongKind, "host %s cannot write the mark of the shared disk %s: %v",
 					s.Self, d.Path, err)
 			} else if err == nil {
 				defer remove()
@@ -116,7 +116,7 @@ func (s *Service) probeFromHere(ctx context.Context, r api.ProbeRequest) (none a
 		}
 		for _, d := range writable(g) {
 			if text := contradiction(d, s.Self, peer, here[d.Path], there[d.Path]); text != "" {
-				return none, refuse(wrongKind, "%s", text)
+				return none, api.Refusef(wrongKind, "%s", text)
 			}
 		}
 	}
@@ -199,7 +199,7 @@ func (s *Service) findOn(
 // find handles api.PeerFindDisks.
 func (s *Service) find(_ context.Context, r api.FindDisksRequest) (map[string]api.DiskSighting, error) {
 	if len(r.Tokens) > replicated.MaxDisks {
-		return nil, refuse(replicated.Malformed, "%d disks: want at most %d", len(r.Tokens), replicated.MaxDisks)
+		return nil, api.Refusef(replicated.Malformed, "%d disks: want at most %d", len(r.Tokens), replicated.MaxDisks)
 	}
 	found := map[string]api.DiskSighting{}
 	for path, token := range r.Tokens {

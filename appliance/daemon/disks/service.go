@@ -66,10 +66,6 @@ func (s *Service) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerFindDisks, api.IgnoreCaller(s.find))
 }
 
-func refuse(code replicated.Code, format string, args ...any) error {
-	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
-}
-
 // lock serializes the work on one guest's images.
 func (s *Service) lock(guest string) (unlock func()) {
 	v, _ := s.guests.LoadOrStore(guest, &sync.Mutex{})

@@ -52,10 +52,10 @@ func (a *Approvals) Lookup(id string, by api.Caller) (*Waiting, error) {
 	w, waits := a.waiting[id]
 	switch {
 	case !waits:
-		return nil, refuse("not-found",
+		return nil, api.Refusef("not-found",
 			"no drill %.20q is waiting for approval: it has started, timed out, or its requester has disconnected", id)
 	case w.By.Name == by.Name:
-		return nil, refuse("not-approved", "%s requested the drill, so a different user must approve it", by.Name)
+		return nil, api.Refusef("not-approved", "%s requested the drill, so a different user must approve it", by.Name)
 	}
 	return w, nil
 }
@@ -65,7 +65,7 @@ func (a *Approvals) Approve(w *Waiting, by api.Caller) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting[w.ID] != w {
-		return refuse("not-found", "the drill is no longer waiting for approval")
+		return api.Refusef("not-found", "the drill is no longer waiting for approval")
 	}
 	delete(a.waiting, w.ID)
 	w.Approved <- by

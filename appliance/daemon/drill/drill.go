@@ -83,10 +83,6 @@ type drill struct {
 	unmeasurable map[string]bool
 }
 
-func refuse(code, format string, args ...any) error {
-	return &api.Refusal{Code: code, Text: fmt.Sprintf(format, args...)}
-}
-
 // Run plans and runs a drill, and sends its progress to the callback. The final line contains the record's verdict.
 // Run returns an error only if the drill was refused or its record could not be written.
 func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
@@ -224,11 +220,11 @@ const settleTime = 2 * time.Second
 func (d *drill) plan(ctx context.Context) (plan, error) {
 	planOf, known := kinds[d.request.Kind]
 	if !known {
-		return plan{}, refuse("malformed",
+		return plan{}, api.Refusef("malformed",
 			"no drill is called %.40q: the kinds are move, link, failover, power and hang", d.request.Kind)
 	}
 	if len(d.request.Reason) > audit.MaxNote { // refuse now; otherwise writing the record would fail after the drill
-		return plan{}, refuse("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed",
+		return plan{}, api.Refusef("malformed", "the reason (--reason) has %d bytes, but at most %d are allowed",
 			len(d.request.Reason), audit.MaxNote)
 	}
 	// Check the guests' redundant partners first, because that refusal is more specific: it names the partner.
@@ -275,7 +271,7 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 			return nil
 		}
 		if time.Now().After(end) || !clock.Pause(ctx, pollInterval) {
-			return refuse("not-redundant", "cannot run a drill while the site is not fully redundant: %s",
+			return api.Refusef("not-redundant", "cannot run a drill while the site is not fully redundant: %s",
 				redundancy.Missing())
 		}
 	}

@@ -27,7 +27,7 @@ func planPower(ctx context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if !slices.ContainsFunc(fences, func(f api.Fence) bool { return f.Host == host && f.Usable }) {
-		return plan{}, refuse("not-redundant",
+		return plan{}, api.Refusef("not-redundant",
 			"host %.80s has no fence device that can be used (see `bumpless fence`): "+
 				"run `bumpless drill hang` to reset it through its watchdog instead", host)
 	}
@@ -70,7 +70,7 @@ func planLoss(d *drill, text string) (plan, error) {
 		return plan{}, err
 	}
 	if d.status.Host == host {
-		return plan{}, refuse("wrong-host",
+		return plan{}, api.Refusef("wrong-host",
 			"host %s cannot run a drill of its own failure: start the drill on another host, "+
 				"by logging in there or with --host", host)
 	}

@@ -21,7 +21,7 @@ func planLink(_ context.Context, d *drill) (plan, error) {
 		return plan{}, err
 	}
 	if oneLAN(d.status, host) {
-		return plan{}, refuse("not-redundant",
+		return plan{}, api.Refusef("not-redundant",
 			"host %s has one LAN only, and would lose its guests if that LAN were taken down", host)
 	}
 	p := plan{

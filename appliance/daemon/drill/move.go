@@ -44,7 +44,7 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 
 // destination returns the first server to which a dry run of the move succeeds.
 func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
-	err := refuse("not-in-service", "no other server could take guest %s", g.Name)
+	err := api.Refusef("not-in-service", "no other server could take guest %s", g.Name)
 	for _, h := range d.status.Hosts {
 		if h.Role != "server" || h.Name == g.Owner {
 			continue

@@ -50,10 +50,10 @@ func guest(s api.Status, name string) (api.Guest, bool) {
 func runningGuest(s api.Status, name string) (api.Guest, error) {
 	g, known := guest(s, name)
 	if !known {
-		return g, refuse("not-found", "no guest %.80q: see `bumpless guests`", name)
+		return g, api.Refusef("not-found", "no guest %.80q: see `bumpless guests`", name)
 	}
 	if g.Owner == "" {
-		return g, refuse("not-running", "guest %s does not run", name)
+		return g, api.Refusef("not-running", "guest %s does not run", name)
 	}
 	return g, nil
 }
@@ -61,7 +61,7 @@ func runningGuest(s api.Status, name string) (api.Guest, error) {
 // guestsOn returns the guests that run on the given server, or an error if there is no such server.
 func guestsOn(s api.Status, host string) (list []api.Guest, err error) {
 	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == "server" }) {
-		return nil, refuse("not-found", "no server %.80q: see `bumpless status`", host)
+		return nil, api.Refusef("not-found", "no server %.80q: see `bumpless status`", host)
 	}
 	for _, g := range s.Guests {
 		if g.Owner == host && g.WantRunning {

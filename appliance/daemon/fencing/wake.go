@@ -101,7 +101,7 @@ const powerOffDelay = time.Second
 // not be woken again.
 func (fs *Fences) Sleep() error {
 	if err := fs.maySleep(); err != nil {
-		return &api.Refusal{Code: "busy", Text: fmt.Sprintf("host %s stays on: %v", fs.Self, err)}
+		return api.Refusef("busy", "host %s stays on: %v", fs.Self, err)
 	}
 	time.AfterFunc(powerOffDelay, func() {
 		if err := fs.maySleep(); err != nil {

@@ -44,8 +44,9 @@ func Seal(s replicated.State, packed []byte) (replicated.SealedFirmware, error) 
 	}
 	sealed := replicated.SealedFirmware{Content: []byte{sealVersion}, Readers: s.FirmwareReaders()}
 	if len(sealed.Readers) == 0 {
-		return sealed, &api.Refusal{Code: "missing-prerequisite", Text: "no server has published its key for UEFI " +
-			"variables and TPM state yet: repeat the command when `bumpless status` shows a server with a lease"}
+		return sealed, api.Refusef("missing-prerequisite",
+			"no server has published its key for UEFI variables and TPM state yet: "+
+				"repeat the command when `bumpless status` shows a server with a lease")
 	}
 	key := make([]byte, keyBytes)
 	rand.Read(key)

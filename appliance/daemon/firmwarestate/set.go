@@ -37,8 +37,7 @@ func (k *Keeper) Set(
 	}
 	if r.KeepTPM {
 		if unreadable != nil {
-			return api.Accepted{}, &api.Refusal{Code: "missing-prerequisite",
-				Text: "cannot keep the TPM: " + unreadable.Error()}
+			return api.Accepted{}, api.Refusef("missing-prerequisite", "cannot keep the TPM: %v", unreadable)
 		}
 		delete(next, firmware.TPMFile)
 		if tpm, has := previous[firmware.TPMFile]; has {

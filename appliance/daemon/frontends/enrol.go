@@ -38,7 +38,7 @@ func enrolSpec() Spec {
 		},
 		Authenticate: func(_ string, r *api.Route) (api.Caller, error) {
 			if !slices.Contains(api.EnrolmentRoutes, r) {
-				return api.Anonymous, &api.Refusal{Code: "permission-denied", Text: r.Name + " is not part of enrolment"}
+				return api.Anonymous, api.Refusef("permission-denied", "%s is not part of enrolment", r.Name)
 			}
 			return api.Anonymous, nil
 		},

@@ -20,10 +20,8 @@ func mmsSpec(d Deps) Spec {
 		Authenticate: func(client string, r *api.Route) (api.Caller, error) {
 			allowed := d.Config.Current().Management.IEC61850.DrainClients
 			if !slices.Contains(allowed, client) || r != api.Drain.Route && r != api.Resume.Route {
-				return api.Anonymous, &api.Refusal{
-					Code: "permission-denied",
-					Text: "only the clients in management.iec61850.drain_clients may drain and resume, and nothing else",
-				}
+				return api.Anonymous, api.Refusef("permission-denied",
+					"only the clients in management.iec61850.drain_clients may drain and resume, and nothing else")
 			}
 			// No account can have this name, so the client cannot get an account's role.
 			return api.Caller{Name: client + "@" + ied.ServerName, Role: api.Operator}, nil

@@ -32,7 +32,7 @@ func metricsSpec(d Deps) Spec {
 // that process has seen the proof of its key. So the token allows no request other than api.Identify.
 func (d Deps) scraper(token string, r *api.Route) (api.Caller, error) {
 	if r != api.Identify.Route {
-		return api.Caller{}, &api.Refusal{Code: "permission-denied", Text: "the metrics may not send " + r.Name}
+		return api.Caller{}, api.Refusef("permission-denied", "the metrics may not send %s", r.Name)
 	}
 	text, err := readCAs(trust.FilesOf(d.Config.Current().Site, d.Self).CA)
 	if err != nil {
@@ -45,7 +45,7 @@ func (d Deps) scraper(token string, r *api.Route) (api.Caller, error) {
 		_, err = leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	}
 	if err != nil {
-		return api.Caller{}, &api.Refusal{Code: api.InvalidCertificate, Text: "invalid certificate: " + err.Error()}
+		return api.Caller{}, api.Refusef(api.InvalidCertificate, "invalid certificate: %v", err)
 	}
 	return d.AuthenticateCertificate(leaf)
 }

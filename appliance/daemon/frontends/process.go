@@ -129,7 +129,7 @@ func (r *Runner) authenticate(token string, route *api.Route) (api.Caller, error
 	case token == "":
 		return self, nil
 	case r.Authenticate == nil:
-		return self, &api.Refusal{Code: "permission-denied", Text: "the front end " + r.Name + " has no users"}
+		return self, api.Refusef("permission-denied", "the front end %s has no users", r.Name)
 	}
 	c, err := r.Authenticate(token, route)
 	if c == (api.Caller{}) {

@@ -52,8 +52,8 @@ func (t *Tester) test(ctx context.Context, by api.Caller, r api.AlarmTestRequest
 		result.ForMs = api.DefaultAlarmTest.Milliseconds()
 	}
 	if result.ForMs < api.MinAlarmTest.Milliseconds() || result.ForMs > api.MaxAlarmTest.Milliseconds() {
-		return result, &api.Refusal{Code: string(replicated.Malformed), Text: fmt.Sprintf(
-			"a test alarm must stand for %v to %v", api.MinAlarmTest, api.MaxAlarmTest)}
+		return result, api.Refusef(replicated.Malformed,
+			"a test alarm must stand for %v to %v", api.MinAlarmTest, api.MaxAlarmTest)
 	}
 	if !r.DryRun {
 		result.Subject = t.raise(by, time.Duration(result.ForMs)*time.Millisecond)

@@ -2,7 +2,6 @@ package frontends
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"bumpless/appliance/accounts"
@@ -49,8 +48,8 @@ func (w WebLinks) link(_ context.Context, by api.Caller, _ api.Nothing) (api.Web
 	host, _ := site.Host(w.Self) // a removed host has no address
 	url := site.Management.Web.URL(host)
 	if url == "" {
-		return api.WebLink{}, &api.Refusal{Code: "wrong-host", Text: fmt.Sprintf(
-			"host %s serves no web page: set management.web.enabled and the host's management.address", w.Self)}
+		return api.WebLink{}, api.Refusef("wrong-host",
+			"host %s serves no web page: set management.web.enabled and the host's management.address", w.Self)
 	}
 	identity, err := Identity(site, host)
 	if err != nil {

@@ -58,10 +58,8 @@ func (h *Host) resendCommit(ctx context.Context, m replicated.Move) bool {
 func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (api.CommitAnswer, error) {
 	m, ok := h.Loop.State().FindMove(r.Move)
 	if !ok || m.From != host || m.To != h.Self {
-		return api.CommitAnswer{}, &api.Refusal{
-			Code: "permission-denied",
-			Text: fmt.Sprintf("host %s is not the source of a move %q to host %s", host, r.Move, h.Self),
-		}
+		return api.CommitAnswer{}, api.Refusef("permission-denied",
+			"host %s is not the source of a move %q to host %s", host, r.Move, h.Self)
 	}
 	if h.underXen(m) { // Xen's xl may be resuming the guest, and destroys it if the migration process is killed
 		return api.CommitAnswer{

@@ -71,7 +71,7 @@ func (r *Recorder) begin(keys []string) {
 // Backlog handles api.PeerRecordBacklog.
 func (r *Recorder) Backlog(_ context.Context, q api.BacklogRequest) (a api.BacklogAnswer, err error) {
 	if len(q.Events) > maxBacklog {
-		return a, &api.Refusal{Code: "malformed", Text: "the request names too many events"}
+		return a, api.Refusef("malformed", "the request names too many events")
 	}
 	b := &r.backlog
 	b.mu.Lock()

@@ -41,7 +41,7 @@ func (g *reportedSet) has(m audit.Measurement) bool {
 // Measure handles api.PeerMeasure.
 func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.MeasureAnswer, error) {
 	if len(q.Guests) > replicated.MaxGuests {
-		return api.MeasureAnswer{}, &api.Refusal{Code: "malformed", Text: "the request names too many guests"}
+		return api.MeasureAnswer{}, api.Refusef("malformed", "the request names too many guests")
 	}
 	a := api.MeasureAnswer{
 		Host: r.Facts(),
@@ -58,7 +58,7 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
 	rec, err := e.Record()
 	refuse := func(format string, args ...any) (audit.Signature, error) {
-		return audit.Signature{}, &api.Refusal{Code: "malformed", Text: fmt.Sprintf(format, args...)}
+		return audit.Signature{}, api.Refusef("malformed", format, args...)
 	}
 	switch {
 	case err != nil:
@@ -110,7 +110,7 @@ func (r *Recorder) keep(e audit.Envelope) error {
 		}
 	}
 	if err != nil {
-		return &api.Refusal{Code: "malformed", Text: err.Error()}
+		return api.Refusef("malformed", "%v", err)
 	}
 	return r.Store.Add(e)
 }

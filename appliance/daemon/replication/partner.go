@@ -92,10 +92,6 @@ func (s *slot) do(ctx context.Context, work func() error) error {
 	}
 }
 
-func refuse(code replicated.Code, format string, args ...any) error {
-	return &api.Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
-}
-
 const (
 	// stateWait is how long a request waits for this host's cluster state to allow it. The sender learns of a change a
 	// moment before or after this host does.
@@ -126,7 +122,7 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 			return s, nil
 		}
 		if !clock.Pause(ctx, statePoll) {
-			return s, refuse(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: %s",
+			return s, api.Refusef(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: %s",
 				p.Self, guest, host, why)
 		}
 	}
@@ -136,7 +132,7 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (func(io.ReadWriteCloser), error) {
 	spec, known := p.Hypervisor.Spec(r.Guest)
 	if !known || len(r.Disks) == 0 || len(r.Disks) > replicated.MaxDisks {
-		return nil, refuse(replicated.NotFound, "host %s knows no guest %s with %d local disks", p.Self, r.Guest,
+		return nil, api.Refusef(replicated.NotFound, "host %s knows no guest %s with %d local disks", p.Self, r.Guest,
 			len(r.Disks))
 	}
 	if _, err := p.admit(ctx, host, r.Guest, r.Epoch, r.Index); err != nil {
@@ -146,7 +142,7 @@ func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (
 	for _, asked := range r.Disks {
 		i := slices.IndexFunc(spec.Disks, func(d vm.Disk) bool { return d.Local && d.Path == asked.Path })
 		if i < 0 || asked.Bytes == 0 || asked.Bytes >= 1<<diskShift || asked.Bytes%(1<<20) != 0 {
-			return nil, refuse(replicated.Malformed, "%s with %d bytes is not a local disk of guest %s on host %s",
+			return nil, api.Refusef(replicated.Malformed, "%s with %d bytes is not a local disk of guest %s on host %s",
 				asked.Path, asked.Bytes, r.Guest, p.Self)
 		}
 		d := spec.Disks[i]

@@ -262,12 +262,13 @@ func (m *mirror) reportErrors(ctx context.Context, r api.ScrubResult) {
 // result. If ctx ends first, the scrub goes on.
 func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(api.ScrubLine)) error {
 	if _, known := k.State().Guests[r.Guest]; !known {
-		return refuse(replicated.NotFound, "%v", replicated.UnknownGuest(r.Guest).Text)
+		return api.Refusef(replicated.NotFound, "%v", replicated.UnknownGuest(r.Guest).Text)
 	}
 	m := k.mirror(r.Guest)
 	if m == nil || !m.mayScrub() {
-		return refuse(replicated.Stale, "only a running guest whose replica is in sync can be scrubbed, and guest %s "+
-			"is not one, or is moving: see `bumpless guests`", r.Guest)
+		return api.Refusef(replicated.Stale,
+			"only a running guest whose replica is in sync can be scrubbed, and guest %s is not one, or is moving: "+
+				"see `bumpless guests`", r.Guest)
 	}
 	for s := m.askScrub(r.Repair); clock.Pause(ctx, pingInterval/2); {
 		// After a repair, the replica is in sync again. The cluster state must have the result before the user does.

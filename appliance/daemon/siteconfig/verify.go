@@ -14,11 +14,9 @@ import (
 )
 
 // ErrUnverified is the refusal to use or to change a configuration that this host has not verified.
-var ErrUnverified = &api.Refusal{
-	Code: string(replicated.NotAllowed),
-	Text: "this host cannot verify that a server has signed the cluster's configuration: see the alarm " +
-		"config.unsigned; `bumpless config rollback` restores the last verified configuration",
-}
+var ErrUnverified = api.Refusef(replicated.NotAllowed,
+	"this host cannot verify that a server has signed the cluster's configuration: see the alarm config.unsigned; "+
+		"`bumpless config rollback` restores the last verified configuration")
 
 // evaluation is what a Store has concluded about the last state that it has followed.
 type evaluation struct {

@@ -156,17 +156,15 @@ func (s *Store) ForGateway() link.Files {
 func (s *Store) Caller(host string) (api.Caller, error) {
 	role, member := s.current().Members[host]
 	if !member {
-		return api.Caller{Name: host, Role: pki.HostRole}, &api.Refusal{
-			Code: api.NotAMember,
-			Text: fmt.Sprintf("host %[1]s is not a member of the site: to let it join, add it to the configuration, "+
-				"and run `bumpless host add %[1]s`", host),
-		}
+		return api.Caller{Name: host, Role: pki.HostRole}, api.Refusef(api.NotAMember,
+			"host %[1]s is not a member of the site: to let it join, add it to the configuration, "+
+				"and run `bumpless host add %[1]s`", host)
 	}
 	return api.HostCaller(host, role), nil
 }
 
 func rejected(format string, args ...any) error {
-	return &api.Refusal{Code: api.InvalidCertificate, Text: fmt.Sprintf(format, args...)}
+	return api.Refusef(api.InvalidCertificate, format, args...)
 }
 
 // Identify returns the caller whom a verified certificate with one role stands for. It returns a refusal if the

@@ -173,9 +173,9 @@ func (r *relay) call(w http.ResponseWriter, post *http.Request, route *api.Route
 	request, err := io.ReadAll(http.MaxBytesReader(w, post.Body, enrolment.MaxBody))
 	switch {
 	case err != nil:
-		return nil, &api.Refusal{Code: "malformed", Text: "invalid request: " + err.Error()}
+		return nil, api.Refusef("malformed", "invalid request: %v", err)
 	case !r.admit(sourceOf(post.RemoteAddr)):
-		return nil, &api.Refusal{Code: api.RateLimited, Text: "this address has sent too many requests: try again later"}
+		return nil, api.Refusef(api.RateLimited, "this address has sent too many requests: try again later")
 	}
 	// The daemon finishes a request whose sender has gone, so the request must count until then.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(post.Context()), api.CallTimeout)

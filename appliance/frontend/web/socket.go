@@ -20,7 +20,7 @@ func addSocket(path string, effect api.Effect, serve func(context.Context, *requ
 	addRaw("GET "+path, func(w http.ResponseWriter, r *request) error {
 		// A browser lets every site open a WebSocket, and the protection against CSRF does not cover GET.
 		if r.Header.Get("Origin") != "https://"+r.Host {
-			return &api.Refusal{Code: "permission-denied", Text: "only this host's own pages may open a WebSocket"}
+			return api.Refusef("permission-denied", "only this host's own pages may open a WebSocket")
 		}
 		if err := r.User.Require(effect, "this page"); err != nil {
 			return err

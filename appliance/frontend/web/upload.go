@@ -35,7 +35,7 @@ const (
 // maxTransfers bounds the uploads in progress, and likewise the downloads. Each holds several MiB.
 const maxTransfers = 4
 
-var errTransfers = &api.Refusal{Code: "busy", Text: "too many transfers are in progress: try again later"}
+var errTransfers = api.Refusef("busy", "too many transfers are in progress: try again later")
 
 // slots counts the users of a scarce resource.
 type slots struct{ used atomic.Int32 }

@@ -46,10 +46,8 @@ func (c *Runner) awaitApproval(
 		})
 		return replicated.Requester{Name: p.Name, Role: p.Role, Via: p.Via, AtMs: time.Now().UnixMilli()}, nil
 	case <-timer.C:
-		return approved, &api.Refusal{
-			Code: "not-approved",
-			Text: fmt.Sprintf("the drill was not approved within %v (drill_approval_s): nothing was done", limit),
-		}
+		return approved, api.Refusef("not-approved",
+			"the drill was not approved within %v (drill_approval_s): nothing was done", limit)
 	case <-ctx.Done():
 		return approved, ctx.Err()
 	}

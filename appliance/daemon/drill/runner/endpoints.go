@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"fmt"
 
 	"bumpless/appliance/api"
 )
@@ -14,10 +13,7 @@ func (c *Runner) Register(mux *api.Mux) {
 			ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine),
 		) error {
 			if r.Endpoint() != e {
-				return &api.Refusal{
-					Code: "malformed",
-					Text: fmt.Sprintf("%s does not run a drill of the kind %.40q", e.Name, r.Kind),
-				}
+				return api.Refusef("malformed", "%s does not run a drill of the kind %.40q", e.Name, r.Kind)
 			}
 			return c.Drill(ctx, by, r, send)
 		})

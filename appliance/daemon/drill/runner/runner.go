@@ -3,7 +3,6 @@ package runner
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -80,7 +79,7 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, s
 		return err
 	}
 	if !c.drilling.TryLock() {
-		return &api.Refusal{Code: "busy", Text: "another drill runs on this host: wait until it has finished"}
+		return api.Refusef("busy", "another drill runs on this host: wait until it has finished")
 	}
 	lines, ended := make(chan api.DrillLine, lineBacklog), make(chan error, 1)
 	c.tasks.Go(func(ctx context.Context) {
@@ -172,10 +171,8 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 		d = c.Cluster.NewestState(ctx).Drill
 	}
 	if !d.Injects(host, c.Self, r.Fault, r.Guest) {
-		return api.Nothing{}, &api.Refusal{
-			Code: "permission-denied",
-			Text: fmt.Sprintf("host %s runs no drill with the fault %.40q on host %s", host, r.Fault, c.Self),
-		}
+		return api.Nothing{}, api.Refusef("permission-denied",
+			"host %s runs no drill with the fault %.40q on host %s", host, r.Fault, c.Self)
 	}
 	by := d.RequestedBy
 	c.Log.Warn("injecting a fault for a drill", "fault", r.Fault, "guest", r.Guest, "by", by.Name, "role", by.Role,
@@ -192,10 +189,8 @@ func (c *Runner) InjectLocalFault(ctx context.Context, host string, r api.FaultR
 	case "failover":
 		g := c.Loop.State().Guests[r.Guest]
 		if g.Owner != c.Self {
-			return api.Nothing{}, &api.Refusal{
-				Code: string(replicated.NotRunning),
-				Text: fmt.Sprintf("guest %.80q does not run on host %s", r.Guest, c.Self),
-			}
+			return api.Nothing{}, api.Refusef(replicated.NotRunning,
+				"guest %.80q does not run on host %s", r.Guest, c.Self)
 		}
 		c.Instances.KillGuest(context.WithoutCancel(ctx), agent.KillGuest{
 			Guest: g.Name,
@@ -221,11 +216,9 @@ func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, secon
 		clock.Pause(ctx, 100*time.Millisecond); {
 	}
 	if !mayFail() {
-		return &api.Refusal{
-			Code: "not-redundant",
-			Text: fmt.Sprintf("without that LAN, host %s would not reach a majority of the hosts: "+
-				"check whether another drill is running", c.Self),
-		}
+		return api.Refusef("not-redundant",
+			"without that LAN, host %s would not reach a majority of the hosts: check whether another drill is running",
+			c.Self)
 	}
 	return drill.TakeLinkDown(c.Binary, address, seconds)
 }

@@ -48,14 +48,6 @@ var (
 		Name: "guest/restart", Effect: EffectInterrupt, Gated: true,
 		Summary: "shut a guest down and start it again on its host",
 	})
-	PauseGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/pause", Effect: EffectInterrupt, Gated: true,
-		Summary: "pause a guest's vCPUs; it keeps its memory",
-	})
-	UnpauseGuest = endpoint[PowerRequest, Accepted](Route{
-		Name: "guest/unpause", Effect: EffectOperate,
-		Summary: "let a paused guest continue",
-	})
 	WatchConsole = watch[ConsoleRequest, ConsoleLine](Route{
 		Name: "guest/console", Effect: EffectAccess, Hosts: servers, Frequent: true,
 		Summary: "follow a guest's serial output, also across moves",
@@ -104,9 +96,6 @@ type GuestRequest struct {
 	PrevIndex uint64 `json:"prev_index,omitempty"`
 	// Firmware holds a new guest's first UEFI variables and TPM state. See NewGuest.Firmware.
 	Firmware []byte `json:"firmware,omitempty"`
-	// CloneOf names a guest whose UEFI variables and TPM state the new guest gets instead of those in Firmware. It
-	// needs the role ENGINEER.
-	CloneOf string `json:"clone_of,omitempty"`
 	// More lists further guests to add in the same revision. Either all guests are added, or none.
 	More []NewGuest `json:"more,omitempty"`
 	// Off adds the guest without starting it.
@@ -166,13 +155,13 @@ type GuestDefinition struct {
 // updates takes longer.
 const DefaultShutdownTimeout = 3 * time.Minute
 
-// PowerRequest starts, stops, restarts or pauses a guest.
+// PowerRequest starts, stops or restarts a guest.
 type PowerRequest struct {
 	Guest string `json:"guest"`
 	// GraceMs is how long a stop or restart waits for the guest to shut down, in milliseconds. 0 kills the guest
 	// immediately.
 	GraceMs int `json:"grace_ms,omitempty"`
-	// Force stops, restarts or pauses the guest even if its partner is not able to trip. It needs the role ENGINEER.
+	// Force stops or restarts the guest even if its partner is not able to trip. It needs the role ENGINEER.
 	Force  bool `json:"force,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }

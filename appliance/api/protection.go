@@ -57,10 +57,9 @@ const (
 	ConditionSilent      Condition = "silent"       // none of the guest's streams reaches the station bus
 	ConditionStarting    Condition = "starting"     // the guest is booting and has not sent its streams yet
 	ConditionPanicked    Condition = "panicked"     // the guest's kernel has reported a panic
-	ConditionHalted      Condition = "halted"       // the guest's vCPUs have stopped although no user paused it
+	ConditionHalted      Condition = "halted"       // the hypervisor has halted the guest's vCPUs
 	ConditionDown        Condition = "down"         // the guest should run, but has no instance
 	ConditionStartFailed Condition = "start-failed" // the guest's host cannot start it
-	ConditionPaused      Condition = "paused"       // a user has paused the guest
 	ConditionStopped     Condition = "stopped"      // a user has stopped the guest, or it is shutting down
 	ConditionUnknown     Condition = "unknown"      // no server can observe the guest
 )

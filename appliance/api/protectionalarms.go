@@ -17,7 +17,7 @@ var (
 		ID:       "group.one-left",
 		Priority: PriorityHigh,
 		HiddenBy: []AlarmID{
-			AlarmGuestDown, AlarmGuestSilent, AlarmGuestPaused, AlarmGuestHeartbeat, AlarmStreamLate,
+			AlarmGuestDown, AlarmGuestSilent, AlarmGuestHeartbeat, AlarmStreamLate,
 			AlarmStreamNotValid, AlarmGuestUnknown, AlarmGuestNotOnBus, AlarmGuestInDoubt,
 		},
 		Title:       "Only one protection of the bay is able to trip.",
@@ -30,7 +30,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmGuestInDoubt},
 		Title:       "The guest should run, but has had no instance for 5 s, or its vCPUs are halted.",
 		Consequence: "It does not work, so a protection cannot trip. The priority is high while a partner can.",
-		Remedy:      "Run `bumpless explain GUEST`.",
+		Remedy:      "Run `bumpless explain GUEST`. If its vCPUs are halted, run `bumpless restart GUEST`.",
 	})
 	AlarmGuestSilent = defineAlarm(AlarmType{
 		ID:          "guest.silent",

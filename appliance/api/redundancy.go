@@ -97,7 +97,7 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 		case g.Move != "":
 			r.add(RedundancyGuestMoving, subject, "guest %s is being moved", g.Name)
 		case !g.WantRunning:
-		case g.Paused || g.StartError != "" || !slices.Equal(g.MayRun, []string{g.Owner}):
+		case g.StartError != "" || !slices.Equal(g.MayRun, []string{g.Owner}):
 			r.add(RedundancyGuestDown, subject, "guest %s does not run", g.Name)
 		}
 	}

@@ -41,7 +41,6 @@ func TestAssessRedundancy(t *testing.T) {
 		{"LAN B down", lease, func(s *Status) { s.Paths[0].Paths[1].LastContactS = old }, "lan-down b/lan-b"},
 		{"not on LAN B", lease, func(s *Status) { s.Paths[0].Paths[1].LastContactS = nil }, ""},
 		{"moving", lease, func(s *Status) { s.Guests[0].Move = "g-2" }, "guest-moving g"},
-		{"paused", lease, func(s *Status) { s.Guests[0].Paused = true }, "guest-down g"},
 		{"no owner", lease, func(s *Status) { s.Guests[0].Owner = "" }, "guest-down g"},
 		{"two hosts", lease, func(s *Status) { s.Guests[0].MayRun = []string{"a", "b"} }, "guest-down g"},
 		{"does not start", lease, func(s *Status) { s.Guests[0].StartError = "no such disk" }, "guest-down g"},

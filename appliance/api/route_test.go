@@ -96,7 +96,6 @@ var ungated = map[string]string{
 	"guest/remove":          "the guest must be stopped",
 	"guest/resize":          "it takes effect at the next start",
 	"guest/start":           "it starts a guest",
-	"guest/unpause":         "it lets a guest continue",
 	"guest/set-firmware":    "the guest does not run",
 	"guest/use-replica":     "the guest does not run",
 	"host/accept-finding":   "the moves that can follow pass the gate",

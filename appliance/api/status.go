@@ -126,8 +126,6 @@ type Guest struct {
 	Number int `json:"number,omitempty"`
 	// Failover is the failover policy in force: auto, fenced or pinned.
 	Failover string `json:"failover"`
-	// Paused is true if a user has paused the guest.
-	Paused bool `json:"paused,omitempty"`
 	// Condition states whether the guest is able to trip. Reason explains every condition except able.
 	Condition Condition `json:"condition"`
 	Reason    string    `json:"reason,omitempty"`
@@ -148,7 +146,7 @@ type Guest struct {
 	MovePhase string `json:"move_phase,omitempty"`
 }
 
-// State summarises the guest in one word: running, moving, paused, waiting (for a host to start on), starting,
+// State summarises the guest in one word: running, moving, waiting (for a host to start on), starting,
 // stopping, stopped, or a Condition that is a fault, such as silent. Every host that reaches the servers returns the
 // same value.
 func (g Guest) State() string {
@@ -161,8 +159,6 @@ func (g Guest) State() string {
 		return "moving"
 	case g.Owner == "":
 		return "waiting"
-	case g.Paused:
-		return "paused"
 	case g.Condition == ConditionDown:
 		return "starting"
 	case g.Condition == ConditionStopped:
@@ -177,7 +173,7 @@ func (g Guest) State() string {
 func (g Guest) Faults() (list []string) {
 	if g.StartError != "" {
 		list = append(list, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
-	} else if g.Reason != "" && g.State() == string(g.Condition) && g.WantRunning && !g.Paused {
+	} else if g.Reason != "" && g.State() == string(g.Condition) && g.WantRunning {
 		list = append(list, fmt.Sprintf("guest %s is %s: %s", g.Name, g.Condition, g.Reason))
 	}
 	if r := g.Replica; r != nil && r.Progress.Error != "" && !r.InSync {

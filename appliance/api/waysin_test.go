@@ -95,7 +95,7 @@ func TestEveryEndpointRoleAndWayIn(t *testing.T) {
 	walk := func(way string, conn api.Conn, user api.Caller) {
 		for _, r := range api.Routes() {
 			for field, value := range map[string]string{
-				"": "", "force": "true", "absent": `["host-b"]`, "discard_disks": "true", "clone_of": `"g"`,
+				"": "", "force": "true", "absent": `["host-b"]`, "discard_disks": "true",
 			} {
 				request := "{}"
 				if field != "" {

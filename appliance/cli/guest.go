@@ -18,12 +18,12 @@ import (
 
 // guestCommand returns the guest commands that read local files or run an editor.
 func (v *localCommands) guestCommand(t *target) *cobra.Command {
-	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest, or import it from libvirt or SEAPATH"}
-	c.AddCommand(v.addGuestCommand(t), v.cloneGuestCommand(t), v.editGuestCommand(), v.importGuestCommand(t))
+	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest, or import it from libvirt"}
+	c.AddCommand(v.addGuestCommand(t), v.editGuestCommand(), v.importGuestCommand(t))
 	return c
 }
 
-// importFlags holds the flags that control the import of a libvirt or SEAPATH file.
+// importFlags holds the flags that control the import of a libvirt file.
 type importFlags struct {
 	guestadd.Import
 	flags *pflag.FlagSet // to find out which flags the user has set
@@ -40,7 +40,6 @@ func (f *importFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.Disks, "disks", "",
 		"`shared` if every server reaches the disks by the same paths, otherwise local; "+
 			"default: detected from their file systems")
-	c.Flags().StringVar(&f.Only, "only", "", "import only this `guest` from an inventory")
 	c.Flags().StringVar(&f.Group, "group", "", "make the guests partners in this redundancy `group`")
 	c.Flags().StringVar(&f.SCD, "scd", "", "supervise the streams that this SCL `file` lists for each guest's IED")
 	c.Flags().StringArrayVar(&f.Set, "set", nil,
@@ -49,8 +48,8 @@ func (f *importFlags) add(c *cobra.Command) {
 		"name a guest's IED in the SCL file, or none: `GUEST=IED`; default: the IED with its name or MAC address")
 }
 
-const aboutFiles = `FILE is a guest definition in YAML (an entry of the configuration's guests), a libvirt XML file
-(virsh dumpxml), or a SEAPATH inventory; - reads standard input.`
+const aboutFiles = `FILE is a guest definition in YAML (an entry of the configuration's guests), or a libvirt XML file
+(virsh dumpxml); - reads standard input.`
 
 // printNotes prints the notes of an import, if there are any.
 func (v *localCommands) printNotes(m importer.Imported) error {
@@ -97,7 +96,7 @@ func (v *localCommands) importGuestCommand(t *target) *cobra.Command {
 	var f importFlags
 	c := &cobra.Command{
 		Use:   "import FILE...",
-		Short: "convert libvirt or SEAPATH files to guest definitions, validate and print them",
+		Short: "convert libvirt files to guest definitions, validate and print them",
 		Long:  aboutFiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {

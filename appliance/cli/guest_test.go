@@ -75,7 +75,7 @@ func TestGuestCommands(t *testing.T) {
 		{"a definition with a budget", "name: x\nbudget_ms: 100\n", "guest add - --budget-ms 200", "",
 			"the file already sets budget_ms: change it there", commands.Misused},
 		{"a definition, and a flag for XML", "name: x\n", "guest add - --network a=station", "",
-			"--network is for files of libvirt and SEAPATH", commands.Misused},
+			"--network is for files of libvirt", commands.Misused},
 		{"XML with a host", domain, "guest add - --disks shared --preferred-host host-b", "preferred_host: host-b", "",
 			commands.Done},
 		{"XML with a mistyped number", strings.Replace(domain, ">2</memory>", ">2o</memory>", 1), "guest add -", "",

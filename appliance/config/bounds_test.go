@@ -113,7 +113,6 @@ guests:
         vhost: false
         link: down
         pci_address: "0000:01:00.0"
-        standby_for: ""
     source_macs: [any]
     max_frames_per_s: 20000
     budget_ms: 300
@@ -544,7 +543,6 @@ var bounds = []struct{ field, value, want string }{
 	{"$.guests[0].ports[0].mac", "52:54:00:00:01:01", "is used by $.guests[0].mac already"},
 	{"$.guests[0].ports[0].vlan", "4095", "want 0 to 4094"},
 	{"$.guests[0].ports[0].model", "rtl8139", "want virtio or e1000e"},
-	{"$.guests[0].ports[0].standby_for", "card", "not a device of the guest"},
 	{"$.guests[0].display", "vga", "want true or false"},
 	{"$.guests[0].agent", "1", "want true or false"},
 	{"$.guests[0].tpm", "2.0", "want true or false"},

@@ -3,9 +3,6 @@ package config
 import (
 	"errors"
 	"strings"
-
-	"github.com/goccy/go-yaml"
-	"github.com/goccy/go-yaml/ast"
 )
 
 // ParseGuest parses a guest definition and validates it against the site. A definition has the same fields as an
@@ -52,41 +49,4 @@ func withKind(kind string, err error) error {
 		e.Kind = kind
 	}
 	return err
-}
-
-// ReadTree parses an arbitrary YAML mapping, such as a file of another program. It rejects aliases, which could
-// expand a small file into a huge tree.
-func ReadTree(name string, b []byte) (map[string]any, error) {
-	_, body, err := parse(name, b)
-	if err != nil {
-		return nil, err
-	}
-	var a aliases
-	ast.Walk(&a, body)
-	if a.found != nil {
-		at := a.found.GetToken().Position
-		return nil, &Error{
-			Kind:    "file",
-			File:    name,
-			Line:    at.Line,
-			Column:  at.Column,
-			Problem: "anchors and aliases are not supported: write the value out",
-		}
-	}
-	var tree map[string]any
-	if err := yaml.NodeToValue(body, &tree); err != nil {
-		return nil, located(name, err)
-	}
-	return tree, nil
-}
-
-// aliases is an ast.Visitor that finds the first YAML alias.
-type aliases struct{ found ast.Node }
-
-// Visit implements ast.Visitor.
-func (a *aliases) Visit(n ast.Node) ast.Visitor {
-	if _, is := n.(*ast.AliasNode); is && a.found == nil {
-		a.found = n
-	}
-	return a
 }

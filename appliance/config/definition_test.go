@@ -106,12 +106,10 @@ func TestDevicesOfHostsAreChecked(t *testing.T) {
 			t.Errorf("devices: %s: ParseGuest() = %v; want %q", devices, err, want)
 		}
 	}
-	const port = "devices: [card]\nports: [{mac: 52:54:00:00:00:07, standby_for: card"
-	for ports, want := range map[string]string{port + "}]": "", port + ", model: e1000e}]": "want virtio",
-		port + "}]\nmachine: pc-i440fx-10.0": "want a q35",
+	for ports, want := range map[string]string{
 		"ports: [{mac: 52:54:00:00:00:07, model: e1000e, vhost: true}]": "vhost: port model e1000e does not support " +
 			"vhost",
-		port + "}, {mac: 52:54:00:00:00:08, standby_for: card}]": "another port is already the standby for card"} {
+	} {
 		_, err := s.ParseGuest("g",
 			[]byte("name: x\nmemory_mib: 64\nbudget_ms: 100\nkernel: /k\ninitrd: /i\n"+ports+"\n"), nil)
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

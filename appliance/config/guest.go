@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 )
 
 // DefaultMachine is the default QEMU machine type of a guest.
@@ -136,10 +135,10 @@ type Guest struct {
 	// Default false.
 	Agent bool `yaml:"agent"`
 	// Devices lists PCI devices of the host to pass through to the guest, by their names in hosts[].devices. Such a
-	// guest cannot move while it runs, unless each device has a standby port (see standby_for). Default none.
+	// guest cannot move while it runs. Default none.
 	Devices []string `yaml:"devices"`
-	// DeviceAddresses maps entries of devices to their PCI addresses in the guest, as in ports[].pci_address. Not
-	// allowed for a device with a standby port. Default none.
+	// DeviceAddresses maps entries of devices to their PCI addresses in the guest, as in ports[].pci_address.
+	// Default none.
 	DeviceAddresses map[string]string `yaml:"device_addresses"`
 	// TPM gives the guest a TPM 2.0, which Windows 11 requires. Its keys move with the guest. Default false.
 	TPM bool `yaml:"tpm"`
@@ -171,11 +170,6 @@ type Port struct {
 	// as 0000:00:03.0, or on a q35 machine slot 00 of a bus up to 7f, such as 0000:01:00.0 for enp1s0. Each such bus
 	// adds a device, and thus a few ms to the blackout of a move. Default: the next free slot of bus 00.
 	PCIAddress string `yaml:"pci_address"`
-	// StandbyFor names a passed-through network card in the guest's devices. This port replaces the card during a
-	// move, which makes the guest movable. The guest's operating system must bond the two (Linux does, with
-	// net_failover), and the card must have this port's MAC address. It needs model virtio and a q35 machine.
-	// Default none.
-	StandbyFor string `yaml:"standby_for"`
 }
 
 // Values of the enumerated fields of Guest and Port.
@@ -259,8 +253,8 @@ const (
 	StandbyOff  = "off"
 )
 
-// AllowsStandby reports whether the guest can have a standby. Xen's migration cannot be kept open, and QEMU unplugs a
-// passed-through card for as long as a migration lasts.
+// AllowsStandby reports whether the guest can have a standby. Xen's migration cannot be kept open, and a guest with a
+// passed-through device cannot move.
 func (g Guest) AllowsStandby() bool { return g.Hypervisor != XenHypervisor && len(g.Devices) == 0 }
 
 // DefaultCPU returns the CPU model of a QEMU guest whose definition names none.
@@ -430,7 +424,6 @@ func (c *checker) ports(at string, g Guest, s Site, seen map[string]string) {
 		if p.Link != "" {
 			c.oneOf(field+".link", p.Link, LinkUp, LinkDown)
 		}
-		c.standbyPort(field, i, g)
 		for _, h := range s.Hosts {
 			c.must(!mayServe(h) || h.BridgeOf(p.Network) != "", field+".network",
 				"%.60q is not a network of server %s: add its bridge to hosts[].networks", p.Network, h.Name)
@@ -470,23 +463,6 @@ func sameMAC(a, b string) bool {
 	x, err := net.ParseMAC(a)
 	y, _ := net.ParseMAC(b) // nil differs from every address
 	return err == nil && bytes.Equal(x, y)
-}
-
-// standbyPort checks the standby_for field of the guest's i-th port.
-func (c *checker) standbyPort(field string, i int, g Guest) {
-	device := g.Ports[i].StandbyFor
-	if device == "" || g.Hypervisor == XenHypervisor { // another check rejects standby_for for a Xen guest
-		return
-	}
-	field += ".standby_for"
-	c.must(slices.Contains(g.Devices, device), field,
-		"%.60q is not a device of the guest: add it to the guest's devices", device)
-	c.must(g.Ports[i].Model == ModelVirtio, field,
-		"port model %s cannot be a standby for a device: want virtio", g.Ports[i].Model)
-	c.must(strings.Contains(g.Machine, "q35"), field, "machine type %s cannot unplug a device: want a q35", g.Machine)
-	for _, other := range g.Ports[:i] {
-		c.must(other.StandbyFor != device, field, "another port is already the standby for %s", device)
-	}
 }
 
 func (c *checker) mac(field, mac string, seen map[string]string) {

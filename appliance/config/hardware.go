@@ -114,8 +114,7 @@ func ParsePCIAddress(machine, address string) (bus, slot int, err error) {
 	return bus, slot, nil
 }
 
-// maxBus is the highest PCI bus number that a guest definition may use. Higher numbers are kept free for hot-pluggable
-// slots, which hold the passed-through network cards that are unplugged during a move.
+// maxBus is the highest PCI bus number that a guest definition may use.
 const maxBus = 0x7f
 
 // Bounds of a guest's SMBIOS strings.
@@ -201,8 +200,6 @@ func (c *checker) chipset(at string, g Guest) {
 	for _, device := range slices.Sorted(maps.Keys(g.DeviceAddresses)) {
 		field := at + ".device_addresses." + device
 		address(field, g.DeviceAddresses[device])
-		standby := slices.ContainsFunc(g.Ports, func(p Port) bool { return p.StandbyFor == device })
-		c.must(slices.Contains(g.Devices, device) && !standby, field,
-			"want one of the guest's devices without a standby port")
+		c.must(slices.Contains(g.Devices, device), field, "want one of the guest's devices")
 	}
 }

@@ -51,7 +51,6 @@ func (c *checker) hypervisor(at string, g Guest, s Site) {
 	for i, p := range g.Ports {
 		asked[fmt.Sprintf("ports[%d].link", i)] = p.Link == LinkDown
 		asked[fmt.Sprintf("ports[%d].pci_address", i)] = p.PCIAddress != ""
-		asked[fmt.Sprintf("ports[%d].standby_for", i)] = p.StandbyFor != ""
 		asked[fmt.Sprintf("ports[%d].vhost", i)] = p.Vhost
 		vlan, model := fmt.Sprintf("ports[%d].vlan", i), fmt.Sprintf("ports[%d].model", i)
 		// With os: windows the model defaults to e1000e. Report it only if the user wrote it.

@@ -93,9 +93,7 @@ func TestXenErrorNamesTheField(t *testing.T) {
 			"replica",
 		"os: windows, disks: [{path: /dev/vg/a, kind: shared}]": "os: a guest under Xen cannot have this yet",
 		"os: windows, ports: [{mac: '52:54:00:00:00:03'}]":      "os: a guest under Xen cannot have this yet",
-		"cpus: realtime": "cpus: a guest under Xen cannot have this yet",
-		"ports: [{mac: '52:54:00:00:00:03', standby_for: card}]": "ports[0].standby_for: a guest under Xen cannot " +
-			"have this yet",
+		"cpus: realtime":  "cpus: a guest under Xen cannot have this yet",
 		"devices: [card]": "devices: a guest under Xen cannot have this yet",
 	} {
 		text := strings.Replace(mixedSite, "hypervisor: xen, kernel", "hypervisor: xen, "+written+", kernel", 1)

@@ -63,8 +63,6 @@ func (d *Daemon) do(a agent.Action) {
 		run(func(ctx context.Context) { d.instances.KillGuest(ctx, a) })
 	case agent.ShutDownGuest:
 		run(func(ctx context.Context) { d.instances.ShutDownGuest(ctx, a) })
-	case agent.PauseGuest:
-		run(func(ctx context.Context) { d.instances.PauseGuest(ctx, a) })
 	case agent.ResumeSource:
 		run(func(ctx context.Context) { d.instances.ResumeSource(ctx, a) })
 	case agent.MarkIsolation:

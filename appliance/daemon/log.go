@@ -72,7 +72,7 @@ func (d *Daemon) followLog(ctx context.Context) {
 			applied = s
 			d.applyConfig(ctx, s)
 		}
-		d.presence.FollowPauses(screened)
+		d.presence.FollowEpochs(screened)
 		d.loop.Post(ctx, agent.StateChanged{State: screened})
 		again = d.config.Again()
 	}

@@ -136,7 +136,6 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "moves", Run: d.moves.Run, Critical: true},
 
 		{Name: "tokens", Run: infallible(d.control.ForgetSpentTokens)},
-		{Name: "network-cards", Run: infallible(d.instances.PlugInRegularly)},
 		{Name: "softdog", Run: d.poll(softdog, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		{Name: "firmware-state", Run: d.firmware.Run},
 		{Name: "reservations", Run: d.instances.Reserve},

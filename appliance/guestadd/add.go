@@ -22,7 +22,6 @@ type Options struct {
 	DryRun bool
 	// ReplaceDisks sets aside the disks that a removed guest of the same name has left.
 	ReplaceDisks bool
-	CloneOf      string // see api.GuestRequest.CloneOf
 }
 
 // Adder uploads disk images and adds guests.
@@ -86,7 +85,6 @@ func addRequest(guests []importer.Imported, o Options) (api.GuestRequest, error)
 		Definition: list[0].Definition,
 		File:       list[0].File,
 		Firmware:   list[0].Firmware,
-		CloneOf:    o.CloneOf,
 		More:       list[1:],
 		Off:        o.Off,
 		DryRun:     o.DryRun,

@@ -49,8 +49,6 @@ type Import struct {
 	Networks      map[string]string
 	Disks         string
 	PreferredHost string
-	// Only selects one guest of an inventory.
-	Only string
 	// Group makes the guests partners in this redundancy group.
 	Group string
 	// SCD is the path of an SCL file, or "". IEDs maps guests to their IEDs in it, where those cannot be found by name.
@@ -67,11 +65,11 @@ func (f Import) Read(site config.Site, sources []Source) (all []importer.Importe
 		return nil, api.Misuse("guest: --disks %.40q: want shared or local", f.Disks)
 	}
 	for _, from := range sources {
-		list, err := f.read(from, site)
+		one, err := f.read(from, site)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, list...)
+		all = append(all, one)
 	}
 	if err := f.addStreams(all); err != nil {
 		return nil, err
@@ -95,27 +93,27 @@ func (f Import) Read(site config.Site, sources []Source) (all []importer.Importe
 	return all, nil
 }
 
-// read returns the guests that one file defines. It converts libvirt and SEAPATH files.
-func (f Import) read(from Source, site config.Site) ([]importer.Imported, error) {
+// read returns the guest that one file defines. It converts libvirt files.
+func (f Import) read(from Source, site config.Site) (one importer.Imported, err error) {
 	folder, err := filepath.Abs(filepath.Dir(from.Name))
 	if err != nil {
-		return nil, err
+		return one, err
 	}
-	if !importer.IsForeign(from.Name, from.Text) {
+	if !importer.IsForeign(from.Text) {
 		text, err := f.complete(from)
 		if err != nil {
-			return nil, err
+			return one, err
 		}
 		g, err := site.ParseGuest(from.Name, []byte(text), site.Guests)
 		if err == nil {
 			g, err = stationbus.ExpandSCD(g, f.Files, folder)
 		}
 		if err != nil {
-			return nil, api.Refusef("malformed", "%v", err)
+			return one, api.Refusef("malformed", "%v", err)
 		}
-		return []importer.Imported{{Guest: g}}, nil
+		return importer.Imported{Guest: g}, nil
 	}
-	list, err := importer.Import(from.Name, from.Text, f.Only, importer.Options{
+	one, err = importer.Import(from.Text, importer.Options{
 		Site:          site,
 		BudgetMs:      f.BudgetMs,
 		Networks:      f.Networks,
@@ -127,12 +125,10 @@ func (f Import) read(from Source, site config.Site) ([]importer.Imported, error)
 		Publishes:     func(guest string) bool { return f.SCD != "" && f.IEDs[guest] != noIED },
 	})
 	if err != nil {
-		return nil, api.Refusef("malformed", "%s cannot be imported:\n%v", from.Name, err)
+		return one, api.Refusef("malformed", "%s cannot be imported:\n%v", from.Name, err)
 	}
-	for n := range list {
-		list[n].Guest.RedundancyGroup = f.Group
-	}
-	return list, nil
+	one.Guest.RedundancyGroup = f.Group
+	return one, nil
 }
 
 // noIED is the value of --ied for a guest that publishes no streams.
@@ -183,9 +179,9 @@ func (f Import) addStreams(guests []importer.Imported) error {
 
 // complete adds the values of the flags to a native definition. It rejects the flags that apply only to imports.
 func (f Import) complete(from Source) (text string, err error) {
-	for i, name := range []string{"network", "disks", "only"} {
-		if []bool{len(f.Networks) > 0, f.Disks != "", f.Only != ""}[i] {
-			return "", api.Misuse("guest: --%s is for files of libvirt and SEAPATH; "+
+	for i, name := range []string{"network", "disks"} {
+		if []bool{len(f.Networks) > 0, f.Disks != ""}[i] {
+			return "", api.Misuse("guest: --%s is for files of libvirt; "+
 				"%s is a guest definition, so set the value in that file", name, from.Name)
 		}
 	}

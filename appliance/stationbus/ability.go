@@ -83,8 +83,6 @@ func (e Evidence) Ability(guest string) Ability {
 		return Ability{Condition: api.ConditionStopped, Reason: "a user has stopped it"}
 	case current && g.Restarts():
 		return Ability{Condition: api.ConditionStopped, Reason: "it is shutting down for a restart"}
-	case current && g.Paused():
-		return Ability{Condition: api.ConditionPaused, Reason: "a user has paused it"}
 	}
 	_, ownerReports := e.Reports[g.Owner]
 	moving := e.Moved[guest] && e.State.Moves[guest].Phase != replicated.InDoubt
@@ -96,7 +94,8 @@ func (e Evidence) Ability(guest string) Ability {
 		return Ability{Condition: api.ConditionPanicked, Reason: "its kernel has panicked on " + host}
 	case moving && ownerReports:
 	case instance.Status == agent.Paused:
-		return Ability{Condition: api.ConditionHalted, Reason: "its vCPUs are halted on " + host}
+		return Ability{Condition: api.ConditionHalted,
+			Reason: "its vCPUs are halted on " + host + "; `bumpless restart " + guest + "` starts it again"}
 	case instance.Status == agent.Unclear:
 		unproved = "its hypervisor on " + host + " does not answer"
 	case instance.StartError != "":

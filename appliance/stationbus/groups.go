@@ -110,7 +110,7 @@ func (e Evidence) group(name string, members []member) api.GroupStatus {
 // A healthy guest may briefly be in an unknown state or down, so these conditions raise an alarm only after a delay.
 const (
 	unknownDelay = time.Second     // a report is late, or a server is busy
-	downDelay    = 5 * time.Second // the guest is being started, or resumed after a pause
+	downDelay    = 5 * time.Second // the guest is being started
 )
 
 // AlarmTracker turns a sequence of Evidence into the alarms about groups, guests and streams. The zero value is ready
@@ -130,8 +130,6 @@ type history struct {
 	since     time.Duration // when the condition began
 	// firstBootEnd is when a new member must be able to trip. It is 0 once the member has been able, or has failed.
 	firstBootEnd time.Duration
-	// resumeEnd is when a paused guest must be able to trip after its pause. It is 0 once the guest has been able.
-	resumeEnd time.Duration
 }
 
 // next returns the history of m at time now.
@@ -148,12 +146,6 @@ func (h history) next(m member, g replicated.Guest, now time.Duration) history {
 	booting := condition == api.ConditionStarting || h.passing(now)
 	if !booting || now >= h.firstBootEnd || g.Instance > 0 && g.StartCause != plan.CauseFirstStart {
 		h.firstBootEnd = 0
-	}
-	switch {
-	case condition == api.ConditionPaused:
-		h.resumeEnd = now + downDelay
-	case m.Able() || !g.Unpaused() || g.Ended() != "" || now >= h.resumeEnd:
-		h.resumeEnd = 0
 	}
 	return h
 }
@@ -181,10 +173,7 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 			guest := e.State.Guests[m.guest]
 			h = h.next(m, guest, now)
 			t.members[m.String()] = h
-			switch {
-			case h.resumeEnd > 0: // the servers' reports show the pause for a moment after its end
-				alarms = append(alarms, PausedAlarm(guest))
-			case !h.passing(now):
+			if !h.passing(now) {
 				alarms = append(alarms, m.alarms(g)...)
 			}
 			if h.condition == api.ConditionUnknown && h.passing(now) ||
@@ -197,17 +186,6 @@ func (t *AlarmTracker) Alarms(e Evidence, now time.Duration) (alarms []api.Alarm
 		}
 	}
 	return alarms
-}
-
-// PausedAlarm returns the alarm of a guest that is paused, or is being resumed after a pause.
-func PausedAlarm(g replicated.Guest) api.Alarm {
-	text := fmt.Sprintf("guest %s was paused by %s: `bumpless unpause %[1]s` resumes it", g.Name, g.Pause.By.Name)
-	if !g.Paused() {
-		text = fmt.Sprintf("guest %s was paused, and is being resumed", g.Name)
-	}
-	a := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: g.Name}, text)
-	a.SinceMs = g.Pause.By.AtMs
-	return a
 }
 
 func groupAlarms(g api.GroupStatus) []api.Alarm {

@@ -10,7 +10,6 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
-	"bumpless/ha/replicated"
 )
 
 // moment is the state of a bay at one time, and the alarms that it must raise.
@@ -37,10 +36,8 @@ func bayOf(states string) *bay {
 			r.Booting, g.StartCause = true, plan.CauseCrash
 		case "stopped":
 			g.WantRunning = false
-		case "paused", "unpaused":
-			r.Status, g.Pause = agent.Paused, replicated.Pause{Instance: g.Instance, On: state == "paused"}
-		case "resumed", "resumed-silent":
-			g.Pause = replicated.Pause{Instance: g.Instance}
+		case "halted":
+			r.Status = agent.Paused
 		}
 		b.State.Guests[name], b.Reports[host].Guests[name] = g, r
 		if strings.HasSuffix(state, "silent") {
@@ -95,16 +92,8 @@ func TestOnlyTheFirstBootOfAnAddedBayRaisesNoAlarm(t *testing.T) {
 	})
 }
 
-func TestEndOfAPauseRaisesNoOtherAlarm(t *testing.T) {
-	const one, paused = "group.one-left ", "group.one-left guest.paused"
-	unpaused := func(more ...moment) []moment {
-		start := []moment{{0, "able paused", paused}, {60, "able paused", paused}, {61, "able unpaused", paused}}
-		return append(start, more...)
-	}
+func TestHaltedGuestRaisesAnAlarmAtOnce(t *testing.T) {
 	checkStories(t, map[string][]moment{
-		"resumes":      unpaused(moment{62, "able resumed-silent", paused}, moment{63, "able resumed", ""}),
-		"stays halted": unpaused(moment{65, "able unpaused", one + "guest.down"}),
-		"stays silent": unpaused(moment{65, "able resumed-silent", one + "guest.silent"}),
-		"halts again":  unpaused(moment{62, "able resumed", ""}, moment{63, "able unpaused", one + "guest.down"}),
+		"halts": {{0, "able able", ""}, {1, "able halted", "group.one-left guest.down"}, {2, "able able", ""}},
 	})
 }

@@ -29,7 +29,6 @@ type guestHistory struct {
 	name      string
 	streams   map[string]bool // the gocbRef or svID of each stream that the guest's definition names
 	publishes bool            // the guest publishes GOOSE or Sampled Values, so its other frames are ignored
-	paused    bool            // an operator has paused the guest
 	// Every frame between first and last is in the history. Both are 0 before the first frame.
 	first, last time.Duration
 	sides       map[bool]time.Duration // time of the newest outgoing (true) and incoming (false) frame

@@ -24,7 +24,7 @@ const (
 )
 
 // arrival is what the frames of a guest that arrived from the station bus show about their sender. Unlike the rest of
-// guestHistory it covers every frame, also of a guest that is recorded as paused: its host may not know of the pause.
+// guestHistory it covers every frame.
 type arrival struct {
 	at       time.Duration // time of the newest frame, or 0
 	until    time.Duration // the sender counts as alive until then

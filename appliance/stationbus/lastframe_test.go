@@ -32,9 +32,7 @@ func TestLastFrameShowsForHowLongItsSenderIsAlive(t *testing.T) {
 		{"IP", ether.Frame{EtherType: 0x0800}, otherFrameLife, false},
 		{"a frame of this host", ether.Frame{EtherType: sv.EtherType, Leaving: true}, 0, false},
 	} {
-		// The guest is recorded as paused, but its isolated host does not know that.
 		p := listeningFor(config.Guest{Name: "g", MAC: "02:00:00:00:00:01"})
-		p.guests["g"].paused = true
 		tt.frame.Src, tt.frame.Received = ether.Addr{2, 0, 0, 0, 0, 1}, time.Now()
 		p.receive(tt.frame)
 		frames, unsure := p.lastFrames(p.processed, []string{"g"})

@@ -100,16 +100,10 @@ func (p *Presence) stations() ([]ether.Addr, *config.Snapshot) {
 	return slices.Collect(maps.Keys(p.senders)), p.snapshot
 }
 
-// FollowPauses excludes pauses that an operator requested from the guests' blackouts, so that they are not attributed
-// to a following move or drain. Call it with each new cluster state.
-func (p *Presence) FollowPauses(s replicated.State) {
+// FollowEpochs tells p which instance of each guest is the newest. Call it with each new cluster state.
+func (p *Presence) FollowEpochs(s replicated.State) {
 	p.lock()
 	defer p.mu.Unlock()
-	for _, g := range p.guests {
-		if g.paused = s.Guests[g.name].Paused(); g.paused {
-			g.forget()
-		}
-	}
 	for _, from := range p.senders {
 		from.alternation.setEpoch(s.Guests[from.guest.name].Epoch)
 	}
@@ -303,7 +297,7 @@ func (p *Presence) receive(f ether.Frame) {
 	if f.EtherType == goose.EtherType || f.EtherType == sv.EtherType {
 		g.vlan = f.VLAN
 	}
-	if !g.paused && at >= p.completeSince && (!from.listed || g.isNamed(f)) {
+	if at >= p.completeSince && (!from.listed || g.isNamed(f)) {
 		g.add(at, f)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
-	"bumpless/ha/replicated"
 	"bumpless/iec61850/ether"
 	"bumpless/iec61850/goose"
 )
@@ -188,31 +187,5 @@ func TestBlackoutNeedsEnoughFrames(t *testing.T) {
 	}
 	if m := (&guestHistory{}).since(0, time.Second); m.Instances != 0 || m.MinBlackoutMs != nil {
 		t.Errorf("without any frames, since() = %+v; want no instance", m)
-	}
-}
-
-func TestRequestedPauseIsNotABlackout(t *testing.T) {
-	ports := []config.Port{{Network: "process", MAC: "02:00:00:00:00:01"},
-		{Network: config.StationNetwork, MAC: "02:00:00:00:00:02"}}
-	for requested, wantMs := range map[bool]float64{true: 0, false: 510} {
-		p := NewPresence(config.NewLive(config.Site{Guests: []config.Guest{{Name: "g", Ports: ports}}}), "host-a", nil)
-		p.stations()
-		station := ether.Addr{2, 0, 0, 0, 0, 2}
-		p.guests["g"].play(true, 100, 200, 10)
-		g := replicated.Guest{
-			WantRunning: true,
-			Owner:       "a",
-			Instance:    1,
-			MayRun:      map[string]uint64{"a": 1},
-			Pause:       replicated.Pause{Instance: 1, On: requested},
-		}
-		p.FollowPauses(replicated.State{Guests: map[string]replicated.Guest{"g": g}})
-		// a last frame that arrives after the pause request
-		p.receive(ether.Frame{Src: station, Received: time.UnixMilli(190)})
-		p.FollowPauses(replicated.State{})
-		p.guests["g"].play(true, 700, 800, 10)
-		if m := p.guests["g"].since(150*time.Millisecond, 800*time.Millisecond); m.GapMs != wantMs {
-			t.Errorf("requested: %v: GapMs = %v; want %v", requested, m.GapMs, wantMs)
-		}
 	}
 }

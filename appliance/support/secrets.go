@@ -52,7 +52,7 @@ var classes = map[reflect.Type]map[class]string{
 	reflect.TypeFor[config.Management]():        {public: "ntp gateway"},
 	reflect.TypeFor[config.Move]():              {public: "policy before_stop"},
 	reflect.TypeFor[config.OwnGOOSE]():          {public: "address"},
-	reflect.TypeFor[config.Port]():              {public: "network mac model link pci_address standby_for"},
+	reflect.TypeFor[config.Port]():              {public: "network mac model link pci_address"},
 	reflect.TypeFor[config.QEMU]():              {public: "binary accel"},
 	reflect.TypeFor[config.ServerCertificate](): {public: "cert_file", secretFile: "key_file"},
 	reflect.TypeFor[config.Site]():              {public: "site state_dir run_dir pki_dir disk_dirs"},

@@ -24,8 +24,6 @@ type Hypervisor interface {
 	ShutDown(ctx context.Context, guest string, epoch uint64) error
 	Pause(ctx context.Context, guest string, epoch uint64) error
 	Continue(ctx context.Context, guest string, epoch uint64) error
-	// PlugIn hot-plugs this host's network cards into an instance that is running after a move.
-	PlugIn(ctx context.Context, guest string, epoch uint64) error
 	// Probe returns this host's capabilities. Missing lists what this host lacks to run a guest.
 	Probe(context.Context) (Capabilities, error)
 	Missing(Spec) (list []string, hasDisks bool)

@@ -88,9 +88,6 @@ type Port struct {
 	// LinkDown keeps the port off its bridge, and shows the guest no link.
 	LinkDown bool
 	Address  PCIAddress
-	// StandbyFor is the PCI address of the network card that this port replaces during a move (virtio-net
-	// failover), or "" for none.
-	StandbyFor string
 }
 
 // Models of network cards.

@@ -105,7 +105,7 @@ type AbortMove struct {
 type ResumeSource struct {
 	Guest    string
 	Epoch    uint64
-	Move     string // ID of the move that left the instance paused; "" if a user paused it
+	Move     string // ID of the move that left the instance paused
 	NotAfter time.Duration
 }
 

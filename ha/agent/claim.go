@@ -142,7 +142,7 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 		return none
 	}
 	v, self := s.local.claims[g.Name], s.state.Hosts[s.cfg.Self]
-	if !g.WantRunning || g.Paused() || v.released >= g.Instance || self.Boot != s.cfg.Boot {
+	if !g.WantRunning || v.released >= g.Instance || self.Boot != s.cfg.Boot {
 		return none
 	}
 	if m, moving := s.state.Moves[g.Name]; moving && !s.neverCommits(m) {

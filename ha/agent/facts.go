@@ -93,7 +93,6 @@ func (a *Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Cost:          a.costs[g.Name],
 		Tied:          g.Tied(),
 		Restarting:    g.Restarts(),
-		Paused:        g.Paused(),
 		Needs:         strings.Fields(g.Needs),
 		Failover:      string(g.Policy),
 		FailoverFixed: g.Failover != "",

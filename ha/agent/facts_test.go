@@ -65,11 +65,7 @@ func wander(l *log, r *rand.Rand) {
 	for range 4 + r.IntN(20) {
 		guest, host := sortedKeys(l.state.Guests)[r.IntN(3)], sortedKeys(l.state.Hosts)[r.IntN(4)]
 		g := l.state.Guests[guest]
-		switch r.IntN(14) {
-		case 13:
-			l.try(operator, replicated.Command{
-				SetPause: &replicated.SetPause{Guest: guest, Instance: g.Instance, On: r.IntN(4) > 0},
-			})
+		switch r.IntN(13) {
 		case 10: // redefine the guest with a host device, another memory size or another hypervisor
 			spec := g.GuestSpec
 			if r.IntN(4) == 0 {

@@ -50,7 +50,7 @@ type liveness struct {
 	pid      int
 	gone     bool          // the instance has ended
 	answered Status        // the instance's last status other than Unclear
-	calm     time.Duration // since when the instance has had no excuse for being silent, such as a pause or a move
+	calm     time.Duration // since when the instance has had no excuse for being silent, such as a move
 	doomed   bool          // the instance is being killed because of a fault
 
 	fault LocalFault
@@ -87,7 +87,7 @@ func (s *step) watchLiveness(c Observed) {
 	_, moving := s.state.Moves[c.Guest]
 	current := g.Instance == c.Epoch
 	ending := current && g.Ended() != ""
-	if l.answered != Running || moving || ending || current && g.Paused() {
+	if l.answered != Running || moving || ending {
 		l.calm = s.now
 	}
 	if s.revoked(c) { // for example the halted source of a finished move, which is killed anyway

@@ -81,7 +81,7 @@ func (s *step) killReason(c Observed) string {
 	case g.Owner != s.cfg.Self || c.Epoch != g.Instance:
 		return "another instance of the guest has replaced this instance"
 	case s.haltedByLostCommand(g, c):
-		return "a pause or a move that was lost in the recovery of the cluster has left the instance halted"
+		return "a move that was lost in the recovery of the cluster has left the instance halted"
 	}
 	return s.requestedKillReason(g, c)
 }
@@ -104,14 +104,7 @@ func (s *step) outdatedKillReason(c Observed) string {
 func (s *step) owner(g replicated.Guest) {
 	unreported := s.reportFault(g)
 	if c, there := s.observed(g.Name, g.Instance); there {
-		switch {
-		case g.Paused():
-			s.pause(c)
-		case !g.Unpaused():
-			s.resumeAfterMove(g, c)
-		case g.Ended() == "": // otherwise shutDownGracefully resumes the guest, only so that it can shut down
-			s.unpause(g, c)
-		}
+		s.resumeAfterMove(g, c)
 		return
 	}
 	if s.anyInstance(g.Name) || g.MayRun[s.cfg.Self] != g.Instance {

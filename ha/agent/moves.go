@@ -51,12 +51,8 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.abandon(m, replicated.Refused, err.Error())
 		return
 	}
-	// This move may have begun before the guest has resumed from a pause or from the previous move.
-	if g.Unpaused() {
-		s.unpause(g, c)
-	} else {
-		s.resumeAfterMove(g, c)
-	}
+	// This move may have begun before the guest has resumed from the previous move.
+	s.resumeAfterMove(g, c)
 	ready := m.Phase == replicated.Ready && !s.Claims(g.Name)
 	warm := s.gatewayAlive(m.ID)
 	if ready && s.mayMigrate(g, m) {
@@ -83,7 +79,7 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 // mayMigrate reports whether the migration process of m, a move or a standby, may start to send the guest now.
 func (s *step) mayMigrate(g replicated.Guest, m replicated.Move) bool {
 	c, _ := s.observed(g.Name, g.Instance)
-	return c.Status == Running && !s.pausing(g) && !s.resuming(g) && !s.sends(g.Name, m.ID) && s.mayStart(s.now)
+	return c.Status == Running && !s.resuming(g) && !s.sends(g.Name, m.ID) && s.mayStart(s.now)
 }
 
 // sends reports whether a migration process is sending the guest, apart from the process of the move named except. A

@@ -74,7 +74,7 @@ func (s *step) revoked(c Observed) bool {
 // knew. That reason may be a move that has handed the guest over, so the instance is restarted instead of resumed.
 func (s *step) haltedByLostCommand(g replicated.Guest, c Observed) bool {
 	_, aborted := s.abortedMove(g)
-	return c.Status == Paused && g.SurvivedRecovery() && g.Pause.Instance != g.Instance && !aborted &&
+	return c.Status == Paused && g.SurvivedRecovery() && !aborted &&
 		s.local.starting[g.Name].epoch != c.Epoch
 }
 

@@ -49,7 +49,7 @@ func (s *step) requestedKillReason(g replicated.Guest, c Observed) string {
 // shutDownGracefully asks an instance to shut down gracefully and reports whether its grace period is still running.
 // A daemon restart also restarts the grace period.
 func (s *step) shutDownGracefully(g replicated.Guest, c Observed) bool {
-	if g.GraceMs == 0 || c.Status == Paused && !g.Unpaused() || c.Status == Incoming {
+	if g.GraceMs == 0 || c.Status == Paused || c.Status == Incoming {
 		return false
 	}
 	asked, is := s.local.shutdowns[c.Guest]
@@ -59,10 +59,6 @@ func (s *step) shutDownGracefully(g replicated.Guest, c Observed) bool {
 	}
 	if s.now-asked.since >= time.Duration(g.GraceMs)*time.Millisecond {
 		return false
-	}
-	if c.Status == Paused {
-		s.unpause(g, c)
-		return true
 	}
 	s.atMostEvery(shutdownRepeatInterval, ShutDownGuest{Guest: c.Guest, Epoch: c.Epoch})
 	return true

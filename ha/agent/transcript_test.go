@@ -330,8 +330,6 @@ func (p *player) command(by, kind string, args []string) {
 		if len(args) > 1 {
 			c.SetPower.GraceMs = int(p.duration(arg(1)).Milliseconds())
 		}
-	case "pause", "unpause": // GUEST
-		c.SetPause = &replicated.SetPause{Guest: arg(0), Instance: p.state.Guests[arg(0)].Instance, On: kind == "pause"}
 	case "health": // STATE [SOURCE:FINDING ...]
 		c.ReportHealth = &replicated.ReportHealth{Host: by, Health: health(args)}
 	case "drain", "resume": // HOST
@@ -379,8 +377,6 @@ func (p *player) action(a Action) {
 		p.answer("allow move %s to stop the guest", a.Move)
 	case AbortMove:
 		p.answer("abort move %s: %s", a.Move, a.Why)
-	case PauseGuest:
-		p.answer("pause %s/%d, not after %v", a.Guest, a.Epoch, a.NotAfter)
 	case ResumeSource:
 		p.answer("continue %s/%d after move %s, not after %v", a.Guest, a.Epoch, cmp.Or(a.Move, "(none)"), a.NotAfter)
 	case Propose:

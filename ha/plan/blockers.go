@@ -99,9 +99,6 @@ var guestRules = []rule{
 	{"not-running", func(p pair) bool { return p.runs() && p.g.Restarting }, func(pair) Reason {
 		return Reason{Text: "it is being restarted", Transient: true}
 	}},
-	{"not-running", func(p pair) bool { return p.g.Paused }, func(p pair) Reason {
-		return Reason{Text: "it is paused", Help: "run `bumpless unpause " + p.g.Name + "`"}
-	}},
 	{"unmovable", func(p pair) bool { return p.runs() && p.g.Unmovable != "" }, func(p pair) Reason {
 		return Reason{Text: p.g.Unmovable}
 	}},
@@ -220,7 +217,7 @@ func (p pair) movingPartner() *Move {
 // returns nil if the drain of the guest's host was forced.
 func (p pair) stoppedPartner() *Guest {
 	runs := func(o *Guest) bool {
-		return o.WantRunning && slices.Contains(o.On, o.Owner) && !o.Paused && !o.Restarting
+		return o.WantRunning && slices.Contains(o.On, o.Owner) && !o.Restarting
 	}
 	if partners := p.partners(); len(partners) > 0 && !p.g.Forced && !slices.ContainsFunc(partners, runs) {
 		return partners[0]

@@ -111,7 +111,6 @@ type Guest struct {
 	Unmovable string
 	// Tied is true if the instance uses a host device. Restarting is true while a requested restart is pending.
 	Tied, Restarting bool
-	Paused           bool     // a user has paused the guest
 	Unfit            []string // hosts on which the guest failed to start
 	// Forced is true if an ENGINEER has forced the drain of the guest's host. The guest then moves even if its
 	// redundant partner is down.

@@ -185,9 +185,6 @@ func (s *State) canLeave(g Guest, c BeginMove) *Refusal {
 	if g.Restarts() {
 		return refuse(NotRunning, "guest %s is being restarted: repeat the move when it is running again", g.Name)
 	}
-	if g.Paused() {
-		return isPaused(g)
-	}
 	// Two guests of one redundancy group never move at the same time, even with --force.
 	for _, p := range s.partners(g) {
 		if m, moving := s.Moves[p.Name]; moving {

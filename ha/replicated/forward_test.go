@@ -61,7 +61,6 @@ func TestAWitnessSubmitsOnlyHarmlessCommands(t *testing.T) {
 		"forced drain":   {Command{By: alice, SetMaintenance: &SetMaintenance{Host: "c", On: true}, Force: true}, false},
 		"stop":           {Command{By: alice, SetPower: &SetPower{Guest: "scada", To: PowerOff}}, false},
 		"restart":        {Command{By: alice, SetPower: &SetPower{Guest: "scada", To: PowerRestart}}, false},
-		"pause":          {Command{By: alice, SetPause: &SetPause{Guest: "scada", On: true}}, false},
 		"configuration":  {Command{By: alice, SetConfig: &SetConfig{Remove: []string{"main2"}}}, false},
 		"removal":        {Command{By: alice, RemoveHost: &RemoveHost{Host: "c"}}, false},
 		"revocation":     {Command{By: alice, RevokeCertificate: &RevokeCertificate{Serial: "1"}}, false},

@@ -14,7 +14,6 @@ func (l *log) interrupting(guest, host string) map[string]Command {
 		"move":           l.moveTo(guest, "c"),
 		"stop":           {SetPower: &SetPower{Guest: guest, To: PowerOff}},
 		"restart":        {SetPower: &SetPower{Guest: guest, To: PowerRestart}},
-		"pause":          l.pause(guest, true),
 		"drain":          {SetMaintenance: &SetMaintenance{Host: host, On: true}},
 		"revoke":         {RevokeCertificate: &RevokeCertificate{Serial: "1" + host, Host: host}},
 		"drill move":     drill(DrillMove, guest),
@@ -85,7 +84,7 @@ func containsAll(text string, parts ...string) bool {
 // Two hosts each see that both guests of a redundant pair are able to trip, and each host proposes to interrupt one of
 // the guests. The two commands are committed one after the other.
 func TestConcurrentCommandsDoNotInterruptBothPartners(t *testing.T) {
-	for _, first := range []string{"move", "stop", "restart", "pause", "drill move", "drill failover", "drill power"} {
+	for _, first := range []string{"move", "stop", "restart", "drill move", "drill failover", "drill power"} {
 		for then := range runningPartners(t).interrupting("main2", "b") {
 			l := runningPartners(t)
 			a := l.observing(l.interrupting("main1", "a")[first], engineer, Ability{}, Ability{})
@@ -131,4 +130,13 @@ func TestForcedDrainAppliesToItsMovesUntilItEnds(t *testing.T) {
 	if r := l.try(asHost("c"), l.moveTo("main1", "c")); r.Code != PartnerDown {
 		t.Errorf("a move after the drain = %+v; want it refused", r)
 	}
+}
+
+func (l *log) moveTo(guest, host string) Command {
+	epoch := l.state.Guests[guest].Epoch
+	return Command{BeginMove: &BeginMove{ID: MoveID(guest, epoch+1), Guest: guest, To: host, Epoch: epoch}}
+}
+
+func runningPartners(t *testing.T) *log {
+	return site(t).place("main1", "a").place("main2", "b")
 }

@@ -44,9 +44,6 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 	what := ""
 	switch c.To {
 	case PowerOn:
-		if g.Paused() {
-			return isPaused(g)
-		}
 		if g.WantRunning {
 			return nil
 		}
@@ -69,7 +66,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 	default:
 		return refuse(Malformed, "invalid power state for guest %s: got %q, want on, off or restart", c.Guest, c.To)
 	}
-	g.GraceMs, g.Pause.On = c.GraceMs, false
+	g.GraceMs = c.GraceMs
 	s.Guests[c.Guest] = g
 	s.Generation++
 	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("%s of guest %s requested", what, c.Guest)})
@@ -97,3 +94,9 @@ func (g Guest) Ended() string {
 
 // Restarts reports whether a requested restart of the guest's current instance is pending.
 func (g Guest) Restarts() bool { return g.StopUpTo > 0 && g.Instance <= g.StopUpTo }
+
+// hasInstance reports whether the guest has a current instance with no pending stop or restart request.
+func (g Guest) hasInstance() bool {
+	tag, there := g.MayRun[g.Owner]
+	return there && tag == g.Instance && g.Ended() == ""
+}

@@ -8,15 +8,11 @@ import (
 
 // Admit returns a refusal if the leader must not propose command c. A host must not be taken out of service if the
 // remaining hosts are no quorum, because no lease could be renewed and every guest would be killed. unreachable lists
-// the hosts that the leader has not seen for longer than a lease. They count as out of service. Nor may a guest be
-// paused on such a host. See admitPause.
+// the hosts that the leader has not seen for longer than a lease. They count as out of service.
 //
 // Apply does not make this check. It must produce the same state from the same Raft log in every release, and earlier
 // releases accept such a command.
 func Admit(s State, unreachable []string, c Command) *Refusal {
-	if c.SetPause != nil {
-		return s.admitPause(*c.SetPause, unreachable)
-	}
 	o := c.SetMaintenance
 	if o == nil || !o.On {
 		return nil

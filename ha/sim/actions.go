@@ -75,8 +75,6 @@ func (d *daemon) do(a agent.Action) {
 			d.post(agent.IsolationMarked{Guest: a.Guest})
 			d.observe(func() {})
 		})
-	case agent.PauseGuest:
-		d.job(key, func(end func()) { d.pauseGuest(a, end) })
 	case agent.ResumeSource:
 		d.job(key, func(end func()) { d.resume(a, end) })
 	case agent.PrepareIncoming:

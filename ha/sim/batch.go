@@ -126,7 +126,6 @@ type Stats struct {
 	Relayed                                     int // leases that were relayed by another host
 	LostLogs, Joined, Spares                    int
 	ShutDowns, Removed                          int // guests that shut down gracefully, and removed guests
-	Pauses                                      int // pauses that an operator requested
 	HangRestarts, PanicRestarts                 int // instances that were killed because they had failed
 	Evacuations, Restores                       int // moves caused by a host's health
 	Replaced                                    int // machines that `host replace` retired

@@ -22,7 +22,6 @@ type checker struct {
 	given   map[instanceID]string    // host to which the epoch was assigned
 	made    map[instanceID]bool      // the instance has been created
 	ran     map[instanceID]bool      // the instance has run
-	pauses  map[instanceID]bool      // an operator has requested a pause
 	highest map[string]uint64        // by guest: the highest epoch that has run
 	barred  map[[2]string]uint64     // by guest and host: highest epoch that must never run again
 	wanted  map[string]time.Duration // by guest: since when it should be running
@@ -52,7 +51,6 @@ func (c *checker) init(w *World) {
 		given:       map[instanceID]string{},
 		made:        map[instanceID]bool{},
 		ran:         map[instanceID]bool{},
-		pauses:      map[instanceID]bool{},
 		highest:     map[string]uint64{},
 		barred:      map[[2]string]uint64{},
 		wanted:      map[string]time.Duration{},
@@ -164,9 +162,6 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 			c.follows(after)
 		}
 		c.configured(before.Config, after.Config)
-		if p := cmd.SetPause; p != nil && p.On {
-			c.pauses[instanceID{p.Guest, p.Instance}] = true
-		}
 		if cmd.SetConfig != nil {
 			c.w.Stats.Removed += len(cmd.SetConfig.Remove)
 		}
@@ -202,15 +197,15 @@ func (c *checker) applied(before, after replicated.State, cmd replicated.Command
 	}
 }
 
-// checkGate checks that an accepted command without Force does not stop, restart, pause or move the last running guest
+// checkGate checks that an accepted command without Force does not stop, restart or move the last running guest
 // of a redundancy group.
 func (c *checker) checkGate(before, after replicated.State, cmd replicated.Command) {
 	protects := func(s replicated.State, name string) bool {
 		g := s.Guests[name]
 		_, moving := s.Moves[name]
-		return g.Ended() == "" && g.MayRun[g.Owner] == g.Instance && g.Owner != "" && !g.Paused() && !moving
+		return g.Ended() == "" && g.MayRun[g.Owner] == g.Instance && g.Owner != "" && !moving
 	}
-	if cmd.Force || cmd.SetPower == nil && cmd.SetPause == nil && cmd.BeginMove == nil ||
+	if cmd.Force || cmd.SetPower == nil && cmd.BeginMove == nil ||
 		cmd.BeginMove != nil && after.Moves[cmd.BeginMove.Guest].Override != nil ||
 		before.Guests["main1"].Group == "" || before.Guests["main2"].Group == "" {
 		return

@@ -294,7 +294,7 @@ func (c *checker) claims(h *host) {
 			c.claimHolds(h, claim)
 		}
 		_, moving := state.Moves[name]
-		owed := g.Owner == h.name && g.WantRunning && !g.Paused() && !moving &&
+		owed := g.Owner == h.name && g.WantRunning && !moving &&
 			g.Rights().Exceeds(replicated.Auto)
 		current := leased && h.raft.applied == len(c.w.log.entries)
 		within(c.unclaimed, owed && current && !has && h.find(name, g.Instance) != nil, slack, "stored a claim to")

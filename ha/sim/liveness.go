@@ -34,7 +34,7 @@ func guestFails(w *World, h *host) {
 	w.logf(h.name, "%s hangs; its status is %s", p, p.status)
 }
 
-// reportSilences notifies the agent of each instance that is silent for any reason, including a pause, a move and a
+// reportSilences notifies the agent of each instance that is silent for any reason, including a move and a
 // boot. The agent must pick out those that have hung.
 func (d *daemon) reportSilences() {
 	now := d.h.w.now
@@ -67,8 +67,8 @@ func (c *checker) killsFailed(d *daemon, a agent.KillGuest) {
 	switch {
 	case a.Fault == replicated.FaultPanic && p.status == agent.Panicked:
 		c.w.Stats.PanicRestarts++
-	case moving || state.Guests[p.guest].Paused():
-		c.fail("%s is killed on %s for its silence while it is paused or being moved", p, p.h.name)
+	case moving:
+		c.fail("%s is killed on %s for its silence while it is being moved", p, p.h.name)
 	case p.hung:
 		c.w.Stats.HangRestarts++
 	case p.status != agent.Running && p.hungUntil > 0 && p.reported == agent.Unclear:

@@ -99,7 +99,8 @@ func (w *World) operate() {
 		w.raiseLevel()
 		return
 	case 19:
-		w.pauseAWhile(c.By, g)
+		c.SetPower = &replicated.SetPower{Guest: name, To: replicated.PowerRestart, GraceMs: newReleaseGraceMs}
+		w.submit(c)
 		return
 	case 18:
 		w.saveHost(pick(w, w.hosts))
@@ -277,7 +278,7 @@ func asRestored(s replicated.State) bool {
 		}
 	}
 	for _, name := range siteGuests {
-		if g := s.Guests[name]; !g.WantRunning || g.Paused() {
+		if g := s.Guests[name]; !g.WantRunning {
 			return false
 		}
 	}
@@ -301,9 +302,6 @@ func (w *World) restore() {
 		case !known:
 			again = true
 			w.submit(replicated.Command{By: by, SetConfig: w.define(name, state)})
-		case g.Paused():
-			again = true
-			w.submit(pauseCommand(by, g, false))
 		case !g.WantRunning:
 			again = true
 			w.submit(replicated.Command{By: by, SetPower: &replicated.SetPower{Guest: name, To: replicated.PowerOn}})

@@ -8,17 +8,19 @@ import (
 )
 
 // Feature levels of two releases. Hosts are updated one by one. The new release is imaginary: the simulator pretends
-// that SetPause came with it.
+// that a SetPower with newReleaseGraceMs came with it.
 const (
 	oldRelease = replicated.MaxLevel
 	newRelease = replicated.MaxLevel + 1
+
+	newReleaseGraceMs = 1234
 )
 
 // applyAs applies an entry as the given release would. It treats a command as empty, and so refuses it, if the
 // command needs a higher feature level than the release or the site has.
 func applyAs(release int, s replicated.State, e *entry) (replicated.State, replicated.Result) {
 	c, level := e.command, e.command.Level()
-	if c.SetPause != nil {
+	if c.SetPower != nil && c.SetPower.GraceMs == newReleaseGraceMs {
 		level = newRelease
 	}
 	if level > release || level > s.Level {

@@ -236,7 +236,6 @@ func TestRegressionSeeds(t *testing.T) {
 		56924: "a timer isolates the leader after the faults have ended",
 		59252: "the owner restarts a guest while a wrong confirm-off has left an instance on a host without a bus",
 		72261: "the destination of a move reboots after it has written alone, and before it has reported the move",
-		76576: "a recovery loses the pause of a guest",
 		76608: "a restarted daemon gets a longer grace period while its predecessor's lease lasts",
 		90300: "a restarted daemon has a shorter lease and a longer grace period than the holder",
 	} {

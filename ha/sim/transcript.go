@@ -39,7 +39,7 @@ func (d *daemon) trace(arrow string, what any) {
 func describe(c replicated.Command) string {
 	for _, part := range []any{c.SetConfig, c.SettleTiming, c.SetMaintenance, c.Assign, c.BeginMove,
 		c.DestinationReady, c.FinishMove, c.MoveInDoubt, c.ReportStopped, c.HostGone,
-		c.AcceptPolicy, c.AdoptInstance, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower, c.SetPause,
+		c.AcceptPolicy, c.AdoptInstance, c.AdmitBoot, c.ReportLevel, c.SetLevel, c.SetPower,
 		c.ReportHealth, c.ReportFault, c.AddHost, c.RemoveHost, c.ReplaceHost, c.BeginSite, c.SettleLog,
 		c.HoldDrill, c.TakeDrill, c.EndDrill,
 		c.ReportReplica, c.ConfirmDisks, c.ReportDiskFault, c.UseReplica, c.AdoptDisks} {

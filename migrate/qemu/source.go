@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"bumpless/migrate/gatewayapi"
@@ -34,14 +33,12 @@ type Source struct {
 	monitor *qmp.Client
 	stream  *Stream
 	brake   brake
-	// unplugTimeout is how long the guest's operating system gets to release its passed-through network cards.
-	unplugTimeout time.Duration
 }
 
 var _ move.Source = (*Source)(nil)
 
 // NewSource returns the Source for the QEMU with the given monitor socket. Check connects to it.
-func NewSource(socket string) *Source { return &Source{socket: socket, unplugTimeout: unplugTimeout} }
+func NewSource(socket string) *Source { return &Source{socket: socket} }
 
 // Check connects to QEMU. It returns an error if the guest is not running or is already migrating.
 func (s *Source) Check(ctx context.Context) (err error) {
@@ -65,8 +62,7 @@ func (s *Source) Check(ctx context.Context) (err error) {
 	case "", "none", "completed", "failed", "cancelled":
 		return s.checkDirtyLog(ctx)
 	case "cancelling":
-		return fmt.Errorf("an earlier migration is still %q; this can take 30 s "+
-			"if the guest did not release its network card, so try again later", migration)
+		return fmt.Errorf("an earlier migration is still %q: try again later", migration)
 	}
 	return fmt.Errorf("a migration is %q already: cancel it first", migration)
 }
@@ -157,50 +153,7 @@ func (s *Source) begin(ctx context.Context, sent func(theirs *os.File)) (move.St
 		return nil, err
 	}
 	s.stream = newStream(ours)
-	if err := s.unplugged(ctx); err != nil {
-		// Cancel the migration. QEMU accepts that at once, but the migration ends only when the guest has released its
-		// passed-through network card, or after 30 s. The guest keeps running, and nothing has been sent.
-		s.closeStream()
-		return nil, errors.Join(err, s.monitor.Execute(context.WithoutCancel(ctx), "migrate_cancel", nil, nil))
-	}
 	return s.stream, nil
-}
-
-// Unplugged is the prefix of the IDs of the PCI slots whose devices QEMU unplugs before a migration. These slots hold
-// passed-through network cards, which cannot be migrated. The guest uses a virtio standby port in the meantime (QEMU's
-// docs/system/virtio-net-failover.rst).
-const Unplugged = "unplugged"
-
-// unplugTimeout limits the wait for the guest to release its passed-through network cards before a migration. Linux
-// needs a second. QEMU would wait forever.
-const unplugTimeout = 15 * time.Second
-
-// unplugged waits until the guest has released its passed-through network cards, if it has any. The guest then uses
-// their virtio standby ports.
-func (s *Source) unplugged(ctx context.Context) error {
-	var devices []struct {
-		Name string `json:"name"`
-	}
-	if err := s.monitor.Execute(ctx, "qom-list", map[string]string{"path": "/machine/peripheral"},
-		&devices); err != nil {
-		return err
-	}
-	cards := false
-	for _, d := range devices {
-		cards = cards || strings.HasPrefix(d.Name, Unplugged)
-	}
-	for end := time.Now().Add(s.unplugTimeout); cards; time.Sleep(5 * time.Millisecond) {
-		status, err := statusOf(ctx, s.monitor, "query-migrate")
-		if err != nil || status != "setup" && status != "wait-unplug" {
-			return err
-		}
-		if time.Now().After(end) {
-			return gatewayapi.Refuse(fmt.Errorf("the guest did not release its network card within %v "+
-				"and keeps running with it; check that its operating system pairs the card "+
-				"with its standby port (net_failover)", s.unplugTimeout))
-		}
-	}
-	return nil
 }
 
 // Pause stops the guest.

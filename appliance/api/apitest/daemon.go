@@ -53,7 +53,7 @@ func (f *Daemon) Register(mux *api.Mux) {
 			return api.AlarmList{Alarms: []api.Alarm{}}, f.note("alarms", by, r)
 		})
 	accepts(f, mux, "", api.RemoveGuest, api.UseReplica)
-	accepts(f, mux, "", api.StartGuest, api.StopGuest, api.RestartGuest, api.PauseGuest, api.UnpauseGuest)
+	accepts(f, mux, "", api.StartGuest, api.StopGuest, api.RestartGuest)
 	accepts(f, mux, "", api.SetFirmware)
 	accepts(f, mux, "", api.Init, api.Recover)
 	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)

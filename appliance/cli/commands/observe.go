@@ -40,7 +40,7 @@ func (v *Runner) guestsCommand() *cobra.Command {
 		Use:   "guests",
 		Short: "list the guests with their state, host and downtime budget",
 		Args:  NoArgs,
-		Long: "STATE comes from the cluster state, so it is the same on every host: running, moving, paused,\n" +
+		Long: "STATE comes from the cluster state, so it is the same on every host: running, moving,\n" +
 			"waiting (for a host to start on), stopping or stopped. `streams` shows whether a running guest\n" +
 			"publishes on time.",
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -29,31 +29,9 @@ func (v *Runner) restartCommand() *cobra.Command {
 	return v.powerCommand("restart GUEST", "shut a guest down and start it again on its host", api.RestartGuest)
 }
 
-func (v *Runner) pauseCommand() *cobra.Command {
-	return v.powerCommand("pause GUEST", "pause a guest, which keeps its memory; asks for confirmation", api.PauseGuest)
-}
-
-func (v *Runner) unpauseCommand() *cobra.Command {
-	return v.powerCommand("unpause GUEST", "let a paused guest continue", api.UnpauseGuest)
-}
-
-// confirmPause asks the user to confirm pausing a guest, because a paused protection guest appears to be present but
-// cannot trip a circuit breaker.
-func (v *Runner) confirmPause(ctx context.Context, r api.PowerRequest) error {
-	if v.Ask == nil || v.JSON {
-		return Misuse("pause needs confirmation: pass --yes to stop guest %s from working until `%sunpause %s`",
-			r.Guest, v.Prefix, r.Guest)
-	}
-	r.DryRun = true
-	return v.confirmByName(ctx, "pause", "Pause guest "+r.Guest+"?", r.Guest,
-		func(ctx context.Context, b api.Conn) (api.Accepted, error) {
-			return api.PauseGuest.Call(ctx, b, r)
-		})
-}
-
 func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Command {
 	var o RequestFlags
-	within, now, yes, force := api.DefaultShutdownTimeout, false, false, false
+	within, now, force := api.DefaultShutdownTimeout, false, false
 	ends := to == api.StopGuest || to == api.RestartGuest
 	c := &cobra.Command{Use: use, Short: short, Args: AtMost("GUEST"), ValidArgsFunction: v.Complete(GuestNames)}
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -64,22 +42,12 @@ func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Comman
 		if ends && !now {
 			r.GraceMs = int(within.Milliseconds())
 		}
-		if to == api.PauseGuest && !o.DryRun && !yes {
-			if err := v.confirmPause(c.Context(), r); err != nil {
-				return err
-			}
-		}
 		return v.power(c.Context(), c.Name(), o, to, r)
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
-	if to == api.PauseGuest {
-		c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	}
-	if ends || to == api.PauseGuest {
-		c.Flags().BoolVar(&force, "force", false, c.Name()+forceUsage)
-	}
 	if ends {
+		c.Flags().BoolVar(&force, "force", false, c.Name()+forceUsage)
 		c.Flags().DurationVar(&within, "timeout", within,
 			"time for the guest to shut down after its power button is pressed, at most 1h; then it is killed")
 		c.Flags().BoolVar(&now, "now", false, "kill the guest immediately; unsaved data is lost")
@@ -144,12 +112,10 @@ func (v *Runner) guest(ctx context.Context, b api.Conn, name string) (g api.Gues
 // powerReached reports whether a power request has taken effect. If the guest is on the answering host, it also checks
 // the state of the local instance.
 func powerReached(to powerEndpoint, before, now api.Guest, host string) bool {
-	runs := now.Owner != "" && !now.Paused && (now.Owner != host || now.LocalState == "running")
+	runs := now.Owner != "" && (now.Owner != host || now.LocalState == "running")
 	switch to {
 	case api.StopGuest:
 		return len(now.MayRun) == 0
-	case api.PauseGuest:
-		return now.Paused && (now.Owner != host || now.LocalState == "paused")
 	case api.RestartGuest:
 		return runs && now.Epoch > before.Epoch
 	}
@@ -159,9 +125,6 @@ func powerReached(to powerEndpoint, before, now api.Guest, host string) bool {
 func place(g api.Guest) string {
 	if g.Owner == "" {
 		return "is off"
-	}
-	if g.Paused {
-		return "is paused on " + g.Owner
 	}
 	return "runs on " + g.Owner
 }

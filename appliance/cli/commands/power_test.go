@@ -45,17 +45,3 @@ func TestAStopGivesTimeToShutDown(t *testing.T) {
 		}
 	}
 }
-
-func TestNoGuestIsPausedWithoutAConfirmation(t *testing.T) {
-	for line, want := range map[string]bool{
-		"pause main1":                 false,
-		"pause main1 --dry-run":       false,
-		"pause main1 --yes --no-wait": true,
-	} {
-		f := &apitest.Daemon{}
-		out, errs, _ := enterLine(f, strings.Fields(line)...)
-		if got := strings.Contains(strings.Join(f.All(), "\n"), `guest/pause {"guest":"main1"}`); got != want {
-			t.Errorf("%s pauses the guest: %v; want %v\n%s%s", line, got, want, out, errs)
-		}
-	}
-}

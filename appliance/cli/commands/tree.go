@@ -41,7 +41,7 @@ func (v *Runner) commands() []*cobra.Command {
 		Alarms.Of(v.alarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand()),
 		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.resetEstimatesCommand(),
 			v.confirmOffCommand()),
-		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(), v.pauseCommand(), v.unpauseCommand(),
+		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
 		Prove.Of(v.drillCommand(), v.recordsCommand(), v.auditCommand(), v.latencyCommand()),
 		Backups.Of(v.BackupCommand(nil)),

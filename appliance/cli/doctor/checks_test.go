@@ -297,12 +297,6 @@ func TestEvaluateDisks(t *testing.T) {
 	}
 }
 
-func TestQEMUAsRootIsAWarning(t *testing.T) {
-	expect(t, evaluateUser(config.Guest{Name: "scada", Ports: []config.Port{{}}}))
-	expect(t, evaluateUser(config.Guest{Name: "scada", Ports: []config.Port{{}, {StandbyFor: "card"}}}),
-		"warning guest scada: its QEMU runs as root")
-}
-
 func TestCephErrorIsCritical(t *testing.T) {
 	image := rbd.Image{Pool: "vms", Name: "scada"}
 	expect(t, evaluateCeph("scada", image, nil))

@@ -75,7 +75,6 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 			}
 		}
 		found = append(found, checkPrograms(g)...)
-		found = append(found, evaluateUser(g)...)
 		for _, d := range g.Disks {
 			if d.ReadOnly() {
 				continue // filesOf includes CD images
@@ -120,21 +119,6 @@ func checkPrograms(g config.Guest) (found []Finding) {
 		})
 	}
 	return found
-}
-
-// evaluateUser warns about a guest whose QEMU cannot run as an unprivileged user (see vm/qemu/user.go).
-func evaluateUser(g config.Guest) []Finding {
-	if !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor != "" }) {
-		return nil
-	}
-	return []Finding{{
-		Severity: Warning,
-		Summary:  fmt.Sprintf("guest %s: its QEMU runs as root", g.Name),
-		Impact: "QEMU needs root to reopen the guest's network card after a move, " +
-			"so an attacker who escapes from this guest is root on the host",
-		Remedy: "run only trusted software in the guest, or remove standby_for; " +
-			"without it, the guest cannot move while it runs",
-	}}
 }
 
 // filesOf returns the read-only files of a guest: its kernel, initrd and CD images.

@@ -35,11 +35,11 @@ func TestStatusShowsEachAlarm(t *testing.T) {
 			SinceMs:  since,
 			Text:     "it is down",
 		},
-		{ID: "guest.paused", Subject: api.Subject{Guest: "main1"}, Priority: "high", SinceMs: since, Text: "by anna"},
+		{ID: "guest.silent", Subject: api.Subject{Guest: "main1"}, Priority: "high", SinceMs: since, Text: "by anna"},
 	}})
 	want := `
 ALARM urgent bridge.disconnected host-a/br0, since 2026-03-01 14:05:00: it is down
-ALARM high guest.paused main1, since 2026-03-01 14:05:00: by anna
+ALARM high guest.silent main1, since 2026-03-01 14:05:00: by anna
 `
 	if !strings.Contains(got, want) {
 		t.Errorf("status = %s\nwant %q in it", got, want)
@@ -51,7 +51,6 @@ func TestGuestStateIsTheSameOnEveryHost(t *testing.T) {
 	for want, g := range map[string]api.Guest{
 		"running":  {WantRunning: true, Owner: "host-a", MayRun: onA},
 		"moving":   {WantRunning: true, Owner: "host-a", MayRun: onA, Move: "main1-2"},
-		"paused":   {WantRunning: true, Owner: "host-a", MayRun: onA, Paused: true},
 		"waiting":  {WantRunning: true},
 		"stopping": {Owner: "host-a", MayRun: onA},
 		"stopped":  {},

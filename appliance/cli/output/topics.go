@@ -38,7 +38,7 @@ KIND depends on the command:
   support-bundle     bundle
   move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
   other changes      accepted
-  guest              definition (import, export), notes (add, clone), groups (add)
+  guest              definition (import, export), notes (add), groups (add)
   image              images, progress (many)
   disk               disks, progress (many), accepted
   backup, restore    progress (many), backups (list), logins, public_key (keygen), files (extract)

@@ -32,15 +32,15 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 	}
 	down := api.NewAlarm(api.AlarmBridgeDelays, api.Subject{Component: "br0"}, "it is down")
 	fence := api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: "host-b"}, "no answer")
-	paused := api.NewAlarm(api.AlarmGuestPaused, api.Subject{Guest: "main1"}, "paused")
+	late := api.NewAlarm(api.AlarmGuestHeartbeat, api.Subject{Guest: "main1"}, "late")
 	for _, step := range []struct {
 		source string
 		alarms []api.Alarm
 		want   string
 	}{
-		{"a", []api.Alarm{fence, paused}, "guest.paused main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.paused main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.paused main1, fence.unusable host-b"},
+		{"a", []api.Alarm{fence, late}, "guest.heartbeat main1, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.heartbeat main1, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.heartbeat main1, fence.unusable host-b"},
 		{"a", []api.Alarm{fence}, "bridge.delays host-a/br0, fence.unusable host-b"},
 		{"b", nil, "fence.unusable host-b"},
 	} {

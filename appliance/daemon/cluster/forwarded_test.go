@@ -15,7 +15,7 @@ import (
 func TestAForwardedCommandNeedsItsUsersRole(t *testing.T) {
 	const members = "AddHost RemoveHost ReplaceHost"
 	allowed := map[string]string{
-		api.Operator: "BeginMove SetMaintenance Cancel MarkAlarms SetPower SetPause SetConfig " +
+		api.Operator: "BeginMove SetMaintenance Cancel MarkAlarms SetPower SetConfig " +
 			"ResetEstimates PrepareDrain " + members,
 		api.Installer:     members,
 		api.SecurityAdmin: "RevokeCertificate CancelToken SetConfig",

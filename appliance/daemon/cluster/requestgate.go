@@ -39,7 +39,7 @@ func (m *Member) newCommandGate() *commandGate {
 // submit checks a command and proposes it to the local Raft node.
 func (a *commandGate) submit(ctx context.Context, c replicated.Command) (replicated.Result, error) {
 	term := a.term()
-	if c.SetMaintenance == nil && c.RemoveHost == nil && c.SetPause == nil || term == 0 {
+	if c.SetMaintenance == nil && c.RemoveHost == nil || term == 0 {
 		return a.propose(ctx, c) // on a follower, the error names the leader
 	}
 	a.mu.Lock()

@@ -9,7 +9,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
-	"bumpless/appliance/stationbus"
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
@@ -75,7 +74,7 @@ func raftAlarms(h raftlog.Health, leader string) []api.Alarm {
 	)
 }
 
-// stateAlarms returns the alarms for guests that are paused, in doubt, or cannot move with the site's timing.
+// stateAlarms returns the alarms for guests that are in doubt or cannot move with the site's timing.
 func stateAlarms(s replicated.State, timing agent.Timing) (alarms []api.Alarm) {
 	for _, g := range s.Guests {
 		if m := s.Moves[g.Name]; m.Phase == replicated.InDoubt {
@@ -85,9 +84,6 @@ func stateAlarms(s replicated.State, timing agent.Timing) (alarms []api.Alarm) {
 		if err := timing.CoversStop(g.BudgetMs); err != nil {
 			alarms = append(alarms, api.NewAlarm(api.AlarmLeaseShort, api.Subject{Guest: g.Name},
 				"guest "+g.Name+" cannot be moved: "+err.Error()))
-		}
-		if g.Paused() { // the supervisor extends this alarm until the guest works, but it is silent after a daemon's start
-			alarms = append(alarms, stationbus.PausedAlarm(g))
 		}
 	}
 	return alarms

@@ -26,11 +26,6 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		s.Moves["g"] = replicated.Move{Phase: phase}
 		return stateAlarms(s, agent.Timing{Lease: 3 * time.Second})
 	}
-	paused := replicated.NewState()
-	paused.Guests["g"] = replicated.Guest{
-		GuestSpec: replicated.GuestSpec{Name: "g"}, WantRunning: true, Owner: "a", Instance: 1,
-		MayRun: map[string]uint64{"a": 1}, Pause: replicated.Pause{Instance: 1, On: true},
-	}
 	refused := api.Versions{Running: "1", Refused: []string{"2", "3"}}
 	latched, _ := replicated.Apply(replicated.NewState(), replicated.Command{LatchAlarm: &replicated.LatchAlarm{
 		Key:  replicated.AlarmKey{ID: string(api.AlarmUpdateFellBack), Host: "a", Component: "2"},
@@ -53,7 +48,6 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		{"failing", sick("nvme_damage", plan.Failing), []string{"high hardware.nvme_damage b/x"}},
 		{"moving", guest(300, replicated.Ready), nil},
 		{"in doubt", guest(300, replicated.InDoubt), []string{"urgent guest.in-doubt g"}},
-		{"paused", stateAlarms(paused, agent.Timing{Lease: 3 * time.Second}), []string{"high guest.paused g"}},
 		{"long budget", guest(5000, ""), []string{"low lease.short g"}},
 		{"rollbacks", newRollbacks(latched, "a", refused), []string{"high update.fell-back a/3"}},
 	} {

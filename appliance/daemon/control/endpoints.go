@@ -50,8 +50,6 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.StartGuest, b.setPower(replicated.PowerOn))
 	api.Handle(mux, api.StopGuest, b.setPower(replicated.PowerOff))
 	api.Handle(mux, api.RestartGuest, b.setPower(replicated.PowerRestart))
-	api.Handle(mux, api.PauseGuest, b.setPause(true))
-	api.Handle(mux, api.UnpauseGuest, b.setPause(false))
 	api.Handle(mux, api.WatchConsole, b.Console)
 	api.Handle(mux, api.WriteConsole, b.Type)
 	api.Handle(mux, api.OpenScreen, b.Screen)

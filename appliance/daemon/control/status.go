@@ -137,7 +137,6 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 	line := api.Guest{
 		Name:        g.Name,
 		WantRunning: g.WantRunning,
-		Paused:      g.Paused(),
 		Owner:       g.Owner,
 		Epoch:       g.Instance,
 		MemoryMiB:   g.MemoryMiB,

@@ -231,18 +231,7 @@ func (h *Host) ShutDownGuest(ctx context.Context, a agent.ShutDownGuest) {
 	}
 }
 
-// PauseGuest carries out agent.PauseGuest.
-func (h *Host) PauseGuest(ctx context.Context, a agent.PauseGuest) {
-	bounded, cancel := context.WithTimeout(ctx, a.NotAfter-clock.Now())
-	defer cancel()
-	h.Log.Info("pausing the guest", "guest", a.Guest, "epoch", a.Epoch)
-	if err := h.Hypervisor.Pause(bounded, a.Guest, a.Epoch); err != nil {
-		h.Log.Error("cannot pause the guest", "guest", a.Guest, "error", err)
-	}
-	h.Observe(ctx)
-}
-
-// ResumeSource resumes a guest after a failed move or after an unpause request.
+// ResumeSource resumes a guest after a failed move.
 func (h *Host) ResumeSource(ctx context.Context, a agent.ResumeSource) {
 	if a.Move == "" {
 		if err := h.DropQueuedFrames(a.Guest, a.Epoch); err != nil {

@@ -68,14 +68,13 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 	}
 	for _, p := range g.AllPorts() {
 		spec.Ports = append(spec.Ports, vm.Port{
-			MAC:        p.MAC,
-			Bridge:     self.BridgeOf(p.Network),
-			VLAN:       p.VLAN,
-			Model:      p.Model,
-			Vhost:      p.Vhost,
-			LinkDown:   p.Link == config.LinkDown,
-			Address:    pciAddress(g, p.PCIAddress),
-			StandbyFor: self.Devices[p.StandbyFor],
+			MAC:      p.MAC,
+			Bridge:   self.BridgeOf(p.Network),
+			VLAN:     p.VLAN,
+			Model:    p.Model,
+			Vhost:    p.Vhost,
+			LinkDown: p.Link == config.LinkDown,
+			Address:  pciAddress(g, p.PCIAddress),
 		})
 	}
 	return spec
@@ -124,7 +123,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 		LocalDisk:       HasLocalDisk(g),
 		Replicate:       replicate,
 		ReplicaOptional: byDefault,
-		HostDevice:      tied(g),
+		HostDevice:      len(g.Devices) > 0,
 		Failover:        replicated.Failover(g.Failover),
 		Standby:         standbyPolicy(g),
 		Needs:           needs(g),
@@ -178,13 +177,6 @@ func resources(devices, networks []string) string {
 	}
 	slices.Sort(words)
 	return strings.Join(slices.Compact(words), " ")
-}
-
-// tied reports whether the guest is tied to its host by a pass-through device that has no standby port.
-func tied(g config.Guest) bool {
-	return slices.ContainsFunc(g.Devices, func(device string) bool {
-		return !slices.ContainsFunc(g.Ports, func(p config.Port) bool { return p.StandbyFor == device })
-	})
 }
 
 // LogName returns the name of a hypervisor in the Raft log. QEMU has the empty name, for compatibility with logs

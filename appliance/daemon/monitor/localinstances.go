@@ -40,7 +40,7 @@ func (s *Supervisor) instanceOf(c agent.Observed, def config.Guest) *instance {
 // silences updates the monitoring state of each guest instance on this host. It returns an observation for each
 // instance that has stopped sending frames or heartbeats.
 func (s *Supervisor) silences() (list []agent.SilenceObserved) {
-	site, a := s.Config.Current(), s.Loop.Snapshot()
+	site := s.Config.Current()
 	observed := s.Loop.Guests()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,10 +52,6 @@ func (s *Supervisor) silences() (list []agent.SilenceObserved) {
 	for _, c := range observed {
 		def, _ := site.Guest(c.Guest)
 		in := s.instanceOf(c, def)
-		if a.State().Guests[c.Guest].Paused() {
-			// after a pause, as after a boot, the guest needs time before it sends frames again
-			in.reboot(def, clock.Now())
-		}
 		signs := signs{streams: s.Streams.Guest(c.Guest), inputsFailed: s.Streams.InputsFailed}
 		if _, moved := s.movedAt[c.Guest]; moved {
 			signs.blackout = config.Ms(def.BudgetMs)

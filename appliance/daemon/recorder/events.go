@@ -251,7 +251,6 @@ var interruptions = []replicated.EventKind{
 	replicated.EventMoveBegun,
 	replicated.EventStopRequested,
 	replicated.EventRestartRequested,
-	replicated.EventPauseRequested,
 }
 
 // limit ends the period that is measured for event e (e.until) if state s shows a later command that interrupts one of

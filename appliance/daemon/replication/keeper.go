@@ -102,10 +102,10 @@ func (k *Keeper) needsReplica(c agent.Observed) bool {
 	return settled(s, k.Self, c) && (len(k.wantedNodes(s, c.Guest)) > 0 || s.Guests[c.Guest].Replica.InSync)
 }
 
-// settled reports whether the instance is the guest's current one, and is running or paused by a user.
+// settled reports whether the instance is the guest's current one, and is running.
 func settled(s replicated.State, self string, c agent.Observed) bool {
 	g := s.Guests[c.Guest]
-	return (c.Status == agent.Running || c.Status == agent.Paused && g.Paused()) && g.Owner == self &&
+	return c.Status == agent.Running && g.Owner == self &&
 		g.Instance == c.Epoch
 }
 

@@ -58,18 +58,17 @@ func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
 	}
 }
 
-func TestGuestPausedByUserIsReplicated(t *testing.T) {
-	for _, byUser := range []bool{true, false} {
+func TestOnlyARunningGuestIsSettled(t *testing.T) {
+	for status, want := range map[agent.Status]bool{agent.Running: true, agent.Paused: false} {
 		g := replicated.Guest{
 			WantRunning: true,
 			Owner:       "a",
 			Instance:    1,
 			MayRun:      map[string]uint64{"a": 1},
-			Pause:       replicated.Pause{Instance: 1, On: byUser},
 		}
 		s := replicated.State{Guests: map[string]replicated.Guest{"g": g}}
-		if got := settled(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: agent.Paused}); got != byUser {
-			t.Errorf("settled() = %v for a paused guest (paused by a user: %v)", got, byUser)
+		if got := settled(s, "a", agent.Observed{Guest: "g", Epoch: 1, Status: status}); got != want {
+			t.Errorf("settled() = %v for a %s guest", got, status)
 		}
 	}
 }

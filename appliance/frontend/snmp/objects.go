@@ -224,7 +224,7 @@ var guestTable = &group{
 		current("Host", text, "The server that runs the guest, or empty.", func(g guest) any { return g.Owner }),
 		current("Wanted", yesOrNo, "Whether the guest should run.", func(g guest) any { return g.WantRunning }),
 		current("Condition",
-			enumeration("able", "impaired", "silent", "starting", "panicked", "halted", "down", "start-failed", "paused",
+			enumeration("able", "impaired", "silent", "starting", "panicked", "halted", "down", "start-failed",
 				"stopped"),
 			"Whether the guest is able to trip and, if it is not, the kind of obstacle.",
 			func(g guest) any { return string(g.Condition) }),

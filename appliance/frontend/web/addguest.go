@@ -85,7 +85,7 @@ func addGuests(ctx context.Context, r *request, u *upload) (end uploadEnd, err e
 func importOf(u *upload) (o guestadd.Import, sources []guestadd.Source, err error) {
 	o = guestadd.Import{
 		BudgetMs: guestadd.DefaultBudgetMs, Group: u.Fields.Get("group"), Disks: u.Fields.Get("disks"),
-		PreferredHost: u.Fields.Get("preferred-host"), Only: u.Fields.Get("only"),
+		PreferredHost: u.Fields.Get("preferred-host"),
 	}
 	if text := u.Fields.Get("budget-ms"); text != "" {
 		if o.BudgetMs, err = strconv.Atoi(text); err != nil {

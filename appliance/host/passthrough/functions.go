@@ -8,9 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
-	"bumpless/appliance/host/bridge"
 	"bumpless/iec61850/ether"
 )
 
@@ -84,57 +81,4 @@ func parseAddress(address string) (n int, ok bool) {
 	var device, function uint8
 	_, err := fmt.Sscanf(address, "%04x:%02x:%02x.%1x", &domain, &bus, &device, &function)
 	return int(domain)<<16 | int(bus)<<8 | int(device)<<3 | int(function), err == nil
-}
-
-// noMAC clears the assigned MAC address, which lets a virtual function choose its own.
-const noMAC = "00:00:00:00:00:00"
-
-// Assign sets a guest's MAC address and VLAN (0 for none) on a virtual function. Both apply from the function's next
-// reset, and the guest does not see the VLAN tag. Assign does nothing for a device that is not a virtual function. If
-// the driver lacks support, that is an error only for a VLAN, because the guest would end up in the wrong VLAN.
-func Assign(address, mac string, vlan int) error {
-	port, number := functionOf(address)
-	if port == "" {
-		return nil
-	}
-	if err := bridge.SetFunctionMAC(port, number, mac); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
-		return err
-	}
-	err := bridge.SetFunctionVLAN(port, number, vlan)
-	if vlan == 0 && errors.Is(err, unix.EOPNOTSUPP) {
-		return nil
-	}
-	return err
-}
-
-// Release clears the MAC address of a virtual function whose guest has left. Otherwise the card would keep delivering
-// the guest's frames to the function, and this host could not reach the guest on its new host.
-func Release(address string) error {
-	port, number := functionOf(address)
-	if port == "" {
-		return nil
-	}
-	err := bridge.SetFunctionMAC(port, number, noMAC)
-	if errors.Is(err, unix.EOPNOTSUPP) {
-		return nil
-	}
-	return err
-}
-
-// functionOf returns the network port of a virtual function's card, and the function's number. port is "" if the
-// device is not a virtual function.
-func functionOf(address string) (port string, number int) {
-	card := filepath.Join(devices, address, "physfn")
-	ports, _ := filepath.Glob(filepath.Join(card, "net/*")) // the pattern is valid, so Glob cannot fail
-	functions, _ := filepath.Glob(filepath.Join(card, "virtfn*"))
-	for _, function := range functions {
-		at, err := os.Readlink(function)
-		if err != nil || filepath.Base(at) != address || len(ports) == 0 {
-			continue
-		}
-		if number, err := strconv.Atoi(strings.TrimPrefix(filepath.Base(function), "virtfn")); err == nil {
-			return filepath.Base(ports[0]), number
-		}
-	}
-	return "", 0
 }

@@ -252,43 +252,24 @@ func (i *importer) hostDevice(h *node, buses map[int]int) string {
 	}
 	name := i.pciDevice(h.name, i.integer(a.take(), "@domain"), i.integer(a, "@bus"), i.integer(a, "@slot"),
 		i.integer(a, "@function"))
-	if h.find("teaming") != nil { // a card with a standby port gets its own hot-pluggable slot, not its old address
-		return name
-	}
 	if address := i.guestAddress(h, buses); address != "" {
 		set(&i.Guest.DeviceAddresses, name, address)
 	}
 	return name
 }
 
-// libvirtPorts imports the network interfaces. Some are passed-through host cards, which may have a standby port
-// (<teaming>).
+// libvirtPorts imports the network interfaces. Some are passed-through host cards.
 func (i *importer) libvirtPorts(list []*node, buses map[int]int) {
-	cards := map[string]*node{} // passed-through cards, keyed by the libvirt alias of their standby port
-	names := map[*node]string{}
 	for _, p := range list {
 		if p.is("@type", "hostdev") {
-			names[p] = i.hostDevice(p, buses)
-			if alias := p.peek("teaming/@persistent"); alias != "" {
-				cards[alias] = p
-			}
+			i.hostDevice(p, buses)
 		}
 	}
 	for _, p := range list {
 		if p.peek("@type") == "hostdev" {
 			continue
 		}
-		port, ok := i.libvirtPort(p, buses, len(list) == 1)
-		if card := cards[p.peek("alias/@name")]; card != nil {
-			port.StandbyFor = names[card]
-			p.find("teaming").takeAll()
-			card.find("teaming").takeAll()
-			// The passed-through card gets the MAC address and the VLAN of the virtual port that replaces it
-			// during moves.
-			card.is("mac/@address", p.peek("mac/@address"))
-			card.is("vlan/tag/@id", p.peek("vlan/tag/@id"))
-		}
-		if ok {
+		if port, ok := i.libvirtPort(p, buses, len(list) == 1); ok {
 			i.Guest.Ports = append(i.Guest.Ports, port)
 		}
 	}

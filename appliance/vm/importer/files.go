@@ -35,7 +35,7 @@ func (i *importer) findFile(paths ...string) string {
 	return ""
 }
 
-// locate returns where a path that the imported XML or inventory mentions is found on this machine, or "". On a server
+// locate returns where a path that the imported XML mentions is found on this machine, or "". On a server
 // of the site it tries the path itself first. On any other machine it first tries a file of the same name next to the
 // imported file.
 func (i *importer) locate(path string) string {

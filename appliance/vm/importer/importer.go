@@ -55,7 +55,7 @@ type Note struct {
 
 func (n Note) String() string { return n.Element + ": " + n.Text }
 
-// Notes for the operator, for when a guest is imported or cloned without its UEFI variables or its TPM state.
+// Notes for the operator, for when a guest is imported without its UEFI variables or its TPM state.
 const (
 	newVariables = "the guest starts with new UEFI variables: if its operating system is not found, " +
 		"select it once in the firmware's menu, or install its loader as EFI/BOOT/BOOTX64.EFI"
@@ -213,8 +213,7 @@ func (i *importer) pciDevice(element string, domain, bus, slot, function int) (d
 			if at == address {
 				i.Guest.Devices = append(i.Guest.Devices, name)
 				i.note(element,
-					"%s, the device %s of host %s: the guest cannot move while it runs, "+
-						"unless the device has a standby port", name, address, h.Name)
+					"%s, the device %s of host %s: the guest cannot move while it runs", name, address, h.Name)
 				return name
 			}
 		}

@@ -32,29 +32,19 @@ hosts:
 // validates the definition against the site.
 func answer(t testing.TB, file, text string) string {
 	o := Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared, Folder: "/srv"}
-	var list []Imported
-	var err error
-	if strings.HasPrefix(text, "<") {
-		var one Imported
-		one, err = FromLibvirt([]byte(text), o)
-		list = []Imported{one}
-	} else {
-		list, err = FromInventory(file, []byte(text), "", o)
-	}
+	one, err := Import([]byte(text), o)
 	if err != nil {
 		return "refused:\n" + err.Error() + "\n"
 	}
 	var out strings.Builder
-	for _, one := range list {
-		b := one.Guest.YAML()
-		_, err := o.Site.ParseGuest(file, b, nil)
-		if err != nil {
-			fmt.Fprintf(&out, "the site rejects it: %v\n", err)
-		}
-		out.Write(b)
-		for _, n := range one.Notes {
-			fmt.Fprintf(&out, "# %s\n", n)
-		}
+	b := one.Guest.YAML()
+	_, err = o.Site.ParseGuest(file, b, nil)
+	if err != nil {
+		fmt.Fprintf(&out, "the site rejects it: %v\n", err)
+	}
+	out.Write(b)
+	for _, n := range one.Notes {
+		fmt.Fprintf(&out, "# %s\n", n)
 	}
 	return out.String()
 }
@@ -164,6 +154,5 @@ func FuzzFromLibvirt(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		o := Options{Site: s, BudgetMs: 300, Disks: config.DiskShared}
 		_, _ = FromLibvirt([]byte(text), o)
-		_, _ = FromInventory("f", []byte(text), "", o)
 	})
 }

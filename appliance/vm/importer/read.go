@@ -6,26 +6,15 @@ import (
 	"strings"
 )
 
-// IsForeign reports whether the file is in another program's format (libvirt, xl or SEAPATH). Pass such a file to
-// Import.
-func IsForeign(name string, text []byte) bool {
-	return IsLibvirt(text) || isXL(text) || IsInventory(name, text)
-}
+// IsForeign reports whether the file is in another program's format (libvirt or xl). Pass such a file to Import.
+func IsForeign(text []byte) bool { return IsLibvirt(text) || isXL(text) }
 
-// Import converts another program's file to guest definitions. If only is not empty, it selects one guest of an
-// inventory by name.
-func Import(name string, text []byte, only string, o Options) ([]Imported, error) {
-	if IsLibvirt(text) {
-		one, err := FromLibvirt(text, o)
-		if err != nil {
-			return nil, err
-		}
-		return []Imported{one}, nil
+// Import converts a file of libvirt to a guest definition. It refuses a file of xl with advice.
+func Import(text []byte, o Options) (Imported, error) {
+	if !IsLibvirt(text) && isXL(text) {
+		return Imported{}, errXen
 	}
-	if isXL(text) {
-		return nil, errXen
-	}
-	return FromInventory(name, text, only, o)
+	return FromLibvirt(text, o)
 }
 
 // AddField appends a field to a YAML definition, so that existing fields keep their line numbers. It returns an

@@ -133,7 +133,7 @@ var libvirtRules = []rule{
 		"left out: the disk reports QEMU's default"),
 	report("devices/interface/driver devices/interface/tune devices/interface/coalesce devices/interface/mtu",
 		"left out: the port has one queue, QEMU's default offloads, and the MTU that the guest sets"),
-	report("devices/interface/mac", "left out: a passed-through card without a standby port keeps its own address"),
+	report("devices/interface/mac", "left out: a passed-through card keeps its own address"),
 	report("devices/tpm/@model devices/tpm/backend/active_pcr_banks devices/tpm/backend/profile",
 		"left out: the TPM has the CRB interface, and a new TPM has swtpm's default settings"),
 }

@@ -26,12 +26,12 @@ const plainDomain = `<domain type='kvm'><name>g</name><memory unit='MiB'>512</me
 </devices></domain>`
 
 // outcome imports a file and returns the error, or the definition with its notes, as text.
-func outcome(t *testing.T, file, text string) string {
-	list, err := Import(file, []byte(text), "", Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared})
+func outcome(t *testing.T, text string) string {
+	one, err := Import([]byte(text), Options{Site: site(t), BudgetMs: 300, Disks: config.DiskShared})
 	if err != nil {
 		return "refused: " + err.Error()
 	}
-	return fmt.Sprint(string(list[0].Guest.YAML()), list[0].Notes)
+	return fmt.Sprint(string(one.Guest.YAML()), one.Notes)
 }
 
 func domainWith(at, xml string) string {
@@ -63,7 +63,7 @@ func TestElementsThatChangeTheGuestAreTakenOrRefused(t *testing.T) {
 		{"OS", "<smbios mode='host'/>", "refused: os/smbios"},
 		{"OS", "<loader type='pflash'>/opt/vendor/firmware.fd</loader>", "refused: os/loader"},
 	} {
-		if got := outcome(t, "g.xml", domainWith(c.at, c.xml)); !strings.Contains(got, c.want) {
+		if got := outcome(t, domainWith(c.at, c.xml)); !strings.Contains(got, c.want) {
 			t.Errorf("with %s, Import() = %s; want %q", c.xml, got, c.want)
 		}
 	}
@@ -194,7 +194,7 @@ func TestFirmwareStateIsFoundNextToTheXML(t *testing.T) {
 
 func TestAClockInUTCStaysInUTC(t *testing.T) {
 	const hyperV = "<features><hyperv><relaxed state='on'/></hyperv></features>"
-	if outcome(t, "g.xml", domainWith("TOP", hyperV+"<clock offset='utc'/>")) == outcome(t, "g.xml",
+	if outcome(t, domainWith("TOP", hyperV+"<clock offset='utc'/>")) == outcome(t,
 		domainWith("TOP", hyperV+"<clock offset='localtime'/>")) {
 		t.Error("both clocks show local time")
 	}
@@ -202,7 +202,7 @@ func TestAClockInUTCStaysInUTC(t *testing.T) {
 
 // libvirt users commonly disable Secure Boot by using capable firmware without enrolled keys, which boots any system.
 func TestFirmwareWithoutKeysDoesNotEnforceSecureBoot(t *testing.T) {
-	got := outcome(t, "g.xml", domainWith("OS",
+	got := outcome(t, domainWith("OS",
 		"<firmware><feature enabled='no' name='enrolled-keys'/><feature enabled='yes' name='secure-boot'/></firmware>"))
 	if strings.Contains(got, "uefi-secure") {
 		t.Error("firmware: uefi-secure, which does not start the guest's unsigned system")
@@ -227,38 +227,6 @@ func TestImportedVariablesDecideOnSecureBoot(t *testing.T) {
 		got, err := FromLibvirt([]byte(text), Options{Site: site(t), Disks: config.DiskShared, Folder: dir})
 		if err != nil || string(got.Guest.Firmware) != string(kind) {
 			t.Errorf("FromLibvirt() with %s = firmware %s, %v; want %s", template, got.Guest.Firmware, err, kind)
-		}
-	}
-}
-
-const plainInventory = `VMs:
-  hosts:
-    g:
-      vm_disk: /srv/g.qcow2
-      cpuset: [4, 5]
-      bridges: [{name: br0, mac_address: "52:54:00:00:00:01"}]
-`
-
-// SEAPATH's template for ABB's SSC600 SW has a BIOS, huge pages, pinned SCHED_FIFO vCPUs and a watchdog that resets.
-func TestEveryInventoryVariableIsAccountedFor(t *testing.T) {
-	for more, wants := range map[string][]string{
-		"      vm_template: ../templates/vm/ssc600sw.xml.j2\n": {
-			"firmware: bios", "huge_pages: 1G", "cpus: realtime", "watchdog: reset", "memory_mib: 6144"},
-		"      vm_template: mine.xml.j2\n":           {"refused", "virsh dumpxml"},
-		"      ovs: [{ovs_port: br1, mtu: 9000}]\n":  {"refused", "ovs/mtu"},
-		"      nostart: true\n":                      {"autostart: false"},
-		"  vars: {memory: 512}\n":                    {"memory_mib: 512"},
-		"      memory: 256\n  vars: {memory: 512}\n": {"memory_mib: 256"},
-		"  vars: {colour: blue}\n":                   {"refused", "colour"},
-		"all: {vars: {memory: 512, ntp_server: x}}\n": {
-			"memory_mib: 512", "ntp_server: left out"},
-		"relays: {hosts: {g: {uuid: 11111111-2222-3333-4444-555555555555}}}\n": {"uuid: 11111111-"},
-	} {
-		got := outcome(t, "vms.yaml", plainInventory+more)
-		for _, want := range wants {
-			if !strings.Contains(got, want) {
-				t.Errorf("with %q, Import() = %s; want %q", more, got, want)
-			}
 		}
 	}
 }

@@ -7,8 +7,6 @@ import (
 
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
-	"bumpless/appliance/vm/qemu/nicfailover"
-	"bumpless/migrate/qemu"
 )
 
 // consoleArguments returns the QEMU arguments for the serial console. Output goes to a 64 KiB ring buffer, so that
@@ -25,7 +23,7 @@ func socket(id, dir, name string) string {
 
 // deviceArguments returns the QEMU arguments for optional devices. They are optional because each adds 1 to 3 ms to
 // the blackout of a move. They come after the ports and disks, so that they do not change those PCI addresses.
-func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
+func deviceArguments(s vm.Spec, dir string) (a []string) {
 	if s.Display {
 		a = append(a, "-device", "VGA", "-vnc", "unix:"+filepath.Join(dir, screenSocket), "-device", "qemu-xhci,id=usb",
 			"-device", "usb-tablet,bus=usb.0")
@@ -34,7 +32,10 @@ func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 		a = append(a, "-device", "virtio-serial-pci,id=agents", "-chardev", socket("agent", dir, vm.AgentSocket),
 			"-device", "virtserialport,bus=agents.0,chardev=agent,name=org.qemu.guest_agent.0")
 	}
-	a = append(a, hostDevices(s, incoming)...)
+	for i, address := range s.Devices {
+		a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s%s", i, address,
+			addressOption(s.DeviceAddresses[address])))
+	}
 	if s.TPM {
 		a = append(a, firmware.TPMArguments(filepath.Join(dir, tpmSocket))...)
 	}
@@ -42,44 +43,6 @@ func deviceArguments(s vm.Spec, dir string, incoming bool) (a []string) {
 		a = append(a, "-device", "i6300esb", "-action", "watchdog="+s.Watchdog)
 	}
 	return a
-}
-
-// hostDevices returns the QEMU arguments for passed-through host devices. A network card with a standby port gets a
-// hot-pluggable slot, because QEMU unplugs the card before a move. An incoming instance starts with that slot empty;
-// see package nicfailover.
-func hostDevices(s vm.Spec, incoming bool) (a []string) {
-	for i, address := range s.Devices {
-		port := standbyPort(s, address)
-		if port < 0 {
-			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s%s", i, address,
-				addressOption(s.DeviceAddresses[address])))
-			continue
-		}
-		a = append(a, "-device", fmt.Sprintf("pcie-root-port,id=%s%d,chassis=%d", qemu.Unplugged, i, i+1))
-		if !incoming {
-			a = append(a, "-device", fmt.Sprintf("vfio-pci,id=host%d,host=%s,bus=%s%d,failover_pair_id=standin%d", i,
-				address, qemu.Unplugged, i, port))
-		}
-	}
-	return a
-}
-
-// lateCards returns the network cards to hot-plug into an instance after a move. Their device_add arguments match
-// the command-line arguments from hostDevices.
-func lateCards(s vm.Spec) (list []nicfailover.Card) {
-	for i, address := range s.Devices {
-		if port := standbyPort(s, address); port >= 0 {
-			p := s.AllPorts()[port]
-			list = append(list, nicfailover.Card{Address: address, MAC: p.MAC, VLAN: p.VLAN, Device: map[string]string{
-				"driver":           "vfio-pci",
-				"id":               fmt.Sprintf("host%d", i),
-				"host":             address,
-				"bus":              fmt.Sprintf("%s%d", qemu.Unplugged, i),
-				"failover_pair_id": fmt.Sprintf("standin%d", port),
-			}})
-		}
-	}
-	return list
 }
 
 // Screen returns a VNC connection to an instance's display. The error wraps fs.ErrNotExist if it has no display.

@@ -2,7 +2,6 @@ package qemu
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -77,33 +76,10 @@ func TestQEMUAcceptsEveryDevice(t *testing.T) {
 	}
 }
 
-// A newly started guest has its passed-through network card on QEMU's command line. An instance that receives a move
-// has the same PCI slot, but the card is plugged in only after the guest resumes.
-func TestCardIsPluggedInAfterMove(t *testing.T) {
-	const card, other = "0000:07:10.0", "0000:08:00.0"
-	s := vm.Spec{
-		Machine: "pc-q35-10.0",
-		Devices: []string{other, card},
-		Ports:   []vm.Port{{MAC: "m0", Bridge: "br"}, {MAC: "m1", VLAN: 7, Bridge: "br", StandbyFor: card}},
-	}
-	slot := []string{"-device", "pcie-root-port,id=unplugged1,chassis=2"}
-	first := append([]string{"-device", "vfio-pci,id=host0,host=" + other}, slot...)
-	started := append(first[:4:4], "-device",
-		"vfio-pci,id=host1,host="+card+",bus=unplugged1,failover_pair_id=standin1")
-	if got := hostDevices(s, false); !slices.Equal(got, started) {
-		t.Errorf("hostDevices() = %q; want %q", got, started)
-	}
-	if got := hostDevices(s, true); !slices.Equal(got, first) {
-		t.Errorf("hostDevices() of an incoming instance = %q; want %q", got, first)
-	}
-	late := lateCards(s)
-	if len(late) != 1 || late[0].Address != card || late[0].MAC != "m1" || late[0].VLAN != 7 {
-		t.Fatalf("lateCards() = %+v; want the card, with the address and the VLAN of its port", late)
-	}
-	d := late[0].Device
-	if got := fmt.Sprintf("%s,id=%s,host=%s,bus=%s,failover_pair_id=%s", d["driver"], d["id"], d["host"], d["bus"],
-		d["failover_pair_id"]); got != started[5] {
-		t.Errorf("lateCards() = %s; want %s, as at a start", got, started[5])
+func TestHostDeviceIsPassedThrough(t *testing.T) {
+	want := []string{"-device", "vfio-pci,id=host0,host=0000:08:00.0"}
+	if got := deviceArguments(vm.Spec{Devices: []string{"0000:08:00.0"}}, ""); !slices.Equal(got, want) {
+		t.Errorf("deviceArguments() = %q; want %q", got, want)
 	}
 }
 

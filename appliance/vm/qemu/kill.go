@@ -19,29 +19,15 @@ func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (output st
 	if err != nil {
 		return "", err
 	}
-	ended, stays := false, false
 	for _, c := range instances {
-		if c.Guest != guest {
-			continue
-		}
-		if c.Epoch > upTo {
-			stays = true
+		if c.Guest != guest || c.Epoch > upTo {
 			continue
 		}
 		if err := r.Destroy(ctx, c); err != nil {
 			return output, fmt.Errorf("kill guest %s, process %d: %w", guest, c.PID, err)
 		}
-		ended = true
 	}
-	if ended && !stays {
-		spec, _ := r.Spec(guest) // a removed guest has an empty spec, so no cards are released
-		if err = releaseCards(spec); err != nil {
-			err = fmt.Errorf("guest %s has stopped, but its MAC address could not be removed from its network card: %w",
-				guest, err)
-		}
-	}
-	output, left := r.sweep(guest, upTo)
-	return output, errors.Join(err, left)
+	return r.sweep(guest, upTo)
 }
 
 // Destroy kills the instance's process and waits for it to exit. It opens a pidfd and then checks the process again, so

@@ -1,15 +1,11 @@
 package qemu
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
 
-	"bumpless/appliance/host/passthrough"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/qemu/nicfailover"
 )
 
 // virtioNet is the virtio network device, with VIRTIO_NET_F_GUEST_ANNOUNCE disabled to avoid a QEMU crash. With that
@@ -28,9 +24,6 @@ const firstTap = 3
 func portArguments(i int, p vm.Port) []string {
 	device := map[string]string{"": virtioNet, vm.VirtioNet: virtioNet, vm.E1000e: "e1000e"}[p.Model]
 	device += addressOption(p.Address)
-	if p.StandbyFor != "" {
-		device += fmt.Sprintf(",failover=on,id=standin%d", i)
-	}
 	tap := fmt.Sprintf("tap,id=n%d,fd=%d", i, firstTap+i)
 	if p.Vhost {
 		tap += ",vhost=on"
@@ -52,48 +45,10 @@ func (r *Runner) plugInAll(s vm.Spec, instanceDir string) (taps []*os.File, err 
 	return taps, nil
 }
 
-// assignCards gives each passed-through card the MAC address and VLAN of its standby port. The guest's operating
-// system pairs a card and a port by their MAC address.
-func assignCards(s vm.Spec) error {
-	for _, p := range s.AllPorts() {
-		if p.StandbyFor == "" {
-			continue
-		}
-		if err := passthrough.Assign(p.StandbyFor, p.MAC, p.VLAN); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// releaseCards removes the guest's MAC address and VLAN from its passed-through network cards, after its last instance
-// on this host has stopped.
-func releaseCards(s vm.Spec) error {
-	var problems error
-	for _, p := range s.Ports {
-		if p.StandbyFor != "" {
-			problems = errors.Join(problems, passthrough.Release(p.StandbyFor))
-		}
-	}
-	return problems
-}
-
-// PlugIn hot-plugs any pending network cards into an instance after a move. QEMU is blocked meanwhile, and resetting
-// a virtual function takes 100 ms.
-func (r *Runner) PlugIn(ctx context.Context, guest string, epoch uint64) error {
-	return nicfailover.PlugIn(ctx, r.Dir(guest, epoch), r.DaemonSocket(guest, epoch))
-}
-
 func closeAll(files []*os.File) {
 	for _, f := range files {
 		f.Close()
 	}
-}
-
-// standbyPort returns the index of the virtual port that replaces the passed-through card at the PCI address during a
-// move, or -1 if there is none.
-func standbyPort(s vm.Spec, address string) int {
-	return slices.IndexFunc(s.AllPorts(), func(p vm.Port) bool { return p.StandbyFor == address })
 }
 
 // withAvailableVhost returns s with vhost disabled if this host lacks vhost-net. A slower port is better than a

@@ -18,7 +18,6 @@ import (
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
-	"bumpless/appliance/vm/qemu/nicfailover"
 	"bumpless/migrate/qmp"
 )
 
@@ -156,14 +155,6 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming, standby bool) (*exec.Cm
 	for _, data := range r.DataDirs {
 		words = append(words, "-L", data)
 	}
-	if incoming {
-		err = nicfailover.Keep(dir, lateCards(s))
-	} else {
-		err = assignCards(s)
-	}
-	if err != nil {
-		return nil, err
-	}
 	taps, err := r.plugInAll(s, filepath.Base(dir))
 	if err != nil {
 		return nil, err
@@ -267,7 +258,7 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	a = append(append(a, disks...), deviceArguments(s, dir, incoming)...)
+	a = append(append(a, disks...), deviceArguments(s, dir)...)
 	a = append(a, heartbeatArguments(s, dir)...)
 	// The guest reports kernel panics through the pvpanic device. Its ISA variant has no PCI function and no state, so
 	// it adds nothing to the blackout of a move. A panicked guest stays halted, so that a daemon that was not running

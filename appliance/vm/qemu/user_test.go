@@ -14,11 +14,8 @@ import (
 )
 
 func TestEachGuestHasItsOwnUID(t *testing.T) {
-	a, b, card := vm.Spec{Name: "a"}, vm.Spec{Name: "b", Disks: []vm.Disk{{Local: true}}}, vm.Spec{Name: "c",
-		Ports: []vm.Port{{StandbyFor: "0000:07:00.0"}}}
-	if uid(a) == uid(b) || uid(a) < 1<<16 || uid(b) < 1<<16 || uid(card) != 0 {
-		t.Errorf("uid() = %d, with a local disk %d, with a standby port %d; want two different users, then root",
-			uid(a), uid(b), uid(card))
+	if a, b := guestUID("a"), guestUID("b"); a == b || a < 1<<16 || b < 1<<16 {
+		t.Errorf("guestUID() = %d and %d; want two different users", a, b)
 	}
 }
 
@@ -50,7 +47,7 @@ func TestQEMUIsConfined(t *testing.T) {
 		t.Fatalf("Find() = %v, %v; want the instance", instances, err)
 	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", instances[0].PID))
-	want := fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", uid(s))
+	want := fmt.Sprintf("Uid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", guestUID(s.Name))
 	if err != nil || child.CanChangeUser() && !strings.Contains(string(status), want) {
 		t.Errorf("status of the QEMU process = %s, %v; want %q", status, err, want)
 	}

@@ -20,9 +20,6 @@ func (r *Runner) Domain(name string, epoch uint64) (domain string, interfaces []
 	return domainName(name, epoch), interfaces
 }
 
-// PlugIn does nothing, because Xen guests cannot have passed-through network cards yet.
-func (r *Runner) PlugIn(context.Context, string, uint64) error { return nil }
-
 // await prepares an instance that will receive a move, by creating its directory. The migration process later runs xl
 // to create the domain. Until then only the directory represents the instance.
 func (r *Runner) await(name string, epoch uint64) error {

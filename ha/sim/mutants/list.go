@@ -111,7 +111,7 @@ var mutants = []mutant{
 		"l.calm >= e.At || e.Booting {", "l.calm >= e.At {",
 		"a guest is restarted again and again before it has booted"},
 	{"a guest that is silent because it is paused or being migrated is treated as hung", "ha/agent/liveness.go",
-		"if l.answered != Running || moving || ending || current && g.Paused() {", "if ending {",
+		"if l.answered != Running || moving || ending {", "if ending {",
 		"a healthy guest is restarted"},
 	// --- the identity of logs and machines
 	{"Raft accepts a leader of another log", "ha/replicated/identity.go",

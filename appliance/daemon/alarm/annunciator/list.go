@@ -47,8 +47,7 @@ func (in Inputs) refutes(a api.Alarm) bool {
 		return group.Able > 0
 	case api.AlarmGroupOneLeft:
 		return group.Able > 1
-	case api.AlarmGuestSilent, api.AlarmGuestDown, api.AlarmGuestUnknown, api.AlarmGuestHeartbeat,
-		api.AlarmGuestPaused:
+	case api.AlarmGuestSilent, api.AlarmGuestDown, api.AlarmGuestUnknown, api.AlarmGuestHeartbeat:
 		return in.Able[a.Subject.Guest]
 	case api.AlarmStreamLate, api.AlarmStreamNotValid: // the stream may belong to the guest's external partner
 		return group.State == api.GroupProtected

@@ -42,11 +42,6 @@ func TestE2EWrongConfirmOffIsRefusedOrItsSplitBrainEnds(t *testing.T) {
 		return strings.Contains(err.Error(), "from the address 52:54:00") && slices.ContainsFunc(s.Hosts,
 			func(h api.HostStatus) bool { return h.Name == hostB && h.LastContactS != nil && *h.LastContactS > 7 })
 	})
-	pause := api.PowerRequest{Guest: c.Options().Guests[0].Name, Force: true}
-	if _, err := api.PauseGuest.Call(within(t), c.Client(hostA), pause); err == nil ||
-		!strings.Contains(err.Error(), "unreachable") {
-		t.Errorf("pause of a guest on an isolated host = %v; want it refused", err)
-	}
 	c.undisturbed(1, from)
 
 	must(t, c.Bed.Stall(hostB, Bus))

@@ -53,7 +53,6 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 		api.Move.Route:               {"guest": guest1, "to": hostB},
 		api.StopGuest.Route:          {"guest": guest1},
 		api.RestartGuest.Route:       {"guest": guest1},
-		api.PauseGuest.Route:         {"guest": guest1},
 		api.Drain.Route:              {"host": hostA},
 		api.RunDrill.Route:           {"kind": "link", "target": hostA},
 		api.RunDisruptiveDrill.Route: {"kind": "failover", "target": guest1},

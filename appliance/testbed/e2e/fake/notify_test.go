@@ -61,21 +61,21 @@ func TestE2ELongAlarmsReachSyslogAndAWebhookOverAnOutageAndARestart(t *testing.T
 
 	// An alarm comes and goes while no receiver listens, and then the daemon dies.
 	closeBoth()
-	c.expect("", hostA, "pause", guest1, "--force", "--yes")
-	c.status(hostA, "the pause", hasAlarm(api.AlarmGuestPaused))
+	must(t, c.Halt(within(t), hostA, guest1))
+	c.status(hostA, "the halt", hasAlarm(api.AlarmGuestDown))
 	c.status(hostA, "the outage", warned("syslog of host host-a does not work"))
-	c.expect("", hostA, "ack", string(api.AlarmGuestPaused))
+	c.expect("", hostA, "ack", string(api.AlarmGuestDown))
 	out, err := c.cli(hostA, "alarms", "--test", "--for", "5s")
 	if t.Log(out); err == nil || strings.Count(out, " failed ") != len(line.Test.Channels) {
 		t.Errorf("alarms --test without receivers = %v; want every channel to fail", err)
 	}
-	c.expect("", hostA, "unpause", guest1)
-	c.status(hostA, "the end of the pause", func(s api.Status) bool { return !hasAlarm(api.AlarmGuestPaused)(s) })
+	c.expect("", hostA, "restart", guest1)
+	c.status(hostA, "the end of the halt", func(s api.Status) bool { return !hasAlarm(api.AlarmGuestDown)(s) })
 	time.Sleep(2 * time.Second) // the outbox is saved once a second
 	c.restart(hostA)
 	listen()
-	received(hostA, "raised guest.paused "+guest1)
-	received(hostA, "cleared guest.paused "+guest1)
+	received(hostA, "raised guest.down "+guest1)
+	received(hostA, "cleared guest.down "+guest1)
 	e2e.WaitFor(t, "the acknowledgement, and the audit entries in order", func() bool {
 		messages, err := logs.Messages()
 		must(t, err)

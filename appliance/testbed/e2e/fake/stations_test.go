@@ -43,7 +43,7 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 			}
 		}
 	}
-	const paused = "guest.paused " + guest1
+	const halted = "guest.down " + guest1
 	polled := func(host string, want bool) {
 		t.Helper()
 		await("a scrape and a walk of "+host, func() error {
@@ -53,7 +53,7 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 			if err := errors.Join(err1, err2, err3); err != nil {
 				return err
 			}
-			if !slices.Equal(scraped, walked) || slices.Contains(walked, paused) != want {
+			if !slices.Equal(scraped, walked) || slices.Contains(walked, halted) != want {
 				return fmt.Errorf("the scrape has %q, and the walk has %q", scraped, walked)
 			}
 			return s.Check(ctx)
@@ -88,20 +88,20 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 	if out := c.expect("snmp", hostB, "alarms", "--test", "--for", "5s"); strings.Count(out, " sent") < len(hosts) {
 		t.Errorf("alarms --test prints\n%s\nwant a trap from each host", out)
 	}
-	c.expect("", hostA, "pause", guest1, "--force", "--yes")
+	must(t, c.Halt(within(t), hostA, guest1))
 	for _, host := range hosts {
 		polled(host, true)
-		trapped(host, "raised "+paused)
+		trapped(host, "raised "+halted)
 	}
 
 	// The alarm ends while no receiver listens, and then a daemon restarts.
 	manager.Close()
-	c.expect("", hostA, "unpause", guest1)
+	c.expect("", hostA, "restart", guest1)
 	c.status(hostA, "the outage", warned("cannot send traps"))
 	c.restart(hostA)
 	listen()
 	for _, host := range hosts {
-		trapped(host, "cleared "+paused)
+		trapped(host, "cleared "+halted)
 		polled(host, false)
 	}
 

@@ -76,17 +76,10 @@ func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
 	}
 	c.expect("prot3.disk1.qcow2.bumpless-aside-", hostA, "disk", "list", "prot3")
 
-	// A clone gets the TPM state of its original.
-	c.file("prot4.permall", "the disk's key")
-	xml := strings.Replace(libvirtXMLOf(4, BusBridge), "<devices>", "<devices><tpm><backend type='emulator'/></tpm>", 1)
-	c.expect("prot4", hostB, "guest", "add", c.file("prot4.xml", xml), "--off", "--preferred-host", hostB)
-	c.expect("new UUID", hostB, "guest", "clone", "prot4", "prot5", "--start")
-	for _, guest := range []string{"prot3", "prot5"} {
-		e2e.WaitFor(t, "the imported TPM state in guest "+guest, func() bool {
-			tpm, _ := os.ReadFile(filepath.Join(c.Options().Dir, hostB, "state/guests", guest, "tpm/tpm2-00.permall"))
-			return string(tpm) == "the disk's key"
-		})
-	}
+	e2e.WaitFor(t, "the imported TPM state in guest prot3", func() bool {
+		tpm, _ := os.ReadFile(filepath.Join(c.Options().Dir, hostB, "state/guests/prot3/tpm/tpm2-00.permall"))
+		return string(tpm) == "the disk's key"
+	})
 	if images := c.expect("", hostB, "image", "list"); strings.Contains(images, "upload") {
 		t.Errorf("image list = %s; want no temporary image", images)
 	}

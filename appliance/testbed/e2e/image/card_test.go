@@ -39,25 +39,6 @@ func TestE2EGuestSendsThroughVirtualFunction(t *testing.T) {
 	}
 }
 
-// A guest with a passed-through card and a standby port normally sends through the card. It uses the port while the
-// card is unplugged for a move, and the card again after the move is cancelled.
-func TestE2EStandbyPortReplacesVirtualFunction(t *testing.T) {
-	b := newCardBed(t)
-	host := b.boot("host-a")
-	host.send("start")
-	b.usesItsCard(host)
-	b.lan.Gap()
-	host.send("take")
-	byPort := b.awaitFrame(host, portCable)
-	t.Logf("the card was taken away: largest gap %v", b.gap())
-	host.expect("DONE take")
-	host.send("give")
-	byCard := b.awaitFrame(host, cardCable)
-	t.Logf("the card was returned after %v on the standby port: largest gap %v",
-		byCard.Sub(byPort).Round(time.Millisecond), b.gap())
-	b.checkOneBoot()
-}
-
 // The image's kernel provides what a protection guest needs: a real-time vCPU on a dedicated CPU, huge pages, and a
 // vhost port in a VLAN.
 func TestE2ERealtimeGuestSendsThroughVhostInItsVLAN(t *testing.T) {
@@ -107,8 +88,7 @@ func newCardBed(t *testing.T) *cardBed {
 }
 
 // Each emulated server has two cables to the LAN, named by these suffixes. cardCable is plugged into the SR-IOV card
-// that is passed through to the guest. portCable carries the traffic of the guest's virtio port, which stands in while
-// the card is unplugged.
+// that is passed through to the guest. portCable carries the traffic of the guest's virtio port.
 const (
 	cardCable = ""
 	portCable = "-port"
@@ -127,29 +107,6 @@ func (b *cardBed) awaitFrame(host *cardHost, cable string) time.Time {
 	return time.Time{}
 }
 
-// usesItsCard waits until the guest has started and, for 2 s, has sent frames only through its passed-through network
-// card.
-func (b *cardBed) usesItsCard(host *cardHost) {
-	b.t.Helper()
-	host.expect("protguest: READY")
-	for since := b.awaitFrame(host, cardCable); time.Since(since) < 2*time.Second; {
-		if _, cable, err := b.lan.Await("", bootWait); err != nil || cable != host.name+cardCable {
-			since = b.awaitFrame(host, cardCable)
-		}
-	}
-}
-
-// gap returns the longest time between two guest frames since the previous call.
-func (b *cardBed) gap() time.Duration { return b.lan.Gap().Round(time.Millisecond) }
-
-// checkOneBoot checks that all frames on the bus had the same boot ID, so the guest never restarted.
-func (b *cardBed) checkOneBoot() {
-	b.t.Helper()
-	if boots := b.lan.Boots(); len(boots) != 1 {
-		b.t.Errorf("received boot IDs %08x; want one", boots)
-	}
-}
-
 // cardHost is an emulated server whose init process is guests/cardhost.
 type cardHost struct {
 	t             *testing.T
@@ -166,8 +123,7 @@ func (b *cardBed) boot(name string) *cardHost {
 	socket := filepath.Join(b.dir, name+".line")
 	// KVM in a real-time kernel needs a constant TSC, which the emulated CPU does not advertise.
 	const options = "console=ttyS0 quiet mitigations=off panic=1 tsc=reliable no_timer_check setcpuid=constant_tsc"
-	// Give the server a second CPU for everything except the guest. With one CPU the guest takes too long to release
-	// its network card when the card is unplugged.
+	// Give the server a second CPU for everything except the guest.
 	machine := exec.Command("qemu-system-x86_64", "-M", "q35", "-accel", "tcg", "-cpu", "max,+svm,+npt", "-smp", "2",
 		"-m", "1024", "-nodefaults", "-display", "none", "-no-reboot",
 		"-device", "intel-iommu,intremap=on", "-device", "pcie-root-port,id=port0", "-netdev", b.lan.Port("bus", name),
@@ -233,7 +189,6 @@ func (h *cardHost) consoleTail() []byte {
 }
 
 // cardHostFiles returns a server's initramfs, with this machine's QEMU and the guest's kernel and initramfs.
-// The guest needs virtio_net, because QEMU hides the card from a guest that has no driver for the standby port.
 func cardHostFiles(t *testing.T, dir, modules string) []byte {
 	t.Helper()
 	guest, err := build.Initramfs(modules, []string{"igbvf", "virtio_pci", "virtio_net", "virtio_rng"},

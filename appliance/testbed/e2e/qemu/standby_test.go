@@ -159,10 +159,6 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 	c.mustRun(hostB, "guest", "snapshot", guest1, "before")
 	standby = c.warm(hostA, standby)
 
-	c.mustRun(hostA, "pause", guest1, "--yes")
-	c.mustRun(hostA, "unpause", guest1)
-	standby = c.warm(hostA, standby)
-
 	before := c.verified(hostA)
 	c.mustRun(hostA, "restart", guest1, "--now")
 	_, err = c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A site with Xen servers starts a guest, moves it there and back, pauses it, and restarts it after a power cut.
+// A site with Xen servers starts a guest, moves it there and back, and restarts it after a power cut.
 func TestE2EXenASiteRunsMovesAndRestoresAGuest(t *testing.T) {
 	root, err := filepath.Abs(repo.Root())
 	if err != nil {
@@ -45,7 +45,6 @@ func TestE2EXenASiteRunsMovesAndRestoresAGuest(t *testing.T) {
 	progress("the guest runs on " + site.Servers[0])
 	there := v.move(site.Servers[1], first)
 	back := v.move(site.Servers[0], there)
-	v.pause(site.Servers[0], back)
 	v.cutPower(site.Servers[0], site.Servers[1], back)
 }
 
@@ -97,26 +96,6 @@ func (v siteTest) move(to string, last protection.Report) protection.Report {
 		v.t.Fatalf("the guest has the boot ID %d after the move, %d before; want the same", r.BootID, last.BootID)
 	}
 	return r
-}
-
-// pause pauses and unpauses the guest.
-func (v siteTest) pause(host string, last protection.Report) {
-	v.t.Helper()
-	run := func(words string) {
-		if _, err := v.Hosts[host].Run(v.ctx, site.Bumpless+words+" "+site.Guest); err != nil {
-			v.t.Fatalf("%v\n%s", err, v.Logs())
-		}
-	}
-	run("pause --yes")
-	time.Sleep(time.Second) // allow for frames in transit
-	if _, _, err := v.Bus.Await(host, 3*time.Second); err == nil {
-		v.t.Error("the paused guest still sends frames")
-	}
-	run("unpause")
-	if r := v.verified(host, last); r.BootID != last.BootID {
-		v.t.Fatal("the guest was restarted after its pause")
-	}
-	v.progress("the guest was paused, and runs on")
 }
 
 // cutPower cuts the power of the guest's host, and checks that the guest fails over to the other host.

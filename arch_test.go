@@ -86,6 +86,12 @@ var rules = []rule{
 		reason: "the migration protocol must work with every hypervisor",
 	},
 	{
+		from:   []string{"appliance"},
+		except: []string{"appliance/release", "appliance/testbed"},
+		deny:   []string{"image/build"},
+		reason: "the program must not link the image builder",
+	},
+	{
 		from:   []string{"appliance/api"},
 		except: []string{"appliance/api/apitest", "appliance/api/rpc"},
 		deny:   []string{"net/http", "crypto/tls", "appliance/api/rpc"},

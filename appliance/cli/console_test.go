@@ -49,8 +49,6 @@ var localOnly = map[string]string{
 	"pki sign":         "needs the CA's key",
 	"join":             "writes this host's keys and host file, before it has a daemon",
 	"site create":      "writes the CA and the host file, before the host has a daemon",
-	"qemu list":        "reads the test results on the machine that it runs on",
-	"qemu test":        "runs QEMU processes",
 	"relay":            "is a process of its own, without a daemon",
 	"relay rules":      "reads the socket of a local relay",
 	"relay status":     "reads the socket of a local relay",

@@ -38,7 +38,6 @@ func (Program) doctorCommand(v *localCommands, _ *target) *cobra.Command {
 func identifyHost(config.Site) (string, error) { return "", errors.ErrUnsupported }
 
 func (Program) exportCommand(*localCommands, *target) *cobra.Command { return onlyOnLinux("export") }
-func (Program) qemuCommand(*localCommands, *target) *cobra.Command   { return onlyOnLinux("qemu") }
 func (Program) relayCommand(*localCommands, *target) *cobra.Command  { return onlyOnLinux("relay") }
 func (Program) runCommand(*target) *cobra.Command                    { return onlyOnLinux("run") }
 func (Program) gatewayCommand() *cobra.Command                       { return onlyOnLinux("gateway") }

@@ -83,7 +83,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 	conf := &cobra.Command{Use: "config"}
 	conf.AddCommand(v.applyConfigCommand(t), v.editConfigCommand())
 	return slices.Concat(
-		commands.Maintain.Of(p.updateCommand(v, t), p.qemuCommand(v, t)),
+		commands.Maintain.Of(p.updateCommand(v, t)),
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
 		commands.Prove.Of(drill, v.commissionCommand(t), p.doctorCommand(v, t), p.supportCommand(v, t)),
 		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),

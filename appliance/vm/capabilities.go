@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"bumpless/appliance/host/hostmem"
-	"bumpless/appliance/vm/compat"
 )
 
 // Capabilities describes what a host can run. Before a move, the capabilities of both hosts are compared, so that an
@@ -25,9 +24,7 @@ type Capabilities struct {
 	// GuestVersions maps each guest to the version of its running QEMU process, which a package update does not
 	// change. The version is "" if QEMU did not answer. Daemons of earlier releases send nil.
 	GuestVersions map[string]string `json:"guest_versions"`
-	// Tested lists the known results of test moves between QEMU point releases, such as 10.0.2 and 10.0.13.
-	Tested []compat.Record `json:"tested,omitempty"`
-	CPUs   CPUs            `json:"cpus"`
+	CPUs          CPUs              `json:"cpus"`
 	// FreeMiB is the kernel's estimate of the host's available memory. PromisedMiB is the part of it that is
 	// reserved for instances that have not yet allocated all their memory.
 	FreeMiB     int `json:"free_mib"`
@@ -73,19 +70,28 @@ func (a Capabilities) SpareMiB(s Spec, guests int) int {
 	return max(0, a.FreeMiB-a.PromisedMiB-s.MoveMiB()) / (2 * max(1, guests))
 }
 
-// CheckIncoming returns an error if a guest that runs under QEMU sourceVersion cannot move to this host. tested
-// holds the source's records of tested point releases, which are used in addition to a.Tested.
-func (a Capabilities) CheckIncoming(s Spec, sourceVersion string, tested []compat.Record) error {
-	switch {
-	case a.XenVersion == "" && !slices.Contains(a.Machines, s.Machine):
-		return fmt.Errorf("QEMU %s on this host has no machine type %s, which guest %s needs",
-			a.QEMUVersion, s.Machine, s.Name)
-	case sourceVersion != "" && sourceVersion != a.QEMUVersion:
-		if err := a.checkVersion(s, sourceVersion, tested); err != nil {
-			return err
-		}
+// CheckIncoming returns an error if a guest that runs under QEMU sourceVersion cannot move to this host.
+func (a Capabilities) CheckIncoming(s Spec, sourceVersion string) error {
+	if err := a.CheckMachine(s.Machine, sourceVersion); err != nil {
+		return fmt.Errorf("guest %s: %w", s.Name, err)
 	}
 	return a.CheckRoom(s)
+}
+
+// CheckMachine returns an error unless the machine type is the same virtual hardware on this host as under QEMU
+// sourceVersion, which is "" for a guest that does not run. QEMU promises that for a type with a version, such as
+// pc-q35-10.0. If the destination still cannot load the guest, the move is rolled back before COMMIT.
+func (a Capabilities) CheckMachine(machine, sourceVersion string) error {
+	_, version := machineVersion(machine)
+	switch {
+	case a.XenVersion == "" && !slices.Contains(a.Machines, machine):
+		return fmt.Errorf("QEMU %s on this host has no machine type %s", a.QEMUVersion, machine)
+	case version == 0 && sourceVersion != "" && sourceVersion != a.QEMUVersion:
+		return fmt.Errorf("machine type %s has no version, so its hardware may differ between QEMU %s and %s: "+
+			"set a type such as pc-q35-10.0 in the guest's definition, and restart the guest",
+			machine, sourceVersion, a.QEMUVersion)
+	}
+	return nil
 }
 
 // CheckRoom returns an error if this host has too little free memory to receive the guest.
@@ -153,25 +159,4 @@ func (a Capabilities) Version(guest string) (string, error) {
 	}
 	return "", fmt.Errorf("the QEMU process of guest %s did not report its version: "+
 		"the guest may not be running there, or QEMU is not responding; check `bumpless guests`", guest)
-}
-
-// checkVersion returns an error if a running guest cannot move to this host from QEMU version from. A move between
-// different versions is allowed only for point releases that have been tested together.
-func (a Capabilities) checkVersion(s Spec, from string, tested []compat.Record) error {
-	differ := fmt.Sprintf("guest %s runs under QEMU %s, this host has %s", s.Name, from, a.QEMUVersion)
-	if !compat.Comparable(from, a.QEMUVersion) || !compat.Versioned(s.Machine) {
-		return fmt.Errorf("%s: update the older host first, or restart the guest if its host was updated while it ran",
-			differ)
-	}
-	p := compat.Pair{From: from, To: a.QEMUVersion, Machine: s.Machine, Accel: s.Accel}
-	test, tried := compat.Newest(slices.Concat(a.Tested, tested), p)
-	switch {
-	case !tried:
-		return fmt.Errorf("%s, and this move was never tested: run `%s` on either host with the other host's QEMU; "+
-			"the move is allowed once that test passes", differ, compat.Command(s.Machine))
-	case test.Failed != "":
-		return fmt.Errorf("%s, and this move failed when it was tested (%s): install the same version on both hosts",
-			differ, test.Failed)
-	}
-	return nil
 }

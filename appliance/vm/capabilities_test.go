@@ -1,11 +1,8 @@
 package vm
 
 import (
-	"errors"
 	"strings"
 	"testing"
-
-	"bumpless/appliance/vm/compat"
 )
 
 func TestCheckIncoming(t *testing.T) {
@@ -19,7 +16,7 @@ func TestCheckIncoming(t *testing.T) {
 	}{
 		{"all is well", func(*Capabilities) {}, "10.0.2", ""},
 		{"a first start", func(*Capabilities) {}, "", ""},
-		{"another QEMU at the source", func(*Capabilities) {}, "10.1.3", "update the older host first"},
+		{"another QEMU at the source", func(*Capabilities) {}, "10.1.3", ""},
 		{"no such machine type", func(a *Capabilities) { a.Machines = []string{"none"} }, "10.0.2",
 			"no machine type pc-q35-10.0"},
 		{"too little memory", func(a *Capabilities) { a.FreeMiB-- }, "10.0.2", "stop or move another guest"},
@@ -28,7 +25,7 @@ func TestCheckIncoming(t *testing.T) {
 	} {
 		a := here
 		c.change(&a)
-		err := a.CheckIncoming(spec, c.from, nil)
+		err := a.CheckIncoming(spec, c.from)
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: CheckIncoming() = %v; want %q", c.what, err, c.want)
 		}
@@ -62,37 +59,11 @@ func TestVersionFallsBackToBinary(t *testing.T) {
 	}
 }
 
-// A successful test of two QEMU versions permits the move, whether the source or the destination has the record of that
-// test.
-func TestPointReleaseMoveNeedsATest(t *testing.T) {
-	spec := Spec{Name: "main1", Machine: "pc-q35-10.0", Accel: "kvm"}
-	here := Capabilities{QEMUVersion: "10.0.13", Machines: []string{"pc-q35-10.0", "q35"}, FreeMiB: OverheadMiB}
-	records := []compat.Record{{Pair: compat.Pair{From: "10.0.2", To: "10.0.13", Machine: "pc-q35-10.0", Accel: "kvm"}}}
-	knows := here
-	knows.Tested = records
-	if err := errors.Join(here.CheckIncoming(spec, "10.0.2", records),
-		knows.CheckIncoming(spec, "10.0.2", nil)); err != nil {
-		t.Errorf("CheckIncoming() of a tested pair = %v; want nil", err)
-	}
-	knows.Tested = append(knows.Tested, compat.Record{
-		Pair:   compat.Pair{From: "10.0.4", To: "10.0.13", Machine: "pc-q35-10.0", Accel: "kvm"},
-		Failed: "it does not answer",
-	})
-	emulated, unversioned := spec, spec
-	emulated.Accel, unversioned.Machine = "tcg", "q35"
-	for _, c := range []struct {
-		spec       Spec
-		from, want string
-	}{
-		{spec, "10.0.3", "never tested: run `bumpless qemu test --machine pc-q35-10.0 PROGRAM`"},
-		{spec, "10.0.4", "move failed when it was tested (it does not answer)"},
-		{emulated, "10.0.2", "never tested"},
-		{unversioned, "10.0.2", "update the older host first"},
-		{spec, "10.1.2", "update the older host first"},
-	} {
-		if err := knows.CheckIncoming(c.spec, c.from, nil); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("CheckIncoming() of a %s with %s from %s = %v; want %q", c.spec.Machine, c.spec.Accel, c.from, err,
-				c.want)
+func TestUnversionedMachineNeedsTheSameQEMU(t *testing.T) {
+	here := Capabilities{QEMUVersion: "10.0.13", Machines: []string{"q35"}, FreeMiB: OverheadMiB}
+	for from, allowed := range map[string]bool{"": true, "10.0.13": true, "10.0.2": false} {
+		if err := here.CheckIncoming(Spec{Machine: "q35"}, from); (err == nil) != allowed {
+			t.Errorf("CheckIncoming() from %q = %v; want allowed = %v", from, err, allowed)
 		}
 	}
 }

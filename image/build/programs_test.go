@@ -28,21 +28,19 @@ const (
 
 // computedPrograms maps the calls whose program is not a constant to that program. A key is a package and the argument.
 var computedPrograms = map[string]string{
-	"appliance/cli/doctor xen.Program":     "xl",
-	"appliance/cli/terminal editor[0]":     userNamed,
-	"appliance/daemon/backups tool":        "qemu-img",
-	"appliance/daemon/control b.Binary":    self,
-	"appliance/daemon/diagnosis binary":    self,
-	"appliance/daemon/drill binary":        self,
-	"appliance/daemon/moves program":       userNamed,
-	"appliance/host/rbd tool":              "qemu-img",
-	"appliance/vm tool":                    "qemu-img",
-	"appliance/vm/diskmark tool":           "qemu-img",
-	"appliance/vm/qemu r.binary()":         "qemu-system-x86_64",
-	"appliance/vm/qemu/compattest program": userNamed,
-	"appliance/vm/xen r.Binary":            "xl",
-	"migrate/supervise binary":             self,
-	"watchdog/fence p.config.Program":      userNamed,
+	"appliance/cli/doctor xen.Program":  "xl",
+	"appliance/cli/terminal editor[0]":  userNamed,
+	"appliance/daemon/backups tool":     "qemu-img",
+	"appliance/daemon/control b.Binary": self,
+	"appliance/daemon/diagnosis binary": self,
+	"appliance/daemon/drill binary":     self,
+	"appliance/host/rbd tool":           "qemu-img",
+	"appliance/vm tool":                 "qemu-img",
+	"appliance/vm/diskmark tool":        "qemu-img",
+	"appliance/vm/qemu r.binary()":      "qemu-system-x86_64",
+	"appliance/vm/xen r.Binary":         "xl",
+	"migrate/supervise binary":          self,
+	"watchdog/fence p.config.Program":   userNamed,
 }
 
 // productPackages returns the parsed files of the packages that the programs in the image are made of, by folder.
@@ -50,7 +48,7 @@ func productPackages(t *testing.T) map[string][]*ast.File {
 	all := map[string][]*ast.File{}
 	for todo := []string{"appliance", "image/initrd"}; len(todo) > 0; todo = todo[1:] {
 		dir := todo[0]
-		if all[dir] != nil || dir == "image/build" { // this package runs on the build machine, and in `qemu test`
+		if all[dir] != nil {
 			continue
 		}
 		p, err := build.ImportDir(filepath.Join("../..", dir), 0)

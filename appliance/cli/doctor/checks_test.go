@@ -21,7 +21,6 @@ import (
 	"bumpless/appliance/host/devusers"
 	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/compat"
 	"bumpless/watchdog/device"
 	"bumpless/watchdog/fence"
 )
@@ -249,23 +248,17 @@ func TestEvaluateCPUs(t *testing.T) {
 }
 
 func TestEvaluateQEMUVersions(t *testing.T) {
-	with := func(version string, tested ...compat.Record) vm.Capabilities {
-		return vm.Capabilities{QEMUVersion: version, Tested: tested}
+	with := func(version string, machines ...string) vm.Capabilities {
+		return vm.Capabilities{QEMUVersion: version, Machines: machines}
 	}
-	guests := []compat.Pair{{Machine: "pc-q35-10.0", Accel: "kvm"}}
-	there := compat.Record{Pair: compat.Pair{From: "10.0.2", To: "10.0.3", Machine: "pc-q35-10.0", Accel: "kvm"}}
-	back := there
-	back.From, back.To = there.To, there.From
 	evaluate := func(here vm.Capabilities, b peer) []Finding {
-		return evaluateVersions(here, guests, map[string]peer{"b": b})
+		return evaluateVersions(here, []string{"pc-q35-10.0"}, map[string]peer{"b": b})
 	}
 	expect(t, evaluate(with("10.0.2"), peer{capabilities: with("10.0.2")}), "ok QEMU 10.0.2 here, and on b")
 	expect(t, evaluate(with("10.0.2"), peer{capabilities: with("10.1.0")}),
 		"warning QEMU is 10.0.2 here, and 10.1.0 on host b", "ok QEMU 10.0.2 here")
-	expect(t, evaluate(with("10.0.2", there), peer{capabilities: with("10.0.3")}),
-		"warning QEMU is 10.0.2 here, and 10.0.3 on host b", "ok QEMU 10.0.2 here")
-	expect(t, evaluate(with("10.0.2", there), peer{capabilities: with("10.0.3", back)}),
-		"ok QEMU is 10.0.2 here, and 10.0.3 on host b: moves between these versions were tested", "ok QEMU 10.0.2 here")
+	expect(t, evaluate(with("10.0.2"), peer{capabilities: with("10.0.3", "pc-q35-10.0")}),
+		"ok QEMU is 10.0.2 here, and 10.0.3 on host b, which has", "ok QEMU 10.0.2 here")
 	expect(t, evaluate(with("10.0.2"), peer{unable: errors.New("no QEMU")}), "not-checked the QEMU of host b",
 		"ok QEMU 10.0.2 here")
 }

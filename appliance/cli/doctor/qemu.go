@@ -9,7 +9,6 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/discover"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/compat"
 	"bumpless/appliance/vm/qemu"
 )
 
@@ -51,19 +50,8 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 			})
 		}
 	}
-	here.Tested, err = compat.Known(compat.FileIn(m.site.StateDir))
-	if err != nil {
-		found = append(found,
-			notChecked("moves between QEMU's point releases", err, remedy(
-				"repeat the tests: `bumpless qemu test PROGRAM`",
-				updateSite)))
-	}
-	var guests []compat.Pair
-	for _, machine := range m.site.QEMUMachines() {
-		guests = append(guests, compat.Pair{Machine: machine, Accel: m.site.QEMU.Accel})
-	}
 	peers := m.serverPeers()
-	return append(append(found, evaluateVersions(here, guests, peers)...), unreachablePeers("the QEMU", peers)...)
+	return append(append(found, evaluateVersions(here, m.site.QEMUMachines(), peers)...), unreachablePeers("the QEMU", peers)...)
 }
 
 // serverPeers returns the other hosts that can run guests.
@@ -91,9 +79,8 @@ func evaluateKVM(err error) []Finding {
 	return []Finding{fine("KVM can be used")}
 }
 
-// evaluateVersions compares this host's QEMU version with the peers'. guests lists the machine types and accelerators
-// in use.
-func evaluateVersions(here vm.Capabilities, guests []compat.Pair, peers map[string]peer) (found []Finding) {
+// evaluateVersions compares this host's QEMU version with the peers'. machines lists the machine types in use.
+func evaluateVersions(here vm.Capabilities, machines []string, peers map[string]peer) (found []Finding) {
 	var same []string
 	for name, p := range peers {
 		switch {
@@ -102,7 +89,7 @@ func evaluateVersions(here vm.Capabilities, guests []compat.Pair, peers map[stri
 			found = append(found, notChecked("the QEMU of host "+name, p.unable, "run `bumpless doctor` there"))
 		case p.capabilities.XenVersion != "": // a Xen host has no QEMU to compare
 		case p.capabilities.QEMUVersion != here.QEMUVersion:
-			found = append(found, evaluateDifference(here, guests, name, p.capabilities))
+			found = append(found, evaluateDifference(here, machines, name, p.capabilities))
 		default:
 			same = append(same, name)
 		}
@@ -114,47 +101,18 @@ func evaluateVersions(here vm.Capabilities, guests []compat.Pair, peers map[stri
 	return append(found, fine("QEMU %s here, and on %s", here.QEMUVersion, strings.Join(same, ", ")))
 }
 
-// evaluateDifference evaluates a peer with a different QEMU version. Guests may move between two point releases only if
-// both directions were tested.
-func evaluateDifference(here vm.Capabilities, guests []compat.Pair, host string, there vm.Capabilities) Finding {
+// evaluateDifference evaluates a peer with a different QEMU version.
+func evaluateDifference(here vm.Capabilities, machines []string, host string, there vm.Capabilities) Finding {
 	differ := fmt.Sprintf("QEMU is %s here, and %s on host %s", here.QEMUVersion, there.QEMUVersion, host)
-	install := remedy(
-		"install the same version on all servers, then `apt-mark hold qemu-system-x86`",
-		updateSite)
-	if !compat.Comparable(here.QEMUVersion, there.QEMUVersion) {
-		return Finding{
-			Severity: Warning,
-			Summary:  differ,
-			Impact:   "running guests cannot move between these hosts",
-			Remedy:   install,
-		}
-	}
-	tested := slices.Concat(here.Tested, there.Tested)
-	for _, p := range guests {
-		p.From, p.To = here.QEMUVersion, there.QEMUVersion
-		back := compat.Pair{From: p.To, To: p.From, Machine: p.Machine, Accel: p.Accel}
-		for _, p := range []compat.Pair{p, back} {
-			switch test, tried := compat.Newest(tested, p); {
-			case !tried:
-				return Finding{
-					Severity: Warning,
-					Summary:  differ,
-					Impact: fmt.Sprintf("moves of a running %s from %s to %s were not tested, and are refused",
-						p.Machine, p.From, p.To),
-					Remedy: remedy(
-						"`"+compat.Command(p.Machine)+"`, with the other host's QEMU; or "+install,
-						updateSite),
-				}
-			case test.Failed != "":
-				return Finding{
-					Severity: Warning,
-					Summary:  differ,
-					Impact: fmt.Sprintf("a move of a running %s from %s to %s has failed when it was tested: %s",
-						p.Machine, p.From, p.To, test.Failed),
-					Remedy: install,
-				}
+	for _, machine := range machines {
+		if there.CheckMachine(machine, here.QEMUVersion) != nil {
+			return Finding{
+				Severity: Warning,
+				Summary:  differ,
+				Impact:   "running guests with the machine type " + machine + " cannot move there",
+				Remedy:   remedy("install the same version on all servers", updateSite),
 			}
 		}
 	}
-	return fine("%s: moves between these versions were tested and are allowed", differ)
+	return fine("%s, which has the guests' machine types", differ)
 }

@@ -55,7 +55,6 @@ KIND depends on the command:
   user               users (list)
   login, logout      login
   update             hosts, step (many), updated
-  qemu               tested
   relay              relay, rules
   web                web
   version            release

@@ -85,7 +85,7 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if err != nil {
 		return 0, fmt.Errorf("host %s: %w", g.Owner, err)
 	}
-	if err := there.CheckIncoming(spec, version, here.Tested); err != nil {
+	if err := there.CheckIncoming(spec, version); err != nil {
 		return 0, fmt.Errorf("host %s: %w", to, err)
 	}
 	if err := instances.KeepsCPU(spec, here.Capabilities, there.Capabilities, p.commonCPU); err != nil {

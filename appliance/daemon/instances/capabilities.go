@@ -14,7 +14,6 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/compat"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/appliance/vm/qemu"
 )
@@ -45,7 +44,7 @@ func (h *Host) checkIncoming(ctx context.Context, here Capabilities, name, from,
 	if err := bridge.Refusal(there.Bridge, here.Bridge); err != nil {
 		return err
 	}
-	return here.CheckIncoming(spec, version, there.Tested)
+	return here.CheckIncoming(spec, version)
 }
 
 // Capabilities describes what a host's hypervisor supports and what its daemon has measured.
@@ -75,9 +74,6 @@ func (h *Host) CapabilitiesOf(ctx context.Context, host string) (a Capabilities,
 	}
 	if err := json.Unmarshal(raw, &a); err != nil {
 		return a, fmt.Errorf("capabilities of host %s: %w", host, err)
-	}
-	if err := compat.Learn(compat.FileIn(h.Config.Current().StateDir), a.Tested); err != nil {
-		h.Log.Warn("cannot save another host's list of tested QEMU versions", "host", host, "error", err)
 	}
 	return a, nil
 }

@@ -8,7 +8,6 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/cgroup"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/compat"
 	"bumpless/appliance/vm/qemu"
 	"bumpless/appliance/vm/xen"
 )
@@ -37,7 +36,6 @@ func NewHypervisor(cfg *config.Live, host string, log *slog.Logger) vm.Hyperviso
 	return &qemu.Runner{
 		Store:     vm.Store{RunDir: s.RunDir},
 		Binary:    s.QEMU.Binary,
-		Tested:    compat.FileIn(s.StateDir),
 		Groups:    groups,
 		Unplugged: unplugged,
 		Log:       log,

@@ -21,10 +21,7 @@ var (
 	TPM       = Program{Name: "swtpm", Package: "swtpm"}
 )
 
-const (
-	noXen      = "an appliance has no Xen, and `guest add` refuses a guest that is made for another hypervisor"
-	noQEMUTest = "the console of an appliance has no `qemu test`, which downloads or unpacks another QEMU"
-)
+const noXen = "an appliance has no Xen, and `guest add` refuses a guest that is made for another hypervisor"
 
 // All lists every program that Bumpless runs, except for itself and for those that the user names.
 var All = []Program{
@@ -42,7 +39,6 @@ var All = []Program{
 	{Name: "cryptsetup", Package: "cryptsetup-bin"},
 	{Name: "busybox", Package: "busybox"},
 	{Name: "xl", Package: "xen-utils-common", NotInImage: noXen},
-	{Name: "dpkg-deb", Package: "dpkg", NotInImage: noQEMUTest},
 	{Name: "nft", Package: "nftables"},
 	{Name: "sh", Package: "dash", NotInImage: "the console of an appliance starts no editor"},
 	{Name: "journalctl", Package: "systemd", NotInImage: "an appliance has log files instead of a journal"},

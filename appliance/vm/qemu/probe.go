@@ -10,7 +10,6 @@ import (
 
 	"bumpless/appliance/host/hostmem"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/compat"
 )
 
 var versionLine = regexp.MustCompile(`QEMU emulator version (\d+\.\d+\.\d+)`)
@@ -53,7 +52,6 @@ func (r *Runner) Probe(ctx context.Context) (vm.Capabilities, error) {
 	if err := r.ProbeMemory(&a); err != nil {
 		return a, err
 	}
-	a.Tested, _ = compat.Known(r.Tested) // `bumpless doctor` reports an unreadable file
 	instances, err := r.newest()
 	if err != nil {
 		return a, err

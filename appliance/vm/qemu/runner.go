@@ -24,10 +24,6 @@ const (
 type Runner struct {
 	vm.Store
 	Binary string // QEMU program, until SetProgram replaces it
-	// DataDirs are additional firmware directories, for a Binary that runs outside its install location.
-	DataDirs []string
-	// Tested is the path of this host's QEMU compatibility records (package compat), or "" for none.
-	Tested string
 	// Groups provides the cgroups of the instances, if this host has cgroups.
 	Groups cgroup.Groups
 	// Unplugged is called if a guest's tap cannot join its bridge. The guest then starts anyway, and the caller must

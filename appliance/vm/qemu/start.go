@@ -152,9 +152,6 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming, standby bool) (*exec.Cm
 	if err != nil {
 		return nil, err
 	}
-	for _, data := range r.DataDirs {
-		words = append(words, "-L", data)
-	}
 	taps, err := r.plugInAll(s, filepath.Base(dir))
 	if err != nil {
 		return nil, err

@@ -53,14 +53,14 @@ func TestVersionComesFromTheProcess(t *testing.T) {
 	if v, err := probe().Version("main1"); v != "10.0.2" {
 		t.Errorf("Version() while the monitor is busy = %q, %v; want the cached version", v, err)
 	}
-	spec := vm.Spec{Name: "main1", Machine: "pc-q35-10.0"}
-	there := vm.Capabilities{QEMUVersion: "10.0.2", Machines: []string{"pc-q35-10.0"}, FreeMiB: vm.OverheadMiB}
-	if err := there.CheckIncoming(spec, version, nil); err != nil {
+	spec := vm.Spec{Name: "main1", Machine: "q35"}
+	there := vm.Capabilities{QEMUVersion: "10.0.2", Machines: []string{"q35"}, FreeMiB: vm.OverheadMiB}
+	if err := there.CheckIncoming(spec, version); err != nil {
 		t.Errorf("CheckIncoming() by a host that was not updated = %v; want nil", err)
 	}
 	there.QEMUVersion = "10.0.3"
-	if err := there.CheckIncoming(spec, version, nil); err == nil ||
-		!strings.Contains(err.Error(), "guest main1 runs under QEMU 10.0.2, this host has 10.0.3") {
+	if err := there.CheckIncoming(spec, version); err == nil ||
+		!strings.Contains(err.Error(), "between QEMU 10.0.2 and 10.0.3") {
 		t.Errorf("CheckIncoming() by a host that was updated = %v; want an error", err)
 	}
 	if v, err := a.Version("main2"); err == nil {

@@ -288,15 +288,6 @@ var parts = []part{
 				"${SEED:-1}"),
 	},
 	{
-		name:     "point-releases",
-		tier:     long,
-		optional: true,
-		about:    "moves between two point releases of QEMU, recorded for the release; ACCEL=kvm, MACHINES",
-		needs:    "guest",
-		script: program("point-releases",
-			"-release $VERSION -accel ${ACCEL:-kvm} -machines ${MACHINES:-pc-q35-10.0}"),
-	},
-	{
 		name:     "mutants",
 		tier:     long,
 		optional: true,

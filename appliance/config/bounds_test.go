@@ -33,8 +33,6 @@ move:
   connections: 2
   timeout_s: 600
   delta_cache_percent: 50
-  before_stop: /usr/bin/true
-  before_stop_ms: 2000
 hosts:
   - name: host-a
     role: server
@@ -359,9 +357,6 @@ var bounds = []struct{ field, value, want string }{
 	{"$.move.delta_cache_percent", "-1", "want 0 to 100"},
 	{"$.move.delta_cache_percent", "101", "want 0 to 100"},
 	{"$.move.timeout_s", "86401", "want 1 to 86400"},
-	{"$.move.before_stop", "check.sh", "want an absolute path"},
-	{"$.move.before_stop_ms", "0", "want 1 to 60000"},
-	{"$.move.before_stop_ms", "60001", "want 1 to 60000"},
 	{"$.automation.evacuate", "yes", "want one of [off advise act]"},
 	{"$.automation.restore", "yes", "want one of [off advise act]"},
 	{"$.automation.relieve", `""`, "want one of [off advise act]"},
@@ -795,7 +790,6 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 			Connections:       2,
 			TimeoutS:          600,
 			DeltaCachePercent: 50,
-			BeforeStopMs:      2000,
 		},
 		Links: Links{LanA: Link{ReserveMbitPerS: 10}, LanB: Link{ReserveMbitPerS: 10}},
 		Automation: Automation{

@@ -160,13 +160,6 @@ type Move struct {
 	// has little free memory, and a standby's cache has at most 64 MiB. A smaller cache only increases network
 	// traffic. Default 50, because a busy guest has data in about half of its memory.
 	DeltaCachePercent int `yaml:"delta_cache_percent"`
-	// BeforeStop is the absolute path of a program that runs on the source just before a move pauses the guest. Its
-	// arguments are the guest, the source and the destination. A non-zero exit status prevents the pause, and the
-	// guest keeps running. Use it for site-specific checks, such as whether staff are working in the bay. Partners
-	// are checked without it; see guests[].streams. Default none.
-	BeforeStop string `yaml:"before_stop"`
-	// BeforeStopMs is the time limit for the before_stop program, in milliseconds, 1 to 60000. Default 2000.
-	BeforeStopMs int `yaml:"before_stop_ms"`
 }
 
 // timeoutMiB is the guest memory that Move.TimeoutS is meant for.
@@ -387,7 +380,6 @@ func (s *Site) defaults(has func(field string) bool) {
 	number("$.move.connections", &s.Move.Connections, 2)
 	number("$.move.timeout_s", &s.Move.TimeoutS, 600)
 	number("$.move.delta_cache_percent", &s.Move.DeltaCachePercent, 50)
-	number("$.move.before_stop_ms", &s.Move.BeforeStopMs, 2000)
 	number("$.links.lan_a.reserve_mbit_per_s", &s.Links.LanA.ReserveMbitPerS, 10)
 	number("$.links.lan_b.reserve_mbit_per_s", &s.Links.LanB.ReserveMbitPerS, 10)
 	for situation, field := range s.Automation.modes() {

@@ -97,6 +97,8 @@ type Daemon struct {
 
 	diagnosis  *diagnosis.Service
 	acceptance acceptance.Service
+
+	beforeStop func(context.Context) error // see Options
 }
 
 // Options configures a daemon.
@@ -109,6 +111,8 @@ type Options struct {
 	Release string
 	// Frontends run beside the daemon and use its API in the same process.
 	Frontends []Frontend
+	// BeforeStop is called just before a move stops a guest. An error refuses the move. It is nil except in tests.
+	BeforeStop func(context.Context) error
 }
 
 // Frontend is an interface for users or programs. The daemon runs it as a non-critical service.

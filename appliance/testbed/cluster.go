@@ -236,7 +236,8 @@ func (c *Cluster) SetUp(host string) error {
 func (c *Cluster) StartDaemon(host string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
 	defer cancel()
-	_, err := c.Bed.Host(host).StartDaemon(ctx, c.options.Binary, "run", "--host-file", HostFile, "--host", host)
+	_, err := c.Bed.Host(host).StartDaemon(ctx, "env", "BUMPLESS_BEFORE_STOP="+c.HookPath(),
+		c.options.Binary, "run", "--host-file", HostFile, "--host", host)
 	return err
 }
 

@@ -2,14 +2,17 @@ package testbed
 
 import (
 	"context"
+	"debug/buildinfo"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"time"
 )
 
-// hookScript is the site's before_stop program. It lets a test act just before a move stops a guest.
+// hookScript lets a test act just before a move stops a guest.
 // The script creates the file hook-asked and waits until the test creates hook-answered.
 // It does nothing unless the hook is armed.
 const hookScript = `#!/bin/sh
@@ -27,14 +30,20 @@ func (c *Cluster) HookPath() string { return filepath.Join(c.options.Dir, "befor
 
 func (c *Cluster) writeHook() error {
 	if err := os.WriteFile(c.HookPath(), []byte(fmt.Sprintf(hookScript, c.options.Dir)), 0o700); err != nil {
-		return fmt.Errorf("write the before_stop program: %w", err)
+		return fmt.Errorf("write the hook: %w", err)
 	}
 	return nil
 }
 
 // BeforeStop arranges for act to be called just before the next move stops its guest.
 // The returned channel receives act's error, or ctx.Err() if ctx ends first.
+// The program must be built with the tag "faults".
 func (c *Cluster) BeforeStop(ctx context.Context, act func() error) (<-chan error, error) {
+	if info, err := buildinfo.ReadFile(c.options.Binary); err != nil {
+		return nil, err
+	} else if !slices.Contains(info.Settings, debug.BuildSetting{Key: "-tags", Value: "faults"}) {
+		return nil, fmt.Errorf("%s has no hook: build it with -tags faults", c.options.Binary)
+	}
 	flag := func(name string) string { return filepath.Join(c.options.Dir, "hook-"+name) }
 	for _, name := range []string{"asked", "answered"} {
 		if err := os.Remove(flag(name)); err != nil && !errors.Is(err, os.ErrNotExist) {

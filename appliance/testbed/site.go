@@ -59,8 +59,8 @@ func (c *Cluster) siteFile() string {
 		"pet_interval_ms: %d, election_ms: %d}",
 		ms(t.Lease), ms(t.LeaderLease), ms(t.Watchdog), ms(t.Reset), ms(t.Pet), ms(t.Election))
 	line("qemu: {accel: tcg%s}", prefixed(", binary: ", c.options.QEMU))
-	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d, before_stop: %q, before_stop_ms: 5000}",
-		c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs, c.HookPath())
+	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d}",
+		c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs)
 	if mbit := c.options.LinkBitsPerS / 1e6; mbit > 0 {
 		line("links: {lan_a: {capacity_mbit_per_s: %d}, lan_b: {capacity_mbit_per_s: %d}}", mbit, mbit)
 	}

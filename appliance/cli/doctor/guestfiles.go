@@ -94,14 +94,6 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 			found = append(found, evaluateImage(i)...)
 		}
 	}
-	if hook := m.site.Move.BeforeStop; hook != "" && unix.Access(hook, unix.X_OK) != nil {
-		found = append(found, Finding{
-			Severity: Warning,
-			Summary:  "move.before_stop names " + hook + ", which cannot be run",
-			Impact:   "every move from this host is refused",
-			Remedy:   "copy it from another server, with mode 755",
-		})
-	}
 	return ifNone(found, fine("the files of all guests are present (%d)", len(m.site.Guests)))
 }
 

@@ -1,20 +1,19 @@
 package moves
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"os/exec"
 
-	"bumpless/appliance/config"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
-// askBeforeStop decides whether the guest may be stopped for its move. It runs the move.before_stop hook, checks the
+// askBeforeStop decides whether the guest may be stopped for its move. It runs the tests' hook, checks the
 // guest's partners, and then asks the agent. The hook runs first because it may be slow; the lease is checked last.
 func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
-	err := h.beforeStop(ctx, m)
+	var err error
+	if h.BeforeStop != nil {
+		err = h.BeforeStop(ctx)
+	}
 	passes := false
 	if err == nil {
 		err = h.MayStop(ctx, m)
@@ -39,22 +38,4 @@ func blockedOutcome(m replicated.Move) replicated.Outcome {
 		return replicated.Failed
 	}
 	return replicated.Refused
-}
-
-func (h *Host) beforeStop(ctx context.Context, m replicated.Move) error {
-	program := h.Config.Current().Move.BeforeStop
-	if program == "" {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, config.Ms(h.Config.Current().Move.BeforeStopMs))
-	defer cancel()
-	out, err := exec.CommandContext(ctx, program, m.Guest, m.From, m.To).CombinedOutput()
-	if ctx.Err() != nil {
-		return fmt.Errorf("move.before_stop: the program did not end within %d ms (move.before_stop_ms)",
-			h.Config.Current().Move.BeforeStopMs)
-	}
-	if err != nil {
-		return fmt.Errorf("move.before_stop: %w: %.200s", err, bytes.TrimSpace(out))
-	}
-	return nil
 }

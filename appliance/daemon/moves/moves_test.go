@@ -84,24 +84,6 @@ func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 	t.Fatal("the gateway's exit was not reported")
 }
 
-func TestBeforeStopErrorIsOneLine(t *testing.T) {
-	h := newTestHost(t)
-	h.Config.Current().Move.BeforeStop = filepath.Join(t.TempDir(), "check")
-	h.Config.Current().Move.BeforeStopMs = 300
-	for script, want := range map[string]string{
-		"#!/bin/sh\necho 'main2 is not healthy'\nexit 1\n": "move.before_stop: exit status 1: main2 is not healthy",
-		"#!/bin/sh\nexec sleep 60\n": "move.before_stop: the program did not end within 300 ms " +
-			"(move.before_stop_ms)",
-	} {
-		if err := os.WriteFile(h.Config.Current().Move.BeforeStop, []byte(script), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := h.beforeStop(t.Context(), replicated.Move{Guest: "g"}); err == nil || err.Error() != want {
-			t.Errorf("beforeStop() with %q = %v; want %q", script, err, want)
-		}
-	}
-}
-
 // While the guest's redundant partner is down, the guest must not move. A drain retries its move when the partner is
 // back. A user's move is refused with the reason and not retried.
 func TestPartnerBlockRetriesOnlyAutomaticMoves(t *testing.T) {

@@ -39,7 +39,7 @@ func buildPrograms(names []string) error {
 	return nil
 }
 
-// build compiles a program. Another suite may be building the same one.
+// build compiles a program with its hooks for tests. Another suite may be building the same one.
 func build(name string) error {
 	path := Program(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -53,7 +53,7 @@ func build(name string) error {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return err
 	}
-	if out, err := exec.Command("go", "build", "-o", path, name).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-tags", "faults", "-o", path, name).CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", name, err, out)
 	}
 	return nil

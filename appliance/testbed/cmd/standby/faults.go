@@ -124,7 +124,7 @@ func campaign(ctx context.Context, o options, dir string) error {
 	}
 	defer results.Close()
 	s := newSite(ctx, o, kernelMiB)
-	s.guest.Standby, s.withHook = "warm", true
+	s.guest.Standby = "warm"
 	s.guest.Settings.SvID, s.guest.Settings.VerifyPassMs = "", 500
 	err = s.run(o, filepath.Join(dir, "faults"), func() error {
 		s.checked = time.Now()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
@@ -47,7 +46,6 @@ type site struct {
 	logs      string    // folder for the daemons' logs
 	standbyID string    // of the last standby that was seen warm
 	checked   time.Time // until when the rounds have evaluated the guest's frames
-	withHook  bool      // whether moves call the before_stop program
 }
 
 // newSite describes a site whose guest has a replicated disk and the default standby setting.
@@ -95,13 +93,8 @@ func (s *site) run(o options, dir string, use func() error) (err error) {
 	return use()
 }
 
-var hookSetting = regexp.MustCompile(`, before_stop: [^}]*`)
-
 // edit adapts the test bed's configuration.
 func (s *site) edit(text string) string {
-	if !s.withHook {
-		text = hookSetting.ReplaceAllString(text, "")
-	}
 	return strings.NewReplacer(
 		"memory_for_guests_mib: 2048", fmt.Sprint("memory_for_guests_mib: ", 2*s.guest.MemoryMiB+2048),
 		testbed.BootLine, bootLine,

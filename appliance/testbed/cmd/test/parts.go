@@ -255,7 +255,8 @@ var parts = []part{
 		shards:   2,
 		about:    "COUNT=100 moves from a warm standby with real daemons, half of them with a fault; SEED, CASES=REGEXP",
 		needs:    "guest build",
-		script:   program("standby", "-faults "+share(100)+` -only "$CASES" $FLAGS`),
+		script: "go build -tags faults -o out/bumpless-faults ./appliance; " +
+			program("standby", "-binary out/bumpless-faults -faults "+share(100)+` -only "$CASES" $FLAGS`),
 	},
 	{
 		name:     "site-faults",

@@ -25,7 +25,7 @@ func TestE2ELongAForgedConfigurationIsIgnoredAndRepaired(t *testing.T) {
 	must(t, err)
 	evil, err := config.Parse("shown", []byte(shown))
 	must(t, err)
-	evil.Move.BeforeStop, evil.Guests[0].Kernel = "/evil", "/evil"
+	evil.QEMU.Binary, evil.Guests[0].Kernel = "/evil", "/evil"
 	forged := siteconfig.Command(old, evil)
 	forged.Hosts[2].Role = replicated.Server
 	c.proposeAsAlice(hostB, replicated.Command{SetConfig: forged})

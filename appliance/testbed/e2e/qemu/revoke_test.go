@@ -21,7 +21,7 @@ func TestE2ERevocationEndsAMoveToTheRevokedHost(t *testing.T) {
 	defer cancel()
 	revoked, err := c.BeforeStop(ctx, func() error {
 		_, err := api.Revoke.Call(ctx, c.Client(hostA), api.RevokeRequest{Serial: serial, Force: true})
-		time.Sleep(2 * time.Second) // the move must end while its before_stop program still waits
+		time.Sleep(2 * time.Second) // the move must end while its hook still waits
 		return err
 	})
 	must(t, err)

@@ -74,7 +74,7 @@ func TestE2EBootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 	must(t, err)
 	must(t, os.WriteFile(l.HookPath(), []byte("#!/bin/sh\nexit 1\n"), 0o700))
 	if _, err := l.try(hostA, "move", "vm", hostB); err == nil {
-		t.Fatal("the move succeeded, although the before_stop program rejects it")
+		t.Fatal("the move succeeded, although the hook rejects it")
 	}
 	must(t, os.WriteFile(l.HookPath(), hook, 0o700))
 	l.await(hostA, "vm", "runs", labRuns)

@@ -155,6 +155,7 @@ const (
 
 // Call implements Conn.
 func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response []byte, err error) {
+	ctx = WithRoute(ctx, r)
 	ctx, cancel := context.WithTimeout(context.WithValue(ctx, originKey{}, s.origin), CallTimeout)
 	defer cancel()
 	err = s.gate(ctx, r, KindEndpoint, request, func(h handler, by Caller) error {
@@ -169,6 +170,7 @@ func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response 
 
 // Watch implements Conn.
 func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine func([]byte) error) error {
+	ctx = WithRoute(ctx, r)
 	return s.gate(ctx, r, KindWatch, request, func(h handler, by Caller) error {
 		started := false
 		return s.trackWatch(ctx, by, h, request, func(line []byte) error {
@@ -184,6 +186,7 @@ func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine fu
 // Accept handles the request of a Stream and returns the function that serves it. The caller must call that function
 // exactly once.
 func (s *Session) Accept(ctx context.Context, r *Route, request []byte) (serve func(io.ReadWriteCloser), err error) {
+	ctx = WithRoute(ctx, r)
 	err = s.gate(ctx, r, KindStream, request, func(h handler, by Caller) error {
 		if serve, err = h.accept(ctx, by, request); err == nil {
 			serve = s.trackStream(by, r, request, serve)

@@ -86,6 +86,8 @@ type LeaseAnswer struct {
 // ProposeRequest asks the leader to append a command to the Raft log.
 type ProposeRequest struct {
 	Command json.RawMessage `json:"command"`
+	// Route names the request that the forwarding host has authorised. A user's command needs it.
+	Route string `json:"route,omitempty"`
 }
 
 // ProposeAnswer is the response to a ProposeRequest. If NotAppended is true, the command is certainly not in the Raft

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"reflect"
@@ -95,6 +96,22 @@ func (r *Route) Effects(request []byte) []Effect {
 	}
 	return effects
 }
+
+type routeKey struct{}
+
+// WithRoute returns a context for work that a request of route r has authorised. The Mux passes one to each handler.
+func WithRoute(ctx context.Context, r *Route) context.Context {
+	return context.WithValue(ctx, routeKey{}, r)
+}
+
+// RouteOf returns the argument of WithRoute, or nil.
+func RouteOf(ctx context.Context) *Route {
+	r, _ := ctx.Value(routeKey{}).(*Route) // nil outside a request
+	return r
+}
+
+// RouteNamed returns the declared route with the given name, or nil.
+func RouteNamed(name string) *Route { return routes[name] }
 
 // routes holds every declared route by name. It does not change after package initialisation.
 var routes = map[string]*Route{}

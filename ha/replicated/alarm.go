@@ -227,7 +227,7 @@ func (c MarkAlarms) check() *Refusal {
 	case len(c.Alarms) == 0 || len(c.Alarms) > MaxMarked:
 		return refuse(Malformed, "the request names %d alarms: want 1 to %d", len(c.Alarms), MaxMarked)
 	case len(c.Reason) > MaxMarkReason:
-		return refuse(Malformed, "%s has %d bytes: want at most %d", theReason, len(c.Reason), MaxMarkReason)
+		return refuse(Malformed, "the reason (--reason) has %d bytes: want at most %d", len(c.Reason), MaxMarkReason)
 	case c.Action == Shelve && strings.TrimSpace(c.Reason) == "":
 		return refuse(Malformed, "shelving an alarm needs a reason: pass --reason")
 	case c.Action == Shelve && (c.ForMs <= 0 || c.ForMs > MaxShelveMs):

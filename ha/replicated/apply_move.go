@@ -12,7 +12,8 @@ import (
 // known to be running. In IEC 62351-8 an ENGINEER may change settings that affect protection, and an OPERATOR may not.
 const roleMayForce = "ENGINEER"
 
-func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
+func (s *State) assign(c Assign, command Command) (uint64, *Refusal) {
+	by := command.By
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return 0, UnknownGuest(c.Guest)
@@ -67,7 +68,8 @@ func (s *State) assign(c Assign, by Requester) (uint64, *Refusal) {
 	return g.Epoch, nil
 }
 
-func (s *State) beginMove(c BeginMove, force bool, by Requester) (uint64, *Refusal) {
+func (s *State) beginMove(c BeginMove, command Command) (uint64, *Refusal) {
+	by, force := command.By, command.Force
 	g, ok := s.Guests[c.Guest]
 	if !ok {
 		return 0, UnknownGuest(c.Guest)
@@ -220,6 +222,9 @@ func (s State) partners(g Guest) []Guest {
 }
 
 func (s *State) destinationReady(c DestinationReady, by Requester) *Refusal {
+	if c.Standby {
+		return s.standbyReady(c, by)
+	}
 	m, refusal := s.active(c.ID)
 	if refusal != nil {
 		return refusal

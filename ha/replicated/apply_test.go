@@ -260,7 +260,7 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 			Command{DestinationReady: &DestinationReady{ID: "scada-2"}}, Stale, "already in phase ready"},
 		{"readiness with too many addresses", nil, asHost("b"),
 			Command{DestinationReady: &DestinationReady{ID: "scada-2", Addresses: make([]string, MaxAddresses+1)}},
-			Malformed, "not a valid name"},
+			Malformed, "want at most 16"},
 
 		{"the end of a move from an uninvolved host", func(l *log) { l.place("scada", "a").move("scada", "b") },
 			asHost("c"),

@@ -46,8 +46,7 @@ func (s *State) checkSender(c Command) *Refusal {
 	if h.Role != Server || c.Boot == "" || admitted == "" || c.Boot == admitted {
 		return nil
 	}
-	return refuse(Stale, "the admitted boot of host %s is %s, so commands from boot %s are ignored",
-		c.By.Name, admitted, c.Boot)
+	return refuse(Stale, "host %s has rebooted, or a second machine uses its name; the command is ignored", c.By.Name)
 }
 
 func (s *State) admitBoot(c AdmitBoot, by Requester) *Refusal {

@@ -216,7 +216,7 @@ func (s *State) setConfig(c SetConfig, by Requester) *Refusal {
 	return nil
 }
 
-// check refuses a command that is malformed in any state. Command.check has checked its names.
+// check refuses a command that is malformed in any state. Its names have been checked.
 func (c SetConfig) check() *Refusal {
 	switch {
 	case c.Base == 0 && c.Settings == "":

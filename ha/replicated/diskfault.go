@@ -66,9 +66,9 @@ type ReportDiskFault struct {
 }
 
 func (s *State) reportDiskFault(c ReportDiskFault, by Requester) *Refusal {
-	g, refusal := s.reportedBy(c.Guest, c.Host, by)
-	if refusal != nil {
-		return refusal
+	g, ok := s.Guests[c.Guest]
+	if !ok {
+		return UnknownGuest(c.Guest)
 	}
 	if !s.IsMember(c.Host) {
 		return UnknownHost(c.Host)

@@ -158,10 +158,6 @@ func (s *State) acceptPolicy(c AcceptPolicy, by Requester) *Refusal {
 	if !ok {
 		return UnknownGuest(c.Guest)
 	}
-	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot accept the failover policy of guest %s for host %s: only the host can",
-			by.Name, c.Guest, c.Host)
-	}
 	if _, here := g.MayRun[c.Host]; c.Index != g.PolicyIndex || !here || len(g.MayRun) != 1 {
 		return refuse(Stale, "host %s accepted the failover policy of guest %s, but the guest has changed since",
 			c.Host, c.Guest)

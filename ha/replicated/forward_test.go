@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -29,6 +30,11 @@ func TestMayForward(t *testing.T) {
 		{"HostGone", Command{By: own, HostGone: &HostGone{}}, false},
 		{"a user's configuration", Command{By: user, SetConfig: &SetConfig{}}, true},
 		{"a configuration of its own", Command{By: own, SetConfig: &SetConfig{}}, false},
+		{"its seal", Command{By: own, SetConfig: &SetConfig{Base: 1, Seal: "x"}}, true},
+		{"its seal with settings", Command{By: own, SetConfig: &SetConfig{Base: 1, Seal: "x", Settings: "y"}}, false},
+		{"a seal in another host's name", Command{By: other, SetConfig: &SetConfig{Base: 1, Seal: "x"}}, false},
+		{"a drain together with HostGone", Command{By: user, SetMaintenance: &SetMaintenance{}, HostGone: &HostGone{}},
+			false},
 		{"a new start of the guest that only it may start", Command{By: own, Assign: &Assign{Guest: "scada", To: "a"}},
 			true},
 		{"the same in another host's name", Command{By: other, Assign: &Assign{Guest: "scada", To: "a"}}, false},
@@ -76,6 +82,9 @@ func TestAWitnessSubmitsOnlyHarmlessCommands(t *testing.T) {
 			t.Errorf("%s through a server = %q", what, r.Text)
 		}
 	}
+	if MayForward(site(t).state, "w", Command{By: asHost("w"), SetConfig: &SetConfig{Base: 1, Seal: "x"}}) {
+		t.Error("MayForward() of a witness's seal = true; want false")
+	}
 	if MayForward(site(t).state, "w", Command{By: asHost("w"), PublishKey: &PublishKey{}}) {
 		t.Error("MayForward() of a witness's firmware key = true; want false")
 	}
@@ -94,5 +103,21 @@ func TestEventsNameTheHostThatSubmittedAUsersCommand(t *testing.T) {
 			d.Injects("b", "c", DrillHang, "") || d.Injects("b", "a", DrillFailover, "scada") {
 			t.Errorf("drill %+v: want only the LAN faults of host c, from host b", d)
 		}
+	}
+}
+
+func TestEveryPayloadIsDeclared(t *testing.T) {
+	payloads := 0
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[Command]()) {
+		if f.Type.Kind() != reflect.Pointer || f.Name == "Observations" {
+			continue
+		}
+		payloads++
+		if k := kinds[f.Type]; k == nil || k.featureLevel() < 1 || k.featureLevel() > MaxLevel {
+			t.Errorf("Command.%s has no declaration with a valid feature level", f.Name)
+		}
+	}
+	if payloads != len(kinds) {
+		t.Errorf("Command has %d payloads, but %d are declared", payloads, len(kinds))
 	}
 }

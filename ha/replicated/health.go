@@ -24,9 +24,6 @@ func (s *State) reportHealth(c ReportHealth, by Requester) *Refusal {
 	if !ok {
 		return UnknownHost(c.Host)
 	}
-	if by.Name != c.Host {
-		return refuse(NotAllowed, "%s cannot report the health of host %s: only the host itself can", by.Name, c.Host)
-	}
 	if !slices.Contains([]plan.HealthState{plan.OK, plan.Degraded, plan.Failing, plan.Unknown}, c.State) {
 		return refuse(Malformed, "host %s reports the health %.40q: want ok, degraded, failing or unknown",
 			c.Host, c.State)

@@ -194,9 +194,9 @@ func (s State) DisksReady(m Move) bool {
 }
 
 func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
-	g, refusal := s.reportedBy(c.Guest, c.Host, by)
-	if refusal != nil {
-		return refusal
+	g, ok := s.Guests[c.Guest]
+	if !ok {
+		return UnknownGuest(c.Guest)
 	}
 	holder := g.Owner
 	if c.Stopped {

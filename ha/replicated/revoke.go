@@ -82,7 +82,7 @@ func (s State) Revoked(serial string) bool {
 	return found
 }
 
-func (s *State) recordCertificate(c RecordCertificate) *Refusal {
+func (s *State) recordCertificate(c RecordCertificate, _ Requester) *Refusal {
 	h := s.Hosts[c.Host]
 	switch {
 	case !validSerial(c.Serial):

@@ -107,7 +107,7 @@ type SettleLog struct {
 	ID string `json:"id"`
 }
 
-func (s *State) settleLog(c SettleLog) *Refusal {
+func (s *State) settleLog(c SettleLog, _ Requester) *Refusal {
 	if c.ID != s.Site.ID {
 		return refuse(Stale, "the Raft log %s was replaced by the log %s", c.ID, s.Site.ID)
 	}

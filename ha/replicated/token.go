@@ -177,9 +177,6 @@ func (s *State) useToken(c UseToken, by Requester) *Refusal {
 		return refuse(NotAllowed, "the machine's certificate is revoked: have a new certificate signed")
 	}
 	if c.Config != nil {
-		if refused := (Command{SetConfig: c.Config}).check(); refused != nil {
-			return refused
-		}
 		if refused := s.setConfig(*c.Config, by); refused != nil {
 			return refused
 		}
@@ -188,7 +185,7 @@ func (s *State) useToken(c UseToken, by Requester) *Refusal {
 		return refused
 	}
 	// Record the certificate now, so that removing or replacing the host revokes it even if the machine never starts.
-	if refused := s.recordCertificate(RecordCertificate{Host: c.Name, Serial: c.Serial}); refused != nil {
+	if refused := s.recordCertificate(RecordCertificate{Host: c.Name, Serial: c.Serial}, by); refused != nil {
 		return refused
 	}
 	h := s.Hosts[c.Name]

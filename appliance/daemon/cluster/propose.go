@@ -64,7 +64,11 @@ func (m *Member) forward(ctx context.Context, leader string, c replicated.Comman
 	if err != nil {
 		return replicated.Result{}, fmt.Errorf("%w: %w", errNotAppended, err)
 	}
-	answer, err := api.PeerPropose.Call(ctx, m.Peer(leader), api.ProposeRequest{Command: b})
+	request := api.ProposeRequest{Command: b}
+	if route := api.RouteOf(ctx); route != nil {
+		request.Route = route.Name
+	}
+	answer, err := api.PeerPropose.Call(ctx, m.Peer(leader), request)
 	if err != nil {
 		return replicated.Result{}, err
 	}
@@ -89,10 +93,10 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 	if err != nil {
 		return api.ProposeAnswer{}, api.Refusef("malformed", "%v", err)
 	}
-	if state := m.Raft.State(); !replicated.MayForward(state, host, c) && !onlySeals(state, host, c) {
+	if !replicated.MayForward(m.Raft.State(), host, c) {
 		return api.ProposeAnswer{}, api.Refusef("permission-denied", "host %s may not propose this command", host)
 	}
-	if err := authoriseForwarded(c); err != nil {
+	if err := authorise(api.RouteNamed(r.Route), c); err != nil {
 		return api.ProposeAnswer{}, err
 	}
 	result, err := m.submit(ctx, c.From(host), true)

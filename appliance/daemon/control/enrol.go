@@ -159,6 +159,7 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 	}
 	c := replicated.Command{Version: replicated.CommandVersion, By: j.token.By, UseToken: &use}
 	c.By.AtMs = now
+	ctx = api.WithRoute(ctx, api.CreateToken.Route) // the token's creator has authorised the join
 	if err := b.Cluster.Submit(ctx, c); err != nil {
 		return "", err
 	}

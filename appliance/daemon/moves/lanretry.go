@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
@@ -51,7 +52,7 @@ func (h *Host) tryAgain(ctx context.Context, m replicated.Move, r gatewayapi.Res
 		if c, ok := retryOverOtherLAN(s, m, r); ok {
 			h.Log.Info("a LAN failure ended the move; it is tried once more", "move", m.ID, "as", c.BeginMove.ID,
 				"reason", r.Reason)
-			if _, err := h.Begin(ctx, s, c); err != nil {
+			if _, err := h.Begin(api.WithRoute(ctx, api.Move.Route), s, c); err != nil {
 				h.Log.Warn("cannot retry the move; the guest stays on this host", "move", m.ID, "error", err)
 			}
 			return

@@ -138,7 +138,8 @@ func (c *fakeCluster) proposeAsAlice(owner string, command replicated.Command) (
 	must(c.t, err)
 	e2e.WaitFor(c.t, "a leader to take the command", func() bool {
 		leader := c.status(hostA, "a leader", func(s api.Status) bool { return s.Leader != "" }).Leader
-		a, err := api.PeerPropose.Call(within(c.t), c.as(owner, leader), api.ProposeRequest{Command: encoded})
+		request := api.ProposeRequest{Command: encoded, Route: api.Revoke.Name}
+		a, err := api.PeerPropose.Call(within(c.t), c.as(owner, leader), request)
 		must(c.t, err)
 		result = string(a.Result)
 		return !a.NotAppended

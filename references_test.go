@@ -317,7 +317,7 @@ func errorReference(t *testing.T, p *page) {
 
 func eventReference(t *testing.T, p *page) {
 	p.text("# Events and causes",
-		"`bumpless events` lists what was requested and decided. With `--json`, each event has a stable `kind` and, where\n"+
+		"`bumpless history` lists what was requested and decided. With `--json`, each event has a stable `kind` and, where\n"+
 			"they apply, `cause`, `guest`, `host`, `move`, `from`, `to`, `outcome`, `proof` and `health`.")
 	p.table("kind|meaning", constants(t, "ha/replicated", "EventKind"))
 	p.text("## Causes", "Every move and every start has a cause. `--reason` is only a comment.")

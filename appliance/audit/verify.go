@@ -157,7 +157,7 @@ func chainGaps(list []Checked, digests map[string]string) (missing []string) {
 // maxReported is the maximum number of envelopes that Read accepts.
 const maxEnvelopes = 100_000
 
-// Read decodes a stream of envelopes in the format of `bumpless records export`.
+// Read decodes a stream of envelopes in the format of `bumpless history export`.
 func Read(in io.Reader) (list []Envelope, err error) {
 	one := &limitedReader{in: in}
 	d := json.NewDecoder(one)

@@ -192,7 +192,7 @@ func (m *commissioning) conclude(id string, records []audit.Envelope) error {
 	}
 	i := slices.IndexFunc(report.Records, func(c audit.Checked) bool { return c.ID == id && c.Acceptance != nil })
 	if i < 0 {
-		return fmt.Errorf("the daemon has not returned the report: see `%srecords`", m.Prefix)
+		return fmt.Errorf("the daemon has not returned the report: see `%shistory records`", m.Prefix)
 	}
 	r := report.Records[i]
 	a := acceptance{
@@ -201,7 +201,7 @@ func (m *commissioning) conclude(id string, records []audit.Envelope) error {
 	}
 	a.Records = strings.TrimSuffix(a.Page, ".html") + ".jsonl"
 	if err := errors.Join(writeRecords(a.Records, records), writePage(a.Page, report, m.target.caFile())); err != nil {
-		return fmt.Errorf("%w; the site keeps the report: `%srecords export %s`", err, m.Prefix, id)
+		return fmt.Errorf("%w; the site keeps the report: `%shistory export %s`", err, m.Prefix, id)
 	}
 	m.show("acceptance", a, func() {
 		m.Screen.Printf("\n")
@@ -226,7 +226,7 @@ func (m *commissioning) conclude(id string, records []audit.Envelope) error {
 	return nil
 }
 
-// writeRecords saves records in the format of `records export`.
+// writeRecords saves records in the format of `history export`.
 func writeRecords(path string, records []audit.Envelope) error {
 	var text bytes.Buffer
 	for _, e := range records {

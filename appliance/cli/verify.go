@@ -34,7 +34,7 @@ func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 			"verdict that its measurements do not give. A sound record of a failed drill does not change it.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return commands.Misuse("drill verify: FILE is missing; `%srecords export > FILE` makes one", v.Prefix)
+				return commands.Misuse("drill verify: FILE is missing; `%shistory export > FILE` makes one", v.Prefix)
 			}
 			return v.verify(t, args, page, revoked)
 		},

@@ -125,7 +125,7 @@ var items = []item{
 		func(p pair) float64 { return count(costNotPreferred, p.g.Preferred != "" && p.g.Preferred != p.h.Name) },
 		func(p pair) string { return "the configuration prefers host " + p.g.Preferred }},
 	{"unfit", func(p pair) float64 { return count(costUnfit, slices.Contains(p.g.Unfit, p.h.Name)) },
-		func(p pair) string { return "the guest could not be started there: see `bumpless events`" }},
+		func(p pair) string { return "the guest could not be started there: see `bumpless history`" }},
 	{"preflight", func(p pair) float64 { return count(costRefuses, p.refuses() != "") },
 		func(p pair) string { return "the move would be refused: " + p.refuses() }},
 	{"partner", func(p pair) float64 { return count(costShared, p.partner() != nil) },

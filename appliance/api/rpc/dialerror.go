@@ -52,7 +52,7 @@ func (c *Client) certificateError(err error) error {
 	case "certificate required", "unknown certificate authority":
 		return rejection("%s rejects %s: it is not signed by this site's CA", c.name, mine)
 	case "bad certificate": // the alert does not carry the reason
-		return rejection("%s rejects %s: bad certificate: it may be revoked; `bumpless audit --result refused` "+
+		return rejection("%s rejects %s: bad certificate: it may be revoked; `bumpless history audit --result refused` "+
 			"shows the reason, and `bumpless pki` creates a new certificate", c.name, mine)
 	}
 	if !strings.Contains(reason, "certificate") {

@@ -26,11 +26,11 @@ func (v *Runner) auditCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			switch {
 			case r.Limit < 0:
-				return Misuse("audit: --limit %d: want 0 or more", r.Limit)
+				return Misuse("history audit: --limit %d: want 0 or more", r.Limit)
 			case r.Category != "" && !slices.Contains(trail.Categories, r.Category):
-				return Misuse("audit: --category %q: want one of %v", r.Category, trail.Categories)
+				return Misuse("history audit: --category %q: want one of %v", r.Category, trail.Categories)
 			case r.Result != "" && !slices.Contains(trail.Results, r.Result):
-				return Misuse("audit: --result %q: want one of %v", r.Result, trail.Results)
+				return Misuse("history audit: --result %q: want one of %v", r.Result, trail.Results)
 			}
 			if r.SinceMs, err = parseMoment("since", since, time.Now()); err != nil {
 				return err
@@ -44,7 +44,7 @@ func (v *Runner) auditCommand() *cobra.Command {
 			}
 			list, err := api.SearchSiteTrail(c.Context(), conn, r)
 			if err == nil {
-				err = v.Answer("audit", "audit", list, func() { output.PrintAudit(v.Screen, list) })
+				err = v.Answer("history", "audit", list, func() { output.PrintAudit(v.Screen, list) })
 			}
 			if err == nil && !list.Verified {
 				return &Ended{Status: Failed}
@@ -83,6 +83,6 @@ func parseMoment(flag, text string, now time.Time) (int64, error) {
 			return t.UnixMilli(), nil
 		}
 	}
-	return 0, Misuse("audit: --%s %q: want an age such as 2h or 30d, or a time such as 2026-03-01 or "+
+	return 0, Misuse("history audit: --%s %q: want an age such as 2h or 30d, or a time such as 2026-03-01 or "+
 		"2026-03-01T14:05:00Z", flag, text)
 }

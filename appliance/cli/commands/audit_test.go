@@ -27,7 +27,7 @@ func TestAuditMergesThePagesOfAllHosts(t *testing.T) {
 	api.Handle(mux, api.ListAudit, api.IgnoreCaller(list))
 	conn := mux.As(api.Caller{Name: "sam", Role: api.SecurityAuditor})
 	var out strings.Builder
-	status := Run(t.Context(), conn, &out, []string{"audit", "--since", "30d"})
+	status := Run(t.Context(), conn, &out, []string{"history", "audit", "--since", "30d"})
 	want := `1970-01-01T00:00:01Z  a #1  (unknown)  first: done
 1970-01-01T00:00:02Z  b #1  (unknown)  second: done
 1970-01-01T00:00:03Z  a #2  (unknown)  "third\nforged": done
@@ -37,7 +37,7 @@ func TestAuditMergesThePagesOfAllHosts(t *testing.T) {
 		t.Errorf("audit = status %d:\n%s\nwant status 1, host c not verified, and:\n%s", status, got, want)
 	}
 	for _, flag := range []string{"--since=d", "--until=-1h", "--limit=-1", "--result=x", "--category=x"} {
-		if status := Run(t.Context(), conn, &out, []string{"audit", flag}); status != Misused {
+		if status := Run(t.Context(), conn, &out, []string{"history", "audit", flag}); status != Misused {
 			t.Errorf("audit %s = status %d; want a usage error", flag, status)
 		}
 	}

@@ -57,8 +57,8 @@ func TestALineBecomesARequest(t *testing.T) {
 		{"unshelve lan.lost", `alarm/unshelve {"id":"lan.lost"}`},
 		{"advise", `advise {}`},
 		{"explain main1", `explain {"guest":"main1"}`},
-		{"events", `events {}`},
-		{"events --after 3", `events {"after":3}`},
+		{"history", `events {}`},
+		{"history --after 3", `events {"after":3}`},
 	} {
 		f := &apitest.Daemon{}
 		if _, errs, status := enterLine(f, strings.Fields(c.line)...); status != Done || f.Last() != c.want {
@@ -82,7 +82,7 @@ func TestADryRunIsNotFollowed(t *testing.T) {
 func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"drian host-a", `no command "drian"; did you mean drain or drill?`},
-		{"frobnicate", "there are ack, advise, alarms, audit, backup, cancel, config, confirm-off, console, disk"},
+		{"frobnicate", "there are ack, advise, alarms, backup, cancel, config, confirm-off, console, disk"},
 		{"move", "GUEST is missing; run `bumpless move GUEST HOST`, GUEST is one of: main1, main2"},
 		{"move main1", "HOST is one of: host-a, host-b\n"},
 		{"drain", "HOST is one of: host-a, host-b, witness"},
@@ -96,9 +96,9 @@ func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 		{"move main1 host-b host-c", `unexpected arguments ["host-c"]`},
 		{"status now", `status takes no argument, got ["now"]`},
 		{"move --fast main1 host-b", "unknown flag: --fast; see `bumpless help move`"},
-		{"events --after yesterday",
+		{"history --after yesterday",
 			`invalid argument "yesterday" for "--after" flag: want a whole number of 0 or more; see ` +
-				"`bumpless help events`\n"},
+				"`bumpless help history`\n"},
 		{"status --json=perhaps", `for "--json" flag: want true or false; see`},
 		{"--foo", "unknown flag: --foo; see `bumpless help`\n"},
 		{"help nonsense", `no command "nonsense"`},
@@ -126,7 +126,7 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 		{"drain host-a --reason —dry-run", isFlag},
 		{"move main1 host-b --reason --dry-run", isFlag},
 		{"resume host-a --reason --dry-run", isFlag},
-		{"events --after --follow", "want a whole number of 0 or more"},
+		{"history --after --follow", "want a whole number of 0 or more"},
 		{"drain host-a --dry-run --dry-run=false", `"--dry-run" flag: the flag is already set to true`},
 		{"drain host-a --reason fans --reason disk", `"--reason" flag: the flag is already set to fans`},
 		{"drain host-a --dry-run false", `unexpected arguments ["false"]`},
@@ -207,7 +207,7 @@ func TestTextOutputMatchesGolden(t *testing.T) {
 	}{
 		{"status.txt", "status", &apitest.Daemon{}},
 		{"guests.txt", "guests", &apitest.Daemon{}},
-		{"events.txt", "events", &apitest.Daemon{}},
+		{"events.txt", "history", &apitest.Daemon{}},
 		{"drain.txt", "drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
 		{"refused.txt", "move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
 		{"refused-figures.txt", "move main1 host-b",
@@ -243,7 +243,7 @@ func TestJSONIsStable(t *testing.T) {
 		{"guests", &apitest.Daemon{}},
 		{"explain", &apitest.Daemon{}},
 		{"advise", &apitest.Daemon{}},
-		{"events", &apitest.Daemon{}},
+		{"history", &apitest.Daemon{}},
 		{"move main1 host-b --no-wait", &apitest.Daemon{}},
 		{"drain host-a --dry-run", &apitest.Daemon{}},
 		{"resume host-a", &apitest.Daemon{}},
@@ -276,12 +276,12 @@ func TestJSONIsStable(t *testing.T) {
 }
 
 func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
-	out, _, _ := enterLine(&apitest.Daemon{}, "events")
+	out, _, _ := enterLine(&apitest.Daemon{}, "history")
 	if strings.ContainsRune(out, 0x1b) {
-		t.Errorf("events = %q; want no escape", out)
+		t.Errorf("history = %q; want no escape", out)
 	}
 	if strings.Count(out, "\n") != 1 {
-		t.Errorf("events = %q; want one line for one event", out)
+		t.Errorf("history = %q; want one line for one event", out)
 	}
 }
 

@@ -95,12 +95,12 @@ func (v *Runner) drill(ctx context.Context, r api.DrillRequest) error {
 	})
 	switch {
 	case ctx.Err() != nil:
-		return fmt.Errorf("stopped following; the drill continues, see `%srecords`", v.Prefix)
+		return fmt.Errorf("stopped following; the drill continues, see `%shistory records`", v.Prefix)
 	case err != nil || printErr != nil:
 		return errors.Join(err, printErr)
 	}
 	if last.Record != "" && !v.JSON {
-		v.Screen.Printf("           record %s: `%srecords show %s`\n", last.Record, v.Prefix, last.Record)
+		v.Screen.Printf("           record %s: `%shistory records %s`\n", last.Record, v.Prefix, last.Record)
 	}
 	if last.Outcome != string(audit.Passed) && last.Outcome != "planned" {
 		return &Ended{Failed}

@@ -147,12 +147,12 @@ func (v *Runner) streamsCommand() *cobra.Command {
 	}
 }
 
-func (v *Runner) eventsCommand() *cobra.Command {
+func (v *Runner) historyCommand() *cobra.Command {
 	var after uint64
 	var follow bool
 	c := &cobra.Command{
-		Use:   "events",
-		Short: "list the requests and decisions recorded in the cluster",
+		Use:   "history",
+		Short: "list the site's recent requests and decisions",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if follow {
@@ -163,7 +163,7 @@ func (v *Runner) eventsCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.Answer("events", "events", list, func() {
+				return v.Answer("history", "events", list, func() {
 					for _, e := range list {
 						output.PrintEvent(v.Screen, e)
 					}
@@ -172,8 +172,9 @@ func (v *Runner) eventsCommand() *cobra.Command {
 		},
 	}
 	c.Flags().Uint64Var(&after, "after", 0,
-		"show only events after this Raft log `index`; the cluster keeps the newest 512")
+		"show only events after the one with this `number`; the site keeps the newest 512")
 	c.Flags().BoolVar(&follow, "follow", false, "print new events until interrupted")
+	c.AddCommand(v.auditCommand(), v.recordsCommand(), v.exportRecordsCommand())
 	return c
 }
 
@@ -193,7 +194,7 @@ func (v *Runner) followEvents(ctx context.Context, after uint64) error {
 		}
 		for _, e := range list {
 			after = max(after, e.Index)
-			if err := v.Answer("events", "event", e, func() { output.PrintEvent(v.Screen, e) }); err != nil {
+			if err := v.Answer("history", "event", e, func() { output.PrintEvent(v.Screen, e) }); err != nil {
 				return err
 			}
 		}

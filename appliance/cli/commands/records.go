@@ -14,65 +14,54 @@ import (
 )
 
 func (v *Runner) recordsCommand() *cobra.Command {
-	newest := 20
-	list := func(c *cobra.Command, _ []string) error {
-		return v.withRecords(c.Context(), api.RecordsRequest{Limit: newest},
-			func(_ []audit.Envelope, list []audit.Record) error {
-				return v.Answer("records", "records", list, func() { output.PrintRecords(v.Screen, list) })
-			})
-	}
+	limit := 20
 	c := &cobra.Command{
-		Use:   "records",
-		Short: "list the signed records of moves, drains, failovers and drills",
-		Args:  NoArgs,
-		RunE:  list,
-	}
-	c.Flags().IntVar(&newest, "limit", newest, "maximum number of records; 0 means as many as fit into one response")
-	c.AddCommand(
-		&cobra.Command{
-			Use:   "show [ID]",
-			Short: "show a record; without ID, the newest record",
-			Args:  AtMost("ID"),
-			RunE: func(c *cobra.Command, args []string) error {
-				return v.withRecords(c.Context(), oneRecord(args), func(_ []audit.Envelope, list []audit.Record) error {
-					if len(list) == 0 {
-						return api.Refusef("not-found", "there is no record yet")
-					}
-					return v.Answer("records", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
-				})
-			},
-		},
-		&cobra.Command{
-			Use:   "export [ID]",
-			Short: "export a signed record for `drill verify`; without ID, all records",
-			Args:  AtMost("ID"),
-			RunE: func(c *cobra.Command, args []string) error {
-				r := api.RecordsRequest{}
-				if len(args) == 1 {
-					r.ID = args[0]
+		Use:   "records [ID|last]",
+		Short: "list the signed records of moves, drains, failovers and drills, or show one",
+		Args:  AtMost("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return v.withRecords(c.Context(), selectRecords(args, limit), func(_ []audit.Envelope, list []audit.Record) error {
+				switch {
+				case len(args) == 0:
+					return v.Answer("history", "records", list, func() { output.PrintRecords(v.Screen, list) })
+				case len(list) == 0:
+					return api.Refusef("not-found", "there is no record yet")
 				}
-				return v.withRecords(c.Context(), r, func(list []audit.Envelope, _ []audit.Record) error {
-					for _, e := range list {
-						b, err := json.Marshal(e)
-						if err != nil {
-							return err
-						}
-						if _, err := fmt.Fprintf(v.Screen.Out, "%s\n", b); err != nil {
-							return fmt.Errorf("export records: %w", err)
-						}
-					}
-					return nil
-				})
-			},
-		})
+				return v.Answer("history", "record", list[0], func() { output.PrintRecord(v.Screen, list[0]) })
+			})
+		},
+	}
+	c.Flags().IntVar(&limit, "limit", limit, "maximum number of records; 0 means as many as fit into one response")
 	return c
 }
 
-func oneRecord(args []string) api.RecordsRequest {
-	if len(args) == 1 {
-		return api.RecordsRequest{ID: args[0]}
+func (v *Runner) exportRecordsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "export [ID|last]",
+		Short: "export a signed record for `drill verify`; without ID, all records",
+		Args:  AtMost("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return v.withRecords(c.Context(), selectRecords(args, 0), func(list []audit.Envelope, _ []audit.Record) error {
+				for _, e := range list {
+					if err := json.NewEncoder(v.Screen.Out).Encode(e); err != nil {
+						return fmt.Errorf("export records: %w", err)
+					}
+				}
+				return nil
+			})
+		},
 	}
-	return api.RecordsRequest{Limit: 1}
+}
+
+// selectRecords returns the request for the argument [ID|last]. Without an argument, it selects up to limit records.
+func selectRecords(args []string, limit int) api.RecordsRequest {
+	switch {
+	case len(args) == 0:
+		return api.RecordsRequest{Limit: limit}
+	case args[0] == "last":
+		return api.RecordsRequest{Limit: 1}
+	}
+	return api.RecordsRequest{ID: args[0]}
 }
 
 func (v *Runner) withRecords(
@@ -99,7 +88,7 @@ func (v *Runner) noteCommand() *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return Misuse("drill note: run `%sdrill note ID TEXT`; `%srecords` lists the IDs", v.Prefix, v.Prefix)
+				return Misuse("drill note: run `%sdrill note ID TEXT`; `%shistory records` lists the IDs", v.Prefix, v.Prefix)
 			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				a, err := api.AddNote.Call(ctx, b, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})

@@ -14,7 +14,7 @@ func TestDrillOutputAndExitStatus(t *testing.T) {
 		out    string
 		status int
 	}{
-		{"drill move main1", `drill {"kind":"move","target":"main1"}`, "records show host-a-abcd-1", Done},
+		{"drill move main1", `drill {"kind":"move","target":"main1"}`, "history records host-a-abcd-1", Done},
 		{"drill move main2 --reason yearly", `drill {"kind":"move","target":"main2","reason":"yearly"}`,
 			"the drill failed", Failed},
 		{"drill power host-a --force --dry-run", `drill {"kind":"power","target":"host-a","force":true,"dry_run":true}`,
@@ -23,7 +23,10 @@ func TestDrillOutputAndExitStatus(t *testing.T) {
 			"requested by anna", Done},
 		{"drill note host-a-abcd-1 the cable was loose", `note {"id":"host-a-abcd-1","text":"the cable was loose"}`,
 			"noted", Done},
-		{"records", `records {"limit":20}`, "RECORD", Done},
+		{"history records", `records {"limit":20}`, "RECORD", Done},
+		{"history records last", `records {"limit":1}`, "", Refused},
+		{"history records host-a-abcd-1", `records {"id":"host-a-abcd-1"}`, "", Refused},
+		{"history export", `records {}`, "", Done},
 	} {
 		f := &apitest.Daemon{}
 		out, errs, status := enterLine(f, strings.Fields(c.words)...)

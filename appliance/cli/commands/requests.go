@@ -274,7 +274,7 @@ func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.P
 	}
 	if err = errors.Join(err, printErr); err != nil {
 		return fmt.Errorf("the request is still being carried out, but its progress is unavailable (see "+
-			"`%sevents`): %w", v.Prefix, err)
+			"`%shistory`): %w", v.Prefix, err)
 	}
 	outcome, err := f.End()
 	switch {
@@ -290,7 +290,7 @@ func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.P
 
 // interruptedText returns the message for a user who interrupts the command: the operation itself continues.
 func (v *Runner) interruptedText(r api.ProgressRequest) string {
-	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%sevents`", v.Prefix)
+	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%shistory`", v.Prefix)
 	if r.Prepare {
 		return text + fmt.Sprintf("; `%scancel %s` withdraws the preparation", v.Prefix, r.Host)
 	}

@@ -36,14 +36,14 @@ func (g Group) Of(list ...*cobra.Command) []*cobra.Command {
 // commands returns the commands that need only a connection to a daemon.
 func (v *Runner) commands() []*cobra.Command {
 	return slices.Concat(
-		Observe.Of(v.statusCommand(), v.guestsCommand(), v.eventsCommand(), v.explainCommand(), v.adviseCommand(),
+		Observe.Of(v.statusCommand(), v.guestsCommand(), v.historyCommand(), v.explainCommand(), v.adviseCommand(),
 			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),
 		Alarms.Of(v.alarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand()),
 		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.resetEstimatesCommand(),
 			v.confirmOffCommand()),
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
-		Prove.Of(v.drillCommand(), v.recordsCommand(), v.auditCommand(), v.latencyCommand()),
+		Prove.Of(v.drillCommand(), v.latencyCommand()),
 		Backups.Of(v.BackupCommand(nil)),
 		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.tokenCommand(), v.pkiCommand(),
 			v.userCommand(), v.sessionsCommand(), v.webCommand()),

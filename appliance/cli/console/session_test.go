@@ -109,11 +109,11 @@ func TestCtrlCDoesNotCancelMove(t *testing.T) {
 	p.expect("sending memory")
 	p.enter("ignored ahead\r\x03")
 	if got := p.expect(prompt); !strings.Contains(got,
-		"^C\r\nstopped following; the request is still being carried out, see `events`; "+
+		"^C\r\nstopped following; the request is still being carried out, see `history`; "+
 			"`cancel host-a` cancels the drain") {
 		t.Errorf("after Ctrl-C = %q; want a notice that the drain continues", got)
 	}
-	p.enter("events --follow\r")
+	p.enter("history --follow\r")
 	p.expect("main1-4")
 	p.enter("\x03")
 	p.expect(prompt)

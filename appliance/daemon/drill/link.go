@@ -70,7 +70,7 @@ func (d *drill) checkUndisturbed(ctx context.Context, before api.Guest) error {
 		return err
 	}
 	if g, _ := guest(s, before.Name); g.Owner != before.Owner || g.Epoch != before.Epoch {
-		return fmt.Errorf("guest %s was stopped, restarted or moved: see `bumpless events`", before.Name)
+		return fmt.Errorf("guest %s was stopped, restarted or moved: see `bumpless history`", before.Name)
 	}
 	return nil
 }

@@ -118,4 +118,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            {{ $labels.site }} has refused many logins or connections. Run `bumpless audit`.
+            {{ $labels.site }} has refused many logins or connections. Run `bumpless history audit`.

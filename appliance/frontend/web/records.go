@@ -95,7 +95,7 @@ func loadRecord(r *request) (any, error) {
 // exportTimeout bounds a download, which keeps up to api.MaxRecordsBytes in memory.
 const exportTimeout = 2 * time.Minute
 
-// exportRecords sends one signed record, or all, in the format of `records export`.
+// exportRecords sends one signed record, or all, in the format of `history export`.
 func exportRecords(w http.ResponseWriter, r *request) error {
 	id := r.FormValue("id")
 	if id != "" && !audit.ValidID(id) {

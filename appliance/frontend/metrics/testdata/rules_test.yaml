@@ -269,4 +269,4 @@ tests:
         exp_alerts:
           - exp_labels: {severity: "warning", site: "n"}
             exp_annotations:
-              summary: "n has refused many logins or connections. Run `bumpless audit`."
+              summary: "n has refused many logins or connections. Run `bumpless history audit`."

@@ -18,7 +18,7 @@ import (
 // awaitRecords waits until the site has a record of all that the listener has seen, and returns the records.
 func (s *story) awaitRecords() (exported []byte, records []audit.Record, err error) {
 	err = s.await("the last records to be signed", time.Second, func() (err error) {
-		if exported, err = s.quietly("records", "export"); err != nil {
+		if exported, err = s.quietly("history", "export"); err != nil {
 			return err
 		}
 		if records, err = parseRecords(exported); err != nil {
@@ -40,7 +40,7 @@ func (s *story) verifyRecords() error {
 		s.logf("the selected steps leave no records")
 		return nil
 	}
-	s.logf("$ bumpless records export > records.jsonl")
+	s.logf("$ bumpless history export > records.jsonl")
 	if err := os.WriteFile(s.site.Laptop("records.jsonl"), exported, 0o644); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *story) verifyRecords() error {
 	return errors.Join(errs...)
 }
 
-// parseRecords decodes the output of `bumpless records export`.
+// parseRecords decodes the output of `bumpless history export`.
 func parseRecords(exported []byte) (list []audit.Record, err error) {
 	for line := range bytes.Lines(exported) {
 		var e audit.Envelope

@@ -74,7 +74,7 @@ func (s *story) runSteps(steps []step) error {
 // diagnose prints the site's own view after a failure.
 func (s *story) diagnose() {
 	s.logf("the step has failed; the site reports:")
-	for _, command := range []string{"status", "events"} {
+	for _, command := range []string{"status", "history"} {
 		if err := s.do(command); err != nil {
 			s.logf("%v", err)
 		}

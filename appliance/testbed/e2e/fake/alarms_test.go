@@ -70,7 +70,7 @@ func TestE2EFailoverAlarmStaysUntilAcknowledged(t *testing.T) {
 	c.allList(threeHosts, host)
 	c.expect(host, hostB, "ack", "--all")
 	c.allList(threeHosts)
-	c.expect("alarm "+guest+" was acknowledged", hostA, "events")
+	c.expect("alarm "+guest+" was acknowledged", hostA, "history")
 }
 
 // Monitoring in the control centre sees only the exit status and the events.

@@ -15,11 +15,11 @@ import (
 	. "bumpless/appliance/testbed"
 )
 
-// audit runs `bumpless audit --json` on a host as the user sam, and returns its result and its exit status.
+// audit runs `bumpless history audit --json` on a host as the user sam, and returns its result and its exit status.
 func (c *fakeCluster) audit(host string, args ...string) (api.SiteTrail, int) {
 	c.t.Helper()
 	var out strings.Builder
-	status := commands.Run(within(c.t), c.as("sam", host), &out, append([]string{"audit", "--json"}, args...))
+	status := commands.Run(within(c.t), c.as("sam", host), &out, append([]string{"history", "audit", "--json"}, args...))
 	var line struct{ Audit api.SiteTrail }
 	if err := json.Unmarshal([]byte(out.String()), &line); err != nil {
 		c.t.Fatalf("audit %v printed %q: %v", args, &out, err)
@@ -104,7 +104,7 @@ func TestE2EAnOperatorCannotWipeOutWhoStoppedAGuest(t *testing.T) {
 	if count != 256 || len(drains.Entries) > 64 {
 		t.Errorf("%d entries count %d drains; want a few entries that count 256", len(drains.Entries), count)
 	}
-	all := c.expect("host-a: the chain is intact", hostA, "audit", "--limit", "0")
+	all := c.expect("host-a: the chain is intact", hostA, "history", "audit", "--limit", "0")
 	if strings.Contains(all, "D2Dung") || !strings.Contains(all, "users[olga].password: (hidden) -> (hidden)") {
 		t.Errorf("the trail must show that a password has changed, and no hash:\n%s", all)
 	}

@@ -89,7 +89,7 @@ func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 		t.Errorf("the drill ends with %v, the verdict %q and %s; want it failed and not measured:\n%s", err, r.Verdict,
 			r.Limits[0], out)
 	}
-	exported := c.file("records.jsonl", c.expect("payload", hostB, "records", "export"))
+	exported := c.file("records.jsonl", c.expect("payload", hostB, "history", "export"))
 	c.expect("verdicts: 1 passed, 1 failed", hostB, "drill", "verify", exported)
 }
 

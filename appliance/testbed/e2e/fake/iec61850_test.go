@@ -155,7 +155,7 @@ func TestE2ELongAGatewaySeesAlarmsAndDrainsAServer(t *testing.T) {
 	must(t, g.Operate(g.Domain+drain, true, 2*time.Minute))
 	c.awaitPoint(plain, "HostGGIO1.Ind3", true)
 	must(t, g.Operate(g.Domain+drain, false, time.Minute))
-	c.expect("gateway@iec61850", hostA, "audit")
+	c.expect("gateway@iec61850", hostA, "history", "audit")
 
 	for i, g := range []*station.Gateway{g, plain} {
 		texts, err := g.Decode(t.Context(), filepath.Join(c.Options().Dir, fmt.Sprint(i, ".pcap")))

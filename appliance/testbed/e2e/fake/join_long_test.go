@@ -102,7 +102,7 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 	if err := download(created.Tokens[0].Text); err == nil || strings.Contains(err.Error(), "token") {
 		t.Errorf("a download with a valid token = %v; want it to fail only for the missing bundle", err)
 	}
-	if out, err := c.bumpless(hostA, "audit"); err != nil || !strings.Contains(out, "unknown-token") {
+	if out, err := c.bumpless(hostA, "history", "audit"); err != nil || !strings.Contains(out, "unknown-token") {
 		t.Errorf("audit = %s, %v; want the refused token", out, err)
 	}
 

@@ -37,7 +37,7 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 	}
 	c.expect("would reset the estimates", hostA, "reset-estimates", "prot2", "--dry-run")
 	c.expect("reset the estimates for moves of guest prot2", hostB, "reset-estimates", "prot2")
-	c.expect("the estimates for moves of guest prot2 are reset", hostB, "events")
+	c.expect("the estimates for moves of guest prot2 are reset", hostB, "history")
 
 	shareHost := func(value string) {
 		c.changeSiteFile(func(text string) string {

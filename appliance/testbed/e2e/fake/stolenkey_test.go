@@ -178,7 +178,7 @@ func (c *fakeCluster) serverIsNamedInEvents() {
 	c.t.Helper()
 	c.proposeAsAlice(hostB, replicated.Command{RevokeCertificate: &replicated.RevokeCertificate{Serial: "abc"}})
 	e2e.WaitFor(c.t, "the event", func() bool { return len(c.trail("certificate abc revoked")) > 2 })
-	c.expect("alice (ENGINEER) via host-b", hostA, "events")
+	c.expect("alice (ENGINEER) via host-b", hostA, "history")
 }
 
 func (c *fakeCluster) serverWritesOnlyBelowDiskDirs() {

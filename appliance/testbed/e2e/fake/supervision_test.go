@@ -127,7 +127,7 @@ func TestE2EProtectionThatNeverPublishesIsAnAlarm(t *testing.T) {
 	c.changeSiteFile(func(site string) string { return site + "    boot_timeout_s: 1\n" })
 	c.everyHostShows(api.GroupDegraded, "silent", api.AlarmGuestSilent)
 	c.awaitEvent(replicated.EventGuestSilent, "")
-	for _, command := range []string{"status", "events"} {
+	for _, command := range []string{"status", "history"} {
 		if out, _ := c.cli(hostA, command); !strings.Contains(out, FakeRef(2)+" is lost") {
 			t.Errorf("`bumpless %s` does not report that the GOOSE stream of prot2 is lost:\n%s", command, out)
 		}

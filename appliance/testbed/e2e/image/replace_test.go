@@ -123,7 +123,7 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 	eventuallyAt(t, newcomer, "host-a> ", "status", "s left")
 	eventuallyAt(t, partner, prompt, "status", "host-a   server   in-service  yes")
 	passed("it has a lease, and votes")
-	if output, err := partner.Command(prompt, "events", patience); !strings.Contains(output,
+	if output, err := partner.Command(prompt, "history", patience); !strings.Contains(output,
 		"the machine of host host-a is retired") {
 		t.Errorf("events: %s, %v; want the replacement", output, err)
 	}

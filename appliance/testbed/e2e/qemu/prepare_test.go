@@ -65,5 +65,5 @@ func TestE2EAPreparedDrainMovesItsGuestsFromStandbys(t *testing.T) {
 		}
 		moves = append(moves, "move="+g.Standby.Report.ID)
 	}
-	expect("events", moves...)
+	expect("history", moves...)
 }

@@ -41,7 +41,7 @@ func (l *diskLab) moveWith(act func() error) {
 // replicaNeverFellBehind checks that the cluster has not seen the replica leave the state "in sync".
 func (l *diskLab) replicaNeverFellBehind() {
 	l.t.Helper()
-	if out := l.do(hostA, "events"); strings.Contains(out, "no longer in sync") {
+	if out := l.do(hostA, "history"); strings.Contains(out, "no longer in sync") {
 		l.t.Error("the replica was out of sync; want it in sync throughout")
 	}
 }
@@ -119,7 +119,7 @@ func TestE2EReplicaOutlivesMovesThatDoNotSucceed(t *testing.T) {
 	} {
 		l.moveWith(c.act)
 		l.await(hostA, "vm", "runs, and its move has ended", labRuns)
-		if !regexp.MustCompile("host-b: (" + c.outcome + ")").MatchString(l.do(hostA, "events")) {
+		if !regexp.MustCompile("host-b: (" + c.outcome + ")").MatchString(l.do(hostA, "history")) {
 			t.Fatalf("no move has ended as %s", c.outcome)
 		}
 		l.wrote(hostA, "vm", int64(i+1)<<20, 0x22)
@@ -185,7 +185,7 @@ func TestE2EEvacuationDoesNotReadTheFailingDisk(t *testing.T) {
 	if !l.reads(hostB, "vm", 0, 0x22) || !l.reads(hostB, "vm", 15<<20, 0x11) {
 		t.Error("the guest has lost data")
 	}
-	if !strings.Contains(l.do(hostB, "events"), "host-b: moved") {
+	if !strings.Contains(l.do(hostB, "history"), "host-b: moved") {
 		t.Error("the guest was restarted; want it moved")
 	}
 }

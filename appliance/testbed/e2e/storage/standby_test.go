@@ -27,7 +27,7 @@ func (l *diskLab) movedFrom(standby, to string) {
 	l.t.Helper()
 	l.do(to, "move", "vm", to)
 	l.await(to, "vm", "runs", labRuns)
-	if events := l.do(to, "events"); !strings.Contains(events, "move "+standby+" ") {
+	if events := l.do(to, "history"); !strings.Contains(events, "move "+standby+" ") {
 		l.t.Fatalf("no move has taken standby %s over:\n%s", standby, events)
 	}
 }

@@ -1,7 +1,9 @@
 package recorder
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,213 +35,141 @@ type event struct {
 	from          uint64            // Raft index of the first entry about the event
 	move          replicated.Move   // set for a move
 	moves         []replicated.Move // for a drain, the moves that have stopped a guest
-	start         replicated.Event  // for a start without a quorum, the host's report
-	to, lostHost  string            // for a failover, the guest's new host and its failed host
+	start         replicated.Event  // for a failover or a start without a quorum, the log's event
+	emptied       bool              // for a drain, false if it was taken back
 }
 
-// watch detects events by comparing successive cluster states.
+// watch follows the events of the Raft log, and finds those that need a record.
 type watch struct {
-	begun bool
-	index uint64                      // State.Index of the previous update
-	last  time.Duration               // time of the previous update
-	past  map[string]bool             // moves that have already finished
-	moves map[string]beginning        // by move
-	empty map[string]beginning        // hosts that are being drained
-	runs  map[string]replicated.Guest // each guest as it was when it last ran
-}
-
-type beginning struct {
-	since  time.Duration
-	at     time.Duration
-	index  uint64
-	before []audit.Place
-	// These fields are set for a drain. guests lists the guests on the drained host, and override is the latest use of
-	// --force for that drain.
-	guests   []string
-	override *replicated.Override
-	moves    []replicated.Move // the finished moves that have stopped one of those guests
+	index  uint64            // State.Index of the previous update
+	last   time.Duration     // time of the previous update
+	moves  map[string]event  // the moves in progress, by ID
+	drains map[string]*event // the drains in progress, by host
+	hostOf map[string]string // where each guest that should run has last run
 }
 
 // update returns the events that have finished since the previous state. The first state produces no events, except
 // for starts without a quorum: after a blackout, no daemon may have seen the state before such a start was reported.
 func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
-	if !w.begun {
-		w.last = now
-		w.past, w.runs = map[string]bool{}, map[string]replicated.Guest{}
-		w.moves, w.empty = map[string]beginning{}, map[string]beginning{}
+	if w.index == 0 {
+		w.begin(s, now)
 	}
-	for _, m := range s.Moves {
-		if _, known := w.moves[m.ID]; !known {
-			w.moves[m.ID] = beginning{since: w.last, at: now, index: m.Index, before: places(s)}
-		}
-	}
-	list = slices.Concat(w.ended(s, now), w.drained(s, now), w.restarted(s, now), w.forced(s, now))
-	if !w.begun {
-		list = nil
-	}
-	list = append(list, w.adopted(s, now)...)
-	for i := range list {
-		list[i].index, list[i].after = s.Index, places(s)
-		for _, x := range s.Events { // the same state may already contain a later command
-			if x.Kind == replicated.EventMoveFinished && x.Move == list[i].move.ID {
-				list[i].index = x.Index
-			}
-		}
-	}
-	w.begun, w.index, w.last = s.Index > 0, s.Index, now
-	return list
-}
-
-func (w *watch) ended(s replicated.State, now time.Duration) (list []event) {
-	past := map[string]bool{}
-	for _, m := range s.PastMoves {
-		past[m.ID] = true
-		if w.past[m.ID] {
+	for _, logged := range s.Events {
+		if logged.Index <= w.index || w.index == 0 && logged.Kind != replicated.EventGuestAdopted {
 			continue
 		}
-		b, seen := w.moves[m.ID]
-		if !seen { // the move started and finished between two polls
-			b = beginning{since: w.last, at: now, index: m.Index, before: places(s)}
-		}
-		kind := audit.Move
-		if m.Cause == plan.CauseEvacuation {
-			kind = audit.Evacuation
-		}
-		list = append(list, event{
-			key:      "move " + m.ID,
-			kind:     kind,
-			since:    b.since,
-			began:    b.at,
-			ended:    now,
-			by:       m.By,
-			override: m.Override,
-			cause:    m.Cause,
-			reason:   m.Reason,
-			guests:   []string{m.Guest},
-			hosts:    []string{m.From, m.To},
-			before:   b.before,
-			from:     b.index,
-			move:     m,
-		})
-		delete(w.moves, m.ID)
-		for host, drain := range w.empty {
-			if stopped(m) && slices.Contains(drain.guests, m.Guest) {
-				drain.moves = append(drain.moves, m)
-				w.empty[host] = drain
-			}
+		if e := w.follow(s, logged, now); e.key != "" {
+			e.ended, e.index, e.after = now, logged.Index, places(s)
+			list = append(list, e)
 		}
 	}
-	w.past = past
+	for host, drain := range w.drains {
+		if drain.override = s.Hosts[host].Override; s.Hosts[host].Service != replicated.Draining {
+			delete(w.drains, host) // the log no longer has the event of its end
+		}
+	}
+	w.locateGuests(s)
+	w.index, w.last = s.Index, now
 	return list
 }
 
-// stopped reports whether the finished move m may have stopped its guest.
-func stopped(m replicated.Move) bool { return m.Outcome != replicated.Refused }
-
-func (w *watch) drained(s replicated.State, now time.Duration) (list []event) {
+// begin takes up the moves and drains that are in progress in the first state.
+func (w *watch) begin(s replicated.State, now time.Duration) {
+	*w = watch{last: now, moves: map[string]event{}, drains: map[string]*event{}, hostOf: map[string]string{}}
+	w.locateGuests(s)
+	for _, m := range s.Moves {
+		w.follow(s, replicated.Event{Kind: replicated.EventMoveBegun, Move: m.ID}, now)
+	}
 	for name, h := range s.Hosts {
-		b, draining := w.empty[name]
-		switch {
-		case h.Service == replicated.Draining && !draining:
-			b = beginning{since: w.last, at: now, index: s.Index, before: places(s)}
-			for _, g := range s.Guests {
-				if g.Owner == name {
-					b.guests = append(b.guests, g.Name)
-				}
-			}
-			slices.Sort(b.guests)
-			fallthrough
-		case h.Service == replicated.Draining:
-			b.override = h.Override
-			w.empty[name] = b
-		case h.Service != replicated.Draining && draining:
-			delete(w.empty, name)
-			list = append(list, event{
-				key:      fmt.Sprintf("drain %s %d", name, h.By.AtMs),
-				kind:     audit.Drain,
-				since:    b.since,
-				began:    b.at,
-				ended:    now,
-				by:       h.By,
-				override: b.override,
-				guests:   b.guests,
-				hosts:    []string{name},
-				before:   b.before,
-				from:     b.index,
-				moves:    b.moves,
-				to:       string(h.Service),
-			})
+		if h.Service == replicated.Draining {
+			w.follow(s, replicated.Event{Kind: replicated.EventHostDraining, Index: s.Index, By: h.By, Host: name}, now)
 		}
 	}
-	return list
 }
 
-// restarted returns an event for each guest that was started again after the unplanned loss of its instance. It omits
-// restarts that a user requested, and the restarts of a drill, which writes its own audit record.
-func (w *watch) restarted(s replicated.State, now time.Duration) (list []event) {
+func (w *watch) locateGuests(s replicated.State) {
 	for name, g := range s.Guests {
-		was, ran := w.runs[name]
-		switch {
-		case !g.WantRunning:
-			delete(w.runs, name)
-		case g.Owner == "": // the guest has lost its instance, and no new one has been started yet
-		default:
-			w.runs[name] = g
-			if ran && g.Instance != was.Instance && g.LastMove == "" && g.StartCause.Unplanned() {
-				list = append(list, event{
-					key:      fmt.Sprintf("start %s %d", name, g.Instance),
-					kind:     audit.Failover,
-					cause:    g.StartCause,
-					since:    w.last,
-					began:    now,
-					ended:    now,
-					guests:   []string{name},
-					hosts:    []string{was.Owner},
-					before:   []audit.Place{{Guest: name, Host: was.Owner}},
-					from:     g.InstanceIndex,
-					lostHost: was.Owner,
-					to:       g.Owner,
-				})
+		w.hostOf[name] = cmp.Or(g.Owner, w.hostOf[name])
+	}
+	maps.DeleteFunc(w.hostOf, func(guest, _ string) bool { return !s.Guests[guest].WantRunning })
+}
+
+// follow handles one event of the log. The result has a key if that event ends something that needs a record.
+func (w *watch) follow(s replicated.State, logged replicated.Event, now time.Duration) event {
+	e := event{since: w.last, began: now, from: logged.Index, by: logged.By, cause: logged.Cause}
+	switch logged.Kind {
+	case replicated.EventMoveBegun:
+		e.before = w.placesBefore(s)
+		w.moves[logged.Move] = e
+	case replicated.EventMoveFinished:
+		if begun, known := w.moves[logged.Move]; known {
+			e = begun
+		}
+		delete(w.moves, logged.Move)
+		if m, known := s.FindMove(logged.Move); known {
+			return w.endMove(e, m)
+		}
+	case replicated.EventHostDraining:
+		e.kind, e.hosts, e.before = audit.Drain, []string{logged.Host}, w.placesBefore(s)
+		for _, p := range e.before {
+			if p.Host == logged.Host {
+				e.guests = append(e.guests, p.Guest)
 			}
 		}
+		w.drains[logged.Host] = cmp.Or(w.drains[logged.Host], &e) // a repeated request continues the drain
+	case replicated.EventHostDrained, replicated.EventHostResumed:
+		if drain := w.drains[logged.Host]; drain != nil && len(drain.guests) > 0 {
+			e = *drain
+			e.key = fmt.Sprintf("drain %s %d %d", logged.Host, logged.Index, logged.By.AtMs)
+			e.emptied = logged.Kind == replicated.EventHostDrained
+		}
+		delete(w.drains, logged.Host)
+	case replicated.EventStopRequested:
+		delete(w.hostOf, logged.Guest)
+	case replicated.EventGuestAssigned:
+		// A drill writes its own record, and an instance that is already gone cannot be measured.
+		g, lost := s.Guests[logged.Guest], w.hostOf[logged.Guest]
+		if logged.Cause.Unplanned() && lost != "" && g.WantRunning && g.InstanceIndex == logged.Index {
+			e.key, e.kind, e.by = fmt.Sprintf("start %s %d", g.Name, g.Instance), audit.Failover, replicated.Requester{}
+			e.guests, e.hosts, e.start = []string{g.Name}, []string{lost}, logged
+			e.before = []audit.Place{{Guest: g.Name, Host: lost}}
+		}
+		w.hostOf[logged.Guest] = logged.Host
+	case replicated.EventGuestAdopted:
+		e.key = fmt.Sprintf("adopt %s %d %d", logged.Guest, logged.Index, logged.By.AtMs)
+		e.kind, e.hosts, e.start = audit.Start, []string{logged.Host}, logged
+	case replicated.EventGateForced:
+		e.key, e.kind = fmt.Sprintf("forced %d", logged.Index), audit.Forced
+		e.override = &replicated.Override{By: logged.By, Text: logged.Text}
 	}
-	return list
+	return e
 }
 
-// adopted returns an event for each start without a quorum that a host has reported.
-func (w *watch) adopted(s replicated.State, now time.Duration) (list []event) {
-	for _, e := range s.Events {
-		if e.Kind == replicated.EventGuestAdopted && e.Index > w.index {
-			list = append(list, event{
-				key:   fmt.Sprintf("adopt %s %d %d", e.Guest, e.Index, e.By.AtMs),
-				kind:  audit.Start,
-				since: now,
-				began: now,
-				ended: now,
-				by:    e.By,
-				cause: e.Cause,
-				hosts: []string{e.Host},
-				start: e,
-			})
+// endMove completes e with the finished move m, and adds m to the drains of its guest.
+func (w *watch) endMove(e event, m replicated.Move) event {
+	e.key, e.kind, e.move, e.from = "move "+m.ID, audit.Move, m, m.Index
+	e.by, e.override, e.cause, e.reason = m.By, m.Override, m.Cause, m.Reason
+	e.guests, e.hosts = []string{m.Guest}, []string{m.From, m.To}
+	if m.Cause == plan.CauseEvacuation {
+		e.kind = audit.Evacuation
+	}
+	if m.Outcome == replicated.Moved {
+		w.hostOf[m.Guest] = m.To
+	}
+	for _, drain := range w.drains {
+		if m.Outcome != replicated.Refused && slices.Contains(drain.guests, m.Guest) {
+			drain.moves, drain.override = append(drain.moves, m), cmp.Or(drain.override, m.Override)
 		}
 	}
-	return list
+	return e
 }
 
-// forced returns an event for each command in which a user passed --force to interrupt a guest although no redundant
-// partner could take over.
-func (w *watch) forced(s replicated.State, now time.Duration) (list []event) {
-	for _, e := range s.Events {
-		if e.Kind == replicated.EventGateForced && e.Index > w.index {
-			list = append(list, event{
-				key:      fmt.Sprintf("forced %d", e.Index),
-				kind:     audit.Forced,
-				since:    now,
-				began:    now,
-				ended:    now,
-				by:       e.By,
-				override: &replicated.Override{By: e.By, Text: e.Text},
-			})
+// placesBefore is like places, but leaves out the effect of those events in s that w has not followed yet.
+func (w *watch) placesBefore(s replicated.State) []audit.Place {
+	list := places(s)
+	for i, p := range list {
+		if p.Host != "" {
+			list[i].Host = w.hostOf[p.Guest]
 		}
 	}
 	return list

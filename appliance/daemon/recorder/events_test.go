@@ -27,7 +27,14 @@ func site(index uint64, host string, epoch uint64, change ...func(*replicated.St
 	return s
 }
 
+// note adds an event of the newest command to s.
+func note(s *replicated.State, e replicated.Event) {
+	e.Index, e.By.AtMs = s.Index, 7
+	s.Events = append(s.Events, e)
+}
+
 func moving(s *replicated.State) {
+	note(s, replicated.Event{Kind: replicated.EventMoveBegun, Move: "g-2"})
 	s.Moves["g"] = replicated.Move{ID: "g-2", Guest: "g", From: "a", To: "b", Index: 5}
 }
 
@@ -47,6 +54,7 @@ func moved(cause plan.Cause) func(*replicated.State) {
 		}
 		g := s.Guests["g"]
 		g.LastMove = "g-2"
+		note(s, replicated.Event{Kind: replicated.EventMoveFinished, Move: "g-2"})
 		s.Guests["g"] = g
 	}
 }
@@ -54,7 +62,8 @@ func moved(cause plan.Cause) func(*replicated.State) {
 func started(cause plan.Cause) func(*replicated.State) {
 	return func(s *replicated.State) {
 		g := s.Guests["g"]
-		g.StartCause = cause
+		g.StartCause, g.InstanceIndex = cause, s.Index
+		note(s, replicated.Event{Kind: replicated.EventGuestAssigned, Guest: "g", Host: g.Owner, Cause: cause})
 		s.Guests["g"] = g
 	}
 }
@@ -62,6 +71,11 @@ func started(cause plan.Cause) func(*replicated.State) {
 func serves(service replicated.Service) func(*replicated.State) {
 	return func(s *replicated.State) {
 		s.Hosts["a"] = replicated.Host{Name: "a", Service: service, By: replicated.Requester{AtMs: 7}}
+		kind := replicated.EventHostDrained
+		if service == replicated.Draining {
+			kind = replicated.EventHostDraining
+		}
+		note(s, replicated.Event{Kind: kind, Host: "a"})
 	}
 }
 
@@ -85,7 +99,8 @@ func TestWatchDetectsEvents(t *testing.T) {
 		{"an evacuation", []replicated.State{site(4, "a", 1), site(6, "b", 2, moved(plan.CauseEvacuation))},
 			[]string{"evacuation: move g-2"}},
 		{"a move before the daemon started",
-			[]replicated.State{site(6, "b", 2, moved(plan.CauseUser)), site(7, "b", 2, moved(plan.CauseUser))}, nil},
+			[]replicated.State{site(6, "b", 2, moved(plan.CauseUser)),
+				site(6, "b", 2, moved(plan.CauseUser), func(s *replicated.State) { s.Index++ })}, nil},
 		{
 			"a drain",
 			[]replicated.State{
@@ -93,8 +108,16 @@ func TestWatchDetectsEvents(t *testing.T) {
 				site(5, "a", 1, serves(replicated.Draining)),
 				site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance)),
 			},
-			[]string{"move: move g-2", "drain: drain a 7"},
+			[]string{"move: move g-2", "drain: drain a 6 7"},
 		},
+		{"a drain between two polls", []replicated.State{site(4, "a", 1),
+			site(6, "b", 2, serves(replicated.Draining), moved(plan.CauseDrain), serves(replicated.Maintenance))},
+			[]string{"move: move g-2", "drain: drain a 6 7"}},
+		{"a drain that began before the daemon", []replicated.State{site(5, "a", 1, serves(replicated.Draining)),
+			site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance))},
+			[]string{"move: move g-2", "drain: drain a 6 7"}},
+		{"a drain of an empty host", []replicated.State{site(4, "b", 1),
+			site(6, "a", 2, serves(replicated.Draining), serves(replicated.Maintenance), started(plan.CauseUser))}, nil},
 		{"a failover",
 			[]replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2, started(plan.CauseFailover))},
 			[]string{"failover: start g 2"}},

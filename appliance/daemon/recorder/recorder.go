@@ -181,21 +181,21 @@ func (r *Recorder) drainDraft(ctx context.Context, d *audit.Draft, e event) {
 		d.Stops = append(d.Stops, audit.StopOf(m.Guest, m.ID, r.progressOf(ctx, m.ID).figures))
 	}
 	d.Text = "host " + e.hosts[0] + " is taken out of service"
-	for _, p := range places(r.Loop.State()) { // the audit record marks the guests' new hosts as involved in the event
+	for _, p := range places(r.Loop.State()) { // the record names the guests' new hosts as involved in the event
 		if slices.Contains(e.guests, p.Guest) && !slices.Contains(d.UnderTest, p.Host) {
 			d.UnderTest = append(d.UnderTest, p.Host)
 		}
 	}
 	d.Claim = "a host is taken out of service without interrupting a guest for longer than its budget"
-	if d.Outcome = audit.OutcomeEmptied; e.to != string(replicated.Maintenance) {
-		d.Outcome, d.OutcomeReason = "taken-back", "the host is "+e.to+" again"
+	if d.Outcome = audit.OutcomeEmptied; !e.emptied {
+		d.Outcome, d.OutcomeReason = "taken-back", "the host is in service again"
 	}
 }
 
 // failoverDraft completes the record of a failover. It waits until the guest has booted and sends frames again.
 func (r *Recorder) failoverDraft(ctx context.Context, d *audit.Draft, e event) {
 	guest := e.guests[0]
-	d.Text = fmt.Sprintf("guest %s is restarted on %s: its instance on %s was lost", guest, e.to, e.lostHost)
+	d.Text = fmt.Sprintf("guest %s is restarted on %s: its instance on %s was lost", guest, e.start.Host, e.hosts[0])
 	d.Claim = "a guest whose instance is lost is restarted, and never runs twice"
 	d.Limits = audit.RestartedWithin(guest, 0)
 	g, _ := r.Config.Current().Guest(guest)

@@ -7,7 +7,7 @@
 //	read.go     searching and verifying
 //
 // Entries are numbered from 1, and each contains the hash of its predecessor. Adding an entry never waits for the disk
-// and never fails. No entry is deleted before it is Retention old.
+// and never fails. No entry is deleted before it is Retention old, except in a trail from OpenRing.
 package trail
 
 import (
@@ -33,10 +33,11 @@ const (
 	Configuration Category = "configuration" // a change of the configuration
 	System        Category = "system"        // something that a host did by itself
 	Audit         Category = "audit"         // an event of the trail itself
+	Alarm         Category = "alarm"         // a change of an alarm; these entries have a chain of their own
 )
 
 // Categories lists all categories.
-var Categories = []Category{Access, Command, Backup, Configuration, System, Audit}
+var Categories = []Category{Access, Command, Backup, Configuration, System, Audit, Alarm}
 
 // Result is the outcome of an action.
 type Result string
@@ -78,6 +79,8 @@ type Entry struct {
 	Details map[string]string `json:"details,omitempty"`
 	Changes []Change          `json:"changes,omitempty"`
 	Error   string            `json:"error,omitempty"`
+	// Data is the typed form of the event, in JSON, for the part of the daemon that has entered it.
+	Data string `json:"data,omitempty"`
 	// Count is set if the entry stands for several events. SinceMs is the time of the first, and the other fields
 	// describe the last.
 	Count   int   `json:"count,omitempty"`
@@ -110,6 +113,7 @@ const (
 	maxName    = 128
 	maxText    = 1024
 	maxValue   = 4096
+	maxData    = 16 << 10
 	maxDetails = 16
 	maxChanges = 4096 // further changes go into another entry
 	maxLine    = 256 << 10
@@ -127,6 +131,7 @@ func (e Entry) bounded() (parts []Entry) {
 	for _, s := range []*string{&e.Action, &e.User, &e.Role, &e.Origin, &e.Via} {
 		*s = clip(*s, maxName)
 	}
+	e.Data = clip(e.Data, maxData)
 	details, changes := e.Details, e.Changes
 	e.Error, e.Details, e.Changes = clip(e.Error, maxText), map[string]string{}, nil
 	for _, name := range slices.Sorted(maps.Keys(details)) {

@@ -202,14 +202,16 @@ func (t *Trail) expire() {
 		return
 	}
 	list, _, err := listFiles(t.files.dir)
-	if err != nil || len(list) < 2 || time.Since(list[0].modified) < Retention {
+	if err != nil || len(list) < 2 || !t.ring && time.Since(list[0].modified) < Retention {
 		return
 	}
-	t.Add(Entry{
-		Category: Audit, Action: actionExpire, Result: Done, User: t.host,
-		Details: map[string]string{keptFrom: strconv.FormatUint(list[1].first, 10)},
-	}, Source{Name: t.host, Trusted: true, Routine: true})
-	t.store()
+	if !t.ring {
+		t.Add(Entry{
+			Category: Audit, Action: actionExpire, Result: Done, User: t.host,
+			Details: map[string]string{keptFrom: strconv.FormatUint(list[1].first, 10)},
+		}, Source{Name: t.host, Trusted: true, Routine: true})
+		t.store()
+	}
 	if os.Remove(list[0].path) == nil {
 		t.mu.Lock()
 		t.bytes -= list[0].size

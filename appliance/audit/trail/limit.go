@@ -13,7 +13,7 @@ type Source struct {
 	Name string
 	// Trusted exempts the source's successful actions from the allowance. Set it for a source that equals root.
 	Trusted bool
-	// Routine marks an action that comes in bursts, such as a keystroke. Already its first repeat is counted.
+	// Routine is set for an action that comes in bursts, such as a keystroke. Already its first repeat is counted.
 	Routine bool
 }
 

@@ -159,7 +159,7 @@ func (t *Trail) Verify(ctx context.Context) (r Report, err error) {
 			r.Last = l.head()
 		}
 	}
-	if r.First > kept {
+	if r.First > kept && !t.ring {
 		problem("entries %d to %d are missing", kept, r.First-1)
 	}
 	if r.Last.Number < stored.Number {

@@ -20,6 +20,7 @@ const (
 type Trail struct {
 	host    string
 	files   files
+	ring    bool          // see OpenRing
 	wake    chan struct{} // wakes Run
 	reading chan struct{} // held while files are searched or deleted
 
@@ -44,6 +45,14 @@ func Open(dir, host string, capacity int64) *Trail {
 		wake:     make(chan struct{}, 1), reading: make(chan struct{}, 1), changed: make(chan struct{}),
 	}
 	t.err = t.load()
+	return t
+}
+
+// OpenRing is like Open, but the trail deletes its oldest entries, whatever their age, while it uses more than half of
+// its capacity. It is for events that must each have an entry, however fast they come.
+func OpenRing(dir, host string, capacity int64) *Trail {
+	t := Open(dir, host, capacity)
+	t.ring = true
 	return t
 }
 
@@ -89,14 +98,16 @@ func (t *Trail) Refusals() map[Category]uint64 {
 	return maps.Clone(t.refusals)
 }
 
-// Import enters an entry of another trail of this machine. That trail has applied the limits already.
-func (t *Trail) Import(e Entry) {
+// Import enters e with its own time and without an allowance, and returns its number. It is for a ring, and for the
+// entries of another trail of this machine, which has applied the limits already.
+func (t *Trail) Import(e Entry) uint64 {
 	e.Host = t.host
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, part := range e.bounded() {
 		t.push(part)
 	}
+	return t.last.Number
 }
 
 // push numbers e and queues it for the disk. t.mu must be held.
@@ -140,7 +151,9 @@ func (t *Trail) Run(ctx context.Context) {
 			t.expire()
 		case <-ctx.Done():
 		}
-		t.store()
+		if t.store(); t.ring {
+			t.expire()
+		}
 	}
 	t.endCounts(true)
 	t.store()
@@ -213,3 +226,6 @@ func (t *Trail) Status() Status {
 		Err: t.err, Flooded: slices.Sorted(maps.Keys(t.limiter.flooded)), Changed: t.changed,
 	}
 }
+
+// Host returns the name of the trail's host.
+func (t *Trail) Host() string { return t.host }

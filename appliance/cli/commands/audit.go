@@ -20,6 +20,7 @@ func (v *Runner) auditCommand() *cobra.Command {
 		Use:   "audit",
 		Short: "list who did what on every host, and verify the audit trails",
 		Long: "Lists the newest commands, logins, refusals and configuration changes, oldest first.\n" +
+			"With --category alarm, it lists the changes of alarms instead.\n" +
 			"The exit status is 1 if a trail is damaged or a host does not respond.\n" +
 			"It needs the role SECAUD, SECADM or ENGINEER.",
 		Args: NoArgs,
@@ -58,7 +59,7 @@ func (v *Runner) auditCommand() *cobra.Command {
 	f.StringVar(&r.Host, "on", "", "only the trail of this `host`")
 	f.StringVar(&r.Action, "action", "", "only the actions that contain this `text`, such as guest/stop")
 	f.StringVar((*string)(&r.Category), "category", "",
-		"only this `kind`: access, command, backup, configuration, system or audit")
+		"only this `kind`: access, command, backup, configuration, system, audit or alarm")
 	f.StringVar((*string)(&r.Result), "result", "",
 		"only this `outcome`: started, done, forwarded, cancelled, refused or failed")
 	f.StringVar(&since, "since", "", "only from this `time` on: an age such as 2h or 30d, a UTC date, or RFC 3339")

@@ -1,7 +1,7 @@
 // Package auditor runs a host's audit trail. The Mux enters the requests. The auditor enters the rest, and keeps the
 // trail:
 //
-//	auditor.go   the alarms, and the file that records how far each task has come
+//	auditor.go   the alarms, and the file that saves how far each task has come
 //	follow.go    changes of the configuration, this host's events, and the entries of an appliance's console
 //	check.go     searches, verification, and the newest entry of each host
 //
@@ -49,7 +49,9 @@ type Deps struct {
 type Auditor struct {
 	Deps
 	Trail *trail.Trail
-	path  string // of the progress
+	// AlarmTrail has the entries of the category trail.Alarm. Set it before the first request.
+	AlarmTrail *trail.Trail
+	path       string // of the progress
 
 	mu       sync.Mutex
 	progress progress

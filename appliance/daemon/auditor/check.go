@@ -73,17 +73,21 @@ func (a *Auditor) list(ctx context.Context, r api.AuditRequest) ([]api.HostTrail
 
 // search searches this host's trail.
 func (a *Auditor) search(ctx context.Context, r api.AuditRequest) (t api.HostTrail, err error) {
-	s := a.Trail.Status()
+	searched, verify := a.Trail, a.verify
+	if r.Category == trail.Alarm {
+		searched, verify = a.AlarmTrail, a.AlarmTrail.Verify
+	}
+	s := searched.Status()
 	t.Host, t.Bytes, t.Capacity = a.Self, s.Bytes, s.Capacity
 	if r.Before == 0 {
-		if t.Report, err = a.verify(ctx); err != nil {
+		if t.Report, err = verify(ctx); err != nil {
 			return t, err
 		}
 		if s.Err != nil {
 			t.Problems = append(t.Problems, fmt.Sprintf("new entries cannot be written: %v", s.Err))
 		}
 	}
-	t.Page, err = a.Trail.Search(ctx, r.Filter, r.Before, r.Limit)
+	t.Page, err = searched.Search(ctx, r.Filter, r.Before, r.Limit)
 	return t, err
 }
 

@@ -44,7 +44,7 @@ func stop(t *testing.T, o *Outbox) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	o.trail.Run(ctx)
-	must(t, o.save())
+	o.Run(ctx)
 }
 
 type reader struct {
@@ -65,7 +65,7 @@ func subscribe(t *testing.T, o *Outbox, address string) *reader {
 	return r
 }
 
-// rest reads until there are no more records, and returns a word for each.
+// rest reads until there are no more entries, and returns a word for each.
 func (r *reader) rest() string {
 	var words []string
 	for {
@@ -90,11 +90,11 @@ func (r *reader) rest() string {
 func (r *reader) want(when, want string) {
 	r.t.Helper()
 	if got := r.rest(); got != want {
-		r.t.Errorf("%s, the records are %.300q; want %q", when, got, want)
+		r.t.Errorf("%s, the entries are %.300q; want %q", when, got, want)
 	}
 }
 
-func TestEachChangeOfAnAlarmIsRecordedOnce(t *testing.T) {
+func TestEachChangeOfAnAlarmIsEnteredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := open(t.TempDir())
 		r := subscribe(t, o, "x")
@@ -123,7 +123,7 @@ func TestEachChangeOfAnAlarmIsRecordedOnce(t *testing.T) {
 	})
 }
 
-func TestUnconfirmedRecordsSurviveARestart(t *testing.T) {
+func TestUnconfirmedEntriesSurviveARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		o := open(dir)
@@ -137,10 +137,10 @@ func TestUnconfirmedRecordsSurviveARestart(t *testing.T) {
 		enter(o, "two")
 		r.want("before the restart", "raised:ends two")
 		stop(t, o)
-		journal, err := os.OpenFile(filepath.Join(dir, journalFile), os.O_WRONLY|os.O_APPEND, 0)
+		file, err := os.OpenFile(filepath.Join(dir, "alarms/000000000001.log"), os.O_WRONLY|os.O_APPEND, 0)
 		must(t, err)
-		fmt.Fprint(journal, `{"number":3,"at`) // a power cut
-		must(t, journal.Close())
+		fmt.Fprint(file, `{"number":3,"at`) // a power cut
+		must(t, file.Close())
 
 		o = open(dir)
 		r = subscribe(t, o, "x")
@@ -158,6 +158,12 @@ func TestUnconfirmedRecordsSurviveARestart(t *testing.T) {
 		o = open(dir)
 		enter(o, "renumbered")
 		subscribe(t, o, "x").want("after the loss of the trail", "raised:ends cleared:ends renumbered")
+
+		must(t, os.RemoveAll(filepath.Join(dir, "alarms")))
+		o = open(dir)
+		time.Sleep(settleTime)
+		o.Update(nil)
+		subscribe(t, o, "x").want("after the loss of the alarms' trail", "raised:stays cleared:stays")
 	})
 }
 
@@ -167,20 +173,30 @@ func TestAFloodOfAlarmsIsBoundedAndDisplacesNeitherAuditEntriesNorStandingAlarms
 		o := open(dir)
 		subscribe(t, o, "x")
 		enter(o, "login")
+		const keptChanges = 2000
+		ctx, cancel := context.WithCancel(t.Context())
+		go o.Run(ctx)
 		for i := range 3 * keptChanges {
-			if o.Update([]api.Alarm{alarm("stands"), alarm(fmt.Sprint(i))}); i%500 == 0 {
-				must(t, o.save())
+			a := alarm(fmt.Sprint(i))
+			a.Text = strings.Repeat("x", api.MaxAlarmText)
+			if o.Update([]api.Alarm{alarm("stands"), a}); i%100 == 0 {
+				synctest.Wait()
 			}
+		}
+		cancel()
+		synctest.Wait()
+		if r, err := o.Alarms.Verify(t.Context()); err != nil || len(r.Problems) > 0 {
+			t.Errorf("Verify() = %+v, %v; want an intact chain", r, err)
 		}
 		stop(t, o)
 		got := subscribe(t, open(dir), "x").rest()
-		if n := strings.Count(got, " "); n < keptChanges || n > 2*keptChanges+10 {
-			t.Errorf("%d records are kept; want %d to %d", n, keptChanges, 2*keptChanges)
+		if n := strings.Count(got, " "); n < keptChanges || o.Alarms.Status().Bytes > alarmTrailBytes/2 {
+			t.Errorf("%d entries are kept; want %d or more, in half of the capacity", n, keptChanges)
 		}
 		newest := fmt.Sprint("raised:", 3*keptChanges-1)
 		for _, want := range []string{"gap:alarms:2-", " raised:stands ", " login ", newest} {
 			if !strings.Contains(got, want) {
-				t.Errorf("the records lack %q: %.200s", want, got)
+				t.Errorf("the entries lack %q: %.200s", want, got)
 			}
 		}
 	})
@@ -206,13 +222,17 @@ func TestTheSystemLogIsFollowedThroughItsRotation(t *testing.T) {
 	})
 }
 
-func FuzzParseJournal(f *testing.F) {
-	f.Add(encode([]feed.Change{{Number: 1, State: feed.Raised, Alarm: alarm("x")}, {Number: 3, State: feed.Cleared}}))
+func FuzzOpen(f *testing.F) {
+	f.Add([]byte(`{"standing":[{"number":3,"state":"shelved"}],"alarms":{"number":9},"receivers":{"x":{"joined":7}}}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		j := parseJournal(text)
-		last := j.last()
-		if j.update([]api.Alarm{alarm("x")}, time.Now(), time.Hour); len(j.after(last)) != int(j.last()-last) {
-			t.Errorf("the changes after %d are %v", last, j.after(last))
+		changesIn([]trail.Line{{Entry: trail.Entry{Data: string(text)}}})
+		dir := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(dir, positionsFile), text, 0o600))
+		o := open(dir)
+		last := o.Alarms.Status().Last.Number
+		o.Update([]api.Alarm{alarm(dir)})
+		if b := o.batch(Subscription{}, 0, feed.Position{Alarm: last}); len(b.Alarms) != 1 {
+			t.Errorf("the changes after %d are %v; want the new alarm", last, b.Alarms)
 		}
 	})
 }
@@ -227,7 +247,7 @@ func FuzzServe(f *testing.F) {
 				io.Writer
 			}{bytes.NewReader(requests), io.Discard}, Subscription{Name: "test", Logs: true})
 			if p := o.receivers["test"].Confirmed; err == nil || p.Alarm != 0 || p.Audit != 0 {
-				t.Errorf("Serve() = %v, and %+v is confirmed; want an error, and no record that does not exist", err, p)
+				t.Errorf("Serve() = %v, and %+v is confirmed; want an error, and no entry that does not exist", err, p)
 			}
 		})
 	})
@@ -242,7 +262,7 @@ func TestAChangeIsSavedAtOnce(t *testing.T) {
 		synctest.Wait()
 		o.Update([]api.Alarm{alarm("lan-a")})
 		synctest.Wait()
-		if got := len(open(dir).journal.standing); got != 1 {
+		if got := len(open(dir).standing); got != 1 {
 			t.Errorf("after a loss of power, %d alarms stand; want the alarm, so that it can clear", got)
 		}
 		cancel()

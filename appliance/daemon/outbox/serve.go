@@ -3,6 +3,7 @@ package outbox
 import (
 	"encoding/json"
 	"io"
+	"slices"
 	"time"
 
 	"bumpless/appliance/frontend/feed"
@@ -12,7 +13,7 @@ const (
 	// Limits of a batch.
 	maxChanges    = 256
 	maxAuditBytes = 1 << 20
-	// readTimeout is the longest wait for a record. The system log is examined at this interval.
+	// readTimeout is the longest wait for an entry. The system log is examined at this interval.
 	readTimeout = time.Second
 	// requestPause bounds the CPU time that a faulty front end can take from the daemon.
 	requestPause = 10 * time.Millisecond
@@ -35,7 +36,7 @@ func (o *Outbox) Serve(conn io.ReadWriter, s Subscription) error {
 	o.mu.Lock()
 	r := o.receivers[s.Name]
 	if r == nil || r.Address != s.Address {
-		r = &receiver{Address: s.Address, Joined: o.journal.last(), Confirmed: logEnd}
+		r = &receiver{Address: s.Address, Joined: o.Alarms.Status().Last.Number, Confirmed: logEnd}
 		o.receivers[s.Name] = r
 	}
 	read := r.Confirmed
@@ -68,7 +69,7 @@ func (o *Outbox) Serve(conn io.ReadWriter, s Subscription) error {
 
 // wait returns the batch after the position from. If there is none, it waits once for a change.
 func (o *Outbox) wait(s Subscription, joined uint64, from feed.Position) feed.Batch {
-	alarms := o.nextChange()
+	alarms := o.Alarms.Status().Changed
 	var audit <-chan struct{}
 	if s.Logs {
 		audit = o.trail.Status().Changed
@@ -91,18 +92,20 @@ func (o *Outbox) batch(s Subscription, joined uint64, from feed.Position) feed.B
 			b.Gaps = append(b.Gaps, feed.Gap{Stream: stream, First: after + 1, Last: before - 1})
 		}
 	}
-	o.mu.Lock()
-	for _, c := range o.journal.after(from.Alarm) {
-		if len(b.Alarms) == maxChanges {
-			break
+	// The standing alarms stand in for the changes that were deleted, or that are older than the receiver.
+	standing, newest := o.standingChanges()
+	kept := changesIn(o.Alarms.After(max(from.Alarm, joined)))
+	standing = slices.DeleteFunc(standing, func(c feed.Change) bool { return len(kept) > 0 && c.Number >= kept[0].Number })
+	for _, c := range append(standing, kept...) {
+		if c.Number > b.End.Alarm && len(b.Alarms) < maxChanges {
+			gap(feed.Alarms, max(b.End.Alarm, joined), c.Number)
+			b.Alarms, b.End.Alarm = append(b.Alarms, c), c.Number
 		}
-		gap(feed.Alarms, max(b.End.Alarm, joined), c.Number)
-		if c.Number > joined || o.journal.describesStanding(c) {
-			b.Alarms = append(b.Alarms, c)
-		}
-		b.End.Alarm = c.Number
 	}
-	o.mu.Unlock()
+	if len(kept) == 0 && len(b.Alarms) < maxChanges {
+		gap(feed.Alarms, max(b.End.Alarm, joined), newest.Number+1)
+		b.End.Alarm = newest.Number
+	}
 	if !s.Logs {
 		return b
 	}

@@ -1,9 +1,9 @@
-// Package feed is the protocol by which a front end reads the records that its host has stored for a receiver outside
+// Package feed is the protocol by which a front end reads the entries that its host has stored for a receiver outside
 // the site. The daemon's end is package daemon/outbox.
 //
 // The front end reads batches in order, and confirms the end of a batch when the receiver has it. After a rewind or a
-// restart, reading continues at the last confirmed position. So a receiver gets each record at least once, or a report
-// that the record is lost.
+// restart, reading continues at the last confirmed position. So a receiver gets each entry at least once, or a report
+// that the entry is lost.
 //
 // A request has a fixed size, so the daemon parses nothing that a front end sends. A response is one JSON value.
 package feed
@@ -39,7 +39,7 @@ type Change struct {
 	Alarm  api.Alarm `json:"alarm"`
 }
 
-// Stream names a sequence of records.
+// Stream names a sequence of entries.
 type Stream string
 
 // The streams. Each has its own storage, so a flood in one stream displaces nothing in another.
@@ -49,7 +49,7 @@ const (
 	Log    Stream = "log"
 )
 
-// Gap reports that the records First to Last of a stream were deleted before they were delivered. Both numbers are 0
+// Gap reports that the entries First to Last of a stream were deleted before they were delivered. Both numbers are 0
 // for the system log, whose lines have no numbers.
 type Gap struct {
 	Stream Stream `json:"stream"`
@@ -59,7 +59,7 @@ type Gap struct {
 
 // Position is a point in all streams.
 type Position struct {
-	// Alarm and Audit are the numbers of the last records before the point.
+	// Alarm and Audit are the numbers of the last entries before the point.
 	Alarm uint64 `json:"alarm"`
 	Audit uint64 `json:"audit"`
 	// LogFile identifies a file of the system log, and LogOffset counts its bytes before the point.
@@ -67,7 +67,7 @@ type Position struct {
 	LogOffset uint64 `json:"log_offset"`
 }
 
-// Batch holds the next records. The gaps precede them.
+// Batch holds the next entries. The gaps precede them.
 type Batch struct {
 	Gaps   []Gap        `json:"gaps,omitempty"`
 	Alarms []Change     `json:"alarms,omitempty"`
@@ -117,12 +117,12 @@ func (c *Client) call(r Request) (b Batch, err error) {
 		err = c.responses.Decode(&b)
 	}
 	if err != nil {
-		return b, fmt.Errorf("ask the daemon for records: %w", err)
+		return b, fmt.Errorf("ask the daemon for entries: %w", err)
 	}
 	return b, nil
 }
 
-// Read returns the next batch. It returns an empty batch if no record arrives within a second.
+// Read returns the next batch. It returns an empty batch if no entry arrives within a second.
 func (c *Client) Read() (Batch, error) { return c.call(Request{Operation: Read}) }
 
 // Rewind makes Read continue at the last confirmed position, and returns that position.
@@ -131,7 +131,7 @@ func (c *Client) Rewind() (Position, error) {
 	return b.End, err
 }
 
-// Confirm reports that the records before p need not be sent again.
+// Confirm reports that the entries before p need not be sent again.
 func (c *Client) Confirm(p Position) error {
 	_, err := c.call(Request{Confirm, p})
 	return err

@@ -70,7 +70,7 @@ func printable(s string) string {
 
 func number(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// messages returns the records of b.
+// messages returns the entries of b.
 func messages(b feed.Batch, now time.Time) (list []message) {
 	for _, g := range b.Gaps {
 		list = append(list, gapMessage(g, now))
@@ -89,7 +89,7 @@ func messages(b feed.Batch, now time.Time) (list []message) {
 
 func gapMessage(g feed.Gap, now time.Time) message {
 	m := message{daemons, warning, now, "GAP", []string{"stream", string(g.Stream)},
-		"the host has deleted records before it could send them"}
+		"the host has deleted entries before it could send them"}
 	if g.First != 0 {
 		m.fields = append(m.fields, "first", number(g.First), "last", number(g.Last))
 	}
@@ -112,12 +112,12 @@ func alarmMessage(c feed.Change) message {
 	case c.State == feed.Raised:
 		m.severity = critical
 	}
-	if mark := a.Acknowledged; c.State == feed.Acknowledged && mark != nil {
-		m.fields = append(m.fields, "user", mark.By, "reason", mark.Reason)
+	if action := a.Acknowledged; c.State == feed.Acknowledged && action != nil {
+		m.fields = append(m.fields, "user", action.By, "reason", action.Reason)
 	}
-	if mark := a.Shelved; c.State == feed.Shelved && mark != nil {
-		until := timestamp(time.UnixMilli(mark.UntilMs))
-		m.fields = append(m.fields, "user", mark.By, "reason", mark.Reason, "until", until)
+	if action := a.Shelved; c.State == feed.Shelved && action != nil {
+		until := timestamp(time.UnixMilli(action.UntilMs))
+		m.fields = append(m.fields, "user", action.By, "reason", action.Reason, "until", until)
 	}
 	return m
 }
@@ -152,7 +152,7 @@ func logMessage(line string, now time.Time) message {
 	return m
 }
 
-// aliveMessage returns the sign of life. sent is the position of the last record before it. status is nil if the
+// aliveMessage returns the sign of life. sent is the position of the last entry before it. status is nil if the
 // view is not fresh.
 func aliveMessage(status *api.Status, sent feed.Position, now time.Time) message {
 	m := message{daemons, warning, now, "ALIVE", []string{"alarm", number(sent.Alarm), "audit", number(sent.Audit)},

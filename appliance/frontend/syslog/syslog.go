@@ -76,7 +76,7 @@ func (s *sender) run(ctx context.Context, dial func(context.Context) (net.Conn, 
 			err = s.send(ctx, conn, from)
 			conn.Close()
 		}
-		s.Report(fmt.Sprintf("cannot send to the syslog server %s; the records are kept and sent later: %v; %s",
+		s.Report(fmt.Sprintf("cannot send to the syslog server %s; the entries are kept and sent later: %v; %s",
 			s.Settings.Server, err, s.identity()))
 		if !clock.Pause(ctx, retryInterval) {
 			return nil
@@ -119,7 +119,7 @@ func limitUnacknowledged(_, _ string, raw syscall.RawConn) (err error) {
 	return errors.Join(controlErr, err)
 }
 
-// send sends the records after the position sent, and then each new record, until the connection ends.
+// send sends the entries after the position sent, and then each new entry, until the connection ends.
 func (s *sender) send(ctx context.Context, conn net.Conn, sent feed.Position) error {
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)

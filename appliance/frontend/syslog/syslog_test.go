@@ -95,7 +95,7 @@ func TestTheTextOfALogLineDoesNotChangeItsSeverity(t *testing.T) {
 	}
 }
 
-func TestRecordsOutlastAnOutageOfTheServerAndOfTheDisk(t *testing.T) {
+func TestEntriesOutlastAnOutageOfTheServerAndOfTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		must(t, os.WriteFile(dir+"/audit", nil, 0o600)) // the trail cannot be written
@@ -142,7 +142,7 @@ func TestRecordsOutlastAnOutageOfTheServerAndOfTheDisk(t *testing.T) {
 			t.Errorf("a short connection gets %q, and the problem is %q; want %q, and a problem",
 				got, problem.Load(), all)
 		}
-		// That server may not have stored the records.
+		// That server may not have stored the entries.
 		if got, want := receive(90*time.Second), all+"ALIVE:unknown "; got != want {
 			t.Errorf("the next connection gets %q; want %q", got, want)
 		}
@@ -153,7 +153,7 @@ func TestRecordsOutlastAnOutageOfTheServerAndOfTheDisk(t *testing.T) {
 		box.Update(nil)
 		s.Views.Set(api.View{})
 		if got := receive(timeout); problem.Load() == "" || !strings.HasPrefix(got, "ALARM:cleared ALIVE:") {
-			t.Errorf("the last connection gets %q, and the problem is %q; want only the new record",
+			t.Errorf("the last connection gets %q, and the problem is %q; want only the new entry",
 				got, problem.Load())
 		}
 	})

@@ -59,6 +59,8 @@ func TestE2ELongAlarmsReachSyslogAndAWebhookOverAnOutageAndARestart(t *testing.T
 		received(host, "cleared alarm.test "+line.Test.Subject.String())
 	}
 
+	c.expect("alarm/cleared", hostA, "history", "audit", "--category", "alarm")
+
 	// An alarm comes and goes while no receiver listens, and then the daemon dies.
 	closeBoth()
 	must(t, c.Halt(within(t), hostA, guest1))

@@ -178,7 +178,7 @@ type acceptance struct {
 	Verdict  audit.Verdict `json:"verdict"`
 	Reason   string        `json:"reason,omitempty"`
 	SignedBy []string      `json:"signed_by"`
-	// Sound is false if `drill verify` rejects the records.
+	// Sound is false if `history verify` rejects the records.
 	Sound   bool   `json:"sound"`
 	Page    string `json:"page"`
 	Records string `json:"records"`
@@ -217,7 +217,7 @@ func (m *commissioning) conclude(id string, records []audit.Envelope) error {
 		m.Screen.Printf("record %s, signed by %s\nreport: %s\nsigned records: %s\n", id,
 			strings.Join(r.SignedBy, " and "), a.Page, a.Records)
 		if !a.Sound {
-			m.Screen.Printf("NOT SOUND: see `%sdrill verify %s`\n", m.Prefix, a.Records)
+			m.Screen.Printf("NOT SOUND: see `%shistory verify %s`\n", m.Prefix, a.Records)
 		}
 	})
 	if a.Verdict != audit.Passed || !a.Sound {

@@ -78,14 +78,14 @@ func screenOn(w io.Writer) *output.Screen {
 
 // commands returns the commands that need local files or processes, which the serial console cannot offer.
 func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
-	drill := &cobra.Command{Use: "drill"}
-	drill.AddCommand(v.verifyCommand(t))
+	history := &cobra.Command{Use: "history"}
+	history.AddCommand(v.verifyCommand(t))
 	conf := &cobra.Command{Use: "config"}
 	conf.AddCommand(v.applyConfigCommand(t), v.editConfigCommand())
 	return slices.Concat(
 		commands.Maintain.Of(p.updateCommand(v, t)),
 		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
-		commands.Prove.Of(drill, v.commissionCommand(t), p.doctorCommand(v, t), p.supportCommand(v, t)),
+		commands.Prove.Of(history, v.commissionCommand(t), p.doctorCommand(v, t), p.supportCommand(v, t)),
 		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
 		commands.SetUp.Of(p.siteCommands(v, t)...),
 		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),

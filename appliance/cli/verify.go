@@ -20,7 +20,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// verifyCommand returns `drill verify`. It needs no daemon, only the exported records and the CA certificate.
+// verifyCommand returns `history verify`. It needs no daemon, only the exported records and the CA certificate.
 func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 	var page, revoked string
 	c := &cobra.Command{
@@ -34,7 +34,7 @@ func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 			"verdict that its measurements do not give. A sound record of a failed drill does not change it.",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return commands.Misuse("drill verify: FILE is missing; `%shistory export > FILE` makes one", v.Prefix)
+				return commands.Misuse("history verify: FILE is missing; `%shistory export > FILE` makes one", v.Prefix)
 			}
 			return v.verify(t, args, page, revoked)
 		},
@@ -117,7 +117,7 @@ func (v *localCommands) verify(t *target, files []string, page, revoked string) 
 			return err
 		}
 	}
-	if err := v.Answer("drill", "report", report, func() { output.PrintEvidence(v.Screen, report) }); err != nil {
+	if err := v.Answer("history", "report", report, func() { output.PrintEvidence(v.Screen, report) }); err != nil {
 		return err
 	}
 	if !report.Sound() {

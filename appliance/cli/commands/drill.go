@@ -20,12 +20,12 @@ func (v *Runner) drillCommand() *cobra.Command {
 		RunE:  v.Family,
 		Long: "A drill is refused unless the site is fully redundant and each guest's partner is able to trip.\n" +
 			"`--dry-run` shows the steps and the limits. Drills that stop guests need the role ENGINEER.\n" +
-			"\nOn the command line, `drill verify --ca FILE --html PAGE FILE..` checks exported records offline.",
+			"\nOn the command line, `history verify --ca FILE --html PAGE FILE..` checks exported records offline.",
 	}
 	for _, k := range api.DrillKinds {
 		c.AddCommand(v.drillKind(k))
 	}
-	c.AddCommand(v.approveCommand(), v.noteCommand())
+	c.AddCommand(v.approveCommand())
 	return c
 }
 

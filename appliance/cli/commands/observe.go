@@ -174,7 +174,7 @@ func (v *Runner) historyCommand() *cobra.Command {
 	c.Flags().Uint64Var(&after, "after", 0,
 		"show only events after the one with this `number`; the site keeps the newest 512")
 	c.Flags().BoolVar(&follow, "follow", false, "print new events until interrupted")
-	c.AddCommand(v.auditCommand(), v.recordsCommand(), v.exportRecordsCommand())
+	c.AddCommand(v.auditCommand(), v.recordsCommand(), v.exportRecordsCommand(), v.noteCommand())
 	return c
 }
 

@@ -38,7 +38,7 @@ func (v *Runner) recordsCommand() *cobra.Command {
 func (v *Runner) exportRecordsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "export [ID|last]",
-		Short: "export a signed record for `drill verify`; without ID, all records",
+		Short: "export a signed record for `history verify`; without ID, all records",
 		Args:  AtMost("ID"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return v.withRecords(c.Context(), selectRecords(args, 0), func(list []audit.Envelope, _ []audit.Record) error {
@@ -80,7 +80,7 @@ func (v *Runner) withRecords(
 	})
 }
 
-// noteCommand returns `drill note`, which appends a note to an audit record.
+// noteCommand returns `history note`, which appends a note to an audit record.
 func (v *Runner) noteCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "note ID TEXT",
@@ -88,14 +88,14 @@ func (v *Runner) noteCommand() *cobra.Command {
 		Args:  cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return Misuse("drill note: run `%sdrill note ID TEXT`; `%shistory records` lists the IDs", v.Prefix, v.Prefix)
+				return Misuse("history note: run `%shistory note ID TEXT`; `%shistory records` lists the IDs", v.Prefix, v.Prefix)
 			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				a, err := api.AddNote.Call(ctx, b, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
 				if err != nil {
 					return err
 				}
-				return v.Answer("drill", "accepted", a, func() { v.Screen.Printf("%s\n", a.Text) })
+				return v.Answer("history", "accepted", a, func() { v.Screen.Printf("%s\n", a.Text) })
 			})
 		},
 	}

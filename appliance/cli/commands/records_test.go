@@ -21,7 +21,7 @@ func TestDrillOutputAndExitStatus(t *testing.T) {
 			"passed", Done},
 		{"drill approve 4f2a11@host-a --dry-run", `drill/approve {"id":"4f2a11@host-a","dry_run":true}`,
 			"requested by anna", Done},
-		{"drill note host-a-abcd-1 the cable was loose", `note {"id":"host-a-abcd-1","text":"the cable was loose"}`,
+		{"history note host-a-abcd-1 the cable was loose", `note {"id":"host-a-abcd-1","text":"the cable was loose"}`,
 			"noted", Done},
 		{"history records", `records {"limit":20}`, "RECORD", Done},
 		{"history records last", `records {"limit":1}`, "", Refused},

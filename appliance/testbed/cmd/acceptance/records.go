@@ -44,7 +44,7 @@ func (s *story) verifyRecords() error {
 	if err := os.WriteFile(s.site.Laptop("records.jsonl"), exported, 0o644); err != nil {
 		return err
 	}
-	if err := s.do("drill", "verify", "--html", "records.html", "records.jsonl"); err != nil {
+	if err := s.do("history", "verify", "--html", "records.html", "records.jsonl"); err != nil {
 		return err
 	}
 	page, err := os.ReadFile(s.site.Laptop("records.html"))

@@ -58,7 +58,7 @@ func TestE2ELongCommissioningKeepsTheBayProtected(t *testing.T) {
 	if !slices.Equal(results, want) {
 		t.Errorf("the report has the drills %q; want %q", results, want)
 	}
-	c.expect("0 failed, 0 not measured", hostB, "drill", "verify", strings.TrimSuffix(page, ".html")+".jsonl")
+	c.expect("0 failed, 0 not measured", hostB, "history", "verify", strings.TrimSuffix(page, ".html")+".jsonl")
 	html, err := os.ReadFile(page)
 	if err != nil || !strings.Contains(string(html), "Verdict: passed") {
 		t.Errorf("the page is %s, %v; want the verdict", html, err)

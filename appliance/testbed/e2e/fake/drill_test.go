@@ -90,7 +90,7 @@ func TestE2EFailoverDrillMeasuresTheWholeOutage(t *testing.T) {
 			r.Limits[0], out)
 	}
 	exported := c.file("records.jsonl", c.expect("payload", hostB, "history", "export"))
-	c.expect("verdicts: 1 passed, 1 failed", hostB, "drill", "verify", exported)
+	c.expect("verdicts: 1 passed, 1 failed", hostB, "history", "verify", exported)
 }
 
 // A site can require a second user to approve each manually requested drill.

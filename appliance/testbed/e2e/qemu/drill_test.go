@@ -103,9 +103,9 @@ func (c *testCluster) auditorChecks(id string) {
 	site := "--site=" + c.SiteFile()
 	file, page := filepath.Join(c.Options().Dir, "records.jsonl"), filepath.Join(c.Options().Dir, "records.html")
 	must(c.t, os.WriteFile(file, []byte(run(hostA, site, "history", "export")), 0o600))
-	if out := run(hostB, "drill", "verify", "--ca", c.caFile(), "--html", page, file); !strings.Contains(out,
+	if out := run(hostB, "history", "verify", "--ca", c.caFile(), "--html", page, file); !strings.Contains(out,
 		"3 of 3 records are sound") {
-		c.t.Errorf("drill verify prints %q; want 3 valid records", out)
+		c.t.Errorf("history verify prints %q; want 3 valid records", out)
 	}
 	if b, err := os.ReadFile(page); err != nil || !strings.Contains(string(b), id) {
 		c.t.Errorf("the auditor's page has %d bytes, %v; want record %s in it", len(b), err, id)

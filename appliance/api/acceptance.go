@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"bumpless/appliance/audit"
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // Endpoints for the acceptance report. Between the two requests, the client runs the drills.
@@ -62,7 +64,7 @@ func (s Status) Drills() (list []DrillRequest) {
 			}
 		}
 		for _, h := range s.Hosts {
-			if !k.OfGuest && h.Role == "server" && h.Service != "removed" {
+			if !k.OfGuest && h.Role == replicated.Server && h.Service != plan.Removed {
 				list = append(list, DrillRequest{Kind: k.Name, Target: h.Name})
 			}
 		}

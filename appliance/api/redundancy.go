@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // Redundancy reports whether the site is fully redundant. That is the case if it has enough hosts for a failover, every
@@ -82,7 +83,7 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 		r.add(RedundancyNoLeader, Subject{}, "no leader is known")
 	}
 	for _, h := range s.Hosts {
-		if h.Service == "removed" || h.Service == "asleep" {
+		if h.Service == plan.Removed || h.Sleep == plan.Asleep {
 			continue
 		}
 		var paths *HostPaths // nil for the answering host
@@ -120,8 +121,8 @@ func Incomplete(hosts []HostStatus) (lack, remedy string) {
 	const addServer = "run `bumpless token` on a server, and `bumpless join TOKEN` on the second server"
 	var members, servers int
 	for _, h := range hosts {
-		if h.Service != "removed" {
-			if members++; h.Role == "server" {
+		if h.Service != plan.Removed {
+			if members++; h.Role == replicated.Server {
 				servers++
 			}
 		}
@@ -191,14 +192,14 @@ func recent(ageS *float64, lease time.Duration) bool {
 func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration) {
 	subject := Subject{Host: h.Name}
 	switch {
-	case h.Service != "in-service":
-		r.add(RedundancyOutOfService, subject, "host %s is out of service (%s)", h.Name, h.Service)
+	case h.Service != plan.InService:
+		r.add(RedundancyOutOfService, subject, "host %s is out of service (%s)", h.Name, h.State())
 	case !h.Votes:
 		r.add(RedundancyNoVote, subject, "host %s has no vote", h.Name)
-	case h.Role == "server" && !recent(h.LastContactS, lease):
+	case h.Role == replicated.Server && !recent(h.LastContactS, lease):
 		r.add(RedundancyHostUnreachable, subject, "host %s is not known to renew its lease", h.Name)
 		return
-	case h.Health == string(plan.Failing):
+	case h.Health == plan.Failing:
 		r.add(RedundancyHostFailing, subject, "host %s is failing", h.Name)
 	}
 	if to == nil {

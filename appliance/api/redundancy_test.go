@@ -24,7 +24,7 @@ func TestAssessRedundancy(t *testing.T) {
 		{"healthy", lease, func(*Status) {}, ""},
 		{"no leader", lease, func(s *Status) { s.Leader = "" }, "no-leader "},
 		{"drained", lease, func(s *Status) { s.Hosts[1].Service = "maintenance" }, "host-out-of-service b"},
-		{"asleep", lease, func(s *Status) { s.Hosts[1] = HostStatus{Name: "b", Role: "server", Service: "asleep"} },
+		{"asleep", lease, func(s *Status) { s.Hosts[1] = HostStatus{Name: "b", Role: "server", Sleep: "asleep"} },
 			""},
 		{"removed", lease, func(s *Status) { s.Hosts = append(s.Hosts, HostStatus{Name: "c", Service: "removed"}) }, ""},
 		{"witness removed", lease, func(s *Status) { s.Hosts[2].Service, s.Paths[1].Paths = "removed", nil },

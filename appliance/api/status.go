@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"bumpless/ha/agent"
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // Endpoints for the state of the site.
@@ -69,12 +71,13 @@ func (s Status) Unreachable(host string) bool {
 
 // HostStatus is one host of the site.
 type HostStatus struct {
-	Name string `json:"name"`
-	Role string `json:"role"`
+	Name string          `json:"name"`
+	Role replicated.Role `json:"role"`
 	// Number is the host's stable number, which never shifts and is the same on every host.
-	Number int `json:"number,omitempty"`
-	// in-service, draining, maintenance, removed; for power saving: emptying, asleep, waking
-	Service string `json:"service"`
+	Number  int          `json:"number,omitempty"`
+	Service plan.Service `json:"service"`
+	// Sleep is set while the host is out of service to save power.
+	Sleep plan.Sleep `json:"sleep,omitempty"`
 	// Boot is the ID of the server's current boot, as far as the cluster knows.
 	Boot string `json:"boot,omitempty"`
 	// Votes is true if the host is a Raft voter. A majority of the voters must be running.
@@ -83,9 +86,9 @@ type HostStatus struct {
 	// unreachable, and for a witness, which has no lease.
 	LastContactS *float64 `json:"last_contact_s"`
 	// Health is the host's last reported health: ok, degraded, failing or unknown. It is "" for a witness.
-	Health        string `json:"health,omitempty"`
-	MemoryMiB     int    `json:"memory_mib"`
-	FreeMemoryMiB int    `json:"free_memory_mib"`
+	Health        plan.HealthState `json:"health,omitempty"`
+	MemoryMiB     int              `json:"memory_mib"`
+	FreeMemoryMiB int              `json:"free_memory_mib"`
 	// Prepared is true from `drain --prepare` until the server is drained or the request is withdrawn.
 	Prepared bool `json:"prepared,omitempty"`
 	// Evacuation is how long it would take to move all guests away now. It is null if the host runs no guest.
@@ -125,13 +128,13 @@ type Guest struct {
 	// Number is the guest's stable number, which never shifts and is the same on every host.
 	Number int `json:"number,omitempty"`
 	// Failover is the failover policy in force: auto, fenced or pinned.
-	Failover string `json:"failover"`
+	Failover plan.Failover `json:"failover"`
 	// Condition states whether the guest is able to trip. Reason explains every condition except able.
 	Condition Condition `json:"condition"`
 	Reason    string    `json:"reason,omitempty"`
 	// LocalState is the state of the guest's instance on the answering host, or "" if there is none. See State for a
 	// value that is the same on every host.
-	LocalState string `json:"local_state,omitempty"`
+	LocalState agent.Status `json:"local_state,omitempty"`
 	// StartError is set if the guest's host could not start it. The host keeps retrying.
 	StartError string `json:"start_error,omitempty"`
 	// Replica describes the replica of the guest's local disks. It is null if there is none.
@@ -146,34 +149,45 @@ type Guest struct {
 	MovePhase string `json:"move_phase,omitempty"`
 }
 
-// State summarises the guest in one word: running, moving, waiting (for a host to start on), starting,
-// stopping, stopped, or a Condition that is a fault, such as silent. Every host that reaches the servers returns the
-// same value.
-func (g Guest) State() string {
+// GuestState summarises a guest in one word. It is one of the constants, or a Condition that is a fault.
+type GuestState string
+
+// The states of a guest that has no fault.
+const (
+	GuestWaiting  GuestState = "waiting" // for a host to start on
+	GuestStarting GuestState = "starting"
+	GuestRunning  GuestState = "running"
+	GuestMoving   GuestState = "moving"
+	GuestStopping GuestState = "stopping"
+	GuestStopped  GuestState = "stopped"
+)
+
+// State returns the guest's state. Every host that reaches the servers returns the same value.
+func (g Guest) State() GuestState {
 	switch {
 	case !g.WantRunning && g.Owner == "" && len(g.MayRun) == 0:
-		return "stopped"
+		return GuestStopped
 	case !g.WantRunning:
-		return "stopping"
+		return GuestStopping
 	case g.Move != "":
-		return "moving"
+		return GuestMoving
 	case g.Owner == "":
-		return "waiting"
+		return GuestWaiting
 	case g.Condition == ConditionDown:
-		return "starting"
+		return GuestStarting
 	case g.Condition == ConditionStopped:
-		return "stopping"
+		return GuestStopping
 	case g.Condition == ConditionAble, g.Condition == "":
-		return "running"
+		return GuestRunning
 	}
-	return string(g.Condition)
+	return GuestState(g.Condition)
 }
 
 // Faults explains each fault of the guest and of its replica in one sentence.
 func (g Guest) Faults() (list []string) {
 	if g.StartError != "" {
 		list = append(list, fmt.Sprintf("guest %s does not start on %s: %s", g.Name, g.Owner, g.StartError))
-	} else if g.Reason != "" && g.State() == string(g.Condition) && g.WantRunning {
+	} else if g.Reason != "" && g.State() == GuestState(g.Condition) && g.WantRunning {
 		list = append(list, fmt.Sprintf("guest %s is %s: %s", g.Name, g.Condition, g.Reason))
 	}
 	if r := g.Replica; r != nil && r.Progress.Error != "" && !r.InSync {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 
 	"bumpless/ha/plan"
@@ -25,8 +26,16 @@ func (a Alarm) State() string {
 	return "new"
 }
 
-// ServiceStates lists the values of HostStatus.Service. Add states only at the end, because the MIB numbers them.
+// ServiceStates lists the results of HostStatus.State. Add states only at the end, because the MIB numbers them.
 var ServiceStates = []string{"in-service", "draining", "maintenance", "removed", "emptying", "asleep", "waking"}
+
+// State returns the host's sleep state if it has one, and otherwise its service state. It is for display only.
+func (h HostStatus) State() string { return cmp.Or(string(h.Sleep), string(h.Service)) }
+
+// InMaintenance reports whether a user has taken the host out of service.
+func (h HostStatus) InMaintenance() bool {
+	return h.Sleep == "" && (h.Service == plan.Draining || h.Service == plan.Maintenance)
+}
 
 // Usable reports whether the guest could fail over to the replica.
 func (r Replica) Usable() bool { return r.InSync && r.Flaw == "" }

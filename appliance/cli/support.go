@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
 	"bumpless/appliance/support"
+	"bumpless/ha/plan"
 )
 
 func (p Program) supportCommand(v *localCommands, t *target) *cobra.Command {
@@ -57,7 +58,7 @@ func (p Program) bundleOf(ctx context.Context, v *localCommands, t *target) (sup
 	}
 	status, unanswered := v.Status(ctx, conn)
 	for _, h := range status.Hosts {
-		if h.Service != "removed" {
+		if h.Service != plan.Removed {
 			b.Hosts = append(b.Hosts, h.Name)
 		}
 	}

@@ -14,6 +14,6 @@ func PrintVersions(s *output.Screen, site update.Site) {
 		if text == "" {
 			text = h.Versions.Describe()
 		}
-		s.Printf("%-12s %-12s %s\n", h.Name, cmp.Or(h.Service, "-"), text)
+		s.Printf("%-12s %-12s %s\n", h.Name, cmp.Or(string(h.Sleep), string(h.Service), "-"), text)
 	}
 }

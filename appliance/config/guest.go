@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bumpless/ha/plan"
 	"bytes"
 	"cmp"
 	"fmt"
@@ -101,7 +102,7 @@ type Guest struct {
 	// crash, and another server starts it only after a fence device or an operator confirms that its host is off. With
 	// pinned, its host also starts it after a reboot without a quorum, and only an operator's confirmation lets another
 	// server start it. Default: auto while another server could take the guest, otherwise pinned.
-	Failover string `yaml:"failover"`
+	Failover plan.Failover `yaml:"failover"`
 	// Standby selects when another server keeps a copy of the guest's memory current, so that a move has almost nothing
 	// left to send. With auto, it does so while the guest's server is unhealthy or prepared for a drain. With warm, it
 	// always does so, and with off, never. Tracking the guest's writes adds to its latency, and the copy takes the
@@ -239,13 +240,6 @@ func (h Host) BridgeOf(network string) string {
 	return h.Networks[network]
 }
 
-// Values of Guest.Failover. The default is not stored, because it follows the state of the cluster.
-const (
-	FailoverAuto   = "auto"
-	FailoverFenced = "fenced"
-	FailoverPinned = "pinned"
-)
-
 // Values of Guest.Standby.
 const (
 	StandbyAuto = "auto"
@@ -337,7 +331,7 @@ func (c *checker) guest(at string, g Guest, s Site, seen map[string]string) {
 	c.must(g.MemoryMiB <= maxGuestMemory(s), at+".memory_mib",
 		"%d MiB fits no server: the largest has %d MiB for guests", g.MemoryMiB, maxGuestMemory(s))
 	if g.Failover != "" {
-		c.oneOf(at+".failover", g.Failover, FailoverAuto, FailoverFenced, FailoverPinned)
+		c.oneOf(at+".failover", string(g.Failover), string(plan.Auto), string(plan.Fenced), string(plan.Pinned))
 	}
 	if g.Standby != "" {
 		c.oneOf(at+".standby", g.Standby, StandbyAuto, StandbyWarm, StandbyOff)

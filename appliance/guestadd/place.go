@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/vm/importer"
+	"bumpless/ha/plan"
 )
 
 // ChooseServers sets the preferred host of each guest whose local disks are created now, and the paths of the disks
@@ -87,7 +88,7 @@ func bestServer(site config.Site, status api.Status, g config.Guest, taken []str
 			continue
 		}
 		rank := 0
-		for _, good := range []bool{h.Service == "in-service", h.FreeMemoryMiB >= g.MemoryMiB, h.Name == status.Host} {
+		for _, good := range []bool{h.Service == plan.InService, h.FreeMemoryMiB >= g.MemoryMiB, h.Name == status.Host} {
 			if rank *= 2; good {
 				rank++
 			}

@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/frontend/ied"
+	"bumpless/ha/replicated"
 )
 
 // exports maps the kinds of `bumpless export` that are the same for every site to their file names.
@@ -62,7 +63,7 @@ func exampleICD(root, version string) (string, error) {
 	view.Site, view.Host = site.Site, site.Hosts[0].Name
 	for _, h := range site.Hosts {
 		view.Hosts = append(view.Hosts,
-			api.HostStatus{Name: h.Name, Role: string(h.Role), Number: site.Numbers.Hosts[h.Name]})
+			api.HostStatus{Name: h.Name, Role: replicated.Role(h.Role), Number: site.Numbers.Hosts[h.Name]})
 	}
 	for _, g := range site.Guests {
 		var guest api.Guest

@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/image/bundle"
 )
 
@@ -22,7 +23,8 @@ import (
 type Host struct {
 	Name     string       `json:"name"`
 	Witness  bool         `json:"-"`
-	Service  string       `json:"service"` // in-service, draining, maintenance
+	Service  plan.Service `json:"service"`
+	Sleep    plan.Sleep   `json:"sleep,omitempty"`
 	Versions api.Versions `json:"versions"`
 	Problem  string       `json:"problem,omitempty"` // why the host does not answer; "" if it does
 	ByHand   bool         `json:"-"`                 // the host is not an appliance, and must be updated by hand
@@ -71,12 +73,6 @@ func (s Step) String() string {
 	}
 	return text
 }
-
-const (
-	inService   = "in-service"
-	draining    = "draining"
-	maintenance = "maintenance"
-)
 
 // Next decides the next step.
 func Next(s Site) Step {
@@ -147,18 +143,18 @@ func updateSequence(s Site) []Host {
 
 // takenOut reports whether something other than this update has taken the host out of service.
 func (h Host) takenOut(target string) bool {
-	return h.Problem == "" && !h.Witness && h.Service != inService && h.Versions.UpdatingTo != target
+	return h.Problem == "" && !h.Witness && h.Service != plan.InService && h.Versions.UpdatingTo != target
 }
 
 // inProgress reports whether the host is in the middle of its update, or does not answer.
 func (h Host) inProgress(target string) bool {
-	return h.Problem != "" || !h.Witness && h.Service != inService || h.resumed(target) ||
+	return h.Problem != "" || !h.Witness && h.Service != plan.InService || h.resumed(target) ||
 		h.Versions.Trial == target || h.Versions.Installing
 }
 
 // resumed reports whether the updated host is back in service but is still marked as being updated (UpdatingTo).
 func (h Host) resumed(target string) bool {
-	return h.Versions.Good == target && h.Service == inService && h.Versions.UpdatingTo != ""
+	return h.Versions.Good == target && h.Service == plan.InService && h.Versions.UpdatingTo != ""
 }
 
 // stepFor returns the next step for the host that is being updated.
@@ -167,15 +163,15 @@ func (s Site) stepFor(h Host) Step {
 	switch {
 	case h.Problem != "":
 		return Step{Wait, h.Name, h.Problem}
-	case v.Good == s.Target && !h.Witness && h.Service != inService, h.resumed(s.Target):
+	case v.Good == s.Target && !h.Witness && h.Service != plan.InService, h.resumed(s.Target):
 		return Step{Action: Resume, Host: h.Name}
 	case v.Installing:
 		return Step{Wait, h.Name, "the version is being written"}
 	case v.Running == s.Target:
 		return Step{Wait, h.Name, "the version is on trial"}
-	case !h.Witness && h.Service == inService:
+	case !h.Witness && h.Service == plan.InService:
 		return Step{Action: Drain, Host: h.Name}
-	case !h.Witness && h.Service != maintenance:
+	case !h.Witness && (h.Service != plan.Maintenance || h.Sleep != ""):
 		if s.DrainBlockers != "" {
 			return Step{Wait, h.Name, "its guests are being moved away; " + s.DrainBlockers}
 		}

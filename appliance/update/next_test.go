@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 )
 
 // site simulates three hosts and one guest, one update step at a time.
@@ -19,8 +20,8 @@ type site struct {
 func newSite() *site {
 	old := api.Versions{Running: "1", Good: "1"}
 	return &site{Site: Site{Target: "2", Leader: "a", Redundancy: api.Redundancy{Redundant: true}, Hosts: []Host{
-		{Name: "a", Service: inService, Versions: old},
-		{Name: "b", Service: inService, Versions: old},
+		{Name: "a", Service: plan.InService, Versions: old},
+		{Name: "b", Service: plan.InService, Versions: old},
 		{Name: "w", Witness: true, Versions: old},
 	},
 		Guests: []api.Guest{{Name: "g", WantRunning: true, Owner: "a", MayRun: []string{"a"}}}}}
@@ -50,7 +51,7 @@ func (s *site) carryOut(t *testing.T, step Step) {
 		}
 		h.Versions.Running = s.Target
 	case Resume:
-		h.Service, h.Versions.UpdatingTo = inService, ""
+		h.Service, h.Versions.UpdatingTo = plan.InService, ""
 	}
 }
 
@@ -60,7 +61,7 @@ func (s *site) wait(step Step) {
 	case h.Service == "draining":
 		s.Guests[0].Owner = map[string]string{"a": "b", "b": "a"}[h.Name]
 		s.Guests[0].MayRun = []string{s.Guests[0].Owner}
-		h.Service = maintenance
+		h.Service = plan.Maintenance
 	case h.Versions.Running == s.Target && s.broken:
 		h.Versions = api.Versions{
 			Running:    "1",
@@ -83,7 +84,7 @@ func (s *site) run(t *testing.T) Step {
 		s.carryOut(t, step)
 		out := 0
 		for _, h := range s.Hosts {
-			if !h.Witness && h.Service != inService || h.Versions.Trial != "" {
+			if !h.Witness && h.Service != plan.InService || h.Versions.Trial != "" {
 				out++
 			}
 		}
@@ -131,7 +132,7 @@ func TestUserDrainedHostStopsUpdate(t *testing.T) {
 	for _, version := range []string{"1", "2"} {
 		s := newSite()
 		b := s.host("b")
-		b.Service, b.Versions = maintenance, api.Versions{Running: version, Good: version}
+		b.Service, b.Versions = plan.Maintenance, api.Versions{Running: version, Good: version}
 		if step := s.run(t); step.Action != Stop || step.Host != "b" || len(s.log) != 0 {
 			t.Errorf("with version %s: %+v after %q; want it to stop before it begins", version, step, s.log)
 		}
@@ -174,7 +175,7 @@ func TestAnOlderVersionDrainsNoHostUnlessItIsADowngrade(t *testing.T) {
 }
 
 func TestUpdateDoesNotWaitForMoreHosts(t *testing.T) {
-	s := Site{Target: "2", Hosts: []Host{{Name: "a", Service: inService, Versions: api.Versions{Good: "1"}}}}
+	s := Site{Target: "2", Hosts: []Host{{Name: "a", Service: plan.InService, Versions: api.Versions{Good: "1"}}}}
 	s.Redundancy.Reasons = []api.RedundancyReason{{Code: api.RedundancyIncomplete}}
 	if got := Next(s); got.Action != Drain {
 		t.Errorf("Next() = %v; want a drain", got)
@@ -189,9 +190,9 @@ func TestUpdateDoesNotWaitForTheVoteOfTheSecondHost(t *testing.T) {
 	}{{[]string{"a", "b"}, "1", Stop}, {[]string{"a", "b"}, "2", Done}, {[]string{"a", "b", "c"}, "1", Wait}} {
 		s, status := Site{Target: "2", Leader: "a"}, api.Status{Leader: "a"}
 		for _, name := range tt.hosts {
-			s.Hosts = append(s.Hosts, Host{Name: name, Service: inService, Versions: api.Versions{Good: tt.good}})
+			s.Hosts = append(s.Hosts, Host{Name: name, Service: plan.InService, Versions: api.Versions{Good: tt.good}})
 			status.Hosts = append(status.Hosts,
-				api.HostStatus{Name: name, Role: "server", Service: inService, Votes: name == "a", LastContactS: new(0.1)})
+				api.HostStatus{Name: name, Role: "server", Service: plan.InService, Votes: name == "a", LastContactS: new(0.1)})
 		}
 		s.Redundancy = api.AssessRedundancy(status, 0)
 		if got := Next(s); got.Action != tt.want {

@@ -11,6 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -86,7 +87,7 @@ func (r *Run) Survey(ctx context.Context) Site {
 	for i := range s.Hosts {
 		for _, h := range newest.Hosts {
 			if h.Name == s.Hosts[i].Name {
-				s.Hosts[i].Service = h.Service
+				s.Hosts[i].Service, s.Hosts[i].Sleep = h.Service, h.Sleep
 			}
 		}
 	}
@@ -99,7 +100,7 @@ func (r *Run) drainBlockers(ctx context.Context, s Site) string {
 	var why []string
 	for _, g := range s.Guests {
 		i := slices.IndexFunc(s.Hosts, func(h Host) bool { return h.Name == g.Owner })
-		if i < 0 || s.Hosts[i].Service != draining || g.Move != "" || s.Leader == "" {
+		if i < 0 || s.Hosts[i].Service != plan.Draining || s.Hosts[i].Sleep != "" || g.Move != "" || s.Leader == "" {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -179,7 +180,8 @@ func (r *Run) All(ctx context.Context) error {
 	for {
 		site := r.Survey(ctx)
 		for _, h := range site.Hosts {
-			drained[h.Name] = drained[h.Name] || h.Service == draining || h.Service == maintenance
+			drained[h.Name] = drained[h.Name] ||
+				h.Sleep == "" && (h.Service == plan.Draining || h.Service == plan.Maintenance)
 		}
 		step := Next(site)
 		if r.IsElsewhere(step) {

@@ -41,7 +41,7 @@ type world struct {
 
 type appliance struct {
 	api.Versions
-	service string
+	service plan.Service
 	bundle  []byte
 	gone    time.Time // the host does not answer before this time
 }
@@ -91,7 +91,7 @@ func (c at) Status(context.Context) (api.Status, error) {
 		}
 		for name, h := range c.hosts {
 			if h.service == "draining" && c.owner != name {
-				h.service = maintenance
+				h.service = plan.Maintenance
 			}
 			s.Hosts = append(s.Hosts, api.HostStatus{Name: name, Service: h.service, Votes: true})
 		}
@@ -155,7 +155,7 @@ func (c at) Drain(_ context.Context, _ api.Caller, r api.HostRequest) (api.Accep
 		c.t.Errorf("%s is drained while the partners share a server", c.name)
 	}
 	return call(c, "drain", func(h *appliance) (a api.Accepted) {
-		h.service = draining
+		h.service = plan.Draining
 		c.moveOn()
 		return a
 	})
@@ -163,7 +163,7 @@ func (c at) Drain(_ context.Context, _ api.Caller, r api.HostRequest) (api.Accep
 
 // moveOn moves the guest away if its host is draining and the guest can be moved.
 func (w *world) moveOn() {
-	if w.hosts[w.owner].service == draining && !time.Now().Before(w.stays) {
+	if w.hosts[w.owner].service == plan.Draining && !time.Now().Before(w.stays) {
 		w.owner = map[string]string{"a": "b", "b": "a"}[w.owner]
 	}
 }
@@ -176,7 +176,7 @@ func (c at) Explain(context.Context, api.ExplainRequest) ([]api.Explanation, err
 
 func (c at) Resume(context.Context, api.Caller, api.HostRequest) (api.Accepted, error) {
 	return call(c, "resume", func(h *appliance) (a api.Accepted) {
-		h.service, c.apart = inService, time.Now().Add(20*time.Second)
+		h.service, c.apart = plan.InService, time.Now().Add(20*time.Second)
 		return a
 	})
 }
@@ -184,7 +184,7 @@ func (c at) Resume(context.Context, api.Caller, api.HostRequest) (api.Accepted, 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, hosts: map[string]*appliance{}, owner: "a"}
 	for _, name := range []string{"a", "b", "w"} {
-		w.hosts[name] = &appliance{Versions: api.Versions{Running: "1", Good: "1", Boot: "1"}, service: inService}
+		w.hosts[name] = &appliance{Versions: api.Versions{Running: "1", Good: "1", Boot: "1"}, service: plan.InService}
 	}
 	return w
 }
@@ -288,8 +288,8 @@ func TestCancellingTheDrainStopsTheUpdate(t *testing.T) {
 		w := newWorld(t)
 		w.owner, w.stays = "b", time.Now().Add(3*time.Minute)
 		w.onStep = func(s Step) {
-			if s.Action == Wait && w.hosts["b"].service == draining {
-				w.hosts["b"].service = inService
+			if s.Action == Wait && w.hosts["b"].service == plan.Draining {
+				w.hosts["b"].service = plan.InService
 			}
 		}
 		if err := w.update(); err == nil || !strings.Contains(err.Error(), "returned b to service") {
@@ -307,7 +307,7 @@ func (w *world) check(what string) {
 		w.t.Errorf("%s: %v; want each host restarted once", what, w.log)
 	}
 	for name, h := range w.hosts {
-		if h.Good != "2" || h.service != inService || h.Versions.UpdatingTo != "" {
+		if h.Good != "2" || h.service != plan.InService || h.Versions.UpdatingTo != "" {
 			w.t.Errorf("%s: %s ends as %+v", what, name, h)
 		}
 	}
@@ -318,7 +318,7 @@ func TestHostThatCannotBeEmptiedStaysInService(t *testing.T) {
 		w := newWorld(t)
 		w.immovable = true
 		err := w.update()
-		if err == nil || !strings.Contains(err.Error(), "guest g stays") || w.hosts["a"].service != inService {
+		if err == nil || !strings.Contains(err.Error(), "guest g stays") || w.hosts["a"].service != plan.InService {
 			t.Errorf("All() = %v, and a is %s; want the reason, and a in service", err, w.hosts["a"].service)
 		}
 	})

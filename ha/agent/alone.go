@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -106,7 +107,7 @@ func (s *step) useClaims() {
 		switch {
 		case c.Contested && v.unsure && !s.caughtUp():
 			s.storeClaim(c) // the write may have failed
-		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != replicated.Pinned:
+		case v.unsure || c.Epoch == 0 || c.Host != s.cfg.Self || rebooted && c.Policy != plan.Pinned:
 		case s.rivalOf(name) != "" || s.abandonsInherited():
 			// Keep the stored permission to start the guest while an instance exists, so that a restarted daemon checks
 			// again whether the guest also runs on another host.

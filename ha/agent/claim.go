@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -28,7 +29,7 @@ type Claim struct {
 	Epoch uint64 `json:"epoch"`
 	// Policy is the guest's failover policy, Fenced or Pinned. With Fenced, the permission to start the guest without a
 	// quorum ends when the host reboots.
-	Policy replicated.Failover `json:"policy"`
+	Policy plan.Failover `json:"policy"`
 	// Definition is the text that the instance is started from.
 	Definition string `json:"definition"`
 	// Disks identifies the images that the instance may start on. See replicated.Disks.MayStart.
@@ -113,11 +114,11 @@ func loadClaims(claims []Claim) map[string]claimView {
 }
 
 // Claims reports whether this host's disk may hold a permission to start the guest without a quorum.
-func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, replicated.Auto) }
+func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, plan.Auto) }
 
 // claimsMore reports whether this host's disk may hold a permission to start the guest without a quorum that goes
 // beyond what the given failover policy allows.
-func (a *Agent) claimsMore(guest string, policy replicated.Failover) bool {
+func (a *Agent) claimsMore(guest string, policy plan.Failover) bool {
 	v := a.local.claims[guest]
 	return v.unsure || v.claim.Epoch != 0 && v.claim.Policy.Exceeds(policy)
 }
@@ -138,7 +139,7 @@ func (s *step) keepClaims() {
 // rightTo returns the permission to start g without a quorum that this host should have on disk.
 func (s *step) rightTo(g replicated.Guest) Claim {
 	none := Claim{Guest: g.Name}
-	if g.Owner != s.cfg.Self || g.MayRun[s.cfg.Self] != g.Instance || !g.Rights().Exceeds(replicated.Auto) {
+	if g.Owner != s.cfg.Self || g.MayRun[s.cfg.Self] != g.Instance || !g.Rights().Exceeds(plan.Auto) {
 		return none
 	}
 	v, self := s.local.claims[g.Name], s.state.Hosts[s.cfg.Self]

@@ -3,6 +3,7 @@ package agent
 import (
 	"testing"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -10,7 +11,7 @@ import (
 // the instance as stopped. If the move ends first, the source starts the instance, which needs a claim again.
 func TestInstanceThatStartsAfterAWithdrawalGetsAClaim(t *testing.T) {
 	l := site(t)
-	spec := replicated.GuestSpec{Name: "scada", MemoryMiB: 1024, BudgetMs: 300, Failover: replicated.Fenced}
+	spec := replicated.GuestSpec{Name: "scada", MemoryMiB: 1024, BudgetMs: 300, Failover: plan.Fenced}
 	l.setSpec(spec)
 	l.place("scada", "a")
 	b := newBench(t, l, "a")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -116,7 +117,7 @@ func (a *Agent) signOfLife(at time.Duration, host string, v Survey) (sign string
 	}
 	for _, name := range sortedKeys(a.state.Hosts) {
 		signs, answered := v[name]
-		awake := a.contact(at, name) && a.state.Hosts[name].Sleep != replicated.Asleep
+		awake := a.contact(at, name) && a.state.Hosts[name].Sleep != plan.Asleep
 		if signs.Unsure || !answered && name != host && awake {
 			return fmt.Sprintf("host %s has not reported yet whether it receives frames from host %s", name, host)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -131,7 +132,7 @@ func TestElectionDoesNotRestartTheFailoverDelay(t *testing.T) {
 func isolatedWithFencedGuest(t *testing.T) *bench {
 	l := site(t)
 	spec := l.state.Guests["scada"].GuestSpec
-	spec.Failover = replicated.Fenced
+	spec.Failover = plan.Fenced
 	l.setSpec(spec)
 	l.place("scada", "a")
 	b := newBench(t, l, "a")
@@ -177,7 +178,7 @@ func TestPlacementStopsOnlyAnInstanceThatWasGivenUp(t *testing.T) {
 func TestPolicyChangeDuringIsolationKillsNoGuest(t *testing.T) {
 	b := isolatedWithFencedGuest(t)
 	spec := b.state.Guests["scada"].GuestSpec
-	spec.Failover = replicated.Auto
+	spec.Failover = plan.Auto
 	b.setSpec(spec)
 	if marks := find[MarkIsolation](b.step(61*s, StateChanged{State: b.state})); len(marks) > 0 {
 		t.Errorf("without a lease the host emits %+v; want the guest to keep its marker", marks)

@@ -23,7 +23,7 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 	if g.Owner != "" && e.To != "" {
 		e.Reason = "it is on host " + g.Owner + "; if it had to move: " + e.Reason
 	}
-	e.Failover = string(g.Policy)
+	e.Failover = g.Policy
 	if _, e.FailoverReason = a.state.FailoverOf(g); g.Policy != g.WantedPolicy {
 		e.FailoverReason = fmt.Sprintf("it becomes %s once host %s has accepted that, because %s",
 			g.WantedPolicy, g.Owner, e.FailoverReason)
@@ -33,7 +33,7 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 		if a.leader.leads && host != a.cfg.Self && sinceGrant > a.TimingBound().AskInterval()*2 {
 			if g.OutlivesWaiting() {
 				until := "it is started elsewhere once a fence device reports that the host is off, or you confirm that"
-				if g.Policy == replicated.Pinned {
+				if g.Policy == plan.Pinned {
 					until = "it is started elsewhere only after you confirm that the host is off"
 				}
 				e.Terms = append(e.Terms, plan.Term{

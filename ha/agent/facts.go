@@ -49,7 +49,7 @@ func (a *Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 	p := plan.Host{
 		Name:         h.Name,
 		Server:       h.Role == replicated.Server,
-		Service:      string(h.Service),
+		Service:      h.Service,
 		ServiceIndex: h.ServiceIndex,
 		Contact:      a.contact(now, h.Name),
 		Silent:       a.leader.leads && a.sinceLastGrant(now, h.Name) >= a.TimingBound().FailoverDelay(),
@@ -61,11 +61,8 @@ func (a *Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 		CPUs:         h.CPUs,
 		Hypervisor:   h.Hypervisor,
 		Health:       h.Health,
-		Sleep:        string(h.Sleep),
+		Sleep:        h.Sleep,
 		Wakes:        a.cfg.Wakes[h.Name],
-	}
-	if h.Service == replicated.InService {
-		p.Service = ""
 	}
 	p.Load, p.LoadKnown = a.loadOf(now, h.Name)
 	if since, well := a.leader.healthySince[h.Name]; well {
@@ -94,9 +91,9 @@ func (a *Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Tied:          g.Tied(),
 		Restarting:    g.Restarts(),
 		Needs:         strings.Fields(g.Needs),
-		Failover:      string(g.Policy),
+		Failover:      g.Policy,
 		FailoverFixed: g.Failover != "",
-		NeedsLease:    !g.Rights().Exceeds(replicated.Auto),
+		NeedsLease:    !g.Rights().Exceeds(plan.Auto),
 		Forced:        a.state.Hosts[g.Owner].Override.Covers(g.Name),
 		Unfit:         g.StartFailedOn,
 		Hypervisor:    g.Hypervisor,
@@ -152,7 +149,7 @@ func (a Agent) Facts(now time.Duration) plan.Facts { return a.facts(now) }
 func (s *step) noteHealthy() {
 	for name, h := range s.state.Hosts {
 		_, counted := s.leader.healthySince[name]
-		well := h.Service == replicated.InService && h.Health.State == plan.OK && s.contact(s.now, name)
+		well := h.Service == plan.InService && h.Health.State == plan.OK && s.contact(s.now, name)
 		if well && !counted {
 			s.leader.healthySince[name] = s.now
 		} else if !well && counted {

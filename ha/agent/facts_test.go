@@ -38,7 +38,7 @@ func TestPlanAgreesWithApply(t *testing.T) {
 				}
 				state := l.state.Clone() // Choose answers where the guest would go if its host were drained
 				if owner, known := state.Hosts[g.Owner]; known {
-					owner.Service = replicated.Draining
+					owner.Service = plan.Draining
 					state.Hosts[g.Owner] = owner
 				}
 				r := replicated.Check(state, c)

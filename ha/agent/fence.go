@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -103,7 +104,7 @@ func (s *step) overdue(host string, sinceGrant time.Duration) bool {
 func (s *step) mayFence(host string, sinceGrant time.Duration) bool {
 	// After an outage of all switches, a live host needs time to find the new leader.
 	t, ownSilence := s.TimingBound(), min(sinceGrant, s.now-s.leader.since)
-	if s.state.Hosts[host].Service != replicated.InService || ownSilence <= t.Lease+t.Grace()+t.drift() ||
+	if s.state.Hosts[host].Service != plan.InService || ownSilence <= t.Lease+t.Grace()+t.drift() ||
 		s.runsIsolated(host) != "" {
 		return false
 	}
@@ -170,7 +171,7 @@ func (a *Agent) knownOff(host string) bool {
 func (s *step) switchOn() {
 	for _, host := range sortedKeys(s.restore) {
 		switch {
-		case s.state.Hosts[host].Service != replicated.InService:
+		case s.state.Hosts[host].Service != plan.InService:
 			delete(s.restore, host)
 		case len(s.provedBy(replicated.FencedOff, host)) == 0:
 			s.emitThrottled(SwitchOn{Host: host})

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -58,7 +59,7 @@ func TestCheckConfirmOff(t *testing.T) {
 func TestPowerPollingBacksOff(t *testing.T) {
 	l := site(t).place("scada", "b")
 	l.state.Guests["scada"] = func(g replicated.Guest) replicated.Guest {
-		g.Failover, g.Policy = replicated.Fenced, replicated.Fenced
+		g.Failover, g.Policy = plan.Fenced, plan.Fenced
 		return g
 	}(l.state.Guests["scada"])
 	b := newBench(t, l, "a")

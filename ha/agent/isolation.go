@@ -3,6 +3,7 @@ package agent
 import (
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -39,7 +40,7 @@ func (s *step) followPolicy(c Observed) {
 	if !known || g.MayRun[s.cfg.Self] != c.Epoch {
 		return
 	}
-	want := g.Rights().Exceeds(replicated.Auto)
+	want := g.Rights().Exceeds(plan.Auto)
 	leased := s.now < s.guardedUntil() && !s.lease.lapsed
 	if !want && c.RunsIsolated && !leased && g.OutlivesWaiting() {
 		return // a host that returns from isolation learns of the change before it has a lease, and would kill the guest

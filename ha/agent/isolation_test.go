@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // Host a was isolated for a minute while its guest kept running, and the policy then changes to auto. If the host
@@ -11,18 +11,18 @@ import (
 // delay has already elapsed.
 func TestAcceptPolicyNeedsLease(t *testing.T) {
 	l := site(t)
-	register := func(when replicated.Failover) {
+	register := func(when plan.Failover) {
 		spec := l.state.Guests["scada"].GuestSpec
 		spec.Failover = when
 		l.setSpec(spec)
 	}
-	register(replicated.Fenced)
+	register(plan.Fenced)
 	l.place("scada", "a")
 	b := newBench(t, l, "a")
 	b.lease(1 * s)
 	instances := []Observed{{Guest: "scada", Epoch: 1, Status: Running, RunsIsolated: true}}
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: instances})
-	register(replicated.Auto)
+	register(plan.Auto)
 	b.step(60*s, StateChanged{State: l.state})
 	b.step(60*s, IsolationMarked{Guest: "scada"})
 	instances[0].RunsIsolated = false

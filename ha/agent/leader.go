@@ -177,7 +177,7 @@ func (s *step) urgent() bool {
 		}
 	}
 	for _, h := range s.state.Hosts {
-		if h.Service == replicated.Draining || h.Service == replicated.InService && h.Health.State == plan.Failing {
+		if h.Service == plan.Draining || h.Service == plan.InService && h.Health.State == plan.Failing {
 			return true
 		}
 	}

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -116,7 +117,7 @@ func (s *step) leaseRequested(e LeaseRequested) {
 		refuse("host " + s.cfg.Self + " is not the leader or has no quorum")
 	case !known || h.Role != replicated.Server:
 		refuse("no server is named " + e.Host)
-	case h.Service == replicated.Removed:
+	case h.Service == plan.Removed:
 		refuse("host " + e.Host + " was removed from the site")
 	case stranger != "":
 		refuse(stranger)

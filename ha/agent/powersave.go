@@ -31,17 +31,17 @@ const (
 func (s *step) managePowerSaving() {
 	for _, name := range sortedKeys(s.state.Hosts) {
 		h := s.state.Hosts[name]
-		if h.Sleep != replicated.Waking {
+		if h.Sleep != plan.Waking {
 			delete(s.leader.waking, name)
 		}
 		switch {
-		case h.Sleep == replicated.Emptying && h.Service == replicated.Maintenance && name == s.cfg.Self:
+		case h.Sleep == plan.Emptying && h.Service == plan.Maintenance && name == s.cfg.Self:
 			s.saveHost(name, "", "the host has become the leader")
-		case h.Sleep == replicated.Emptying && h.Service == replicated.Maintenance:
-			s.saveHost(name, replicated.Asleep, "")
-		case h.Sleep == replicated.Asleep && s.cfg.Wakes[name] && !s.knownOff(name):
+		case h.Sleep == plan.Emptying && h.Service == plan.Maintenance:
+			s.saveHost(name, plan.Asleep, "")
+		case h.Sleep == plan.Asleep && s.cfg.Wakes[name] && !s.knownOff(name):
 			s.atMostEvery(powerRetryInterval, PowerDown{Host: name, AskedAt: s.now, Term: s.leader.term})
-		case h.Sleep == replicated.Waking:
+		case h.Sleep == plan.Waking:
 			s.wake(name)
 		}
 	}
@@ -60,7 +60,7 @@ func (s *step) wake(host string) {
 	}
 }
 
-func (s *step) saveHost(host string, to replicated.Sleep, why string) {
+func (s *step) saveHost(host string, to plan.Sleep, why string) {
 	s.proposeHere("sleep/"+host+"/"+string(to), replicated.Command{
 		SaveHost: &replicated.SaveHost{Host: host, To: to, Reason: replicated.Clip(why)},
 	})
@@ -70,10 +70,10 @@ func (s *step) saveHost(host string, to replicated.Sleep, why string) {
 func (s *step) proposeSleepChange(p plan.Proposal) {
 	switch h := s.state.Hosts[p.From]; {
 	case p.Situation == plan.Consolidate && p.From != s.cfg.Self:
-		s.saveHost(p.From, replicated.Emptying, p.Reason)
-	case p.Situation == plan.Wake && h.Sleep == replicated.Emptying:
+		s.saveHost(p.From, plan.Emptying, p.Reason)
+	case p.Situation == plan.Wake && h.Sleep == plan.Emptying:
 		s.saveHost(p.From, "", p.Reason)
 	case p.Situation == plan.Wake:
-		s.saveHost(p.From, replicated.Waking, p.Reason)
+		s.saveHost(p.From, plan.Waking, p.Reason)
 	}
 }

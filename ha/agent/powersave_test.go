@@ -9,7 +9,7 @@ import (
 )
 
 // saved returns a leader in whose cluster state host c has gone through the given power-saving states.
-func saved(t *testing.T, to ...replicated.Sleep) *bench {
+func saved(t *testing.T, to ...plan.Sleep) *bench {
 	b := leading(t, site(t), "a", "b")
 	b.agent.cfg.Wakes = map[string]bool{"c": true}
 	for _, s := range to {
@@ -19,7 +19,7 @@ func saved(t *testing.T, to ...replicated.Sleep) *bench {
 }
 
 func TestASleepingHostIsSwitchedOffOnce(t *testing.T) {
-	b := saved(t, replicated.Emptying, replicated.Asleep)
+	b := saved(t, plan.Emptying, plan.Asleep)
 	first := find[PowerDown](b.step(10*s, StateChanged{State: b.state}))
 	if len(first) != 1 || first[0].Host != "c" {
 		t.Fatalf("the leader emits %+v; want host c switched off", first)
@@ -34,7 +34,7 @@ func TestASleepingHostIsSwitchedOffOnce(t *testing.T) {
 }
 
 func TestWokenHostReturnsToService(t *testing.T) {
-	b := saved(t, replicated.Emptying, replicated.Asleep, replicated.Waking)
+	b := saved(t, plan.Emptying, plan.Asleep, plan.Waking)
 	if on := find[SwitchOn](b.step(10*s, StateChanged{State: b.state})); len(on) != 1 || on[0].Host != "c" {
 		t.Fatalf("the leader emits %+v; want host c switched on", on)
 	}

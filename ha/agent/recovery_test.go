@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -83,7 +84,7 @@ func TestRemovedHostIsExcluded(t *testing.T) {
 		AddHost: &replicated.AddHost{HostSpec: replicated.HostSpec{Name: "c", Role: replicated.Server, MemoryMiB: 4096},
 			LogAddresses: []string{"10.0.0.3:7001"}},
 	})
-	if got := l.state.Hosts["c"]; got.Service != replicated.InService || len(got.LogAddresses) != 1 {
+	if got := l.state.Hosts["c"]; got.Service != plan.InService || len(got.LogAddresses) != 1 {
 		t.Errorf("after AddHost host c is %+v; want it in service, with its address", got)
 	}
 }

@@ -115,7 +115,7 @@ func TestRestartSkipsCrashBackOff(t *testing.T) {
 // The daemon drops an action while a job with the same key is running, and the job of a failed start is still running
 // when its response arrives. The agent would wait forever for the response to a dropped start.
 func TestRepeatedStartWithoutQuorumHasNewKey(t *testing.T) {
-	claim := Claim{Guest: "main1", Host: "a", Epoch: 1, Policy: replicated.Pinned}
+	claim := Claim{Guest: "main1", Host: "a", Epoch: 1, Policy: plan.Pinned}
 	a := New(Config{Self: "a", Role: replicated.Server, Timing: DefaultTiming(), Claims: []Claim{claim}}, 0)
 	first := find[StartAlone](a.Advance(time.Minute, GuestsObserved{Asked: time.Minute}))
 	second := find[StartAlone](a.Advance(time.Minute, GuestStarted{Guest: "main1", Epoch: 1, Err: "no such bridge"}))

@@ -3,6 +3,7 @@ package agent
 import (
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -139,7 +140,7 @@ func (s *step) expirePreparations() {
 			delete(s.leader.preparations, name)
 		case !known || p.by != h.PreparedBy:
 			s.leader.preparations[name] = preparation{h.PreparedBy, s.now}
-		case s.now-p.since >= replicated.PreparationLasts && h.Service == replicated.InService:
+		case s.now-p.since >= replicated.PreparationLasts && h.Service == plan.InService:
 			end := replicated.PrepareDrain{Host: name, Reason: "the preparation has expired"}
 			s.propose("end-preparation/"+name, replicated.Command{PrepareDrain: &end})
 		}

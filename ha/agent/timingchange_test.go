@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -73,10 +74,10 @@ func TestAShorterLeaseDoesNotEndALongerOne(t *testing.T) {
 func TestNoStartBeforeLeasedPet(t *testing.T) {
 	l := site(t).place("scada", "a")
 	spec := l.state.Guests["main1"].GuestSpec
-	spec.Failover = replicated.Fenced
+	spec.Failover = plan.Fenced
 	l.setSpec(spec)
 	l.place("main1", "a")
-	spec.Failover = replicated.Auto
+	spec.Failover = plan.Auto
 	l.setSpec(spec)
 	a := newBench(t, l, "a").agent
 	a.Advance(1*s, StateChanged{State: l.state})

@@ -308,7 +308,7 @@ func (p *player) command(by, kind string, args []string) {
 		}
 	case "failover": // GUEST POLICY
 		spec := p.state.Guests[arg(0)].GuestSpec
-		spec.Failover = replicated.Failover(arg(1))
+		spec.Failover = plan.Failover(arg(1))
 		c.SetConfig = p.defining(spec, spec.Name)
 	case "device": // GUEST: it has a device of its host
 		spec := p.state.Guests[arg(0)].GuestSpec

@@ -21,8 +21,8 @@ const Nothing Situation = "nothing"
 // HostAdvice is the state of one server as seen by the leader.
 type HostAdvice struct {
 	Host        string      `json:"host"`
-	Service     string      `json:"service"` // "" if the host is in service
-	Sleep       string      `json:"sleep,omitempty"`
+	Service     Service     `json:"service"`
+	Sleep       Sleep       `json:"sleep,omitempty"`
 	Health      HealthState `json:"health"`
 	Findings    []Finding   `json:"findings,omitempty"`
 	Temperature string      `json:"temperature,omitempty"` // hot, cold, or "" for neither
@@ -85,8 +85,8 @@ func AdviceFor(f Facts) Advice {
 
 // staysOn returns the guests that cannot leave h, if h is draining or failing.
 func (s *site) staysOn(h *place) (list []Stay) {
-	failing := h.Service == "" && h.Health.State == Failing
-	if h.Service != "draining" && !failing {
+	failing := h.Service == InService && h.Health.State == Failing
+	if h.Service != Draining && !failing {
 		return nil
 	}
 	common := ""

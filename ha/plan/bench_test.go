@@ -13,6 +13,7 @@ func large() Facts {
 		h := Host{
 			Name:      fmt.Sprintf("h%02d", i),
 			Server:    true,
+			Service:   InService,
 			Contact:   true,
 			MemoryMiB: 64 << 10,
 			Health:    Health{State: OK},

@@ -161,9 +161,9 @@ var hostRules = []rule{
 			Overridable: true,
 		}
 	}},
-	{"not-in-service", func(p pair) bool { return p.h.Service != "" }, func(p pair) Reason {
+	{"not-in-service", func(p pair) bool { return p.h.Service != InService }, func(p pair) Reason {
 		help := "run `bumpless resume " + p.h.Name + "`"
-		if p.h.Service == "removed" {
+		if p.h.Service == Removed {
 			help = "run `bumpless host add " + p.h.Name + "`"
 		}
 		return Reason{Text: "out of service", Help: help}

@@ -49,8 +49,8 @@ type Explanation struct {
 	Reason     string      `json:"reason"`
 	Candidates []Candidate `json:"candidates"`
 	// Failover is the guest's failover policy in force, and FailoverReason is why it has that policy.
-	Failover       string `json:"failover,omitempty"`
-	FailoverReason string `json:"failover_reason,omitempty"`
+	Failover       Failover `json:"failover,omitempty"`
+	FailoverReason string   `json:"failover_reason,omitempty"`
 	// Blockers are the reasons why the guest cannot move to any host now.
 	Blockers []Reason `json:"blockers,omitempty"`
 	// Terms are values that do not depend on the destination, such as the remaining failover delay.

@@ -19,7 +19,7 @@ type spot struct {
 
 // ok returns an eligible, empty host with the given changes applied.
 func ok(name string, change ...func(*spot)) spot {
-	h := spot{Host: Host{Name: name, Server: true, Contact: true}}
+	h := spot{Host: Host{Name: name, Server: true, Service: InService, Contact: true}}
 	for _, c := range change {
 		c(&h)
 	}
@@ -36,7 +36,7 @@ func memory(all, free int) func(*spot) { return func(h *spot) { h.MemoryMiB, h.f
 
 var (
 	away     = func(h *spot) { h.Contact = false }
-	resting  = func(h *spot) { h.Service = "maintenance" }
+	resting  = func(h *spot) { h.Service = Maintenance }
 	noServer = func(h *spot) { h.Server = false }
 )
 

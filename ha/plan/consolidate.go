@@ -25,11 +25,11 @@ func (s *site) consolidateNext() []Proposal {
 	for i := range s.Hosts {
 		h := s.places[s.Hosts[i].Name]
 		switch {
-		case h.Sleep == "emptying" || h.Sleep == "waking":
+		case h.Sleep == Emptying || h.Sleep == Waking:
 			return nil
-		case !h.Server && h.Service != "removed" && (h.Unreachable || h.Service != ""):
+		case !h.Server && h.Service != Removed && (h.Unreachable || h.Service != InService):
 			return nil // wakeNext would wake the host again
-		case !h.Server || h.Service != "":
+		case !h.Server || h.Service != InService:
 			continue
 		case h.Temperature() != "cold" || h.Health.State != OK:
 			return nil
@@ -55,7 +55,7 @@ func (s *site) consolidateNext() []Proposal {
 // awakeVoters returns the number of members of the site that are neither asleep nor about to sleep.
 func (s *site) awakeVoters() (n int) {
 	for i := range s.Hosts {
-		if h := &s.Hosts[i]; h.Service != "removed" && (h.Sleep == "" || h.Sleep == "waking") {
+		if h := &s.Hosts[i]; h.Service != Removed && (h.Sleep == "" || h.Sleep == Waking) {
 			n++
 		}
 	}
@@ -84,19 +84,19 @@ func (s *site) wakeNext() []Proposal {
 	for i := range s.Hosts {
 		h := s.places[s.Hosts[i].Name]
 		switch {
-		case h.Service == "removed":
+		case h.Service == Removed:
 			continue
 		case !h.Server:
-			if h.Unreachable || h.Service != "" {
+			if h.Unreachable || h.Service != InService {
 				why = "the quorum needs its vote, because witness " + h.Name + " is missing"
 			}
 			continue
 		case h.Sleep != "":
-			if h.Sleep != "waking" && asleep == nil {
+			if h.Sleep != Waking && asleep == nil {
 				asleep = h
 			}
 			continue
-		case h.Service != "":
+		case h.Service != InService:
 			why = "host " + h.Name + " is out of service"
 		case !h.Contact:
 			why = "host " + h.Name + " is unreachable"

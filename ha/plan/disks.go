@@ -71,7 +71,7 @@ func (s *site) drainDisks(g *Guest, host string) string {
 	g.ReplicaHost, g.StaleReplicaHost, g.Unproved, g.ReplicaDiffers = "", "", false, false
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
-		if h.Name == g.DiskHost || h.Service != "" || !h.Contact || !h.Server || h.Hypervisor != g.Hypervisor ||
+		if h.Name == g.DiskHost || h.Service != InService || !h.Contact || !h.Server || h.Hypervisor != g.Hypervisor ||
 			s.KeepApart && (pair{s, g, s.places[h.Name]}).partner() != nil {
 			continue
 		}

@@ -26,7 +26,7 @@ func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
 	maps.Copy(after.Preflight, f.Preflight)
 	for i := range after.Hosts {
 		if h := &after.Hosts[i]; h.Name == host {
-			h.Service = "draining"
+			h.Service = Draining
 		}
 	}
 	for _, g := range newSite(after).leavingOrder(host) {

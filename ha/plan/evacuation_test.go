@@ -41,7 +41,7 @@ func TestIfEvacuated(t *testing.T) {
 	} {
 		f, standbys := Facts{Leader: "a"}, map[string]StandbyProgress{}
 		for _, name := range []string{"a", "b"} {
-			f.Hosts = append(f.Hosts, Host{Name: name, Server: true, Contact: true, MemoryMiB: 8000})
+			f.Hosts = append(f.Hosts, Host{Name: name, Server: true, Service: InService, Contact: true, MemoryMiB: 8000})
 		}
 		for i, standby := range tt.standbys {
 			g := Guest{Name: fmt.Sprint("g", i), MemoryMiB: 1000, WantRunning: true, Owner: "a", On: []string{"a"},

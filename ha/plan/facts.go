@@ -32,10 +32,9 @@ type Facts struct {
 
 // Host is a possible source or destination.
 type Host struct {
-	Name   string
-	Server bool // false: a witness, which runs no guests
-	// Service is "" for a host in service. Otherwise it is "draining", "maintenance" or "removed".
-	Service string
+	Name    string
+	Server  bool // false: a witness, which runs no guests
+	Service Service
 	// ServiceIndex is the index in the Raft log of the latest request to drain or resume the host.
 	ServiceIndex uint64
 	// Contact is true if the host holds an unexpired lease from this leader. Off is true if the host is known to be
@@ -50,8 +49,7 @@ type Host struct {
 	HasFence, FenceUsable bool
 	// Offers lists the host's devices and networks.
 	Offers []string
-	// Sleep is the host's power-saving state: "emptying", "asleep", "waking", or "" for a host that is awake.
-	Sleep string
+	Sleep  Sleep
 	// Wakes is true if the host can be powered on remotely.
 	Wakes     bool
 	MemoryMiB int // total memory for guests; 0 means unknown
@@ -122,9 +120,9 @@ type Guest struct {
 
 	// Only IfLost reads the following fields.
 
-	// Failover is the failover policy in force: auto, fenced or pinned. FailoverFixed is true if the guest's
+	// Failover is the failover policy in force. FailoverFixed is true if the guest's
 	// definition sets it. NeedsLease is true if the guest stops when its host loses the quorum.
-	Failover                  string
+	Failover                  Failover
 	FailoverFixed, NeedsLease bool
 	// Replicated is true if the definition asks for a replica of the guest's local disks.
 	Replicated bool

@@ -67,13 +67,6 @@ const (
 	GapByDesign Gap = "design"   // the configuration does not provide for a failover of the guest
 )
 
-// The failover policies, as in package replicated.
-const (
-	failoverAuto   = "auto"
-	failoverFenced = "fenced"
-	failoverPinned = "pinned"
-)
-
 // IfLost returns what would happen to each guest if the host lost its power now and did not return. Hosts that are
 // unreachable now are assumed to stay so, and no operator acts.
 func IfLost(f Facts, host string) Loss {
@@ -155,7 +148,7 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	}
 	g.Owner, g.On = "", nil
 	confirm := "`bumpless confirm-off " + lost.Name + "`"
-	if g.Unproved && g.Failover != failoverAuto {
+	if g.Unproved && g.Failover != Auto {
 		g.ReplicaHost = g.StaleReplicaHost
 		confirm += " and `bumpless guest use-replica " + g.Name + "`"
 	}
@@ -179,15 +172,15 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 			}
 		}
 		return down(GapCapacity, "no other server can take it ("+strings.Join(reasons, "; ")+")")
-	case g.Failover == failoverPinned && g.FailoverFixed:
+	case g.Failover == Pinned && g.FailoverFixed:
 		return down(GapByDesign, "it is pinned, so it starts elsewhere only after "+confirm)
-	case g.Failover == failoverPinned:
+	case g.Failover == Pinned:
 		return down(GapProof, "it is pinned, so it starts elsewhere only after "+confirm)
 	case g.Unproved:
 		return down(GapByDesign, "its host may write without its replica, so it starts elsewhere only after "+confirm)
-	case g.Failover == failoverFenced && !lost.HasFence:
+	case g.Failover == Fenced && !lost.HasFence:
 		return down(GapByDesign, "its host has no fence device, so it starts elsewhere only after "+confirm)
-	case g.Failover == failoverFenced && !lost.FenceUsable:
+	case g.Failover == Fenced && !lost.FenceUsable:
 		return down(GapProof, "its host's fence device is unusable, so it starts elsewhere only after "+confirm)
 	}
 	g.Owner, g.On = to.Name, []string{to.Name}
@@ -197,7 +190,7 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 
 // suits reports whether the host could run g if it were reachable, in service and empty.
 func (h *Host) suits(g *Guest) bool {
-	return h.Server && h.Service != "removed" && h.Hypervisor == g.Hypervisor && h.lacks(g) == ""
+	return h.Server && h.Service != Removed && h.Hypervisor == g.Hypervisor && h.lacks(g) == ""
 }
 
 // minStep is the minimum time that the failover estimate assumes for each of two steps: electing a leader, and

@@ -110,7 +110,7 @@ func share(part, whole float64) float64 {
 // including a host whose load is unknown.
 func (h *Host) Temperature() string {
 	switch {
-	case !h.Server || h.Service != "" || !h.LoadKnown:
+	case !h.Server || h.Service != InService || !h.LoadKnown:
 		return ""
 	case h.busy(Load{}) > hot:
 		return "hot"

@@ -93,7 +93,7 @@ func (s *site) placeNext() []Proposal {
 // would put all of them on the first host that requests a lease.
 func (s *site) gathering() bool {
 	return s.LeaderFor <= 2*s.Lease && slices.ContainsFunc(s.Hosts, func(h Host) bool {
-		return h.Server && h.Service == "" && !h.Contact && !h.Off && !h.Silent
+		return h.Server && h.Service == InService && !h.Contact && !h.Off && !h.Silent
 	})
 }
 
@@ -154,9 +154,9 @@ func (s *site) emptyHost(h *place) []Proposal {
 
 func (s *site) mustEmpty(h *place) (why Situation, text string) {
 	switch {
-	case h.Service == "draining":
+	case h.Service == Draining:
 		return Drain, string(Drain)
-	case h.Service != "" || !h.Server || h.Health.State != Failing || s.commonFault(h) != "":
+	case h.Service != InService || !h.Server || h.Health.State != Failing || s.commonFault(h) != "":
 		return "", ""
 	}
 	return Evacuate, fmt.Sprintf("%s: host %s is %s", Evacuate, h.Name, h.Health.String())
@@ -188,7 +188,7 @@ func (s *site) commonFault(h *place) string {
 		others, same := 0, 0
 		for i := range s.Hosts {
 			o := &s.Hosts[i]
-			if o.Name == h.Name || !o.Server || o.Service != "" {
+			if o.Name == h.Name || !o.Server || o.Service != InService {
 				continue
 			}
 			others++

@@ -12,11 +12,11 @@ import (
 func two(change ...func(*Facts)) Facts {
 	f := Facts{Now: 10 * time.Hour, LeaderFor: 9 * time.Hour, Lease: 3 * time.Second,
 		Hosts: []Host{
-			{Name: "a", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
+			{Name: "a", Server: true, Service: InService, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
 				LoadKnown: true},
-			{Name: "b", Server: true, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
+			{Name: "b", Server: true, Service: InService, Contact: true, MemoryMiB: 4096, Health: Health{State: OK}, WellFor: time.Hour,
 				LoadKnown: true},
-			{Name: "w", Contact: true}},
+			{Name: "w", Service: InService, Contact: true}},
 		Guests: []Guest{running("main1", "a", "protection"), running("main2", "b", "protection"),
 			running("scada", "a", "")}}
 	for _, c := range change {
@@ -31,6 +31,7 @@ func three(change ...func(*Facts)) Facts {
 	f.Hosts = slices.Insert(f.Hosts, 2, Host{
 		Name:      "c",
 		Server:    true,
+		Service:   InService,
 		Contact:   true,
 		MemoryMiB: 4096,
 		Health:    Health{State: OK},
@@ -86,7 +87,7 @@ func (f *Facts) guest(name string) *Guest {
 	return &f.Guests[slices.IndexFunc(f.Guests, func(g Guest) bool { return g.Name == name })]
 }
 
-func service(host, service string) func(*Facts) {
+func service(host string, service Service) func(*Facts) {
 	return func(f *Facts) { f.host(host).Service, f.host(host).WellFor = service, 0 }
 }
 
@@ -272,12 +273,12 @@ func TestNext(t *testing.T) {
 		{"a sleeping host is woken when another host is degraded", three(asleep, sick("b", "nvme", Degraded)),
 			"wake  c to , act"},
 		{"a sleeping host is woken when a witness is lost", three(asleep, func(f *Facts) {
-			f.Hosts = append(f.Hosts, Host{Name: "w2", Unreachable: true})
+			f.Hosts = append(f.Hosts, Host{Name: "w2", Service: InService, Unreachable: true})
 		}), "wake  c to , act"},
 		{"a sleeping host is woken when the last witness is removed", three(asleep, func(f *Facts) {
 			for i := range f.Hosts {
 				if !f.Hosts[i].Server {
-					f.Hosts[i].Service = "removed"
+					f.Hosts[i].Service = Removed
 				}
 			}
 		}), "wake  c to , act"},

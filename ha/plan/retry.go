@@ -37,7 +37,7 @@ func (p pair) cancelled() bool {
 	switch {
 	case m == nil || owner == nil || m.Outcome != Cancelled || m.Index < owner.ServiceIndex:
 		return false
-	case owner.Service == "draining":
+	case owner.Service == Draining:
 		return true
 	}
 	return m.Cause.Automatic() && m.EndSeen && p.Now-m.Ended < p.Automation.restoreAfter()
@@ -48,7 +48,7 @@ func (p pair) cancelled() bool {
 func (p pair) exposed() bool {
 	owner := p.places[p.g.Owner]
 	return owner != nil &&
-		(owner.Health.State == Failing || owner.Service == "" && pair{p.site, p.g, owner}.partner() != nil)
+		(owner.Health.State == Failing || owner.Service == InService && pair{p.site, p.g, owner}.partner() != nil)
 }
 
 // pauseLeft returns the time until the guest's move may be retried.

@@ -47,11 +47,11 @@ func (h HostAdvice) text() string {
 	if h.Health == Unknown {
 		text = "health unknown"
 	}
-	if h.Sleep == "asleep" {
+	if h.Sleep == Asleep {
 		return "switched off to save power"
 	}
-	if h.Service != "" {
-		text = h.Service + ", " + text
+	if h.Service != InService {
+		text = string(h.Service) + ", " + text
 	}
 	guests := fmt.Sprintf("%d guests", h.Guests)
 	if h.Guests == 1 {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/raftlog/store"
-	"bumpless/ha/replicated"
 
 	"github.com/hashicorp/raft"
 )
@@ -64,7 +64,7 @@ const changeTimeout = time.Second
 // would count as voters that never answer. The new member gets a vote once it has caught up.
 func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string) {
 	state := l.State()
-	if state.Hosts[m.Name()].Service == replicated.Removed {
+	if state.Hosts[m.Name()].Service == plan.Removed {
 		return "", fmt.Sprintf("host %s was removed from the site; run `bumpless host add %s` to add it again",
 			m.Name(), m.Name())
 	}
@@ -72,7 +72,7 @@ func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string
 		return "", fmt.Sprintf("host %s is not a member of the site: add it to the configuration, "+
 			"then run `bumpless host add %s`", m.Name(), m.Name())
 	}
-	if h := state.Hosts[m.Name()]; h.Sleep == replicated.Asleep && !h.HasVote() {
+	if h := state.Hosts[m.Name()]; h.Sleep == plan.Asleep && !h.HasVote() {
 		return "", fmt.Sprintf("host %s is being powered off to save energy; "+
 			"run `bumpless resume %s` to return it to service", m.Name(), m.Name())
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/raftlog/store"
 	"bumpless/ha/replicated"
 )
@@ -186,7 +187,7 @@ func (c Config) check() error {
 func (l *Log) peers() []Peer {
 	list := slices.Clone(l.cfg.Peers)
 	for name, h := range l.State().Hosts {
-		if len(h.LogAddresses) == 0 || h.Service == replicated.Removed {
+		if len(h.LogAddresses) == 0 || h.Service == plan.Removed {
 			continue
 		}
 		i := slices.IndexFunc(list, func(p Peer) bool { return p.ID == name })

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/raftlog/store"
 	"bumpless/ha/replicated"
 
@@ -91,7 +92,7 @@ func (l *Log) pruneMembers(r *replica) {
 	for _, s := range append(others, r.self.Server()) {
 		// The loop reaches this host last, so that the other departing hosts are gone before a new leader is chosen.
 		h := hosts[store.Member(s.ID).Name()]
-		givenUp := h.Service == replicated.Removed || slices.Contains(h.RetiredIDs, string(s.ID))
+		givenUp := h.Service == plan.Removed || slices.Contains(h.RetiredIDs, string(s.ID))
 		if h.HasVote() && !givenUp || !givenUp && len(r.servers()) <= replicated.LeastVoters {
 			continue
 		}

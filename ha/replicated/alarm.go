@@ -182,7 +182,7 @@ func (s *State) alarmOn(e Event) {
 		}
 	case EventHostBooted:
 		h := s.Hosts[e.Host]
-		planned := h.Service != InService || h.Sleep != "" || s.Drill.On() && s.Drill.Target == e.Host
+		planned := h.Service != plan.InService || h.Sleep != "" || s.Drill.On() && s.Drill.Target == e.Host
 		if !planned && (len(h.PreviousBoots) > 0 || h.Role == Witness) {
 			s.latch(AlarmKey{ID: AlarmHostRestarted, Host: e.Host}, e.By.AtMs,
 				"host "+e.Host+" was restarted while it was in service")

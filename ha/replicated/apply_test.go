@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"fmt"
 	"reflect"
 	"slices"
@@ -451,7 +452,7 @@ func TestAStopIsReportedOnce(t *testing.T) {
 
 func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 	l := site(t).place("scada", "a").maintain("a")
-	if s := l.state.Hosts["a"].Service; s != Draining {
+	if s := l.state.Hosts["a"].Service; s != plan.Draining {
 		t.Fatalf("service = %s with a guest on it; want draining", s)
 	}
 	generation := l.state.Generation
@@ -461,11 +462,11 @@ func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 	}
 	l.move("scada", "b").ready("scada")
 	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
-	if s := l.state.Hosts["a"].Service; s != Maintenance {
+	if s := l.state.Hosts["a"].Service; s != plan.Maintenance {
 		t.Fatalf("service = %s with nothing on it; want maintenance", s)
 	}
 	l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "a"}})
-	if s := l.state.Hosts["a"].Service; s != InService {
+	if s := l.state.Hosts["a"].Service; s != plan.InService {
 		t.Errorf("service = %s after resume; want in-service", s)
 	}
 }
@@ -484,7 +485,7 @@ func TestDefiningAGuestAgainKeepsItOff(t *testing.T) {
 		t.Errorf("guest = %+v; want the new budget and the guest still stopped", g)
 	}
 	l.do(asHost("a"), Command{AddHost: &AddHost{HostSpec: HostSpec{Name: "a", Role: Server, MemoryMiB: 8192}}})
-	if h := l.state.Hosts["a"]; h.MemoryMiB != 8192 || h.Service != InService {
+	if h := l.state.Hosts["a"]; h.MemoryMiB != 8192 || h.Service != plan.InService {
 		t.Errorf("host = %+v; want the new memory", h)
 	}
 }

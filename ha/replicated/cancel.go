@@ -44,9 +44,9 @@ func (s *State) cancelDrain(c Cancel, by Requester) *Refusal {
 	switch {
 	case !ok:
 		return UnknownHost(c.Host)
-	case h.Service == Maintenance:
+	case h.Service == plan.Maintenance:
 		return refuse(TooLate, "the drain of host %s has finished: `bumpless resume %[1]s` returns it to service", c.Host)
-	case h.Service != Draining && !h.Prepared:
+	case h.Service != plan.Draining && !h.Prepared:
 		return refuse(NotFound, "host %s is not being drained; `bumpless cancel GUEST` cancels the move of a guest",
 			c.Host)
 	}

@@ -52,7 +52,7 @@ func TestCancelDrain(t *testing.T) {
 		BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Cause: plan.CauseDrain},
 	})
 	l.do(operator, cancel)
-	if m, _ := l.state.FindMove("scada-2"); m.Outcome != Cancelled || l.state.Hosts["a"].Service != InService {
+	if m, _ := l.state.FindMove("scada-2"); m.Outcome != Cancelled || l.state.Hosts["a"].Service != plan.InService {
 		t.Errorf("outcome %q, service %q; want cancelled and in service", m.Outcome, l.state.Hosts["a"].Service)
 	}
 	if r := l.drain("c").try(operator, Command{Cancel: &Cancel{Host: "c"}}); r.Code != TooLate {

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"cmp"
 	"fmt"
 	"slices"
@@ -267,7 +268,7 @@ func duplicate(names []string) (name string, found bool) {
 func (s *State) setHosts(specs []HostSpec, by Requester) *Refusal {
 	for _, name := range sortedKeys(s.Hosts) {
 		listed := slices.ContainsFunc(specs, func(h HostSpec) bool { return h.Name == name })
-		if !listed && s.Hosts[name].Service != Removed {
+		if !listed && s.Hosts[name].Service != plan.Removed {
 			return refuse(NotAllowed, "host %s is a member of the site and cannot be dropped from the configuration: "+
 				"run `bumpless host remove %s` first", name, name)
 		}
@@ -313,7 +314,7 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 	case !known && len(s.Hosts) >= MaxHosts:
 		return refuse(LimitExceeded, "cannot add host %s: a site can have at most %d hosts", spec.Name, MaxHosts)
 	case !known:
-		h, what = Host{Name: spec.Name, Service: InService, By: by, Level: 1}, "registered"
+		h, what = Host{Name: spec.Name, Service: plan.InService, By: by, Level: 1}, "registered"
 	case sameKind && h.MemoryMiB == spec.MemoryMiB && h.CPUs == spec.CPUs && h.Offers == spec.Offers:
 		return nil
 	case !sameKind && !s.empty(spec.Name):

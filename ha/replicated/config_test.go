@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"fmt"
 	"maps"
 	"reflect"
@@ -126,7 +127,7 @@ func TestOnlyTheFirstRevisionMakesMembers(t *testing.T) {
 	l.do(operator, Command{RemoveHost: &RemoveHost{Host: "b"}})
 	l.configure(settings("s3", server("a"), server("b"), server("c")))
 	l.configure(settings("s4", server("a"), server("c")))
-	if b, c := l.state.Hosts["b"].Service, l.state.Hosts["c"].Service; b != Removed || c != InService {
+	if b, c := l.state.Hosts["b"].Service, l.state.Hosts["c"].Service; b != plan.Removed || c != plan.InService {
 		t.Errorf("b is %s and c is %s; want removed and in service", b, c)
 	}
 }
@@ -134,7 +135,7 @@ func TestOnlyTheFirstRevisionMakesMembers(t *testing.T) {
 func TestOnlyAnotherDefinitionNeedsARestart(t *testing.T) {
 	l := configured(t)
 	isolated := guest("hmi", "h1")
-	isolated.Failover = Fenced
+	isolated.Failover = plan.Fenced
 	for _, tt := range []struct {
 		define  DefineGuest
 		running string

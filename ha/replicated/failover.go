@@ -1,38 +1,12 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"fmt"
-	"slices"
-)
-
-// Failover is a guest's failover policy. It selects who may start the guest when the guest's host is cut off from the
-// cluster. Either another host may start the guest without the consent of the cut-off host, or the cut-off host may
-// start the guest without a quorum. No policy allows both.
-type Failover string
-
-// The failover policies. Each policy in this list lets the guest's host do more without a quorum than the policy before
-// it. In return, the other hosts need stronger evidence that the guest has stopped before they may start it.
-const (
-	// Auto stops the guest when its host's lease ends. Another host starts it after the failover delay.
-	Auto Failover = "auto"
-	// Fenced keeps the guest running without a lease, and lets its host restart it after a crash. Another host starts
-	// it only after a fence device or an operator has confirmed that its host is off.
-	Fenced Failover = "fenced"
-	// Pinned is like Fenced, but the guest's host also starts it after a reboot, even without a quorum. A fence device
-	// that reads "off" therefore does not allow a failover, because the host may be switched on again.
-	Pinned Failover = "pinned"
 )
 
 // maxResources is the maximum size of Host.Offers and of GuestSpec.Needs, in bytes.
 const maxResources = 16 << 10
-
-var failovers = []Failover{Auto, Fenced, Pinned}
-
-// Exceeds reports whether policy f lets a guest's host do more without a quorum than policy other does. "" counts as
-// Auto.
-func (f Failover) Exceeds(other Failover) bool {
-	return slices.Index(failovers, f) > max(0, slices.Index(failovers, other))
-}
 
 // AcceptPolicy puts a guest's new failover policy, Guest.WantedPolicy, in force. Only the guest's host proposes this
 // command, so the policy never changes while that host is unreachable. If the new policy lets the host do less without
@@ -47,11 +21,11 @@ type AcceptPolicy struct {
 }
 
 // OutlivesWaiting reports whether an instance of g may still be alive after the failover delay has elapsed.
-func (g Guest) OutlivesWaiting() bool { return g.Policy.Exceeds(Auto) }
+func (g Guest) OutlivesWaiting() bool { return g.Policy.Exceeds(plan.Auto) }
 
 // Rights returns the failover policy that the guest's host must follow now. It is whichever of the current policy
 // (Policy) and the pending policy (WantedPolicy) lets the host do less without a quorum.
-func (g Guest) Rights() Failover {
+func (g Guest) Rights() plan.Failover {
 	if g.Policy.Exceeds(g.WantedPolicy) {
 		return g.WantedPolicy
 	}
@@ -66,7 +40,7 @@ func (s State) Proves(proof Proof, host string, g Guest) bool {
 		return !g.OutlivesWaiting()
 	case FencedOff:
 		// The destination host of a move may start the guest without a quorum only after the move has finished.
-		return g.Policy != Pinned || s.Moves[g.Name].To == host
+		return g.Policy != plan.Pinned || s.Moves[g.Name].To == host
 	}
 	return true
 }
@@ -74,7 +48,7 @@ func (s State) Proves(proof Proof, host string, g Guest) bool {
 // FailoverOf returns the failover policy that guest g should have in this state, and the reason. If no policy is
 // configured, the result is Auto if another server could take the guest. Otherwise it is Pinned, because stopping a
 // guest that can run nowhere else would gain nothing.
-func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
+func (s State) FailoverOf(g Guest) (policy plan.Failover, reason string) {
 	if g.Failover != "" {
 		return g.Failover, "its definition sets it"
 	}
@@ -83,7 +57,7 @@ func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
 		if h.HasVote() {
 			voters++
 		}
-		if h.Role == Server && h.Service != Removed && h.Hypervisor == g.Hypervisor {
+		if h.Role == Server && h.Service != plan.Removed && h.Hypervisor == g.Hypervisor {
 			servers++
 		}
 	}
@@ -100,25 +74,25 @@ func (s State) FailoverOf(g Guest) (policy Failover, reason string) {
 	}
 	switch {
 	case servers < 2:
-		return Pinned, "no other server runs its hypervisor"
+		return plan.Pinned, "no other server runs its hypervisor"
 	case members >= servers: // this also applies while two guests of the redundancy group share a server
-		return Pinned, "its partners need all other servers"
+		return plan.Pinned, "its partners need all other servers"
 	case voters < 3:
-		return Pinned, "the other hosts are no quorum without its host"
+		return plan.Pinned, "the other hosts are no quorum without its host"
 	case g.LocalDisk && !(g.Replicate && g.Replica.InSync):
-		return Pinned, "no other server has the current data of its local disk"
+		return plan.Pinned, "no other server has the current data of its local disk"
 	case g.LocalDisk && g.flaw() != "":
-		return Pinned, g.flaw()
+		return plan.Pinned, g.flaw()
 	case takers == 0, takers == 1 && g.Owner == "":
-		return Pinned, "no other server in service has the memory, CPUs, devices and networks for it"
+		return plan.Pinned, "no other server in service has the memory, CPUs, devices and networks for it"
 	}
-	return Auto, "another server can take it"
+	return plan.Auto, "another server can take it"
 }
 
 // couldTakeOver reports whether h could start g after a failure of g's host. It ignores moves in progress, so that a
 // move does not change the policy of other guests. A sleeping host counts, because the leader wakes it.
 func (s State) couldTakeOver(h Host, g Guest) bool {
-	if h.Role != Server || h.Hypervisor != g.Hypervisor || h.Service != InService && h.Sleep == "" ||
+	if h.Role != Server || h.Hypervisor != g.Hypervisor || h.Service != plan.InService && h.Sleep == "" ||
 		g.LocalDisk && h.Name != g.DiskHost && h.Name != g.Replica.Host {
 		return false
 	}

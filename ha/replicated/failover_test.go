@@ -1,6 +1,9 @@
 package replicated
 
-import "testing"
+import (
+	"bumpless/ha/plan"
+	"testing"
+)
 
 // accept applies the command with which the guest's host accepts the guest's new failover policy.
 func (l *log) accept(guest string) *log {
@@ -33,32 +36,32 @@ func TestDefaultPolicyFollowsTheCluster(t *testing.T) {
 	for _, tt := range []struct {
 		name, guest string
 		change      func(*log)
-		want        Failover
+		want        plan.Failover
 	}{
-		{"partners on three servers", "main1", func(l *log) { l.place("main2", "b") }, Auto},
-		{"partners on two servers", "main1", func(l *log) { l.remove("c") }, Pinned},
+		{"partners on three servers", "main1", func(l *log) { l.place("main2", "b") }, plan.Auto},
+		{"partners on two servers", "main1", func(l *log) { l.remove("c") }, plan.Pinned},
 		{"partners that share one of two servers", "main1", func(l *log) {
 			l.remove("c").do(asHost("w"), Command{Assign: &Assign{Guest: "main2", To: "a", BesidePartner: true}})
-		}, Pinned},
-		{"the third server is drained", "main1", func(l *log) { l.place("main2", "b").maintain("c") }, Pinned},
-		{"the partner is moving", "main1", func(l *log) { l.place("main2", "b").move("main2", "c") }, Auto},
-		{"no partner", "scada", func(l *log) { l.remove("c") }, Auto},
-		{"one server", "scada", func(l *log) { l.remove("b", "c") }, Pinned},
-		{"two voters", "scada", func(l *log) { l.remove("c", "w") }, Pinned},
-		{"another hypervisor", "scada", func(l *log) { host(l, func(h *HostSpec) { h.Hypervisor = "xen" }) }, Pinned},
-		{"too little memory", "scada", func(l *log) { host(l, func(h *HostSpec) { h.MemoryMiB = 512 }) }, Pinned},
-		{"a missing device", "scada", func(l *log) { l.changeSpec("scada", needsCard) }, Pinned},
+		}, plan.Pinned},
+		{"the third server is drained", "main1", func(l *log) { l.place("main2", "b").maintain("c") }, plan.Pinned},
+		{"the partner is moving", "main1", func(l *log) { l.place("main2", "b").move("main2", "c") }, plan.Auto},
+		{"no partner", "scada", func(l *log) { l.remove("c") }, plan.Auto},
+		{"one server", "scada", func(l *log) { l.remove("b", "c") }, plan.Pinned},
+		{"two voters", "scada", func(l *log) { l.remove("c", "w") }, plan.Pinned},
+		{"another hypervisor", "scada", func(l *log) { host(l, func(h *HostSpec) { h.Hypervisor = "xen" }) }, plan.Pinned},
+		{"too little memory", "scada", func(l *log) { host(l, func(h *HostSpec) { h.MemoryMiB = 512 }) }, plan.Pinned},
+		{"a missing device", "scada", func(l *log) { l.changeSpec("scada", needsCard) }, plan.Pinned},
 		{"a device on both servers", "scada", func(l *log) {
 			host(l.changeSpec("scada", needsCard), func(h *HostSpec) { h.Offers = "device:card network:process" })
-		}, Auto},
-		{"a local disk", "scada", func(l *log) { l.withDisk("scada") }, Pinned},
+		}, plan.Auto},
+		{"a local disk", "scada", func(l *log) { l.withDisk("scada") }, plan.Pinned},
 		{"a replica in sync", "scada", func(l *log) {
 			l.withDisk("scada").place("scada", "a").do(asHost("a"), l.replicaReport("b", false))
 			l.do(asHost("a"), l.replicaReport("b", true))
-		}, Auto},
+		}, plan.Auto},
 		{"a configured policy", "scada", func(l *log) {
-			l.withDisk("scada").changeSpec("scada", func(g *GuestSpec) { g.Failover = Auto })
-		}, Auto},
+			l.withDisk("scada").changeSpec("scada", func(g *GuestSpec) { g.Failover = plan.Auto })
+		}, plan.Auto},
 	} {
 		l := site(t).place(tt.guest, "a")
 		tt.change(l)
@@ -69,16 +72,16 @@ func TestDefaultPolicyFollowsTheCluster(t *testing.T) {
 }
 
 func TestProofsThatReleaseAGuest(t *testing.T) {
-	for policy, want := range map[Failover]map[Proof]bool{
-		Auto:   {DelayElapsed: true, FencedOff: true, ConfirmedOff: true},
-		Fenced: {FencedOff: true, ConfirmedOff: true},
-		Pinned: {ConfirmedOff: true},
+	for policy, want := range map[plan.Failover]map[Proof]bool{
+		plan.Auto:   {DelayElapsed: true, FencedOff: true, ConfirmedOff: true},
+		plan.Fenced: {FencedOff: true, ConfirmedOff: true},
+		plan.Pinned: {ConfirmedOff: true},
 	} {
 		for _, proof := range []Proof{DelayElapsed, FencedOff, ConfirmedOff} {
 			l := site(t).changeSpec("scada", func(g *GuestSpec) { g.Failover = policy }).place("scada", "a")
 			// A change of the failover policy has no effect if the guest's host was lost before it accepted the change.
 			// That holds whether the new policy is stricter or more lenient.
-			l.changeSpec("scada", func(g *GuestSpec) { g.Failover = map[Failover]Failover{Auto: Pinned}[policy] })
+			l.changeSpec("scada", func(g *GuestSpec) { g.Failover = map[plan.Failover]plan.Failover{plan.Auto: plan.Pinned}[policy] })
 			l.do(asHost("w"), Command{HostGone: &HostGone{Host: "a", Proof: proof, Instances: map[string]uint64{"scada": 1}}})
 			if got := len(l.state.Guests["scada"].MayRun) == 0; got != want[proof] {
 				t.Errorf("%s guest, proof %s: released = %v; want %v", policy, proof, got, want[proof])

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"cmp"
 	"fmt"
 	"slices"
@@ -120,7 +121,7 @@ func (s State) NextFirmware(guest string, epoch uint64, m FirmwareMark) Firmware
 // FirmwareReaders returns the keys that firmware state must be encrypted for, sorted.
 func (s State) FirmwareReaders() (keys []string) {
 	for _, h := range s.Hosts {
-		if h.Role == Server && h.Service != Removed && h.FirmwareKey != "" {
+		if h.Role == Server && h.Service != plan.Removed && h.FirmwareKey != "" {
 			keys = append(keys, h.FirmwareKey)
 		}
 	}

@@ -1,6 +1,9 @@
 package replicated
 
-import "slices"
+import (
+	"bumpless/ha/plan"
+	"slices"
+)
 
 // AddHost adds a new or previously removed host to the site. It carries the host's addresses, so that the other hosts
 // learn them from the cluster state.
@@ -27,8 +30,8 @@ func (s *State) addHost(c AddHost, by Requester) *Refusal {
 		return refused
 	}
 	h := s.Hosts[c.Name]
-	if h.Service == Removed {
-		h.Service, h.By = InService, by
+	if h.Service == plan.Removed {
+		h.Service, h.By = plan.InService, by
 		s.note(by, Event{Kind: EventHostAdded, Host: c.Name, Text: "host " + c.Name + " added to the site again"})
 	}
 	h.LogAddresses, h.APIAddresses = slices.Clone(c.LogAddresses), slices.Clone(c.APIAddresses)
@@ -39,7 +42,7 @@ func (s *State) addHost(c AddHost, by Requester) *Refusal {
 
 func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 	h, refused := s.emptyHost(c.Host)
-	if refused != nil || h.Service == Removed {
+	if refused != nil || h.Service == plan.Removed {
 		return refused
 	}
 	if refused := s.giveUpDisks(c.Host, c.DiscardDisks, by); refused != nil {
@@ -48,7 +51,7 @@ func (s *State) removeHost(c RemoveHost, by Requester) *Refusal {
 	if refused := s.retireCertificates(&h, by); refused != nil {
 		return refused
 	}
-	h.Service, h.Sleep, h.By = Removed, "", by
+	h.Service, h.Sleep, h.By = plan.Removed, "", by
 	s.changeHost(h, EventHostRemoved, "host "+c.Host+" removed from the site", c.Reason, by)
 	return nil
 }
@@ -98,8 +101,8 @@ func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 	})
 	h.RetiredIDs = slices.Concat(h.RetiredIDs, c.Members, admitted)
 	h.RetiredIDs = h.RetiredIDs[max(0, len(h.RetiredIDs)-maxRetiredIDs):]
-	if h.Service == Removed {
-		h.Service, h.By = InService, by
+	if h.Service == plan.Removed {
+		h.Service, h.By = plan.InService, by
 	}
 	text := "the machine of host " + c.Host + " is retired; a replacement may join under the same name"
 	s.changeHost(h, EventHostReplaced, text, c.Reason, by)
@@ -160,5 +163,5 @@ func (s *State) emptyHost(name string) (Host, *Refusal) {
 // IsMember reports whether the named host has been added to the site and not removed.
 func (s State) IsMember(host string) bool {
 	h, known := s.Hosts[host]
-	return known && h.Service != Removed
+	return known && h.Service != plan.Removed
 }

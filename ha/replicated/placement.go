@@ -30,7 +30,7 @@ func (s State) canStart(g Guest, c Assign) *Refusal {
 // partner runs on the same host. A draining host restarts the guest only if no other server could start it.
 func (s State) canRestartOn(host string, g Guest) *Refusal {
 	h := s.Hosts[host]
-	if h.Service != Draining || s.startsElsewhere(g, host) {
+	if h.Service != plan.Draining || s.startsElsewhere(g, host) {
 		if refusal := h.checkInService(); refusal != nil {
 			return refusal
 		}
@@ -79,7 +79,7 @@ func (s State) canTake(host string, g Guest) *Refusal {
 }
 
 func (h Host) checkInService() *Refusal {
-	if h.Service == InService {
+	if h.Service == plan.InService {
 		return nil
 	}
 	return refuse(NotInService, "host %s is out of service (%s, by %s): run `bumpless resume %s` first",
@@ -114,7 +114,7 @@ func (s State) mayMoveBeside(g Guest, to string, by Requester) *Refusal {
 		return nil
 	}
 	if by.Role == RoleHost {
-		if from := s.Hosts[g.Owner]; from.Service != Draining && from.Health.State != plan.Failing {
+		if from := s.Hosts[g.Owner]; from.Service != plan.Draining && from.Health.State != plan.Failing {
 			return refuse(AntiAffinity, "cannot move %s next to its partner %s automatically: "+
 				"host %s is neither draining nor failing", g.Name, partner, g.Owner)
 		}

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ func Admit(s State, unreachable []string, c Command) *Refusal {
 	if refusal := c.mayForce(c.By); refusal != nil {
 		return refusal
 	}
-	if h, known := s.Hosts[o.Host]; c.Force || !known || h.Service != InService {
+	if h, known := s.Hosts[o.Host]; c.Force || !known || h.Service != plan.InService {
 		return nil
 	}
 	q := s.quorumWithout(o.Host, unreachable)
@@ -60,7 +61,7 @@ func (s State) quorumWithout(host string, unreachable []string) quorum {
 		q.hosts++
 		switch {
 		case name == host:
-		case s.Hosts[name].Service != InService:
+		case s.Hosts[name].Service != plan.InService:
 			q.out = append(q.out, name)
 		case slices.Contains(unreachable, name):
 			q.unreachable = append(q.unreachable, name)

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"reflect"
 	"strings"
 	"testing"
@@ -63,7 +64,7 @@ func TestDrainKeepsQuorum(t *testing.T) {
 func TestApplyDoesNotCheckQuorum(t *testing.T) {
 	s := three(t, "a")
 	plain, r := Apply(s, Command{By: engineer, SetMaintenance: &SetMaintenance{Host: "b", On: true}})
-	if !r.OK() || plain.Hosts["b"].Service != Maintenance {
+	if !r.OK() || plain.Hosts["b"].Service != plan.Maintenance {
 		t.Errorf("Apply() = %+v, b is %s; want b in maintenance", r, plain.Hosts["b"].Service)
 	}
 	if forced, _ := Apply(s, Command{By: engineer,

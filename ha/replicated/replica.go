@@ -100,7 +100,7 @@ func (g Guest) AwaitsSyncReport(to string) bool {
 // ReplicaReady reports whether the replica is in sync, and is also proved if the guest's failover policy allows that.
 // It is the condition to show to operators and to wait for.
 func (g Guest) ReplicaReady() bool {
-	return g.Replica.InSync && (g.Replica.Proved || g.Rights().Exceeds(Auto) || len(g.MayRun) == 0 || g.flaw() != "")
+	return g.Replica.InSync && (g.Replica.Proved || g.Rights().Exceeds(plan.Auto) || len(g.MayRun) == 0 || g.flaw() != "")
 }
 
 // provesReplica reports whether the replica has no flaw, and the guest's host has no right to acknowledge a write
@@ -154,7 +154,7 @@ func (s *State) mayMoveToReplica(g Guest, to string, force bool, by Requester) *
 func (s State) FailsOverToReplica(g Guest) bool {
 	g.Replica.InSync = true
 	policy, _ := s.FailoverOf(g)
-	return policy == Auto
+	return policy == plan.Auto
 }
 
 // Replicates reports whether the guest's host should keep a replica of the guest's local disks. By default it does if
@@ -174,7 +174,7 @@ func (s State) Replicates(g Guest) bool {
 // ReplicaHosts returns the servers in service that may hold the guest's replica, sorted by name.
 func (s State) ReplicaHosts(g Guest) (hosts []string) {
 	for _, name := range sortedKeys(s.Hosts) {
-		if s.Hosts[name].Service == InService && s.mayHoldReplica(name, g) {
+		if s.Hosts[name].Service == plan.InService && s.mayHoldReplica(name, g) {
 			hosts = append(hosts, name)
 		}
 	}
@@ -183,7 +183,7 @@ func (s State) ReplicaHosts(g Guest) (hosts []string) {
 
 func (s State) mayHoldReplica(host string, g Guest) bool {
 	h := s.Hosts[host]
-	return host != cmp.Or(g.Owner, g.DiskHost) && h.Role == Server && h.Service != Removed &&
+	return host != cmp.Or(g.Owner, g.DiskHost) && h.Role == Server && h.Service != plan.Removed &&
 		h.Hypervisor == g.Hypervisor && !(s.Config.KeepApart && s.PartnerOn(host, g) != "")
 }
 

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"strings"
 	"testing"
 )
@@ -161,7 +162,7 @@ func TestReplicaWithAFlawAllowsNoFailover(t *testing.T) {
 		l := replicated(t).synced()
 		c.do(l)
 		g := l.state.Guests["scada"]
-		if flaw := l.state.ReplicaFlaw(g); (flaw == "") != c.want || (g.WantedPolicy == Auto) != c.want {
+		if flaw := l.state.ReplicaFlaw(g); (flaw == "") != c.want || (g.WantedPolicy == plan.Auto) != c.want {
 			t.Errorf("%s: ReplicaFlaw() = %q with the policy %s; want a failover: %v", name, flaw, g.WantedPolicy, c.want)
 		}
 		if g.AwaitsSyncReport("b") || !g.ReplicaReady() {
@@ -189,7 +190,7 @@ func TestMoveToAReplicaThatDiffersNeedsForce(t *testing.T) {
 }
 
 func TestOnlyAGuestThatCanBecomeAutoFailsOverToItsReplica(t *testing.T) {
-	for policy, want := range map[Failover]bool{"": true, Auto: true, Fenced: false, Pinned: false} {
+	for policy, want := range map[plan.Failover]bool{"": true, plan.Auto: true, plan.Fenced: false, plan.Pinned: false} {
 		l := replicated(t) // the replica is not in sync yet, so the default policy is Pinned
 		g := l.state.Guests["scada"]
 		if g.Failover = policy; l.state.FailsOverToReplica(g) != want {

@@ -1,6 +1,9 @@
 package replicated
 
-import "fmt"
+import (
+	"bumpless/ha/plan"
+	"fmt"
+)
 
 // An idle server may sleep to save power. The leader empties it, powers it off through its fence device, and powers
 // it on again before it is needed.
@@ -16,27 +19,20 @@ import "fmt"
 //
 // An operator's request takes precedence: `resume` wakes the host, and `drain` leaves it out of service.
 
-// Sleep is the power-saving state of a host. It is "" for a host that is awake.
-type Sleep string
-
-const (
-	Emptying Sleep = "emptying"
-	Asleep   Sleep = "asleep"
-	Waking   Sleep = "waking"
-)
-
 // LeastVoters is the minimum number of voters that must remain while a host sleeps.
 const LeastVoters = 2
 
 // SaveHost advances a host to its next power-saving state. Only the leader proposes it, and it is never forwarded.
 type SaveHost struct {
-	Host   string `json:"host"`
-	To     Sleep  `json:"to,omitempty"`
-	Reason string `json:"reason,omitempty"`
+	Host   string     `json:"host"`
+	To     plan.Sleep `json:"to,omitempty"`
+	Reason string     `json:"reason,omitempty"`
 }
 
 // HasVote reports whether the host counts towards the site's quorum.
-func (h Host) HasVote() bool { return h.Service != Removed && (h.Sleep != Asleep || h.KeepsVote) }
+func (h Host) HasVote() bool {
+	return h.Service != plan.Removed && (h.Sleep != plan.Asleep || h.KeepsVote)
+}
 
 func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 	h, ok := s.Hosts[c.Host]
@@ -46,14 +42,14 @@ func (s *State) saveHost(c SaveHost, by Requester) *Refusal {
 		return UnknownHost(c.Host)
 	case h.Sleep == c.To:
 		return nil
-	case c.To == Emptying && h.Service == InService && h.Role == Server:
-		h.Service, what = Draining, "is being emptied and switched off to save power"
-	case c.To == Asleep && h.Sleep == Emptying && h.Service == Maintenance:
+	case c.To == plan.Emptying && h.Service == plan.InService && h.Role == Server:
+		h.Service, what = plan.Draining, "is being emptied and switched off to save power"
+	case c.To == plan.Asleep && h.Sleep == plan.Emptying && h.Service == plan.Maintenance:
 		what, h.KeepsVote = "is empty, and is switched off", s.spareVote(c.Host)
-	case c.To == Waking && h.Sleep == Asleep:
+	case c.To == plan.Waking && h.Sleep == plan.Asleep:
 		what = "is switched on again"
-	case c.To == "" && h.Sleep != Asleep:
-		h.Service, what = InService, "is back in service"
+	case c.To == "" && h.Sleep != plan.Asleep:
+		h.Service, what = plan.InService, "is back in service"
 	default:
 		return refuse(Stale, "host %s has service state %s and sleep state %q: its sleep state cannot change to %q",
 			c.Host, h.Service, h.Sleep, c.To)
@@ -71,7 +67,7 @@ func (s *State) spareVote(host string) bool {
 		if name == host || !h.HasVote() {
 			continue
 		}
-		if h.Sleep == Asleep {
+		if h.Sleep == plan.Asleep {
 			return false
 		}
 		others++
@@ -82,7 +78,7 @@ func (s *State) spareVote(host string) bool {
 // settleVotes takes the vote from a sleeping host once that vote would enlarge the quorum.
 func (s *State) settleVotes() {
 	for name, h := range s.Hosts {
-		if h.KeepsVote && (h.Sleep != Asleep || !s.spareVote(name)) {
+		if h.KeepsVote && (h.Sleep != plan.Asleep || !s.spareVote(name)) {
 			h.KeepsVote = false
 			s.Hosts[name] = h
 		}
@@ -95,12 +91,12 @@ func (s *State) overruleSleep(h Host, c SetMaintenance, by Requester) {
 	switch {
 	case c.On:
 		h.Sleep = ""
-	case h.Sleep == Emptying:
-		h.Sleep, h.Service, what = "", InService, "is back in service"
-	case h.Sleep == Waking:
+	case h.Sleep == plan.Emptying:
+		h.Sleep, h.Service, what = "", plan.InService, "is back in service"
+	case h.Sleep == plan.Waking:
 		return
 	default:
-		h.Sleep, what = Waking, "is switched on again"
+		h.Sleep, what = plan.Waking, "is switched on again"
 	}
 	h.By = by
 	s.changeHost(h, h.serviceEvent(), fmt.Sprintf("host %s %s", h.Name, what), c.Reason, by)
@@ -109,11 +105,11 @@ func (s *State) overruleSleep(h Host, c SetMaintenance, by Requester) {
 // serviceEvent returns the kind of event that describes the current service state and power-saving state of h.
 func (h Host) serviceEvent() EventKind {
 	switch {
-	case h.Sleep == Asleep:
+	case h.Sleep == plan.Asleep:
 		return EventHostAsleep
-	case h.Sleep == Waking:
+	case h.Sleep == plan.Waking:
 		return EventHostWaking
-	case h.Service == InService:
+	case h.Service == plan.InService:
 		return EventHostResumed
 	}
 	return EventHostDraining

@@ -1,10 +1,13 @@
 package replicated
 
-import "testing"
+import (
+	"bumpless/ha/plan"
+	"testing"
+)
 
 func TestAHostSleepsAndIsWoken(t *testing.T) {
 	leader := asHost("b")
-	save := func(to Sleep) Command { return Command{By: leader, SaveHost: &SaveHost{Host: "c", To: to}} }
+	save := func(to plan.Sleep) Command { return Command{By: leader, SaveHost: &SaveHost{Host: "c", To: to}} }
 	request := func(on bool) Command {
 		return Command{By: operator, SetMaintenance: &SetMaintenance{Host: "c", On: on}}
 	}
@@ -12,23 +15,23 @@ func TestAHostSleepsAndIsWoken(t *testing.T) {
 		name    string
 		play    []Command
 		code    Code // result of the last command
-		service Service
-		sleep   Sleep
+		service plan.Service
+		sleep   plan.Sleep
 		votes   bool
 	}{
-		{"off and on", []Command{save(Emptying), save(Asleep), save(Waking), save("")}, "", InService, "", true},
-		{"it sleeps without a vote", []Command{save(Emptying), save(Asleep)}, "", Maintenance, Asleep, false},
-		{"not before it is empty", []Command{save(Asleep)}, Stale, InService, "", true},
-		{"a sleeping host is not in service at once", []Command{save(Emptying), save(Asleep), save("")}, Stale,
-			Maintenance, Asleep, false},
-		{"needed before it was empty", []Command{save(Emptying), save("")}, "", InService, "", true},
-		{"an operator resumes it", []Command{save(Emptying), save(Asleep), request(false)}, "", Maintenance, Waking,
+		{"off and on", []Command{save(plan.Emptying), save(plan.Asleep), save(plan.Waking), save("")}, "", plan.InService, "", true},
+		{"it sleeps without a vote", []Command{save(plan.Emptying), save(plan.Asleep)}, "", plan.Maintenance, plan.Asleep, false},
+		{"not before it is empty", []Command{save(plan.Asleep)}, Stale, plan.InService, "", true},
+		{"a sleeping host is not in service at once", []Command{save(plan.Emptying), save(plan.Asleep), save("")}, Stale,
+			plan.Maintenance, plan.Asleep, false},
+		{"needed before it was empty", []Command{save(plan.Emptying), save("")}, "", plan.InService, "", true},
+		{"an operator resumes it", []Command{save(plan.Emptying), save(plan.Asleep), request(false)}, "", plan.Maintenance, plan.Waking,
 			true},
-		{"an operator takes it out of service", []Command{save(Emptying), save(Asleep), request(true)}, "", Maintenance,
+		{"an operator takes it out of service", []Command{save(plan.Emptying), save(plan.Asleep), request(true)}, "", plan.Maintenance,
 			"", true},
-		{"the leader may not wake a host that an operator drained", []Command{request(true), save("")}, "", Maintenance,
+		{"the leader may not wake a host that an operator drained", []Command{request(true), save("")}, "", plan.Maintenance,
 			"", true},
-		{"nor put that host to sleep", []Command{request(true), save(Emptying)}, Stale, Maintenance, "", true},
+		{"nor put that host to sleep", []Command{request(true), save(plan.Emptying)}, Stale, plan.Maintenance, "", true},
 	} {
 		state := site(t).state
 		var r Result
@@ -46,9 +49,9 @@ func TestAHostSleepsAndIsWoken(t *testing.T) {
 // With four hosts awake the quorum is three, with or without a fifth vote. So the fifth host keeps its vote.
 func TestSleeperKeepsAVoteThatCostsNothing(t *testing.T) {
 	state := site(t).state.Clone()
-	state.Hosts["w2"] = Host{Name: "w2", Role: Witness, Service: InService, Level: 1}
+	state.Hosts["w2"] = Host{Name: "w2", Role: Witness, Service: plan.InService, Level: 1}
 	sleep := func(host string) {
-		for _, to := range []Sleep{Emptying, Asleep} {
+		for _, to := range []plan.Sleep{plan.Emptying, plan.Asleep} {
 			var r Result
 			if state, r = Apply(state, Command{By: asHost("a"), SaveHost: &SaveHost{Host: host, To: to}}); !r.OK() {
 				t.Fatal(r.Text)

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"fmt"
 	"slices"
 	"strings"
@@ -104,7 +105,7 @@ func TokenUsed(host string) *Refusal {
 // checkVacant returns a refusal unless the host is a member with that role, and no machine has its name.
 func (s State) checkVacant(host string, role Role) *Refusal {
 	h, refused := s.emptyHost(host)
-	if refused == nil && (h.Service == Removed || h.Role != role || len(h.Certificates) > 0) {
+	if refused == nil && (h.Service == plan.Removed || h.Role != role || len(h.Certificates) > 0) {
 		return refuse(Stale, "host %[1]s is no longer waiting for a new machine: "+
 			"to replace it, run `bumpless token --replace %[1]s`", host)
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // None of these faults leads to a failover, so none of them may stop a guest under the default timing.
@@ -19,7 +19,7 @@ func TestNoHealthyGuestIsStopped(t *testing.T) {
 	}
 	tests := []struct {
 		name     string
-		isolated replicated.Failover
+		isolated plan.Failover
 		fault    func(*World)
 	}{
 		{"the link between a host and the leader is cut", "",
@@ -37,9 +37,9 @@ func TestNoHealthyGuestIsStopped(t *testing.T) {
 			w.after(time.Second, leader.startDaemon)
 		})},
 		{"both switches restart in 2.5 s", "", func(w *World) { cutAll(w, 2500*time.Millisecond) }},
-		{"both switches restart in 40 s, and guests run in isolation", replicated.Fenced,
+		{"both switches restart in 40 s, and guests run in isolation", plan.Fenced,
 			func(w *World) { cutAll(w, 40*time.Second) }},
-		{"the witness and the other server are lost, and guests run in isolation", replicated.Fenced,
+		{"the witness and the other server are lost, and guests run in isolation", plan.Fenced,
 			leaderAnd(func(w *World, leader, _ *host) { cutOffFor(w, leader, 40*time.Second) })},
 	}
 	for _, tt := range tests {

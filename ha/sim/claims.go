@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -232,7 +233,7 @@ func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 		c.fail("%s is started on %s from a claim of another machine", p, p.h.machine)
 	}
 	policy := c.w.log.state().Guests[p.guest].Policy
-	if !p.void && policy != replicated.Pinned && (rebooted || policy != replicated.Fenced) {
+	if !p.void && policy != plan.Pinned && (rebooted || policy != plan.Fenced) {
 		c.fail("%s is started on %s without a quorum, but its policy is %s", p, p.h.name, policy)
 	}
 	for _, o := range c.running(p.guest) {
@@ -249,7 +250,7 @@ func (c *checker) createdAlone(p *proc, claim agent.Claim) {
 // without a quorum after a reboot. An outdated permission could make the guest run twice, so it is an error even if
 // this simulation never reboots the host.
 func (c *checker) claimHolds(h *host, claim storedClaim) {
-	usable := claim.Policy == replicated.Pinned || h.on && claim.Boot == h.boot()
+	usable := claim.Policy == plan.Pinned || h.on && claim.Boot == h.boot()
 	if claim.void || !usable || !slices.Contains(claim.Hardware, h.machine) {
 		return
 	}
@@ -295,12 +296,12 @@ func (c *checker) claims(h *host) {
 		}
 		_, moving := state.Moves[name]
 		owed := g.Owner == h.name && g.WantRunning && !moving &&
-			g.Rights().Exceeds(replicated.Auto)
+			g.Rights().Exceeds(plan.Auto)
 		current := leased && h.raft.applied == len(c.w.log.entries)
 		within(c.unclaimed, owed && current && !has && h.find(name, g.Instance) != nil, slack, "stored a claim to")
 
 		usable := has && !claim.void && slices.Contains(claim.Hardware, h.machine) &&
-			(claim.Policy == replicated.Pinned || claim.Boot == h.boot())
+			(claim.Policy == plan.Pinned || claim.Boot == h.boot())
 		startTime := c.longest(t.Lease+t.Grace()+t.RetryMax) + listenTime + slack
 		if claim.Contested {
 			startTime += c.longest(restartSilence) + listenTime

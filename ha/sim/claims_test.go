@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -46,16 +47,16 @@ func TestGuestRunsWithoutQuorum(t *testing.T) {
 	other := func(w *World, h *host) *host { return map[string]*host{"a": w.host("b"), "b": w.host("a")}[h.name] }
 	tests := []struct {
 		name   string
-		policy replicated.Failover
+		policy plan.Failover
 		script func(w *World, h *host)
 	}{
 		{"a pinned guest is restarted after a crash", "", crashes},
-		{"a fenced guest is restarted after a crash", replicated.Fenced, crashes},
+		{"a fenced guest is restarted after a crash", plan.Fenced, crashes},
 		{"a pinned guest starts after a blackout", "", func(w *World, h *host) {
 			returnsAlone(w, h)
 			adopted(w, 12*time.Second, h)
 		}},
-		{"a fenced guest does not start after a blackout", replicated.Fenced, func(w *World, h *host) {
+		{"a fenced guest does not start after a blackout", plan.Fenced, func(w *World, h *host) {
 			returnsAlone(w, h)
 			runsOn(w, 30*time.Second)
 		}},

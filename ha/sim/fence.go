@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -98,7 +99,7 @@ func (c *checker) fenced(h *host) {
 // saveHost makes the leader put a host to sleep, even if the planner would not.
 func (w *World) saveHost(h *host) {
 	if l := w.log.leader; l != nil && l.d != nil && l != h {
-		save := replicated.SaveHost{Host: h.name, To: replicated.Emptying, Reason: "not needed"}
+		save := replicated.SaveHost{Host: h.name, To: plan.Emptying, Reason: "not needed"}
 		l.d.submit(l.d.asHost(replicated.Command{SaveHost: &save}), true, func(bool, replicated.Result) {})
 	}
 }
@@ -109,7 +110,7 @@ func (d *daemon) powerDown(a agent.PowerDown, end func()) {
 	d.after(20*time.Second, end) // without a quorum the confirmation never completes
 	d.h.log().confirm(d, "", func(uint64) {
 		if _, votes := w.log.voters[a.Host]; votes || d.h.raft.leads != a.Term ||
-			d.agent.State().Hosts[a.Host].Sleep != replicated.Asleep {
+			d.agent.State().Hosts[a.Host].Sleep != plan.Asleep {
 			end()
 			return
 		}

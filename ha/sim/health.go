@@ -108,7 +108,7 @@ const lateEntry = 11 * time.Second
 // host that has been healthy for long enough.
 func (c *checker) checkMove(before replicated.State, cmd replicated.Command, r replicated.Result) {
 	for name, h := range before.Hosts {
-		if h.Service != replicated.InService || h.Health.State == plan.Failing {
+		if h.Service != plan.InService || h.Health.State == plan.Failing {
 			c.healthBook[name] = c.w.now
 		}
 	}

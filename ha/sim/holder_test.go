@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // A fault of the daemon, or of the process that holds the watchdog, must not stop a guest that may run without a lease.
@@ -17,33 +17,33 @@ func TestWatchdogIsTheLastResort(t *testing.T) {
 	hangs := func(w *World, h *host) { freezeFor(w, h, long) }
 	for _, tt := range []struct {
 		name          string
-		policy        replicated.Failover
+		policy        plan.Failover
 		fault         func(*World, *host)
 		stops, resets bool
 	}{
-		{"the daemon stays down", replicated.Pinned, down, false, false},
-		{"the daemon stays down, auto", replicated.Auto, down, true, false},
-		{"the daemon hangs", replicated.Fenced, hangs, false, false},
-		{"the daemon hangs on an isolated host, auto", replicated.Auto, func(w *World, h *host) {
+		{"the daemon stays down", plan.Pinned, down, false, false},
+		{"the daemon stays down, auto", plan.Auto, down, true, false},
+		{"the daemon hangs", plan.Fenced, hangs, false, false},
+		{"the daemon hangs on an isolated host, auto", plan.Auto, func(w *World, h *host) {
 			cutOffFor(w, h, long)
 			hangs(w, h)
 		}, true, false},
-		{"the daemon restarts in the grace, auto", replicated.Auto, func(w *World, h *host) {
+		{"the daemon restarts in the grace, auto", plan.Auto, func(w *World, h *host) {
 			cutOffFor(w, h, long)
 			w.after(4*time.Second, func() { h.endDaemon(); h.startDaemon() })
 		}, true, false},
-		{"the holder is killed, auto", replicated.Auto, holderKill, false, false},
-		{"the holder stalls, auto", replicated.Auto, func(w *World, h *host) { stallHolderFor(w, h, long) }, false, false},
-		{"the holder and the daemon are killed, auto", replicated.Auto, func(w *World, h *host) {
+		{"the holder is killed, auto", plan.Auto, holderKill, false, false},
+		{"the holder stalls, auto", plan.Auto, func(w *World, h *host) { stallHolderFor(w, h, long) }, false, false},
+		{"the holder and the daemon are killed, auto", plan.Auto, func(w *World, h *host) {
 			holderKill(w, h)
 			h.endDaemon()
 			w.after(100*time.Millisecond, h.startDaemon)
 		}, false, false},
-		{"both hang", replicated.Pinned, func(w *World, h *host) {
+		{"both hang", plan.Pinned, func(w *World, h *host) {
 			stallHolderFor(w, h, long)
 			hangs(w, h)
 		}, true, true},
-		{"an instance does not die, auto", replicated.Auto, func(w *World, h *host) {
+		{"an instance does not die, auto", plan.Auto, func(w *World, h *host) {
 			h.procs[0].stuck = true
 			h.endDaemon()
 		}, true, true},

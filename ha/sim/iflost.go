@@ -43,7 +43,7 @@ func (w *World) varySite() {
 	}
 	for _, name := range guests(state) {
 		g := state.Guests[name]
-		g.Failover = pick(w, []replicated.Failover{"", "", replicated.Auto, replicated.Fenced, replicated.Pinned})
+		g.Failover = pick(w, []plan.Failover{"", "", plan.Auto, plan.Fenced, plan.Pinned})
 		d := w.definition(name)
 		d.GuestSpec, d.Definition = g.GuestSpec, g.Definition
 		c.Define = append(c.Define, d)

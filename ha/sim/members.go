@@ -4,6 +4,7 @@ import (
 	"maps"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -86,7 +87,7 @@ func (l *raftLog) store() {
 // configure lets the leader add or remove h as a voter, one membership change at a time, each with the current quorum.
 func (l *raftLog) configure(h *host) {
 	if of := l.state().Hosts[h.name]; !of.HasVote() {
-		if of.Service == replicated.Removed || len(l.voters) > replicated.LeastVoters {
+		if of.Service == plan.Removed || len(l.voters) > replicated.LeastVoters {
 			l.exclude(h.name)
 		}
 		return

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -198,7 +199,7 @@ func (d *daemon) place(s replicated.State, g replicated.Guest) (to *host) {
 		return d.h.w.host(m.To)
 	}
 	for _, h := range d.h.w.hosts {
-		able := g.Replicate && h != d.h && h.role == replicated.Server && s.Hosts[h.name].Service == replicated.InService
+		able := g.Replicate && h != d.h && h.role == replicated.Server && s.Hosts[h.name].Service == plan.InService
 		if able && (to == nil || h.name == g.Replica.Host) {
 			to = h
 		}

@@ -63,7 +63,7 @@ func (w *World) spec(name string) replicated.GuestSpec {
 
 // changeIsolation returns a change of a guest's failover policy that keeps its definition.
 func (w *World) changeIsolation(g replicated.Guest, s replicated.State) *replicated.SetConfig {
-	w.isolated[g.Name] = pick(w, []replicated.Failover{"", replicated.Auto, replicated.Fenced, replicated.Pinned})
+	w.isolated[g.Name] = pick(w, []plan.Failover{"", plan.Auto, plan.Fenced, plan.Pinned})
 	c := w.define(g.Name, s)
 	c.Define[0].Definition = g.Definition
 	return c
@@ -273,7 +273,7 @@ func (w *World) heal() {
 // asRestored reports whether every guest is set to run and every host is in service.
 func asRestored(s replicated.State) bool {
 	for _, h := range s.Hosts {
-		if h.Service != replicated.InService {
+		if h.Service != plan.InService {
 			return false
 		}
 	}
@@ -291,7 +291,7 @@ func (w *World) restore() {
 	again = w.restoreDisks() || again
 	by := replicated.Requester{Name: "engineer", Role: "ENGINEER"}
 	for _, h := range w.hosts {
-		if s := state.Hosts[h.name]; s.Service != replicated.InService {
+		if s := state.Hosts[h.name]; s.Service != plan.InService {
 			again = true
 			w.submit(replicated.Command{By: by, SetMaintenance: &replicated.SetMaintenance{Host: h.name}})
 			w.submit(replicated.Command{By: by, AddHost: &replicated.AddHost{HostSpec: registration(h)}})

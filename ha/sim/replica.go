@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -83,7 +84,7 @@ func (c *checker) follows(s replicated.State) {
 	for _, h := range c.w.hosts {
 		known, is := s.Hosts[h.name]
 		admitted := known.Boot == "" || strings.HasPrefix(known.Boot, h.machine+"-")
-		if is && s.Level > h.release && admitted && known.Service != replicated.Removed {
+		if is && s.Level > h.release && admitted && known.Service != plan.Removed {
 			c.fail("the site was raised to feature level %d, but host %s supports only %d", s.Level, h.name, h.release)
 		}
 	}

@@ -19,7 +19,7 @@ func (c *checker) checkSharing(before replicated.State, cmd replicated.Command) 
 	case cmd.BeginMove != nil:
 		g, to, needed = before.Guests[cmd.BeginMove.Guest], cmd.BeginMove.To, true
 		for name, h := range before.Hosts {
-			healthy := h.Role == replicated.Server && h.Service == replicated.InService && h.Health.State != plan.Failing
+			healthy := h.Role == replicated.Server && h.Service == plan.InService && h.Health.State != plan.Failing
 			if cmd.By.Role == replicated.RoleHost {
 				needed = needed && !(healthy && name == g.Owner)
 			} else {

@@ -101,7 +101,7 @@ type World struct {
 	withHealthFaults bool  // this seed injects hardware health faults
 	replaced         *host // the host that a spare has impersonated, if any
 	// isolated is the configured failover policy of each guest.
-	isolated map[string]replicated.Failover
+	isolated map[string]plan.Failover
 	standby  map[string]plan.StandbyPolicy // by guest
 	disks    map[string]diskChoice         // by guest; only for guests with a local disk
 	// probability of a fault at a critical moment, such as a step of a move, before that moment's weight is applied
@@ -144,11 +144,11 @@ func New(o Options) *World {
 		w.hosts = append(w.hosts, h)
 	}
 	w.log.firstVoters()
-	w.isolated = map[string]replicated.Failover{}
+	w.isolated = map[string]plan.Failover{}
 	if w.faulty() {
 		for _, name := range siteGuests {
 			w.isolated[name] = pick(w,
-				[]replicated.Failover{"", replicated.Auto, replicated.Auto, replicated.Fenced, replicated.Pinned})
+				[]plan.Failover{"", plan.Auto, plan.Auto, plan.Fenced, plan.Pinned})
 		}
 	}
 	w.chooseDisks()

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/agent"
 )
 
 // forceUsage completes the description of the flag --force.
@@ -112,7 +113,7 @@ func (v *Runner) guest(ctx context.Context, b api.Conn, name string) (g api.Gues
 // powerReached reports whether a power request has taken effect. If the guest is on the answering host, it also checks
 // the state of the local instance.
 func powerReached(to powerEndpoint, before, now api.Guest, host string) bool {
-	runs := now.Owner != "" && (now.Owner != host || now.LocalState == "running")
+	runs := now.Owner != "" && (now.Owner != host || now.LocalState == agent.Running)
 	switch to {
 	case api.StopGuest:
 		return len(now.MayRun) == 0

@@ -250,7 +250,7 @@ func hostNames(s api.Status) (list []string) {
 // ServerNames returns the names of the hosts that can run guests.
 func ServerNames(s api.Status) (list []string) {
 	for _, h := range s.Hosts {
-		if h.Role == "server" {
+		if h.Role == replicated.Server {
 			list = append(list, h.Name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 )
 
 // printEvacuations prints one line with the time that an evacuation of each server would take now.
@@ -38,7 +39,7 @@ func printStandbys(w io.Writer, s api.Status) {
 		}
 	}
 	for _, h := range s.Hosts {
-		if h.Prepared && h.Service == "in-service" {
+		if h.Prepared && h.Service == plan.InService {
 			notes = append(notes, fmt.Sprintf("host %s is prepared for a drain; `bumpless cancel %[1]s` withdraws that", h.Name))
 		}
 		if h.Evacuation != nil && sources[h.Name] {

@@ -12,6 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // Table writes rows with their columns aligned.
@@ -76,8 +77,8 @@ func PrintStatus(w io.Writer, s api.Status) {
 			memory, free = fmt.Sprint(h.MemoryMiB), fmt.Sprint(h.FreeMemoryMiB)
 		}
 		rows = append(rows,
-			[]string{h.Name, h.Role, h.Service, map[bool]string{true: "yes", false: "no"}[h.Votes],
-				cmp.Or(h.Health, "-"), memory, free, lastSeen(h)})
+			[]string{h.Name, string(h.Role), h.State(), map[bool]string{true: "yes", false: "no"}[h.Votes],
+				cmp.Or(string(h.Health), "-"), memory, free, lastSeen(h)})
 	}
 	Table(w, rows)
 	if slices.ContainsFunc(s.Hosts, lastSeenUnknown) {
@@ -90,7 +91,7 @@ func PrintStatus(w io.Writer, s api.Status) {
 
 // runsGuests reports whether the answering host is a server. A witness runs no guests and has no lease.
 func runsGuests(s api.Status) bool {
-	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == s.Host && h.Role == "server" })
+	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == s.Host && h.Role == replicated.Server })
 }
 
 // lastSeen formats the time since the host's last lease. A witness has no lease.
@@ -107,7 +108,7 @@ func lastSeen(h api.HostStatus) string {
 // lastSeenUnknown reports whether the status lacks the time of a server's last lease renewal, in which case the
 // server may be dead. Daemons of earlier releases report -1 for an unknown time.
 func lastSeenUnknown(h api.HostStatus) bool {
-	return h.Role == "server" && (h.LastContactS == nil || *h.LastContactS < 0)
+	return h.Role == replicated.Server && (h.LastContactS == nil || *h.LastContactS < 0)
 }
 
 // leaderAdvice returns advice on how to get the status from the leader.
@@ -145,8 +146,8 @@ func PrintGuests(w io.Writer, s api.Status) {
 			move = fmt.Sprintf("to %s: %s", g.MoveTo, g.MovePhase)
 		}
 		rows = append(rows,
-			[]string{g.Name, g.State(), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB),
-				cmp.Or(g.Group, "-"), cmp.Or(g.Failover, "-"), move})
+			[]string{g.Name, string(g.State()), owner, fmt.Sprintf("%d ms", g.BudgetMs), fmt.Sprint(g.MemoryMiB),
+				cmp.Or(g.Group, "-"), cmp.Or(string(g.Failover), "-"), move})
 		if last := &rows[len(rows)-1]; g.Replica != nil {
 			*last = append(*last, g.Replica.Host+": "+g.Replica.State())
 		} else if replicas {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/agent"
 )
 
 // shown returns the output of `status` for s.
@@ -61,7 +62,7 @@ func TestGuestStateIsTheSameOnEveryHost(t *testing.T) {
 			{"host-a", "", "no such disk"},
 			{"host-b", "", ""},
 		} {
-			g.Name, g.LocalState, g.StartError = "main1", view.localState, view.startError
+			g.Name, g.LocalState, g.StartError = "main1", agent.Status(view.localState), view.startError
 			var out strings.Builder
 			PrintGuests(&out, api.Status{Host: view.host, Guests: []api.Guest{g}})
 			lines := strings.Split(out.String(), "\n")

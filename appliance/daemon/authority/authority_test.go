@@ -26,6 +26,7 @@ import (
 	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/login"
 	"bumpless/appliance/pki"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/link"
 )
@@ -348,7 +349,7 @@ func TestAStolenWitnessGetsNoKeyNoOtherCertificateAndNoCA(t *testing.T) {
 		state := replicated.NewState()
 		state.Site.ID, state.Index, state.Config.Revision = "log", 1, 1
 		for _, name := range names {
-			state.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
+			state.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: plan.InService}
 		}
 		s.daemon("a").Trust.Follow(state)
 		raised, _ := s.hosts["a"].config.Current().User("olga")

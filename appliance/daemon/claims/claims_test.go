@@ -10,12 +10,12 @@ import (
 
 	"bumpless/appliance/config"
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 func TestClaimsSurviveTheDaemon(t *testing.T) {
 	dir := t.TempDir()
-	main1 := agent.Claim{Guest: "main1", Epoch: 3, Policy: replicated.Pinned, Hardware: []string{"02:00:00:00:00:01"}}
+	main1 := agent.Claim{Guest: "main1", Epoch: 3, Policy: plan.Pinned, Hardware: []string{"02:00:00:00:00:01"}}
 	for _, tt := range []struct {
 		save agent.Claim
 		want []agent.Claim

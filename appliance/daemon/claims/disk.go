@@ -13,6 +13,7 @@ import (
 
 	"bumpless/appliance/host/atomicfile"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -68,7 +69,7 @@ func read(path, guest string) agent.Claim {
 func decode(r io.Reader, guest string) agent.Claim {
 	var f file
 	err := json.NewDecoder(io.LimitReader(r, maxFileBytes)).Decode(&f)
-	if err != nil || f.Version != version || f.Guest != guest || !f.Policy.Exceeds(replicated.Auto) {
+	if err != nil || f.Version != version || f.Guest != guest || !f.Policy.Exceeds(plan.Auto) {
 		return agent.Claim{Guest: guest}
 	}
 	return f.Claim

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -23,7 +24,7 @@ func newFakeLeader(hosts ...string) *fakeLeader {
 	l := &fakeLeader{log: replicated.NewState()}
 	l.timeout = ProposeTimeout
 	for _, name := range hosts {
-		l.log.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
+		l.log.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: plan.InService}
 	}
 	l.term = func() uint64 { return 7 }
 	l.votes = func() map[string]bool { return nil }

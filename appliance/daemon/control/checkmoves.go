@@ -36,7 +36,7 @@ func (p *preflight) refused(state replicated.State) map[plan.Route]string {
 			continue
 		}
 		for _, h := range state.Hosts {
-			if h.Role != replicated.Server || h.Service != replicated.InService || h.Name == g.Owner ||
+			if h.Role != replicated.Server || h.Service != plan.InService || h.Name == g.Owner ||
 				p.of(h.Name).err != nil {
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/clock"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -43,7 +44,7 @@ func pendingReplicas(s replicated.State, reports map[string]api.AgedReport) (lis
 	for _, name := range slices.Sorted(maps.Keys(s.Guests)) {
 		g := s.Guests[name]
 		p := reports[g.Owner].Replicas[name]
-		ready := g.ReplicaReady() && s.Hosts[g.Replica.Host].Service == replicated.InService
+		ready := g.ReplicaReady() && s.Hosts[g.Replica.Host].Service == plan.InService
 		if g.WantRunning && g.Owner != "" && wantsReplica(s, g, p) && !ready && len(s.ReplicaHosts(g)) > 0 {
 			list = append(list, pendingReplica{name, p})
 		}

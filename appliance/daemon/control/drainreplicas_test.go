@@ -7,27 +7,28 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
 func TestDrainWaitsOnlyForReplicasThatAServerCanHold(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		third   replicated.Service
+		third   plan.Service
 		replica replicated.Replica
 		noRoom  bool
 		want    int
 	}{
-		{"no server is left", replicated.Removed, replicated.Replica{Host: "b"}, false, 0},
-		{"still on the drained host", replicated.InService, replicated.Replica{Host: "b", InSync: true, Proved: true},
+		{"no server is left", plan.Removed, replicated.Replica{Host: "b"}, false, 0},
+		{"still on the drained host", plan.InService, replicated.Replica{Host: "b", InSync: true, Proved: true},
 			false, 1},
-		{"being copied", replicated.InService, replicated.Replica{Host: "c"}, false, 1},
-		{"no room", replicated.InService, replicated.Replica{Host: "c"}, true, 0},
-		{"in sync", replicated.InService, replicated.Replica{Host: "c", InSync: true, Proved: true}, false, 0},
+		{"being copied", plan.InService, replicated.Replica{Host: "c"}, false, 1},
+		{"no room", plan.InService, replicated.Replica{Host: "c"}, true, 0},
+		{"in sync", plan.InService, replicated.Replica{Host: "c", InSync: true, Proved: true}, false, 0},
 	} {
 		s := replicated.NewState()
-		for name, service := range map[string]replicated.Service{
-			"a": replicated.InService, "b": replicated.Maintenance, "c": c.third,
+		for name, service := range map[string]plan.Service{
+			"a": plan.InService, "b": plan.Maintenance, "c": c.third,
 		} {
 			s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: service}
 		}

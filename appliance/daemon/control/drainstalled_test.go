@@ -13,7 +13,7 @@ import (
 func draining() replicated.State {
 	s := stateOf("host-a", "host-b", "witness")
 	a := s.Hosts["host-a"]
-	a.Service = replicated.Draining
+	a.Service = plan.Draining
 	s.Hosts["host-a"] = a
 	s.Guests["prot1"] = replicated.Guest{
 		GuestSpec:   replicated.GuestSpec{Name: "prot1", Group: "bay-1"},

@@ -74,7 +74,7 @@ func (o observed) complete(f plan.Facts) plan.Facts {
 func losses(f plan.Facts) []plan.Loss {
 	list := []plan.Loss{}
 	for _, h := range f.Hosts {
-		if h.Server && h.Service != "removed" {
+		if h.Server && h.Service != plan.Removed {
 			list = append(list, plan.IfLost(f, h.Name))
 		}
 	}

@@ -41,7 +41,7 @@ func sharingAlarms(f plan.Facts) (alarms []api.Alarm) {
 
 func overdueAlarms(s replicated.State, now time.Time) (alarms []api.Alarm) {
 	for _, h := range s.Hosts {
-		out := (h.Service == replicated.Draining || h.Service == replicated.Maintenance) && h.Sleep == ""
+		out := (h.Service == plan.Draining || h.Service == plan.Maintenance) && h.Sleep == ""
 		since := time.UnixMilli(h.By.AtMs)
 		if out && h.By.AtMs != 0 && now.Sub(since) > api.MaintenanceLimit {
 			alarms = append(alarms, api.NewAlarm(api.AlarmMaintenanceOverdue, api.Subject{Host: h.Name},
@@ -49,7 +49,7 @@ func overdueAlarms(s replicated.State, now time.Time) (alarms []api.Alarm) {
 					h.By.Name, h.Name, since.UTC().Format("2006-01-02 15:04 MST"))))
 		}
 		since = time.UnixMilli(h.PreparedBy.AtMs)
-		if h.Service == replicated.InService && h.PreparedBy.AtMs != 0 && now.Sub(since) > api.MaintenanceLimit {
+		if h.Service == plan.InService && h.PreparedBy.AtMs != 0 && now.Sub(since) > api.MaintenanceLimit {
 			alarms = append(alarms, api.NewAlarm(api.AlarmStillPrepared, api.Subject{Host: h.Name},
 				fmt.Sprintf("%s prepared host %s for a drain at %s; `bumpless cancel %[2]s` withdraws the preparation",
 					h.PreparedBy.Name, h.Name, since.UTC().Format("2006-01-02 15:04 MST"))))
@@ -62,7 +62,7 @@ func overdueAlarms(s replicated.State, now time.Time) (alarms []api.Alarm) {
 // omits cases in which that is intended, or is explained by a move, by maintenance or by another alarm.
 func cannotLoseAlarms(f plan.Facts) (alarms []api.Alarm) {
 	if len(f.Moves) > 0 || slices.ContainsFunc(f.Hosts, func(h plan.Host) bool {
-		return h.Service != "removed" && h.Sleep != "asleep" && (h.Service != "" || !h.Contact)
+		return h.Service != plan.Removed && h.Sleep != plan.Asleep && (h.Service != plan.InService || !h.Contact)
 	}) {
 		return nil
 	}
@@ -87,7 +87,7 @@ const stalledTries = 3
 // stallAlarms returns an alarm for each draining host that has a guest that cannot leave.
 func stallAlarms(f plan.Facts) (alarms []api.Alarm) {
 	for _, h := range f.Hosts {
-		if h.Service != string(replicated.Draining) {
+		if h.Service != plan.Draining {
 			continue
 		}
 		var left []string

@@ -15,9 +15,10 @@ import (
 // referenceFacts returns a typical site. The guests named main1 and gateway run on host a, and main2 on host b.
 func referenceFacts() plan.Facts {
 	host := func(name string) plan.Host {
-		return plan.Host{Name: name, Server: name != "w", Contact: true, Votes: true, MemoryMiB: 4096}
+		return plan.Host{Name: name, Service: plan.InService,
+			Server: name != "w", Contact: true, Votes: true, MemoryMiB: 4096}
 	}
-	guest := func(name, host, group, failover string) plan.Guest {
+	guest := func(name, host, group string, failover plan.Failover) plan.Guest {
 		return plan.Guest{Name: name, Group: group, Failover: failover, MemoryMiB: 1024, WantRunning: true,
 			Owner: host, On: []string{host}, Settled: true, DiskHost: host}
 	}
@@ -67,15 +68,15 @@ func TestPlacementAlarms(t *testing.T) {
 func TestMaintenanceOverdue(t *testing.T) {
 	began := time.UnixMilli(1_800_000_000_000)
 	for _, tt := range []struct {
-		service replicated.Service
-		sleep   replicated.Sleep
+		service plan.Service
+		sleep   plan.Sleep
 		after   time.Duration
 		want    int
 	}{
-		{replicated.Maintenance, "", 7 * time.Hour, 0},
-		{replicated.Maintenance, "", 9 * time.Hour, 1},
-		{replicated.Maintenance, replicated.Asleep, 9 * time.Hour, 0},
-		{replicated.InService, "", 9 * time.Hour, 0},
+		{plan.Maintenance, "", 7 * time.Hour, 0},
+		{plan.Maintenance, "", 9 * time.Hour, 1},
+		{plan.Maintenance, plan.Asleep, 9 * time.Hour, 0},
+		{plan.InService, "", 9 * time.Hour, 0},
 	} {
 		h := replicated.Host{Service: tt.service, Sleep: tt.sleep, By: replicated.Requester{AtMs: began.UnixMilli()}}
 		s := replicated.State{Hosts: map[string]replicated.Host{"a": h}}
@@ -87,7 +88,7 @@ func TestMaintenanceOverdue(t *testing.T) {
 
 func TestAForgottenPreparationRaisesAnAlarm(t *testing.T) {
 	began := time.UnixMilli(1_800_000_000_000)
-	h := replicated.Host{Service: replicated.InService, Prepared: true,
+	h := replicated.Host{Service: plan.InService, Prepared: true,
 		PreparedBy: replicated.Requester{AtMs: began.UnixMilli()}}
 	s := replicated.State{Hosts: map[string]replicated.Host{"a": h}}
 	early, late := overdueAlarms(s, began.Add(7*time.Hour)), overdueAlarms(s, began.Add(9*time.Hour))

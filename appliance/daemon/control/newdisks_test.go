@@ -6,6 +6,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -40,7 +41,7 @@ func TestNewGuestStartsOnTheNewestImages(t *testing.T) {
 		}
 	}
 	state := replicated.State{
-		Hosts: map[string]replicated.Host{"a": {Service: replicated.InService}, "b": {Service: replicated.InService}},
+		Hosts: map[string]replicated.Host{"a": {Service: plan.InService}, "b": {Service: plan.InService}},
 		RemovedDisks: []replicated.RemovedDisks{{Guest: "g", DiskHost: "b",
 			Disks: replicated.Disks{List: []replicated.Disk{{Path: "/d", ID: "1"}}, Generation: 5}}},
 	}

@@ -144,7 +144,7 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 	b.QEMUVersion = "10.1.0"
 	hosts["host-a"], hosts["host-b"], hosts["host-c"] = a, b, twoHosts()["host-a"]
 	server := func(name string) replicated.Host {
-		return replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
+		return replicated.Host{Name: name, Role: replicated.Server, Service: plan.InService}
 	}
 	state := replicated.State{
 		Hosts: map[string]replicated.Host{

@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/daemon/moves"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -59,7 +60,7 @@ func TestPreparingIsNotReportedAfterTheSourceHasBegun(t *testing.T) {
 func TestDrainResultWarnsAboutQuorum(t *testing.T) {
 	s := stateOf("host-a", "host-b", "witness")
 	out := func(name string) {
-		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.Maintenance}
+		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: plan.Maintenance}
 	}
 	status := api.Status{Host: "host-b", Paths: []api.HostPaths{
 		{Host: "host-a", Paths: []api.PathStatus{{Up: true}}}, {Host: "witness", Paths: []api.PathStatus{{Up: false}}},

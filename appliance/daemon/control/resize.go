@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -114,7 +115,7 @@ func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
 	left, lost := 0, ""
 	for _, host := range slices.Sorted(maps.Keys(s.Hosts)) {
 		h := s.Hosts[host]
-		if h.Role != replicated.Server || h.Service == replicated.Removed || h.Hypervisor != g.Hypervisor ||
+		if h.Role != replicated.Server || h.Service == plan.Removed || h.Hypervisor != g.Hypervisor ||
 			lacksMemory(s, host, g.Name, g.MemoryMiB) != "" {
 			continue
 		}

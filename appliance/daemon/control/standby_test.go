@@ -26,9 +26,10 @@ func standbySite() *standbys {
 	}
 	for _, name := range []string{"a", "b"} {
 		v.state.Hosts[name] = replicated.Host{
-			Name: name, Role: replicated.Server, Service: replicated.InService, MemoryMiB: 4000, Boot: "1",
+			Name: name, Role: replicated.Server, Service: plan.InService, MemoryMiB: 4000, Boot: "1",
 		}
-		v.facts.Hosts = append(v.facts.Hosts, plan.Host{Name: name, Server: true, Contact: true, MemoryMiB: 4000})
+		v.facts.Hosts = append(v.facts.Hosts, plan.Host{Name: name, Service: plan.InService,
+			Server: true, Contact: true, MemoryMiB: 4000})
 	}
 	g := replicated.Guest{WantRunning: true, Owner: "a", Epoch: 1, Instance: 1, MayRun: map[string]uint64{"a": 1}}
 	g.Name, g.MemoryMiB, g.Standby = "g", 1000, plan.StandbyWarm

@@ -110,15 +110,16 @@ func statusLists(
 	for _, h := range state.Hosts {
 		line := api.HostStatus{
 			Name:      h.Name,
-			Role:      string(h.Role),
-			Service:   cmp.Or(string(h.Sleep), string(h.Service)),
+			Role:      h.Role,
+			Service:   h.Service,
+			Sleep:     h.Sleep,
 			Boot:      h.Boot,
 			MemoryMiB: h.MemoryMiB,
 			Prepared:  h.Prepared,
 		}
 		if h.Role == replicated.Server {
 			line.FreeMemoryMiB = state.FreeMiB(h.Name, "")
-			line.Health = string(cmp.Or(h.Health.State, plan.Unknown))
+			line.Health = cmp.Or(h.Health.State, plan.Unknown)
 		}
 		if s, known := lastContacts[h.Name]; known {
 			line.LastContactS = &s
@@ -142,7 +143,7 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 		MemoryMiB:   g.MemoryMiB,
 		BudgetMs:    g.BudgetMs,
 		Group:       g.Group,
-		Failover:    string(g.Policy),
+		Failover:    g.Policy,
 		MayRun:      []string{},
 	}
 	if r := g.Replica; r.Host != "" {
@@ -155,7 +156,7 @@ func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.
 	slices.Sort(line.MayRun)
 	for _, c := range view.Instances {
 		if c.Guest == g.Name && !state.IsStandby(c.Guest, c.Epoch) {
-			line.LocalState = string(c.Status)
+			line.LocalState = c.Status
 		}
 	}
 	if m, moving := state.Moves[g.Name]; moving {

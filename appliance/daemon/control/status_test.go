@@ -9,6 +9,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -16,7 +17,7 @@ import (
 func stateOf(hosts ...string) replicated.State {
 	s := replicated.NewState()
 	for _, name := range hosts {
-		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: replicated.InService}
+		s.Hosts[name] = replicated.Host{Name: name, Role: replicated.Server, Service: plan.InService}
 	}
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -50,9 +51,9 @@ func TestAReplacementNeedsAnotherServer(t *testing.T) {
 
 func TestAnEvenNumberOfMembersIsAnAlarm(t *testing.T) {
 	s := replicated.NewState()
-	s.Hosts["gone"] = replicated.Host{Service: replicated.Removed}
+	s.Hosts["gone"] = replicated.Host{Service: plan.Removed}
 	for n := 1; n <= 6; n++ {
-		s.Hosts[fmt.Sprint(n)] = replicated.Host{Service: replicated.InService}
+		s.Hosts[fmt.Sprint(n)] = replicated.Host{Service: plan.InService}
 		if got := evenAlarm(s); (len(got) > 0) != (n == 4 || n == 6) {
 			t.Errorf("alarms with %d members = %v", n, got)
 		}
@@ -64,10 +65,10 @@ func TestIncompleteAlarmNamesTheNextHost(t *testing.T) {
 		"": "", "s": "second server", "sw": "second server", "ss": "--witness", "sww": "needs 2 servers", "ssw": "",
 	} {
 		s := replicated.NewState()
-		s.Hosts["gone"] = replicated.Host{Role: replicated.Server, Service: replicated.Removed}
+		s.Hosts["gone"] = replicated.Host{Role: replicated.Server, Service: plan.Removed}
 		for i, letter := range roles {
 			role := map[rune]replicated.Role{'s': replicated.Server, 'w': replicated.Witness}[letter]
-			s.Hosts[fmt.Sprint(i)] = replicated.Host{Role: role, Service: replicated.InService}
+			s.Hosts[fmt.Sprint(i)] = replicated.Host{Role: role, Service: plan.InService}
 		}
 		got := incompleteAlarm(s)
 		if (len(got) == 0) != (want == "") || want != "" && !strings.Contains(got[0].Text, want) {

@@ -7,6 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/cluster"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -29,7 +30,7 @@ func maintenance(s replicated.State, status api.Status, reports map[string]api.A
 	list := []api.MaintenanceStatus{}
 	for _, line := range status.Hosts {
 		h := s.Hosts[line.Name]
-		if h.Service != replicated.Draining && h.Service != replicated.Maintenance {
+		if h.Service != plan.Draining && h.Service != plan.Maintenance {
 			continue
 		}
 		m := api.MaintenanceStatus{Host: h.Name, By: h.By.Name}
@@ -49,7 +50,7 @@ func maintenance(s replicated.State, status api.Status, reports map[string]api.A
 // canSwitchOff reports whether the guests keep running if a drained host is switched off now. caution gives the reason
 // if they do not, and otherwise a warning or "".
 func canSwitchOff(s replicated.State, status api.Status, h replicated.Host) (caution string, ok bool) {
-	if h.Service != replicated.Maintenance {
+	if h.Service != plan.Maintenance {
 		return "", false
 	}
 	votes := map[string]bool{}

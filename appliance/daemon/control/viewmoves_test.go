@@ -5,28 +5,29 @@ import (
 	"testing"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
 func TestADrainedHostCanBeSwitchedOffOnlyIfTheOthersAnswer(t *testing.T) {
 	for _, c := range []struct {
-		service   replicated.Service
+		service   plan.Service
 		leader    string
 		witnessUp bool
 		want      bool
 		caution   string
 	}{
-		{replicated.Maintenance, "a", true, true, "no other host may fail"},
-		{replicated.Maintenance, "a", false, false, "no quorum"},
-		{replicated.Maintenance, "", true, false, "no leader"},
-		{replicated.Draining, "a", true, false, ""},
+		{plan.Maintenance, "a", true, true, "no other host may fail"},
+		{plan.Maintenance, "a", false, false, "no quorum"},
+		{plan.Maintenance, "", true, false, "no leader"},
+		{plan.Draining, "a", true, false, ""},
 	} {
 		s := replicated.NewState()
 		status := api.Status{Host: "a", Leader: c.leader, Paths: []api.HostPaths{
 			{Host: "b", Paths: []api.PathStatus{{Up: true}}}, {Host: "w", Paths: []api.PathStatus{{Up: c.witnessUp}}},
 		}}
-		for name, service := range map[string]replicated.Service{
-			"a": replicated.InService, "b": c.service, "w": replicated.InService,
+		for name, service := range map[string]plan.Service{
+			"a": plan.InService, "b": c.service, "w": plan.InService,
 		} {
 			s.Hosts[name] = replicated.Host{Name: name, Service: service}
 			status.Hosts = append(status.Hosts, api.HostStatus{Name: name, Votes: true})

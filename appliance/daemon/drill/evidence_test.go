@@ -10,6 +10,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
+	haplan "bumpless/ha/plan"
 )
 
 const never = 1000 * time.Hour
@@ -146,7 +147,7 @@ func TestDrillWaitsForFramesOfTheNewInstance(t *testing.T) {
 		for _, boot := range []time.Duration{20 * time.Second, never} {
 			t.Run(fmt.Sprint(c.kind, " ", c.policy, " ", boot), func(t *testing.T) {
 				s := &bootingSite{site: site{newFakeSite()}, boot: boot, listening: true}
-				s.Guests[0].Failover = c.policy
+				s.Guests[0].Failover = haplan.Failover(c.policy)
 				r := drillOn(t, s, c.kind)
 				switch l := r.Limits[0]; {
 				case boot == never || c.wantMs == 0:

@@ -46,7 +46,7 @@ func planMove(ctx context.Context, d *drill) (plan, error) {
 func (d *drill) destination(ctx context.Context, g api.Guest) (string, error) {
 	err := api.Refusef("not-in-service", "no other server could take guest %s", g.Name)
 	for _, h := range d.status.Hosts {
-		if h.Role != "server" || h.Name == g.Owner {
+		if h.Role != replicated.Server || h.Name == g.Owner {
 			continue
 		}
 		r := api.MoveRequest{Guest: g.Name, To: h.Name, Force: d.request.Force, DryRun: true}

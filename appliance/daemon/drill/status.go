@@ -5,6 +5,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
+	"bumpless/ha/replicated"
 )
 
 // freshS is the maximum age, in seconds, of the last answer from a host or over a LAN that still counts as working.
@@ -60,7 +61,7 @@ func runningGuest(s api.Status, name string) (api.Guest, error) {
 
 // guestsOn returns the guests that run on the given server, or an error if there is no such server.
 func guestsOn(s api.Status, host string) (list []api.Guest, err error) {
-	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == "server" }) {
+	if !slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == host && h.Role == replicated.Server }) {
 		return nil, api.Refusef("not-found", "no server %.80q: see `bumpless status`", host)
 	}
 	for _, g := range s.Guests {

@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 	"bumpless/watchdog/fence"
 )
 
@@ -48,7 +48,7 @@ func (fs *Fences) mayPowerDown(ctx context.Context, a agent.PowerDown) error {
 	if _, err := fs.Confirm(ctx); err != nil {
 		return fmt.Errorf("this host may no longer be the leader: %w", err)
 	}
-	if fs.Term() != a.Term || fs.Loop.State().Hosts[a.Host].Sleep != replicated.Asleep {
+	if fs.Term() != a.Term || fs.Loop.State().Hosts[a.Host].Sleep != plan.Asleep {
 		return errors.New("the host is needed again")
 	}
 	if hosts := fs.Loop.State().Hosts; hosts[a.Host].KeepsVote {

@@ -9,6 +9,7 @@ import (
 
 	"bumpless/appliance/config"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/watchdog/fence"
 )
@@ -73,7 +74,7 @@ func TestSleeperWithAVoteIsWokenWithoutALeader(t *testing.T) {
 			fs.Config.Current().Timing.LeaseMs = 3000
 			state := replicated.NewState()
 			state.Index = 1
-			state.Hosts["host-b"] = replicated.Host{Sleep: replicated.Asleep, KeepsVote: true}
+			state.Hosts["host-b"] = replicated.Host{Sleep: plan.Asleep, KeepsVote: true}
 			fs.Loop.Step(agent.StateChanged{State: state})
 			fs.Leader = func() string { return leader }
 			fs.Reachable = func(context.Context, string) bool { return false }

@@ -12,7 +12,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 	"bumpless/iec61850/ether"
 	"bumpless/watchdog/fence"
 )
@@ -122,7 +122,7 @@ func (fs *Fences) Sleep() error {
 func (fs *Fences) maySleep() error {
 	state, view := fs.Loop.State(), fs.Loop.View()
 	switch h := state.Hosts[fs.Self]; {
-	case h.Sleep != replicated.Emptying && h.Sleep != replicated.Asleep: // the local state may lag behind the leader's
+	case h.Sleep != plan.Emptying && h.Sleep != plan.Asleep: // the local state may lag behind the leader's
 		return errors.New("the leader has not selected it for power saving")
 	case view.Leader:
 		return errors.New("it is the leader")

@@ -5,18 +5,19 @@ import (
 	"testing"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
 // A host that is asked to switch itself off checks the conditions itself instead of trusting the request.
 func TestHostSleepsOnlyIfEmptyAndWakeable(t *testing.T) {
 	fs, _ := newTestFences(t, &fakeFence{})
-	is := func(sleep replicated.Sleep, found ...agent.Observed) {
+	is := func(sleep plan.Sleep, found ...agent.Observed) {
 		s := replicated.NewState()
 		s.Hosts["host-a"] = replicated.Host{
 			Name:    "host-a",
 			Role:    replicated.Server,
-			Service: replicated.Maintenance,
+			Service: plan.Maintenance,
 			Sleep:   sleep,
 		}
 		fs.Loop.Step(agent.StateChanged{State: s})
@@ -30,11 +31,11 @@ func TestHostSleepsOnlyIfEmptyAndWakeable(t *testing.T) {
 	}
 	is("")
 	refuses("has not selected it for power saving")
-	is(replicated.Waking)
+	is(plan.Waking)
 	refuses("has not selected it for power saving")
-	is(replicated.Asleep, agent.Observed{Guest: "main1", Epoch: 1})
+	is(plan.Asleep, agent.Observed{Guest: "main1", Epoch: 1})
 	refuses("guest main1 runs here")
-	is(replicated.Asleep)
+	is(plan.Asleep)
 	refuses("no wake_mac")
 	fs.Config.Current().Hosts[0].WakeMAC = "02:de:ad:be:ef:01"
 	refuses("no port of this machine has the address")

@@ -124,7 +124,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 		Replicate:       replicate,
 		ReplicaOptional: byDefault,
 		HostDevice:      len(g.Devices) > 0,
-		Failover:        replicated.Failover(g.Failover),
+		Failover:        g.Failover,
 		Standby:         standbyPolicy(g),
 		Needs:           needs(g),
 		Hypervisor:      LogName(g.Hypervisor),

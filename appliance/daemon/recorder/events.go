@@ -64,7 +64,7 @@ func (w *watch) update(s replicated.State, now time.Duration) (list []event) {
 		}
 	}
 	for host, drain := range w.drains {
-		if drain.override = s.Hosts[host].Override; s.Hosts[host].Service != replicated.Draining {
+		if drain.override = s.Hosts[host].Override; s.Hosts[host].Service != plan.Draining {
 			delete(w.drains, host) // the log no longer has the event of its end
 		}
 	}
@@ -81,7 +81,7 @@ func (w *watch) begin(s replicated.State, now time.Duration) {
 		w.follow(s, replicated.Event{Kind: replicated.EventMoveBegun, Move: m.ID}, now)
 	}
 	for name, h := range s.Hosts {
-		if h.Service == replicated.Draining {
+		if h.Service == plan.Draining {
 			w.follow(s, replicated.Event{Kind: replicated.EventHostDraining, Index: s.Index, By: h.By, Host: name}, now)
 		}
 	}

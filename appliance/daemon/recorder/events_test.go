@@ -16,8 +16,8 @@ func site(index uint64, host string, epoch uint64, change ...func(*replicated.St
 	s.Index = index
 	s.Hosts["a"], s.Hosts["b"] = replicated.Host{
 		Name:    "a",
-		Service: replicated.InService,
-	}, replicated.Host{Name: "b", Service: replicated.InService}
+		Service: plan.InService,
+	}, replicated.Host{Name: "b", Service: plan.InService}
 	g := replicated.Guest{WantRunning: true, Owner: host, Instance: epoch}
 	g.Name = "g"
 	s.Guests["g"] = g
@@ -68,11 +68,11 @@ func started(cause plan.Cause) func(*replicated.State) {
 	}
 }
 
-func serves(service replicated.Service) func(*replicated.State) {
+func serves(service plan.Service) func(*replicated.State) {
 	return func(s *replicated.State) {
 		s.Hosts["a"] = replicated.Host{Name: "a", Service: service, By: replicated.Requester{AtMs: 7}}
 		kind := replicated.EventHostDrained
-		if service == replicated.Draining {
+		if service == plan.Draining {
 			kind = replicated.EventHostDraining
 		}
 		note(s, replicated.Event{Kind: kind, Host: "a"})
@@ -105,19 +105,19 @@ func TestWatchDetectsEvents(t *testing.T) {
 			"a drain",
 			[]replicated.State{
 				site(4, "a", 1),
-				site(5, "a", 1, serves(replicated.Draining)),
-				site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance)),
+				site(5, "a", 1, serves(plan.Draining)),
+				site(6, "b", 2, moved(plan.CauseDrain), serves(plan.Maintenance)),
 			},
 			[]string{"move: move g-2", "drain: drain a 6 7"},
 		},
 		{"a drain between two polls", []replicated.State{site(4, "a", 1),
-			site(6, "b", 2, serves(replicated.Draining), moved(plan.CauseDrain), serves(replicated.Maintenance))},
+			site(6, "b", 2, serves(plan.Draining), moved(plan.CauseDrain), serves(plan.Maintenance))},
 			[]string{"move: move g-2", "drain: drain a 6 7"}},
-		{"a drain that began before the daemon", []replicated.State{site(5, "a", 1, serves(replicated.Draining)),
-			site(6, "b", 2, moved(plan.CauseDrain), serves(replicated.Maintenance))},
+		{"a drain that began before the daemon", []replicated.State{site(5, "a", 1, serves(plan.Draining)),
+			site(6, "b", 2, moved(plan.CauseDrain), serves(plan.Maintenance))},
 			[]string{"move: move g-2", "drain: drain a 6 7"}},
 		{"a drain of an empty host", []replicated.State{site(4, "b", 1),
-			site(6, "a", 2, serves(replicated.Draining), serves(replicated.Maintenance), started(plan.CauseUser))}, nil},
+			site(6, "a", 2, serves(plan.Draining), serves(plan.Maintenance), started(plan.CauseUser))}, nil},
 		{"a failover",
 			[]replicated.State{site(4, "a", 1), site(5, "", 1), site(6, "b", 2, started(plan.CauseFailover))},
 			[]string{"failover: start g 2"}},

@@ -22,6 +22,7 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/qemu"
 )
@@ -137,7 +138,7 @@ func (k *Keeper) stillWanted(guest, host string, nodes []string) bool {
 	if m, moving := s.Moves[guest]; moving {
 		return host == m.To && slices.Equal(nodes, k.wantedNodes(s, guest))
 	}
-	return s.Hosts[host].Service == replicated.InService && slices.Equal(nodes, k.wantedNodes(s, guest))
+	return s.Hosts[host].Service == plan.InService && slices.Equal(nodes, k.wantedNodes(s, guest))
 }
 
 // mirror returns the guest's mirror, or nil if it has none or that has ended.

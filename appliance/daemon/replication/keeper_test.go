@@ -4,20 +4,21 @@ import (
 	"testing"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
 func TestPlacePrefersCurrentReplicaHost(t *testing.T) {
-	server := func(service replicated.Service) replicated.Host {
+	server := func(service plan.Service) replicated.Host {
 		return replicated.Host{Role: replicated.Server, Service: service}
 	}
 	s := replicated.State{
 		Hosts: map[string]replicated.Host{
-			"a": server(replicated.InService),
-			"b": server(replicated.InService),
-			"c": server(replicated.InService),
-			"d": server(replicated.Draining),
-			"w": {Role: replicated.Witness, Service: replicated.InService},
+			"a": server(plan.InService),
+			"b": server(plan.InService),
+			"c": server(plan.InService),
+			"d": server(plan.Draining),
+			"w": {Role: replicated.Witness, Service: plan.InService},
 		},
 		Guests: map[string]replicated.Guest{
 			"partner": {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"bumpless/appliance/config"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -15,9 +16,9 @@ func TestGuestsThatCannotFailOverArePinned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := map[string]replicated.Failover{"local": replicated.Pinned, "shared": replicated.Auto}
+	want := map[string]plan.Failover{"local": plan.Pinned, "shared": plan.Auto}
 	for _, g := range site.Guests {
-		want[g.Name] = replicated.Pinned
+		want[g.Name] = plan.Pinned
 	}
 	for _, text := range []string{
 		"name: local\nmac: 52:54:00:00:09:01\ndisks: [{path: /srv/local.img, kind: local, size_mib: 32}]",

@@ -19,7 +19,7 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/lan"
 	"bumpless/ha/agent"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // Deps are the dependencies of a Service.
@@ -69,7 +69,7 @@ func (s *Service) Take(ctx context.Context, host string) agent.Survey {
 	var asking sync.WaitGroup
 	for _, name := range s.Others() {
 		h := a.State().Hosts[name]
-		if name == host || h.Service == replicated.Removed || h.Sleep == replicated.Asleep {
+		if name == host || h.Service == plan.Removed || h.Sleep == plan.Asleep {
 			continue
 		}
 		asking.Go(func() {

@@ -20,6 +20,7 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/pki"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -89,10 +90,10 @@ func stateAt(index uint64, removed string, revoked ...replicated.Revocation) rep
 	s := replicated.NewState()
 	s.Site.ID, s.Index, s.Config.Revision, s.Revocations = "log", index, 1, revoked
 	for name, role := range map[string]replicated.Role{"a": "server", "b": "server", "w": "witness"} {
-		s.Hosts[name] = replicated.Host{Name: name, Role: role, Service: replicated.InService}
+		s.Hosts[name] = replicated.Host{Name: name, Role: role, Service: plan.InService}
 	}
 	if h, ok := s.Hosts[removed]; ok {
-		h.Service = replicated.Removed
+		h.Service = plan.Removed
 		s.Hosts[removed] = h
 	}
 	return s

@@ -58,7 +58,7 @@ func (s *service) request(ctx context.Context, c server.Command, dryRun bool) (a
 	if !ok {
 		return api.Accepted{}, server.NotSupported
 	}
-	if drained(host) == c.Value.Bool {
+	if host.InMaintenance() == c.Value.Bool {
 		return api.Accepted{}, server.PositionReached
 	}
 	endpoint := api.Resume
@@ -108,7 +108,7 @@ func (s *service) Operate(ctx context.Context, c server.Command) error {
 		return err
 	}
 	err := s.await(ctx, acceptedTimeout, c, func(h api.HostStatus, _ *api.View) (bool, error) {
-		return drained(h) == c.Value.Bool, nil
+		return h.InMaintenance() == c.Value.Bool, nil
 	})
 	if err != nil || !c.Value.Bool {
 		return err
@@ -117,7 +117,7 @@ func (s *service) Operate(ctx context.Context, c server.Command) error {
 		switch {
 		case canSwitchOff(v, h):
 			return true, nil
-		case !drained(h):
+		case !h.InMaintenance():
 			return false, errors.New("the drain was cancelled")
 		case isActive(v, api.AlarmDrainStalled, api.Subject{Host: h.Name}):
 			return false, errors.New("the drain has stalled")

@@ -119,11 +119,6 @@ func hostNode(number int, name string) model.Node {
 	return model.Node{Prefix: "Host", Class: "GGIO", Inst: number, Description: "host " + name}
 }
 
-// drained reports whether a user has taken the host out of service.
-func drained(h api.HostStatus) bool {
-	return h.Service == string(replicated.Draining) || h.Service == string(replicated.Maintenance)
-}
-
 // canSwitchOff reports whether the host is drained, and the other hosts can keep the guests running without it.
 func canSwitchOff(v *api.View, h api.HostStatus) bool {
 	return slices.ContainsFunc(v.Maintenance, func(m api.MaintenanceStatus) bool {
@@ -145,14 +140,14 @@ func (b *builder) addHosts() {
 		}
 		objects := []model.Object{
 			b.hardware("Health", h.Name).Describe(of + "hardware"),
-			permit("Ind1", h.Service == string(replicated.InService), s).Describe(of + "in service"),
+			permit("Ind1", h.Service == plan.InService, s).Describe(of + "in service"),
 		}
-		if h.Role != string(replicated.Witness) || h.Name == b.Host && b.GOOSE != nil {
+		if h.Role != replicated.Witness || h.Name == b.Host && b.GOOSE != nil {
 			objects = append(objects,
 				permit("Ind2", loss.Tolerated, b.stamp(loss.Gap != plan.GapUnknown)).Describe(of+"can be lost now"),
 				permit("Ind3", canSwitchOff(b.view, h), s).
 					Describe(of+"drained, can be switched off"),
-				model.SPC(drainObject, drained(h), s, selection).Describe(of+"drain (on) or return to service (off)"))
+				model.SPC(drainObject, h.InMaintenance(), s, selection).Describe(of+"drain (on) or return to service (off)"))
 		}
 		b.add(setOf("Hosts", h.Number, hostsPerSet), hostNode(h.Number, h.Name), objects...)
 	}

@@ -23,6 +23,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/frontend"
+	"bumpless/ha/plan"
 	"bumpless/iec61850/mms/mmstest"
 	"bumpless/iec61850/mms/server"
 	"bumpless/iec61850/model"
@@ -119,7 +120,7 @@ func (s *site) handler(service string) func(context.Context, api.Caller, api.Hos
 		s.change(func(v *api.View) {
 			if a, err = s.answer, s.refusal; !r.DryRun && err == nil {
 				s.requests = append(s.requests, fmt.Sprint(by.Name, " ", r.Host, " ", service))
-				v.Hosts[1].Service = service
+				v.Hosts[1].Service = plan.Service(service)
 			}
 		})
 		return a, err

@@ -152,7 +152,7 @@ var siteMetrics = []Metric{
 
 func isServer(v *api.View) bool {
 	return slices.ContainsFunc(v.Hosts, func(h api.HostStatus) bool {
-		return h.Name == v.Host && h.Role == string(replicated.Server)
+		return h.Name == v.Host && h.Role == replicated.Server
 	})
 }
 
@@ -166,7 +166,7 @@ func perHost(f func(source, api.HostStatus, emit)) func(source, emit) {
 
 func perServer(mib func(api.HostStatus) int) func(source, emit) {
 	return perHost(func(_ source, h api.HostStatus, e emit) {
-		if h.Role == string(replicated.Server) {
+		if h.Role == replicated.Server {
 			e(float64(mib(h))*(1<<20), h.Name)
 		}
 	})
@@ -187,7 +187,7 @@ var healthStates = []string{string(health.OK), string(health.Unknown), string(he
 var hostMetrics = []Metric{
 	metric("host_service", "host state", Site,
 		"1 for the service state of a host: "+strings.Join(api.ServiceStates, ", ")+".",
-		perHost(func(_ source, h api.HostStatus, e emit) { e.state(h.Service, api.ServiceStates, h.Name) })),
+		perHost(func(_ source, h api.HostStatus, e emit) { e.state(h.State(), api.ServiceStates, h.Name) })),
 	metric("host_health", "host state", Site,
 		"1 for the health of a host's hardware: ok, degraded, failing, or unknown, as while the host does not answer.",
 		perHost(func(s source, h api.HostStatus, e emit) {
@@ -299,7 +299,7 @@ var guestMetrics = []Metric{
 		perGuest(func(g api.Guest, _ api.GuestHistory, e emit) { e.flag(g.Move != "", g.Name) })),
 	metric("guest_instance_running", "guest", Host,
 		"1 if the host's hypervisor runs an instance of a guest, whatever the cluster has decided.",
-		perGuest(func(g api.Guest, _ api.GuestHistory, e emit) { e.flag(g.LocalState == string(agent.Running), g.Name) })),
+		perGuest(func(g api.Guest, _ api.GuestHistory, e emit) { e.flag(g.LocalState == agent.Running, g.Name) })),
 	metric("guest_budget_seconds", "guest", Site, "Longest blackout that a move of a guest may cause.",
 		perGuest(func(g api.Guest, _ api.GuestHistory, e emit) { e(seconds(int64(g.BudgetMs)), g.Name) })),
 	metric("guest_replica_usable", "guest", Site,

@@ -144,9 +144,9 @@ var hostTable = &group{
 	columns: []column{
 		timeless("Name", text, "The name of the host.", func(h host) any { return h.Name }),
 		timeless("Role", enumeration("server", "witness"), "A witness votes, but runs no guests.",
-			func(h host) any { return h.Role }),
+			func(h host) any { return string(h.Role) }),
 		current("Service", enumeration(api.ServiceStates...), "Whether the host is meant to run guests.",
-			func(h host) any { return h.Service }),
+			func(h host) any { return h.State() }),
 		current("Reachable", yesOrNo, "Whether the answering host reaches the host over at least one LAN.",
 			func(h host) any { return h.view.Reaches(h.Name) }),
 		current("Health", enumeration("ok", "degraded", "failing"),

@@ -21,7 +21,7 @@ func init() {
 		Load: func(r *request) (any, error) {
 			var hosts []maintenancePage
 			for _, h := range r.View.Hosts {
-				if h.Service != "removed" {
+				if h.Service != plan.Removed {
 					hosts = append(hosts, maintenanceOf(r.View, h))
 				}
 			}
@@ -72,7 +72,7 @@ func (r *request) showService(inService bool, res result, err error) (result, er
 	if res.Next = "/maintenance/" + url.PathEscape(host); err == nil {
 		r.awaitView(func(v *api.View) bool {
 			return slices.ContainsFunc(v.Hosts, func(h api.HostStatus) bool {
-				return h.Name == host && (h.Service == "in-service") == inService
+				return h.Name == host && (h.Service == plan.InService) == inService
 			})
 		})
 	}
@@ -136,7 +136,7 @@ func maintenanceOf(v *api.View, h api.HostStatus) maintenancePage {
 }
 
 // Draining reports whether guests have yet to leave the host.
-func (p maintenancePage) Draining() bool { return p.Service == "draining" }
+func (p maintenancePage) Draining() bool { return p.Service == plan.Draining && p.Sleep == "" }
 
 // Steps returns the steps of the maintenance.
 func (p maintenancePage) Steps() []step {

@@ -8,6 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 const (
@@ -105,8 +106,8 @@ func newOverview(v *api.View) overview {
 	var witnesses []hostCard
 	for _, h := range v.Hosts {
 		switch {
-		case h.Service == "removed":
-		case h.Role == "witness":
+		case h.Service == plan.Removed:
+		case h.Role == replicated.Witness:
 			witnesses = append(witnesses, o.cardOf(v, h))
 		default:
 			o.Hosts = append(o.Hosts, o.cardOf(v, h))
@@ -145,7 +146,7 @@ func (o overview) cardOf(v *api.View, h api.HostStatus) hostCard {
 	c.Alarm = priorityOf(v.Alarms, func(a api.Alarm) bool { return a.Subject.Host == h.Name && a.Subject.Guest == "" })
 	c.Hardware, c.Bus = "Hardware unknown", port{"Station bus", "unknown"}
 	if c.Reachable {
-		c.Hardware, c.Bus.State = "Hardware "+strings.Replace(cmp.Or(h.Health, "unknown"), "ok", "OK", 1), "up"
+		c.Hardware, c.Bus.State = "Hardware "+strings.Replace(cmp.Or(string(h.Health), "unknown"), "ok", "OK", 1), "up"
 	}
 	if slices.ContainsFunc(slices.Concat(v.Alarms, v.Suppressed), func(a api.Alarm) bool {
 		return a.Subject.Host == h.Name && (a.ID == api.AlarmBridgeDisconnected || a.ID == "hardware.bus_link")
@@ -157,7 +158,7 @@ func (o overview) cardOf(v *api.View, h api.HostStatus) hostCard {
 			c.LANs = append(c.LANs, port{name, state})
 		}
 	}
-	if h.Role == "witness" {
+	if h.Role == replicated.Witness {
 		return c
 	}
 	for _, row := range o.Rows {
@@ -179,11 +180,11 @@ func (o overview) cardOf(v *api.View, h api.HostStatus) hostCard {
 
 // serviceText describes a host's state in a few words.
 func serviceText(v *api.View, h api.HostStatus) string {
-	text := strings.NewReplacer("in-service", "in service", "maintenance", "out of service").Replace(h.Service)
+	text := strings.NewReplacer("in-service", "in service", "maintenance", "out of service").Replace(h.State())
 	switch {
-	case !v.Reaches(h.Name) && h.Service == "in-service":
+	case !v.Reaches(h.Name) && h.Service == plan.InService:
 		return "no answer"
-	case !v.Reaches(h.Name) && h.Service != "asleep":
+	case !v.Reaches(h.Name) && h.Sleep != plan.Asleep:
 		return text + " · no answer"
 	case h.Name == v.Leader:
 		return text + " · leader"
@@ -222,7 +223,7 @@ func priorityOf(alarms []api.Alarm, matches func(api.Alarm) bool) api.Priority {
 func tileOf(v *api.View, g api.Guest) guestTile {
 	t := guestTile{Guest: g.Name}
 	switch state := g.State(); state {
-	case "running":
+	case api.GuestRunning:
 		if t.State = "Running"; g.Group != "" {
 			t.State = "Able to trip"
 		}
@@ -230,16 +231,16 @@ func tileOf(v *api.View, g api.Guest) guestTile {
 		if slices.ContainsFunc(v.Groups, unsupervised) {
 			t.State = "Running, unsupervised"
 		}
-	case "moving":
+	case api.GuestMoving:
 		t.State, t.Mark = "Moving to "+g.MoveTo, "busy"
-	case "starting", "stopping":
-		t.State, t.Mark = capital(state), "busy"
-	case "stopped":
+	case api.GuestStarting, api.GuestStopping:
+		t.State, t.Mark = capital(string(state)), "busy"
+	case api.GuestStopped:
 		t.State = "Stopped"
 	case "unknown":
 		t.State, t.Mark = "Unknown", "unknown"
 	default:
-		t.State, t.Mark = capital(strings.ReplaceAll(state, "-", " ")), "caution"
+		t.State, t.Mark = capital(strings.ReplaceAll(string(state), "-", " ")), "caution"
 	}
 	t.Mark = cmp.Or(string(priorityOf(v.Alarms, func(a api.Alarm) bool { return a.Subject.Guest == g.Name })), t.Mark)
 	return t

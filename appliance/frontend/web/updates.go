@@ -8,6 +8,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/update"
+	"bumpless/ha/plan"
 	"bumpless/image/bundle"
 )
 
@@ -41,8 +42,8 @@ type updatesPage struct {
 func loadUpdates(r *request) (any, error) {
 	var site config.Site // the survey needs only the names and the roles
 	for _, h := range r.View.Hosts {
-		if h.Service != "removed" {
-			site.Hosts = append(site.Hosts, config.Host{Name: h.Name, Role: h.Role})
+		if h.Service != plan.Removed {
+			site.Hosts = append(site.Hosts, config.Host{Name: h.Name, Role: string(h.Role)})
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), api.CallTimeout)

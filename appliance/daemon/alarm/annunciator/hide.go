@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -72,7 +73,7 @@ func concerns(s replicated.State, subject, cause api.Subject) bool {
 
 // inMaintenance reports whether alarm e is about a host that was drained and then switched off.
 func inMaintenance(s replicated.State, e *Entry) bool {
-	return e.ID == api.AlarmHostUnreachable && s.Hosts[e.Subject.Host].Service == replicated.Maintenance
+	return e.ID == api.AlarmHostUnreachable && s.Hosts[e.Subject.Host].Service == plan.Maintenance
 }
 
 // withoutServer lists the types of alarm that are raised as a consequence of a missing server, whichever host or guest
@@ -95,7 +96,7 @@ func lacksServer(s replicated.State, cause, e *Entry) bool {
 		return inMaintenance(s, e) && s.Hosts[e.Subject.Host].Role == replicated.Server
 	}
 	for _, h := range s.Hosts {
-		if h.Role == replicated.Server && (h.Service == replicated.Draining || h.Service == replicated.Maintenance) {
+		if h.Role == replicated.Server && (h.Service == plan.Draining || h.Service == plan.Maintenance) {
 			return true
 		}
 	}

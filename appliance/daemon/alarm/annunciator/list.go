@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -150,7 +151,7 @@ func merge(in Inputs) []Entry {
 			case a.ID == api.AlarmNoLeader && in.hasLeader():
 			case in.current(host):
 				current = append(current, a)
-			case in.State.Hosts[host].Service == replicated.Removed:
+			case in.State.Hosts[host].Service == plan.Removed:
 			case a.Latched || hostOf(in.State, a.Subject) == host: // no other host can report it
 				unknown = append(unknown, a)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -26,7 +27,7 @@ func newSite() *site {
 		PathTimeout: 10 * time.Second,
 	}}
 	for _, from := range hosts {
-		s.State.Hosts[from] = replicated.Host{Name: from, Role: replicated.Server, Service: replicated.InService}
+		s.State.Hosts[from] = replicated.Host{Name: from, Role: replicated.Server, Service: plan.InService}
 		r := api.HostReport{Leader: "a"}
 		for _, to := range hosts {
 			for _, lan := range []string{"lan-a", "lan-b"} {
@@ -37,7 +38,7 @@ func newSite() *site {
 		}
 		s.Reports[from] = api.AgedReport{HostReport: r}
 	}
-	s.State.Hosts["w"] = replicated.Host{Name: "w", Role: replicated.Witness, Service: replicated.InService}
+	s.State.Hosts["w"] = replicated.Host{Name: "w", Role: replicated.Witness, Service: plan.InService}
 	s.place("main1", "bay", "a")
 	s.place("main2", "bay", "b")
 	s.place("gateway", "", "a")
@@ -74,7 +75,7 @@ func (s *site) kill(host string, seconds time.Duration) {
 
 func (s *site) drain(host string) {
 	h := s.State.Hosts[host]
-	h.Service = replicated.Maintenance
+	h.Service = plan.Maintenance
 	s.State.Hosts[host] = h
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -79,7 +80,7 @@ func unreachable(h replicated.Host, name string, paths []api.PathReport) api.Ala
 	a := api.NewAlarm(api.AlarmHostUnreachable, api.Subject{Host: name},
 		"no answer from host "+name+" over any LAN. The site tolerates one failure fewer until it is back. "+
 			"Check that the host is switched on and that its daemon is running")
-	if h.Service == replicated.Maintenance {
+	if h.Service == plan.Maintenance {
 		a.Priority = api.PriorityLow
 		a.Text = "host " + name + " is in maintenance and does not answer. " +
 			"The site tolerates one failure fewer until it is back"
@@ -144,7 +145,7 @@ func Contacts(in Inputs) (commands []replicated.ReportContact) {
 			return a.ID == api.AlarmHostUnreachable && a.Subject.Host == name
 		})
 		switch {
-		case h.Service == replicated.Removed:
+		case h.Service == plan.Removed:
 		case lost && !h.Unreachable:
 			commands = append(commands, replicated.ReportContact{Host: name, Unreachable: true})
 		case !in.current(name):

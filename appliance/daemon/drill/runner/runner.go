@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
 )
@@ -209,7 +210,7 @@ func (c *Runner) takeLANDown(ctx context.Context, lan int, address string, secon
 	mayFail := func() bool {
 		return drill.LANMayFail(lan,
 			slices.DeleteFunc(c.Cluster.Paths(), func(to api.HostPaths) bool {
-				return !hosts[to.Host].HasVote() || hosts[to.Host].Sleep == replicated.Asleep
+				return !hosts[to.Host].HasVote() || hosts[to.Host].Sleep == plan.Asleep
 			}))
 	}
 	for end := clock.Now() + drill.ReconnectTimeout; !mayFail() && clock.Now() < end &&

@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/faultdisk"
 	"bumpless/appliance/testbed/protection"
+	"bumpless/ha/agent"
 )
 
 const (
@@ -279,7 +280,7 @@ func (s *site) inSync() error {
 		return errors.New("the guest has never published")
 	}
 	g, err := s.guestOn(host)
-	if err == nil && (g.Owner != host || g.LocalState != "running" || g.Move != "" ||
+	if err == nil && (g.Owner != host || g.LocalState != agent.Running || g.Move != "" ||
 		g.Replica == nil || !g.Replica.InSync) {
 		err = fmt.Errorf("%s reports %+v with the replica %+v", host, g, g.Replica)
 	}

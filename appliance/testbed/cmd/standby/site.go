@@ -169,7 +169,7 @@ func (s *site) settled() error {
 	switch {
 	case err != nil:
 		return err
-	case g.State() != "running" || len(g.MayRun) != 1:
+	case g.State() != api.GuestRunning || len(g.MayRun) != 1:
 		return fmt.Errorf("the guest is %s and may run on %v", g.State(), g.MayRun)
 	case s.guest.Replicate && (g.Replica == nil || !g.Replica.InSync):
 		return fmt.Errorf("the guest's replica is %+v", g.Replica)

@@ -54,7 +54,7 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 
 	// If a guest is started while its own server is drained, it starts on the server that runs its redundant partner.
 	c.expect("", hostA, "stop", "prot2")
-	c.waitFor("has stopped", "prot2", func(g api.Guest) bool { return g.State() == "stopped" })
+	c.waitFor("has stopped", "prot2", func(g api.Guest) bool { return g.State() == api.GuestStopped })
 	c.expect("can be switched off", hostA, "drain", hostB)
 	c.expect("", hostA, "start", "prot2")
 	c.awaitFrame(hostA, 2)

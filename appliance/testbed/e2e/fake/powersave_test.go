@@ -8,6 +8,7 @@ import (
 
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
+	"bumpless/ha/plan"
 )
 
 // A server without a BMC switches itself off when it is not needed, and is woken over its LAN.
@@ -27,12 +28,12 @@ func TestE2ELongAServerWithoutABMCSleepsAndIsWokenOverItsLAN(t *testing.T) {
 	began := time.Now()
 	in := func(service string) func(api.Status) bool {
 		return func(s api.Status) bool {
-			return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Service == service })
+			return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.State() == service })
 		}
 	}
 	s, err := c.Wait(5*time.Minute, "a sleeping server", in("asleep"))
 	must(t, err)
-	sleeper := s.Hosts[slices.IndexFunc(s.Hosts, func(h api.HostStatus) bool { return h.Service == "asleep" })].Name
+	sleeper := s.Hosts[slices.IndexFunc(s.Hosts, func(h api.HostStatus) bool { return h.Sleep == plan.Asleep })].Name
 	for end := time.Now().Add(time.Minute); c.Bed.Host(sleeper).On(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("host %s is reported asleep but still has power%s", sleeper, c.Logs())

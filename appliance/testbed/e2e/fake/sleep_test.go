@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/e2e"
+	"bumpless/ha/plan"
 )
 
 // One of three servers sleeps, and both witnesses fail at once. The two other servers are no quorum, so no leader can
@@ -23,7 +24,7 @@ func TestSpeedSleepingServerIsWokenForTheQuorum(t *testing.T) {
 		}
 	})
 	defer c.ShowOwnLoads(16)()
-	asleep := func(h api.HostStatus) bool { return h.Service == "asleep" && !c.Bed.Host(h.Name).On() }
+	asleep := func(h api.HostStatus) bool { return h.Sleep == plan.Asleep && !c.Bed.Host(h.Name).On() }
 	s, err := c.Wait(4*time.Minute, "a sleeping server", func(s api.Status) bool {
 		return slices.ContainsFunc(s.Hosts, asleep)
 	})

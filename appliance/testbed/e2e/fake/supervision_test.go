@@ -42,7 +42,7 @@ func (c *fakeCluster) everyHostShows(group api.GroupState, prot2 string, alarms 
 		c.status(host, fmt.Sprint("bay-1 ", group, ", prot2 ", prot2, ", alarms ", alarms), func(s api.Status) bool {
 			lacks := func(id api.AlarmID) bool { _, has := s.Alarm(id); return !has }
 			return len(s.Groups) == 1 && s.Groups[0].State == group && len(s.Guests) == 2 &&
-				s.Guests[1].State() == prot2 && !slices.ContainsFunc(alarms, lacks)
+				string(s.Guests[1].State()) == prot2 && !slices.ContainsFunc(alarms, lacks)
 		})
 	}
 }

@@ -36,7 +36,7 @@ func TestE2ELongAnIdleServerSleepsUntilItIsNeeded(t *testing.T) {
 	service := func(s api.Status) map[string]string {
 		m := map[string]string{}
 		for _, h := range s.Hosts {
-			m[h.Service] = h.Name
+			m[h.State()] = h.Name
 		}
 		return m
 	}

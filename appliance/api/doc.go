@@ -1,7 +1,7 @@
 // Package api declares the requests that users and hosts send to a daemon, with their types. It has no transport;
 // package rpc carries the requests over mutual TLS and over a unix socket.
 //
-// Each request is one value of type Endpoint, Watch or Stream. Its Route gives the name and the effect:
+// Each request is one value of type Endpoint, Work, Watch or Stream. Its Route gives the name and the effect:
 //
 //	var Drain = endpoint[HostRequest, Accepted](Route{Name: "host/drain", Effect: EffectOperate, ...})
 //

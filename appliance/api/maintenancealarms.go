@@ -34,7 +34,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmNoLeader, AlarmHostUnreachable},
 		Title:       "A host is being drained, but its remaining guests cannot move, or their moves keep failing.",
 		Consequence: "The host still runs guests and must not be switched off.",
-		Remedy:      "Remove the obstacle that the alarm's text names, or run `bumpless cancel HOST`.",
+		Remedy:      "Remove the obstacle that the alarm's text names, or run `bumpless operation cancel HOST`.",
 	})
 	AlarmMaintenanceOverdue = defineAlarm(AlarmType{
 		ID:          "maintenance.overdue",

@@ -25,11 +25,12 @@ const frequentLogInterval = time.Minute
 // Mux dispatches requests to their handlers. Every request passes through it, from the network or from a front end
 // in the same process, so it is the one place that authorises and logs them.
 type Mux struct {
-	log      *slog.Logger
-	handlers map[*Route]handler
-	config   *config.Live
-	sessions sessionTable
-	trail    *trail.Trail // nil if requests are only logged
+	log        *slog.Logger
+	handlers   map[*Route]handler
+	config     *config.Live
+	sessions   sessionTable
+	operations OperationTable
+	trail      *trail.Trail // nil if requests are only logged
 
 	mu          sync.Mutex
 	lastLogged  map[*Route]logMark       // of Frequent routes
@@ -54,6 +55,7 @@ type logMark struct {
 // NewMux returns a Mux without handlers.
 func NewMux(log *slog.Logger) *Mux {
 	m := &Mux{log: log, handlers: map[*Route]handler{}, lastLogged: map[*Route]logMark{}}
+	m.operations.log = log
 	m.SetConfig(config.NewLive(config.Site{}))
 	return m
 }
@@ -66,6 +68,7 @@ func (m *Mux) SetConfig(cfg *config.Live) { m.config = cfg }
 //
 //	Endpoint[In, Out]  func(context.Context, Caller, In) (Out, error)
 //	Watch[In, Line]    func(ctx context.Context, by Caller, in In, send func(Line)) error
+//	Work[In]           as for Watch[In, Progress]
 //	Stream[In]         func(context.Context, Caller, In) (serve func(io.ReadWriteCloser), err error)
 //
 // A handler must not call send concurrently, or after it has returned. The function serve is called exactly once, and
@@ -171,6 +174,9 @@ func (s *Session) Call(ctx context.Context, r *Route, request []byte) (response 
 // Watch implements Conn.
 func (s *Session) Watch(ctx context.Context, r *Route, request []byte, onLine func([]byte) error) error {
 	ctx = WithRoute(ctx, r)
+	if by, begins := s.beginsOperation(ctx, r, request); begins {
+		return s.operate(ctx, by, r, request, onLine)
+	}
 	return s.gate(ctx, r, KindWatch, request, func(h handler, by Caller) error {
 		started := false
 		return s.trackWatch(ctx, by, h, request, func(line []byte) error {

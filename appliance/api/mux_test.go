@@ -100,9 +100,9 @@ func TestMuxLogsRequests(t *testing.T) {
 	Handle(mux, Drain, func(context.Context, Caller, HostRequest) (Accepted, error) { return Accepted{}, nil })
 	Handle(mux, Move, func(context.Context, Caller, MoveRequest) (Accepted, error) { return Accepted{}, io.EOF })
 	Handle(mux, WriteConsole, func(context.Context, Caller, TypeRequest) (Nothing, error) { return Nothing{}, nil })
-	Handle(mux, RunDrill, func(_ context.Context, _ Caller, _ DrillRequest, send func(DrillLine)) error {
-		send(DrillLine{})
-		send(DrillLine{})
+	Handle(mux, RunDrill, func(_ context.Context, _ Caller, _ DrillRequest, send func(Progress)) error {
+		send(Progress{})
+		send(Progress{})
 		return nil
 	})
 	ctx, conn := t.Context(), mux.As(olga)
@@ -114,7 +114,7 @@ func TestMuxLogsRequests(t *testing.T) {
 	for _, guest := range []string{"main1", "main1", "main2"} {
 		_, _ = WriteConsole.Call(ctx, conn, TypeRequest{Guest: guest, Text: []byte("secret")})
 	}
-	_ = RunDrill.Call(ctx, conn, DrillRequest{}, func(DrillLine) {})
+	_ = RunDrill.Call(ctx, conn, DrillRequest{}, func(Progress) {})
 	want := `level=INFO msg="request done" endpoint=host/drain effect=operate caller=olga@host-a role=OPERATOR target_host=host-b dry_run=true
 level=WARN msg="request failed" endpoint=guest/move effect=operate caller=olga@host-a role=OPERATOR guest=main1 error=EOF
 level=WARN msg="request refused" endpoint=host/confirm-off effect=split-brain caller=olga@host-a role=OPERATOR error="refused: olga@host-a has the role OPERATOR; host/confirm-off needs one of [ENGINEER]"

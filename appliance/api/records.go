@@ -14,13 +14,13 @@ var (
 		Name: "record/note", Effect: EffectAnnotate,
 		Summary: "append a note to an audit record, which stays unchanged",
 	})
-	RunDrill = watch[DrillRequest, DrillLine](Route{
+	RunDrill = work[DrillRequest]("drill", Route{
 		Name: "drill/run", Effect: EffectOperate, Gated: true,
-		Summary: "run a move or link drill; it continues if the caller disconnects",
+		Summary: "run a move or link drill",
 	})
-	RunDisruptiveDrill = watch[DrillRequest, DrillLine](Route{
+	RunDisruptiveDrill = work[DrillRequest]("drill", Route{
 		Name: "drill/run-disruptive", Effect: EffectUnprotect, Gated: true,
-		Summary: "run a failover, power or hang drill; it continues if the caller disconnects",
+		Summary: "run a failover, power or hang drill",
 	})
 	ApproveDrill = endpoint[ApproveRequest, Accepted](Route{
 		Name: "drill/approve", Effect: EffectInterrupt,
@@ -102,7 +102,7 @@ type DrillRequest struct {
 func (r DrillRequest) Name() string { return r.Kind + " " + r.Target }
 
 // Endpoint returns the endpoint that runs a drill of this kind.
-func (r DrillRequest) Endpoint() Watch[DrillRequest, DrillLine] {
+func (r DrillRequest) Endpoint() Work[DrillRequest] {
 	if r.Kind == "move" || r.Kind == "link" {
 		return RunDrill
 	}
@@ -111,7 +111,7 @@ func (r DrillRequest) Endpoint() Watch[DrillRequest, DrillLine] {
 
 // ApproveRequest approves another user's drill, which then starts.
 type ApproveRequest struct {
-	ID     string `json:"id"` // from DrillLine.Approve
+	ID     string `json:"id"` // the ID of the drill's operation
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
@@ -119,22 +119,6 @@ type ApproveRequest struct {
 type HostApproveRequest struct {
 	By Caller `json:"by"` // the user, as authenticated by the forwarding host
 	ApproveRequest
-}
-
-// DrillLine reports one step of a drill. The last line has Final set.
-type DrillLine struct {
-	AtMs  int64  `json:"at_ms"` // wall clock, since 1970
-	Phase string `json:"phase"` // plan, waiting, step, finished
-	Text  string `json:"text"`
-	// Approve is the ID of the drill while it waits for a second user's approval.
-	Approve string `json:"approve,omitempty"`
-	// Outcome and Record are set when the drill has ended. They are the audit.Verdict and the ID of its record. A dry
-	// run has the outcome "planned" and no record.
-	Outcome string `json:"outcome,omitempty"`
-	Record  string `json:"record,omitempty"`
-	Final   bool   `json:"final,omitempty"` // no more lines follow
-	// Preview is set in the last line of a dry run.
-	Preview *DrillPreview `json:"preview,omitempty"`
 }
 
 // DrillPreview summarises what a drill would do.

@@ -20,10 +20,6 @@ var (
 		Name: "host/resume", Effect: EffectOperate,
 		Summary: "return a host to service",
 	})
-	Cancel = endpoint[CancelRequest, Accepted](Route{
-		Name: "move/cancel", Effect: EffectOperate,
-		Summary: "cancel the move of a guest, or the drain of a host or its preparation",
-	})
 	ResetEstimates = endpoint[ResetEstimatesRequest, Accepted](Route{
 		Name: "move/reset-estimates", Effect: EffectOperate,
 		Summary: "discard the measurements from which a guest's moves are estimated",
@@ -78,14 +74,6 @@ type HostRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// CancelRequest cancels the move of a guest or the drain of a host.
-type CancelRequest struct {
-	// Name is a guest or a host. If both have this name, it is the guest while the guest is being moved.
-	Name   string `json:"name"`
-	Reason string `json:"reason,omitempty"`
-	DryRun bool   `json:"dry_run,omitempty"`
-}
-
 // ResetEstimatesRequest discards the measurements from which a guest's moves are estimated.
 type ResetEstimatesRequest struct {
 	Guest  string `json:"guest"`
@@ -126,8 +114,8 @@ type RevokeRequest struct {
 
 // Accepted is the response to a request that changes the site.
 type Accepted struct {
-	// Move is the ID of the move that was started, or "" if there is no move to follow.
-	Move string `json:"move,omitempty"`
+	// Operation is the ID of the move, the drain or the preparation that the request has begun, or "".
+	Operation string `json:"operation,omitempty"`
 	// Text describes what happens next, or what would happen after a dry run.
 	Text string `json:"text"`
 	// Plan has one line for each guest of a drained host. Remaining counts the guests that cannot move under the

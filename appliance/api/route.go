@@ -41,6 +41,9 @@ type Route struct {
 	// Summary is one line for the reference page.
 	Summary string
 
+	// Operation is the kind of operation that a Work begins, and "" for any other route. A declaration must not set it.
+	Operation string
+
 	// Gated marks a request that can interrupt a guest. Such a request is refused unless the guest's redundant partner
 	// is able to trip, so that the bay stays protected. The handler need not check this itself, because the check is
 	// made for the Raft command that it submits; see replicated.State.Gate.

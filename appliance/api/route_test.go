@@ -113,7 +113,7 @@ var ungated = map[string]string{
 	"machine/upload-bundle": "it only stores a file",
 	"machine/read-bundle":   "it only reads",
 	"move/reset-estimates":  "the guest keeps running",
-	"move/cancel":           "the guest keeps running",
+	"operation/cancel":      "the guest keeps running",
 	"record/note":           "it adds a record",
 }
 

@@ -26,7 +26,7 @@ func sessionMux(users ...config.User) *Mux {
 		return nil
 	})
 	Handle(mux, WriteConsole, func(context.Context, Caller, TypeRequest) (Nothing, error) { return Nothing{}, nil })
-	Handle(mux, WatchProgress, silent[ProgressRequest, Progress])
+	Handle(mux, WatchOperation, silent[OperationRequest, Progress])
 	Handle(mux, CreateBackup, silent[BackupRequest, BackupLine])
 	Handle(mux, OpenScreen, sink[GuestNameRequest])
 	Handle(mux, LendDirectory, sink[LendRequest])
@@ -124,7 +124,7 @@ func TestASilentOperationIsNotIdleButCanBeEnded(t *testing.T) {
 			t.Fatal(err)
 		}
 		backup := begin(t, CreateBackup, mux.As(olga), BackupRequest{})
-		progress := begin(t, WatchProgress, mux.As(Caller{Name: "vic", Role: Viewer}), ProgressRequest{})
+		progress := begin(t, WatchOperation, mux.As(Caller{Name: "vic", Role: Viewer}), OperationRequest{})
 		wantOpen(t, mux, 10*idleLimit, "backup/create backup/lend-directory")
 		wantEnded(t, progress, "idle")
 		if ended := mux.Sessions(EndSessionsRequest{User: "vic"}); len(ended) > 0 {

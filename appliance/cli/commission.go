@@ -18,6 +18,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
 	"bumpless/appliance/commission"
 )
 
@@ -63,7 +64,7 @@ func (m *commissioning) run(ctx context.Context) (err error) {
 		return err
 	}
 	m.At = func(host string) (api.Conn, error) { return m.target.at(host) }
-	m.OnStep, m.OnDoctor = m.showStep, m.showFindings
+	m.OnStep, m.OnDoctor = output.NewFollower(m.Screen, m.JSON, "commission").Update, m.showFindings
 	if err := m.checkBeforeDrills(ctx); err != nil {
 		return err
 	}
@@ -124,16 +125,6 @@ func (m *commissioning) checkBeforeDrills(ctx context.Context) error {
 
 func (m *commissioning) show(kind string, value any, print func()) {
 	m.printErr = cmp.Or(m.printErr, m.Answer("commission", kind, value, print))
-}
-
-func (m *commissioning) showStep(s commission.Step) {
-	m.show("step", s, func() {
-		if s.Phase == commission.PhaseWait {
-			m.Screen.Live("wait", "waiting: "+s.Text)
-			return
-		}
-		m.Screen.Printf("%s\n", s.Text)
-	})
 }
 
 func (m *commissioning) showFindings(r api.DoctorReport) {

@@ -82,7 +82,7 @@ func (v *localCommands) awaitProtection(ctx context.Context, guests []importer.I
 	}
 	groups, err := guestadd.AwaitProtection(ctx, conn, guests, func(text string) {
 		if !v.JSON {
-			v.Screen.Live("wait", "waiting: "+text)
+			v.Screen.Live("wait", "", "waiting: "+text)
 		}
 	})
 	if err != nil || len(groups) == 0 {

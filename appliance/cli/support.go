@@ -88,7 +88,7 @@ func (p Program) bundleOf(ctx context.Context, v *localCommands, t *target) (sup
 	}
 	b.OnProgress = func(host string, bytes int64) {
 		if !v.JSON {
-			v.Screen.Live(host, fmt.Sprintf("collecting from %s: %d KiB", host, (bytes+1023)>>10))
+			v.Screen.Live(host, "", fmt.Sprintf("collecting from %s: %d KiB", host, (bytes+1023)>>10))
 		}
 	}
 	return b, nil

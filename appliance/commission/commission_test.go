@@ -49,7 +49,7 @@ func (s *site) status(host string) api.Status {
 	}
 }
 
-func (s *site) drill(host string, r api.DrillRequest, send func(api.DrillLine)) error {
+func (s *site) drill(host string, r api.DrillRequest, send func(api.Progress)) error {
 	preview := &api.DrillPreview{}
 	if r.Endpoint() == api.RunDisruptiveDrill {
 		preview.Down = []string{map[string]string{"a": "main1", "b": "main2", "main1": "main1", "main2": "main2"}[r.Target]}
@@ -67,7 +67,7 @@ func (s *site) drill(host string, r api.DrillRequest, send func(api.DrillLine)) 
 	case r.Kind == "hang" && r.Target == host:
 		return &api.Refusal{Code: "wrong-host", Text: "own host"}
 	case r.DryRun:
-		send(api.DrillLine{Final: true, Outcome: "planned", Preview: preview})
+		send(api.Progress{Final: true, Outcome: "planned", Preview: preview})
 		return nil
 	case r.Name() == s.refuses:
 		return &api.Refusal{Code: "not-approved", Text: "not approved"}
@@ -81,7 +81,7 @@ func (s *site) drill(host string, r api.DrillRequest, send func(api.DrillLine)) 
 	} else if !set {
 		outcome = "passed"
 	}
-	send(api.DrillLine{Final: true, Outcome: outcome})
+	send(api.Progress{Final: true, Outcome: outcome})
 	return nil
 }
 
@@ -105,8 +105,8 @@ func (s *site) conn(host string) api.Conn {
 			s.request = &r
 			return w, nil
 		}))
-	for _, e := range []api.Watch[api.DrillRequest, api.DrillLine]{api.RunDrill, api.RunDisruptiveDrill} {
-		api.Handle(mux, e, func(_ context.Context, _ api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+	for _, e := range []api.Work[api.DrillRequest]{api.RunDrill, api.RunDisruptiveDrill} {
+		api.Handle(mux, e, func(_ context.Context, _ api.Caller, r api.DrillRequest, send func(api.Progress)) error {
 			return s.drill(host, r, send)
 		})
 	}
@@ -154,7 +154,7 @@ func TestCommissioning(t *testing.T) {
 				s.t, s.booted, s.busyUntil = t, time.Now().Add(time.Minute), time.Now().Add(c.busy)
 				m := Commissioner{
 					Selection: c.selection, Conn: s.conn("a"), Wait: 10 * time.Minute,
-					OnStep: func(Step) {}, OnDoctor: func(api.DoctorReport) {},
+					OnStep: func(api.Progress) {}, OnDoctor: func(api.DoctorReport) {},
 					At: func(host string) (api.Conn, error) {
 						if c.onHost {
 							return nil, errors.New("no certificate")
@@ -198,7 +198,7 @@ func TestALongerWaitAlsoWaitsLongerForARecovery(t *testing.T) {
 	for wait, want := range map[time.Duration]string{DefaultWait: "a LAN is down", 10 * DefaultWait: ""} {
 		synctest.Test(t, func(t *testing.T) {
 			recovered := time.Now().Add(time.Minute)
-			got, err := Commissioner{Wait: wait, OnStep: func(Step) {}}.await(t.Context(), func(context.Context) (l lack, _ error) {
+			got, err := Commissioner{Wait: wait, OnStep: func(api.Progress) {}}.await(t.Context(), func(context.Context) (l lack, _ error) {
 				if time.Now().Before(recovered) {
 					l.text = "a LAN is down"
 				}

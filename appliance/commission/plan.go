@@ -161,7 +161,7 @@ func (d *Drill) dryRun(ctx context.Context, timeout time.Duration) error {
 	defer cancel()
 	r := d.request()
 	r.DryRun, d.Preview, d.Details = true, nil, nil
-	err := r.Endpoint().Call(ctx, d.conn, r, func(l api.DrillLine) {
+	err := r.Endpoint().Call(ctx, d.conn, r, func(l api.Progress) {
 		if d.Preview = l.Preview; !l.Final {
 			d.Details = append(d.Details, l.Text)
 		}

@@ -21,32 +21,20 @@ type Commissioner struct {
 	// Reason is stored in the records.
 	Reason string
 	// OnStep reports the progress. While the site is not ready, it is called for each poll.
-	OnStep func(Step)
+	OnStep func(api.Progress)
 	// OnDoctor reports the findings of one host.
 	OnDoctor func(api.DoctorReport)
 }
 
-// Step is a line of progress.
-type Step struct {
-	Phase Phase  `json:"phase"`
-	Text  string `json:"text"`
-	// Approve is the ID of a drill that waits for a second user's approval.
-	Approve string `json:"approve,omitempty"`
-}
-
-// Phase is the part of a commissioning to which a Step belongs.
-type Phase string
-
-// The phases of a commissioning.
+// The phases of the lines of a commissioning, apart from api.PhaseWait.
 const (
-	PhaseWait   Phase = "wait"
-	PhaseDoctor Phase = "doctor"
-	PhaseDrill  Phase = "drill"
-	PhaseReport Phase = "report"
+	PhaseDoctor = "doctor"
+	PhaseDrill  = "drill"
+	PhaseReport = "report"
 )
 
-func (c Commissioner) step(p Phase, format string, args ...any) {
-	c.OnStep(Step{Phase: p, Text: fmt.Sprintf(format, args...)})
+func (c Commissioner) step(phase, format string, args ...any) {
+	c.OnStep(api.Progress{AtMs: time.Now().UnixMilli(), Phase: phase, Text: fmt.Sprintf(format, args...)})
 }
 
 // Run runs the drills of the plan, and lets the site write the report. It returns the report's ID and all records since
@@ -104,19 +92,19 @@ func (c Commissioner) drill(ctx context.Context, plan Plan, d Drill) (obstacle s
 	}
 	r := d.request()
 	r.Reason = c.Reason
-	var last api.DrillLine
-	err = r.Endpoint().Call(ctx, d.conn, r, func(l api.DrillLine) {
-		last = l
-		c.OnStep(Step{Phase: PhaseDrill, Text: d.Name() + ": " + l.Text, Approve: l.Approve})
+	var last api.Progress
+	err = r.Endpoint().Call(ctx, d.conn, r, func(l api.Progress) {
+		if last = l; l.Text != "" {
+			c.OnStep(api.Progress{AtMs: l.AtMs, Phase: PhaseDrill, Text: d.Name() + ": " + l.Text, Approve: l.Approve})
+		}
 	})
 	var refusal *api.Refusal
 	switch {
 	case errors.As(err, &refusal):
 		c.step(PhaseDrill, "%s: refused: %s", d.Name(), refusal.Text)
 		return fmt.Sprintf("drill %s was refused: %s", d.Name(), refusal.Text), nil
-	case err != nil:
-		return "", fmt.Errorf("stopped following drill %s, which ends by itself; no report was written, "+
-			"so repeat the command: %v", d.Name(), err)
+	case err != nil && last.Outcome == "":
+		return "", fmt.Errorf("no report was written, so repeat the command after drill %s: %v", d.Name(), err)
 	case last.Outcome != string(audit.Passed) && last.Outcome != string(audit.NotMeasured):
 		return fmt.Sprintf("drill %s has failed", d.Name()), nil
 	}

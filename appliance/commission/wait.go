@@ -66,7 +66,7 @@ func (c Commissioner) await(ctx context.Context, poll func(context.Context) (lac
 		if l.text == "" || time.Since(progress) > c.patience() || time.Since(began) > c.Wait {
 			return l.text, err
 		}
-		c.step(PhaseWait, "%s", l.text)
+		c.step(api.PhaseWait, "%s", l.text)
 		select {
 		case <-ctx.Done():
 			return l.text, ctx.Err()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -139,6 +140,9 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 	}
 	mux.SetConfig(d.config.Live)
 	mux.SetTrail(d.auditor.Trail)
+	if err := mux.Operations().Open(d.self.Name, filepath.Join(d.site.StateDir, "operations.json")); err != nil {
+		d.log.Warn("cannot read the results of earlier operations", "error", err)
+	}
 	d.cluster.ServeDatagrams(mux, d.trust.Caller)
 	server, err := d.listen(mux)
 	if err != nil {

@@ -53,7 +53,7 @@ func (d *Daemon) buildRecorder(o Options) {
 			}
 		},
 		// The recorder and the control backend use each other; the backend is constructed later.
-		Progress: func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error {
+		Progress: func(ctx context.Context, r api.OperationRequest, send func(api.Progress)) error {
 			return d.control.Progress(ctx, r, send)
 		},
 	})

@@ -97,8 +97,8 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		{Name: "records", Run: d.recorder.Run},
 		{Name: "record-sync", Run: infallible(d.recorder.CatchUp)},
 		{Name: "move-costs", Run: infallible(d.recorder.PublishCosts)},
-		{Name: "drills", Run: d.drills.Run},
-		{Name: "drill-schedule", Run: infallible(d.drills.RunSchedule)},
+		{Name: "operations", Run: mux.Operations().Run},
+		{Name: "drill-schedule", Run: infallible(func(ctx context.Context) { d.drills.RunSchedule(ctx, mux) })},
 		{Name: "orphaned-drills", Run: infallible(d.drills.EndOrphanedDrills)},
 	}
 	if d.self.Role == config.Server {

@@ -47,7 +47,7 @@ func (s *State) cancelDrain(c Cancel, by Requester) *Refusal {
 	case h.Service == plan.Maintenance:
 		return refuse(TooLate, "the drain of host %s has finished: `bumpless resume %[1]s` returns it to service", c.Host)
 	case h.Service != plan.Draining && !h.Prepared:
-		return refuse(NotFound, "host %s is not being drained; `bumpless cancel GUEST` cancels the move of a guest",
+		return refuse(NotFound, "host %s is not being drained; `bumpless operation cancel GUEST` cancels the move of a guest",
 			c.Host)
 	}
 	for _, guest := range sortedKeys(s.Moves) {

@@ -2,6 +2,7 @@
 package apitest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -42,11 +43,13 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.Move, f.Move)
 	api.Handle(mux, api.Drain, f.Drain)
 	api.Handle(mux, api.Resume, f.Resume)
-	api.Handle(mux, api.WatchProgress, f.Progress)
+	api.Handle(mux, api.WatchOperation, f.Progress)
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(f.Definition))
 	accepts(f, mux, "host-a can run it", api.AddGuest, api.EditGuest)
 	accepts(f, mux, "", api.ResizeGuest)
-	accepts(f, mux, "", api.PrepareDrain)
+	api.Handle(mux, api.PrepareDrain, func(_ context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
+		return api.Accepted{Operation: "prepare@" + r.Host}, f.note(api.PrepareDrain.Name, by, r)
+	})
 	accepts(f, mux, "", api.AcknowledgeAlarms, api.ShelveAlarms, api.UnshelveAlarms)
 	api.Handle(mux, api.ListAlarms,
 		func(_ context.Context, by api.Caller, r api.AlarmsRequest) (api.AlarmList, error) {
@@ -215,7 +218,7 @@ func (f *Daemon) Move(_ context.Context, by api.Caller, r api.MoveRequest) (api.
 	if r.DryRun {
 		return api.Accepted{Text: "would move"}, err
 	}
-	return api.Accepted{Move: r.Guest + "-4", Text: "guest " + r.Guest + " moves from host-a to " + r.To}, err
+	return api.Accepted{Operation: r.Guest + "-4", Text: "guest " + r.Guest + " moves from host-a to " + r.To}, err
 }
 
 func (f *Daemon) Drain(_ context.Context, by api.Caller, r api.HostRequest) (api.Accepted, error) {
@@ -227,8 +230,9 @@ func (f *Daemon) Drain(_ context.Context, by api.Caller, r api.HostRequest) (api
 		}, f.note("drain", by, r)
 	}
 	return api.Accepted{
-		Text: "host " + r.Host + " is taken out of service; 1 guest moves",
-		Plan: []string{"guest main1 moves to host-b: only place"},
+		Operation: "drain@" + r.Host,
+		Text:      "host " + r.Host + " is taken out of service; 1 guest moves",
+		Plan:      []string{"guest main1 moves to host-b: only place"},
 	}, f.note("drain", by, r)
 }
 
@@ -317,11 +321,28 @@ func (f *Daemon) Events(_ context.Context, r api.EventsRequest) ([]api.Event, er
 	}}, err
 }
 
-func (f *Daemon) Progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
+// endStates maps the outcome or the phase of a final line to the state of its operation.
+var endStates = map[string]api.OperationState{
+	"moved": api.OperationSucceeded, "maintenance": api.OperationSucceeded, api.PhasePrepared: api.OperationSucceeded,
+	"refused": api.OperationRefused,
+}
+
+func (f *Daemon) Progress(ctx context.Context, _ api.Caller, r api.OperationRequest, send func(api.Progress)) error {
 	if err := f.note("progress", api.Caller{}, r); err != nil {
 		return err
 	}
+	o := api.Operation{ID: r.ID, Kind: api.OperationMove, Subject: "main1", By: "eva", State: api.OperationRunning}
+	if kind, host, ofHost := strings.Cut(r.ID, "@"); ofHost {
+		o.Kind, o.Subject = kind, host
+	}
+	send(api.Progress{Operation: &o})
 	for _, p := range f.Plays {
+		if p.Move != "" {
+			p.BudgetMs = Site.Guests[0].BudgetMs
+		}
+		if p.Final {
+			o.State, o.Result, p.Operation = cmp.Or(endStates[cmp.Or(p.Outcome, p.Phase)], api.OperationFailed), p.Text, &o
+		}
 		send(p)
 	}
 	if f.Hold {
@@ -394,11 +415,11 @@ func Drained() []api.Progress {
 	end.Outcome, end.Result = "moved", json.RawMessage(MovedResult)
 	end.FirstFrame = &api.FirstFrame{Received: true, AfterMs: 23}
 	return append(list, end, api.Progress{
-		AtMs:   2,
-		From:   "host-a",
-		Phase:  "maintenance",
-		Final:  true,
-		Reason: "host host-a runs no guest and can be switched off; no other host may fail until it is back",
+		AtMs:  2,
+		From:  "host-a",
+		Phase: "maintenance",
+		Final: true,
+		Text:  "host host-a runs no guest and can be switched off; no other host may fail until it is back",
 	})
 }
 
@@ -437,16 +458,16 @@ func (f *Daemon) Note(_ context.Context, by api.Caller, r api.NoteRequest) (api.
 	return api.Accepted{Text: "noted"}, f.note("note", by, r)
 }
 
-func (f *Daemon) Drill(_ context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+func (f *Daemon) Drill(_ context.Context, by api.Caller, r api.DrillRequest, send func(api.Progress)) error {
 	if err := f.note("drill", by, r); err != nil {
 		return err
 	}
-	send(api.DrillLine{Phase: "step", Text: "guest main1 moves"})
+	send(api.Progress{Phase: "step", Text: "guest main1 moves"})
 	outcome := "passed"
 	if r.Target == "main2" {
 		outcome = "failed"
 	}
-	send(api.DrillLine{
+	send(api.Progress{
 		Phase:   "finished",
 		Text:    "the drill " + outcome,
 		Outcome: outcome,

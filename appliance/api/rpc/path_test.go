@@ -25,7 +25,7 @@ func TestWatchesDoNotBlockLease(t *testing.T) {
 	for range 2 * connsPerPath {
 		go func() {
 			// ends with the test
-			_ = api.PeerProgress.Call(ctx, host, api.ProgressRequest{Move: "endless"}, func(api.Progress) {
+			_ = api.PeerProgress.Call(ctx, host, api.OperationRequest{ID: "endless"}, func(api.Progress) {
 				lines <- struct{}{}
 			})
 		}()

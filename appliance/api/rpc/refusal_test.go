@@ -62,7 +62,7 @@ func TestRefusalIsLoggedOnce(t *testing.T) {
 			return err
 		}, []string{"request failed", "caller=operator", "the disk is full"}},
 		{"a watch that is refused", &s.log, func() error {
-			return api.WatchProgress.Call(ctx, s.client("operator"), api.ProgressRequest{Host: "none"},
+			return api.WatchOperation.Call(ctx, s.client("operator"), api.OperationRequest{ID: "none at once"},
 				func(api.Progress) {})
 		}, []string{"request refused", "endpoint=progress", "caller=operator"}},
 		{"a move that the backend refuses, at the serial port", &console, func() error {

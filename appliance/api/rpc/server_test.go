@@ -57,9 +57,9 @@ func (f *fake) mux(log *slog.Logger) *api.Mux {
 		api.IgnoreRequest(func(context.Context) (api.Status, error) { return api.Status{Site: "north"}, nil }))
 	api.Handle(mux, api.Move, func(_ context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error) {
 		f.note(api.Move.Name, by)
-		return api.Accepted{Move: r.Guest + "-1"}, problemOf(r.Guest)
+		return api.Accepted{Operation: r.Guest + "-1"}, problemOf(r.Guest)
 	})
-	api.Handle(mux, api.WatchProgress, progress)
+	api.Handle(mux, api.WatchOperation, progress)
 	api.Handle(mux, api.PeerProgress, progress)
 	api.Handle(mux, api.PeerOpenReplica,
 		func(_ context.Context, _ api.Caller, r api.ReplicaRequest) (func(io.ReadWriteCloser), error) {
@@ -89,17 +89,17 @@ func problemOf(name string) error {
 	return nil
 }
 
-// progress is a fake handler that streams lines. r.Host selects an error before the first line, and r.Move an error
-// after it.
-func progress(ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress)) error {
-	if err := problemOf(r.Host); err != nil {
-		return err
+// progress is a fake handler that streams lines. r.ID selects an error after the first line, or with the suffix
+// " at once" before it.
+func progress(ctx context.Context, _ api.Caller, r api.OperationRequest, send func(api.Progress)) error {
+	if id, early := strings.CutSuffix(r.ID, " at once"); early {
+		return problemOf(id)
 	}
 	send(api.Progress{Phase: "stream", Pass: &api.Pass{Number: 1}})
-	if err := problemOf(r.Move); err != nil {
+	if err := problemOf(r.ID); err != nil {
 		return err
 	}
-	if r.Move == "endless" {
+	if r.ID == "endless" {
 		<-ctx.Done()
 		return nil
 	}
@@ -259,7 +259,7 @@ func TestRefusalDiffersFromFailure(t *testing.T) {
 func TestWatchDeliversEveryLine(t *testing.T) {
 	s := newSite(t)
 	var phases []string
-	err := api.WatchProgress.Call(context.Background(), s.client("viewer"), api.ProgressRequest{Move: "main1-1"},
+	err := api.WatchOperation.Call(context.Background(), s.client("viewer"), api.OperationRequest{ID: "main1-1"},
 		func(p api.Progress) { phases = append(phases, p.Phase) })
 	if want := []string{"stream", "finished"}; err != nil || !slices.Equal(phases, want) {
 		t.Errorf("Progress() reported %q, %v; want %q", phases, err, want)
@@ -269,17 +269,17 @@ func TestWatchDeliversEveryLine(t *testing.T) {
 func TestAWatchReturnsTheErrorOfItsHandler(t *testing.T) {
 	c := newSite(t).client("viewer")
 	for _, tt := range []struct {
-		request    api.ProgressRequest
+		request    api.OperationRequest
 		lines      int
 		code, text string
 	}{
-		{api.ProgressRequest{Host: "none"}, 0, "not-found", "no guest none"},
-		{api.ProgressRequest{Host: "broken"}, 0, "", "the disk is full"},
-		{api.ProgressRequest{Move: "none"}, 1, "not-found", "no guest none"},
-		{api.ProgressRequest{Move: "broken"}, 1, "", "the disk is full"},
+		{api.OperationRequest{ID: "none at once"}, 0, "not-found", "no guest none"},
+		{api.OperationRequest{ID: "broken at once"}, 0, "", "the disk is full"},
+		{api.OperationRequest{ID: "none"}, 1, "not-found", "no guest none"},
+		{api.OperationRequest{ID: "broken"}, 1, "", "the disk is full"},
 	} {
 		lines, refusal := 0, &api.Refusal{}
-		err := api.WatchProgress.Call(t.Context(), c, tt.request, func(api.Progress) { lines++ })
+		err := api.WatchOperation.Call(t.Context(), c, tt.request, func(api.Progress) { lines++ })
 		errors.As(err, &refusal)
 		if err == nil || lines != tt.lines || refusal.Code != tt.code || !strings.Contains(err.Error(), tt.text) {
 			t.Errorf("Call(%+v) = %v after %d lines; want %q with the code %q after %d", tt.request, err, lines,
@@ -290,7 +290,7 @@ func TestAWatchReturnsTheErrorOfItsHandler(t *testing.T) {
 
 func TestAWatchThatIsCutOffIsAnError(t *testing.T) {
 	s := newSite(t)
-	err := api.WatchProgress.Call(t.Context(), s.client("viewer"), api.ProgressRequest{Move: "endless"},
+	err := api.WatchOperation.Call(t.Context(), s.client("viewer"), api.OperationRequest{ID: "endless"},
 		func(api.Progress) { s.server.Close() })
 	if err == nil {
 		t.Error("Call() = nil after the server closed; want an error")

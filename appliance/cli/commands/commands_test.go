@@ -167,7 +167,7 @@ func TestExitStatus(t *testing.T) {
 		From:    "host-a",
 		Phase:   "draining",
 		Outcome: "refused",
-		Reason:  "guest main2 stays",
+		Text:    "guest main2 stays",
 		Final:   true,
 	}
 	rolledBack := apitest.RefusedMove()

@@ -1,14 +1,11 @@
 package commands
 
 import (
-	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
 	"bumpless/ha/replicated"
 )
 
@@ -44,11 +41,7 @@ func (v *Runner) approveCommand() *cobra.Command {
 				"and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
 		}
 		r.ID, r.DryRun = args[0], o.DryRun
-		return v.Send(c.Context(), "drill", o,
-			func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-				a, err := api.ApproveDrill.Call(ctx, b, r)
-				return a, api.ProgressRequest{}, err
-			})
+		return Submit(c.Context(), v, "drill", api.ApproveDrill, r)
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show which drill would start, but do not approve it")
 	return c
@@ -67,43 +60,15 @@ func (v *Runner) drillKind(k api.DrillKind) *cobra.Command {
 			return err
 		}
 		r.Target = args[0]
-		return v.drill(c.Context(), r)
+		b, err := v.Open()
+		if err != nil {
+			return err
+		}
+		return Perform(c.Context(), v, b, "drill", r.Endpoint(), r)
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "",
 		fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, but change nothing")
 	c.Flags().BoolVar(&r.Force, "force", false, "run the drill"+forceUsage)
 	return c
-}
-
-// drill starts a drill and prints its progress. The drill continues if the command is interrupted.
-func (v *Runner) drill(ctx context.Context, r api.DrillRequest) error {
-	b, err := v.Open()
-	if err != nil {
-		return err
-	}
-	began := v.Screen.Now()
-	var last api.DrillLine
-	var printErr error
-	err = r.Endpoint().Call(ctx, b, r, func(l api.DrillLine) {
-		last = l
-		if v.JSON {
-			printErr = errors.Join(printErr, v.Screen.Emit("drill", "progress", l))
-			return
-		}
-		v.Screen.Printf("%7.1f s  %s\n", v.Screen.Now().Sub(began).Seconds(), l.Text)
-	})
-	switch {
-	case ctx.Err() != nil:
-		return fmt.Errorf("stopped following; the drill continues, see `%shistory records`", v.Prefix)
-	case err != nil || printErr != nil:
-		return errors.Join(err, printErr)
-	}
-	if last.Record != "" && !v.JSON {
-		v.Screen.Printf("           record %s: `%shistory records %s`\n", last.Record, v.Prefix, last.Record)
-	}
-	if last.Outcome != string(audit.Passed) && last.Outcome != "planned" {
-		return &Ended{Failed}
-	}
-	return nil
 }

@@ -53,11 +53,7 @@ func (v *Runner) confirmOffCommand() *cobra.Command {
 					return err
 				}
 			}
-			return v.Send(c.Context(), "confirm-off", o,
-				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					a, err := api.ConfirmOff.Call(ctx, b, r)
-					return a, api.ProgressRequest{}, err
-				})
+			return Submit(c.Context(), v, "confirm-off", api.ConfirmOff, r)
 		},
 	}
 	o.Add(c, false)

@@ -98,7 +98,7 @@ func (v *Runner) ShowImageLine(r api.ImageRequest, l api.ImageLine) {
 func (v *Runner) ShowTransfer(what, host string, bytes, total int64) {
 	if !v.JSON {
 		// a separate key keeps the rate limit from dropping the final progress line
-		v.Screen.Live(fmt.Sprint(what, host, bytes == total),
+		v.Screen.Live(fmt.Sprint(what, host, bytes == total), "",
 			strings.TrimSpace(fmt.Sprintf("%s %s: %s of %s", host, what, api.Size(bytes), api.Size(total))))
 	}
 }

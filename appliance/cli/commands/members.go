@@ -1,8 +1,6 @@
 package commands
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
@@ -26,11 +24,7 @@ or does not answer.`,
 			if recovery {
 				e = api.Recover
 			}
-			return v.Send(c.Context(), "init", o,
-				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					a, err := e.Call(ctx, b, r)
-					return a, api.ProgressRequest{}, err
-				})
+			return Submit(c.Context(), v, "init", e, r)
 		},
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the request, but change nothing")
@@ -79,11 +73,7 @@ func (v *Runner) memberCommand(
 				return err
 			}
 			r := api.MemberRequest{Host: args[0], Reason: o.Reason, DiscardDisks: discard, DryRun: o.DryRun}
-			return v.Send(c.Context(), "host", o,
-				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					a, err := e.Call(ctx, b, r)
-					return a, api.ProgressRequest{}, err
-				})
+			return Submit(c.Context(), v, "host", e, r)
 		},
 	}
 	o.Add(c, false)

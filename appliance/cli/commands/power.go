@@ -66,11 +66,7 @@ func (v *Runner) power(ctx context.Context, command string, o RequestFlags, to p
 	if err != nil {
 		return err
 	}
-	err = v.Send(ctx, command, RequestFlags{DryRun: o.DryRun},
-		func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-			a, err := to.Call(ctx, b, r)
-			return a, api.ProgressRequest{}, err
-		})
+	err = Submit(ctx, v, command, to, r)
 	if err != nil || o.DryRun || o.noWait {
 		return err
 	}

@@ -3,14 +3,12 @@ package commands
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/cli/output"
 	"bumpless/ha/replicated"
 )
 
@@ -43,11 +41,7 @@ func (v *Runner) moveCommand() *cobra.Command {
 				return err
 			}
 			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: force, DryRun: o.DryRun}
-			return v.Send(c.Context(), "move", o,
-				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					a, err := api.Move.Call(ctx, b, r)
-					return a, api.ProgressRequest{Move: a.Move}, err
-				})
+			return SubmitAndWatch(c.Context(), v, "move", o, api.Move, r)
 		},
 	}
 	o.Add(c, true)
@@ -62,7 +56,7 @@ func (v *Runner) drainCommand() *cobra.Command {
 		Use:   "drain HOST",
 		Short: "take a host out of service and move its guests away",
 		Long: "With --prepare, the host stays in service and no guest moves. Other servers keep a standby of each guest,\n" +
-			"so that the later drain has almost nothing to copy. `cancel HOST` withdraws the preparation.",
+			"so that the later drain has almost nothing to copy. `operation cancel HOST` withdraws the preparation.",
 		Args:              AtMost("HOST"),
 		ValidArgsFunction: v.Complete(hostNames),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -73,15 +67,10 @@ func (v *Runner) drainCommand() *cobra.Command {
 				return Misuse("drain: --prepare interrupts no guest, so it takes no --force")
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
-			return v.Send(c.Context(), "drain", o,
-				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					endpoint := api.Drain
-					if prepare {
-						endpoint = api.PrepareDrain
-					}
-					a, err := endpoint.Call(ctx, b, r)
-					return a, api.ProgressRequest{Host: r.Host, Prepare: prepare}, err
-				})
+			if prepare {
+				return SubmitAndWatch(c.Context(), v, "drain", o, api.PrepareDrain, r)
+			}
+			return SubmitAndWatch(c.Context(), v, "drain", o, api.Drain, r)
 		},
 	}
 	o.Add(c, true)
@@ -103,34 +92,7 @@ func (v *Runner) resumeCommand() *cobra.Command {
 				return err
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return v.Send(c.Context(), "resume", o,
-				func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-					a, err := api.Resume.Call(ctx, b, r)
-					return a, api.ProgressRequest{}, err
-				})
-		},
-	}
-	o.Add(c, false)
-	return c
-}
-
-func (v *Runner) cancelCommand() *cobra.Command {
-	var o RequestFlags
-	names := func(s api.Status) []string { return append(GuestNames(s), ServerNames(s)...) }
-	c := &cobra.Command{
-		Use:   "cancel GUEST|HOST",
-		Short: "cancel the move of a guest or the drain of a host",
-		Long: "A cancelled move leaves the guest running on its host. Once the guest has been stopped for the\n" +
-			"switchover, it is too late, and the move runs to its end. A cancelled drain returns the host to service.\n" +
-			"`cancel HOST` also withdraws `drain --prepare`.",
-		Args:              AtMost("GUEST|HOST"),
-		ValidArgsFunction: v.Complete(names),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.RequireArgs(c, args, Argument{"GUEST|HOST", names}); err != nil {
-				return err
-			}
-			r := api.CancelRequest{Name: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return Submit(c.Context(), v, "cancel", api.Cancel, r)
+			return Submit(c.Context(), v, "resume", api.Resume, r)
 		},
 	}
 	o.Add(c, false)
@@ -159,11 +121,10 @@ func (v *Runner) resetEstimatesCommand() *cobra.Command {
 	return c
 }
 
-// Send sends a request by calling send, and prints the response. If send returns a non-zero ProgressRequest, Send then
-// prints the progress until the operation ends.
-func (v *Runner) Send(
-	ctx context.Context, command string, o RequestFlags,
-	send func(context.Context, api.Conn) (api.Accepted, api.ProgressRequest, error),
+// SubmitAndWatch sends a request and prints the response. If the request has begun an operation, it then prints the
+// progress until the operation ends.
+func SubmitAndWatch[In any](
+	ctx context.Context, v *Runner, command string, o RequestFlags, e api.Endpoint[In, api.Accepted], r In,
 ) error {
 	b, err := v.Open()
 	if err != nil {
@@ -171,7 +132,7 @@ func (v *Runner) Send(
 	}
 	sendCtx, cancel := context.WithTimeout(ctx, CallTimeout)
 	defer cancel()
-	a, follow, err := send(sendCtx, b)
+	a, err := e.Call(sendCtx, b, r)
 	if err != nil {
 		return err
 	}
@@ -179,19 +140,15 @@ func (v *Runner) Send(
 	if err == nil && o.DryRun && a.Remaining > 0 {
 		return &Ended{Refused} // the drain or its preparation would not finish
 	}
-	if err != nil || o.DryRun || o.noWait || follow == (api.ProgressRequest{}) {
+	if err != nil || o.DryRun || o.noWait || a.Operation == "" {
 		return err
 	}
-	return v.follow(ctx, b, command, follow)
+	return v.watch(ctx, b, command, a.Operation)
 }
 
 // Submit sends a request that has no progress to follow, and shows the response.
 func Submit[In any](ctx context.Context, v *Runner, command string, e api.Endpoint[In, api.Accepted], r In) error {
-	return v.Send(ctx, command, RequestFlags{},
-		func(ctx context.Context, b api.Conn) (api.Accepted, api.ProgressRequest, error) {
-			a, err := e.Call(ctx, b, r)
-			return a, api.ProgressRequest{}, err
-		})
+	return SubmitAndWatch(ctx, v, command, RequestFlags{}, e, r)
 }
 
 // ShowAccepted prints the response to a request.
@@ -255,49 +212,6 @@ func ServerNames(s api.Status) (list []string) {
 		}
 	}
 	return list
-}
-
-// follow prints the progress of a move or drain until it ends. The operation continues if the command is interrupted.
-func (v *Runner) follow(ctx context.Context, b api.Conn, command string, r api.ProgressRequest) error {
-	budgets := map[string]int{}
-	f := output.NewFollower(v.Screen, v.JSON, command, budgets)
-	if s, err := v.Status(ctx, b); err == nil {
-		for _, g := range s.Guests {
-			budgets[g.Name] = g.BudgetMs
-		}
-	}
-	var printErr error
-	err := api.WatchProgress.Call(ctx, b, r, func(p api.Progress) { printErr = errors.Join(printErr, f.Update(p)) })
-	v.Screen.EndLive()
-	if ctx.Err() != nil {
-		return errors.New(v.interruptedText(r))
-	}
-	if err = errors.Join(err, printErr); err != nil {
-		return fmt.Errorf("the request is still being carried out, but its progress is unavailable (see "+
-			"`%shistory`): %w", v.Prefix, err)
-	}
-	outcome, err := f.End()
-	switch {
-	case err != nil:
-		return err
-	case outcome == "moved", outcome == "maintenance", outcome == api.PhasePrepared:
-		return nil
-	case outcome == "refused":
-		return &Ended{Refused}
-	}
-	return &Ended{Failed}
-}
-
-// interruptedText returns the message for a user who interrupts the command: the operation itself continues.
-func (v *Runner) interruptedText(r api.ProgressRequest) string {
-	text := fmt.Sprintf("stopped following; the request is still being carried out, see `%shistory`", v.Prefix)
-	if r.Prepare {
-		return text + fmt.Sprintf("; `%scancel %s` withdraws the preparation", v.Prefix, r.Host)
-	}
-	if r.Host != "" {
-		return text + fmt.Sprintf("; `%scancel %s` cancels the drain", v.Prefix, r.Host)
-	}
-	return text + fmt.Sprintf("; `%scancel GUEST` cancels the move", v.Prefix)
 }
 
 // confirmByName prints the result of dryRun and asks the user to confirm by typing name. It returns nil if the user

@@ -39,7 +39,7 @@ func (v *Runner) commands() []*cobra.Command {
 		Observe.Of(v.statusCommand(), v.guestsCommand(), v.historyCommand(), v.explainCommand(), v.adviseCommand(),
 			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),
 		Alarms.Of(v.alarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand()),
-		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.cancelCommand(), v.resetEstimatesCommand(),
+		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.operationCommand(), v.resetEstimatesCommand(),
 			v.confirmOffCommand()),
 		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(),
 			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),

@@ -109,8 +109,8 @@ func TestCtrlCDoesNotCancelMove(t *testing.T) {
 	p.expect("sending memory")
 	p.enter("ignored ahead\r\x03")
 	if got := p.expect(prompt); !strings.Contains(got,
-		"^C\r\nstopped following; the request is still being carried out, see `history`; "+
-			"`cancel host-a` cancels the drain") {
+		"^C\r\nstopped watching; operation drain@host-a continues\r\n`operation watch drain@host-a` watches it again, "+
+			"and `operation cancel drain@host-a` cancels it") {
 		t.Errorf("after Ctrl-C = %q; want a notice that the drain continues", got)
 	}
 	p.enter("history --follow\r")

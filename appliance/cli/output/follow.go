@@ -22,25 +22,27 @@ type Result struct {
 	Evacuation *api.Evacuation `json:"evacuation,omitempty"`
 }
 
-// Follower prints the progress of a move or a drain, and collects its result.
+// Follower prints the lines of operations.
 type Follower struct {
 	screen  *Screen
 	json    bool
 	command string
-	budgets map[string]int // downtime budget of each guest, in ms
 	began   time.Time
 	phase   map[string]string // last printed phase of each move
 	copying map[string]string // short progress of each guest that is being copied
-	result  Result
+
+	operation api.Operation // as last reported
+	final     api.Progress
+	result    Result
+	err       error // the first error of printing
 }
 
-// NewFollower returns a Follower that prints to s. budgets maps guest names to their downtime budgets in milliseconds.
-func NewFollower(s *Screen, json bool, command string, budgets map[string]int) *Follower {
+// NewFollower returns a Follower that prints to s.
+func NewFollower(s *Screen, json bool, command string) *Follower {
 	return &Follower{
 		screen:  s,
 		json:    json,
 		command: command,
-		budgets: budgets,
 		began:   s.Now(),
 		phase:   map[string]string{},
 		copying: map[string]string{},
@@ -48,31 +50,46 @@ func NewFollower(s *Screen, json bool, command string, budgets map[string]int) *
 	}
 }
 
-// Update prints one progress line and adds it to the result.
-func (f *Follower) Update(p api.Progress) error {
+// Update prints one line and adds it to the result.
+func (f *Follower) Update(p api.Progress) {
+	if o := p.Operation; o != nil {
+		if f.command == "operation" && f.operation.ID == "" && !f.json { // any other command has named it itself
+			f.screen.Printf("operation %s: %s, begun by %s\n", o.ID, o.Title(), o.By)
+		}
+		f.operation = *o
+	}
 	if p.Move != "" && p.Outcome != "" {
-		f.result.Moves = append(f.result.Moves, newMoved(p, f.budgets[p.Guest]))
+		f.result.Moves = append(f.result.Moves, newMoved(p))
 	}
 	if p.Final {
-		f.result.Outcome, f.result.Reason, f.result.Evacuation = cmp.Or(p.Outcome, p.Phase), p.Reason, p.Evacuation
+		f.final, f.result.Evacuation = p, p.Evacuation
+		f.result.Outcome, f.result.Reason = cmp.Or(p.Outcome, p.Phase), cmp.Or(p.Reason, p.Text)
 	}
 	if f.json {
-		return f.screen.Emit(f.command, "progress", p)
+		f.err = cmp.Or(f.err, f.screen.Emit(f.command, "progress", p))
+	} else {
+		f.show(p)
 	}
-	f.show(p)
-	return nil
 }
 
 func (f *Follower) show(p api.Progress) {
 	at := fmt.Sprintf("%7.1f s  ", f.screen.Now().Sub(f.began).Seconds())
 	delete(f.copying, p.Guest)
 	switch {
+	case p.Phase == api.PhaseWait:
+		f.screen.Live(p.Phase, at, "waiting: "+p.Text)
+	case p.Total > 0: // the step's last line has its own key, so that the limit of the rate does not drop it
+		f.screen.Live(fmt.Sprint(p.Text, p.Host, p.Bytes == p.Total), at, p.Describe())
+	case p.Text != "":
+		f.screen.Printf("%s%s\n", at, p.Describe())
 	case p.Standby != nil && p.Standby.State == api.StandbyCopying:
 		f.live(p, at, fmt.Sprintf("%s: standby: %v", p.Guest, p.Standby), p.Standby.Summary())
 	case p.Standby != nil:
 		f.screen.Printf("%s%s: standby: %v\n", at, p.Guest, p.Standby)
 	case p.Move == "":
-		f.screen.Printf("%s%s\n", at, cmp.Or(p.Reason, p.Phase))
+		if p.Final && f.operation.State == api.OperationSucceeded {
+			f.screen.Printf("%s%s: done\n", at, f.operation.Title())
+		}
 	case p.Outcome != "":
 		f.screen.Printf("%s%s\n", at, moveSummary(f.result.Moves[len(f.result.Moves)-1]))
 	case p.Percent != nil:
@@ -80,7 +97,7 @@ func (f *Follower) show(p api.Progress) {
 		f.live(p, at, fmt.Sprintf("%s: %d %% of the %s are on %s, the guest runs", p.Guest, *p.Percent, what, p.To),
 			fmt.Sprintf("%d %% of the %s", *p.Percent, what))
 	case p.Pass != nil:
-		f.live(p, at, passLine(p, f.budgets[p.Guest]),
+		f.live(p, at, passLine(p),
 			fmt.Sprintf("pass %d, %s sent", p.Pass.Number, api.Size(p.Pass.LinkBytes)))
 	case f.phase[p.Move] != p.Phase:
 		f.screen.Printf("%s%s: %s\n", at, p.Guest, f.phaseText(p))
@@ -93,10 +110,10 @@ func (f *Follower) show(p api.Progress) {
 func (f *Follower) live(p api.Progress, at, long, short string) {
 	f.copying[p.Guest] = p.Guest + ": " + short
 	if len(f.copying) == 1 {
-		f.screen.Live(p.Guest+"/"+p.Move+p.Phase, at+long)
+		f.screen.Live(p.Guest+"/"+p.Move+p.Phase, at, long)
 		return
 	}
-	f.screen.Live("several", at+strings.Join(slices.Sorted(maps.Values(f.copying)), "; "))
+	f.screen.Live("several", at, strings.Join(slices.Sorted(maps.Values(f.copying)), "; "))
 }
 
 // phaseText describes the phase of the move in p. The cluster state and the migration process each have a phase named
@@ -108,13 +125,24 @@ func (f *Follower) phaseText(p api.Progress) string {
 	return cmp.Or(phases[p.Phase], p.Phase)
 }
 
-// End prints the result and returns its outcome.
-func (f *Follower) End() (outcome string, err error) {
-	if f.json {
-		err = f.screen.Emit(f.command, "result", f.result)
-	} else if f.command == "drain" && len(f.result.Moves) > 0 {
+// End prints the Result of a move or a drain, and returns the first error of printing.
+func (f *Follower) End() error {
+	f.screen.EndLive()
+	switch kinds := []string{api.OperationMove, api.OperationDrain, api.OperationPrepare}; {
+	case !f.final.Final || !slices.Contains(kinds, f.operation.Kind):
+	case f.json:
+		return cmp.Or(f.err, f.screen.Emit(f.command, "result", f.result))
+	case f.operation.Kind == api.OperationDrain && len(f.result.Moves) > 0:
 		f.screen.Print("\n")
 		printMoves(f.screen, f.result.Moves)
 	}
-	return f.result.Outcome, err
+	return f.err
 }
+
+// ShowedFailure reports whether the last operation has not succeeded, and its final line has stated why.
+func (f *Follower) ShowedFailure() bool {
+	return f.final.Operation != nil && f.operation.Err() != nil && (f.final.Move != "" || f.final.Text == f.operation.Result)
+}
+
+// Record returns the ID of the signed record that the last operation has written, or "".
+func (f *Follower) Record() string { return f.final.Record }

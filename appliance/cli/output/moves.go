@@ -55,8 +55,8 @@ var phases = map[string]string{
 	"resumed":       "rolled back: the guest continues at the source",
 }
 
-// newMoved builds a Moved from the last progress line of a move. budget is the guest's downtime budget in ms.
-func newMoved(p api.Progress, budget int) Moved {
+// newMoved builds a Moved from the last progress line of a move.
+func newMoved(p api.Progress) Moved {
 	m := Moved{
 		Move:       p.Move,
 		Guest:      p.Guest,
@@ -64,7 +64,7 @@ func newMoved(p api.Progress, budget int) Moved {
 		To:         p.To,
 		Outcome:    p.Outcome,
 		Reason:     p.Reason,
-		BudgetMs:   budget,
+		BudgetMs:   p.BudgetMs,
 		FirstFrame: p.FirstFrame,
 	}
 	var result struct {
@@ -83,11 +83,11 @@ func newMoved(p api.Progress, budget int) Moved {
 	return m
 }
 
-func passLine(p api.Progress, budget int) string {
+func passLine(p api.Progress) string {
 	return fmt.Sprintf("%s: pass %d  %d pages  held %s  queued %s  link %s at %s/s  estimate %.0f ms%s", p.Guest,
 		p.Pass.Number, p.Pass.Pages,
 		api.Size(p.Pass.HeldBytes), api.Size(p.Pass.QueuedBytes), api.Size(p.Pass.LinkBytes), api.Size(int64(p.Pass.LinkBytesPerS)),
-		p.Pass.EstimateMs, budgetSuffix(budget))
+		p.Pass.EstimateMs, budgetSuffix(p.BudgetMs))
 }
 
 // budgetSuffix returns the suffix " of N ms" for a downtime budget, or "" if the budget is unknown.

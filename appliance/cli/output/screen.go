@@ -31,6 +31,7 @@ type Screen struct {
 
 	shown    bool // the cursor is at the end of a live line
 	lastKey  string
+	lastText string // "" after a line that is not live
 	lastLive time.Time
 }
 
@@ -40,6 +41,7 @@ func (s *Screen) Printf(format string, args ...any) { s.Print(fmt.Sprintf(format
 // Print is Printf without a format.
 func (s *Screen) Print(text string) {
 	s.EndLive()
+	s.lastText = ""
 	s.write(printable(text))
 }
 
@@ -50,17 +52,17 @@ func (s *Screen) Write(p []byte) (int, error) {
 }
 
 // Live prints a progress line that the next line with the same key overwrites. If Out is not a terminal, it prints
-// ordinary lines, at most one each plainInterval.
-func (s *Screen) Live(key, text string) {
+// ordinary lines, at most one each plainInterval, and no text twice in a row. prefix precedes text, and is not compared.
+func (s *Screen) Live(key, prefix, text string) {
 	every := plainInterval
 	if s.Rewrite {
 		every = rewriteInterval
 	}
-	if key == s.lastKey && s.Now().Sub(s.lastLive) < every {
+	if key == s.lastKey && s.Now().Sub(s.lastLive) < every || text == s.lastText && !s.Rewrite {
 		return
 	}
-	s.lastKey, s.lastLive = key, s.Now()
-	text = printable(text)
+	s.lastKey, s.lastText, s.lastLive = key, text, s.Now()
+	text = printable(prefix + text)
 	if !s.Rewrite {
 		s.write(text + "\n")
 		return

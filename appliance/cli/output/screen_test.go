@@ -2,6 +2,7 @@ package output
 
 import (
 	"bytes"
+	"fmt"
 	"testing"
 	"time"
 )
@@ -20,8 +21,8 @@ func steppedScreen(rewrite bool, step time.Duration) (*Screen, *bytes.Buffer) {
 
 func TestLiveLineOnTerminal(t *testing.T) {
 	s, out := steppedScreen(true, rewriteInterval)
-	s.Live("a", "pass 1")
-	s.Live("a", "pass 2, longer than the terminal")
+	s.Live("a", "", "pass 1")
+	s.Live("a", "", "pass 2, longer than the terminal")
 	s.Print("done\n")
 	if want := "\r\x1b[Kpass 1\r\x1b[Kpass 2, l\ndone\n"; out.String() != want {
 		t.Errorf("the terminal got %q; want %q", out, want)
@@ -30,12 +31,12 @@ func TestLiveLineOnTerminal(t *testing.T) {
 
 func TestLiveLineOnPipe(t *testing.T) {
 	s, out := steppedScreen(false, plainInterval/4)
-	for range 9 {
-		s.Live("a", "pass")
+	for i := range 9 {
+		s.Live("a", "", fmt.Sprint("pass ", i))
 	}
-	s.Live("b", "other\x1b[2J")
+	s.Live("b", "", "other\x1b[2J")
 	s.Print("done\n")
-	if want := "pass\npass\npass\nother?[2J\ndone\n"; out.String() != want {
+	if want := "pass 0\npass 4\npass 8\nother?[2J\ndone\n"; out.String() != want {
 		t.Errorf("the pipe got %q; want %q", out, want)
 	}
 }

@@ -40,7 +40,8 @@ func printStandbys(w io.Writer, s api.Status) {
 	}
 	for _, h := range s.Hosts {
 		if h.Prepared && h.Service == plan.InService {
-			notes = append(notes, fmt.Sprintf("host %s is prepared for a drain; `bumpless cancel %[1]s` withdraws that", h.Name))
+			notes = append(notes, fmt.Sprintf(
+				"host %s is prepared for a drain; `bumpless operation cancel %[1]s` withdraws that", h.Name))
 		}
 		if h.Evacuation != nil && sources[h.Name] {
 			notes = append(notes, fmt.Sprintf("evacuation time of %s: %v", h.Name, h.Evacuation))

@@ -29,16 +29,33 @@ func TestStatusShowsStandbysOnlyIfAGuestNeedsOne(t *testing.T) {
 func TestInterleavedMovesShareOneLine(t *testing.T) {
 	var out strings.Builder
 	now := time.Unix(1e9, 0)
-	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false, "drain", nil)
+	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false, "drain")
 	for pass := range uint32(200) {
 		now = now.Add(10 * time.Millisecond)
 		for _, guest := range []string{"a", "b"} {
-			if err := f.Update(api.Progress{Move: guest + "-2", Guest: guest, Pass: &api.Pass{Number: pass}}); err != nil {
-				t.Fatal(err)
-			}
+			f.Update(api.Progress{Move: guest + "-2", Guest: guest, Pass: &api.Pass{Number: pass}})
 		}
 	}
 	if n := strings.Count(out.String(), "\n"); n > 6 || !strings.Contains(out.String(), "a: pass 0, 0.0 MB sent; b: pass 0") {
 		t.Errorf("two moves of 2 s have printed %d lines; want a few lines that show both:\n%s", n, &out)
+	}
+}
+
+func TestFollowerRepeatsNoLine(t *testing.T) {
+	var out strings.Builder
+	now := time.Unix(1e9, 0)
+	f := NewFollower(&Screen{Out: &out, Now: func() time.Time { return now }}, false, "guest")
+	for _, p := range []api.Progress{
+		{Phase: api.PhaseWait, Text: "guest main1 is starting"},
+		{Text: "copy", Bytes: 1, Total: 1 << 20},
+		{Move: "main1-2", Guest: "main1", Phase: api.PhaseDisks, Percent: new(7)},
+	} {
+		for range 29 {
+			now = now.Add(time.Second)
+			f.Update(p)
+		}
+	}
+	if n := strings.Count(out.String(), "\n"); n != 3 {
+		t.Errorf("three steps have printed %d lines:\n%s", n, &out)
 	}
 }

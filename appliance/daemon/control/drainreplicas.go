@@ -84,7 +84,7 @@ func awaitReplicas(
 		if text != shown && time.Since(shownAt) >= lineInterval {
 			shown, shownAt = text, time.Now()
 			send(api.Progress{AtMs: shownAt.UnixMilli(), From: host, Phase: "replicating",
-				Reason: "waiting for the replicas on the remaining servers: " + text})
+				Text: "waiting for the replicas on the remaining servers: " + text})
 		}
 		if !clock.Pause(ctx, pollInterval) {
 			return "", ctx.Err()

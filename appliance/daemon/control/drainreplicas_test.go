@@ -57,7 +57,7 @@ func TestDrainWaitsForAReplicaWhileItMakesProgress(t *testing.T) {
 				}
 				return []pendingReplica{{"scada", api.ReplicaProgress{Activity: api.ReplicaComparing,
 					DoneBytes: int64(done), TotalBytes: int64(copyTakes)}}}
-			}, func(p api.Progress) { lines += p.Reason + "\n" })
+			}, func(p api.Progress) { lines += p.Text + "\n" })
 			took, want := time.Since(began).Round(time.Second), min(copyTakes, stallsAt+replicaStall)
 			if err != nil || took != want || strings.Contains(caution, "scada") != (stallsAt < copyTakes) {
 				t.Errorf("awaitReplicas() = %q, %v after %v; want it to take %v", caution, err, took, want)

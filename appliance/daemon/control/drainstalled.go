@@ -44,7 +44,7 @@ func stalled(s replicated.State, host string, explain func(guest string) (plan.E
 		return ""
 	}
 	slices.Sort(left)
-	return fmt.Sprintf("%s: the drain waits until that changes%s; `bumpless cancel %s` cancels it",
+	return fmt.Sprintf("%s: the drain waits until that changes%s; `bumpless operation cancel %s` cancels it",
 		strings.Join(left, ", "), again, host)
 }
 

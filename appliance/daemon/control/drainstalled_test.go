@@ -42,14 +42,14 @@ func TestStalledDrainReportsReason(t *testing.T) {
 		{"no host can take it", func(*replicated.State) {},
 			plan.Explanation{Reason: "no host can take guest prot1: host-b: out of service"}, false,
 			"guest prot1 stays (no host can take guest prot1: host-b: out of service): " +
-				"the drain waits until that changes; `bumpless cancel host-a` cancels it"},
+				"the drain waits until that changes; `bumpless operation cancel host-a` cancels it"},
 		{"its partner is down", func(*replicated.State) {},
 			blocked(plan.Reason{Text: "its partner prot2 in group bay-1 does not run"}), false,
 			"guest prot1 stays (its partner prot2 in group bay-1 does not run"},
 		{"its move was refused", func(*replicated.State) {},
 			blocked(plan.Reason{Text: "move prot1-3 was refused: needs 84 ms", Overridable: true}), false,
 			"guest prot1 stays (move prot1-3 was refused: needs 84 ms): the drain waits until that changes, " +
-				"or until the drain is requested again; `bumpless cancel host-a` cancels it"},
+				"or until the drain is requested again; `bumpless operation cancel host-a` cancels it"},
 		{"its partner moves", func(*replicated.State) {},
 			blocked(plan.Reason{Text: "its partner is being moved", Transient: true}), false, ""},
 		{"another guest moves",

@@ -32,13 +32,8 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.Drain, b.Drain)
 	api.Handle(mux, api.PrepareDrain, b.PrepareDrain)
 	api.Handle(mux, api.Resume, b.Resume)
-	api.Handle(mux, api.Cancel, b.Cancel)
 	api.Handle(mux, api.ResetEstimates, b.ResetEstimates)
-	api.Handle(mux, api.WatchProgress, func(
-		ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress),
-	) error {
-		return b.Progress(ctx, r, send)
-	})
+	b.registerOperations(mux)
 
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(b.Definition))
 	api.Handle(mux, api.AddGuest, b.addGuest)

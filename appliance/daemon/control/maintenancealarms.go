@@ -51,7 +51,7 @@ func overdueAlarms(s replicated.State, now time.Time) (alarms []api.Alarm) {
 		since = time.UnixMilli(h.PreparedBy.AtMs)
 		if h.Service == plan.InService && h.PreparedBy.AtMs != 0 && now.Sub(since) > api.MaintenanceLimit {
 			alarms = append(alarms, api.NewAlarm(api.AlarmStillPrepared, api.Subject{Host: h.Name},
-				fmt.Sprintf("%s prepared host %s for a drain at %s; `bumpless cancel %[2]s` withdraws the preparation",
+				fmt.Sprintf("%s prepared host %s for a drain at %s; `bumpless operation cancel %[2]s` withdraws the preparation",
 					h.PreparedBy.Name, h.Name, since.UTC().Format("2006-01-02 15:04 MST"))))
 		}
 	}

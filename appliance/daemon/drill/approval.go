@@ -1,8 +1,6 @@
 package drill
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"sync"
 
 	"bumpless/appliance/api"
@@ -24,10 +22,8 @@ type Waiting struct {
 }
 
 // Ask registers a drill request as waiting for approval. The caller must call End afterwards.
-func (a *Approvals) Ask(by api.Caller, r api.DrillRequest) *Waiting {
-	id := make([]byte, 3)
-	rand.Read(id) // documented never to fail
-	w := &Waiting{ID: hex.EncodeToString(id), By: by, Request: r, Approved: make(chan api.Caller, 1)}
+func (a *Approvals) Ask(id string, by api.Caller, r api.DrillRequest) *Waiting {
+	w := &Waiting{ID: id, By: by, Request: r, Approved: make(chan api.Caller, 1)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.waiting == nil {
@@ -53,7 +49,7 @@ func (a *Approvals) Lookup(id string, by api.Caller) (*Waiting, error) {
 	switch {
 	case !waits:
 		return nil, api.Refusef("not-found",
-			"no drill %.20q is waiting for approval: it has started, timed out, or its requester has disconnected", id)
+			"no drill %.20q is waiting for approval: it has started, timed out, or was cancelled", id)
 	case w.By.Name == by.Name:
 		return nil, api.Refusef("not-approved", "%s requested the drill, so a different user must approve it", by.Name)
 	}

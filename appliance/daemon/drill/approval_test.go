@@ -16,7 +16,7 @@ func TestDrillIsApprovedOnceByAnotherUser(t *testing.T) {
 			t.Errorf("%s: %v; want it refused as %s", who, err, code)
 		}
 	}
-	w := a.Ask(anna, api.DrillRequest{Kind: "move", Target: "main1"})
+	w := a.Ask("first", anna, api.DrillRequest{Kind: "move", Target: "main1"})
 	_, err := a.Lookup("0", ben)
 	refused("an unknown ID", err, "not-found")
 	_, err = a.Lookup(w.ID, api.Caller{Name: "anna", Role: api.Engineer})
@@ -33,7 +33,7 @@ func TestDrillIsApprovedOnceByAnotherUser(t *testing.T) {
 	}
 	refused("a second approval", a.Approve(w, ben), "not-found")
 
-	late := a.Ask(anna, api.DrillRequest{Kind: "move", Target: "main1"})
+	late := a.Ask("late", anna, api.DrillRequest{Kind: "move", Target: "main1"})
 	a.End(late)
 	refused("an approval that comes too late", a.Approve(late, ben), "not-found")
 }

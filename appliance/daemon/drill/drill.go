@@ -24,7 +24,7 @@ type Site interface {
 	// and forced is true if r.Force overrides an objection.
 	Check(ctx context.Context, by api.Caller, r api.DrillRequest) (note string, forced bool, err error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
-	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
+	Progress(ctx context.Context, r api.OperationRequest, send func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
 	// SwitchPower switches a host on or off at its fence device, and waits until the device confirms the state.
 	SwitchPower(ctx context.Context, host string, on bool) error
@@ -75,7 +75,7 @@ type drill struct {
 	by      api.Caller
 	request api.DrillRequest
 	status  api.Status // the site's status when the drill was planned
-	onLine  func(api.DrillLine)
+	onLine  func(api.Progress)
 	steps   []audit.Step
 	stops   []audit.Stop // of the moves of a move drill
 	forced  bool         // the drill would be refused for lack of redundancy without --force
@@ -85,7 +85,7 @@ type drill struct {
 
 // Run plans and runs a drill, and sends its progress to the callback. The final line contains the record's verdict.
 // Run returns an error only if the drill was refused or its record could not be written.
-func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send func(api.Progress)) error {
 	d := &drill{Site: s, by: by, request: r, onLine: send}
 	p, err := d.plan(ctx)
 	if err != nil {
@@ -100,7 +100,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 			d.report("plan", "limit: %s of guest %s: %s", l.Metric, l.Guest, l.Bound())
 		}
 		d.checkMeasurable(ctx, p, "plan")
-		send(api.DrillLine{
+		send(api.Progress{
 			AtMs:    time.Now().UnixMilli(),
 			Phase:   "finished",
 			Text:    "nothing was done",
@@ -111,6 +111,9 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 		return nil
 	}
 	d.checkMeasurable(ctx, p, "step")
+	if err := api.ForbidCancel(ctx, "a drill that has begun runs to its end, so that it restores the site"); err != nil {
+		return err
+	}
 	held, end, err := s.Hold(ctx, by, r)
 	if err != nil {
 		return err
@@ -153,7 +156,7 @@ func Run(ctx context.Context, s Site, by api.Caller, r api.DrillRequest, send fu
 	if rec.Verdict == audit.NotMeasured {
 		text = "the drill did not pass: " + rec.VerdictReason
 	}
-	send(api.DrillLine{
+	send(api.Progress{
 		AtMs:    time.Now().UnixMilli(),
 		Phase:   "finished",
 		Text:    text,
@@ -278,7 +281,7 @@ func (d *drill) requireRedundancy(ctx context.Context) (err error) {
 }
 
 func (d *drill) report(phase, format string, args ...any) {
-	d.onLine(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: phase, Text: fmt.Sprintf(format, args...)})
+	d.onLine(api.Progress{AtMs: time.Now().UnixMilli(), Phase: phase, Text: fmt.Sprintf(format, args...)})
 }
 
 // step reports a step of the drill to the user and adds it to the record.

@@ -79,10 +79,10 @@ func (s site) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (api.Acce
 			s.Guests = []api.Guest{{Name: "g", WantRunning: true, Owner: r.To, MayRun: []string{r.To}, BudgetMs: 300}}
 		}
 	}
-	return api.Accepted{Move: fmt.Sprintf("g-%d", len(s.moves))}, nil
+	return api.Accepted{Operation: fmt.Sprintf("g-%d", len(s.moves))}, nil
 }
 
-func (s site) Progress(_ context.Context, _ api.ProgressRequest, send func(api.Progress)) error {
+func (s site) Progress(_ context.Context, _ api.OperationRequest, send func(api.Progress)) error {
 	send(api.Progress{Outcome: s.outcome, Final: true})
 	return nil
 }
@@ -107,10 +107,10 @@ func (f *fakeSite) sign(ctx context.Context, from Site, d audit.Draft) (audit.Re
 	return f.written[len(f.written)-1], nil
 }
 
-func run(t *testing.T, f *fakeSite, role string, r api.DrillRequest) (last api.DrillLine, err error) {
+func run(t *testing.T, f *fakeSite, role string, r api.DrillRequest) (last api.Progress, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		err = Run(t.Context(), site{f}, api.Caller{Name: "eva", Role: role}, r, func(l api.DrillLine) { last = l })
+		err = Run(t.Context(), site{f}, api.Caller{Name: "eva", Role: role}, r, func(l api.Progress) { last = l })
 	})
 	return last, err
 }

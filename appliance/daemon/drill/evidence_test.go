@@ -79,7 +79,7 @@ func (s *bootingSite) Move(_ context.Context, _ api.Caller, r api.MoveRequest) (
 		s.kill(0, r.To)
 		s.owner, s.moves = r.To, append(s.moves, r.To)
 	}
-	return api.Accepted{Move: "g-2"}, nil
+	return api.Accepted{Operation: "g-2"}, nil
 }
 
 // Measurements measures over a period that is 1 s longer than requested, as a real host may. The period can then
@@ -119,8 +119,8 @@ func drillOn(t *testing.T, s *bootingSite, kind string) (r audit.Record) {
 		request.Target = "g"
 	}
 	synctest.Test(t, func(t *testing.T) {
-		var last api.DrillLine
-		err := Run(t.Context(), s, api.Caller{Name: "eva", Role: api.Engineer}, request, func(l api.DrillLine) { last = l })
+		var last api.Progress
+		err := Run(t.Context(), s, api.Caller{Name: "eva", Role: api.Engineer}, request, func(l api.Progress) { last = l })
 		if err != nil || len(s.written) != 1 {
 			t.Fatalf("Run() = %v, with %d records; want one", err, len(s.written))
 		}

@@ -71,30 +71,30 @@ func (d *drill) move(ctx context.Context, g api.Guest, to string) error {
 	}
 	var last api.Progress
 	var figures []byte
-	err = d.Progress(ctx, api.ProgressRequest{Move: a.Move}, func(p api.Progress) {
+	err = d.Progress(ctx, api.OperationRequest{ID: a.Operation}, func(p api.Progress) {
 		if last = p; len(p.Result) > 0 {
 			figures = p.Result
 		}
 	})
-	stop := audit.StopOf(g.Name, a.Move, figures)
+	stop := audit.StopOf(g.Name, a.Operation, figures)
 	if d.request.Kind == replicated.DrillMove {
 		d.stops = append(d.stops, stop)
 	}
 	if err != nil {
-		return fmt.Errorf("follow move %s: %w", a.Move, err)
+		return fmt.Errorf("follow move %s: %w", a.Operation, err)
 	}
 	if last.Outcome != audit.OutcomeMoved {
-		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Move, g.Name, to, last.Outcome, last.Reason)
+		return fmt.Errorf("move %s of guest %s to %s: %s: %s", a.Operation, g.Name, to, last.Outcome, last.Reason)
 	}
 	clock.Pause(ctx, settleTime)
 	r := audit.Record{Outcome: last.Outcome, Limits: audit.WithinBudget(g.Name, g.BudgetMs), Stops: []audit.Stop{stop}}
 	r.Hosts, r.Measured = d.Measurements(ctx, time.Since(began), []string{g.Name})
 	r = r.Evaluate()
 	if blackout := r.Limits[0]; blackout.By != "" && blackout.Measured == nil {
-		return fmt.Errorf("move %s: %s", a.Move, blackout.Reason) // the guest is still silent
+		return fmt.Errorf("move %s: %s", a.Operation, blackout.Reason) // the guest is still silent
 	}
 	if r.Verdict == audit.Failed {
-		return fmt.Errorf("move %s: %s", a.Move, r.VerdictReason)
+		return fmt.Errorf("move %s: %s", a.Operation, r.VerdictReason)
 	}
 	d.step("guest %s runs on %s; %s", g.Name, to, r.Limits[0])
 	return nil

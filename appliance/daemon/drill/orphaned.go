@@ -27,7 +27,7 @@ const (
 // End finishes a drill whose host or daemon has failed. It undoes the injected fault and writes the audit record.
 // Guests stay where they are, because only the failed daemon knew where they ran before the drill.
 func (l Orphaned) End(ctx context.Context, s Site) error {
-	d := &drill{Site: s, by: l.By, onLine: func(api.DrillLine) {}}
+	d := &drill{Site: s, by: l.By, onLine: func(api.Progress) {}}
 	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Runner)
 	reason := "host " + l.Runner + ", which ran the drill, was lost"
 	if err := d.undoFault(ctx, l); err != nil {

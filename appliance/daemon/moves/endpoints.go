@@ -10,7 +10,7 @@ import (
 func (h *Host) Register(mux *api.Mux) {
 	api.Handle(mux, api.PeerCommit, api.FromHost(h.Commit))
 	api.Handle(mux, api.PeerProgress, func(
-		ctx context.Context, _ api.Caller, r api.ProgressRequest, send func(api.Progress),
+		ctx context.Context, _ api.Caller, r api.OperationRequest, send func(api.Progress),
 	) error {
 		return h.LocalProgress(ctx, r, send)
 	})

@@ -78,8 +78,8 @@ func (h *ProgressHub) keep(p api.Progress) {
 }
 
 // LocalProgress handles api.PeerProgress. It streams the progress of this host's migration process until the move ends.
-func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, onLine func(api.Progress)) error {
-	past, more, stop := h.Progress.watch(r.Move)
+func (h *Host) LocalProgress(ctx context.Context, r api.OperationRequest, onLine func(api.Progress)) error {
+	past, more, stop := h.Progress.watch(r.ID)
 	defer stop()
 	for {
 		for _, p := range past {
@@ -91,7 +91,7 @@ func (h *Host) LocalProgress(ctx context.Context, r api.ProgressRequest, onLine 
 		select {
 		case p := <-more:
 			past = nil
-			if p.Move == r.Move {
+			if p.Move == r.ID {
 				past = []api.Progress{p}
 			}
 		case <-ctx.Done():

@@ -71,7 +71,7 @@ func TestLocalProgressEndsWithResult(t *testing.T) {
 	h.Progress.Publish(api.Progress{Move: "m", Phase: "connecting"})
 	h.Progress.Publish(api.Progress{Move: "m", Phase: "ended", Result: json.RawMessage("{}")})
 	var got []api.Progress
-	err := h.LocalProgress(context.Background(), api.ProgressRequest{Move: "m"},
+	err := h.LocalProgress(context.Background(), api.OperationRequest{ID: "m"},
 		func(p api.Progress) { got = append(got, p) })
 	if err != nil || len(got) != 2 || got[0].Final || !got[1].Final {
 		t.Errorf("LocalProgress() = %+v, %v; want two lines, the second one final", got, err)

@@ -54,7 +54,7 @@ func (r *Recorder) progressOf(ctx context.Context, move string) progress {
 	}
 	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
-	err := r.Progress(ctx, api.ProgressRequest{Move: move}, func(p api.Progress) {
+	err := r.Progress(ctx, api.OperationRequest{ID: move}, func(p api.Progress) {
 		if len(p.Result) > 0 {
 			result.figures = json.RawMessage(p.Result)
 		}

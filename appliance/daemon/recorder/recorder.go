@@ -37,8 +37,8 @@ type Deps struct {
 	Authority func() *x509.CertPool
 	// Written is called with each record that this host has written.
 	Written func(audit.Record)
-	// Progress replays the progress of a finished move, like api.WatchProgress.
-	Progress func(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
+	// Progress replays the progress of a finished move, like api.WatchOperation.
+	Progress func(ctx context.Context, r api.OperationRequest, send func(api.Progress)) error
 }
 
 // Recorder writes and stores audit records. Every host tracks events. The leader writes their records, and

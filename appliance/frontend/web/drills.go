@@ -1,7 +1,6 @@
 package web
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -74,34 +73,11 @@ func runDrill(r *request, dryRun bool) (result, error) {
 		Kind: r.FormValue("kind"), Target: r.FormValue("target"), Reason: r.FormValue("reason"),
 		Force: checked(r, "force"), DryRun: dryRun,
 	}
-	if err := in.Endpoint().Allow(r.User); err != nil {
-		return result{}, err
-	}
-	title := fmt.Sprintf("Drill: %.20s %.40s", in.Kind, in.Target)
+	res, err := perform(r, in.Endpoint(), in, dryRun)
 	if dryRun {
-		plan := result{Text: title + ". Once it has begun, it runs to its end.", Next: "/drills"}
-		err := in.Endpoint().Call(r.Context(), r.Conn, in, func(l api.DrillLine) {
-			if !l.Final {
-				plan.Lines = append(plan.Lines, l.Text)
-			}
-		})
-		return plan, err
+		res.Text = fmt.Sprintf("Drill: %.20s %.40s. Once it has begun, it runs to its end.", in.Kind, in.Target)
 	}
-	return r.startJob(title, "/drills", func(ctx context.Context, conn api.Conn, print func(string)) error {
-		var last api.DrillLine
-		err := in.Endpoint().Call(ctx, conn, in, func(l api.DrillLine) {
-			last = l
-			print(l.Text)
-		})
-		switch {
-		case ctx.Err() != nil:
-			print("A drill that has begun continues. Its record will show the result.")
-			return ctx.Err()
-		case err != nil:
-			return err
-		}
-		return verdictError(audit.Verdict(last.Outcome), last.Record, print)
-	})
+	return res, err
 }
 
 // verdictError prints the record of a job, and returns an error unless its verdict is that it has passed.

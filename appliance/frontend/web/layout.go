@@ -51,6 +51,7 @@ var sections = []section{
 	{"Guests", "/guests", false},
 	{"Moves", "/moves", false},
 	{"Maintenance", "/maintenance", false},
+	{"Operations", "/operations", true},
 	{"Health", "/health", true},
 	{"Streams", "/streams", true},
 	{"Drills", "/drills", true},

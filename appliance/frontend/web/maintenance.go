@@ -57,7 +57,8 @@ func init() {
 		return res, err
 	})
 	addAction("/maintenance/{host}/cancel", func(r *request) (result, error) {
-		res, err := accepted(api.Cancel.Call(r.Context(), r.Conn, api.CancelRequest{Name: r.PathValue("host")}))
+		drain := api.CancelRequest{ID: api.OperationDrain + "@" + r.PathValue("host")}
+		res, err := accepted(api.CancelOperation.Call(r.Context(), r.Conn, drain))
 		return r.showService(true, res, err)
 	})
 	addAction("/maintenance/{host}/resume", func(r *request) (result, error) {

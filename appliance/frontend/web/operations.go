@@ -1,102 +1,114 @@
 package web
 
 import (
-	"context"
-	"crypto/rand"
-	"fmt"
+	"html/template"
+	"net/url"
 	"slices"
-	"strings"
-	"sync"
+	"time"
 
 	"bumpless/appliance/api"
 )
 
-const (
-	maxJobs, maxRunningJobs = 32, 4 // in all, and running for one user
-	maxJobLines, maxJobLine = 400, 1000
-)
+// shownLines is the number of lines on the page of an operation.
+const shownLines = 400
 
 func init() {
-	addPage(page{Path: "/jobs/{id}", Template: "job", Live: true, Load: func(r *request) (any, error) {
-		return r.server.jobs.find(r.PathValue("id"), r.User)
-	}})
-	addAction("/jobs/{id}/cancel", func(r *request) (result, error) {
-		j, err := r.server.jobs.find(r.PathValue("id"), r.User)
-		if err == nil {
-			j.cancel()
+	addPage(page{Path: "/operations", Template: "operations", Section: "Operations", Live: true,
+		Load: func(r *request) (any, error) { return listOperations(r) }})
+	addPage(page{Path: "/operations/{id}", Template: "operation", Section: "Operations", Live: true,
+		Load: loadOperation, Follow: follow(operationPage.with)})
+	addAction("/operations/{id}/cancel", func(r *request) (result, error) {
+		return accepted(api.CancelOperation.Call(r.Context(), r.Conn, api.CancelRequest{ID: r.PathValue("id")}))
+	})
+	addFuncs(template.FuncMap{"operationPath": operationPath, "operationMark": operationMark})
+}
+
+// perform begins an operation, and returns a result that leads to its page. If in is a dry run, the result has its lines.
+func perform[In any](r *request, w api.Work[In], in In, dryRun bool) (res result, err error) {
+	if dryRun {
+		err = w.Call(r.Context(), r.Conn, in, func(p api.Progress) {
+			if !p.Final {
+				res.Lines = append(res.Lines, p.Describe())
+			}
+		})
+		return res, err
+	}
+	id, err := w.Begin(r.Context(), r.Conn, in)
+	return result{Next: operationPath(api.Operation{ID: id})}, err
+}
+
+// follow returns the Follow function of a page whose path has the ID of an operation. with adds a line to the page's data.
+func follow[T any](with func(T, api.Progress) T) func(*request, func(any)) {
+	return func(r *request, publish func(any)) {
+		for ended := false; !ended && r.Context().Err() == nil; wait(r.Context(), 2*time.Second, nil) {
+			var data T
+			// The final line has the result. After any other error, the next attempt gets all lines again.
+			_ = api.Follow(r.Context(), r.Conn, r.PathValue("id"), func(p api.Progress) {
+				data, ended = with(data, p), p.Final
+				publish(data)
+			})
 		}
-		return result{Next: "/jobs/" + j.ID}, err
+	}
+}
+
+// listOperations returns the operations, the newest first.
+func listOperations(r *request) (api.OperationList, error) {
+	return cached(r, "operations", 2*time.Second, func() (api.OperationList, error) {
+		l, err := api.ListOperations.Call(r.Context(), r.Conn, api.Nothing{})
+		slices.Reverse(l.Operations)
+		return l, err
 	})
 }
 
-// jobs holds the recent jobs. A job is work that lasts longer than an HTTP request, such as a drill.
-type jobs struct {
-	mu   sync.Mutex
-	list []*job // oldest first
+// operationPage is the data of the page of one operation.
+type operationPage struct {
+	api.Operation
+	Lines []api.Progress
 }
 
-type job struct {
-	ID, Title, Back string
-	Lines           []string
-	Done, Cancelled bool
-	Problem         *problem // nil unless the job has failed
-
-	user   api.Caller
-	cancel context.CancelFunc
+func (o operationPage) with(p api.Progress) operationPage {
+	if p.Final && p.Operation != nil {
+		o.Operation = *p.Operation
+	} else if p.Text != "" {
+		o.Lines = append(slices.DeleteFunc(slices.Clone(o.Lines[max(0, len(o.Lines)+1-shownLines):]), p.Updates), p)
+	}
+	return o
 }
 
-// startJob calls work in the background, and returns a result that leads to the page with its output. work continues
-// if the browser leaves. back is the path of the page that offers this work.
-func (r *request) startJob(
-	title, back string, work func(ctx context.Context, conn api.Conn, print func(string)) error,
-) (result, error) {
-	ctx, cancel := context.WithCancel(r.server.ctx)
-	js := &r.server.jobs
-	j := &job{ID: strings.ToLower(rand.Text()), Title: title, Back: back, user: r.User, cancel: cancel}
-	if err := js.add(j); err != nil {
-		cancel()
-		return result{}, err
+// loadOperation takes the state from the list until the final line has arrived, because a silent watch proves nothing.
+func loadOperation(r *request) (any, error) {
+	o, _ := r.followed.(operationPage) // empty until the first line has arrived
+	if o.ID != "" {
+		return o, nil
 	}
-	go func() {
-		defer cancel()
-		err := work(ctx, r.Conn, func(line string) {
-			js.mu.Lock()
-			defer js.mu.Unlock()
-			j.Lines = append(j.Lines[max(0, len(j.Lines)-maxJobLines+1):], fmt.Sprintf("%.*s", maxJobLine, line))
-		})
-		js.mu.Lock()
-		defer js.mu.Unlock()
-		j.Done, j.Cancelled = true, err != nil && ctx.Err() != nil
-		if err != nil && !j.Cancelled {
-			j.Problem = new(problemOf(err))
-		}
-	}()
-	return result{Next: "/jobs/" + j.ID}, nil
+	l, err := listOperations(r)
+	i := slices.IndexFunc(l.Operations, func(o api.Operation) bool { return o.ID == r.PathValue("id") })
+	if err != nil {
+		return nil, err
+	} else if i < 0 {
+		return nil, notFound("This operation is no longer listed, or the host that runs it does not answer.")
+	}
+	o.Operation = l.Operations[i]
+	return o, nil
 }
 
-func (js *jobs) add(j *job) error {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	running := slices.DeleteFunc(slices.Clone(js.list), func(o *job) bool { return o.Done || o.user != j.user })
-	oldest := slices.IndexFunc(js.list, func(o *job) bool { return o.Done })
-	if len(running) >= maxRunningJobs || len(js.list) >= maxJobs && oldest < 0 {
-		return badRequest("Too many operations are in progress. Wait until one has finished.")
+// operationPath returns the path of the page that shows an operation best.
+func operationPath(o api.Operation) string {
+	switch {
+	case o.State == api.OperationRunning && o.Kind == api.OperationMove:
+		return "/moves/" + url.PathEscape(o.ID)
+	case o.State == api.OperationRunning && o.Kind == api.OperationDrain:
+		return "/maintenance/" + url.PathEscape(o.Subject)
 	}
-	if len(js.list) >= maxJobs {
-		js.list = slices.Delete(js.list, oldest, oldest+1)
-	}
-	js.list = append(js.list, j)
-	return nil
+	return "/operations/" + url.PathEscape(o.ID)
 }
 
-// find returns a copy of a job that the user has started.
-func (js *jobs) find(id string, user api.Caller) (job, error) {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	for _, j := range js.list {
-		if j.ID == id && j.user == user {
-			return *j, nil
-		}
+func operationMark(s api.OperationState) marked {
+	switch s {
+	case api.OperationRunning:
+		return marked{"busy", "In progress"}
+	case api.OperationSucceeded:
+		return marked{"fine", "Finished"}
 	}
-	return job{}, notFound("This operation is no longer listed. The records and the audit trail have its outcome.")
+	return marked{"caution", capital(string(s))}
 }

@@ -138,10 +138,10 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 	requests, lines := make(chan api.MoveRequest, 2), make(chan api.Progress, 100)
 	api.Handle(h.mux, api.Move, func(_ context.Context, _ api.Caller, r api.MoveRequest) (api.Accepted, error) {
 		requests <- r
-		return api.Accepted{Move: "main1-4", Text: "would move it"}, nil
+		return api.Accepted{Operation: "main1-4", Text: "would move it"}, nil
 	})
-	api.Handle(h.mux, api.WatchProgress,
-		func(ctx context.Context, _ api.Caller, _ api.ProgressRequest, send func(api.Progress)) error {
+	api.Handle(h.mux, api.WatchOperation,
+		func(ctx context.Context, _ api.Caller, _ api.OperationRequest, send func(api.Progress)) error {
 			for {
 				select {
 				case p := <-lines:

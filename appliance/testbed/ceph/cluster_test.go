@@ -125,7 +125,7 @@ func (s *site) move(to string) (last api.Progress) {
 	defer cancel()
 	accepted, err := api.Move.Call(ctx, s.Client(to), api.MoveRequest{Guest: guest, To: to})
 	must(s.T, err)
-	must(s.T, api.WatchProgress.Call(ctx, s.Client(to), api.ProgressRequest{Move: accepted.Move}, func(p api.Progress) {
+	must(s.T, api.WatchOperation.Call(ctx, s.Client(to), api.OperationRequest{ID: accepted.Operation}, func(p api.Progress) {
 		if p.Outcome != "" {
 			last = p
 		}

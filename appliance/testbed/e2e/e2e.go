@@ -125,15 +125,18 @@ func AwaitMember(t *testing.T, c *testbed.Cluster, host string) {
 }
 
 // Drill runs a drill to its end and returns the last line of its output.
-func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.DrillLine) {
+func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.Progress) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	began := time.Now()
-	Must(t, r.Endpoint().Call(ctx, k, r, func(l api.DrillLine) {
+	err := r.Endpoint().Call(ctx, k, r, func(l api.Progress) {
 		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), l.Text)
 		last = l
-	}))
+	})
+	if last.Record == "" { // otherwise the caller judges the verdict
+		Must(t, err)
+	}
 	return last
 }
 

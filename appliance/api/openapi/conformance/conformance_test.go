@@ -124,12 +124,12 @@ func TestResponsesOfTheServerMatchTheDescription(t *testing.T) {
 		{api.GetStatus.Route, `{}`, nil, 200},
 		{api.ListEvents.Route, `{}`, nil, 200},
 		{api.ListStreams.Route, `{}`, nil, 200},
-		{api.WatchProgress.Route, `{"host":"host-a"}`, nil, 200},
+		{api.WatchOperation.Route, `{"id":"host-a"}`, nil, 200},
 		{api.Drain.Route, `{"host":"host-a"}`, nil, 200},
 		{api.Drain.Route, `{"hots":"host-a"}`, nil, 400},
 		{api.Drain.Route, `{}`, &api.Refusal{Code: "permission-denied"}, 403},
 		{api.Drain.Route, `{}`, &api.Refusal{Code: "unknown-host"}, 409},
-		{api.WatchProgress.Route, `{}`, io.ErrUnexpectedEOF, 500},
+		{api.WatchOperation.Route, `{}`, io.ErrUnexpectedEOF, 500},
 	} {
 		daemon := &apitest.Daemon{Refuse: test.refuse, Plays: apitest.Drained()}
 		server := rpc.NewServer("host-a", daemon.Mux(), slog.New(slog.DiscardHandler))

@@ -15,10 +15,9 @@ import (
 // through any host. Scheduled drills need no approval: they are part of the configuration, and the drill's audit record
 // contains the configuration's hash.
 
-// awaitApproval waits until a second user approves the drill, if approval is required. The request is cancelled if
-// the requester disconnects.
+// awaitApproval waits until a second user approves the drill, if approval is required.
 func (c *Runner) awaitApproval(
-	ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine),
+	ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.Progress),
 ) (approved replicated.Requester, err error) {
 	if c.Config.Current().DrillApprovalS == 0 || by.IsHost() || r.DryRun {
 		return approved, nil
@@ -26,7 +25,8 @@ func (c *Runner) awaitApproval(
 	if err := c.dryRun(ctx, by, r, send); err != nil {
 		return approved, err
 	}
-	w := c.approvals.Ask(by, r)
+	id, _, _ := strings.Cut(api.OperationID(ctx), "@")
+	w := c.approvals.Ask(id, by, r)
 	defer c.approvals.End(w)
 	limit := time.Duration(c.Config.Current().DrillApprovalS) * time.Second
 	text := fmt.Sprintf("drill %s, requested by %s, waits until %s for another user to run "+
@@ -34,12 +34,12 @@ func (c *Runner) awaitApproval(
 		drill.Name(r.Kind, r.Target), by.Name, time.Now().Add(limit).Format(time.TimeOnly), w.ID, c.Self)
 	c.Alarms.Set("approval "+w.ID, api.NewAlarm(api.AlarmDrillAwaitsApproval, api.Subject{Component: w.ID}, text))
 	defer c.Alarms.Set("approval " + w.ID)
-	send(api.DrillLine{AtMs: time.Now().UnixMilli(), Phase: "waiting", Text: text, Approve: w.ID + "@" + c.Self})
+	send(api.Progress{AtMs: time.Now().UnixMilli(), Phase: "waiting", Text: text, Approve: w.ID + "@" + c.Self})
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
 	case p := <-w.Approved:
-		send(api.DrillLine{
+		send(api.Progress{
 			AtMs:  time.Now().UnixMilli(),
 			Phase: "step",
 			Text:  fmt.Sprintf("%s (%s) approved the drill", p.Name, p.Role),
@@ -54,9 +54,9 @@ func (c *Runner) awaitApproval(
 }
 
 // dryRun sends the drill's plan to the callback. It returns an error if the user could not run the drill now.
-func (c *Runner) dryRun(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+func (c *Runner) dryRun(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.Progress)) error {
 	r.DryRun = true
-	return drill.Run(ctx, drillSite{Runner: c, UserAPI: c.UserAPI}, by, r, func(l api.DrillLine) {
+	return drill.Run(ctx, drillSite{Runner: c, UserAPI: c.UserAPI}, by, r, func(l api.Progress) {
 		if !l.Final {
 			send(l)
 		}
@@ -85,7 +85,7 @@ func (c *Runner) ApproveHere(ctx context.Context, r api.HostApproveRequest) (a a
 	if err := w.Request.Endpoint().Allow(r.By); err != nil {
 		return a, err
 	}
-	err = c.dryRun(ctx, r.By, w.Request, func(l api.DrillLine) { a.Plan = append(a.Plan, l.Text) })
+	err = c.dryRun(ctx, r.By, w.Request, func(l api.Progress) { a.Plan = append(a.Plan, l.Text) })
 	if err != nil {
 		return a, err
 	}

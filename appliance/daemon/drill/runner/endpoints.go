@@ -8,9 +8,9 @@ import (
 
 // Register adds the handlers of drills to mux.
 func (c *Runner) Register(mux *api.Mux) {
-	for _, e := range []api.Watch[api.DrillRequest, api.DrillLine]{api.RunDrill, api.RunDisruptiveDrill} {
+	for _, e := range []api.Work[api.DrillRequest]{api.RunDrill, api.RunDisruptiveDrill} {
 		api.Handle(mux, e, func(
-			ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine),
+			ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.Progress),
 		) error {
 			if r.Endpoint() != e {
 				return api.Refusef("malformed", "%s does not run a drill of the kind %.40q", e.Name, r.Kind)

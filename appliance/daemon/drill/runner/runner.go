@@ -30,7 +30,7 @@ import (
 type UserAPI interface {
 	Status(ctx context.Context) (api.Status, error)
 	Move(ctx context.Context, by api.Caller, r api.MoveRequest) (api.Accepted, error)
-	Progress(ctx context.Context, r api.ProgressRequest, send func(api.Progress)) error
+	Progress(ctx context.Context, r api.OperationRequest, send func(api.Progress)) error
 	Fences(ctx context.Context) ([]api.Fence, error)
 }
 
@@ -58,7 +58,6 @@ type Deps struct {
 type Runner struct {
 	Deps
 
-	tasks     service.Tasks
 	approvals drill.Approvals
 	drilling  sync.Mutex // held while a drill runs on this host; guards concluded
 	concluded uint64     // number of the last drill that this host ran to its end
@@ -67,14 +66,8 @@ type Runner struct {
 // New returns a Runner. It panics if a dependency is missing.
 func New(d Deps) *Runner { return &Runner{Deps: service.Require(d)} }
 
-// Run waits until ctx ends, and then cancels and awaits the drill that is running.
-func (c *Runner) Run(ctx context.Context) error { return c.tasks.Run(ctx) }
-
-// lineBacklog is the number of buffered progress lines, so that a slow client does not delay a drill.
-const lineBacklog = 256
-
-// Drill handles api.RunDrill and api.RunDisruptiveDrill. Once started, a drill continues if the client disconnects.
-func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.DrillLine)) error {
+// Drill handles api.RunDrill and api.RunDisruptiveDrill.
+func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, send func(api.Progress)) error {
 	approved, err := c.awaitApproval(ctx, by, r, send)
 	if err != nil {
 		return err
@@ -82,38 +75,8 @@ func (c *Runner) Drill(ctx context.Context, by api.Caller, r api.DrillRequest, s
 	if !c.drilling.TryLock() {
 		return api.Refusef("busy", "another drill runs on this host: wait until it has finished")
 	}
-	lines, ended := make(chan api.DrillLine, lineBacklog), make(chan error, 1)
-	c.tasks.Go(func(ctx context.Context) {
-		defer c.drilling.Unlock()
-		ended <- drill.Run(ctx, drillSite{c, c.UserAPI, approved}, by, r, func(l api.DrillLine) {
-			select {
-			case lines <- l:
-			default: // the client is not reading; drop the line
-			}
-		})
-	})
-	for {
-		select {
-		case l := <-lines:
-			if !l.Final {
-				send(l)
-				continue
-			}
-			select { // wait for the cleanup, because the client may request the next drill immediately
-			case <-ended:
-			case <-ctx.Done():
-			}
-			send(l)
-			return nil
-		case err := <-ended:
-			for len(lines) > 0 {
-				send(<-lines)
-			}
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	defer c.drilling.Unlock()
+	return drill.Run(ctx, drillSite{c, c.UserAPI, approved}, by, r, send)
 }
 
 // drillSite implements drill.Site for one drill.

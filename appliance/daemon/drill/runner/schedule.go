@@ -9,7 +9,6 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/drill"
 	"bumpless/appliance/host/clock"
-	"bumpless/ha/replicated"
 )
 
 const (
@@ -20,7 +19,7 @@ const (
 )
 
 // RunSchedule runs the scheduled drills of the configuration while this host is the Raft leader, until ctx ends.
-func (c *Runner) RunSchedule(ctx context.Context) {
+func (c *Runner) RunSchedule(ctx context.Context, mux *api.Mux) {
 	var previous []config.Drill
 	for pause := scheduleInterval; clock.Pause(ctx, pause); {
 		pause = scheduleInterval
@@ -39,11 +38,11 @@ func (c *Runner) RunSchedule(ctx context.Context) {
 			continue
 		}
 		name := drill.Name(d.Kind, d.Target)
-		by := api.Caller{Name: c.Self, Role: replicated.RoleHost}
-		err := c.Drill(ctx, by, api.DrillRequest{Kind: d.Kind, Target: d.Target, Reason: "schedule"},
-			func(l api.DrillLine) {
-				c.Log.Info("drill", "name", name, "text", l.Text)
-			})
+		r := api.DrillRequest{Kind: d.Kind, Target: d.Target, Reason: "schedule"}
+		o, err := r.Endpoint().RunScheduled(ctx, mux, r)
+		if err == nil && o.Record == "" { // a record raises its own alarm if the drill has failed
+			err = o.Err()
+		}
 		if err != nil {
 			text := "the scheduled drill " + name + " was not done: " + err.Error()
 			c.Alarms.Set("drill "+name, api.NewAlarm(api.AlarmDrillNotDone, api.Subject{Component: name}, text))

@@ -79,7 +79,7 @@ var faults = []fault{
 		return inSequence(s.move, func() error { return s.await("the replica", s.inSync) }, s.takeover)
 	}},
 	{name: "move-cancelled", inject: inMove(func(s *site) error {
-		_ = s.do("cancel", guest) // the move may be over
+		_ = s.do("operation", "cancel", guest) // the move may be over
 		return nil
 	})},
 	{name: "drain", inject: func(s *site) error {

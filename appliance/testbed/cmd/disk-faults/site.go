@@ -157,7 +157,7 @@ func inSequence(steps ...func() error) error {
 // do runs a bumpless command on the witness, which outlives the faults of the servers. If a witness may not send the
 // command, do runs it on a server that answers.
 func (s *site) do(words ...string) error {
-	if slices.Contains([]string{"move", "cancel", "drain", "resume", "start"}, words[0]) {
+	if slices.Contains([]string{"move", "operation", "drain", "resume", "start"}, words[0]) {
 		return s.doOn(testbed.WitnessHost, words...)
 	}
 	host := cmp.Or(s.secondary, servers[0])

@@ -195,14 +195,14 @@ func (s *site) move() (string, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
 	a, err := api.Move.Call(ctx, s.Client(testbed.WitnessHost), api.MoveRequest{Guest: guestName, To: other(s.at())})
-	return a.Move, err
+	return a.Operation, err
 }
 
 // outcome waits for the end of a move. The Result is empty if the source's migration process has reported none.
 func (s *site) outcome(id string) (end api.Progress, r gatewayapi.Result, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, patience)
 	defer cancel()
-	err = api.WatchProgress.Call(ctx, s.Client(testbed.WitnessHost), api.ProgressRequest{Move: id},
+	err = api.WatchOperation.Call(ctx, s.Client(testbed.WitnessHost), api.OperationRequest{ID: id},
 		func(p api.Progress) { end = p })
 	if err == nil && len(end.Result) > 0 {
 		err = json.Unmarshal(end.Result, &r)

@@ -32,7 +32,7 @@ func TestE2ELongDrillSurvivesLossOfItsRunner(t *testing.T) {
 	ended := make(chan error, 2)
 	begin := func(host string, r api.DrillRequest) {
 		go func() {
-			ended <- r.Endpoint().Call(ctx, c.Client(host), r, func(l api.DrillLine) {
+			ended <- r.Endpoint().Call(ctx, c.Client(host), r, func(l api.Progress) {
 				t.Logf("%5.1f s  %s: %s", time.Since(from).Seconds(), host, l.Text)
 			})
 		}()

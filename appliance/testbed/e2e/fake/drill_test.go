@@ -100,8 +100,8 @@ func TestE2EDrillWaitsForApprovalBySecondUser(t *testing.T) {
 	})
 	c.awaitFrame(hostA, 1)
 	r := api.DrillRequest{Kind: "link", Target: hostB}
-	var last api.DrillLine
-	must(t, r.Endpoint().Call(t.Context(), c.Client(hostA), r, func(l api.DrillLine) {
+	var last api.Progress
+	must(t, r.Endpoint().Call(t.Context(), c.Client(hostA), r, func(l api.Progress) {
 		t.Log(l.Text)
 		last = l
 		if l.Approve == "" {

@@ -27,13 +27,13 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 		hostA, "drain", hostB, "--dry-run")
 	c.expect("it then shares that server with its partner prot1", hostA, "move", "prot2", hostA, "--dry-run")
 	c.expect("WARNING: the partner prot1 runs, but is unsupervised", hostA, "stop", "prot2", "--dry-run")
-	c.expectRefusal("is not being moved", hostA, "cancel", "prot2")
+	c.expectRefusal("no operation is listed", hostA, "operation", "cancel", "prot2")
 	c.expect("guest prot2 gets a standby on host-a", hostA, "drain", hostB, "--prepare", "--dry-run")
-	c.expectRefusal("is not being drained", hostA, "cancel", hostB)
-	for _, withdraw := range []string{"cancel", "resume"} {
+	c.expectRefusal("no operation is listed", hostA, "operation", "cancel", hostB)
+	for _, withdraw := range [][]string{{"operation", "cancel", hostB}, {"resume", hostB}} {
 		c.expect("is being prepared", hostA, "drain", hostB, "--prepare", "--no-wait")
 		c.expect("host host-b is prepared for a drain", hostA, "status")
-		c.expect("no longer prepared", hostA, withdraw, hostB)
+		c.expect("no longer prepared", hostA, withdraw...)
 	}
 	c.expect("would reset the estimates", hostA, "reset-estimates", "prot2", "--dry-run")
 	c.expect("reset the estimates for moves of guest prot2", hostB, "reset-estimates", "prot2")
@@ -49,7 +49,7 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 	c.expectRefusal("if you then switch host-b off: prot2 stops, but its partner prot1 runs (unsupervised)",
 		hostA, "drain", hostB, "--dry-run")
 	c.expect("1 guest stays", hostA, "drain", hostB, "--no-wait")
-	c.expect("host-b is in service", hostA, "cancel", hostB)
+	c.expect("host-b is in service", hostA, "operation", "cancel", hostB)
 	shareHost("maintenance")
 
 	// If a guest is started while its own server is drained, it starts on the server that runs its redundant partner.

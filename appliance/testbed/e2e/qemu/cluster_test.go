@@ -142,12 +142,9 @@ func (c *testCluster) followMove(
 	k := c.Client(host)
 	accepted, err := start(ctx, k)
 	must(c.t, err)
-	r := api.ProgressRequest{Move: accepted.Move}
-	if r.Move == "" {
-		r.Host = host
-	}
+	r := api.OperationRequest{ID: accepted.Operation}
 	var last api.Progress
-	must(c.t, api.WatchProgress.Call(ctx, k, r, func(p api.Progress) {
+	must(c.t, api.WatchOperation.Call(ctx, k, r, func(p api.Progress) {
 		if p.Outcome != "" || p.Final {
 			last = p
 		}

@@ -40,7 +40,7 @@ func TestE2ETwoGuestsLeaveAtOnce(t *testing.T) {
 			var last api.Progress
 			var result gatewayapi.Result
 			shared := false
-			err := api.WatchProgress.Call(t.Context(), c.Client(hostA), api.ProgressRequest{Move: a.Move},
+			err := api.WatchOperation.Call(t.Context(), c.Client(hostA), api.OperationRequest{ID: a.Operation},
 				func(p api.Progress) {
 					if last = p; len(p.Result) > 0 && json.Unmarshal(p.Result, &result) != nil {
 						t.Errorf("guest %s: unreadable result %s", name, p.Result)

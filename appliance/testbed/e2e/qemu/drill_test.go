@@ -72,7 +72,7 @@ func (c *testCluster) losesPower() {
 	// Repeat a dry run of the drill until it is accepted. The site must first verify that the configured BMC belongs to
 	// this host.
 	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		err := request.Endpoint().Call(within(c.t), c.Client(hostB), request, func(api.DrillLine) {})
+		err := request.Endpoint().Call(within(c.t), c.Client(hostB), request, func(api.Progress) {})
 		if err == nil {
 			break
 		}

@@ -20,7 +20,7 @@ func TestE2EMoveIsRetriedOverTheOtherLAN(t *testing.T) {
 	accepted, err := api.Move.Call(ctx, c.Client(hostA), api.MoveRequest{Guest: guest1, To: hostB})
 	must(t, err)
 	died := false
-	must(t, api.WatchProgress.Call(ctx, c.Client(hostA), api.ProgressRequest{Move: accepted.Move},
+	must(t, api.WatchOperation.Call(ctx, c.Client(hostA), api.OperationRequest{ID: accepted.Operation},
 		func(p api.Progress) {
 			if p.Phase == "stream" && !died {
 				died = true

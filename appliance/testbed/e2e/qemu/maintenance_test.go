@@ -52,7 +52,7 @@ func TestE2EMaintenanceOnTwoServers(t *testing.T) {
 
 	// Cancel the drain's move at the last moment before the guest is stopped.
 	cancelled, err := c.BeforeStop(t.Context(), func() error {
-		a, err := api.Cancel.Call(within(t), c.Client(hostB), api.CancelRequest{Name: guest1})
+		a, err := api.CancelOperation.Call(within(t), c.Client(hostB), api.CancelRequest{ID: guest1})
 		if err == nil && !strings.Contains(a.Text, "is cancelled") {
 			t.Errorf("Cancel() = %q; want the move cancelled", a.Text)
 		}

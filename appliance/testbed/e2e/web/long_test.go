@@ -98,7 +98,7 @@ func TestE2ELongAnEngineerApprovesADrillAndBacksUp(t *testing.T) {
 
 	drill, ended := api.DrillRequest{Kind: "failover", Target: "prot1", Force: true}, make(chan error)
 	go func() {
-		ended <- drill.Endpoint().Call(t.Context(), c.Client(e2e.HostB), drill, func(api.DrillLine) {})
+		ended <- drill.Endpoint().Call(t.Context(), c.Client(e2e.HostB), drill, func(api.Progress) {})
 	}()
 	b.open("/drills")
 	b.press("Approve…")

@@ -28,7 +28,7 @@ func TestE2EThePageShowsALargeSiteAMoveAndOldData(t *testing.T) {
 	b := openBrowser(t)
 	var view atomic.Pointer[api.View]
 	view.Store(largeSite())
-	link, stop := serve(t, b, &view, func(mux *api.Mux) { api.Handle(mux, api.WatchProgress, sendPasses) })
+	link, stop := serve(t, b, &view, func(mux *api.Mux) { api.Handle(mux, api.WatchOperation, sendPasses) })
 	b.must(b.LogInWithLink(link))
 	b.await("Show all 60 alarms")
 	b.checkOnPhone("large-overview")
@@ -102,7 +102,7 @@ func serve(
 	return b.url + "/login?link=" + secret, stop
 }
 
-func sendPasses(ctx context.Context, _ api.Caller, _ api.ProgressRequest, send func(api.Progress)) error {
+func sendPasses(ctx context.Context, _ api.Caller, _ api.OperationRequest, send func(api.Progress)) error {
 	for i, ms := range []float64{2400, 790, 450, 345, 290, 84} {
 		send(api.Progress{Phase: "stream", Pass: &api.Pass{
 			Number: uint32(i + 1), EstimateMs: ms,

@@ -82,7 +82,7 @@ func TestGatewayIgnoresSIGTERM(t *testing.T) {
 
 func TestCheckOfExampleSite(t *testing.T) {
 	var errs bytes.Buffer
-	c := program("check", "--site", "config/example.yaml")
+	c := program("config", "check", "config/example.yaml")
 	c.Stderr = &errs
 	out, err := c.Output()
 	if err != nil || !strings.Contains(string(out), "failover delay 10.01s = lease 3s") {

@@ -5,7 +5,7 @@
 //
 // Each host counts for itself, so that a login needs no quorum. A lock lasts for minutes, never permanently, because
 // the serial console is the access of last resort. For the same reason, wrong passwords from the network are counted
-// separately, and lock an account only for the web page and `bumpless login`.
+// separately, and lock an account only for the web page and `bumpless user login`.
 package accounts
 
 import (

@@ -19,7 +19,7 @@ const LinkLifetime = time.Minute
 const maxLinks = 16
 
 var errBadLink = api.Refusef("login-failed",
-	"the login link has expired or was already used; run `bumpless web` for a new link")
+	"the login link has expired or was already used; run `bumpless site web` for a new link")
 
 // links holds the login links that have not been used.
 type links struct {

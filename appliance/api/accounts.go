@@ -30,7 +30,7 @@ var (
 type Account struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
-	// MayLogIn is true if the CA has signed the account, so that it works for `bumpless login`.
+	// MayLogIn is true if the CA has signed the account, so that it works for `bumpless user login`.
 	MayLogIn bool `json:"may_log_in"`
 }
 

@@ -177,7 +177,7 @@ func (id AlarmID) Type() AlarmType {
 			HiddenBy:    hardwareCauses[id],
 			Title:       "A health rule is violated.",
 			Consequence: "The server may fail.",
-			Remedy:      "Run `bumpless health` on the host for the readings and the advice.",
+			Remedy:      "Run `bumpless host show` on the host for the readings and the advice.",
 		}
 	}
 	return AlarmType{ID: id, Priority: PriorityUrgent}
@@ -225,7 +225,7 @@ func HardwareAlarm(host string, f plan.Finding) Alarm {
 		ID:       AlarmID(hardwarePrefix + f.Rule),
 		Subject:  Subject{Host: host, Component: f.Component},
 		Priority: PriorityLow,
-		Text:     "the hardware is " + string(f.State) + ": " + f.Text + "; see `bumpless health`",
+		Text:     "the hardware is " + string(f.State) + ": " + f.Text + "; see `bumpless host show`",
 	}
 	if f.Rule == "" {
 		a.ID = AlarmSourceUnreadable

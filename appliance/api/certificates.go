@@ -45,7 +45,7 @@ var (
 	})
 )
 
-// Endpoints of `bumpless login`. Package login describes the protocol.
+// Endpoints of `bumpless user login`. Package login describes the protocol.
 var (
 	GetLoginKey = endpoint[Nothing, Signed](Route{
 		Name: "enrol/login-key", Effect: EffectLogIn,

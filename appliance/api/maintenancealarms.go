@@ -13,7 +13,7 @@ var (
 		Title:       "Partners run on the same server.",
 		Consequence: "The loss of that server would stop them together.",
 		Remedy: "Return another server to service. The leader then separates them. " +
-			"If it does not, run `bumpless explain GUEST`.",
+			"If it does not, run `bumpless guest show GUEST`.",
 	})
 	AlarmCannotLose = defineAlarm(AlarmType{
 		ID:       "site.cannot-lose",
@@ -41,6 +41,6 @@ var (
 		Priority:    PriorityHigh,
 		Title:       "A host has been out of service for more than 8 hours.",
 		Consequence: "The site has less redundancy than it was designed for.",
-		Remedy:      "Finish the work and run `bumpless resume HOST`.",
+		Remedy:      "Finish the work and run `bumpless host resume HOST`.",
 	})
 )

@@ -143,6 +143,9 @@ type Session struct {
 // authenticated c.
 func (m *Mux) As(c Caller) *Session { return &Session{mux: m, caller: c} }
 
+// Role returns the role of the session's caller.
+func (s *Session) Role() string { return s.caller.Role }
+
 // From returns a copy of s whose requests have the given origin: the caller's network address, or one of the Origin
 // constants.
 func (s Session) From(origin string) *Session {

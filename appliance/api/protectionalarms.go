@@ -30,7 +30,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmHostUnreachable, AlarmGuestInDoubt},
 		Title:       "The guest should run, but has had no instance for 5 s, or its vCPUs are halted.",
 		Consequence: "It does not work, so a protection cannot trip. The priority is high while a partner can.",
-		Remedy:      "Run `bumpless explain GUEST`. If its vCPUs are halted, run `bumpless restart GUEST`.",
+		Remedy:      "Run `bumpless guest show GUEST`. If its vCPUs are halted, run `bumpless guest restart GUEST`.",
 	})
 	AlarmGuestSilent = defineAlarm(AlarmType{
 		ID:          "guest.silent",
@@ -56,7 +56,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmGuestSilent, AlarmGuestDown},
 		Title:       "The guest's application has missed its cycle.",
 		Consequence: "It may have failed, even if its streams are on time.",
-		Remedy:      "Check its console, and its vCPUs' wait in `bumpless streams`.",
+		Remedy:      "Check its console, and its vCPUs' wait in `bumpless guest show`.",
 	})
 	AlarmGuestPanicked = defineAlarm(AlarmType{
 		ID:          "guest.panicked",
@@ -81,7 +81,7 @@ var (
 		HiddenBy:    []AlarmID{AlarmGuestSilent, AlarmBridgeDisconnected},
 		Title:       "A GOOSE or Sampled Values stream is late or lost.",
 		Consequence: "A trip may not reach its subscribers.",
-		Remedy:      "Run `bumpless streams` on each server, and check the publisher.",
+		Remedy:      "Run `bumpless guest show` on each server, and check the publisher.",
 	})
 	AlarmStreamNotValid = defineAlarm(AlarmType{
 		ID:          "stream.not-valid",

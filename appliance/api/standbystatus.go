@@ -141,5 +141,5 @@ var AlarmStillPrepared = defineAlarm(AlarmType{
 	Priority:    PriorityLow,
 	Title:       "A host was prepared for a drain more than 8 hours ago, and has not been drained.",
 	Consequence: "The standbys cost its guests latency. The preparation expires after 24 hours.",
-	Remedy:      "Drain the host, renew with `bumpless drain HOST --prepare`, or run `bumpless operation cancel HOST`.",
+	Remedy:      "Drain the host, renew with `bumpless host drain HOST --prepare`, or run `bumpless operation cancel HOST`.",
 })

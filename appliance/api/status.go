@@ -89,7 +89,7 @@ type HostStatus struct {
 	Health        plan.HealthState `json:"health,omitempty"`
 	MemoryMiB     int              `json:"memory_mib"`
 	FreeMemoryMiB int              `json:"free_memory_mib"`
-	// Prepared is true from `drain --prepare` until the server is drained or the request is withdrawn.
+	// Prepared is true from `host drain --prepare` until the server is drained or the request is withdrawn.
 	Prepared bool `json:"prepared,omitempty"`
 	// Evacuation is how long it would take to move all guests away now. It is null if the host runs no guest.
 	Evacuation *Evacuation `json:"evacuation,omitempty"`

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Acceptance is the kind of the report of `bumpless commission`.
+// Acceptance is the kind of the report of `bumpless site commission`.
 const Acceptance Kind = "acceptance"
 
 // AcceptanceFacts is the content of an acceptance report.

@@ -22,7 +22,7 @@ import (
 	"bumpless/appliance/commission"
 )
 
-// commissioning is one run of `bumpless commission`.
+// commissioning is one run of `bumpless site commission`.
 type commissioning struct {
 	*localCommands
 	commission.Commissioner
@@ -41,7 +41,7 @@ func (v *localCommands) commissionCommand(t *target) *cobra.Command {
 		Long: "It shows the drills that the site allows before it runs them. No drill leaves a bay without protection.\n" +
 			"Drills that stop a guest or a server need your confirmation, and are skipped without it.\n" +
 			"The exit status is 0 only if the report's verdict is passed. If the command is interrupted, repeat it.",
-		Example: "  bumpless commission --dry-run\n  bumpless commission --yes --skip hang,power:host-a",
+		Example: "  bumpless site commission --dry-run\n  bumpless site commission --yes --skip hang,power:host-a",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return cmp.Or(m.run(c.Context()), m.printErr)
 		},
@@ -77,7 +77,7 @@ func (m *commissioning) run(ctx context.Context) (err error) {
 		plan.SkipDisruptive("it stops a guest or a server, and --yes was not passed")
 		asks = false
 	}
-	if err := m.Answer("commission", "plan", plan, func() { m.showPlan(plan) }); err != nil || m.dryRun {
+	if err := m.Answer("site", "plan", plan, func() { m.showPlan(plan) }); err != nil || m.dryRun {
 		return err
 	}
 	if asks {
@@ -99,10 +99,10 @@ func (m *commissioning) run(ctx context.Context) (err error) {
 // checkBeforeDrills finds the errors that would otherwise appear only after the last drill.
 func (m *commissioning) checkBeforeDrills(ctx context.Context) error {
 	if len(m.Reason) > audit.MaxNote {
-		return commands.Misuse("commission: --reason has more than %d bytes", audit.MaxNote)
+		return commands.Misuse("site commission: --reason has more than %d bytes", audit.MaxNote)
 	}
 	if m.page != "" && filepath.Ext(m.page) != ".html" {
-		return commands.Misuse("commission: --out %s: the name must end in .html", m.page)
+		return commands.Misuse("site commission: --out %s: the name must end in .html", m.page)
 	}
 	if m.dryRun {
 		return nil
@@ -118,13 +118,13 @@ func (m *commissioning) checkBeforeDrills(ctx context.Context) error {
 	}
 	probe, err := os.CreateTemp(filepath.Dir(m.page), ".acceptance")
 	if err != nil {
-		return commands.Misuse("commission: the report could not be saved; pass --out FILE: %v", err)
+		return commands.Misuse("site commission: the report could not be saved; pass --out FILE: %v", err)
 	}
 	return errors.Join(probe.Close(), os.Remove(probe.Name()))
 }
 
 func (m *commissioning) show(kind string, value any, print func()) {
-	m.printErr = cmp.Or(m.printErr, m.Answer("commission", kind, value, print))
+	m.printErr = cmp.Or(m.printErr, m.Answer("site", kind, value, print))
 }
 
 func (m *commissioning) showFindings(r api.DoctorReport) {
@@ -163,7 +163,7 @@ func (m *commissioning) showPlan(plan commission.Plan) {
 	m.Screen.Printf("%s, about %v in all\n", api.Count(count, "drill"), total)
 }
 
-// acceptance is the result of `bumpless commission`.
+// acceptance is the result of `bumpless site commission`.
 type acceptance struct {
 	Record   string        `json:"record"`
 	Verdict  audit.Verdict `json:"verdict"`

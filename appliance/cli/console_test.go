@@ -14,49 +14,49 @@ import (
 // localOnly lists the commands that the serial console lacks, with the local resource that each needs.
 // Any other command belongs in package commands.
 var localOnly = map[string]string{
-	"check":            "reads a site file",
-	"backup drill":     "reads the backup key",
-	"backup extract":   "writes files",
-	"backup keygen":    "writes the backup key",
-	"restore":          "reads the backup key",
-	"export":           "writes a file for another system",
-	"commission":       "writes the report",
-	"support-bundle":   "writes the bundle",
-	"completion":       "writes a script for the caller's shell",
-	"config apply":     "reads a site file",
-	"config edit":      "runs an editor",
-	"doctor":           "inspects the machine that it runs on, also without a daemon",
-	"history verify":   "reads exported records and a CA file",
-	"gateway":          "is a child process of the daemon",
-	"man":              "writes files",
-	"guest add":        "reads a definition file",
-	"guest edit":       "runs an editor or reads a file",
-	"guest import":     "reads a libvirt file",
-	"image add":        "reads an image file",
-	"pki log-receiver": "needs the CA's key",
-	"pki revocations":  "serves `history verify`, which needs files",
-	"pki host":         "needs the CA's key",
-	"pki init":         "writes the CA's key",
-	"pki operator":     "needs the CA's key",
-	"pki pair":         "writes keys",
-	"pki password":     "reads a password from the caller's terminal",
-	"pki issue":        "writes files",
-	"user add":         "reads a password from the caller's terminal",
-	"user passwd":      "reads a password from the caller's terminal",
-	"login":            "stores a key on the caller's machine",
-	"logout":           "deletes a key on the caller's machine",
-	"pki renew-relay":  "needs the CA's key",
-	"pki sign":         "needs the CA's key",
-	"join":             "writes this host's keys and host file, before it has a daemon",
-	"site create":      "writes the CA and the host file, before the host has a daemon",
-	"relay":            "is a process of its own, without a daemon",
-	"relay rules":      "reads the socket of a local relay",
-	"relay status":     "reads the socket of a local relay",
-	"run":              "is the daemon",
-	"screen":           "listens on a local port for a VNC viewer",
-	"setup":            "reads a site file and writes the local host file",
-	"update":           "reads a bundle, and reaches each host with the caller's certificate",
-	"version":          "prints the version of the local executable",
+	"config check":        "reads a site file",
+	"backup drill":        "reads the backup key",
+	"backup extract":      "writes files",
+	"backup keygen":       "writes the backup key",
+	"restore":             "reads the backup key",
+	"site export":         "writes a file for another system",
+	"site commission":     "writes the report",
+	"site support-bundle": "writes the bundle",
+	"completion":          "writes a script for the caller's shell",
+	"config apply":        "reads a site file",
+	"config edit":         "runs an editor",
+	"doctor":              "inspects the machine that it runs on, also without a daemon",
+	"history verify":      "reads exported records and a CA file",
+	"gateway":             "is a child process of the daemon",
+	"man":                 "writes files",
+	"guest add":           "reads a definition file",
+	"guest edit":          "runs an editor or reads a file",
+	"guest import":        "reads a libvirt file",
+	"image add":           "reads an image file",
+	"pki log-receiver":    "needs the CA's key",
+	"pki revocations":     "serves `history verify`, which needs files",
+	"pki host":            "needs the CA's key",
+	"pki init":            "writes the CA's key",
+	"pki operator":        "needs the CA's key",
+	"pki pair":            "writes keys",
+	"pki password":        "reads a password from the caller's terminal",
+	"pki issue":           "writes files",
+	"user add":            "reads a password from the caller's terminal",
+	"user passwd":         "reads a password from the caller's terminal",
+	"user login":          "stores a key on the caller's machine",
+	"user logout":         "deletes a key on the caller's machine",
+	"pki renew-relay":     "needs the CA's key",
+	"pki sign":            "needs the CA's key",
+	"join":                "writes this host's keys and host file, before it has a daemon",
+	"site create":         "writes the CA and the host file, before the host has a daemon",
+	"relay":               "is a process of its own, without a daemon",
+	"relay rules":         "reads the socket of a local relay",
+	"relay status":        "reads the socket of a local relay",
+	"run":                 "is the daemon",
+	"guest screen":        "listens on a local port for a VNC viewer",
+	"setup":               "reads a site file and writes the local host file",
+	"site update":         "reads a bundle, and reaches each host with the caller's certificate",
+	"version":             "prints the version of the local executable",
 }
 
 // paths returns the commands below c, such as "guest add". It omits commands that only group subcommands.
@@ -84,10 +84,12 @@ func TestConsoleLacksOnlyLocalCommands(t *testing.T) {
 	}
 }
 
-func TestEveryCommandHasAGroupInHelp(t *testing.T) {
+func TestHelpListsEveryTopLevelCommand(t *testing.T) {
+	var help strings.Builder
+	Program{Out: &help, Err: &help}.Main(t.Context(), []string{"help"})
 	for _, c := range commandLineTree().Commands() {
-		if c.GroupID == "" {
-			t.Errorf("command %s has no group", c.Name())
+		if !c.Hidden && !strings.Contains(help.String(), "\n  "+c.Name()+" ") {
+			t.Errorf("help lacks the command %s: add it to a group", c.Name())
 		}
 	}
 }

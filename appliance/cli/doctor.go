@@ -22,7 +22,7 @@ func (p Program) doctorCommand(v *localCommands, t *target) *cobra.Command {
 certificates and disks. It changes nothing, so you can run it before the first start or at any
 later time. Run it as root on each host. Without --host it identifies the machine by its
 certificate, its addresses or its name. With --all, the daemons check every host, which also works
-for appliances. After "bumpless login" on a laptop, --all is the default.
+for appliances. After "bumpless user login" on a laptop, --all is the default.
 
 Exit status: 0 all is fine; 1 a critical problem can stop a guest; 4 there are warnings, or
 something could not be checked.`,

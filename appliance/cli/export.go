@@ -16,7 +16,7 @@ import (
 	"bumpless/appliance/frontend/snmp"
 )
 
-// export is a file that `bumpless export` prints for another system.
+// export is a file that `bumpless site export` prints for another system.
 type export struct {
 	kind, summary string
 	// content returns the file. It uses the target only if the file depends on the site.
@@ -59,14 +59,14 @@ func (p Program) exportCommand(v *localCommands, t *target) *cobra.Command {
 		ValidArgs: kinds,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || !slices.Contains(kinds, args[0]) {
-				return commands.Misuse("export: pass one of %s", strings.Join(kinds, ", "))
+				return commands.Misuse("site export: pass one of %s", strings.Join(kinds, ", "))
 			}
 			text, err := exports[slices.Index(kinds, args[0])].content(t)
 			if err != nil {
 				return err
 			}
 			if v.JSON {
-				return v.Answer("export", "text", text, nil)
+				return v.Answer("site", "text", text, nil)
 			}
 			_, err = io.WriteString(p.Out, text) // the Screen would replace tabs
 			return err

@@ -13,7 +13,7 @@ import (
 func TestExportPrintsTheFileUnchanged(t *testing.T) {
 	run := func(args ...string) (string, int) {
 		var out bytes.Buffer
-		status := Program{Out: &out, Err: &out}.Main(t.Context(), append([]string{"export"}, args...))
+		status := Program{Out: &out, Err: &out}.Main(t.Context(), append([]string{"site", "export"}, args...))
 		return out.String(), status
 	}
 	if out, status := run("openapi"); status != commands.Done || out != openapi.Description {

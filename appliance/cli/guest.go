@@ -140,8 +140,8 @@ func (v *localCommands) editGuestCommand() *cobra.Command {
 		Short:             "change a guest's definition, in your editor or from a file",
 		Args:              commands.AtMost("GUEST", "FILE"),
 		ValidArgsFunction: v.Complete(commands.GuestNames),
-		Long: "Changes to memory, disks and ports take effect at the guest's next start (`bumpless " +
-			"restart`).\nOther changes take effect immediately. The editor is $VISUAL, $EDITOR or vi.",
+		Long: "Changes to memory, disks and ports take effect at the guest's next start " +
+			"(`bumpless guest restart`).\nOther changes take effect immediately. The editor is $VISUAL, $EDITOR or vi.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := v.RequireArgs(c, args, commands.AGuest); err != nil {
 				return err

@@ -88,7 +88,7 @@ func TestGuestCommands(t *testing.T) {
 		{"export", "", "guest export main1", `definition`, "name: main1", commands.Done},
 		{"remove", "", "guest remove main1 --dry-run", `guest/remove {"guest":"main1","dry_run":true`, "",
 			commands.Done},
-		{"recent console output", "", "console main1 --no-follow", `"no_follow":true`, "login: ", commands.Done},
+		{"recent console output", "", "guest console main1 --no-follow", `"no_follow":true`, "login: ", commands.Done},
 	} {
 		f := &apitest.Daemon{}
 		out, status := guestLine(t, f, c.in, strings.Fields(c.line)...)

@@ -12,14 +12,14 @@ import (
 func TestHealthRejectsEmptyRoot(t *testing.T) {
 	var out strings.Builder
 	p := Program{Out: &out, Err: &out}
-	status := p.Main(t.Context(), []string{"health", "--root", t.TempDir()})
+	status := p.Main(t.Context(), []string{"host", "show", "--root", t.TempDir()})
 	if status != commands.Misused ||
 		!strings.Contains(out.String(), "none of sys, proc and dev") {
-		t.Errorf("health --root of an empty folder = status %d, %s; want it to name the missing folders", status, &out)
+		t.Errorf("host show --root of an empty folder = status %d, %s; want it to name the missing folders", status, &out)
 	}
 }
 
-// `health --root` needs no daemon and no configuration, and does not read this machine.
+// `host show --root` needs no daemon and no configuration, and does not read this machine.
 func TestHealthReadsRootFolder(t *testing.T) {
 	root := t.TempDir()
 	page := make([]byte, 512)
@@ -32,8 +32,8 @@ func TestHealthReadsRootFolder(t *testing.T) {
 	}
 	var out strings.Builder
 	p := Program{Out: &out, Err: &out}
-	status := p.Main(t.Context(), []string{"health", "--root", root})
+	status := p.Main(t.Context(), []string{"host", "show", "--root", root})
 	if status != commands.Failed || !strings.Contains(out.String(), "failing   nvme0: the disk is read-only") {
-		t.Errorf("health --root = status %d, %s; want the disk's damage", status, &out)
+		t.Errorf("host show --root = status %d, %s; want the disk's damage", status, &out)
 	}
 }

@@ -43,5 +43,5 @@ func (Program) runCommand(*target) *cobra.Command                    { return on
 func (Program) gatewayCommand() *cobra.Command                       { return onlyOnLinux("gateway") }
 
 func (Program) siteCommands(*localCommands, *target) []*cobra.Command {
-	return []*cobra.Command{onlyOnLinux("site"), onlyOnLinux("join")}
+	return []*cobra.Command{commands.Under("site", onlyOnLinux("create")), onlyOnLinux("join")}
 }

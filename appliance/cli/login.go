@@ -21,7 +21,7 @@ import (
 	"bumpless/appliance/pki"
 )
 
-// loginFlags are the answers to the questions of `bumpless login`.
+// loginFlags are the answers to the questions of `bumpless user login`.
 type loginFlags struct {
 	user, passwordFile, fingerprint string
 	yes                             bool
@@ -43,7 +43,7 @@ func (p Program) loginCommand(v *localCommands, t *target) *cobra.Command {
 			if len(args) == 0 {
 				last, err := folder.Load(cmp.Or(t.profileName(), folder.Current()))
 				if err != nil {
-					return commands.Misuse("login: HOST is missing; pass the address of a server")
+					return commands.Misuse("user login: HOST is missing; pass the address of a server")
 				}
 				own, _ := last.Certificate() // Load has checked it
 				args, f.user = []string{last.Address}, cmp.Or(f.user, own.Leaf.Subject.CommonName)
@@ -54,7 +54,7 @@ func (p Program) loginCommand(v *localCommands, t *target) *cobra.Command {
 			}
 			own, _ := profile.Certificate() // LogIn has checked it
 			name, role := own.Leaf.Subject.CommonName, pki.RoleOf(own.Leaf)
-			return v.Answer("login", "login", map[string]string{"site": profile.Site, "name": name, "role": role}, func() {
+			return v.Answer("user", "login", map[string]string{"site": profile.Site, "name": name, "role": role}, func() {
 				v.Screen.Printf("logged in at the site %s as %s (%s)\n", profile.Site, name, role)
 			})
 		},
@@ -79,7 +79,7 @@ func (p Program) logIn(ctx context.Context, folder login.Folder, address string,
 	}
 	c := api.Credentials{Name: f.user}
 	if c.Name == "" && ask == nil {
-		return nil, commands.Misuse("login: pass --user NAME")
+		return nil, commands.Misuse("user login: pass --user NAME")
 	} else if c.Name == "" {
 		if c.Name, err = ask(ctx, "User: "); err != nil {
 			return nil, err
@@ -145,12 +145,12 @@ func (v *localCommands) logoutCommand(t *target) *cobra.Command {
 			}
 			site := cmp.Or(t.profileName(), folder.Current())
 			if site == "" {
-				return commands.Misuse("logout: there is no current site; pass --profile with one of %v", folder.Sites())
+				return commands.Misuse("user logout: there is no current site; pass --profile with one of %v", folder.Sites())
 			}
 			if err := folder.Remove(site); err != nil {
 				return err
 			}
-			return v.Answer("logout", "login", map[string]string{"site": site}, func() {
+			return v.Answer("user", "login", map[string]string{"site": site}, func() {
 				v.Screen.Printf("logged out of the site %s\n", site)
 			})
 		},

@@ -55,6 +55,7 @@ func (p Program) Main(ctx context.Context, args []string) int {
 		Screen:  screenOn(p.Out),
 		Prefix:  "bumpless ",
 		Open:    t.open,
+		Role:    t.role,
 		Machine: true,
 		In:      p.In,
 	}}
@@ -78,36 +79,34 @@ func screenOn(w io.Writer) *output.Screen {
 
 // commands returns the commands that need local files or processes, which the serial console cannot offer.
 func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
-	history := &cobra.Command{Use: "history"}
-	history.AddCommand(v.verifyCommand(t))
-	conf := &cobra.Command{Use: "config"}
-	conf.AddCommand(v.applyConfigCommand(t), v.editConfigCommand())
-	return slices.Concat(
-		commands.Maintain.Of(p.updateCommand(v, t)),
-		commands.Guests.Of(v.guestCommand(t), v.imageCommand(), v.screenCommand()),
-		commands.Prove.Of(history, v.commissionCommand(t), p.doctorCommand(v, t), p.supportCommand(v, t)),
-		commands.Backups.Of(v.backupCommand(t), v.restoreCommand(t)),
-		commands.SetUp.Of(p.siteCommands(v, t)...),
-		commands.SetUp.Of(conf, p.setupCommand(v, t), p.checkCommand(v, t), p.pkiCommand(v, t), p.runCommand(t)),
-		commands.SetUp.Of(p.loginCommand(v, t), v.logoutCommand(t), p.userCommand(v, t)),
-		commands.Tools.Of(p.relayCommand(v, t), p.exportCommand(v, t), p.versionCommand(v),
-			p.completionCommand(), p.manCommand(), p.gatewayCommand()),
+	return append(p.siteCommands(v, t),
+		v.guestCommand(t),
+		commands.Under("guest", v.screenCommand()),
+		commands.Under("history", v.verifyCommand(t)),
+		p.doctorCommand(v, t),
+		v.backupCommand(t), v.restoreCommand(t), v.imageCommand(),
+		commands.Under("config", v.applyConfigCommand(t), v.editConfigCommand(), p.checkCommand(v, t)),
+		commands.Under("site", p.updateCommand(v, t), v.commissionCommand(t), p.supportCommand(v, t),
+			p.exportCommand(v, t)),
+		p.setupCommand(v, t), p.pkiCommand(v, t),
+		p.userCommand(v, t),
+		commands.Under("user", p.loginCommand(v, t), v.logoutCommand(t)),
+		p.relayCommand(v, t), p.runCommand(t), p.versionCommand(v), p.completionCommand(), p.manCommand(),
+		p.gatewayCommand(),
 	)
 }
 
 func (p Program) checkCommand(v *localCommands, t *target) *cobra.Command {
 	return &cobra.Command{
-		Use:   "check",
-		Short: "validate a site file and print the failover delay",
-		Args: func(_ *cobra.Command, args []string) error {
+		Use:   "check [FILE]",
+		Short: "validate a site file without a daemon, and show how the failover delay is calculated",
+		Args:  commands.AtMost("FILE"),
+		Long: "The default is the site's present configuration. `bumpless doctor` checks whether a machine has the\n" +
+			"devices and files that the configuration names.",
+		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return commands.Misuse("check takes no argument: run `bumpless check --site %s`", args[0])
+				t.site = args[0]
 			}
-			return nil
-		},
-		Long: "It reads only the file. `bumpless doctor` checks whether this machine has the devices and files\n" +
-			"that the configuration names.",
-		RunE: func(*cobra.Command, []string) error {
 			site, err := t.load()
 			if err != nil {
 				return err
@@ -129,7 +128,7 @@ func (p Program) checkCommand(v *localCommands, t *target) *cobra.Command {
 				"failover_delay":   period,
 				"failover_delay_s": p.FailoverDelayS(site),
 			}
-			return v.Answer("check", "check", checked, func() {
+			return v.Answer("config", "check", checked, func() {
 				v.Screen.Printf("%s: site %s, %s, %s\n%s\n", t.source(), site.Site, api.Count(len(site.Hosts), "host"),
 					api.Count(len(site.Guests), "guest"), period)
 				for _, w := range notes {

@@ -119,10 +119,10 @@ func TestFlagsSelectDaemon(t *testing.T) {
 	i := install(t)
 	const tlsOK = "--host host-a --cert $D/pki/eva.crt"
 	for _, c := range []struct{ line, want string }{
-		{"drain host-a --no-wait --socket $D/api.sock", "drain ENGINEER"},
-		{"drain host-a --no-wait --site $D/site.yaml", "drain ENGINEER"},
-		{"drain host-a --no-wait --site $D/site.yaml " + tlsOK, "drain OPERATOR"},
-		{"drain host-a --no-wait --site $D/site.yaml --key $D/pki/eva.key --ca $D/pki/ca.crt " + tlsOK,
+		{"host drain host-a --no-wait --socket $D/api.sock", "drain ENGINEER"},
+		{"host drain host-a --no-wait --site $D/site.yaml", "drain ENGINEER"},
+		{"host drain host-a --no-wait --site $D/site.yaml " + tlsOK, "drain OPERATOR"},
+		{"host drain host-a --no-wait --site $D/site.yaml --key $D/pki/eva.key --ca $D/pki/ca.crt " + tlsOK,
 			"drain OPERATOR"},
 	} {
 		i.fake.Asked = nil
@@ -131,7 +131,7 @@ func TestFlagsSelectDaemon(t *testing.T) {
 		}
 	}
 	t.Setenv("BUMPLESS_SITE", i.site)
-	if out, errs, status := i.enter("guests"); status != commands.Done || !strings.Contains(out, "main1") {
+	if out, errs, status := i.enter("guest list"); status != commands.Done || !strings.Contains(out, "main1") {
 		t.Errorf("guests with BUMPLESS_SITE = %d %q %q; want the guests", status, out, errs)
 	}
 }
@@ -146,8 +146,8 @@ func TestConnectionErrorsGiveRemedy(t *testing.T) {
 		{"status --site $D/none.yaml", "none.yaml: no such file", commands.Failed},
 		{"status --site $D/site.yaml --host host-x --cert $D/pki/eva.crt", `no host "host-x"`, commands.Misused},
 		{"status --site $D/site.yaml --host host-a", "pass --cert FILE", commands.Misused},
-		{"drain host-a --site $D/site.yaml --cert $D/pki/vic.crt", "--cert needs --host", commands.Misused},
-		{"drain host-a --socket $D/api.sock --cert $D/pki/vic.crt", "--cert needs --host", commands.Misused},
+		{"host drain host-a --site $D/site.yaml --cert $D/pki/vic.crt", "--cert needs --host", commands.Misused},
+		{"host drain host-a --socket $D/api.sock --cert $D/pki/vic.crt", "--cert needs --host", commands.Misused},
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt", "none.crt", commands.Failed},
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/none.crt",
 			"load the certificate $D/pki/none.crt and its key", commands.Failed},
@@ -167,7 +167,7 @@ func TestConnectionErrorsGiveRemedy(t *testing.T) {
 		{"status --site $D/site.yaml --host host-a --cert $D/pki/eva.crt --ca $D/other/ca.crt",
 			"host-a's certificate is not signed by $D/other/ca.crt: check that --ca names this site's CA\n",
 			commands.Failed},
-		{"drain host-a --site $D/site.yaml --host host-a --cert $D/pki/vic.crt",
+		{"host drain host-a --site $D/site.yaml --host host-a --cert $D/pki/vic.crt",
 			"vic has the role VIEWER; host/drain needs one of [OPERATOR ENGINEER]", commands.Refused},
 	} {
 		want := strings.ReplaceAll(c.want, "$D", i.dir)
@@ -243,13 +243,14 @@ func TestBlockedReadIsInterruptible(t *testing.T) {
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"status", "check", "doctor"} {
+	for _, name := range []string{"status", "config check", "doctor"} {
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		interrupted, stop := context.WithCancel(context.Background())
 		context.AfterFunc(ctx, stop)
 		var out, errs bytes.Buffer
 		status := make(chan int, 1)
-		go func() { status <- Program{Out: &out, Err: &errs}.Main(interrupted, []string{name, "--site", fifo}) }()
+		args := append(strings.Fields(name), "--site", fifo)
+		go func() { status <- Program{Out: &out, Err: &errs}.Main(interrupted, args) }()
 		select {
 		case got := <-status:
 			if got != commands.Failed || errs.String() != "interrupted\n" {
@@ -307,21 +308,21 @@ func TestGatewayExitStatusIsKept(t *testing.T) {
 
 func TestCheckPrintsDelayOrError(t *testing.T) {
 	i := install(t)
-	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done ||
+	if out, errs, status := i.enter("config check --site $D/site.yaml"); status != commands.Done ||
 		!strings.Contains(out, "failover delay 10s") {
 		t.Errorf("check = %d %q %q; want the failover delay", status, out, errs)
 	}
-	if out, _, _ := i.enter("check --json --site $D/site.yaml"); !strings.Contains(out, `"failover_delay_s":10.01`) {
-		t.Errorf("check --json = %q; want the failover delay as a number", out)
+	if out, _, _ := i.enter("config check --json --site $D/site.yaml"); !strings.Contains(out, `"failover_delay_s":10.01`) {
+		t.Errorf("config check --json = %q; want the failover delay as a number", out)
 	}
 	i.write("version: 1\n" +
 		"site: north\ntiming: {reset_time_ms: 6000}\nhosts: [{name: a, role: witness, lan_a: 127.0.0.1}]\n")
-	if _, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Failed ||
+	if _, errs, status := i.enter("config check --site $D/site.yaml"); status != commands.Failed ||
 		!strings.Contains(errs, "reset time is too long") {
 		t.Errorf("check of bad timing = %d %q; want the inequality", status, errs)
 	}
 	i.write("version: 1\nsite: north\nlocation: here\n")
-	if out, _, status := i.enter("check --json --site $D/site.yaml"); status != commands.Failed ||
+	if out, _, status := i.enter("config check --json --site $D/site.yaml"); status != commands.Failed ||
 		!strings.Contains(out, `site.yaml:3:1`) {
 		t.Errorf("check of an unknown field = %d %q; want its line and column", status, out)
 	}
@@ -339,7 +340,7 @@ guests: [{name: x, memory_mib: 100, mac: "52:54:00:00:00:02", budget_ms: 100, hy
 `)
 	const want = "note: host b is the only server with hypervisor: xen, " +
 		"so no other server can take x when it is drained or fails;"
-	if out, errs, status := i.enter("check --site $D/site.yaml"); status != commands.Done ||
+	if out, errs, status := i.enter("config check --site $D/site.yaml"); status != commands.Done ||
 		!strings.Contains(out, want) {
 		t.Errorf("check = %d %q %q; want %q", status, out, errs, want)
 	}

@@ -38,7 +38,7 @@ func (p Program) supportCommand(v *localCommands, t *target) *cobra.Command {
 				return err
 			}
 			saved := map[string]any{"file": path, "bytes": size, "problems": problems}
-			return v.Answer("support-bundle", "bundle", saved, func() {
+			return v.Answer("site", "bundle", saved, func() {
 				for _, problem := range problems {
 					v.Screen.Printf("note: %s\n", problem)
 				}
@@ -101,7 +101,7 @@ func (t *target) onHost() bool { return !t.remote() }
 func saveBundle(ctx context.Context, b support.Bundle, path string) (problems []string, size int64, err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), ".bumpless-support")
 	if err != nil {
-		return nil, 0, commands.Misuse("support-bundle: %v", err)
+		return nil, 0, commands.Misuse("site support-bundle: %v", err)
 	}
 	defer os.Remove(f.Name())
 	problems, err = b.Write(ctx, f)

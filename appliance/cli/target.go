@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -18,6 +19,7 @@ import (
 	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
 	"bumpless/appliance/login"
+	"bumpless/appliance/pki"
 	"bumpless/migrate/link"
 )
 
@@ -123,7 +125,7 @@ func (t *target) open() (api.Conn, error) {
 	}
 	local, err := t.local()
 	if errors.Is(err, fs.ErrNotExist) && t.sitePath() == "" {
-		return nil, fmt.Errorf("%w; on a laptop, run `bumpless login HOST`", err)
+		return nil, fmt.Errorf("%w; on a laptop, run `bumpless user login HOST`", err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -182,7 +184,7 @@ func (t *target) at(host string) (api.Conn, error) {
 		return connect(t.loggedIn, host), nil
 	}
 	if t.cert == "" {
-		return nil, commands.Misuse("host %s needs your certificate: run `bumpless login HOST`, or pass "+
+		return nil, commands.Misuse("host %s needs your certificate: run `bumpless user login HOST`, or pass "+
 			"--cert FILE (`bumpless pki operator` creates one)", h.Name)
 	}
 	if strings.HasSuffix(t.cert, ".key") {
@@ -191,7 +193,7 @@ func (t *target) at(host string) (api.Conn, error) {
 	}
 	files := link.Files{
 		Cert: t.cert,
-		Key:  cmp.Or(t.key, strings.TrimSuffix(t.cert, ".crt")+".key"),
+		Key:  t.keyFile(),
 		CA:   cmp.Or(t.ca, site.PKIDir+"/ca.crt"),
 	}
 	tlsConfig, err := terminal.Interruptible(t.ctx, files.Load)
@@ -221,3 +223,21 @@ func peerNames(site config.Local) (list []string) {
 	}
 	return list
 }
+
+// role returns the role in the user's certificate or login, or "" if there is none. open reports any error.
+func (t *target) role() string {
+	var own tls.Certificate
+	if p, _ := t.profile(); p != nil {
+		own, _ = p.Certificate()
+	} else if t.cert != "" {
+		own, _ = terminal.Interruptible(t.ctx, func() (tls.Certificate, error) {
+			return tls.LoadX509KeyPair(t.cert, t.keyFile())
+		})
+	}
+	if own.Leaf == nil {
+		return ""
+	}
+	return pki.RoleOf(own.Leaf)
+}
+
+func (t *target) keyFile() string { return cmp.Or(t.key, strings.TrimSuffix(t.cert, ".crt")+".key") }

@@ -12,14 +12,15 @@ import (
 )
 
 func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
-	var status, dryRun, again, force, downgrade bool
+	var dryRun, again, force, downgrade bool
 	c := &cobra.Command{
 		Use:   "update [BUNDLE]",
 		Short: "update the site's appliances to a new version, one host at a time",
 		Args:  commands.AtMost("BUNDLE"),
 		Long: "Each host is drained, updated, rebooted and returned to service before the next host starts.\n" +
 			"Guests keep running. The update stops at the first unexpected condition; run the same command\n" +
-			"again to continue. It needs --cert with the role ENGINEER, because it both drains and installs.",
+			"again to continue. It needs the role ENGINEER, because it both drains and installs.\n" +
+			"Without BUNDLE, it shows the versions on each host.",
 		RunE: func(c *cobra.Command, args []string) error {
 			run, err := t.update(v, args, again)
 			if err != nil {
@@ -27,15 +28,15 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 			}
 			run.Force, run.Downgrade = force, downgrade
 			site := run.Survey(c.Context())
-			if status || len(args) == 0 {
-				return v.Answer("update", "hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
+			if len(args) == 0 {
+				return v.Answer("site", "hosts", site.Hosts, func() { PrintVersions(v.Screen, site) })
 			}
 			if dryRun {
 				if err := run.CheckPartners(c.Context(), site); err != nil {
 					return err
 				}
 				step := update.Next(site)
-				return v.Answer("update", "step", step, func() {
+				return v.Answer("site", "step", step, func() {
 					PrintVersions(v.Screen, site)
 					v.Screen.Printf("next: %s\n", step)
 				})
@@ -43,12 +44,11 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 			if err := run.All(c.Context()); err != nil {
 				return err
 			}
-			return v.Answer("update", "updated", run.Version, func() {
+			return v.Answer("site", "updated", run.Version, func() {
 				v.Screen.Printf("every host runs version %s\n", run.Version)
 			})
 		},
 	}
-	c.Flags().BoolVar(&status, "status", false, "show the versions on each host, and change nothing")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the next step, but change nothing")
 	c.Flags().BoolVar(&force, "force", false,
 		"update even if a guest's partner is not able to trip, which is recorded, or if a replica keeps failing")
@@ -71,7 +71,7 @@ func (t *target) update(v *localCommands, args []string, again bool) (*update.Ru
 		StepTimeout: update.DefaultStepTimeout,
 		OnStep: func(step update.Step) {
 			// the final result reports the outcome
-			_ = v.Answer("update", "step", step, func() { v.Screen.Printf("%s\n", step) })
+			_ = v.Answer("site", "step", step, func() { v.Screen.Printf("%s\n", step) })
 		},
 	}
 	for _, h := range site.Hosts {

@@ -111,7 +111,7 @@ func (p Program) changePassword(
 	}
 	if r.User == self && !r.DryRun {
 		if err := connect(profile, "").LogIn(ctx, api.Credentials{Name: self, Password: r.Password}); err != nil {
-			accepted.Text += fmt.Sprintf("; run `bumpless login`, because your login was not renewed: %v", err)
+			accepted.Text += fmt.Sprintf("; run `bumpless user login`, because your login was not renewed: %v", err)
 		} else {
 			accepted.Text += "; this machine is logged in again"
 		}

@@ -1,4 +1,4 @@
-// Package commission has the steps of `bumpless commission`:
+// Package commission has the steps of `bumpless site commission`:
 //
 //	wait     until the guests have booted and the replicas are in sync
 //	doctor   check all hosts; after a critical finding, no fault is injected

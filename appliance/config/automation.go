@@ -5,7 +5,7 @@ import (
 )
 
 // Automation sets what the leader does automatically in each situation. The modes are off (do nothing),
-// advise (show the suggestion in `bumpless advise` and let an operator decide) and act (carry it out).
+// advise (show the suggestion in `bumpless balance --dry-run` and let an operator decide) and act (carry it out).
 type Automation struct {
 	// Evacuate sets the response to a host whose hardware is failing: its guests are moved away.
 	// One of off, advise and act. Default act.

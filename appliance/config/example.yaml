@@ -70,7 +70,7 @@ guests:
     redundancy_group: bay-1
     preferred_host: host-b
 
-automation:                   # off, advise (`bumpless advise` shows it) or act
+automation:                   # off, advise (`bumpless balance --dry-run` shows it) or act
   evacuate: act               # move guests off a host whose hardware is failing
   restore: act                # move them back when the host has been healthy for restore_after_s
   restore_after_s: 600

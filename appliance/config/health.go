@@ -17,7 +17,7 @@ type Health struct {
 	HealthyAfterS int `yaml:"healthy_after_s"`
 	// Thresholds overrides the built-in thresholds of health rules. Default none.
 	Thresholds []Threshold `yaml:"thresholds"`
-	// Accepted lists the findings that operators tolerate, at most 256. `bumpless health accept` adds them. Default
+	// Accepted lists the findings that operators tolerate, at most 256. `bumpless host accept` adds them. Default
 	// none.
 	Accepted []AcceptedFinding `yaml:"accepted"`
 }
@@ -26,7 +26,7 @@ type Health struct {
 type AcceptedFinding struct {
 	// Host is the name of the host. Required.
 	Host string `yaml:"host"`
-	// Component is the component's name, as `bumpless health` shows it. Required.
+	// Component is the component's name, as `bumpless host show` shows it. Required.
 	Component string `yaml:"component"`
 	// Rule is the name of the health rule. Default none, for a sensor source that cannot be read.
 	Rule string `yaml:"rule"`
@@ -80,7 +80,7 @@ func (c *checker) health(h Health) {
 	for i, a := range h.Accepted {
 		at := fmt.Sprintf("$.health.accepted[%d]", i)
 		c.must(a.Host != "", at+".host", "missing: want the name of a host")
-		c.must(a.Component != "", at+".component", "missing: want a component that `bumpless health` shows")
+		c.must(a.Component != "", at+".component", "missing: want a component that `bumpless host show` shows")
 		c.must(a.Rule == "" || slices.Contains(health.Names(), a.Rule), at+".rule",
 			"%.60q, want one of %v", a.Rule, health.Names())
 		c.must(slices.Contains(health.States[1:], health.State(a.State)), at+".state",

@@ -52,7 +52,7 @@ func (s Site) NeedsReboot(old Site, host string) bool {
 // RebootAdvice returns the steps that an operator must take for a host for which NeedsReboot is true.
 func RebootAdvice(host string) string {
 	return fmt.Sprintf("the new watchdog of host %[1]s takes effect at its next boot: "+
-		"run `bumpless drain %[1]s`, then reboot it; "+
+		"run `bumpless host drain %[1]s`, then reboot it; "+
 		"if only its daemon is restarted, the host gets no lease", host)
 }
 

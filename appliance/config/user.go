@@ -22,7 +22,7 @@ type User struct {
 	// Password is the salted password hash that `bumpless pki password` prints. Required.
 	Password string `yaml:"password"`
 	// Signature is the CA's signature of the other fields, which `bumpless user` adds. An account without a valid
-	// signature works at the consoles and the web page, but not for `bumpless login`. Default none.
+	// signature works at the consoles and the web page, but not for `bumpless user login`. Default none.
 	Signature string `yaml:"signature"`
 }
 

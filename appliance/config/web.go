@@ -10,7 +10,7 @@ import (
 // Web configures the web page.
 type Web struct {
 	// Enabled makes each host with a management address serve the web page over HTTPS. Users log in with an account
-	// from users, or with a link from `bumpless web`. Default false.
+	// from users, or with a link from `bumpless site web`. Default false.
 	Enabled bool `yaml:"enabled"`
 	// Port is the TCP port, 0 to 65535. Default 0, which selects port 443.
 	Port int `yaml:"port"`
@@ -21,7 +21,7 @@ type Web struct {
 type ServerCertificate struct {
 	// CertFile is a PEM file with the host's certificate from the utility's own authority, followed by any intermediate
 	// certificates. It must not be the host's certificate from pki_dir. Default none: each host generates a self-signed
-	// certificate, whose fingerprint `bumpless web` prints.
+	// certificate, whose fingerprint `bumpless site web` prints.
 	CertFile string `yaml:"cert_file"`
 	// KeyFile is the PEM file with the private key. Required with cert_file.
 	KeyFile string `yaml:"key_file"`

@@ -30,7 +30,7 @@ func HashOf(f input.File, progress func(bytes int64)) (string, error) {
 		if used, err := vm.InUse(f.Local); err == nil && used {
 			return "", api.Refusef("busy",
 				"%s is in use by a virtual machine: shut the machine down first (for a guest of this site, "+
-					"run `bumpless stop`)", f.Path)
+					"run `bumpless guest stop`)", f.Path)
 		}
 	}
 	hash := sha256.New()

@@ -44,7 +44,7 @@ func AwaitProtection(
 		case <-ctx.Done():
 		}
 		return nil, fmt.Errorf("the guests were added, but are not known to be able to trip: %s; "+
-			"see `bumpless status`, `bumpless streams` and `bumpless console GUEST`", missing)
+			"see `bumpless status`, `bumpless guest show` and `bumpless guest console GUEST`", missing)
 	}
 }
 

@@ -196,7 +196,7 @@ func (c *Conn) replace(ctx context.Context, obtain func(context.Context, *Greeti
 	if err != nil {
 		return err
 	}
-	failed := errors.New("no server has renewed your login: run `bumpless login`")
+	failed := errors.New("no server has renewed your login: run `bumpless user login`")
 	for _, h := range c.hosts() {
 		if h.Witness {
 			break

@@ -43,7 +43,7 @@ const (
 
 var kem, kdf, aead = hpke.DHKEM(ecdh.P256()), hpke.HKDFSHA256(), hpke.AES256GCM()
 
-func info(name string) []byte { return []byte("bumpless login 1 " + name) }
+func info(name string) []byte { return []byte("bumpless user login 1 " + name) }
 
 // offer is the message in the response to api.GetLoginKey.
 type offer struct {

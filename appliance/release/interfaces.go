@@ -12,7 +12,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// exports maps the kinds of `bumpless export` that are the same for every site to their file names.
+// exports maps the kinds of `bumpless site export` that are the same for every site to their file names.
 var exports = map[string]string{
 	"mib":         "BUMPLESS-MIB.txt",
 	"openapi":     "openapi.json",
@@ -27,7 +27,7 @@ func (r *release) interfaces(ctx context.Context) error {
 		return err
 	}
 	for kind, name := range exports {
-		text, err := output(ctx, r.root, nil, program, "export", kind)
+		text, err := output(ctx, r.root, nil, program, "site", "export", kind)
 		if err == nil {
 			err = os.WriteFile(filepath.Join(r.dir, name), text, 0o644)
 		}
@@ -51,7 +51,7 @@ func (r *release) interfaces(ctx context.Context) error {
 	return err
 }
 
-// exampleICD returns the SCL file of the first host of the example site. `bumpless export icd` needs a running site, so
+// exampleICD returns the SCL file of the first host of the example site. `bumpless site export icd` needs a running site, so
 // exampleICD makes the part of the view that decides the model's structure.
 func exampleICD(root, version string) (string, error) {
 	site, err := config.Load(filepath.Join(root, "appliance/config/example.yaml"))

@@ -95,7 +95,7 @@ func (e Evidence) Ability(guest string) Ability {
 	case moving && ownerReports:
 	case instance.Status == agent.Paused:
 		return Ability{Condition: api.ConditionHalted,
-			Reason: "its vCPUs are halted on " + host + "; `bumpless restart " + guest + "` starts it again"}
+			Reason: "its vCPUs are halted on " + host + "; `bumpless guest restart " + guest + "` starts it again"}
 	case instance.Status == agent.Unclear:
 		unproved = "its hypervisor on " + host + " does not answer"
 	case instance.StartError != "":

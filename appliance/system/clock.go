@@ -15,7 +15,7 @@ import (
 	"bumpless/appliance/config"
 )
 
-// Paths of ptp4l's configuration and socket. `bumpless health` queries the socket.
+// Paths of ptp4l's configuration and socket. `bumpless host show` queries the socket.
 const (
 	ptpConfig = "/run/ptp4l.conf"
 	ptpSocket = "/run/ptp4l"

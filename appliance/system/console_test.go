@@ -45,7 +45,7 @@ func TestConsolePassesUserToDaemon(t *testing.T) {
 	port := m.siteConsole(site, config.Host{Name: "host-a"}, config.User{Name: "olga", Role: api.Operator}, nil,
 		consoleGate{})
 	if status := commands.Run(t.Context(), port.Backend, io.Discard,
-		[]string{"drain", "host-a", "--no-wait"}); status != commands.Done {
+		[]string{"host", "drain", "host-a", "--no-wait"}); status != commands.Done {
 		t.Fatalf("drain = status %d; want it done", status)
 	}
 	if got, want := <-callers, (api.Caller{Name: "olga", Role: api.Operator}); got != want {

@@ -25,7 +25,7 @@ func checkIdle(proc string) error {
 		}
 	}
 	if running > 0 {
-		return fmt.Errorf("this host runs %s; `drain` it first", api.Count(running, "guest"))
+		return fmt.Errorf("this host runs %s; `host drain` it first", api.Count(running, "guest"))
 	}
 	return nil
 }

@@ -87,7 +87,7 @@ func Next(s Site) Step {
 		if slices.Contains(h.Versions.Refused, s.Target) && h.Versions.Trial != s.Target {
 			return Step{Stop, h.Name,
 				fmt.Sprintf("%s has rolled version %s back and runs %s: its `log` command shows why; "+
-					"`resume %s` returns it to service", h.Name, s.Target, h.Versions.Running, h.Name)}
+					"`host resume %s` returns it to service", h.Name, s.Target, h.Versions.Running, h.Name)}
 		}
 	}
 	hosts := updateSequence(s)
@@ -95,7 +95,7 @@ func Next(s Site) Step {
 		if h.takenOut(s.Target) {
 			return Step{Stop, h.Name,
 				fmt.Sprintf("%s was taken out of service, and not by this update: "+
-					"run `resume %s`, then run the update again", h.Name, h.Name)}
+					"run `host resume %s`, then run the update again", h.Name, h.Name)}
 		}
 		if h.inProgress(s.Target) {
 			return s.stepFor(h)

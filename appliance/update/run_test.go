@@ -189,7 +189,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// update runs one `bumpless update` command against the world.
+// update runs one `bumpless site update` command against the world.
 func (w *world) update() error { return w.updateOnly("") }
 
 // updateOnly runs an update that may change only the given host, or every host if that is "".

@@ -158,5 +158,5 @@ func (a Capabilities) Version(guest string) (string, error) {
 		return v, nil
 	}
 	return "", fmt.Errorf("the QEMU process of guest %s did not report its version: "+
-		"the guest may not be running there, or QEMU is not responding; check `bumpless guests`", guest)
+		"the guest may not be running there, or QEMU is not responding; check `bumpless guest list`", guest)
 }

@@ -69,10 +69,10 @@ func (s *step) mayStillAsk(host string) bool {
 // can never be confirmed off, so if the new machine is the leader, it must be switched off temporarily as well.
 func (s *step) confirmFormer(host string) string {
 	if host == s.cfg.Self {
-		return fmt.Sprintf("switch off both machines, run `bumpless confirm-off %s` on another host, "+
+		return fmt.Sprintf("switch off both machines, run `bumpless host confirm-off %s` on another host, "+
 			"then switch the new machine on again", host)
 	}
-	return fmt.Sprintf("switch off the previous machine, then run `bumpless confirm-off %s`", host)
+	return fmt.Sprintf("switch off the previous machine, then run `bumpless host confirm-off %s`", host)
 }
 
 // proposeBoots repeats each pending AdmitBoot command until it is applied. Until then no boot of that host gets a

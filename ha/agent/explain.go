@@ -40,7 +40,7 @@ func (a Agent) Explain(now time.Duration, guest string) (plan.Explanation, error
 					Name:  "proof",
 					Value: 1,
 					Reason: "host " + host + " is unreachable, and the guest may still be running there; " + until +
-						" with `bumpless confirm-off " + host + "`",
+						" with `bumpless host confirm-off " + host + "`",
 				})
 				continue
 			}

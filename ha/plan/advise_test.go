@@ -39,7 +39,7 @@ guest scada stays on host a: every server reports heat, so the fault affects the
 host a: ok; 2 guests using 50 % of the guest memory, load 95 %, overloaded
 host b: ok; 1 guest using 25 % of the guest memory
 host c: ok; 0 guests using 0 % of the guest memory, load 20 %
-you could move guest main1 to host c (` + "`bumpless move main1 c`): " +
+you could move guest main1 to host c (` + "`bumpless guest move main1 c`): " +
 				"relieve: host a has been at 95 % load for minutes, and host c is at 20 % " +
 				"(c costs 5; b: its partner main2 of group protection runs there; w: a witness runs no guests); " +
 				"a move causes a blackout of at most 300 ms; none was measured yet"},

@@ -25,7 +25,7 @@ type Mode string
 
 const (
 	Off    Mode = "off"
-	Advise Mode = "advise" // `bumpless advise` shows the proposal, and an operator decides
+	Advise Mode = "advise" // `bumpless balance --dry-run` shows the proposal, and an operator decides
 	Act    Mode = "act"
 )
 

@@ -59,7 +59,7 @@ func (p pair) blocked(rules []rule) bool {
 // guestRules block a guest regardless of the destination. They do not use pair.h.
 var guestRules = []rule{
 	{"not-running", func(p pair) bool { return !p.g.WantRunning }, func(p pair) Reason {
-		return Reason{Text: "a user has stopped it", Help: "run `bumpless start " + p.g.Name + "`"}
+		return Reason{Text: "a user has stopped it", Help: "run `bumpless guest start " + p.g.Name + "`"}
 	}},
 	{"moving", func(p pair) bool { return p.moving[p.g.Name] != nil }, func(p pair) Reason {
 		m := p.moving[p.g.Name]
@@ -73,7 +73,7 @@ var guestRules = []rule{
 	}, func(p pair) Reason {
 		return Reason{
 			Text:      "its location is not settled: an instance may exist on " + strings.Join(p.g.On, " and "),
-			Help:      "see `bumpless explain " + p.g.Name + "`",
+			Help:      "see `bumpless guest show " + p.g.Name + "`",
 			Transient: true,
 		}
 	}},
@@ -87,12 +87,12 @@ var guestRules = []rule{
 	{"partner-down", func(p pair) bool { return p.runs() && p.stoppedPartner() != nil }, func(p pair) Reason {
 		o := p.stoppedPartner()
 		return Reason{Text: fmt.Sprintf("its partner %s in group %s does not run", o.Name, p.g.Group),
-			Help: fmt.Sprintf("see `bumpless explain %s`; an ENGINEER may pass --force", o.Name)}
+			Help: fmt.Sprintf("see `bumpless guest show %s`; an ENGINEER may pass --force", o.Name)}
 	}},
 	{"host-device", func(p pair) bool { return p.runs() && p.g.Tied }, func(p pair) Reason {
 		return Reason{
 			Text: "it uses a device of host " + p.g.Owner + ", so it cannot move while it runs",
-			Help: fmt.Sprintf("run `bumpless stop %s`, then `bumpless start %s` once that host is out of service",
+			Help: fmt.Sprintf("run `bumpless guest stop %s`, then `bumpless guest start %s` once that host is out of service",
 				p.g.Name, p.g.Name),
 		}
 	}},
@@ -113,7 +113,7 @@ var guestRules = []rule{
 	{"cancelled", pair.cancelled, func(p pair) Reason {
 		return Reason{
 			Text:        p.last().Why,
-			Help:        "repeat the drain, or move the guest with `bumpless move`",
+			Help:        "repeat the drain, or move the guest with `bumpless guest move`",
 			Overridable: true,
 		}
 	}},
@@ -157,12 +157,12 @@ var hostRules = []rule{
 	{"disk-elsewhere", pair.replicaDiffers, func(p pair) Reason {
 		return Reason{
 			Text:        p.g.ReplicaFlaw,
-			Help:        fmt.Sprintf("if the replica is sound, run `bumpless move %s %s --force`", p.g.Name, p.h.Name),
+			Help:        fmt.Sprintf("if the replica is sound, run `bumpless guest move %s %s --force`", p.g.Name, p.h.Name),
 			Overridable: true,
 		}
 	}},
 	{"not-in-service", func(p pair) bool { return p.h.Service != InService }, func(p pair) Reason {
-		help := "run `bumpless resume " + p.h.Name + "`"
+		help := "run `bumpless host resume " + p.h.Name + "`"
 		if p.h.Service == Removed {
 			help = "run `bumpless host add " + p.h.Name + "`"
 		}
@@ -194,7 +194,7 @@ var hostRules = []rule{
 	{"unhealthy", func(p pair) bool { return p.runs() && p.h.Health.State == Failing }, func(p pair) Reason {
 		return Reason{
 			Text: p.h.Health.String(),
-			Help: fmt.Sprintf("see `bumpless health %s`; to move the guest anyway, run `bumpless move %s %s`",
+			Help: fmt.Sprintf("see `bumpless host show %s`; to move the guest anyway, run `bumpless guest move %s %s`",
 				p.h.Name, p.g.Name, p.h.Name),
 			Overridable: true,
 		}

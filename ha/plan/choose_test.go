@@ -147,7 +147,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// The cost terms that `bumpless explain` shows for a host must add up to the total that it shows.
+// The cost terms that `bumpless guest show` shows for a host must add up to the total that it shows.
 func TestEveryCostIsTheSumOfItsTerms(t *testing.T) {
 	g := Guest{Name: "g", MemoryMiB: 1024, Preferred: "b"}
 	e := Choose(factsOf(g, []spot{ok("a", guests(3), memory(8192, 4096), left(2)), ok("b", away), ok("c", health(OK)),

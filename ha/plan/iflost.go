@@ -147,7 +147,7 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 		return Fate{Guest: g.Name, Verdict: StaysDown, Gap: gap, Reason: reason}
 	}
 	g.Owner, g.On = "", nil
-	confirm := "`bumpless confirm-off " + lost.Name + "`"
+	confirm := "`bumpless host confirm-off " + lost.Name + "`"
 	if g.Unproved && g.Failover != Auto {
 		g.ReplicaHost = g.StaleReplicaHost
 		confirm += " and `bumpless guest use-replica " + g.Name + "`"

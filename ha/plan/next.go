@@ -134,7 +134,7 @@ func (s *site) emptyHost(h *place) []Proposal {
 	}
 	for _, g := range s.leavingOrder(h.Name) {
 		if (pair{s, g, h}).blocked(guestRules) {
-			continue // try the next guest; `bumpless explain` shows why this guest is blocked
+			continue // try the next guest; `bumpless guest show` shows why this guest is blocked
 		}
 		to := s.best(g)
 		if to == nil || h.copying >= maxCopying && to.Name != g.StandbyHost {

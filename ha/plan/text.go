@@ -78,7 +78,7 @@ func (p Proposal) text() string {
 	case p.From == "":
 		return fmt.Sprintf("%s%s guest %s on host %s: %s", who, verbs[0], p.Guest, p.To, p.Reason)
 	case p.Mode == Advise:
-		return fmt.Sprintf("%s%s guest %s to host %s (`bumpless move %s %s`): %s",
+		return fmt.Sprintf("%s%s guest %s to host %s (`bumpless guest move %s %s`): %s",
 			who, verbs[1], p.Guest, p.To, p.Guest, p.To, p.Reason)
 	}
 	return fmt.Sprintf("%s%s guest %s from host %s to host %s: %s", who, verbs[1], p.Guest, p.From, p.To, p.Reason)

@@ -74,7 +74,7 @@ func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string
 	}
 	if h := state.Hosts[m.Name()]; h.Sleep == plan.Asleep && !h.HasVote() {
 		return "", fmt.Sprintf("host %s is being powered off to save energy; "+
-			"run `bumpless resume %s` to return it to service", m.Name(), m.Name())
+			"run `bumpless host resume %s` to return it to service", m.Name(), m.Name())
 	}
 	if q.Site != "" && q.Site != state.Site.Origin {
 		return "", fmt.Sprintf("the Raft log of host %s belongs to another site (%s; this site is %s). "+

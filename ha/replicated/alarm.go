@@ -257,7 +257,7 @@ func (s *State) markAlarms(c MarkAlarms, by Requester) *Refusal {
 	for _, a := range c.Alarms {
 		r := s.Alarm(a.Key)
 		if r.Latch.Index > a.LatchIndex {
-			return refuse(Stale, "alarm %s has just occurred again: check `bumpless alarms`, then repeat the request",
+			return refuse(Stale, "alarm %s has just occurred again: check `bumpless alarm list`, then repeat the request",
 				a.Key)
 		}
 		mark := Mark{By: ClipTo(MaxName, by.Name), AtMs: by.AtMs, Reason: c.Reason, Occurrence: a.Occurrence}

@@ -173,15 +173,15 @@ func (s *State) canLeave(g Guest, c BeginMove) *Refusal {
 	}
 	if tag, there := g.MayRun[g.Owner]; !g.WantRunning || !there || tag != g.Instance || len(g.MayRun) != 1 {
 		if !g.WantRunning && len(g.MayRun) == 0 {
-			return refuse(NotRunning, "guest %s is off: run `bumpless start %s` first", g.Name, g.Name)
+			return refuse(NotRunning, "guest %s is off: run `bumpless guest start %s` first", g.Name, g.Name)
 		}
 		return refuse(NotRunning,
-			"cannot move %s: it is not known to run on exactly one host; see `bumpless explain %s`",
+			"cannot move %s: it is not known to run on exactly one host; see `bumpless guest show %s`",
 			g.Name, g.Name)
 	}
 	if g.Tied() {
 		return refuse(HostDevice, "guest %s uses a device of host %s, so it cannot move while it runs: "+
-			"run `bumpless stop %s`, then `bumpless start %s` once host %s is out of service",
+			"run `bumpless guest stop %s`, then `bumpless guest start %s` once host %s is out of service",
 			g.Name, g.Owner, g.Name, g.Name, g.Owner)
 	}
 	if g.Restarts() {

@@ -179,14 +179,14 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		}, operator, defining(1+MaxGuests, guest("g", "g")), LimitExceeded, "at most 64 guests"},
 
 		{"stopping an unknown guest", nil, operator, Command{SetPower: &SetPower{Guest: "missing", To: PowerOff}},
-			NotFound, "see `bumpless guests`"},
+			NotFound, "see `bumpless guest list`"},
 		{"stopping a guest that is being moved", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
 			Command{SetPower: &SetPower{Guest: "scada", To: PowerOff}}, Moving, "try again when the move has ended"},
 		{"draining an unknown host", nil, operator, Command{SetMaintenance: &SetMaintenance{Host: "z", On: true}},
 			NotFound, "see `bumpless status`"},
 
 		{"assigning an unknown guest", nil, asHost("a"), Command{Assign: &Assign{Guest: "missing", To: "a"}}, NotFound,
-			"see `bumpless guests`"},
+			"see `bumpless guest list`"},
 		{"assigning to an unknown host", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "z"}}, NotFound,
 			"see `bumpless status`"},
 		{"assigning to a witness", nil, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "w"}}, NotInService,
@@ -203,7 +203,7 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		{"assigning a guest that a user has stopped", func(l *log) { l.want("scada", false) }, asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotRunning, "a user has stopped it"},
 		{"assigning to a host in maintenance", func(l *log) { l.maintain("a") }, asHost("a"),
-			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotInService, "`bumpless resume a` first"},
+			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotInService, "`bumpless host resume a` first"},
 		{"assigning beside a partner", func(l *log) { l.place("main1", "a") }, asHost("a"),
 			Command{Assign: &Assign{Guest: "main2", To: "a"}}, AntiAffinity, "its partner main1"},
 		{"assigning to a full host", func(l *log) {
@@ -212,14 +212,14 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		}, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources,
 			"has 96 MiB free for guests, but guest scada needs 1024"},
 
-		{"moving an unknown guest", nil, operator, begin("missing", "a", 0), NotFound, "see `bumpless guests`"},
+		{"moving an unknown guest", nil, operator, begin("missing", "a", 0), NotFound, "see `bumpless guest list`"},
 		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1),
 			AlreadyExists, "already on host a"},
 		{"moving a guest that does not run", nil, operator, begin("scada", "a", 0), NotRunning,
-			"is not known to run on exactly one host; see `bumpless explain scada`"},
+			"is not known to run on exactly one host; see `bumpless guest show scada`"},
 		{"moving a guest that is off", func(l *log) {
 			l.setSpec(GuestSpec{Name: "spare", MemoryMiB: 64}).want("spare", false)
-		}, operator, begin("spare", "a", 0), NotRunning, "guest spare is off: run `bumpless start spare` first"},
+		}, operator, begin("spare", "a", 0), NotRunning, "guest spare is off: run `bumpless guest start spare` first"},
 		{"a second move of the same guest", func(l *log) { l.place("scada", "a").move("scada", "b") }, operator,
 			begin("scada", "c", 2), Moving, "wait until that move has ended"},
 		{"a move's id for the second time", func(l *log) {
@@ -293,7 +293,7 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}}, NotAllowed,
 			"only the host itself"},
 		{"the stop of an unknown guest", nil, asHost("a"),
-			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "missing"}}, NotFound, "see `bumpless guests`"},
+			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "missing"}}, NotFound, "see `bumpless guest list`"},
 		{"the stop of an older instance", func(l *log) { l.place("scada", "a") }, asHost("a"),
 			Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 0}}, Stale,
 			"an instance of epoch 1 may exist"},

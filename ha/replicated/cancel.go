@@ -28,7 +28,7 @@ func (s *State) cancel(c Cancel, by Requester) *Refusal {
 		return refuse(NotFound, "no move is named %q", c.Move)
 	case m.Outcome == Moved:
 		return refuse(TooLate, "it is too late to cancel move %s: guest %s runs on host %s; "+
-			"`bumpless move %[2]s %[4]s` moves it back", m.ID, m.Guest, m.To, m.From)
+			"`bumpless guest move %[2]s %[4]s` moves it back", m.ID, m.Guest, m.To, m.From)
 	case m.Phase == Finished:
 		return refuse(TooLate, "move %s has already ended as %s", m.ID, m.Outcome)
 	case m.Phase == InDoubt:
@@ -45,7 +45,7 @@ func (s *State) cancelDrain(c Cancel, by Requester) *Refusal {
 	case !ok:
 		return UnknownHost(c.Host)
 	case h.Service == plan.Maintenance:
-		return refuse(TooLate, "the drain of host %s has finished: `bumpless resume %[1]s` returns it to service", c.Host)
+		return refuse(TooLate, "the drain of host %s has finished: `bumpless host resume %[1]s` returns it to service", c.Host)
 	case h.Service != plan.Draining && !h.Prepared:
 		return refuse(NotFound, "host %s is not being drained; `bumpless operation cancel GUEST` cancels the move of a guest",
 			c.Host)

@@ -319,7 +319,7 @@ func (s *State) setHost(spec HostSpec, by Requester) *Refusal {
 		return nil
 	case !sameKind && !s.empty(spec.Name):
 		return refuse(MayStillRun, "the role and the hypervisor of host %s cannot change while guests may run on it: "+
-			"run `bumpless drain %s` first", spec.Name, spec.Name)
+			"run `bumpless host drain %s` first", spec.Name, spec.Name)
 	}
 	h.Role, h.MemoryMiB, h.CPUs, h.Hypervisor = spec.Role, spec.MemoryMiB, spec.CPUs, spec.Hypervisor
 	h.Offers = spec.Offers

@@ -95,7 +95,7 @@ func (s *State) removeGuest(name string, by Requester) *Refusal {
 		return UnknownGuest(name)
 	}
 	if g.WantRunning {
-		return refuse(MayStillRun, "cannot remove guest %s while it is started: run `bumpless stop %s` first",
+		return refuse(MayStillRun, "cannot remove guest %s while it is started: run `bumpless guest stop %s` first",
 			name, name)
 	}
 	for _, host := range sortedKeys(g.MayRun) {

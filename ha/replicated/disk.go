@@ -243,8 +243,8 @@ func (s *State) adoptDisks(c AdoptDisks, by Requester) *Refusal {
 	case !g.LocalDisk:
 		return refuse(NotFound, "guest %s has no local disk", c.Guest)
 	case len(g.MayRun) > 0:
-		return refuse(MayStillRun, "guest %s may still run on host %s: run `bumpless stop %[1]s` first, "+
-			"or `bumpless confirm-off %[2]s` if the host is switched off", c.Guest, sortedKeys(g.MayRun)[0])
+		return refuse(MayStillRun, "guest %s may still run on host %s: run `bumpless guest stop %[1]s` first, "+
+			"or `bumpless host confirm-off %[2]s` if the host is switched off", c.Guest, sortedKeys(g.MayRun)[0])
 	}
 	g.DiskHost, g.Replica, g.StartFailedOn = c.Host, Replica{Index: s.Index}, nil
 	g.Disks.abandon(0)

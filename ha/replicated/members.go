@@ -153,7 +153,7 @@ func (s *State) emptyHost(name string) (Host, *Refusal) {
 	for _, guest := range sortedKeys(s.Guests) {
 		if _, may := s.Guests[guest].MayRun[name]; may {
 			return h, refuse(MayStillRun, "guest %s runs on host %s, or is not proved stopped there: "+
-				"run `bumpless drain %s` first, or `bumpless confirm-off %s` if the host is switched off",
+				"run `bumpless host drain %s` first, or `bumpless host confirm-off %s` if the host is switched off",
 				guest, name, name, name)
 		}
 	}

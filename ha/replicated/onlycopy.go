@@ -42,7 +42,7 @@ func (s *State) giveUpDisks(host string, confirmed bool, by Requester) *Refusal 
 	default:
 		s.note(by, Event{Kind: EventDisksDiscarded, Host: host, Text: fmt.Sprintf(
 			"the only current copy of the local disks of %s is given up with host %s; "+
-				"`bumpless explain` shows how to start each guest again", list, host)})
+				"`bumpless guest show` shows how to start each guest again", list, host)})
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (h Host) checkInService() *Refusal {
 	if h.Service == plan.InService {
 		return nil
 	}
-	return refuse(NotInService, "host %s is out of service (%s, by %s): run `bumpless resume %s` first",
+	return refuse(NotInService, "host %s is out of service (%s, by %s): run `bumpless host resume %s` first",
 		h.Name, h.Service, h.By.Name, h.Name)
 }
 
@@ -124,7 +124,7 @@ func (s State) mayMoveBeside(g Guest, to string, by Requester) *Refusal {
 		usable := name != g.Owner && s.Hosts[name].Health.State != plan.Failing && s.canTake(name, g) == nil
 		if usable && s.PartnerOn(name, g) == "" {
 			return refuse(AntiAffinity, "guest %s cannot go to host %s: its partner %s of group %s runs there; "+
-				"run `bumpless move %s %s` instead", g.Name, to, partner, g.Group, g.Name, name)
+				"run `bumpless guest move %s %s` instead", g.Name, to, partner, g.Group, g.Name, name)
 		}
 	}
 	return nil

@@ -56,7 +56,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		g.WantRunning, kind, what = false, EventStopRequested, "stop"
 	case PowerRestart:
 		if _, runs := g.MayRun[g.Owner]; !g.WantRunning || !runs {
-			return refuse(NotRunning, "guest %s does not run: `bumpless start %s` starts it", c.Guest, c.Guest)
+			return refuse(NotRunning, "guest %s does not run: `bumpless guest start %s` starts it", c.Guest, c.Guest)
 		}
 		if refusal := s.CanRestart(g); refusal != nil {
 			return refuse(refusal.Code, "guest %s keeps running, because it could not be started again on its host: %s",

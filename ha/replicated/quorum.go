@@ -98,7 +98,7 @@ func (q quorum) left(verb string) string {
 // advice returns what the operator can do to make another host available.
 func (q quorum) advice() string {
 	if len(q.out) > 0 {
-		return fmt.Sprintf("run `bumpless resume %s` first", q.out[0])
+		return fmt.Sprintf("run `bumpless host resume %s` first", q.out[0])
 	}
 	return fmt.Sprintf("bring another host back first; an %s may pass --force", roleMayForce)
 }

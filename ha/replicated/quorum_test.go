@@ -33,7 +33,7 @@ func TestDrainKeepsQuorum(t *testing.T) {
 		{"the same host again", three(t, "a"), nil, drain(operator, "a", false), "", ""},
 		{"the witness beside a server", three(t, "a"), nil, drain(operator, "w", false), NoQuorum,
 			"with a out of service too, 1 of 3 hosts would be left in service and 2 are needed: " +
-				"the guests would be killed; run `bumpless resume a` first"},
+				"the guests would be killed; run `bumpless host resume a` first"},
 		{"the other server", three(t, "a"), nil, drain(engineer, "b", false), NoQuorum, "1 of 3 hosts"},
 		{"an operator forces it", three(t, "a"), nil, drain(operator, "b", true), NotAllowed,
 			"--force needs the role ENGINEER"},

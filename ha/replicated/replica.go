@@ -267,7 +267,7 @@ func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 	for _, host := range sortedKeys(g.MayRun) {
 		return refuse(MayStillRun,
 			"guest %s may still run on host %s: before you use its outdated replica, "+
-				"switch that host off and run `bumpless confirm-off %s`",
+				"switch that host off and run `bumpless host confirm-off %s`",
 			c.Guest, host, host)
 	}
 	if !g.Replica.Consistent || g.DiskHost == "" || g.DiskHost == g.Replica.Host {

@@ -17,7 +17,7 @@ import (
 // which an even number of hosts stays awake. One more voter does not enlarge its quorum, so one sleeping host keeps its
 // vote. If the site loses its quorum, the remaining hosts switch that host on to regain it.
 //
-// An operator's request takes precedence: `resume` wakes the host, and `drain` leaves it out of service.
+// An operator's request takes precedence: `host resume` wakes the host, and `host drain` leaves it out of service.
 
 // LeastVoters is the minimum number of voters that must remain while a host sleeps.
 const LeastVoters = 2

@@ -62,5 +62,5 @@ func CheckFixed(guest string, budget, margin, latency, fixed int) error {
 
 // ResetHint returns the advice for a refusal that rests on the measurements of the guest's earlier moves.
 func ResetHint(guest string) string {
-	return "if earlier moves were slow for a cause that is gone, run `bumpless reset-estimates " + guest + "`"
+	return "if earlier moves were slow for a cause that is gone, run `bumpless guest reset-estimates " + guest + "`"
 }

@@ -118,7 +118,7 @@ var Rules = []Rule{
 		DegradedAfter: time.Minute, FailingAfter: settled, Least: -60, Most: 120,
 		What:   "temperature of CPU, disk, memory or network card",
 		Origin: "the chip's own `_max` and `_crit`",
-		Advice: "check the fans, filters and room cooling; run `bumpless drain` if the host stays hot",
+		Advice: "check the fans, filters and room cooling; run `bumpless host drain` if the host stays hot",
 	},
 	{
 		Name: "board_temperature", Cause: "heat", Unit: "C", Least: -60, Most: 120,
@@ -137,7 +137,7 @@ var Rules = []Rule{
 		Failing: 2, DegradedAfter: time.Minute, FailingAfter: settled, Most: 3,
 		What:   "a BMC's temperature sensor: 1 non-critical, 2 critical, 3 non-recoverable",
 		Origin: "the sensor's own thresholds",
-		Advice: "check the fans, filters and room cooling; run `bumpless drain` if the host stays hot",
+		Advice: "check the fans, filters and room cooling; run `bumpless host drain` if the host stays hot",
 	},
 	{
 		Name: "bmc_cold", Cause: "cold", Degraded: 1, DegradedAfter: time.Minute,

@@ -81,6 +81,12 @@ func NewLocalClientAs(socket string, user api.Caller) *Client {
 	return c
 }
 
+// Role returns the role that was passed to NewLocalClientAs, or "" for any other client.
+func (c *Client) Role() string {
+	user, _ := url.ParseQuery(c.paths[0].header.Get(callerHeader)) // NewLocalClientAs has encoded it
+	return user.Get("role")
+}
+
 // NewAbsentClient returns a client for a host that is not in the configuration. Every call fails.
 func NewAbsentClient(host string) *Client {
 	return &Client{name: host, paths: []*path{plainPath(func(context.Context) (net.Conn, error) {

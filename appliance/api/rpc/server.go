@@ -181,7 +181,7 @@ func (s *Server) checkDates(c api.Caller, leaf *x509.Certificate) error {
 		return nil
 	case now.After(leaf.NotAfter):
 		return api.Refusef("invalid-certificate",
-			"the certificate of %s expired on %s, and %s: run `bumpless login`, "+
+			"the certificate of %s expired on %s, and %s: run `bumpless user login`, "+
 				"issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
 			leaf.NotAfter.UTC().Format(day), clock)
 	case now.Before(leaf.NotBefore):

@@ -11,42 +11,23 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-func (v *Runner) alarmsCommand() *cobra.Command {
+func (v *Runner) listAlarmsCommand() *cobra.Command {
 	var r api.AlarmsRequest
-	var test, dryRun bool
-	var lasts time.Duration
 	c := &cobra.Command{
-		Use:   "alarms",
+		Use:   "list",
 		Short: "list the alarms of the site, with their consequences and remedies",
 		Args:  NoArgs,
 		Long: "Every host lists the same alarms, also without a quorum. Act on an urgent alarm now, on a high one\n" +
-			"today, and on a low one at the next visit. An alarm that another one explains is hidden.\n\n" +
-			"--test raises the low alarm alarm.test, which reaches every channel of every host, and drops each\n" +
-			"alarm contact for 3 s. Notify the control centre first. The exit status is 1 if a channel fails.",
+			"today, and on a low one at the next visit. An alarm that another one explains is hidden.",
 		RunE: func(c *cobra.Command, _ []string) error {
-			switch {
-			case test && r.All:
-				return Misuse("alarms: pass --test or --all, not both")
-			case test && (lasts < api.MinAlarmTest || lasts > api.MaxAlarmTest):
-				return Misuse("alarms: --for must be %v to %v", api.MinAlarmTest, api.MaxAlarmTest)
-			case test:
-				return v.testAlarms(c.Context(), api.AlarmTestRequest{ForMs: lasts.Milliseconds(), DryRun: dryRun})
-			case dryRun || c.Flags().Changed("for"):
-				return Misuse("alarms: --dry-run and --for need --test")
+			list, err := Get(c.Context(), v, api.ListAlarms, r)
+			if err != nil {
+				return err
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				list, err := api.ListAlarms.Call(ctx, b, r)
-				if err != nil {
-					return err
-				}
-				return v.Answer("alarms", "alarms", list.Alarms, func() { output.PrintAlarms(v.Screen, list) })
-			})
+			return v.Answer("alarm", "alarms", list.Alarms, func() { output.PrintAlarms(v.Screen, list) })
 		},
 	}
 	c.Flags().BoolVar(&r.All, "all", false, "also list the hidden and the shelved alarms")
-	c.Flags().BoolVar(&test, "test", false, "send a test alarm through every channel")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "with --test: list the channels, but send nothing")
-	c.Flags().DurationVar(&lasts, "for", api.DefaultAlarmTest, "with --test: the `duration` of the test alarm")
 	return c
 }
 
@@ -71,7 +52,7 @@ func (v *Runner) shelveCommand() *cobra.Command {
 		"how long to shelve the alarm: a `duration` such as 30m or 8h, at most 168h")
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if r.ForMs = limit.Milliseconds(); r.ForMs <= 0 || r.Reason == "" {
-			return Misuse("shelve: pass a time limit and a reason, as in `%sshelve ID --for 8h --reason TEXT`",
+			return Misuse("alarm shelve: pass a time limit and a reason, as in `%salarm shelve ID --for 8h --reason TEXT`",
 				v.Prefix)
 		}
 		return nil
@@ -97,18 +78,18 @@ func (v *Runner) markCommand(
 		RunE: func(c *cobra.Command, args []string) error {
 			if r.All == (len(args) > 0) {
 				if r.All {
-					return Misuse("%s: pass ID or --all, not both", name)
+					return Misuse("alarm %s: pass ID or --all, not both", name)
 				}
-				return Misuse("%s: ID is missing; `%salarms --all` lists the alarms", name, v.Prefix)
+				return Misuse("alarm %s: ID is missing; `%salarm list --all` lists the alarms", name, v.Prefix)
 			}
 			args = append(args, "", "")
 			r.ID, r.Subject = api.AlarmID(args[0]), args[1]
-			return Submit(c.Context(), v, name, e, *r)
+			return Submit(c.Context(), v, "alarm", e, *r)
 		},
 	}
 	c.Flags().StringVar(&r.Reason, "reason", "", "reason for the event list: a `text` of at most 200 bytes")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
-	return c
+	return Needs(e.Route, c)
 }
 
 func alarmIDs(s api.Status) (ids []string) {

@@ -31,32 +31,32 @@ func enterLine(f *apitest.Daemon, words ...string) (out, errs string, status int
 func TestALineBecomesARequest(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"status", `status {}`},
-		{"guests", `status {}`},
-		{"move main1 host-b --no-wait", `move {"guest":"main1","to":"host-b"}`},
-		{"move --no-wait main1 --reason fans host-b --force",
+		{"guest list", `status {}`},
+		{"guest move main1 host-b --no-wait", `move {"guest":"main1","to":"host-b"}`},
+		{"guest move --no-wait main1 --reason fans host-b --force",
 			`move {"guest":"main1","to":"host-b","reason":"fans","force":true}`},
-		{"move main1 host-b --dry-run", `move {"guest":"main1","to":"host-b","dry_run":true}`},
-		{"drain host-a --no-wait", `drain {"host":"host-a"}`},
-		{"drain host-a --dry-run --reason=fans", `drain {"host":"host-a","reason":"fans","dry_run":true}`},
-		{"drain host-a --force --no-wait", `drain {"host":"host-a","force":true}`},
-		{"drain host-a --prepare --no-wait", `host/prepare-drain {"host":"host-a"}`},
-		{"resume host-a", `resume {"host":"host-a"}`},
-		{"resume host-a --dry-run", `resume {"host":"host-a","dry_run":true}`},
+		{"guest move main1 host-b --dry-run", `move {"guest":"main1","to":"host-b","dry_run":true}`},
+		{"host drain host-a --no-wait", `drain {"host":"host-a"}`},
+		{"host drain host-a --dry-run --reason=fans", `drain {"host":"host-a","reason":"fans","dry_run":true}`},
+		{"host drain host-a --force --no-wait", `drain {"host":"host-a","force":true}`},
+		{"host drain host-a --prepare --no-wait", `host/prepare-drain {"host":"host-a"}`},
+		{"host resume host-a", `resume {"host":"host-a"}`},
+		{"host resume host-a --dry-run", `resume {"host":"host-a","dry_run":true}`},
 		{"init --dry-run", `cluster/init {"dry_run":true}`},
 		{"init --absent host-b,witness --recover", `cluster/recover {"absent":["host-b","witness"]}`},
 		{"host add host-c", `host/add {"host":"host-c"}`},
 		{"host remove witness --reason repair --dry-run",
 			`host/remove {"host":"witness","reason":"repair","dry_run":true}`},
 		{"host replace host-b", `host/replace {"host":"host-b"}`},
-		{"explain", `explain {}`},
-		{"alarms --all", `alarms {"all":true}`},
-		{"ack --all", `alarm/acknowledge {"all":true}`},
-		{"ack guest.restarted main1 --dry-run",
+		{"guest show", `streams {}`},
+		{"alarm list --all", `alarms {"all":true}`},
+		{"alarm ack --all", `alarm/acknowledge {"all":true}`},
+		{"alarm ack guest.restarted main1 --dry-run",
 			`alarm/acknowledge {"id":"guest.restarted","subject":"main1","dry_run":true}`},
-		{"shelve lan.lost --for 2s --reason switch", `alarm/shelve {"id":"lan.lost","for_ms":2000,"reason":"switch"}`},
-		{"unshelve lan.lost", `alarm/unshelve {"id":"lan.lost"}`},
-		{"advise", `advise {}`},
-		{"explain main1", `explain {"guest":"main1"}`},
+		{"alarm shelve lan.lost --for 2s --reason switch", `alarm/shelve {"id":"lan.lost","for_ms":2000,"reason":"switch"}`},
+		{"alarm unshelve lan.lost", `alarm/unshelve {"id":"lan.lost"}`},
+		{"balance --dry-run", `advise {}`},
+		{"guest show main1", `streams {"guest":"main1"}`},
 		{"history", `events {}`},
 		{"history --after 3", `events {"after":3}`},
 	} {
@@ -68,7 +68,7 @@ func TestALineBecomesARequest(t *testing.T) {
 }
 
 func TestADryRunIsNotFollowed(t *testing.T) {
-	for _, line := range []string{"move main1 host-b --dry-run", "drain host-a --dry-run", "resume host-a"} {
+	for _, line := range []string{"guest move main1 host-b --dry-run", "host drain host-a --dry-run", "host resume host-a"} {
 		f := &apitest.Daemon{Plays: apitest.Drained()}
 		enterLine(f, strings.Fields(line)...)
 		for _, asked := range f.Asked {
@@ -81,21 +81,22 @@ func TestADryRunIsNotFollowed(t *testing.T) {
 
 func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
-		{"drian host-a", `no command "drian"; did you mean drain or drill?`},
-		{"frobnicate", "there are ack, advise, alarms, backup, cancel, config, confirm-off, console, disk"},
-		{"move", "GUEST is missing; run `bumpless move GUEST HOST`, GUEST is one of: main1, main2"},
-		{"move main1", "HOST is one of: host-a, host-b\n"},
-		{"drain", "HOST is one of: host-a, host-b, witness"},
-		{"drain host-a --prepare --force", "takes no --force"},
-		{"resume", "HOST is missing"},
-		{"ack", "ID is missing"},
-		{"ack x --all", "not both"},
-		{"shelve x --for 1h", "pass a time limit and a reason"},
+		{"host drian host-a", `no command "drian"; did you mean drain?`},
+		{"drain witness", "did you mean `bumpless host drain`?"},
+		{"frobnicate", "there are alarm, "},
+		{"guest move", "GUEST is missing; run `bumpless guest move GUEST HOST`, GUEST is one of: main1, main2"},
+		{"guest move main1", "HOST is one of: host-a, host-b\n"},
+		{"host drain", "HOST is one of: host-a, host-b, witness"},
+		{"host drain host-a --prepare --force", "takes no --force"},
+		{"host resume", "HOST is missing"},
+		{"alarm ack", "ID is missing"},
+		{"alarm ack x --all", "not both"},
+		{"alarm shelve x --for 1h", "pass a time limit and a reason"},
 		{"host remove", "run `bumpless host remove HOST`, HOST is one of: host-a"},
-		{"host forget", `no command "forget"; there are add, remove, replace`},
-		{"move main1 host-b host-c", `unexpected arguments ["host-c"]`},
+		{"host forget", `no command "forget"; there are accept, `},
+		{"guest move main1 host-b host-c", `unexpected arguments ["host-c"]`},
 		{"status now", `status takes no argument, got ["now"]`},
-		{"move --fast main1 host-b", "unknown flag: --fast; see `bumpless help move`"},
+		{"guest move --fast main1 host-b", "unknown flag: --fast; see `bumpless help guest move`"},
 		{"history --after yesterday",
 			`invalid argument "yesterday" for "--after" flag: want a whole number of 0 or more; see ` +
 				"`bumpless help history`\n"},
@@ -118,21 +119,21 @@ func TestUsageErrorsShowCorrectUsage(t *testing.T) {
 func TestAFlagIsNeverAValue(t *testing.T) {
 	const isFlag = "is a flag, not a value"
 	for _, c := range []struct{ line, want string }{
-		{"drain host-a --reason --dry-run --no-wait",
-			`invalid argument "--dry-run" for "--reason" flag: --dry-run ` + isFlag + "; see `bumpless help drain`"},
-		{"drain host-a --reason=--dry-run", isFlag},
-		{"drain host-a --reason -n", isFlag},
-		{"drain host-a --reason –-dry-run", isFlag},
-		{"drain host-a --reason —dry-run", isFlag},
-		{"move main1 host-b --reason --dry-run", isFlag},
-		{"resume host-a --reason --dry-run", isFlag},
+		{"host drain host-a --reason --dry-run --no-wait",
+			`invalid argument "--dry-run" for "--reason" flag: --dry-run ` + isFlag + "; see `bumpless help host drain`"},
+		{"host drain host-a --reason=--dry-run", isFlag},
+		{"host drain host-a --reason -n", isFlag},
+		{"host drain host-a --reason –-dry-run", isFlag},
+		{"host drain host-a --reason —dry-run", isFlag},
+		{"guest move main1 host-b --reason --dry-run", isFlag},
+		{"host resume host-a --reason --dry-run", isFlag},
 		{"history --after --follow", "want a whole number of 0 or more"},
-		{"drain host-a --dry-run --dry-run=false", `"--dry-run" flag: the flag is already set to true`},
-		{"drain host-a --reason fans --reason disk", `"--reason" flag: the flag is already set to fans`},
-		{"drain host-a --dry-run false", `unexpected arguments ["false"]`},
-		{"drain host-a --dry-run=maybe", "want true or false"},
-		{"drain -- host-a --dry-run", `unexpected arguments ["--dry-run"]`},
-		{"drain host-a –-dry-run", `unexpected arguments`},
+		{"host drain host-a --dry-run --dry-run=false", `"--dry-run" flag: the flag is already set to true`},
+		{"host drain host-a --reason fans --reason disk", `"--reason" flag: the flag is already set to fans`},
+		{"host drain host-a --dry-run false", `unexpected arguments ["false"]`},
+		{"host drain host-a --dry-run=maybe", "want true or false"},
+		{"host drain -- host-a --dry-run", `unexpected arguments ["--dry-run"]`},
+		{"host drain host-a –-dry-run", `unexpected arguments`},
 	} {
 		f := &apitest.Daemon{}
 		_, errs, status := enterLine(f, strings.Fields(c.line)...)
@@ -142,7 +143,7 @@ func TestAFlagIsNeverAValue(t *testing.T) {
 	}
 	for _, reason := range []string{"--dry-run was fine", "-5 degrees", "-", ""} {
 		f := &apitest.Daemon{}
-		if _, errs, status := enterLine(f, "resume", "host-a", "--reason", reason, "--json", "--json"); status != Done {
+		if _, errs, status := enterLine(f, "host", "resume", "host-a", "--reason", reason, "--json", "--json"); status != Done {
 			t.Errorf("reason %q = %d, %q; want it accepted", reason, status, errs)
 		}
 	}
@@ -155,8 +156,8 @@ func TestMoveReportsMissingFrame(t *testing.T) {
 	} {
 		f := &apitest.Daemon{Plays: apitest.EndedMove("moved", "", apitest.MovedResult)}
 		f.Plays[0].FirstFrame = &frame
-		if out, errs, _ := enterLine(f, "move", "main1", "host-b"); !strings.Contains(out, want) {
-			t.Errorf("move main1 host-b = %s%s; want %q", out, errs, want)
+		if out, errs, _ := enterLine(f, "guest", "move", "main1", "host-b"); !strings.Contains(out, want) {
+			t.Errorf("guest move main1 host-b = %s%s; want %q", out, errs, want)
 		}
 	}
 }
@@ -177,19 +178,19 @@ func TestExitStatus(t *testing.T) {
 		f          *apitest.Daemon
 		want       int
 	}{
-		{"refused request", "drain host-a",
+		{"refused request", "host drain host-a",
 			&apitest.Daemon{Refuse: &api.Refusal{Code: "permission-denied", Text: "needs OPERATOR"}}, Refused},
-		{"daemon gone", "drain host-a", &apitest.Daemon{Refuse: errors.New("connection refused")}, Failed},
-		{"drained", "drain host-a", &apitest.Daemon{Plays: apitest.Drained()}, Done},
-		{"prepared", "drain host-a --prepare",
+		{"daemon gone", "host drain host-a", &apitest.Daemon{Refuse: errors.New("connection refused")}, Failed},
+		{"drained", "host drain host-a", &apitest.Daemon{Plays: apitest.Drained()}, Done},
+		{"prepared", "host drain host-a --prepare",
 			&apitest.Daemon{Plays: []api.Progress{{Phase: api.PhasePrepared, Final: true}}}, Done},
-		{"drain that cannot go on", "drain host-a", &apitest.Daemon{Plays: failed}, Refused},
-		{"drain that would not end", "drain host-a --dry-run", &apitest.Daemon{Stays: 1}, Refused},
-		{"drain that would end", "drain host-a --dry-run", &apitest.Daemon{}, Done},
-		{"drain without waiting", "drain host-a --no-wait", &apitest.Daemon{Stays: 1}, Done},
-		{"move refused by its gateway", "move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}, Refused},
-		{"move rolled back", "move main1 host-b", &apitest.Daemon{Plays: rolledBack}, Failed},
-		{"progress cut off", "move main1 host-b", &apitest.Daemon{}, Failed},
+		{"drain that cannot go on", "host drain host-a", &apitest.Daemon{Plays: failed}, Refused},
+		{"drain that would not end", "host drain host-a --dry-run", &apitest.Daemon{Stays: 1}, Refused},
+		{"drain that would end", "host drain host-a --dry-run", &apitest.Daemon{}, Done},
+		{"drain without waiting", "host drain host-a --no-wait", &apitest.Daemon{Stays: 1}, Done},
+		{"move refused by its gateway", "guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}, Refused},
+		{"move rolled back", "guest move main1 host-b", &apitest.Daemon{Plays: rolledBack}, Failed},
+		{"progress cut off", "guest move main1 host-b", &apitest.Daemon{}, Failed},
 	} {
 		for _, json := range []string{"", " --json"} {
 			c.f.Asked = nil
@@ -206,26 +207,26 @@ func TestTextOutputMatchesGolden(t *testing.T) {
 		f          *apitest.Daemon
 	}{
 		{"status.txt", "status", &apitest.Daemon{}},
-		{"guests.txt", "guests", &apitest.Daemon{}},
+		{"guests.txt", "guest list", &apitest.Daemon{}},
 		{"events.txt", "history", &apitest.Daemon{}},
-		{"drain.txt", "drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
-		{"refused.txt", "move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
-		{"refused-figures.txt", "move main1 host-b",
+		{"drain.txt", "host drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
+		{"refused.txt", "guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
+		{"refused-figures.txt", "guest move main1 host-b",
 			&apitest.Daemon{
 				Plays: apitest.EndedMove("refused", "needs 1.4x the link",
 					`{"budget_ms":300,"total_s":2.25,"link_bytes":12300000}`),
 			}},
-		{"rolled-back.txt", "move main1 host-b",
+		{"rolled-back.txt", "guest move main1 host-b",
 			&apitest.Daemon{Plays: apitest.EndedMove("rolled-back", "the deadline passed while memory was being sent",
 				`{"budget_ms":300,"estimate_ms":80,"stop_ms":271,"total_s":2.25,"link_bytes":12300000,"parts":{"tail_ms":20}}`)}},
-		{"digests-differ.txt", "move main1 host-b",
+		{"digests-differ.txt", "guest move main1 host-b",
 			&apitest.Daemon{
 				Plays: apitest.EndedMove("rolled-back",
 					"the digests differ: the destination's memory is not the source's",
 					`{"budget_ms":300,"estimate_ms":80,"stop_ms":90,"total_s":2.25,"link_bytes":12300000,"parts":{"ready_ms":80}}`),
 			}},
 		{"help.txt", "help", &apitest.Daemon{}},
-		{"help-move.txt", "help move", &apitest.Daemon{}},
+		{"help-move.txt", "help guest move", &apitest.Daemon{}},
 		{"help-refusals.txt", "help refusals", &apitest.Daemon{}},
 	} {
 		out, errs, _ := enterLine(c.f, strings.Fields(c.line)...)
@@ -240,19 +241,19 @@ func TestJSONIsStable(t *testing.T) {
 		f    *apitest.Daemon
 	}{
 		{"status", &apitest.Daemon{}},
-		{"guests", &apitest.Daemon{}},
-		{"explain", &apitest.Daemon{}},
-		{"advise", &apitest.Daemon{}},
+		{"guest list", &apitest.Daemon{}},
+		{"guest show", &apitest.Daemon{}},
+		{"balance --dry-run", &apitest.Daemon{}},
 		{"history", &apitest.Daemon{}},
-		{"move main1 host-b --no-wait", &apitest.Daemon{}},
-		{"drain host-a --dry-run", &apitest.Daemon{}},
-		{"resume host-a", &apitest.Daemon{}},
-		{"drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
-		{"move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
-		{"move main1 host-b",
+		{"guest move main1 host-b --no-wait", &apitest.Daemon{}},
+		{"host drain host-a --dry-run", &apitest.Daemon{}},
+		{"host resume host-a", &apitest.Daemon{}},
+		{"host drain host-a", &apitest.Daemon{Plays: apitest.Drained()}},
+		{"guest move main1 host-b", &apitest.Daemon{Plays: apitest.RefusedMove()}},
+		{"guest move main1 host-b",
 			&apitest.Daemon{Refuse: &api.Refusal{Code: "insufficient-resources", Text: "host-b has 12 MiB"}}},
 		{"help exit", &apitest.Daemon{}},
-		{"move main1 host-b --fast", &apitest.Daemon{}},
+		{"guest move main1 host-b --fast", &apitest.Daemon{}},
 		{"drian", &apitest.Daemon{}},
 		{"status", &apitest.Daemon{Refuse: errors.New("no answer")}},
 	} {
@@ -287,24 +288,15 @@ func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 
 func TestNamesAreCompletedFromTheDaemon(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
-		{"move ", "main1\nmain2\n"},
-		{"move main1 ", "host-a\nhost-b\n"},
-		{"drain ", "host-a\nhost-b\nwitness\n"},
-		{"explain m", "main1\nmain2\n"},
+		{"guest move ", "main1\nmain2\n"},
+		{"guest move main1 ", "host-a\nhost-b\n"},
+		{"host drain ", "host-a\nhost-b\nwitness\n"},
+		{"guest show m", "main1\nmain2\n"},
 	} {
 		words := append([]string{"__complete"}, strings.Split(c.line, " ")...)
 		out, _, _ := enterLine(&apitest.Daemon{}, words...)
 		if !strings.HasPrefix(out, c.want) {
 			t.Errorf("complete %q = %q; want %q", c.line, out, c.want)
-		}
-	}
-}
-
-func TestOnlyExplainShowsTheDelaySum(t *testing.T) {
-	for command, want := range map[string]bool{"status": false, "explain": true} {
-		out, _, _ := enterLine(&apitest.Daemon{}, command)
-		if got := strings.Contains(out, apitest.Site.FailoverDelay); got != want {
-			t.Errorf("%s shows the terms of the failover delay: %v; want %v\n%s", command, got, want, out)
 		}
 	}
 }

@@ -15,10 +15,10 @@ import (
 const completeTimeout = 2 * time.Second
 
 // Complete returns a completion function that offers names from the daemon's status. each has one function for each
-// positional argument.
+// positional argument, or nil.
 func (v *Runner) Complete(each ...func(api.Status) []string) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) >= len(each) {
+		if len(args) >= len(each) || each[len(args)] == nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		b, err := v.Open()

@@ -3,77 +3,15 @@ package commands
 import (
 	"context"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/audit"
-	"bumpless/appliance/cli/output"
 )
 
-// configCommand returns `config` with the subcommands that need no file. Package cli adds `apply` and `edit`.
-func (v *Runner) configCommand() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "config",
-		Short: "show or change the site's settings, hosts, users and guests",
-		Args:  cobra.ArbitraryArgs,
-		RunE:  v.Family,
-	}
-	c.AddCommand(v.showConfigCommand(), v.configHistoryCommand(), v.rollbackConfigCommand())
-	return c
-}
-
 // Config returns the site's configuration.
-func (v *Runner) Config(ctx context.Context) (c api.Config, err error) {
-	err = v.Call(ctx, func(ctx context.Context, conn api.Conn) error {
-		c, err = api.GetConfig.Call(ctx, conn, api.Nothing{})
-		return err
-	})
-	return c, err
-}
-
-func (v *Runner) showConfigCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "show",
-		Short: "print the configuration as a site file",
-		Args:  NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			config, err := v.Config(c.Context())
-			if err != nil {
-				return err
-			}
-			return v.Answer("config", "config", config, func() { v.Screen.Print(config.Text) })
-		},
-	}
-}
-
-func (v *Runner) configHistoryCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "history",
-		Short: "list who changed the configuration, and when",
-		Long: "The cluster keeps up to 64 revisions. `config rollback REVISION --dry-run` shows how one differs " +
-			"from the newest.",
-		Args: NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, conn api.Conn) error {
-				list, err := api.GetConfigHistory.Call(ctx, conn, api.Nothing{})
-				if err != nil {
-					return err
-				}
-				rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "COMMENT"}}
-				for _, r := range list {
-					at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
-					user := r.By.Name + " (" + r.By.Role + ")" + audit.Via(r.By.Name, r.By.Via)
-					rows = append(rows,
-						[]string{strconv.Itoa(r.Revision), at, user, r.Summary,
-							strings.Join(strings.Fields(r.Comment), " ")})
-				}
-				return v.Answer("config", "history", list, func() { output.Table(v.Screen, rows) })
-			})
-		},
-	}
+func (v *Runner) Config(ctx context.Context) (api.Config, error) {
+	return Get(ctx, v, api.GetConfig, api.Nothing{})
 }
 
 func (v *Runner) rollbackConfigCommand() *cobra.Command {

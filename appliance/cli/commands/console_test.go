@@ -15,16 +15,16 @@ func TestTheSerialConsoleSendsRequestsAsItsUser(t *testing.T) {
 	}{
 		{api.Operator, "guest resize main1 --vcpus 2", `guest/resize OPERATOR{"guest":"main1","size":{"vcpus":2}}`,
 			Done},
-		{api.Operator, "console main1", `console OPERATOR{"guest":"main1","no_follow":true}`, Done},
+		{api.Operator, "guest console main1", `console OPERATOR{"guest":"main1","no_follow":true}`, Done},
 		{api.Engineer, "guest use-replica main1", `guest/use-replica ENGINEER{"guest":"main1"}`, Done},
 		{api.SecurityAdmin, "pki revoke 1f --reason stolen", `revoke SECADM{"serial":"1f","reason":"stolen"}`, Done},
 		{api.Operator, "guest use-replica main1", "", Refused},
-		{api.Operator, "guest restore main1 good", "", Refused},
+		{api.Operator, "guest reset-firmware main1", "", Refused},
 		{api.Operator, "image remove debian", "", Refused},
 		{api.Operator, "init --recover", "", Refused},
 		{api.Operator, "drill hang host-a", "", Refused},
-		{api.Viewer, "latency host-a", "", Refused},
-		{api.Viewer, "latency --local", "", Misused},
+		{api.Viewer, "host latency host-a", "", Refused},
+		{api.Viewer, "host latency --local", "", Misused},
 	} {
 		f, out := &apitest.Daemon{}, &strings.Builder{}
 		status := Run(t.Context(), f.Mux().As(api.Caller{Name: "olga", Role: tt.role}), out, strings.Fields(tt.line))

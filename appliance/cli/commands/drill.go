@@ -22,28 +22,6 @@ func (v *Runner) drillCommand() *cobra.Command {
 	for _, k := range api.DrillKinds {
 		c.AddCommand(v.drillKind(k))
 	}
-	c.AddCommand(v.approveCommand())
-	return c
-}
-
-// approveCommand returns `drill approve`, for sites that require a second user to approve each drill.
-func (v *Runner) approveCommand() *cobra.Command {
-	var o RequestFlags
-	var r api.ApproveRequest
-	c := &cobra.Command{
-		Use:   "approve ID",
-		Short: "approve another user's drill (required if drill_approval_s is set)",
-		Args:  AtMost("ID"),
-	}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return Misuse("drill approve: ID is missing; `%sdrill` prints it for the requester, "+
-				"and `%sstatus` shows it on the same host", v.Prefix, v.Prefix)
-		}
-		r.ID, r.DryRun = args[0], o.DryRun
-		return Submit(c.Context(), v, "drill", api.ApproveDrill, r)
-	}
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show which drill would start, but do not approve it")
 	return c
 }
 

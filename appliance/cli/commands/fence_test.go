@@ -13,14 +13,14 @@ import (
 )
 
 func TestFenceShowsUnusableDevice(t *testing.T) {
-	out, errs, status := enterLine(&apitest.Daemon{}, "fence", "--status")
+	out, errs, status := enterLine(&apitest.Daemon{}, "host", "show")
 	if status != Done || errs != "" || !strings.Contains(out, "host-a  ipmi    on       yes     4 ms     -\n") ||
 		!strings.Contains(out, "host-b  none    unknown  NO      0 ms     no device\n") {
-		t.Errorf("fence --status = %d\n%s%s", status, out, errs)
+		t.Errorf("host show = %d\n%s%s", status, out, errs)
 	}
 }
 
-// confirmOffWith runs `confirm-off` and replies to its prompt with answer.
+// confirmOffWith runs `host confirm-off` and replies to its prompt with answer.
 func confirmOffWith(f *apitest.Daemon, answer string, words ...string) (out string, status int) {
 	var o bytes.Buffer
 	v := &Runner{
@@ -32,7 +32,7 @@ func confirmOffWith(f *apitest.Daemon, answer string, words ...string) (out stri
 			return answer, nil
 		},
 	}
-	status = v.Execute(context.Background(), v.Root("test"), append([]string{"confirm-off"}, words...), v.Screen)
+	status = v.Execute(context.Background(), v.Root("test"), append([]string{"host", "confirm-off"}, words...), v.Screen)
 	return o.String(), status
 }
 
@@ -56,16 +56,16 @@ func TestConfirmOffPromptsUser(t *testing.T) {
 
 func TestConfirmOffInScriptNeedsYes(t *testing.T) {
 	f := &apitest.Daemon{}
-	_, errs, status := enterLine(f, "confirm-off", "host-b")
+	_, errs, status := enterLine(f, "host", "confirm-off", "host-b")
 	if status != Misused || len(f.All()) != 0 || !strings.Contains(errs, "--yes") {
 		t.Errorf("confirm-off = %d, %s, asked %q; want it refused with --yes named", status, errs, f.All())
 	}
-	out, _, status := enterLine(f, "confirm-off", "host-b", "--yes")
+	out, _, status := enterLine(f, "host", "confirm-off", "host-b", "--yes")
 	if status != Done || len(f.All()) != 1 || !strings.Contains(out, "counts as switched off") {
-		t.Errorf("confirm-off --yes = %d, %s, asked %q; want one request and no dry run", status, out, f.All())
+		t.Errorf("host confirm-off --yes = %d, %s, asked %q; want one request and no dry run", status, out, f.All())
 	}
-	_, _, status = enterLine(f, "confirm-off", "host-b", "--dry-run")
+	_, _, status = enterLine(f, "host", "confirm-off", "host-b", "--dry-run")
 	if status != Done || !strings.Contains(f.Last(), `"dry_run":true`) {
-		t.Errorf("confirm-off --dry-run = %d, asked %q; want a dry run", status, f.Last())
+		t.Errorf("host confirm-off --dry-run = %d, asked %q; want a dry run", status, f.Last())
 	}
 }

@@ -51,7 +51,7 @@ func TestHealthMatchesGolden(t *testing.T) {
 		{Host: "host-b", Report: health.Report{State: health.Unknown}, Reason: "no answer"},
 	}}
 	text := ""
-	for _, line := range []string{"health", "health host-a --all", "health --json"} {
+	for _, line := range []string{"host show", "host show host-a --all", "host show --json"} {
 		out, errs, status := enterLine(f, strings.Fields(line)...)
 		if strings.Contains(line, "json") {
 			out = strings.ReplaceAll(out, since.Format(time.RFC3339Nano), "SINCE")
@@ -63,7 +63,7 @@ func TestHealthMatchesGolden(t *testing.T) {
 		}
 	}
 	apitest.Golden(t, "health.txt", text)
-	if _, _, status := enterLine(f, "health", "--local"); status != Misused {
+	if _, _, status := enterLine(f, "host", "show", "--local"); status != Misused {
 		t.Errorf("--local at the serial console = status %d; want a usage error", status)
 	}
 }

@@ -1,13 +1,13 @@
 package commands
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/cli/output"
 )
 
@@ -43,7 +43,7 @@ func (v *Runner) helpCommand(root *cobra.Command) *cobra.Command {
 			if err == nil && c != root && c.HasSubCommands() && len(rest) > 0 {
 				return unknownCommand(c, rest[0], v.Prefix)
 			}
-			if err != nil || c == root || len(rest) > 0 {
+			if err != nil || c == root {
 				return unknownCommand(root, strings.Join(args, " "), v.Prefix)
 			}
 			return v.page(v.help(c))
@@ -66,9 +66,7 @@ func (v *Runner) help(c *cobra.Command) string {
 		text = c.Short + "\n\n" + v.overview(c)
 	} else {
 		text += "usage: " + v.Prefix + usage(c) + "\n"
-		for _, sub := range c.Commands() {
-			text += fmt.Sprintf("  %-28s %s\n", sub.Use, sub.Short)
-		}
+		text += v.subcommands(c)
 	}
 	if f := c.LocalFlags().FlagUsages(); f != "" {
 		text += "\n" + f
@@ -81,28 +79,56 @@ func (v *Runner) help(c *cobra.Command) string {
 
 // usage returns the usage line of c, including the names of its parent commands.
 func usage(c *cobra.Command) string {
-	return strings.TrimPrefix(c.CommandPath()+strings.TrimPrefix(c.Use, c.Name()), "bumpless ")
+	return path(c) + strings.TrimPrefix(c.Use, c.Name())
 }
 
+// path returns the words that select c, such as "guest move".
+func path(c *cobra.Command) string { return strings.TrimPrefix(c.CommandPath(), "bumpless ") }
+
+// subcommands describes the subcommands of c that the user's role may use, and names the others.
+func (v *Runner) subcommands(c *cobra.Command) (text string) {
+	var others []string
+	for _, sub := range c.Commands() {
+		if effect := sub.Annotations[effectAnnotation]; effect != "" && !v.may(api.Effect(effect)) {
+			others = append(others, sub.Name())
+		} else if !sub.Hidden {
+			text += fmt.Sprintf("  %-28s %s\n", sub.Use, sub.Short)
+		}
+	}
+	if len(others) > 0 {
+		text += "For other roles: " + strings.Join(others, ", ") + "\n"
+	}
+	return text
+}
+
+// overview lists the top-level commands by group.
 func (v *Runner) overview(root *cobra.Command) string {
 	var text strings.Builder
+	var others []string
+	brief := slices.Contains([]string{api.Operator, api.Viewer}, v.role())
 	for _, g := range groups {
 		var lines string
-		for _, c := range root.Commands() {
-			if c.IsAvailableCommand() && Group(cmp.Or(c.GroupID, string(Tools))) == g {
-				lines += fmt.Sprintf("  %-18s %s\n", c.Use, c.Short)
+		for name := range strings.FieldsSeq(g.names) {
+			switch c, _, err := root.Find([]string{name}); {
+			case err != nil || c == root || c.Hidden: // not at this console, or not on this system
+			case brief && !g.operate:
+				others = append(others, name)
+			default:
+				lines += fmt.Sprintf("  %-11s %s\n", name, c.Short)
 			}
 		}
-		if g == Tools && v.Prefix == "" { // only the serial console has `exit`
-			lines += fmt.Sprintf("  %-18s %s\n  %-18s %s\n", "help [TOPIC]", "show help for a command or a topic",
-				"exit", "end the session; so does Ctrl-D")
-		}
 		if lines != "" {
-			fmt.Fprintf(&text, "%s:\n%s\n", g, lines)
+			fmt.Fprintf(&text, "%s:\n%s\n", g.title, lines)
 		}
+	}
+	if len(others) > 0 {
+		fmt.Fprintf(&text, "For engineers: %s\n", strings.Join(others, ", "))
 	}
 	fmt.Fprintf(&text, "Run `%shelp COMMAND` for details. Other help topics: %s\n", v.Prefix,
 		strings.Join(topicNames(), ", "))
+	if v.Prefix == "" { // the serial console
+		text.WriteString("`exit` or Ctrl-D ends the session.\n")
+	}
 	return text.String()
 }
 
@@ -111,5 +137,5 @@ func HelpOn(c *cobra.Command, prefix string) string {
 	if !c.HasParent() {
 		return prefix + "help"
 	}
-	return prefix + "help " + strings.TrimPrefix(c.CommandPath(), "bumpless ")
+	return prefix + "help " + path(c)
 }

@@ -23,7 +23,7 @@ func (v *Runner) latencyCommand() *cobra.Command {
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			if seconds < 1 || seconds > api.MaxLatencySeconds {
-				return Misuse("latency: --seconds %d, want 1 to %d", seconds, api.MaxLatencySeconds)
+				return Misuse("host latency: --seconds %d, want 1 to %d", seconds, api.MaxLatencySeconds)
 			}
 			if local {
 				return v.localLatency(c.Context(), cpus, time.Duration(seconds)*time.Second)
@@ -57,7 +57,7 @@ func (v *Runner) latencyCommand() *cobra.Command {
 }
 
 func (v *Runner) showLatency(list []latency.CPU) error {
-	if err := v.Answer("latency", "latency", list, func() { output.PrintLatency(v.Screen, list) }); err != nil {
+	if err := v.Answer("host", "latency", list, func() { output.PrintLatency(v.Screen, list) }); err != nil {
 		return err
 	}
 	status := Done

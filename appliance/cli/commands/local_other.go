@@ -10,7 +10,7 @@ import (
 )
 
 func (v *Runner) localLatency(context.Context, []int, time.Duration) error {
-	return Misuse("latency: --local needs Linux; omit it to measure a host of the site")
+	return Misuse("host latency: --local needs Linux; omit it to measure a host of the site")
 }
 
 func localHealth(context.Context, string) api.HostHealth {

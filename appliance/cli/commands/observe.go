@@ -2,6 +2,8 @@ package commands
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,13 +37,13 @@ func (v *Runner) statusCommand() *cobra.Command {
 	return c
 }
 
-func (v *Runner) guestsCommand() *cobra.Command {
+func (v *Runner) listGuestsCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "guests",
+		Use:   "list",
 		Short: "list the guests with their state, host and downtime budget",
 		Args:  NoArgs,
 		Long: "STATE comes from the cluster state, so it is the same on every host: running, moving,\n" +
-			"waiting (for a host to start on), stopping or stopped. `streams` shows whether a running guest\n" +
+			"waiting (for a host to start on), stopping or stopped. `guest show` shows whether a running guest\n" +
 			"publishes on time.",
 		RunE: func(c *cobra.Command, _ []string) error {
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
@@ -49,57 +51,66 @@ func (v *Runner) guestsCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.answerAsOf("guests", s, "guests", s.Guests, func() { output.PrintGuests(v.Screen, s) })
+				return v.answerAsOf("guest", s, "guests", s.Guests, func() { output.PrintGuests(v.Screen, s) })
 			})
 		},
 	}
 }
 
-func (v *Runner) explainCommand() *cobra.Command {
+func (v *Runner) showGuestCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "explain [GUEST]",
-		Short: "explain why a guest is on its host, and what would move it",
+		Use:   "show [GUEST]",
+		Short: "show why a guest is on its host, what it waits for, and whether its streams are on time",
 		Args:  AtMost("GUEST"),
-		Long: "Without GUEST it explains all guests, and shows how the failover delay is calculated. " +
-			"It lists\neach host that cannot take the guest, with the reason, " +
-			"and what the guest is waiting for.\nIt changes nothing.",
+		Long: "Without GUEST it shows all guests. It lists each host that cannot take the guest, with the reason.\n\n" +
+			"The GOOSE and Sampled Values streams are those of `guests[].streams`, as the answering server receives\n" +
+			"them. A guest is moved only while its partners are able to trip: each of their streams must be on time,\n" +
+			"of good quality, and neither simulated nor in test mode.",
 		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			r := api.ExplainRequest{}
-			if len(args) == 1 {
-				r.Guest = args[0]
+			guest := strings.Join(args, "")
+			if err := v.showPlacement(c.Context(), guest); err != nil {
+				return err
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				s, err := v.Status(ctx, b)
-				if err != nil {
-					return err
-				}
-				list := []api.Explanation{}
-				if s.Index > 0 { // without cluster state, the host knows no guests
-					list, err = api.Explain.Call(ctx, b, r)
-				}
-				if err != nil {
-					return err
-				}
-				return v.answerAsOf("explain", s, "explanations", list, func() {
-					if len(list) == 0 {
-						v.Screen.Printf("no guests\n")
-					}
-					for _, e := range list {
-						v.Screen.Printf("%s: %s\n", e.Guest, e.Text)
-					}
-					if r.Guest == "" && s.FailoverDelay != "" {
-						v.Screen.Printf("%s\n", s.FailoverDelay)
-					}
-				})
-			})
+			return v.showStreams(c.Context(), guest)
 		},
 	}
 }
 
-func (v *Runner) adviseCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "advise",
+// showPlacement explains the placement of a guest, or of all guests if guest is "".
+func (v *Runner) showPlacement(ctx context.Context, guest string) error {
+	list := []api.Explanation{}
+	s, err := Get(ctx, v, api.GetStatus, api.Nothing{})
+	if err == nil && s.Index > 0 { // without cluster state, the host knows no placement
+		list, err = Get(ctx, v, api.Explain, api.ExplainRequest{Guest: guest})
+	}
+	if err != nil {
+		return err
+	}
+	return v.answerAsOf("guest", s, "explanations", list, func() {
+		if len(list) == 0 {
+			v.Screen.Printf("no guests\n")
+		}
+		for _, e := range list {
+			v.Screen.Printf("%s: %s\n", e.Guest, e.Text)
+		}
+	})
+}
+
+// showStreams shows the streams of a guest, or of all guests if guest is "".
+func (v *Runner) showStreams(ctx context.Context, guest string) error {
+	list, err := Get(ctx, v, api.ListStreams, api.StreamsRequest{Guest: guest})
+	if refusal, ok := errors.AsType[*api.Refusal](err); ok && refusal.Code == "wrong-host" { // a witness
+		return v.Answer("guest", "streams", nil, func() { v.Screen.Printf("streams: unknown: %s\n", refusal.Text) })
+	} else if err != nil {
+		return err
+	}
+	return v.Answer("guest", "streams", list, func() { output.PrintStreams(v.Screen, list) })
+}
+
+func (v *Runner) balanceCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "balance",
 		Short: "recommend which guests to move now, and why",
 		Args:  NoArgs,
 		Long: "It shows each server's health and load, the candidate hosts for each guest, and the guests that\n" +
@@ -111,7 +122,7 @@ func (v *Runner) adviseCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.Answer("advise", "advice", a, func() {
+				return v.Answer("balance", "advice", a, func() {
 					for _, line := range a.Text {
 						v.Screen.Printf("%s\n", line)
 					}
@@ -119,32 +130,8 @@ func (v *Runner) adviseCommand() *cobra.Command {
 			})
 		},
 	}
-}
-
-func (v *Runner) streamsCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "streams [GUEST]",
-		Short: "show whether the guests' GOOSE and Sampled Values reach this host on time",
-		Args:  AtMost("GUEST"),
-		Long: "A guest is moved only while its partners are able to trip: each of their streams must " +
-			"be on time,\n" +
-			"of good quality, and neither simulated nor in test mode. `guests[].streams` in the configuration\n" +
-			"lists the streams to monitor.",
-		ValidArgsFunction: v.Complete(GuestNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			r := api.StreamsRequest{}
-			if len(args) == 1 {
-				r.Guest = args[0]
-			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				list, err := api.ListStreams.Call(ctx, b, r)
-				if err != nil {
-					return err
-				}
-				return v.Answer("streams", "streams", list, func() { output.PrintStreams(v.Screen, list) })
-			})
-		},
-	}
+	c.Flags().Bool("dry-run", false, commonFlags["dry-run"])
+	return c
 }
 
 func (v *Runner) historyCommand() *cobra.Command {

@@ -43,7 +43,7 @@ func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Comman
 		if ends && !now {
 			r.GraceMs = int(within.Milliseconds())
 		}
-		return v.power(c.Context(), c.Name(), o, to, r)
+		return v.power(c.Context(), "guest", o, to, r)
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
@@ -89,7 +89,7 @@ func (v *Runner) power(ctx context.Context, command string, o RequestFlags, to p
 		}
 	}
 	return fmt.Errorf("not finished after %v; the request is still being carried out, "+
-		"and `%sexplain %s` shows what it waits for", limit, v.Prefix, r.Guest)
+		"and `%sguest show %s` shows what it waits for", limit, v.Prefix, r.Guest)
 }
 
 // powerSlack is added to the wait for a power request. It covers the Raft commit, the guest's start, and the daemon's

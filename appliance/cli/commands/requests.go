@@ -80,47 +80,6 @@ func (v *Runner) drainCommand() *cobra.Command {
 	return c
 }
 
-func (v *Runner) resumeCommand() *cobra.Command {
-	var o RequestFlags
-	c := &cobra.Command{
-		Use:               "resume HOST",
-		Short:             "return a host to service",
-		Args:              AtMost("HOST"),
-		ValidArgsFunction: v.Complete(hostNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.RequireArgs(c, args, Argument{"HOST", hostNames}); err != nil {
-				return err
-			}
-			r := api.HostRequest{Host: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return Submit(c.Context(), v, "resume", api.Resume, r)
-		},
-	}
-	o.Add(c, false)
-	return c
-}
-
-func (v *Runner) resetEstimatesCommand() *cobra.Command {
-	var o RequestFlags
-	c := &cobra.Command{
-		Use:   "reset-estimates GUEST",
-		Short: "forget the slow moves of a guest",
-		Long: "The stop, the resume latency and the cost of a move are estimated from the guest's last moves. After\n" +
-			"slow moves, the estimate can exceed the budget, so that every move is refused. Remove the cause, and\n" +
-			"then reset the estimates on all hosts with this command. The records of the moves are kept.",
-		Args:              AtMost("GUEST"),
-		ValidArgsFunction: v.Complete(GuestNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.RequireArgs(c, args, Argument{"GUEST", GuestNames}); err != nil {
-				return err
-			}
-			r := api.ResetEstimatesRequest{Guest: args[0], Reason: o.Reason, DryRun: o.DryRun}
-			return Submit(c.Context(), v, "reset-estimates", api.ResetEstimates, r)
-		},
-	}
-	o.Add(c, false)
-	return c
-}
-
 // SubmitAndWatch sends a request and prints the response. If the request has begun an operation, it then prints the
 // progress until the operation ends.
 func SubmitAndWatch[In any](
@@ -177,8 +136,8 @@ func (v *Runner) RequireArgs(c *cobra.Command, args []string, all ...Argument) e
 		if i < len(args) && args[i] != "" {
 			continue
 		}
-		text := fmt.Sprintf("%s: %s is missing; run `%s%s`", c.Name(), w.name, v.Prefix, usage(c))
-		if b, err := v.Open(); err == nil {
+		text := fmt.Sprintf("%s: %s is missing; run `%s%s`", path(c), w.name, v.Prefix, usage(c))
+		if b, err := v.Open(); err == nil && w.names != nil {
 			if s, err := v.Status(c.Context(), b); err == nil {
 				text += fmt.Sprintf(", %s is one of: %s", w.name,
 					cmp.Or(strings.Join(w.names(s), ", "), "none is known"))

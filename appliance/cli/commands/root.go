@@ -36,11 +36,10 @@ func (v *Runner) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
 		_ = v.page(v.help(c)) // cobra's help function cannot return an error
 	})
-	for _, g := range groups {
-		root.AddGroup(&cobra.Group{ID: string(g), Title: string(g)})
-	}
-	root.AddCommand(v.commands()...)
-	for _, c := range more {
+	for _, c := range append(v.commands(), more...) {
+		if !c.Runnable() {
+			c.Args, c.RunE = cobra.ArbitraryArgs, v.Family
+		}
 		merge(root, c)
 	}
 	root.SetHelpCommand(v.helpCommand(root))
@@ -79,7 +78,15 @@ func flagProblem(err error) string {
 // unknownCommand returns the usage error for an unknown command. It suggests similar commands.
 func unknownCommand(root *cobra.Command, name, prefix string) error {
 	root.SuggestionsMinimumDistance = 2
-	near := root.SuggestionsFor(name)
+	var near []string
+	for _, noun := range root.Commands() { // the user may have left out the noun
+		if verb, _, err := noun.Find([]string{name}); err == nil && verb != noun {
+			near = append(near, "`"+prefix+path(verb)+"`")
+		}
+	}
+	if len(near) == 0 {
+		near = root.SuggestionsFor(name)
+	}
 	if len(near) > 0 {
 		return Misuse("no command %q; did you mean %s?", name, strings.Join(near, " or "))
 	}
@@ -115,6 +122,9 @@ func (v *Runner) Execute(ctx context.Context, root *cobra.Command, args []string
 func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) int {
 	screen := &output.Screen{Out: untilCancelled{ctx, out}, Now: time.Now}
 	v := &Runner{Screen: screen, Open: func() (api.Conn, error) { return backend, nil }}
+	if conn, ok := backend.(interface{ Role() string }); ok {
+		v.Role = conn.Role
+	}
 	return v.Execute(ctx, v.Root("the operator's console of a Bumpless host"), words,
 		&output.Screen{Out: out, Now: time.Now})
 }
@@ -141,7 +151,7 @@ func (u untilCancelled) Write(p []byte) (int, error) {
 var flagLike = regexp.MustCompile(`^[-‐‑‒–—−]+[a-zA-Z][^\s]*$`)
 
 // guarded wraps a flag value and rejects a value that looks like a flag. The parser takes any next word as the value,
-// so `drain host-a --reason --dry-run` would really drain the host. guarded also rejects a flag that is repeated with a
+// so `host drain host-a --reason --dry-run` would really drain the host. guarded also rejects a flag that is repeated with a
 // different value, unless the flag takes a list or a map.
 type guarded struct {
 	pflag.Value

@@ -28,10 +28,26 @@ type Runner struct {
 	Machine bool
 	// Prefix precedes the commands that messages suggest. It is "bumpless " on the command line.
 	Prefix string
+	// Role returns the user's role, or "" if it is not known without a request. It may be nil. The role only selects
+	// what is shown; the daemon checks every request.
+	Role func() string
 	// In is the input of an interactive command. It is nil at the serial console, which reads command lines itself.
 	In io.Reader
 	// Ask prompts the user at the terminal and returns the answer. It is nil if the session is not interactive.
 	Ask func(ctx context.Context, question string) (string, error)
+}
+
+func (v *Runner) role() string {
+	if v.Role == nil {
+		return ""
+	}
+	return v.Role()
+}
+
+// may reports whether the user's role has the effect, or is not known.
+func (v *Runner) may(e api.Effect) bool {
+	role := v.role()
+	return role == "" || api.Caller{Role: role}.May(e)
 }
 
 // Call connects to the daemon and runs do with a timeout of CallTimeout.
@@ -89,7 +105,7 @@ func (v *Runner) answerAsOf(command string, s api.Status, kind string, value any
 // NoArgs is the argument validator of commands that take no arguments.
 func NoArgs(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return Misuse("%s takes no argument, got %q", c.Name(), args)
+		return Misuse("%s takes no argument, got %q", path(c), args)
 	}
 	return nil
 }
@@ -98,7 +114,7 @@ func NoArgs(c *cobra.Command, args []string) error {
 func AtMost(names ...string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) > len(names) {
-			return Misuse("%s takes only %v; unexpected arguments %q", c.Name(), names, args[len(names):])
+			return Misuse("%s takes only %v; unexpected arguments %q", path(c), names, args[len(names):])
 		}
 		return nil
 	}

@@ -42,9 +42,9 @@ func (v *Runner) scrubCommand() *cobra.Command {
 			case err != nil:
 				return err
 			case !last.Final:
-				return fmt.Errorf("the scrub of guest %s has sent no result: see `%sguests`", args[0], v.Prefix)
+				return fmt.Errorf("the scrub of guest %s has sent no result: see `%sguest list`", args[0], v.Prefix)
 			case !last.Progress.LastScrub.Sound():
-				return fmt.Errorf("%s: see `%salarms`", text, v.Prefix)
+				return fmt.Errorf("%s: see `%salarm list`", text, v.Prefix)
 			case !v.JSON:
 				v.Screen.Printf("%s\n", text)
 			}

@@ -149,7 +149,7 @@ func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 			"with --witness for a witness.\n", v.Prefix)
 	}
 	if r.Role == "server" {
-		printf("\nOn your laptop, run this command, and compare the CA's fingerprint:\n    bumpless login %s\n    %s\n",
+		printf("\nOn your laptop, run this command, and compare the CA's fingerprint:\n    bumpless user login %s\n    %s\n",
 			r.Address, r.Fingerprint)
 	}
 }

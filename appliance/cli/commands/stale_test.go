@@ -27,14 +27,15 @@ func TestStaleStateIsFlagged(t *testing.T) {
 		if c.index == 0 {
 			s.Hosts, s.Guests, s.IfLost = nil, nil, nil
 		}
-		for _, line := range []string{"status", "guests", "explain", "explain main1"} {
+		for _, line := range []string{"status", "guest list", "guest show", "guest show main1"} {
 			f := &apitest.Daemon{Known: &s}
 			out, errs, status := enterLine(f, strings.Fields(line)...)
 			if status != Done || !strings.Contains(out, c.want) ||
 				strings.Contains(out, "leader is known: this") != strings.Contains(c.want, "leader is known: this") {
 				t.Errorf("%s: %s = %d %q %q; want %q", c.what, line, status, out, errs, c.want)
 			}
-			if got := strings.Contains(out, "main1"); got != c.known {
+			placement, _, _ := strings.Cut(out, "STREAM") // the host observes streams without cluster state
+			if got := strings.Contains(placement, "main1"); got != c.known {
 				t.Errorf("%s: %s = %q; want guests in it: %v", c.what, line, out, c.known)
 			}
 			out, _, _ = enterLine(f, strings.Fields(line+" --json")...)

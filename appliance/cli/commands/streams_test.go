@@ -9,7 +9,7 @@ import (
 
 func TestStreamsShowsWhatIsLateAndWhy(t *testing.T) {
 	f := &apitest.Daemon{}
-	out, errs, status := enterLine(f, "streams", "main1")
+	out, errs, status := enterLine(f, "guest", "show", "main1")
 	for _, want := range []string{"main1  MAIN1LD0/LLN0$GO$gcbTrip  on-time  12 ms",
 		"main1  MU01                      late     0.25 ms",
 		"5 samples are missing", "no streams are configured for this guest", "waited for a CPU in 1.5 % of the time"} {
@@ -18,6 +18,6 @@ func TestStreamsShowsWhatIsLateAndWhy(t *testing.T) {
 		}
 	}
 	if status != Done || errs != "" || !strings.Contains(f.Last(), `"guest":"main1"`) {
-		t.Errorf("streams main1 = %d, asked %s\n%s", status, f.Last(), errs)
+		t.Errorf("guest show main1 = %d, asked %s\n%s", status, f.Last(), errs)
 	}
 }

@@ -1,53 +1,78 @@
 package commands
 
 import (
+	"bumpless/appliance/api"
 	"cmp"
 	"slices"
 
 	"github.com/spf13/cobra"
 )
 
-// Group is a heading in the help overview, under which the commands for one task are listed.
-type Group string
-
-// Groups of commands.
-const (
-	Observe  Group = "See the state of the site"
-	Alarms   Group = "Handle alarms"
-	Maintain Group = "Move guests and maintain hosts"
-	Guests   Group = "Run and define guests"
-	Prove    Group = "Test the site and keep evidence"
-	Backups  Group = "Back up and restore"
-	SetUp    Group = "Set up the site"
-	Tools    Group = "Other tools"
-)
-
-// groups lists the groups as they appear in the help overview.
-var groups = []Group{Observe, Alarms, Maintain, Guests, Prove, Backups, SetUp, Tools}
-
-// Of assigns top-level commands to the group, and returns them.
-func (g Group) Of(list ...*cobra.Command) []*cobra.Command {
-	for _, c := range list {
-		c.GroupID = string(g)
-	}
-	return list
+// group is a heading of the help overview, with the names of its top-level commands.
+type group struct {
+	title, names string
+	// operate is true if an OPERATOR or a VIEWER needs the commands. Their overview only names the other commands.
+	operate bool
 }
+
+// groups lists the top-level commands as they appear in the help overview.
+var groups = []group{
+	{"Operate the site", "status alarm guest host balance operation", true},
+	{"Check the site and keep evidence", "history drill doctor backup", true},
+	{"Set up and reach the site", "site user", true},
+	{"Engineering", "config disk restore pki image token join init setup", false},
+	{"Other tools", "relay run version completion", false},
+}
+
+// nouns describes the top-level commands whose subcommands are added with Under.
+var nouns = map[string]string{
+	"alarm":  "list, acknowledge, shelve and test alarms",
+	"guest":  "show, start, stop, move and define guests",
+	"host":   "show a host's hardware, drain it for maintenance, and return it to service",
+	"config": "show or change the site's settings, hosts, users and guests",
+	"site":   "create, commission and update the site, and open its web page",
+	"user":   "manage logins, passwords and accounts",
+}
+
+// Under returns the top-level command noun with the subcommands. Root merges all commands of the same noun.
+func Under(noun string, subcommands ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{Use: noun, Short: nouns[noun]}
+	c.AddCommand(subcommands...)
+	return c
+}
+
+// Needs notes that c sends a request to the route, and returns c. Help describes c only to roles that may send it.
+func Needs(route *api.Route, c *cobra.Command) *cobra.Command {
+	c.Annotations = map[string]string{effectAnnotation: string(route.Effect)}
+	return c
+}
+
+const effectAnnotation = "effect"
 
 // commands returns the commands that need only a connection to a daemon.
 func (v *Runner) commands() []*cobra.Command {
-	return slices.Concat(
-		Observe.Of(v.statusCommand(), v.guestsCommand(), v.historyCommand(), v.explainCommand(), v.adviseCommand(),
-			v.healthCommand(), v.streamsCommand(), v.fenceCommand()),
-		Alarms.Of(v.alarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand()),
-		Maintain.Of(v.moveCommand(), v.drainCommand(), v.resumeCommand(), v.operationCommand(), v.resetEstimatesCommand(),
-			v.confirmOffCommand()),
-		Guests.Of(v.startCommand(), v.stopCommand(), v.restartCommand(),
-			v.consoleCommand(), v.guestCommand(), v.imageCommand(), v.diskCommand()),
-		Prove.Of(v.drillCommand(), v.latencyCommand()),
-		Backups.Of(v.BackupCommand(nil)),
-		SetUp.Of(v.configCommand(), v.initCommand(), v.hostCommand(), v.tokenCommand(), v.pkiCommand(),
-			v.userCommand(), v.sessionsCommand(), v.webCommand()),
-	)
+	list := []*cobra.Command{
+		v.statusCommand(),
+		Under("alarm", v.listAlarmsCommand(), v.ackCommand(), v.shelveCommand(), v.unshelveCommand(),
+			v.testAlarmsCommand()),
+		v.guestCommand(),
+		Under("guest", v.listGuestsCommand(), v.showGuestCommand(), v.startCommand(), v.stopCommand(),
+			v.restartCommand(), v.moveCommand(), v.consoleCommand()),
+		v.hostCommand(),
+		Under("host", v.showHostCommand(), v.drainCommand(), v.latencyCommand()),
+		v.operationCommand(),
+		v.balanceCommand(),
+		v.historyCommand(),
+		v.drillCommand(),
+		v.BackupCommand(nil), v.imageCommand(), v.diskCommand(),
+		Under("config", v.rollbackConfigCommand()),
+		v.initCommand(), v.tokenCommand(), v.pkiCommand(),
+		Under("user", v.listUsersCommand(), v.disconnectCommand()),
+	}
+	for _, s := range simpleCommands() {
+		list = append(list, s.command(v))
+	}
+	return list
 }
 
 // merge adds command c below parent. If parent already has a command of that name and c only groups subcommands, c's

@@ -1,7 +1,7 @@
 package commands
 
 import (
-	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -9,43 +9,46 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-func (v *Runner) userCommand() *cobra.Command {
-	c := &cobra.Command{Use: "user", Short: "manage the accounts", Args: cobra.ArbitraryArgs, RunE: v.Family}
-	remove, r := v.accountCommand("remove NAME", "remove an account, and end its logins", api.RemoveUser)
-	remove.Flags().BoolVar(&r.Force, "force", false, "remove it even if it is the last ENGINEER")
-	unlock, _ := v.accountCommand("unlock NAME", "end the lock that wrong passwords have caused", api.UnlockUser)
-	c.AddCommand(remove, unlock, &cobra.Command{
+func (v *Runner) listUsersCommand() *cobra.Command {
+	return &cobra.Command{
 		Use:   "list",
 		Short: "list the accounts and their roles",
+		Long:  "An ENGINEER or a SECADM also sees the users' web sessions, consoles, screens and watches.",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				list, err := api.ListUsers.Call(ctx, b, api.Nothing{})
-				if err != nil {
-					return err
-				}
-				return v.Answer("user", "users", list, func() { output.PrintAccounts(v.Screen, list) })
-			})
-		},
-	})
-	return c
-}
-
-// accountCommand returns a command whose argument is an account, and the request that it sends.
-func (v *Runner) accountCommand(
-	use, short string, e api.Endpoint[api.AccountRequest, api.Accepted],
-) (*cobra.Command, *api.AccountRequest) {
-	var r api.AccountRequest
-	c := &cobra.Command{
-		Use: use, Short: short, Args: AtMost("NAME"),
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return Misuse("user %s: NAME is missing; `%suser list` shows the accounts", c.Name(), v.Prefix)
+			if err := shows(api.ListUsers, "users", output.PrintAccounts).send(c.Context(), v, "user"); err != nil {
+				return err
 			}
-			r.User = args[0]
-			return Submit(c.Context(), v, "user", e, r)
+			if !v.may(api.ListSessions.Effect) { // a denied request would be a security event
+				return nil
+			}
+			return shows(api.ListSessions, "sessions", output.PrintSessions).send(c.Context(), v, "user")
 		},
 	}
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
-	return c, &r
+}
+
+func (v *Runner) disconnectCommand() *cobra.Command {
+	var o RequestFlags
+	c := &cobra.Command{
+		Use:   "disconnect USER [ID]",
+		Short: "end a user's sessions, or only the session ID of `user list`",
+		Long:  "The user can connect again. To prevent that, remove the account or revoke the certificate.",
+		Args:  AtMost("USER", "ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.RequireArgs(c, args, Argument{name: "USER"}); err != nil {
+				return err
+			}
+			r := api.EndSessionsRequest{User: args[0], ID: strings.Join(args[1:], ""), Reason: o.Reason, DryRun: o.DryRun}
+			list, err := Get(c.Context(), v, api.EndSessions, r)
+			if err != nil {
+				return err
+			}
+			return v.Answer("user", "sessions", list, func() {
+				v.Screen.Print(map[bool]string{false: "ended:\n", true: "dry run: would end:\n"}[r.DryRun])
+				output.PrintSessions(v.Screen, list)
+			})
+		},
+	}
+	o.Add(c, false)
+	return Needs(api.EndSessions.Route, c)
 }

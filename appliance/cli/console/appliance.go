@@ -140,7 +140,7 @@ func (a Appliance) find(words []string) (Command, bool) {
 func (a Appliance) run(ctx context.Context, out Dialogue, words []string) int {
 	c, ok := a.find(words)
 	// If the user has typed arguments that the appliance's own command does not take, run the site's command of the
-	// same name. For example, `start` and `start GUEST` are different commands.
+	// same name. For example, `start` and `guest start GUEST` are different commands.
 	if ok && c.Use == c.name() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
 		ok = false
 	}

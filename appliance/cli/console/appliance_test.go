@@ -119,12 +119,12 @@ func TestAnApplianceHasTheOperatorsCommandsToo(t *testing.T) {
 	var got []string
 	p := newAppliance(t, &apitest.Daemon{}, &got)
 	p.expect("setup> ")
-	p.enter("guests\r")
+	p.enter("guest list\r")
 	if out := p.expect("setup> "); !strings.Contains(out, "main1") {
 		t.Errorf("guests = %q; want the guests", out)
 	}
 	p.enter("help\r")
-	if out := p.expect("setup> "); !strings.Contains(out, "drain HOST") || !strings.Contains(out, "certificate") {
+	if out := p.expect("setup> "); !strings.Contains(out, "balance") || !strings.Contains(out, "certificate") {
 		t.Errorf("help = %q; want both kinds of commands", out)
 	}
 }

@@ -79,7 +79,7 @@ func checkResponds(t *testing.T, w *wire, f *apitest.Daemon) {
 	if asked := f.All(); len(asked) != 0 {
 		t.Errorf("the looped line caused the requests %q; want none", asked)
 	}
-	for _, key := range "guests\r" {
+	for _, key := range "status\r" {
 		w.in <- []byte{byte(key)}
 		time.Sleep(time.Millisecond)
 	}
@@ -150,8 +150,8 @@ func TestManyMistypedLinesAreAnswered(t *testing.T) {
 	console(t, p.device, "OPERATOR", &apitest.Daemon{})
 	p.expect(prompt)
 	for range 20 {
-		p.enter("gusets\r")
-		p.expect("did you mean guests?")
+		p.enter("guset\r")
+		p.expect("did you mean guest?")
 		p.expect(prompt)
 	}
 }

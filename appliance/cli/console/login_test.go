@@ -55,7 +55,7 @@ func TestLoginSetsUsersRole(t *testing.T) {
 	f := &apitest.Daemon{Plays: apitest.Drained()}
 	p := newLogin(t, f, 600)
 	p.expect("host-a login: ")
-	p.enter("guests\r\r") // read as a name, not as a command
+	p.enter("guest list\r\r") // read as a name, not as a command
 	p.expect("password is wrong")
 	p.expect("login: ")
 	p.enter("vic\r")
@@ -69,7 +69,7 @@ func TestLoginSetsUsersRole(t *testing.T) {
 	if got := p.expect(prompt); strings.Contains(got, "correct") {
 		t.Errorf("arrow up = %q; want no password", got)
 	}
-	p.enter("drain host-a\r")
+	p.enter("host drain host-a\r")
 	if got := p.expect(prompt); !strings.Contains(got, "refused: vic has the role VIEWER") {
 		t.Errorf("drain = %q; want a refusal by name and role", got)
 	}
@@ -79,7 +79,7 @@ func TestLoginSetsUsersRole(t *testing.T) {
 	p.expect("Password: ")
 	p.enter("correct horse\r")
 	p.expect(prompt)
-	p.enter("drain host-a --no-wait\r")
+	p.enter("host drain host-a --no-wait\r")
 	p.expect(prompt)
 	if want := `drain OPERATOR{"host":"host-a"}`; f.Last() != want {
 		t.Errorf("asked %q; want %q", f.Last(), want)
@@ -100,7 +100,7 @@ func TestTheNoticePrecedesEveryLogin(t *testing.T) {
 
 func TestIdleUserIsLoggedOut(t *testing.T) {
 	p := newLogin(t, &apitest.Daemon{Plays: apitest.Drained()[:4], Hold: true}, 1)
-	for _, command := range []string{"", "drain host-a\r"} {
+	for _, command := range []string{"", "host drain host-a\r"} {
 		p.expect("login: ")
 		p.enter("alice\r")
 		p.expect("Password: ")
@@ -127,7 +127,7 @@ func TestUsersFollowTheConfiguration(t *testing.T) {
 	next := *cfg.Current()
 	next.Users = []config.User{{Name: "bob", Role: "VIEWER", Password: passwordHash}}
 	cfg.Set(&next)
-	p.enter("drain host-a --no-wait\r")
+	p.enter("host drain host-a --no-wait\r")
 	p.expect("the account alice was changed or removed")
 	logIn("alice", "password is wrong")
 	logIn("bob", "You act as VIEWER")

@@ -18,7 +18,7 @@ func normalize(words []string) []string {
 		words = words[1:]
 	}
 	if last := len(words) - 1; words[last] == "?" {
-		return append([]string{"help"}, words[:min(last, 1)]...)
+		return append([]string{"help"}, words[:min(last, 2)]...)
 	}
 	return words
 }

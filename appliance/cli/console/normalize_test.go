@@ -11,13 +11,13 @@ func TestNormalize(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"guests", "guests"},
 		{"GUESTS", "guests"},
-		{"Drain host-a --reason Fans", "drain host-a --reason Fans"},
-		{"DRAIN HOST-A --DRY-RUN", "drain host-a --dry-run"},
+		{"Host drain host-a --reason Fans", "host drain host-a --reason Fans"},
+		{"HOST DRAIN HOST-A --DRY-RUN", "host drain host-a --dry-run"},
 		{"?", "help"},
-		{"bumpless explain main1", "explain main1"},
+		{"bumpless guest show main1", "guest show main1"},
 		{"bumpless ?", "help"},
-		{"drain ?", "help drain"},
-		{"drain host-a ?", "help drain"},
+		{"host ?", "help host"},
+		{"host drain host-a ?", "help host drain"},
 	} {
 		if got := strings.Join(normalize(strings.Fields(c.line)), " "); got != c.want {
 			t.Errorf("normalize(%q) = %q; want %q", c.line, got, c.want)
@@ -30,11 +30,11 @@ func TestTabCompletesAtTheConsole(t *testing.T) {
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
 	for _, c := range []struct{ keys, want string }{
-		{"dra\t\x0c", "\r\nhost-a> drain "},
+		{"ho\tdra\t\x0c", "\r\nhost-a> host drain "},
 		{"h\t", "host-"},
-		{"\t", "host-a  host-b\r\nhost-a> drain host-"},
-		{"b\t--dr\t\x0c", "\r\nhost-a> drain host-b --dry-run "},
-		{"\x15move\tmain1\thost-b\x0c", "\r\nhost-a> move main1 host-b"},
+		{"\t", "host-a  host-b\r\nhost-a> host drain host-"},
+		{"b\t--dr\t\x0c", "\r\nhost-a> host drain host-b --dry-run "},
+		{"\x15guest\tmove\tmain1\thost-b\x0c", "\r\nhost-a> guest move main1 host-b"},
 		{"\x15nonsense\tx\x0c", "\r\nhost-a> nonsense x"},
 	} {
 		p.enter(c.keys)
@@ -47,9 +47,9 @@ func TestATerminalSetTo7E1IsAnsweredInItsParity(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
-	p.enter(withParity("guests\r"))
+	p.enter(withParity("guest list\r"))
 	p.expect(withParity("main1  running"))
 	p.expect(withParity(prompt))
-	p.enter("\rguests\r")
+	p.enter("\rguest list\r")
 	p.expect("main1  running")
 }

@@ -48,8 +48,8 @@ func TestSessionMatchesGolden(t *testing.T) {
 	p := newPTY(t)
 	console(t, p.device, "OPERATOR", &apitest.Daemon{Plays: apitest.Drained()})
 	got := p.expect(prompt)
-	for _, keys := range []string{"staX\b\x7f\x7f\x7f\x7fguests\r", "drian host-a\r", "\x1b[A\r",
-		"drain host-a --reason 'new fans'\r", "wrong\x15move\r", "half\x03", "exit\r"} {
+	for _, keys := range []string{"staX\b\x7f\x7f\x7f\x7fguest list\r", "host drian host-a\r", "\x1b[A\r",
+		"host drain host-a --reason 'new fans'\r", "wrong\x15guest move\r", "half\x03", "exit\r"} {
 		p.enter(keys)
 		got += p.expect(prompt)
 	}
@@ -66,7 +66,7 @@ func TestHelpListsHelpAndExit(t *testing.T) {
 	p.expect(prompt)
 	p.enter("help\r")
 	got := p.expect(prompt)
-	for _, want := range []string{"  help [TOPIC] ", "  exit "} {
+	for _, want := range []string{"`help COMMAND`", "`exit`"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("help = %q; want %q in it", got, want)
 		}
@@ -77,7 +77,7 @@ func TestConsoleUsesConfiguredRole(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{Plays: apitest.Drained()}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
-	p.enter("drain host-a --no-wait\r")
+	p.enter("host drain host-a --no-wait\r")
 	p.expect(prompt)
 	if want := `drain OPERATOR{"host":"host-a"}`; f.Last() != want {
 		t.Errorf("asked %q; want %q", f.Last(), want)
@@ -88,11 +88,11 @@ func TestViewerIsReadOnly(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "VIEWER", f)
 	p.expect(prompt)
-	p.enter("guests\r")
+	p.enter("guest list\r")
 	if got := p.expect(prompt); !strings.Contains(got, "main1") {
 		t.Errorf("guests = %q; want the guests", got)
 	}
-	p.enter("drain host-a\r")
+	p.enter("host drain host-a\r")
 	if got := p.expect(prompt); !strings.Contains(got, "refused: console@host-a has the role VIEWER") {
 		t.Errorf("drain = %q; want a refusal", got)
 	}
@@ -105,7 +105,7 @@ func TestCtrlCDoesNotCancelMove(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{Plays: apitest.Drained()[:4], Hold: true}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
-	p.enter("drain host-a\r")
+	p.enter("host drain host-a\r")
 	p.expect("sending memory")
 	p.enter("ignored ahead\r\x03")
 	if got := p.expect(prompt); !strings.Contains(got,
@@ -123,7 +123,7 @@ func TestTypeAheadRunsAfterCommand(t *testing.T) {
 	p := newPTY(t)
 	console(t, p.device, "OPERATOR", &apitest.Daemon{Plays: apitest.Drained()})
 	p.expect(prompt)
-	p.enter("drain host-a\rguests\rexplain\r")
+	p.enter("host drain host-a\rguest list\rguest show\r")
 	p.expect("can be switched off")
 	p.expect("MEMORY MiB  GROUP")
 	p.expect("stays where it is")
@@ -134,7 +134,7 @@ func TestOverlongLineIsRejected(t *testing.T) {
 	p, f := newPTY(t), &apitest.Daemon{}
 	console(t, p.device, "OPERATOR", f)
 	p.expect(prompt)
-	p.enter("drain host-a --no-wait --reason '" + strings.Repeat("x", 3*maxLine) + "'\r")
+	p.enter("host drain host-a --no-wait --reason '" + strings.Repeat("x", 3*maxLine) + "'\r")
 	if got := p.expect(prompt); !strings.Contains(got, "more than 512 characters and was not executed") {
 		t.Errorf("an overlong line = %q; want a refusal", got)
 	}
@@ -162,10 +162,10 @@ func TestGarbageLeavesAWorkingSession(t *testing.T) {
 	for range 16 {
 		p.enter(string(noise))
 	}
-	p.enter(strings.Repeat("guests\r", 20_000))
+	p.enter(strings.Repeat("guest list\r", 20_000))
 	p.enter("\x03\x15\r")
 	time.Sleep(50 * time.Millisecond)
-	p.enter("\x03explain\r")
+	p.enter("\x03guest show\r")
 	p.expect("main1: stays where it is")
 	p.mu.Lock()
 	p.received.Reset()
@@ -176,7 +176,7 @@ func TestGarbageLeavesAWorkingSession(t *testing.T) {
 		t.Errorf("the heap grew by %d bytes; want less than 8 MiB", grown)
 	}
 	for _, asked := range f.All() {
-		if asked != "status {}" && asked != "explain {}" {
+		if asked != "status {}" && asked != "explain {}" && asked != "streams {}" {
 			t.Errorf("noise asked %q", asked)
 		}
 	}
@@ -192,7 +192,7 @@ func TestAPortThatComesBackIsServedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.expect(prompt)
-		p.enter("guests\r")
+		p.enter("guest list\r")
 		p.expect("MEMORY MiB  GROUP")
 		if err := os.Remove(device); err != nil {
 			t.Fatal(err)

@@ -27,8 +27,8 @@ const (
 	readLog      = "run `log` at this host's console"
 	rebootHost   = "drain this host, and run `reboot` at its console"
 	reportDefect = "the image should prevent this: " + rebootHost + "; if the finding stays, report it with " +
-		"`bumpless support-bundle`"
-	updateSite = "install the same release on all hosts with `bumpless update`"
+		"`bumpless site support-bundle`"
+	updateSite = "install the same release on all hosts with `bumpless site update`"
 	checkTime  = "set ptp.client or management.ntp with `bumpless config edit`; if that is done, check the time " +
 		"source, and " + readLog
 	// startPeer is about another host, which may be of either kind.

@@ -121,7 +121,7 @@ func evaluateState(v volume) (found []Finding) {
 			Impact:   lost,
 			Remedy: remedy(
 				"check `dmesg` for disk errors, and `df` for free space",
-				readLog+", and look for disk errors; `bumpless health` shows the free space"),
+				readLog+", and look for disk errors; `bumpless host show` shows the free space"),
 		})
 	case v.freeMiB < minFreeMiB:
 		found = append(found, Finding{

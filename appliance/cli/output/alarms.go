@@ -25,7 +25,7 @@ func PrintAlarms(w io.Writer, list api.AlarmList) {
 		if m := a.Acknowledged; m != nil {
 			fmt.Fprintf(w, "  acknowledged %s\n", markText(m))
 		} else if a.Latched {
-			fmt.Fprintf(w, "  it stands until `bumpless ack %s`\n", a.Key())
+			fmt.Fprintf(w, "  it stands until `bumpless alarm ack %s`\n", a.Key())
 		}
 		if m := a.Shelved; m != nil {
 			fmt.Fprintf(w, "  shelved until %s, %s\n", dateTime(m.UntilMs), markText(m))
@@ -73,7 +73,7 @@ func alarmHeading(a api.Alarm) string {
 
 func printSuppressed(w io.Writer, hidden, shelved int) {
 	if hidden+shelved > 0 {
-		fmt.Fprintf(w, "alarms not shown: %d hidden, %d shelved; see `bumpless alarms --all`\n", hidden, shelved)
+		fmt.Fprintf(w, "alarms not shown: %d hidden, %d shelved; see `bumpless alarm list --all`\n", hidden, shelved)
 	}
 }
 

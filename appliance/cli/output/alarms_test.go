@@ -39,7 +39,7 @@ func TestAlarmListShowsStateAndRemedy(t *testing.T) {
 	PrintAlarms(&out, api.AlarmList{Alarms: []api.Alarm{a}, Shelved: 1})
 	for _, want := range []string{
 		"high guest.restarted main1, since", "(latched, 2 times)\n  it crashed\n", "remedy: Find the cause",
-		"`bumpless ack guest.restarted main1`", "0 hidden, 1 shelved",
+		"`bumpless alarm ack guest.restarted main1`", "0 hidden, 1 shelved",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("PrintAlarms() = %q; want %q in it", &out, want)

@@ -2,22 +2,23 @@ package output
 
 import (
 	"fmt"
+	"io"
 	"time"
 
 	"bumpless/appliance/api"
 )
 
 // PrintAccounts prints the accounts as a table.
-func PrintAccounts(s *Screen, list []api.Account) {
+func PrintAccounts(s io.Writer, list []api.Account) {
 	if len(list) == 0 {
-		s.Printf("there is no account; `bumpless user add NAME ENGINEER` adds the first\n")
+		fmt.Fprintf(s, "there is no account; `bumpless user add NAME ENGINEER` adds the first\n")
 		return
 	}
 	rows := [][]string{{"NAME", "ROLE", "VALID FOR"}}
 	for _, a := range list {
 		where := "consoles, web page"
 		if a.MayLogIn {
-			where += ", bumpless login"
+			where += ", bumpless user login"
 		}
 		rows = append(rows, []string{a.Name, a.Role, where})
 	}

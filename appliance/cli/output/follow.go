@@ -18,7 +18,7 @@ type Result struct {
 	Outcome string  `json:"outcome"`
 	Reason  string  `json:"reason,omitempty"`
 	Moves   []Moved `json:"moves"`
-	// Evacuation is set after `drain --prepare`, whose Outcome is "prepared" if all standbys are warm.
+	// Evacuation is set after `host drain --prepare`, whose Outcome is "prepared" if all standbys are warm.
 	Evacuation *api.Evacuation `json:"evacuation,omitempty"`
 }
 

@@ -10,6 +10,10 @@ import (
 
 // PrintStreams prints a table of the guests' streams and whether they are on time.
 func PrintStreams(w io.Writer, list []api.GuestStreams) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
 	rows := [][]string{{"GUEST", "STREAM", "STATE", "SILENT", "DUE AFTER", "LAST INTERVAL", "MISSED", "LATE", "WHY"}}
 	for _, g := range list {
 		if len(g.Streams) == 0 {

@@ -159,7 +159,7 @@ func PrintGuests(w io.Writer, s api.Status) {
 		fmt.Fprintln(w, text)
 	}
 	if len(waits) > 0 {
-		fmt.Fprintf(w, "%s may be down: `bumpless explain %s` shows what is needed to start it elsewhere\n",
+		fmt.Fprintf(w, "%s may be down: `bumpless guest show %s` shows what is needed to start it elsewhere\n",
 			strings.Join(waits, ", "), waits[0])
 	}
 }

@@ -85,7 +85,7 @@ func TestGuestOnUnreachableHostIsMarked(t *testing.T) {
 		}}
 	got := shown(s)
 	if !strings.Contains(got, "host-a (unreachable)") || strings.Contains(got, "host-b (unreachable)") ||
-		!strings.Contains(got, "\nmain1 may be down: `bumpless explain main1`") {
+		!strings.Contains(got, "\nmain1 may be down: `bumpless guest show main1`") {
 		t.Errorf("status = %s\nwant only main1 marked as on an unreachable host", got)
 	}
 }

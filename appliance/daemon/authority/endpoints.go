@@ -204,4 +204,4 @@ func (s *Service) issueLogin(ctx context.Context, r login.Request) (cert []byte,
 }
 
 var errLoginEnded = api.Refusef(api.InvalidCertificate,
-	"your login has expired or was revoked, or your account was changed: run `bumpless login`")
+	"your login has expired or was revoked, or your account was changed: run `bumpless user login`")

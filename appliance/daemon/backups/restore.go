@@ -389,7 +389,7 @@ func (o *operation) stop(ctx context.Context, name string) error {
 		return err
 	}
 	if !o.await(ctx, stopTimeout+config.Ms(o.GraceMs), stopped) {
-		return fmt.Errorf("guest %s may still run: see `bumpless explain %[1]s`", name)
+		return fmt.Errorf("guest %s may still run: see `bumpless guest show %[1]s`", name)
 	}
 	o.step("stopped guest %s", name)
 	return nil

@@ -115,7 +115,7 @@ func needsQuorum(action replicated.MarkAction, err error) error {
 		return err
 	}
 	return &api.Refusal{Code: refusal.Code, Text: fmt.Sprintf(
-		"cannot %s an alarm without a quorum; `bumpless alarms` still lists them: %s", action, refusal.Text)}
+		"cannot %s an alarm without a quorum; `bumpless alarm list` still lists them: %s", action, refusal.Text)}
 }
 
 // selectAlarms returns the Raft command that marks those alarms in list that the request r names.
@@ -125,10 +125,10 @@ func selectAlarms(
 	c := replicated.MarkAlarms{Action: action, ForMs: r.ForMs, Reason: r.Reason}
 	switch {
 	case r.All && (action != replicated.Acknowledge || r.ID != ""):
-		return c, api.Refusef(replicated.Malformed, "only `ack` takes --all, and without an id")
+		return c, api.Refusef(replicated.Malformed, "only `alarm ack` takes --all, and without an id")
 	case action == replicated.Shelve && r.ID.Type().Essential:
 		return c, api.Refusef(replicated.NotAllowed,
-			"the alarm %s cannot be shelved: remove its cause, or acknowledge it with `bumpless ack`", r.ID)
+			"the alarm %s cannot be shelved: remove its cause, or acknowledge it with `bumpless alarm ack`", r.ID)
 	}
 	is := func(e annunciator.Entry) bool { return e.ID == r.ID && e.Subject.String() == r.Subject }
 	exact := r.Exact || r.Subject != "" && slices.ContainsFunc(list, is)
@@ -147,7 +147,7 @@ func selectAlarms(
 		if action == replicated.Unshelve {
 			state = "shelved"
 		}
-		return c, api.Refusef(replicated.NotFound, "no alarm %.200q is %s: see `bumpless alarms --all`",
+		return c, api.Refusef(replicated.NotFound, "no alarm %.200q is %s: see `bumpless alarm list --all`",
 			replicated.AlarmKey{ID: string(r.ID), Component: r.Subject}, state)
 	}
 	return c, nil

@@ -23,7 +23,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 	}
 	// Use the newest state, because the guest may just have been added through another host.
 	if _, known := b.Cluster.NewestState(ctx).Guests[r.Guest]; !known {
-		return api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guest list`", r.Guest)
 	}
 	b.Log.Info("console", "guest", r.Guest, "by", by.Name, "role", by.Role)
 	announced := ""
@@ -34,7 +34,7 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 			send(api.ConsoleLine{Host: owner})
 		}
 		if owner == "" && r.NoFollow {
-			return api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
+			return api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless guest start %s` starts it", r.Guest,
 				r.Guest)
 		}
 		if owner != "" {

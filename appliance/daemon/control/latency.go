@@ -40,7 +40,7 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 // measureLatency runs the measurement in a separate process, so that it and the daemon's garbage collector do not
 // disturb each other.
 func (b *Backend) measureLatency(ctx context.Context, cpus []int, seconds int) ([]latency.CPU, error) {
-	args := []string{"--json", "latency", "--local", "--seconds", strconv.Itoa(seconds)}
+	args := []string{"--json", "host", "latency", "--local", "--seconds", strconv.Itoa(seconds)}
 	for _, cpu := range cpus {
 		args = append(args, "--cpu", strconv.Itoa(cpu))
 	}

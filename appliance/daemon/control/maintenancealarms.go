@@ -45,7 +45,7 @@ func overdueAlarms(s replicated.State, now time.Time) (alarms []api.Alarm) {
 		since := time.UnixMilli(h.By.AtMs)
 		if out && h.By.AtMs != 0 && now.Sub(since) > api.MaintenanceLimit {
 			alarms = append(alarms, api.NewAlarm(api.AlarmMaintenanceOverdue, api.Subject{Host: h.Name},
-				fmt.Sprintf("%s took host %s out of service at %s; `bumpless resume %[2]s` returns it to service",
+				fmt.Sprintf("%s took host %s out of service at %s; `bumpless host resume %[2]s` returns it to service",
 					h.By.Name, h.Name, since.UTC().Format("2006-01-02 15:04 MST"))))
 		}
 		since = time.UnixMilli(h.PreparedBy.AtMs)

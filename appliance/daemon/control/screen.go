@@ -16,9 +16,9 @@ func (b *Backend) Screen(ctx context.Context, by api.Caller, r api.GuestNameRequ
 	g, known := b.Cluster.NewestState(ctx).Guests[r.Guest]
 	switch {
 	case !known:
-		return nil, api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guests`", r.Guest)
+		return nil, api.Refusef(replicated.NotFound, "no guest is named %q: see `bumpless guest list`", r.Guest)
 	case g.Owner == "":
-		return nil, api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless start %s` starts it", r.Guest,
+		return nil, api.Refusef(replicated.NotRunning, "guest %s does not run: `bumpless guest start %s` starts it", r.Guest,
 			r.Guest)
 	case g.Owner != b.Self && by.IsHost():
 		return nil, api.Refusef("wrong-host", "guest %s runs on host %s", r.Guest, g.Owner)
@@ -41,7 +41,7 @@ func (b *Backend) screenAt(ctx context.Context, g replicated.Guest) (io.ReadWrit
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, api.Refusef(replicated.NotAllowed,
 			"guest %s has no screen: write `display: true` into its definition (`bumpless guest edit %s`), "+
-				"then `bumpless restart %s`", g.Name, g.Name, g.Name)
+				"then `bumpless guest restart %s`", g.Name, g.Name, g.Name)
 	}
 	return screen, err
 }

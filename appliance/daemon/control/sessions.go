@@ -25,7 +25,7 @@ func (b *Backend) registerSessions(mux *api.Mux) {
 			}
 			list, err := b.sessions(ctx, mux, r)
 			if err == nil && len(list.Sessions)+len(list.Unreachable) == 0 {
-				return list, api.Refusef(replicated.NotFound, "no such session is open: see `bumpless sessions`; "+
+				return list, api.Refusef(replicated.NotFound, "no such session is open: see `bumpless user list`; "+
 					"to end a login at a serial console, change or remove the account with `bumpless config edit`")
 			}
 			return list, err

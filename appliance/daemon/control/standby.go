@@ -69,7 +69,7 @@ func (v standbys) of(guest string) *api.Standby {
 	case r.CopiedPercent >= 100:
 		s.State, s.Report = api.StandbyLagging, &r
 		s.Reason = "a move would exceed the budget: the guest changes too much memory, or slow moves have inflated " +
-			"the estimates (see `bumpless reset-estimates`)"
+			"the estimates (see `bumpless guest reset-estimates`)"
 	default:
 		s.State, s.Report = api.StandbyCopying, &r
 	}

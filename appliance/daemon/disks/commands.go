@@ -86,7 +86,7 @@ func (s *Service) adopt(
 		text += "; its images on other servers are set aside before they are replaced"
 	}
 	if !g.WantRunning {
-		text += fmt.Sprintf("; `bumpless start %s` starts it", g.Name)
+		text += fmt.Sprintf("; `bumpless guest start %s` starts it", g.Name)
 	}
 	progress(api.ImageLine{Phase: "done", Final: true, Text: result(r, text)})
 	return nil
@@ -153,7 +153,7 @@ func (s *Service) prepareAdoption(
 	for host := range g.MayRun {
 		if replaced >= 0 || host != s.Self {
 			return "", api.Refusef(replicated.MayStillRun,
-				"guest %s may still run on host %s: run `bumpless stop %[1]s` first", g.Name, host)
+				"guest %s may still run on host %s: run `bumpless guest stop %[1]s` first", g.Name, host)
 		}
 	}
 	if !r.DryRun {

@@ -28,7 +28,7 @@ func planPower(ctx context.Context, d *drill) (plan, error) {
 	}
 	if !slices.ContainsFunc(fences, func(f api.Fence) bool { return f.Host == host && f.Usable }) {
 		return plan{}, api.Refusef("not-redundant",
-			"host %.80s has no fence device that can be used (see `bumpless fence`): "+
+			"host %.80s has no fence device that can be used (see `bumpless host show`): "+
 				"run `bumpless drill hang` to reset it through its watchdog instead", host)
 	}
 	p, err := planLoss(d, "host "+host+" is switched off and on again by its fence device")

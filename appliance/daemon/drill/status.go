@@ -51,7 +51,7 @@ func guest(s api.Status, name string) (api.Guest, bool) {
 func runningGuest(s api.Status, name string) (api.Guest, error) {
 	g, known := guest(s, name)
 	if !known {
-		return g, api.Refusef("not-found", "no guest %.80q: see `bumpless guests`", name)
+		return g, api.Refusef("not-found", "no guest %.80q: see `bumpless guest list`", name)
 	}
 	if g.Owner == "" {
 		return g, api.Refusef("not-running", "guest %s does not run", name)

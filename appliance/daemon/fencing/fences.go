@@ -222,7 +222,7 @@ func (fs *Fences) setAlarm(ctx context.Context, f api.Fence, foreign bool) {
 		fs.Alarms.Set(source, api.NewAlarm(api.AlarmFenceUnusable, subject,
 			fmt.Sprintf("the fence device of host %s cannot be used: if the host dies, "+
 				"its guests are started elsewhere only after the failover delay; "+
-				"run `bumpless fence --status` to see the cause", f.Host)))
+				"run `bumpless host show` to see the cause", f.Host)))
 	}
 }
 

@@ -201,7 +201,7 @@ func (o OutdatedSettings) Read(context.Context) (alarms []api.Alarm, _ error) {
 		}
 		alarms = append(alarms, api.NewAlarm(api.AlarmGuestOldSettings, api.Subject{Guest: name}, fmt.Sprintf(
 			"guest %s still runs with the accelerator, bridges, devices or CPUs that it was started with: "+
-				"run `bumpless restart %s`",
+				"run `bumpless guest restart %s`",
 			name, name)))
 	}
 	return alarms, nil

@@ -67,7 +67,7 @@ func (d *DiskErrors) Read(ctx context.Context) (alarms []api.Alarm, _ error) {
 func (k *Keeper) diskErrors(guest, text string) api.Alarm {
 	text = fmt.Sprintf("guest %s on host %s: %s", guest, k.Self, text)
 	if r := k.State().Guests[guest].Replica; r.InSync {
-		text += fmt.Sprintf("; `bumpless move %s %s` continues the guest on its replica", guest, r.Host)
+		text += fmt.Sprintf("; `bumpless guest move %s %s` continues the guest on its replica", guest, r.Host)
 	}
 	return api.NewAlarm(api.AlarmDiskErrors, api.Subject{Host: k.Self, Guest: guest}, text)
 }

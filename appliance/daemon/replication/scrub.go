@@ -268,7 +268,7 @@ func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(ap
 	if m == nil || !m.mayScrub() {
 		return api.Refusef(replicated.Stale,
 			"only a running guest whose replica is in sync can be scrubbed, and guest %s is not one, or is moving: "+
-				"see `bumpless guests`", r.Guest)
+				"see `bumpless guest list`", r.Guest)
 	}
 	for s := m.askScrub(r.Repair); clock.Pause(ctx, pingInterval/2); {
 		// After a repair, the replica is in sync again. The cluster state must have the result before the user does.

@@ -95,7 +95,7 @@ func Check(state replicated.State, old, next config.Site) error {
 			if _, err := next.ParseGuest("running instance", []byte(was.Runs()), next.Guests); err != nil {
 				return fmt.Errorf("guest %[1]s still runs with a definition that conflicts with the new "+
 					"configuration; "+
-					"change the guest and run `bumpless restart %[1]s` first: %[2]w", g.Name, err)
+					"change the guest and run `bumpless guest restart %[1]s` first: %[2]w", g.Name, err)
 			}
 		}
 	}

@@ -265,7 +265,7 @@ func TestCheckRejectsUnusableConfig(t *testing.T) {
 		"servers do not read": func(s *config.Site) {
 			s.Guests[1].Streams = []config.Stream{{SCD: "a.scd", IED: "A"}}
 		},
-		"`bumpless restart main1`": func(s *config.Site) { s.Move.MarginMs, s.Guests[0].BudgetMs = 400, 500 },
+		"`bumpless guest restart main1`": func(s *config.Site) { s.Move.MarginMs, s.Guests[0].BudgetMs = 400, 500 },
 		"is used by guest main2": func(s *config.Site) {
 			s.Guests[0].MAC, s.Guests[1].MAC = "52:54:00:00:00:77", s.Guests[0].MAC
 		},
@@ -283,7 +283,7 @@ func TestWatchdogChangeAlarmAsksForReboot(t *testing.T) {
 	h := newHost(t)
 	h.start().Follow(h.edit(h.firstRevision("log-1"), "/dev/watchdog", "/dev/watchdog1"))
 	if alarms := h.options.Alarms.List(); len(alarms) != 1 ||
-		!strings.Contains(alarms[0].Text, "`bumpless drain host-a`, then reboot") {
+		!strings.Contains(alarms[0].Text, "`bumpless host drain host-a`, then reboot") {
 		t.Errorf("alarms = %v; want one that asks for a drain and a reboot", alarms)
 	}
 }

@@ -146,7 +146,7 @@ func (s *Store) screen(state replicated.State, e evaluation) (_ replicated.State
 			g.Running = ""
 		}
 		if was := state.Guests[name]; g.Running != was.Running || g.Definition != was.Definition {
-			replace("a definition of guest %[1]s that no server has signed: run `bumpless restart %[1]s`", name)
+			replace("a definition of guest %[1]s that no server has signed: run `bumpless guest restart %[1]s`", name)
 			screened.Guests[name] = g
 		}
 	}

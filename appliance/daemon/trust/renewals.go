@@ -102,7 +102,7 @@ func (s *Store) settleRenewals() {
 // checkUser returns an error if a user's certificate has ended with its account or with its CA.
 func (s *Store) checkUser(c *x509.Certificate) error {
 	if s.CAs().FromRetiredCA(c) {
-		return fmt.Errorf("the certificate of %s is from a retired CA: run `bumpless login`", c.Subject.CommonName)
+		return fmt.Errorf("the certificate of %s is from a retired CA: run `bumpless user login`", c.Subject.CommonName)
 	}
 	return pki.CheckLogin(c, s.Config.Current().Site)
 }

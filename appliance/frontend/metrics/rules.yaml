@@ -3,7 +3,7 @@ groups:
   - name: bumpless
     interval: 15s # Prometheus's default of 1m would delay an urgent alarm, and could miss a test alarm.
     rules:
-      # These rules pass the site's own alarms on, once for each site. `bumpless alarms` gives the remedy.
+      # These rules pass the site's own alarms on, once for each site. `bumpless alarm list` gives the remedy.
       - alert: BumplessAlarmUrgent
         expr: max by (site, id, subject) (bumpless_alarm_active{priority="urgent", state=~"new|acknowledged"})
         labels: {severity: critical}

@@ -126,7 +126,7 @@ func continueOn(r *request, host string) uploadEnd {
 		}
 	}
 	return uploadEnd{
-		Failed: true, Text: host + " is next, but it has no web page. Continue with the command bumpless update.",
+		Failed: true, Text: host + " is next, but it has no web page. Continue with the command bumpless site update.",
 	}
 }
 

@@ -145,7 +145,7 @@ func (p *poster) lost(first, last uint64) Body {
 		Version: 1, Event: Lost, Key: fmt.Sprintf("%s/%s/%s/%d", s.Site, Lost, s.Host, last),
 		Site: s.Site, Host: s.Host, Number: last, AtMs: time.Now().UnixMilli(),
 		Text: fmt.Sprintf("%s: host %s has deleted changes of alarms between the numbers %d and %d before it could "+
-			"post them; run `bumpless alarms` for the present state", s.Site, s.Host, first, last),
+			"post them; run `bumpless alarm list` for the present state", s.Site, s.Host, first, last),
 	}
 }
 

@@ -66,7 +66,7 @@ cp pki/ca.crt pki/debian.* /etc/bumpless/pki/
 bumpless setup site.yaml
 systemctl enable --now bumpless
 await bumpless init
-await shows running bumpless guests
+await shows running bumpless guest list
 await guest
 before="$(daemon) $(guest)"
 
@@ -74,10 +74,10 @@ echo '# upgrade'
 shows 'still runs the previous version' dpkg -i new.deb || fail 'the upgrade does not mention the restart'
 [ "$(dpkg-query -Wf '${Version} ${Status}' bumpless)" = '0.1.1 install ok installed' ] || fail 'the upgrade failed'
 [ "$(daemon) $(guest)" = "$before" ] || fail 'the upgrade restarted the daemon or the guest'
-await shows 'was replaced or removed' bumpless alarms --json
+await shows 'was replaced or removed' bumpless alarm list --json
 before=$(guest)
 systemctl restart bumpless
-await shows running bumpless guests
+await shows running bumpless guest list
 [ "$(guest)" = "$before" ] || fail 'the new daemon restarted the guest'
 
 echo '# refuse a removal'
@@ -85,11 +85,11 @@ shows 'its daemon is running' dpkg --remove bumpless || fail 'a running daemon w
 systemctl stop bumpless
 shows 'guests are running: trial' dpkg --purge bumpless || fail 'a running guest was not refused'
 systemctl start bumpless
-await shows running bumpless guests
+await shows running bumpless guest list
 [ "$(guest)" = "$before" ] || fail 'a refused removal stopped the guest'
 
 echo '# purge'
-bumpless stop trial --now --force
+bumpless guest stop trial --now --force
 systemctl stop bumpless
 shows 'kept /var/lib/bumpless/disks' dpkg --purge bumpless || fail 'purge does not name the disks'
 [ "$(files)" = /var/lib/bumpless ] || fail "purge left $(files)"

@@ -75,6 +75,6 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 
 // guestRuns reports whether the daemon lists the guest as running.
 func (m *machine) guestRuns() bool {
-	out, err := m.run("bumpless", "--json", "guests", "--site", m.dir+"/site.yaml")
+	out, err := m.run("bumpless", "--json", "guest", "list", "--site", m.dir+"/site.yaml")
 	return err == nil && strings.Contains(out, `"local_state":"running"`)
 }

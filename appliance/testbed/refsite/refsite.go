@@ -43,7 +43,7 @@ const (
 
 	siteName = "reference"
 	engineer = "erin"
-	// The laptop's folder for `bumpless login`, and its file with the engineer's password.
+	// The laptop's folder for `bumpless user login`, and its file with the engineer's password.
 	loginDir, passwordFile = "login", "password"
 )
 
@@ -222,8 +222,8 @@ func (s *Site) Install(ctx context.Context) error {
 
 // logIn logs the laptop in at HostA, whose CA must have the fingerprint.
 func (s *Site) logIn(ctx context.Context, fingerprint string) error {
-	s.announce("laptop$ bumpless login %s", HostA)
-	_, err := s.Output(ctx, "", "login", Management(HostA), "--user", engineer, "--password-file", passwordFile,
+	s.announce("laptop$ bumpless user login %s", HostA)
+	_, err := s.Output(ctx, "", "user", "login", Management(HostA), "--user", engineer, "--password-file", passwordFile,
 		"--fingerprint", fingerprint)
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -35,7 +36,7 @@ func (s *Site) Start(ctx context.Context, o Operator) error {
 // AwaitDaemon waits until the host's daemon answers the laptop.
 func (s *Site) AwaitDaemon(ctx context.Context, o Operator, host string) error {
 	return o.Await("the daemon of "+host, 200*time.Millisecond, func() error {
-		_, err := s.Output(ctx, host, "guests")
+		_, err := s.Output(ctx, host, "guest", "list")
 		return err
 	})
 }
@@ -61,7 +62,7 @@ func (s *Site) Status(ctx context.Context, via string) (api.Status, error) {
 // WebLink returns a link that logs the engineer in at a host's web page.
 func (s *Site) WebLink(ctx context.Context, host string) (api.WebLink, error) {
 	var answer struct{ Web api.WebLink }
-	err := s.query(ctx, host, "web", &answer)
+	err := s.query(ctx, host, "site web", &answer)
 	return answer.Web, err
 }
 
@@ -69,7 +70,7 @@ func (s *Site) WebLink(ctx context.Context, host string) (api.WebLink, error) {
 func (s *Site) query(ctx context.Context, via, command string, answer any) error {
 	ctx, cancel := context.WithTimeout(ctx, s.Clock.Real(time.Minute))
 	defer cancel()
-	out, err := s.Output(ctx, via, command, "--json")
+	out, err := s.Output(ctx, via, append(strings.Fields(command), "--json")...)
 	if err != nil {
 		return err
 	}

@@ -149,7 +149,7 @@ func (b *Browser) LogIn(address, name, password string) error {
 	return b.AwaitLive()
 }
 
-// LogInWithLink logs in with a link from `bumpless web`.
+// LogInWithLink logs in with a link from `bumpless site web`.
 func (b *Browser) LogInWithLink(link string) error {
 	if err := b.Open(link); err != nil {
 		return err

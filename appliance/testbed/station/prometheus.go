@@ -19,7 +19,7 @@ type Scrape string
 // ScrapeMetrics fetches the metrics at ADDRESS:PORT with a user's certificate, whose key is in the file next to it. It
 // accepts any server certificate, because the test bed's hosts sign their own.
 func ScrapeMetrics(ctx context.Context, address, certFile string) (Scrape, error) {
-	keyFile := certFile // as `bumpless login` stores it
+	keyFile := certFile // as `bumpless user login` stores it
 	if base, separate := strings.CutSuffix(certFile, ".crt"); separate {
 		keyFile = base + ".key"
 	}

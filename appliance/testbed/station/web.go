@@ -30,7 +30,7 @@ func LogInToPage(ctx context.Context, address, name, password string) (*Page, er
 	return logInToPage(ctx, strings.TrimSuffix(address, "/"), url.Values{"name": {name}, "password": {password}})
 }
 
-// LogInWithLink logs in with a link from `bumpless web`.
+// LogInWithLink logs in with a link from `bumpless site web`.
 func LogInWithLink(ctx context.Context, link string) (*Page, error) {
 	u, err := url.Parse(link)
 	if err != nil {

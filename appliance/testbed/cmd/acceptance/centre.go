@@ -132,7 +132,7 @@ func (s *story) frontendsKilled() error {
 	if err != nil {
 		return err
 	}
-	if err := s.do("alarms", "--test"); err != nil {
+	if err := s.do("alarm", "test"); err != nil {
 		return err
 	}
 	s.logf("the front ends' processes of all hosts are killed twice a second; no host may lose its lease")

@@ -86,7 +86,7 @@ func (s *story) timedMove(load bool) (ms float64, err error) {
 	}
 	s.sleep(2 * time.Second)
 	to := other(s.hostOf(refsite.Gateway))
-	_, err = s.quietly("move", refsite.Gateway, to)
+	_, err = s.quietly("guest", "move", refsite.Gateway, to)
 	if err == nil {
 		err = s.awaitBus("the gateway to arrive", refsite.Gateway, func(x observer.Sighting) bool { return x.Source == to })
 	} else if s.hostOf(refsite.Gateway) != to {

@@ -163,7 +163,7 @@ func (s *story) acknowledge() error {
 	if err != nil || !slices.ContainsFunc(status.Alarms, func(a api.Alarm) bool { return a.Latched }) {
 		return err
 	}
-	return inSequence(s.command("alarms"), s.command("ack", "--all"))
+	return inSequence(s.command("alarm", "list"), s.command("alarm", "ack", "--all"))
 }
 
 // settle waits until the site is as every step finds it: all guests publish, the protections are on different servers,
@@ -221,7 +221,7 @@ func (s *story) command(args ...string) func() error { return func() error { ret
 // drain empties a host. The laptop connects to another host from then on.
 func (s *story) drain(host string) error {
 	s.via = other(host)
-	return s.moving(s.command("drain", host), func() error {
+	return s.moving(s.command("host", "drain", host), func() error {
 		if left := s.guestsOn(host, refsite.Guests); len(left) > 0 {
 			return s.awaitOn(other(host), left...)
 		}
@@ -231,7 +231,7 @@ func (s *story) drain(host string) error {
 
 // resume returns a host to service, and waits until the site has separated the protections.
 func (s *story) resume(host string) error {
-	return s.moving(s.command("resume", host), s.awaitApart)
+	return s.moving(s.command("host", "resume", host), s.awaitApart)
 }
 
 // commission omits the hang drills, because the test bed does not switch a host on after its watchdog has expired.
@@ -241,7 +241,7 @@ func (s *story) commission() error {
 	if err != nil {
 		return err
 	}
-	args := []string{"commission", "--yes", "--skip", "hang", "--out", report}
+	args := []string{"site", "commission", "--yes", "--skip", "hang", "--out", report}
 	if s.site.Clock.Slowdown > 1 { // the laptop's clock is not slowed
 		args = append(args, "--wait", s.site.Clock.Real(15*time.Minute).String())
 	}
@@ -254,7 +254,7 @@ func (s *story) commission() error {
 }
 
 func (s *story) maintenance() error {
-	if err := s.do("drain", refsite.HostA, "--dry-run"); err != nil {
+	if err := s.do("host", "drain", refsite.HostA, "--dry-run"); err != nil {
 		return err
 	}
 	began := s.now()
@@ -301,7 +301,7 @@ func (s *story) hung() error {
 		func() error { return s.awaitAlarm(began, api.AlarmGuestSilent) },
 		func() error { return s.fault("while "+refsite.Main2+" hangs", 1) },
 		s.command("status"),
-		func() error { return s.refused("stop", refsite.Main1) },
+		func() error { return s.refused("guest", "stop", refsite.Main1) },
 		func() error { return s.awaitBoot(refsite.Main2, began) },
 	)
 }
@@ -507,7 +507,7 @@ func (s *story) allPowerCut() error {
 func (s *story) update() error {
 	packages, ok := s.site.Machines.(*refsite.Packages)
 	if !ok {
-		return s.moving(s.command("update", s.options.next), s.awaitApart)
+		return s.moving(s.command("site", "update", s.options.next), s.awaitApart)
 	}
 	for _, host := range []string{refsite.Witness, refsite.HostA, refsite.HostB} {
 		err := inSequence(

@@ -17,7 +17,7 @@ import (
 func (s *story) supportBundle() error {
 	path, err := filepath.Abs(filepath.Join(s.options.Out, s.options.name()+"-support.zip"))
 	if err == nil {
-		err = s.do("support-bundle", path)
+		err = s.do("site", "support-bundle", path)
 	}
 	if err != nil {
 		return err

@@ -84,7 +84,7 @@ var faults = []fault{
 	})},
 	{name: "drain", inject: func(s *site) error {
 		host := s.primary
-		return errors.Join(mayRefuse(s.do("drain", host)), s.do("resume", host))
+		return errors.Join(mayRefuse(s.do("host", "drain", host)), s.do("host", "resume", host))
 	}},
 	{name: "update", inject: (*site).update},
 	{name: "pinned-then-auto", effect: restarts, inject: (*site).changePolicy},
@@ -140,7 +140,7 @@ func (s *site) takeover() error {
 	if s.failover != "auto" {
 		err := s.await("confirm-off to be accepted", func() error {
 			time.Sleep(time.Second)
-			return s.do("confirm-off", s.primary, "--yes")
+			return s.do("host", "confirm-off", s.primary, "--yes")
 		})
 		if err != nil {
 			return err
@@ -183,16 +183,16 @@ func (s *site) setLinks(host string, bitsPerS int64) error {
 	return errors.Join(s.Bed.SetLink(host, testbed.LANA, bitsPerS), s.Bed.SetLink(host, testbed.LANB, bitsPerS))
 }
 
-func (s *site) move() error { return mayRefuse(s.do("move", guest, s.secondary)) }
+func (s *site) move() error { return mayRefuse(s.do("guest", "move", guest, s.secondary)) }
 
 // update drains each server in turn, and restarts its daemon, as an update of the package does.
 func (s *site) update() error {
 	for _, host := range []string{s.secondary, s.primary} {
-		drained := mayRefuse(s.do("drain", host))
+		drained := mayRefuse(s.do("host", "drain", host))
 		err := inSequence(
 			func() error { return restartDaemon(func(*site) string { return host })(s) },
 			func() error { return s.await(host+" to return", s.allHostsServe) },
-			s.command("resume", host),
+			s.command("host", "resume", host),
 		)
 		if err != nil || drained != nil {
 			return cmp.Or(err, drained)
@@ -217,7 +217,7 @@ func (s *site) changePolicy() error {
 // inMove injects a fault during a move: at a random moment, or just after the guest has been stopped.
 func inMove(inject func(*site) error) func(*site) error {
 	return func(s *site) error {
-		if err := s.do("move", guest, s.secondary, "--no-wait"); err != nil {
+		if err := s.do("guest", "move", guest, s.secondary, "--no-wait"); err != nil {
 			return refusal{err}
 		}
 		wait := s.sleep(0, 2)
@@ -307,7 +307,7 @@ func oldDisk(which side) func(*site) error {
 
 func (s *site) restart() error {
 	boot := s.last().Report.BootID
-	return inSequence(s.command("restart", guest, "--now"), func() error { return s.awaitBoot(boot) })
+	return inSequence(s.command("guest", "restart", guest, "--now"), func() error { return s.awaitBoot(boot) })
 }
 
 // restoreAfter takes a snapshot, lets the guest change its server, and restores the snapshot there.
@@ -327,12 +327,12 @@ func restoreAfter(change func(*site) error) func(*site) error {
 			},
 			func() error { return change(s) },
 			s.settle,
-			s.command("stop", guest, "--now"),
+			s.command("guest", "stop", guest, "--now"),
 			s.command("guest", "restore", guest, "kept"),
 			func() error {
 				boot = s.last().Report.BootID
 				s.checker.restored = map[uint32]uint64{boot: least}
-				return s.do("start", guest)
+				return s.do("guest", "start", guest)
 			},
 			func() error { return s.awaitBoot(boot) },
 			func() error {

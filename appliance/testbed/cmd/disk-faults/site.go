@@ -157,7 +157,7 @@ func inSequence(steps ...func() error) error {
 // do runs a bumpless command on the witness, which outlives the faults of the servers. If a witness may not send the
 // command, do runs it on a server that answers.
 func (s *site) do(words ...string) error {
-	if slices.Contains([]string{"move", "operation", "drain", "resume", "start"}, words[0]) {
+	if len(words) > 1 && slices.Contains([]string{"move", "cancel", "drain", "resume", "start"}, words[1]) {
 		return s.doOn(testbed.WitnessHost, words...)
 	}
 	host := cmp.Or(s.secondary, servers[0])
@@ -186,7 +186,7 @@ func (s *site) command(words ...string) func() error { return func() error { ret
 func (s *site) describe() {
 	for _, host := range servers {
 		_ = s.doOn(host, "status") // the host may be off
-		_ = s.doOn(host, "explain", guest)
+		_ = s.doOn(host, "guest", "show", guest)
 		files, _ := filepath.Glob(filepath.Join(s.data[host].Dir, "*"))
 		s.logf("%s has %v", host, files)
 	}

@@ -119,12 +119,12 @@ func TestE2EARunningGuestKeepsItsHardwareWhenSiteSettingsChange(t *testing.T) {
 	c.changeSiteFile(func(text string) string { return strings.Replace(text, "accel: tcg", "accel: kvm", 1) })
 	c.status(hostA, "the alarm about old settings", hasOldSettings)
 	c.awaitSaved(hostB, 2)
-	c.expectRefusal("was started with qemu.accel tcg", hostA, "move", guest1, hostB)
+	c.expectRefusal("was started with qemu.accel tcg", hostA, "guest", "move", guest1, hostB)
 
 	c.expect("is in force", hostA, "config", "rollback")
 	c.status(hostA, "no alarm about old settings", func(s api.Status) bool { return !hasOldSettings(s) })
 	c.awaitSaved(hostB, 3)
-	c.expect(guest1, hostA, "move", guest1, hostB, "--dry-run")
+	c.expect(guest1, hostA, "guest", "move", guest1, hostB, "--dry-run")
 	c.undisturbed(1, from)
 	c.noDaemonRestarted()
 }

@@ -62,13 +62,13 @@ func TestE2EFailoverAlarmStaysUntilAcknowledged(t *testing.T) {
 	c.restart(WitnessHost)
 	c.allList(threeHosts, guest, host)
 
-	c.expect(host, hostA, "shelve", "host.restarted", "--for", "1h", "--reason", "new power supply on Monday")
+	c.expect(host, hostA, "alarm", "shelve", "host.restarted", "--for", "1h", "--reason", "new power supply on Monday")
 	c.allList(threeHosts, guest)
-	c.expect("new power supply on Monday", hostB, "alarms", "--all")
-	c.expect(host, hostB, "unshelve", "host.restarted")
-	c.expect(guest, WitnessHost, "ack", "guest.restarted", guest1)
+	c.expect("new power supply on Monday", hostB, "alarm", "list", "--all")
+	c.expect(host, hostB, "alarm", "unshelve", "host.restarted")
+	c.expect(guest, WitnessHost, "alarm", "ack", "guest.restarted", guest1)
 	c.allList(threeHosts, host)
-	c.expect(host, hostB, "ack", "--all")
+	c.expect(host, hostB, "alarm", "ack", "--all")
 	c.allList(threeHosts)
 	c.expect("alarm "+guest+" was acknowledged", hostA, "history")
 }
@@ -92,8 +92,8 @@ func TestE2ELostServerIsAnEventAndAnExitStatus(t *testing.T) {
 
 	must(t, c.Bed.PowerCut(hostA))
 	c.status(WitnessHost, "no leader", hasAlarm(api.AlarmNoLeader))
-	c.expect("host.unreachable "+hostB, WitnessHost, "alarms")
-	c.expectRefusal("without a quorum", WitnessHost, "ack", "--all")
+	c.expect("host.unreachable "+hostB, WitnessHost, "alarm", "list")
+	c.expectRefusal("without a quorum", WitnessHost, "alarm", "ack", "--all")
 	c.checkExits(WitnessHost, 2)
 	must(t, c.Bed.Host(WitnessHost).KillDaemon(within(t)))
 	c.checkExits(WitnessHost, 3)
@@ -154,7 +154,7 @@ func TestE2ESecondSenderIsLatchedAndCannotBeShelved(t *testing.T) {
 	must(t, IP("link set", Port(hostA, Bus), "type bridge_slave hairpin on"))
 	twice := "guest.runs-twice " + guest1
 	c.allList(threeHosts, twice)
-	c.expectRefusal("cannot be shelved", hostB, "shelve", "guest.runs-twice", "--for", "1h", "--reason", "test")
+	c.expectRefusal("cannot be shelved", hostB, "alarm", "shelve", "guest.runs-twice", "--for", "1h", "--reason", "test")
 	c.status(hostB, "the cluster state to latch it", func(s api.Status) bool {
 		a, _ := s.Alarm(api.AlarmGuestRunsTwice)
 		return a.Count == 1
@@ -165,11 +165,11 @@ func TestE2EDrainedHostThatIsOffIsOneAlarm(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
-	c.expect("", hostA, "drain", hostB)
+	c.expect("", hostA, "host", "drain", hostB)
 	must(t, c.Bed.PowerCut(hostB))
 	c.allList([]string{hostA, WitnessHost}, "host.unreachable "+hostB)
 	must(t, c.PowerOn(hostB))
 	c.status(hostB, "a new lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
-	c.expect("", hostA, "resume", hostB)
+	c.expect("", hostA, "host", "resume", hostB)
 	c.allList(threeHosts)
 }

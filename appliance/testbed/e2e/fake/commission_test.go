@@ -30,12 +30,12 @@ func TestE2ELongCommissioningKeepsTheBayProtected(t *testing.T) {
 	c.issue("erin", api.Engineer)
 	c.issue("vera", api.Viewer)
 	page := filepath.Join(c.Options().Dir, "report.html")
-	c.expectRefusal("vera has the role VIEWER", WitnessHost, c.remotely("vera", "commission", "--out", page)...)
-	t.Log(c.expect("STOPS prot2", WitnessHost, c.remotely("erin", "commission", "--dry-run")...))
+	c.expectRefusal("vera has the role VIEWER", WitnessHost, c.remotely("vera", "site", "commission", "--out", page)...)
+	t.Log(c.expect("STOPS prot2", WitnessHost, c.remotely("erin", "site", "commission", "--dry-run")...))
 
 	from := time.Now()
 	stop := c.switchesOnAgain(hostA)
-	args := c.remotely("erin", "--site", c.SiteFile(), "commission", "--yes", "--out", page,
+	args := c.remotely("erin", "--site", c.SiteFile(), "site", "commission", "--yes", "--out", page,
 		"--skip", "move,link:host-b,hang:host-b") // the fake QEMU cannot move a guest
 	out, err := c.Bed.Host(WitnessHost).Exec(t.Context(), append([]string{c.Options().Binary}, args...)...)
 	stop()
@@ -115,8 +115,8 @@ func TestE2ELongSupportBundleHasNoSecretsAndNeedsNoQuorum(t *testing.T) {
 		}
 	}
 	c.issue("olga", api.Operator)
-	c.expectRefusal("olga has the role OPERATOR", WitnessHost, c.remotely("olga", "support-bundle", path)...)
-	t.Log(c.expect("saved", hostA, "support-bundle", path))
+	c.expectRefusal("olga has the role OPERATOR", WitnessHost, c.remotely("olga", "site", "support-bundle", path)...)
+	t.Log(c.expect("saved", hostA, "site", "support-bundle", path))
 	check(map[string]string{
 		"README.txt": "0 problems", "host-a/config.yaml": "name: alice", "host-b/daemon.log": "msg=start",
 		"witness/doctor.json": "certificates", "host-b/events.json": guest1, "witness/version.txt": "bumpless",
@@ -125,7 +125,7 @@ func TestE2ELongSupportBundleHasNoSecretsAndNeedsNoQuorum(t *testing.T) {
 	must(t, c.Bed.PowerCut(hostB))
 	must(t, c.Bed.Host(WitnessHost).KillDaemon(within(t)))
 	bundle := func(host string) {
-		out, err := c.Bed.Host(host).Exec(t.Context(), c.Options().Binary, "--host-file", HostFile, "support-bundle", path)
+		out, err := c.Bed.Host(host).Exec(t.Context(), c.Options().Binary, "--host-file", HostFile, "site", "support-bundle", path)
 		t.Logf("%s", out)
 		must(t, err)
 	}

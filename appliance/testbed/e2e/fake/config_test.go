@@ -114,7 +114,7 @@ func TestE2EConfigApplyShowAndRollback(t *testing.T) {
 	e2e.AwaitStream(t, c.Cluster, hostB, "prot2", "on-time")
 
 	c.expectRefusal("--prune", hostA, "config", "rollback")
-	c.expectRefusal("bumpless stop prot2", hostA, "config", "rollback", "--prune")
+	c.expectRefusal("bumpless guest stop prot2", hostA, "config", "rollback", "--prune")
 	c.power("prot2", api.StopGuest)
 	c.waitFor("is off", "prot2", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	c.expect("revision 3 is in force", hostA, "config", "rollback", "1", "--prune")

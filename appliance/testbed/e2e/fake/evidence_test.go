@@ -63,7 +63,7 @@ func TestE2EWrongConfirmOffIsRefusedOrItsSplitBrainEnds(t *testing.T) {
 	}
 }
 
-// An isolated host kills its guest only 5 s after its last lease renewal. `confirm-off` must not let the guest start
+// An isolated host kills its guest only 5 s after its last lease renewal. `host confirm-off` must not let the guest start
 // elsewhere before that.
 func TestE2EConfirmOffWaitsUntilALivingHostHasKilledItsGuest(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })

@@ -96,12 +96,12 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 	if err != nil || !strings.Contains(a.Text, "prot2") {
 		t.Errorf("a forced revocation = %q, %v; want a warning about prot2", a.Text, err)
 	}
-	c.expect("moves to host-b", hostB, "drain", hostA, "--force", "--dry-run")
+	c.expect("moves to host-b", hostB, "host", "drain", hostA, "--force", "--dry-run")
 	c.undisturbed(1, from)
 
-	c.expect("prot2 is off", hostA, "stop", "prot2", "--now") // it protects nothing
-	c.expectRefusal("a user has stopped it", hostB, "stop", guest1, "--now")
-	c.expect("WARNING: root@host-b passed --force", hostB, "stop", guest1, "--now", "--force")
+	c.expect("prot2 is off", hostA, "guest", "stop", "prot2", "--now") // it protects nothing
+	c.expectRefusal("a user has stopped it", hostB, "guest", "stop", guest1, "--now")
+	c.expect("WARNING: root@host-b passed --force", hostB, "guest", "stop", guest1, "--now", "--force")
 	events, err := api.ListEvents.Call(within(t), c.Client(hostA), api.EventsRequest{})
 	must(t, err)
 	if !slices.ContainsFunc(events, func(e api.Event) bool { return e.Kind == replicated.EventGateForced }) {

@@ -122,7 +122,7 @@ func TestE2EDaemonAndHolderReplaceEachOther(t *testing.T) {
 func TestE2EDrainedHostShutsDownWithoutReset(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
-	c.expect(hostB, hostA, "drain", hostB)
+	c.expect(hostB, hostA, "host", "drain", hostB)
 	must(t, c.Bed.Host(hostB).StopDaemon(within(t)))
 	timing := ShippedTiming()
 	time.Sleep(timing.Lease + timing.Watchdog + time.Second)

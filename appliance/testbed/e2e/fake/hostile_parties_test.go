@@ -60,7 +60,7 @@ func TestE2ELongHostileImportReachesNoHostFile(t *testing.T) {
 			t.Errorf("guest add = %.500s\nwant a refusal with %q, and without the secret", out, tt.want)
 		}
 	}
-	if out := c.expect("prot1", hostA, "guests"); strings.Contains(out, "prot2") {
+	if out := c.expect("prot1", hostA, "guest", "list"); strings.Contains(out, "prot2") {
 		t.Errorf("guests = %s; want no hostile guest", out)
 	}
 	c.shell(hostA, "test ! -e "+dir+"/ran && ! grep -rqF \""+content+"\" "+DiskDir)
@@ -86,7 +86,7 @@ func TestE2ELongLocalUserGainsNothing(t *testing.T) {
 	}
 	c.shell(hostA, "touch /run/program; mount --bind "+c.Options().Binary+" /run/program; chmod 755 "+DiskDir+
 		"; install -m 644 "+HostFile+" /run/readable.yaml")
-	const stop = "/run/program --host-file /run/readable.yaml stop prot1 --force"
+	const stop = "/run/program --host-file /run/readable.yaml guest stop prot1 --force"
 	for _, dir := range []string{run, state} {
 		refused("ls "+dir, "Permission denied")
 		refused("touch "+dir+"/forged", "Permission denied")

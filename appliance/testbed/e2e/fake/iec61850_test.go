@@ -95,7 +95,7 @@ func TestE2ELongAGatewaySeesAlarmsAndDrainsAServer(t *testing.T) {
 	}
 
 	// The stream on the station bus is the stream that the ICD file describes.
-	streams, err := scl.Published(strings.NewReader(c.expect("<SCL ", hostA, "export", "icd")), "BUMPLESS1")
+	streams, err := scl.Published(strings.NewReader(c.expect("<SCL ", hostA, "site", "export", "icd")), "BUMPLESS1")
 	must(t, err)
 	bus, err := ether.Open(Port(hostA, Bus), goose.EtherType)
 	must(t, err)
@@ -150,7 +150,7 @@ func TestE2ELongAGatewaySeesAlarmsAndDrainsAServer(t *testing.T) {
 	if err := plain.Operate(plain.Domain+drain, true, time.Minute); !errors.Is(err, server.NoAccessAuthority) {
 		t.Errorf("a drain by a client that is not listed = %v; want %v", err, server.NoAccessAuthority)
 	}
-	c.expect("", hostA, "stop", guest1, "--now", "--force") // the fake QEMU cannot move a guest
+	c.expect("", hostA, "guest", "stop", guest1, "--now", "--force") // the fake QEMU cannot move a guest
 	c.waitFor("is off", guest1, func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	must(t, g.Operate(g.Domain+drain, true, 2*time.Minute))
 	c.awaitPoint(plain, "HostGGIO1.Ind3", true)

@@ -51,7 +51,7 @@ func enrolledSite(t *testing.T) (*fakeCluster, laptop) {
 	must(t, err)
 	c.awaitMembers()
 	l := laptop{c, t.TempDir()}
-	login := "login " + c.Bed.Host(hostA).Management() + " --user " + testbed.FirstUser
+	login := "user login " + c.Bed.Host(hostA).Management() + " --user " + testbed.FirstUser
 	l.fails(testbed.FirstPassword, login, created.Fingerprint)
 	l.fails(testbed.FirstPassword, login+" --fingerprint SHA256:00", "no password was sent")
 	l.succeeds(testbed.FirstPassword, login+" --fingerprint "+created.Fingerprint, "as anna (ENGINEER)")
@@ -87,7 +87,7 @@ func TestE2ELongUsersLogInAndAreManaged(t *testing.T) {
 	anna.succeeds("", "user list --host witness", "anna")
 
 	olga, copied, rita := laptop{c, t.TempDir()}, laptop{c, t.TempDir()}, laptop{c, t.TempDir()}
-	login := "login --yes " + c.Bed.Host(hostA).Management() + " --user "
+	login := "user login --yes " + c.Bed.Host(hostA).Management() + " --user "
 	rita.succeeds(first, login+"rita", "RBACMNT")
 	rita.fails(first, "user add mine OPERATOR", "needs the role ENGINEER")
 	rita.fails(second, "user passwd anna", "needs the role ENGINEER")
@@ -105,9 +105,9 @@ func TestE2ELongUsersLogInAndAreManaged(t *testing.T) {
 	olga.fails(second, "user passwd", "present password")
 	olga.succeeds(second, "user passwd --current-password-file "+current, "logged in again")
 	olga.succeeds("", "status", hostB)
-	copied.fails("", "status --host host-a", "bumpless login")
+	copied.fails("", "status --host host-a", "bumpless user login")
 	rita.succeeds("", "user remove olga", "done")
-	olga.fails("", "status --host host-a", "bumpless login")
+	olga.fails("", "status --host host-a", "bumpless user login")
 	wantOnNoDisk(t, c, first, second, testbed.FirstPassword)
 
 	key := filepath.Join(anna.dir, "sites", "test-bed", "user.pem")
@@ -119,14 +119,14 @@ func TestE2ELongUsersLogInAndAreManaged(t *testing.T) {
 	if after, err := os.ReadFile(key); err != nil || slices.Equal(after, before) {
 		t.Errorf("a certificate of two days ago was not renewed: %v", err)
 	}
-	anna.succeeds("", "logout", "logged out")
-	anna.fails("", "status", "bumpless login")
+	anna.succeeds("", "user logout", "logged out")
+	anna.fails("", "status", "bumpless user login")
 }
 
 func TestE2ELongRenewalAndRotationDisturbNoGuest(t *testing.T) {
 	c, anna := enrolledSite(t)
 	idle := laptop{c, t.TempDir()}
-	idle.succeeds(testbed.FirstPassword, "login --yes --user anna "+c.Bed.Host(hostB).Management(), "logged in")
+	idle.succeeds(testbed.FirstPassword, "user login --yes --user anna "+c.Bed.Host(hostB).Management(), "logged in")
 	c.addFirstGuest()
 	logins := anna.succeeds("", "backup logins", "ssh-ed25519")
 

@@ -27,7 +27,7 @@ func TestE2EAfterABlackoutOneServerStartsItsOwnProtection(t *testing.T) {
 	c := newFakeCluster(t, partners, func(o *ClusterOptions) { o.Guests = o.Guests[:2] })
 	c.awaitFrame(hostA, 1)
 	c.awaitShell(hostA, "test -e "+c.claimFile(hostA))
-	c.expect("pinned", hostA, "guests")
+	c.expect("pinned", hostA, "guest", "list")
 	for _, host := range c.Options().Hosts {
 		must(t, c.Bed.PowerCut(host))
 	}

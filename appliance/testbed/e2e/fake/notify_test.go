@@ -41,7 +41,7 @@ func TestE2ELongAlarmsReachSyslogAndAWebhookOverAnOutageAndARestart(t *testing.T
 	}
 	listen()
 	defer closeBoth()
-	c.expect("no channel is configured", hostA, "alarms", "--test", "--dry-run")
+	c.expect("no channel is configured", hostA, "alarm", "test", "--dry-run")
 	c.changeSiteFile(func(s string) string {
 		return s + fmt.Sprintf("management:\n  syslog: {server: %q, ca_file: %s/ca.crt}\n"+
 			"  webhook: {url: %q, ca_file: %[2]s/ca.crt, token_file: %[4]s}\n",
@@ -49,11 +49,11 @@ func TestE2ELongAlarmsReachSyslogAndAWebhookOverAnOutageAndARestart(t *testing.T
 	})
 
 	var line struct{ Test api.AlarmTestResult }
-	must(t, json.Unmarshal([]byte(c.expect("delivered", hostB, "alarms", "--test", "--for", "10s", "--json")), &line))
+	must(t, json.Unmarshal([]byte(c.expect("delivered", hostB, "alarm", "test", "--for", "10s", "--json")), &line))
 	if len(line.Test.Channels) != 2*len(c.Options().Hosts) {
 		t.Errorf("the channels are %+v; want two on each host", line.Test.Channels)
 	}
-	c.expect("would", hostB, "drain", hostA, "--dry-run")
+	c.expect("would", hostB, "host", "drain", hostA, "--dry-run")
 	for _, host := range c.Options().Hosts {
 		received(host, "raised alarm.test "+line.Test.Subject.String())
 		received(host, "cleared alarm.test "+line.Test.Subject.String())
@@ -66,12 +66,12 @@ func TestE2ELongAlarmsReachSyslogAndAWebhookOverAnOutageAndARestart(t *testing.T
 	must(t, c.Halt(within(t), hostA, guest1))
 	c.status(hostA, "the halt", hasAlarm(api.AlarmGuestDown))
 	c.status(hostA, "the outage", warned("syslog of host host-a does not work"))
-	c.expect("", hostA, "ack", string(api.AlarmGuestDown))
-	out, err := c.cli(hostA, "alarms", "--test", "--for", "5s")
+	c.expect("", hostA, "alarm", "ack", string(api.AlarmGuestDown))
+	out, err := c.cli(hostA, "alarm", "test", "--for", "5s")
 	if t.Log(out); err == nil || strings.Count(out, " failed ") != len(line.Test.Channels) {
 		t.Errorf("alarms --test without receivers = %v; want every channel to fail", err)
 	}
-	c.expect("", hostA, "restart", guest1)
+	c.expect("", hostA, "guest", "restart", guest1)
 	c.status(hostA, "the end of the halt", func(s api.Status) bool { return !hasAlarm(api.AlarmGuestDown)(s) })
 	time.Sleep(2 * time.Second) // the outbox is saved once a second
 	c.restart(hostA)

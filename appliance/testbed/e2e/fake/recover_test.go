@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// With `init --recover --absent HOST`, as with `confirm-off`, the operator asserts that the host is off. If that is
+// With `init --recover --absent HOST`, as with `host confirm-off`, the operator asserts that the host is off. If that is
 // false, a guest can run twice, so both commands need the role ENGINEER.
 func TestE2EAnOperatorCannotRecoverAnIsolatedHost(t *testing.T) {
 	c := newFakeCluster(t)

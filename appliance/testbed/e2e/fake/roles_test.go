@@ -165,8 +165,8 @@ func anOperatorsSessionsEnd(t *testing.T, c *fakeCluster) {
 			func(api.ConsoleLine) { once.Do(meanwhile) })
 	}
 	wantRefusal(t, "an administrator ends a session through another host", attach(func() {
-		c.expect("guest/console", hostB, "sessions")
-		c.expect("olga", hostB, "sessions", "end", "--user", "olga")
+		c.expect("guest/console", hostB, "user", "list")
+		c.expect("olga", hostB, "user", "disconnect", "olga")
 	}), api.SessionEnded)
 
 	admin := c.as("secadm", hostB)
@@ -204,7 +204,7 @@ func anOperatorAtTheConsoleGuesses(t *testing.T, c *fakeCluster) {
 	}
 	logIn("alice", "correct horse", prompt)
 	logIn("olga", "correct horse", "host-a> ")
-	enter("stop prot1 --force", "olga has the role OPERATOR: --force needs the role ENGINEER")
+	enter("guest stop prot1 --force", "olga has the role OPERATOR: --force needs the role ENGINEER")
 	c.status(hostB, "the alarm login.locked", func(s api.Status) bool {
 		return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.ID == api.AlarmLoginLocked })
 	})

@@ -72,7 +72,7 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 		polled(host, false)
 	}
 
-	if out, err := c.cli(hostA, "move", guest1, hostB, "--force"); err == nil {
+	if out, err := c.cli(hostA, "guest", "move", guest1, hostB, "--force"); err == nil {
 		t.Fatalf("the fake QEMU has moved a guest: %s", out)
 	}
 	await("the failed move in the metrics", func() error {
@@ -85,7 +85,7 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 		}
 		return nil
 	})
-	if out := c.expect("snmp", hostB, "alarms", "--test", "--for", "5s"); strings.Count(out, " sent") < len(hosts) {
+	if out := c.expect("snmp", hostB, "alarm", "test", "--for", "5s"); strings.Count(out, " sent") < len(hosts) {
 		t.Errorf("alarms --test prints\n%s\nwant a trap from each host", out)
 	}
 	must(t, c.Halt(within(t), hostA, guest1))
@@ -96,7 +96,7 @@ func TestE2ELongPrometheusAndSNMPFollowTheSite(t *testing.T) {
 
 	// The alarm ends while no receiver listens, and then a daemon restarts.
 	manager.Close()
-	c.expect("", hostA, "restart", guest1)
+	c.expect("", hostA, "guest", "restart", guest1)
 	c.status(hostA, "the outage", warned("cannot send traps"))
 	c.restart(hostA)
 	listen()

@@ -61,7 +61,7 @@ func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
 	must(t, os.MkdirAll(filepath.Dir(disk(hostB, "prot3")), 0o700))
 	qemuImg("create", "-f", "qcow2", disk(hostB, "prot3"), "2M")
 	c.expectRefusal("--replace-disks", WitnessHost, add...)
-	if out := c.expect("prot1", hostA, "guests"); strings.Contains(out, "prot2") {
+	if out := c.expect("prot1", hostA, "guest", "list"); strings.Contains(out, "prot2") {
 		t.Fatalf("after a refusal, guests = %s; want neither partner", out)
 	}
 

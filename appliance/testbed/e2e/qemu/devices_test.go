@@ -50,7 +50,7 @@ func (c *testCluster) restartWith(hardware string) {
 		guest1, testBudget.Milliseconds(), hardware)
 	must(c.t, os.WriteFile(file, []byte(definition), 0o600))
 	c.mustRun(hostA, "guest", "edit", guest1, file)
-	c.mustRun(hostA, "restart", guest1, "--now")
+	c.mustRun(hostA, "guest", "restart", guest1, "--now")
 	c.verified(hostA)
 }
 

@@ -149,12 +149,12 @@ func TestE2EAGuestIsResizedAtItsNextStart(t *testing.T) {
 	c.mustRun(hostB, "guest", "resize", guest1, "--memory-mib", "192", "--disk-mib", fmt.Sprintf("%s=%d",
 		LocalDisk(guest1), 2*diskMiB))
 	movesWith(hostB, 160, diskMiB)
-	c.mustRun(hostB, "restart", guest1, "--now")
+	c.mustRun(hostB, "guest", "restart", guest1, "--now")
 	c.diskVerified(hostB)
 	movesWith(hostA, 192, 2*diskMiB)
 }
 
-// explained returns the output of `explain` for the guest from host-a and the witness, one of which is the leader.
+// explained returns the output of `guest show` for the guest from host-a and the witness, one of which is the leader.
 func (c *testCluster) explained() (reason string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

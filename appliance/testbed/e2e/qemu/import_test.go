@@ -91,7 +91,7 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 	first, err := c.Observer.Wait(s.GocbRef, 3*time.Minute, func(x Sighting) bool { return x.Report.DiskPasses > 0 })
 	must(t, err)
 	t.Logf("first report %.1f s after the guest was added", first.At.Sub(began).Seconds())
-	c.mustRun(hostA, "console", "prot2", "--no-follow")
+	c.mustRun(hostA, "guest", "console", "prot2", "--no-follow")
 	c.seesScreen("prot2")
 
 	c.supervises("prot2", s.GocbRef)
@@ -103,7 +103,7 @@ func (c *testCluster) addedFromLibvirt(folder, path string, flags ...string) {
 
 	to := map[string]string{hostA: hostB, hostB: hostA}[first.Source]
 	from := time.Now()
-	c.mustRun(hostA, "move", "prot2", to)
+	c.mustRun(hostA, "guest", "move", "prot2", to)
 	after, err := c.Observer.Wait(s.GocbRef, time.Minute, func(x Sighting) bool {
 		return x.At.After(from) && x.Source == to && x.Report.DiskPasses >= first.Report.DiskPasses+2
 	})
@@ -162,7 +162,7 @@ func (c *testCluster) makeBootDisk(folder string, s protection.Settings) {
 // seesScreen connects to the guest's VNC screen through each server. One of the two must proxy the connection.
 func (c *testCluster) seesScreen(guest string) {
 	c.t.Helper()
-	script := c.Options().Binary + " --site " + c.SiteFile() + " screen " + guest + ` --listen 127.0.0.1:5901 &
+	script := c.Options().Binary + " --site " + c.SiteFile() + " guest screen " + guest + ` --listen 127.0.0.1:5901 &
 for i in $(seq 100); do
   if exec 3<>/dev/tcp/127.0.0.1/5901; then head -c 4 <&3; break; fi 2>/dev/null
   sleep 0.1
@@ -177,15 +177,15 @@ wait`
 	}
 }
 
-// measuresLatency runs `bumpless latency` for host-b from host-a. It ignores the exit status, which reports slow CPUs.
+// measuresLatency runs `bumpless host latency` for host-b from host-a. It ignores the exit status, which reports slow CPUs.
 // A user namespace allows no real-time threads, so the measurement itself is tested in package latency.
 func (c *testCluster) measuresLatency() {
 	c.t.Helper()
 	out, err := c.Bed.Host(hostA).Exec(within(c.t), "sh",
-		"-c", c.Options().Binary+" --site "+c.SiteFile()+" latency "+hostB+" --seconds 1; true")
+		"-c", c.Options().Binary+" --site "+c.SiteFile()+" host latency "+hostB+" --seconds 1; true")
 	must(c.t, err)
 	if !regexp.MustCompile(`(?m)^(0 +[1-9]\d* +\d+ µs|CPU 0 was not measured: become a realtime thread)`).Match(out) {
 		c.t.Errorf("the latency of %s = %s; want how late its CPU 0 woke up, or why that is not known", hostB, out)
 	}
-	c.t.Logf("$ bumpless latency %s\n%s", hostB, out)
+	c.t.Logf("$ bumpless host latency %s\n%s", hostB, out)
 }

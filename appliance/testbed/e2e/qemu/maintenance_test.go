@@ -59,18 +59,18 @@ func TestE2EMaintenanceOnTwoServers(t *testing.T) {
 		return err
 	})
 	must(t, err)
-	if out, err := c.bumpless(hostB, "drain", hostA); err == nil || !strings.Contains(string(out), "cancelled the move") {
+	if out, err := c.bumpless(hostB, "host", "drain", hostA); err == nil || !strings.Contains(string(out), "cancelled the move") {
 		t.Fatalf("a drain whose move is cancelled = %v:\n%s\nwant it to stall", err, out)
 	}
 	must(t, <-cancelled)
 
-	c.mustRun(hostB, "drain", hostA)
+	c.mustRun(hostB, "host", "drain", hostA)
 	await("the alarm about the shared server", func(s api.Status) bool {
 		_, shares := s.Alarm(api.AlarmGroupSharesHost)
 		return shares && s.Guests[0].Owner == hostB && s.Loss(hostA).Tolerated && !s.Loss(hostB).Tolerated
 	})
 	c.mustRun(hostB, "status")
-	c.mustRun(hostB, "resume", hostA)
+	c.mustRun(hostB, "host", "resume", hostA)
 	await("the partners to be apart", apart)
 
 	c.mustRun(WitnessHost, "drill", "move", guest1)

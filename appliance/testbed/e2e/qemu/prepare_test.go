@@ -49,15 +49,15 @@ func TestE2EAPreparedDrainMovesItsGuestsFromStandbys(t *testing.T) {
 		}
 	}
 	expect("status", "evacuation time: host-a about ")
-	expect("drain host-a --prepare", guest1+": standby: warm on host-b", "(every guest has a warm standby)")
+	expect("host drain host-a --prepare", guest1+": standby: warm on host-b", "(every guest has a warm standby)")
 	expect("status", "STANDBY OF", "host host-a is prepared for a drain")
-	expect("explain "+guest1, "it needs a standby, because host host-a is prepared")
+	expect("guest show "+guest1, "it needs a standby, because host host-a is prepared")
 	s, err := api.GetStatus.Call(within(t), c.Client(hostB), api.Nothing{})
 	must(t, err)
 	if len(s.WithStandbys()) != 2 {
 		t.Fatalf("the guests are %+v; want two standbys", s.Guests)
 	}
-	expect("drain host-a", "guest "+guest1+" moved", "guest "+guest2+" moved", "can be switched off")
+	expect("host drain host-a", "guest "+guest1+" moved", "guest "+guest2+" moved", "can be switched off")
 	var moves []string
 	for _, g := range s.Guests {
 		if g.Standby.Report == nil {

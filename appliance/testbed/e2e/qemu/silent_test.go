@@ -27,8 +27,8 @@ func TestE2EASilentGuestMovesWithoutAnAlarm(t *testing.T) {
 		last, _ := c.Observer.Last(c.settings.GocbRef)
 		return time.Since(last.At) > 2*time.Second
 	})
-	out, err := c.bumpless(hostA, "move", guest1, hostB)
+	out, err := c.bumpless(hostA, "guest", "move", guest1, hostB)
 	if err != nil || !strings.Contains(out, "silent on the station bus, as before the move") {
-		t.Errorf("bumpless move %s %s = %s, %v; want the guest reported as silent as before", guest1, hostB, out, err)
+		t.Errorf("bumpless guest move %s %s = %s, %v; want the guest reported as silent as before", guest1, hostB, out, err)
 	}
 }

@@ -160,7 +160,7 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 	standby = c.warm(hostA, standby)
 
 	before := c.verified(hostA)
-	c.mustRun(hostA, "restart", guest1, "--now")
+	c.mustRun(hostA, "guest", "restart", guest1, "--now")
 	_, err = c.Observer.Wait(c.settings.GocbRef, 2*time.Minute, func(s Sighting) bool {
 		return s.At.After(before.At) && s.Report.BootID != before.Report.BootID
 	})

@@ -70,7 +70,7 @@ func TestE2ELongABrowserAddsAGuestAndUsesItsScreenAndConsole(t *testing.T) {
 
 	must(t, b.Open(guest+"/console"))
 	must(t, b.Await("The guest runs on host-b"))
-	c.mustRun(hostA, "move", "prot2", hostA)
+	c.mustRun(hostA, "guest", "move", "prot2", hostA)
 	must(t, b.Await("The guest runs on host-a"))
 	must(t, b.Type("#console textarea", "typed in a browser\r"))
 	show("typed in a browser", "console") // only the guest echoes what is typed

@@ -136,7 +136,7 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	}
 
 	// A removed guest is added again, although both servers have an image of its disk.
-	l.do(hostA, "stop", "vm", "--now")
+	l.do(hostA, "guest", "stop", "vm", "--now")
 	l.await(hostA, "vm", "is stopped", labOff)
 	l.do(hostA, "guest", "remove", "vm")
 	l.do(hostB, "restore", "vm", "--backup-key", l.key)
@@ -170,7 +170,7 @@ func TestE2ESiteIsRestoredOntoBlankMachines(t *testing.T) {
 	l.do(hostB, "guest", "add", l.file(labGuest("vm", disks, "preferred_host: host-b", "tpm: true")))
 	l.await(hostB, "vm", "runs", labRuns)
 	l.wrote(hostB, "vm", 5<<20, 0x44)
-	l.do(hostB, "stop", "vm", "--now")
+	l.do(hostB, "guest", "stop", "vm", "--now")
 	l.await(hostB, "vm", "is stopped", labOff)
 	password, err := config.HashPassword("a long password")
 	must(t, err)
@@ -232,7 +232,7 @@ func TestE2ESiteIsRestoredOntoBlankMachines(t *testing.T) {
 	if !bytes.Contains(extract("3", "", "revocations.json"), []byte("abcdef")) {
 		t.Error("the revocation is not restored")
 	}
-	l.do(hostA, "start", "vm")
+	l.do(hostA, "guest", "start", "vm")
 	l.await(hostB, "vm", "runs", labRuns)
 	if !l.reads(hostB, "vm", 5<<20, 0x44) || l.holds(hostA, cd, 0) != 0x33 {
 		t.Error("the guest's disk, or its CD on the other server, is not restored")

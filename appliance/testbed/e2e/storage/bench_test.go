@@ -41,11 +41,11 @@ func TestE2ELongWhatReplicationCosts(t *testing.T) {
 			benchRounds, 2*changedMiB, func() { b.outage(changedMiB<<10/kib, kib<<10) })
 	}
 	b.measure("move to the replica", benchRounds, benchDataMiB/100.0, func() {
-		b.do(b.here, "move", "vm", b.there)
+		b.do(b.here, "guest", "move", "vm", b.there)
 		b.here, b.there = b.there, b.here
 	})
-	b.measure("restart --now", 1, 0, func() { b.do(b.here, "restart", "vm", "--now") })
-	b.do(b.here, "stop", "vm", "--now")
+	b.measure("restart --now", 1, 0, func() { b.do(b.here, "guest", "restart", "vm", "--now") })
+	b.do(b.here, "guest", "stop", "vm", "--now")
 	b.tool("qemu-img", "compare", "-U", "-f", "raw", "-F", "raw", b.on(hostA, labDisk), b.on(hostB, labDisk))
 }
 
@@ -128,7 +128,7 @@ func (b *bench) latency() {
 		b.results = append(b.results, fmt.Sprintf("flushed write of 4 KiB, guest %s: %s ms; 99th percentile %s ms",
 			name, spread(medians[name]), spread(tails[name])))
 	}
-	b.do(hostA, "stop", "plain", "--now")
+	b.do(hostA, "guest", "stop", "plain", "--now")
 }
 
 // writeTimes writes n different blocks at random places in the first dataMiB of a guest's disk, atOnce at a time.

@@ -73,23 +73,23 @@ func TestE2EBootedGuestKeepsALocalDiskThatBothServersReach(t *testing.T) {
 	hook, err := os.ReadFile(l.HookPath())
 	must(t, err)
 	must(t, os.WriteFile(l.HookPath(), []byte("#!/bin/sh\nexit 1\n"), 0o700))
-	if _, err := l.try(hostA, "move", "vm", hostB); err == nil {
+	if _, err := l.try(hostA, "guest", "move", "vm", hostB); err == nil {
 		t.Fatal("the move succeeded, although the hook rejects it")
 	}
 	must(t, os.WriteFile(l.HookPath(), hook, 0o700))
 	l.await(hostA, "vm", "runs", labRuns)
 
-	if _, err := l.try(hostA, "move", "vm", hostB, "--no-wait"); err == nil {
+	if _, err := l.try(hostA, "guest", "move", "vm", hostB, "--no-wait"); err == nil {
 		time.Sleep(time.Second)
 		must(t, l.Bed.PowerCut(hostB))
 		l.powerOn(hostB)
 		e2e.AwaitMember(t, l.Cluster, hostB)
 	}
 	l.await(hostA, "vm", "has no move", func(g api.Guest) bool { return g.Move == "" })
-	_, _ = l.try(hostA, "move", "vm", hostB)
+	_, _ = l.try(hostA, "guest", "move", "vm", hostB)
 
 	last := l.writesMore(ref)
-	l.do(hostA, "restart", "vm", "--now")
+	l.do(hostA, "guest", "restart", "vm", "--now")
 	l.keptItsWrites(ref, last)
 	image, err := os.ReadFile(l.on(hostA, labDisk))
 	must(t, err)

@@ -40,11 +40,11 @@ func TestE2EPinnedGuestHasAReplicaAndStillWritesAndStartsWithoutAQuorum(t *testi
 	l.powerOn(hostB, WitnessHost)
 	l.await(hostB, "vm", "is proved stopped", func(g api.Guest) bool {
 		if len(g.MayRun) > 0 {
-			_, _ = l.try(hostB, "confirm-off", hostA, "--yes") // refused until the host has been silent for long enough
+			_, _ = l.try(hostB, "host", "confirm-off", hostA, "--yes") // refused until the host has been silent for long enough
 		}
 		return len(g.MayRun) == 0 && g.Replica != nil
 	})
-	if out := l.do(hostB, "explain", "vm"); !strings.Contains(out, "may have written newer data") {
+	if out := l.do(hostB, "guest", "show", "vm"); !strings.Contains(out, "may have written newer data") {
 		t.Errorf("explain = %s; want the guest to wait for its host", out)
 	}
 	l.powerOn(hostA)
@@ -63,7 +63,7 @@ func TestE2EDefaultReplicaFollowsTheRoomOnTheOtherServer(t *testing.T) {
 	})
 	free()
 	l.await(hostA, "vm", "has a replica in sync", func(g api.Guest) bool { return labInSync(g) && g.WantsReplica })
-	if out := l.do(hostA, "drain", hostB, "--dry-run"); !strings.Contains(out, "vm has no replica until host-b") {
+	if out := l.do(hostA, "host", "drain", hostB, "--dry-run"); !strings.Contains(out, "vm has no replica until host-b") {
 		t.Errorf("drain --dry-run = %s; want it to report that the guest loses its replica", out)
 	}
 }

@@ -73,10 +73,10 @@ func (l *diskLab) firmwareFile(host, name string) (content []byte) {
 // restartWith stops the guest "vm", and starts it with its definition changed by edit.
 func (l *diskLab) restartWith(edit *strings.Replacer) {
 	l.t.Helper()
-	l.do(hostA, "stop", "vm", "--now")
+	l.do(hostA, "guest", "stop", "vm", "--now")
 	l.await(hostA, "vm", "is off", labOff)
 	l.do(hostA, "guest", "edit", "vm", l.file(edit.Replace(l.do(hostA, "guest", "export", "vm"))))
-	l.do(hostA, "start", "vm")
+	l.do(hostA, "guest", "start", "vm")
 }
 
 // The guest's BIOS starts the real TPM emulator, which then creates its keys. The guest must keep them in a move, and
@@ -96,7 +96,7 @@ func TestE2EGuestKeepsItsTPMWhenItsServerComesBack(t *testing.T) {
 			t.Fatalf("%s, the guest has the storage key %s; want %s", when, got, key)
 		}
 	}
-	l.do(hostA, "move", "vm", hostA)
+	l.do(hostA, "guest", "move", "vm", hostA)
 	keeps(hostA, "after a move")
 	for _, disk := range []string{"the same disk", "a new disk"} {
 		must(t, l.Bed.PowerCut(hostA))
@@ -177,11 +177,11 @@ func TestE2ELongBootedGuestUsesImportedFirmwareState(t *testing.T) {
 
 	l.do(hostA, "guest", "add", in("vm.xml"), "--disks", "shared", "--budget-ms", "4000", "--preferred-host", hostA)
 	if _, err = l.Observer.Wait(s.GocbRef, 5*time.Minute, func(Sighting) bool { return true }); err != nil {
-		l.do(hostA, "console", "vm", "--no-follow")
+		l.do(hostA, "guest", "console", "vm", "--no-follow")
 		t.Fatal(err)
 	}
 	before := l.firmwareFile(hostA, firmware.VariablesFile)
-	l.do(hostA, "move", "vm", hostB)
+	l.do(hostA, "guest", "move", "vm", hostB)
 	l.await(hostB, "vm", "runs", labRuns)
 	if !bytes.Equal(l.firmwareFile(hostB, firmware.VariablesFile), before) {
 		t.Error("the move has changed the UEFI variables")

@@ -76,7 +76,7 @@ func (l *diskLab) mustRead(host string, offset int64, want byte) {
 
 func (l *diskLab) stopped(host string) {
 	l.t.Helper()
-	l.do(host, "stop", "vm", "--now")
+	l.do(host, "guest", "stop", "vm", "--now")
 	l.await(host, "vm", "is off", labOff)
 }
 
@@ -91,7 +91,7 @@ func startsOnReplica(l *diskLab, fault func(backup string)) {
 	})
 	backup := l.t.TempDir()
 	l.tool("cp", "-a", l.on(hostA, labDir)+"/.", backup)
-	l.do(hostA, "start", "vm")
+	l.do(hostA, "guest", "start", "vm")
 	l.await(hostA, "vm", "has a replica in sync", func(g api.Guest) bool { return labRuns(g) && labInSync(g) })
 	l.wrote(hostA, "vm", 1<<20, 0x22)
 
@@ -178,7 +178,7 @@ func TestE2EImageIsRestoredByHandAndNothingIsLost(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.replicated(16, 16)
 	l.wrote(hostA, "vm", 0, 0x22)
-	l.refuses("bumpless stop vm", hostA, "disk", "adopt", "vm", hostA)
+	l.refuses("bumpless guest stop vm", hostA, "disk", "adopt", "vm", hostA)
 	l.stopped(hostA)
 	l.image(hostA, labDisk, 16, 16, 0x33) // as from a backup
 	l.alarmed(hostB, api.AlarmDiskUnusable, "bumpless disk adopt vm host-a")
@@ -186,7 +186,7 @@ func TestE2EImageIsRestoredByHandAndNothingIsLost(t *testing.T) {
 	l.do(hostB, "disk", "adopt", "vm", hostA, "--dry-run")
 	l.listed(hostA, api.DiskChanged)
 	l.do(hostB, "disk", "adopt", "vm", hostA)
-	l.do(hostA, "start", "vm")
+	l.do(hostA, "guest", "start", "vm")
 	running := func(g api.Guest) bool { return g.Owner != "" && labInSync(g) }
 	l.mustRead(l.await(hostA, "vm", "has a replica in sync", running).Owner, 0, 0x33)
 	l.mustHold(hostB, labDisk, 0, 0x33)
@@ -196,7 +196,7 @@ func TestE2EImageIsRestoredByHandAndNothingIsLost(t *testing.T) {
 	// The restore was a mistake.
 	l.stopped(hostA)
 	l.do(hostA, "disk", "adopt", "vm", hostB, "--from", aside)
-	l.do(hostA, "start", "vm")
+	l.do(hostA, "guest", "start", "vm")
 	l.mustRead(hostB, 0, 0x22)
 	l.await(hostB, "vm", "has a replica in sync", running)
 	for _, host := range []string{hostA, hostB} {
@@ -229,7 +229,7 @@ func TestE2EWritesThatUseReplicaGivesUpAreSetAside(t *testing.T) {
 	must(t, l.Bed.PowerCut(hostA))
 	l.powerOn(hostB)
 	l.eventually("the replica to be used", func(context.Context) bool {
-		_, _ = l.try(hostB, "confirm-off", hostA, "--yes") // refused until the host has been silent for long enough
+		_, _ = l.try(hostB, "host", "confirm-off", hostA, "--yes") // refused until the host has been silent for long enough
 		_, err := l.try(hostB, "guest", "use-replica", "vm")
 		return err == nil
 	})
@@ -254,7 +254,7 @@ func TestE2EFileWithoutAMarkIsNeverOverwritten(t *testing.T) {
 		t.Errorf("guest add = %s; want it to name the file on host-b", out)
 	}
 	l.alarmed(hostA, api.AlarmDiskUnusable, remedy)
-	l.refuses(remedy, hostA, "move", "vm", hostB)
+	l.refuses(remedy, hostA, "guest", "move", "vm", hostB)
 	for _, path := range theirs {
 		l.mustHold(hostB, path, 0, 0x77)
 	}

@@ -44,7 +44,7 @@ func TestE2EGuestNeverRunsOnACopyOfItsSharedDisk(t *testing.T) {
 	shared := l.mount(hostB, own)
 	l.tool("cp", "-a", filepath.Join(shared, "vm.img.bumpless-mark"), own)
 	l.alarmed(hostA, api.AlarmDiskUnusable, "is not the shared image that host host-a has")
-	l.refuses("each have their own file", hostA, "move", "vm", hostB)
+	l.refuses("each have their own file", hostA, "guest", "move", "vm", hostB)
 	l.refuses("each have their own file", hostA, "guest", "edit", "vm",
 		l.file(strings.Replace(definition, "1200", "1300", 1)))
 
@@ -72,10 +72,10 @@ func TestE2ELocalDiskThatBothServersReachIsNotDamaged(t *testing.T) {
 	l.do(hostA, "guest", "add", definition)
 	l.await(hostA, "vm", "runs", labRuns)
 	l.share()
-	l.refuses("reach the same storage", hostA, "move", "vm", hostB)
+	l.refuses("reach the same storage", hostA, "guest", "move", "vm", hostB)
 	l.wrote(hostA, "vm", 1<<20, 0x22)
 	l.stopped(hostA)
-	l.do(hostA, "start", "vm")
+	l.do(hostA, "guest", "start", "vm")
 	l.mustRead(hostA, 1<<20, 0x22)
 	l.mustRead(hostA, 8<<20, 0x11)
 }

@@ -21,7 +21,7 @@ import (
 // moved moves the guest "vm" and returns the command's output.
 func (l *diskLab) moved(to string) string {
 	l.t.Helper()
-	out := l.do(hostA, "move", "vm", to)
+	out := l.do(hostA, "guest", "move", "vm", to)
 	l.await(to, "vm", "runs", labRuns)
 	return out
 }
@@ -96,7 +96,7 @@ func TestE2EReplicaOutlivesMovesThatDoNotSucceed(t *testing.T) {
 	hook, err := os.ReadFile(l.HookPath())
 	must(t, err)
 	must(t, os.WriteFile(l.HookPath(), []byte("#!/bin/sh\nexit 1\n"), 0o700))
-	if _, err := l.try(hostA, "move", "vm", hostB); err == nil {
+	if _, err := l.try(hostA, "guest", "move", "vm", hostB); err == nil {
 		t.Fatal("the move succeeded; want it refused")
 	}
 	must(t, os.WriteFile(l.HookPath(), hook, 0o700))
@@ -145,7 +145,7 @@ func TestE2EDiskWithoutAReplicaIsCopiedBeforeItsMove(t *testing.T) {
 	l.image(hostB, labDisk, 1, 1, 0x77)
 	l.do(hostA, "guest", "add", l.file(labGuest("vm", labLocal(64, false), "preferred_host: host-a")))
 	l.await(hostA, "vm", "runs", labRuns)
-	if out, err := l.try(hostA, "move", "vm", hostB); err == nil || !strings.Contains(out, labDisk) ||
+	if out, err := l.try(hostA, "guest", "move", "vm", hostB); err == nil || !strings.Contains(out, labDisk) ||
 		l.holds(hostB, labDisk, 0) != 0x77 {
 		t.Fatalf("move = %v; want a refusal that names the unknown file on host-b, and the file unchanged", err)
 	}

@@ -128,10 +128,10 @@ func TestE2EScrubReportsAndRepairsADamagedBlock(t *testing.T) {
 	if a, b := l.holds(hostA, labDisk, 8200), l.holds(hostB, labDisk, 8200); a != 0x11 || b != 0 {
 		t.Errorf("after a scrub without --repair, the images have %#x and %#x; want both unchanged", a, b)
 	}
-	if output := l.do(hostA, "guests"); !strings.Contains(output, "host-b: differs") {
+	if output := l.do(hostA, "guest", "list"); !strings.Contains(output, "host-b: differs") {
 		t.Errorf("guests: %s; want the replica's state", output)
 	}
-	if output, err := l.try(hostA, "move", "vm", hostB); err == nil || !strings.Contains(output, "--repair") {
+	if output, err := l.try(hostA, "guest", "move", "vm", hostB); err == nil || !strings.Contains(output, "--repair") {
 		t.Errorf("move to the damaged replica: %v: %s; want a refusal that names the repair", err, output)
 	}
 	if output := l.do(hostA, "disk", "scrub", "vm", "--repair"); !strings.Contains(output, "4 KiB were repaired") {

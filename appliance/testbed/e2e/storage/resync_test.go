@@ -87,7 +87,7 @@ func TestE2EResynchronisationSendsOnlyWhatChanged(t *testing.T) {
 		t.Error("the images were compared although their differences were known")
 	}
 	l.wrote(hostA, "vm", 0, 0x24)
-	if !l.costs("a killed QEMU", hostA, 0, restart(func() { l.do(hostA, "restart", "vm", "--now") })) {
+	if !l.costs("a killed QEMU", hostA, 0, restart(func() { l.do(hostA, "guest", "restart", "vm", "--now") })) {
 		t.Error("the images were not compared although a write may have reached only one of them")
 	}
 }

@@ -22,7 +22,7 @@ func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	if _, is := l.becomes(hostB, "vm", 12*time.Second, labRuns); is { // the failover delay is 10 s
 		t.Fatal("the guest runs on the stale replica")
 	}
-	l.do(hostB, "explain", "vm")
+	l.do(hostB, "guest", "show", "vm")
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.SetLink(hostB, lan, 50_000_000))
 	}
@@ -92,7 +92,7 @@ func (l *diskLab) confirmOff(host, at string) {
 	l.t.Helper()
 	l.await(at, "vm", "is proved stopped", func(g api.Guest) bool {
 		if len(g.MayRun) > 0 {
-			_, _ = l.try(at, "confirm-off", host, "--yes") // refused while the host has answered recently
+			_, _ = l.try(at, "host", "confirm-off", host, "--yes") // refused while the host has answered recently
 			time.Sleep(500 * time.Millisecond)
 		}
 		return len(g.MayRun) == 0

@@ -71,7 +71,7 @@ func TestE2ENewDaemonGivesUpTheReplicaOnADrainedServer(t *testing.T) {
 func TestE2EGuestWritesWithoutItsDaemon(t *testing.T) {
 	l := newDiskLab(t, nil)
 	before := l.replicated(16, 16)
-	l.do(hostA, "drain", hostB, "--force")
+	l.do(hostA, "host", "drain", hostB, "--force")
 	l.await(hostA, "vm", "is pinned", func(g api.Guest) bool {
 		_, err := os.Stat(filepath.Join(l.instanceDir(hostA, "vm"), "isolated"))
 		return g.Failover == "pinned" && err == nil
@@ -91,7 +91,7 @@ func TestE2EGuestWritesWithoutItsDaemon(t *testing.T) {
 	_ = a.KillDaemon(within(t)) // the holder has normally killed it
 	must(t, l.StartDaemon(hostA))
 	l.await(hostA, "vm", "runs", labRuns)
-	l.do(hostB, "resume", hostB)
+	l.do(hostB, "host", "resume", hostB)
 	g := l.await(hostA, "vm", "has a replica in sync", labInSync)
 	if g.Epoch != before.Epoch {
 		t.Errorf("the guest was restarted (epoch %d, then %d)", before.Epoch, g.Epoch)

@@ -25,7 +25,7 @@ func (l *diskLab) warm(host string) string {
 // movedFrom moves the guest "vm", and checks that the move has taken the given standby over.
 func (l *diskLab) movedFrom(standby, to string) {
 	l.t.Helper()
-	l.do(to, "move", "vm", to)
+	l.do(to, "guest", "move", "vm", to)
 	l.await(to, "vm", "runs", labRuns)
 	if events := l.do(to, "history"); !strings.Contains(events, "move "+standby+" ") {
 		l.t.Fatalf("no move has taken standby %s over:\n%s", standby, events)

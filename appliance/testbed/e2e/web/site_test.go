@@ -47,17 +47,17 @@ func linkTo(t *testing.T, c *testbed.Cluster) (link api.WebLink) {
 	return link
 }
 
-// checkFingerprint compares the output of `bumpless web` with the certificate that host-a serves.
+// checkFingerprint compares the output of `bumpless site web` with the certificate that host-a serves.
 func checkFingerprint(t *testing.T, c *testbed.Cluster) {
 	host := c.Bed.Host(e2e.HostA)
-	out, err := host.Exec(e2e.Within(t), c.Options().Binary, "--host-file", testbed.HostFile, "web")
+	out, err := host.Exec(e2e.Within(t), c.Options().Binary, "--host-file", testbed.HostFile, "site", "web")
 	e2e.Must(t, err)
 	conn, err := tls.Dial("tcp", host.Management()+":443", &tls.Config{InsecureSkipVerify: true})
 	e2e.Must(t, err)
 	defer conn.Close()
 	want := fmt.Sprintf("%X", sha256.Sum256(conn.ConnectionState().PeerCertificates[0].Raw))
 	if !strings.Contains(strings.ReplaceAll(string(out), ":", ""), want) {
-		t.Errorf("bumpless web prints\n%s\nwant the fingerprint %s", out, want)
+		t.Errorf("bumpless site web prints\n%s\nwant the fingerprint %s", out, want)
 	}
 }
 

@@ -85,7 +85,7 @@ func (v siteTest) move(to string, last protection.Report) protection.Report {
 	v.t.Helper()
 	v.Bus.Gap()
 	began := time.Now()
-	out, err := v.Hosts[to].Run(v.ctx, site.Bumpless+"move "+site.Guest+" "+to)
+	out, err := v.Hosts[to].Run(v.ctx, site.Bumpless+"guest move "+site.Guest+" "+to)
 	if err != nil {
 		v.t.Fatalf("%v\n%s", err, v.Logs())
 	}

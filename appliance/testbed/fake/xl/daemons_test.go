@@ -105,9 +105,9 @@ func (s *site) runsOnce(hosts ...string) (host, boot string) {
 	return "", ""
 }
 
-// move runs `bumpless move` as an operator would, and returns its output.
+// move runs `bumpless guest move` as an operator would, and returns its output.
 func (s *site) move(to string) (string, error) {
-	return s.run(to, s.binary+" --site "+s.SiteFile()+" move "+guest+" "+to+" 2>&1")
+	return s.run(to, s.binary+" --site "+s.SiteFile()+" guest move "+guest+" "+to+" 2>&1")
 }
 
 // The daemons start a guest under Xen, move it, roll a move back, and restart the guest when its host loses power.

@@ -142,6 +142,7 @@ func constants(t *testing.T, dir, typeName string) (rows [][]string) {
 func alarmReference(t *testing.T, p *page) {
 	p.text("# Alarms",
 		"An alarm is identified by its id and its subject: a host, a group, a guest or a component.\n"+
+			"If an alarm has several causes, the subject ends with the cause, which has its own priority.\n"+
 			"Act on an `urgent` alarm now, on a `high` one today, and on a `low` one at the next visit.\n"+
 			"[Handle alarms](../howto/alarms.md) explains the behaviours.")
 	var rows [][]string
@@ -184,6 +185,10 @@ func behaviour(a api.AlarmType) string {
 		causes = append(causes, code(id))
 	}
 	add(len(causes) > 0, "hidden by "+strings.Join(causes, ", "))
+	for _, c := range api.AlarmCauses {
+		add(c.ID == a.ID && c.On == 0, fmt.Sprintf("cause `%s`: %s, at once", c.Name, c.Priority))
+		add(c.ID == a.ID && c.On > 0, fmt.Sprintf("cause `%s`: %s, after %g s", c.Name, c.Priority, c.On.Seconds()))
+	}
 	return strings.Join(parts, "; ")
 }
 

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -104,7 +106,8 @@ type Subject struct {
 	Host  string `json:"host,omitempty"`
 	Group string `json:"group,omitempty"` // a redundancy group
 	Guest string `json:"guest,omitempty"`
-	// Component is a part of the host or guest, such as a bridge, a LAN or a disk.
+	// Component is a part of the host or guest, such as a bridge, a LAN or a disk. It ends with the name of the
+	// cause if the alarm has several.
 	Component string `json:"component,omitempty"`
 }
 
@@ -189,9 +192,35 @@ func (id AlarmID) Known() bool {
 		slices.ContainsFunc(health.Rules, func(r health.Rule) bool { return string(id) == hardwarePrefix+r.Name })
 }
 
-// NewAlarm returns an alarm with the priority that the catalogue gives id.
-func NewAlarm(id AlarmID, subject Subject, text string) Alarm {
-	return Alarm{ID: id, Subject: subject, Priority: id.Type().Priority, Text: text}
+// NewAlarm returns an alarm with the priority that the catalogue gives its kind. text may quote errors; see PlainText.
+func NewAlarm(kind AlarmKind, subject Subject, text string) Alarm {
+	c := kind.cause()
+	if c.Name != "" {
+		subject.Component = path.Join(subject.Component, c.Name)
+	}
+	return Alarm{ID: c.ID, Subject: subject, Priority: c.Priority, Text: PlainText(text)}
+}
+
+// goErrors matches the wording that the errors of Go's standard library add to a text: a timeout, a closed connection,
+// a cancellation, and the names of operations and packages.
+var goErrors = []struct {
+	pattern *regexp.Regexp
+	plain   string
+}{
+	{regexp.MustCompile(`(context deadline exceeded|i/o timeout)( \(Client\.Timeout[^)]*\))?`), "no answer in time"},
+	{regexp.MustCompile(`(unexpected )?\bEOF\b`), "the data ended early"},
+	{regexp.MustCompile(`context canceled`), "interrupted"},
+	{regexp.MustCompile(`\b(dial|read|write|listen) (tcp|udp|unix)\w* (\S+->)?`), ""},
+	{regexp.MustCompile(`: ((connect|bind|read|write|tls|x509|net/http): )+`), ": "},
+}
+
+// PlainText returns text with the wording of Go's errors replaced by words for an operator. It works on text, because
+// many errors come from other processes and hosts.
+func PlainText(text string) string {
+	for _, e := range goErrors {
+		text = e.pattern.ReplaceAllString(text, e.plain)
+	}
+	return text
 }
 
 const hardwarePrefix = "hardware."
@@ -236,9 +265,9 @@ func HardwareAlarm(host string, f plan.Finding) Alarm {
 	return a
 }
 
-// Alarm returns the first alarm in s with the given id.
-func (s Status) Alarm(id AlarmID) (Alarm, bool) {
-	if i := slices.IndexFunc(s.Alarms, func(a Alarm) bool { return a.ID == id }); i >= 0 {
+// Alarm returns the first alarm in s of the given kind.
+func (s Status) Alarm(kind AlarmKind) (Alarm, bool) {
+	if i := slices.IndexFunc(s.Alarms, func(a Alarm) bool { return a.Is(kind) }); i >= 0 {
 		return s.Alarms[i], true
 	}
 	return Alarm{}, false

@@ -1,8 +1,6 @@
 package api
 
 import (
-	"time"
-
 	"bumpless/appliance/audit"
 )
 
@@ -133,32 +131,3 @@ type RestoreFileRequest struct {
 	// Drill only writes and checks a scratch file.
 	Drill bool `json:"drill,omitempty"`
 }
-
-// The alarms about backups.
-var (
-	AlarmBackupFailed = defineAlarm(AlarmType{
-		ID:          "backup.failed",
-		Priority:    PriorityLow,
-		SiteWide:    true,
-		Title:       "The last backup to the site's target has failed, or lacks a guest.",
-		Consequence: "A restore would bring back older data.",
-		Remedy:      "Remove the cause that the alarm's text gives, and run `bumpless backup`.",
-	})
-	AlarmBackupUnverified = defineAlarm(AlarmType{
-		ID:          "backup.unverified",
-		Priority:    PriorityHigh,
-		SiteWide:    true,
-		Title:       "The last verification of a backup at the site's target has failed.",
-		Consequence: "That backup, and those that share its data, may not be restorable.",
-		Remedy:      "Check the target's storage. Then run `bumpless backup` and `bumpless backup verify`.",
-	})
-	AlarmBackupOverdue = defineAlarm(AlarmType{
-		ID:          "backup.overdue",
-		Priority:    PriorityHigh,
-		On:          time.Minute,
-		SiteWide:    true,
-		Title:       "The site has a backup schedule, but no complete backup within twice the interval.",
-		Consequence: "A restore would bring back old data, or none.",
-		Remedy:      "Run `bumpless backup`, and remove the cause if it fails.",
-	})
-)

@@ -182,22 +182,3 @@ func CertificateOf(ctx context.Context) *x509.Certificate {
 	c, _ := ctx.Value(certificateKey{}).(*x509.Certificate)
 	return c
 }
-
-// The alarms about the online CA.
-var (
-	AlarmRotationWaits = defineAlarm(AlarmType{
-		ID:          "certificate.rotation",
-		Priority:    PriorityLow,
-		SiteWide:    true,
-		Title:       "The rotation of the site's CA cannot be completed.",
-		Consequence: "Guests are not affected. The old CA is still trusted.",
-		Remedy:      "Start the host that the alarm names, or remove it. If the new key is lost, rotate the CA again.",
-	})
-	AlarmCAKeyMissing = defineAlarm(AlarmType{
-		ID:          "certificate.no-ca-key",
-		Priority:    PriorityLow,
-		Title:       "A server does not have the key of the site's CA.",
-		Consequence: "Guests are not affected. The server cannot issue certificates, and the key has one copy less.",
-		Remedy:      "Run `bumpless pki status`, and start a server that has the key.",
-	})
-)

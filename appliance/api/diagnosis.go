@@ -43,7 +43,7 @@ type Finding struct {
 	Summary  string   `json:"summary"`          // what the check found
 	Impact   string   `json:"impact,omitempty"` // why it matters
 	Remedy   string   `json:"remedy,omitempty"` // how to fix it, with a command if there is one
-	// Alarm is true if the finding repeats an alarm.
+	// Alarm is true if the finding only names alarms.
 	Alarm bool `json:"alarm,omitempty"`
 }
 

@@ -96,25 +96,3 @@ type Signed struct {
 
 // RateLimited is the code with which the enrolment front end refuses an address that has sent too many requests.
 const RateLimited = "rate-limited"
-
-// AlarmSiteIncomplete is raised while a site has too few hosts for a failover. See Incomplete.
-var AlarmSiteIncomplete = defineAlarm(AlarmType{
-	ID:          "site.incomplete",
-	Priority:    PriorityLow,
-	SiteWide:    true,
-	FromState:   true,
-	Title:       "The site has fewer than three hosts, or only one server.",
-	Consequence: "No guest fails over if the voting server is lost.",
-	Remedy:      "Run `bumpless token` on a server, and `bumpless join` on the next machine.",
-})
-
-// AlarmSiteEven is raised while a site has an even number of members, and at least four.
-var AlarmSiteEven = defineAlarm(AlarmType{
-	ID:          "site.even",
-	Priority:    PriorityLow,
-	SiteWide:    true,
-	FromState:   true,
-	Title:       "The site has an even number of hosts.",
-	Consequence: "It tolerates no more failures than with one host fewer. Neither half of it has a quorum.",
-	Remedy:      "Add a witness with `bumpless token --witness`, or remove a witness with `bumpless host remove`.",
-})

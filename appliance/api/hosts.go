@@ -68,21 +68,3 @@ var ListRevocations = endpoint[Nothing, replicated.Revocations](Route{
 	Name: "certificate/revocations", Effect: EffectRead,
 	Summary: "list the revoked certificates",
 })
-
-// The alarms about membership and revocations.
-var (
-	AlarmHostRejected = defineAlarm(AlarmType{
-		ID:          "host.rejected",
-		Priority:    PriorityHigh,
-		Title:       "Another host refuses this host's certificate.",
-		Consequence: "This host does not vote, gets no lease and starts no guest.",
-		Remedy:      "Follow the alarm's text, or switch this machine off if it was given up.",
-	})
-	AlarmRevocationsUnsaved = defineAlarm(AlarmType{
-		ID:          "certificate.revocations-unsaved",
-		Priority:    PriorityHigh,
-		Title:       "The host cannot read or save its list of members and revoked certificates.",
-		Consequence: "After a start without a quorum, it may accept a revoked certificate, or refuse all remote users.",
-		Remedy:      "Check the disk of `state_dir`. The host writes the list again by itself.",
-	})
-)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 )
 
@@ -38,8 +39,11 @@ var (
 // that was installed by hand.
 const MachineSocket = "/run/machine.sock"
 
-// MachineNotes is the file with the notes that `status` prints about an appliance, one on each line.
-const MachineNotes = "/run/machine.notes"
+// MachineFaults is the directory in which an appliance keeps the text of each of its own alarms.
+const MachineFaults = "/run/machine-faults"
+
+// FileIn returns the path of the cause's file in a directory like MachineFaults.
+func (c AlarmCause) FileIn(dir string) string { return filepath.Join(dir, string(c.ID)+"."+c.Name) }
 
 // VersionsRequest names the appliance whose versions are wanted. "" means the called host.
 type VersionsRequest struct {

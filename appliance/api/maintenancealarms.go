@@ -36,11 +36,4 @@ var (
 		Consequence: "The host still runs guests and must not be switched off.",
 		Remedy:      "Remove the obstacle that the alarm's text names, or run `bumpless operation cancel HOST`.",
 	})
-	AlarmMaintenanceOverdue = defineAlarm(AlarmType{
-		ID:          "maintenance.overdue",
-		Priority:    PriorityHigh,
-		Title:       "A host has been out of service for more than 8 hours.",
-		Consequence: "The site has less redundancy than it was designed for.",
-		Remedy:      "Finish the work and run `bumpless host resume HOST`.",
-	})
 )

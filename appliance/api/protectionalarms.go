@@ -58,22 +58,6 @@ var (
 		Consequence: "It may have failed, even if its streams are on time.",
 		Remedy:      "Check its console, and its vCPUs' wait in `bumpless guest show`.",
 	})
-	AlarmGuestPanicked = defineAlarm(AlarmType{
-		ID:          "guest.panicked",
-		Priority:    PriorityHigh,
-		Latched:     true,
-		Title:       "The guest's kernel has panicked.",
-		Consequence: "The guest is restarted, and does not work until it has booted.",
-		Remedy:      "Check that it works again, and report the panic to its vendor.",
-	})
-	AlarmGuestWatchdog = defineAlarm(AlarmType{
-		ID:          "guest.watchdog",
-		Priority:    PriorityHigh,
-		Latched:     true,
-		Title:       "The guest's own watchdog has expired.",
-		Consequence: "The guest does not work until it has booted again.",
-		Remedy:      "Check that it works again, and report the hang to its vendor.",
-	})
 	AlarmStreamLate = defineAlarm(AlarmType{
 		ID:          "stream.late",
 		Priority:    PriorityHigh,

@@ -134,12 +134,3 @@ var AlarmStandbyNotWarm = defineAlarm(AlarmType{
 	Consequence: "A move of the guest takes seconds or minutes. The guest is not affected, and it can still fail over.",
 	Remedy:      "Remove the cause that the alarm's text gives, or set `standby: off` for the guest.",
 })
-
-// AlarmStillPrepared is raised for a host that has been prepared for a drain for longer than MaintenanceLimit.
-var AlarmStillPrepared = defineAlarm(AlarmType{
-	ID:          "drain.still-prepared",
-	Priority:    PriorityLow,
-	Title:       "A host was prepared for a drain more than 8 hours ago, and has not been drained.",
-	Consequence: "The standbys cost its guests latency. The preparation expires after 24 hours.",
-	Remedy:      "Drain the host, renew with `bumpless host drain HOST --prepare`, or run `bumpless operation cancel HOST`.",
-})

@@ -114,6 +114,8 @@ type Options struct {
 	Frontends []Frontend
 	// BeforeStop is called just before a move stops a guest. An error refuses the move. It is nil except in tests.
 	BeforeStop func(context.Context) error
+	// Checks returns the checks of `bumpless doctor` that the daemon repeats.
+	Checks func(*config.Live) []alarm.Source
 }
 
 // Frontend is an interface for users or programs. The daemon runs it as a non-critical service.
@@ -129,11 +131,11 @@ func Run(ctx context.Context, o Options) error {
 		return fmt.Errorf("run host %s: %w", o.Host, err)
 	}
 	defer d.raft.Close()
-	return d.serve(ctx, o.Frontends)
+	return d.serve(ctx, o)
 }
 
 // serve runs all services until ctx ends or a critical one fails.
-func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
+func (d *Daemon) serve(ctx context.Context, o Options) error {
 	mux, err := d.mux()
 	if err != nil {
 		return err
@@ -156,7 +158,7 @@ func (d *Daemon) serve(ctx context.Context, frontends []Frontend) error {
 	if err := d.armIdle(); err != nil {
 		return err
 	}
-	running := service.Start(d.services(server, mux, frontends), d.reportService, d.log)
+	running := service.Start(d.services(server, mux, o), d.reportService, d.log)
 	select {
 	case <-ctx.Done():
 	case err = <-running.Failed():

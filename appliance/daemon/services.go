@@ -14,14 +14,10 @@ import (
 	"bumpless/appliance/daemon/monitor"
 	"bumpless/appliance/daemon/replication"
 	"bumpless/appliance/daemon/service"
-	"bumpless/appliance/host/clock"
-	"bumpless/watchdog/device"
 )
 
 // services returns everything that the daemon runs.
-func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend) []service.Service {
-	certs := &monitor.Certificates{Cert: d.trust.Files.Cert, CA: d.trust.Files.CA, Log: d.log}
-	wallClock := monitor.Clock{Config: d.config.Live, Synchronised: clock.Synchronised}
+func (d *Daemon) services(server *apiServer, mux *api.Mux, o Options) []service.Service {
 	upgrade := monitor.Program{Link: program, Release: d.release}
 	rollbacks := control.Rollbacks{Self: d.self.Name, Socket: api.MachineSocket, State: d.loop.State}
 	list := []service.Service{
@@ -62,9 +58,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		{Name: "latched-alarms", Run: infallible(d.control.SaveAlarms)},
 		{Name: "supervisor", Run: d.supervisor.Run},
 		{Name: "hardware", Run: func(ctx context.Context) error { return d.hardware.Run(ctx, d.alarms) }},
-		{Name: "certificates", Run: d.poll(certs, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		{Name: "program", Run: d.poll(upgrade, alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second})},
-		{Name: "clock", Run: d.poll(wallClock, alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second})},
 		// Delay the first check until the host has replayed its Raft log, which shows the alarms that were already
 		// raised.
 		{
@@ -101,6 +95,10 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		{Name: "drill-schedule", Run: infallible(func(ctx context.Context) { d.drills.RunSchedule(ctx, mux) })},
 		{Name: "orphaned-drills", Run: infallible(d.drills.EndOrphanedDrills)},
 	}
+	for _, check := range o.Checks(d.config.Live) {
+		schedule := alarm.Schedule{Interval: 10 * time.Second, Timeout: 10 * time.Second}
+		list = append(list, service.Service{Name: "check-" + check.Name(), Run: d.poll(check, schedule)})
+	}
 	if d.self.Role == config.Server {
 		list = append(list, d.guestServices()...)
 	}
@@ -115,7 +113,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, inProcess []Frontend)
 		}
 		list = append(list, service.Service{Name: "frontend-" + spec.Name, Run: runner.Run})
 	}
-	for _, f := range inProcess {
+	for _, f := range o.Frontends {
 		list = append(list, service.Service{Name: f.Name, Run: func(ctx context.Context) error {
 			return f.Run(ctx, d.config.Live, d.self.Name, mux, d.log.With("part", f.Name))
 		}})
@@ -129,14 +127,12 @@ func (d *Daemon) guestServices() []service.Service {
 	bridges := monitor.NewBridges(d.instances.Bridges, busBridge, d.instances.OnBridge, d.alarms, d.log)
 	often := alarm.Schedule{Interval: time.Second / 2, Timeout: 5 * time.Second}
 	storage := alarm.Schedule{Interval: 2 * time.Second, Timeout: 30 * time.Second}
-	softdog := monitor.Softdog{Watchdog: d.self.Watchdog, Describe: device.Describe}
 	load := monitor.NewLoad(d.config.Live, d.self.Name, d.instances.Processes, d.cluster.PublishLoad)
 	return []service.Service{
 		{Name: "instances", Run: infallible(d.instances.ObserveRegularly), Critical: true},
 		{Name: "moves", Run: d.moves.Run, Critical: true},
 
 		{Name: "tokens", Run: infallible(d.control.ForgetSpentTokens)},
-		{Name: "softdog", Run: d.poll(softdog, alarm.Schedule{Interval: time.Minute, Timeout: 10 * time.Second})},
 		{Name: "firmware-state", Run: d.firmware.Run},
 		{Name: "reservations", Run: d.instances.Reserve},
 		{Name: "disks", Run: infallible(d.disks.Run)},

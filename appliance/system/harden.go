@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 )
 
@@ -139,7 +140,7 @@ func setFirewall(rules string) error {
 	return err
 }
 
-// applyFirewall sets the firewall for a configuration. A failure is shown by `status`.
+// applyFirewall sets the firewall for a configuration. A failure raises an alarm.
 func (m *machine) applyFirewall(site config.Site, host config.Host) {
-	m.noteProblem("firewall", "this host has no firewall", setFirewall(firewallRules(site, host)))
+	m.report(api.AlarmNoFirewall, "this host has no firewall", setFirewall(firewallRules(site, host)))
 }

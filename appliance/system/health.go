@@ -62,9 +62,9 @@ func (m *machine) markGood(ctx context.Context) {
 		state.Ended, "error", err)
 }
 
-// keepFallback calls setFallback. A failure is shown by `status`.
+// keepFallback calls setFallback. A failure raises an alarm.
 func (m *machine) keepFallback(good string) {
-	m.noteProblem("fallback", "this host may start a rejected version if its firmware loses its variables",
+	m.report(api.AlarmNoFallback, "this host may start a rejected version if its firmware loses its variables",
 		setFallback(good))
 }
 

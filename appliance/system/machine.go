@@ -46,7 +46,7 @@ func Machine(ctx context.Context, version string) error {
 	m.trail = trail.Open(api.ConsoleTrailDir, "", consoleTrailBytes)
 	go m.trail.Run(ctx)
 	m.reportEncryption()
-	m.noteProblem("sysctls", "this host's kernel settings are not all hardened", setSysctls("/proc/sys"))
+	m.report(api.AlarmNotHardened, "this host's kernel settings are not all hardened", setSysctls("/proc/sys"))
 	site, host, _ := loadSite() // a machine that is not set up gets the rules for the zero values
 	m.applyFirewall(site, host)
 	go m.watchFreeSpace()
@@ -81,7 +81,6 @@ type machine struct {
 	changed chan struct{} // signals that the setup has changed
 	problem error         // why the data partition is unusable; if set, all changes are lost at the next boot
 
-	notes    notes
 	watchdog bridgedWatchdog
 	ports    []*consolePort
 	rescuing sync.Mutex // held while a port waits for the power button
@@ -110,7 +109,7 @@ func (m *machine) runDaemon(ctx context.Context) {
 	defer stop()
 	followSite(ctx, loadSite, m.siteSettings(c))
 	if c.Softdog {
-		m.noteProblem("softdog", "this host cannot load its watchdog", loadSoftdog())
+		m.report(api.AlarmNoWatchdogDriver, "this host cannot load its watchdog", loadSoftdog())
 	}
 	m.mountGuestDisk()       // the disk may have been attached since boot
 	_, host, _ := loadSite() // if that fails, the daemon asks its peers for the configuration

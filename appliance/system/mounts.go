@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/api"
 	"bumpless/image/data"
 	"bumpless/image/disk"
 )
@@ -85,8 +86,7 @@ func dataPartition(warn func(error)) (data.Partition, error) {
 	return data.Partition{Device: found[0].Device(), Dir: dataDir, Warn: warn}, nil
 }
 
-// reportEncryption logs how the data partition is protected. If it is not encrypted, it also saves a warning for
-// `status`.
+// reportEncryption logs how the data partition is protected. If it is not encrypted, it also raises an alarm.
 func (m *machine) reportEncryption() {
 	p, err := dataPartition(nil)
 	if err != nil {
@@ -94,7 +94,7 @@ func (m *machine) reportEncryption() {
 	}
 	m.log.Info("data partition", "protection", p.Protection())
 	if !p.Encrypted() {
-		m.note("encryption", "this host's data partition is "+p.Protection())
+		m.raise(api.AlarmUnencrypted, "this host's data partition is "+p.Protection())
 	}
 }
 

@@ -101,7 +101,7 @@ func (m *machine) siteSettings(c machineConfig) []siteSetting {
 	}, {
 		value: func(s config.Site, _ config.Host) any { return s.Management.Gateway },
 		apply: func(_ context.Context, s config.Site, _ config.Host) {
-			m.noteProblem("gateway", "this host has no route to management.gateway", setGateway(s.Management.Gateway))
+			m.report(api.AlarmNoRoute, "this host has no route to management.gateway", setGateway(s.Management.Gateway))
 		},
 	}, {
 		value: func(s config.Site, _ config.Host) any { return s.NTPServers() },

@@ -34,8 +34,8 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 				"and check whether a disk or disk image was cloned", e.Host)
 		}
 		if !expired {
-			return fmt.Sprintf("another machine, or this machine before its reboot, recently held the lease of host %s; "+
-				"guests can start here once that lease has not been renewed for %v; "+
+			return fmt.Sprintf("another machine, or this machine before its reboot, was recently active as host %s; "+
+				"guests can start here once that machine has been silent for %v; "+
 				"if this message persists, check whether a disk or disk image was cloned",
 				e.Host, period.Round(time.Millisecond))
 		}
@@ -45,7 +45,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 		}
 	}
 	if h.Boot != "" && s.mayStillAsk(e.Host) {
-		return fmt.Sprintf("another machine, or this machine before its reboot, is still requesting the lease of "+
+		return fmt.Sprintf("another machine, or this machine before its reboot, is still active as "+
 			"host %s; if this message persists, check whether a machine was cloned", e.Host)
 	}
 	s.leader.booting[e.Host] = replicated.AdmitBoot{

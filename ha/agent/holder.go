@@ -142,7 +142,7 @@ func (h Holder) Decide(now time.Duration) Verdict {
 	}
 	switch {
 	case now <= p.Until && h.Timeout > p.MaxTimeout:
-		v.Arm, v.Why = true, "its timeout is "+h.Timeout.String()+", but the lease covers only "+p.MaxTimeout.String()
+		v.Arm, v.Why = true, "its timeout is "+h.Timeout.String()+", but the site allows only "+p.MaxTimeout.String()
 	case now <= p.Until:
 		v.Arm, v.Pet, v.Guards = true, true, p.Until
 		// petting the watchdog just before the lease ends leaves more time to kill the guests before a reset
@@ -153,9 +153,9 @@ func (h Holder) Decide(now time.Duration) Verdict {
 		v.Arm, v.Pet, v.Scan = true, true, true
 		v.Idle = !h.connected && len(h.scan.Instances) == 0
 	case h.scan.At <= p.Until:
-		v.Scan, v.Why = true, "the host has no lease, and its guests have not been listed yet"
+		v.Scan, v.Why = true, "the host may not run guests, and its guests have not been listed yet"
 	default:
-		v.Scan, v.Why = true, "the host has no lease, and guests that need one have not stopped yet"
+		v.Scan, v.Why = true, "the host may not run guests, and some have not stopped yet"
 		var turn time.Duration
 		if h.connected && now-h.renewedAt <= h.patience/2 {
 			turn = p.Timeout / 8

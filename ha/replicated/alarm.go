@@ -27,7 +27,6 @@ const (
 	AlarmGuestRestarted = "guest.restarted"
 	AlarmHostRestarted  = "host.restarted"
 	AlarmMoveOverBudget = "move.over-budget"
-	AlarmMoveRolledBack = "move.rolled-back"
 	AlarmMoveFailed     = "move.failed"
 )
 
@@ -189,12 +188,13 @@ func (s *State) alarmOn(e Event) {
 		}
 	case EventMoveFinished:
 		m, _ := s.FindMove(e.Move)
-		id := map[Outcome]string{RolledBack: AlarmMoveRolledBack, Failed: AlarmMoveFailed}[m.Outcome]
-		if m.Late {
-			id = AlarmMoveOverBudget
-		}
-		if id != "" {
-			s.latch(AlarmKey{ID: id, Guest: e.Guest}, e.By.AtMs, e.Text)
+		switch {
+		case m.Late:
+			s.latch(AlarmKey{ID: AlarmMoveOverBudget, Guest: e.Guest}, e.By.AtMs, e.Text)
+		case m.Outcome == RolledBack:
+			s.latch(AlarmKey{ID: AlarmMoveFailed, Guest: e.Guest, Component: string(RolledBack)}, e.By.AtMs, e.Text)
+		case m.Outcome == Failed:
+			s.latch(AlarmKey{ID: AlarmMoveFailed, Guest: e.Guest}, e.By.AtMs, e.Text)
 		}
 	case EventGuestRemoved:
 		s.dropAlarms(func(k AlarmKey) bool { return k.Guest == e.Guest })

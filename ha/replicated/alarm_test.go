@@ -46,13 +46,13 @@ func TestOnlyUnplannedEventsLatchAlarms(t *testing.T) {
 	l.place("scada", "a") // a crash
 	l.boot("a", "second")
 	l.place("scada", "a")
-	l.wantLatched("move.rolled-back scada x1", "host.restarted a x1", "guest.restarted scada x2")
+	l.wantLatched("move.failed scada/rolled-back x1", "host.restarted a x1", "guest.restarted scada x2")
 
 	l.move("scada", "b")
 	id := l.state.Moves["scada"].ID
 	l.do(asHost("a"), Command{MoveInDoubt: &MoveInDoubt{ID: id}})
 	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: id, Outcome: Moved}})
-	l.wantLatched("move.rolled-back scada x1", "host.restarted a x1", "guest.restarted scada x2",
+	l.wantLatched("move.failed scada/rolled-back x1", "host.restarted a x1", "guest.restarted scada x2",
 		"move.over-budget scada x1")
 }
 

@@ -38,7 +38,6 @@ func evaluateBridge(s bridge.State) (found []Finding) {
 			Summary:  p.Summary,
 			Impact:   p.Impact,
 			Remedy:   p.Remedy,
-			topic:    bridgeTopic(s.Name),
 		}
 		switch {
 		case p.Severity >= bridge.Delays:

@@ -11,13 +11,37 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/pki"
 )
 
-func (m *machine) checkCertificates(context.Context) []Finding {
+var validityAlarms = map[pki.Validity]api.AlarmKind{
+	pki.ExpiresSoon: api.AlarmCertificateExpires,
+	pki.Expired:     api.AlarmCertificateExpired,
+	pki.NotYetValid: api.AlarmClockOutside,
+}
+
+func (m *machine) checkCertificates(context.Context) (found []Finding) {
 	files := m.certificates()
+	// A key that does not match raises no alarm here, because the daemon may be renewing the pair at this moment.
+	var unreadable api.AlarmKind
+	for _, file := range []string{files.Cert, files.CA} {
+		if state, text := pki.CheckValidity(time.Now(), file); state == pki.Unreadable {
+			unreadable = api.AlarmCertificateUnreadable
+		} else if state != pki.Valid {
+			found = append(found, Finding{
+				Severity: Warning,
+				Summary:  text,
+				Impact:   "users' clients reject a certificate outside its validity period; the hosts' daemons still accept it",
+				Remedy: "check the date (see the check `clock`), then run `bumpless pki renew " + m.self.Name +
+					"`, or install a certificate from the offline CA",
+				raises: validityAlarms[state], component: filepath.Base(file),
+			})
+		}
+	}
 	if _, err := files.Load(); err != nil {
-		return []Finding{{
+		return append(found, Finding{
+			raises:   unreadable,
 			Severity: Critical,
 			Summary:  err.Error(),
 			Impact:   "the daemon does not start",
@@ -25,27 +49,14 @@ func (m *machine) checkCertificates(context.Context) []Finding {
 				fmt.Sprintf("create the certificate on the machine that has ca.key (`bumpless pki host DIR %s`), "+
 					"and copy ca.crt, %[1]s.crt and %[1]s.key to %s", m.self.Name, m.site.PKIDir),
 				"run `factory-reset yes` at this host's console, and join with a token from `bumpless token --replace`"),
-		}}
+		})
 	}
 	own, err := pki.Load(files.Cert)
 	cas, err2 := pki.LoadTrust(m.site.PKIDir)
 	if err := errors.Join(err, err2); err != nil {
-		return []Finding{notChecked("the certificate", err, "")}
+		return append(found, notChecked("the certificate", err, ""))
 	}
-	found := evaluateCertificate(m.self.Name, own, cmp.Or(cas.IssuerOf(own), cas.Newest()))
-	for _, file := range []string{files.Cert, files.CA} {
-		if state, text := pki.CheckValidity(time.Now(), file); state != pki.Valid {
-			found = append(found, Finding{
-				Severity: Warning,
-				topic:    certificateTopic,
-				Summary:  text,
-				Impact: "users' clients reject a certificate outside its validity period; " +
-					"the hosts' daemons still accept it",
-				Remedy: "check the date (see the check `clock`), then run `bumpless pki renew " + m.self.Name +
-					"`, or install a certificate from the offline CA",
-			})
-		}
-	}
+	found = append(found, evaluateCertificate(m.self.Name, own, cmp.Or(cas.IssuerOf(own), cas.Newest()))...)
 	if err := pki.Private(files.Key); err != nil {
 		found = append(found, Finding{
 			Severity: Warning,

@@ -129,10 +129,9 @@ func TestEvaluateLANs(t *testing.T) {
 }
 
 func TestEvaluateClocks(t *testing.T) {
-	expect(t, evaluateClocks(clocks{true, map[string]time.Duration{"b": -time.Second, "c": time.Second}}),
-		"ok agrees with 2 other hosts")
-	expect(t, evaluateClocks(clocks{false, map[string]time.Duration{"b": -1024 * 7 * 24 * time.Hour}}),
-		"warning not synchronised", "warning b by -172032h")
+	expect(t, evaluateClocks(map[string]time.Duration{"b": -time.Second, "c": time.Second}), "ok agrees with 2 other")
+	expect(t, evaluateClocks(map[string]time.Duration{"b": -1024 * 7 * 24 * time.Hour}), "warning b by -172032h")
+	expect(t, evaluateSynchronisation(config.Site{}, false), "warning not synchronised")
 }
 
 func TestEvaluateStateDir(t *testing.T) {
@@ -213,8 +212,6 @@ func TestEvaluateWatchdog(t *testing.T) {
 			[]string{"critical has a minimum timeout of 10s"}},
 		{"too quick", with(func(d *device.Description) { d.Min, d.Max = 0, 2*time.Second }), nil,
 			[]string{"warning has a maximum timeout of 2s"}},
-		{"of the kernel", with(func(d *device.Description) { d.Identity = "Software Watchdog" }), nil,
-			[]string{"warning softdog"}},
 		{"not known", device.Description{Device: "/dev/watchdog"}, nil, []string{"not-checked nowayout"}},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, evaluateWatchdog(c.d, 4*time.Second, c.users), c.want...) })
@@ -307,28 +304,21 @@ func TestEvaluateBridge(t *testing.T) {
 	expect(t, evaluateBridge(bad), "critical runs STP", "warning PTP", "not-checked the firewall")
 }
 
-func TestAlarmDoesNotRepeatFinding(t *testing.T) {
-	found := evaluateStatus(config.Witness, api.Status{Leader: "a", Alarms: []api.Alarm{
-		api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{Component: "br-bus"}, "repeated"),
-		api.NewAlarm(api.AlarmBridgeDisconnected, api.Subject{Component: "br-other"}, "another bridge"),
-		api.NewAlarm(api.AlarmRaftSetAside, api.Subject{}, "another topic"),
-	}})
-	for i := range found {
-		found[i].Check = daemonCheck
-	}
-	found = append(found, evaluateBridge(bridge.State{Name: "br-bus"})...)
-	if got := dropRepeated(found); len(found) != 4 || !slices.Equal(got, found[1:]) {
-		t.Errorf("dropRepeated(%+v) = %+v; want all but the first", found, got)
-	}
+func TestAlarmsAreOneFinding(t *testing.T) {
+	s := api.Status{Host: "a", Alarms: []api.Alarm{
+		api.NewAlarm(api.AlarmWatchdogWithheld, api.Subject{Host: "b"}, ""), api.NewAlarm(api.AlarmTest, api.Subject{}, ""),
+	}}
+	expect(t, evaluateAlarms(s))
+	s.Alarms = append(s.Alarms, api.NewAlarm(api.AlarmHostUnreachable, api.Subject{Host: "c"}, ""))
+	expect(t, evaluateAlarms(s), "warning host.unreachable c")
+	s.Alarms = append(s.Alarms, api.NewAlarm(api.AlarmWatchdogWithheld, api.Subject{Host: "a"}, "not petted"))
+	expect(t, evaluateAlarms(s), "critical host.unreachable c, host.watchdog-withheld a")
 }
 
 func TestEvaluateDaemonStatus(t *testing.T) {
 	expect(t, evaluateStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "ok the leader is b")
 	expect(t, evaluateStatus(config.Witness, api.Status{Leader: "b"}), "ok the leader is b")
-	expect(t,
-		evaluateStatus(config.Server,
-			api.Status{Alarms: []api.Alarm{{ID: api.AlarmWatchdogWithheld, Text: "not petted: no lease"}}}),
-		"critical no leader", "critical not petted: no lease", "critical no lease")
+	expect(t, evaluateStatus(config.Server, api.Status{}), "critical no leader", "critical no lease")
 }
 
 func TestEvaluateTiming(t *testing.T) {

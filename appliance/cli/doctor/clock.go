@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
 
 	"bumpless/appliance/api"
@@ -16,38 +17,48 @@ import (
 // takes some milliseconds, and longer on a busy host.
 const maxClockSkew = time.Second
 
-// clocks holds the state of this host's clock and the offsets of the other hosts' clocks.
-type clocks struct {
-	synchronised bool
-	ahead        map[string]time.Duration // how far each host's clock is ahead of this host's
+const clockImpact = "guests do not depend on the clock, but the hosts' logs cannot be compared, " +
+	"and users' certificates are checked against a wrong date"
+
+func (m *machine) checkSynchronisation(context.Context) []Finding {
+	return evaluateSynchronisation(m.site, clock.Synchronised())
+}
+
+// evaluateSynchronisation raises an alarm only if the site has NTP servers. The health rules cover PTP.
+func evaluateSynchronisation(site config.Site, synchronised bool) []Finding {
+	if synchronised {
+		return []Finding{fine("the clock is synchronised")}
+	}
+	f := Finding{
+		Severity: Warning,
+		Summary:  "the clock is not synchronised",
+		Impact:   clockImpact,
+		Remedy: remedy(
+			"`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`",
+			checkTime),
+	}
+	if servers := site.NTPServers(); len(servers) > 0 {
+		f.Summary += "; the site's NTP servers are " + strings.Join(servers, ", ")
+		f.raises = api.AlarmClockUnsynchronised
+	}
+	return []Finding{f}
 }
 
 func (m *machine) checkClock(context.Context) []Finding {
-	c := clocks{synchronised: clock.Synchronised(), ahead: map[string]time.Duration{}}
+	offsets := map[string]time.Duration{}
 	peers := m.peers()
 	for name, p := range peers {
 		if p.err == nil {
-			c.ahead[name] = p.ahead
+			offsets[name] = p.ahead
 		}
 	}
-	return append(evaluateClocks(c), unreachablePeers("the dates", peers)...)
+	return append(evaluateClocks(offsets), unreachablePeers("the dates", peers)...)
 }
 
-func evaluateClocks(c clocks) (found []Finding) {
-	const why = "leases do not depend on the clock, but the hosts' logs cannot be compared, " +
-		"and users' certificates are checked against a wrong date"
-	if !c.synchronised {
-		found = append(found, Finding{
-			Severity: Warning,
-			Summary:  "the clock is not synchronised",
-			Impact:   why,
-			Remedy: remedy(
-				"`timedatectl set-ntp true`, or check the PTP or NTP service: `timedatectl timesync-status`",
-				checkTime),
-		})
-	}
+// evaluateClocks checks how far each other host's clock is ahead of this host's.
+func evaluateClocks(offsets map[string]time.Duration) (found []Finding) {
 	var apart []string
-	for name, ahead := range c.ahead {
+	for name, ahead := range offsets {
 		if ahead.Abs() > maxClockSkew {
 			apart = append(apart, fmt.Sprintf("%s by %v", name, ahead.Round(time.Second)))
 		}
@@ -57,11 +68,11 @@ func evaluateClocks(c clocks) (found []Finding) {
 		found = append(found, Finding{
 			Severity: Warning,
 			Summary:  "other hosts' clocks differ from this one: " + strings.Join(apart, ", "),
-			Impact:   why,
+			Impact:   clockImpact,
 			Remedy: remedy(
 				"find the host whose date is wrong: `date` on each",
 				"find the host whose clock is not synchronised: `bumpless doctor --all`"),
 		})
 	}
-	return ifNone(found, fine("the clock is synchronised, and agrees with %s", api.Count(len(c.ahead), "other host")))
+	return ifNone(found, fine("the clock agrees with %s", api.Count(len(offsets), "other host")))
 }

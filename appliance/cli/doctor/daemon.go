@@ -2,7 +2,7 @@ package doctor
 
 import (
 	"context"
-	"slices"
+	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -40,11 +40,6 @@ func (m *machine) checkDaemon(ctx context.Context) []Finding {
 }
 
 func evaluateStatus(role string, s api.Status) (found []Finding) {
-	// The doctor examines one host, so it leaves out the faults inside other hosts. A test alarm is no fault.
-	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(a api.Alarm) bool {
-		return a.ID == api.AlarmTest || a.Subject.Host != "" && a.Subject.Host != s.Host &&
-			a.ID != api.AlarmHostUnreachable && a.ID != api.AlarmLANPathLost
-	})
 	if s.Leader == "" {
 		found = append(found, Finding{
 			Severity: Critical,
@@ -52,16 +47,6 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 			Impact:   "no guest is started or moved, and leases expire",
 			Remedy: "start the other hosts: more than half of all hosts must reach each other; " +
 				"on a new site, run `bumpless init` once on one host",
-		})
-	}
-	if a, active := s.Alarm(api.AlarmWatchdogWithheld); active {
-		found = append(found, Finding{
-			Severity: Critical,
-			Summary:  a.Text,
-			Impact:   "this host will be reset unless it gets a lease or the guests that need one stop",
-			Remedy: remedy(
-				"`bumpless status` and `journalctl -u bumpless`",
-				"see `bumpless status`, and "+readLog),
 		})
 	}
 	if role == config.Server && s.LeaseLeftS <= 0 {
@@ -72,15 +57,31 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 			Remedy:   "check the findings about LANs, and `bumpless status` on the leader",
 		})
 	}
+	return ifNone(found, fine("the daemon is running; the leader is %s", s.Leader))
+}
+
+func (m *machine) checkAlarms(ctx context.Context) []Finding {
+	s, _ := m.status(ctx) // checkDaemon reports the error
+	return evaluateAlarms(s)
+}
+
+// evaluateAlarms returns one finding that names the standing alarms, if there are any. The doctor examines one host, so
+// it leaves out the faults inside other hosts.
+func evaluateAlarms(s api.Status) []Finding {
+	f := Finding{Severity: Warning, Impact: "each of them needs an operator", Remedy: "run `bumpless alarm list`"}
+	var names []string
 	for _, a := range s.Alarms {
-		if a.ID != api.AlarmWatchdogWithheld {
-			found = append(found, Finding{
-				Severity: Warning,
-				alarm:    true,
-				topic:    alarmTopic(a),
-				Summary:  "alarm " + a.Key().String() + ": " + a.Text,
-			})
+		elsewhere := a.Subject.Host != "" && a.Subject.Host != s.Host
+		if a.Is(api.AlarmTest) || elsewhere && !a.Is(api.AlarmHostUnreachable) && !a.Is(api.AlarmLANPathLost) {
+			continue
+		}
+		if names = append(names, a.Key().String()); a.Is(api.AlarmWatchdogWithheld) {
+			f.Severity, f.Impact = Critical, a.Text
 		}
 	}
-	return ifNone(found, fine("the daemon is running; the leader is %s", s.Leader))
+	if len(names) == 0 {
+		return nil
+	}
+	f.Summary = "these alarms stand: " + strings.Join(names, ", ")
+	return []Finding{f}
 }

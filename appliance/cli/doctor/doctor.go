@@ -1,5 +1,5 @@
 // Package doctor checks a machine against the site's configuration, before the daemon's first start or at any later
-// time.
+// time. The daemon repeats some of the checks, and raises alarms for their findings; see Sources.
 //
 // Each check has its own file. It reads facts about the machine into a struct, and a pure function turns them into
 // findings. A check changes nothing on the machine. In particular, it never opens the watchdog device, because that
@@ -74,12 +74,13 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		go func() { defer wait.Done(); found[i] = c.runWithLimit(ctx) }()
 	}
 	wait.Wait()
-	all := forRole(self.Role, dropRepeated(slices.Concat(found...)))
+	all := forRole(self.Role, slices.Concat(found...))
 	sortFindings(all)
 	r := Report{Site: o.Site.Site, Host: o.Host}
 	for _, f := range all {
 		r.Findings = append(r.Findings, api.Finding{
-			Check: f.Check, Severity: f.Severity, Summary: f.Summary, Impact: f.Impact, Remedy: f.Remedy, Alarm: f.alarm,
+			Check: f.Check, Severity: f.Severity, Summary: f.Summary, Impact: f.Impact, Remedy: f.Remedy,
+			Alarm: f.Check == alarmsCheck && f.Severity != Critical,
 		})
 	}
 	return r, ctx.Err()
@@ -96,43 +97,60 @@ func forRole(role string, list []Finding) []Finding {
 	return list
 }
 
-// dropRepeated removes the findings that come from the daemon's alarms if one of the doctor's own checks has reported
-// the same kind of problem.
-func dropRepeated(list []Finding) []Finding {
-	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool {
-		return f.Check == daemonCheck && f.topic != "" &&
-			slices.ContainsFunc(list, func(g Finding) bool { return g.Check != daemonCheck && g.topic == f.topic })
-	})
-}
+// alarmsCheck is the name of the check that names the daemon's alarms.
+const alarmsCheck = "alarms"
 
-const certificateTopic = "certificate"
-
-func bridgeTopic(name string) string { return "bridge " + name }
-
-// alarmTopic returns the topic that links alarm a to the doctor's check for the same problem, or "" if there is no such
-// check.
-func alarmTopic(a api.Alarm) string {
-	switch a.ID {
-	case api.AlarmBridgeDisconnected, api.AlarmBridgeDelays, api.AlarmBridgeLosesFrames:
-		return bridgeTopic(a.Subject.Component)
-	case api.AlarmCertificateExpires, api.AlarmCertificateExpired, api.AlarmClockOutside:
-		return certificateTopic
+// monitored returns the checks that the daemon repeats. The other checks disturb the host or its LANs, or examine what
+// only an installation changes.
+func (m *machine) monitored() []check {
+	return []check{
+		{"certificates", localTimeout, m.checkCertificates},
+		{"clock", localTimeout, m.checkSynchronisation},
+		{"watchdog", localTimeout, m.checkSoftdog},
+		{"appliance", localTimeout, func(context.Context) []Finding { return checkAppliance(api.MachineFaults) }},
 	}
-	return ""
 }
 
-const daemonCheck = "daemon"
+// Source is a check as a source of alarms for the daemon.
+type Source struct {
+	current func() check // for the current configuration
+}
+
+// Sources returns the checks that the daemon of the named host repeats.
+func Sources(cfg *config.Live, host string) (list []Source) {
+	current := func() []check { return (&machine{site: cfg.Current().Site, self: cfg.Host(host)}).monitored() }
+	for i := range current() {
+		list = append(list, Source{func() check { return current()[i] }})
+	}
+	return list
+}
+
+// Name returns the name of the check.
+func (s Source) Name() string { return s.current().name }
+
+// Read runs the check, and returns the alarms of its findings. The error states what could not be checked.
+func (s Source) Read(ctx context.Context) (alarms []api.Alarm, err error) {
+	for _, f := range s.current().run(ctx) {
+		if f.raises != nil {
+			alarms = append(alarms, api.NewAlarm(f.raises, api.Subject{Component: f.component}, f.Summary))
+		} else if f.Severity == NotChecked {
+			err = errors.New(f.Impact)
+		}
+	}
+	return alarms, err
+}
 
 func (m *machine) checks() []check {
 	list := []check{
 		{"addresses", localTimeout, m.checkAddresses},
 		{"lans", remoteTimeout, m.checkLANs},
 		{"clock", remoteTimeout, m.checkClock},
-		{"certificates", localTimeout, m.checkCertificates},
 		{"storage", localTimeout, m.checkStorage},
 		{"console", localTimeout, m.checkConsole},
-		{daemonCheck, localTimeout, m.checkDaemon},
+		{"daemon", localTimeout, m.checkDaemon},
+		{alarmsCheck, localTimeout, m.checkAlarms},
 	}
+	list = append(list, m.monitored()...)
 	if m.self.Role != config.Server {
 		return list
 	}

@@ -28,9 +28,10 @@ type Finding struct {
 	Severity                Severity
 	Summary, Impact, Remedy string
 
-	alarm bool // the finding repeats an alarm
-	// topic is set if both a check and an alarm of the daemon can report the finding. See dropRepeated.
-	topic string
+	// raises is the alarm that the daemon raises for the finding of a monitored check, or nil. component is the
+	// component of that alarm's subject.
+	raises    api.AlarmKind
+	component string
 }
 
 // Report holds the findings of all checks on one host.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"bumpless/appliance/config"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -53,7 +54,7 @@ func TestRemedyDependsOnTheMachine(t *testing.T) {
 	defer func(real func() bool) { isAppliance = real }(isAppliance)
 	for appliance, want := range map[bool]string{false: "timedatectl", true: "management.ntp"} {
 		isAppliance = func() bool { return appliance }
-		if got := evaluateClocks(clocks{})[0].Remedy; !strings.Contains(got, want) {
+		if got := evaluateSynchronisation(config.Site{}, false)[0].Remedy; !strings.Contains(got, want) {
 			t.Errorf("on an appliance: %v: the remedy is %q; want %q", appliance, got, want)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/devusers"
 	"bumpless/watchdog/device"
@@ -89,14 +90,27 @@ func evaluateWatchdog(d device.Description, timeout time.Duration, users []devus
 			Remedy: fmt.Sprintf("set timing.watchdog_timeout_ms to %d", d.Max.Milliseconds()),
 		})
 	}
-	if d.Software() {
-		found = append(found, Finding{
-			Severity: Warning,
-			Summary:  fmt.Sprintf("watchdog %s is the kernel's software watchdog (softdog)", d.Device),
-			Impact:   "it does not reset a host whose kernel hangs, and guests may then run twice",
-			Remedy:   "use a hardware watchdog",
-		})
-	}
 	return ifNone(found,
 		fine("watchdog %s: %s, timeout %v; supports %v to %v", d.Device, d.Identity, d.Timeout, d.Min, d.Max))
+}
+
+func (m *machine) checkSoftdog(context.Context) []Finding {
+	if m.self.Role != config.Server || m.self.Watchdog.Kind != config.WatchdogDevice {
+		return nil
+	}
+	d, _ := device.Describe(m.self.Watchdog.Path) // checkWatchdog and api.AlarmWatchdogWithheld report a missing device
+	return evaluateSoftdog(d)
+}
+
+func evaluateSoftdog(d device.Description) []Finding {
+	if !d.Software() {
+		return nil
+	}
+	return []Finding{{
+		Severity: Warning,
+		Summary:  fmt.Sprintf("watchdog %s is softdog, which cannot reset this host if its kernel hangs", d.Device),
+		Impact:   "a guest could then run twice",
+		Remedy:   "use a hardware watchdog",
+		raises:   api.AlarmSoftdog,
+	}}
 }

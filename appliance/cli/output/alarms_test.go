@@ -20,7 +20,7 @@ func TestCheckIsOneLineWithPluginStatus(t *testing.T) {
 	}{
 		{api.Status{Site: "s", Index: 1}, nil, 0, "BUMPLESS OK - site s has no alarms | urgent=0 high=0 low=0"},
 		{api.Status{Site: "s", Index: 1, Alarms: []api.Alarm{low}}, nil, 1,
-			"BUMPLESS WARNING - site s: certificate.expires a: soon / very soon | urgent=0 high=0 low=1"},
+			"BUMPLESS WARNING - site s: certificate.validity a/expires: soon / very soon | urgent=0 high=0 low=1"},
 		{api.Status{Site: "s", Alarms: []api.Alarm{urgent, low}}, nil, 2,
 			"BUMPLESS CRITICAL - site s: site.no-leader: no leader (and 1 more) | urgent=1 high=0 low=1"},
 		{api.Status{Host: "a"}, nil, 3, "BUMPLESS UNKNOWN - host a has no cluster state yet | urgent=0 high=0 low=0"},

@@ -86,7 +86,8 @@ func (r *Registry) update(more ...api.Alarm) {
 	}
 	for i, a := range more {
 		if !a.ID.Known() {
-			more[i].ID, more[i].Text = api.AlarmUnclassified, fmt.Sprintf("%s (id %q)", a.Text, a.ID)
+			more[i] = api.NewAlarm(api.AlarmUnclassified, a.Subject, fmt.Sprintf("%s (id %q)", a.Text, a.ID))
+			more[i].Priority = a.Priority
 		}
 		if a.Subject.Host == "" && a.Subject.Group == "" && a.Subject.Guest == "" && !a.ID.Type().SiteWide {
 			more[i].Subject.Host = r.host

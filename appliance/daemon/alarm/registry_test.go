@@ -32,16 +32,16 @@ func TestAlarmIsActiveUntilClearedAndLoggedOnce(t *testing.T) {
 	}
 	down := api.NewAlarm(api.AlarmBridgeDelays, api.Subject{Component: "br0"}, "it is down")
 	fence := api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: "host-b"}, "no answer")
-	late := api.NewAlarm(api.AlarmGuestHeartbeat, api.Subject{Guest: "main1"}, "late")
+	late := api.NewAlarm(api.AlarmGuestUnknown, api.Subject{Guest: "main1"}, "late")
 	for _, step := range []struct {
 		source string
 		alarms []api.Alarm
 		want   string
 	}{
-		{"a", []api.Alarm{fence, late}, "guest.heartbeat main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.heartbeat main1, fence.unusable host-b"},
-		{"b", []api.Alarm{down}, "bridge.delays host-a/br0, guest.heartbeat main1, fence.unusable host-b"},
-		{"a", []api.Alarm{fence}, "bridge.delays host-a/br0, fence.unusable host-b"},
+		{"a", []api.Alarm{fence, late}, "guest.unknown main1, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.setup host-a/br0/delays, guest.unknown main1, fence.unusable host-b"},
+		{"b", []api.Alarm{down}, "bridge.setup host-a/br0/delays, guest.unknown main1, fence.unusable host-b"},
+		{"a", []api.Alarm{fence}, "bridge.setup host-a/br0/delays, fence.unusable host-b"},
 		{"b", nil, "fence.unusable host-b"},
 	} {
 		r.Set(step.source, step.alarms...)
@@ -148,7 +148,7 @@ func TestNoAlarmHasAnIDOutsideTheCatalogue(t *testing.T) {
 	r := NewRegistry("host-a", slog.New(slog.DiscardHandler))
 	for _, id := range []api.AlarmID{"", "hardware.", "hardware.no_such_rule", "guest"} {
 		r.Set("a", api.Alarm{ID: id, Priority: api.PriorityHigh, Text: "broken"})
-		if got := r.List(); len(got) != 1 || got[0].ID != api.AlarmUnclassified || got[0].Priority != api.PriorityHigh {
+		if got := r.List(); len(got) != 1 || !got[0].Is(api.AlarmUnclassified) || got[0].Priority != api.PriorityHigh {
 			t.Errorf("after Set(%q): List() = %+v; want %s with the same priority", id, got, api.AlarmUnclassified)
 		}
 	}

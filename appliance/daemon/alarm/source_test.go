@@ -41,18 +41,18 @@ func TestWatchKeepsAlarmsOfHungSource(t *testing.T) {
 			}
 		}
 		s <- reading{alarms: slow}
-		check("after a finding", "raft.disk a")
+		check("after a finding", "host.state-disk a/cluster-state")
 		s <- reading{}
 		check("after a clean reading", "")
 		s <- reading{slow, errors.New("no permission")}
-		check("right after an error", "raft.disk a")
+		check("right after an error", "host.state-disk a/cluster-state")
 		time.Sleep(api.AlarmSourceUnreadable.Type().On)
-		check("after an error", "raft.disk a, source.unreadable a/disks")
+		check("after an error", "host.state-disk a/cluster-state, source.unreadable a/disks")
 		s <- reading{alarms: slow}
-		check("after the error has gone", "raft.disk a")
+		check("after the error has gone", "host.state-disk a/cluster-state")
 
 		time.Sleep(time.Hour)
-		check("while the source hangs", "raft.disk a, source.unreadable a/disks")
+		check("while the source hangs", "host.state-disk a/cluster-state, source.unreadable a/disks")
 		s <- reading{}
 		check("after its late answer", "")
 		select {

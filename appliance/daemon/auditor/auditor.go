@@ -166,7 +166,7 @@ func (*Auditor) Name() string { return "the audit trail" }
 
 // Read implements alarm.Source.
 func (a *Auditor) Read(ctx context.Context) (alarms []api.Alarm, _ error) {
-	raise := func(id api.AlarmID, component, format string, args ...any) {
+	raise := func(id api.AlarmKind, component, format string, args ...any) {
 		alarms = append(alarms, api.NewAlarm(id, api.Subject{Component: component}, fmt.Sprintf(format, args...)))
 	}
 	a.Trail.Flush(ctx)

@@ -100,7 +100,7 @@ func TestATrailThatCannotBeWrittenIsAnAlarm(t *testing.T) {
 	site := config.Site{StateDir: t.TempDir()}
 	must(t, os.WriteFile(filepath.Join(site.StateDir, "audit"), nil, 0o600))
 	a := newAuditor("a", site)
-	if alarms, err := a.Read(t.Context()); err != nil || len(alarms) != 1 || alarms[0].ID != api.AlarmAuditUnwritable {
+	if alarms, err := a.Read(t.Context()); err != nil || len(alarms) != 1 || !alarms[0].Is(api.AlarmAuditUnwritable) {
 		t.Errorf("Read() = %v, %v; want %s", alarms, err, api.AlarmAuditUnwritable)
 	}
 }

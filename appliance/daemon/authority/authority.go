@@ -157,7 +157,7 @@ func (s *Service) step(ctx context.Context) (unfinished []api.Alarm) {
 	cas := s.Trust.CAs()
 	if pki.IsServer(s.own()) {
 		if err := s.fetchKey(ctx, members); err != nil {
-			unfinished = append(unfinished, api.NewAlarm(api.AlarmCAKeyMissing, api.Subject{}, err.Error()))
+			unfinished = append(unfinished, api.NewAlarm(api.AlarmCAKeyMissing, api.Subject{Host: s.Self}, err.Error()))
 		}
 	}
 	var failed error

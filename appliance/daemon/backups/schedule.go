@@ -71,7 +71,7 @@ func verificationDue(b config.Backup, records []audit.Record, now time.Time) boo
 
 // alarmsOf returns the alarms about the site's target.
 func alarmsOf(b config.Backup, records []audit.Record, now time.Time) (list []api.Alarm) {
-	raise := func(id api.AlarmID, format string, args ...any) {
+	raise := func(id api.AlarmKind, format string, args ...any) {
 		list = append(list, api.NewAlarm(id, api.Subject{}, fmt.Sprintf(format, args...)))
 	}
 	backups := historyOf(records, audit.Backup, b.Target, now)

@@ -31,25 +31,25 @@ func TestScheduleAndAlarmsFollowTheRecords(t *testing.T) {
 		due, verify  bool
 		alarms       string
 	}{
-		{"no backup", "", nil, true, true, "[backup.overdue]"},
-		{"outside the window", "daily 03:00-04:00", nil, false, true, "[backup.overdue]"},
+		{"no backup", "", nil, true, true, "[backup.failed overdue]"},
+		{"outside the window", "daily 03:00-04:00", nil, false, true, "[backup.failed overdue]"},
 		{"recent", "", []audit.Record{good(2 * h), verified(audit.OutcomeCompleted, h)}, false, false, "[]"},
 		{"a little early", "daily 02:00-03:00", []audit.Record{good(day - time.Minute)}, true, true, "[]"},
-		{"overdue", "", []audit.Record{good(49 * h)}, true, true, "[backup.overdue]"},
+		{"overdue", "", []audit.Record{good(49 * h)}, true, true, "[backup.failed overdue]"},
 		{"just failed", "", []audit.Record{good(25 * h), bad(time.Minute)}, false, true, "[backup.failed]"},
 		{"failed an hour ago", "", []audit.Record{good(25 * h), bad(h)}, true, true, "[backup.failed]"},
 		{"repaired", "", []audit.Record{bad(2 * h), good(h)}, false, true, "[]"},
 		{"cancelled", "", []audit.Record{good(2 * h), record(audit.Backup, "/nas", outcomeCancelled, h)}, false,
 			true, "[]"},
-		{"damaged", "", []audit.Record{good(2 * h), verified(outcomeFailed, h)}, false, true, "[backup.unverified]"},
-		{"wrong clock", "", []audit.Record{good(-day)}, true, true, "[backup.overdue]"},
+		{"damaged", "", []audit.Record{good(2 * h), verified(outcomeFailed, h)}, false, true, "[backup.failed verification]"},
+		{"wrong clock", "", []audit.Record{good(-day)}, true, true, "[backup.failed overdue]"},
 		{"other target", "", []audit.Record{record(audit.Backup, "/usb", audit.OutcomeCompleted, h)}, true, true,
-			"[backup.overdue]"},
+			"[backup.failed overdue]"},
 	} {
 		b := config.Backup{Target: "/nas", IntervalHours: 24, VerifyDays: 7, Window: c.window}
 		var ids []any
 		for _, a := range alarmsOf(b, c.records, now) {
-			ids = append(ids, a.ID)
+			ids = append(ids, a.Key())
 		}
 		due, verify := backupDue(b, c.records, now), verificationDue(b, c.records, now)
 		if due != c.due || verify != c.verify || fmt.Sprint(ids) != c.alarms {

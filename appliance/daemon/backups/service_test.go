@@ -173,7 +173,7 @@ func (b *bench) after(d time.Duration, records, alarms string) {
 	list, err := b.Read(b.t.Context())
 	must(b.t, err)
 	for _, a := range list {
-		raised = append(raised, string(a.ID))
+		raised = append(raised, a.Key().String())
 	}
 	if strings.Join(written, ", ") != records || strings.Join(raised, ", ") != alarms {
 		b.t.Fatalf("at %v: new records %q, alarms %v; want %q and %q", time.Now().UTC(), written, list, records, alarms)
@@ -184,7 +184,7 @@ func TestScheduleBacksUpVerifiesAndPrunes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // begins at midnight on the first of January
 		b := newBench(t, "interval_hours: 24, window: daily 02:00-04:00, keep: 2, verify_days: 2")
 		go b.RunSchedule(t.Context())
-		b.after(time.Hour, "", "backup.overdue")
+		b.after(time.Hour, "", "backup.failed overdue")
 		b.after(11*time.Hour, "01 02:00 backup passed, 01 02:00 backup-verification passed", "")
 		b.after(day, "02 02:00 backup passed", "")
 		b.after(day, "03 02:00 backup passed, 03 02:00 backup-verification passed", "")
@@ -197,11 +197,11 @@ func TestScheduleBacksUpVerifiesAndPrunes(t *testing.T) {
 		b.after(day, "", "")
 		b.set(&b.hostAUp, false)
 		b.set(&b.noLeader, true)
-		b.after(day, "", "backup.overdue")
+		b.after(day, "", "backup.failed overdue")
 		b.set(&b.noLeader, false)
 
 		must(t, os.Rename(b.target, b.target+".unmounted"))
-		b.after(14*time.Hour+30*time.Minute, "06 02:00 backup failed", "backup.failed, backup.overdue")
+		b.after(14*time.Hour+30*time.Minute, "06 02:00 backup failed", "backup.failed, backup.failed overdue")
 		must(t, os.Rename(b.target+".unmounted", b.target))
 		b.after(time.Hour, "06 03:00 backup passed, 06 03:00 backup-verification passed", "")
 	})

@@ -54,6 +54,6 @@ func TestLeaseAnswerWithoutWaiterIsDropped(t *testing.T) {
 // agent.StopWithin (mayStop in ha/agent). The migration process must not rely on that permission for any longer.
 func TestLeaseCoversGatewayStopPermission(t *testing.T) {
 	if covers := agent.StopWithin; move.LeaseCovers > covers {
-		t.Errorf("the gateway uses a stop permission for %v, but the lease covers only %v", move.LeaseCovers, covers)
+		t.Errorf("the gateway uses a stop permission for %v, but the failover delay covers only %v", move.LeaseCovers, covers)
 	}
 }

@@ -46,7 +46,7 @@ func (b *Backend) refreshAlarms() {
 }
 
 // hostAlarm returns an alarm about this host, or nil if text is empty.
-func hostAlarm(id api.AlarmID, prefix, text string) []api.Alarm {
+func hostAlarm(id api.AlarmKind, prefix, text string) []api.Alarm {
 	if text == "" {
 		return nil
 	}
@@ -57,7 +57,7 @@ func leaseAlarms(view agent.View) []api.Alarm {
 	if view.Leased {
 		return nil
 	}
-	return hostAlarm(api.AlarmNoLease, "no lease: ", view.LeaseRefused)
+	return hostAlarm(api.AlarmNoLease, "the host may not run guests: ", view.LeaseRefused)
 }
 
 func raftAlarms(h raftlog.Health, leader string) []api.Alarm {
@@ -81,9 +81,9 @@ func stateAlarms(s replicated.State, timing agent.Timing) (alarms []api.Alarm) {
 			alarms = append(alarms, api.NewAlarm(api.AlarmGuestInDoubt, api.Subject{Guest: g.Name}, fmt.Sprintf(
 				"guest %s has left host %s, and host %s has not confirmed that it runs", g.Name, m.From, m.To)))
 		}
-		if err := timing.CoversStop(g.BudgetMs); err != nil {
+		if timing.CoversStop(g.BudgetMs) != nil {
 			alarms = append(alarms, api.NewAlarm(api.AlarmLeaseShort, api.Subject{Guest: g.Name},
-				"guest "+g.Name+" cannot be moved: "+err.Error()))
+				fmt.Sprintf("guest %s cannot be moved: its budget of %d ms is too long for the site's timing", g.Name, g.BudgetMs)))
 		}
 	}
 	return alarms

@@ -37,18 +37,18 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		want   []string
 	}{
 		{"lease held", leaseAlarms(agent.View{Leased: true, LeaseRefused: "earlier"}), nil},
-		{"lease refused", leaseAlarms(agent.View{LeaseRefused: "removed"}), []string{"urgent host.no-lease "}},
+		{"lease refused", leaseAlarms(agent.View{LeaseRefused: "removed"}), []string{"urgent host.blocked "}},
 		{"healthy log", raftAlarms(raftlog.Health{}, "a"), nil},
 		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""),
 			[]string{"urgent site.no-leader ", "high raft.waiting "}},
 		{"joining", raftAlarms(raftlog.Health{Waiting: "x", Disk: "x"}, "a"),
-			[]string{"high raft.waiting ", "high raft.disk "}},
+			[]string{"high raft.waiting ", "high host.state-disk cluster-state"}},
 		{"degraded", sick("fan", plan.Degraded), []string{"low hardware.fan b/x"}},
 		{"degraded LAN", sick("lan_link", plan.Degraded), []string{"high hardware.lan_link b/x"}},
 		{"failing", sick("nvme_damage", plan.Failing), []string{"high hardware.nvme_damage b/x"}},
 		{"moving", guest(300, replicated.Ready), nil},
 		{"in doubt", guest(300, replicated.InDoubt), []string{"urgent guest.in-doubt g"}},
-		{"long budget", guest(5000, ""), []string{"low lease.short g"}},
+		{"long budget", guest(5000, ""), []string{"low guest.budget-too-long g"}},
 		{"rollbacks", newRollbacks(latched, "a", refused), []string{"high update.fell-back a/3"}},
 	} {
 		var got []string
@@ -67,14 +67,14 @@ func TestSelectAlarms(t *testing.T) {
 	}
 	list := []annunciator.Entry{
 		entry(api.AlarmGroupUnprotected, api.Subject{Group: "bay"}),
-		entry(api.AlarmBridgeDelays, api.Subject{Host: "a", Component: "br0"}),
-		entry(api.AlarmBridgeDelays, api.Subject{Host: "b", Component: "br0"}),
+		entry(api.AlarmBridgeSetup, api.Subject{Host: "a", Component: "br0"}),
+		entry(api.AlarmBridgeSetup, api.Subject{Host: "b", Component: "br0"}),
 		entry(api.AlarmGuestDown, api.Subject{Guest: "g"}),
 		entry(api.AlarmFrontendFailed, api.Subject{Host: "a"}),
 		entry(api.AlarmFrontendFailed, api.Subject{Host: "a", Component: "web"}),
 	}
 	list[2].Shelved, list[3].HiddenBy = &api.Mark{}, "x"
-	delays := api.AlarmBridgeDelays
+	delays := api.AlarmBridgeSetup
 	for _, tt := range []struct {
 		action  replicated.MarkAction
 		request api.MarkRequest

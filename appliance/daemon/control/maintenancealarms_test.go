@@ -92,7 +92,7 @@ func TestAForgottenPreparationRaisesAnAlarm(t *testing.T) {
 		PreparedBy: replicated.Requester{AtMs: began.UnixMilli()}}
 	s := replicated.State{Hosts: map[string]replicated.Host{"a": h}}
 	early, late := overdueAlarms(s, began.Add(7*time.Hour)), overdueAlarms(s, began.Add(9*time.Hour))
-	if len(early) != 0 || len(late) != 1 || late[0].ID != api.AlarmStillPrepared {
+	if len(early) != 0 || len(late) != 1 || !late[0].Is(api.AlarmStillPrepared) {
 		t.Errorf("overdueAlarms() = %v after 7 hours, and %v after 9 hours; want only the later alarm", early, late)
 	}
 }

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"sort"
-	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -85,7 +83,7 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 		Alarms:         alarms.Alarms,
 		HiddenAlarms:   alarms.Hidden,
 		ShelvedAlarms:  alarms.Shelved,
-		Notes:          slices.Concat(drillNotes(state), machineNotes(api.MachineNotes)),
+		Notes:          drillNotes(state),
 		Groups:         evidence.Groups(),
 		Hosts:          hosts,
 		IfLost:         losses(facts),
@@ -94,12 +92,6 @@ func (b *Backend) status(leader string, lastContacts map[string]float64) (api.St
 	}
 	s.Redundancy = api.AssessRedundancy(s, b.Loop.Snapshot().TimingBound().Lease)
 	return s, suppressed
-}
-
-// machineNotes reads the status notes that an appliance keeps in a file. It returns none on a host without that file.
-func machineNotes(path string) []string {
-	b, _ := os.ReadFile(path)
-	return strings.FieldsFunc(string(b), func(c rune) bool { return c == '\n' })
 }
 
 // statusLists returns the hosts and guests sorted by name. The slices are never nil, so they never encode as JSON null.

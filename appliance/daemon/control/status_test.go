@@ -2,9 +2,6 @@ package control
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
-	"slices"
 	"testing"
 
 	"bumpless/appliance/api"
@@ -44,18 +41,5 @@ func TestStatusShowsLeadersLastContacts(t *testing.T) {
 	hosts, _ := statusLists(s, agent.View{}, map[string]float64{"host-a": 42})
 	if hosts[0].LastContactS == nil || *hosts[0].LastContactS != 42 || hosts[1].LastContactS != nil {
 		t.Errorf("hosts = %+v; want a last contact of 42 s for host-a, and none for host-b", hosts)
-	}
-}
-
-func TestStatusIncludesApplianceNotes(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "notes")
-	if got := machineNotes(path); len(got) != 0 {
-		t.Errorf("machineNotes() of a host that is no appliance = %q", got)
-	}
-	if err := os.WriteFile(path, []byte("one\ntwo\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := machineNotes(path), []string{"one", "two"}; !slices.Equal(got, want) {
-		t.Errorf("machineNotes() = %q; want %q", got, want)
 	}
 }

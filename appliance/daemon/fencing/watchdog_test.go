@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/holder"
@@ -116,8 +117,8 @@ func TestSlowWatchdogBlocksLeaseButNotStart(t *testing.T) {
 	if err := p.ArmIdle(agent.Permit{Timeout: testTimeout}); err != nil || p.Err() == nil {
 		t.Fatalf("ArmIdle() = %v, Err() = %v; want nil and an error", err, p.Err())
 	}
-	if alarms := p.alarms.List(); len(alarms) != 1 || alarms[0].ID != "host.watchdog-timeout" {
-		t.Errorf("alarms = %v; want host.watchdog-timeout", alarms)
+	if alarms := p.alarms.List(); len(alarms) != 1 || !alarms[0].Is(api.AlarmWatchdogTimeout) {
+		t.Errorf("alarms = %v; want one about the timeout", alarms)
 	}
 	if give(p, agent.Permit{Timeout: testTimeout, MaxTimeout: time.Minute}); p.Err() != nil {
 		t.Errorf("under a lease that covers 1m, Err() = %v; want nil", p.Err())

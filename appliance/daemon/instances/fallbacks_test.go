@@ -13,7 +13,7 @@ import (
 func TestFallbacksAreReadFromTheProcess(t *testing.T) {
 	spec := vm.Spec{Ports: []vm.Port{{Vhost: true}}}
 	got := fallbacks("g", spec, "/proc/self")
-	if len(got) != 2 || got[0].ID != api.AlarmGuestNoNamespaces || got[1].ID != api.AlarmGuestNoVhost {
+	if len(got) != 2 || !got[0].Is(api.AlarmGuestNoNamespaces) || !got[1].Is(api.AlarmGuestNoVhost) {
 		t.Errorf("fallbacks() of this process = %v; want both alarms", got)
 	}
 	confined := t.TempDir()

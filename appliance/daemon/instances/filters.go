@@ -75,7 +75,7 @@ func (h *Host) filter(filters *bridge.Filters, c agent.Observed, interfaces []ne
 	if g, ok := h.Config.Current().Guest(c.Guest); ok && !spec.Alone {
 		spec.SourceMACs, spec.MaxFramesPerS = g.SourceMACs, g.FrameLimit()
 	}
-	raise := func(id api.AlarmID, format string, args ...any) {
+	raise := func(id api.AlarmKind, format string, args ...any) {
 		if !slices.ContainsFunc(alarms, func(a api.Alarm) bool { return a.ID == id }) {
 			alarms = append(alarms, api.NewAlarm(id, api.Subject{Guest: c.Guest}, fmt.Sprintf(format, args...)))
 		}

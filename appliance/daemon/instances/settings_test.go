@@ -50,7 +50,7 @@ func TestInstanceKeepsItsStartSettings(t *testing.T) {
 		!slices.Equal(cpus, []int{1, 2}) {
 		t.Errorf("Bridges(), GuestCPUs() = %q, %v; want the old and the new ones", bridges, cpus)
 	}
-	if got, _ := (OutdatedSettings{h}).Read(t.Context()); len(got) != 1 || got[0].ID != api.AlarmGuestOldSettings ||
+	if got, _ := (OutdatedSettings{h}).Read(t.Context()); len(got) != 1 || !got[0].Is(api.AlarmGuestOldSettings) ||
 		got[0].Subject.Guest != "main1" {
 		t.Errorf("Read() = %+v; want one alarm about main1", got)
 	}

@@ -64,7 +64,7 @@ func (b *Bridges) Listen(ctx context.Context) error {
 }
 
 // bridgeAlarms maps the severity of a network bridge's problem to the alarm to raise.
-var bridgeAlarms = map[bridge.Severity]api.AlarmID{
+var bridgeAlarms = map[bridge.Severity]api.AlarmKind{
 	bridge.Notice:   api.AlarmBridgeNotChecked,
 	bridge.Warning:  api.AlarmBridgeLosesFrames,
 	bridge.Delays:   api.AlarmBridgeDelays,

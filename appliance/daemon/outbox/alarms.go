@@ -118,7 +118,7 @@ func (o *Outbox) Update(list []api.Alarm) {
 	}
 	byAge := func(a, b standing) int { return cmp.Compare(a.last.Number, b.last.Number) }
 	for _, s := range slices.SortedFunc(maps.Values(gone), byAge) {
-		if s.seen || time.Since(o.started) >= settleTime+s.alarm.ID.Type().On {
+		if s.seen || time.Since(o.started) >= settleTime+s.alarm.OnDelay() {
 			o.enter(feed.Cleared, s.alarm)
 		}
 	}

@@ -275,7 +275,7 @@ func (k *Keeper) alarm(c agent.Observed) []api.Alarm {
 	if m == nil || !settled(s, k.Self, c) || !s.Replicates(g) || g.Replica.InSync && m.complete.Load() {
 		return nil
 	}
-	raise := func(id api.AlarmID, host, text string) []api.Alarm {
+	raise := func(id api.AlarmKind, host, text string) []api.Alarm {
 		return []api.Alarm{api.NewAlarm(id, api.Subject{Host: host, Guest: c.Guest}, "guest "+c.Guest+": "+text)}
 	}
 	host := place(s, k.Self, g, "")

@@ -301,7 +301,7 @@ func (s *Store) save() {
 	s.mu.Lock()
 	s.unsaved = true
 	s.mu.Unlock()
-	s.o.Alarms.Set("config/save", api.NewAlarm(api.AlarmConfigNotApplied, api.Subject{}, fmt.Sprintf(
+	s.o.Alarms.Set("config/save", api.NewAlarm(api.AlarmConfigUnsaved, api.Subject{}, fmt.Sprintf(
 		"this host uses revision %d of the configuration but cannot save it, and would start with an older one after "+
 			"a reboot; "+
 			"check its disk: %v", saved.Site.Revision, err)))

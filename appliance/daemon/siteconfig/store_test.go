@@ -174,7 +174,7 @@ func TestUnreadableRevisionAlarmsAndBlocksGuest(t *testing.T) {
 	s.Follow(h.commit(state, c))
 	_, hasMain1 := s.Current().Guest("main1")
 	_, hasMain2 := s.Current().Guest("main2")
-	if alarms := h.flush(s); hasMain1 || !hasMain2 || !slices.Equal(alarms, []api.AlarmID{api.AlarmConfigNotApplied}) {
+	if alarms := h.flush(s); hasMain1 || !hasMain2 || !slices.Equal(alarms, []api.AlarmID{api.AlarmHostOutdated}) {
 		t.Errorf("main1: %v, main2: %v, alarms %v; want only main2, and an alarm", hasMain1, hasMain2, alarms)
 	}
 }
@@ -214,8 +214,8 @@ func TestBrokenHostFileAndFailedSaveRaiseAlarms(t *testing.T) {
 	must(t, os.RemoveAll(h.site.StateDir))
 	must(t, os.WriteFile(h.site.StateDir, nil, 0o600))
 	s.Follow(h.firstRevision("log-1"))
-	if alarms := h.flush(s); !slices.Contains(alarms, api.AlarmConfigLocalFile) ||
-		!slices.Contains(alarms, api.AlarmConfigNotApplied) {
+	if alarms := h.flush(s); !slices.Contains(alarms, api.AlarmHostSetup) ||
+		!slices.Contains(alarms, api.AlarmStateDisk) {
 		t.Errorf("alarms = %v; want one for the host file and one for the disk", alarms)
 	}
 	must(t, os.Remove(h.site.StateDir))

@@ -33,12 +33,13 @@ func (b *builder) shows(p api.Priority) bool {
 }
 
 // active reports whether an alarm's condition holds, even if the alarm is hidden or shelved.
-func (b *builder) active(id api.AlarmID, subject api.Subject) bool {
+func (b *builder) active(id api.AlarmKind, subject api.Subject) bool {
 	return isActive(b.view, id, subject)
 }
 
-func isActive(v *api.View, id api.AlarmID, subject api.Subject) bool {
-	is := func(a api.Alarm) bool { return a.ID == id && a.Subject == subject && !a.Clearing }
+func isActive(v *api.View, id api.AlarmKind, subject api.Subject) bool {
+	key := api.NewAlarm(id, subject, "").Key()
+	is := func(a api.Alarm) bool { return a.Key() == key && !a.Clearing }
 	return slices.ContainsFunc(v.Alarms, is) || slices.ContainsFunc(v.Suppressed, is)
 }
 

@@ -56,7 +56,7 @@ func TestTheFieldsOfAnAlarm(t *testing.T) {
 	a.Shelved = &api.Mark{By: "eva", UntilMs: 2000, Reason: "repair"}
 	got := parse(t, alarmMessage(feed.Change{Number: 7, State: feed.Shelved, Alarm: a}))
 	want := map[string]string{
-		"site": "north", "number": "7", "state": "shelved", "id": "host.no-lease", "subject": "b/x",
+		"site": "north", "number": "7", "state": "shelved", "id": "host.blocked", "subject": "b/x",
 		"priority": "urgent", "since": "1970-01-01T00:00:00.000Z", "user": "eva", "reason": "repair",
 		"until": "1970-01-01T00:00:02.000Z",
 	}

@@ -70,10 +70,10 @@ func TestRequestsAreRetriedInOrderAndARejectedRequestBlocksNothing(t *testing.T)
 		time.Sleep(time.Second)
 		var want string
 		for _, at := range strings.Fields("0s 1s 3s 7s 15s 31s 1m3s 2m3s") {
-			want += at + " raised north/host.no-lease/b 1 true\n"
+			want += at + " raised north/host.blocked/b 1 true\n"
 		}
-		want += `3m3s raised north/host.no-lease/b 1 false
-3m3s cleared north/host.no-lease/b 3 true
+		want += `3m3s raised north/host.blocked/b 1 false
+3m3s cleared north/host.blocked/b 3 true
 3m3s raised north/alarm.test/b 4 false
 delivered
 `

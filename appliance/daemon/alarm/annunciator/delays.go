@@ -67,7 +67,7 @@ func (d Delays) Update(now time.Time, conditions []api.Alarm) Delays {
 func (t timer) at(now time.Time) timer {
 	kind, elapsed := t.alarm.ID.Type(), now.Sub(t.changed)
 	switch {
-	case t.present && !t.raised && elapsed >= kind.On:
+	case t.present && !t.raised && elapsed >= t.alarm.OnDelay():
 		t.raised, t.unsaved = true, kind.Latched
 	case !t.present && elapsed >= kind.Off:
 		t.raised = false

@@ -2,6 +2,7 @@ package annunciator
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,7 +81,7 @@ func (s *site) drain(host string) {
 }
 
 // raise adds an alarm to the reports of the hosts in by, which is a string of their names.
-func (s *site) raise(by string, id api.AlarmID, subject api.Subject) {
+func (s *site) raise(by string, id api.AlarmKind, subject api.Subject) {
 	for _, host := range by {
 		r, a := s.Reports[string(host)], api.NewAlarm(id, subject, "")
 		a.SinceMs = s.NowMs + int64(host)
@@ -183,7 +184,7 @@ func TestOneCauseGivesOneAlarm(t *testing.T) {
 		{"maintenance", func(s *site) {
 			s.drain("b")
 			s.place("main2", "bay", "a")
-			s.raise("b", "hardware.nvme_damage", api.Subject{Host: "b", Component: "nvme0"})
+			s.raise("b", api.AlarmID("hardware.nvme_damage"), api.Subject{Host: "b", Component: "nvme0"})
 			s.raise("b", api.AlarmBridgeDisconnected, api.Subject{Host: "b", Component: "br0"})
 			s.kill("b", 600)
 		}, "low host.unreachable b"},
@@ -207,14 +208,14 @@ func TestOneCauseGivesOneAlarm(t *testing.T) {
 		{"its port reports the cable", func(s *site) {
 			s.cut("a", "b", "lan-b", 11)
 			s.cut("b", "w", "lan-b", 11)
-			s.raise("b", "hardware.lan_link", api.Subject{Host: "b", Component: "eth1"})
+			s.raise("b", api.AlarmID("hardware.lan_link"), api.Subject{Host: "b", Component: "eth1"})
 		}, "high hardware.lan_link b/eth1"},
 		{"one path", func(s *site) { s.cut("w", "b", "lan-a", 11) }, "high lan.path-lost b/lan-a"},
 		{"one direction", func(s *site) { s.setPath("w", "b", "lan-a", false, 11) }, "high lan.path-lost b/lan-a"},
 		{"a switch", func(s *site) {
 			for i, host := range hosts {
 				s.cut(host, hosts[(i+1)%3], "lan-a", 11)
-				s.raise(host, "hardware.lan_link", api.Subject{Host: host, Component: "eth0"})
+				s.raise(host, api.AlarmID("hardware.lan_link"), api.Subject{Host: host, Component: "eth0"})
 			}
 		}, "high lan.lost lan-a"},
 		{"a bridge", func(s *site) {
@@ -253,7 +254,7 @@ func TestLastReportOfUnreachableHostBecomesUnknown(t *testing.T) {
 	s.raise("a", api.AlarmStreamLate, main2) // the other hosts' reports contradict this alarm
 	s.kill("a", 11)
 	s.want(t, "a is dead", "urgent bridge.disconnected a/br0 unknown, high host.unreachable a, "+
-		"low guest.old-settings gateway unknown")
+		"low config.restart-pending gateway/hardware unknown")
 	s.place("gateway", "", "b")
 	s.want(t, "its guest has failed over", "urgent bridge.disconnected a/br0 unknown, high host.unreachable a")
 }
@@ -413,6 +414,48 @@ func TestAnOlderReportDoesNotChangeAnAlarmFromTheClusterState(t *testing.T) {
 		}
 		if got != tt.want {
 			t.Errorf("own text %q, leader %q: List() has the text %q; want %q", tt.own, tt.leader, got, tt.want)
+		}
+	}
+}
+
+func TestCausesOfOneAlarmAreIndependent(t *testing.T) {
+	for _, c := range api.AlarmCauses {
+		subject, start := api.Subject{Host: "a"}, time.Unix(1, 0)
+		own, others := api.NewAlarm(c, subject, "own"), []api.Alarm{api.NewAlarm(c.ID, subject, "")}
+		for _, other := range api.AlarmCauses {
+			if other.ID == c.ID && other != c {
+				others = append(others, api.NewAlarm(other, subject, ""))
+			}
+		}
+		d := Delays{}.Update(start, append(others, own))
+		raised := func(after time.Duration, conditions ...api.Alarm) bool {
+			return slices.ContainsFunc(d.Update(start.Add(after), conditions).Alarms(), func(a api.Alarm) bool {
+				return a.Is(c) && a.Priority == c.Priority && a.Text == "own" && !a.Clearing
+			})
+		}
+		if !raised(c.On, append(others, own)...) || !raised(c.On, own) || c.On > 0 && raised(c.On-1, own) {
+			t.Errorf("%+v is not raised by itself, with its own priority and delay", c)
+		}
+		if kind := c.ID.Type(); kind.Latched && c.Priority != kind.Priority {
+			t.Errorf("%+v would lose its priority, which the cluster state does not store", c)
+		}
+	}
+}
+
+func TestAlarmsSpeakToOperators(t *testing.T) {
+	internal := regexp.MustCompile(`(?i)\blease|log entr|raft log`)
+	for _, k := range api.AlarmCatalogue {
+		if word := internal.FindString(fmt.Sprintln(k.ID, k.Title, k.Consequence, k.Remedy)); word != "" {
+			t.Errorf("%s mentions %q", k.ID, word)
+		}
+	}
+	for text, want := range map[string]string{
+		"cannot send: dial tcp 10.0.0.1:514: connect: connection refused": "cannot send: 10.0.0.1:514: connection refused",
+		"read udp 10.0.0.2:40001->10.0.0.1:162: i/o timeout":              "10.0.0.1:162: no answer in time",
+		"cannot write: context deadline exceeded":                         "cannot write: no answer in time",
+	} {
+		if got := api.NewAlarm(api.AlarmFrontendFailed, api.Subject{}, text).Text; got != want {
+			t.Errorf("NewAlarm(%q) has the text %q; want %q", text, got, want)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func datagramAlarms(lan string, paths []path) []api.Alarm {
 	}
 	slices.Sort(pairs)
 	return []api.Alarm{api.NewAlarm(api.AlarmLANBlocksUDP, api.Subject{Component: lan}, fmt.Sprintf(
-		"UDP on raft_port gets no answer over %s between %s. Leases cannot use that LAN. Check the firewalls",
+		"UDP on raft_port gets no answer over %s between %s. The hosts depend on the other LAN. Check the firewalls",
 		lan, strings.Join(slices.Compact(pairs), ", and between ")))}
 }
 
@@ -112,7 +112,7 @@ func (in Inputs) lanAlarms(lan string, paths []path) (alarms []api.Alarm) {
 		if !in.lost(p.PathReport) || !down(p) {
 			continue
 		}
-		raise := func(id api.AlarmID, host, format string, args ...any) {
+		raise := func(id api.AlarmKind, host, format string, args ...any) {
 			a := api.NewAlarm(id, api.Subject{Host: host, Component: lan}, fmt.Sprintf(format, args...))
 			a.SinceMs = p.SinceMs
 			alarms = append(alarms, a)

@@ -220,10 +220,10 @@ func (s *story) awaitStatus(what string, check func(api.Status) error) error {
 }
 
 // awaitAlarm waits until the site has the alarm, and prints it with the time since the cause.
-func (s *story) awaitAlarm(cause time.Time, id api.AlarmID) error {
-	return s.awaitStatus("the alarm "+string(id), func(status api.Status) error {
+func (s *story) awaitAlarm(cause time.Time, id api.AlarmKind) error {
+	return s.awaitStatus("the alarm "+fmt.Sprint(id), func(status api.Status) error {
 		for _, a := range status.Alarms {
-			if a.ID == id {
+			if a.Is(id) {
 				s.logf("alarm %s after %.1f s: %s", a.ID, s.now().Sub(cause).Seconds(), a.Text)
 				return nil
 			}

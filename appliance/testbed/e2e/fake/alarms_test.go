@@ -119,7 +119,7 @@ func TestE2EBlockedUDPBetweenFollowersIsAnAlarm(t *testing.T) {
 	c := newPathCluster(t)
 	rule := " to " + Address(c.Bed.Host(c.third).Number, LANB) + " ipproto udp dport 7001 blackhole"
 	c.shell(c.server, "ip rule add"+rule)
-	s := c.allList(threeHosts, "lan.udp-blocked lan-b")
+	s := c.allList(threeHosts, "lan.path-lost lan-b/udp")
 	if !warned("between " + min(c.server, c.third) + " and " + max(c.server, c.third) + ".")(s) {
 		t.Errorf("the alarms are %q; want a single alarm naming only %s and %s", AlarmTexts(s), c.server, c.third)
 	}

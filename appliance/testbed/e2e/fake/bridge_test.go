@@ -91,7 +91,8 @@ func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
 	c.warns(hostA, "each guest that is started or moved here is cut off from the station bus for 4s", false)
 	c.awaitFrame(hostA, 1)
 	c.warns(hostB, "bridge br-bus runs STP with a forward delay of 2s", false)
-	c.allList([]string{hostB}, "bridge.delays "+hostA+"/"+BusBridge, "bridge.delays "+hostB+"/"+BusBridge)
+	c.allList([]string{hostB}, "bridge.setup "+hostA+"/"+BusBridge+"/delays",
+		"bridge.setup "+hostB+"/"+BusBridge+"/delays")
 	for _, dry := range []bool{true, false} {
 		_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: dry})
 		if err == nil || !strings.Contains(err.Error(), "host host-b: bridge br-bus runs STP") {
@@ -99,7 +100,7 @@ func TestE2ESTPBridgeRaisesAlarmAndBlocksMoves(t *testing.T) {
 		}
 	}
 	c.network(hostB, "link set br-bus type bridge stp_state 0")
-	c.allList([]string{hostB}, "bridge.delays "+hostA+"/"+BusBridge)
+	c.allList([]string{hostB}, "bridge.setup "+hostA+"/"+BusBridge+"/delays")
 	_, err := api.Move.Call(within(t), c.Client(hostA), api.MoveRequest{Guest: "prot1", To: hostB, DryRun: true})
 	must(t, err)
 }

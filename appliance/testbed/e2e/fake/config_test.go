@@ -68,9 +68,9 @@ func (c *fakeCluster) awaitSaved(host string, revision int) {
 	})
 }
 
-func hasAlarm(id api.AlarmID) func(api.Status) bool {
+func hasAlarm(id api.AlarmKind) func(api.Status) bool {
 	return func(s api.Status) bool {
-		return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.ID == id })
+		return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Is(id) })
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -78,6 +79,9 @@ func TestE2EDoctorReportsExactlyTheRealProblems(t *testing.T) {
 	on(hostA, "sleep 60 <"+console+" >/dev/null 2>&1 &")
 
 	found := c.findings(hostA, "mount -t tmpfs none "+DiskDir+"/state")
+	// The daemon may or may not have noticed the bridge yet.
+	bridgeAlarms := regexp.MustCompile(`^warning these alarms stand:( bridge\.setup \S+)+$`)
+	found = slices.DeleteFunc(found, bridgeAlarms.MatchString)
 	want := []string{
 		"critical guest prot1: open " + initrd,
 		"critical packets of 1500 bytes to host host-b over LAN A (10.77.1.2) are lost; packets of 1400 bytes pass",

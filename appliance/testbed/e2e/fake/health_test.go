@@ -36,7 +36,7 @@ func TestE2EHostReportsAnotherHostsFailingDisk(t *testing.T) {
 	await(health.Failing)
 	for _, host := range []string{hostA, hostB} {
 		_, err := c.Wait(30*time.Second, "an alarm on "+host, func(s api.Status) bool {
-			a, active := s.Alarm("hardware.nvme_damage")
+			a, active := s.Alarm(api.AlarmID("hardware.nvme_damage"))
 			return s.Host == host && active && a.Subject == api.Subject{Host: hostA, Component: "nvme0"} &&
 				a.Priority == api.PriorityHigh &&
 				strings.Count(a.Text, "nvme0: the disk is read-only") == 1

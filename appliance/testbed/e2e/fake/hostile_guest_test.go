@@ -1,6 +1,7 @@
 package fake
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,8 +23,8 @@ func TestE2EHostileGuestIsBounded(t *testing.T) {
 	e2e.WaitFor(t, "the port's filter", func() bool { return c.shell(hostA, "nft list tables netdev") != "" })
 	from := time.Now()
 	c.failGuest(hostA, "prot1", protection.FakeHostile)
-	for _, id := range []api.AlarmID{api.AlarmGuestFrameRate, api.AlarmGuestFloodsHost} {
-		c.status(WitnessHost, "the alarm "+string(id), hasAlarm(id))
+	for _, id := range []api.AlarmKind{api.AlarmGuestFrameRate, api.AlarmGuestFloodsHost} {
+		c.status(WitnessHost, "the alarm "+fmt.Sprint(id), hasAlarm(id))
 	}
 	c.status(WitnessHost, "an alarm that names the forged address", warned(protection.ForgedSource))
 	if forged := c.Observer.Between(protection.ForgedRef, from, time.Now()); len(forged) > 0 {
@@ -51,7 +52,7 @@ func TestE2EHostileGuestIsBounded(t *testing.T) {
 	c.changeSiteFile(func(site string) string { return site + "    source_macs: [" + protection.ForgedSource + "]\n" })
 	_, err = c.Observer.Wait(protection.ForgedRef, time.Minute, func(Sighting) bool { return true })
 	must(t, err)
-	if log := c.logOf(hostA); strings.Contains(log, string(api.AlarmGuestUnfiltered)) {
+	if log := c.logOf(hostA); strings.Contains(log, "prot1/"+api.AlarmGuestUnfiltered.Name) {
 		t.Errorf("the filter could not always be applied: %s", log)
 	}
 	c.undisturbed(1, from)

@@ -36,11 +36,11 @@ func supervisedBay(edit func(string) string) func(*ClusterOptions) {
 }
 
 // everyHostShows waits until each host shows the state of bay-1, the state of prot2 and the alarms.
-func (c *fakeCluster) everyHostShows(group api.GroupState, prot2 string, alarms ...api.AlarmID) {
+func (c *fakeCluster) everyHostShows(group api.GroupState, prot2 string, alarms ...api.AlarmKind) {
 	c.t.Helper()
 	for _, host := range []string{hostA, hostB, WitnessHost} {
 		c.status(host, fmt.Sprint("bay-1 ", group, ", prot2 ", prot2, ", alarms ", alarms), func(s api.Status) bool {
-			lacks := func(id api.AlarmID) bool { _, has := s.Alarm(id); return !has }
+			lacks := func(id api.AlarmKind) bool { _, has := s.Alarm(id); return !has }
 			return len(s.Groups) == 1 && s.Groups[0].State == group && len(s.Guests) == 2 &&
 				string(s.Guests[1].State()) == prot2 && !slices.ContainsFunc(alarms, lacks)
 		})

@@ -129,7 +129,7 @@ func TestE2EANewHostIsSetUpAndUpdated(t *testing.T) {
 	passed("the next version runs, has rejoined the site and is good")
 	eventually(t, m, "install first", "is older than the running version")
 	if got, err := m.Command(alonePrompt, "status", patience); err != nil || strings.Contains(got, "`log` command") {
-		t.Errorf("status = %q, %v; want no note about a hardening that has failed", got, err)
+		t.Errorf("status = %q, %v; want no alarm about a hardening that has failed", got, err)
 	}
 	passed("an older version is refused, and the firewall and the kernel settings are applied")
 	m.Kill()

@@ -124,7 +124,8 @@ func TestE2EMoveOfReplicatedGuestRaisesNoAlarm(t *testing.T) {
 	must(t, err)
 	for line := range strings.Lines(string(log)) {
 		// The guest can really exceed its budget on a busy machine.
-		if strings.Contains(line, "alarm raised") && !strings.Contains(line, "id="+string(api.AlarmMoveOverBudget)) {
+		if strings.Contains(line, "alarm raised") && (!strings.Contains(line, "id="+string(api.AlarmMoveOverBudget)) ||
+			strings.Contains(line, api.AlarmMoveNotOnBus.Name)) {
 			t.Error(line)
 		}
 	}

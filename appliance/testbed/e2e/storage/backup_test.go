@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -61,10 +62,10 @@ func (l *backupLab) fails(host, want string, words ...string) {
 	}
 }
 
-func (l *backupLab) awaitAlarm(id api.AlarmID, raised bool) {
+func (l *backupLab) awaitAlarm(id api.AlarmKind, raised bool) {
 	l.t.Helper()
-	_, err := l.Wait(time.Minute, "a change of the alarm "+string(id), func(s api.Status) bool {
-		return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.ID == id }) == raised
+	_, err := l.Wait(time.Minute, "a change of the alarm "+fmt.Sprint(id), func(s api.Status) bool {
+		return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Is(id) }) == raised
 	})
 	must(l.t, err)
 }

@@ -320,7 +320,7 @@ type PathReport struct {
 	// For is how long the path has been up or down. SinceMs is the start of that time, in milliseconds since 1970.
 	For     time.Duration `json:"for_ns"`
 	SinceMs int64         `json:"since_ms"`
-	// NoDatagrams is true if the path is up, but UDP on raft_port has had no answer for as long as a lost path needs to
+	// NoDatagrams is true if the path is up, but UDP on port 7001 has had no answer for as long as a lost path needs to
 	// raise an alarm.
 	NoDatagrams bool `json:"no_datagrams,omitempty"`
 }

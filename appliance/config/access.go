@@ -10,8 +10,8 @@ type Access struct {
 	// Notice lists the lines of a text that the serial consoles and the web page show before a login, such as a warning
 	// against unauthorised use. It has at most 20 lines of at most 200 bytes. Default none.
 	Notice []string `yaml:"notice"`
-	// IdleTimeoutS is the idle time after which the daemon ends a user's session, such as a guest's console or screen,
-	// in seconds, 0 to 86400. 0 disables the timeout. Default 900.
+	// IdleTimeoutS is the idle time after which a user's session ends, such as a login at a serial console, or a
+	// guest's console or screen, in seconds, 0 to 86400. 0 disables the timeout. Default 900.
 	IdleTimeoutS int `yaml:"idle_timeout_s"`
 }
 

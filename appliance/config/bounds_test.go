@@ -18,10 +18,8 @@ pki_dir: /etc/bumpless/pki
 timing:
   lease_ms: 3000
   leader_lease_ms: 1000
-  clock_drift_ppm: 500
   watchdog_timeout_ms: 4000
   reset_time_ms: 2000
-  pet_interval_ms: 500
   election_ms: 500
 qemu:
   binary: qemu-system-x86_64
@@ -30,9 +28,7 @@ move:
   policy: bumpless
   margin_ms: 30
   resume_latency_ms: 100
-  connections: 2
   timeout_s: 600
-  delta_cache_percent: 50
 hosts:
   - name: host-a
     role: server
@@ -45,7 +41,6 @@ hosts:
       toggle: true
     management:
       address: 10.4.0.1
-    raft_port: 7001
     api_port: 7002
     memory_for_guests_mib: 16384
     guest_cpus: [2, 3]
@@ -61,7 +56,6 @@ hosts:
       device: /dev/ttyS0
       baud: 115200
       role: OPERATOR
-      logout_s: 600
     fence:
       kind: redfish
       address: 10.9.0.1
@@ -195,8 +189,6 @@ automation:
   sustained_load_s: 300
   share_host: maintenance
 health:
-  poll_s: 10
-  healthy_after_s: 120
   thresholds:
     - rule: temperature
       degraded: 80
@@ -257,9 +249,7 @@ management:
     enabled: true
     name: NORTH_HA
     client_ca_file: /etc/bumpless/gateways.crt
-    port: 3782
     plain: false
-    plain_port: 102
     drain_clients: [gateway]
     goose:
       enabled: true
@@ -326,20 +316,14 @@ var bounds = []struct{ field, value, want string }{
 	{"$.timing.lease_ms", "0", "0, want 100 to 600000"},
 	{"$.timing.lease_ms", "99", "99, want 100 to 600000"},
 	{"$.timing.lease_ms", "600001", "600001, want 100 to 600000"},
-	{"$.timing.lease_ms", "1999", "at least four petting intervals of 500"},
 	{"$.timing.lease_ms", "1999", "at least four times election_ms (500)"},
 	{"$.timing.leader_lease_ms", "-1", "-1, want 0 to 600000"},
 	{"$.timing.leader_lease_ms", "600001", "want 0 to 600000"},
-	{"$.timing.clock_drift_ppm", "-1", "want 0 to 100000"},
-	{"$.timing.clock_drift_ppm", "100001", "want 0 to 100000"},
-	{"$.timing.watchdog_timeout_ms", "99", "want 100 to 600000"},
-	{"$.timing.watchdog_timeout_ms", "600001", "want 100 to 600000"},
-	{"$.timing.watchdog_timeout_ms", "999", "at least two petting intervals of 500"},
+	{"$.timing.watchdog_timeout_ms", "600001", "want 1000 to 600000"},
+	{"$.timing.watchdog_timeout_ms", "999", "want 1000 to 600000"},
 	{"$.timing.watchdog_timeout_ms", "4500", "want whole seconds: the watchdog device of host"},
 	{"$.timing.reset_time_ms", "-1", "want 0 to 600000"},
 	{"$.timing.reset_time_ms", "600001", "want 0 to 600000"},
-	{"$.timing.pet_interval_ms", "9", "want 10 to 60000"},
-	{"$.timing.pet_interval_ms", "60001", "want 10 to 60000"},
 	{"$.timing.election_ms", "99", "want 100 to 60000"},
 	{"$.timing.election_ms", "60001", "want 100 to 60000"},
 	{"$.qemu.binary", `""`, "1 to 255 bytes"},
@@ -351,11 +335,7 @@ var bounds = []struct{ field, value, want string }{
 	{"$.move.margin_ms", "10001", "want 1 to 10000"},
 	{"$.move.resume_latency_ms", "-1", "want 0 to 600000"},
 	{"$.move.resume_latency_ms", "600001", "want 0 to 600000"},
-	{"$.move.connections", "0", "want 1 to 16"},
-	{"$.move.connections", "17", "want 1 to 16"},
 	{"$.move.timeout_s", "0", "want 1 to 86400"},
-	{"$.move.delta_cache_percent", "-1", "want 0 to 100"},
-	{"$.move.delta_cache_percent", "101", "want 0 to 100"},
 	{"$.move.timeout_s", "86401", "want 1 to 86400"},
 	{"$.automation.evacuate", "yes", "want one of [off advise act]"},
 	{"$.automation.restore", "yes", "want one of [off advise act]"},
@@ -371,10 +351,6 @@ var bounds = []struct{ field, value, want string }{
 	{"$.links.lan_a.reserve_mbit_per_s", "1000", "want less than capacity_mbit_per_s (1000)"},
 	{"$.links.lan_b.capacity_mbit_per_s", "1000001", "want 0 to 1000000"},
 	{"$.links.lan_b.reserve_mbit_per_s", "1000001", "want 0 to 1000000"},
-	{"$.health.poll_s", "0", "want 1 to 3600"},
-	{"$.health.poll_s", "3601", "want 1 to 3600"},
-	{"$.health.healthy_after_s", "0", "want 1 to 86400"},
-	{"$.health.healthy_after_s", "86401", "want 1 to 86400"},
 	{"$.health.thresholds[0].rule", "mood", `"mood", want one of [memory_uncorrected`},
 	{"$.health.thresholds[0].degraded", "-2", "want -1 to 1000000000"},
 	{"$.health.thresholds[0].failing", "5", "want failing to be the worse value"},
@@ -417,11 +393,9 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].lan_b", "10.1.0.1", "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].lan_b", `"::ffff:10.1.0.1"`, "address 10.1.0.1 is used by $.hosts[0].lan_a already"},
 	{"$.hosts[0].hypervisor", "vmware", "want qemu or xen"},
-	{"$.hosts[0].raft_port", "0", "want 1 to 65535"},
-	{"$.hosts[0].raft_port", "65536", "want 1 to 65535"},
 	{"$.hosts[0].api_port", "0", "want 1 to 65535"},
 	{"$.hosts[0].api_port", "65536", "want 1 to 65535"},
-	{"$.hosts[0].api_port", "7001", "7001 is the raft_port too"},
+	{"$.hosts[0].api_port", "7001", "7001 is the port for Raft"},
 	{"$.hosts[0].memory_for_guests_mib", "15", "want 16 to 16777216"},
 	{"$.hosts[0].memory_for_guests_mib", "16777217", "want 16 to 16777216"},
 	{"$.hosts[0].bus_bridge", `""`, "a server needs the name of its station bus bridge"},
@@ -436,14 +410,11 @@ var bounds = []struct{ field, value, want string }{
 	{"$.hosts[0].console.baud", "0", "0 is not a usual rate"},
 	{"$.hosts[0].console.baud", "115201", "is not a usual rate"},
 	{"$.hosts[0].console.role", "KING", "want one of [VIEWER"},
-	{"$.hosts[0].console.logout_s", "-1", "want 0 to 86400"},
 	{"$.management.iec61850.enabled", "1", "want true or false"},
 	{"$.management.iec61850.name", "BAY1", "no digit at the end"},
 	{"$.management.iec61850.client_ca_file", `""`, "or 'plain: true'"},
 	{"$.management.iec61850.client_ca_file", "ca.crt", "want an absolute path"},
-	{"$.management.iec61850.port", "65536", "want 0 to 65535"},
 	{"$.management.iec61850.plain", "1", "want true or false"},
-	{"$.management.iec61850.plain_port", "-1", "want 0 to 65535"},
 	{"$.management.iec61850.goose.enabled", "1", "want true or false"},
 	{"$.management.iec61850.goose.address", "52:54:00:00:00:01", "is not a multicast address"},
 	{"$.management.iec61850.goose.appid", "16384", "want 0 to 16383"},
@@ -776,20 +747,16 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 		Timing: Timing{
 			LeaseMs:           3000,
 			LeaderLeaseMs:     1000,
-			ClockDriftPPM:     500,
 			WatchdogTimeoutMs: 4000,
 			ResetTimeMs:       2000,
-			PetIntervalMs:     500,
 			ElectionMs:        500,
 		},
 		Backup: Backup{VerifyDays: 7, Keep: 30, RateMbitPerS: 200},
 		QEMU:   QEMU{Binary: "qemu-system-x86_64", Accel: "kvm"},
 		Move: Move{
-			Policy:            "bumpless",
-			MarginMs:          30,
-			Connections:       2,
-			TimeoutS:          600,
-			DeltaCachePercent: 50,
+			Policy:   "bumpless",
+			MarginMs: 30,
+			TimeoutS: 600,
 		},
 		Links: Links{LanA: Link{ReserveMbitPerS: 10}, LanB: Link{ReserveMbitPerS: 10}},
 		Automation: Automation{
@@ -803,9 +770,8 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 			ShareHost:      ShareMaintenance,
 		},
 		Access: Access{IdleTimeoutS: 900},
-		Health: Health{PollS: 10, HealthyAfterS: 120},
-		Hosts: []Host{{Name: "h", Role: Witness, LanA: "10.0.0.1", RaftPort: 7001, APIPort: 7002, Hypervisor: "qemu",
-			Watchdog: Watchdog{Path: "/dev/watchdog"}, Console: Console{Baud: 115200, Role: "OPERATOR", LogoutS: 600}}}}
+		Hosts: []Host{{Name: "h", Role: Witness, LanA: "10.0.0.1", APIPort: 7002, Hypervisor: "qemu",
+			Watchdog: Watchdog{Path: "/dev/watchdog"}, Console: Console{Baud: 115200, Role: "OPERATOR"}}}}
 	if !reflect.DeepEqual(s, want) {
 		t.Errorf("Parse() = %+v; want %+v", s, want)
 	}
@@ -813,13 +779,12 @@ func TestOmittedFieldsGetDefaults(t *testing.T) {
 
 func TestExplicitZeroOverridesDefault(t *testing.T) {
 	text := full
-	for _, field := range []string{"leader_lease_ms: 1000",
-		"clock_drift_ppm: 500", "reset_time_ms: 2000", "reserve_mbit_per_s: 10"} {
+	for _, field := range []string{"leader_lease_ms: 1000", "reset_time_ms: 2000", "reserve_mbit_per_s: 10"} {
 		name, _, _ := strings.Cut(field, ":")
 		text = strings.Replace(text, field, name+": 0", 1)
 	}
 	s, err := Parse("f", []byte(text))
-	if err != nil || s.Timing.LeaderLeaseMs != 0 || s.Timing.ClockDriftPPM != 0 || s.Timing.ResetTimeMs != 0 ||
+	if err != nil || s.Timing.LeaderLeaseMs != 0 || s.Timing.ResetTimeMs != 0 ||
 		s.Links.LanA.ReserveMbitPerS != 0 {
 		t.Errorf("Parse() = %+v, %+v, %v; want the explicit zeros kept", s.Timing, s.Links, err)
 	}
@@ -837,6 +802,19 @@ func TestMoveTimeoutFollowsMemory(t *testing.T) {
 	for mib, want := range map[int]int{256: 600, 4096: 600, 6144: 900, 32768: 4800} {
 		if got := (Move{TimeoutS: 600}).TimeoutSFor(mib); got != want {
 			t.Errorf("TimeoutSFor(%d) = %d; want %d", mib, got, want)
+		}
+	}
+}
+
+func TestDerivedPetIntervalFitsEveryTiming(t *testing.T) {
+	for timing, want := range map[Timing]int{
+		Blank().Timing: 500,
+		{LeaseMs: 400, ElectionMs: 100, WatchdogTimeoutMs: 1000}:         100,
+		{LeaseMs: 60_000, ElectionMs: 15_000, WatchdogTimeoutMs: 1000}:   500,
+		{LeaseMs: 60_000, ElectionMs: 15_000, WatchdogTimeoutMs: 60_000}: 2000,
+	} {
+		if got, err := timing.PetIntervalMs(), timing.Agent().Validate(); got != want || err != nil {
+			t.Errorf("%+v: PetIntervalMs() = %d, %v; want %d", timing, got, err, want)
 		}
 	}
 }

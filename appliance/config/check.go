@@ -98,9 +98,7 @@ func (c *checker) site(s Site) {
 	c.must(slices.Contains(policies, s.Move.Policy), "$.move.policy", "%.60q, want one of %v", s.Move.Policy, policies)
 	c.between("$.move.margin_ms", s.Move.MarginMs, 1, 10_000)
 	c.between("$.move.resume_latency_ms", s.Move.ResumeLatencyMs, 0, 600_000)
-	c.between("$.move.connections", s.Move.Connections, 1, 16)
 	c.between("$.move.timeout_s", s.Move.TimeoutS, 1, 86_400)
-	c.between("$.move.delta_cache_percent", s.Move.DeltaCachePercent, 0, 100)
 	c.link("$.links.lan_a", s.Links.LanA)
 	c.link("$.links.lan_b", s.Links.LanB)
 	c.automation(s.Automation)
@@ -175,19 +173,12 @@ func (c *checker) path(field, value string, limit int) {
 func (c *checker) timing(t Timing) {
 	c.between("$.timing.lease_ms", t.LeaseMs, 100, 600_000)
 	c.between("$.timing.leader_lease_ms", t.LeaderLeaseMs, 0, 600_000)
-	c.between("$.timing.clock_drift_ppm", t.ClockDriftPPM, 0, 100_000)
-	c.between("$.timing.watchdog_timeout_ms", t.WatchdogTimeoutMs, 100, 600_000)
+	c.between("$.timing.watchdog_timeout_ms", t.WatchdogTimeoutMs, 1000, 600_000)
 	c.between("$.timing.reset_time_ms", t.ResetTimeMs, 0, 600_000)
-	c.between("$.timing.pet_interval_ms", t.PetIntervalMs, 10, 60_000)
 	c.between("$.timing.election_ms", t.ElectionMs, 100, 60_000)
-	c.must(t.LeaseMs >= 4*t.PetIntervalMs, "$.timing.lease_ms",
-		"%d must be at least four petting intervals of %d", t.LeaseMs, t.PetIntervalMs)
 	c.must(t.LeaseMs >= 4*t.ElectionMs, "$.timing.lease_ms",
 		"%d must be at least four times election_ms (%d): no lease is granted while a leader is elected, "+
 			"and a host whose lease runs out kills its guests", t.LeaseMs, t.ElectionMs)
-	c.must(t.WatchdogTimeoutMs >= 2*t.PetIntervalMs, "$.timing.watchdog_timeout_ms",
-		"%d must be at least two petting intervals of %d, or one late pet resets the host", t.WatchdogTimeoutMs,
-		t.PetIntervalMs)
 }
 
 func (c *checker) unique(field, kind, value string, seen map[string]string) {
@@ -215,10 +206,8 @@ func (c *checker) host(at string, h Host, seen map[string]string) {
 	c.hostManagement(at+".management", h, seen)
 	c.contact(at+".contact", h)
 	c.oneOf(at+".hypervisor", h.Hypervisor, QEMUHypervisor, XenHypervisor)
-	c.between(at+".raft_port", h.RaftPort, 1, 65535)
 	c.between(at+".api_port", h.APIPort, 1, 65535)
-	c.must(h.RaftPort != h.APIPort, at+".api_port", "%d is the raft_port too", h.APIPort)
-	c.must(h.RaftPort != EnrolPort, at+".raft_port", "%d is the port for enrolment", EnrolPort)
+	c.must(h.APIPort != RaftPort, at+".api_port", "%d is the port for Raft", h.APIPort)
 	c.must(h.APIPort != EnrolPort, at+".api_port", "%d is the port for enrolment", EnrolPort)
 	c.watchdog(at+".watchdog", h)
 	c.console(at+".console", h.Console)
@@ -280,7 +269,6 @@ func (c *checker) console(at string, k Console) {
 	}
 	c.must(slices.Contains(bauds, k.Baud), at+".baud", "%d is not a usual rate, want one of %v", k.Baud, bauds)
 	c.must(slices.Contains(roles, k.Role), at+".role", "%.60q, want one of %v", k.Role, roles)
-	c.between(at+".logout_s", k.LogoutS, 0, 86_400)
 }
 
 var roles = []string{"VIEWER", "OPERATOR", "ENGINEER", "INSTALLER", "SECADM", "SECAUD", "RBACMNT"}

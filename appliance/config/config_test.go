@@ -14,7 +14,7 @@ func TestTheExampleLoads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h, ok := s.Host("host-b"); !ok || len(h.Addresses()) != 2 || h.RaftPort != 7001 {
+	if h, ok := s.Host("host-b"); !ok || len(h.Addresses()) != 2 || h.APIPort != 7002 {
 		t.Errorf("Host(host-b) = %+v, %v; want both addresses and the default port", h, ok)
 	}
 	if s.Guests[0].CPU != "host" || !s.Guests[0].Starts() {
@@ -40,10 +40,10 @@ func TestParseErrors(t *testing.T) {
 			"health: {thresholds: [{rule: disk_free, degraded: 100, failing: 200}]}\nautomation:", "want failing to " +
 				"be the worse value"},
 		{"wrong type", "lease_ms: 3000", "lease_ms: soon", "6:13"},
-		{"duplicate key", "qemu:\n  accel: kvm", "qemu:\n  accel: kvm\n  accel: tcg", "15:3"},
+		{"duplicate key", "qemu:\n  accel: kvm", "qemu:\n  accel: kvm\n  accel: tcg", "13:3"},
 		{"out of range", "lease_ms: 3000", "lease_ms: 1", "6:13: $.timing.lease_ms"},
-		{"inequality", "watchdog_timeout_ms: 4000", "watchdog_timeout_ms: 900", "at least two petting intervals"},
-		{"unknown policy", "policy: bumpless", "policy: magic", "18:11: $.move.policy"},
+		{"inequality", "watchdog_timeout_ms: 4000", "watchdog_timeout_ms: 900", "900, want 1000 to"},
+		{"unknown policy", "policy: bumpless", "policy: magic", "16:11: $.move.policy"},
 		{"address twice", "lan_a: 10.1.0.2", "lan_a: 10.1.0.1", "used by $.hosts[0].lan_a already"},
 		{"bad address", "lan_a: 10.1.0.2", "lan_a: 10.1.0.256", "is not an IP address"},
 		{"broadcast address",
@@ -57,7 +57,7 @@ func TestParseErrors(t *testing.T) {
 			"3:6: a no-break space or other special blank (U+00A0): write a plain space"},
 		{"no-break spaces as indentation", "  lease_ms: 3000", "\u00a0\u00a0lease_ms: 3000", "6:1: a no-break space"},
 		{"typographic quotes", "site: north", "site: “north”", "3:7: a typographic quote (U+201C): write \" or '"},
-		{"typographic dash", "  - name: witness", "  – name: witness", "44:3: a typographic dash (U+2013): write -"},
+		{"typographic dash", "  - name: witness", "  – name: witness", "42:3: a typographic dash (U+2013): write -"},
 		{"server without watchdog",
 			"watchdog: {kind: device, path: /dev/watchdog}", "watchdog: {kind: none}", "could run a guest twice"},
 		{"multicast mac", "52:54:00:00:01:01", "01:0c:cd:01:00:01", "not a unicast MAC address"},

@@ -36,7 +36,7 @@ const testHash = "pbkdf2-sha256:1000:MDEyMzQ1Njc4OWFiY2RlZg:cBg8D2DungRB9k76szTh
 // YAML types.
 var unusual = []string{
 	"leader_lease_ms: 1000", "leader_lease_ms: 0",
-	"role: OPERATOR}", "role: OPERATOR, logout_s: 0}",
+	"role: OPERATOR}", "role: VIEWER}",
 	"restore: act", "restore: off",
 	"cmdline: console=ttyS0", "cmdline: \"1e3\"\n    autostart: false\n    streams: [{goose: 'a$b', conf_rev: 7}, " +
 		"{sv: \"4000\", rate_per_s: 4800}]",
@@ -88,7 +88,7 @@ func TestDiffNamesFieldsAndHidesPasswords(t *testing.T) {
 		"~ guests[main1].budget_ms: 300 -> 200",
 		"+ guests[main1].autostart: no",
 		"+ guests[main1].streams[0].goose: a$b",
-		"~ hosts[host-a].console.logout_s: 600 -> 0",
+		"~ hosts[host-a].console.role: OPERATOR -> VIEWER",
 		"+ users[ann].password: (hidden)",
 	} {
 		if !slices.Contains(lines, want) {

@@ -5,10 +5,8 @@ site: north-substation
 timing:
   lease_ms: 3000              # how long a host may run guests per lease; at least 4 x election_ms
   leader_lease_ms: 1000
-  clock_drift_ppm: 500
   watchdog_timeout_ms: 4000
   reset_time_ms: 2000         # from the watchdog's expiry until the CPUs stop; measure it
-  pet_interval_ms: 500
   election_ms: 500            # a new leader is elected after this long without a heartbeat
 
 qemu:

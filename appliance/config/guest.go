@@ -91,7 +91,7 @@ type Guest struct {
 	MaxFramesPerS int `yaml:"max_frames_per_s"`
 	// BudgetMs is the hard downtime budget in milliseconds: a planned move never pauses the guest for longer. It
 	// must be above move.margin_ms and at most 600000. The lease must cover the pause, so the guest cannot move if
-	// the budget exceeds timing.lease_ms minus 600 (or minus timing.pet_interval_ms + 100, if that is larger).
+	// the budget exceeds timing.lease_ms minus 600 (or minus up to 2100 if timing.election_ms is above 1000).
 	// Required.
 	BudgetMs int `yaml:"budget_ms"`
 	// RedundancyGroup names a group of partners, such as Main 1 and Main 2 of a bay. Guests of one group never

@@ -9,12 +9,6 @@ import (
 
 // Health configures the monitoring of each host's hardware.
 type Health struct {
-	// PollS is the interval between readings of all sensors, in seconds, 1 to 3600. One reading takes a few
-	// milliseconds. A BMC is polled only once a minute. Default 10.
-	PollS int `yaml:"poll_s"`
-	// HealthyAfterS is how long a sensor must stay in range before the host's health improves, in seconds, 1 to
-	// 86400. Default 120, because a faulty power supply often recovers and fails again within minutes.
-	HealthyAfterS int `yaml:"healthy_after_s"`
 	// Thresholds overrides the built-in thresholds of health rules. Default none.
 	Thresholds []Threshold `yaml:"thresholds"`
 	// Accepted lists the findings that operators tolerate, at most 256. `bumpless host accept` adds them. Default
@@ -74,8 +68,6 @@ const maxAccepted = 256
 const maxThreshold = 1_000_000_000
 
 func (c *checker) health(h Health) {
-	c.between("$.health.poll_s", h.PollS, 1, 3600)
-	c.between("$.health.healthy_after_s", h.HealthyAfterS, 1, 86_400)
 	c.must(len(h.Accepted) <= maxAccepted, "$.health.accepted", "%d findings, want at most %d", len(h.Accepted), maxAccepted)
 	for i, a := range h.Accepted {
 		at := fmt.Sprintf("$.health.accepted[%d]", i)

@@ -18,15 +18,11 @@ type IEC61850 struct {
 	// letters, digits and _, starts with a letter, and does not end with a digit. Default "", which selects BUMPLESS.
 	Name string `yaml:"name"`
 	// ClientCAFile is a PEM file on each host with the authorities that issue the clients' certificates, and optionally
-	// their revocation lists. Default none: the host does not serve TLS.
+	// their revocation lists. Default none: the host does not serve TLS, whose port is 3782.
 	ClientCAFile string `yaml:"client_ca_file"`
-	// Port is the TCP port for TLS, 0 to 65535. Default 0, which selects port 3782.
-	Port int `yaml:"port"`
-	// Plain also serves MMS without TLS. Everybody on the management network can then read the site's state. Default
-	// false.
+	// Plain also serves MMS without TLS, on port 102. Everybody on the management network can then read the site's
+	// state. Default false.
 	Plain bool `yaml:"plain"`
-	// PlainPort is the TCP port without TLS, 0 to 65535. Default 0, which selects port 102.
-	PlainPort int `yaml:"plain_port"`
 	// DrainClients lists at most 16 clients that may drain a server and return it to service. An entry is the common
 	// name of a client's certificate, or the IP address of a client without TLS. An address can be forged. Default
 	// none: the server accepts no command.
@@ -61,10 +57,10 @@ func (c IEC61850) Prefix() string { return cmp.Or(c.Name, "BUMPLESS") }
 // Ports returns the ports of the MMS server. The port for TLS is first.
 func (c IEC61850) Ports() (ports []ListenPort) {
 	if c.Enabled && c.ClientCAFile != "" {
-		ports = append(ports, ListenPort{"tcp", cmp.Or(c.Port, 3782)})
+		ports = append(ports, ListenPort{"tcp", 3782})
 	}
 	if c.Enabled && c.Plain {
-		ports = append(ports, ListenPort{"tcp", cmp.Or(c.PlainPort, 102)})
+		ports = append(ports, ListenPort{"tcp", 102})
 	}
 	return ports
 }
@@ -87,8 +83,6 @@ func (c *checker) iec61850(s Site) {
 	if m.ClientCAFile != "" {
 		c.path(at+"client_ca_file", m.ClientCAFile, maxPath)
 	}
-	c.between(at+"port", m.Port, 0, 65535)
-	c.between(at+"plain_port", m.PlainPort, 0, 65535)
 	c.must(len(m.DrainClients) <= maxDrainClients, at+"drain_clients", "%d clients, at most %d",
 		len(m.DrainClients), maxDrainClients)
 	for i, client := range m.DrainClients {

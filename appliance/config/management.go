@@ -40,6 +40,9 @@ type HostManagement struct {
 // EnrolPort is the TCP port of the enrolment front end, on a server's LAN and management addresses.
 const EnrolPort = 7003
 
+// RaftPort is the TCP and UDP port for Raft and leases on all the addresses of a host.
+const RaftPort = 7001
+
 // A ListenPort is a port on the management address.
 type ListenPort struct {
 	// Protocol is tcp or udp.
@@ -86,8 +89,8 @@ func (c *checker) management(s Site) {
 		c.unique("$.management", p.Protocol+" port", fmt.Sprint(p.Number), seen)
 		c.must(p != ListenPort{"tcp", EnrolPort}, "$.management", "port %d is the port for enrolment", EnrolPort)
 		for _, h := range s.Hosts {
-			c.must(p.Number != h.RaftPort && p.Number != h.APIPort, "$.management",
-				"port %d is the raft_port or the api_port of host %.60q", p.Number, h.Name)
+			c.must(p.Number != RaftPort && p.Number != h.APIPort, "$.management",
+				"port %d is the port for Raft or the api_port of host %.60q", p.Number, h.Name)
 		}
 	}
 }

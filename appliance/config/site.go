@@ -103,24 +103,19 @@ type Site struct {
 type Timing struct {
 	// LeaseMs is how long a host may run guests after it requests a lease, in milliseconds, 100 to 600000. A shorter
 	// lease gives a faster failover; a longer lease tolerates a longer time without a leader. It must be at least
-	// four times pet_interval_ms and four times election_ms, because no lease is granted during an election and a
+	// four times election_ms, because no lease is granted during an election and a
 	// host whose lease expires kills its guests. Default 3000.
 	LeaseMs int `yaml:"lease_ms"`
 	// LeaderLeaseMs is the allowance for a leader that has lost its quorum but has not noticed yet, in milliseconds,
 	// 0 to 600000. It adds to the failover delay. Default 1000.
 	LeaderLeaseMs int `yaml:"leader_lease_ms"`
-	// ClockDriftPPM is the maximum difference between the clock rates of two hosts, in parts per million, 0 to
-	// 100000. Default 500, five times the drift of a poor quartz oscillator.
-	ClockDriftPPM int `yaml:"clock_drift_ppm"`
-	// WatchdogTimeoutMs is the time from the last pet until the watchdog resets the host, in milliseconds, 100 to
-	// 600000. It must be at least twice pet_interval_ms. With watchdog kind device it must be a multiple of 1000,
+	// WatchdogTimeoutMs is the time from the last pet until the watchdog resets the host, in milliseconds, 1000 to
+	// 600000. With watchdog kind device it must be a multiple of 1000,
 	// because hardware watchdogs count in seconds. A daemon that hangs for this long is restarted. Default 4000.
 	WatchdogTimeoutMs int `yaml:"watchdog_timeout_ms"`
 	// ResetTimeMs is the time from the watchdog's expiry until the CPUs have stopped, in milliseconds, 0 to 600000.
 	// Measure it on your hardware. Default 2000.
 	ResetTimeMs int `yaml:"reset_time_ms"`
-	// PetIntervalMs is the longest time between two pets of the watchdog, in milliseconds, 10 to 60000. Default 500.
-	PetIntervalMs int `yaml:"pet_interval_ms"`
 	// ElectionMs is how long hosts wait for a heartbeat from the leader before they elect a new one, in
 	// milliseconds, 100 to 60000. It must be at most a quarter of lease_ms. Other timeouts between hosts scale with
 	// it, so raise it for slow hosts. Default 500.
@@ -149,17 +144,9 @@ type Move struct {
 	// destination to its first frame, in milliseconds, 0 to 600000. Each move measures this time. After five moves,
 	// the measurements replace this value for that guest and host. Use 100 under emulation. Default 0 (unknown).
 	ResumeLatencyMs int `yaml:"resume_latency_ms"`
-	// Connections is the number of network connections of a move, 1 to 16. They alternate between the two LANs.
-	// Default 2, one for each LAN.
-	Connections int `yaml:"connections"`
 	// TimeoutS is the time limit for the move of a guest with up to 4 GiB of memory, in seconds, 1 to 86400. A larger
 	// guest gets proportionally more. It does not include the time to copy local disks. Default 600.
 	TimeoutS int `yaml:"timeout_s"`
-	// DeltaCachePercent is the largest size of the migration process's page cache, in percent of the guest's memory,
-	// 0 to 100. If a cached page must be sent again, only its changes are sent. The cache is smaller if either host
-	// has little free memory, and a standby's cache has at most 64 MiB. A smaller cache only increases network
-	// traffic. Default 50, because a busy guest has data in about half of its memory.
-	DeltaCachePercent int `yaml:"delta_cache_percent"`
 }
 
 // timeoutMiB is the guest memory that Move.TimeoutS is meant for.
@@ -220,9 +207,7 @@ type Host struct {
 	BusAddress string `yaml:"bus_address"`
 	// Management connects the host to the management network. Default none.
 	Management HostManagement `yaml:"management"`
-	// RaftPort is the TCP and UDP port for Raft and leases on all the host's addresses, 1 to 65535. Default 7001.
-	RaftPort int `yaml:"raft_port"`
-	// APIPort is the port of the API on all the host's addresses, 1 to 65535. It must differ from raft_port.
+	// APIPort is the port of the API on all the host's addresses, 1 to 65535. It must differ from 7001 and 7003.
 	// Default 7002.
 	APIPort int `yaml:"api_port"`
 	// Hypervisor is qemu or xen. With xen, Bumpless runs in dom0. Default qemu.
@@ -283,9 +268,6 @@ type Console struct {
 	// RBACMNT. If the site has users, they log in and get their own roles instead. Default OPERATOR, because
 	// anyone with access to the port can also cut the power.
 	Role string `yaml:"role"`
-	// LogoutS is the idle time after which a user is logged out, in seconds, 0 to 86400. 0 disables the logout.
-	// Default 600.
-	LogoutS int `yaml:"logout_s"`
 }
 
 // Roles of hosts.
@@ -367,19 +349,15 @@ func (s *Site) defaults(has func(field string) bool) {
 	text("$.pki_dir", &s.PKIDir, "/etc/bumpless/pki")
 	number("$.timing.lease_ms", &s.Timing.LeaseMs, 3000)
 	number("$.timing.leader_lease_ms", &s.Timing.LeaderLeaseMs, 1000)
-	number("$.timing.clock_drift_ppm", &s.Timing.ClockDriftPPM, 500)
 	number("$.timing.watchdog_timeout_ms", &s.Timing.WatchdogTimeoutMs, 4000)
 	number("$.timing.reset_time_ms", &s.Timing.ResetTimeMs, 2000)
-	number("$.timing.pet_interval_ms", &s.Timing.PetIntervalMs, 500)
 	number("$.timing.election_ms", &s.Timing.ElectionMs, 500)
 	text("$.qemu.binary", &s.QEMU.Binary, "qemu-system-x86_64")
 	text("$.qemu.accel", &s.QEMU.Accel, "kvm")
 	text("$.move.policy", &s.Move.Policy, "bumpless")
 	number("$.move.margin_ms", &s.Move.MarginMs, 30)
 	number("$.move.resume_latency_ms", &s.Move.ResumeLatencyMs, 0)
-	number("$.move.connections", &s.Move.Connections, 2)
 	number("$.move.timeout_s", &s.Move.TimeoutS, 600)
-	number("$.move.delta_cache_percent", &s.Move.DeltaCachePercent, 50)
 	number("$.links.lan_a.reserve_mbit_per_s", &s.Links.LanA.ReserveMbitPerS, 10)
 	number("$.links.lan_b.reserve_mbit_per_s", &s.Links.LanB.ReserveMbitPerS, 10)
 	for situation, field := range s.Automation.modes() {
@@ -392,8 +370,6 @@ func (s *Site) defaults(has func(field string) bool) {
 	number("$.backup.verify_days", &s.Backup.VerifyDays, 7)
 	number("$.backup.keep", &s.Backup.Keep, 30)
 	number("$.backup.rate_mbit_per_s", &s.Backup.RateMbitPerS, 200)
-	number("$.health.poll_s", &s.Health.PollS, 10)
-	number("$.health.healthy_after_s", &s.Health.HealthyAfterS, 120)
 	for i := range s.Health.Thresholds {
 		t, at := &s.Health.Thresholds[i], fmt.Sprintf("$.health.thresholds[%d]", i)
 		number(at+".degraded", &t.Degraded, health.Keep)
@@ -402,12 +378,10 @@ func (s *Site) defaults(has func(field string) bool) {
 	for i := range s.Hosts {
 		h, at := &s.Hosts[i], fmt.Sprintf("$.hosts[%d]", i)
 		text(at+".hypervisor", &h.Hypervisor, QEMUHypervisor)
-		number(at+".raft_port", &h.RaftPort, 7001)
 		number(at+".api_port", &h.APIPort, 7002)
 		text(at+".watchdog.path", &h.Watchdog.Path, "/dev/watchdog")
 		number(at+".console.baud", &h.Console.Baud, 115200)
 		text(at+".console.role", &h.Console.Role, "OPERATOR")
-		number(at+".console.logout_s", &h.Console.LogoutS, 600)
 	}
 	for i := range s.Drills {
 		number(fmt.Sprintf("$.drills[%d].interval_days", i), &s.Drills[i].IntervalDays, 30)
@@ -418,7 +392,25 @@ func (s *Site) defaults(has func(field string) bool) {
 }
 
 // Agent returns t in the form of package agent.
-func (t Timing) Agent() agent.Timing { return agent.DefaultTiming().With(replicated.Timing(t)) }
+func (t Timing) Agent() agent.Timing { return agent.DefaultTiming().With(t.Replicated()) }
+
+// ClockDriftPPM is the largest difference between the clock rates of two hosts, in parts per million. It is five times
+// the drift of a poor quartz oscillator.
+const ClockDriftPPM = 500
+
+// Replicated returns t in the form of the Raft log, with the derived values.
+func (t Timing) Replicated() replicated.Timing {
+	return replicated.Timing{
+		LeaseMs: t.LeaseMs, LeaderLeaseMs: t.LeaderLeaseMs, ClockDriftPPM: ClockDriftPPM, ElectionMs: t.ElectionMs,
+		WatchdogTimeoutMs: t.WatchdogTimeoutMs, ResetTimeMs: t.ResetTimeMs, PetIntervalMs: t.PetIntervalMs(),
+	}
+}
+
+// PetIntervalMs returns the longest time between two pets of the watchdog, and between two lease requests. It is 500 ms,
+// or up to 2 s on slow hosts. It is shorter if a late pet would reset the host, or two lost requests would end a lease.
+func (t Timing) PetIntervalMs() int {
+	return min(max(500, t.ElectionMs/2), 2000, t.LeaseMs/4, t.WatchdogTimeoutMs/2)
+}
 
 // PeerTimeout returns the timeout for a call to another host that normally completes within usual. The result is at
 // least twice ElectionMs, which indicates how slow the site's hosts can be.

@@ -18,7 +18,7 @@ func (s Site) KeepStartupSettings(started Site, self string) Site {
 		if !ok {
 			continue
 		}
-		h.LanA, h.LanB, h.BusAddress, h.RaftPort, h.APIPort = old.LanA, old.LanB, old.BusAddress, old.RaftPort, old.APIPort
+		h.LanA, h.LanB, h.BusAddress, h.APIPort = old.LanA, old.LanB, old.BusAddress, old.APIPort
 		if h.Name == self {
 			h.Role, h.Hypervisor, h.Watchdog, h.HealthFixture = old.Role, old.Hypervisor, old.Watchdog, old.HealthFixture
 		}
@@ -81,7 +81,7 @@ func (s Site) CheckAddresses(old Site, isMember func(host string) bool) error {
 		keepsAddress := slices.ContainsFunc(h.ControlAddresses(), func(a string) bool {
 			return slices.Contains(was.ControlAddresses(), a)
 		})
-		if !keepsAddress || h.RaftPort != was.RaftPort || h.APIPort != was.APIPort {
+		if !keepsAddress || h.APIPort != was.APIPort {
 			errs = append(errs, fmt.Errorf("hosts[%[1]s] would be unreachable during the change: "+
 				"keep its ports and change one LAN at a time, "+
 				"or run `bumpless host remove %[1]s` first", h.Name))

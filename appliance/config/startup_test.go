@@ -30,7 +30,7 @@ func TestCheckChange(t *testing.T) {
 		{bothLANs[:2], true, "<nil>"},
 		{bothLANs, false, "<nil>"},
 		{bothLANs, true, "hosts[host-b] would be unreachable"},
-		{[]string{"role: witness", "role: witness\n    raft_port: 9"}, true, "hosts[witness] would be unreachable"},
+		{[]string{"role: witness", "role: witness\n    api_port: 9"}, true, "hosts[witness] would be unreachable"},
 		{[]string{"site: north-substation", "site: south"}, true, "site cannot change"},
 		{[]string{"qemu:", "state_dir: /srv\nqemu:"}, true, "state_dir cannot change"},
 	} {

@@ -35,11 +35,11 @@ func (d *Daemon) openLog(tls *tls.Config, hypervisor vm.Hypervisor) (*raftlog.Lo
 	for _, h := range d.site.Hosts {
 		cfg.Peers = append(cfg.Peers, raftlog.Peer{
 			ID:        h.Name,
-			Addresses: lan.WithPort(h.ControlAddresses(), h.RaftPort),
+			Addresses: lan.WithPort(h.ControlAddresses(), config.RaftPort),
 			LANs:      len(h.Addresses()),
 		})
 	}
-	addresses := lan.WithPort(d.self.ControlAddresses(), d.self.RaftPort)
+	addresses := lan.WithPort(d.self.ControlAddresses(), config.RaftPort)
 	l, err := lan.Listen(addresses, cfg.Logger)
 	if err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 	// The console starts again, with a new login, when its users or its settings change.
 	first := true
 	followSite(ctx, loadSite, []siteSetting{{
-		value: func(s config.Site, h config.Host) any { return []any{s.Users, s.Access.Notice, h.Console} },
+		value: func(s config.Site, h config.Host) any { return []any{s.Users, s.Access, h.Console} },
 		apply: func(context.Context, config.Site, config.Host) {
 			if !first {
 				stop()

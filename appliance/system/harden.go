@@ -88,7 +88,7 @@ func firewallRules(site config.Site, host config.Host) string {
 		accept("%s %s", lans, answer)
 		accept("%s %s", lans, ephemeral)
 		// Any address may reach the Raft port, because this host may have missed the addition of the leader.
-		accept("%s meta l4proto { tcp, udp } th dport { %d, %d }", lans, host.RaftPort, host.APIPort)
+		accept("%s meta l4proto { tcp, udp } th dport { %d, %d }", lans, config.RaftPort, host.APIPort)
 	}
 	for _, h := range site.Hosts {
 		for _, a := range h.Addresses() { // moves use ephemeral ports

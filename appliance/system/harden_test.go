@@ -90,7 +90,7 @@ func TestFirewall(t *testing.T) {
 	}
 	reaches(guest, "10.1.0.1", api, true) // Linux accepts a packet for any of its addresses on any port
 
-	self := config.Host{Name: "a", LanA: "10.1.0.1", BusAddress: "10.3.0.1", RaftPort: raft, APIPort: api}
+	self := config.Host{Name: "a", LanA: "10.1.0.1", BusAddress: "10.3.0.1", APIPort: api}
 	site := config.Site{Hosts: []config.Host{self, {Name: "b", LanA: peer, LanB: "fd00::2", BusAddress: busPeer}}}
 	onHost(func() error { return setFirewall(firewallRules(config.Site{}, config.Host{})) })
 	reaches(stranger, "10.1.0.1", api, true)

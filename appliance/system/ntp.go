@@ -51,5 +51,5 @@ func ntpOptions(servers []string) string {
 
 // maxSlewPPM and maxDriftPPM limit how far an NTP server, even a hostile server, can change the rate of the clock that
 // measures leases. Two hosts that are pulled in opposite directions, with oscillators that are 50 ppm off, differ by at
-// most the default of timing.clock_drift_ppm.
+// most config.ClockDriftPPM.
 const maxSlewPPM, maxDriftPPM = 100, 100

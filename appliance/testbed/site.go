@@ -56,8 +56,8 @@ func (c *Cluster) siteFile() string {
 	}
 	line("disk_dirs: [%s, %s, %s, /dev]", DiskDir, c.options.Dir, os.TempDir())
 	line("timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, "+
-		"pet_interval_ms: %d, election_ms: %d}",
-		ms(t.Lease), ms(t.LeaderLease), ms(t.Watchdog), ms(t.Reset), ms(t.Pet), ms(t.Election))
+		"election_ms: %d}",
+		ms(t.Lease), ms(t.LeaderLease), ms(t.Watchdog), ms(t.Reset), ms(t.Election))
 	line("qemu: {accel: tcg%s}", prefixed(", binary: ", c.options.QEMU))
 	line("move: {policy: %s, margin_ms: %d, resume_latency_ms: %d}",
 		c.options.Policy, c.options.MarginMs, c.options.ResumeLatencyMs)
@@ -65,7 +65,7 @@ func (c *Cluster) siteFile() string {
 		line("links: {lan_a: {capacity_mbit_per_s: %d}, lan_b: {capacity_mbit_per_s: %d}}", mbit, mbit)
 	}
 	// Disable the disk_write rule, because disk latency depends on what else runs on this machine.
-	line("health: {poll_s: 2, healthy_after_s: 4, thresholds: [{rule: disk_write, degraded: 0}]}")
+	line("health: {thresholds: [{rule: disk_write, degraded: 0}]}")
 	line("automation: {restore: off}") // guests move back only when a test requests it
 	line("hosts:")
 	for i, name := range c.options.Hosts {
@@ -143,7 +143,7 @@ func ms(d time.Duration) int64 { return d.Milliseconds() }
 
 // Timing is the timing section of a cluster's configuration. See config.Timing.
 type Timing struct {
-	Lease, LeaderLease, Watchdog, Reset, Pet, Election time.Duration
+	Lease, LeaderLease, Watchdog, Reset, Election time.Duration
 }
 
 // DefaultTiming returns timeouts that keep tests short but tolerate a busy machine, where processes sometimes stall for
@@ -152,13 +152,13 @@ type Timing struct {
 // and restarted a guest.
 func DefaultTiming() Timing {
 	return Timing{Lease: 5 * time.Second, LeaderLease: time.Second, Watchdog: 4 * time.Second, Reset: time.Second,
-		Pet: 500 * time.Millisecond, Election: time.Second}
+		Election: time.Second}
 }
 
 // ShippedTiming returns the product's default timeouts (see package config), so that tests cover them too.
 func ShippedTiming() Timing {
 	return Timing{Lease: 3 * time.Second, LeaderLease: time.Second, Watchdog: 4 * time.Second, Reset: 2 * time.Second,
-		Pet: 500 * time.Millisecond, Election: 500 * time.Millisecond}
+		Election: 500 * time.Millisecond}
 }
 
 // FakeGuest returns the options of guest number n (starting at 1) for a cluster with the fake QEMU.

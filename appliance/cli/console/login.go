@@ -28,7 +28,7 @@ func NewLogin(cfg *config.Live, host string, logIn LogIn) *Login {
 	if len(cfg.Current().Users) == 0 {
 		return nil
 	}
-	idle := time.Duration(cfg.Host(host).Console.LogoutS) * time.Second
+	idle := time.Duration(cfg.Current().Access.IdleTimeoutS) * time.Second
 	return &Login{config: cfg, host: host, idle: idle, logIn: logIn}
 }
 

@@ -35,7 +35,8 @@ func newLiveLogin(t *testing.T, f *apitest.Daemon, logoutS int) (*pty, *config.L
 		},
 	}
 	log := slog.New(slog.NewTextHandler(io.Discard, nil))
-	site.Hosts = []config.Host{{Name: "host-a", Console: config.Console{LogoutS: logoutS}}}
+	site.Hosts = []config.Host{{Name: "host-a"}}
+	site.Access.IdleTimeoutS = logoutS
 	cfg, mux := config.NewLive(site), f.Mux()
 	accounts.New(cfg, log, func(string, int) {}).Register(mux)
 	login := NewLogin(cfg, "host-a", func(ctx context.Context, c api.Credentials) (api.Caller, error) {

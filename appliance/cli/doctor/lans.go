@@ -90,7 +90,7 @@ func (m *machine) tryPorts(ctx context.Context, h config.Host, p *path) {
 	}
 	_, p.api = api.GetStatus.Call(ctx, rpc.NewClient(h.Name, []string{p.to}, h.APIPort, tls), api.Nothing{})
 	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(p.to, strconv.Itoa(h.RaftPort)))
+	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(p.to, strconv.Itoa(config.RaftPort)))
 	if p.raft = err; err == nil {
 		c.Close()
 	}
@@ -212,8 +212,8 @@ func (p *path) blocked(what string, err error, at string) Finding {
 		Summary:  fmt.Sprintf("the port of the %s of %s does not answer: %v", what, at, err),
 		Impact:   "the hosts cannot use this LAN, although it answers pings",
 		Remedy: remedy(
-			"let TCP pass between the hosts, on raft_port, api_port and the ephemeral ports, "+
-				"and UDP on raft_port: `nft list ruleset`",
-			"let the switches pass TCP on raft_port, api_port and the ephemeral ports, and UDP on raft_port"),
+			"let TCP pass between the hosts, on port 7001, api_port and the ephemeral ports, "+
+				"and UDP on port 7001: `nft list ruleset`",
+			"let the switches pass TCP on port 7001, api_port and the ephemeral ports, and UDP on port 7001"),
 	}
 }

@@ -20,7 +20,7 @@ func newTestMember(t *testing.T) *Member {
 	return &Member{
 		Deps: Deps{
 			Log:    slog.New(slog.DiscardHandler),
-			Config: config.NewLive(config.Site{Timing: config.Timing(timing.Replicated())}),
+			Config: config.NewLive(config.Site{Timing: config.Blank().Timing}),
 			Self:   "host-a",
 			Role:   replicated.Server,
 			Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing},

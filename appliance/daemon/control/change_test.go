@@ -20,10 +20,10 @@ func TestConfigChangeNotesItsConsequences(t *testing.T) {
 		edit func(*config.Site)
 		want string // text expected in the notes; "" if no note is expected
 	}{
-		{func(s *config.Site) { s.Move.Connections++ }, ""},
+		{func(s *config.Site) { s.Move.TimeoutS++ }, ""},
 		{func(s *config.Site) { s.Move.ResumeLatencyMs = 290 },
 			"guest main1 cannot be moved: a budget of 300 ms is too small"},
-		{func(s *config.Site) { s.Timing.LeaseMs, s.Timing.PetIntervalMs = 400, 100 },
+		{func(s *config.Site) { s.Timing.LeaseMs, s.Timing.ElectionMs = 400, 100 },
 			"guest main1 cannot be moved: a budget of 300 ms is too long"},
 		{func(s *config.Site) { s.Hosts[0].Watchdog.Path = "/dev/watchdog1" }, "`bumpless host drain host-a`, then reboot"},
 	} {

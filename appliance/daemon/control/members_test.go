@@ -17,7 +17,6 @@ func TestHostToAddUsesConfiguration(t *testing.T) {
 			Hypervisor:         config.XenHypervisor,
 			LanA:               "10.0.0.1",
 			MemoryForGuestsMiB: 64,
-			RaftPort:           7001,
 			APIPort:            7002,
 		},
 	}}

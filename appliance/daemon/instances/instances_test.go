@@ -40,7 +40,7 @@ func newTestHost(t *testing.T) *Host {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	timing := agent.DefaultTiming()
-	self, cfg := "host-a", config.NewLive(config.Site{RunDir: dir, Timing: config.Timing(timing.Replicated())})
+	self, cfg := "host-a", config.NewLive(config.Site{RunDir: dir, Timing: config.Blank().Timing})
 	return New(Deps{
 		Log: slog.New(slog.DiscardHandler),
 		Loop: loop.New(

@@ -35,7 +35,7 @@ func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
 		TPM:              g.TPM,
 		StateDir:         filepath.Join(s.StateDir, "guests", g.Name),
 		Disks:            disksOf(g),
-		DeltaCacheMiB:    g.MemoryMiB * s.Move.DeltaCachePercent / 100,
+		DeltaCacheMiB:    g.MemoryMiB / 2, // a busy guest has data in about half of its memory
 		Heartbeat:        g.HeartbeatMs > 0,
 		Display:          g.Display,
 		Agent:            g.Agent,

@@ -49,7 +49,7 @@ func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Cont
 		host:     host,
 		onHealth: onHealth,
 		poller:   sensors.NewPoller(sensors.All(o), 0),
-		tracker:  health.NewTracker(site.Health.Rules(), time.Duration(site.Health.HealthyAfterS)*time.Second),
+		tracker:  health.NewTracker(site.Health.Rules(), paceOf(cfg.Host(host)).healthyAfter),
 		memory:   healthMemory{path: filepath.Join(site.StateDir, "health.json"), boot: boot},
 	}
 	h.memory.restore(h.tracker)
@@ -59,7 +59,7 @@ func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Cont
 // configure applies the current thresholds and BMC. It must be called with h.looking held.
 func (h *Hardware) configure() {
 	settings, bmc := h.config.Current().Health, h.config.Host(h.host).Fence
-	h.tracker.SetRules(settings.Rules(), time.Duration(settings.HealthyAfterS)*time.Second)
+	h.tracker.SetRules(settings.Rules(), paceOf(h.config.Host(h.host)).healthyAfter)
 	if bmc == h.bmc {
 		return
 	}
@@ -162,11 +162,20 @@ func linksOf(cfg *config.Live, host string) func() []sensors.Link {
 	}
 }
 
-// Run polls the hardware at the configured interval and sets its alarms in r, until ctx ends.
+// Run polls the hardware and sets its alarms in r, until ctx ends.
 func (h *Hardware) Run(ctx context.Context, r *alarm.Registry) error {
-	interval := func(s *config.Snapshot) time.Duration { return time.Duration(s.Health.PollS) * time.Second }
-	return config.Follow(ctx, h.config, interval, func(ctx context.Context, poll time.Duration) error {
-		r.Watch(ctx, h, alarm.Schedule{First: min(poll, 2*time.Second), Interval: poll, Timeout: 2 * sensors.Limit})
-		return nil
-	})
+	poll := paceOf(h.config.Host(h.host)).poll
+	r.Watch(ctx, h, alarm.Schedule{First: 2 * time.Second, Interval: poll, Timeout: 2 * sensors.Limit})
+	return nil
+}
+
+// pace has the interval between two readings of all sensors, and the time for which a sensor must stay in range before
+// the host's health improves.
+type pace struct{ poll, healthyAfter time.Duration }
+
+func paceOf(host config.Host) pace {
+	if host.HealthFixture != "" { // simulated hardware
+		return pace{2 * time.Second, 4 * time.Second}
+	}
+	return pace{10 * time.Second, 2 * time.Minute} // a faulty power supply often recovers and fails again within minutes
 }

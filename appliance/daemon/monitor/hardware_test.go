@@ -34,7 +34,6 @@ func TestFailingDiskRaisesAlarm(t *testing.T) {
 	}
 	site := config.Site{
 		StateDir: t.TempDir(),
-		Health:   config.Health{HealthyAfterS: 1},
 		Hosts:    []config.Host{{Name: "host-a", LanA: "127.0.0.1", HealthFixture: root}},
 	}
 	h := NewHardware(config.NewLive(site), "host-a", "boot-1", func(context.Context, plan.Health) {})

@@ -83,7 +83,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 // reportLife returns how long another server's report about its guests stays valid. The time is long enough for two
 // pings between the hosts, even if each is delayed by a failed LAN.
 func reportLife(site *config.Snapshot) time.Duration {
-	return config.Ms(2*site.Timing.LeaseMs/3 + 3*site.Timing.PetIntervalMs)
+	return config.Ms(2*site.Timing.LeaseMs/3 + 3*site.Timing.PetIntervalMs())
 }
 
 // report returns what this host observes of the guests. It returns nil on a witness, and until the host has listed

@@ -67,7 +67,7 @@ func newTestHost(t *testing.T) *Host {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	log, self, timing := slog.New(slog.DiscardHandler), "host-a", agent.DefaultTiming()
-	cfg := config.NewLive(config.Site{Timing: config.Timing(timing.Replicated()), RunDir: dir})
+	cfg := config.NewLive(config.Site{Timing: config.Blank().Timing, RunDir: dir})
 	l := loop.New(agent.New(agent.Config{Self: self, Role: replicated.Server, Timing: timing}, clock.Now()))
 	h := &Host{
 		Deps: Deps{

@@ -31,7 +31,7 @@ func Command(old, next config.Site) *replicated.SetConfig {
 		c.Numbers = numbers
 	}
 	if settings := next.SettingsYAML(); old.Revision == 0 || string(settings) != string(old.SettingsYAML()) {
-		c.Settings, c.Timing = string(settings), replicated.Timing(next.Timing)
+		c.Settings, c.Timing = string(settings), next.Timing.Replicated()
 		c.KeepApart = next.Automation.ShareHost == config.ShareNever
 		for _, h := range next.Hosts {
 			c.Hosts = append(c.Hosts, HostSpec(h))

@@ -121,7 +121,7 @@ func (s *Service) probe(ctx context.Context, host string) agent.Signs {
 	h, _ := site.Host(host) // an unknown host has no address
 	var connected atomic.Pointer[string]
 	var dialing sync.WaitGroup
-	for _, port := range []int{h.RaftPort, h.APIPort} {
+	for _, port := range []int{config.RaftPort, h.APIPort} {
 		for _, address := range lan.WithPort(h.ControlAddresses(), port) {
 			dialing.Go(func() {
 				if responds(ctx, address) {

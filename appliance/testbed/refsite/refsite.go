@@ -248,7 +248,7 @@ func (s *Site) siteFile() string {
 		// The site separates the protections after restore_after_s. Other guests stay where they are.
 		"automation: {restore: advise, restore_after_s: 3}",
 		// The latency of the disks depends on what else runs on this machine.
-		"health: {poll_s: 1, healthy_after_s: 3, thresholds: [{rule: disk_write, degraded: 0}]}",
+		"health: {thresholds: [{rule: disk_write, degraded: 0}]}",
 	}, s.settings()...)
 	lines = append(lines, "hosts:")
 	for i, host := range Hosts {

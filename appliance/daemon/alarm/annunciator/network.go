@@ -60,7 +60,7 @@ func datagramAlarms(lan string, paths []path) []api.Alarm {
 	}
 	slices.Sort(pairs)
 	return []api.Alarm{api.NewAlarm(api.AlarmLANBlocksUDP, api.Subject{Component: lan}, fmt.Sprintf(
-		"UDP on raft_port gets no answer over %s between %s. The hosts depend on the other LAN. Check the firewalls",
+		"UDP on port 7001 gets no answer over %s between %s. The hosts depend on the other LAN. Check the firewalls",
 		lan, strings.Join(slices.Compact(pairs), ", and between ")))}
 }
 

@@ -16,9 +16,9 @@ func (c *fakeCluster) changeTiming(t Timing) {
 	c.t.Helper()
 	line := fmt.Sprintf(
 		"timing: {lease_ms: %d, leader_lease_ms: %d, watchdog_timeout_ms: %d, reset_time_ms: %d, "+
-			"pet_interval_ms: %d, election_ms: %d}",
+			"election_ms: %d}",
 		t.Lease.Milliseconds(), t.LeaderLease.Milliseconds(), t.Watchdog.Milliseconds(), t.Reset.Milliseconds(),
-		t.Pet.Milliseconds(), t.Election.Milliseconds())
+		t.Election.Milliseconds())
 	c.changeSiteFile(func(text string) string {
 		return regexp.MustCompile(`(?m)^timing: .*$`).ReplaceAllString(text, line)
 	})
@@ -36,8 +36,7 @@ func TestE2ETheTimingChangesWithoutDisturbingAGuest(t *testing.T) {
 	c.awaitFrame(hostA, 1)
 	from := time.Now()
 	long := ShippedTiming()
-	long.Lease, long.Watchdog, long.Pet, long.Election = 6*time.Second, 7*time.Second, 1500*time.Millisecond,
-		time.Second
+	long.Lease, long.Watchdog, long.Election = 6*time.Second, 7*time.Second, 1500*time.Millisecond
 	c.changeTiming(long)
 
 	shortened := time.Now()

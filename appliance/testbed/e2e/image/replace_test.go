@@ -15,7 +15,7 @@ import (
 // lostSite is the configuration of a site whose host-a has failed permanently.
 const lostSite = `version: 1
 site: lost
-timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, pet_interval_ms: 2000, election_ms: 15000}
+timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, election_ms: 15000}
 qemu: {accel: tcg}
 hosts:
   - {name: host-a, lan_a: 10.77.1.1, lan_b: 10.77.2.1, console: {device: /dev/ttyS0, role: ENGINEER}, role: server, memory_for_guests_mib: 64, bus_bridge: br-bus, watchdog: {kind: device}}

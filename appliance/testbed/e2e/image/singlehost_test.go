@@ -15,7 +15,7 @@ import (
 // alone is the configuration of a site with a single server, which elects itself and grants its own lease.
 const alone = `version: 1
 site: alone
-timing: {lease_ms: 20000, leader_lease_ms: 1000, watchdog_timeout_ms: 20000, reset_time_ms: 2000, pet_interval_ms: 1000, election_ms: 4000}
+timing: {lease_ms: 20000, leader_lease_ms: 1000, watchdog_timeout_ms: 20000, reset_time_ms: 2000, election_ms: 4000}
 qemu: {accel: tcg}
 hosts:
   - name: host-a

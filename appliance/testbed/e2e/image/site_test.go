@@ -26,7 +26,8 @@ const router, controlCentre = "10.77.4.254", "192.0.2.1"
 // managedSite has the defaults of a new site that uses every front end. The timing suits a busy emulator.
 const managedSite = `version: 1
 site: north
-timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, pet_interval_ms: 2000, election_ms: 4000}
+access: {idle_timeout_s: 0}
+timing: {lease_ms: 60000, leader_lease_ms: 1000, watchdog_timeout_ms: 60000, reset_time_ms: 2000, election_ms: 4000}
 qemu: {accel: tcg}
 management:
   gateway: ` + router + `
@@ -36,7 +37,7 @@ management:
   syslog: {server: "` + controlCentre + `:6514", ca_file: /etc/bumpless/files/utility.crt}
   snmp: {enabled: true, users: [{name: noc, authentication_file: /etc/bumpless/files/a, privacy_file: /etc/bumpless/files/p}]}
 hosts:
-  - {name: host-a, role: server, lan_a: 10.77.1.1, lan_b: 10.77.2.1, management: {address: 10.77.4.1}, memory_for_guests_mib: 64, bus_bridge: br-bus, watchdog: {kind: device}, console: {logout_s: 0}}
+  - {name: host-a, role: server, lan_a: 10.77.1.1, lan_b: 10.77.2.1, management: {address: 10.77.4.1}, memory_for_guests_mib: 64, bus_bridge: br-bus, watchdog: {kind: device}}
 `
 
 const password = "correct horse battery"

@@ -44,7 +44,7 @@ type Site struct {
 
 // timing has long timeouts, because the emulated hosts compete for this machine's CPUs.
 const timing = "{lease_ms: 30000, leader_lease_ms: 1000, watchdog_timeout_ms: 30000, reset_time_ms: 2000, " +
-	"pet_interval_ms: 2000, election_ms: 7000}"
+	"election_ms: 7000}"
 
 func siteFile() string {
 	var b strings.Builder

@@ -18,15 +18,15 @@ var (
 		Name: "alarms", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the alarms of the site",
 	})
-	AcknowledgeAlarms = endpoint[MarkRequest, Accepted](Route{
+	AcknowledgeAlarms = endpoint[HandleAlarmsRequest, Accepted](Route{
 		Name: "alarm/acknowledge", Effect: EffectOperate,
 		Summary: "acknowledge alarms",
 	})
-	ShelveAlarms = endpoint[MarkRequest, Accepted](Route{
+	ShelveAlarms = endpoint[HandleAlarmsRequest, Accepted](Route{
 		Name: "alarm/shelve", Effect: EffectOperate,
 		Summary: "take alarms off the list for a limited time",
 	})
-	UnshelveAlarms = endpoint[MarkRequest, Accepted](Route{
+	UnshelveAlarms = endpoint[HandleAlarmsRequest, Accepted](Route{
 		Name: "alarm/unshelve", Effect: EffectOperate,
 		Summary: "return shelved alarms to the list",
 	})
@@ -46,11 +46,11 @@ type AlarmList struct {
 	Shelved int     `json:"shelved"`
 }
 
-// MarkRequest acknowledges the alarms with the given ID, shelves them (suppresses them for a time), or unshelves them.
+// HandleAlarmsRequest acknowledges the alarms with the given ID, shelves them (suppresses them for a time), or unshelves them.
 // Subject, if set, selects only the alarms about that host, group, guest or component, or with that full subject. If
 // an alarm has that full subject, or if Exact is set, no other alarm is selected. All acknowledges every listed alarm
 // instead. Shelving needs ForMs and Reason.
-type MarkRequest struct {
+type HandleAlarmsRequest struct {
 	ID      AlarmID `json:"id,omitempty"`
 	Subject string  `json:"subject,omitempty"`
 	Exact   bool    `json:"exact,omitempty"`
@@ -81,10 +81,10 @@ type Alarm struct {
 	Count   int  `json:"count,omitempty"`
 	// HiddenBy is the id and subject of the alarm of which this one is a consequence. Hides counts the alarms that are
 	// hidden as consequences of this one.
-	HiddenBy     string `json:"hidden_by,omitempty"`
-	Hides        int    `json:"hides,omitempty"`
-	Acknowledged *Mark  `json:"acknowledged,omitempty"`
-	Shelved      *Mark  `json:"shelved,omitempty"`
+	HiddenBy     string    `json:"hidden_by,omitempty"`
+	Hides        int       `json:"hides,omitempty"`
+	Acknowledged *Handling `json:"acknowledged,omitempty"`
+	Shelved      *Handling `json:"shelved,omitempty"`
 }
 
 // Key returns the alarm's id and subject.
@@ -93,8 +93,8 @@ func (a Alarm) Key() replicated.AlarmKey {
 	return replicated.AlarmKey{ID: string(a.ID), Host: s.Host, Group: s.Group, Guest: s.Guest, Component: s.Component}
 }
 
-// Mark records who acknowledged or shelved an alarm. Times are in milliseconds since 1970.
-type Mark struct {
+// Handling states who acknowledged or shelved an alarm. Times are in milliseconds since 1970.
+type Handling struct {
 	By      string `json:"by"`
 	AtMs    int64  `json:"at_ms"`
 	UntilMs int64  `json:"until_ms,omitempty"` // end of the shelving

@@ -41,7 +41,7 @@ func TestEveryCommandAndEveryRefusalIsEntered(t *testing.T) {
 			got := slices.DeleteFunc(slices.Clone(all), func(e trail.Entry) bool { return e.Action == "user/connect" })
 			logins += len(all) - len(got)
 			if err == nil && (r.Effect == EffectRead ||
-				r.Effect == EffectInternal && !slices.Contains(recordedSteps, r)) {
+				r.Effect == EffectInternal && !slices.Contains(auditedSteps, r)) {
 				if len(got) > 0 {
 					t.Errorf("%s by %s: got %+v; want no entry", r.Name, role, got)
 				}

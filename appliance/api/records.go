@@ -4,15 +4,15 @@ import (
 	"bumpless/appliance/audit"
 )
 
-// Endpoints for audit records and drills.
+// Endpoints for records and drills.
 var (
 	ListRecords = endpoint[RecordsRequest, []audit.Envelope](Route{
 		Name: "record/list", Effect: EffectRead, Hosts: hosts, LargeResponse: true,
-		Summary: "fetch signed audit records",
+		Summary: "fetch signed records",
 	})
 	AddNote = endpoint[NoteRequest, Accepted](Route{
 		Name: "record/note", Effect: EffectAnnotate,
-		Summary: "append a note to an audit record, which stays unchanged",
+		Summary: "append a note to a record, which stays unchanged",
 	})
 	RunDrill = work[DrillRequest]("drill", Route{
 		Name: "drill/run", Effect: EffectOperate, Gated: true,
@@ -40,23 +40,23 @@ var (
 	})
 	PeerSignRecord = endpoint[audit.Envelope, audit.Signature](Route{
 		Name: "peer/sign-record", Effect: EffectInternal, Hosts: hosts,
-		Summary: "countersign the calling host's audit record",
+		Summary: "countersign the calling host's record",
 	})
 	PeerStoreRecord = endpoint[audit.Envelope, Nothing](Route{
 		Name: "peer/store-record", Effect: EffectInternal, Hosts: hosts,
-		Summary: "store a copy of an audit record",
+		Summary: "store a copy of a record",
 	})
 	PeerMissedRecords = endpoint[MissedRequest, []audit.Envelope](Route{
 		Name: "peer/missed-records", Effect: EffectInternal, Hosts: hosts, LargeResponse: true,
-		Summary: "fetch the audit records that the calling host lacks",
+		Summary: "fetch the records that the calling host lacks",
 	})
 	PeerRecordBacklog = endpoint[BacklogRequest, BacklogAnswer](Route{
 		Name: "peer/record-backlog", Effect: EffectInternal, Hosts: hosts,
-		Summary: "ask whether a host is going to write the audit records of some events",
+		Summary: "ask whether a host is going to write the records of some events",
 	})
 )
 
-// RecordsRequest asks for signed audit records: the record with the given ID, or else the newest records.
+// RecordsRequest asks for signed records: the record with the given ID, or else the newest records.
 type RecordsRequest struct {
 	ID    string `json:"id,omitempty"`
 	Limit int    `json:"limit,omitempty"` // 0 means as many as fit into one response
@@ -65,7 +65,7 @@ type RecordsRequest struct {
 // MaxRecordsBytes is the maximum total size of the records in one response.
 const MaxRecordsBytes = 8 << 20
 
-// NoteRequest appends a user's note to an audit record.
+// NoteRequest appends a user's note to a record.
 type NoteRequest struct {
 	ID   string `json:"id"`
 	Text string `json:"text"`
@@ -144,13 +144,13 @@ type MeasureAnswer struct {
 	Measured []audit.Measurement `json:"measured"`
 }
 
-// MissedRequest asks for the audit records that the caller lacks. Records are numbered within hash chains, and Newest
+// MissedRequest asks for the records that the caller lacks. Records are numbered within hash chains, and Newest
 // maps each chain to the highest record number that the caller has.
 type MissedRequest struct {
 	Newest map[string]int `json:"newest"`
 }
 
-// BacklogRequest names events whose audit records the caller lacks, by their audit.Record.Event.
+// BacklogRequest names events whose records the caller lacks, by their audit.Record.Event.
 type BacklogRequest struct {
 	Events []string `json:"events"`
 }

@@ -225,7 +225,7 @@ func (m Measurement) String() string {
 		m.Frames, m.GapMs, at(m.GapFromUs), at(m.GapToUs), m.IntervalMs, m.LostGOOSE, m.LostSV)
 }
 
-// chainName matches the name of a hash chain of audit records: the writing host's name and four random characters.
+// chainName matches the name of a hash chain of records: the writing host's name and four random characters.
 var chainName = regexp.MustCompile(`^[a-z0-9-]{1,32}-[a-z2-7]{4}$`)
 
 // ValidID reports whether id is a well-formed record ID. A valid ID is safe to use as a file name.

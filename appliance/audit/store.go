@@ -185,7 +185,7 @@ func (s *Store) HasEvent(event string) bool {
 	return false
 }
 
-// Newest returns the highest record number in each hash chain of audit records. If contiguous is set, it returns the
+// Newest returns the highest record number in each hash chain of records. If contiguous is set, it returns the
 // last number before the first missing record instead. Records missing at the start of a chain count as missing too,
 // unless the store is so full that it may have deleted them.
 func (s *Store) Newest(contiguous bool) map[string]int {
@@ -210,7 +210,7 @@ func (s *Store) LacksPrevious(r Record) bool {
 	return r.Number > 1 && !known
 }
 
-// After returns the IDs of the audit records whose number is higher than the number given for their hash chain, oldest
+// After returns the IDs of the records whose number is higher than the number given for their hash chain, oldest
 // first.
 func (s *Store) After(numbers map[string]int) (ids []string) {
 	for _, r := range s.List() {

@@ -16,14 +16,14 @@ import (
 	"bumpless/appliance/daemon/recorder"
 )
 
-// buildRecorder constructs the audit recorder. It only logs errors, because guests do not depend on records.
+// buildRecorder constructs the recorder. It only logs errors, because guests do not depend on records.
 func (d *Daemon) buildRecorder(o Options) {
 	store, err := audit.Open(filepath.Join(d.site.StateDir, "records"))
 	if err != nil {
-		d.log.Warn("cannot read all audit records; guests are not affected", "error", err)
+		d.log.Warn("cannot read all records; guests are not affected", "error", err)
 	}
 	if damaged := store.Damaged(); len(damaged) > 0 {
-		d.log.Warn("damaged audit records were moved to records/damaged in state_dir", "files", damaged)
+		d.log.Warn("damaged records were moved to records/damaged in state_dir", "files", damaged)
 	}
 	credentials := d.trust.Credentials()
 	authority := func() *x509.CertPool {

@@ -30,7 +30,7 @@ func TestNextReportsNewViewsAndTheEndOfTheirLifetime(t *testing.T) {
 func TestAlarmChanges(t *testing.T) {
 	alarm := func(id string, count int) api.Alarm { return api.Alarm{ID: api.AlarmID(id), Count: count} }
 	shelved := alarm("shelved", 0)
-	shelved.Shelved = &api.Mark{By: "eva"}
+	shelved.Shelved = &api.Handling{By: "eva"}
 	var before, after api.View
 	before.Alarms = []api.Alarm{alarm("stays", 0), alarm("ends", 0), alarm("again", 1), alarm("shelved", 0)}
 	after.Alarms = []api.Alarm{alarm("stays", 0), alarm("again", 2), alarm("new", 0)}

@@ -10,16 +10,16 @@ import (
 
 // The cluster state stores the facts about alarms that must survive a daemon's restart. It stores alarms that stay
 // raised until a user acknowledges them (latched alarms). It also stores that a user has acknowledged an alarm, or has
-// suppressed it for a time (shelved it). No decision about a guest depends on these records.
+// suppressed it for a time (shelved it). No decision about a guest depends on these entries.
 
 // Bounds on the alarms in the cluster state.
 const (
-	MaxAlarmRecords = 512 // length of State.Alarms; the oldest record makes room for a new one
-	MaxAlarmText    = 600 // bytes of a latched alarm's text
-	MaxMarkReason   = 200 // bytes
-	MaxMarked       = 256 // alarms in one MarkAlarms command
-	MaxShelveMs     = 7 * 24 * 3600 * 1000
-	maxAlarmPart    = 200 // bytes of a field of an AlarmKey
+	MaxStoredAlarms   = 512 // length of State.Alarms; the oldest entry makes room for a new one
+	MaxAlarmText      = 600 // bytes of a latched alarm's text
+	MaxHandlingReason = 200 // bytes
+	MaxHandledAlarms  = 256 // alarms in one HandleAlarms command
+	MaxShelveMs       = 7 * 24 * 3600 * 1000
+	maxAlarmPart      = 200 // bytes of a field of an AlarmKey
 )
 
 // The ids of the alarms that Apply raises itself, while it applies the command that causes them.
@@ -55,13 +55,13 @@ func (k AlarmKey) check() *Refusal {
 	return nil
 }
 
-// AlarmRecord is what the cluster state stores about one alarm.
-type AlarmRecord struct {
+// StoredAlarm is what the cluster state stores about one alarm.
+type StoredAlarm struct {
 	Key AlarmKey `json:"key"`
 	// Latch describes the occurrences of the alarm that no user has acknowledged yet. It is zero if there are none.
-	Latch        Latch `json:"latch,omitzero"`
-	Acknowledged Mark  `json:"acknowledged,omitzero"`
-	Shelved      Mark  `json:"shelved,omitzero"`
+	Latch        Latch    `json:"latch,omitzero"`
+	Acknowledged Handling `json:"acknowledged,omitzero"`
+	Shelved      Handling `json:"shelved,omitzero"`
 	// LastMs is the time of the alarm's newest recorded occurrence. It is used to recognize a duplicate LatchAlarm
 	// command.
 	LastMs int64 `json:"last_ms,omitempty"`
@@ -75,8 +75,8 @@ type Latch struct {
 	Text    string `json:"text"` // of the newest occurrence
 }
 
-// Mark records that a user has acknowledged or shelved one occurrence of an alarm. Times are milliseconds since 1970.
-type Mark struct {
+// Handling states that a user has acknowledged or shelved one occurrence of an alarm. Times are milliseconds since 1970.
+type Handling struct {
 	By      string `json:"by"`
 	AtMs    int64  `json:"at_ms"`
 	UntilMs int64  `json:"until_ms,omitempty"` // end of the shelving
@@ -102,27 +102,27 @@ type LatchAlarm struct {
 	Text string   `json:"text"`
 }
 
-// MarkAction is what a MarkAlarms command does.
-type MarkAction string
+// AlarmAction is what a HandleAlarms command does.
+type AlarmAction string
 
-// The actions of a MarkAlarms command.
+// The actions of a HandleAlarms command.
 const (
-	Acknowledge MarkAction = "acknowledge"
-	Shelve      MarkAction = "shelve"
-	Unshelve    MarkAction = "unshelve"
+	Acknowledge AlarmAction = "acknowledge"
+	Shelve      AlarmAction = "shelve"
+	Unshelve    AlarmAction = "unshelve"
 )
 
-// MarkAlarms is the command that acknowledges alarms, suppresses them for a time (Shelve), or ends that suppression.
+// HandleAlarms is the command that acknowledges alarms, suppresses them for a time (Shelve), or ends that suppression.
 // Shelve needs a Reason, and lasts ForMs milliseconds from the time of the request.
-type MarkAlarms struct {
-	Action MarkAction    `json:"action"`
-	Alarms []MarkedAlarm `json:"alarms"`
-	ForMs  int64         `json:"for_ms,omitempty"`
-	Reason string        `json:"reason,omitempty"`
+type HandleAlarms struct {
+	Action AlarmAction    `json:"action"`
+	Alarms []HandledAlarm `json:"alarms"`
+	ForMs  int64          `json:"for_ms,omitempty"`
+	Reason string         `json:"reason,omitempty"`
 }
 
-// MarkedAlarm is one alarm of a MarkAlarms command.
-type MarkedAlarm struct {
+// HandledAlarm is one alarm of a HandleAlarms command.
+type HandledAlarm struct {
 	Key AlarmKey `json:"key"`
 	Occurrence
 }
@@ -136,25 +136,25 @@ type ReportContact struct {
 	Boot        string `json:"boot,omitempty"`
 }
 
-// Alarm returns the record of an alarm. The result has only its Key set if the state has no such record.
-func (s State) Alarm(key AlarmKey) AlarmRecord {
-	if i := slices.IndexFunc(s.Alarms, func(r AlarmRecord) bool { return r.Key == key }); i >= 0 {
+// Alarm returns the entry of an alarm. The result has only its Key set if the state has no such entry.
+func (s State) Alarm(key AlarmKey) StoredAlarm {
+	if i := slices.IndexFunc(s.Alarms, func(r StoredAlarm) bool { return r.Key == key }); i >= 0 {
 		return s.Alarms[i]
 	}
-	return AlarmRecord{Key: key}
+	return StoredAlarm{Key: key}
 }
 
-// dropAlarms removes the matching records. It copies the slice, which earlier states share.
+// dropAlarms removes the matching entries. It copies the slice, which earlier states share.
 func (s *State) dropAlarms(match func(AlarmKey) bool) {
-	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(r AlarmRecord) bool { return match(r.Key) })
+	s.Alarms = slices.DeleteFunc(slices.Clone(s.Alarms), func(r StoredAlarm) bool { return match(r.Key) })
 }
 
-// putAlarm stores r as the newest alarm record. If the list is full, it drops the oldest record that has no
-// unacknowledged occurrence, or the oldest record of all if there is no such record.
-func (s *State) putAlarm(r AlarmRecord) {
+// putAlarm stores r as the newest alarm entry. If the list is full, it drops the oldest entry that has no
+// unacknowledged occurrence, or the oldest entry of all if there is no such entry.
+func (s *State) putAlarm(r StoredAlarm) {
 	s.dropAlarms(func(k AlarmKey) bool { return k == r.Key })
-	if len(s.Alarms) >= MaxAlarmRecords {
-		i := max(0, slices.IndexFunc(s.Alarms, func(r AlarmRecord) bool { return r.Latch.Index == 0 }))
+	if len(s.Alarms) >= MaxStoredAlarms {
+		i := max(0, slices.IndexFunc(s.Alarms, func(r StoredAlarm) bool { return r.Latch.Index == 0 }))
 		s.Alarms = slices.Delete(s.Alarms, i, i+1)
 	}
 	s.Alarms = append(s.Alarms, r)
@@ -167,7 +167,7 @@ func (s *State) latch(key AlarmKey, atMs int64, text string) {
 		l.SinceMs = atMs
 	}
 	l.Index, l.Count, l.Text = s.Index, l.Count+1, ClipTo(MaxAlarmText, text)
-	s.putAlarm(AlarmRecord{Key: key, Latch: l, LastMs: atMs})
+	s.putAlarm(StoredAlarm{Key: key, Latch: l, LastMs: atMs})
 }
 
 // alarmOn raises the alarm that event e calls for, if any. If e is the removal of a host or a guest, alarmOn drops the
@@ -176,8 +176,12 @@ func (s *State) alarmOn(e Event) {
 	switch e.Kind {
 	case EventGuestAssigned, EventGuestAdopted:
 		if e.Cause.Unplanned() && e.Cause != plan.CausePanic { // a guest's kernel panic raises a separate alarm
+			cause := string(e.Cause)
+			if e.Cause == plan.CauseLeaseLost {
+				cause = "its host had lost contact with the site"
+			}
 			s.latch(AlarmKey{ID: AlarmGuestRestarted, Guest: e.Guest}, e.By.AtMs,
-				fmt.Sprintf("guest %s was interrupted and started again on host %s (%s)", e.Guest, e.Host, e.Cause))
+				fmt.Sprintf("guest %s was interrupted and started again on host %s (%s)", e.Guest, e.Host, cause))
 		}
 	case EventHostBooted:
 		h := s.Hosts[e.Host]
@@ -220,14 +224,14 @@ func (k AlarmKey) event(kind EventKind, what string) Event {
 	return Event{Kind: kind, Host: k.Host, Guest: k.Guest, Text: "alarm " + k.String() + what}
 }
 
-func (c MarkAlarms) check() *Refusal {
+func (c HandleAlarms) check() *Refusal {
 	switch {
 	case c.Action != Acknowledge && c.Action != Shelve && c.Action != Unshelve:
 		return refuse(Malformed, "%.40q is not an action on an alarm: want acknowledge, shelve or unshelve", c.Action)
-	case len(c.Alarms) == 0 || len(c.Alarms) > MaxMarked:
-		return refuse(Malformed, "the request names %d alarms: want 1 to %d", len(c.Alarms), MaxMarked)
-	case len(c.Reason) > MaxMarkReason:
-		return refuse(Malformed, "the reason (--reason) has %d bytes: want at most %d", len(c.Reason), MaxMarkReason)
+	case len(c.Alarms) == 0 || len(c.Alarms) > MaxHandledAlarms:
+		return refuse(Malformed, "the request names %d alarms: want 1 to %d", len(c.Alarms), MaxHandledAlarms)
+	case len(c.Reason) > MaxHandlingReason:
+		return refuse(Malformed, "the reason (--reason) has %d bytes: want at most %d", len(c.Reason), MaxHandlingReason)
 	case c.Action == Shelve && strings.TrimSpace(c.Reason) == "":
 		return refuse(Malformed, "shelving an alarm needs a reason: pass --reason")
 	case c.Action == Shelve && (c.ForMs <= 0 || c.ForMs > MaxShelveMs):
@@ -246,7 +250,7 @@ func (c MarkAlarms) check() *Refusal {
 	return nil
 }
 
-func (s *State) markAlarms(c MarkAlarms, by Requester) *Refusal {
+func (s *State) handleAlarms(c HandleAlarms, by Requester) *Refusal {
 	if refusal := c.check(); refusal != nil {
 		return refusal
 	}
@@ -260,18 +264,18 @@ func (s *State) markAlarms(c MarkAlarms, by Requester) *Refusal {
 			return refuse(Stale, "alarm %s has just occurred again: check `bumpless alarm list`, then repeat the request",
 				a.Key)
 		}
-		mark := Mark{By: ClipTo(MaxName, by.Name), AtMs: by.AtMs, Reason: c.Reason, Occurrence: a.Occurrence}
-		mark.StartsMs = slices.Clone(mark.StartsMs)
+		handling := Handling{By: ClipTo(MaxName, by.Name), AtMs: by.AtMs, Reason: c.Reason, Occurrence: a.Occurrence}
+		handling.StartsMs = slices.Clone(handling.StartsMs)
 		switch c.Action {
 		case Acknowledge:
-			r.Acknowledged, r.Latch = mark, Latch{}
+			r.Acknowledged, r.Latch = handling, Latch{}
 			s.note(by, a.Key.event(EventAlarmAcknowledged, " was acknowledged"+reason))
 		case Shelve:
-			mark.UntilMs = by.AtMs + c.ForMs
-			r.Shelved = mark
+			handling.UntilMs = by.AtMs + c.ForMs
+			r.Shelved = handling
 			s.note(by, a.Key.event(EventAlarmShelved, fmt.Sprintf(" was shelved for %d s%s", c.ForMs/1000, reason)))
 		case Unshelve:
-			r.Shelved = Mark{}
+			r.Shelved = Handling{}
 			s.note(by, a.Key.event(EventAlarmUnshelved, " was unshelved"+reason))
 		}
 		s.putAlarm(r)

@@ -27,9 +27,9 @@ func (l *log) boot(host, id string) {
 }
 
 // marking returns a command that acknowledges, shelves or unshelves the current occurrence of an alarm.
-func (l *log) marking(action MarkAction, key AlarmKey) *MarkAlarms {
+func (l *log) marking(action AlarmAction, key AlarmKey) *HandleAlarms {
 	seen := Occurrence{LatchIndex: l.state.Alarm(key).Latch.Index}
-	return &MarkAlarms{Action: action, Alarms: []MarkedAlarm{{key, seen}}, ForMs: 1000, Reason: "known"}
+	return &HandleAlarms{Action: action, Alarms: []HandledAlarm{{key, seen}}, ForMs: 1000, Reason: "known"}
 }
 
 func TestOnlyUnplannedEventsLatchAlarms(t *testing.T) {
@@ -64,17 +64,17 @@ func TestAcknowledgementIsForOneOccurrence(t *testing.T) {
 	l.wantLatched("login.locked a x1")
 	late := l.marking(Acknowledge, key)
 	latch(2)
-	if r := l.try(operator, Command{MarkAlarms: late}); r.Code != Stale {
+	if r := l.try(operator, Command{HandleAlarms: late}); r.Code != Stale {
 		t.Errorf("acknowledging an earlier occurrence = %q; want %q", r.Code, Stale)
 	}
 	before := l.state
-	l.do(operator, Command{MarkAlarms: l.marking(Acknowledge, key)})
+	l.do(operator, Command{HandleAlarms: l.marking(Acknowledge, key)})
 	latch(2) // a late duplicate
 	l.wantLatched()
 	if before.Alarm(key).Latch.Count != 2 {
 		t.Error("Apply() modified the previous state")
 	}
-	l.do(operator, Command{MarkAlarms: l.marking(Shelve, key)})
+	l.do(operator, Command{HandleAlarms: l.marking(Shelve, key)})
 	latch(3)
 	l.wantLatched("login.locked a x1")
 	if r := l.state.Alarm(key); r.Shelved.By != "" || r.Acknowledged.By != "" {
@@ -83,22 +83,22 @@ func TestAcknowledgementIsForOneOccurrence(t *testing.T) {
 }
 
 func TestMarkAlarmsHasBounds(t *testing.T) {
-	for name, spoil := range map[string]func(*MarkAlarms){
-		"no action":     func(c *MarkAlarms) { c.Action = "" },
-		"no alarm":      func(c *MarkAlarms) { c.Alarms = nil },
-		"many alarms":   func(c *MarkAlarms) { c.Alarms = slices.Repeat(c.Alarms, MaxMarked+1) },
-		"no reason":     func(c *MarkAlarms) { c.Reason = " " },
-		"long reason":   func(c *MarkAlarms) { c.Reason = strings.Repeat("x", MaxMarkReason+1) },
-		"no time limit": func(c *MarkAlarms) { c.ForMs = 0 },
-		"too long":      func(c *MarkAlarms) { c.ForMs = MaxShelveMs + 1 },
-		"no id":         func(c *MarkAlarms) { c.Alarms[0].Key.ID = "" },
-		"long subject":  func(c *MarkAlarms) { c.Alarms[0].Key.Component = strings.Repeat("x", 999) },
-		"many starts":   func(c *MarkAlarms) { c.Alarms[0].StartsMs = make([]int64, MaxHosts+1) },
+	for name, spoil := range map[string]func(*HandleAlarms){
+		"no action":     func(c *HandleAlarms) { c.Action = "" },
+		"no alarm":      func(c *HandleAlarms) { c.Alarms = nil },
+		"many alarms":   func(c *HandleAlarms) { c.Alarms = slices.Repeat(c.Alarms, MaxHandledAlarms+1) },
+		"no reason":     func(c *HandleAlarms) { c.Reason = " " },
+		"long reason":   func(c *HandleAlarms) { c.Reason = strings.Repeat("x", MaxHandlingReason+1) },
+		"no time limit": func(c *HandleAlarms) { c.ForMs = 0 },
+		"too long":      func(c *HandleAlarms) { c.ForMs = MaxShelveMs + 1 },
+		"no id":         func(c *HandleAlarms) { c.Alarms[0].Key.ID = "" },
+		"long subject":  func(c *HandleAlarms) { c.Alarms[0].Key.Component = strings.Repeat("x", 999) },
+		"many starts":   func(c *HandleAlarms) { c.Alarms[0].StartsMs = make([]int64, MaxHosts+1) },
 	} {
 		l := site(t)
 		c := l.marking(Shelve, AlarmKey{ID: "x"})
 		spoil(c)
-		if r := l.try(operator, Command{MarkAlarms: c}); r.Code != Malformed {
+		if r := l.try(operator, Command{HandleAlarms: c}); r.Code != Malformed {
 			t.Errorf("%s: Apply() = %q; want %q", name, r.Code, Malformed)
 		}
 	}
@@ -107,11 +107,11 @@ func TestMarkAlarmsHasBounds(t *testing.T) {
 func TestMarksMakeRoomBeforeLatchedAlarms(t *testing.T) {
 	l := site(t)
 	l.do(asHost("a"), Command{LatchAlarm: &LatchAlarm{Key: AlarmKey{ID: "oldest"}, AtMs: 1}})
-	for i := range MaxAlarmRecords + 1 {
-		l.do(operator, Command{MarkAlarms: l.marking(Acknowledge, AlarmKey{ID: fmt.Sprint(i)})})
+	for i := range MaxStoredAlarms + 1 {
+		l.do(operator, Command{HandleAlarms: l.marking(Acknowledge, AlarmKey{ID: fmt.Sprint(i)})})
 	}
-	if n := len(l.state.Alarms); n != MaxAlarmRecords {
-		t.Errorf("the state has %d records; want %d", n, MaxAlarmRecords)
+	if n := len(l.state.Alarms); n != MaxStoredAlarms {
+		t.Errorf("the state has %d records; want %d", n, MaxStoredAlarms)
 	}
 	l.wantLatched("oldest x1")
 }

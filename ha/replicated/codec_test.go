@@ -11,7 +11,7 @@ import (
 
 var everyCommand = []Command{
 	{By: asHost("a"), LatchAlarm: &LatchAlarm{Key: AlarmKey{ID: "login.locked", Host: "a"}, AtMs: 1, Text: "locked"}},
-	{By: operator, MarkAlarms: &MarkAlarms{Action: Acknowledge, Alarms: []MarkedAlarm{{Key: AlarmKey{ID: "x"}}}}},
+	{By: operator, HandleAlarms: &HandleAlarms{Action: Acknowledge, Alarms: []HandledAlarm{{Key: AlarmKey{ID: "x"}}}}},
 	{By: asHost("a"), ReportContact: &ReportContact{Host: "w", Unreachable: true}},
 	{SetConfig: &SetConfig{
 		Base:     1,

@@ -87,7 +87,7 @@ func (w *World) operate() {
 		return
 	}
 	if len(state.Alarms) > 0 && w.chance(0.1) {
-		w.markAlarm(c.By, pick(w, state.Alarms))
+		w.handleAlarm(c.By, pick(w, state.Alarms))
 	}
 	name := pick(w, guests(state))
 	what := w.rng.IntN(20)
@@ -149,12 +149,12 @@ func (w *World) operate() {
 	w.submit(c)
 }
 
-// markAlarm simulates an operator who acknowledges, shelves or unshelves the alarm r. The alarm may occur again before
+// handleAlarm simulates an operator who acknowledges, shelves or unshelves the alarm r. The alarm may occur again before
 // the command is applied.
-func (w *World) markAlarm(by replicated.Requester, r replicated.AlarmRecord) {
-	w.submit(replicated.Command{By: by, MarkAlarms: &replicated.MarkAlarms{
-		Action: pick(w, []replicated.MarkAction{replicated.Acknowledge, replicated.Shelve, replicated.Unshelve}),
-		Alarms: []replicated.MarkedAlarm{{Key: r.Key, Occurrence: replicated.Occurrence{LatchIndex: r.Latch.Index}}},
+func (w *World) handleAlarm(by replicated.Requester, r replicated.StoredAlarm) {
+	w.submit(replicated.Command{By: by, HandleAlarms: &replicated.HandleAlarms{
+		Action: pick(w, []replicated.AlarmAction{replicated.Acknowledge, replicated.Shelve, replicated.Unshelve}),
+		Alarms: []replicated.HandledAlarm{{Key: r.Key, Occurrence: replicated.Occurrence{LatchIndex: r.Latch.Index}}},
 		ForMs:  60_000,
 		Reason: "operator",
 	}})

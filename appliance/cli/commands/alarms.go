@@ -32,8 +32,8 @@ func (v *Runner) listAlarmsCommand() *cobra.Command {
 }
 
 func (v *Runner) ackCommand() *cobra.Command {
-	var r api.MarkRequest
-	c := v.markCommand("ack", api.AcknowledgeAlarms, &r)
+	var r api.HandleAlarmsRequest
+	c := v.handleAlarmCommand("ack", api.AcknowledgeAlarms, &r)
 	c.Short = "acknowledge an alarm"
 	c.Long = "A latched alarm ends when it is acknowledged. Any other alarm stays in the list until its\n" +
 		"condition is gone. The next occurrence is a new alarm. " + c.Long
@@ -42,9 +42,9 @@ func (v *Runner) ackCommand() *cobra.Command {
 }
 
 func (v *Runner) shelveCommand() *cobra.Command {
-	var r api.MarkRequest
+	var r api.HandleAlarmsRequest
 	var limit time.Duration
-	c := v.markCommand("shelve", api.ShelveAlarms, &r)
+	c := v.handleAlarmCommand("shelve", api.ShelveAlarms, &r)
 	c.Short = "take an alarm off the list for a limited time"
 	c.Long = "--for and --reason are required. The alarm returns when the time is over, when it becomes more\n" +
 		"pressing, or when it occurs again. " + c.Long
@@ -61,14 +61,14 @@ func (v *Runner) shelveCommand() *cobra.Command {
 }
 
 func (v *Runner) unshelveCommand() *cobra.Command {
-	c := v.markCommand("unshelve", api.UnshelveAlarms, new(api.MarkRequest))
+	c := v.handleAlarmCommand("unshelve", api.UnshelveAlarms, new(api.HandleAlarmsRequest))
 	c.Short = "return a shelved alarm to the list"
 	return c
 }
 
-// markCommand returns a command that sends r for the alarms that its arguments name.
-func (v *Runner) markCommand(
-	name string, e api.Endpoint[api.MarkRequest, api.Accepted], r *api.MarkRequest,
+// handleAlarmCommand returns a command that sends r for the alarms that its arguments name.
+func (v *Runner) handleAlarmCommand(
+	name string, e api.Endpoint[api.HandleAlarmsRequest, api.Accepted], r *api.HandleAlarmsRequest,
 ) *cobra.Command {
 	c := &cobra.Command{
 		Use:               name + " ID [SUBJECT]",

@@ -23,12 +23,12 @@ func PrintAlarms(w io.Writer, list api.AlarmList) {
 			fmt.Fprintf(w, "  consequence: %s\n  remedy: %s\n", kind.Consequence, kind.Remedy)
 		}
 		if m := a.Acknowledged; m != nil {
-			fmt.Fprintf(w, "  acknowledged %s\n", markText(m))
+			fmt.Fprintf(w, "  acknowledged %s\n", handlingText(m))
 		} else if a.Latched {
 			fmt.Fprintf(w, "  it stands until `bumpless alarm ack %s`\n", a.Key())
 		}
 		if m := a.Shelved; m != nil {
-			fmt.Fprintf(w, "  shelved until %s, %s\n", dateTime(m.UntilMs), markText(m))
+			fmt.Fprintf(w, "  shelved until %s, %s\n", dateTime(m.UntilMs), handlingText(m))
 		}
 	}
 	printSuppressed(w, list.Hidden, list.Shelved)
@@ -44,7 +44,7 @@ func alarmText(a api.Alarm) string {
 
 func dateTime(ms int64) string { return time.UnixMilli(ms).Format(time.DateTime) }
 
-func markText(m *api.Mark) string {
+func handlingText(m *api.Handling) string {
 	return strings.TrimSuffix(fmt.Sprintf("by %s at %s: %s", m.By, dateTime(m.AtMs), m.Reason), ": ")
 }
 

@@ -11,7 +11,7 @@ import (
 func TestCheckIsOneLineWithPluginStatus(t *testing.T) {
 	low := api.NewAlarm(api.AlarmCertificateExpires, api.Subject{Host: "a"}, "soon |\nvery soon")
 	urgent := api.NewAlarm(api.AlarmNoLeader, api.Subject{}, "no leader")
-	urgent.Acknowledged = &api.Mark{}
+	urgent.Acknowledged = &api.Handling{}
 	for _, tt := range []struct {
 		status api.Status
 		err    error

@@ -33,7 +33,7 @@ func report(f facts) audit.Record {
 func TestVerdict(t *testing.T) {
 	alarm := func(a api.Alarm) func(*facts) { return func(f *facts) { f.alarms.Alarms = []api.Alarm{a} } }
 	finding := func(s api.Severity) func(*facts) { return func(f *facts) { f.doctor[0].Findings[0].Severity = s } }
-	mark := &api.Mark{By: "erin"}
+	mark := &api.Handling{By: "erin"}
 	for want, cases := range map[audit.Verdict]map[string]func(*facts){
 		audit.Passed: {
 			"a healthy site":             func(*facts) {},

@@ -19,7 +19,7 @@ import (
 // siteAlarms returns all alarms of the site. It sends no request, so it also works without a quorum.
 func (b *Backend) siteAlarms() []annunciator.Entry { return b.alarmsWith(b.Supervisor.Evidence()) }
 
-// alarmsWith is like siteAlarms. It marks the alarms that the evidence contradicts as clearing.
+// alarmsWith is like siteAlarms. It sets Clearing in the alarms that the evidence contradicts.
 func (b *Backend) alarmsWith(evidence stationbus.Evidence) []annunciator.Entry {
 	b.refreshAlarms()
 	in := b.alarmInputs()
@@ -72,28 +72,28 @@ func alarmList(entries []annunciator.Entry, all bool) api.AlarmList {
 	return list
 }
 
-// markAlarms returns the handler of api.AcknowledgeAlarms, api.ShelveAlarms or api.UnshelveAlarms.
-func (b *Backend) markAlarms(
-	action replicated.MarkAction,
-) func(context.Context, api.Caller, api.MarkRequest) (api.Accepted, error) {
-	return func(ctx context.Context, by api.Caller, r api.MarkRequest) (api.Accepted, error) {
+// handleAlarms returns the handler of api.AcknowledgeAlarms, api.ShelveAlarms or api.UnshelveAlarms.
+func (b *Backend) handleAlarms(
+	action replicated.AlarmAction,
+) func(context.Context, api.Caller, api.HandleAlarmsRequest) (api.Accepted, error) {
+	return func(ctx context.Context, by api.Caller, r api.HandleAlarmsRequest) (api.Accepted, error) {
 		state, err := b.Cluster.StateForRequest(ctx)
 		if err != nil {
 			return api.Accepted{}, needsQuorum(action, err)
 		}
-		mark, err := selectAlarms(b.siteAlarms(), action, r)
+		handling, err := selectAlarms(b.siteAlarms(), action, r)
 		if err != nil {
 			return api.Accepted{}, err
 		}
-		if len(mark.Alarms) == 0 {
+		if len(handling.Alarms) == 0 {
 			return api.Accepted{Text: "no alarm needs to be acknowledged"}, nil
 		}
-		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), MarkAlarms: &mark}
+		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), HandleAlarms: &handling}
 		if refused := replicated.Check(state, c).Err(); refused != nil {
 			return api.Accepted{}, cluster.Refusal(refused)
 		}
 		done := api.Accepted{Text: string(action) + "d:"}
-		for _, a := range mark.Alarms {
+		for _, a := range handling.Alarms {
 			done.Plan = append(done.Plan, a.Key.String())
 		}
 		if r.DryRun {
@@ -109,7 +109,7 @@ func (b *Backend) markAlarms(
 
 // needsQuorum adds an explanation for the user if err is a refusal because the cluster has no leader. It returns other
 // errors unchanged.
-func needsQuorum(action replicated.MarkAction, err error) error {
+func needsQuorum(action replicated.AlarmAction, err error) error {
 	var refusal *api.Refusal
 	if !errors.As(err, &refusal) || refusal.Code != "no-leader" {
 		return err
@@ -118,11 +118,11 @@ func needsQuorum(action replicated.MarkAction, err error) error {
 		"cannot %s an alarm without a quorum; `bumpless alarm list` still lists them: %s", action, refusal.Text)}
 }
 
-// selectAlarms returns the Raft command that marks those alarms in list that the request r names.
+// selectAlarms returns the Raft command that handles those alarms in list that the request r names.
 func selectAlarms(
-	list []annunciator.Entry, action replicated.MarkAction, r api.MarkRequest,
-) (replicated.MarkAlarms, error) {
-	c := replicated.MarkAlarms{Action: action, ForMs: r.ForMs, Reason: r.Reason}
+	list []annunciator.Entry, action replicated.AlarmAction, r api.HandleAlarmsRequest,
+) (replicated.HandleAlarms, error) {
+	c := replicated.HandleAlarms{Action: action, ForMs: r.ForMs, Reason: r.Reason}
 	switch {
 	case r.All && (action != replicated.Acknowledge || r.ID != ""):
 		return c, api.Refusef(replicated.Malformed, "only `alarm ack` takes --all, and without an id")
@@ -138,10 +138,10 @@ func selectAlarms(
 			(r.Subject == "" || slices.Contains([]string{s.Host, s.Group, s.Guest, s.Component}, r.Subject))
 		shown := e.HiddenBy == "" && e.Shelved == nil
 		if named && (action != replicated.Unshelve || e.Shelved != nil) || r.All && shown && e.Acknowledged == nil {
-			c.Alarms = append(c.Alarms, replicated.MarkedAlarm{Key: e.Key(), Occurrence: e.Occurrence})
+			c.Alarms = append(c.Alarms, replicated.HandledAlarm{Key: e.Key(), Occurrence: e.Occurrence})
 		}
 	}
-	c.Alarms = c.Alarms[:min(len(c.Alarms), replicated.MaxMarked)]
+	c.Alarms = c.Alarms[:min(len(c.Alarms), replicated.MaxHandledAlarms)]
 	if len(c.Alarms) == 0 && !r.All {
 		state := "active"
 		if action == replicated.Unshelve {

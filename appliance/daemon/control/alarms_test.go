@@ -73,27 +73,27 @@ func TestSelectAlarms(t *testing.T) {
 		entry(api.AlarmFrontendFailed, api.Subject{Host: "a"}),
 		entry(api.AlarmFrontendFailed, api.Subject{Host: "a", Component: "web"}),
 	}
-	list[2].Shelved, list[3].HiddenBy = &api.Mark{}, "x"
+	list[2].Shelved, list[3].HiddenBy = &api.Handling{}, "x"
 	delays := api.AlarmBridgeSetup
 	for _, tt := range []struct {
-		action  replicated.MarkAction
-		request api.MarkRequest
+		action  replicated.AlarmAction
+		request api.HandleAlarmsRequest
 		want    string // the expected subjects of the alarms, or the expected error code
 	}{
-		{replicated.Acknowledge, api.MarkRequest{All: true}, "bay a a a"},
-		{replicated.Shelve, api.MarkRequest{ID: api.AlarmFrontendFailed, Subject: "a"}, "a"},
-		{replicated.Shelve, api.MarkRequest{ID: delays, Subject: "a", Exact: true}, "not-found"},
-		{replicated.Shelve, api.MarkRequest{ID: delays, Exact: true}, "not-found"},
-		{replicated.Acknowledge, api.MarkRequest{ID: delays}, "a b"},
-		{replicated.Acknowledge, api.MarkRequest{ID: delays, Subject: "b/br0"}, "b"},
-		{replicated.Acknowledge, api.MarkRequest{ID: api.AlarmGuestDown, Subject: "g"}, "g"},
-		{replicated.Acknowledge, api.MarkRequest{ID: delays, Subject: "c"}, "not-found"},
-		{replicated.Acknowledge, api.MarkRequest{}, "not-found"},
-		{replicated.Shelve, api.MarkRequest{ID: delays, Subject: "a"}, "a"},
-		{replicated.Shelve, api.MarkRequest{All: true}, "malformed"},
-		{replicated.Shelve, api.MarkRequest{ID: api.AlarmGroupUnprotected}, "not-allowed"},
-		{replicated.Shelve, api.MarkRequest{ID: api.AlarmGuestRunsTwice}, "not-allowed"},
-		{replicated.Unshelve, api.MarkRequest{ID: delays}, "b"},
+		{replicated.Acknowledge, api.HandleAlarmsRequest{All: true}, "bay a a a"},
+		{replicated.Shelve, api.HandleAlarmsRequest{ID: api.AlarmFrontendFailed, Subject: "a"}, "a"},
+		{replicated.Shelve, api.HandleAlarmsRequest{ID: delays, Subject: "a", Exact: true}, "not-found"},
+		{replicated.Shelve, api.HandleAlarmsRequest{ID: delays, Exact: true}, "not-found"},
+		{replicated.Acknowledge, api.HandleAlarmsRequest{ID: delays}, "a b"},
+		{replicated.Acknowledge, api.HandleAlarmsRequest{ID: delays, Subject: "b/br0"}, "b"},
+		{replicated.Acknowledge, api.HandleAlarmsRequest{ID: api.AlarmGuestDown, Subject: "g"}, "g"},
+		{replicated.Acknowledge, api.HandleAlarmsRequest{ID: delays, Subject: "c"}, "not-found"},
+		{replicated.Acknowledge, api.HandleAlarmsRequest{}, "not-found"},
+		{replicated.Shelve, api.HandleAlarmsRequest{ID: delays, Subject: "a"}, "a"},
+		{replicated.Shelve, api.HandleAlarmsRequest{All: true}, "malformed"},
+		{replicated.Shelve, api.HandleAlarmsRequest{ID: api.AlarmGroupUnprotected}, "not-allowed"},
+		{replicated.Shelve, api.HandleAlarmsRequest{ID: api.AlarmGuestRunsTwice}, "not-allowed"},
+		{replicated.Unshelve, api.HandleAlarmsRequest{ID: delays}, "b"},
 	} {
 		c, err := selectAlarms(list, tt.action, tt.request)
 		var got []string

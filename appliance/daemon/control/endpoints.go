@@ -24,9 +24,9 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.MeasureLatency, b.Latency)
 
 	api.Handle(mux, api.ListAlarms, api.IgnoreCaller(b.ListAlarms))
-	api.Handle(mux, api.AcknowledgeAlarms, b.markAlarms(replicated.Acknowledge))
-	api.Handle(mux, api.ShelveAlarms, b.markAlarms(replicated.Shelve))
-	api.Handle(mux, api.UnshelveAlarms, b.markAlarms(replicated.Unshelve))
+	api.Handle(mux, api.AcknowledgeAlarms, b.handleAlarms(replicated.Acknowledge))
+	api.Handle(mux, api.ShelveAlarms, b.handleAlarms(replicated.Shelve))
+	api.Handle(mux, api.UnshelveAlarms, b.handleAlarms(replicated.Unshelve))
 
 	api.Handle(mux, api.Move, b.Move)
 	api.Handle(mux, api.Drain, b.Drain)

@@ -124,4 +124,4 @@ func (o *Outbox) Update(list []api.Alarm) {
 	}
 }
 
-func isNew(old, next *api.Mark) bool { return next != nil && (old == nil || *old != *next) }
+func isNew(old, next *api.Handling) bool { return next != nil && (old == nil || *old != *next) }

@@ -7,7 +7,7 @@ import (
 	"bumpless/appliance/audit"
 )
 
-// AlarmsOf returns the alarms to raise for an audit record: for a drill that did not pass, and for a move whose
+// AlarmsOf returns the alarms to raise for a record: for a drill that did not pass, and for a move whose
 // measured blackout exceeded the budget.
 func AlarmsOf(r audit.Record) (alarms []api.Alarm) {
 	switch r.Kind {

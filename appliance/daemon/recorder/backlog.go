@@ -56,7 +56,7 @@ func (r *Recorder) begin(keys []string) {
 				b.writing = map[string]bool{}
 			}
 			b.writing[e.key] = true
-			// The audit record of a failover is written only after the guest has had time to boot.
+			// The record of a failover is written only after the guest has had time to boot.
 			r.tasks.Go(func(ctx context.Context) {
 				r.record(ctx, e)
 				b.mu.Lock()

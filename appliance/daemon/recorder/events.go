@@ -22,7 +22,7 @@ type event struct {
 	began time.Duration
 	ended time.Duration
 	// If not 0, this is the time from which a later command may have interrupted one of the guests. Measurements for
-	// this event's audit record end there.
+	// this event's record end there.
 	until         time.Duration
 	index         uint64 // State.Index at the end of the event
 	by            replicated.Requester

@@ -15,7 +15,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// reportedSet holds the measurements that this host has recently reported. The host refuses to sign an audit record
+// reportedSet holds the measurements that this host has recently reported. The host refuses to sign a record
 // that attributes any other measurements to it.
 type reportedSet struct {
 	mu   sync.Mutex
@@ -52,7 +52,7 @@ func (r *Recorder) Measure(_ context.Context, q api.MeasureRequest) (api.Measure
 	return a, nil
 }
 
-// Sign handles another host's request to co-sign an audit record (api.PeerSignRecord). The signature certifies that the
+// Sign handles another host's request to co-sign a record (api.PeerSignRecord). The signature certifies that the
 // record belongs to this site, was written by the caller, contains this host's measurements unchanged, and has a
 // verdict that follows from the measurements and agrees with the records that it refers to.
 func (r *Recorder) Sign(_ context.Context, host string, e audit.Envelope) (audit.Signature, error) {
@@ -100,7 +100,7 @@ func (r *Recorder) Keep(_ context.Context, e audit.Envelope) (api.Nothing, error
 	return api.Nothing{}, nil
 }
 
-// keep stores an audit record that was signed by the host that wrote it.
+// keep stores a record that was signed by the host that wrote it.
 func (r *Recorder) keep(e audit.Envelope) error {
 	rec, err := e.Record()
 	if err == nil {
@@ -136,7 +136,7 @@ func (r *Recorder) Missed(_ context.Context, q api.MissedRequest) ([]audit.Envel
 
 const (
 	catchUpInterval = 20 * time.Second
-	// gapSearchRounds is how many times CatchUp fetches only the newest audit records before it also looks for older
+	// gapSearchRounds is how many times CatchUp fetches only the newest records before it also looks for older
 	// records that are missing.
 	gapSearchRounds = 180
 )
@@ -162,7 +162,7 @@ func (r *Recorder) CatchUp(ctx context.Context) {
 	}
 }
 
-// catcher fetches the audit records that this host has missed. Each writing host numbers its records in a hash chain,
+// catcher fetches the records that this host has missed. Each writing host numbers its records in a hash chain,
 // and refused holds the highest number in each chain that this host has rejected. Rejected records are not requested
 // again, because they would block all later ones.
 type catcher struct {
@@ -170,7 +170,7 @@ type catcher struct {
 	refused map[string]int
 }
 
-// ask fetches from a host the audit records that are newer than the local ones. If fillGaps is set, it starts at the
+// ask fetches from a host the records that are newer than the local ones. If fillGaps is set, it starts at the
 // first record that is missing locally.
 func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
 	newest := c.Store.Newest(fillGaps)
@@ -188,7 +188,7 @@ func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
 		if err == nil {
 			continue
 		}
-		c.Log.Warn("cannot store an audit record of another host", "error", err)
+		c.Log.Warn("cannot store a record of another host", "error", err)
 		bad := (*api.Refusal)(nil) // skip only invalid records, not local errors such as a full disk
 		if r, unread := e.Record(); unread == nil && errors.As(err, &bad) {
 			c.refused[r.Chain] = max(c.refused[r.Chain], r.Number)

@@ -63,7 +63,7 @@ func (r *Recorder) progressOf(ctx context.Context, move string) progress {
 		}
 	})
 	if err != nil {
-		r.Log.Info("cannot get the statistics of a move for its audit record", "move", move, "error", err)
+		r.Log.Info("cannot get the statistics of a move for its record", "move", move, "error", err)
 	} else if len(result.figures) > 0 {
 		r.progress.add(result)
 	}

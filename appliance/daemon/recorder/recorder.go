@@ -41,7 +41,7 @@ type Deps struct {
 	Progress func(ctx context.Context, r api.OperationRequest, send func(api.Progress)) error
 }
 
-// Recorder writes and stores audit records. Every host tracks events. The leader writes their records, and
+// Recorder writes and stores records. Every host tracks events. The leader writes their records, and
 // another host does so for the events that the leader has missed.
 type Recorder struct {
 	Deps
@@ -108,11 +108,11 @@ func (r *Recorder) Run(ctx context.Context) error {
 
 func (r *Recorder) record(ctx context.Context, e event) {
 	if _, err := r.Write(ctx, r.draft(ctx, e)); err != nil {
-		r.Log.Warn("cannot write an audit record", "of", e.key, "error", err)
+		r.Log.Warn("cannot write a record", "of", e.key, "error", err)
 	}
 }
 
-// draft returns the audit record for an event, without the hosts' measurements, which are added later.
+// draft returns the record for an event, without the hosts' measurements, which are added later.
 func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	s := r.Loop.State()
 	began := time.Now().Add(e.began - clock.Now())
@@ -157,7 +157,7 @@ func (r *Recorder) draft(ctx context.Context, e event) audit.Draft {
 	return d
 }
 
-// Override converts o, the details of a use of --force, to the form used in audit records. It returns nil if o is nil.
+// Override converts o, the details of a use of --force, to the form used in records. It returns nil if o is nil.
 func Override(o *replicated.Override) *audit.Override {
 	if o == nil {
 		return nil
@@ -241,5 +241,5 @@ func steps(s replicated.State, e event) (list []audit.Step) {
 	return list
 }
 
-// maxSteps limits the steps in an audit record, so that it stays below audit.MaxBytes. One step has up to 1 KiB.
+// maxSteps limits the steps in a record, so that it stays below audit.MaxBytes. One step has up to 1 KiB.
 const maxSteps = 64

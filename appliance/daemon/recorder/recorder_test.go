@@ -150,7 +150,7 @@ func (h *hosts) write(by string) audit.Record {
 	return r
 }
 
-// If the host that writes an audit record was itself involved in the event, the host that measured the guest's blackout
+// If the host that writes a record was itself involved in the event, the host that measured the guest's blackout
 // signs the record too. The record then reaches every host.
 func TestRecordIsMeasuredSignedAndDistributed(t *testing.T) {
 	h := newHosts(t)
@@ -256,7 +256,7 @@ func TestRejectedRecordsDoNotBlockLaterOnes(t *testing.T) {
 	}
 }
 
-// Each leader numbers its audit records in a hash chain. A host that was off when a new leader wrote its first records
+// Each leader numbers its records in a hash chain. A host that was off when a new leader wrote its first records
 // must fetch them, so that it does not export a chain whose start is missing.
 func TestAHostFetchesTheRecordsBeforeAReceivedOne(t *testing.T) {
 	h := newHosts(t)

@@ -58,14 +58,14 @@ func (r *Recorder) collect(
 }
 
 const (
-	// recentFrame is the maximum age of a frame that shows that its guest is still sending. An audit record is written
+	// recentFrame is the maximum age of a frame that shows that its guest is still sending. A record is written
 	// more than recentFrame after the event that it describes, so such a frame was sent after the event.
 	recentFrame = time.Second
 	// slowFrameTimeout is how long to wait for the next frame of a guest that sends seldom.
 	slowFrameTimeout = 2 * time.Minute
 )
 
-// finalMeasurements returns the measurements for a draft audit record. It first waits until each guest has either sent
+// finalMeasurements returns the measurements for a draft record. It first waits until each guest has either sent
 // a frame after the event or counts as silent, because a guest that sends seldom may have died since its last frame.
 func (r *Recorder) finalMeasurements(ctx context.Context, d audit.Draft) ([]audit.Host, []audit.Measurement) {
 	for ended := cmp.Or(d.Until, time.Now().Add(-recentFrame)); ; {
@@ -121,7 +121,7 @@ func (r *Recorder) Write(ctx context.Context, d audit.Draft) (audit.Record, erro
 func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.Record) (list []audit.Signature) {
 	own, err := r.Signer.Sign(e)
 	if err != nil {
-		r.Log.Warn("cannot sign an audit record", "error", err)
+		r.Log.Warn("cannot sign a record", "error", err)
 		return nil
 	}
 	list = append(list, own)
@@ -137,12 +137,12 @@ func (r *Recorder) signatures(ctx context.Context, e audit.Envelope, rec audit.R
 			list = append(list, s)
 			continue
 		}
-		r.Log.Info("another host did not sign an audit record", "host", host, "error", err)
+		r.Log.Info("another host did not sign a record", "host", host, "error", err)
 	}
 	return list
 }
 
-// cosigners returns the other hosts that can sign the audit record, in order of preference: hosts whose measurements
+// cosigners returns the other hosts that can sign the record, in order of preference: hosts whose measurements
 // the record uses, then hosts that were not involved in the event, then the rest.
 func cosigners(rec audit.Record, self string) (hosts []string) {
 	for _, l := range rec.Limits {

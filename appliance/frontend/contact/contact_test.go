@@ -18,7 +18,7 @@ import (
 func levels(t *testing.T, toggle bool, script string) (got string, tests []api.ChannelState) {
 	urgent := api.NewAlarm(api.AlarmNoLease, api.Subject{}, "")
 	acknowledged := urgent
-	acknowledged.Acknowledged = &api.Mark{By: "eva"}
+	acknowledged.Acknowledged = &api.Handling{By: "eva"}
 	test := api.NewAlarm(api.AlarmTest, api.Subject{Host: "a"}, "")
 	showing := func(a ...api.Alarm) api.View { return api.View{Status: api.Status{Alarms: a}} }
 	views := map[rune]api.View{

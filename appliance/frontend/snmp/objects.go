@@ -312,7 +312,7 @@ var (
 		notificationsOID.child(1), alarmObjects}
 	alarmCleared = &notification{"bumplessAlarmCleared",
 		"An alarm has ended. The objects have their last values.", notificationsOID.child(2), alarmObjects}
-	alarmMarked = &notification{"bumplessAlarmMarked",
+	alarmHandled = &notification{"bumplessAlarmHandled",
 		"An alarm was acknowledged or shelved, or is no longer shelved.", notificationsOID.child(3), alarmObjects}
 	changesLost = &notification{"bumplessChangesLost",
 		"The host has deleted changes up to bumplessChangeNumber before it could send them. Read bumplessAlarmTable.",
@@ -324,7 +324,7 @@ var (
 			"bumplessSiteName", "bumplessSiteHost", "bumplessSiteCurrent", "bumplessSiteRedundant", "bumplessChangeNumber",
 		}}
 
-	notifications = []*notification{alarmRaised, alarmCleared, alarmMarked, changesLost, heartbeat}
+	notifications = []*notification{alarmRaised, alarmCleared, alarmHandled, changesLost, heartbeat}
 
 	// coldStart is defined in SNMPv2-MIB.
 	coldStart = &notification{oid: oid{1, 3, 6, 1, 6, 3, 1, 1, 5, 1}}

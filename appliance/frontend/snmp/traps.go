@@ -151,7 +151,7 @@ func (n *notifier) enqueue(b feed.Batch) {
 		traps = append(traps, trap{notification: changesLost, change: change{number: b.Gaps[len(b.Gaps)-1].Last}})
 	}
 	for _, c := range b.Alarms {
-		t := trap{alarmMarked, change{c.Number, c.AtMs}, c.Alarm}
+		t := trap{alarmHandled, change{c.Number, c.AtMs}, c.Alarm}
 		switch c.State {
 		case feed.Raised:
 			t.notification = alarmRaised

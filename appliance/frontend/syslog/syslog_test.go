@@ -53,7 +53,7 @@ func TestTheFieldsOfAnAlarm(t *testing.T) {
 	if got := parse(t, alarmMessage(feed.Change{State: feed.Raised, Alarm: a})); got.Severity != critical {
 		t.Errorf("an urgent alarm has the severity %d; want %d", got.Severity, critical)
 	}
-	a.Shelved = &api.Mark{By: "eva", UntilMs: 2000, Reason: "repair"}
+	a.Shelved = &api.Handling{By: "eva", UntilMs: 2000, Reason: "repair"}
 	got := parse(t, alarmMessage(feed.Change{Number: 7, State: feed.Shelved, Alarm: a}))
 	want := map[string]string{
 		"site": "north", "number": "7", "state": "shelved", "id": "host.blocked", "subject": "b/x",

@@ -26,11 +26,11 @@ func init() {
 	}})
 	addPage(page{Path: "/alarms/{id}", Template: "alarm", Section: "Alarms", Live: true, Load: findAlarm})
 
-	addAction("/alarms/{id}/acknowledge", markAlarm(api.AcknowledgeAlarms))
-	addAction("/alarms/{id}/shelve", markAlarm(api.ShelveAlarms))
-	addAction("/alarms/{id}/unshelve", markAlarm(api.UnshelveAlarms))
+	addAction("/alarms/{id}/acknowledge", handleAlarm(api.AcknowledgeAlarms))
+	addAction("/alarms/{id}/shelve", handleAlarm(api.ShelveAlarms))
+	addAction("/alarms/{id}/unshelve", handleAlarm(api.UnshelveAlarms))
 	addConfirmed("/alarms/acknowledge", "Acknowledge all alarms", func(r *request, dryRun bool) (result, error) {
-		return accepted(api.AcknowledgeAlarms.Call(r.Context(), r.Conn, api.MarkRequest{All: true, DryRun: dryRun}))
+		return accepted(api.AcknowledgeAlarms.Call(r.Context(), r.Conn, api.HandleAlarmsRequest{All: true, DryRun: dryRun}))
 	})
 
 	addFuncs(template.FuncMap{"alarmItem": func(f frame, a api.Alarm) alarmItem {
@@ -71,9 +71,9 @@ func findAlarm(r *request) (any, error) {
 	return nil, notFound("This alarm is no longer listed.")
 }
 
-func markAlarm(e api.Endpoint[api.MarkRequest, api.Accepted]) func(*request) (result, error) {
+func handleAlarm(e api.Endpoint[api.HandleAlarmsRequest, api.Accepted]) func(*request) (result, error) {
 	return func(r *request) (result, error) {
-		m := api.MarkRequest{
+		m := api.HandleAlarmsRequest{
 			ID: api.AlarmID(r.PathValue("id")), Subject: r.FormValue("subject"), Exact: true,
 			Reason: r.FormValue("reason"),
 		}

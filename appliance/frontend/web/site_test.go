@@ -97,7 +97,7 @@ func TestThePagesWorkBeforeTheFirstView(t *testing.T) {
 
 func TestAnAlarmAppearsLiveAndIsMarkedAsTheUser(t *testing.T) {
 	h := newHarness(t)
-	mark := func(_ context.Context, by api.Caller, r api.MarkRequest) (api.Accepted, error) {
+	mark := func(_ context.Context, by api.Caller, r api.HandleAlarmsRequest) (api.Accepted, error) {
 		return api.Accepted{Text: fmt.Sprintf("%s by %s for %d:", r.ID, by.Name, r.ForMs), Plan: []string{r.Subject}}, nil
 	}
 	api.Handle(h.mux, api.AcknowledgeAlarms, mark)
@@ -109,7 +109,7 @@ func TestAnAlarmAppearsLiveAndIsMarkedAsTheUser(t *testing.T) {
 	const hostile = "<script>`<img src=x>`\u202e\n\ndata: {}"
 	v := sampleView()
 	v.Alarms = []api.Alarm{api.NewAlarm(api.AlarmLANLost, api.Subject{Host: "host-b", Component: `"><b>&`}, hostile)}
-	v.Alarms[0].Acknowledged = &api.Mark{By: hostile[:8], Reason: hostile}
+	v.Alarms[0].Acknowledged = &api.Handling{By: hostile[:8], Reason: hostile}
 	h.setView(v)
 	b.awaitText(next, "1 alarm").want(http.StatusOK, `data-alarm="lan.lost"`, "/docs/reference/alarms#lan.lost").
 		lacks("\u202e")

@@ -61,7 +61,7 @@ func TestRequestsAreRetriedInOrderAndARejectedRequestBlocksNothing(t *testing.T)
 		runFor(time.Hour, func() {
 			a := api.NewAlarm(api.AlarmNoLease, api.Subject{Host: "b"}, "")
 			box.Update([]api.Alarm{a})
-			a.Acknowledged = &api.Mark{By: "eva"}
+			a.Acknowledged = &api.Handling{By: "eva"}
 			box.Update([]api.Alarm{a})
 			box.Update(nil)
 			box.Update([]api.Alarm{api.NewAlarm(api.AlarmTest, api.Subject{Host: "b"}, "")})

@@ -89,7 +89,7 @@ func (d Delays) Alarms() []api.Alarm {
 	return list
 }
 
-// Saved returns the delays with alarm a marked as saved in the cluster state. a must be an element of Alarms.
+// Saved returns the delays with alarm a noted as saved in the cluster state. a must be an element of Alarms.
 func (d Delays) Saved(a api.Alarm) Delays {
 	d.timers = maps.Clone(d.timers)
 	if t, ok := d.timers[a.Key()]; ok && t.alarm.SinceMs == a.SinceMs {

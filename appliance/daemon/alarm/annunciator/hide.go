@@ -8,7 +8,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// hide marks each alarm as hidden that is a consequence of another alarm in the list. The alarm for the root cause
+// hide hides each alarm that is a consequence of another alarm in the list. The alarm for the root cause
 // takes the highest priority among its consequences, so hiding never makes a fault seem less urgent.
 func hide(s replicated.State, list []Entry) {
 	causes := make([]int, len(list)) // index of the alarm that explains each one, or -1

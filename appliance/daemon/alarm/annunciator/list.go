@@ -77,7 +77,7 @@ func (in Inputs) hasLeader() bool {
 	return false
 }
 
-// Entry is an alarm of the site. It also identifies this occurrence of the alarm, which a replicated.MarkAlarms command
+// Entry is an alarm of the site. It also identifies this occurrence of the alarm, which a replicated.HandleAlarms command
 // needs in order to acknowledge or shelve it.
 type Entry struct {
 	api.Alarm
@@ -104,7 +104,7 @@ func List(in Inputs) []Entry {
 		if in.JustElected && e.HiddenBy == "" && slices.Contains(e.ID.Type().HiddenBy, api.AlarmNoLeader) {
 			list[i].HiddenBy = string(api.AlarmNoLeader)
 		}
-		list[i].mark(in.State.Alarm(list[i].Key()), in.NowMs)
+		list[i].setHandling(in.State.Alarm(list[i].Key()), in.NowMs)
 	}
 	slices.SortFunc(list, func(a, b Entry) int { return compare(a.Alarm, b.Alarm) })
 	return list
@@ -209,28 +209,28 @@ func hostOf(s replicated.State, subject api.Subject) string {
 // suppress an alarm for longer.
 const clockTolerance = 10 * 60_000
 
-// mark marks alarm e as acknowledged or shelved, if r records that a user has done so.
-func (e *Entry) mark(r replicated.AlarmRecord, nowMs int64) {
+// setHandling sets e.Acknowledged and e.Shelved, if r states that a user has handled this occurrence.
+func (e *Entry) setHandling(r replicated.StoredAlarm, nowMs int64) {
 	e.Occurrence.Priority = string(e.Priority)
 	if m := r.Acknowledged; e.isOccurrence(m.Occurrence) {
-		e.Acknowledged = &api.Mark{By: m.By, AtMs: m.AtMs, Reason: m.Reason}
+		e.Acknowledged = &api.Handling{By: m.By, AtMs: m.AtMs, Reason: m.Reason}
 	}
 	m := r.Shelved
 	if e.isOccurrence(m.Occurrence) && !e.ID.Type().Essential && nowMs >= m.AtMs-clockTolerance && nowMs < m.UntilMs {
-		e.Shelved = &api.Mark{By: m.By, AtMs: m.AtMs, UntilMs: m.UntilMs, Reason: m.Reason}
+		e.Shelved = &api.Handling{By: m.By, AtMs: m.AtMs, UntilMs: m.UntilMs, Reason: m.Reason}
 	}
 }
 
 // isOccurrence reports whether e is still the occurrence of the alarm that a user has acknowledged or shelved. That is
 // the case while one host reports the condition without a break, and the alarm's priority has not risen.
-func (e *Entry) isOccurrence(marked replicated.Occurrence) bool {
-	if rank(e.Priority) < rank(api.Priority(marked.Priority)) {
+func (e *Entry) isOccurrence(handled replicated.Occurrence) bool {
+	if rank(e.Priority) < rank(api.Priority(handled.Priority)) {
 		return false
 	}
 	if e.Occurrence.LatchIndex != 0 {
-		return e.Occurrence.LatchIndex == marked.LatchIndex
+		return e.Occurrence.LatchIndex == handled.LatchIndex
 	}
 	return slices.ContainsFunc(e.Occurrence.StartsMs, func(ms int64) bool {
-		return slices.Contains(marked.StartsMs, ms)
+		return slices.Contains(handled.StartsMs, ms)
 	})
 }

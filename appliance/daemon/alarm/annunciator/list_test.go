@@ -106,13 +106,13 @@ func (s *site) apply(t *testing.T, c replicated.Command) {
 }
 
 // markAll applies a user's mark, such as acknowledged or shelved, to every alarm. Alarms are shelved for one hour.
-func (s *site) markAll(t *testing.T, action replicated.MarkAction) {
+func (s *site) markAll(t *testing.T, action replicated.AlarmAction) {
 	t.Helper()
-	c := replicated.MarkAlarms{Action: action, ForMs: time.Hour.Milliseconds(), Reason: "known"}
+	c := replicated.HandleAlarms{Action: action, ForMs: time.Hour.Milliseconds(), Reason: "known"}
 	for _, e := range List(s.Inputs) {
-		c.Alarms = append(c.Alarms, replicated.MarkedAlarm{Key: e.Key(), Occurrence: e.Occurrence})
+		c.Alarms = append(c.Alarms, replicated.HandledAlarm{Key: e.Key(), Occurrence: e.Occurrence})
 	}
-	s.apply(t, replicated.Command{MarkAlarms: &c})
+	s.apply(t, replicated.Command{HandleAlarms: &c})
 }
 
 // want checks the alarms that are not hidden.

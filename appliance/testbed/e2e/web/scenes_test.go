@@ -171,7 +171,7 @@ func largeSite() *api.View {
 				a.Subject = api.Subject{Guest: v.Guests[n/2].Name}
 			}
 			if n%3 == 2 {
-				a.Acknowledged = &api.Mark{By: "noor", Reason: "spare part on Monday"}
+				a.Acknowledged = &api.Handling{By: "noor", Reason: "spare part on Monday"}
 			}
 			v.Alarms = append(v.Alarms, a)
 		}

@@ -46,7 +46,7 @@ type AlarmList struct {
 	Shelved int     `json:"shelved"`
 }
 
-// HandleAlarmsRequest acknowledges the alarms with the given ID, shelves them (suppresses them for a time), or unshelves them.
+// HandleAlarmsRequest acknowledges the alarms with the given ID, shelves them for a time, or unshelves them.
 // Subject, if set, selects only the alarms about that host, group, guest or component, or with that full subject. If
 // an alarm has that full subject, or if Exact is set, no other alarm is selected. All acknowledges every listed alarm
 // instead. Shelving needs ForMs and Reason.

@@ -125,6 +125,7 @@ var (
 		Consequence: "The guest did not reach the destination. After a rollback, it still runs on the source.",
 		Remedy:      "Read the reason in `bumpless history` before you repeat the move.",
 	})
+	// The cluster state raises this cause by itself.
 	AlarmMoveRolledBack = AlarmMoveFailed.defineCause(string(replicated.RolledBack), PriorityLow, 0)
 
 	AlarmMoveOverBudget = defineAlarm(AlarmType{

@@ -2,12 +2,10 @@ package frontend
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/ha/replicated"
 )
 
 // Snapshot is a view and its age. The zero value stands for the time before the first view.
@@ -74,40 +72,4 @@ func (v *Views) Next(ctx context.Context, previous Snapshot) (Snapshot, bool) {
 		}
 	}
 	return previous, false
-}
-
-// AlarmChanges compares two views, either of which may be nil. raised lists the alarms that next shows and previous did
-// not, and those that have occurred again or have changed their priority. cleared lists the alarms that previous showed
-// and next does not, as they were last seen. Such an alarm has HiddenBy or Shelved set if it is only suppressed.
-func AlarmChanges(previous, next *api.View) (raised, cleared []api.Alarm) {
-	if next == nil {
-		return nil, nil
-	}
-	if previous == nil {
-		return slices.Clone(next.Alarms), nil
-	}
-	before, now, suppressed := byKey(previous.Alarms), byKey(next.Alarms), byKey(next.Suppressed)
-	for _, a := range next.Alarms {
-		if old, was := before[a.Key()]; !was || old.Priority != a.Priority || old.Count < a.Count {
-			raised = append(raised, a)
-		}
-	}
-	for _, a := range previous.Alarms {
-		if _, is := now[a.Key()]; is {
-			continue
-		}
-		if newer, is := suppressed[a.Key()]; is {
-			a = newer
-		}
-		cleared = append(cleared, a)
-	}
-	return raised, cleared
-}
-
-func byKey(alarms []api.Alarm) map[replicated.AlarmKey]api.Alarm {
-	m := make(map[replicated.AlarmKey]api.Alarm, len(alarms))
-	for _, a := range alarms {
-		m[a.Key()] = a
-	}
-	return m
 }

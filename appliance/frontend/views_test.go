@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,24 +24,4 @@ func TestNextReportsNewViewsAndTheEndOfTheirLifetime(t *testing.T) {
 			t.Fatalf("Next() after %v = %+v; want the same view, no longer fresh", age, old)
 		}
 	})
-}
-
-func TestAlarmChanges(t *testing.T) {
-	alarm := func(id string, count int) api.Alarm { return api.Alarm{ID: api.AlarmID(id), Count: count} }
-	shelved := alarm("shelved", 0)
-	shelved.Shelved = &api.Handling{By: "eva"}
-	var before, after api.View
-	before.Alarms = []api.Alarm{alarm("stays", 0), alarm("ends", 0), alarm("again", 1), alarm("shelved", 0)}
-	after.Alarms = []api.Alarm{alarm("stays", 0), alarm("again", 2), alarm("new", 0)}
-	after.Suppressed = []api.Alarm{shelved}
-	ids := func(alarms []api.Alarm) (text string) {
-		for _, a := range alarms {
-			text += fmt.Sprint(a.ID, "/", a.Shelved != nil, " ")
-		}
-		return text
-	}
-	raised, cleared := AlarmChanges(&before, &after)
-	if got, want := ids(raised)+"| "+ids(cleared), "again/false new/false | ends/false shelved/true "; got != want {
-		t.Errorf("AlarmChanges() = %s; want %s", got, want)
-	}
 }

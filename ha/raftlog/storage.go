@@ -89,8 +89,8 @@ func (l *Log) quarantine(reason string) error {
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("this host's Raft log was unusable and has been moved to %s (%s); "+
-		"the host rejoins the site with a new log", folder, reason)
+	text := fmt.Sprintf("this host's Raft log was unusable and has been moved to %s; "+
+		"the host rejoins the site with a new log", folder)
 	l.setHealth(func(h *Health) { h.SetAside = text })
 	l.cfg.Logger.Warn("quarantined an unusable Raft log", "folder", folder, "reason", reason)
 	return nil

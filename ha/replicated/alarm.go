@@ -75,7 +75,7 @@ type Latch struct {
 	Text    string `json:"text"` // of the newest occurrence
 }
 
-// Handling states that a user has acknowledged or shelved one occurrence of an alarm. Times are milliseconds since 1970.
+// Handling states who has acknowledged or shelved one occurrence of an alarm. Times are milliseconds since 1970.
 type Handling struct {
 	By      string `json:"by"`
 	AtMs    int64  `json:"at_ms"`

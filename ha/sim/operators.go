@@ -149,7 +149,7 @@ func (w *World) operate() {
 	w.submit(c)
 }
 
-// handleAlarm simulates an operator who acknowledges, shelves or unshelves the alarm r. The alarm may occur again before
+// handleAlarm simulates an operator who acknowledges, shelves or unshelves alarm r. The alarm may occur again before
 // the command is applied.
 func (w *World) handleAlarm(by replicated.Requester, r replicated.StoredAlarm) {
 	w.submit(replicated.Command{By: by, HandleAlarms: &replicated.HandleAlarms{

@@ -99,7 +99,7 @@ func evaluateAddresses(self config.Host, list []nic) (found []Finding) {
 	if len(usable) == 0 {
 		for i := range found {
 			found[i].Severity = Critical
-			found[i].Impact = "without a LAN this host gets no lease, and runs no guest"
+			found[i].Impact = "without a LAN this host runs no guest"
 		}
 	}
 	return append(found, evaluateRedundancy(self, usable)...)

@@ -318,7 +318,7 @@ func TestAlarmsAreOneFinding(t *testing.T) {
 func TestEvaluateDaemonStatus(t *testing.T) {
 	expect(t, evaluateStatus(config.Server, api.Status{Leader: "b", LeaseLeftS: 2}), "ok the leader is b")
 	expect(t, evaluateStatus(config.Witness, api.Status{Leader: "b"}), "ok the leader is b")
-	expect(t, evaluateStatus(config.Server, api.Status{}), "critical no leader", "critical no lease")
+	expect(t, evaluateStatus(config.Server, api.Status{}), "critical no leader", "critical may not run guests")
 }
 
 func TestEvaluateTiming(t *testing.T) {

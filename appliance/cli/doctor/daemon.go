@@ -44,7 +44,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 		found = append(found, Finding{
 			Severity: Critical,
 			Summary:  "the hosts have no leader",
-			Impact:   "no guest is started or moved, and leases expire",
+			Impact:   "no guest is started or moved, and guests whose failover policy is auto stop",
 			Remedy: "start the other hosts: more than half of all hosts must reach each other; " +
 				"on a new site, run `bumpless init` once on one host",
 		})
@@ -52,7 +52,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 	if role == config.Server && s.LeaseLeftS <= 0 {
 		found = append(found, Finding{
 			Severity: Critical,
-			Summary:  "this host has no lease",
+			Summary:  "this host may not run guests",
 			Impact:   "the host starts no guest, and kills its running guests whose failover policy is auto",
 			Remedy:   "check the findings about LANs, and `bumpless status` on the leader",
 		})

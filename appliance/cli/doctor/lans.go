@@ -142,8 +142,8 @@ func evaluateLANs(paths []*path) (found []Finding) {
 	}
 	if unreached > 0 && unreached == len(hosts) {
 		for i := range found {
-			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other host gets no lease, "+
-				"and runs no guest"
+			found[i].Severity, found[i].Impact = Critical, "a host that reaches no other host "+
+				"runs no guest"
 		}
 	}
 	return found
@@ -176,7 +176,7 @@ func (p *path) evaluate(all []*path) []Finding {
 		return []Finding{{
 			Severity: Warning,
 			Summary:  fmt.Sprintf("%d of %d small packets to %s were lost", echoRounds-p.answered[0], echoRounds, at),
-			Impact:   "moves are slow or refused, and leases are renewed late",
+			Impact:   "moves are slow or refused, and a host may count as lost",
 			Remedy: remedy(
 				"check the cable and the error counters: `ip -s link`",
 				"check the cable, and the error counters of the switch"),

@@ -77,7 +77,7 @@ func (in Inputs) hasLeader() bool {
 	return false
 }
 
-// Entry is an alarm of the site. It also identifies this occurrence of the alarm, which a replicated.HandleAlarms command
+// Entry is an alarm of the site. It also identifies this occurrence of the alarm, which replicated.HandleAlarms
 // needs in order to acknowledge or shelve it.
 type Entry struct {
 	api.Alarm

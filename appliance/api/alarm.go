@@ -278,6 +278,8 @@ func (s Status) Alarm(kind AlarmKind) (Alarm, bool) {
 type HostReport struct {
 	Boot   string `json:"boot"`             // changes each time the host boots
 	Leader string `json:"leader,omitempty"` // the Raft leader that the host knows
+	// ContactsS has the seconds since the host last granted each server a lease. It is null unless the host leads.
+	ContactsS map[string]float64 `json:"contacts_s,omitempty"`
 	// Paths has one entry for each other host and LAN.
 	Paths []PathReport `json:"paths,omitempty"`
 	// Alarms are the host's most pressing alarms, at most MaxReportedAlarms. Omitted counts the others, and

@@ -56,6 +56,11 @@ type LeaseRequest struct {
 
 // Pong is the response to a ping between hosts.
 type Pong struct {
+	// Index is the index of the Raft log up to which the host has applied it.
+	Index uint64 `json:"index"`
+	// HealthAtMs is when the host last read its sensors, by its own clock, or 0. The readings are too large for a ping,
+	// which also tests a path. So the caller fetches them with GetHealth when this value changes.
+	HealthAtMs int64 `json:"health_at_ms"`
 	// RequestsLeases is true if the host is a server that requests leases. Unanswered is for how long no leader has
 	// granted or refused one of its requests, minus the usual interval between two requests.
 	RequestsLeases bool          `json:"requests_leases"`

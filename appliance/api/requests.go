@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"time"
 
 	"bumpless/ha/replicated"
 )
@@ -138,4 +139,9 @@ func (r *Refusal) Error() string { return "refused: " + r.Text }
 // Refusef returns a *Refusal with the given code. It formats the text like fmt.Sprintf.
 func Refusef(code replicated.Code, format string, args ...any) error {
 	return &Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
+}
+
+// Requester returns c as the requester of a Raft command that is made now.
+func (c Caller) Requester() replicated.Requester {
+	return replicated.Requester{Name: c.Name, Role: c.Role, AtMs: time.Now().UnixMilli()}
 }

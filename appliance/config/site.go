@@ -420,3 +420,7 @@ func (t Timing) PeerTimeout(usual time.Duration) time.Duration {
 
 // Ms converts n milliseconds to a time.Duration.
 func Ms(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// ReportLife returns how long another host's report stays valid. The time is long enough for two pings between the
+// hosts, even if each is delayed by a failed LAN.
+func (t Timing) ReportLife() time.Duration { return Ms(2*t.LeaseMs/3 + 3*t.PetIntervalMs()) }

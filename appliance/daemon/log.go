@@ -82,6 +82,8 @@ func (d *Daemon) followLog(ctx context.Context) {
 			return
 		case <-again:
 			follow()
+		case <-d.raft.LeaderChanged():
+			d.loop.Wake()
 		case u, open := <-updates:
 			if !open {
 				return

@@ -30,7 +30,9 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, o Options) []service.
 		{Name: "api-network", Run: server.serveRemote, Critical: true},
 
 		{Name: "config", Run: d.config.Run},
-		{Name: "config-bootstrap", Run: func(ctx context.Context) error { return d.config.Bootstrap(ctx, d.raft) }},
+		{Name: "config-bootstrap", Run: func(ctx context.Context) error {
+			return d.config.Bootstrap(ctx, d.raft, d.loop.Await)
+		}},
 		{Name: "config-seal", Run: infallible(func(ctx context.Context) { d.config.KeepSealed(ctx, d.raft, d.submit) })},
 		{Name: "api-management", Run: func(ctx context.Context) error { return d.serveManagement(ctx, server, mux) }},
 		{Name: "authority", Run: d.authority.Run},

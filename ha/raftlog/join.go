@@ -102,6 +102,7 @@ func (l *Log) noteLeader(a answer) {
 	l.mu.Lock()
 	l.reportedLeader, l.reportedAt = a.Leader, time.Now()
 	l.mu.Unlock()
+	l.announceLeader()
 }
 
 // joinStatus returns a message for the operator that explains why this host is not an active member and what to do.

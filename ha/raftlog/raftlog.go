@@ -96,6 +96,8 @@ type Log struct {
 	superseded chan struct{}
 	// changed signals that the Raft instance has been replaced by a new one.
 	changed chan struct{}
+	// newLeader is the channel of LeaderChanged.
+	newLeader chan struct{}
 	// admitting serializes membership changes.
 	admitting sync.Mutex
 	// candidate is the last member that has caught up and waits for a third host. admitting guards it.
@@ -140,6 +142,7 @@ func Open(cfg Config) (*Log, error) {
 		superseded:  make(chan struct{}, 1),
 		boots:       map[string]liveBoot{},
 		changed:     make(chan struct{}, 1),
+		newLeader:   make(chan struct{}, 1),
 		hub:         newHub(),
 	}
 	l.stream = newStream(cfg, l.peers, l.handleQuery)
@@ -241,6 +244,17 @@ func (l *Log) Leader() string {
 		return ""
 	}
 	return l.reportedLeader
+}
+
+// LeaderChanged returns a channel that has a value after this host has learned of a leader, or has lost its leader. It
+// serves one reader.
+func (l *Log) LeaderChanged() <-chan struct{} { return l.newLeader }
+
+func (l *Log) announceLeader() {
+	select {
+	case l.newLeader <- struct{}{}:
+	default:
+	}
 }
 
 // Term returns the current Raft term if this host is the leader and has applied all entries of earlier leaders.

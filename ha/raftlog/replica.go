@@ -113,6 +113,12 @@ func (l *Log) startReplica(self store.Member, s *store.Store, snapshots raft.Sna
 	if r.raft, err = raft.NewRaft(rc, r.fsm, s, s, snapshots, transport); err != nil {
 		return nil, errors.Join(err, transport.Close())
 	}
+	r.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, is := o.Data.(raft.LeaderObservation); is {
+			l.announceLeader()
+		}
+		return false
+	}))
 	transport.raft.Store(r.raft)
 	r.hosts = transport
 	r.layer.term = r.term

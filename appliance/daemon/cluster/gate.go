@@ -17,13 +17,8 @@ const (
 
 // Check returns the error that Submit would return for command c in the given state. If c passes the gate only by
 // c.Force, or only because of an unsupervised partner, note warns the user of that.
-func (m *Member) Check(ctx context.Context, state replicated.State, c replicated.Command) (note string, err error) {
-	note, _, err = m.CheckForced(ctx, state, c)
-	return note, err
-}
-
-// CheckForced is like Check, but also reports whether only c.Force lets c pass the gate.
-func (m *Member) CheckForced(
+// forced is true in the first case.
+func (m *Member) Check(
 	ctx context.Context, state replicated.State, c replicated.Command,
 ) (note string, forced bool, err error) {
 	c = m.observed(ctx, state, c.From(m.Self))

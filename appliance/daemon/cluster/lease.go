@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
-	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
@@ -132,14 +131,11 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 // awaitLeader returns the leader, or "" if none is known. If an election is in progress, it waits up to one election
 // timeout for the result. After an outage, the requester may have too little time left for another request.
 func (m *Member) awaitLeader(ctx context.Context) string {
-	election := m.timing().Election
-	for end := clock.Now() + election; ; {
+	m.Loop.AwaitWithin(ctx, m.timing().Election, func(replicated.State) bool {
 		leader := m.Raft.Leader()
-		ready := leader != "" && (leader != m.Self || m.Loop.View().Leader)
-		if ready || clock.Now() >= end || !clock.Pause(ctx, election/20) {
-			return leader
-		}
-	}
+		return leader != "" && (leader != m.Self || m.Loop.View().Leader)
+	})
+	return m.Raft.Leader()
 }
 
 // Grant responds to a lease request that the agent has granted.

@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/alarm"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
+	"bumpless/watchdog/health"
 )
 
 const patience = 5 * time.Second
@@ -26,6 +28,8 @@ func newTestMember(t *testing.T) *Member {
 			Loop: loop.New(agent.New(agent.Config{Self: "host-a", Role: replicated.Server, Timing: timing},
 				clock.Now())),
 			WatchdogErr: func() error { return nil },
+			Alarms:      alarm.NewRegistry("host-a", slog.New(slog.DiscardHandler)),
+			Sensors:     func() (_ health.Report, _ time.Time, _ bool) { return },
 		},
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"crypto/tls"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"bumpless/ha/agent"
 	"bumpless/ha/raftlog"
 	"bumpless/ha/replicated"
+	"bumpless/watchdog/health"
 )
 
 // Deps are the dependencies of a Member.
@@ -33,6 +35,8 @@ type Deps struct {
 	// See replicated.AdmitBoot.
 	Boot     string
 	Hardware func() []string
+	// Sensors returns this host's latest hardware report and its time, if there is one.
+	Sensors func() (_ health.Report, at time.Time, known bool)
 	// WatchdogErr returns the error that prevents petting this host's watchdog, or nil.
 	WatchdogErr func() error
 	Alarms      *alarm.Registry
@@ -46,6 +50,7 @@ type Member struct {
 	leases        leaseWaiters
 	load          atomic.Pointer[ownLoad]
 	neighbours    neighbours
+	readings      sync.Map // host -> reading
 	pathHistory   pathHistory
 	datagramPaths datagramPaths
 

@@ -62,6 +62,9 @@ func (n *neighbours) all() map[string]agent.Neighbour {
 
 // watchNeighbour periodically pings a host over each LAN, so that later requests to the host use a working path.
 func (m *Member) watchNeighbour(ctx context.Context, host string) {
+	healthAtMs := make(chan int64, 1)
+	defer close(healthAtMs)
+	go m.followHealth(ctx, host, healthAtMs)
 	loadAt, since := int64(0), time.Duration(0)
 	for {
 		askedAt := time.Now()
@@ -70,11 +73,11 @@ func (m *Member) watchNeighbour(ctx context.Context, host string) {
 		} else {
 			since = cmp.Or(since, clock.Now())
 			m.neighbours.recordPong(host, since, clock.Now(), pong)
-			others := m.Others()
-			maps.DeleteFunc(pong.Reports, func(of string, _ api.AgedReport) bool {
-				return !slices.Contains(others, of)
-			})
-			m.Alarms.Receive(askedAt, pong.Reports)
+			m.receive(askedAt, pong)
+			select {
+			case healthAtMs <- pong.HealthAtMs:
+			default:
+			}
 			if pong.Load != nil && pong.LoadAtMs != loadAt {
 				loadAt = pong.LoadAtMs
 				m.Loop.Post(ctx, agent.LoadMeasured{Host: host, Load: *pong.Load})
@@ -106,7 +109,10 @@ func (m *Member) Reachable(ctx context.Context, host string) bool {
 
 // Ping handles api.PeerPing.
 func (m *Member) Ping(_ context.Context, caller string) (api.Pong, error) {
-	pong := api.Pong{Reachable: []string{}, Reports: m.Alarms.Reports()}
+	pong := api.Pong{Index: m.Loop.State().Index, Reachable: []string{}, Reports: m.Alarms.Reports()}
+	if _, at, known := m.Sensors(); known {
+		pong.HealthAtMs = at.UnixMilli()
+	}
 	reaches := m.neighbours.all()[caller].Reaches
 	maps.DeleteFunc(pong.Reports, func(host string, r api.AgedReport) bool {
 		return host != m.Self && (host == caller || slices.Contains(reaches, host))

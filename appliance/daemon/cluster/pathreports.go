@@ -16,9 +16,9 @@ func (m *Member) PathTimeout() time.Duration {
 	return max(10*time.Second, 2*(t.Lease/3+t.PetInterval))
 }
 
-// report adds this host's identity, leader and network paths to its report.
+// report adds this host's identity, leader, contacts and network paths to its report.
 func (m *Member) report(r *api.HostReport) {
-	r.Boot, r.Leader = m.Boot, m.Raft.Leader()
+	r.Boot, r.Leader, r.ContactsS = m.Boot, m.Raft.Leader(), m.LastContacts(m.Self)
 	r.Paths = m.pathHistory.update(time.Now(), m.Paths(), annunciator.Suspect(m.PathTimeout()))
 	m.datagramPaths.mark(r.Paths)
 }

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"bumpless/appliance/daemon/loop"
+	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 )
 
@@ -48,14 +50,20 @@ func TestARequestFollowsTheLeader(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			asked, err := askLeader(ctx, "self", current, func(context.Context) string { return current() },
+			l := loop.New(agent.Agent{})
+			time.AfterFunc(time.Second, l.Wake)
+			limit := time.Second
+			if next == "" {
+				limit += leaderTimeout
+			}
+			asked, err := askLeader(ctx, l, "self", current,
 				func(ctx context.Context, leader string) error {
 					if leader == "dead" {
 						<-ctx.Done()
 					}
 					return ctx.Err()
 				})
-			if took := time.Since(began); asked != want || err != nil || took > 2*time.Second {
+			if took := time.Since(began); asked != want || err != nil || took > limit {
 				t.Errorf("the next leader is %q: askLeader() = %v, %v after %v; want %v at once", next, asked, err, took, want)
 			}
 		})

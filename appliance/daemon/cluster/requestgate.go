@@ -32,7 +32,7 @@ func (m *Member) newCommandGate() *commandGate {
 		propose:     m.Raft.Propose,
 		mayLeave:    m.Raft.MayLeave,
 		timeout:     m.Config.Current().Timing.PeerTimeout(ProposeTimeout),
-		unreachable: func() []string { return m.UnreachableServers(context.Background(), m.Self) },
+		unreachable: func() []string { return m.UnreachableServers(m.Self) },
 	}
 }
 

@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -77,35 +76,25 @@ func (b *Backend) handleAlarms(
 	action replicated.AlarmAction,
 ) func(context.Context, api.Caller, api.HandleAlarmsRequest) (api.Accepted, error) {
 	return func(ctx context.Context, by api.Caller, r api.HandleAlarmsRequest) (api.Accepted, error) {
-		state, err := b.Cluster.StateForRequest(ctx)
-		if err != nil {
-			return api.Accepted{}, needsQuorum(action, err)
+		a, err := b.Cluster.Do(ctx, cluster.Request{By: by, DryRun: r.DryRun, Fill: func(d *cluster.Draft) error {
+			selected, err := selectAlarms(b.siteAlarms(), action, r)
+			if err == nil && len(selected.Alarms) == 0 {
+				return errNothingToAcknowledge
+			}
+			d.Command.HandleAlarms, d.Text = &selected, string(action)+"d:"
+			for _, a := range selected.Alarms {
+				d.Plan = append(d.Plan, a.Key.String())
+			}
+			return err
+		}})
+		if err == errNothingToAcknowledge {
+			return api.Accepted{Text: err.Error()}, nil
 		}
-		handling, err := selectAlarms(b.siteAlarms(), action, r)
-		if err != nil {
-			return api.Accepted{}, err
-		}
-		if len(handling.Alarms) == 0 {
-			return api.Accepted{Text: "no alarm needs to be acknowledged"}, nil
-		}
-		c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), HandleAlarms: &handling}
-		if refused := replicated.Check(state, c).Err(); refused != nil {
-			return api.Accepted{}, cluster.Refusal(refused)
-		}
-		done := api.Accepted{Text: string(action) + "d:"}
-		for _, a := range handling.Alarms {
-			done.Plan = append(done.Plan, a.Key.String())
-		}
-		if r.DryRun {
-			done.Text = "would " + string(action) + ":"
-			return done, nil
-		}
-		if err := b.Cluster.Submit(ctx, c); err != nil {
-			return api.Accepted{}, needsQuorum(action, err)
-		}
-		return done, nil
+		return a, needsQuorum(action, err)
 	}
 }
+
+var errNothingToAcknowledge = errors.New("no alarm needs to be acknowledged")
 
 // needsQuorum adds an explanation for the user if err is a refusal because the cluster has no leader. It returns other
 // errors unchanged.
@@ -114,8 +103,8 @@ func needsQuorum(action replicated.AlarmAction, err error) error {
 	if !errors.As(err, &refusal) || refusal.Code != "no-leader" {
 		return err
 	}
-	return &api.Refusal{Code: refusal.Code, Text: fmt.Sprintf(
-		"cannot %s an alarm without a quorum; `bumpless alarm list` still lists them: %s", action, refusal.Text)}
+	return api.Refusef("no-leader",
+		"cannot %s an alarm without a quorum; `bumpless alarm list` still lists them: %s", action, refusal.Text)
 }
 
 // selectAlarms returns the Raft command that handles those alarms in list that the request r names.
@@ -157,7 +146,7 @@ func selectAlarms(
 // which hosts have stopped answering. If a Raft proposal fails, it is tried again later.
 func (b *Backend) SaveAlarms(ctx context.Context) {
 	submit := func(c replicated.Command) error {
-		c.Version, c.By = replicated.CommandVersion, requester(api.Caller{Name: b.Self, Role: replicated.RoleHost})
+		c.Version, c.By = replicated.CommandVersion, api.Caller{Name: b.Self, Role: replicated.RoleHost}.Requester()
 		if refused := replicated.Check(b.Loop.State(), c).Err(); refused != nil {
 			return refused // proposing a rejected command again and again would fill the Raft log
 		}

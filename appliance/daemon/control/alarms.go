@@ -21,7 +21,7 @@ const alarmInterval = 500 * time.Millisecond
 // of the site's alarms, until ctx ends.
 func (b *Backend) WatchAlarms(ctx context.Context) {
 	for clock.Tick(ctx, alarmInterval) {
-		b.refreshMaintenanceAlarms(ctx)
+		b.refreshMaintenanceAlarms()
 		list := b.siteAlarms()
 		b.Alarms.Log(list)
 		b.Announce(alarmList(list, true).Alarms)

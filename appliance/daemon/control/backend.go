@@ -52,7 +52,6 @@ type Deps struct {
 	Alarms *alarm.Registry
 	// Announce receives all alarms of the site, once per alarmInterval.
 	Announce      func([]api.Alarm)
-	Hardware      *monitor.Hardware
 	CPUs          *instances.CPUComparison
 	StreamMonitor *stationbus.Monitor // observes the guests' streams on the station bus
 	VCPUs         *monitor.VCPUWait   // measures how long local vCPUs wait for a CPU

@@ -57,10 +57,9 @@ func (b *Backend) Console(ctx context.Context, by api.Caller, r api.ConsoleReque
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(reconnectDelay):
-		}
+		b.Loop.AwaitWithin(ctx, reconnectDelay, func(s replicated.State) bool {
+			return s.Guests[r.Guest].Owner != owner
+		})
 	}
 	return nil
 }
@@ -72,7 +71,7 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, send fu
 	if err != nil {
 		return err
 	}
-	from := int64(0)
+	from, wait := int64(0), b.Loop.NewWait()
 	for ctx.Err() == nil {
 		text, next, err := line.Since(ctx, from)
 		if len(text) > 0 {
@@ -91,10 +90,7 @@ func (b *Backend) consoleHere(ctx context.Context, r api.ConsoleRequest, send fu
 			send(api.ConsoleLine{Final: true})
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(consolePollInterval):
-		}
+		wait(ctx, consolePollInterval)
 	}
 	return nil
 }

@@ -11,10 +11,8 @@ import (
 
 // drainPlan predicts a drain of the host, including the hosts' own checks of each move.
 func (b *Backend) drainPlan(ctx context.Context, state replicated.State, r api.HostRequest) plan.Drained {
-	leader := b.Raft.Leader()
-	lastContacts := b.Cluster.LastContacts(ctx, leader)
 	preflight := b.newPreflight(ctx)
-	f := b.facts(b.Loop.Snapshot(), leader, lastContacts)
+	f := b.facts(b.Loop.Snapshot())
 	for i := range f.Guests {
 		f.Guests[i].Forced = r.Force
 	}

@@ -26,12 +26,13 @@ type observed struct {
 }
 
 // facts returns the input for plan.IfLost and plan.IfDrained. It is the same on a follower as on the leader.
-func (b *Backend) facts(a agent.Agent, leader string, lastContacts map[string]float64) plan.Facts {
+func (b *Backend) facts(a agent.Agent) plan.Facts {
+	leader := b.Raft.Leader()
 	o := observed{
 		site:         b.Config.Current().Site,
 		self:         b.Self,
 		leader:       leader,
-		lastContacts: lastContacts,
+		lastContacts: b.Cluster.LastContacts(leader),
 		paths:        b.Cluster.Paths(),
 		votes:        b.Raft.Votes(),
 		fenceUsable:  b.Power.Usable,

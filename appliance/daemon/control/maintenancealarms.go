@@ -1,7 +1,6 @@
 package control
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,11 +14,11 @@ import (
 
 // refreshMaintenanceAlarms updates the alarms about drains, standbys and the placement of guests. Only the leader raises
 // the alarms that depend on which hosts are reachable.
-func (b *Backend) refreshMaintenanceAlarms(ctx context.Context) {
+func (b *Backend) refreshMaintenanceAlarms() {
 	a := b.Loop.Snapshot()
 	alarms := slices.Concat(sharingAlarms(a.Facts(clock.Now())), overdueAlarms(a.State(), time.Now()))
 	if a.View(clock.Now()).Leader {
-		f := b.facts(a, b.Self, b.Cluster.LastContacts(ctx, ""))
+		f := b.facts(a)
 		var cold []api.Alarm
 		cold, b.coldStandbys = b.coldStandbys.alarms(b.standbys(a.State(), f), clock.Now())
 		alarms = slices.Concat(alarms, cannotLoseAlarms(f), stallAlarms(f), cold)

@@ -101,7 +101,7 @@ func (s operations) inState(ctx context.Context, state replicated.State) (list [
 			list = append(list, o)
 		}
 		if h := state.Hosts[name]; h.Prepared && h.Service == plan.InService {
-			o, v := hostOperation(api.OperationPrepare, api.PrepareDrain.Route, name, h.PreparedBy), s.currentStandbys(ctx)
+			o, v := hostOperation(api.OperationPrepare, api.PrepareDrain.Route, name, h.PreparedBy), s.currentStandbys()
 			if !slices.ContainsFunc(v.guestsOn(name), func(guest string) bool {
 				return v.of(guest) != nil && v.of(guest).State != api.StandbyWarm
 			}) {
@@ -239,7 +239,7 @@ func (s operations) watchInState(ctx context.Context, o api.Operation, send func
 	case api.OperationDrain:
 		return s.followDrain(ctx, o.Subject, onLine)
 	case api.OperationPrepare:
-		return followPreparation(ctx, o.Subject, func() standbys { return s.currentStandbys(ctx) }, onLine)
+		return followPreparation(ctx, o.Subject, func() standbys { return s.currentStandbys() }, onLine)
 	}
 	return s.Progress(ctx, api.OperationRequest{ID: o.ID}, onLine)
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"bumpless/appliance/host/atomicfile"
-	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
 
@@ -67,7 +66,7 @@ func (d ownTokens) forgetSpent(before []replicated.Token, now replicated.State) 
 // ForgetSpentTokens makes the use or the cancellation of this server's tokens final. It runs until ctx ends.
 func (b *Backend) ForgetSpentTokens(ctx context.Context) {
 	var before []replicated.Token
-	for clock.Tick(ctx, 2*time.Second) {
+	for wait := b.Loop.NewWait(); wait(ctx, 2*time.Second); {
 		now := b.Loop.State()
 		if err := b.ownTokens().forgetSpent(before, now); err != nil {
 			b.Log.Warn("cannot delete the record of a token that is used or cancelled", "error", err)

@@ -18,32 +18,29 @@ import (
 	"bumpless/ha/replicated"
 )
 
+// refreshTimeout is how long the status waits for the report of a new leader, which may be unreachable.
+const refreshTimeout = 500 * time.Millisecond
+
 // Status handles api.GetStatus.
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
-	s, _ := b.status(b.lastContacts(ctx))
+	if leader := b.Raft.Leader(); leader != "" && leader != b.Self && b.Cluster.LastContacts(leader) == nil {
+		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+		_, _ = b.Cluster.Refresh(ctx, leader) // after an error, the contacts are shown as unknown
+	}
+	s, _ := b.status()
 	return s, nil
 }
 
-// lastContacts returns the leader, and the seconds since its last contact with each server. It is slow if the leader is
-// unreachable.
-func (b *Backend) lastContacts(ctx context.Context) (leader string, seconds map[string]float64) {
-	leader = b.Raft.Leader()
-	seconds = b.Cluster.LastContacts(ctx, leader)
-	if elected := b.Raft.Leader(); elected != leader { // an election has ended while the former leader did not answer
-		return elected, b.Cluster.LastContacts(ctx, elected)
-	}
-	return leader, seconds
-}
-
 // status returns the status, and the hidden and shelved alarms that it leaves out. It sends no request.
-func (b *Backend) status(leader string, lastContacts map[string]float64) (api.Status, []api.Alarm) {
-	agent := b.Loop.Snapshot()
+func (b *Backend) status() (api.Status, []api.Alarm) {
+	agent, leader := b.Loop.Snapshot(), b.Raft.Leader()
 	view, state := agent.View(clock.Now()), agent.State()
-	hosts, guests := statusLists(state, view, lastContacts)
+	hosts, guests := statusLists(state, view, b.Cluster.LastContacts(leader))
 	evidence := b.Supervisor.Evidence()
 	evidence.State = state
 	reports := b.Alarms.Reports()
-	facts := b.facts(agent, leader, lastContacts)
+	facts := b.facts(agent)
 	standbys := b.standbys(state, facts)
 	numbers := b.Config.Current().Numbers
 	for i, g := range guests {
@@ -180,12 +177,7 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		}
 		slices.Sort(names)
 	}
-	leader := b.Raft.Leader()
-	var contacts map[string]float64 // another leader has just failed to answer
-	if leader == b.Self {
-		contacts = b.Cluster.LastContacts(ctx, leader)
-	}
-	standbys := b.standbys(agent.State(), b.facts(agent, leader, contacts))
+	standbys, evidence := b.standbys(agent.State(), b.facts(agent)), b.Supervisor.Evidence()
 	list := []api.Explanation{}
 	for _, name := range names {
 		e, err := agent.Explain(clock.Now(), name)
@@ -200,8 +192,8 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		if differ := b.CPUs.Of(name); differ != "" {
 			text += "; " + differ
 		}
-		if reason := b.startError(ctx, r, agent.State().Guests[name]); reason != "" {
-			text = "it does not start on " + agent.State().Guests[name].Owner + ": " + reason + "; " + text
+		if a := evidence.Ability(name); a.Condition == api.ConditionStartFailed {
+			text = a.Reason + "; " + text
 		}
 		if g := agent.State().Guests[name]; g.Hypervisor == config.XenHypervisor {
 			text += "; " + xenBudget(g, b.checked.Load())
@@ -213,26 +205,6 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 		list = append(list, api.Explanation{Guest: name, Text: text, Detail: detail})
 	}
 	return list, nil
-}
-
-// startError returns the start error from the guest's host. It returns "" if the request is for all guests, if the
-// guest is running, or if its host does not respond within a second.
-func (b *Backend) startError(ctx context.Context, r api.ExplainRequest, g replicated.Guest) string {
-	switch {
-	case r.Guest == "" || !g.WantRunning || g.Owner == "":
-		return ""
-	case g.Owner == b.Self:
-		return b.Instances.StartError(g.Name, g.Instance)
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	s, _ := api.GetStatus.Call(ctx, b.Cluster.Peer(g.Owner), api.Nothing{}) // on error, the guest list is empty
-	for _, there := range s.Guests {
-		if there.Name == g.Name {
-			return there.StartError
-		}
-	}
-	return ""
 }
 
 // xenBudget explains which part of a Xen guest's blackout budget is guaranteed, and how much of the budget Xen's xl

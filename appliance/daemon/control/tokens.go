@@ -57,7 +57,7 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 			return api.NewToken{}, err
 		}
 	}
-	c := replicated.Command{Version: replicated.CommandVersion, By: requester(by), AddToken: &add}
+	c := replicated.Command{Version: replicated.CommandVersion, By: by.Requester(), AddToken: &add}
 	lifetime := cmp.Or(time.Duration(r.ValidS)*time.Second, defaultTokenLifetime)
 	add.Hash, add.ExpiresAtMs = token.Hash(), time.Now().Add(lifetime).UnixMilli()
 	seal, err := b.authority().Sign(sealPurpose, sealed(add.Hash, add.Role, add.Replaces, add.ExpiresAtMs))

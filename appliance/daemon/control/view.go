@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/daemon/trust"
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/pki"
+	"bumpless/ha/replicated"
 )
 
 const (
@@ -21,8 +22,8 @@ const (
 	viewCheckInterval = 100 * time.Millisecond
 	// minViewInterval limits the CPU time of the views during a burst of changes.
 	minViewInterval = 20 * time.Millisecond
-	// viewHealthInterval is the interval at which the hosts are asked for their hardware reports.
-	viewHealthInterval = 5 * time.Second
+	// certificatesInterval is the interval at which the certificates are read.
+	certificatesInterval = 5 * time.Second
 	// settleTimeout is the longest wait for the other hosts after the daemon has started. By then, a missing host or
 	// leader has raised its alarm.
 	settleTimeout = 12 * time.Second
@@ -33,6 +34,8 @@ type views struct {
 	mu      sync.Mutex
 	readers map[chan api.View]struct{}
 	joined  chan struct{} // has a value after a reader has joined
+	// certificates are read in the background, because a slow disk must not delay a view.
+	certificates atomic.Pointer[[]api.CertificateExpiry]
 
 	// Only the goroutine that makes the views uses these fields.
 	leader        string // the last leader that was known
@@ -46,20 +49,6 @@ func (v *views) countLeaders(leader string) uint64 {
 	}
 	v.leader = cmp.Or(leader, v.leader)
 	return v.leaderChanges
-}
-
-// remoteFacts holds what the view needs from other hosts. They are fetched in the background, so a host that does not
-// answer never delays a view.
-type remoteFacts struct {
-	contacts atomic.Pointer[map[string]float64]
-	health   atomic.Pointer[healthReports]
-	// certificates are local, but a slow disk must not delay a view either.
-	certificates atomic.Pointer[[]api.CertificateExpiry]
-}
-
-type healthReports struct {
-	list []api.HostHealth
-	at   time.Time
 }
 
 // watchView handles api.WatchView.
@@ -109,11 +98,7 @@ func (v *views) publish(view api.View) bool {
 // PublishViews makes the views for api.WatchView until ctx ends.
 func (b *Backend) PublishViews(ctx context.Context) {
 	// A daemon that has just started knows no alarms yet, which would look healthy.
-	for end := clock.Now() + settleTimeout; clock.Now() < end && !b.knowsTheSite(); {
-		if !clock.Tick(ctx, viewCheckInterval) {
-			return
-		}
-	}
+	b.Loop.AwaitWithin(ctx, settleTimeout, func(replicated.State) bool { return b.knowsTheSite() })
 	for {
 		select {
 		case <-b.views.joined:
@@ -138,8 +123,11 @@ func (b *Backend) publishWhileRead(ctx context.Context) {
 	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var remote remoteFacts
-	b.fetchRemoteFacts(ctx, &remote, &background)
+	background.Go(func() {
+		for more := true; more; more = clock.Tick(ctx, certificatesInterval) {
+			b.views.certificates.Store(new(b.certificates()))
+		}
+	})
 	due := make(chan struct{}, 1)
 	background.Go(func() {
 		for wait := b.Loop.NewWait(); wait(ctx, viewCheckInterval); {
@@ -152,7 +140,7 @@ func (b *Backend) publishWhileRead(ctx context.Context) {
 	for {
 		// A daemon whose event loop hangs must not vouch for the site.
 		if s := b.signature(); b.Loop.Running() && (s != shown || !time.Now().Before(expires)) {
-			if !b.views.publish(b.view(&remote)) {
+			if !b.views.publish(b.view()) {
 				return
 			}
 			shown, expires = s, clock.NextTick(api.ViewInterval)
@@ -169,33 +157,13 @@ func (b *Backend) publishWhileRead(ctx context.Context) {
 	}
 }
 
-// fetchRemoteFacts keeps remote up to date until ctx ends. It returns as soon as the last contacts are known.
-func (b *Backend) fetchRemoteFacts(ctx context.Context, remote *remoteFacts, background *sync.WaitGroup) {
-	contacts := func() {
-		_, list := b.lastContacts(ctx)
-		remote.contacts.Store(&list)
-	}
-	contacts()
-	background.Go(func() {
-		for clock.Tick(ctx, api.ViewInterval) {
-			contacts()
-		}
-	})
-	background.Go(func() {
-		for more := true; more; more = clock.Tick(ctx, viewHealthInterval) {
-			remote.certificates.Store(new(b.certificates()))
-			list, _ := b.Health(ctx, api.HealthRequest{}) // only a request for an unknown host fails
-			remote.health.Store(&healthReports{list, time.Now()})
-		}
-	})
-}
-
 // signature returns a text that changes when the front ends must show a change at once. It omits ages and counters, and
 // is much cheaper than a view.
 func (b *Backend) signature() string {
 	var s strings.Builder
 	evidence := b.Supervisor.Evidence()
-	fmt.Fprint(&s, evidence.State.Index, b.Raft.Leader())
+	leader := b.Raft.Leader()
+	fmt.Fprint(&s, evidence.State.Index, leader, b.Cluster.LastContacts(leader) == nil)
 	for _, g := range evidence.Guests {
 		s.WriteString(string(evidence.Ability(g.Name).Condition))
 	}
@@ -211,26 +179,22 @@ func (b *Backend) signature() string {
 }
 
 // view returns the present view. It sends no request.
-func (b *Backend) view(remote *remoteFacts) api.View {
+func (b *Backend) view() api.View {
 	v := api.View{UptimeMs: clock.Now().Milliseconds(), Release: b.Release, ClockSynchronised: clock.Synchronised()}
-	leader, contacts := b.Raft.Leader(), *remote.contacts.Load()
-	if leader == "" || leader == b.Self { // these cases need no request
-		contacts = b.Cluster.LastContacts(context.Background(), leader)
-	}
-	v.Status, v.Suppressed = b.status(leader, contacts)
+	v.Status, v.Suppressed = b.status()
 	if v.Streams, _ = b.Streams(context.Background(), api.StreamsRequest{}); v.Streams == nil { // a witness refuses
 		v.Streams = []api.GuestStreams{}
 	}
 	v.History = b.Recorder.History(v.Guests)
-	v.History.LeaderChanges, v.History.Refusals = b.views.countLeaders(leader), b.Trail.Refusals()
-	if list := remote.certificates.Load(); list != nil {
+	v.History.LeaderChanges, v.History.Refusals = b.views.countLeaders(v.Leader), b.Trail.Refusals()
+	if list := b.views.certificates.Load(); list != nil {
 		v.Certificates = *list
 	}
 	state := b.Loop.State()
 	v.RecentMoves, v.Maintenance = recentMoves(state), maintenance(state, v.Status, b.Alarms.Reports())
 	v.Health = []api.HostHealth{}
 	for _, h := range v.Hosts {
-		v.Health = append(v.Health, b.knownHealth(h.Name, remote.health.Load()))
+		v.Health = append(v.Health, b.Cluster.Health(h.Name))
 	}
 	return v
 }
@@ -244,20 +208,4 @@ func (b *Backend) certificates() (list []api.CertificateExpiry) {
 		}
 	}
 	return list
-}
-
-// knownHealth returns the newest hardware report of a host. fetched may be nil.
-func (b *Backend) knownHealth(host string, fetched *healthReports) api.HostHealth {
-	if host == b.Self {
-		return b.healthOf(context.Background(), host)
-	}
-	if fetched != nil {
-		for _, h := range fetched.list {
-			if h.Host == host {
-				h.AgeS += time.Since(fetched.at).Seconds()
-				return h
-			}
-		}
-	}
-	return unknownHealth(host, "the host has not sent a hardware report yet")
 }

@@ -21,7 +21,7 @@ type Loop struct {
 
 	mu        sync.Mutex // guards the fields below, for readers
 	agent     agent.Agent
-	changed   chan struct{} // closed and replaced by announce
+	changed   chan struct{} // closed and replaced by wake
 	announced agent.View
 	steppedAt time.Duration // by clock.Now
 }

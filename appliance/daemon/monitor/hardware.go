@@ -27,7 +27,7 @@ type Hardware struct {
 	poller  *sensors.Poller
 	tracker *health.Tracker
 
-	memory healthMemory // guarded by looking
+	memory healthMemory // guarded by pollMu
 
 	mu     sync.Mutex
 	report health.Report
@@ -56,7 +56,7 @@ func NewHardware(cfg *config.Live, host, boot string, onHealth func(context.Cont
 	return h
 }
 
-// configure applies the current thresholds and BMC. It must be called with h.looking held.
+// configure applies the current thresholds and BMC. It must be called with h.pollMu held.
 func (h *Hardware) configure() {
 	settings, bmc := h.config.Current().Health, h.config.Host(h.host).Fence
 	h.tracker.SetRules(settings.Rules(), paceOf(h.config.Host(h.host)).healthyAfter)
@@ -133,11 +133,11 @@ func (h *Hardware) poll(ctx context.Context) health.Report {
 	return r
 }
 
-// Last returns the latest health report and its age. known is false before the first poll.
-func (h *Hardware) Last() (r health.Report, age time.Duration, known bool) {
+// Last returns the latest health report and its time. known is false before the first poll.
+func (h *Hardware) Last() (r health.Report, at time.Time, known bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.report, time.Since(h.at), !h.at.IsZero()
+	return h.report, h.at, !h.at.IsZero()
 }
 
 // linksOf returns a function that lists the host's LAN and station bus interfaces. Each call resolves the addresses

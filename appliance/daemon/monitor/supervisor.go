@@ -66,7 +66,7 @@ const (
 func (s *Supervisor) Run(ctx context.Context) error {
 	var tracker stationbus.AlarmTracker
 	// Until the other servers have had time to report, this host knows too little to raise alarms.
-	informed := clock.Now() + reportLife(s.Config.Current())
+	informed := clock.Now() + s.Config.Current().Timing.ReportLife()
 	for clock.Tick(ctx, superviseInterval) {
 		for _, silence := range s.silences() {
 			s.Loop.Post(ctx, silence)
@@ -78,12 +78,6 @@ func (s *Supervisor) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// reportLife returns how long another server's report about its guests stays valid. The time is long enough for two
-// pings between the hosts, even if each is delayed by a failed LAN.
-func reportLife(site *config.Snapshot) time.Duration {
-	return config.Ms(2*site.Timing.LeaseMs/3 + 3*site.Timing.PetIntervalMs())
 }
 
 // report returns what this host observes of the guests. It returns nil on a witness, and until the host has listed
@@ -131,7 +125,7 @@ func (s *Supervisor) Evidence() stationbus.Evidence {
 		Reports: map[string]stationbus.Report{},
 		Moved:   map[string]bool{},
 	}
-	life := reportLife(site)
+	life := site.Timing.ReportLife()
 	if own := s.report(); own != nil {
 		e.Reports[s.Self] = stationbus.Report{GuestsReport: *own}
 	}

@@ -37,21 +37,18 @@ func (h *Host) Begin(ctx context.Context, s replicated.State, c replicated.Comma
 // renumber returns c with a newer ID and epoch. It reports false if there are none, or if the guest has been started
 // or moved since the cluster state was.
 func (h *Host) renumber(ctx context.Context, was replicated.State, c replicated.BeginMove) (replicated.BeginMove, bool) {
-	ctx, cancel := context.WithTimeout(ctx, staleWait)
-	defer cancel()
-	old := was.Guests[c.Guest]
-	for wait, more := h.Loop.NewWait(), true; more; more = wait(ctx, staleWait) {
-		s := h.Loop.State()
+	old, renumbered := was.Guests[c.Guest], false
+	h.Loop.AwaitWithin(ctx, staleWait, func(s replicated.State) bool {
 		g, id := s.Guests[c.Guest], s.NextMoveID(c.Guest, c.To)
 		_, moving := s.Moves[c.Guest]
 		switch {
 		case s.Index <= was.Index:
 		case moving || g.Instance != old.Instance || g.LastMove != old.LastMove:
-			return c, false
+			return true
 		case id != c.ID || g.Epoch != c.Epoch:
-			c.ID, c.Epoch = id, g.Epoch
-			return c, true
+			c.ID, c.Epoch, renumbered = id, g.Epoch, true
 		}
-	}
-	return c, false
+		return renumbered
+	})
+	return c, renumbered
 }

@@ -9,9 +9,6 @@ import (
 	"bumpless/migrate/gatewayapi"
 )
 
-// retryPoll is the interval at which tryAgain polls the cluster state.
-const retryPoll = 5 * time.Millisecond
-
 // retryTimeout is how long to wait for a failed move to be marked finished in the cluster state.
 const retryTimeout = 30 * time.Second
 
@@ -47,16 +44,15 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 func (h *Host) tryAgain(ctx context.Context, m replicated.Move, r gatewayapi.Result) {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	for ctx.Err() == nil {
-		s := h.Loop.State()
-		if c, ok := retryOverOtherLAN(s, m, r); ok {
+	h.Loop.Await(ctx, func(s replicated.State) bool {
+		c, failed := retryOverOtherLAN(s, m, r)
+		if failed {
 			h.Log.Info("a LAN failure ended the move; it is tried once more", "move", m.ID, "as", c.BeginMove.ID,
 				"reason", r.Reason)
 			if _, err := h.Begin(api.WithRoute(ctx, api.Move.Route), s, c); err != nil {
 				h.Log.Warn("cannot retry the move; the guest stays on this host", "move", m.ID, "error", err)
 			}
-			return
 		}
-		time.Sleep(retryPoll)
-	}
+		return failed
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"time"
 
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -76,9 +75,6 @@ func (e *expected) waits(move string, g *gatewayProcess) bool {
 	return e.live[move] == g
 }
 
-// expectPoll is the interval at which ExpectMove checks whether its move is still pending.
-const expectPoll = 200 * time.Millisecond
-
 // ExpectMove starts the source's migration process early, so that it can learn which pages the guest writes. It stops
 // the process if the move is called off. A failure is harmless: the move then runs without that information. While
 // the guest's local disks are being copied, ExpectMove only watches that copy.
@@ -99,22 +95,19 @@ func (h *Host) ExpectMove(ctx context.Context, a agent.ExpectMove) {
 	if g == nil {
 		return
 	}
-	poll := time.NewTicker(expectPoll)
-	defer poll.Stop()
-	givenUp := time.NewTimer(h.PrepareLimit()) // the agent gives up by then, whatever the cluster state shows
-	defer givenUp.Stop()
-	for over := false; !over; {
-		select {
-		case <-poll.C:
-			m, known := h.Loop.State().FindMove(move)
-			over = !h.expected.waits(move, g) || !known || m.Phase == replicated.Finished
-		case <-givenUp.C:
-			over = true
-		case <-g.Done:
-			over = true
-		case <-ctx.Done():
-			over = true
-		}
+	// The agent gives up after PrepareLimit, whatever the cluster state shows.
+	ctx, cancel := context.WithTimeout(ctx, h.PrepareLimit())
+	defer cancel()
+	go func() {
+		defer cancel()
+		h.Loop.Await(ctx, func(s replicated.State) bool {
+			m, known := s.FindMove(move)
+			return !h.expected.waits(move, g) || !known || m.Phase == replicated.Finished
+		})
+	}()
+	select {
+	case <-g.Done:
+	case <-ctx.Done():
 	}
 	if h.expected.drop(move, g) { // otherwise the move has begun, and followGateway owns g
 		g.End()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/vm"
@@ -36,7 +37,7 @@ func newStandbyHost(t *testing.T) *Host {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for wait := h.Loop.NewWait(); len(standbysOf(h)) == 0; {
-		if !wait(ctx, retryPoll) {
+		if !wait(ctx, 5*time.Millisecond) {
 			t.Fatal("the host does not report its standby")
 		}
 	}

@@ -16,8 +16,8 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/service"
-	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/ha/replicated"
@@ -30,6 +30,7 @@ type PartnerDeps struct {
 	Config     *config.Live
 	Hypervisor Hypervisor
 	State      func() replicated.State
+	Await      loop.AwaitFunc
 	BootIndex  func() uint64 // see agent.View.BootIndex
 }
 
@@ -104,11 +105,12 @@ const (
 func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index uint64) (replicated.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
-	for {
-		s := p.State()
+	var s replicated.State
+	var why string
+	admitted := p.Await(ctx, func(newest replicated.State) bool {
+		s = newest
 		g, move := s.Guests[guest], s.Moves[guest]
 		_, here := g.MayRun[p.Self]
-		var why string
 		switch {
 		case s.Index < index:
 			why = "its cluster state is behind"
@@ -119,13 +121,15 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 		case s.MayHaveArrived(guest, p.Self, p.BootIndex()):
 			why = "the guest may have run here during its move"
 		default:
-			return s, nil
+			return true
 		}
-		if !clock.Pause(ctx, statePoll) {
-			return s, api.Refusef(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: %s",
-				p.Self, guest, host, why)
-		}
+		return false
+	})
+	if !admitted {
+		return s, api.Refusef(replicated.Stale, "host %s accepts no replica of guest %s's disks from host %s: %s",
+			p.Self, guest, host, why)
 	}
+	return s, nil
 }
 
 // Open handles api.PeerOpenReplica. It returns the function that serves the link.

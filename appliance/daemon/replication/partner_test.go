@@ -56,7 +56,8 @@ func TestAdmit(t *testing.T) {
 			if c.moving {
 				s.Moves = map[string]replicated.Move{"g": {To: "b", Epoch: 2, Index: 4, Phase: replicated.Ready}}
 			}
-			p := &Partner{PartnerDeps: PartnerDeps{Self: "b", State: func() replicated.State { return s },
+			p := &Partner{PartnerDeps: PartnerDeps{Self: "b",
+				Await:     func(_ context.Context, done func(replicated.State) bool) bool { return done(s) },
 				BootIndex: func() uint64 { return 1 + c.boot }}}
 			if c.taken {
 				p.slot("g").taken.Store(2)

@@ -18,6 +18,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/alarm"
+	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/replicated"
 )
@@ -337,21 +338,16 @@ func (s *Store) checkHostFile() {
 type Raft interface {
 	State() replicated.State
 	Leader() string
+	// Term returns 0 unless this host leads and accepts commands.
+	Term() uint64
 	Propose(context.Context, replicated.Command) (replicated.Result, error)
 }
 
 // Bootstrap commits this host's configuration as revision 1 if the host leads a cluster that has none. It
 // runs until ctx ends, because a host can become a member of a new log at any time.
-func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
-	const pollInterval = 100 * time.Millisecond
-	for pause := pollInterval; clock.Tick(ctx, pause); {
-		if pause = pollInterval; raft.State().Config.Revision > 0 {
-			pause = retryInterval
-			continue
-		}
-		if raft.Leader() != s.o.Self {
-			continue
-		}
+func (s *Store) Bootstrap(ctx context.Context, raft Raft, await loop.AwaitFunc) error {
+	due := func(replicated.State) bool { return raft.State().Config.Revision == 0 && raft.Term() != 0 }
+	for more := true; more && await(ctx, due); more = clock.Pause(ctx, retryInterval) {
 		c := replicated.Command{
 			Version:   replicated.CommandVersion,
 			By:        replicated.Requester{Name: s.o.Self, Role: replicated.RoleHost, AtMs: time.Now().UnixMilli()},
@@ -367,7 +363,6 @@ func (s *Store) Bootstrap(ctx context.Context, raft Raft) error {
 		cancel()
 		if err != nil || !r.OK() && r.Code != replicated.Stale { // Stale: the log had not been replayed yet
 			s.o.Log.Warn("cannot commit the initial configuration", "error", errors.Join(err, r.Err()))
-			pause = retryInterval
 		}
 	}
 	return nil

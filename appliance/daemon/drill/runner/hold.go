@@ -33,7 +33,7 @@ func (c drillSite) Check(ctx context.Context, by api.Caller, r api.DrillRequest)
 	if err != nil {
 		return "", false, err
 	}
-	return c.Cluster.CheckForced(ctx, state, c.begin(state, by, r))
+	return c.Cluster.Check(ctx, state, c.begin(state, by, r))
 }
 
 // begin returns the Raft command that begins the requested drill.
@@ -43,7 +43,7 @@ func (c drillSite) begin(state replicated.State, by api.Caller, r api.DrillReque
 		Kind:        r.Kind,
 		Target:      r.Target,
 		Approved:    c.approved,
-		RequestedBy: replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+		RequestedBy: by.Requester(),
 	}})
 }
 
@@ -58,8 +58,8 @@ func (c drillSite) awaitAllApplied(ctx context.Context) {
 	state := c.Cluster.NewestState(ctx)
 	for name := range state.Hosts {
 		for name != c.Self {
-			s, err := api.GetStatus.Call(ctx, c.Cluster.Peer(name), api.Nothing{})
-			if err != nil || s.Index >= state.Index || !clock.Pause(ctx, 20*time.Millisecond) {
+			index, err := c.Cluster.Refresh(ctx, name)
+			if err != nil || index >= state.Index || !clock.Pause(ctx, 20*time.Millisecond) {
 				break
 			}
 		}

@@ -35,8 +35,8 @@ func TestE2EPartnersShareAServerOnlyIfTheyMust(t *testing.T) {
 		c.expect("host host-b is prepared for a drain", hostA, "status")
 		c.expect("no longer prepared", hostA, withdraw...)
 	}
-	c.expect("would reset the estimates", hostA, "guest", "reset-estimates", "prot2", "--dry-run")
-	c.expect("reset the estimates for moves of guest prot2", hostB, "guest", "reset-estimates", "prot2")
+	c.expect("would be: the estimates", hostA, "guest", "reset-estimates", "prot2", "--dry-run")
+	c.expect("the estimates for moves of guest prot2 are reset", hostB, "guest", "reset-estimates", "prot2")
 	c.expect("the estimates for moves of guest prot2 are reset", hostB, "history")
 
 	shareHost := func(value string) {

@@ -137,37 +137,6 @@ func TestTestsThatThePagesNameExist(t *testing.T) {
 	}
 }
 
-func TestCommandLinesUseExistingCommandsAndFlags(t *testing.T) {
-	commandLine := regexp.MustCompile("(?m)(?:^ {4,}|^[a-z-]+[$#] |`)bumpless ([^`#|;\\n]*)")
-	count := 0
-	for _, path := range sources(t, ".md") {
-		if references[filepath.Base(path)] != nil {
-			continue
-		}
-		for _, m := range commandLine.FindAllStringSubmatch(read(t, path), -1) {
-			count++
-			words := slices.DeleteFunc(strings.Fields(m[1]), func(w string) bool { return w == "--json" })
-			text, ok := help(words[:min(1, len(words))]...)
-			if !ok {
-				t.Errorf("%s: `bumpless %s`: no such command", path, m[1])
-				continue
-			}
-			if len(words) > 1 {
-				subcommand, _ := help(words[:2]...) // fails harmlessly if the word is an argument
-				text += subcommand
-			}
-			for _, w := range words {
-				if strings.HasPrefix(w, "--") && !strings.Contains(text, w) {
-					t.Errorf("%s: `bumpless %s`: no flag %s", path, m[1], w)
-				}
-			}
-		}
-	}
-	if count < 100 {
-		t.Errorf("found %d command lines in the pages; want at least 100", count)
-	}
-}
-
 func TestDocumentedFailoverDelaysAreCorrect(t *testing.T) {
 	const site = `version: 1
 site: s

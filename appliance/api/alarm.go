@@ -2,7 +2,6 @@ package api
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -199,28 +198,6 @@ func NewAlarm(kind AlarmKind, subject Subject, text string) Alarm {
 		subject.Component = path.Join(subject.Component, c.Name)
 	}
 	return Alarm{ID: c.ID, Subject: subject, Priority: c.Priority, Text: PlainText(text)}
-}
-
-// goErrors matches the wording that the errors of Go's standard library add to a text: a timeout, a closed connection,
-// a cancellation, and the names of operations and packages.
-var goErrors = []struct {
-	pattern *regexp.Regexp
-	plain   string
-}{
-	{regexp.MustCompile(`(context deadline exceeded|i/o timeout)( \(Client\.Timeout[^)]*\))?`), "no answer in time"},
-	{regexp.MustCompile(`(unexpected )?\bEOF\b`), "the data ended early"},
-	{regexp.MustCompile(`context canceled`), "interrupted"},
-	{regexp.MustCompile(`\b(dial|read|write|listen) (tcp|udp|unix)\w* (\S+->)?`), ""},
-	{regexp.MustCompile(`: ((connect|bind|read|write|tls|x509|net/http): )+`), ": "},
-}
-
-// PlainText returns text with the wording of Go's errors replaced by words for an operator. It works on text, because
-// many errors come from other processes and hosts.
-func PlainText(text string) string {
-	for _, e := range goErrors {
-		text = e.pattern.ReplaceAllString(text, e.plain)
-	}
-	return text
 }
 
 const hardwarePrefix = "hardware."

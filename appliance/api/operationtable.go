@@ -276,12 +276,12 @@ func (o *operation) result(cause, err error) Operation {
 		end.State, end.Result = OperationInterrupted, o.table.interruptedText()
 	case cause != nil:
 		if end.State, end.Result = OperationCancelled, cause.Error(); err != nil && !errors.Is(err, context.Canceled) {
-			end.Result += "; " + err.Error()
+			end.Result += "; " + ErrorText(err)
 		}
 	case refused:
 		end.State, end.Code, end.Result = OperationRefused, refusal.Code, refusal.Text
 	case err != nil:
-		end.Result = err.Error()
+		end.Result = ErrorText(err)
 	}
 	end.Result = fmt.Sprintf("%.*s", maxLineText, end.Result)
 	return end

@@ -197,7 +197,7 @@ func (r *Redundancy) assessHost(h HostStatus, to *HostPaths, lease time.Duration
 	case !h.Votes:
 		r.add(RedundancyNoVote, subject, "host %s has no vote", h.Name)
 	case h.Role == replicated.Server && !recent(h.LastContactS, lease):
-		r.add(RedundancyHostUnreachable, subject, "host %s is not known to renew its lease", h.Name)
+		r.add(RedundancyHostUnreachable, subject, "host %s is not known to be in contact with the leader", h.Name)
 		return
 	case h.Health == plan.Failing:
 		r.add(RedundancyHostFailing, subject, "host %s is failing", h.Name)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"bumpless/ha/replicated"
@@ -40,7 +41,7 @@ var (
 	})
 	RemoveHost = endpoint[MemberRequest, Accepted](Route{
 		Name: "host/remove", Effect: EffectMembership,
-		Summary: "remove a host's vote and lease until it is added again",
+		Summary: "remove a host from the cluster until it is added again",
 	})
 	ReplaceHost = endpoint[MemberRequest, Accepted](Route{
 		Name: "host/replace", Effect: EffectMembership,
@@ -48,7 +49,7 @@ var (
 	})
 	Revoke = endpoint[RevokeRequest, Accepted](Route{
 		Name: "certificate/revoke", Effect: EffectAdminister, Gated: true,
-		Summary: "revoke a certificate; a host whose certificate is revoked loses its lease",
+		Summary: "revoke a certificate; a host whose certificate is revoked is cut off from the site",
 	})
 )
 
@@ -138,7 +139,13 @@ func (r *Refusal) Error() string { return "refused: " + r.Text }
 
 // Refusef returns a *Refusal with the given code. It formats the text like fmt.Sprintf.
 func Refusef(code replicated.Code, format string, args ...any) error {
-	return &Refusal{Code: string(code), Text: fmt.Sprintf(format, args...)}
+	text := fmt.Sprintf(format, args...)
+	for _, arg := range args {
+		if err, ok := arg.(error); ok {
+			text = strings.Replace(text, fmt.Sprint(err), ErrorText(err), 1)
+		}
+	}
+	return &Refusal{Code: string(code), Text: text}
 }
 
 // Requester returns c as the requester of a Raft command that is made now.

@@ -248,6 +248,10 @@ type Explanation struct {
 type Advice struct {
 	// Situation is place, drain, evacuate, restore, relieve, spread, consolidate, wake or nothing.
 	Situation string `json:"situation"`
+	// Proposals are the steps that the leader leaves to an operator, most urgent first. `bumpless balance` takes them.
+	Proposals []plan.Proposal `json:"proposals,omitempty"`
+	// WithoutLeader is true if the leader did not answer. The advice then ignores the load, and has no Proposals.
+	WithoutLeader bool `json:"without_leader,omitempty"`
 	// Text has one line for each host, each proposed move, and each guest that no host can take. Detail holds every
 	// input, candidate and cost.
 	Text   []string        `json:"text"`

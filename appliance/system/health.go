@@ -92,7 +92,7 @@ func (m *machine) healthProblem(ctx context.Context, trial bool) string {
 	case s.Leader == "":
 		return "the host cannot reach a leader"
 	case host.Role == config.Server && s.LeaseLeftS <= 0:
-		return "the host has no lease"
+		return "the host is not in contact with the leader"
 	}
 	return ""
 }

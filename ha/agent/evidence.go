@@ -224,7 +224,7 @@ func (a *Agent) unconfirmable(at time.Duration, host string, v Survey) *replicat
 		return refuse(replicated.MayStillRun, "%s: check that you switched off the right host, and try again", sign)
 	}
 	if left := a.graceLeft(at, host); left > 0 {
-		return refuse(replicated.MayStillRun, "host %s may have renewed its lease %.1f s ago, and would not have "+
+		return refuse(replicated.MayStillRun, "host %s may have been in contact %.1f s ago, and would not have "+
 			"stopped its guests yet if it were only cut off: try again in %v",
 			host, a.sinceLastGrant(at, host).Seconds(), (left + time.Second - 1).Truncate(time.Second))
 	}

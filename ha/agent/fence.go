@@ -195,7 +195,7 @@ func (a Agent) CheckConfirmOff(now time.Duration, host string, v Survey) (guests
 		return nil, refuse(replicated.MayStillRun, "host %s is not off: it is the current leader", host)
 	case a.contact(now, host):
 		return nil, refuse(replicated.MayStillRun,
-			"host %s renewed its lease %.1f s ago: check that you switched off the right host; "+
+			"host %s was in contact %.1f s ago: check that you switched off the right host; "+
 				"if you switched it off just now, try again in %v",
 			host, max(0, a.sinceLastGrant(now, host)).Seconds(), a.TimingBound().stoppedAfter().Round(time.Second))
 	}

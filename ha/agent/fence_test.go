@@ -40,7 +40,7 @@ func TestCheckConfirmOff(t *testing.T) {
 		{"had a lease just now", led, 4900 * time.Millisecond, "b", replicated.MayStillRun, "2.9 s ago"},
 		{"the leader itself", led, 60 * s, "a", replicated.MayStillRun, "is the current leader"},
 		{"without guests", led, 60 * s, "c", replicated.NotRunning, "no guest"},
-		{"under a new leader", elected, 3 * s, "b", replicated.MayStillRun, "may have renewed its lease 2.0 s ago"},
+		{"under a new leader", elected, 3 * s, "b", replicated.MayStillRun, "may have been in contact 2.0 s ago"},
 		{"witness", led, 60 * s, "w", replicated.NotRunning, "witness"},
 		{"unknown", led, 60 * s, "z", replicated.NotFound, "no host"},
 		{"asked of a follower", follows, 60 * s, "b", replicated.NotAllowed, "is not the leader"},

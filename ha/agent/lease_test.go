@@ -93,7 +93,7 @@ func TestMoveAbortsWithoutNewLease(t *testing.T) {
 		t.Fatalf("got %+v; want no abort while the lease is valid and being renewed", abort)
 	}
 	if abort := find[AbortMove](b.step(4*s, Tick{})); len(abort) != 1 ||
-		abort[0].Why != "the host's lease does not cover the switchover" {
+		abort[0].Why != "the host's last contact with the leader is too old for a switchover" {
 		t.Errorf("got %+v; want one AbortMove for the short lease", abort)
 	}
 }

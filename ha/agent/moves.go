@@ -272,7 +272,7 @@ func (s *step) mayStop(id string, gt gateway) bool {
 		s.local.gateways[id] = gt
 		s.emit(AllowStop{Move: id})
 	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.lease.timing.Lease:
-		s.emit(AbortMove{Move: id, Why: "the host's lease does not cover the switchover"})
+		s.emit(AbortMove{Move: id, Why: "the host's last contact with the leader is too old for a switchover"})
 	default:
 		if s.lease.lastAsk < gt.asksAt {
 			s.askLease(true) // each tick repeats the request until it is answered

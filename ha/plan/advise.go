@@ -13,6 +13,8 @@ type Advice struct {
 	Proposals []Choice `json:"proposals"`
 	// Stay lists the guests that cannot leave a draining or failing host.
 	Stay []Stay `json:"stay"`
+	// Measuring is true if the loads do not reflect the last move yet, so that no move for load is proposed.
+	Measuring bool `json:"measuring,omitempty"`
 }
 
 // Nothing is the Situation in which the planner has no proposal.
@@ -53,6 +55,7 @@ type Stay struct {
 func AdviceFor(f Facts) Advice {
 	s := newSite(&f)
 	a := Advice{Situation: Nothing, Hosts: []HostAdvice{}, Proposals: []Choice{}, Stay: []Stay{}}
+	a.Measuring = s.unsettled()
 	for _, p := range Next(f) {
 		c := Choice{Proposal: p}
 		if g := s.guests[p.Guest]; g != nil {

@@ -23,7 +23,7 @@ no guest needs to move now`},
 host a: failing: nvme is failing; 2 guests using 50 % of the guest memory
 host b: ok; 1 guest using 25 % of the guest memory
 the leader moves guest scada from host a to host b: evacuate: host a is failing: nvme is failing ` +
-			`(b costs 15; w: a witness runs no guests); ` +
+			`(w: a witness runs no guests); ` +
 			`a move causes a blackout of about 142 ms and sends 49 MiB (median of the last 3)
 guest main1 stays on host a: cannot move main1: its partner main2 runs on the only other server, ` +
 			`and automation.share_host is never`},
@@ -39,9 +39,9 @@ guest scada stays on host a: every server reports heat, so the fault affects the
 host a: ok; 2 guests using 50 % of the guest memory, load 95 %, overloaded
 host b: ok; 1 guest using 25 % of the guest memory
 host c: ok; 0 guests using 0 % of the guest memory, load 20 %
-you could move guest main1 to host c (` + "`bumpless guest move main1 c`): " +
+` + "`bumpless balance` moves guest main1 from host a to host c: " +
 				"relieve: host a has been at 95 % load for minutes, and host c is at 20 % " +
-				"(c costs 5; b: its partner main2 of group protection runs there; w: a witness runs no guests); " +
+				"(b: its partner main2 of group protection runs there; w: a witness runs no guests); " +
 				"a move causes a blackout of at most 300 ms; none was measured yet"},
 		{"no guest can leave a draining host", two(service("a", "draining"), keepApart, func(f *Facts) {
 			f.guest("scada").Unmovable = "a budget of 9000 ms is too long"

@@ -101,7 +101,7 @@ func (s *site) choose(g *Guest) Explanation {
 		return e
 	}
 	e.To = e.Candidates[0].Host
-	e.Reason = fmt.Sprintf("host %s is the best choice, with a placement cost of %.1f", e.To, e.Candidates[0].Cost)
+	e.Reason = fmt.Sprintf("host %s is the best choice", e.To)
 	if partner := (pair{s, g, s.places[e.To]}).partner(); partner != nil {
 		e.Reason = fmt.Sprintf("no other server can take it, so it shares host %s with its partner %s",
 			e.To, partner.Name)

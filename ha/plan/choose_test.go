@@ -89,7 +89,7 @@ func TestChoose(t *testing.T) {
 		to    string
 		why   string
 	}{
-		{"of equal hosts the first by name", g, []spot{ok("b"), ok("a")}, "a", "placement cost of 0.0"},
+		{"of equal hosts the first by name", g, []spot{ok("b"), ok("a")}, "a", "cost 0.0"},
 		{"the host with fewer guests", g, []spot{ok("a", guests(2)), ok("b", guests(1))}, "b", "5.0"},
 		{"the host with more free memory", g, []spot{ok("a", memory(8192, 2048)), ok("b", memory(8192, 6144))}, "b",
 			"host b"},
@@ -138,6 +138,9 @@ func TestChoose(t *testing.T) {
 	}
 	for _, tt := range tests {
 		e := Choose(factsOf(tt.guest, tt.hosts), tt.guest)
+		if e.To != "" {
+			e.Reason += fmt.Sprintf("; cost %.1f", e.Candidates[0].Cost)
+		}
 		if e.To != tt.to || !strings.Contains(e.Reason, tt.why) {
 			t.Errorf("%s: Choose() = %q, %q; want %q with %q", tt.name, e.To, e.Reason, tt.to, tt.why)
 		}

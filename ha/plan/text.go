@@ -26,11 +26,13 @@ func (a Advice) Lines() (list []string) {
 	for _, h := range a.Hosts {
 		add("host %s: %s", h.Host, h.text())
 	}
-	if len(a.Proposals) == 0 {
+	if len(a.Proposals) == 0 && a.Measuring {
+		add("a guest has just moved, and the load is being measured again; no other guest moves for load until then")
+	} else if len(a.Proposals) == 0 {
 		add("no guest needs to move now")
 	}
 	for _, p := range a.Proposals {
-		text := p.Proposal.text() + others(p.Candidates, p.From)
+		text := p.Proposal.text() + others(p.Candidates, p.From, p.To)
 		if p.Prediction != "" {
 			text += "; " + p.Prediction
 		}
@@ -68,33 +70,29 @@ func (h HostAdvice) text() string {
 }
 
 func (p Proposal) text() string {
-	who := map[Mode]string{Act: "the leader ", Advise: "you could "}[p.Mode]
-	verbs := map[Mode][3]string{Act: {"starts", "moves", "empties"}, Advise: {"start", "move", "empty"}}[p.Mode]
+	who := map[Mode]string{Act: "the leader ", Advise: "`bumpless balance` "}[p.Mode]
 	switch {
 	case p.Situation == Wake:
 		return fmt.Sprintf("%sswitches host %s on again: %s", who, p.From, p.Reason)
 	case p.Guest == "":
-		return fmt.Sprintf("%s%s host %s: %s", who, verbs[2], p.From, p.Reason)
+		return fmt.Sprintf("%sempties host %s: %s", who, p.From, p.Reason)
 	case p.From == "":
-		return fmt.Sprintf("%s%s guest %s on host %s: %s", who, verbs[0], p.Guest, p.To, p.Reason)
-	case p.Mode == Advise:
-		return fmt.Sprintf("%s%s guest %s to host %s (`bumpless guest move %s %s`): %s",
-			who, verbs[1], p.Guest, p.To, p.Guest, p.To, p.Reason)
+		return fmt.Sprintf("%sstarts guest %s on host %s: %s", who, p.Guest, p.To, p.Reason)
 	}
-	return fmt.Sprintf("%s%s guest %s from host %s to host %s: %s", who, verbs[1], p.Guest, p.From, p.To, p.Reason)
+	return fmt.Sprintf("%smoves guest %s from host %s to host %s: %s", who, p.Guest, p.From, p.To, p.Reason)
 }
 
-// others lists the candidates, except those named in but, each with its cost or the reason that excludes it.
-func others(list []Candidate, but ...string) string {
+// others lists the candidates, except those in omitted, each with any reason that excludes it.
+func others(list []Candidate, omitted ...string) string {
 	text := ""
 	for _, o := range list {
 		switch {
-		case slices.Contains(but, o.Host):
+		case slices.Contains(omitted, o.Host):
 			continue
 		case o.RuledOut != "":
 			text += fmt.Sprintf("; %s: %s", o.Host, o.RuledOut)
 		default:
-			text += fmt.Sprintf("; %s costs %.0f", o.Host, o.Cost)
+			text += fmt.Sprintf("; %s could take it too", o.Host)
 		}
 	}
 	if text == "" {

@@ -83,7 +83,7 @@ func (s *State) settleTiming(c SettleTiming, by Requester) *Refusal {
 	s.Config.TimingBound = s.Config.Timing
 	s.note(by, Event{
 		Kind: EventTimingSettled,
-		Text: "the shorter timing is in force: all leases under the previous timing have ended",
+		Text: "the shorter timing is in force: no host uses the previous timing any more",
 	})
 	return nil
 }

@@ -26,7 +26,7 @@ func (c *Client) connectionError(route *api.Route, err error) error {
 	if mistrust := c.certificateError(err); mistrust != nil {
 		return mistrust
 	}
-	return fmt.Errorf("%s on %s: %w", route.Name, c.name, err)
+	return fmt.Errorf("%s on %s: %w", route.Name, c.name, api.ConnectionError(err))
 }
 
 // certificateError returns a descriptive error if either side rejected the other's certificate, and nil otherwise.

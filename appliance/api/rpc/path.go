@@ -189,7 +189,7 @@ func (p *path) recordOutcome(began time.Time, a answer, err error, silent bool) 
 	case silent:
 		p.suspect = p.suspect || time.Since(began) >= p.hedge
 	default:
-		p.suspect, p.state.Up, p.state.Error = true, false, err.Error()
+		p.suspect, p.state.Up, p.state.Error = true, false, api.ConnectionError(err).Error()
 	}
 }
 
@@ -215,7 +215,7 @@ func (p *path) ping(ctx context.Context) (answer, error) {
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.suspect, p.state.Up, p.state.Error = true, false, err.Error()
+		p.suspect, p.state.Up, p.state.Error = true, false, api.ConnectionError(err).Error()
 	}
 	return a, err
 }

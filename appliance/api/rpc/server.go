@@ -287,7 +287,7 @@ func fail(w http.ResponseWriter, err error) {
 	var refusal *api.Refusal
 	status := http.StatusConflict
 	if !errors.As(err, &refusal) {
-		refusal, status = &api.Refusal{Code: failedCode, Text: err.Error()}, http.StatusInternalServerError
+		refusal, status = &api.Refusal{Code: failedCode, Text: api.ErrorText(err)}, http.StatusInternalServerError
 	}
 	switch refusal.Code {
 	case "permission-denied", api.InvalidCertificate, api.NotAMember:

@@ -87,7 +87,7 @@ func (c *Client) Open(ctx context.Context, route *api.Route, request []byte) (io
 func OpenOverLAN[In any](ctx context.Context, c *Client, s api.Stream[In], in In, lans int) (ByteStream, error) {
 	request, err := json.Marshal(in)
 	if err != nil {
-		return ByteStream{}, fmt.Errorf("%s on %s: %w", s.Name, c.name, err)
+		return ByteStream{}, fmt.Errorf("%s on %s: %w", s.Name, c.name, api.ConnectionError(err))
 	}
 	return c.openStream(ctx, s.Route, request, lans)
 }

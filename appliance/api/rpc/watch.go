@@ -48,7 +48,7 @@ func serveWatch(w http.ResponseWriter, r *http.Request, session *api.Session, ro
 	case refused:
 		send(frame{Error: refusal})
 	default:
-		send(frame{Error: &api.Refusal{Code: failedCode, Text: err.Error()}})
+		send(frame{Error: &api.Refusal{Code: failedCode, Text: api.ErrorText(err)}})
 	}
 }
 
@@ -64,7 +64,7 @@ func (c *Client) Watch(ctx context.Context, route *api.Route, request []byte, on
 	for lines.Scan() {
 		var f frame
 		if err := json.Unmarshal(lines.Bytes(), &f); err != nil {
-			return fmt.Errorf("%s on %s: %w", route.Name, c.name, err)
+			return fmt.Errorf("%s on %s: %w", route.Name, c.name, api.ConnectionError(err))
 		}
 		switch {
 		case f.End:
@@ -81,7 +81,7 @@ func (c *Client) Watch(ctx context.Context, route *api.Route, request []byte, on
 	if err = lines.Err(); err == nil {
 		err = io.ErrUnexpectedEOF
 	}
-	return fmt.Errorf("%s on %s: %w", route.Name, c.name, err)
+	return fmt.Errorf("%s on %s: %w", route.Name, c.name, api.ConnectionError(err))
 }
 
 // startWatch sends the request over a single path, because a slow watch looks the same as a lost one. If the host has

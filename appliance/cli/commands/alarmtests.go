@@ -33,7 +33,7 @@ func (v *Runner) testAlarmsCommand() *cobra.Command {
 	return Needs(api.TestAlarms.Route, c)
 }
 
-// testAlarms runs `alarm list --test`. It ends with the exit status Failed if a channel has not passed.
+// testAlarms runs `alarm test`. It ends with the exit status Failed if a channel has not passed.
 func (v *Runner) testAlarms(ctx context.Context, r api.AlarmTestRequest) error {
 	if !v.JSON && !r.DryRun {
 		v.Screen.Printf("raising a test alarm on every channel; each alarm contact drops for 3 s\n")

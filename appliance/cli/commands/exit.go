@@ -37,5 +37,5 @@ func classifyError(err error) (int, api.Refusal) {
 	case errors.Is(err, context.Canceled):
 		return Failed, api.Refusal{Code: "failed", Text: "interrupted"}
 	}
-	return Failed, api.Refusal{Code: "failed", Text: err.Error()}
+	return Failed, api.Refusal{Code: "failed", Text: api.ErrorText(err)}
 }

@@ -47,7 +47,7 @@ func (v *Runner) hostCommand() *cobra.Command {
 		v.memberCommand("add", api.AddHost, "let a host join the cluster, for the first time or again",
 			"The configuration must already list the host. Give the host a certificate (`bumpless pki host`),\n"+
 				"run `bumpless setup` on it, and then start its daemon."),
-		v.memberCommand("remove", api.RemoveHost, "remove a host's vote and lease until it is added again",
+		v.memberCommand("remove", api.RemoveHost, "remove a host from the cluster until it is added again",
 			"Drain the host first. Also remove a witness that will be away for a long repair.\n"+
 				"The host's certificate is revoked, so the host needs a new certificate to join again."),
 		v.memberCommand("replace", api.ReplaceHost, "retire a host's machine, so that a new machine can take its name",

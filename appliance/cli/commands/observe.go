@@ -108,32 +108,6 @@ func (v *Runner) showStreams(ctx context.Context, guest string) error {
 	return v.Answer("guest", "streams", list, func() { output.PrintStreams(v.Screen, list) })
 }
 
-func (v *Runner) balanceCommand() *cobra.Command {
-	c := &cobra.Command{
-		Use:   "balance",
-		Short: "recommend which guests to move now, and why",
-		Args:  NoArgs,
-		Long: "It shows each server's health and load, the candidate hosts for each guest, and the guests that\n" +
-			"no other host can take. It changes nothing. The `automation` section of the configuration\n" +
-			"decides which of these moves are made automatically.",
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				a, err := api.Advise.Call(ctx, b, api.Nothing{})
-				if err != nil {
-					return err
-				}
-				return v.Answer("balance", "advice", a, func() {
-					for _, line := range a.Text {
-						v.Screen.Printf("%s\n", line)
-					}
-				})
-			})
-		},
-	}
-	c.Flags().Bool("dry-run", false, commonFlags["dry-run"])
-	return c
-}
-
 func (v *Runner) historyCommand() *cobra.Command {
 	var after uint64
 	var follow bool

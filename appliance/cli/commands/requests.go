@@ -41,7 +41,7 @@ func (v *Runner) moveCommand() *cobra.Command {
 				return err
 			}
 			r := api.MoveRequest{Guest: args[0], To: args[1], Reason: o.Reason, Force: force, DryRun: o.DryRun}
-			return SubmitAndWatch(c.Context(), v, "move", o, api.Move, r)
+			return SubmitAndWatch(c.Context(), v, "guest", o, api.Move, r)
 		},
 	}
 	o.Add(c, true)
@@ -68,9 +68,9 @@ func (v *Runner) drainCommand() *cobra.Command {
 			}
 			r := api.HostRequest{Host: args[0], Reason: o.Reason, Force: force, DryRun: o.DryRun}
 			if prepare {
-				return SubmitAndWatch(c.Context(), v, "drain", o, api.PrepareDrain, r)
+				return SubmitAndWatch(c.Context(), v, "host", o, api.PrepareDrain, r)
 			}
-			return SubmitAndWatch(c.Context(), v, "drain", o, api.Drain, r)
+			return SubmitAndWatch(c.Context(), v, "host", o, api.Drain, r)
 		},
 	}
 	o.Add(c, true)

@@ -15,7 +15,7 @@ func TestStaleStateIsFlagged(t *testing.T) {
 		known        bool
 	}{
 		{"a leader", "host-b", 24, "", `"leader":"host-b","index":24`, true},
-		{"no leader", "", 24, "no leader is known: this information is from log entry 24 and may be out of date\n",
+		{"no leader", "", 24, "no leader is known: this information may be out of date\n",
 			`"leader":"","index":24`, true},
 		{"nothing yet", "", 0, "the site is not known yet: no leader\n", `"leader":"","index":0`, false},
 		{"no log yet", "host-b", 0,

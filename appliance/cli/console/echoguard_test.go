@@ -150,7 +150,7 @@ func TestManyMistypedLinesAreAnswered(t *testing.T) {
 	console(t, p.device, "OPERATOR", &apitest.Daemon{})
 	p.expect(prompt)
 	for range 20 {
-		p.enter("guset\r")
+		p.enter("gest\r")
 		p.expect("did you mean guest?")
 		p.expect(prompt)
 	}

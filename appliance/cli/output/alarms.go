@@ -100,7 +100,7 @@ func CheckOf(s api.Status, err error) Check {
 	c := Check{ExitStatus: CheckUnknown}
 	switch {
 	case err != nil:
-		c.Text = "no status from the daemon: " + err.Error()
+		c.Text = "no status from the daemon: " + api.ErrorText(err)
 	case len(s.Alarms) > 0:
 		c.ExitStatus, c.Text = CheckWarning, fmt.Sprintf("site %s: %s: %s", s.Site, s.Alarms[0].Key(), s.Alarms[0].Text)
 		if more := len(s.Alarms) - 1; more > 0 {

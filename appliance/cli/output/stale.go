@@ -16,7 +16,7 @@ func StaleWarning(s api.Status) string {
 		return fmt.Sprintf("the site is not known yet: %s is the leader, but %s has not received the Raft log yet",
 			s.Leader, s.Host)
 	case s.Leader == "":
-		return fmt.Sprintf("no leader is known: this information is from log entry %d and may be out of date", s.Index)
+		return "no leader is known: this information may be out of date"
 	}
 	return ""
 }

@@ -29,13 +29,9 @@ func PrintStatus(w io.Writer, s api.Status) {
 	for _, g := range s.Groups {
 		fmt.Fprintln(w, g)
 	}
-	fmt.Fprintf(w, "site %s, host %s; leader %s, log entry %d\n", s.Site, s.Host, cmp.Or(s.Leader, "none known"),
-		s.Index)
+	fmt.Fprintf(w, "site %s, host %s; leader %s\n", s.Site, s.Host, cmp.Or(s.Leader, "none known"))
 	if warning := StaleWarning(s); warning != "" {
 		fmt.Fprintln(w, warning)
-	}
-	if runsGuests(s) {
-		fmt.Fprintf(w, "lease: %.1f s left\n", s.LeaseLeftS)
 	}
 	for _, loss := range s.IfLost {
 		answer := "NO"
@@ -87,11 +83,6 @@ func PrintStatus(w io.Writer, s api.Status) {
 	fmt.Fprintln(w)
 	PrintGuests(w, s)
 	printStandbys(w, s)
-}
-
-// runsGuests reports whether the answering host is a server. A witness runs no guests and has no lease.
-func runsGuests(s api.Status) bool {
-	return slices.ContainsFunc(s.Hosts, func(h api.HostStatus) bool { return h.Name == s.Host && h.Role == replicated.Server })
 }
 
 // lastSeen formats the time since the host's last lease. A witness has no lease.

@@ -28,7 +28,8 @@ KIND depends on the command:
   status, alarms, guests, health, streams, latency, check, help
                      the name of the command
   explain            explanations
-  advise             advice
+  balance            advice
+  operation          operations
   events             events; with --follow: event (many)
   alarms             alarms; with --test: test
   fence              fences
@@ -61,7 +62,7 @@ KIND depends on the command:
 
 Any command can end with the kind error, which has code and text: see the topic refusals.
 Lines of the kinds guests and explanations also have leader ("" if none is known) and index, the
-Raft log entry that they reflect. A status contains both itself.
+version of the cluster state that they reflect. A status contains both itself.
 
 Field names include their units. Fields may be added, but none changes its meaning within a version.
 The commands run, gateway and completion do not print JSON.
@@ -71,13 +72,13 @@ const exitHelp = `Exit status:
   0  Success. For a move or drain that was followed to its end, the guests have moved.
   1  The command failed, or the move was rolled back. Also if you interrupt a command while it
      waits; the request is then still carried out.
-     doctor: a critical problem can stop a guest. health: a host is failing.
+     doctor: a critical problem can stop a guest. host show: a host is failing.
   2  Usage error.
   3  The request was refused, or a drain (also with --dry-run) cannot move a guest.
      The message gives the remedy.
   4  doctor: there are warnings, or something could not be checked.
-     health: a host is degraded, or its state is unknown.
-     latency: a CPU woke up later than protection vendors allow.
+     host show: a host is degraded, or its state is unknown.
+     host latency: a CPU woke up later than protection vendors allow.
 `
 
 // rules maps the name of each migration policy to its description.

@@ -59,7 +59,7 @@ func startRead(ctx context.Context, s Source, limit time.Duration) <-chan []api.
 		defer cancel()
 		list, err := s.Read(ctx)
 		if err != nil {
-			list = append(list, unreadable(s, err.Error()))
+			list = append(list, unreadable(s, api.ErrorText(err)))
 		}
 		reading <- list
 	}()

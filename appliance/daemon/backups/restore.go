@@ -279,7 +279,7 @@ func (o *operation) checkRestore(ctx context.Context, p *plan) error {
 		!o.await(ctx, settleTimeout, func(s replicated.State) bool { return len(s.FirmwareReaders()) > 0 }) {
 		return api.Refusef("missing-prerequisite",
 			"no server has published its key for UEFI variables and TPM state yet: "+
-				"repeat the command when `bumpless status` shows a server with a lease")
+				"repeat the command when `bumpless status` shows a leader and a server in service")
 	}
 	if err := o.revoke(ctx, p, true); err != nil {
 		return err

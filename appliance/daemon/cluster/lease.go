@@ -69,7 +69,7 @@ func (d *leaseWaiters) answer(host string, askedAt time.Duration, a leaseAnswer)
 func (m *Member) serveLease(ctx context.Context, host string, r api.LeaseRequest) leaseAnswer {
 	index, err := m.Raft.ConfirmLease(ctx, host)
 	if err != nil {
-		return leaseAnswer{reason: err.Error()}
+		return leaseAnswer{reason: api.ErrorText(err)}
 	}
 	answer, forget := m.leases.wait(host, r.AskedAt)
 	defer forget()

@@ -33,7 +33,7 @@ func (m *Member) SubmitProposal(ctx context.Context, a agent.Propose) {
 	case err == nil:
 		failed = agent.ProposalFailed{Key: a.ProposalKey, Code: result.Code, Why: result.Text}
 	case errors.Is(err, errNotAppended):
-		failed = agent.ProposalFailed{Key: a.ProposalKey, Why: err.Error()}
+		failed = agent.ProposalFailed{Key: a.ProposalKey, Why: api.ErrorText(err)}
 	default:
 		m.Log.Warn("the outcome of a Raft proposal is unknown", "key", a.ProposalKey, "error", err)
 		return
@@ -102,9 +102,9 @@ func (m *Member) Propose(ctx context.Context, host string, r api.ProposeRequest)
 	result, err := m.submit(ctx, c.From(host), true)
 	switch {
 	case errors.Is(err, errNotAppended):
-		return api.ProposeAnswer{NotAppended: true, Reason: err.Error()}, nil
+		return api.ProposeAnswer{NotAppended: true, Reason: api.ErrorText(err)}, nil
 	case err != nil:
-		return api.ProposeAnswer{Reason: err.Error()}, nil
+		return api.ProposeAnswer{Reason: api.ErrorText(err)}, nil
 	}
 	raw, err := json.Marshal(result)
 	return api.ProposeAnswer{Result: raw}, err

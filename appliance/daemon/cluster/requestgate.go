@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"bumpless/appliance/api"
 	"bumpless/ha/replicated"
 )
 
@@ -55,7 +56,7 @@ func (a *commandGate) submit(ctx context.Context, c replicated.Command) (replica
 			return replicated.Result{
 				Version: replicated.CommandVersion,
 				Code:    replicated.NoQuorum,
-				Text:    err.Error(),
+				Text:    api.ErrorText(err),
 			}, nil
 		}
 	}

@@ -244,12 +244,18 @@ func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	}
 	a := plan.AdviceFor(b.Loop.Snapshot().Facts(clock.Now()))
 	detail, err := json.Marshal(a)
-	text := a.Lines()
+	advice := api.Advice{Situation: string(a.Situation), Text: a.Lines(), Detail: detail}
 	if !b.Loop.View().Leader {
-		text = append(text,
+		advice.WithoutLeader = true
+		advice.Text = append(advice.Text,
 			"host "+b.Self+" is not the leader, so this advice ignores which hosts are reachable and how busy they are")
 	}
-	return api.Advice{Situation: string(a.Situation), Text: text, Detail: detail}, err
+	for _, p := range a.Proposals {
+		if p.Mode == plan.Advise && !advice.WithoutLeader {
+			advice.Proposals = append(advice.Proposals, p.Proposal)
+		}
+	}
+	return advice, err
 }
 
 // Events handles api.ListEvents.

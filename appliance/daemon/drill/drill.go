@@ -200,7 +200,7 @@ func lost(held context.Context) bool { return errors.Is(context.Cause(held), Err
 func (d *drill) execute(held context.Context, p plan) (outcome, reason string) {
 	outcome = audit.OutcomeCompleted
 	if err := p.run(held, d); err != nil {
-		outcome, reason = "aborted", err.Error()
+		outcome, reason = "aborted", api.ErrorText(err)
 		d.step("aborted: %v", err)
 	}
 	if lost(held) {
@@ -211,7 +211,7 @@ func (d *drill) execute(held context.Context, p plan) (outcome, reason string) {
 		if reason != "" {
 			reason += "; "
 		}
-		outcome, reason = "aborted", reason+"not restored: "+err.Error()
+		outcome, reason = "aborted", reason+"not restored: "+api.ErrorText(err)
 		d.step("not restored: %v", err)
 	}
 	return outcome, reason

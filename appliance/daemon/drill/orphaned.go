@@ -31,7 +31,7 @@ func (l Orphaned) End(ctx context.Context, s Site) error {
 	d.step("host %s was lost while running the drill; another daemon is finishing it", l.Runner)
 	reason := "host " + l.Runner + ", which ran the drill, was lost"
 	if err := d.undoFault(ctx, l); err != nil {
-		reason += "; not restored: " + err.Error()
+		reason += "; not restored: " + api.ErrorText(err)
 		d.step("not restored: %v", err)
 	}
 	if lost(ctx) {

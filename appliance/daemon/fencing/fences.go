@@ -113,7 +113,7 @@ func (fs *Fences) devices() map[string]*fenceDevice {
 		}
 		d, err := Open(s.Site, h)
 		if err != nil {
-			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, err.Error()))
+			unusable = append(unusable, api.NewAlarm(api.AlarmFenceUnusable, api.Subject{Host: h.Name}, api.ErrorText(err)))
 			continue
 		}
 		opened[h.Name] = &fenceDevice{host: h, device: d, trust: fs.loadTrust(s.StateDir, h)}
@@ -152,7 +152,7 @@ func (d *fenceDevice) read(ctx context.Context) api.Fence {
 		TookMs: float64(time.Since(began).Microseconds()) / 1000,
 	}
 	if err != nil {
-		f.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
+		f.Reason = strings.ReplaceAll(api.ErrorText(err), "\n", "; ")
 		return f
 	}
 	return d.evaluate(f)

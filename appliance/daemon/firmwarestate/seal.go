@@ -46,7 +46,7 @@ func Seal(s replicated.State, packed []byte) (replicated.SealedFirmware, error) 
 	if len(sealed.Readers) == 0 {
 		return sealed, api.Refusef("missing-prerequisite",
 			"no server has published its key for UEFI variables and TPM state yet: "+
-				"repeat the command when `bumpless status` shows a server with a lease")
+				"repeat the command when `bumpless status` shows a leader and a server in service")
 	}
 	key := make([]byte, keyBytes)
 	rand.Read(key)

@@ -159,7 +159,7 @@ func (h *Host) start(
 	}
 	defer unlock()
 	if clock.Now() > notAfter {
-		return errors.New("the lease ran out while the start was being prepared")
+		return errors.New("the host lost contact with the leader while the start was being prepared")
 	}
 	defer h.keepSettings(guest, settings)()
 	err = h.startInstance(ctx, guest, epoch, incoming)

@@ -94,7 +94,7 @@ func (h *Host) ran(m replicated.Move) bool {
 // lease again right before that, because this process may have been descheduled for a long time.
 func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
 	if h.Loop.View().LeaseLeft <= 0 {
-		return fmt.Errorf("host %s holds no lease", h.Self)
+		return fmt.Errorf("host %s is not in contact with the leader", h.Self)
 	}
 	if h.underXen(m) {
 		return errors.New("xl destroyed the instance when the migration process exited")

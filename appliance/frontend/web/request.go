@@ -120,7 +120,7 @@ func problemOf(err error) problem {
 		}
 		return p
 	}
-	return problem{Status: http.StatusBadGateway, Title: "The request failed", Text: err.Error()}
+	return problem{Status: http.StatusBadGateway, Title: "The request failed", Text: api.ErrorText(err)}
 }
 
 func (r *request) showError(w http.ResponseWriter, err error) {

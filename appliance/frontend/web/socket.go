@@ -37,7 +37,7 @@ func addSocket(path string, effect api.Effect, serve func(context.Context, *requ
 			pingUntilLost(ctx, socket)
 		}()
 		if err := serve(ctx, r, socket); err != nil {
-			closeSocket(socket, websocket.StatusInternalError, err.Error())
+			closeSocket(socket, websocket.StatusInternalError, api.ErrorText(err))
 		} else {
 			closeSocket(socket, websocket.StatusNormalClosure, "")
 		}

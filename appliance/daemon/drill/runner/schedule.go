@@ -44,7 +44,7 @@ func (c *Runner) RunSchedule(ctx context.Context, mux *api.Mux) {
 			err = o.Err()
 		}
 		if err != nil {
-			text := "the scheduled drill " + name + " was not done: " + err.Error()
+			text := "the scheduled drill " + name + " was not done: " + api.ErrorText(err)
 			c.Alarms.Set("drill "+name, api.NewAlarm(api.AlarmDrillNotDone, api.Subject{Component: name}, text))
 			pause = retryDelay
 			continue

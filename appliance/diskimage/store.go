@@ -13,10 +13,9 @@ import (
 	"regexp"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/api"
 	"bumpless/appliance/host/atomicfile"
+	"bumpless/appliance/host/diskspace"
 	"bumpless/appliance/host/sparse"
 )
 
@@ -135,9 +134,9 @@ func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 
 // checkSpace returns an error if the disk has too little space for the part of the image that has not arrived yet.
 func (s *Store) checkSpace(i api.Image) error {
-	var f unix.Statfs_t
-	if err := unix.Statfs(s.Dir, &f); err != nil {
-		return fmt.Errorf("read the free space of %s: %w", s.Dir, err)
+	free, err := diskspace.Free(s.Dir)
+	if err != nil {
+		return err
 	}
 	need := i.Bytes
 	for _, path := range []string{s.Path(i), s.part(i)} {
@@ -145,7 +144,7 @@ func (s *Store) checkSpace(i api.Image) error {
 			need -= info.Size()
 		}
 	}
-	if free := int64(f.Bavail) * f.Bsize; need > 0 && free-need < keptFree {
+	if need > 0 && free-need < keptFree {
 		return api.Refusef("limit-exceeded",
 			"image %s needs %d MiB more, and %d MiB are free in %s, of which %d MiB are reserved for the Raft log",
 			i.Name, need>>20, free>>20, s.Dir, keptFree>>20)

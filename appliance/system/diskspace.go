@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"bumpless/appliance/host/diskspace"
 )
 
 // minFreeBytes is the space to keep free on the data partition. If the Raft log runs out of space, the host drops out
@@ -19,7 +21,7 @@ const spaceCheckInterval = time.Minute
 func (m *machine) watchFreeSpace() {
 	reported := ""
 	for ; ; time.Sleep(spaceCheckInterval) {
-		removed, err := freeSpace(dataDir, freeBytes)
+		removed, err := freeSpace(dataDir, diskspace.Free)
 		if len(removed) > 0 {
 			m.log.Warn("removed old log files because the data partition was nearly full", "files", removed)
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/diskspace"
 	"bumpless/image/bundle"
 	"bumpless/image/disk"
 	"bumpless/image/efivars"
@@ -205,7 +206,7 @@ func freeSlot(sysfs string) (disk.Partition, error) {
 
 // checkBootSpace returns an error if the boot partition has less than size bytes free.
 func checkBootSpace(size int64) error {
-	free, err := freeBytes(espDir)
+	free, err := diskspace.Free(espDir)
 	if err == nil && free < size {
 		err = fmt.Errorf("the boot partition has %d bytes free, the kernel needs %d", free, size)
 	}

@@ -10,8 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/host/atomicfile"
@@ -164,11 +162,4 @@ func (s *service) Restart(context.Context) (none api.Nothing, err error) {
 		}
 	})
 	return none, nil
-}
-
-// freeBytes returns the available space of the file system that contains dir.
-func freeBytes(dir string) (int64, error) {
-	var s unix.Statfs_t
-	err := unix.Statfs(dir, &s)
-	return int64(s.Bavail) * s.Bsize, err
 }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/diskspace"
 	"bumpless/appliance/host/rbd"
 )
 
@@ -103,11 +104,10 @@ func ImageTool(qemu string) string {
 // Fits returns an error unless the file system has room for the disk's full size. An image is sparse and starts small,
 // so without this check the file system could fill up later, while the guest is writing.
 func Fits(d Disk) error {
-	var fsys unix.Statfs_t
-	if err := unix.Statfs(existing(d.Path), &fsys); err != nil {
-		return fmt.Errorf("read the free space of %s: %w", filepath.Dir(d.Path), err)
+	free, err := diskspace.Free(existing(d.Path))
+	if err != nil {
+		return err
 	}
-	free := int64(fsys.Bavail) * fsys.Bsize
 	var old unix.Stat_t
 	if unix.Stat(d.Path, &old) == nil {
 		free += old.Blocks * 512 // the existing image's blocks will be freed or reused

@@ -29,7 +29,7 @@ func pathForQEMU(pid int, socket string) string {
 			return filepath.Join("/proc/self/fd", filepath.Base(f), filepath.Base(socket))
 		}
 	}
-	return socket // a QEMU started by an earlier release runs as root and can use the plain path
+	return socket // a QEMU without that descriptor needs access to the plain path
 }
 
 // blockNodes returns the sizes of QEMU's block nodes in bytes, keyed by name.

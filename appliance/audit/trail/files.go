@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"bumpless/appliance/host/atomicfile"
 )
 
 const (
@@ -156,7 +158,7 @@ func (d files) write(path string, text []byte) error {
 		err = f.Sync()
 	}
 	if err == nil && end == 0 {
-		err = syncDir(d.dir)
+		err = atomicfile.SyncDir(d.dir)
 	}
 	if err != nil {
 		return errors.Join(err, f.Truncate(end)) // the lines are written again later
@@ -179,14 +181,6 @@ func cutPartialLine(f *os.File) (int64, error) {
 	}
 	end = int64(bytes.LastIndexByte(b, '\n') + 1)
 	return end, f.Truncate(end)
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // expire deletes the oldest file if it is older than Retention and the space is needed. The entry that announces the

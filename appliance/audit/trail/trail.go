@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"bumpless/appliance/host/diskspace"
 )
 
 const (
@@ -40,7 +42,7 @@ type Trail struct {
 // be used, and Run keeps trying.
 func Open(dir, host string, capacity int64) *Trail {
 	t := &Trail{
-		host: host, files: files{dir: dir, capacity: capacity, free: freeBytes}, limiter: newLimiter(),
+		host: host, files: files{dir: dir, capacity: capacity, free: diskspace.Free}, limiter: newLimiter(),
 		refusals: map[Category]uint64{},
 		wake:     make(chan struct{}, 1), reading: make(chan struct{}, 1), changed: make(chan struct{}),
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"bumpless/appliance/host/diskspace"
 )
 
 var root = Source{Name: "root", Trusted: true}
@@ -160,7 +162,7 @@ func TestEntriesWaitForADiskThatFails(t *testing.T) {
 	if trail.store(); trail.Status().Err == nil {
 		t.Error("the trail uses the space of the Raft log")
 	}
-	trail.files.free = freeBytes
+	trail.files.free = diskspace.Free
 	trail.store()
 	if s := trail.Status(); s.Err != nil || s.Stored.Number != 5 || len(problems(t, trail)) > 0 {
 		t.Errorf("Status() = %+v, with the problems %q; want 5 entries in one chain", s, problems(t, trail))

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/clock"
 )
 
 // The delay before reopening a missing or unplugged device starts at reopenMin and doubles up to reopenMax.
@@ -37,7 +38,7 @@ func Serve(ctx context.Context, device string, baud int, id Identity, mux *api.M
 
 // serveAgain calls serve repeatedly, with exponential backoff, until ctx ends.
 func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func(context.Context) error) {
-	wait, lastLogged := reopenMin, ""
+	delay, lastLogged := clock.Backoff{Min: reopenMin, Max: reopenMax}, ""
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := serve(ctx)
@@ -50,13 +51,10 @@ func serveAgain(ctx context.Context, device string, log *slog.Logger, serve func
 			log.Warn("serial console", "device", device, "error", err)
 		}
 		if time.Since(began) > reopenMax {
-			wait, lastLogged = reopenMin, ""
+			delay.Reset()
+			lastLogged = ""
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
-		wait = min(2*wait, reopenMax)
+		clock.Pause(ctx, delay.Next())
 	}
 }
 

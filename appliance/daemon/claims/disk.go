@@ -44,7 +44,7 @@ func Load(stateDir string) (list []agent.Claim, err error) {
 	}
 	// The previous daemon may have deleted a claim file and exited before it synced the directory. Sync now, so that a
 	// power cut cannot bring the file back.
-	if err = errors.Join(err, syncDir(dir)); err != nil {
+	if err = errors.Join(err, syncIfWritable(dir)); err != nil {
 		return nil, fmt.Errorf("read this host's claims: %w", err)
 	}
 	for _, e := range entries {
@@ -87,22 +87,18 @@ func save(stateDir string, c agent.Claim) error {
 				return err
 			}
 		}
-		return syncDir(dir)
+		return syncIfWritable(dir)
 	}
 	b, err := json.Marshal(file{version, c})
-	if err = errors.Join(err, os.MkdirAll(dir, 0o700), syncDir(stateDir)); err != nil {
+	if err = errors.Join(err, os.MkdirAll(dir, 0o700), syncIfWritable(stateDir)); err != nil {
 		return err
 	}
 	return atomicfile.Write(path, b, 0o600)
 }
 
-// syncDir flushes a directory's entries to disk. A missing or read-only directory is not an error, because it has no
-// changes to flush.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err == nil {
-		err = errors.Join(d.Sync(), d.Close())
-	}
+// syncIfWritable is like atomicfile.SyncDir, but ignores a missing or read-only directory, which has no changes.
+func syncIfWritable(dir string) error {
+	err := atomicfile.SyncDir(dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EROFS) {
 		return nil
 	}

@@ -116,7 +116,7 @@ type setup struct {
 func (r *Runner) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	changes, delay := r.Config.Watch(ctx), minRestartDelay
+	changes, delay := r.Config.Watch(ctx), clock.Backoff{Min: minRestartDelay, Max: maxRestartDelay}
 	<-changes
 	for ctx.Err() == nil {
 		site := r.Config.Current().Site
@@ -137,15 +137,14 @@ func (r *Runner) Run(ctx context.Context) error {
 			err = r.serve(ctx, site, s, changes)
 		}
 		if time.Since(began) > maxRestartDelay || err == nil {
-			delay = minRestartDelay
+			delay.Reset()
 		}
 		if err != nil {
 			r.fail(err)
 			select {
 			case <-changes:
-			case <-time.After(delay):
+			case <-time.After(delay.Next()):
 			}
-			delay = min(2*delay, maxRestartDelay)
 		}
 	}
 	return nil

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/host/pidfd"
 )
 
 // moveDir is the run directory of one move on this host:
@@ -84,37 +86,28 @@ func (d moveDir) endStray(ctx context.Context, role string) error {
 	if err != nil || pid <= 1 {
 		return fmt.Errorf("%s/%s.pid: %q is not a process id", d, role, text)
 	}
-	return endGateway(ctx, pid)
+	if err := endGateway(ctx, pid); err != nil {
+		return fmt.Errorf("stop migration process %d: %w", pid, err)
+	}
+	return nil
 }
 
 // endGateway kills the process and waits for it to exit, but only if it is a migration process, because the PID may
 // have been reused. The pidfd is opened before the check, so the check and the kill reach the same process.
 func endGateway(ctx context.Context, pid int) error {
-	fd, err := unix.PidfdOpen(pid, 0)
-	if errors.Is(err, unix.ESRCH) {
-		return nil
+	p, err := pidfd.Open(pid)
+	if p == nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("stop migration process %d: %w", pid, err)
-	}
-	defer unix.Close(fd)
+	defer p.Close()
 	command, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH):
 		return nil
 	case err != nil: // it may be a migration process that could still hand the guest over
-		return fmt.Errorf("stop migration process %d: %w", pid, err)
+		return err
 	case !strings.Contains(string(command), "\x00gateway\x00"):
 		return nil
 	}
-	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("stop migration process %d: %w", pid, err)
-	}
-	poll := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
-	for ctx.Err() == nil {
-		if n, err := unix.Poll(poll, int((100 * time.Millisecond).Milliseconds())); err == nil && n > 0 {
-			return nil
-		}
-	}
-	return fmt.Errorf("stop migration process %d: the process is still running after SIGKILL: %w", pid, ctx.Err())
+	return p.End(ctx, unix.SIGKILL)
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/host/diskspace"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/qemu"
@@ -48,7 +49,7 @@ func (d *DiskErrors) Read(ctx context.Context) (alarms []api.Alarm, _ error) {
 			seen[key] = now
 			text := fmt.Sprintf("%s and %s of disk %s have failed", api.Count(now.Reads, "read"),
 				api.Count(now.Writes, "write"), disk.Path)
-			if free, _, err := space(filepath.Dir(disk.Path)); err == nil && free < chunkBytes && now.Writes > 0 {
+			if free, _, err := diskspace.Of(filepath.Dir(disk.Path)); err == nil && free < chunkBytes && now.Writes > 0 {
 				text += ", because its file system is full"
 			} else if disk.Local && !k.hasIOFault(c.Guest) {
 				fault := &replicated.DiskFault{Path: disk.Path, Kind: replicated.ImageIOError}
@@ -102,7 +103,7 @@ func (d DiskSpace) Read(context.Context) (alarms []api.Alarm, _ error) {
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(unreserved)) {
-		free, size, err := space(dir)
+		free, size, err := diskspace.Of(dir)
 		if err != nil {
 			return alarms, err
 		}
@@ -125,13 +126,4 @@ func shortage(free, size, unreserved int64) string {
 			unreserved>>20)
 	}
 	return ""
-}
-
-// space returns the free space and the size of the file system that contains dir, in bytes.
-func space(dir string) (free, size int64, err error) {
-	var fsys unix.Statfs_t
-	if err := unix.Statfs(dir, &fsys); err != nil {
-		return 0, 0, fmt.Errorf("read the free space of %s: %w", dir, err)
-	}
-	return int64(fsys.Bavail) * fsys.Bsize, int64(fsys.Blocks) * fsys.Bsize, nil
 }

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/api"
 	"bumpless/appliance/api/rpc"
 	"bumpless/appliance/config"
@@ -20,6 +18,7 @@ import (
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/pidfd"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
@@ -218,16 +217,15 @@ func (m *mirror) whileAlive(ctx context.Context) error {
 
 // exits reports whether a process has ended, or ends within the timeout.
 func exits(pid int, timeout time.Duration) bool {
-	fd, err := unix.PidfdOpen(pid, 0)
-	if errors.Is(err, unix.ESRCH) {
-		return true
-	} else if err != nil {
+	p, err := pidfd.Open(pid)
+	if err != nil {
 		time.Sleep(timeout)
 		return false
+	} else if p == nil {
+		return true
 	}
-	defer unix.Close(fd)
-	ended, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(timeout.Milliseconds()))
-	return err == nil && ended > 0
+	defer p.Close()
+	return p.Exits(timeout)
 }
 
 // monitor runs commands on the QEMU of an instance.

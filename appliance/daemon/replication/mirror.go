@@ -171,7 +171,7 @@ func (m *mirror) closeSockets() {
 
 // run keeps the replica in sync until ctx ends or the guest needs no replica. It leaves the jobs to the next daemon.
 func (m *mirror) run(ctx context.Context) {
-	delay, failed := minRetryDelay, ""
+	delay, failed := clock.Backoff{Min: minRetryDelay, Max: maxRetryDelay}, ""
 	for ctx.Err() == nil {
 		if !m.complete.Load() && !m.reportStale(ctx, "") {
 			return
@@ -206,10 +206,9 @@ func (m *mirror) run(ctx context.Context) {
 		// On a busy site a write can be late now and then. The delay must not grow if the replica was in sync between.
 		wasInSync := m.fail(host, err, answered) == 1
 		if failed = host; time.Since(began) > 2*maxRetryDelay || !answered || wasInSync && errors.Is(err, errLate) {
-			delay = minRetryDelay
+			delay.Reset()
 		}
-		m.pause(ctx, delay)
-		delay = min(2*delay, maxRetryDelay)
+		m.pause(ctx, delay.Next())
 	}
 }
 

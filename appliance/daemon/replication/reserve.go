@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/diskspace"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 )
@@ -25,7 +26,7 @@ func reserve(path string, kept int64) error {
 	}
 	defer f.Close()
 	var file unix.Stat_t
-	free, _, err := space(filepath.Dir(path))
+	free, _, err := diskspace.Of(filepath.Dir(path))
 	if err := errors.Join(err, unix.Fstat(int(f.Fd()), &file)); err != nil {
 		return fmt.Errorf("reserve the space of image %s: %w", path, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/config"
+	"bumpless/appliance/host/diskspace"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
 	"bumpless/ha/replicated"
@@ -41,7 +42,7 @@ func (s specs) Spec(guest string) (vm.Spec, bool) { return vm.Spec{Disks: s.disk
 
 func TestReplicaLeavesRoomForTheHostsOwnGuests(t *testing.T) {
 	dir := t.TempDir()
-	_, size, err := space(dir)
+	_, size, err := diskspace.Of(dir)
 	must(t, err)
 	h := specs{disks: map[string][]vm.Disk{}}
 	for name, mib := range map[string]int{"own": int(size>>20) + 1, "other": 1} {

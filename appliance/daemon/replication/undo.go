@@ -9,10 +9,12 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
 
+	"bumpless/appliance/host/atomicfile"
 	"bumpless/migrate/nbd"
 )
 
@@ -94,7 +96,7 @@ func openUndo(path string) (u *undoLog, entries []int64, err error) {
 		}
 	}
 	if size, _ := f.Seek(0, io.SeekEnd); errors.Is(err, errDamagedEntry) && size-u.end <= maxTorn {
-		err = errors.Join(f.Truncate(u.end), syncDir(path))
+		err = errors.Join(f.Truncate(u.end), atomicfile.SyncDir(filepath.Dir(path)))
 	}
 	if err != nil {
 		f.Close()

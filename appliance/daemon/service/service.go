@@ -102,7 +102,8 @@ func (s *Supervisor) runCritical(ctx context.Context, svc Service) {
 }
 
 func (s *Supervisor) runAndRestart(ctx context.Context, svc Service) {
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	backoff := clock.Backoff{Min: minBackoff, Max: maxBackoff}
+	for {
 		result := make(chan error, 1)
 		go func() { result <- s.runOnce(ctx, svc) }()
 		var err error
@@ -110,7 +111,8 @@ func (s *Supervisor) runAndRestart(ctx context.Context, svc Service) {
 		case err = <-result:
 		case <-time.After(recoveredAfter):
 			s.onHealth(svc.Name, nil)
-			err, backoff = <-result, minBackoff
+			backoff.Reset()
+			err = <-result
 		}
 		if ctx.Err() != nil {
 			return
@@ -118,8 +120,9 @@ func (s *Supervisor) runAndRestart(ctx context.Context, svc Service) {
 		if s.onHealth(svc.Name, err); err == nil {
 			return
 		}
-		s.log.Error("a service failed and will be restarted", "service", svc.Name, "error", err, "delay", backoff)
-		if !clock.Pause(ctx, backoff) {
+		delay := backoff.Next()
+		s.log.Error("a service failed and will be restarted", "service", svc.Name, "error", err, "delay", delay)
+		if !clock.Pause(ctx, delay) {
 			return
 		}
 	}

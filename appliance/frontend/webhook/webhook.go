@@ -151,7 +151,8 @@ func (p *poster) lost(first, last uint64) Body {
 
 // deliver posts b until the receiver accepts or rejects it. It returns false if ctx ends first.
 func (p *poster) deliver(ctx context.Context, b Body) bool {
-	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+	delay := clock.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
+	for {
 		err := p.post(ctx, b)
 		if err == nil {
 			p.Report("")
@@ -164,7 +165,7 @@ func (p *poster) deliver(ctx context.Context, b Body) bool {
 		if errors.Is(err, errRejected) {
 			return true
 		}
-		if !clock.Pause(ctx, delay) {
+		if !clock.Pause(ctx, delay.Next()) {
 			return false
 		}
 	}

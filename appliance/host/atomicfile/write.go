@@ -28,11 +28,11 @@ func Write(path string, data []byte, mode os.FileMode) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(fresh))
 	}
-	return syncDir(filepath.Dir(path))
+	return SyncDir(filepath.Dir(path))
 }
 
-// syncDir flushes a directory to disk, which makes a rename in it durable.
-func syncDir(dir string) error {
+// SyncDir flushes a directory to disk, which makes the creation, renaming or removal of its files durable.
+func SyncDir(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil // Windows cannot flush a directory
 	}

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"bumpless/appliance/host/atomicfile"
 )
 
 const (
@@ -106,7 +108,7 @@ func rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
 	}
-	return syncDir(to)
+	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
 // remove durably removes a file, if it exists.
@@ -116,14 +118,5 @@ func remove(path string) error {
 	} else if err != nil {
 		return err
 	}
-	return syncDir(path)
-}
-
-// syncDir flushes the directory that contains path.
-func syncDir(path string) error {
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.SyncDir(filepath.Dir(path))
 }

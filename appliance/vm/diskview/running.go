@@ -23,9 +23,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/host/diskspace"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qemu"
 	"bumpless/migrate/qmp"
@@ -180,11 +179,11 @@ func (v *View) export(ctx context.Context, q *qmp.Client, i int, socket string) 
 // CheckSpace returns an error if the file system of a scratch file is nearly full. The view must then be removed.
 func (v *View) CheckSpace() error {
 	for _, f := range v.scratch {
-		var fsys unix.Statfs_t
-		if err := unix.Fstatfs(int(f.Fd()), &fsys); err != nil {
+		free, size, err := diskspace.Of(filepath.Dir(f.Name()))
+		if err != nil {
 			return err
 		}
-		if free := int64(fsys.Bavail) * fsys.Bsize; free < min(reserveBytes, int64(fsys.Blocks)*fsys.Bsize/20) {
+		if free < min(reserveBytes, size/20) {
 			return fmt.Errorf("only %d MiB are free in %s, where the blocks that the guest overwrites are kept: "+
 				"free some space", free>>20, filepath.Dir(f.Name()))
 		}

@@ -67,11 +67,8 @@ func readSynced(path string) ([]byte, error) {
 	if len(content) > MaxFileBytes {
 		return nil, fmt.Errorf("%s has more than %d bytes", path, MaxFileBytes)
 	}
-	dir, err := os.Open(filepath.Dir(path)) // swtpm replaces its file by renaming another one
-	if err != nil {
-		return nil, err
-	}
-	return content, errors.Join(f.Sync(), dir.Sync(), dir.Close())
+	// swtpm replaces its file by renaming another one
+	return content, errors.Join(f.Sync(), atomicfile.SyncDir(filepath.Dir(path)))
 }
 
 // Write replaces the firmware files in dir. It deletes those that s does not have.

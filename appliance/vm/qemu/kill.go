@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/host/pidfd"
 	"bumpless/appliance/vm"
 )
 
@@ -33,14 +34,11 @@ func (r *Runner) Kill(ctx context.Context, guest string, upTo uint64) (output st
 // Destroy kills the instance's process and waits for it to exit. It opens a pidfd and then checks the process again, so
 // that it cannot kill an unrelated process that has reused the PID.
 func (r *Runner) Destroy(ctx context.Context, c vm.Instance) error {
-	fd, err := unix.PidfdOpen(c.PID, 0)
-	if errors.Is(err, unix.ESRCH) {
-		return nil
-	}
-	if err != nil {
+	p, err := pidfd.Open(c.PID)
+	if p == nil {
 		return err
 	}
-	defer unix.Close(fd)
+	defer p.Close()
 	records, err := r.recordedProcesses()
 	if err != nil {
 		return err
@@ -49,37 +47,19 @@ func (r *Runner) Destroy(ctx context.Context, c vm.Instance) error {
 	if err != nil || !ok || again.Epoch != c.Epoch || again.Guest != c.Guest {
 		return err
 	}
-	if s, _ := r.Spec(c.Guest); usesCeph(s) && unix.PidfdSendSignal(fd, unix.SIGTERM, nil, 0) == nil {
+	if s, _ := r.Spec(c.Guest); usesCeph(s) {
 		soon, cancel := context.WithTimeout(ctx, cephCloseTimeout)
-		closed := awaitExit(soon, fd)
-		cancel()
-		if closed {
+		defer cancel()
+		if p.End(soon, unix.SIGTERM) == nil {
 			return nil
 		}
 	}
-	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-		return err
-	}
-	if !awaitExit(ctx, fd) {
-		return fmt.Errorf("the process did not exit: %w", ctx.Err())
-	}
-	return nil
+	return p.End(ctx, unix.SIGKILL)
 }
 
 // cephCloseTimeout is how long QEMU gets to close its Ceph images before SIGKILL. Ceph keeps a killed client's lock for
 // 30 s, during which a guest that has moved could not write to its disk.
 const cephCloseTimeout = 500 * time.Millisecond
-
-// awaitExit waits for the process to exit, and reports whether it did so before ctx ended.
-func awaitExit(ctx context.Context, pidfd int) bool {
-	poll := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
-	for ctx.Err() == nil {
-		if n, err := unix.Poll(poll, int((50 * time.Millisecond).Milliseconds())); err == nil && n > 0 {
-			return true
-		}
-	}
-	return false
-}
 
 // sweep removes the directories and cgroups of the guest's dead instances, and returns the last QEMU output.
 func (r *Runner) sweep(guest string, upTo uint64) (last string, err error) {

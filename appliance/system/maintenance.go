@@ -39,7 +39,7 @@ func (m *machine) factoryReset(_ io.Writer, args []string) error {
 	if m.problem != nil {
 		return m.wipeBroken()
 	}
-	if err := atomicfile.Write(filepath.Join(dataDir, data.ResetMark), nil, 0o600); err != nil {
+	if err := atomicfile.Write(filepath.Join(dataDir, data.ResetFile), nil, 0o600); err != nil {
 		return err
 	}
 	return m.restart(slot.Requested)

@@ -31,8 +31,8 @@ type Partition struct {
 
 // Files in the top folder of the data partition.
 const (
-	// ResetMark is the file that makes the next boot erase and recreate the data partition.
-	ResetMark = "factory-reset"
+	// ResetFile is the file that makes the next boot erase and recreate the data partition.
+	ResetFile = "factory-reset"
 	// recoveryFile contains the recovery key. It reveals nothing more, because a reader already has access to all data.
 	recoveryFile = "recovery.key"
 )
@@ -73,7 +73,7 @@ func (p Partition) Mount() error {
 	if err != nil {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(p.Dir, ResetMark)); err != nil {
+	if _, err := os.Stat(filepath.Join(p.Dir, ResetFile)); err != nil {
 		return nil // no factory reset was requested
 	}
 	if err := p.unmount(state); err != nil {

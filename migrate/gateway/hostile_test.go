@@ -102,10 +102,10 @@ func newPeers(t *testing.T, b *bench, connections int) (*peer, []link.Conn) {
 	return p, conns
 }
 
-var configFrame = link.Frame{Type: link.Config, Body: []byte(memorytest.ConfigRecord)}
+var configFrame = link.Frame{Type: link.Config, Body: []byte(memorytest.ConfigItem)}
 
 func startFrame(size uint64) link.Frame {
-	return link.Frame{Type: link.RAMStart, Body: memorytest.StartRecord(size)}
+	return link.Frame{Type: link.RAMStart, Body: memorytest.StartItem(size)}
 }
 
 func pagesFrame(pages ...link.Page) link.Frame {

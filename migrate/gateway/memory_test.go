@@ -32,8 +32,8 @@ func TestBytesPerPage(t *testing.T) {
 	must(t, err)
 	before := liveBytes()
 	r := &receive.Receiver{Hasher: hasher, Out: stream.NewWriter(io.Discard, 4096)}
-	must(t, r.PassOn([]byte(memorytest.ConfigRecord)))
-	must(t, r.Start(memorytest.StartRecord(ram), func([]stream.Block) error { return nil }))
+	must(t, r.PassOn([]byte(memorytest.ConfigItem)))
+	must(t, r.Start(memorytest.StartItem(ram), func([]stream.Block) error { return nil }))
 	table := send.NewTable(p, hasher, []stream.Block{{Name: "pc.ram", Size: ram}}, 1, memory.NewFile(nil, 0))
 	table.Close() // Arrive then queues without waiting for a sender
 	for page := range uint64(pages) {

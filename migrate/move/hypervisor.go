@@ -26,7 +26,7 @@ type Source interface {
 
 	// Pause stops the guest, which begins the downtime. The guest stays stopped until Resume is called, or until this
 	// process exits without having called Yield. Some hypervisors stop the guest themselves once their last pass over
-	// memory has been read (stream.Record.Last). For those, Pause does nothing.
+	// memory has been read (stream.Item.Last). For those, Pause does nothing.
 	Pause(ctx context.Context) error
 	// ReleaseDisks lets the hypervisor give up the local disks of the stopped guest and send the device state.
 	ReleaseDisks(ctx context.Context) error
@@ -57,8 +57,8 @@ type StandbySource interface {
 
 // Stream is the migration stream that the source's hypervisor produces.
 type Stream interface {
-	// Next returns the next record, which may be the end of a pass (stream.PassEnd).
-	Next() (stream.Record, error)
+	// Next returns the next item, which may be the end of a pass (stream.PassEnd).
+	Next() (stream.Item, error)
 	// Paused notifies the stream that the caller has not read from it for a while.
 	Paused()
 	// Tail returns the state of the guest's devices, which follows the last memory section in the stream.

@@ -102,25 +102,25 @@ func (r *reader) run() { r.ended <- r.read() }
 func (r *reader) read() ending {
 	r.clock.start(time.Now())
 	for {
-		record, err := r.stream.Next()
+		item, err := r.stream.Next()
 		if err != nil {
 			return ending{err: err}
 		}
-		switch record.Kind {
+		switch item.Kind {
 		case stream.Config:
-			err = r.remote.Control(link.Frame{Type: link.Config, Body: record.Raw})
+			err = r.remote.Control(link.Frame{Type: link.Config, Body: item.Raw})
 		case stream.Command:
-			err = r.remote.Control(link.Frame{Type: link.Command, Body: record.Raw})
+			err = r.remote.Control(link.Frame{Type: link.Command, Body: item.Raw})
 		case stream.RAMStart:
-			err = r.startTable(record)
+			err = r.startTable(item)
 		case stream.Page:
-			err = r.table.Arrive(record.Block, record.Offset, record.Data, time.Since(r.clock.first))
+			err = r.table.Arrive(item.Block, item.Offset, item.Data, time.Since(r.clock.first))
 		case stream.PassEnd, stream.StalePassEnd:
 			if !closed(r.hurry) {
-				err = r.endPass(record)
+				err = r.endPass(item)
 			}
 		case stream.SectionEnd:
-			if record.Last {
+			if item.Last {
 				return r.readTail()
 			}
 		}
@@ -139,28 +139,28 @@ func (r *reader) readTail() ending {
 	return e
 }
 
-func (r *reader) startTable(record stream.Record) error {
+func (r *reader) startTable(item stream.Item) error {
 	var ram uint64
-	for _, b := range record.Blocks {
+	for _, b := range item.Blocks {
 		ram += b.Size
 	}
 	if err := gatewayapi.CheckRAM(ram, r.cfg.RAMBytes); err != nil {
 		return err
 	}
-	file, spots, err := r.scanner.Find(record.Blocks)
+	file, spots, err := r.scanner.Find(item.Blocks)
 	r.scanner = nil
 	if err != nil {
 		return err
 	}
-	r.table = send.NewTable(r.policy, r.remote.hasher, record.Blocks, r.cfg.HeldMiB<<20/stream.PageSize, file)
+	r.table = send.NewTable(r.policy, r.remote.hasher, item.Blocks, r.cfg.HeldMiB<<20/stream.PageSize, file)
 	r.table.Hotspots = spots
-	r.blocks, r.ram = record.Blocks, ram
+	r.blocks, r.ram = item.Blocks, ram
 	r.passes.Store(1)
 	if r.remote.seeded {
 		r.table.AwaitSeed()
 		r.remote.seeding.Store(r.table)
 	}
-	if err := r.remote.Control(link.Frame{Type: link.RAMStart, Body: record.Raw}); err != nil {
+	if err := r.remote.Control(link.Frame{Type: link.RAMStart, Body: item.Raw}); err != nil {
 		return err
 	}
 	perConnection := slots(r.policy, r.cfg.DeltaCacheMiB, ram, r.remote.Connections())
@@ -178,7 +178,7 @@ func (c *passClock) start(now time.Time) {
 // endPass handles the end of one of the hypervisor's passes over guest memory, and waits until the next pass is due.
 // Without the wait, QEMU would scan for dirty pages continuously. A pass whose pages QEMU found before the previous wait
 // (StalePassEnd) is out of date, so it counts as part of the next pass.
-func (r *reader) endPass(end stream.Record) (err error) {
+func (r *reader) endPass(end stream.Item) (err error) {
 	found := r.clock.scannedAt
 	r.clock.scannedAt = time.Now()
 	if end.Kind == stream.StalePassEnd {
@@ -223,7 +223,7 @@ func (r *reader) linkState() policy.LinkState {
 // Some hypervisors stop the guest after a fixed number of passes, which is too few for a policy to release the pages that
 // the guest has stopped writing. Before each of their last passes ends, moveAfterPass releases those pages and waits
 // until the queue has been sent, because it would otherwise lengthen the downtime. After the last pass, it does not wait.
-func (r *reader) moveAfterPass(end stream.Record, took time.Duration) {
+func (r *reader) moveAfterPass(end stream.Item, took time.Duration) {
 	longest := r.longest()
 	if end.Closing {
 		r.table.ReleaseQuiet()

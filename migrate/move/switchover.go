@@ -44,7 +44,7 @@ func (s *source) switchover(ctx context.Context) {
 		err = s.remote.pendingError()
 	}
 	if err == nil {
-		err = s.mark(limit)
+		err = s.createMarker(limit)
 	}
 	if err != nil {
 		s.rollback(t0, err)
@@ -170,10 +170,10 @@ func (s *source) sendRest(tail []byte) error {
 	return s.remote.Control(link.Frame{Type: link.Digest, Body: s.reader.table.Digest().Bytes()})
 }
 
-// mark creates the marker file that records that the move is committed. Once the file exists, the guest is never
-// resumed at the source by this process. If the deadline passes while a slow file system creates the file, mark removes
+// createMarker creates the marker file that records that the move is committed. Once the file exists, the guest is never
+// resumed at the source by this process. If the deadline passes while a slow file system creates the file, it removes
 // it and returns an error, so that the move rolls back. If the file cannot be removed, the move counts as committed.
-func (s *source) mark(limit time.Time) error {
+func (s *source) createMarker(limit time.Time) error {
 	path := filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -17,22 +17,22 @@ import (
 func TestLateMarkerIsRemoved(t *testing.T) {
 	for late, wrong := range map[time.Duration]bool{-time.Hour: false, time.Hour: true} {
 		s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
-		err := s.mark(time.Now().Add(-late))
+		err := s.createMarker(time.Now().Add(-late))
 		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker))
 		if (err != nil) != wrong || errors.Is(missing, os.ErrNotExist) != wrong {
-			t.Errorf("mark(), late by %v, = %v, Lstat(marker) = %v; want the marker removed: %v", late, err, missing,
+			t.Errorf("createMarker(), late by %v, = %v, Lstat(marker) = %v; want the marker removed: %v", late, err, missing,
 				wrong)
 		}
 	}
 }
 
-// mark must not remove a commit marker file that already exists, whether this move or another one created it.
+// createMarker must not remove a commit marker file that already exists, whether this move or another one created it.
 func TestExistingMarkerIsKept(t *testing.T) {
 	s := &source{cfg: gatewayapi.SourceConfig{RunDir: t.TempDir()}}
 	for _, deadline := range []time.Time{time.Now().Add(time.Hour), {}} {
-		err := s.mark(deadline)
+		err := s.createMarker(deadline)
 		if _, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker)); missing != nil {
-			t.Errorf("mark() = %v, Lstat(marker) = %v; want the marker to exist", err, missing)
+			t.Errorf("createMarker() = %v, Lstat(marker) = %v; want the marker to exist", err, missing)
 		}
 	}
 }

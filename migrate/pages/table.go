@@ -25,7 +25,7 @@ const (
 	queued              // waits for a sender
 )
 
-// entry is the table's record of one page.
+// entry is what the table knows about one page.
 type entry[Tag comparable] struct {
 	history policy.Page
 	newest  Tag    // hash of the content that the hypervisor delivered last

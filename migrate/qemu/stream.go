@@ -21,9 +21,9 @@ func newStream(pipe *net.UnixConn) *Stream {
 	return &Stream{stream.NewPassReader(stream.NewReader(pipe, streamBuffer), unread), pipe}
 }
 
-// Next returns the next record of the migration stream. If the record is a PING for the destination's QEMU, Next
+// Next returns the next item of the migration stream. If the item is a PING for the destination's QEMU, Next
 // answers it at once on that QEMU's behalf.
-func (s *Stream) Next() (stream.Record, error) {
+func (s *Stream) Next() (stream.Item, error) {
 	r, err := s.PassReader.Next()
 	if err == nil && r.Kind == stream.Command && r.Number == stream.CommandPing {
 		err = s.answerPing(r.Raw)

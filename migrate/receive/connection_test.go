@@ -36,8 +36,8 @@ func newGuest(t *testing.T, mapped bool) guest {
 		must(t, memorytest.Populate(g.shared))
 		g.RAM.MapIfCheap(time.Hour)
 	}
-	must(t, g.PassOn([]byte(memorytest.ConfigRecord)))
-	must(t, g.Start(memorytest.StartRecord(guestPages*stream.PageSize), func([]stream.Block) error { return nil }))
+	must(t, g.PassOn([]byte(memorytest.ConfigItem)))
+	must(t, g.Start(memorytest.StartItem(guestPages*stream.PageSize), func([]stream.Block) error { return nil }))
 	return g
 }
 

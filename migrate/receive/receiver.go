@@ -15,10 +15,10 @@ import (
 
 // Writer produces the stream from which the hypervisor loads the guest. For QEMU, it is a stream.Writer.
 type Writer interface {
-	// Raw forwards a record of the source's migration stream to the hypervisor.
-	Raw(record []byte) error
-	// Start forwards the record that lists the guest's RAM blocks, and returns the blocks.
-	Start(record []byte) ([]stream.Block, error)
+	// Raw forwards an item of the source's migration stream to the hypervisor.
+	Raw(item []byte) error
+	// Start forwards the item that lists the guest's RAM blocks, and returns the blocks.
+	Start(item []byte) ([]stream.Block, error)
 	// Page writes the page at a byte offset in a block. data is nil for a zero page. The last write of a page wins.
 	Page(block int, offset uint64, data []byte) error
 	// End marks the end of the guest's memory. Only Tail, which writes the device state, may follow.
@@ -48,25 +48,25 @@ type received struct {
 	newest  digest.Tag
 }
 
-// PassOn forwards a record of the source's stream to QEMU unchanged.
-func (r *Receiver) PassOn(record []byte) error {
+// PassOn forwards an item of the source's stream to QEMU unchanged.
+func (r *Receiver) PassOn(item []byte) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := r.Out.Raw(record); err != nil {
+	if err := r.Out.Raw(item); err != nil {
 		return err
 	}
 	return r.Out.Flush()
 }
 
-// Start processes the record that lists the guest's RAM blocks. It fails if admit rejects the blocks. Pages may be
+// Start processes the item that lists the guest's RAM blocks. It fails if admit rejects the blocks. Pages may be
 // written only after Start.
-func (r *Receiver) Start(record []byte, admit func(blocks []stream.Block) error) error {
+func (r *Receiver) Start(item []byte, admit func(blocks []stream.Block) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.blocks != nil {
 		return errors.New("received a second RAM-START frame")
 	}
-	blocks, err := r.Out.Start(record)
+	blocks, err := r.Out.Start(item)
 	if err != nil {
 		return err
 	}

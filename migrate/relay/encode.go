@@ -11,7 +11,7 @@ import (
 // encoder writes pages in the format of QEMU's migration stream (package stream), and sends the output to the peer
 // relay in chunks (pieces) of up to trunk.PieceSize bytes.
 //
-// It opens a RAM section for the first page, and closes it before any other record. It may write a page as a delta in
+// It opens a RAM section for the first page, and closes it before any other item. It may write a page as a delta in
 // QEMU's XBZRLE format, which QEMU accepts even if that capability is not set at the destination.
 type encoder struct {
 	send    func([]byte) error
@@ -29,7 +29,7 @@ type encoder struct {
 const (
 	openPart     = 0x02
 	openLast     = 0x03
-	footerMark   = 0x7e
+	footerByte   = 0x7e
 	flagZero     = 0x02
 	flagPage     = 0x08
 	flagEnd      = 0x10
@@ -67,8 +67,8 @@ func (e *encoder) flush() error {
 	return e.send(b)
 }
 
-// raw forwards a record other than a page, unchanged and immediately.
-func (e *encoder) raw(r stream.Record) error {
+// raw forwards an item other than a page, unchanged and immediately.
+func (e *encoder) raw(r stream.Item) error {
 	if r.Kind == stream.RAMStart {
 		e.blocks, e.section = r.Blocks, binary.BigEndian.Uint32(r.Raw[1:])
 	}
@@ -94,7 +94,7 @@ func (e *encoder) closeSection() error {
 		return nil
 	}
 	e.open = false
-	b := append(binary.BigEndian.AppendUint64(nil, flagEnd), footerMark)
+	b := append(binary.BigEndian.AppendUint64(nil, flagEnd), footerByte)
 	return e.write(binary.BigEndian.AppendUint32(b, e.section))
 }
 

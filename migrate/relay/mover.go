@@ -74,20 +74,20 @@ func (v *mover) run(in io.Reader) error {
 	r.TakeDeltas()
 	r.TakeBitmaps()
 	for {
-		record, err := r.Next()
+		item, err := r.Next()
 		if err != nil {
 			return v.asBytes(r, err)
 		}
-		switch record.Kind {
+		switch item.Kind {
 		case stream.Page:
-			err = v.page(r, record)
+			err = v.page(r, item)
 		case stream.SectionEnd:
-			if record.Last {
+			if item.Last {
 				return v.deviceState(r)
 			}
 			v.sectionEnd()
 		default:
-			err = v.inOrder(record)
+			err = v.inOrder(item)
 		}
 		if err != nil {
 			return err
@@ -95,21 +95,21 @@ func (v *mover) run(in io.Reader) error {
 	}
 }
 
-// inOrder sends all queued pages and then forwards the record, so that it keeps its position in the stream.
-func (v *mover) inOrder(record stream.Record) error {
-	if record.Kind == stream.Command {
-		switch record.Number {
+// inOrder sends all queued pages and then forwards the item, so that it keeps its position in the stream.
+func (v *mover) inOrder(item stream.Item) error {
+	if item.Kind == stream.Command {
+		switch item.Number {
 		case stream.CommandOpenReturnPath:
 			v.hasReturnPath = true
 		case stream.CommandSwitchoverStart:
 			v.stopped()
 		}
 	}
-	if record.Kind == stream.RAMStart {
-		v.m.ram(record.Blocks)
+	if item.Kind == stream.RAMStart {
+		v.m.ram(item.Blocks)
 	}
 	v.store.flush()
-	return v.out.raw(record)
+	return v.out.raw(item)
 }
 
 // stopped records that the source has stopped its guest.
@@ -127,23 +127,23 @@ func (v *mover) stopped() {
 const noLimit = "--max-stop was not enforced: the source uses no return path (as on Proxmox), " +
 	"so it may give up the guest before the destination has loaded it"
 
-func (v *mover) page(r *stream.Reader, record stream.Record) error {
+func (v *mover) page(r *stream.Reader, item stream.Item) error {
 	if _, last, _ := r.Place(); last {
 		v.stopped() // before QEMU 10.0, the final RAM section is the only sign that the guest has stopped
 	}
-	at := newPageID(record.Block, record.Offset)
+	at := newPageID(item.Block, item.Offset)
 	if int64(at) <= v.last {
 		v.endPass()
 	}
 	v.last = int64(at)
 	v.pages++
-	if !record.Zero {
+	if !item.Zero {
 		v.read += stream.PageSize
 	}
-	if record.Delta != nil {
-		return v.delta(at, record.Delta)
+	if item.Delta != nil {
+		return v.delta(at, item.Delta)
 	}
-	if !v.store.put(at, record.Data) {
+	if !v.store.put(at, item.Data) {
 		return v.c.Err()
 	}
 	return nil

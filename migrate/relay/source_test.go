@@ -68,7 +68,7 @@ func (s *source) command(number uint16) {
 
 func (s *source) endSection() {
 	s.u64(flagEnd)
-	s.WriteByte(footerMark)
+	s.WriteByte(footerByte)
 	s.u32(testSection)
 }
 
@@ -128,24 +128,24 @@ func loaded(in io.Reader) (memory [2][]byte, rest []byte, why error) {
 	r := stream.NewReader(in, 64<<10)
 	r.TakeDeltas()
 	for {
-		record, err := r.Next()
+		item, err := r.Next()
 		if err != nil {
 			rest, _ := io.ReadAll(r.Rest())
 			return memory, rest, err
 		}
-		if record.Kind != stream.Page {
+		if item.Kind != stream.Page {
 			continue
 		}
-		page := memory[record.Block][record.Offset:][:stream.PageSize]
+		page := memory[item.Block][item.Offset:][:stream.PageSize]
 		switch {
-		case record.Delta != nil:
-			if err := link.ApplyDelta(page, record.Delta); err != nil {
-				return memory, nil, fmt.Errorf("page %x: %w", record.Offset, err)
+		case item.Delta != nil:
+			if err := link.ApplyDelta(page, item.Delta); err != nil {
+				return memory, nil, fmt.Errorf("page %x: %w", item.Offset, err)
 			}
-		case record.Zero:
+		case item.Zero:
 			clear(page)
 		default:
-			copy(page, record.Data)
+			copy(page, item.Data)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestMemoryArrivesIntact(t *testing.T) {
 	}
 }
 
-// The relay must forward an unknown record and everything after it unchanged.
+// The relay must forward an unknown item and everything after it unchanged.
 func TestUnknownRecordPassesThrough(t *testing.T) {
 	p := newPair(t, nil)
 	for name, unknown := range map[string]func(*source){
@@ -221,7 +221,7 @@ func TestUnknownRecordPassesThrough(t *testing.T) {
 		s.pass(openPart, 0.2)
 		unknown(s)
 		s.WriteString("data in some unknown format")
-		end := s.Bytes()[s.Len()-32:] // includes the end of the unknown record
+		end := s.Bytes()[s.Len()-32:] // includes the end of the unknown item
 		_, _, why := loaded(bytes.NewReader(s.Bytes()))
 		memory, rest, err := loaded(bytes.NewReader(carried(t, p, s.Bytes())))
 		if !bytes.Equal(memory[0], s.memory[0]) || !bytes.Equal(memory[1], s.memory[1]) {

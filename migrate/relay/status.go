@@ -81,7 +81,7 @@ func (m Migration) Saved() float64 {
 	return max(0, 1-float64(m.LinkBytes)/float64(m.TakenBytes))
 }
 
-// entry is the record of one migration in the relay's list of current and recent migrations.
+// entry is the status of one migration in the relay's list of current and recent migrations.
 type entry struct {
 	s     *trunk.Stream
 	taken atomic.Int64

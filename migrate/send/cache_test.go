@@ -59,8 +59,8 @@ func newMoving(t *testing.T, seed uint64, connections, slotsEach int, last link.
 	for range connections {
 		m.keep = append(m.keep, m.dst.NewConnection(slotsEach))
 	}
-	must(t, m.dst.PassOn([]byte(memorytest.ConfigRecord)))
-	must(t, m.dst.Start(memorytest.StartRecord(movingPages*stream.PageSize), func([]stream.Block) error { return nil }))
+	must(t, m.dst.PassOn([]byte(memorytest.ConfigItem)))
+	must(t, m.dst.Start(memorytest.StartItem(movingPages*stream.PageSize), func([]stream.Block) error { return nil }))
 	return m
 }
 

@@ -21,24 +21,24 @@ const (
 	maxBitmaps    = 4096 // limit on announced bitmaps
 )
 
-// TakeBitmaps makes Next return announcements of dirty bitmaps as records instead of an error. It also allows the
+// TakeBitmaps makes Next return announcements of dirty bitmaps as items instead of an error. It also allows the
 // POSTCOPY_ADVISE command that QEMU sends when the capability is set.
 func (r *Reader) TakeBitmaps() { r.bitmaps = true }
 
 // announced reads the rest of a section that announces bitmaps. raw holds the section's header.
-func (r *Reader) announced(raw []byte, id uint32) (Record, error) {
+func (r *Reader) announced(raw []byte, id uint32) (Item, error) {
 	for range maxBitmaps {
 		flags, err := r.u8("bitmap")
 		if err != nil {
-			return Record{}, err
+			return Item{}, err
 		}
 		raw = append(raw, flags)
 		if flags == bitmapEnd {
 			footer, err := r.footerOf(id)
-			return Record{Kind: Bitmaps, Raw: append(raw, footer...)}, err
+			return Item{Kind: Bitmaps, Raw: append(raw, footer...)}, err
 		}
 		if flags&^(bitmapName|bitmapNode) != bitmapStart {
-			return Record{}, r.fail("bitmap", fmt.Errorf("flags 0x%02x, want the start of a bitmap", flags))
+			return Item{}, r.fail("bitmap", fmt.Errorf("flags 0x%02x, want the start of a bitmap", flags))
 		}
 		for _, named := range []byte{bitmapNode, bitmapName} {
 			if flags&named == 0 {
@@ -46,17 +46,17 @@ func (r *Reader) announced(raw []byte, id uint32) (Record, error) {
 			}
 			name, err := r.name("bitmap's name")
 			if err != nil {
-				return Record{}, err
+				return Item{}, err
 			}
 			raw = append(append(raw, byte(len(name))), name...)
 		}
 		rest, err := r.bytes("bitmap's granularity", 5)
 		if err != nil {
-			return Record{}, err
+			return Item{}, err
 		}
 		raw = append(raw, rest...)
 	}
-	return Record{}, r.fail("bitmap", fmt.Errorf("more than %d", maxBitmaps))
+	return Item{}, r.fail("bitmap", fmt.Errorf("more than %d", maxBitmaps))
 }
 
 // advice validates a POSTCOPY_ADVISE command with data bytes of payload. Without a payload, it concerns only bitmaps.

@@ -93,8 +93,8 @@ func whole() *build {
 	return b
 }
 
-// describe formats a record as one line.
-func describe(r Record) string {
+// describe formats an item as one line.
+func describe(r Item) string {
 	switch r.Kind {
 	case Config:
 		return "config " + r.Machine
@@ -115,15 +115,15 @@ func describe(r Record) string {
 	return "?"
 }
 
-// readAll returns a description of each record in a stream, and the device state.
+// readAll returns a description of each item in a stream, and the device state.
 func readAll(r *Reader) (lines []string, state []byte, err error) {
 	for {
-		record, err := r.Next()
+		item, err := r.Next()
 		if err != nil {
 			return lines, nil, err
 		}
-		lines = append(lines, describe(record))
-		if record.Kind == SectionEnd && record.Last {
+		lines = append(lines, describe(item))
+		if item.Kind == SectionEnd && item.Last {
 			state, err = r.Tail()
 			return lines, state, err
 		}

@@ -1,6 +1,6 @@
 package stream
 
-// Record kinds that a PassReader returns in addition to a Reader's kinds.
+// Item kinds that a PassReader returns in addition to a Reader's kinds.
 const (
 	// PassEnd means that QEMU has scanned for dirty pages again. The pages since the previous PassEnd are the result
 	// of the previous scan.
@@ -25,7 +25,7 @@ type PassReader struct {
 	*Reader
 	unread func() int64 // bytes that QEMU has written and the Reader has not read
 	walk   walk
-	next   Record // the first page of a new pass, to be returned after the end of the previous pass
+	next   Item // the first page of a new pass, to be returned after the end of the previous pass
 
 	stale      int   // number of further scans that may date from before the last pause
 	staleUntil int64 // stream offset up to which all pages were found before the pause
@@ -36,10 +36,10 @@ func NewPassReader(r *Reader, unread func() int64) *PassReader {
 	return &PassReader{Reader: r, unread: unread}
 }
 
-// Next returns the next record, or the end of a pass.
-func (p *PassReader) Next() (Record, error) {
+// Next returns the next item, or the end of a pass.
+func (p *PassReader) Next() (Item, error) {
 	if r := p.next; r.Kind != 0 {
-		p.next = Record{}
+		p.next = Item{}
 		return r, nil
 	}
 	r, err := p.Reader.Next()
@@ -50,12 +50,12 @@ func (p *PassReader) Next() (Record, error) {
 		p.next = r // r.Data stays valid until the next call of the Reader
 	}
 	if p.stale == 0 {
-		return Record{Kind: PassEnd}, nil
+		return Item{Kind: PassEnd}, nil
 	}
 	if p.Offset() > p.staleUntil {
 		p.stale--
 	}
-	return Record{Kind: StalePassEnd}, nil
+	return Item{Kind: StalePassEnd}, nil
 }
 
 // Paused notifies the PassReader that the caller has not read for a while.
@@ -70,8 +70,8 @@ type walk struct {
 	inSection bool // pages have arrived in this section
 }
 
-// ends reports whether QEMU scanned for dirty pages again before it wrote the record.
-func (w *walk) ends(r Record) (ended bool) {
+// ends reports whether QEMU scanned for dirty pages again before it wrote the item.
+func (w *walk) ends(r Item) (ended bool) {
 	switch {
 	case r.Kind == Page:
 		ended = w.any && (r.Block < w.block || r.Block == w.block && r.Offset <= w.offset)

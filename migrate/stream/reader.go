@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// Reader parses a QEMU migration stream into records.
+// Reader parses a QEMU migration stream into items.
 type Reader struct {
 	in     *bufio.Reader
 	offset int64
@@ -24,8 +24,8 @@ type Reader struct {
 	page    [PageSize]byte
 	deltas  bool
 	bitmaps bool
-	taken   []byte // bytes consumed for the current record, except page content
-	before  place  // parser state at the start of the current record
+	taken   []byte // bytes consumed for the current item, except page content
+	before  place  // parser state at the start of the current item
 }
 
 // place is the parser's position in the structure of a stream.
@@ -42,13 +42,13 @@ func NewReader(in io.Reader, size int) *Reader {
 // TakeDeltas makes Next return XBZRLE-encoded pages instead of an error.
 func (r *Reader) TakeDeltas() { r.deltas = true }
 
-// Rest returns the unparsed remainder of the stream, starting with the record at which Next failed. Next must not be
+// Rest returns the unparsed remainder of the stream, starting with the item at which Next failed. Next must not be
 // called afterwards.
 func (r *Reader) Rest() io.Reader {
 	return io.MultiReader(bytes.NewReader(r.taken), r.in)
 }
 
-// Place returns the parser's state at the start of the next record or of Rest. inPages is true within a section of
+// Place returns the parser's state at the start of the next item or of Rest. inPages is true within a section of
 // pages, and last is true for the last such section. block is the block of the previous page, which the next page may
 // refer to, or -1 if there is none.
 func (r *Reader) Place() (inPages, last bool, block int) {
@@ -111,17 +111,17 @@ func (r *Reader) Offset() int64 { return r.offset }
 // Taken returns the number of bytes read from the input, including buffered bytes that are not parsed yet.
 func (r *Reader) Taken() int64 { return r.offset + int64(r.in.Buffered()) }
 
-// Next returns the next record. After a SectionEnd with Last set, the caller must call Tail instead.
-func (r *Reader) Next() (Record, error) {
+// Next returns the next item. After a SectionEnd with Last set, the caller must call Tail instead.
+func (r *Reader) Next() (Item, error) {
 	r.before = place{r.inPages, r.last, r.block}
-	record, err := r.next()
+	item, err := r.next()
 	if err == nil {
 		r.before, r.taken = place{r.inPages, r.last, r.block}, r.taken[:0]
 	}
-	return record, err
+	return item, err
 }
 
-func (r *Reader) next() (Record, error) {
+func (r *Reader) next() (Item, error) {
 	switch {
 	case !r.started:
 		r.started = true
@@ -129,11 +129,11 @@ func (r *Reader) next() (Record, error) {
 	case r.inPages:
 		return r.nextPage()
 	case r.last:
-		return Record{}, r.fail("section", errors.New("RAM has ended: the rest is device state"))
+		return Item{}, r.fail("section", errors.New("RAM has ended: the rest is device state"))
 	}
 	open, err := r.u8("section")
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	switch open {
 	case openCommand:
@@ -143,98 +143,98 @@ func (r *Reader) next() (Record, error) {
 	case openPart, openLast:
 		return r.ramSection(open == openLast)
 	case openFull:
-		return Record{}, r.fail("section",
+		return Item{}, r.fail("section",
 			errors.New("device state before the end of RAM (virtio-mem?): such a guest cannot be moved"))
 	}
-	return Record{}, r.fail("section", fmt.Errorf("unknown opening byte 0x%02x", open))
+	return Item{}, r.fail("section", fmt.Errorf("unknown opening byte 0x%02x", open))
 }
 
-func (r *Reader) config() (Record, error) {
+func (r *Reader) config() (Item, error) {
 	head, err := r.bytes("header", 13)
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	if m := binary.BigEndian.Uint32(head); m != magic {
-		return Record{}, &Error{Field: "magic", Err: fmt.Errorf("0x%08x, want 0x%08x", m, uint32(magic))}
+		return Item{}, &Error{Field: "magic", Err: fmt.Errorf("0x%08x, want 0x%08x", m, uint32(magic))}
 	}
 	if v := binary.BigEndian.Uint32(head[4:]); v != streamVersion {
-		return Record{}, &Error{Offset: 4, Field: "version", Err: fmt.Errorf("%d, want %d", v, streamVersion)}
+		return Item{}, &Error{Offset: 4, Field: "version", Err: fmt.Errorf("%d, want %d", v, streamVersion)}
 	}
 	n := binary.BigEndian.Uint32(head[9:])
 	if head[8] != openConfig || n > maxMachine {
 		err := fmt.Errorf("opening byte 0x%02x and length %d, want 0x07 and at most %d", head[8], n, maxMachine)
-		return Record{}, &Error{Offset: 8, Field: "configuration", Err: err}
+		return Item{}, &Error{Offset: 8, Field: "configuration", Err: err}
 	}
 	name, err := r.bytes("machine name", int(n))
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	if next, err := r.in.Peek(1); err == nil && next[0] == subsectionTag {
-		return Record{}, r.fail("configuration",
+		return Item{}, r.fail("configuration",
 			errors.New("subsections are not supported: start the guest with QEMU's default global settings"))
 	}
-	return Record{Kind: Config, Raw: append(head, name...), Machine: string(name)}, nil
+	return Item{Kind: Config, Raw: append(head, name...), Machine: string(name)}, nil
 }
 
-func (r *Reader) command() (Record, error) {
+func (r *Reader) command() (Item, error) {
 	head, err := r.bytes("command", 4)
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	number, n := binary.BigEndian.Uint16(head), int(binary.BigEndian.Uint16(head[2:]))
 	switch number {
 	case CommandOpenReturnPath, CommandPing, CommandSwitchoverStart:
 	case commandPostcopyAdvise:
 		if err := r.advice(n); err != nil {
-			return Record{}, err
+			return Item{}, err
 		}
 	default:
-		return Record{}, r.fail("command", fmt.Errorf("number %d is not supported (post-copy?)", number))
+		return Item{}, r.fail("command", fmt.Errorf("number %d is not supported (post-copy?)", number))
 	}
 	if n > maxCommand {
-		return Record{}, r.fail("command",
+		return Item{}, r.fail("command",
 			fmt.Errorf("number %d with %d bytes of data, at most %d are allowed", number, n, maxCommand))
 	}
 	data, err := r.bytes("command data", n)
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	raw := append([]byte{openCommand}, head...)
-	return Record{Kind: Command, Number: number, Raw: append(raw, data...)}, nil
+	return Item{Kind: Command, Number: number, Raw: append(raw, data...)}, nil
 }
 
-func (r *Reader) start() (Record, error) {
+func (r *Reader) start() (Item, error) {
 	if r.blocks != nil && !r.bitmaps {
-		return Record{}, r.fail("section", errSecondStart)
+		return Item{}, r.fail("section", errSecondStart)
 	}
 	id, err := r.u32("section id")
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	name, err := r.name("section name")
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	versions, err := r.bytes("section versions", 8)
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	raw := startHead(id, name, versions)
 	if name == bitmapSection && r.bitmaps {
 		return r.announced(raw, id)
 	}
 	if r.blocks != nil {
-		return Record{}, r.fail("section", errSecondStart)
+		return Item{}, r.fail("section", errSecondStart)
 	}
 	if v := binary.BigEndian.Uint32(versions[4:]); name != "ram" || v != ramVersion {
-		return Record{}, r.fail("section", fmt.Errorf("%q version %d, want \"ram\" version %d", name, v, ramVersion))
+		return Item{}, r.fail("section", fmt.Errorf("%q version %d, want \"ram\" version %d", name, v, ramVersion))
 	}
 	if raw, err = r.readBlocks(raw); err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	r.section = id
 	footer, err := r.footerOf(id)
-	return Record{Kind: RAMStart, Raw: append(raw, footer...), Blocks: r.blocks}, err
+	return Item{Kind: RAMStart, Raw: append(raw, footer...), Blocks: r.blocks}, err
 }
 
 var errSecondStart = errors.New("a second START section: " +
@@ -302,48 +302,48 @@ func (r *Reader) footerOf(section uint32) ([]byte, error) {
 	return b, nil
 }
 
-func (r *Reader) ramSection(last bool) (Record, error) {
+func (r *Reader) ramSection(last bool) (Item, error) {
 	id, err := r.u32("section id")
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	if r.blocks == nil || id != r.section {
-		return Record{}, r.fail("section id", fmt.Errorf("%d, want %d (the RAM section)", id, r.section))
+		return Item{}, r.fail("section id", fmt.Errorf("%d, want %d (the RAM section)", id, r.section))
 	}
 	r.inPages, r.last = true, last
 	return r.nextPage()
 }
 
-func (r *Reader) nextPage() (Record, error) {
+func (r *Reader) nextPage() (Item, error) {
 	head, err := r.u64("page header")
 	if err != nil {
-		return Record{}, err
+		return Item{}, err
 	}
 	flags, offset := head&flagMask, head&^uint64(flagMask)
 	if flags == flagEOS {
 		r.inPages = false
 		_, err := r.footerOf(r.section)
-		return Record{Kind: SectionEnd, Last: r.last}, err
+		return Item{Kind: SectionEnd, Last: r.last}, err
 	}
 	if flags&flagContinue == 0 {
 		name, err := r.name("block name")
 		if err != nil {
-			return Record{}, err
+			return Item{}, err
 		}
 		index, known := r.byName[name]
 		if !known {
-			return Record{}, r.fail("block name", fmt.Errorf("%q was not announced", name))
+			return Item{}, r.fail("block name", fmt.Errorf("%q was not announced", name))
 		}
 		r.block = index
 	}
 	if r.block < 0 {
-		return Record{}, r.fail("page header", errors.New("CONTINUE before the first block"))
+		return Item{}, r.fail("page header", errors.New("CONTINUE before the first block"))
 	}
 	if offset >= r.blocks[r.block].Size {
-		return Record{}, r.fail("page header", fmt.Errorf("offset 0x%x is outside block %q of 0x%x bytes",
+		return Item{}, r.fail("page header", fmt.Errorf("offset 0x%x is outside block %q of 0x%x bytes",
 			offset, r.blocks[r.block].Name, r.blocks[r.block].Size))
 	}
-	page := Record{Kind: Page, Block: r.block, Offset: offset}
+	page := Item{Kind: Page, Block: r.block, Offset: offset}
 	switch flags &^ flagContinue {
 	case flagZero:
 		fill, err := r.u8("zero page")
@@ -361,7 +361,7 @@ func (r *Reader) nextPage() (Record, error) {
 			return page, err
 		}
 	}
-	return Record{}, r.fail("page header",
+	return Item{}, r.fail("page header",
 		fmt.Errorf("flags 0x%x are not supported (xbzrle, multifd or compression must be off at the source)", flags))
 }
 

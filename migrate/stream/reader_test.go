@@ -179,16 +179,16 @@ func TestDeclaredSizesAllocateNothing(t *testing.T) {
 func TestNextFailsAfterRAMEnd(t *testing.T) {
 	r := NewReader(bytes.NewReader(whole().Bytes()), 4096)
 	for {
-		record, err := r.Next()
+		item, err := r.Next()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if record.Last {
+		if item.Last {
 			break
 		}
 	}
-	if record, err := r.Next(); err == nil {
-		t.Errorf("Next() after RAM END = %+v; want an error", record)
+	if item, err := r.Next(); err == nil {
+		t.Errorf("Next() after RAM END = %+v; want an error", item)
 	}
 }
 
@@ -205,7 +205,7 @@ func FuzzReader(f *testing.F) {
 			r.TakeBitmaps()
 		}
 		for {
-			record, err := r.Next()
+			item, err := r.Next()
 			if err != nil {
 				var e *Error
 				if !errors.As(err, &e) || e.Field == "" || e.Offset > int64(len(in)) {
@@ -213,11 +213,11 @@ func FuzzReader(f *testing.F) {
 				}
 				return
 			}
-			if record.Kind == Page && (record.Offset%PageSize != 0 || record.Offset >= r.blocks[record.Block].Size ||
-				(record.Data == nil) != (record.Zero || record.Delta != nil)) {
-				t.Fatalf("page %+v is outside its block", record)
+			if item.Kind == Page && (item.Offset%PageSize != 0 || item.Offset >= r.blocks[item.Block].Size ||
+				(item.Data == nil) != (item.Zero || item.Delta != nil)) {
+				t.Fatalf("page %+v is outside its block", item)
 			}
-			if record.Last {
+			if item.Last {
 				_, _ = r.Tail() // only checks that Tail returns
 				return
 			}

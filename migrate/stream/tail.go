@@ -34,13 +34,13 @@ func endsWithDescription(b []byte) bool {
 	if len(b) == 0 || b[len(b)-1] != '}' {
 		return false
 	}
-	mark := []byte{openEnd, openVMDesc}
+	opening := []byte{openEnd, openVMDesc}
 	for from := 0; ; {
-		i := bytes.Index(b[from:], mark)
+		i := bytes.Index(b[from:], opening)
 		if i < 0 {
 			return false
 		}
-		at := from + i + len(mark)
+		at := from + i + len(opening)
 		if len(b) > at+4 && b[at+4] == '{' && uint64(binary.BigEndian.Uint32(b[at:])) == uint64(len(b)-at-4) {
 			return true
 		}

@@ -38,8 +38,8 @@ func TestTailEndsAtDescription(t *testing.T) {
 		list [][]byte
 	}{
 		{"in one read", [][]byte{plain}},
-		{"split before the mark", [][]byte{plain[:6], plain[6:]}},
-		{"split in the mark", [][]byte{plain[:7], plain[7:]}},
+		{"split before the opening bytes", [][]byte{plain[:6], plain[6:]}},
+		{"split in the opening bytes", [][]byte{plain[:7], plain[7:]}},
 		{"split in the length", [][]byte{plain[:10], plain[10:]}},
 		{"split after an inner brace", [][]byte{plain[:len(plain)-2], plain[len(plain)-2:]}},
 		{"split before the last brace", [][]byte{plain[:len(plain)-1], plain[len(plain)-1:]}},

@@ -26,7 +26,7 @@ func NewWriter(out io.Writer, size int) *Writer {
 	return &Writer{out: bufio.NewWriterSize(out, size), block: -1}
 }
 
-// Raw forwards the bytes of a Config or Command record.
+// Raw forwards the bytes of a Config or Command item.
 func (w *Writer) Raw(b []byte) error {
 	if err := w.closeSection(); err != nil {
 		return err
@@ -35,21 +35,21 @@ func (w *Writer) Raw(b []byte) error {
 	return err
 }
 
-// Start forwards a RAMStart record and returns its blocks. raw must be exactly one complete RAM START section.
+// Start forwards a RAMStart item and returns its blocks. raw must be exactly one complete RAM START section.
 func (w *Writer) Start(raw []byte) ([]Block, error) {
 	r := NewReader(bytes.NewReader(raw), 16)
 	r.started = true
-	record, err := r.Next()
+	item, err := r.Next()
 	if err != nil {
 		return nil, err
 	}
-	if record.Kind != RAMStart {
+	if item.Kind != RAMStart {
 		return nil, errors.New("QEMU stream: not a RAM START section")
 	}
 	if r.offset != int64(len(raw)) {
 		return nil, fmt.Errorf("QEMU stream: %d bytes follow the RAM START section", int64(len(raw))-r.offset)
 	}
-	w.blocks, w.section = record.Blocks, r.section
+	w.blocks, w.section = item.Blocks, r.section
 	return w.blocks, w.Raw(raw)
 }
 

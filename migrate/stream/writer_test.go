@@ -22,20 +22,20 @@ func copyStream(t *testing.T, in []byte) []byte {
 	var out bytes.Buffer
 	r, w := NewReader(bytes.NewReader(in), 4096), NewWriter(&out, 64)
 	for {
-		record, err := r.Next()
+		item, err := r.Next()
 		mustDo(t, err)
-		switch record.Kind {
+		switch item.Kind {
 		case Config, Command:
-			mustDo(t, w.Raw(record.Raw))
+			mustDo(t, w.Raw(item.Raw))
 		case RAMStart:
-			_, err := w.Start(record.Raw)
+			_, err := w.Start(item.Raw)
 			mustDo(t, err)
 		case Page:
-			mustDo(t, w.Page(record.Block, record.Offset, record.Data))
+			mustDo(t, w.Page(item.Block, item.Offset, item.Data))
 		case SectionEnd:
 			mustDo(t, w.Flush())
 		}
-		if record.Last {
+		if item.Last {
 			state, err := r.Tail()
 			mustDo(t, err, w.End(), w.Tail(state), w.Flush())
 			return out.Bytes()
@@ -93,14 +93,14 @@ func TestPageOrderDoesNotMatter(t *testing.T) {
 		mustDo(t, w.End(), w.Tail(tail("s", "{}")), w.Flush())
 		r := NewReader(&out, 4096)
 		for last := false; !last; {
-			record, err := r.Next()
+			item, err := r.Next()
 			mustDo(t, err)
-			if last = record.Last; record.Kind == Page {
+			if last = item.Last; item.Kind == Page {
 				fill := byte(0)
-				if !record.Zero {
-					fill = record.Data[0]
+				if !item.Zero {
+					fill = item.Data[0]
 				}
-				have[page{record.Block, record.Offset / PageSize}] = fill
+				have[page{item.Block, item.Offset / PageSize}] = fill
 			}
 		}
 		for p, fill := range want {

@@ -102,21 +102,21 @@ func (t *tracer) read(ctx context.Context) error {
 	t.bulk = time.Now()
 	t.scannedAt = t.bulk
 	for {
-		record, err := t.stream.Next()
+		item, err := t.stream.Next()
 		if err != nil {
 			return err
 		}
 		complete := false
-		switch record.Kind {
+		switch item.Kind {
 		case stream.RAMStart:
-			err = t.start(record.Blocks)
+			err = t.start(item.Blocks)
 		case stream.Page:
 			t.pages++
-			err = t.recorder.page(t.first[record.Block]+int(record.Offset/stream.PageSize), record.Data)
+			err = t.recorder.page(t.first[item.Block]+int(item.Offset/stream.PageSize), item.Data)
 		case stream.PassEnd, stream.StalePassEnd:
-			complete, err = t.endPass(ctx, record.Kind == stream.StalePassEnd)
+			complete, err = t.endPass(ctx, item.Kind == stream.StalePassEnd)
 		case stream.SectionEnd:
-			if record.Last {
+			if item.Last {
 				err = errors.New("the guest was stopped while it was traced")
 			}
 		}

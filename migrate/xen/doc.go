@@ -1,6 +1,6 @@
 // Package xen implements the source and the destination of a move for Xen guests, using an unmodified xl.
 //
-// At the source, `xl migrate` writes the guest into a pipe, which the migration process (gateway) reads. A small holder
+// At the source, `xl migrate` writes the guest into a pipe, which the migration process (gateway) reads. A small helper
 // process, `bumpless gateway xen-pipe`, keeps that pipe open even if the gateway dies:
 //
 //	xl migrate ==pipe==> Pipe, gateway ==link==> gateway ==pipe==> xl migrate-receive

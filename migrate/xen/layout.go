@@ -82,12 +82,12 @@ func (l layout) find(frame uint64) (block int, offset uint64, err error) {
 	return 0, 0, fmt.Errorf("the guest has memory at frame 0x%x, which is outside its configured memory", frame)
 }
 
-// encode returns the layout as the body of the RAM-START record.
+// encode returns the layout as the body of the RAM-START item.
 func (l layout) encode() ([]byte, error) { return json.Marshal(l) }
 
 // decode parses and validates a layout that encode produced.
-func decode(record []byte) (l layout, err error) {
-	if err := json.Unmarshal(record, &l); err != nil {
+func decode(item []byte) (l layout, err error) {
+	if err := json.Unmarshal(item, &l); err != nil {
 		return nil, fmt.Errorf("read the guest's layout: %w", err)
 	}
 	if len(l) == 0 || len(l) > stream.MaxBlocks {

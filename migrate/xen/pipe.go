@@ -29,9 +29,9 @@ const (
 	beginTimeout = 30 * time.Second
 )
 
-// holder is the state of the helper process that keeps the pipes of the source's `xl migrate` open, so that they
+// pipeKeeper is the state of the helper process that keeps the pipes of the source's `xl migrate` open, so that they
 // survive a crash of the migration process.
-type holder struct {
+type pipeKeeper struct {
 	in, out *os.File // xl's stream, and the pipe for replies to xl
 	state   state
 	gateway *client // the client that sent Begin
@@ -52,7 +52,7 @@ type notice struct {
 // longer needs them. It returns the exit status. That is 0 for any outcome of the move, because xl learns the outcome
 // from the messages on its pipe.
 func Pipe(in, out *os.File) int {
-	h := &holder{in: in, out: out, events: make(chan notice)}
+	h := &pipeKeeper{in: in, out: out, events: make(chan notice)}
 	// Keep the pipe small. Otherwise xl could write all of its last pass over memory into the pipe's buffer, and
 	// suspend the guest before the move allows it.
 	if _, err := unix.FcntlInt(in.Fd(), unix.F_SETPIPE_SZ, pipeBytes); err != nil {
@@ -68,7 +68,7 @@ func Pipe(in, out *os.File) int {
 	return 0
 }
 
-func (h *holder) run() {
+func (h *pipeKeeper) run() {
 	begin := time.NewTimer(beginTimeout)
 	for {
 		select {
@@ -84,7 +84,7 @@ func (h *holder) run() {
 }
 
 // handle processes an event, and reports whether the process should exit.
-func (h *holder) handle(t notice) bool {
+func (h *pipeKeeper) handle(t notice) bool {
 	switch t.event {
 	case gotBegin:
 		h.gateway = t.by
@@ -121,7 +121,7 @@ func hasCommitted() bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (h *holder) accept(l net.Listener) {
+func (h *pipeKeeper) accept(l net.Listener) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -132,7 +132,7 @@ func (h *holder) accept(l net.Listener) {
 }
 
 // listen turns a client's commands into events, until the client disconnects.
-func (h *holder) listen(c *client) {
+func (h *pipeKeeper) listen(c *client) {
 	defer c.conn.Close()
 	lines := bufio.NewScanner(io.LimitReader(c.conn, 1<<10))
 	for lines.Scan() {
@@ -147,7 +147,7 @@ func (h *holder) listen(c *client) {
 
 // readGo waits for the message with which xl gives up the guest (goText), and then for xl to exit. It sends an event
 // for each.
-func (h *holder) readGo() {
+func (h *pipeKeeper) readGo() {
 	b := make([]byte, len(goText))
 	if _, err := io.ReadFull(h.in, b); err == nil && string(b) == goText {
 		h.events <- notice{event: gotGo}

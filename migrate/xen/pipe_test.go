@@ -8,11 +8,11 @@ import (
 
 // If the migration process disconnects before its first command, the helper process that keeps xl's pipes open must
 // exit. Otherwise xl would wait forever for the receiver's greeting, and cancelling the move would hang.
-func TestHolderExitsOnEarlyHangup(t *testing.T) {
+func TestPipeKeeperExitsOnEarlyHangup(t *testing.T) {
 	out, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	must(t, err)
 	defer out.Close()
-	h := &holder{out: out, events: make(chan notice)}
+	h := &pipeKeeper{out: out, events: make(chan notice)}
 	ended := make(chan struct{})
 	go func() {
 		h.run()

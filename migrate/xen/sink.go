@@ -27,8 +27,8 @@ func newSink(pipe *os.File, i Identity) *sink {
 
 // Raw forwards the beginning of the migration stream, which contains the guest's configuration. It replaces the domain
 // and interface names there by those that the guest has on this host.
-func (s *sink) Raw(record []byte) error {
-	head, err := libxc.Configure(record, s.identity.apply)
+func (s *sink) Raw(item []byte) error {
+	head, err := libxc.Configure(item, s.identity.apply)
 	if err != nil {
 		return err
 	}
@@ -36,8 +36,8 @@ func (s *sink) Raw(record []byte) error {
 }
 
 // Start decodes the guest's memory layout. It writes nothing, because xl gets the layout from the configuration.
-func (s *sink) Start(record []byte) (blocks []stream.Block, err error) {
-	s.layout, err = decode(record)
+func (s *sink) Start(item []byte) (blocks []stream.Block, err error) {
+	s.layout, err = decode(item)
 	return s.layout.blocks(), err
 }
 

@@ -23,8 +23,8 @@ import (
 const (
 	// EndTimeout is the timeout for xl to resume or destroy an instance at the end of a move.
 	EndTimeout = 15 * time.Second
-	// holderPoll is the interval between attempts to connect to the helper process that keeps xl's pipes open.
-	holderPoll = 20 * time.Millisecond
+	// pipeKeeperPoll is the interval between attempts to connect to the helper process that keeps xl's pipes open.
+	pipeKeeperPoll = 20 * time.Millisecond
 )
 
 // Source sends a running guest with `xl migrate`.
@@ -34,10 +34,10 @@ type Source struct {
 	dir    string   // the move's run directory
 	disks  []string // block devices that the guest writes to
 
-	xl      *xl
-	holder  net.Conn // the process that holds xl's pipes
-	stream  *Stream
-	yielded bool // xl has given the guest away
+	xl         *xl
+	pipeKeeper net.Conn // the process that holds xl's pipes
+	stream     *Stream
+	yielded    bool // xl has given the guest away
 }
 
 var _ move.Source = (*Source)(nil)
@@ -84,7 +84,7 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 		s.domain, transport); err != nil {
 		return nil, err
 	}
-	if err := s.findHolder(ctx); err != nil {
+	if err := s.findPipeKeeper(ctx); err != nil {
 		return nil, err
 	}
 	pipe, err := s.openPipe()
@@ -92,12 +92,12 @@ func (s *Source) Begin(ctx context.Context) (move.Stream, error) {
 		return nil, err
 	}
 	s.stream = newStream(pipe, resizer(pipe))
-	return s.stream, sendCommand(ctx, s.holder, Begin)
+	return s.stream, sendCommand(ctx, s.pipeKeeper, Begin)
 }
 
-// findHolder connects to the helper process that keeps xl's pipes open. xl starts that process in place of ssh.
-func (s *Source) findHolder(ctx context.Context) error {
-	return timeout.Poll(ctx, holderPoll, "xl was starting a migration", func() (bool, error) {
+// findPipeKeeper connects to the helper process that keeps xl's pipes open. xl starts that process in place of ssh.
+func (s *Source) findPipeKeeper(ctx context.Context) error {
+	return timeout.Poll(ctx, pipeKeeperPoll, "xl was starting a migration", func() (bool, error) {
 		select {
 		case <-s.xl.gone:
 			return false, s.xl.ended("it was starting a migration")
@@ -107,7 +107,7 @@ func (s *Source) findHolder(ctx context.Context) error {
 		if IsOver(err) { // the helper process is not listening yet
 			return false, nil
 		}
-		s.holder = c
+		s.pipeKeeper = c
 		return err == nil, err
 	})
 }
@@ -115,7 +115,7 @@ func (s *Source) findHolder(ctx context.Context) error {
 // openPipe opens the pipe to which xl writes the guest, through the helper process's descriptor in /proc. The helper
 // keeps its own descriptor, so the pipe survives a crash of this process.
 func (s *Source) openPipe() (*os.File, error) {
-	raw, err := s.holder.(*net.UnixConn).SyscallConn()
+	raw, err := s.pipeKeeper.(*net.UnixConn).SyscallConn()
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (s *Source) Pause(context.Context) error { return nil }
 // disks.
 func (s *Source) Yield(ctx context.Context) error {
 	s.yielded = true
-	if err := sendCommand(ctx, s.holder, Ready); err != nil {
+	if err := sendCommand(ctx, s.pipeKeeper, Ready); err != nil {
 		return err
 	}
 	return AwaitWrites(ctx, s.disks)
@@ -153,7 +153,7 @@ func (s *Source) Yield(ctx context.Context) error {
 func (s *Source) Release() {
 	ctx, cancel := context.WithTimeout(context.Background(), EndTimeout)
 	defer cancel()
-	if sendCommand(ctx, s.holder, Runs) == nil {
+	if sendCommand(ctx, s.pipeKeeper, Runs) == nil {
 		s.awaitEnd(ctx)
 	}
 }
@@ -163,7 +163,7 @@ func (s *Source) Resume() error {
 	ctx, cancel := context.WithTimeout(context.Background(), EndTimeout)
 	defer cancel()
 	if s.yielded {
-		if err := sendCommand(ctx, s.holder, Resume); err != nil {
+		if err := sendCommand(ctx, s.pipeKeeper, Resume); err != nil {
 			return err
 		}
 	}
@@ -204,7 +204,7 @@ func (s *Source) Close() {
 	if s.stream != nil {
 		s.stream.Close()
 	}
-	if s.holder != nil {
-		s.holder.Close()
+	if s.pipeKeeper != nil {
+		s.pipeKeeper.Close()
 	}
 }

@@ -35,16 +35,16 @@ func newStream(pipe *os.File, resize func(pages int) error) *Stream {
 	return &Stream{pipe: pipe, in: libxc.NewReader(pipe), width: newWidth(resize)}
 }
 
-// Next returns the next record. It reports the end of a pass over guest memory (PassEnd) early, while the last pages of
+// Next returns the next item. It reports the end of a pass over guest memory (PassEnd) early, while the last pages of
 // that pass are still in the pipe. Until the caller reads them, xl is blocked, and neither scans for dirty pages nor
 // suspends the guest.
-func (s *Stream) Next() (stream.Record, error) {
+func (s *Stream) Next() (stream.Item, error) {
 	switch s.step++; s.step {
 	case 1:
 		return s.head()
 	case 2:
 		raw, err := s.layout.encode()
-		return stream.Record{Kind: stream.RAMStart, Raw: raw, Blocks: s.layout.blocks()}, err
+		return stream.Item{Kind: stream.RAMStart, Raw: raw, Blocks: s.layout.blocks()}, err
 	}
 	if s.mayStop {
 		s.width.widen()
@@ -62,20 +62,20 @@ func (s *Stream) Next() (stream.Record, error) {
 			return s.page(p)
 		}
 		if ended, missed, err := s.next(); ended || err != nil {
-			return stream.Record{Kind: stream.SectionEnd, Last: true}, err
+			return stream.Item{Kind: stream.SectionEnd, Last: true}, err
 		} else if missed {
-			return stream.Record{Kind: stream.PassEnd, More: true}, nil
+			return stream.Item{Kind: stream.PassEnd, More: true}, nil
 		}
 	}
 }
 
-func (s *Stream) head() (stream.Record, error) {
+func (s *Stream) head() (stream.Item, error) {
 	head, err := s.in.Head()
 	if err != nil {
-		return stream.Record{}, err
+		return stream.Item{}, err
 	}
 	s.layout, err = layoutOf(head.Config)
-	return stream.Record{Kind: stream.Config, Raw: head.Raw}, err
+	return stream.Item{Kind: stream.Config, Raw: head.Raw}, err
 }
 
 // endsLater reports whether the last pages of the current pass over guest memory must be left unread for now. They keep
@@ -88,14 +88,14 @@ func (s *Stream) passEnds() bool {
 	return s.endsLater() && len(s.read) == 0 && s.contents <= s.width.left()
 }
 
-func (s *Stream) endPass() (stream.Record, error) {
+func (s *Stream) endPass() (stream.Item, error) {
 	last := s.passes.stops()
 	if last && !s.width.holds(s.contents) {
-		return stream.Record{}, errSuspended
+		return stream.Item{}, errSuspended
 	}
 	s.passes.endReported, s.mayStop = true, last
 	closing := last || s.passes.number >= closingPass
-	return stream.Record{Kind: stream.PassEnd, Last: last, Closing: closing, More: !last}, nil
+	return stream.Item{Kind: stream.PassEnd, Last: last, Closing: closing, More: !last}, nil
 }
 
 // bulkIsOver reports whether Xen's first pass over the guest's memory is complete or nearly complete.
@@ -130,16 +130,16 @@ func (s *Stream) next() (ended, missed bool, err error) {
 var errSuspended = errors.New("the guest was suspended before it was allowed to, " +
 	"because the end of Xen's last copy pass was not detected in time; retry the move")
 
-func (s *Stream) page(p libxc.Page) (stream.Record, error) {
+func (s *Stream) page(p libxc.Page) (stream.Item, error) {
 	if !p.Type.HasContent() {
-		return stream.Record{}, fmt.Errorf("the guest's page frame 0x%x has type 0x%x, so it is faulty or has no content; "+
+		return stream.Item{}, fmt.Errorf("the guest's page frame 0x%x has type 0x%x, so it is faulty or has no content; "+
 			"check the host's memory for errors", p.Frame, uint8(p.Type))
 	}
 	if err := s.fill(); err != nil {
-		return stream.Record{}, err
+		return stream.Item{}, err
 	}
 	block, offset, err := s.layout.find(p.Frame)
-	r := stream.Record{Kind: stream.Page, Block: block, Offset: offset, Data: s.read[:libxc.PageSize]}
+	r := stream.Item{Kind: stream.Page, Block: block, Offset: offset, Data: s.read[:libxc.PageSize]}
 	s.read = s.read[libxc.PageSize:]
 	if r.Zero = bytes.Equal(r.Data, zeros[:]); r.Zero {
 		r.Data = nil

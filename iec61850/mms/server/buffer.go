@@ -25,15 +25,15 @@ type item struct {
 	value  []byte // encoded; blocks share it
 }
 
-// mark identifies an entry.
-type mark struct {
+// stamp identifies an entry.
+type stamp struct {
 	id   uint64
 	time time.Time
 }
 
 // entry is the content of one report.
 type entry struct {
-	mark
+	stamp
 	items []item // sorted by member
 }
 
@@ -54,7 +54,7 @@ type buffer struct {
 	entries                 []entry // oldest first
 	size                    int     // of the entries
 	next                    int     // the index of the next entry to send
-	newest, sent, discarded mark    // the latest entry that was added, sent and discarded
+	newest, sent, discarded stamp   // the latest entry that was added, sent and discarded
 	resynchronised          bool    // the owner has set next by writing EntryID
 	overflow                bool    // entries before next were discarded without being sent
 	sequence                uint64  // of the next report
@@ -175,13 +175,13 @@ func (b *block) purge() {
 
 func (b *block) add(items []item) {
 	b.server.entryID++
-	b.newest = mark{b.server.entryID, time.Now()}
+	b.newest = stamp{b.server.entryID, time.Now()}
 	e := entry{b.newest, items}
 	b.entries, b.size = append(b.entries, e), b.size+e.size()
 	for b.size > maxBuffer && len(b.entries) > 1 {
 		lost := b.next == 0
 		oldest := b.removeOldest()
-		b.discarded, b.overflow = oldest.mark, b.overflow || lost
+		b.discarded, b.overflow = oldest.stamp, b.overflow || lost
 		if lost && !b.Buffered {
 			// An unbuffered report cannot flag a loss. The client sees a gap in SqNum, and still gets the latest value
 			// of each member.
@@ -205,7 +205,7 @@ func (b *block) removeOldest() entry {
 }
 
 // rewind makes the oldest entry the next to be sent.
-func (b *block) rewind() { b.next, b.sent, b.overflow = 0, mark{}, b.discarded.id != 0 }
+func (b *block) rewind() { b.next, b.sent, b.overflow = 0, stamp{}, b.discarded.id != 0 }
 
 // resynchronise makes the entry that follows id the next to be sent. The id 0 stands for the start of the buffer.
 func (b *block) resynchronise(id uint64) mms.AccessError {
@@ -214,7 +214,7 @@ func (b *block) resynchronise(id uint64) mms.AccessError {
 	case id == 0:
 		b.rewind()
 	case i >= 0:
-		b.next, b.sent, b.overflow = i+1, b.entries[i].mark, false
+		b.next, b.sent, b.overflow = i+1, b.entries[i].stamp, false
 	case id == b.discarded.id:
 		b.next, b.sent, b.overflow = 0, b.discarded, false
 	default:
@@ -242,7 +242,7 @@ func (b *block) nextReport() [][]byte {
 	}
 	e := b.entries[b.next]
 	pdus := b.encode(e, b.owner.maxPDU)
-	b.next, b.sent, b.overflow, b.sequence = b.next+1, e.mark, false, b.sequence+1
+	b.next, b.sent, b.overflow, b.sequence = b.next+1, e.stamp, false, b.sequence+1
 	if !b.Buffered {
 		b.removeOldest()
 	}

@@ -16,22 +16,22 @@ type segment struct {
 
 // encode returns the PDUs that report an entry. A PDU exceeds maxPDU only if a single member does not fit.
 func (b *block) encode(e entry, maxPDU int) (pdus [][]byte) {
-	if pdu := b.encodePDU(e.mark, e.items, nil); len(pdu) <= maxPDU {
+	if pdu := b.encodePDU(e.stamp, e.items, nil); len(pdu) <= maxPDU {
 		return [][]byte{pdu}
 	}
 	for rest := e.items; len(rest) > 0; {
 		position := &segment{number: uint64(len(pdus))}
 		n := max(1, sort.Search(len(rest), func(i int) bool {
-			return len(b.encodePDU(e.mark, rest[:i+1], position)) > maxPDU
+			return len(b.encodePDU(e.stamp, rest[:i+1], position)) > maxPDU
 		}))
 		position.more = n < len(rest)
-		pdus, rest = append(pdus, b.encodePDU(e.mark, rest[:n], position)), rest[n:]
+		pdus, rest = append(pdus, b.encodePDU(e.stamp, rest[:n], position)), rest[n:]
 	}
 	return pdus
 }
 
 // encodePDU returns one information report (IEC 61850-8-1, 17.2). position is nil for a report of one PDU.
-func (b *block) encodePDU(m mark, items []item, position *segment) []byte {
+func (b *block) encodePDU(m stamp, items []item, position *segment) []byte {
 	options := b.Options &^ model.OptSegmentation
 	if !b.Buffered {
 		options &^= model.OptBufferOverflow | model.OptEntryID

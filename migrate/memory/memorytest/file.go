@@ -84,24 +84,24 @@ func Streamed(t testing.TB, in io.Reader) map[uint64]string {
 	t.Helper()
 	r, memory := stream.NewReader(in, 8192), map[uint64]string{}
 	for {
-		record, err := r.Next()
+		item, err := r.Next()
 		if err != nil {
 			t.Fatal(err)
 		}
 		switch {
-		case record.Last:
+		case item.Last:
 			return memory
-		case record.Kind == stream.Page:
-			memory[record.Offset] = string(record.Data)
+		case item.Kind == stream.Page:
+			memory[item.Offset] = string(item.Data)
 		}
 	}
 }
 
-// ConfigRecord is the first record of a migration stream.
-const ConfigRecord = "QEVM\x00\x00\x00\x03\x07\x00\x00\x00\x04fake"
+// ConfigItem is the first item of a migration stream.
+const ConfigItem = "QEVM\x00\x00\x00\x03\x07\x00\x00\x00\x04fake"
 
-// StartRecord returns the RAM START record for a guest with one RAM block of size bytes.
-func StartRecord(size uint64) []byte {
+// StartItem returns the RAM START item for a guest with one RAM block of size bytes.
+func StartItem(size uint64) []byte {
 	b := []byte("\x01\x00\x00\x00\x02\x03ram\x00\x00\x00\x00\x00\x00\x00\x04")
 	b = append(binary.BigEndian.AppendUint64(b, size|4), "\x06pc.ram"...)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, size), 0x10)

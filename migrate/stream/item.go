@@ -5,7 +5,7 @@
 //	01 RAM START: blocks | 02 RAM PART: pages … | … | 03 RAM END: pages
 //	device state, opaque here, up to 00 06 length {JSON}
 //
-// A Reader parses the stream into Records and holds at most one page at a time. A Writer produces a stream that QEMU
+// A Reader parses the stream into Items and holds at most one page at a time. A Writer produces a stream that QEMU
 // accepts, with the pages in any order. All sizes are limited. Unknown features cause an error that names them, because
 // a guess could corrupt the guest's memory.
 //
@@ -79,10 +79,10 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// Kind is the type of a Record.
+// Kind is the type of an Item.
 type Kind int
 
-// The record kinds. The comments name the Record fields that each kind sets.
+// The item kinds. The comments name the Item fields that each kind sets.
 const (
 	Config     Kind = iota + 1 // header and machine; Raw holds the bytes
 	Command                    // Number and Raw
@@ -92,8 +92,8 @@ const (
 	Bitmaps                    // Raw, after TakeBitmaps
 )
 
-// Record is one parsed element of the stream. Data is valid until the next call of the Reader.
-type Record struct {
+// Item is one parsed element of the stream. Data is valid until the next call of the Reader.
+type Item struct {
 	Kind    Kind
 	Raw     []byte
 	Number  uint16 // command number, for a Command

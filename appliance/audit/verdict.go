@@ -196,17 +196,17 @@ func (l Limit) interruption(m Measurement, stopMs *float64) Result {
 	return r
 }
 
-// blackout returns the result for a blackout that the station bus shows to be between least and most ms. A lower bound
+// blackout returns the result for a blackout that the station bus shows to be between minMs and maxMs. A lower bound
 // can only prove a failure. To pass, the limit needs the upper bound or the migration process's figure stopMs, and
 // stopMs must not contradict the station bus.
-func (l Limit) blackout(least, most float64, stopMs *float64) Result {
-	value := most
+func (l Limit) blackout(minMs, maxMs float64, stopMs *float64) Result {
+	value := maxMs
 	if stopMs != nil {
-		value = min(max(*stopMs, least), most)
+		value = min(max(*stopMs, minMs), maxMs)
 	}
-	r := Result{Measured: &value, Bounds: &[2]float64{least, most}, Verdict: l.verdict(value)}
+	r := Result{Measured: &value, Bounds: &[2]float64{minMs, maxMs}, Verdict: l.verdict(value)}
 	switch {
-	case stopMs == nil && l.verdict(least) != r.Verdict:
+	case stopMs == nil && l.verdict(minMs) != r.Verdict:
 		r.Verdict, r.Reason = NotMeasured, "the guest's frames are too far apart for a verdict"
 	case stopMs != nil && r.Verdict == Passed && l.verdict(*stopMs) == Failed:
 		r.Verdict, r.Reason = NotMeasured, "the migration process measured "+l.quantity(*stopMs)

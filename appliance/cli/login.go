@@ -193,10 +193,10 @@ func (t *target) remote() bool {
 	return t.host != "" || p != nil
 }
 
-// connect returns a connection to the profile's site, or to its host with the name only.
-func connect(p *login.Profile, only string) *login.Conn {
+// connect returns a connection to the profile's site, or to its host with the given name.
+func connect(p *login.Profile, hostName string) *login.Conn {
 	return &login.Conn{
-		Profile: p, Only: only,
+		Profile: p, Only: hostName,
 		DialEnrolment: func(address string) api.Conn { return enrolment.Dial(address) },
 		Dial: func(host string) (api.Conn, error) {
 			config, err := p.Files().Load()

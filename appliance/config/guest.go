@@ -1,12 +1,13 @@
 package config
 
 import (
-	"bumpless/ha/plan"
 	"bytes"
 	"cmp"
 	"fmt"
 	"net"
 	"slices"
+
+	"bumpless/ha/plan"
 )
 
 // DefaultMachine is the default QEMU machine type of a guest.
@@ -259,14 +260,14 @@ func (s Site) DefaultCPU() string {
 	return "host"
 }
 
-// guestDefaults sets the default of each field of g for which has returns false.
-func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
+// guestDefaults sets the default of each field of g for which isSet returns false.
+func (s Site) guestDefaults(g *Guest, at string, isSet func(field string) bool) {
 	text := func(field string, value *string, standard string) {
-		if !has(at + field) {
+		if !isSet(at + field) {
 			*value = standard
 		}
 	}
-	if !has(at + ".vcpus") {
+	if !isSet(at + ".vcpus") {
 		g.VCPUs = 1
 	}
 	text(".hypervisor", &g.Hypervisor, QEMUHypervisor)
@@ -289,7 +290,7 @@ func (s Site) guestDefaults(g *Guest, at string, has func(field string) bool) {
 		text(port+".model", &g.Ports[i].Model, model)
 	}
 	for i := range g.Streams {
-		if !has(fmt.Sprintf("%s.streams[%d].rate_per_s", at, i)) {
+		if !isSet(fmt.Sprintf("%s.streams[%d].rate_per_s", at, i)) {
 			g.Streams[i].RatePerS = DefaultRatePerS
 		}
 	}

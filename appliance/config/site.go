@@ -331,16 +331,16 @@ func (h Host) ManagementAPIAddress() string {
 	return h.Management.Address
 }
 
-// defaults sets the default of each field for which has returns false. A field that is explicitly 0 or "" keeps
+// defaults sets the default of each field for which isSet returns false. A field that is explicitly 0 or "" keeps
 // that value, so that validation sees it.
-func (s *Site) defaults(has func(field string) bool) {
+func (s *Site) defaults(isSet func(field string) bool) {
 	text := func(at string, field *string, standard string) {
-		if !has(at) {
+		if !isSet(at) {
 			*field = standard
 		}
 	}
 	number := func(at string, field *int, standard int) {
-		if !has(at) {
+		if !isSet(at) {
 			*field = standard
 		}
 	}
@@ -387,7 +387,7 @@ func (s *Site) defaults(has func(field string) bool) {
 		number(fmt.Sprintf("$.drills[%d].interval_days", i), &s.Drills[i].IntervalDays, 30)
 	}
 	for i := range s.Guests {
-		s.guestDefaults(&s.Guests[i], fmt.Sprintf("$.guests[%d]", i), has)
+		s.guestDefaults(&s.Guests[i], fmt.Sprintf("$.guests[%d]", i), isSet)
 	}
 }
 

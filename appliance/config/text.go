@@ -55,10 +55,10 @@ func typographic(name string, b []byte) error {
 	return nil
 }
 
-// valueBegins reports whether a YAML value can start after the line prefix before.
-func valueBegins(before string) bool {
-	before = strings.TrimSpace(before)
-	return before == "" || strings.ContainsRune(":-[{,", rune(before[len(before)-1]))
+// valueBegins reports whether a YAML value can start after the given prefix of a line.
+func valueBegins(prefix string) bool {
+	prefix = strings.TrimSpace(prefix)
+	return prefix == "" || strings.ContainsRune(":-[{,", rune(prefix[len(prefix)-1]))
 }
 
 // content returns the bodies of the non-empty documents. The parser also returns a document for a directive

@@ -133,9 +133,9 @@ func run(ctx context.Context, o options) (err error) {
 	return nil
 }
 
-// selectParts returns the parts that only names, or all parts if only is empty.
-func selectParts(only string) (selected []part, err error) {
-	names := strings.Fields(strings.ReplaceAll(only, ",", " "))
+// selectParts returns the parts that selection names, or all parts if selection is empty.
+func selectParts(selection string) (selected []part, err error) {
+	names := strings.Fields(strings.ReplaceAll(selection, ",", " "))
 	var known []string
 	for _, p := range parts {
 		if known = append(known, p.name); len(names) == 0 || slices.Contains(names, p.name) {

@@ -137,12 +137,12 @@ func (t *frameTimes) add(at time.Time) {
 	t.n++
 }
 
-// resumeLatency returns the time from since to the first frame, minus the guest's sending period, because even a
+// resumeLatency returns the time from resumedAt to the first frame, minus the guest's sending period, because even a
 // running guest pauses for one period. ok is false if there are too few frames to determine the period.
-func (t *frameTimes) resumeLatency(since time.Time) (ms int, ok bool) {
+func (t *frameTimes) resumeLatency(resumedAt time.Time) (ms int, ok bool) {
 	if t.n < streamFrames {
 		return 0, false
 	}
 	period := t.last.Sub(t.first) / time.Duration(t.n-1)
-	return int(max(0, t.first.Sub(since)-period).Milliseconds()), true
+	return int(max(0, t.first.Sub(resumedAt)-period).Milliseconds()), true
 }

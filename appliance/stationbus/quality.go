@@ -65,9 +65,9 @@ func svQuality(seqData []byte, members []int) (flaw deadline.State, reason strin
 }
 
 // worstMember returns the worst problem in the quality flags of the n members of a data set, or "" if there is none.
-// members lists the positions to check, from 1; nil means all. The callback of returns the quality at an index, and
+// members lists the positions to check, from 1; nil means all. qualityAt returns the quality at an index, and
 // whether there is one.
-func worstMember(n int, members []int, of func(i int) (quality, bool)) (flaw deadline.State, reason string) {
+func worstMember(n int, members []int, qualityAt func(i int) (quality, bool)) (flaw deadline.State, reason string) {
 	count := len(members)
 	if members == nil {
 		count = n
@@ -79,7 +79,7 @@ func worstMember(n int, members []int, of func(i int) (quality, bool)) (flaw dea
 		}
 		q, ok := quality{}, false
 		if position <= n {
-			q, ok = of(position - 1)
+			q, ok = qualityAt(position - 1)
 		}
 		switch {
 		case ok && q.test:

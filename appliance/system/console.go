@@ -54,9 +54,9 @@ func (p *consolePort) endSession() {
 	}
 }
 
-// serialPorts returns the serial devices listed in the sysfs file active, or /dev/ttyS0 if there are none.
-func serialPorts(active string) (list []string) {
-	b, _ := os.ReadFile(active)
+// serialPorts returns the serial devices listed in the sysfs file at path, or /dev/ttyS0 if there are none.
+func serialPorts(path string) (list []string) {
+	b, _ := os.ReadFile(path)
 	for _, name := range strings.Fields(string(b)) {
 		if strings.HasPrefix(name, "ttyS") || strings.HasPrefix(name, "ttyUSB") {
 			list = append(list, "/dev/"+name)

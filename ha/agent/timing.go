@@ -145,10 +145,10 @@ func (t Timing) Validate() error {
 	return errors.New("timing: " + strings.Join(bad, "; ") + ": correct the timing section of the configuration")
 }
 
-// backOff returns the delay before retry number tries, counted from 1.
-func (t Timing) backOff(tries int) time.Duration {
+// backOff returns the delay before the nth retry, counted from 1.
+func (t Timing) backOff(n int) time.Duration {
 	d := t.RetryMin
-	for i := 1; i < tries && d < t.RetryMax; i++ {
+	for i := 1; i < n && d < t.RetryMax; i++ {
 		d *= 2
 	}
 	return min(d, t.RetryMax)

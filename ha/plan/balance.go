@@ -87,15 +87,15 @@ func (s *site) spreadNext() []Proposal {
 		Spread, from.Name, from.guests, 100*from.memoryShare(0), best.h.Name, best.h.guests, 100*best.h.memoryShare(0)))
 }
 
-// squares returns the sum of the host's squared utilizations if the guest in the argument more is added, or the guest
-// in the argument less is removed.
-func (h *place) squares(more, less *Guest) float64 {
+// squares returns the sum of the host's squared utilizations if the arriving guest is added, or the leaving guest is
+// removed.
+func (h *place) squares(arriving, leaving *Guest) float64 {
 	load, mib := Load{}, 0
-	if more != nil {
-		load, mib = more.Load, more.MemoryMiB
+	if arriving != nil {
+		load, mib = arriving.Load, arriving.MemoryMiB
 	}
-	if less != nil {
-		load, mib = less.Load.minus(), -less.MemoryMiB
+	if leaving != nil {
+		load, mib = leaving.Load.minus(), -leaving.MemoryMiB
 	}
 	cpus, links := h.inUse(load)
 	memory := h.memoryShare(mib)

@@ -23,10 +23,10 @@ type HostLoad struct {
 // DefaultLoadLasts is the default of Automation.LoadLasts. It is longer than a protection event, a backup or a move.
 const DefaultLoadLasts = 5 * time.Minute
 
-// Smooth returns the exponential moving average of h and a new sample. after is the time since the previous sample.
-// over is the time constant, after which the average has reached 63 % of a constant load.
-func (h HostLoad) Smooth(sample HostLoad, after, over time.Duration) HostLoad {
-	weight := 1 - math.Exp(-after.Seconds()/over.Seconds())
+// Smooth returns the exponential moving average of h and a new sample. elapsed is the time since the previous sample.
+// tau is the time constant, after which the average has reached 63 % of a constant load.
+func (h HostLoad) Smooth(sample HostLoad, elapsed, tau time.Duration) HostLoad {
+	weight := 1 - math.Exp(-elapsed.Seconds()/tau.Seconds())
 	next := HostLoad{
 		Capacity: sample.Capacity,
 		All:      h.rest().towards(sample.rest(), weight),
@@ -84,18 +84,19 @@ const (
 	cold   = 0.25
 )
 
-// inUse returns the CPU and link utilization of the host after adding more. Both are 0 if the load is unknown.
-func (h *Host) inUse(more Load) (cpus, links float64) {
+// inUse returns the CPU and link utilization of the host after adding the extra load. Both are 0 if the load is
+// unknown.
+func (h *Host) inUse(extra Load) (cpus, links float64) {
 	if !h.LoadKnown {
 		return 0, 0
 	}
-	return share(h.Load.All.CPUs+more.CPUs, h.Load.Capacity.CPUs), share(h.Load.All.MbitPerSec+more.MbitPerSec,
+	return share(h.Load.All.CPUs+extra.CPUs, h.Load.Capacity.CPUs), share(h.Load.All.MbitPerSec+extra.MbitPerSec,
 		h.Load.Capacity.MbitPerSec)
 }
 
-// busy returns the higher of the CPU and link utilization after adding more.
-func (h *Host) busy(more Load) float64 {
-	cpus, links := h.inUse(more)
+// busy returns the higher of the CPU and link utilization after adding the extra load.
+func (h *Host) busy(extra Load) float64 {
+	cpus, links := h.inUse(extra)
 	return max(cpus, links)
 }
 

@@ -178,8 +178,8 @@ type retry struct {
 }
 
 // retryCommit notifies the destination's daemon that the source has handed the guest over, and passes the response to
-// the callback then. It waits for at most wait, or indefinitely if wait is 0.
-func (d *daemon) retryCommit(m replicated.Move, wait time.Duration, then func(runs bool)) {
+// onResponse. It waits for at most wait, or indefinitely if wait is 0.
+func (d *daemon) retryCommit(m replicated.Move, wait time.Duration, onResponse func(runs bool)) {
 	r := d.retries[m.ID]
 	if r == nil {
 		r = &retry{}
@@ -190,7 +190,7 @@ func (d *daemon) retryCommit(m replicated.Move, wait time.Duration, then func(ru
 	notify := func() {
 		if !notified {
 			notified = true
-			then(r.done && r.runs)
+			onResponse(r.done && r.runs)
 		}
 	}
 	if r.done {

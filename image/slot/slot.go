@@ -61,12 +61,12 @@ type State struct {
 }
 
 // Install returns the state in which version, which must be completely on disk, is the next to be tried. It returns an
-// error for a rejected version, unless again is true.
-func (s State) Install(version string, again bool) (State, error) {
+// error for a rejected version, unless retry is true.
+func (s State) Install(version string, retry bool) (State, error) {
 	if version == s.Good {
 		return s, fmt.Errorf("version %s is already running", version)
 	}
-	if slices.Contains(s.Refused, version) && !again {
+	if slices.Contains(s.Refused, version) && !retry {
 		return s, fmt.Errorf("version %s failed on this host before and was rejected", version)
 	}
 	s.Refused = slices.DeleteFunc(slices.Clone(s.Refused), func(v string) bool { return v == version })

@@ -92,13 +92,13 @@ func (h *Hasher) Content(block int, index uint64, t Tag) ContentHash {
 // sequence, and a page's old tag can be replaced.
 type Sum struct{ high, low uint64 }
 
-// Replace subtracts a page's old hash (was) from the sum and adds its new hash (is).
-func (d *Sum) Replace(was, is Tag) {
-	high, low := is.words()
+// Replace subtracts a page's old hash from the sum and adds its new hash.
+func (d *Sum) Replace(oldHash, newHash Tag) {
+	high, low := newHash.words()
 	var carry uint64
 	d.low, carry = bits.Add64(d.low, low, 0)
 	d.high, _ = bits.Add64(d.high, high, carry)
-	high, low = was.words()
+	high, low = oldHash.words()
 	d.low, carry = bits.Sub64(d.low, low, 0)
 	d.high, _ = bits.Sub64(d.high, high, carry)
 }

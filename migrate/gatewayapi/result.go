@@ -80,10 +80,10 @@ func Refuse(reason error) error { return refusal{reason} }
 func IsRefusal(err error) bool { return errors.As(err, new(refusal)) }
 
 // CheckRAM returns a refusal if the guest has more RAM than the limit set by its daemon. Both values are in bytes.
-func CheckRAM(has, bound uint64) error {
-	if has <= bound {
+func CheckRAM(size, bound uint64) error {
+	if size <= bound {
 		return nil
 	}
 	return Refuse(fmt.Errorf("the guest has %d MiB of RAM, video memory and ROMs included, and %d MiB are allowed; "+
-		"check that memory_mib matches the size that the guest was started with", (has+1<<20-1)>>20, bound>>20))
+		"check that memory_mib matches the size that the guest was started with", (size+1<<20-1)>>20, bound>>20))
 }

@@ -177,12 +177,12 @@ func (r *Reader) refuse(where string) error {
 	return r.fail("record", fmt.Errorf("%s %s is not supported", r.next.kind, where))
 }
 
-// opaque appends the current record to raw without parsing it. It fails if raw would exceed most bytes.
-func (r *Reader) opaque(raw []byte, most int) ([]byte, error) {
+// opaque appends the current record to raw without parsing it. It fails if raw would exceed maxBytes.
+func (r *Reader) opaque(raw []byte, maxBytes int) ([]byte, error) {
 	n := r.next.padded()
-	if int64(len(raw))+recordHeader+n > int64(most) {
+	if int64(len(raw))+recordHeader+n > int64(maxBytes) {
 		return nil, r.fail(r.next.kind.String(),
-			fmt.Errorf("%d more bytes would exceed the total limit of %d", r.next.length, most))
+			fmt.Errorf("%d more bytes would exceed the total limit of %d", r.next.length, maxBytes))
 	}
 	raw = binary.LittleEndian.AppendUint32(raw, uint32(r.next.kind))
 	raw = binary.LittleEndian.AppendUint32(raw, r.next.length)

@@ -17,9 +17,9 @@ type Writer struct {
 	record   []byte
 }
 
-// NewWriter returns a Writer that writes records of at most most pages to out.
-func NewWriter(out io.Writer, most int) *Writer {
-	return &Writer{out: out, most: max(1, min(most, MaxBatch))}
+// NewWriter returns a Writer that writes records of at most maxPages pages to out.
+func NewWriter(out io.Writer, maxPages int) *Writer {
+	return &Writer{out: out, most: max(1, min(maxPages, MaxBatch))}
 }
 
 var zeros [PageSize]byte

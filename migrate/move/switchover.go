@@ -170,7 +170,7 @@ func (s *source) sendRest(tail []byte) error {
 	return s.remote.Control(link.Frame{Type: link.Digest, Body: s.reader.table.Digest().Bytes()})
 }
 
-// createMarker creates the marker file that records that the move is committed. Once the file exists, the guest is never
+// createMarker creates the file that records that the move is committed. Once the file exists, the guest is never
 // resumed at the source by this process. If the deadline passes while a slow file system creates the file, it removes
 // it and returns an error, so that the move rolls back. If the file cannot be removed, the move counts as committed.
 func (s *source) createMarker(limit time.Time) error {

@@ -20,8 +20,8 @@ func TestLateMarkerIsRemoved(t *testing.T) {
 		err := s.createMarker(time.Now().Add(-late))
 		_, missing := os.Lstat(filepath.Join(s.cfg.RunDir, gatewayapi.CommittedMarker))
 		if (err != nil) != wrong || errors.Is(missing, os.ErrNotExist) != wrong {
-			t.Errorf("createMarker(), late by %v, = %v, Lstat(marker) = %v; want the marker removed: %v", late, err, missing,
-				wrong)
+			t.Errorf("createMarker(), late by %v, = %v, Lstat(marker) = %v; want the marker removed: %v",
+				late, err, missing, wrong)
 		}
 	}
 }

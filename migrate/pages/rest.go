@@ -51,11 +51,11 @@ func (t *Table[Tag]) restRule(bytes int64) (release func(e *entry[Tag]) bool) {
 // Delivered returns the number of the last pass that delivered a page.
 func (t *Table[Tag]) Delivered(at int) uint32 { return t.entries[at].history.LastPass }
 
-// Outdated reports whether the table's entry for a page disagrees with is, the tag of the page's present content. The
+// Outdated reports whether the table's entry for a page disagrees with the tag of the page's present content. The
 // caller corrects the entry with Arrive.
-func (t *Table[Tag]) Outdated(at int, is Tag) bool {
+func (t *Table[Tag]) Outdated(at int, tag Tag) bool {
 	e := &t.entries[at]
-	return is != e.newest || e.state == idle && !e.has(beingRead) && is != e.sent
+	return tag != e.newest || e.state == idle && !e.has(beingRead) && tag != e.sent
 }
 
 // Copied returns the number of pages that have been sent once, are postponed, or are zero.

@@ -106,13 +106,13 @@ const (
 	Freed                   // free the existing buffer; neither content is needed
 )
 
-// Arrive records that the hypervisor has delivered the page with index at, and queues or postpones its transfer. The
-// argument is identifies the page's content, and zero marks a page of zeros. written is true if the guest is known to
-// have just written the page, which then counts as rewritten. Arrive returns the tag of the page's previous content,
-// and what the caller must do with its buffer for the page.
-func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duration) (was Tag, kept Kept) {
+// Arrive records that the hypervisor has delivered the page with index at, and queues or postpones its transfer. tag
+// identifies the page's content, and zero marks a page of zeros. written is true if the guest is known to have just
+// written the page, which then counts as rewritten. Arrive returns the tag of the page's previous content, and what the
+// caller must do with its buffer for the page.
+func (t *Table[Tag]) Arrive(at int, tag Tag, zero, written bool, now time.Duration) (was Tag, kept Kept) {
 	e := &t.entries[at]
-	was, e.newest = e.newest, is
+	was, e.newest = e.newest, tag
 	if e.history.Dirtied == 0 {
 		t.seen++
 		if e.set(inBulk, !zero); !zero {
@@ -127,7 +127,7 @@ func (t *Table[Tag]) Arrive(at int, is Tag, zero, written bool, now time.Duratio
 	if e.state == idle {
 		t.size.fresh += t.willTake(e)
 	}
-	if t.traits.DropUnchanged && e.version != 0 && is == e.sent && !e.has(beingRead) {
+	if t.traits.DropUnchanged && e.version != 0 && tag == e.sent && !e.has(beingRead) {
 		return was, t.forget(e)
 	}
 	kept = t.keep(e, !zero)
@@ -313,17 +313,17 @@ func (t *Table[Tag]) ReleaseQuiet() {
 
 // Sent records the tag (hash) of the content that was sent as the given version of a page. After ReadAhead, that
 // content is read from guest memory and may be newer than the content that the hypervisor delivered.
-func (t *Table[Tag]) Sent(at int, version uint32, is Tag) {
+func (t *Table[Tag]) Sent(at int, version uint32, tag Tag) {
 	e := &t.entries[at]
 	if e.version == version { // otherwise the page has been sent again since
-		e.sent = is
+		e.sent = tag
 		e.set(beingRead, false)
 	}
 }
 
-// Seed records that the destination has version 1 of a page before the page arrives, with the content that is
+// Seed records that the destination has version 1 of a page before the page arrives, with the content that tag
 // identifies.
-func (t *Table[Tag]) Seed(at int, is Tag) { t.entries[at].version, t.entries[at].sent = 1, is }
+func (t *Table[Tag]) Seed(at int, tag Tag) { t.entries[at].version, t.entries[at].sent = 1, tag }
 
 // Holds reports whether the policy has postponed the transfer of a page.
 func (t *Table[Tag]) Holds(at int) bool { return t.entries[at].state == held }

@@ -42,11 +42,11 @@ func PassInterval(longest, took time.Duration) time.Duration {
 // limited by the CPU.
 //
 // linkBusy is how long the link has been the bottleneck. The result is true until that reaches inOrderAtLeast, because
-// at 1 Gbit/s mere bursts last 0.1 s. After that, it is true only if the progress so far (brought of all pages in the
-// time since) predicts that the pass ends within inOrderAtMost. A move never switches back from reading ahead.
-func InOrder(since time.Duration, brought, all int, linkBusy time.Duration) bool {
-	if linkBusy < inOrderAtLeast || brought >= all {
+// at 1 Gbit/s mere bursts last 0.1 s. After that, it is true only if the progress so far (brought of total pages in the
+// elapsed time) predicts that the pass ends within inOrderAtMost. A move never switches back from reading ahead.
+func InOrder(elapsed time.Duration, brought, total int, linkBusy time.Duration) bool {
+	if linkBusy < inOrderAtLeast || brought >= total {
 		return true
 	}
-	return since <= inOrderAtMost && since*time.Duration(all) <= inOrderAtMost*time.Duration(brought)
+	return elapsed <= inOrderAtMost && elapsed*time.Duration(total) <= inOrderAtMost*time.Duration(brought)
 }

@@ -22,13 +22,13 @@ type DirtyRate float64
 // dirtySmoothing is the weight of the newest measurement in the moving average of the guest's write rate.
 const dirtySmoothing = 0.3
 
-// Add returns the rate updated with the statistics b of one pass over guest memory. before is the length of the period
+// Add returns the rate updated with the statistics b of one pass over guest memory. period is the time
 // in which the guest modified that pass's pages, or 0 for the first pass.
-func (r DirtyRate) Add(b PassStats, before time.Duration) DirtyRate {
-	if before <= 0 {
+func (r DirtyRate) Add(b PassStats, period time.Duration) DirtyRate {
+	if period <= 0 {
 		return r
 	}
-	measured := DirtyRate(float64(b.Fresh-b.Steady) / before.Seconds())
+	measured := DirtyRate(float64(b.Fresh-b.Steady) / period.Seconds())
 	if r == 0 {
 		return measured
 	}
@@ -49,17 +49,17 @@ func (b *PassStats) Add(p Page, pending bool) {
 }
 
 // FinalScan estimates how many more pages QEMU's last scan for modified pages would find if the guest were stopped now.
-// The pass that b describes covers the guest's writes during a period of length before. The last scan would cover a
+// The pass that b describes covers the guest's writes during the given period. The last scan would cover a
 // period of length elapsed, from the start of that pass to the stop.
 //
 // Pages that the guest modifies in every pass count in full if they have been sent, because their number does not
 // depend on the length of the period. The other pages are extrapolated with the larger of the last pass's rate and the
-// smoothed rate. If elapsed exceeds before, any page of this pass may be modified again in the extra time.
-func (b PassStats) FinalScan(before, elapsed time.Duration) int64 {
-	if before <= 0 {
+// smoothed rate. If elapsed exceeds period, any page of this pass may be modified again in the extra time.
+func (b PassStats) FinalScan(period, elapsed time.Duration) int64 {
+	if period <= 0 {
 		return int64(b.Fresh)
 	}
-	share := float64(elapsed) / float64(before)
+	share := float64(elapsed) / float64(period)
 	if share <= 1 {
 		steady := max(float64(min(b.Steady, b.SentSteady)), float64(b.Steady)*share)
 		return int64(steady + max(float64(b.Fresh-b.Steady)*share, float64(b.Rate)*elapsed.Seconds()))

@@ -143,12 +143,12 @@ func (c *Connection) put(p link.Page, lend bool) {
 }
 
 // preserve must be called before a page of guest RAM is overwritten. Each cache slot that points to the page gets its
-// own copy of the old content. The slot identified by the arguments but and slot is skipped, because it is about to get
+// own copy of the old content. The given slot of writer is skipped, because it is about to get
 // the new content. The caller must hold mu.
-func (r *Receiver) preserve(page uint64, but *Connection, slot uint32) error {
+func (r *Receiver) preserve(page uint64, writer *Connection, slot uint32) error {
 	for _, c := range r.connections {
 		lent := c.lent[uint32(page)]
-		if lent == 0 || c == but && lent == slot+1 {
+		if lent == 0 || c == writer && lent == slot+1 {
 			continue
 		}
 		s := &c.slots[lent-1]

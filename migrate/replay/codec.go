@@ -131,8 +131,8 @@ func (d *decoder) spans(pages uint32) []Span {
 }
 
 // count reads a number of items and checks that the rest of the file can hold them at size bytes each.
-func (d *decoder) count(what string, most uint64, size int) uint64 {
-	n := d.number(what, most)
+func (d *decoder) count(what string, limit uint64, size int) uint64 {
+	n := d.number(what, limit)
 	if n > uint64(len(d.b)-d.at)/uint64(size) {
 		d.fail("%d %s in %d bytes: %w", n, what, len(d.b)-d.at, ErrTruncated)
 		return 0
@@ -140,14 +140,14 @@ func (d *decoder) count(what string, most uint64, size int) uint64 {
 	return n
 }
 
-func (d *decoder) number(what string, most uint64) uint64 {
+func (d *decoder) number(what string, limit uint64) uint64 {
 	n, size := binary.Uvarint(d.b[d.at:])
 	switch {
 	case d.err != nil:
 	case size == 0:
 		d.fail("%s: %w", what, ErrTruncated)
-	case size < 0 || n > most:
-		d.fail("%s: more than %d", what, most)
+	case size < 0 || n > limit:
+		d.fail("%s: more than %d", what, limit)
 	case size > 1 && d.b[d.at+size-1] == 0:
 		d.fail("%s: not the shortest form", what)
 	default:

@@ -59,10 +59,10 @@ func NewStopTimer(budgetMs, marginMs int, kill, retry func()) *StopTimer {
 	}
 }
 
-// LetRollBack lets a migration process that is rolling back live until the downtime budget plus more has elapsed. It is
-// for Xen, where only the xl tool can resume the guest, and does so whether or not the process is alive. Killing the
+// LetRollBack lets a migration process that is rolling back live until the downtime budget plus grace has elapsed. It
+// is for Xen, where only the xl tool can resume the guest, and does so whether or not the process is alive. Killing the
 // process would gain nothing and lose its result.
-func (t *StopTimer) LetRollBack(more time.Duration) { t.toResume = t.toRun + more }
+func (t *StopTimer) LetRollBack(grace time.Duration) { t.toResume = t.toRun + grace }
 
 // Observe updates the timers for an event from the migration process. Events must be passed in sequence.
 func (t *StopTimer) Observe(e gatewayapi.Event) {

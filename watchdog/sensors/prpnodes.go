@@ -113,8 +113,8 @@ func attribute(kind uint16, value []byte) []byte {
 	return append(b, make([]byte, -len(b)&3)...)
 }
 
-// attributes calls each for every netlink attribute in b whose type is in size. size gives the required value lengths.
-func attributes(b []byte, size map[uint16]int, each func(kind uint16, value []byte)) error {
+// attributes calls visit for every netlink attribute in b whose type is in size. size gives the required value lengths.
+func attributes(b []byte, size map[uint16]int, visit func(kind uint16, value []byte)) error {
 	for len(b) >= 4 {
 		n, kind := int(binary.NativeEndian.Uint16(b)), binary.NativeEndian.Uint16(b[2:])&0x3fff // without its flags
 		if n < 4 || n > len(b) {
@@ -124,7 +124,7 @@ func attributes(b []byte, size map[uint16]int, each func(kind uint16, value []by
 			if n-4 != want {
 				return fmt.Errorf("attribute %d has a value of %d bytes, want %d", kind, n-4, want)
 			}
-			each(kind, b[4:n])
+			visit(kind, b[4:n])
 		}
 		b = b[min((n+3)&^3, len(b)):]
 	}

@@ -176,9 +176,9 @@ func hashOf(b []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// seal makes e the successor of the entry after.
-func seal(e Entry, after Head) Line {
-	e.Number, e.Previous, e.Hash = after.Number+1, after.Hash, ""
+// seal makes e the successor of prev.
+func seal(e Entry, prev Head) Line {
+	e.Number, e.Previous, e.Hash = prev.Number+1, prev.Hash, ""
 	b := e.encode()
 	e.Hash = hashOf(b)
 	return Line{e, append([]byte(e.Hash+" "), b...)}

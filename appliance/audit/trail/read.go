@@ -67,21 +67,21 @@ func (t *Trail) counting(f Filter) (list []Entry) {
 	return list
 }
 
-// Search returns the newest entries that match f and have a number below before. It returns at most limit entries,
-// unless limit is 0. With before 0 it starts at the newest entry, and adds the repeats that are still being counted.
-func (t *Trail) Search(ctx context.Context, f Filter, before uint64, limit int) (p Page, err error) {
+// Search returns the newest entries that match f and have a number below endSeq. It returns at most limit entries,
+// unless limit is 0. If endSeq is 0, it starts at the newest entry, and adds the repeats that are still being counted.
+func (t *Trail) Search(ctx context.Context, f Filter, endSeq uint64, limit int) (p Page, err error) {
 	unlock, err := t.lock(ctx)
 	if err != nil {
 		return p, err
 	}
 	defer unlock()
-	if before == 0 {
-		p.Entries, before = t.counting(f), ^uint64(0)
+	if endSeq == 0 {
+		p.Entries, endSeq = t.counting(f), ^uint64(0)
 	}
 	found, size := 0, 0
 	collect := func(lines []Line) {
 		for _, l := range slices.Backward(lines) {
-			if p.Before == 0 && l.Number < before && f.matches(l.Entry) {
+			if p.Before == 0 && l.Number < endSeq && f.matches(l.Entry) {
 				p.Entries, found, size = append(p.Entries, l.Entry), found+1, size+len(l.Text)
 				if found == limit || size > maxPageBytes {
 					p.Before = l.Number
@@ -91,11 +91,11 @@ func (t *Trail) Search(ctx context.Context, f Filter, before uint64, limit int) 
 	}
 	pending, _ := t.unwritten()
 	if collect(pending); len(pending) > 0 {
-		before = min(before, pending[0].Number)
+		endSeq = min(endSeq, pending[0].Number)
 	}
 	list, _, _ := listFiles(t.files.dir) // Verify reports files that cannot be read
 	for i := len(list) - 1; i >= 0 && p.Before == 0 && ctx.Err() == nil; i-- {
-		if list[i].first < before {
+		if list[i].first < endSeq {
 			lines, _, _ := list[i].read() // as above
 			collect(lines)
 		}
@@ -168,18 +168,18 @@ func (t *Trail) Verify(ctx context.Context) (r Report, err error) {
 	return r, nil
 }
 
-// ReadAfter returns the next entries in dir that have a number above after. It returns those from one file.
-func ReadAfter(dir string, after uint64) ([]Line, error) {
+// ReadAfter returns the next entries in dir that have a number above seq. It returns those from one file.
+func ReadAfter(dir string, seq uint64) ([]Line, error) {
 	list, _, err := listFiles(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	for i, f := range list {
-		if i+1 < len(list) && list[i+1].first <= after+1 {
+		if i+1 < len(list) && list[i+1].first <= seq+1 {
 			continue
 		}
 		lines, _, err := f.read()
-		if lines = above(lines, after); len(lines) > 0 || err != nil {
+		if lines = above(lines, seq); len(lines) > 0 || err != nil {
 			return lines, err
 		}
 	}
@@ -190,16 +190,16 @@ func above(lines []Line, after uint64) []Line {
 	return slices.DeleteFunc(lines, func(l Line) bool { return l.Number <= after })
 }
 
-// After returns the next entries that have a number above after. It includes entries that are not on disk yet, so that
+// After returns the next entries that have a number above seq. It includes entries that are not on disk yet, so that
 // they reach syslog although the disk has failed. It skips entries that cannot be read.
-func (t *Trail) After(after uint64) []Line {
+func (t *Trail) After(seq uint64) []Line {
 	pending, stored := t.unwritten()
-	if after < stored.Number {
-		if lines, _ := ReadAfter(t.files.dir, after); len(lines) > 0 { // Verify reports the error
+	if seq < stored.Number {
+		if lines, _ := ReadAfter(t.files.dir, seq); len(lines) > 0 { // Verify reports the error
 			return lines
 		}
 	}
-	return above(pending, after)
+	return above(pending, seq)
 }
 
 // Holds reports whether the trail still has the entry h, which was its newest entry on disk at an earlier time. An

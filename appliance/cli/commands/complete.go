@@ -14,11 +14,11 @@ import (
 // completeTimeout limits the daemon request of a tab completion, because the user is waiting.
 const completeTimeout = 2 * time.Second
 
-// Complete returns a completion function that offers names from the daemon's status. each has one function for each
-// positional argument, or nil.
-func (v *Runner) Complete(each ...func(api.Status) []string) cobra.CompletionFunc {
+// Complete returns a completion function that offers names from the daemon's status. completers has one function for
+// each positional argument, or nil.
+func (v *Runner) Complete(completers ...func(api.Status) []string) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) >= len(each) || each[len(args)] == nil {
+		if len(args) >= len(completers) || completers[len(args)] == nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		b, err := v.Open()
@@ -35,7 +35,7 @@ func (v *Runner) Complete(each ...func(api.Status) []string) cobra.CompletionFun
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return each[len(args)](s), cobra.ShellCompDirectiveNoFileComp
+		return completers[len(args)](s), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 	"bumpless/appliance/cli/output"
 )
 
-// Root returns the tree of CLI commands, extended by the commands in more. A command in more may also add subcommands
+// Root returns the tree of CLI commands, extended by the commands in extra. A command in extra may also add subcommands
 // to an existing command; see merge.
-func (v *Runner) Root(about string, more ...*cobra.Command) *cobra.Command {
+func (v *Runner) Root(about string, extra ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "bumpless",
 		Short:             about,
@@ -36,7 +36,7 @@ func (v *Runner) Root(about string, more ...*cobra.Command) *cobra.Command {
 	root.SetHelpFunc(func(c *cobra.Command, _ []string) {
 		_ = v.page(v.help(c)) // cobra's help function cannot return an error
 	})
-	for _, c := range append(v.commands(), more...) {
+	for _, c := range append(v.commands(), extra...) {
 		if !c.Runnable() {
 			c.Args, c.RunE = cobra.ArbitraryArgs, v.Family
 		}

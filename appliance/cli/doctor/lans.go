@@ -149,10 +149,10 @@ func evaluateLANs(paths []*path) (found []Finding) {
 	return found
 }
 
-// evaluate returns the findings for p. all lists every path to the same host, of which at least one works.
-func (p *path) evaluate(all []*path) []Finding {
+// evaluate returns the findings for p. siblings lists every path to the same host, of which at least one works.
+func (p *path) evaluate(siblings []*path) []Finding {
 	at := fmt.Sprintf("host %s over %s (%s)", p.host, p.lan, p.to)
-	answers := slices.ContainsFunc(all, func(p *path) bool { return p.api == nil })
+	answers := slices.ContainsFunc(siblings, func(p *path) bool { return p.api == nil })
 	switch {
 	case p.dead():
 		return []Finding{{
@@ -167,7 +167,7 @@ func (p *path) evaluate(all []*path) []Finding {
 		return []Finding{notChecked("the size of frames to "+at, errors.New("no ICMP echo request is answered"),
 			"let ICMP pass between the hosts")}
 	case !p.passesMTU() && p.answered[0] == echoRounds: // random loss is no evidence of a small MTU
-		return []Finding{p.tooSmall(all, at)}
+		return []Finding{p.tooSmall(siblings, at)}
 	case answers && p.api != nil:
 		return []Finding{p.blocked("control API", p.api, at)}
 	case answers && p.raft != nil:
@@ -183,7 +183,7 @@ func (p *path) evaluate(all []*path) []Finding {
 		}}
 	}
 	list := []Finding{fine("%s: packets of %d bytes pass both ways", at, p.mtu())}
-	if !answers && p == all[0] {
+	if !answers && p == siblings[0] {
 		list = append(list,
 			notChecked("the daemon of host "+p.host, p.api, startPeer))
 	}

@@ -11,9 +11,9 @@ import (
 	"bumpless/watchdog/health"
 )
 
-// PrintHealth prints a host's health problems. With all it also prints the healthy values, and with details the sensors
-// that were read.
-func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
+// PrintHealth prints a host's health problems. With showHealthy it also prints the healthy values, and with details the
+// sensors that were read.
+func PrintHealth(w io.Writer, h api.HostHealth, showHealthy, details bool) {
 	fmt.Fprintf(w, "%s: %s", h.Host, strings.ToUpper(string(h.State)))
 	if h.AgeS > 0 {
 		fmt.Fprintf(w, " as of %.0f s ago", h.AgeS)
@@ -30,7 +30,7 @@ func PrintHealth(w io.Writer, h api.HostHealth, all, details bool) {
 		f.State, f.Remedy = "accepted", ""
 		printFinding(w, f)
 	}
-	if all {
+	if showHealthy {
 		rows := [][]string{}
 		for _, f := range h.Healthy {
 			rows = append(rows,

@@ -106,14 +106,14 @@ func (s *Screen) EmitAsOf(command string, of api.Status, kind string, value any)
 	return s.emit(command, fmt.Sprintf(`"leader":%s,"index":%d,`, quoted(of.Leader), of.Index), kind, value)
 }
 
-// emit writes one line of --json output. more holds extra encoded fields, which precede the value.
-func (s *Screen) emit(command, more, kind string, value any) error {
+// emit writes one line of --json output. prefix holds extra encoded fields, which precede the value.
+func (s *Screen) emit(command, prefix, kind string, value any) error {
 	b, err := json.Marshal(value)
 	if err != nil {
 		return fmt.Errorf("%s: encode the result: %w", command, err)
 	}
 	var line bytes.Buffer
-	fmt.Fprintf(&line, `{"version":%d,"command":%s,%s%s:%s}`+"\n", JSONVersion, quoted(command), more, quoted(kind), b)
+	fmt.Fprintf(&line, `{"version":%d,"command":%s,%s%s:%s}`+"\n", JSONVersion, quoted(command), prefix, quoted(kind), b)
 	_, err = s.Out.Write(line.Bytes())
 	return err
 }

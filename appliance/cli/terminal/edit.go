@@ -11,15 +11,15 @@ import (
 	"strings"
 )
 
-// Edit opens the text before in the user's editor ($VISUAL, $EDITOR or vi) and returns the edited text. path is a
+// Edit opens the original text in the user's editor ($VISUAL, $EDITOR or vi) and returns the edited text. path is a
 // temporary file whose name starts with name. It stays until the caller removes it, so that a rejected edit is not
 // lost.
-func Edit(ctx context.Context, name, before string) (after, path string, err error) {
+func Edit(ctx context.Context, name, original string) (edited, path string, err error) {
 	f, err := os.CreateTemp("", name+"-*.yaml")
 	if err != nil {
 		return "", "", err
 	}
-	_, err = f.WriteString(before)
+	_, err = f.WriteString(original)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return "", f.Name(), err
 	}

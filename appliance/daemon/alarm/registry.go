@@ -79,22 +79,22 @@ func (r *Registry) Latch(a api.Alarm) {
 	r.update()
 }
 
-// update recomputes the alarms from the conditions of all sources and the extra conditions in more. r.mu must be held.
-func (r *Registry) update(more ...api.Alarm) {
+// update recomputes the alarms from the conditions of all sources and the given conditions. r.mu must be held.
+func (r *Registry) update(conditions ...api.Alarm) {
 	for _, source := range slices.Sorted(maps.Keys(r.bySource)) {
-		more = append(more, r.bySource[source]...)
+		conditions = append(conditions, r.bySource[source]...)
 	}
-	for i, a := range more {
+	for i, a := range conditions {
 		if !a.ID.Known() {
-			more[i] = api.NewAlarm(api.AlarmUnclassified, a.Subject, fmt.Sprintf("%s (id %q)", a.Text, a.ID))
-			more[i].Priority = a.Priority
+			conditions[i] = api.NewAlarm(api.AlarmUnclassified, a.Subject, fmt.Sprintf("%s (id %q)", a.Text, a.ID))
+			conditions[i].Priority = a.Priority
 		}
 		if a.Subject.Host == "" && a.Subject.Group == "" && a.Subject.Guest == "" && !a.ID.Type().SiteWide {
-			more[i].Subject.Host = r.host
+			conditions[i].Subject.Host = r.host
 		}
 	}
 	before := r.delays.Alarms()
-	r.delays = r.delays.Update(time.Now(), more)
+	r.delays = r.delays.Update(time.Now(), conditions)
 	r.announce(before, r.delays.Alarms())
 }
 

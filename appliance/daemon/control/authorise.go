@@ -45,19 +45,19 @@ func authoriseChange(by api.Caller, state replicated.State, old, next config.Sit
 	return by.Require(api.EffectHostFiles, "this change of the configuration")
 }
 
-// withoutOperation returns g with the values of was in each field whose change has only the effect operate: the
+// withoutOperation returns g with the values of prev in each field whose change has only the effect operate: the
 // guest's placement, and a larger size for which the servers have room.
-func withoutOperation(state replicated.State, was, g config.Guest) config.Guest {
-	g.PreferredHost, g.Autostart = was.PreferredHost, was.Autostart
-	if g.MemoryMiB > was.MemoryMiB && hasRoom(state, state.Guests[g.Name], g.MemoryMiB) == nil {
-		g.MemoryMiB = was.MemoryMiB
+func withoutOperation(state replicated.State, prev, g config.Guest) config.Guest {
+	g.PreferredHost, g.Autostart = prev.PreferredHost, prev.Autostart
+	if g.MemoryMiB > prev.MemoryMiB && hasRoom(state, state.Guests[g.Name], g.MemoryMiB) == nil {
+		g.MemoryMiB = prev.MemoryMiB
 	}
-	if g.VCPUs > was.VCPUs && was.CPUs == config.CPUsShared {
-		g.VCPUs = was.VCPUs
+	if g.VCPUs > prev.VCPUs && prev.CPUs == config.CPUsShared {
+		g.VCPUs = prev.VCPUs
 	}
 	g.Disks = slices.Clone(g.Disks)
-	for i := range min(len(g.Disks), len(was.Disks)) {
-		g.Disks[i].SizeMiB = min(g.Disks[i].SizeMiB, was.Disks[i].SizeMiB)
+	for i := range min(len(g.Disks), len(prev.Disks)) {
+		g.Disks[i].SizeMiB = min(g.Disks[i].SizeMiB, prev.Disks[i].SizeMiB)
 	}
 	return g
 }

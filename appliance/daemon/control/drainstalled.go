@@ -65,12 +65,12 @@ type debouncer struct {
 	since time.Time // zero while the condition is false
 }
 
-func (l *debouncer) update(active bool, at time.Time, least time.Duration) bool {
+func (l *debouncer) update(active bool, at time.Time, minDuration time.Duration) bool {
 	switch {
 	case !active:
 		l.since = time.Time{}
 	case l.since.IsZero():
 		l.since = at
 	}
-	return active && at.Sub(l.since) >= least
+	return active && at.Sub(l.since) >= minDuration
 }

@@ -53,10 +53,10 @@ func (d ownTokens) confirm(t replicated.Token) bool {
 	return t.UsedBy != "" || err == nil && string(record) == tokenRecord(t)
 }
 
-// forgetSpent deletes the records of the tokens that were unused in before, and are used or cancelled in now.
-func (d ownTokens) forgetSpent(before []replicated.Token, now replicated.State) (err error) {
-	for _, was := range before {
-		if t, known := now.Token(was.Hash); was.UsedBy == "" && (!known || t.UsedBy != "") {
+// forgetSpent deletes the records of the tokens that were unused in prev, and are used or cancelled in state.
+func (d ownTokens) forgetSpent(prev []replicated.Token, state replicated.State) (err error) {
+	for _, was := range prev {
+		if t, known := state.Token(was.Hash); was.UsedBy == "" && (!known || t.UsedBy != "") {
 			err = errors.Join(err, d.remove(was.Hash))
 		}
 	}

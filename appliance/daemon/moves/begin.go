@@ -35,14 +35,16 @@ func (h *Host) Begin(ctx context.Context, s replicated.State, c replicated.Comma
 }
 
 // renumber returns c with a newer ID and epoch. It reports false if there are none, or if the guest has been started
-// or moved since the cluster state was.
-func (h *Host) renumber(ctx context.Context, was replicated.State, c replicated.BeginMove) (replicated.BeginMove, bool) {
-	old, renumbered := was.Guests[c.Guest], false
+// or moved since the cluster state prev.
+func (h *Host) renumber(
+	ctx context.Context, prev replicated.State, c replicated.BeginMove,
+) (replicated.BeginMove, bool) {
+	old, renumbered := prev.Guests[c.Guest], false
 	h.Loop.AwaitWithin(ctx, staleWait, func(s replicated.State) bool {
 		g, id := s.Guests[c.Guest], s.NextMoveID(c.Guest, c.To)
 		_, moving := s.Moves[c.Guest]
 		switch {
-		case s.Index <= was.Index:
+		case s.Index <= prev.Index:
 		case moving || g.Instance != old.Instance || g.LastMove != old.LastMove:
 			return true
 		case id != c.ID || g.Epoch != c.Epoch:

@@ -14,14 +14,14 @@ const maxMoveAgeMs = 30 * 24 * 3600 * 1000
 
 // LastMoves returns the statistics of the newest n moves of the matching guests that ended after sinceMs. It works
 // on any host.
-func (r *Recorder) LastMoves(of func(guest string) bool, n int, sinceMs, nowMs int64) (list []gatewayapi.Result) {
+func (r *Recorder) LastMoves(matches func(guest string) bool, n int, sinceMs, nowMs int64) (list []gatewayapi.Result) {
 	all := r.Store.List()
 	slices.Reverse(all)
 	for _, known := range all {
 		if len(list) == n || nowMs-known.EndedMs > maxMoveAgeMs || sinceMs > 0 && known.EndedMs <= sinceMs {
 			break
 		}
-		if known.Kind != audit.Move && known.Kind != audit.Evacuation || !about(known, of) {
+		if known.Kind != audit.Move && known.Kind != audit.Evacuation || !about(known, matches) {
 			continue
 		}
 		e, err := r.Store.Get(known.ID)

@@ -137,13 +137,13 @@ func (s *Store) Record(ctx context.Context, raft Raft) error {
 	}
 }
 
-// missing returns the commands that add to state what only this host knows. own is this host's serial number.
-func (s *Store) missing(state replicated.State, own string) (commands []replicated.Command) {
+// missing returns the commands that add to state what only this host knows. ownSerial is this host's serial number.
+func (s *Store) missing(state replicated.State, ownSerial string) (commands []replicated.Command) {
 	if state.Config.Revision == 0 {
 		return nil
 	}
 	revoked, used := s.Revocations(), s.certificates()
-	used[s.self] = []string{own}
+	used[s.self] = []string{ownSerial}
 	for host, serials := range used {
 		for _, serial := range serials {
 			if _, found := revoked.Find(serial); !found && state.IsMember(host) &&

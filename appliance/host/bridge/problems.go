@@ -34,9 +34,9 @@ type Problem struct {
 
 func (p Problem) String() string { return p.Summary + ": " + p.Impact + "; " + p.Remedy }
 
-// Refusal returns an error if a move would make a guest's connection to the station bus worse. here and there are the
+// Refusal returns an error if a move would make a guest's connection to the station bus worse. src and dst are the
 // problems of the source's and the destination's bridge. A guest that is already cut off may always move.
-func Refusal(here, there []Problem) error {
+func Refusal(src, dst []Problem) error {
 	worst := func(list []Problem) (worst Problem) {
 		for _, p := range list {
 			if p.Severity > worst.Severity {
@@ -45,7 +45,7 @@ func Refusal(here, there []Problem) error {
 		}
 		return worst
 	}
-	if to := worst(there); to.Severity >= Delays && worst(here).Severity < Silences {
+	if to := worst(dst); to.Severity >= Delays && worst(src).Severity < Silences {
 		return errors.New(to.String())
 	}
 	return nil

@@ -45,10 +45,11 @@ func availableMiB() (int, error) {
 }
 
 // groupMiB returns how much more memory the process's cgroup v2 and its ancestors allow, and whether any has a limit.
-// own is the content of /proc/self/cgroup. The amount is memory.max minus memory.current, plus reclaimable page cache.
-func groupMiB(root, own string) (free int, limited bool, err error) {
+// cgroups is the content of /proc/self/cgroup. The amount is memory.max minus memory.current, plus reclaimable page
+// cache.
+func groupMiB(root, cgroups string) (free int, limited bool, err error) {
 	path := ""
-	for _, line := range strings.Split(own, "\n") {
+	for _, line := range strings.Split(cgroups, "\n") {
 		if rest, ok := strings.CutPrefix(line, "0::"); ok {
 			path = rest
 		}

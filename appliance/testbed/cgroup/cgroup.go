@@ -68,10 +68,9 @@ func enterGroup(dir string) error {
 	return os.WriteFile(filepath.Join(dir, "cgroup.procs"), []byte("0"), 0o644)
 }
 
-// Tighten sets the cgroup's memory limit to the amount that cannot be reclaimed without swap, plus the number of bytes
-// in the argument more. The kernel then evicts program code and cached files, and must read them from disk again on
-// each use.
-func (g *MemoryGroup) Tighten(more int64) error {
+// Tighten sets the cgroup's memory limit to the amount that cannot be reclaimed without swap, plus extraBytes. The
+// kernel then evicts program code and cached files, and must read them from disk again on each use.
+func (g *MemoryGroup) Tighten(extraBytes int64) error {
 	now, err := g.stat()
 	if err != nil {
 		return err
@@ -85,7 +84,7 @@ func (g *MemoryGroup) Tighten(more int64) error {
 	if err != nil {
 		return err
 	}
-	limit := strconv.FormatInt(used-now.files()+more, 10)
+	limit := strconv.FormatInt(used-now.files()+extraBytes, 10)
 	// Retry, because the kernel reclaims only part of the memory on each attempt.
 	for range 50 {
 		if err = os.WriteFile(filepath.Join(g.dir, g.limit), []byte(limit), 0o644); err == nil {

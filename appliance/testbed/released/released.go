@@ -129,12 +129,12 @@ func Kept(t *testing.T, what string, old []byte, decoded any) {
 	}
 }
 
-// lost returns the paths of the values of before that after lacks.
-func lost(path string, before, after any) (paths []string) {
-	object, isObject := before.(map[string]any)
-	list, isList := before.([]any)
-	newObject, _ := after.(map[string]any)
-	newList, _ := after.([]any)
+// lost returns the paths of the values of original that decoded lacks.
+func lost(path string, original, decoded any) (paths []string) {
+	object, isObject := original.(map[string]any)
+	list, isList := original.([]any)
+	newObject, _ := decoded.(map[string]any)
+	newList, _ := decoded.([]any)
 	switch {
 	case isObject && newObject != nil:
 		for key, value := range object {
@@ -144,7 +144,7 @@ func lost(path string, before, after any) (paths []string) {
 		for i, value := range list {
 			paths = append(paths, lost(fmt.Sprintf("%s[%d]", path, i), value, newList[i])...)
 		}
-	case !reflect.DeepEqual(before, after):
+	case !reflect.DeepEqual(original, decoded):
 		paths = []string{path}
 	}
 	return paths

@@ -126,12 +126,12 @@ func (b *Browser) ChooseFiles(selector string, paths ...string) error {
 }
 
 // Press waits for a button or link that can take the focus and whose text starts with label, inside an element
-// that matches the CSS selector within. It clicks that element, and waits for the next page.
-func (b *Browser) Press(within, label string) error {
+// that matches the CSS selector scope. It clicks that element, and waits for the next page.
+func (b *Browser) Press(scope, label string) error {
 	err := b.AwaitTrue(fmt.Sprintf(`[...document.querySelectorAll(%q)].some(e =>
 		e.textContent.trim().startsWith(%q) && (e.focus(), document.activeElement === e) &&
 		(window.pressed = true, e.click(), true))`,
-		within+" :is(a, button)", label))
+		scope+" :is(a, button)", label))
 	if err != nil {
 		return err
 	}

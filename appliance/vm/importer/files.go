@@ -115,14 +115,14 @@ func (i *importer) findImage(d *config.Disk) error {
 	return nil
 }
 
-// Relocate gives each disk that must be uploaded a path in dir, and removes the other disks from m.Copies. The argument
-// here is true if this machine is the server on which the guest will start. In that case a local disk whose file is
-// already at the right path needs no upload.
-func (m *Imported) Relocate(dir string, here bool) {
+// Relocate gives each disk that must be uploaded a path in dir, and removes the other disks from m.Copies. startsHere
+// is true if this machine is the server on which the guest will start. In that case a local disk whose file is already
+// at the right path needs no upload.
+func (m *Imported) Relocate(dir string, startsHere bool) {
 	m.Guest.Disks = slices.Clone(m.Guest.Disks)
 	m.Copies = slices.DeleteFunc(slices.Clone(m.Copies), func(c Copy) bool {
 		d := m.Guest.Disks[c.Disk]
-		if !here || c.From != d.Path || d.Kind != config.DiskLocal {
+		if !startsHere || c.From != d.Path || d.Kind != config.DiskLocal {
 			return false
 		}
 		_, err := vm.ImageMiB(c.From, d.Format)

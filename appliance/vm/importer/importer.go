@@ -179,9 +179,9 @@ func (i *importer) name(given string) {
 	}
 }
 
-// network returns the site's network for a bridge or network named in the file, or rejects the element. only is
+// network returns the site's network for a bridge or network named in the file, or rejects the element. solePort is
 // true for a guest's only port.
-func (i *importer) network(element, given string, only bool) string {
+func (i *importer) network(element, given string, solePort bool) string {
 	if n, mapped := i.Networks[given]; mapped {
 		return n
 	}
@@ -195,7 +195,7 @@ func (i *importer) network(element, given string, only bool) string {
 			}
 		}
 	}
-	if only && i.Publishes != nil && i.Publishes(i.Guest.Name) {
+	if solePort && i.Publishes != nil && i.Publishes(i.Guest.Name) {
 		i.note(element, "it is connected to the station bus instead of %q, because the guest publishes through it", given)
 		return config.StationNetwork
 	}

@@ -52,11 +52,11 @@ type Disk interface {
 	Close() error
 }
 
-// Wrap replaces the store's Disk with with(disk). Tests use it to simulate a slow disk.
-func (s *Store) Wrap(with func(Disk) Disk) {
+// Wrap replaces the store's Disk with wrap(disk). Tests use it to simulate a slow disk.
+func (s *Store) Wrap(wrap func(Disk) Disk) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disk = with(s.disk)
+	s.disk = wrap(s.disk)
 }
 
 const (

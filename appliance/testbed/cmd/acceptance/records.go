@@ -159,9 +159,9 @@ func (c capture) supervised(guest string) (observer.Sightings, time.Duration) {
 }
 
 // inRange returns an error unless a record's figure is within the range that the listener measured.
-func inRange(figure string, value, least, most float64) error {
-	if value < least || value > most {
-		return fmt.Errorf("%s is %.1f; the listener measured %.1f to %.1f", figure, value, max(0, least), most)
+func inRange(figure string, value, low, high float64) error {
+	if value < low || value > high {
+		return fmt.Errorf("%s is %.1f; the listener measured %.1f to %.1f", figure, value, max(0, low), high)
 	}
 	return nil
 }

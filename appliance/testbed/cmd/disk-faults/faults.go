@@ -149,8 +149,8 @@ func (s *site) takeover() error {
 	return s.awaitBoot(boot)
 }
 
-func powerCutFor(which side, least, most float64) func(*site) error {
-	return func(s *site) error { return errors.Join(s.powerCut(which(s)), s.sleep(least, most)()) }
+func powerCutFor(which side, minS, maxS float64) func(*site) error {
+	return func(s *site) error { return errors.Join(s.powerCut(which(s)), s.sleep(minS, maxS)()) }
 }
 
 // blackout cuts the power of all hosts. They return in random order.
@@ -259,8 +259,8 @@ func (s *site) during(host string, f faultdisk.Fault, do func() error) error {
 	return errors.Join(s.data[host].Set(f), do(), s.data[host].Set(faultdisk.Fault{}))
 }
 
-func diskFault(which side, f faultdisk.Fault, least, most float64) func(*site) error {
-	return func(s *site) error { return s.during(which(s), f, s.sleep(least, most)) }
+func diskFault(which side, f faultdisk.Fault, minS, maxS float64) func(*site) error {
+	return func(s *site) error { return s.during(which(s), f, s.sleep(minS, maxS)) }
 }
 
 // badReplicaThenPowerCut cuts the power of the guest's server soon after the replica has missed writes.
@@ -374,11 +374,11 @@ func restartDaemon(which side) func(*site) error {
 }
 
 // lanOutage drops all traffic of a server on both LANs.
-func lanOutage(which side, least, most float64) func(*site) error {
+func lanOutage(which side, minS, maxS float64) func(*site) error {
 	return func(s *site) error {
 		host := which(s)
 		s.logf("%s loses both LANs", host)
-		err := errors.Join(s.Bed.Stall(host, testbed.LANA), s.Bed.Stall(host, testbed.LANB), s.sleep(least, most)())
+		err := errors.Join(s.Bed.Stall(host, testbed.LANA), s.Bed.Stall(host, testbed.LANB), s.sleep(minS, maxS)())
 		healed := errors.Join(s.Bed.Heal(host, testbed.LANA), s.Bed.Heal(host, testbed.LANB))
 		if s.logf("the LANs of %s work again", host); !s.Bed.Host(host).On() {
 			return err // the watchdog has reset the host, which removes its ports

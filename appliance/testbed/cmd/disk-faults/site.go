@@ -206,8 +206,8 @@ func (s *site) await(what string, done func() error) error {
 }
 
 // sleep returns a function that waits for a random time between the given numbers of seconds.
-func (s *site) sleep(least, most float64) func() error {
-	d := time.Duration((least + s.random.Float64()*(most-least)) * float64(time.Second))
+func (s *site) sleep(minS, maxS float64) func() error {
+	d := time.Duration((minS + s.random.Float64()*(maxS-minS)) * float64(time.Second))
 	return func() error {
 		time.Sleep(d)
 		return s.ctx.Err()

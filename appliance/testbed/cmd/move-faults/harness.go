@@ -100,10 +100,12 @@ func (h *harness) boot(ctx context.Context) error {
 	return nil
 }
 
-// all runs the planned moves. The argument most limits their number; 0 means no limit.
-func (h *harness) all(ctx context.Context, p plan, seed uint64, most int, r *rows.File[Row], logf func(string)) error {
+// all runs the planned moves. maxRuns limits their number; 0 means no limit.
+func (h *harness) all(
+	ctx context.Context, p plan, seed uint64, maxRuns int, r *rows.File[Row], logf func(string),
+) error {
 	began := time.Now()
-	for n := 0; most == 0 || n < most; n++ {
+	for n := 0; maxRuns == 0 || n < maxRuns; n++ {
 		t, more := p.next(r.Rows)
 		if !more {
 			return nil

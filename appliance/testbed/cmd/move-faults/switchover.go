@@ -348,13 +348,13 @@ func (s *switchover) commitLate() {
 	}
 }
 
-// decide keeps one instance of the guest and kills the other, as the cluster would. The value named "there" is true if
+// decide keeps one instance of the guest and kills the other, as the cluster would. atDestination is true if
 // the guest is running on the destination.
-func (s *switchover) decide(ctx context.Context, there bool, times map[string][2]time.Time) error {
+func (s *switchover) decide(ctx context.Context, atDestination bool, times map[string][2]time.Time) error {
 	switch {
-	case there && !s.row.Committed:
+	case atDestination && !s.row.Committed:
 		return errors.New("the destination instance is running although the source did not commit")
-	case there:
+	case atDestination:
 		s.row.RunsAt = destination
 		return errors.Join(s.h.Kill(ctx, s.from, s.h.Epoch), s.h.Arrived(s.to, s.incoming))
 	case s.row.Outcome == string(gatewayapi.Moved):

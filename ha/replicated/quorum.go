@@ -1,18 +1,18 @@
 package replicated
 
 import (
-	"bumpless/ha/plan"
 	"fmt"
 	"slices"
 	"strings"
+
+	"bumpless/ha/plan"
 )
 
 // Admit returns a refusal if the leader must not propose command c. A host must not be taken out of service if the
 // remaining hosts are no quorum, because no lease could be renewed and every guest would be killed. unreachable lists
 // the hosts that the leader has not seen for longer than a lease. They count as out of service.
 //
-// Apply does not make this check. It must produce the same state from the same Raft log in every release, and earlier
-// releases accept such a command.
+// Apply cannot make this check, because only the leader knows which hosts are unreachable.
 func Admit(s State, unreachable []string, c Command) *Refusal {
 	o := c.SetMaintenance
 	if o == nil || !o.On {

@@ -90,16 +90,16 @@ func lastSeen(h api.HostStatus) string {
 	switch {
 	case lastSeenUnknown(h):
 		return "unknown"
-	case h.LastContactS == nil || *h.LastContactS < 0:
+	case h.LastContactS == nil:
 		return "-"
 	}
 	return fmt.Sprintf("%.1f s", *h.LastContactS)
 }
 
 // lastSeenUnknown reports whether the status lacks the time of a server's last lease renewal, in which case the
-// server may be dead. Daemons of earlier releases report -1 for an unknown time.
+// server may be dead.
 func lastSeenUnknown(h api.HostStatus) bool {
-	return h.Role == replicated.Server && (h.LastContactS == nil || *h.LastContactS < 0)
+	return h.Role == replicated.Server && h.LastContactS == nil
 }
 
 // leaderAdvice returns advice on how to get the status from the leader.

@@ -117,8 +117,6 @@ func TestUnknownLastSeenIsShown(t *testing.T) {
 			"0.0 s"},
 		{"no leader is known", servers("", nil, nil),
 			[]string{"unknown", "run `status` on the other hosts to find the leader"}, "0.0 s"},
-		{"a daemon of an earlier release", servers("witness", new(-1.0), new(-1.0)),
-			[]string{"unknown", "run `status` on witness"}, "-1"},
 	} {
 		got := shown(c.status)
 		for _, want := range c.want {

@@ -181,7 +181,7 @@ func (c catcher) ask(ctx context.Context, host string, fillGaps bool) {
 	defer cancel()
 	list, err := api.PeerMissedRecords.Call(asking, c.Peer(host), api.MissedRequest{Newest: newest})
 	if err != nil {
-		return // the host is unreachable or runs an older release
+		return // the host is unreachable
 	}
 	for _, e := range list {
 		err := c.keep(e)

@@ -25,12 +25,9 @@ type Report struct {
 	DiskErrors   uint64 // the I/O errors among DiskCorrupt
 }
 
-// A receiver recognizes the version of the guest's GOOSE data set by its number of members. Version 4 added
-// DiskErrors. ConfRev is the current version.
+// The number of members of the guest's GOOSE data set, and its version.
 const (
-	membersV3 = 12
-	members   = 13
-
+	members = 13
 	ConfRev = 4
 )
 
@@ -45,15 +42,13 @@ func (r Report) DataSet() []data.Value {
 	}
 }
 
-// ParseReport decodes a data set of the current or the previous version. It ignores the quality member that a guest
-// in test mode appends.
+// ParseReport decodes a data set. It ignores the quality member that a guest in test mode appends.
 func ParseReport(set []data.Value) (Report, error) {
 	if n := len(set); n > 0 && set[n-1].Kind == data.BitString {
 		set = set[:n-1]
 	}
-	if len(set) != members && len(set) != membersV3 {
-		return Report{}, fmt.Errorf("parse the guest's report: %d members, want %d or %d",
-			len(set), membersV3, members)
+	if len(set) != members {
+		return Report{}, fmt.Errorf("parse the guest's report: %d members, want %d", len(set), members)
 	}
 	var n [members]uint64
 	for i, d := range set {

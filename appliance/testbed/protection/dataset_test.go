@@ -19,16 +19,11 @@ func TestReportRoundTrip(t *testing.T) {
 	if got, err = ParseReport(append(r.DataSet(), TestQuality)); err != nil || got != r {
 		t.Errorf("ParseReport() of a guest in test = %+v, %v; want %+v", got, err, r)
 	}
-	old := r
-	old.DiskErrors = 0
-	if got, err = ParseReport(r.DataSet()[:membersV3]); err != nil || got != old {
-		t.Errorf("ParseReport() of the version before = %+v, %v; want %+v", got, err, old)
-	}
 }
 
 func TestAWrongReportIsRefused(t *testing.T) {
 	for want, change := range map[string]func([]data.Value) []data.Value{
-		"8 members, want 12 or 13":            func(d []data.Value) []data.Value { return d[:8] },
+		"8 members, want 13":                  func(d []data.Value) []data.Value { return d[:8] },
 		"0 members":                           func([]data.Value) []data.Value { return nil },
 		"member 6 is not a boolean":           func(d []data.Value) []data.Value { d[6] = d[5]; return d },
 		"member 9 is not an unsigned integer": func(d []data.Value) []data.Value { d[9] = d[6]; return d },

@@ -25,6 +25,9 @@ type Store struct {
 	specs sync.RWMutex // guards Specs
 }
 
+// ErrUnknownGuest is the error of work that needs the spec of a guest that has none.
+var ErrUnknownGuest = errors.New("the guest is not in this host's configuration")
+
 // Spec returns the spec of the named guest, and whether the guest is known.
 func (s *Store) Spec(guest string) (Spec, bool) {
 	s.specs.RLock()

@@ -113,7 +113,8 @@ func (s *Service) bounded(ctx context.Context) (context.Context, context.CancelF
 // Open checks the guest's disks before an instance starts, and marks them as in use. claim is the host's claim for a
 // start without a quorum, and otherwise nil. Call done when the hypervisor has started the instance, or has failed to.
 // The error is a *replicated.DiskFault if a local image is not the current one.
-func (s *Service) Open(ctx context.Context, guest string, claim *agent.Claim, incoming bool) (done func(), err error) {
+func (s *Service) Open(ctx context.Context, spec vm.Spec, claim *agent.Claim, incoming bool) (done func(), err error) {
+	guest := spec.Name
 	g := s.Loop.State().Guests[guest]
 	if claim != nil {
 		g = replicated.Guest{Disks: claim.Disks}
@@ -133,7 +134,6 @@ func (s *Service) Open(ctx context.Context, guest string, claim *agent.Claim, in
 			release()
 		}
 	}
-	spec, _ := s.Hypervisor.Spec(guest) // the hypervisor rejects an unknown guest
 	if err = s.checkReadable(ctx, spec); err == nil {
 		err = s.checkShared(ctx, spec, !incoming && g.StartCause == plan.CauseFirstStart)
 	}

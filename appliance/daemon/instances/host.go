@@ -29,7 +29,7 @@ type Deps struct {
 	MayStart func(context.Context) error
 	// OpenDisks checks the guest's disks before an instance starts. claim is nil except for a start without a quorum.
 	// done must be called when the start has ended.
-	OpenDisks func(ctx context.Context, guest string, claim *agent.Claim, incoming bool) (done func(), err error)
+	OpenDisks func(ctx context.Context, spec vm.Spec, claim *agent.Claim, incoming bool) (done func(), err error)
 	// ResumeLatencyMs returns the part of the guest's blackout budget that is reserved for the time from its resume on
 	// this host to its first frame.
 	ResumeLatencyMs func(guest string) int

@@ -87,12 +87,16 @@ func (h *Host) startAlone(ctx context.Context, c agent.Claim, notAfter time.Dura
 	settings := settingsOf(h.Config.Current(), h.Self)
 	settings.Claimed = c.Definition
 	defer h.keepSettings(c.Guest, settings)()
-	done, err := h.OpenDisks(ctx, c.Guest, &c, false)
+	spec, known := h.Hypervisor.Spec(c.Guest)
+	if !known {
+		return vm.ErrUnknownGuest
+	}
+	done, err := h.OpenDisks(ctx, spec, &c, false)
 	if err != nil {
 		return err
 	}
 	defer done()
-	if h.hasFirmwareState(c.Guest) {
+	if len(spec.FirmwareFiles()) > 0 {
 		defer h.Firmware.PrepareAlone(ctx, c)()
 	}
 	if clock.Now() > notAfter {
@@ -136,15 +140,19 @@ func (h *Host) start(
 	if err := h.MayStart(ctx); err != nil {
 		return err
 	}
-	done, err := h.OpenDisks(ctx, guest, nil, incoming)
+	spec, known := h.Hypervisor.Spec(guest)
+	if !known {
+		return vm.ErrUnknownGuest
+	}
+	done, err := h.OpenDisks(ctx, spec, nil, incoming)
 	if err != nil {
 		return err
 	}
 	defer done()
 	if !incoming {
-		h.growDisks(ctx, guest)
+		h.growDisks(ctx, spec)
 	}
-	if h.hasFirmwareState(guest) {
+	if len(spec.FirmwareFiles()) > 0 {
 		done, err := h.Firmware.Prepare(ctx, guest, epoch, incoming)
 		defer done()
 		if err != nil {
@@ -169,12 +177,6 @@ func (h *Host) start(
 	return err
 }
 
-// hasFirmwareState reports whether the guest has UEFI variables or a TPM.
-func (h *Host) hasFirmwareState(guest string) bool {
-	spec, _ := h.Hypervisor.Spec(guest) // an unknown guest has neither
-	return len(spec.FirmwareFiles()) > 0
-}
-
 // cleanUp removes what the guest's dead instances up to the given epoch have left. It fails if the guest still has a
 // process on this host.
 func (h *Host) cleanUp(ctx context.Context, guest string, upTo uint64) error {
@@ -197,13 +199,11 @@ func (h *Host) cleanUp(ctx context.Context, guest string, upTo uint64) error {
 }
 
 // growDisks enlarges the disks of a resized guest. If that fails, the guest starts with its existing disk sizes.
-func (h *Host) growDisks(ctx context.Context, name string) {
-	spec, _ := h.Hypervisor.Spec(name) // an unknown guest has no disks
+func (h *Host) growDisks(ctx context.Context, spec vm.Spec) {
 	for _, d := range spec.Disks {
 		if err := vm.Grow(ctx, d, vm.ImageTool(h.Config.Current().QEMU.Binary)); err != nil {
 			h.Log.Error("cannot grow a disk to its size_mib; its guest cannot be moved until that is fixed", "guest",
-				name, "disk",
-				d.Path, "error", err)
+				spec.Name, "disk", d.Path, "error", err)
 		}
 	}
 }

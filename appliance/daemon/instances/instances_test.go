@@ -16,6 +16,7 @@ import (
 	"bumpless/appliance/daemon/firmwarestate"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/qmp/qmptest"
@@ -49,7 +50,7 @@ func newTestHost(t *testing.T) *Host {
 		Self:       self,
 		Hypervisor: NewHypervisor(cfg, self, nil),
 		MayStart:   func(context.Context) error { return nil },
-		OpenDisks: func(context.Context, string, *agent.Claim, bool) (func(), error) {
+		OpenDisks: func(context.Context, vm.Spec, *agent.Claim, bool) (func(), error) {
 			return func() {}, nil
 		},
 		ResumeLatencyMs: func(string) int { return 0 },
@@ -87,5 +88,18 @@ func TestNoStartWithUnarmedWatchdog(t *testing.T) {
 	err := h.start(t.Context(), "main1", 7, clock.Now()+time.Minute, hostSettings{}, false)
 	if err == nil || !strings.Contains(err.Error(), "not armed") {
 		t.Errorf("start() = %v; want that the watchdog is not armed", err)
+	}
+}
+
+// An unknown guest seems to have no disks and no firmware state. If its definition arrived during the start, it would
+// run without their checks.
+func TestUnknownGuestIsRefusedBeforeItsDisksAreChecked(t *testing.T) {
+	h := newTestHost(t)
+	h.OpenDisks = func(context.Context, vm.Spec, *agent.Claim, bool) (func(), error) {
+		return nil, errors.New("the disks were checked")
+	}
+	err := h.start(t.Context(), "main1", 7, clock.Now()+time.Minute, hostSettings{}, false)
+	if err == nil || !strings.Contains(err.Error(), "not in this host's configuration") {
+		t.Errorf("start() = %v; want that the guest is unknown", err)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/daemon/loop"
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
@@ -81,7 +82,7 @@ func newTestHost(t *testing.T) *Host {
 			LastMoves:       func(func(string) bool, int, int64) []gatewayapi.Result { return nil },
 			Replicas:        &hurriedReplicas{},
 			Instances: instances.New(instances.Deps{
-				OpenDisks: func(context.Context, string, *agent.Claim, bool) (func(), error) {
+				OpenDisks: func(context.Context, vm.Spec, *agent.Claim, bool) (func(), error) {
 					return func() {}, nil
 				},
 				Log:             log,

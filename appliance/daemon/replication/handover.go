@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/appliance/host/clock"
+	"bumpless/appliance/vm"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/nbd"
 	"bumpless/migrate/qemu"
@@ -75,7 +76,10 @@ func (k *Keeper) Hurry(guest string, limit time.Duration) (end func()) {
 // instance's mirror without a copy. The guest's writes wait until the cluster state shows that the guest has moved, and
 // then go to the images on the move's source. If the instance ends instead, the images are the source's replica again.
 func (k *Keeper) TakeOver(ctx context.Context, move replicated.Move) error {
-	spec, _ := k.Hypervisor.Spec(move.Guest) // an unknown guest has no disks
+	spec, known := k.Hypervisor.Spec(move.Guest)
+	if !known {
+		return vm.ErrUnknownGuest
+	}
 	slot := k.Partner.slot(move.Guest)
 	slot.taken.Store(move.Epoch)
 	if err := k.Partner.Release(ctx, move.Guest); err != nil {

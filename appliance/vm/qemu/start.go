@@ -36,7 +36,7 @@ func (r *Runner) StartStandby(ctx context.Context, guest string, epoch uint64) e
 func (r *Runner) start(ctx context.Context, guest string, epoch uint64, incoming, standby bool) error {
 	spec, ok := r.Spec(guest)
 	if !ok {
-		return errors.New("the guest is not in this host's configuration")
+		return vm.ErrUnknownGuest
 	}
 	dir := r.Dir(guest, epoch)
 	cmd, err := r.launch(r.withAvailableVhost(spec), dir, incoming, standby)

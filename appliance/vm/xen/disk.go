@@ -54,7 +54,7 @@ func hasBlkback() bool {
 const disksFile = "disks"
 
 // makeDir creates the directory of a new instance, with its disksFile.
-func (r *Runner) makeDir(name string, epoch uint64) error {
+func (r *Runner) makeDir(name string, epoch uint64, spec vm.Spec) error {
 	dir := r.Dir(name, epoch)
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return err
@@ -62,7 +62,6 @@ func (r *Runner) makeDir(name string, epoch uint64) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return fmt.Errorf("an instance of the guest with this epoch number was started before: %w", err)
 	}
-	spec, _ := r.Spec(name) // the caller has checked the name
 	return os.WriteFile(filepath.Join(dir, disksFile), []byte(strings.Join(spec.WrittenDisks(), "\n")), 0o600)
 }
 

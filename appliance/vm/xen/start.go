@@ -22,10 +22,10 @@ const cleanupTimeout = 30 * time.Second
 func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming bool) error {
 	spec, ok := r.Spec(name)
 	if !ok {
-		return errors.New("the guest is not in this host's configuration")
+		return vm.ErrUnknownGuest
 	}
 	if incoming {
-		if err := r.await(name, epoch); err != nil {
+		if err := r.await(name, epoch, spec); err != nil {
 			return fmt.Errorf("prepare for guest %s: %w", name, err)
 		}
 		return nil
@@ -34,7 +34,7 @@ func (r *Runner) Start(ctx context.Context, name string, epoch uint64, incoming 
 	if err != nil {
 		return err
 	}
-	if err := r.makeDir(name, epoch); err != nil {
+	if err := r.makeDir(name, epoch, spec); err != nil {
 		return err
 	}
 	if err := vm.MarkAlone(spec, r.Dir(name, epoch)); err != nil {

@@ -26,6 +26,16 @@ var (
 		Consequence: "The guest would stay down if its server were lost.",
 		Remedy:      "Free memory or CPUs on another server, or repair the fence device. See the alarm's text.",
 	})
+	AlarmCannotStart = defineAlarm(AlarmType{
+		ID:          "guest.no-reserve",
+		Priority:    PriorityHigh,
+		On:          5 * time.Second,
+		Off:         time.Second,
+		HiddenBy:    []AlarmID{AlarmNoLeader, AlarmBridgeDisconnected},
+		Title:       "A guest's own server, or every server that could take it over, lacks something that it needs.",
+		Consequence: "The guest keeps running, but would not restart or fail over there, and cannot be moved there.",
+		Remedy:      "Provide the file, storage, program or device that the alarm's text names.",
+	})
 	AlarmDrainStalled = defineAlarm(AlarmType{
 		ID:          "drain.stalled",
 		Priority:    PriorityHigh,

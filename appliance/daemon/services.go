@@ -53,7 +53,6 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, o Options) []service.
 		{Name: "leadership", Run: infallible(d.cluster.WatchLeadership)},
 		{Name: "fences", Run: d.fences.Run},
 		{Name: "wake-for-quorum", Run: d.fences.WakeForQuorum},
-		{Name: "move-checks", Run: infallible(d.control.CheckMoves)},
 
 		{Name: "alarms", Run: infallible(d.control.WatchAlarms)},
 		{Name: "views", Run: infallible(d.control.PublishViews)},
@@ -103,6 +102,9 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, o Options) []service.
 	}
 	if d.self.Role == config.Server {
 		list = append(list, d.guestServices()...)
+		list = append(list, service.Service{Name: "lacks", Run: infallible(func(ctx context.Context) {
+			d.control.ReportLacks(ctx, d.submit)
+		})})
 	}
 	deps := frontends.Deps{Log: d.log.With("part", "frontends"), Config: d.config.Live, Self: d.self.Name, Alarms: d.alarms}
 	deps.AuthenticateWeb = mux.AuthenticateWeb

@@ -4,6 +4,7 @@ package vm
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -18,25 +19,34 @@ import (
 // Missing lists what this host lacks to run the guest. hasDisks reports whether the images of all local disks exist
 // here. A guest first starts on the host that has its images, and a move creates them on other hosts.
 func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
-	need := func(what, path, help string) {
-		if _, err := os.Stat(path); err != nil {
+	need := func(what, path, help string, readOnly bool) {
+		info, err := os.Stat(path)
+		if err == nil && readOnly && info.Mode().IsRegular() && info.Size() == 0 {
+			err = errors.New("the file is empty")
+		} else if err == nil && readOnly && info.IsDir() {
+			err = errors.New("it is a directory")
+		}
+		if err != nil {
 			list = append(list, fmt.Sprintf("%s %s: %v (%s)", what, path, pathError(err), help))
 		}
 	}
 	if s.Kernel != "" {
-		need("kernel", s.Kernel, "copy it there")
-		need("initrd", s.Initrd, "copy it there")
+		need("kernel", s.Kernel, "copy it there", true)
+		need("initrd", s.Initrd, "copy it there", true)
 	}
 	if s.Firmware.IsUEFI() {
 		if _, _, err := firmware.Find(s.Firmware); err != nil {
 			list = append(list, err.Error())
 		}
 	}
-	if lacks := missingHuge(s); lacks != "" {
+	if lacks := MissingHuge(s, 0); lacks != "" {
 		list = append(list, lacks)
 	}
-	for _, err := range MissingPrograms(s.TPM, len(s.LocalNodes()) > 0) {
-		list = append(list, err.Error())
+	if err := programs.TPM.Check(); s.TPM && err != nil {
+		list = append(list, "for the guest's TPM, "+err.Error())
+	}
+	if err := programs.NBDServer.Check(); len(s.LocalNodes()) > 0 && err != nil {
+		list = append(list, "to replicate and move the guest's local disks, "+err.Error())
 	}
 	if err := LacksVhost(s); err != nil {
 		list = append(list, err.Error())
@@ -47,7 +57,7 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 			continue // qemu.Runner.Missing checks Ceph images
 		}
 		if !d.Local {
-			need("disk", d.Path, "mount its storage there")
+			need("disk", d.Path, "mount its storage there", d.ReadOnly)
 			continue
 		}
 		_, noRoom := mustGrow(d)
@@ -76,27 +86,17 @@ func (*Store) Missing(s Spec) (list []string, hasDisks bool) {
 	return list, hasDisks
 }
 
-// MissingPrograms returns an error for each program that this host lacks for a guest with a TPM or with local disks.
-func MissingPrograms(tpm, localDisks bool) (list []error) {
-	if err := programs.TPM.Check(); tpm && err != nil {
-		list = append(list, fmt.Errorf("for the guest's TPM, %w", err))
-	}
-	if err := programs.NBDServer.Check(); localDisks && err != nil {
-		list = append(list, fmt.Errorf("to replicate and move the guest's local disks, %w", err))
-	}
-	return list
-}
-
-// missingHuge returns a message if the host has reserved too few huge pages for the guest, and otherwise "".
-func missingHuge(s Spec) string {
+// MissingHuge returns a message if the host has reserved too few huge pages for the guest, and otherwise "". Other
+// guests have usedMiB of the pages.
+func MissingHuge(s Spec, usedMiB int) string {
 	if s.HugePages == "" {
 		return ""
 	}
-	if _, all := s.HugePages.FreeMiB(); all < s.MemoryMiB {
-		return fmt.Sprintf("huge pages of %s: %d MiB are reserved, the guest needs %d: "+
+	if _, all := s.HugePages.FreeMiB(); all-usedMiB < s.MemoryMiB {
+		return fmt.Sprintf("huge pages of %s: %d MiB are available, the guest needs %d: "+
 			"run `echo %d > /sys/kernel/mm/hugepages/hugepages-%dkB/nr_hugepages`, "+
 			"and make it permanent on the kernel command line",
-			s.HugePages, all, s.MemoryMiB, s.MemoryMiB/s.HugePages.MiB(), s.HugePages.MiB()<<10)
+			s.HugePages, max(0, all-usedMiB), s.MemoryMiB, (usedMiB+s.MemoryMiB)/s.HugePages.MiB(), s.HugePages.MiB()<<10)
 	}
 	return ""
 }

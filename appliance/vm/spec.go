@@ -3,10 +3,12 @@
 package vm
 
 import (
+	"path/filepath"
 	"slices"
 
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/hostmem"
+	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm/firmware"
 )
 
@@ -118,4 +120,98 @@ func (s Spec) PCIAddresses() (list []PCIAddress) {
 		list = append(list, s.DeviceAddresses[device])
 	}
 	return slices.DeleteFunc(list, func(a PCIAddress) bool { return a == PCIAddress{} })
+}
+
+// SpecOf converts a guest's definition into the hypervisor's specification for the host self.
+func SpecOf(s config.Site, self config.Host, g config.Guest) Spec {
+	spec := Spec{
+		Name:             g.Name,
+		MemoryMiB:        g.MemoryMiB,
+		HugePages:        hostmem.HugePages(g.HugePages),
+		VCPUs:            g.VCPUs,
+		Machine:          g.Machine,
+		CPU:              g.CPU,
+		Accel:            s.QEMU.Accel,
+		Kernel:           g.Kernel,
+		Initrd:           g.Initrd,
+		Cmdline:          g.Cmdline,
+		CPUs:             self.GuestCPUs,
+		Processors:       Processors(g.CPUs),
+		Firmware:         firmware.Kind(g.Firmware),
+		TPM:              g.TPM,
+		StateDir:         filepath.Join(s.StateDir, "guests", g.Name),
+		Disks:            disksOf(g),
+		DeltaCacheMiB:    g.MemoryMiB / 2, // a busy guest has data in about half of its memory
+		Heartbeat:        g.HeartbeatMs > 0,
+		Display:          g.Display,
+		Agent:            g.Agent,
+		Watchdog:         g.Watchdog,
+		Windows:          g.OS == config.Windows,
+		Topology:         g.Topology,
+		PreferredCPUs:    g.PreferredCPUs,
+		RealtimePriority: g.RealtimePriority,
+		UUID:             g.UUID,
+		SMBIOS:           g.SMBIOS,
+		OEMStrings:       g.OEMStrings,
+		Clock:            g.Clock,
+		Disable:          g.Disable,
+		SourceMACs:       g.SourceMACs,
+		MaxFramesPerS:    g.FrameLimit(),
+	}
+	if spec.Windows && spec.Clock == "" {
+		spec.Clock = config.ClockLocal
+	}
+	for device, address := range g.DeviceAddresses {
+		if spec.DeviceAddresses == nil {
+			spec.DeviceAddresses = map[string]PCIAddress{}
+		}
+		spec.DeviceAddresses[self.Devices[device]] = pciAddress(g, address)
+	}
+	for _, device := range g.Devices {
+		if address := self.Devices[device]; address != "" { // plan.Fit reports a missing device
+			spec.Devices = append(spec.Devices, address)
+		}
+	}
+	for _, p := range g.AllPorts() {
+		spec.Ports = append(spec.Ports, Port{
+			MAC:      p.MAC,
+			Bridge:   self.BridgeOf(p.Network),
+			VLAN:     p.VLAN,
+			Model:    p.Model,
+			Vhost:    p.Vhost,
+			LinkDown: p.Link == config.LinkDown,
+			Address:  pciAddress(g, p.PCIAddress),
+		})
+	}
+	return spec
+}
+
+// pciAddress converts an address in a guest's definition. The definition is valid, so an error means no address.
+func pciAddress(g config.Guest, address string) PCIAddress {
+	bus, slot, _ := config.ParsePCIAddress(g.Machine, address)
+	return PCIAddress{Bus: bus, Slot: slot}
+}
+
+// disksOf converts a guest's disk definitions into the hypervisor's form.
+func disksOf(g config.Guest) (list []Disk) {
+	for _, d := range g.Disks {
+		disk := Disk{
+			Path:     d.Path,
+			Format:   d.Format,
+			Local:    d.Kind == config.DiskLocal,
+			SizeMiB:  d.SizeMiB,
+			Bus:      d.Bus,
+			CD:       d.Kind == config.DiskCD,
+			ReadOnly: d.ReadOnly(),
+			Serial:   d.Serial,
+			WWN:      d.WWN,
+			Address:  pciAddress(g, d.PCIAddress),
+		}
+		// The path is validated, so an error means a plain file.
+		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
+			disk.Ceph = &image
+		}
+		list = append(list, disk)
+	}
+	return list
 }

@@ -50,9 +50,6 @@ type Agent struct {
 	// costs holds the measured cost of each guest's recent moves. The map is never modified in place.
 	costs map[string]plan.MoveCost
 
-	// refused holds the moves that a daemon would currently refuse, with the reason. It is never modified in place.
-	refused map[plan.Route]string
-
 	// sent holds the time at which each action was last emitted, by key. It limits how often an action is repeated.
 	sent map[string]time.Duration
 }

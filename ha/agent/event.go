@@ -153,9 +153,3 @@ func (ProposalFailed) event()    {}
 type MovesMeasured struct{ Costs map[string]plan.MoveCost }
 
 func (MovesMeasured) event() {}
-
-// MovesChecked delivers the moves that the hosts' daemons would currently refuse, with the reasons. This is not part
-// of the cluster state. The leader's daemon polls the other hosts for it.
-type MovesChecked struct{ Refused map[plan.Route]string }
-
-func (MovesChecked) event() {}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"strings"
 	"time"
 
 	"bumpless/ha/plan"
@@ -20,7 +19,6 @@ func (a *Agent) facts(now time.Duration) plan.Facts {
 		Automation:    a.cfg.Automation,
 		KeepApart:     a.state.Config.KeepApart,
 		Drill:         a.state.Drill.On(),
-		Preflight:     a.refused,
 		Hosts:         make([]plan.Host, 0, len(a.state.Hosts)),
 		Guests:        make([]plan.Guest, 0, len(a.state.Guests)),
 		Past:          make([]plan.Move, 0, len(a.state.PastMoves)),
@@ -55,7 +53,7 @@ func (a *Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 		Silent:       a.leader.leads && a.sinceLastGrant(now, h.Name) >= a.TimingBound().FailoverDelay(),
 		Unreachable:  h.Unreachable,
 		Votes:        h.HasVote(),
-		Offers:       strings.Fields(h.Offers),
+		Offers:       h.Offers,
 		Off:          a.knownOff(h.Name),
 		MemoryMiB:    h.MemoryMiB,
 		CPUs:         h.CPUs,
@@ -90,7 +88,9 @@ func (a *Agent) guestFacts(g replicated.Guest) plan.Guest {
 		Cost:          a.costs[g.Name],
 		Tied:          g.Tied(),
 		Restarting:    g.Restarts(),
-		Needs:         strings.Fields(g.Needs),
+		Needs:         g.Needs,
+		Lacks:         g.Lacks,
+		Redefined:     g.Running != "",
 		Failover:      g.Policy,
 		FailoverFixed: g.Failover != "",
 		NeedsLease:    !g.Rights().Exceeds(plan.Auto),

@@ -153,8 +153,6 @@ func (s *step) handle(e Event) {
 		s.loadMeasured(e)
 	case MovesMeasured:
 		s.costs = e.Costs
-	case MovesChecked:
-		s.refused = e.Refused
 	case SettingsChanged:
 		s.settingsChanged(e)
 	case SilenceObserved:

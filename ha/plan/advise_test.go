@@ -41,7 +41,7 @@ host b: ok; 1 guest using 25 % of the guest memory
 host c: ok; 0 guests using 0 % of the guest memory, load 20 %
 ` + "`bumpless balance` moves guest main1 from host a to host c: " +
 				"relieve: host a has been at 95 % load for minutes, and host c is at 20 % " +
-				"(b: its partner main2 of group protection runs there; w: a witness runs no guests); " +
+				"(b: its partner main2 runs there; w: a witness runs no guests); " +
 				"a move causes a blackout of at most 300 ms; none was measured yet"},
 		{"no guest can leave a draining host", two(service("a", "draining"), keepApart, func(f *Facts) {
 			f.guest("scada").Unmovable = "a budget of 9000 ms is too long"

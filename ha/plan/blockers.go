@@ -128,25 +128,11 @@ var guestRules = []rule{
 	}},
 }
 
-const partnerThere = "anti-affinity"
-
-// hostRules exclude a particular host as the guest's destination.
+// hostRules exclude a particular host as the guest's destination, even if the guest would fit there.
 var hostRules = []rule{
 	{"already-exists", func(p pair) bool { return p.h.Name == p.g.Owner }, func(pair) Reason {
 		return Reason{Text: "the guest already runs there"}
 	}},
-	{"not-in-service", func(p pair) bool { return !p.h.Server }, func(pair) Reason {
-		return Reason{Text: "a witness runs no guests"}
-	}},
-	{"wrong-hypervisor", func(p pair) bool { return p.h.Server && p.h.Hypervisor != p.g.Hypervisor },
-		func(p pair) Reason {
-			return Reason{Text: fmt.Sprintf("the host runs %s, but the guest needs %s",
-				HypervisorName(p.h.Hypervisor), HypervisorName(p.g.Hypervisor))}
-		}},
-	{"missing-device", func(p pair) bool { return p.h.Server && !p.runs() && p.h.lacks(p.g) != "" },
-		func(p pair) Reason {
-			return Reason{Text: "the host lacks " + p.h.lacks(p.g), Help: "add it to the host's configuration"}
-		}},
 	{"disk-fault", func(p pair) bool { return p.g.Owner == "" && p.g.diskFault(p.h.Name) != nil }, func(p pair) Reason {
 		f := p.g.diskFault(p.h.Name)
 		return Reason{Text: f.Text, Help: f.Help}
@@ -161,36 +147,9 @@ var hostRules = []rule{
 			Overridable: true,
 		}
 	}},
-	{"not-in-service", func(p pair) bool { return p.h.Service != InService }, func(p pair) Reason {
-		help := "run `bumpless host resume " + p.h.Name + "`"
-		if p.h.Service == Removed {
-			help = "run `bumpless host add " + p.h.Name + "`"
-		}
-		return Reason{Text: "out of service", Help: help}
-	}},
 	{"no-contact", func(p pair) bool { return !p.h.Contact }, func(pair) Reason {
 		return Reason{Text: "unreachable", Help: "see `bumpless status`"}
 	}},
-	{partnerThere, func(p pair) bool { return p.KeepApart && p.partner() != nil }, func(p pair) Reason {
-		return Reason{
-			Text: "its partner " + p.partner().Name + " of group " + p.g.Group + " runs there",
-			Help: "add a server, or set automation.share_host to maintenance",
-		}
-	}},
-	{"insufficient-resources", func(p pair) bool { return p.h.MemoryMiB > 0 && p.freeMiB() < p.g.MemoryMiB },
-		func(p pair) Reason {
-			return Reason{
-				Text: fmt.Sprintf("%d MiB free, %d MiB needed", p.freeMiB(), p.g.MemoryMiB),
-				Help: "move or stop another guest of that host",
-			}
-		}},
-	{"insufficient-resources", func(p pair) bool { return p.g.OwnCPUs > 0 && p.freeCPUs() < p.g.OwnCPUs },
-		func(p pair) Reason {
-			return Reason{
-				Text: fmt.Sprintf("%d guest CPUs free, %d needed", p.freeCPUs(), p.g.OwnCPUs),
-				Help: "add CPUs to hosts[].guest_cpus, or move or stop another guest of that host",
-			}
-		}},
 	{"unhealthy", func(p pair) bool { return p.runs() && p.h.Health.State == Failing }, func(p pair) Reason {
 		return Reason{
 			Text: p.h.Health.String(),

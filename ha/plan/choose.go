@@ -9,8 +9,9 @@ import (
 
 // The weights that add up to the cost of placing a guest on a host. The package comment explains their ranking.
 const (
+	costUnfit        = 40_000 // the guest failed to start on the host
+	costLacking      = 20_000 // the host reports that it lacks something for the guest
 	costFailing      = 10_000
-	costUnfit        = 5_000 // the guest failed to start on the host
 	costRefuses      = 5_000 // the host's daemon would refuse the move
 	costShared       = 3_000 // another guest of the same redundancy group runs on the host
 	costDegraded     = 1_000
@@ -84,7 +85,7 @@ func (s *site) choose(g *Guest) Explanation {
 	}
 	for i := range s.Hosts {
 		p := pair{s, g, s.places[s.Hosts[i].Name]}
-		c := Candidate{Host: p.h.Name, Blockers: p.reasons(hostRules)}
+		c := Candidate{Host: p.h.Name, Blockers: p.exclusions()}
 		if len(c.Blockers) > 0 {
 			c.RuledOut = c.Blockers[0].Text
 		} else {
@@ -106,6 +107,10 @@ func (s *site) choose(g *Guest) Explanation {
 		e.Reason = fmt.Sprintf("no other server can take it, so it shares host %s with its partner %s",
 			e.To, partner.Name)
 	}
+	if f := (pair{s, g, s.places[e.To]}).fit(); f.Blocked(Lacking) {
+		e.Reason = fmt.Sprintf("no other server can take it, so host %s is tried although it reports: %s",
+			e.To, f.Missing)
+	}
 	return e
 }
 
@@ -126,6 +131,8 @@ var items = []item{
 		func(p pair) string { return "the configuration prefers host " + p.g.Preferred }},
 	{"unfit", func(p pair) float64 { return count(costUnfit, slices.Contains(p.g.Unfit, p.h.Name)) },
 		func(p pair) string { return "the guest could not be started there: see `bumpless history`" }},
+	{"missing", func(p pair) float64 { return count(costLacking, p.fit().Blocked(Lacking)) },
+		func(p pair) string { return "the start would fail: " + p.fit().Missing }},
 	{"preflight", func(p pair) float64 { return count(costRefuses, p.refuses() != "") },
 		func(p pair) string { return "the move would be refused: " + p.refuses() }},
 	{"partner", func(p pair) float64 { return count(costShared, p.partner() != nil) },
@@ -165,7 +172,7 @@ func (p pair) memoryUsed() float64 {
 	if p.h.MemoryMiB <= 0 {
 		return 0
 	}
-	return float64(p.h.MemoryMiB-p.freeMiB()+p.g.MemoryMiB) / float64(p.h.MemoryMiB)
+	return float64(p.fit().UsedMiB+p.g.MemoryMiB) / float64(p.h.MemoryMiB)
 }
 
 // healthCost returns the cost of the host's health. Unknown health costs extra only if some host is known healthy.

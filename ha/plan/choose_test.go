@@ -131,7 +131,7 @@ func TestChoose(t *testing.T) {
 		{"nowhere without hosts", g, nil, "", "cannot start g: no other server exists"},
 		{"nowhere when all are ruled out", from("a"), []spot{ok("a"), ok("b", away), ok("c", resting),
 			ok("d", group("p")), ok("e", memory(2048, 1)), ok("w", noServer)}, "",
-			"cannot move g: b: unreachable; c: out of service; d: its partner d-0 of group p runs there; " +
+			"cannot move g: b: unreachable; c: out of service; d: its partner d-0 runs there; " +
 				"e: 1 MiB free, 1024 MiB needed"},
 		{"nowhere beside its partner", from("a"), []spot{ok("a"), ok("b", group("p")), ok("w", noServer)}, "",
 			"cannot move g: its partner b-0 runs on the only other server"},

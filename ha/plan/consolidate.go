@@ -129,8 +129,19 @@ func (s *site) fitWithoutOne(hosts []*place) bool {
 		room, largest = room+h.MemoryMiB, max(largest, h.MemoryMiB)
 	}
 	for i := range s.Guests {
-		if s.Guests[i].WantRunning {
-			need += s.Guests[i].MemoryMiB
+		g := &s.Guests[i]
+		if !g.WantRunning {
+			continue
+		}
+		need += g.MemoryMiB
+		all, kept := 0, 0 // the servers that could run g
+		for _, h := range s.places {
+			if !(pair{s, g, h}).fit().Blocked(ByDesign | Lacking) {
+				all, kept = all+1, kept+btoi(slices.Contains(hosts, h))
+			}
+		}
+		if kept < min(all, 2) {
+			return false
 		}
 	}
 	for _, g := range s.groups {

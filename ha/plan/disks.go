@@ -71,8 +71,8 @@ func (s *site) drainDisks(g *Guest, host string) string {
 	g.ReplicaHost, g.StaleReplicaHost, g.Unproved, g.ReplicaDiffers = "", "", false, false
 	for i := range s.Hosts {
 		h := &s.Hosts[i]
-		if h.Name == g.DiskHost || h.Service != InService || !h.Contact || !h.Server || h.Hypervisor != g.Hypervisor ||
-			s.KeepApart && (pair{s, g, s.places[h.Name]}).partner() != nil {
+		if h.Name == g.DiskHost || !h.Contact ||
+			(pair{s, g, s.places[h.Name]}).fit().Blocked(AgainstReplica|OutOfService) {
 			continue
 		}
 		if proved {

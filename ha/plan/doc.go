@@ -6,12 +6,12 @@
 //
 // # Choosing a destination
 //
-// Named rules exclude a host that is out of service, unreachable or failing, or that lacks memory or CPUs. Of
+// A host is excluded if the guest does not Fit there, or if it is unreachable, failing or without the guest's data. Of
 // the remaining hosts, the host with the lowest cost wins, and ties are broken by name. The cost has no unit. Its
 // terms rank as follows, from most to least expensive:
 //
-//  1. The host is failing.
-//  2. The host failed to start the guest, or would refuse the move.
+//  1. The host failed to start the guest, or reports that it lacks something for the guest.
+//  2. The host is failing, or would refuse the move.
 //  3. The host runs the guest's partner. A site can exclude such a host; see Facts.KeepApart.
 //  4. The host is degraded.
 //  5. Another host has the guest's standby, or the replica of its disks.
@@ -20,7 +20,7 @@
 //  8. The guest recently left the host. This term prevents moves back and forth.
 //  9. The host runs one more guest.
 //
-// A guest is placed on a failing host only if it is not running and would otherwise stay down. An optional move never
+// A guest is placed on a failing or lacking host only if it would otherwise stay down. An optional move never
 // goes to a degraded host or to a partner's host.
 //
 // # Situations

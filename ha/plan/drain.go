@@ -19,11 +19,9 @@ type Drained struct {
 // IfDrained predicts the result of moving all guests off the host (a drain), if a user requested that now. It assumes
 // that temporary obstacles go away. The callback refuses returns the reason why the hosts' daemons would refuse a move,
 // or "". IfDrained calls it for each move in sequence, and treats every move that is not refused as completed.
-func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
+func IfDrained(f Facts, host string, refuses func(guest, to string) string) Drained {
 	var d Drained
 	after := f.clone()
-	after.Preflight = map[Route]string{}
-	maps.Copy(after.Preflight, f.Preflight)
 	for i := range after.Hosts {
 		if h := &after.Hosts[i]; h.Name == host {
 			h.Service = Draining
@@ -64,20 +62,24 @@ func IfDrained(f Facts, host string, refuses func(Route) string) Drained {
 	return d
 }
 
-// drainChoice chooses the destination of g, or returns the reason why g stays. It records refusals in s.Preflight.
-func (s *site) drainChoice(g *Guest, refuses func(Route) string) (e Explanation, stays string) {
+// drainChoice chooses the destination of g, or returns the reason why g stays. It records refusals in g.Lacks.
+func (s *site) drainChoice(g *Guest, refuses func(guest, to string) string) (e Explanation, stays string) {
 	var tried []string
+	lacks := map[string]Lack{}
+	maps.Copy(lacks, g.Lacks)
+	g.Lacks = lacks
 	for {
 		e = s.choose(g)
 		if reason, transient := e.Stays(true); reason != "" && !transient {
 			return e, reason
 		}
-		route := Route{g.Name, g.Owner, e.To}
+		l := lacks[e.To]
 		if slices.Contains(tried, e.To) {
-			return e, s.Preflight[route]
+			return e, l.Refusal
 		}
 		tried = append(tried, e.To)
-		if s.Preflight[route] = refuses(route); s.Preflight[route] == "" {
+		l.From, l.Refusal = g.Owner, refuses(g.Name, e.To)
+		if lacks[e.To] = l; l.Refusal == "" {
 			return e, ""
 		}
 	}

@@ -37,7 +37,7 @@ func IfEvacuated(f Facts, host string, standbys map[string]StandbyProgress, byte
 	if i := slices.IndexFunc(f.Moves, func(m Move) bool { return m.From == host || m.To == host }); i >= 0 {
 		return Evacuation{Unknown: "guest " + f.Moves[i].Guest + " is being moved"}
 	}
-	d := IfDrained(f, host, func(Route) string { return "" })
+	d := IfDrained(f, host, func(_, _ string) string { return "" })
 	if len(d.Stay) > 0 {
 		return Evacuation{Unknown: fmt.Sprintf("guest %s would stay: %s", d.Stay[0].Guest, d.Stay[0].Reason)}
 	}

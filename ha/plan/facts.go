@@ -24,8 +24,6 @@ type Facts struct {
 	KeepApart bool
 	// Leader is the name of the leader, which cannot power itself off. It is "" if no leader is known.
 	Leader string
-	// Preflight holds the moves that the hosts' daemons would refuse, with the reasons.
-	Preflight map[Route]string
 	// Drill is true during a drill. A drill moves guests itself, so optional moves wait until it ends.
 	Drill bool
 }
@@ -48,7 +46,7 @@ type Host struct {
 	// HasFence is true if the host has a fence device, and FenceUsable if that device works. Only IfLost reads them.
 	HasFence, FenceUsable bool
 	// Offers lists the host's devices and networks.
-	Offers []string
+	Offers string
 	Sleep  Sleep
 	// Wakes is true if the host can be powered on remotely.
 	Wakes     bool
@@ -116,7 +114,11 @@ type Guest struct {
 	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
 	Hypervisor string
 	// Needs lists the devices and networks that a host must offer to start the guest.
-	Needs []string
+	Needs string
+	// Lacks holds the servers' reports about the guest, by host. It is never modified in place.
+	Lacks map[string]Lack
+	// Redefined is true if the running instance has an earlier definition.
+	Redefined bool
 
 	// Only IfLost reads the following fields.
 

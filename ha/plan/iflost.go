@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -63,6 +64,7 @@ const (
 	GapPartner  Gap = "partner"  // no other protection of the guest's bay would be able to trip
 	GapReplica  Gap = "replica"  // the replica of the guest's disks is not in sync
 	GapCapacity Gap = "capacity" // no other server can take the guest now
+	GapLacking  Gap = "lacking"  // the servers that could take the guest report that they lack something for it
 	GapProof    Gap = "proof"    // nothing could confirm that the guest has stopped on the lost host
 	GapByDesign Gap = "design"   // the configuration does not provide for a failover of the guest
 )
@@ -153,7 +155,9 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 		confirm += " and `bumpless guest use-replica " + g.Name + "`"
 	}
 	switch {
-	case !slices.ContainsFunc(f.Hosts, func(h Host) bool { return h.Name != lost.Name && h.suits(&g) }):
+	case !slices.ContainsFunc(f.Hosts, func(h Host) bool {
+		return h.Name != lost.Name && !(pair{s, &g, s.places[h.Name]}).fit().Blocked(ByDesign)
+	}):
 		return down(GapByDesign, "no other server has its hypervisor, devices and networks")
 	case g.ReplicaFlaw != "":
 		return down(GapReplica, g.ReplicaFlaw)
@@ -162,7 +166,7 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	case g.DiskHost != "" && g.ReplicaHost == "":
 		return down(GapByDesign, "its disks are only on host "+g.DiskHost+" and are not replicated")
 	}
-	to := s.best(&g)
+	to := cmp.Or(s.bestOf(&g, func(p pair) bool { return p.eligible() && !p.fit().Blocked(Lacking) }), s.best(&g))
 	switch {
 	case to == nil:
 		var reasons []string
@@ -174,6 +178,8 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 		return down(GapCapacity, "no other server can take it ("+strings.Join(reasons, "; ")+")")
 	case g.Failover == Pinned && g.FailoverFixed:
 		return down(GapByDesign, "it is pinned, so it starts elsewhere only after "+confirm)
+	case (pair{s, &g, to}).fit().Blocked(Lacking):
+		return down(GapLacking, fmt.Sprintf("host %s cannot run it: %s", to.Name, g.Lacks[to.Name].Missing))
 	case g.Failover == Pinned:
 		return down(GapProof, "it is pinned, so it starts elsewhere only after "+confirm)
 	case g.Unproved:
@@ -186,11 +192,6 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	g.Owner, g.On = to.Name, []string{to.Name}
 	f.Guests[i] = g
 	return Fate{Guest: g.Name, Verdict: Restarts, Host: to.Name, WithinS: f.failoverS(lost.Name)}
-}
-
-// suits reports whether the host could run g if it were reachable, in service and empty.
-func (h *Host) suits(g *Guest) bool {
-	return h.Server && h.Service != Removed && h.Hypervisor == g.Hypervisor && h.lacks(g) == ""
 }
 
 // minStep is the minimum time that the failover estimate assumes for each of two steps: electing a leader, and

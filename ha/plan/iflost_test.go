@@ -67,7 +67,7 @@ func TestIfLost(t *testing.T) {
 			"main1 restarts on b within 13 s; scada stays down, because no other server can take it (b: 0 MiB"},
 		{"the other server is drained", reference(service("b", "draining")), "a", "capacity",
 			covered + "scada stays down, because no other server can take it (b: out of service)"},
-		{"a device of its host", reference(scada(func(g *Guest) { g.Needs = []string{"card"} })), "a", "design",
+		{"a device of its host", reference(scada(func(g *Guest) { g.Needs = "card" })), "a", "design",
 			covered + "scada stays down, because no other server has its hypervisor, devices and networks"},
 		{"no fence device", reference(fenced), "a", "design", covered + "scada stays down, because its host has no"},
 		{"a broken fence device", reference(fenced, func(f *Facts) { f.host("a").HasFence = true }), "a", "proof",
@@ -98,17 +98,19 @@ func TestIfDrained(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		facts   Facts
-		refused Route
+		refused string
 		want    string
 	}{
-		{"two servers", reference(), Route{}, "scada to b; main1 to b"},
-		{"memory for one guest", reference(func(f *Facts) { f.host("b").MemoryMiB = 2048 }), Route{},
+		{"two servers", reference(), "", "scada to b; main1 to b"},
+		{"memory for one guest", reference(func(f *Facts) { f.host("b").MemoryMiB = 2048 }), "",
 			"scada to b; main1 stays: cannot move main1: b: 0 MiB free, 1024 MiB needed"},
 		{"a refused guest takes no memory", reference(func(f *Facts) { f.host("b").MemoryMiB = 2048 }),
-			Route{"scada", "a", "b"}, "main1 to b; scada stays: refused"},
-		{"the best server refuses", three(), Route{"scada", "a", "b"}, "scada to c; main1 to c"},
+			"scada to b", "main1 to b; scada stays: refused"},
+		{"the best server refuses", three(), "scada to b", "scada to c; main1 to c"},
 	} {
-		d := IfDrained(tt.facts, "a", func(r Route) string { return map[Route]string{tt.refused: "refused"}[r] })
+		d := IfDrained(tt.facts, "a", func(guest, to string) string {
+			return map[string]string{tt.refused: "refused"}[guest+" to "+to]
+		})
 		var got []string
 		for _, m := range d.Moves {
 			got = append(got, m.Guest+" to "+m.To)
@@ -120,7 +122,7 @@ func TestIfDrained(t *testing.T) {
 			t.Errorf("%s: IfDrained() = %q; want %q", tt.name, got, tt.want)
 		}
 	}
-	after := IfDrained(reference(), "a", func(Route) string { return "" }).After
+	after := IfDrained(reference(), "a", func(_, _ string) string { return "" }).After
 	if a, b := IfLost(after, "a"), IfLost(after, "b"); !a.Tolerated || b.Tolerated {
 		t.Errorf("after the drain: IfLost(a) = %+v, IfLost(b) = %+v; want only the loss of a tolerated", a, b)
 	}
@@ -153,7 +155,7 @@ func TestIfDrainedDescribesTheEffectOnDisks(t *testing.T) {
 		{"a stopped guest", scada(func(g *Guest) { g.Owner, g.On, g.WantRunning, g.ReplicaHost = "", nil, false, "" }), "a",
 			"guest scada has its only current disks on a, so it cannot start until that host is resumed"},
 	} {
-		d := IfDrained(tt.facts, tt.host, func(Route) string { return "" })
+		d := IfDrained(tt.facts, tt.host, func(_, _ string) string { return "" })
 		if got := strings.Join(d.Disks, "; "); got != tt.want {
 			t.Errorf("%s: IfDrained().Disks = %q; want %q", tt.name, got, tt.want)
 		}

@@ -99,7 +99,7 @@ func (s *site) gathering() bool {
 
 // best returns the cheapest destination for g, or nil if every host is excluded.
 func (s *site) best(g *Guest) *place {
-	return s.bestOf(g, func(p pair) bool { return !p.blocked(hostRules) })
+	return s.bestOf(g, pair.eligible)
 }
 
 // bestOf returns the cheapest of the hosts that are eligible for g, or nil if there is none.

@@ -1,7 +1,5 @@
 package plan
 
-import "slices"
-
 // site is Facts plus indexes for the lookups that the rules need.
 type site struct {
 	*Facts
@@ -90,16 +88,6 @@ func (g *Guest) isOn(host string) bool {
 	return false
 }
 
-// lacks returns a device or a network that g needs and the host does not offer, or "".
-func (h *Host) lacks(g *Guest) string {
-	for _, need := range g.Needs {
-		if !slices.Contains(h.Offers, need) {
-			return need
-		}
-	}
-	return ""
-}
-
 // others returns the number of other guests on the host.
 func (p pair) others() int {
 	if p.g.isOn(p.h.Name) {
@@ -108,27 +96,9 @@ func (p pair) others() int {
 	return p.h.guests
 }
 
-// freeMiB returns the memory on the host that is available to the guest.
-func (p pair) freeMiB() int {
-	free := p.h.MemoryMiB - p.h.usedMiB
-	if known := p.guests[p.g.Name]; known != nil && known.isOn(p.h.Name) {
-		free += known.MemoryMiB
-	}
-	return free
-}
-
-// freeCPUs returns how many of the host's guest CPUs are not dedicated to another guest.
-func (p pair) freeCPUs() int {
-	free := p.h.CPUs - p.h.ownCPUs
-	if known := p.guests[p.g.Name]; known != nil && known.isOn(p.h.Name) {
-		free += known.OwnCPUs
-	}
-	return free
-}
-
 // takesApart reports whether the host can take the guest now and runs no other guest of the same redundancy group.
 func (p pair) takesApart() bool {
-	return p.partner() == nil && p.refuses() == "" && !p.blocked(hostRules)
+	return p.partner() == nil && p.refuses() == "" && p.eligible()
 }
 
 // partner returns another guest of the same redundancy group that is on the candidate host, or nil.

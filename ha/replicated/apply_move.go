@@ -88,12 +88,14 @@ func (s *State) beginMove(c BeginMove, command Command) (uint64, *Refusal) {
 		return 0, refuse(Stale, "cannot move %s to host %s: the site has changed since the move was planned",
 			g.Name, c.To)
 	}
-	copied := g
-	copied.MemoryMiB = g.HoldsMiB()
-	if refusal := s.canTake(c.To, copied); refusal != nil {
+	set := plan.AnyObstacle
+	if by.Role != RoleHost {
+		set &^= plan.Lacking // the user's host has just asked the destination, so its answer is newer than the report
+	}
+	if refusal := s.canTake(g, s.moveFit(c.To, g), set); refusal != nil {
 		return 0, refusal
 	}
-	if refusal := s.mayMoveBeside(copied, c.To, by); refusal != nil {
+	if refusal := s.mayMoveBeside(g, c.To, by); refusal != nil {
 		return 0, refusal
 	}
 	if cause == plan.CauseSeparate && s.PartnerOn(g.Owner, g) == "" {
@@ -201,13 +203,8 @@ func (s *State) canLeave(g Guest, c BeginMove) *Refusal {
 // FreeMiB returns the free guest memory on a host in MiB, not counting the guest named except. The result is negative
 // if the host is overcommitted.
 func (s State) FreeMiB(host, except string) int {
-	free := s.Hosts[host].MemoryMiB
-	for _, g := range s.Guests {
-		if _, there := g.MayRun[host]; there && g.Name != except {
-			free -= g.HoldsMiB()
-		}
-	}
-	return free
+	f := s.Fit(host, Guest{GuestSpec: GuestSpec{Name: except}})
+	return f.Has.MemoryMiB - f.UsedMiB
 }
 
 // partners returns the other guests in g's redundancy group, sorted by name.

@@ -203,14 +203,14 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		{"assigning a guest that a user has stopped", func(l *log) { l.want("scada", false) }, asHost("a"),
 			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotRunning, "a user has stopped it"},
 		{"assigning to a host in maintenance", func(l *log) { l.maintain("a") }, asHost("a"),
-			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotInService, "`bumpless host resume a` first"},
+			Command{Assign: &Assign{Guest: "scada", To: "a"}}, NotInService, "`bumpless host resume a`"},
 		{"assigning beside a partner", func(l *log) { l.place("main1", "a") }, asHost("a"),
 			Command{Assign: &Assign{Guest: "main2", To: "a"}}, AntiAffinity, "its partner main1"},
 		{"assigning to a full host", func(l *log) {
 			l.setSpec(GuestSpec{Name: "big", MemoryMiB: 4000})
 			l.place("big", "a")
 		}, asHost("a"), Command{Assign: &Assign{Guest: "scada", To: "a"}}, InsufficientResources,
-			"has 96 MiB free for guests, but guest scada needs 1024"},
+			"96 MiB free, 1024 MiB needed"},
 
 		{"moving an unknown guest", nil, operator, begin("missing", "a", 0), NotFound, "see `bumpless guest list`"},
 		{"moving a guest to where it is", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "a", 1),
@@ -235,7 +235,7 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 		}, asHost("c"), Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Generation: 1}},
 			Stale, "the site has changed since the move was planned"},
 		{"moving to a host in maintenance", func(l *log) { l.place("scada", "a").maintain("b") }, operator,
-			begin("scada", "b", 1), NotInService, "by olga"},
+			begin("scada", "b", 1), NotInService, "out of service"},
 		{"moving to a partner's host", func(l *log) { l.place("main1", "a").place("main2", "b") }, operator,
 			begin("main1", "b", 1), AntiAffinity, "its partner main2"},
 		{"moving while a partner moves", func(l *log) { l.place("main1", "a").place("main2", "b").move("main2", "c") },

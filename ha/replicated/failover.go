@@ -52,24 +52,27 @@ func (s State) FailoverOf(g Guest) (policy plan.Failover, reason string) {
 	if g.Failover != "" {
 		return g.Failover, "its definition sets it"
 	}
-	voters, servers, members := 0, 0, 0
+	voters, servers, members, takers := 0, 0, 0, 0
 	for _, h := range s.Hosts {
 		if h.HasVote() {
 			voters++
 		}
-		if h.Role == Server && h.Service != plan.Removed && h.Hypervisor == g.Hypervisor {
+		// Neither a move in progress nor a server's report, which may be outdated, changes a policy.
+		f := s.fit(h.Name, g, true)
+		if h.Sleep != "" {
+			f.Service = plan.InService // the leader wakes the host
+		}
+		if !f.Blocked(plan.OtherKind) {
 			servers++
+		}
+		hasData := !g.LocalDisk || h.Name == g.DiskHost || h.Name == g.Replica.Host
+		if h.Name != g.Owner && hasData && f.Partner == "" && !f.Blocked(plan.AgainstStart) {
+			takers++
 		}
 	}
 	for _, p := range s.Guests {
 		if g.Group != "" && p.Group == g.Group && p.Hypervisor == g.Hypervisor {
 			members++
-		}
-	}
-	takers := 0
-	for _, h := range s.Hosts {
-		if h.Name != g.Owner && s.couldTakeOver(h, g) {
-			takers++
 		}
 	}
 	switch {
@@ -87,29 +90,6 @@ func (s State) FailoverOf(g Guest) (policy plan.Failover, reason string) {
 		return plan.Pinned, "no other server in service has the memory, CPUs, devices and networks for it"
 	}
 	return plan.Auto, "another server can take it"
-}
-
-// couldTakeOver reports whether h could start g after a failure of g's host. It ignores moves in progress, so that a
-// move does not change the policy of other guests. A sleeping host counts, because the leader wakes it.
-func (s State) couldTakeOver(h Host, g Guest) bool {
-	if h.Role != Server || h.Hypervisor != g.Hypervisor || h.Service != plan.InService && h.Sleep == "" ||
-		g.LocalDisk && h.Name != g.DiskHost && h.Name != g.Replica.Host {
-		return false
-	}
-	if !h.offers(g) {
-		return false
-	}
-	free, cpus := h.MemoryMiB, h.CPUs
-	for _, other := range s.Guests {
-		if other.Owner != h.Name {
-			continue
-		}
-		if g.Group != "" && other.Group == g.Group {
-			return false
-		}
-		free, cpus = free-other.HoldsMiB(), cpus-other.OwnCPUs
-	}
-	return (h.MemoryMiB == 0 || free >= g.MemoryMiB) && (g.OwnCPUs == 0 || cpus >= g.OwnCPUs)
 }
 
 // settlePolicies recomputes the failover policy that each guest should have (WantedPolicy). Normally the guest's host

@@ -182,9 +182,7 @@ func (s State) ReplicaHosts(g Guest) (hosts []string) {
 }
 
 func (s State) mayHoldReplica(host string, g Guest) bool {
-	h := s.Hosts[host]
-	return host != cmp.Or(g.Owner, g.DiskHost) && h.Role == Server && h.Service != plan.Removed &&
-		h.Hypervisor == g.Hypervisor && !(s.Config.KeepApart && s.PartnerOn(host, g) != "")
+	return host != cmp.Or(g.Owner, g.DiskHost) && !s.Fit(host, g).Blocked(plan.AgainstReplica)
 }
 
 // DisksReady reports whether the destination of move m has all data of the guest's local disks.

@@ -26,28 +26,32 @@ func unhealthy(state plan.HealthState, source, text string) plan.Health {
 // healthFaults lists the hardware faults that a host's sensors detect.
 var healthFaults = []fault{degrade, fail, fail, flap, lie, heat}
 
-// measuring periodically delivers the host's health and the refused moves to the agent.
+// measuring periodically delivers the host's health to the agent, and reports what the host lacks.
 func (d *daemon) measuring() {
 	if d.h.health.State == "" {
 		d.h.health = well
 	}
 	d.post(agent.HealthObserved{Health: d.h.health})
-	d.post(agent.MovesChecked{Refused: d.refused()})
+	d.reportLacks()
 	d.after(d.h.w.between(500*time.Millisecond, 1500*time.Millisecond), d.measuring)
 }
 
-// refused returns the moves that the simulated hosts would refuse when asked in advance. As an arbitrary rule, hosts of
-// unknown health refuse every guest.
-func (d *daemon) refused() map[plan.Route]string {
-	list := map[plan.Route]string{}
-	for name, g := range d.agent.State().Guests {
-		for _, h := range d.h.w.hosts {
-			if h.health.State == plan.Unknown {
-				list[plan.Route{Guest: name, From: g.Owner, To: h.name}] = "no reason"
-			}
+// reportLacks reports which guests the host cannot take. As an arbitrary rule, a host of unknown health refuses every
+// move, and a degraded host lacks something for the guests without a partner. All these reports are false.
+func (d *daemon) reportLacks() {
+	state := d.agent.State()
+	for _, name := range guests(state) {
+		g, c := state.Guests[name], replicated.ReportLack{Host: d.h.name, Guest: name}
+		if d.h.health.State == plan.Unknown {
+			c.From, c.Refusal = g.Owner, "no reason"
+		} else if d.h.health.State == plan.Degraded && g.Group == "" {
+			c.Missing = "a file"
+		}
+		if c.Lack != g.Lacks[c.Host] && state.Hosts[c.Host].Role == replicated.Server {
+			by := replicated.Requester{Name: c.Host, Role: replicated.RoleHost}
+			d.submit(replicated.Command{By: by, ReportLack: &c}, false, func(bool, replicated.Result) {})
 		}
 	}
-	return list
 }
 
 func degrade(w *World, h *host) { w.setHealthFor(h, worn, w.between(time.Second, 20*time.Second)) }

@@ -19,8 +19,8 @@ import (
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/devusers"
-	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm"
+	"bumpless/appliance/vm/qemu"
 	"bumpless/watchdog/device"
 	"bumpless/watchdog/fence"
 )
@@ -272,26 +272,19 @@ func TestEvaluateDisks(t *testing.T) {
 		{"a move makes it", image{disk: local, err: fs.ErrNotExist}, nil},
 		{"the first start needs it", image{disk: local, err: fs.ErrNotExist, first: true},
 			[]string{"warning does not exist"}},
-		{"no room for a move", image{disk: local, err: fs.ErrNotExist, room: errors.New("3 MiB are free")},
+		{"no room for a move", image{disk: local, room: errors.New("3 MiB are free")},
 			[]string{"warning 3 MiB are free"}},
 		{"another size", image{disk: local, sizeMiB: 9}, []string{"warning has 9 MiB"}},
 		{"in use", image{disk: local, sizeMiB: 10, locked: true}, []string{"critical locked by another program"}},
 		{"in use as a replica", image{disk: local, sizeMiB: 10, locked: true, replica: true}, nil},
 		{"in use by the guest", image{disk: local, sizeMiB: 10, locked: true, here: true}, nil},
 		{"in use by the guest on another host", image{disk: shared, locked: true}, nil},
-		{"not mounted", image{disk: shared, err: fs.ErrNotExist}, []string{"critical does not exist"}},
+		{"unreadable", image{disk: shared, err: fs.ErrPermission}, []string{"critical permission denied"}},
 		{"no locks", image{disk: shared, lock: unix.ENOLCK}, []string{"critical no locks"}},
 		{"no direct I/O", image{disk: shared, direct: unix.EINVAL}, []string{"critical no direct I/O"}},
 	} {
 		t.Run(c.name, func(t *testing.T) { expect(t, evaluateImage(c.i), c.want...) })
 	}
-}
-
-func TestCephErrorIsCritical(t *testing.T) {
-	image := rbd.Image{Pool: "vms", Name: "scada"}
-	expect(t, evaluateCeph("scada", image, nil))
-	expect(t, evaluateCeph("scada", image, errors.New("no driver")),
-		"critical disk rbd:vms/scada of guest scada: no driver")
 }
 
 func TestEvaluateBridge(t *testing.T) {
@@ -397,14 +390,19 @@ func TestEvaluateWakeOnLAN(t *testing.T) {
 	}
 }
 
-func TestMissingProgramsOfAGuestAreReported(t *testing.T) {
-	t.Setenv("PATH", t.TempDir())
-	if found := checkPrograms(config.Guest{Name: "plain"}); len(found) != 0 {
-		t.Errorf("checkPrograms(plain) = %v; want none", found)
+func TestWhatAHostLacksForAGuestIsCritical(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	if err := os.WriteFile(dir+"/empty", nil, 0o600); err != nil {
+		t.Fatal(err)
 	}
-	found := checkPrograms(config.Guest{Name: "hmi", TPM: true, Disks: []config.Disk{{Kind: config.DiskLocal}}})
-	if len(found) != 2 || !strings.Contains(found[0].Summary, "package swtpm") ||
-		!strings.Contains(found[1].Summary, "qemu-nbd is missing: install the package qemu-utils") {
-		t.Errorf("checkPrograms(hmi) = %v; want swtpm and qemu-nbd, with their packages", found)
-	}
+	expect(t, evaluateMissing(vm.Spec{}, new(vm.Store).Missing))
+	g := config.Guest{Name: "hmi", TPM: true, Kernel: dir + "/empty", Initrd: dir + "/none", Disks: []config.Disk{
+		{Kind: config.DiskLocal, Path: dir + "/huge", SizeMiB: 1 << 40},
+		{Kind: config.DiskShared, Path: dir + "/shared"},
+		{Kind: config.DiskShared, Path: "rbd:vms/scada"},
+	}}
+	expect(t, evaluateMissing(vm.SpecOf(config.Site{}, config.Host{}, g), new(qemu.Runner).Missing),
+		"critical the file is empty", "critical no such file", "critical package swtpm", "critical package qemu-utils",
+		"critical MiB are free", "critical mount its storage", "critical qemu.binary", "critical disk rbd:vms/scada")
 }

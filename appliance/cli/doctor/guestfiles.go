@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/firmware"
 	"bumpless/appliance/vm/qemu"
+	"bumpless/appliance/vm/xen"
 )
 
 // image is a disk's image file or device on this host.
@@ -33,7 +31,11 @@ type image struct {
 }
 
 func (m *machine) checkGuests(ctx context.Context) []Finding {
-	runner := qemu.Runner{Store: vm.Store{RunDir: m.site.RunDir}}
+	runner := &qemu.Runner{Store: vm.Store{RunDir: m.site.RunDir}, Binary: m.site.QEMU.Binary}
+	var hypervisor vm.Hypervisor = runner
+	if m.self.Hypervisor == config.XenHypervisor {
+		hypervisor = &xen.Runner{Binary: xen.Program}
+	}
 	copies, err := runner.Find()
 	if err != nil {
 		return []Finding{notChecked("the guests' files", err, "run it as root")}
@@ -49,38 +51,13 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	}
 	var found []Finding
 	for _, g := range m.site.Guests {
-		if g.Kernel == "" && g.Firmware != config.FirmwareBIOS {
-			if _, _, err := firmware.Find(firmware.Kind(g.Firmware)); err != nil {
-				found = append(found, Finding{
-					Severity: Critical,
-					Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
-					Impact:   "it does not start on this host",
-					Remedy: remedy(
-						"`apt install ovmf`",
-						reportDefect),
-				})
-			}
+		if g.Hypervisor != m.self.Hypervisor {
+			continue
 		}
-		for _, path := range filesOf(g) {
-			if err := readable(path); err != nil {
-				found = append(found, Finding{
-					Severity: Critical,
-					Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
-					Impact:   "it does not start on this host",
-					Remedy: remedy(
-						"copy the file from another server: `scp -p HOST:"+path+" "+path+"`",
-						"copy the file from another server to this host's guests' disk, "+
-							"or correct the path with `bumpless guest edit`"),
-				})
-			}
-		}
-		found = append(found, checkPrograms(g)...)
-		for _, d := range g.Disks {
-			if d.ReadOnly() {
-				continue // filesOf includes CD images
-			}
-			if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
-				found = append(found, evaluateCeph(g.Name, image, image.Check(ctx, vm.ImageTool(m.site.QEMU.Binary)))...)
+		spec := vm.SpecOf(m.site, m.self, g)
+		found = append(found, evaluateMissing(spec, hypervisor.Missing)...)
+		for n, d := range g.Disks {
+			if d.ReadOnly() || spec.Disks[n].Ceph != nil {
 				continue
 			}
 			i := image{
@@ -97,46 +74,18 @@ func (m *machine) checkGuests(ctx context.Context) []Finding {
 	return ifNone(found, fine("the files of all guests are present (%d)", len(m.site.Guests)))
 }
 
-// checkPrograms reports the programs that the guest needs and this host lacks.
-func checkPrograms(g config.Guest) (found []Finding) {
-	local := slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
-	for _, err := range vm.MissingPrograms(g.TPM, local) {
+// evaluateMissing reports what this host lacks for a guest, by the check that the daemon publishes.
+func evaluateMissing(spec vm.Spec, missing func(vm.Spec) ([]string, bool)) (found []Finding) {
+	list, _ := missing(spec)
+	for _, text := range list {
 		found = append(found, Finding{
 			Severity: Critical,
-			Summary:  fmt.Sprintf("guest %s: %v", g.Name, err),
+			Summary:  fmt.Sprintf("guest %s: %s", spec.Name, text),
 			Impact:   "this host cannot take the guest over, and the guest cannot be moved to it",
-			Remedy: remedy(
-				"install that package with `apt install`",
-				"an appliance cannot install it: change the guest with `bumpless guest edit`"),
+			Remedy:   "provide that on this host, or change the guest with `bumpless guest edit`",
 		})
 	}
 	return found
-}
-
-// filesOf returns the read-only files of a guest: its kernel, initrd and CD images.
-func filesOf(g config.Guest) (paths []string) {
-	if g.Kernel != "" {
-		paths = append(paths, g.Kernel, g.Initrd)
-	}
-	for _, d := range g.Disks {
-		if d.ReadOnly() {
-			paths = append(paths, d.Path)
-		}
-	}
-	return paths
-}
-
-func readable(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err == nil && (!info.Mode().IsRegular() || info.Size() == 0) {
-		err = fmt.Errorf("%s is empty or not a regular file", path)
-	}
-	return err
 }
 
 func (i *image) inspect() {
@@ -158,19 +107,6 @@ func (i *image) inspect() {
 	}
 }
 
-// evaluateCeph returns a finding if err, the result of opening a Ceph image, is not nil.
-func evaluateCeph(guest string, image rbd.Image, err error) []Finding {
-	if err == nil {
-		return nil
-	}
-	return []Finding{{
-		Severity: Critical,
-		Summary:  fmt.Sprintf("disk %s%s of guest %s: %v", rbd.Prefix, image, guest, err),
-		Impact:   "the guest does not start on this host, and cannot be moved to it",
-		Remedy:   "fix that error; the documentation on disks in Ceph lists what a server needs",
-	}}
-}
-
 func evaluateImage(i image) []Finding {
 	name := fmt.Sprintf("disk %s of guest %s", i.disk.Path, i.guest)
 	local := i.disk.Kind == config.DiskLocal
@@ -187,6 +123,8 @@ func evaluateImage(i image) []Finding {
 			Remedy: fmt.Sprintf("run `bumpless disk list %s`; if no server has the disk, upload the guest's image, "+
 				"and run `bumpless disk adopt %[1]s HOST --image IMAGE`", i.guest),
 		}}
+	case errors.Is(i.err, fs.ErrNotExist):
+		return nil // evaluateMissing reports it
 	case local && !i.here && i.room != nil:
 		return []Finding{{
 			Severity: Warning,

@@ -36,20 +36,6 @@ func (m *machine) checkQEMU(ctx context.Context) []Finding {
 				"remove qemu.binary with `bumpless config edit`"),
 		})
 	}
-	for _, g := range m.site.Guests {
-		if g.Hypervisor == config.QEMUHypervisor && !slices.Contains(here.Machines, g.Machine) {
-			found = append(found, Finding{
-				Severity: Critical,
-				Summary: fmt.Sprintf("QEMU %s has no machine type %s, which guest %s needs", here.QEMUVersion,
-					g.Machine, g.Name),
-				Impact: "the guest does not start here",
-				Remedy: remedy(
-					"install the same QEMU as on the other servers, "+
-						"or choose a machine type that all servers have: `"+m.site.QEMU.Binary+" -M help`",
-					updateSite+", or choose another machine type with `bumpless guest edit`"),
-			})
-		}
-	}
 	peers := m.serverPeers()
 	return append(append(found, evaluateVersions(here, m.site.QEMUMachines(), peers)...), unreachablePeers("the QEMU", peers)...)
 }

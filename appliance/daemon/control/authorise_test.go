@@ -91,7 +91,7 @@ func TestOnlyListedFieldsCanBeChangedWithoutAnEngineer(t *testing.T) {
 
 func TestAnAllowedChangeHidesNoOther(t *testing.T) {
 	state := replicated.State{
-		Hosts:  map[string]replicated.Host{"a": {}},
+		Hosts:  map[string]replicated.Host{"a": {Role: replicated.Server}},
 		Guests: map[string]replicated.Guest{"g": {Owner: "a"}},
 	}
 	added := config.Guest{Name: "h"}

@@ -3,7 +3,6 @@ package control
 import (
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/api"
@@ -63,11 +62,10 @@ type Deps struct {
 type Backend struct {
 	Deps
 
-	alarmsMu         sync.Mutex                // serialises refreshAlarms, and guards setAside
-	setAside         string                    // the value of raftlog.Health.SetAside for which an alarm was last raised
-	electionGraceEnd time.Duration             // see annunciator.ElectionGrace; guarded by alarmsMu
-	checked          atomic.Pointer[preflight] // the hosts' latest responses to CheckMoves; read-only
-	coldStandbys     coldSince                 // only WatchAlarms uses it
+	alarmsMu         sync.Mutex    // serialises refreshAlarms, and guards setAside
+	setAside         string        // the value of raftlog.Health.SetAside for which an alarm was last raised
+	electionGraceEnd time.Duration // see annunciator.ElectionGrace; guarded by alarmsMu
+	coldStandbys     coldSince     // only WatchAlarms uses it
 	views            views
 }
 

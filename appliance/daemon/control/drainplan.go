@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"bumpless/appliance/api"
@@ -16,8 +17,11 @@ func (b *Backend) drainPlan(ctx context.Context, state replicated.State, r api.H
 	for i := range f.Guests {
 		f.Guests[i].Forced = r.Force
 	}
-	return plan.IfDrained(f, r.Host, func(route plan.Route) string {
-		if _, err := preflight.move(state.Guests[route.Guest], route.To); err != nil {
+	return plan.IfDrained(f, r.Host, func(guest, to string) string {
+		_, err := b.checkMove(ctx, preflight, state.Guests[guest], to)
+		if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) {
+			return refusal.Text
+		} else if err != nil {
 			return err.Error()
 		}
 		return ""

@@ -21,7 +21,7 @@ func (b *Backend) refreshMaintenanceAlarms() {
 		f := b.facts(a)
 		var cold []api.Alarm
 		cold, b.coldStandbys = b.coldStandbys.alarms(b.standbys(a.State(), f), clock.Now())
-		alarms = slices.Concat(alarms, cannotLoseAlarms(f), stallAlarms(f), cold)
+		alarms = slices.Concat(alarms, cannotLoseAlarms(f), lackAlarms(a.State()), stallAlarms(f), cold)
 	} else {
 		b.coldStandbys = nil
 	}

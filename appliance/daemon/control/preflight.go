@@ -2,10 +2,11 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/daemon/instances"
-	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 	"bumpless/ha/replicated"
@@ -55,8 +56,21 @@ func (p *preflight) of(host string) answer {
 	return p.answers[host]
 }
 
-// busUnreachableError is the error for a destination from which the guest could not communicate with the station bus.
-type busUnreachableError struct{ error }
+// checkMove asks both hosts about a move of g, for a user's move and for the plan of a drain.
+func (b *Backend) checkMove(
+	ctx context.Context, p *preflight, g replicated.Guest, to string,
+) (resumeLatencyMs int, err error) {
+	if err := b.checkDestination(ctx, to, g); err != nil {
+		return 0, err
+	}
+	switch resumeLatencyMs, err = p.move(g, to); {
+	case errors.As(err, new(instances.BusError)):
+		return 0, api.Refusef("bus-unreachable", "%v", err)
+	case err != nil:
+		return 0, api.Refusef(replicated.InsufficientResources, "%v", err)
+	}
+	return resumeLatencyMs, nil
+}
 
 // move is like check, but also reserves the guest's memory on the destination for later checks.
 func (p *preflight) move(g replicated.Guest, to string) (resumeLatencyMs int, err error) {
@@ -81,18 +95,8 @@ func (p *preflight) check(g replicated.Guest, to string) (resumeLatencyMs int, e
 	if here.err != nil {
 		return 0, fmt.Errorf("cannot get the capabilities of source host %s: %w", g.Owner, here.err)
 	}
-	version, err := here.Version(g.Name)
-	if err != nil {
-		return 0, fmt.Errorf("host %s: %w", g.Owner, err)
-	}
-	if err := there.CheckIncoming(spec, version); err != nil {
+	if err := there.Accepts(spec, here.Capabilities, p.commonCPU); err != nil {
 		return 0, fmt.Errorf("host %s: %w", to, err)
-	}
-	if err := instances.KeepsCPU(spec, here.Capabilities, there.Capabilities, p.commonCPU); err != nil {
-		return 0, fmt.Errorf("host %s: %w", to, err)
-	}
-	if err := bridge.Refusal(here.Bridge, there.Bridge); err != nil {
-		return 0, &busUnreachableError{fmt.Errorf("host %s: %w", to, err)}
 	}
 	resumeLatencyMs = there.ResumeLatencyMs[g.Name]
 	if err := gatewayapi.CheckResumeLatency(g.Name, to, g.BudgetMs, p.marginMs, resumeLatencyMs); err != nil {

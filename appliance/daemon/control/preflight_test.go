@@ -157,10 +157,13 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 			"prot1": {GuestSpec: replicated.GuestSpec{Name: "prot1", BudgetMs: 300}, Owner: "host-a"},
 			"prot2": {GuestSpec: replicated.GuestSpec{Name: "prot2"}},
 		}}
-	list := newTestPreflight(hosts).refused(state)
-	if why := list[plan.Route{Guest: "prot1", From: "host-a", To: "host-b"}]; len(list) != 1 ||
-		!strings.Contains(why, "this host has 10.1.0") {
-		t.Errorf("refused() = %v; want host-b's QEMU alone", list)
+	for _, g := range state.Guests {
+		for to := range state.Hosts {
+			l, want := newTestPreflight(hosts).refusal(state, g, to), g.Name == "prot1" && to == "host-b"
+			if (l.From == "host-a") != want || strings.Contains(l.Refusal, "this host has 10.1.0") != want {
+				t.Errorf("refusal(%s, %s) = %v; want one = %v", g.Name, to, l, want)
+			}
+		}
 	}
 }
 
@@ -181,7 +184,7 @@ func TestXenMoveOverBudgetIsRefusedEarly(t *testing.T) {
 		!strings.Contains(err.Error(), "needs a budget of 630 ms") {
 		t.Errorf("a budget of 500 ms: %v; want a refusal that names the budget", err)
 	}
-	if text := xenBudget(g, a); !strings.Contains(text, "a move to host-b needs 630 ms of its budget of 500 ms") {
+	if text := xenBudget(replicated.State{}, g, a); !strings.Contains(text, "a move to host-b needs 630 ms of its budget of 500 ms") {
 		t.Errorf("xenBudget() = %q; want the budget that the refusal names", text)
 	}
 	g.BudgetMs = 700

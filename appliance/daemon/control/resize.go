@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -107,36 +108,27 @@ func neededHosts(g replicated.Guest) []string {
 // hasRoom returns an error if a needed host lacks the memory, or if the new size would leave the guest without a
 // second server. Moves and failovers use the new size immediately.
 func hasRoom(s replicated.State, g replicated.Guest, memoryMiB int) error {
+	larger := g
+	larger.MemoryMiB = memoryMiB
 	for _, host := range neededHosts(g) {
-		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
-			return api.Refusef(replicated.InsufficientResources, "%s: move this guest or another one first", lacks)
+		if refusal := replicated.Unfit(g.Name, s.Fit(host, larger), plan.NoMemory); refusal != nil {
+			return cluster.Refusal(refusal)
 		}
 	}
-	left, lost := 0, ""
+	var lost *replicated.Refusal
+	left := 0
 	for _, host := range slices.Sorted(maps.Keys(s.Hosts)) {
-		h := s.Hosts[host]
-		if h.Role != replicated.Server || h.Service == plan.Removed || h.Hypervisor != g.Hypervisor ||
-			lacksMemory(s, host, g.Name, g.MemoryMiB) != "" {
+		if s.Fit(host, g).Blocked(plan.ByDesign | plan.NoMemory) {
 			continue
 		}
-		if lacks := lacksMemory(s, host, g.Name, memoryMiB); lacks != "" {
-			lost = lacks
-		} else {
+		f := s.Fit(host, larger)
+		if lost = cmp.Or(replicated.Unfit(g.Name, f, plan.NoMemory), lost); !f.Blocked(plan.NoMemory | plan.Lacking) {
 			left++
 		}
 	}
-	if lost != "" && left < 2 {
-		return api.Refusef(replicated.InsufficientResources,
-			"%s: the guest could neither move nor fail over; free memory there, "+
-				"or accept the risk by using `bumpless guest edit %s`", lost, g.Name)
+	if lost != nil && left < 2 {
+		lost.Text += "; the guest could neither move nor fail over; `bumpless guest edit " + g.Name + "` accepts that"
+		return cluster.Refusal(lost)
 	}
 	return nil
-}
-
-// lacksMemory returns a message if the host has less than memoryMiB free for the guest, and "" otherwise.
-func lacksMemory(s replicated.State, host, guest string, memoryMiB int) string {
-	if free := s.FreeMiB(host, guest); s.Hosts[host].MemoryMiB > 0 && free < memoryMiB {
-		return fmt.Sprintf("host %s has %d MiB free for guest %s, which needs %d MiB", host, free, guest, memoryMiB)
-	}
-	return ""
 }

@@ -44,11 +44,12 @@ func TestMoreMemoryMustAllowRestartAndFailover(t *testing.T) {
 		replica, want string
 	}{
 		{2048, "", "<nil>"},
-		{2048, "c", "host c has 1024 MiB"},
+		{2048, "c", "host c cannot run guest g: 1024 MiB"},
 		{2049, "", "neither move nor fail over"},
-		{4097, "", "host a has 4096 MiB"},
+		{4097, "", "host a cannot run guest g: 4096 MiB"},
 	} {
 		g := replicated.Guest{Owner: "a", Replica: replicated.Replica{Host: c.replica}}
+		g.Name = "g"
 		if err := hasRoom(s, g, c.memoryMiB); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("hasRoom(%d MiB, disks on %q) = %v; want %s", c.memoryMiB, c.replica, err, c.want)
 		}

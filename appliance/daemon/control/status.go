@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -196,7 +195,11 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 			text = a.Reason + "; " + text
 		}
 		if g := agent.State().Guests[name]; g.Hypervisor == config.XenHypervisor {
-			text += "; " + xenBudget(g, b.checked.Load())
+			p := b.newPreflight(ctx)
+			if r.Guest == "" {
+				p.servers = nil // a list of all guests asks no host
+			}
+			text += "; " + xenBudget(agent.State(), g, p)
 		}
 		if s := standbys.of(name); s != nil {
 			text += fmt.Sprintf("; it needs a standby, because %s; its standby: %v", s.Purpose, s)
@@ -208,17 +211,17 @@ func (b *Backend) Explain(ctx context.Context, r api.ExplainRequest) ([]api.Expl
 }
 
 // xenBudget explains which part of a Xen guest's blackout budget is guaranteed, and how much of the budget Xen's xl
-// tool needs. last holds the hosts' latest capabilities, or is nil.
-func xenBudget(g replicated.Guest, last *preflight) string {
+// tool needs.
+func xenBudget(s replicated.State, g replicated.Guest, p *preflight) string {
 	text := "under Xen, a move verifies the guest's memory and sends COMMIT within the budget, or is rolled back; " +
 		"the time that xl then takes to resume the guest is not bounded"
-	if last == nil {
-		return text
-	}
-	for _, host := range slices.Sorted(maps.Keys(last.answers)) {
-		if there := last.answers[host]; host != g.Owner && there.err == nil && there.XenVersion != "" {
+	for _, host := range p.servers {
+		if host == g.Owner || s.Hosts[host].Unreachable {
+			continue
+		}
+		if there := p.of(host); there.err == nil && there.XenVersion != "" {
 			text += fmt.Sprintf("; in addition to the memory transfer, a move to %s needs %d ms of its budget of %d ms",
-				host, last.needMs(g.Name, there), g.BudgetMs)
+				host, p.needMs(g.Name, there), g.BudgetMs)
 		}
 	}
 	return text

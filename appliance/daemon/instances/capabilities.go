@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -15,7 +16,6 @@ import (
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/diskmark"
-	"bumpless/appliance/vm/qemu"
 )
 
 // checkIncoming returns an error if the named guest cannot move here from host from and run with accelerator accel.
@@ -32,19 +32,26 @@ func (h *Host) checkIncoming(ctx context.Context, here Capabilities, name, from,
 	if err != nil {
 		return err
 	}
-	version, err := there.Version(name)
+	return here.Accepts(spec, there, func() string { return CommonCPU([]vm.CPUs{there.CPUs, here.CPUs}) })
+}
+
+// BusError is the error of a destination on which the guest could not reach the station bus.
+type BusError struct{ error }
+
+// Accepts returns an error if a guest that runs on the host source cannot continue on the host that c describes.
+// cpuAdvice returns the remedy for different CPUs.
+func (c Capabilities) Accepts(spec vm.Spec, source Capabilities, cpuAdvice func() string) error {
+	version, err := source.Version(spec.Name)
 	if err != nil {
-		return fmt.Errorf("host %s: %w", from, err)
+		return fmt.Errorf("on the guest's present host, %w", err)
 	}
-	if err := KeepsCPU(spec, there, here, func() string {
-		return CommonCPU([]vm.CPUs{there.CPUs, here.CPUs})
-	}); err != nil {
+	if err := KeepsCPU(spec, source, c, cpuAdvice); err != nil {
 		return err
 	}
-	if err := bridge.Refusal(there.Bridge, here.Bridge); err != nil {
-		return err
+	if err := bridge.Refusal(source.Bridge, c.Bridge); err != nil {
+		return BusError{err}
 	}
-	return here.CheckIncoming(spec, version)
+	return c.CheckIncoming(spec, version)
 }
 
 // Capabilities describes what a host's hypervisor supports and what its daemon has measured.
@@ -129,14 +136,7 @@ func (h *Host) CheckGuest(ctx context.Context, r api.CheckGuestRequest) (api.Gue
 	if err := site.CheckDiskPaths(g); err != nil {
 		missing = append(missing, "disk "+err.Error())
 	}
-	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, SpecOf(site, self, g)
-	if q, ok := h.Hypervisor.(*qemu.Runner); ok {
-		if can, err := q.Program(ctx); err != nil {
-			check.Missing = append(check.Missing, err.Error())
-		} else if err := can.LacksMachine(spec.Machine); err != nil {
-			check.Missing = append(check.Missing, err.Error())
-		}
-	}
+	check, spec := api.GuestCheck{Missing: append([]string{}, missing...), HasDisks: hasDisks}, vm.SpecOf(site, self, g)
 	check.Images = h.localImages(site, spec)
 	if r.New {
 		disks := vm.CheckNewDisks(spec)
@@ -183,7 +183,7 @@ func withPendingDiskFolders(g config.Guest) config.Guest {
 		if d.Image != "" && d.Kind == config.DiskShared {
 			g.Disks[i].Path = filepath.Dir(d.Path)
 		} else if d.Image != "" && d.ReadOnly() {
-			g.Disks[i].Path = "/" // each server creates the directory
+			g.Disks[i].Path = os.DevNull // each server creates the directory
 		}
 	}
 	return g
@@ -193,14 +193,14 @@ func withPendingDiskFolders(g config.Guest) config.Guest {
 // which shows that the storage is mounted. The restore itself checks the free space.
 func withoutRestoredFiles(g config.Guest) config.Guest {
 	if g.Kernel != "" {
-		g.Kernel, g.Initrd = "/", "/"
+		g.Kernel, g.Initrd = os.DevNull, os.DevNull
 	}
 	g.Disks = slices.Clone(g.Disks)
 	for i, d := range g.Disks {
 		switch {
 		case !filepath.IsAbs(d.Path): // in Ceph
 		case d.ReadOnly():
-			g.Disks[i].Path = "/"
+			g.Disks[i].Path = os.DevNull
 		case d.Kind == config.DiskShared:
 			g.Disks[i].Path = filepath.Dir(d.Path)
 		default:

@@ -44,7 +44,7 @@ func settingsOf(s *config.Snapshot, host string) hostSettings {
 // spec returns the virtual hardware of g under these settings. All other settings come from site.
 func (hs hostSettings) spec(site config.Site, g config.Guest) vm.Spec {
 	site.QEMU.Accel = hs.Accel
-	return SpecOf(site,
+	return vm.SpecOf(site,
 		config.Host{BusBridge: hs.BusBridge, Networks: hs.Networks, Devices: hs.Devices, GuestCPUs: hs.GuestCPUs}, g)
 }
 

@@ -1,114 +1,15 @@
 package instances
 
 import (
-	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"bumpless/appliance/config"
-	"bumpless/appliance/host/hostmem"
-	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm"
-	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
-
-// SpecOf converts a guest's definition into the hypervisor's specification for the host self.
-func SpecOf(s config.Site, self config.Host, g config.Guest) vm.Spec {
-	spec := vm.Spec{
-		Name:             g.Name,
-		MemoryMiB:        g.MemoryMiB,
-		HugePages:        hostmem.HugePages(g.HugePages),
-		VCPUs:            g.VCPUs,
-		Machine:          g.Machine,
-		CPU:              g.CPU,
-		Accel:            s.QEMU.Accel,
-		Kernel:           g.Kernel,
-		Initrd:           g.Initrd,
-		Cmdline:          g.Cmdline,
-		CPUs:             self.GuestCPUs,
-		Processors:       vm.Processors(g.CPUs),
-		Firmware:         firmware.Kind(g.Firmware),
-		TPM:              g.TPM,
-		StateDir:         filepath.Join(s.StateDir, "guests", g.Name),
-		Disks:            disksOf(g),
-		DeltaCacheMiB:    g.MemoryMiB / 2, // a busy guest has data in about half of its memory
-		Heartbeat:        g.HeartbeatMs > 0,
-		Display:          g.Display,
-		Agent:            g.Agent,
-		Watchdog:         g.Watchdog,
-		Windows:          g.OS == config.Windows,
-		Topology:         g.Topology,
-		PreferredCPUs:    g.PreferredCPUs,
-		RealtimePriority: g.RealtimePriority,
-		UUID:             g.UUID,
-		SMBIOS:           g.SMBIOS,
-		OEMStrings:       g.OEMStrings,
-		Clock:            g.Clock,
-		Disable:          g.Disable,
-		SourceMACs:       g.SourceMACs,
-		MaxFramesPerS:    g.FrameLimit(),
-	}
-	if spec.Windows && spec.Clock == "" {
-		spec.Clock = config.ClockLocal
-	}
-	for device, address := range g.DeviceAddresses {
-		if spec.DeviceAddresses == nil {
-			spec.DeviceAddresses = map[string]vm.PCIAddress{}
-		}
-		spec.DeviceAddresses[self.Devices[device]] = pciAddress(g, address)
-	}
-	for _, device := range g.Devices {
-		if address := self.Devices[device]; address != "" { // CheckSpec reports a missing address
-			spec.Devices = append(spec.Devices, address)
-		}
-	}
-	for _, p := range g.AllPorts() {
-		spec.Ports = append(spec.Ports, vm.Port{
-			MAC:      p.MAC,
-			Bridge:   self.BridgeOf(p.Network),
-			VLAN:     p.VLAN,
-			Model:    p.Model,
-			Vhost:    p.Vhost,
-			LinkDown: p.Link == config.LinkDown,
-			Address:  pciAddress(g, p.PCIAddress),
-		})
-	}
-	return spec
-}
-
-// pciAddress converts an address in a guest's definition. The definition is valid, so an error means no address.
-func pciAddress(g config.Guest, address string) vm.PCIAddress {
-	bus, slot, _ := config.ParsePCIAddress(g.Machine, address)
-	return vm.PCIAddress{Bus: bus, Slot: slot}
-}
-
-// disksOf converts a guest's disk definitions into the hypervisor's form.
-func disksOf(g config.Guest) (list []vm.Disk) {
-	for _, d := range g.Disks {
-		disk := vm.Disk{
-			Path:     d.Path,
-			Format:   d.Format,
-			Local:    d.Kind == config.DiskLocal,
-			SizeMiB:  d.SizeMiB,
-			Bus:      d.Bus,
-			CD:       d.Kind == config.DiskCD,
-			ReadOnly: d.ReadOnly(),
-			Serial:   d.Serial,
-			WWN:      d.WWN,
-			Address:  pciAddress(g, d.PCIAddress),
-		}
-		// The path is validated, so an error means a plain file.
-		if image, err := rbd.Parse(d.Path, d.CephUser, d.CephMonitors); err == nil {
-			disk.Ceph = &image
-		}
-		list = append(list, disk)
-	}
-	return list
-}
 
 // Registration returns the part of a guest's definition that the cluster state needs for its decisions.
 func Registration(g config.Guest) replicated.GuestSpec {
@@ -206,21 +107,17 @@ func LocalDiskPaths(g config.Guest) (paths []string) {
 // CheckSpec returns what this host lacks to run the guest under the settings of site.
 func (h *Host) CheckSpec(site config.Site, g config.Guest) (missing []string, hasDisks bool) {
 	self, _ := site.Host(h.Self)
-	here, made := plan.HypervisorName(LogName(self.Hypervisor)), plan.HypervisorName(LogName(g.Hypervisor))
-	if here != made {
-		return []string{fmt.Sprintf("it runs %s, and the guest is made for %s", here, made)}, false
+	f := plan.Fit{
+		Server: true, Needs: Registration(g).Resources(),
+		Has: plan.Resources{Hypervisor: LogName(self.Hypervisor), Named: Offers(self)},
 	}
-	for _, p := range g.AllPorts() {
-		if self.BridgeOf(p.Network) == "" {
-			missing = append(missing, fmt.Sprintf("network %s: name its bridge in hosts[].networks", p.Network))
-		}
+	for _, reason := range f.Reasons(plan.ByDesign) {
+		missing = append(missing, reason.String())
 	}
-	for _, device := range g.Devices {
-		if self.Devices[device] == "" {
-			missing = append(missing, fmt.Sprintf("device %s: name its PCI address in hosts[].devices", device))
-		}
+	if f.Blocked(plan.OtherKind) {
+		return missing[:1], false
 	}
-	more, hasDisks := h.Hypervisor.Missing(SpecOf(site, self, g))
+	more, hasDisks := h.Hypervisor.Missing(vm.SpecOf(site, self, g))
 	return append(missing, more...), hasDisks
 }
 

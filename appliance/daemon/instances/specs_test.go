@@ -26,7 +26,7 @@ func TestSpecOfConvertsDisks(t *testing.T) {
 			Format: "raw",
 			Ceph:   &rbd.Image{Pool: "vms", Name: "c", User: "libvirt", Monitors: []string{"10.1.0.9:6789"}},
 		}}
-	if got := SpecOf(config.Site{}, config.Host{}, g).Disks; !reflect.DeepEqual(got, want) {
+	if got := vm.SpecOf(config.Site{}, config.Host{}, g).Disks; !reflect.DeepEqual(got, want) {
 		t.Errorf("disks = %+v; want %+v", got, want)
 	}
 	if !HasLocalDisk(g) || HasLocalDisk(config.Guest{Disks: g.Disks[:1]}) {
@@ -59,7 +59,7 @@ func TestCheckSpecRejectsOtherHypervisor(t *testing.T) {
 		},
 	}
 	missing, hasDisks := h.CheckSpec(h.Config.Current().Site, config.Guest{Name: "g", Hypervisor: config.XenHypervisor})
-	if hasDisks || len(missing) != 1 || missing[0] != "it runs QEMU, and the guest is made for Xen" {
+	if hasDisks || len(missing) != 1 || missing[0] != "the host runs QEMU, but the guest needs Xen" {
 		t.Errorf("CheckSpec() of a guest for Xen on a host with QEMU = %q, %v; want that it runs QEMU", missing,
 			hasDisks)
 	}

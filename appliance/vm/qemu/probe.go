@@ -3,10 +3,12 @@ package qemu
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"bumpless/appliance/host/hostmem"
 	"bumpless/appliance/vm"
@@ -90,4 +92,34 @@ func (r *Runner) promisedMiB() (int, error) {
 		}
 	}
 	return promised, nil
+}
+
+// probedProgram is a successful result of Program, and the file that it describes.
+type probedProgram struct {
+	vm.Capabilities
+	file os.FileInfo
+}
+
+// lacksMachine returns an error unless this host has a usable QEMU with the machine type. It runs QEMU only if the
+// program file has changed.
+func (r *Runner) lacksMachine(machine string) error {
+	path, err := exec.LookPath(r.binary())
+	if err != nil {
+		return fmt.Errorf("qemu.binary: %w", err)
+	}
+	file, err := os.Stat(path)
+	if err != nil {
+		return fmt.Errorf("qemu.binary: %w", err)
+	}
+	p := r.probed.Load()
+	if p == nil || !os.SameFile(p.file, file) || !p.file.ModTime().Equal(file.ModTime()) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		p = &probedProgram{file: file}
+		if p.Capabilities, err = r.Program(ctx); err != nil {
+			return err
+		}
+		r.probed.Store(p)
+	}
+	return p.LacksMachine(machine)
 }

@@ -35,6 +35,7 @@ type Runner struct {
 	Log *slog.Logger
 
 	program atomic.Pointer[program] // nil before SetProgram
+	probed  atomic.Pointer[probedProgram]
 
 	proc string // procfs mount point; "" means /proc
 
@@ -60,10 +61,13 @@ func (r *Runner) warn(guest, text string, cause error) {
 // Domain returns empty values, because only Xen instances have a domain.
 func (r *Runner) Domain(string, uint64) (name string, interfaces []string) { return "", nil }
 
-// Missing extends vm.Store.Missing by checking that the guest's Ceph images can be opened. It returns within 4 s
-// even if Ceph does not answer.
+// Missing extends vm.Store.Missing by checking QEMU, and that the guest's Ceph images can be opened. It waits at most
+// 4 s for Ceph.
 func (r *Runner) Missing(s vm.Spec) (list []string, hasDisks bool) {
 	list, hasDisks = r.Store.Missing(s)
+	if err := r.lacksMachine(s.Machine); err != nil {
+		list = append(list, err.Error())
+	}
 	lacks := make([]error, len(s.Disks))
 	var looks sync.WaitGroup
 	for i, d := range s.Disks {

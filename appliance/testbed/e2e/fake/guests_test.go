@@ -116,7 +116,7 @@ func TestE2EAMoveToAServerThatCannotRunTheGuestIsRefused(t *testing.T) {
 	const kernel = DiskDir + "/vmlinuz"
 	complete := func(c *Cluster, host string) error {
 		_, err := c.Bed.Host(host).Exec(within(t), "sh", "-c",
-			"touch "+kernel+" && ip link add br-proc type bridge stp_state 0 forward_delay 0 && ip link set br-proc up")
+			"echo >"+kernel+" && ip link add br-proc type bridge stp_state 0 forward_delay 0 && ip link set br-proc up")
 		return err
 	}
 	c := newFakeCluster(t, func(o *ClusterOptions) {

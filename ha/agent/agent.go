@@ -83,33 +83,39 @@ type localView struct {
 	seen      bool // true after the first GuestsObserved event
 	seenAt    time.Duration
 	instances []Observed
-	starting  map[string]start  // by guest: pending starts, whose process may already exist
-	used      map[string]uint64 // by guest: highest epoch that was started here or must never be
-	// ran holds, by guest, the highest epoch that was seen running on this host, even if the host did not yet know of
-	// the move that brought it. Such a move must not be rolled back: once the guest has run on the destination, its
-	// memory on the source is outdated.
-	ran      map[string]uint64
-	tries    map[string]tries   // by guest: consecutive start attempts
-	gateways map[string]gateway // by move ID: the migration processes that this daemon started
-	moveSeen map[string]time.Duration
-	// standbySeen holds, by ID, when this daemon first saw each standby.
-	standbySeen map[string]time.Duration
-	marks       map[string]marking   // by guest
-	claims      map[string]claimView // by guest
-	// givenUp holds, by guest, the epoch of an instance that another host's Placement no longer allows.
-	givenUp map[string]uint64
-	// shutdowns holds, by guest, the instances that are shutting down gracefully.
-	shutdowns map[string]shutdown
-	// liveness holds, by guest, what is known about its hangs and panics.
-	liveness map[string]liveness
-	// unsaved is the last GuestsObserved.Unsaved, and savesLeased is whether the host had a lease then. savingSince
-	// holds, by guest, since when the report that it has stopped waits for a save. See awaitsSave.
+	guests    table[localGuest]
+	moves     table[localMove] // by the ID of a move or a standby
+	// unsaved is the last GuestsObserved.Unsaved, and savesLeased is whether the host had a lease then.
 	unsaved     []string
 	savesLeased bool
-	savingSince map[string]time.Duration
 	// health is the latest measured health of this host. healthReportedAt is when the health was last proposed.
 	health           plan.Health
 	healthReportedAt time.Duration
+}
+
+// localGuest is what this host remembers about one guest.
+type localGuest struct {
+	starting start  // the pending start, whose process may already exist; its epoch is 0 if there is none
+	used     uint64 // highest epoch that was started here or must never be
+	// ran is the highest epoch that was seen running on this host, even if the host did not yet know of the move that
+	// brought it. Such a move must not be rolled back: once the guest has run on the destination, its memory on the
+	// source is outdated.
+	ran       uint64
+	givenUp   uint64 // epoch of an instance that another host's Placement no longer allows, or 0
+	tries     tries  // consecutive start attempts
+	isolation isolationChange
+	claimView
+	shutdown shutdown
+	liveness liveness
+	// savingSince is since when the report that the guest has stopped waits for a save. See awaitsSave.
+	savingSince moment
+}
+
+// localMove is what this host remembers about one move or standby.
+type localMove struct {
+	process gateway
+	// seen and standbySeen are when this daemon first saw it as a move, and as a standby.
+	seen, standbySeen moment
 }
 
 type start struct {
@@ -147,35 +153,48 @@ type gateway struct {
 	result    MoveResult
 }
 
+// known reports whether this daemon has started the process, or has learned that there is none.
+func (p gateway) known() bool { return p.started || p.ended }
+
+func (p gateway) alive() bool { return p.started && !p.ended }
+
 // leaderView is the state that only the leader keeps. It is empty on other hosts.
 type leaderView struct {
-	standbys     map[string]attempts    // by guest
-	preparations map[string]preparation // by host
-
-	leads     bool
-	term      uint64
-	since     time.Duration
-	lastGrant map[string]time.Duration
-	// inherited holds, by host, a time since which no earlier leader has granted a lease. It is never modified in place.
-	inherited map[string]time.Duration
-	// pendingGone holds, by host, a HostGone command that was proposed but not yet applied. Meanwhile the host gets no
-	// lease, because it could start an instance while the command declares its instances dead.
-	pendingGone  map[string]replicated.HostGone
-	moveEnded    map[string]time.Duration // by move ID: when this leader first saw the move as finished
-	healthySince map[string]time.Duration // by host: since when this leader has seen the host healthy
-	loads        map[string]loadView      // by host
-	guestLoads   map[string]plan.Load     // by guest: its load on the host where it last ran
-	// off holds, for each host that is known to be powered off, the time of the power query. See knownOff.
-	off map[string]time.Duration
-	// by host: a new boot ID that is proposed but not yet applied; the host gets no lease meanwhile
-	booting    map[string]replicated.AdmitBoot
+	leads      bool
+	term       uint64
+	since      time.Duration
+	hosts      table[ledHost]
+	guests     table[ledGuest]
+	moveEnded  table[moment] // by move ID: when this leader first saw the move as finished
 	levelSince time.Duration // since when all hosts support a higher feature level
 	drill      drillView
 	// boundUsed is the latest time at which a lease may have been granted with an earlier timing that is longer than
 	// the configured one. settling is true if a SettleTiming command was proposed for the current revision.
 	boundUsed time.Duration
 	settling  bool
-	waking    map[string]time.Duration // by host: when this leader started to wake it
+}
+
+// ledHost is what the leader remembers about one host.
+type ledHost struct {
+	lastGrant moment
+	inherited moment // no earlier leader has granted the host a lease since then
+	// pendingGone and booting are commands that were proposed but not yet applied, or nil. Meanwhile the host gets no
+	// lease, because it could start an instance while the command declares its instances dead or admits another boot.
+	pendingGone  *replicated.HostGone
+	booting      *replicated.AdmitBoot
+	off          moment // the power query that found the host off; see knownOff
+	waking       moment // when this leader started to wake the host
+	healthySince moment
+	load         loadView
+	// prepared is since when this leader has known the request of preparedBy to prepare a drain.
+	prepared   moment
+	preparedBy replicated.Requester
+}
+
+// ledGuest is what the leader remembers about one guest.
+type ledGuest struct {
+	standbys attempts
+	load     plan.Load // on the host where the guest last ran
 }
 
 // New returns the Agent for a daemon that starts at time now.
@@ -190,71 +209,16 @@ func New(cfg Config, now time.Duration) Agent {
 			Timeout:     cfg.Timing.WatchdogTimeout,
 			PetInterval: cfg.Timing.PetInterval,
 		}},
-		local: localView{
-			seen:        cfg.Role == replicated.Witness,
-			starting:    map[string]start{},
-			used:        map[string]uint64{},
-			ran:         map[string]uint64{},
-			tries:       map[string]tries{},
-			gateways:    map[string]gateway{},
-			standbySeen: map[string]time.Duration{},
-			moveSeen:    map[string]time.Duration{},
-			marks:       map[string]marking{},
-			claims:      loadClaims(cfg.Claims),
-			givenUp:     map[string]uint64{},
-
-			shutdowns: map[string]shutdown{},
-			liveness:  map[string]liveness{},
-
-			savingSince: map[string]time.Duration{},
-		},
-		leader:  newLeaderView(),
+		local:   localView{seen: cfg.Role == replicated.Witness, guests: loadClaims(cfg.Claims)},
 		restore: map[string]bool{},
 		sent:    map[string]time.Duration{},
 	}
 }
 
-func newLeaderView() leaderView {
-	return leaderView{
-		lastGrant:    map[string]time.Duration{},
-		pendingGone:  map[string]replicated.HostGone{},
-		standbys:     map[string]attempts{},
-		preparations: map[string]preparation{},
-		moveEnded:    map[string]time.Duration{},
-		healthySince: map[string]time.Duration{},
-		loads:        map[string]loadView{},
-		guestLoads:   map[string]plan.Load{},
-		booting:      map[string]replicated.AdmitBoot{},
-		off:          map[string]time.Duration{},
-		waking:       map[string]time.Duration{},
-	}
-}
-
 func (a Agent) clone() Agent {
-	a.local.starting = maps.Clone(a.local.starting)
-	a.local.used = maps.Clone(a.local.used)
-	a.local.ran = maps.Clone(a.local.ran)
-	a.local.tries = maps.Clone(a.local.tries)
-	a.local.gateways = maps.Clone(a.local.gateways)
-	a.local.moveSeen = maps.Clone(a.local.moveSeen)
-	a.local.standbySeen = maps.Clone(a.local.standbySeen)
-	a.leader.standbys = maps.Clone(a.leader.standbys)
-	a.leader.preparations = maps.Clone(a.leader.preparations)
-	a.local.claims = maps.Clone(a.local.claims)
-	a.local.givenUp = maps.Clone(a.local.givenUp)
-	a.local.marks = maps.Clone(a.local.marks)
-	a.local.shutdowns = maps.Clone(a.local.shutdowns)
-	a.local.liveness = maps.Clone(a.local.liveness)
-	a.local.savingSince = maps.Clone(a.local.savingSince)
-	a.leader.lastGrant = maps.Clone(a.leader.lastGrant)
-	a.leader.pendingGone = maps.Clone(a.leader.pendingGone)
-	a.leader.moveEnded = maps.Clone(a.leader.moveEnded)
-	a.leader.healthySince = maps.Clone(a.leader.healthySince)
-	a.leader.loads = maps.Clone(a.leader.loads)
-	a.leader.guestLoads = maps.Clone(a.leader.guestLoads)
-	a.leader.booting = maps.Clone(a.leader.booting)
-	a.leader.off = maps.Clone(a.leader.off)
-	a.leader.waking = maps.Clone(a.leader.waking)
+	a.local.guests, a.local.moves = a.local.guests.clone(), a.local.moves.clone()
+	a.leader.hosts, a.leader.guests = a.leader.hosts.clone(), a.leader.guests.clone()
+	a.leader.moveEnded = a.leader.moveEnded.clone()
 	a.restore = maps.Clone(a.restore)
 	a.sent = maps.Clone(a.sent)
 	return a
@@ -334,8 +298,8 @@ func (a *Agent) mayStart(now time.Duration) bool {
 
 // needsLease reports whether this host has, or may have, an instance that must not outlive the lease.
 func (a *Agent) needsLease() bool {
-	for _, st := range a.local.starting {
-		if !st.alone {
+	for _, g := range a.local.guests {
+		if g.starting.epoch != 0 && !g.starting.alone {
 			return true
 		}
 	}
@@ -354,7 +318,7 @@ func (a *Agent) observed(guest string, epoch uint64) (Observed, bool) {
 
 // anyInstance reports whether any process of the guest exists, or may exist, on this host.
 func (a *Agent) anyInstance(guest string) bool {
-	if _, starting := a.local.starting[guest]; starting {
+	if a.local.guests.get(guest).starting.epoch != 0 {
 		return true
 	}
 	for _, c := range a.local.instances {
@@ -367,13 +331,13 @@ func (a *Agent) anyInstance(guest string) bool {
 
 // gatewayAlive reports whether this daemon started a migration process for the move that has not yet exited.
 func (a *Agent) gatewayAlive(move string) bool {
-	g, ok := a.local.gateways[move]
-	return ok && g.started && !g.ended
+	return a.local.moves.get(move).process.alive()
 }
 
 // markEpochUsed records that this host must not create another instance of the guest with this or a lower epoch.
 func (a *Agent) markEpochUsed(guest string, epoch uint64) {
-	a.local.used[guest] = max(a.local.used[guest], epoch)
+	g := a.local.guests.edit(guest)
+	g.used = max(g.used, epoch)
 }
 
 func (a *Agent) requester() replicated.Requester {

@@ -72,7 +72,7 @@ func (a Agent) Objection(c Claim) string {
 	runs := slices.ContainsFunc(a.local.instances, func(o Observed) bool {
 		return o.Guest == c.Guest && o.Status == Running
 	})
-	if own := a.local.claims[c.Guest].claim; runs || own.Site == c.Site && own.Epoch > c.Epoch {
+	if own := a.local.guests.get(c.Guest).claim; runs || own.Site == c.Site && own.Epoch > c.Epoch {
 		return fmt.Sprintf("host %s has taken the guest over", a.cfg.Self)
 	}
 	return c.contradictedBy(a.state)
@@ -100,8 +100,8 @@ func (c Claim) contradictedBy(s replicated.State) string {
 // useClaims runs when this host has no quorum. It starts each guest that the host has stored permission to start
 // without a quorum.
 func (s *step) useClaims() {
-	for _, name := range sortedKeys(s.local.claims) {
-		v := s.local.claims[name]
+	for _, name := range sortedKeys(s.local.guests) {
+		v := s.local.guests.get(name)
 		c := v.claim
 		rebooted := c.Boot != s.cfg.Boot
 		switch {
@@ -132,7 +132,7 @@ func (s *step) useClaims() {
 // That requires that the host's lease and the grace period after it have ended. A host with a lease proposes a new
 // instance through Raft instead. See restart.
 func (s *step) mayStartAloneUntil(guest string) time.Duration {
-	switch v := s.local.claims[guest]; {
+	switch v := s.local.guests.get(guest); {
 	case v.unsure || v.claim.Epoch == 0 || !s.lease.lapsed || s.leased(s.now) || s.log.inherited:
 		return 0
 	case v.claim.Boot != s.cfg.Boot:
@@ -144,7 +144,7 @@ func (s *step) mayStartAloneUntil(guest string) time.Duration {
 // rivalOf returns the evidence that this host is no longer permitted to start the guest without a quorum, or "". A host
 // whose cluster state is up to date needs no such evidence, because it follows that state.
 func (s *step) rivalOf(guest string) string {
-	v := s.local.claims[guest]
+	v := s.local.guests.get(guest)
 	switch {
 	case v.claim.Epoch == 0 || s.caughtUp():
 		return ""
@@ -160,7 +160,7 @@ func (s *step) rivalKillReason(c Observed) string {
 	if !c.StartedAlone || !s.Probes(c.Guest) {
 		return ""
 	}
-	if s.local.claims[c.Guest].sightings >= sustainedSightings {
+	if s.local.guests.get(c.Guest).sightings >= sustainedSightings {
 		return "another station keeps sending from the guest's address on the station bus"
 	}
 	return s.rivalOf(c.Guest)
@@ -168,30 +168,29 @@ func (s *step) rivalKillReason(c Observed) string {
 
 // Probes reports whether the daemon should keep looking for another instance of the guest. See Probe.
 func (a Agent) Probes(guest string) bool {
-	c := a.local.claims[guest].claim
+	c := a.local.guests.get(guest).claim
 	return c.Epoch != 0 && c.Boot != a.cfg.Boot
 }
 
 // Contested reports whether frames of another station keep this host from starting the guest without a quorum.
 func (a Agent) Contested(guest string) bool {
-	v := a.local.claims[guest]
+	v := a.local.guests.get(guest)
 	runs := slices.ContainsFunc(a.local.instances, func(o Observed) bool { return o.Guest == guest })
 	return v.claim.Contested && v.clearUntil == 0 && !runs
 }
 
 func (s *step) probe(c Claim) {
-	v := s.local.claims[c.Guest]
+	v := s.local.guests.edit(c.Guest)
 	if v.probing || s.now < v.probeAt {
 		return
 	}
 	v.probing = true
 	v.actions++
-	s.local.claims[c.Guest] = v
 	s.emit(Probe{Claim: c, Number: v.actions})
 }
 
 func (s *step) probed(e Probed) {
-	v := s.local.claims[e.Guest]
+	v := s.local.guests.edit(e.Guest)
 	v.probing, v.clearUntil = false, 0
 	switch {
 	case !s.Probes(e.Guest): // the permission to start the guest was confirmed or withdrawn during the search
@@ -212,7 +211,6 @@ func (s *step) probed(e Probed) {
 			v.clearUntil = e.At + s.cfg.Timing.Lease
 		}
 	}
-	s.local.claims[e.Guest] = v
 }
 
 // startAlone starts the guest named in c without a quorum, unless the guest already has an instance on this host. If
@@ -221,7 +219,7 @@ func (s *step) startAlone(c Claim, notAfter time.Duration) {
 	if s.anyInstance(c.Guest) {
 		return
 	}
-	t := s.local.tries[c.Guest]
+	t := &s.local.guests.edit(c.Guest).tries
 	if t.count > 1 && s.now-t.last < s.cfg.Timing.backOff(t.count-1) {
 		return
 	}
@@ -229,11 +227,9 @@ func (s *step) startAlone(c Claim, notAfter time.Duration) {
 		t.count = 0
 	}
 	t.count, t.last, t.neverRan = t.count+1, s.now, 0
-	s.local.tries[c.Guest] = t
 	s.markEpochUsed(c.Guest, c.Epoch)
-	s.local.starting[c.Guest] = start{epoch: c.Epoch, alone: true}
-	v := s.local.claims[c.Guest]
+	s.local.guests.edit(c.Guest).starting = start{epoch: c.Epoch, alone: true}
+	v := s.local.guests.edit(c.Guest)
 	v.actions++
-	s.local.claims[c.Guest] = v
 	s.emit(StartAlone{Claim: c, NotAfter: notAfter, Number: v.actions})
 }

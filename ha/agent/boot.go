@@ -22,7 +22,7 @@ import (
 //     network, and such a request must not lock the host out permanently.
 func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 	const first = "the leader is still registering this machine as host "
-	if _, open := s.leader.booting[e.Host]; open {
+	if s.leader.hosts.get(e.Host).booting != nil {
 		return first + e.Host
 	}
 	former := slices.Contains(h.PreviousBoots, e.Sender.Boot)
@@ -48,7 +48,7 @@ func (s *step) admitBoot(e LeaseRequested, h replicated.Host) (why string) {
 		return fmt.Sprintf("another machine, or this machine before its reboot, is still active as "+
 			"host %s; if this message persists, check whether a machine was cloned", e.Host)
 	}
-	s.leader.booting[e.Host] = replicated.AdmitBoot{
+	s.leader.hosts.edit(e.Host).booting = &replicated.AdmitBoot{
 		Host:      e.Host,
 		Boot:      e.Sender.Boot,
 		Member:    e.Sender.Member,
@@ -78,13 +78,14 @@ func (s *step) confirmFormer(host string) string {
 // proposeBoots repeats each pending AdmitBoot command until it is applied. Until then no boot of that host gets a
 // lease, because the command may be committed at any time.
 func (s *step) proposeBoots() {
-	for _, host := range sortedKeys(s.leader.booting) {
-		c := s.leader.booting[host]
-		if s.state.Hosts[host].BootIndex != c.PrevIndex { // this boot or another boot was admitted
-			delete(s.leader.booting, host)
-			continue
+	for _, host := range sortedKeys(s.leader.hosts) {
+		switch h := s.leader.hosts[host]; {
+		case h.booting == nil:
+		case s.state.Hosts[host].BootIndex != h.booting.PrevIndex: // this boot or another boot was admitted
+			h.booting = nil
+		default:
+			s.proposeHere("boot/"+host, replicated.Command{AdmitBoot: new(*h.booting)})
 		}
-		s.proposeHere("boot/"+host, replicated.Command{AdmitBoot: &c})
 	}
 }
 

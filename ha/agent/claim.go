@@ -103,14 +103,12 @@ type claimView struct {
 	quietSince time.Duration
 }
 
-// loadClaims builds a claimView for each permission to start a guest without a quorum that the daemon found on disk at
-// startup.
-func loadClaims(claims []Claim) map[string]claimView {
-	views := map[string]claimView{}
+// loadClaims returns the guests of the claims that the daemon found on disk at startup.
+func loadClaims(claims []Claim) (guests table[localGuest]) {
 	for _, c := range claims {
-		views[c.Guest] = claimView{claim: c, unsure: c.Epoch == 0}
+		guests.edit(c.Guest).claimView = claimView{claim: c, unsure: c.Epoch == 0}
 	}
-	return views
+	return guests
 }
 
 // Claims reports whether this host's disk may hold a permission to start the guest without a quorum.
@@ -119,14 +117,14 @@ func (a Agent) Claims(guest string) bool { return a.claimsMore(guest, plan.Auto)
 // claimsMore reports whether this host's disk may hold a permission to start the guest without a quorum that goes
 // beyond what the given failover policy allows.
 func (a *Agent) claimsMore(guest string, policy plan.Failover) bool {
-	v := a.local.claims[guest]
+	v := a.local.guests.get(guest)
 	return v.unsure || v.claim.Epoch != 0 && v.claim.Policy.Exceeds(policy)
 }
 
 // keepClaims updates this host's stored permissions to start guests without a quorum, so that they match the cluster
 // state. The host's cluster state must be up to date.
 func (s *step) keepClaims() {
-	for _, name := range sortedKeys(s.local.claims) {
+	for _, name := range sortedKeys(s.local.guests) {
 		if _, known := s.state.Guests[name]; !known {
 			s.storeClaim(Claim{Guest: name})
 		}
@@ -142,7 +140,7 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 	if g.Owner != s.cfg.Self || g.MayRun[s.cfg.Self] != g.Instance || !g.Rights().Exceeds(plan.Auto) {
 		return none
 	}
-	v, self := s.local.claims[g.Name], s.state.Hosts[s.cfg.Self]
+	v, self := s.local.guests.get(g.Name), s.state.Hosts[s.cfg.Self]
 	if !g.WantRunning || v.released >= g.Instance || self.Boot != s.cfg.Boot {
 		return none
 	}
@@ -174,20 +172,19 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 
 // neverCommits reports whether this host, the source of m, has given the move up without handing the guest over.
 func (s *step) neverCommits(m replicated.Move) bool {
-	gt := s.local.gateways[m.ID]
+	gt := s.local.moves.get(m.ID).process
 	return gt.ended && !gt.result.Committed && gt.result.Outcome != replicated.Moved
 }
 
 // storeClaim writes c, a permission to start a guest without a quorum, unless the disk already holds it. At most one
 // write for each guest is in progress.
 func (s *step) storeClaim(c Claim) {
-	v := s.local.claims[c.Guest]
+	v := s.local.guests.edit(c.Guest)
 	if v.writing || s.now < v.retryAt || !v.unsure && sameRight(v.claim, c) {
 		return
 	}
 	v.claim, v.unsure, v.writing, v.rival, v.clearUntil = c, true, true, "", 0
 	v.actions++
-	s.local.claims[c.Guest] = v
 	s.emit(StoreClaim{Claim: c, Number: v.actions})
 }
 
@@ -201,19 +198,17 @@ func sameRight(a, b Claim) bool {
 }
 
 func (s *step) claimStored(e ClaimStored) {
-	v := s.local.claims[e.Guest]
+	v := s.local.guests.edit(e.Guest)
 	if v.writing, v.unsure = false, e.Err != ""; v.unsure {
 		v.retryAt = s.now + repeatInterval
 	}
-	s.local.claims[e.Guest] = v
 }
 
 // release gives up this host's permission to start the guest without a quorum, for all instance numbers up to epoch. The
 // daemon never stores that permission again.
 func (s *step) release(guest string, epoch uint64) {
-	v := s.local.claims[guest]
+	v := s.local.guests.edit(guest)
 	v.released = max(v.released, epoch)
-	s.local.claims[guest] = v
 }
 
 // withdrawClaim removes the claim to the guest from the disk, and reports whether the removal is durable.

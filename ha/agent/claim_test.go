@@ -32,7 +32,7 @@ func TestInstanceThatStartsAfterAWithdrawalGetsAClaim(t *testing.T) {
 	b.step(s, ClaimStored{Guest: "scada"})
 	b.step(s, GuestStarted{Guest: "scada", Epoch: 2})
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: []Observed{{Guest: "scada", Epoch: 2, Status: Running}}})
-	if got := b.agent.local.claims["scada"].claim.Epoch; got != 2 {
+	if got := b.agent.local.guests.get("scada").claim.Epoch; got != 2 {
 		t.Errorf("the stored claim has epoch %d; want 2", got)
 	}
 }

@@ -182,7 +182,7 @@ func (PlacementReceived) event() {}
 // Placement returns the Placement of the guest according to this host's cluster state. After a restart without a
 // quorum that state can be older than the host's claim, which then shows the guest's only instance.
 func (a Agent) Placement(guest string) Placement {
-	g, c := a.state.Guests[guest], a.local.claims[guest].claim
+	g, c := a.state.Guests[guest], a.local.guests.get(guest).claim
 	if c.Epoch > g.Epoch && c.Host == a.cfg.Self && cmp.Or(a.state.Site.ID, c.Site) == c.Site {
 		return Placement{Guest: guest, Site: c.Site, Epoch: c.Epoch, MayRun: map[string]uint64{c.Host: c.Epoch}}
 	}
@@ -203,17 +203,21 @@ func (s *step) placementReceived(p Placement) {
 		here, listed := p.MayRun[s.cfg.Self]
 		replaced := here != c.Epoch && (!listed || len(p.MayRun) > 1)
 		if c.Guest == p.Guest && knows && replaced {
-			s.local.givenUp[c.Guest] = c.Epoch
+			s.local.guests.edit(c.Guest).givenUp = c.Epoch
 		}
 	}
 }
 
 // dropGivenUp removes the claims to the instances that the cluster has given up, so that they are not started again.
 func (s *step) dropGivenUp() {
-	for _, guest := range sortedKeys(s.local.givenUp) {
-		s.release(guest, s.local.givenUp[guest])
+	for _, guest := range sortedKeys(s.local.guests) {
+		g := s.local.guests[guest]
+		if g.givenUp == 0 {
+			continue
+		}
+		s.release(guest, g.givenUp)
 		if s.withdrawClaim(guest) && !s.anyInstance(guest) {
-			delete(s.local.givenUp, guest)
+			g.givenUp = 0
 		}
 	}
 }

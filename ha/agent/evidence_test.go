@@ -118,7 +118,7 @@ func TestElectionDoesNotRestartTheFailoverDelay(t *testing.T) {
 			!declaresGone(b.step(100*s+tt.want, Tick{})) {
 			t.Errorf("%s: the failover does not begin %v after the election", tt.name, tt.want)
 		}
-		l.do(asHost("a"), replicated.Command{HostGone: new(b.agent.leader.pendingGone["b"])})
+		l.do(asHost("a"), replicated.Command{HostGone: b.agent.leader.hosts.get("b").pendingGone})
 		b.step(100*s+tt.want, StateChanged{State: l.state})
 		b.step(100*s+tt.want, LeaseRequested{Host: "a", AskedAt: 1, Verified: true})
 		placed := find[Propose](b.step(100*s+tt.want, LeaseRequested{Host: "c", AskedAt: 1, Verified: true}))

@@ -31,7 +31,7 @@ func (a *Agent) facts(now time.Duration) plan.Facts {
 	}
 	for _, name := range sortedKeys(a.state.Guests) {
 		g := a.guestFacts(a.state.Guests[name])
-		g.Load = a.leader.loads[g.Owner].load.Guests[name]
+		g.Load = a.leader.hosts.get(g.Owner).load.Guests[name]
 		f.Guests = append(f.Guests, g)
 	}
 	for _, name := range sortedKeys(a.state.Moves) {
@@ -63,8 +63,8 @@ func (a *Agent) hostFacts(now time.Duration, h replicated.Host) plan.Host {
 		Wakes:        a.cfg.Wakes[h.Name],
 	}
 	p.Load, p.LoadKnown = a.loadOf(now, h.Name)
-	if since, well := a.leader.healthySince[h.Name]; well {
-		p.WellFor = now - since
+	if since := a.leader.hosts.get(h.Name).healthySince; since.set {
+		p.WellFor = now - since.at
 	}
 	return p
 }
@@ -133,7 +133,8 @@ func (a *Agent) moveFacts(m replicated.Move) plan.Move {
 		Prepared:   len(m.Addresses) > 0,
 		Standby:    m.Standby,
 	}
-	p.Ended, p.EndSeen = a.leader.moveEnded[m.ID]
+	end := a.leader.moveEnded.get(m.ID)
+	p.Ended, p.EndSeen = end.at, end.set
 	return p
 }
 
@@ -148,12 +149,11 @@ func (a Agent) Facts(now time.Duration) plan.Facts { return a.facts(now) }
 // noteHealthy records since when each host has been in service, reachable and healthy.
 func (s *step) noteHealthy() {
 	for name, h := range s.state.Hosts {
-		_, counted := s.leader.healthySince[name]
-		well := h.Service == plan.InService && h.Health.State == plan.OK && s.contact(s.now, name)
-		if well && !counted {
-			s.leader.healthySince[name] = s.now
-		} else if !well && counted {
-			delete(s.leader.healthySince, name)
+		since := &s.leader.hosts.edit(name).healthySince
+		if h.Service == plan.InService && h.Health.State == plan.OK && s.contact(s.now, name) {
+			since.begin(s.now)
+		} else {
+			*since = moment{}
 		}
 	}
 }

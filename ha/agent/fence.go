@@ -95,7 +95,7 @@ func (s *step) watchPower(host string, sinceGrant time.Duration) {
 // overdue reports whether a live host would have requested a lease by now. It also returns true if this leader has
 // not yet granted the host a lease, because the host may be the previous leader and may have lost power.
 func (s *step) overdue(host string, sinceGrant time.Duration) bool {
-	_, granted := s.leader.lastGrant[host]
+	granted := s.leader.hosts.get(host).lastGrant.set
 	return !granted || sinceGrant > s.TimingBound().AskInterval()+s.TimingBound().PetInterval*3/4
 }
 
@@ -119,8 +119,8 @@ func (s *step) mayFence(host string, sinceGrant time.Duration) bool {
 // StillFenced reports whether the Fence action f is still valid. The daemon must call it immediately before it powers
 // the host off. Since f was emitted, the host may have come back and started guests, or the leader may have changed.
 func (a Agent) StillFenced(f Fence) bool {
-	at, granted := a.leader.lastGrant[f.Host]
-	return a.leader.leads && f.Term == a.leader.term && f.AskedAt >= a.leader.since && !(granted && at >= f.AskedAt)
+	granted := a.leader.hosts.get(f.Host).lastGrant.notBefore(f.AskedAt)
+	return a.leader.leads && f.Term == a.leader.term && f.AskedAt >= a.leader.since && !granted
 }
 
 // waitsForProof reports whether guest g is blocked only because its instance on an unreachable host may still be alive.
@@ -146,13 +146,14 @@ func (s *step) fenceResult(e FenceResult) {
 // askedAt. It ignores the evidence if the host has been granted a lease since askedAt, because the host may be on
 // again. Fence devices can be slow, so each response is checked against the time of its own query.
 func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Duration, detail string) {
-	if _, pending := s.leader.pendingGone[host]; pending || !s.leader.leads || askedAt < s.leader.since {
+	h := s.leader.hosts.get(host)
+	if h.pendingGone != nil || !s.leader.leads || askedAt < s.leader.since {
 		return
 	}
-	if at, granted := s.leader.lastGrant[host]; granted && at >= askedAt {
+	if h.lastGrant.notBefore(askedAt) {
 		return
 	}
-	s.leader.off[host] = askedAt
+	s.leader.hosts.edit(host).off = momentAt(askedAt)
 	if instances := s.provedBy(proof, host); len(instances) > 0 {
 		s.declareGone(replicated.HostGone{Host: host, Proof: proof, Instances: instances, Detail: detail})
 	}
@@ -161,8 +162,8 @@ func (s *step) provedOff(host string, proof replicated.Proof, askedAt time.Durat
 // knownOff reports whether a fence device or an operator has confirmed that the host is powered off, and the host has
 // been granted no lease since.
 func (a *Agent) knownOff(host string) bool {
-	at, off := a.leader.off[host]
-	return off && a.leader.lastGrant[host] < at
+	h := a.leader.hosts.get(host)
+	return h.off.set && h.lastGrant.at < h.off.at
 }
 
 // switchOn restores redundancy by powering on the hosts that this daemon has fenced, even if it is no longer the

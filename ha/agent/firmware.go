@@ -15,20 +15,17 @@ func (s *step) awaitsSave(guest string) bool {
 	if !slices.Contains(s.local.unsaved, guest) {
 		return false
 	}
-	if _, waits := s.local.savingSince[guest]; !waits {
-		s.local.savingSince[guest] = s.now
-	}
-	return s.now-s.local.savingSince[guest] < saveLimit
+	return s.now-s.local.guests.edit(guest).savingSince.begin(s.now) < saveLimit
 }
 
 // noteUnsaved records GuestsObserved.Unsaved. The wait for a save restarts after each instance, and when the host
 // regains its lease, because a host without a quorum cannot save anything.
 func (s *step) noteUnsaved(guests []string) {
 	s.local.unsaved = slices.Clone(guests)
-	for guest := range s.local.savingSince {
+	for guest, g := range s.local.guests {
 		regained := s.leased(s.now) && !s.local.savesLeased
 		if !slices.Contains(guests, guest) || s.anyInstance(guest) || regained {
-			delete(s.local.savingSince, guest)
+			g.savingSince = moment{}
 		}
 	}
 	s.local.savesLeased = s.leased(s.now)

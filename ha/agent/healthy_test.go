@@ -30,7 +30,7 @@ func TestUnseenInterruptionRestartsTheHealthyTime(t *testing.T) {
 		health(b.log, plan.OK)
 		b.step(s, StateChanged{State: b.state})
 		b.step(s, LeadershipChanged{Leader: true, Term: 1})
-		b.agent.leader.lastGrant["b"] = s
+		b.agent.leader.hosts.edit("b").lastGrant = momentAt(s)
 		b.step(s, Tick{})
 		tt.change(b.log)
 		b.step(2*s, StateChanged{State: b.state})

@@ -24,9 +24,9 @@ type IsolationMarked struct{ Guest string }
 
 func (IsolationMarked) event() {}
 
-// marking tracks the MarkIsolation actions of one guest. open is true while an action that sets the marker may still
+// isolationChange tracks the MarkIsolation actions of one guest. open is true while an action that sets the marker may still
 // take effect. at is the time of the last response; observations from before that time are stale.
-type marking struct {
+type isolationChange struct {
 	open bool
 	at   time.Duration
 }
@@ -47,11 +47,11 @@ func (s *step) followPolicy(c Observed) {
 	}
 	if want != c.RunsIsolated {
 		if s.emitThrottled(MarkIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
-			s.local.marks[c.Guest] = marking{open: true}
+			s.local.guests.edit(c.Guest).isolation = isolationChange{open: true}
 		}
 		return
 	}
-	m := s.local.marks[c.Guest]
+	m := s.local.guests.get(c.Guest).isolation
 	certain := !m.open && s.local.seenAt > m.at && !s.claimsMore(g.Name, g.WantedPolicy)
 	if g.Policy != g.WantedPolicy && len(g.MayRun) == 1 && certain && leased {
 		accept := replicated.AcceptPolicy{Host: s.cfg.Self, Guest: g.Name, Index: g.PolicyIndex}
@@ -60,7 +60,7 @@ func (s *step) followPolicy(c Observed) {
 }
 
 func (s *step) isolationMarked(e IsolationMarked) {
-	s.local.marks[e.Guest] = marking{at: s.now}
+	s.local.guests.edit(e.Guest).isolation = isolationChange{at: s.now}
 }
 
 // mayContinue reports whether the local instance of g may resume now, after a move paused it but did not hand it over.

@@ -16,8 +16,7 @@ func (s *step) leadershipChanged(e LeadershipChanged) {
 	if e.Leader == s.leader.leads && e.Term == s.leader.term {
 		return
 	}
-	s.leader = newLeaderView()
-	s.leader.leads, s.leader.term, s.leader.since, s.leader.levelSince = e.Leader, e.Term, s.now, s.now
+	s.leader = leaderView{leads: e.Leader, term: e.Term, since: s.now, levelSince: s.now}
 	s.leader.boundUsed = s.now // a previous leader may have granted leases under the timing bound
 	s.noteEnds()
 }
@@ -60,9 +59,8 @@ func (s *step) silencesLearned(e SilencesLearned) {
 	if !s.leader.leads || e.Term != s.leader.term {
 		return
 	}
-	s.leader.inherited = map[string]time.Duration{}
 	for host, silence := range e.Silences {
-		s.leader.inherited[host] = s.now - silence
+		s.leader.hosts.edit(host).inherited = momentAt(s.now - silence)
 	}
 }
 
@@ -74,25 +72,26 @@ func (s *step) silencesLearned(e SilencesLearned) {
 // all switches would end with a failover from hosts that are about to restart their guests themselves.
 func (a *Agent) sinceLastGrant(now time.Duration, host string) time.Duration {
 	last := a.leader.since
-	if at, ok := a.leader.lastGrant[host]; ok {
-		return now - max(last, at)
+	h := a.leader.hosts.get(host)
+	if h.lastGrant.set {
+		return now - max(last, h.lastGrant.at)
 	}
-	if at, ok := a.leader.inherited[host]; ok && now-last >= a.TimingBound().AskInterval() {
-		last = min(last, at)
+	if h.inherited.set && now-last >= a.TimingBound().AskInterval() {
+		last = min(last, h.inherited.at)
 	}
 	return now - last
 }
 
 // contact reports whether the host holds an unexpired lease from this leader, and has not been found powered off since.
 func (a *Agent) contact(now time.Duration, host string) bool {
-	at, ok := a.leader.lastGrant[host]
-	return ok && now-at < a.TimingBound().Lease && !a.knownOff(host)
+	grant := a.leader.hosts.get(host).lastGrant
+	return grant.set && now-grant.at < a.TimingBound().Lease && !a.knownOff(host)
 }
 
 // watchHost declares the instances of an unreachable host dead once the failover delay has elapsed. Until then it
 // uses the host's fence device to get proof sooner.
 func (s *step) watchHost(host string) {
-	if _, pending := s.leader.pendingGone[host]; pending {
+	if s.leader.hosts.get(host).pendingGone != nil {
 		s.proposeGone(host)
 		return
 	}
@@ -143,19 +142,23 @@ func (s *step) provedBy(proof replicated.Proof, host string) map[string]uint64 {
 // the term ends. The command may be committed at any time until then, so it must stay true.
 func (s *step) declareGone(c replicated.HostGone) {
 	c.Detail = replicated.Clip(c.Detail)
-	s.leader.pendingGone[c.Host] = c
+	s.leader.hosts.edit(c.Host).pendingGone = &c
 	s.proposeGone(c.Host)
 }
 
 // proposeGone proposes the host's pending HostGone command. It is called repeatedly because a proposal can be lost.
 func (s *step) proposeGone(host string) {
-	gone := s.leader.pendingGone[host]
+	gone := *s.leader.hosts.get(host).pendingGone
 	s.proposeHere("gone/"+host, replicated.Command{HostGone: &gone})
 }
 
 // settleGone allows leases for a host again once its pending HostGone command has been applied.
 func (s *step) settleGone() {
-	for host, gone := range s.leader.pendingGone {
+	for host, h := range s.leader.hosts {
+		gone := h.pendingGone
+		if gone == nil {
+			continue
+		}
 		open := false
 		for guest, tag := range gone.Instances {
 			g := s.state.Guests[guest]
@@ -164,7 +167,7 @@ func (s *step) settleGone() {
 			}
 		}
 		if !open {
-			delete(s.leader.pendingGone, host)
+			h.pendingGone = nil
 		}
 	}
 }
@@ -227,9 +230,7 @@ func (s *step) noteEnds() {
 	past := map[string]bool{}
 	for _, m := range s.state.PastMoves {
 		past[m.ID] = true
-		if _, seen := s.leader.moveEnded[m.ID]; !seen {
-			s.leader.moveEnded[m.ID] = s.now
-		}
+		s.leader.moveEnded.edit(m.ID).begin(s.now)
 	}
-	maps.DeleteFunc(s.leader.moveEnded, func(id string, _ time.Duration) bool { return !past[id] })
+	maps.DeleteFunc(s.leader.moveEnded, func(id string, _ *moment) bool { return !past[id] })
 }

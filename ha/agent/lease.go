@@ -33,7 +33,7 @@ func (s *step) checkLease() {
 func (s *step) lapse() {
 	s.lease.lapsed = true
 	for _, c := range s.local.instances {
-		delete(s.local.tries, c.Guest) // a kill for a lost lease does not count as a crash
+		s.local.guests.edit(c.Guest).tries = tries{} // a kill for a lost lease does not count as a crash
 	}
 }
 
@@ -109,8 +109,8 @@ func (s *step) leadsUnleased() bool {
 func (s *step) leaseRequested(e LeaseRequested) {
 	refuse := func(why string) { s.emit(RefuseLease{Host: e.Host, AskedAt: e.AskedAt, Why: why}) }
 	h, known := s.state.Hosts[e.Host]
-	_, pending := s.leader.pendingGone[e.Host]
-	_, booting := s.leader.booting[e.Host]
+	led := s.leader.hosts.get(e.Host)
+	pending, booting := led.pendingGone != nil, led.booting != nil
 	stranger := s.refuseSender(e)
 	switch {
 	case !s.leader.leads || !e.Verified:
@@ -126,7 +126,7 @@ func (s *step) leaseRequested(e LeaseRequested) {
 	case booting || h.Boot != e.Sender.Boot:
 		refuse(s.admitBoot(e, h))
 	default:
-		s.leader.lastGrant[e.Host] = s.now
+		s.leader.hosts.edit(e.Host).lastGrant = momentAt(s.now)
 		s.emit(GrantLease{
 			Host:    e.Host,
 			AskedAt: e.AskedAt,

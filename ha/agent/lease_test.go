@@ -73,7 +73,7 @@ func TestLeaseCoversLateStop(t *testing.T) {
 
 func TestBudgetAboveLeaseRefusesMove(t *testing.T) {
 	b := asksToStop(t, 2500, 1*s, func(*Timing) {})
-	gt := b.agent.local.gateways["scada-2"]
+	gt := b.agent.local.moves.get("scada-2").process
 	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || gt.started {
 		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, gt.started)
 	}

@@ -73,10 +73,10 @@ const (
 	killMemory      = time.Hour
 )
 
-// watchLiveness updates the record of instance c, and marks c to be killed if it has panicked.
+// watchLiveness updates what this host knows about instance c, and marks c to be killed if it has panicked.
 func (s *step) watchLiveness(c Observed) {
-	l, known := s.local.liveness[c.Guest]
-	if !known || l.gone || l.epoch != c.Epoch || l.pid != c.PID {
+	l := &s.local.guests.edit(c.Guest).liveness
+	if l.gone || l.epoch != c.Epoch || l.pid != c.PID {
 		l.epoch, l.pid, l.gone, l.answered, l.calm, l.doomed = c.Epoch, c.PID, false, Running, s.now, false
 		l.fault.Replaced = l.fault.Epoch == c.Epoch
 	}
@@ -99,16 +99,14 @@ func (s *step) watchLiveness(c Observed) {
 			l.doom(s.now)
 		}
 	}
-	s.local.liveness[c.Guest] = l
 }
 
 // noteGone records which guest instances have ended. This is needed for Xen, where no process ID distinguishes an
 // instance from a restarted instance with the same instance number (epoch).
 func (s *step) noteGone() {
-	for guest, l := range s.local.liveness {
-		if _, there := s.observed(guest, l.epoch); !there {
-			l.gone = true
-			s.local.liveness[guest] = l
+	for guest, g := range s.local.guests {
+		if _, there := s.observed(guest, g.liveness.epoch); !there {
+			g.liveness.gone = true
 		}
 	}
 }
@@ -119,7 +117,7 @@ func (s *step) silenceObserved(e SilenceObserved) {
 		return
 	}
 	s.watchLiveness(c)
-	l := s.local.liveness[e.Guest]
+	l := &s.local.guests.edit(e.Guest).liveness
 	if l.doomed || l.calm >= e.At || e.Booting {
 		return
 	}
@@ -132,14 +130,12 @@ func (s *step) silenceObserved(e SilenceObserved) {
 	} else {
 		l.note(s.now, replicated.FaultSilent, e.Detail)
 	}
-	s.local.liveness[e.Guest] = l
 }
 
 func (s *step) guestWatchdogExpired(e GuestWatchdogExpired) {
-	if l, known := s.local.liveness[e.Guest]; known && l.epoch == e.Epoch && !l.doomed {
+	if l := &s.local.guests.edit(e.Guest).liveness; l.epoch == e.Epoch && !l.doomed {
 		l.fault = LocalFault{} // record every expiry of the guest's watchdog as a separate event
 		l.note(s.now, replicated.FaultWatchdog, "")
-		s.local.liveness[e.Guest] = l
 	}
 }
 
@@ -148,13 +144,12 @@ func (s *step) noteLeaseKill(guest string, epoch uint64) {
 	if c, there := s.observed(guest, epoch); there {
 		s.watchLiveness(c)
 	}
-	l := s.local.liveness[guest]
+	l := &s.local.guests.edit(guest).liveness
 	if l.epoch < epoch { // this daemon has never seen the instance
 		l.epoch, l.gone, l.calm, l.doomed = epoch, true, s.now, false
 	}
 	if l.epoch == epoch && !l.doomed {
 		l.note(s.now, replicated.FaultLease, "")
-		s.local.liveness[guest] = l
 	}
 }
 
@@ -188,7 +183,7 @@ func (l *liveness) doom(now time.Duration) {
 // killFailed kills instance c if it has a fatal fault, and reports whether it has.
 func (s *step) killFailed(c Observed) bool {
 	s.watchLiveness(c)
-	l := s.local.liveness[c.Guest]
+	l := s.local.guests.get(c.Guest).liveness
 	if l.doomed {
 		why := "the guest has failed: " + string(l.fault.Kind)
 		s.emitThrottled(KillGuest{Guest: c.Guest, Epoch: c.Epoch, Why: why, Fault: l.fault.Kind})
@@ -199,7 +194,7 @@ func (s *step) killFailed(c Observed) bool {
 // reportFault proposes a Raft command that records the latest fault of g, a guest of this host. It reports whether the
 // cluster state still lacks that fault.
 func (s *step) reportFault(g replicated.Guest) bool {
-	f := s.local.liveness[g.Name].fault
+	f := s.local.guests.get(g.Name).liveness.fault
 	if f.Kind == "" || !g.LacksFault(f.Fault) {
 		return false
 	}
@@ -214,8 +209,8 @@ func (s *step) reportFault(g replicated.Guest) bool {
 // Faults returns the latest fault of each guest that has had one on this host, by guest.
 func (a Agent) Faults() map[string]LocalFault {
 	faults := map[string]LocalFault{}
-	for guest, l := range a.local.liveness {
-		if l.fault.Kind != "" {
+	for guest, g := range a.local.guests {
+		if l := g.liveness; l.fault.Kind != "" {
 			faults[guest] = l.fault
 		}
 	}

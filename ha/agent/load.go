@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"maps"
 	"time"
 
 	"bumpless/ha/plan"
@@ -21,35 +20,38 @@ const maxLoadAge = time.Minute
 
 // loadView is a host's smoothed load. It is never modified in place.
 type loadView struct {
+	measured  bool
 	since, at time.Duration // times of the first and the latest sample
-	load      plan.HostLoad
+	plan.HostLoad
 }
 
 func (s *step) loadMeasured(e LoadMeasured) {
 	if _, known := s.state.Hosts[e.Host]; !known || !s.leader.leads || !e.Load.Plausible() {
 		return
 	}
-	v, measured := s.leader.loads[e.Host]
-	if !measured || s.now-v.at > maxLoadAge {
-		v = loadView{since: s.now, load: e.Load}
+	v := s.leader.hosts.get(e.Host).load
+	if !v.measured || s.now-v.at > maxLoadAge {
+		v = loadView{measured: true, since: s.now, HostLoad: e.Load}
 	} else {
 		for guest := range e.Load.Guests {
-			if _, there := v.load.Guests[guest]; !there {
-				v.load = v.load.With(guest, s.leader.guestLoads[guest])
+			if _, there := v.Guests[guest]; !there {
+				v.HostLoad = v.With(guest, s.leader.guests.get(guest).load)
 			}
 		}
-		v.load = v.load.Smooth(e.Load, s.now-v.at, s.cfg.Automation.LoadOver())
+		v.HostLoad = v.Smooth(e.Load, s.now-v.at, s.cfg.Automation.LoadOver())
 	}
 	v.at = s.now
-	maps.Copy(s.leader.guestLoads, v.load.Guests)
-	s.leader.loads[e.Host] = v
+	for guest, load := range v.Guests {
+		s.leader.guests.edit(guest).load = load
+	}
+	s.leader.hosts.edit(e.Host).load = v
 }
 
 // loadOf returns the smoothed load of a host. known is false if the samples cover too little time or are too old.
 func (a *Agent) loadOf(now time.Duration, host string) (load plan.HostLoad, known bool) {
-	v, measured := a.leader.loads[host]
-	if !measured || now-v.at > maxLoadAge {
+	v := a.leader.hosts.get(host).load
+	if !v.measured || now-v.at > maxLoadAge {
 		return plan.HostLoad{}, false
 	}
-	return v.load, v.at-v.since >= a.cfg.Automation.LoadOver()
+	return v.HostLoad, v.at-v.since >= a.cfg.Automation.LoadOver()
 }

@@ -57,7 +57,7 @@ func (s *step) killReason(c Observed) string {
 	if s.lease.lapsed && !c.RunsIsolated {
 		return "the host's lease expired"
 	}
-	if epoch, ok := s.local.givenUp[c.Guest]; ok && c.Epoch <= epoch {
+	if epoch := s.local.guests.get(c.Guest).givenUp; epoch != 0 && c.Epoch <= epoch {
 		return "the guest sends from two places, and the cluster has given up this instance"
 	}
 	if !s.caughtUp() {
@@ -116,7 +116,7 @@ func (s *step) owner(g replicated.Guest) {
 	}
 	// Create at most one instance per epoch, and never for a command that a previous daemon on this host may
 	// already have acted on.
-	if g.InstanceIndex > s.lease.bootIndex && s.local.used[g.Name] < g.Instance && g.Ended() == "" {
+	if g.InstanceIndex > s.lease.bootIndex && s.local.guests.get(g.Name).used < g.Instance && g.Ended() == "" {
 		s.start(g)
 		return
 	}
@@ -129,14 +129,13 @@ func (s *step) start(g replicated.Guest) {
 	if !s.mayStart(s.now) {
 		return
 	}
-	t := s.local.tries[g.Name]
+	t := &s.local.guests.edit(g.Name).tries
 	if s.now-t.last > s.cfg.Timing.RetryMax || !g.StartCause.Unplanned() && t.failedEpoch == 0 {
 		t.count = 0 // only failures in quick succession increase the back-off
 	}
 	t.count, t.last, t.failedEpoch = t.count+1, s.now, 0
-	s.local.tries[g.Name] = t
 	s.markEpochUsed(g.Name, g.Instance)
-	s.local.starting[g.Name] = start{epoch: g.Instance}
+	s.local.guests.edit(g.Name).starting = start{epoch: g.Instance}
 	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.guardedUntil()})
 }
 
@@ -147,7 +146,7 @@ func (s *step) restart(g replicated.Guest) {
 		s.leave(g, "the instance has exited and cannot be restarted on this host: "+refusal.Text)
 		return
 	}
-	t := s.local.tries[g.Name]
+	t := s.local.guests.get(g.Name).tries
 	neverRan := t.neverRan == g.Instance
 	if neverRan && t.diskFault != nil && t.diskFault.Kind != replicated.ImageIOError {
 		s.leaveUnfit(g, t.why)
@@ -204,7 +203,7 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 	if s.awaitsSave(g.Name) {
 		return
 	}
-	if t := s.local.tries[g.Name]; t.neverRan == tag {
+	if t := s.local.guests.get(g.Name).tries; t.neverRan == tag {
 		c.NeverRan, c.DiskFault = true, t.diskFault
 	}
 	c.Host, c.Guest, c.Epoch, c.Reason = s.cfg.Self, g.Name, tag, replicated.Clip(c.Reason)

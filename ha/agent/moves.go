@@ -21,10 +21,10 @@ import (
 
 // source advances move m on its source host.
 func (s *step) source(g replicated.Guest, m replicated.Move) {
-	gt, known := s.local.gateways[m.ID]
+	gt := s.local.moves.get(m.ID).process
 	_, there := s.observed(g.Name, g.Instance)
 	switch {
-	case known && gt.ended && gt.result.Outcome == replicated.Moved:
+	case gt.ended && gt.result.Outcome == replicated.Moved:
 		s.finish(m, replicated.Moved, gt.result.Why)
 	case !there && !s.anyInstance(g.Name) && !s.gatewayAlive(m.ID):
 		s.leave(g, "the source instance has exited")
@@ -32,7 +32,7 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 		s.emitThrottled(AbortMove{Move: m.ID, Why: m.Cancelled})
 	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) && !gt.standby || !there:
 		// Wait for the result of the migration process, or for a change of the cluster state.
-	case known && gt.ended:
+	case gt.ended:
 		s.sourceEnded(g, m, gt)
 	case m.Inherited(s.lease.bootIndex):
 		// A previous daemon may have started a migration process. Terminate it and find out whether it handed the guest
@@ -56,7 +56,7 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	ready := m.Phase == replicated.Ready && !s.Claims(g.Name)
 	warm := s.gatewayAlive(m.ID)
 	if ready && s.mayMigrate(g, m) {
-		s.local.gateways[m.ID] = gateway{started: true, sends: g.Name}
+		s.local.moves.edit(m.ID).process = gateway{started: true, sends: g.Name}
 		s.emit(RunMove{Move: m, Epoch: g.Instance, TakesOver: warm})
 		return
 	}
@@ -64,9 +64,9 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		s.emitThrottled(ExpectMove{Move: m, Epoch: g.Instance})
 	}
 	if m.Phase == replicated.Preparing && c.Status == Running && !s.state.DisksReady(m) {
-		s.local.moveSeen[m.ID] = s.now // the daemon ends the move if the copy of the disks makes no progress
+		s.local.moves.edit(m.ID).seen = momentAt(s.now) // the daemon ends the move if the copy of the disks makes no progress
 	}
-	if s.now-s.local.moveSeen[m.ID] > s.cfg.Timing.PrepareLimit() {
+	if s.now-s.local.moves.get(m.ID).seen.at > s.cfg.Timing.PrepareLimit() {
 		why := "the source or the destination was not ready within " + s.cfg.Timing.PrepareLimit().String() +
 			": see the log of host " + m.To
 		if s.Claims(g.Name) {
@@ -85,8 +85,8 @@ func (s *step) mayMigrate(g replicated.Guest, m replicated.Move) bool {
 // sends reports whether a migration process is sending the guest, apart from the process of the move named except. A
 // hypervisor runs only one migration of a guest at a time.
 func (s *step) sends(guest, except string) bool {
-	for id, gt := range s.local.gateways {
-		if gt.sends == guest && !gt.ended && id != except {
+	for id, m := range s.local.moves {
+		if m.process.sends == guest && !m.process.ended && id != except {
 			return true
 		}
 	}
@@ -102,7 +102,7 @@ func (s *step) abandon(m replicated.Move, outcome replicated.Outcome, why string
 		return
 	}
 	result := MoveResult{Move: m.ID, Outcome: outcome, Why: why}
-	s.local.gateways[m.ID] = gateway{ended: true, endedAt: s.now, result: result}
+	s.local.moves.edit(m.ID).process = gateway{ended: true, endedAt: s.now, result: result}
 	s.finish(m, outcome, why)
 }
 
@@ -120,13 +120,13 @@ func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gateway) {
 
 // destination advances move m on its destination host.
 func (s *step) destination(g replicated.Guest, m replicated.Move) {
-	gt, known := s.local.gateways[m.ID]
+	gt := s.local.moves.get(m.ID).process
 	_, there := s.observed(g.Name, m.Epoch)
 	switch {
-	case s.local.ran[g.Name] == m.Epoch, gt.ended && gt.result.Outcome == replicated.Moved:
+	case s.local.guests.get(g.Name).ran == m.Epoch, gt.ended && gt.result.Outcome == replicated.Moved:
 		status := map[bool]string{true: " runs the guest", false: " ran the guest until the instance exited"}[there]
 		s.finish(m, replicated.Moved, "host "+m.To+status)
-	case there && s.mustEnd(g, m) && (s.gatewayAlive(m.ID) || !known):
+	case there && s.mustEnd(g, m) && (s.gatewayAlive(m.ID) || !gt.known()):
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance is no longer needed"})
 	case there:
 		if len(gt.addresses) > 0 && m.Phase == replicated.Preparing && s.mayStart(s.now) && s.state.DisksReady(m) {
@@ -135,7 +135,7 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 		}
 	case s.anyInstance(g.Name):
 		// The incoming instance is being created, or an old instance is being killed.
-	case m.Phase == replicated.Preparing && !m.Inherited(s.lease.bootIndex) && s.local.used[g.Name] < m.Epoch &&
+	case m.Phase == replicated.Preparing && !m.Inherited(s.lease.bootIndex) && s.local.guests.get(g.Name).used < m.Epoch &&
 		s.sourceMayRun(g, m):
 		s.prepare(g, m)
 	case !s.gatewayAlive(m.ID):
@@ -153,15 +153,15 @@ func (s *step) prepare(g replicated.Guest, m replicated.Move) {
 		return
 	}
 	s.markEpochUsed(g.Name, m.Epoch)
-	s.local.starting[g.Name] = start{epoch: m.Epoch}
-	s.local.gateways[m.ID] = gateway{started: true}
+	s.local.guests.edit(g.Name).starting = start{epoch: m.Epoch}
+	s.local.moves.edit(m.ID).process = gateway{started: true}
 	s.emit(PrepareIncoming{Move: m, NotAfter: s.guardedUntil()})
 }
 
 // mustEnd reports whether the incoming instance of m must be discarded, unless it turns out to be running already.
 func (s *step) mustEnd(g replicated.Guest, m replicated.Move) bool {
-	gt, known := s.local.gateways[m.ID]
-	return !known || gt.ended || m.Phase == replicated.InDoubt || !s.sourceMayRun(g, m)
+	gt := s.local.moves.get(m.ID).process
+	return !gt.known() || gt.ended || m.Phase == replicated.InDoubt || !s.sourceMayRun(g, m)
 }
 
 func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
@@ -173,8 +173,8 @@ func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
 // have been observed as not running after its migration process exited, because until then that process could still
 // resume it.
 func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.Move) string {
-	gt, known := s.local.gateways[m.ID]
-	observedAfterExit := known && gt.ended && gt.endedAt <= s.local.seenAt
+	gt := s.local.moves.get(m.ID).process
+	observedAfterExit := gt.ended && gt.endedAt <= s.local.seenAt
 	if !s.mustEnd(g, m) || !observedAfterExit || gt.result.Outcome == replicated.Moved {
 		return ""
 	}
@@ -186,8 +186,8 @@ func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.M
 
 // liveGateways returns the IDs of the moves whose migration process has not exited, in ascending order.
 func (s *step) liveGateways() (ids []string) {
-	for id, g := range s.local.gateways {
-		if g.started && !g.ended {
+	for id, m := range s.local.moves {
+		if m.process.alive() {
 			ids = append(ids, id)
 		}
 	}
@@ -210,12 +210,11 @@ func (s *step) endStrayGateways() {
 // moveResult records the exit of a migration process. If this host is the source and has not handed the guest over, it
 // resumes the guest immediately, because the guest's blackout lasts until then.
 func (s *step) moveResult(e MoveResult) {
-	gt := s.local.gateways[e.Move]
+	gt := &s.local.moves.edit(e.Move).process
 	if gt.ended {
 		return
 	}
 	gt.started, gt.ended, gt.endedAt, gt.result = true, true, s.now, e
-	s.local.gateways[e.Move] = gt
 	m, ok := s.state.FindMove(e.Move)
 	if !ok || m.Phase == replicated.Finished || m.Phase == replicated.InDoubt || m.From != s.cfg.Self ||
 		e.Committed || e.Outcome == replicated.Moved || e.Outcome == replicated.Refused {
@@ -232,9 +231,8 @@ func (s *step) moveAsksToStop(e MoveAsksToStop) {
 		s.emit(AbortMove{Move: e.Move, Why: notReady})
 		return
 	}
-	gt := s.local.gateways[e.Move]
+	gt := &s.local.moves.edit(e.Move).process
 	gt.asks, gt.asksAt = true, s.now
-	s.local.gateways[e.Move] = gt
 }
 
 const notReady = "the move is not in the ready phase"
@@ -242,10 +240,8 @@ const notReady = "the move is not in the ready phase"
 // answerStops responds to the migration processes that are waiting for permission to stop their guests.
 func (s *step) answerStops() {
 	for _, id := range s.liveGateways() {
-		if gt := s.local.gateways[id]; gt.asks && s.mayStop(id, gt) {
-			gt = s.local.gateways[id]
+		if gt := &s.local.moves[id].process; gt.asks && s.mayStop(id, gt) {
 			gt.asks = false
-			s.local.gateways[id] = gt
 		}
 	}
 }
@@ -254,7 +250,7 @@ func (s *step) answerStops() {
 // responded. The stop is allowed only if the host's lease outlasts the guest's whole blackout budget, so that the lease
 // cannot expire during the switchover. Otherwise mayStop requests a new lease, and the migration process keeps copying
 // memory meanwhile.
-func (s *step) mayStop(id string, gt gateway) bool {
+func (s *step) mayStop(id string, gt *gateway) bool {
 	m, ok := s.state.FindMove(id)
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]
 	covered := s.leased(s.now) && s.lease.until-s.now >= s.lease.timing.stopNeeds(m.BudgetMs)
@@ -269,7 +265,6 @@ func (s *step) mayStop(id string, gt gateway) bool {
 		s.emit(AbortMove{Move: id, Why: "the replica of the guest's disks on host " + m.To + " is no longer in sync"})
 	case covered && !s.lease.lapsed:
 		gt.allowed = true
-		s.local.gateways[id] = gt
 		s.emit(AllowStop{Move: id})
 	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.lease.timing.Lease:
 		s.emit(AbortMove{Move: id, Why: "the host's last contact with the leader is too old for a switchover"})

@@ -32,7 +32,7 @@ func (s *step) managePowerSaving() {
 	for _, name := range sortedKeys(s.state.Hosts) {
 		h := s.state.Hosts[name]
 		if h.Sleep != plan.Waking {
-			delete(s.leader.waking, name)
+			s.leader.hosts.edit(name).waking = moment{}
 		}
 		switch {
 		case h.Sleep == plan.Emptying && h.Service == plan.Maintenance && name == s.cfg.Self:
@@ -48,12 +48,9 @@ func (s *step) managePowerSaving() {
 }
 
 func (s *step) wake(host string) {
-	since, known := s.leader.waking[host]
-	if !known {
-		since = s.now
-		s.leader.waking[host] = since
-	}
-	if host == s.cfg.Self || s.contact(s.now, host) && s.leader.lastGrant[host] > since+minBootTime {
+	h := s.leader.hosts.edit(host)
+	since := h.waking.begin(s.now)
+	if host == s.cfg.Self || s.contact(s.now, host) && h.lastGrant.at > since+minBootTime {
 		s.saveHost(host, "", "")
 	} else if s.cfg.Wakes[host] {
 		s.atMostEvery(powerRetryInterval, SwitchOn{Host: host})

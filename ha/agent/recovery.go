@@ -36,10 +36,9 @@ func (s *step) follow(l replicated.Lineage) {
 	}
 	changed := s.log.ID != ""
 	inherited := changed
-	for guest, v := range s.local.claims {
+	for _, v := range s.local.guests {
 		inherited = inherited || v.claim.Epoch != 0 && v.claim.Site != l.ID
 		v.released = 0 // a report to the earlier log has no effect on l
-		s.local.claims[guest] = v
 	}
 	// The host that recovered the log keeps its instances, because l continues the entries that allowed them.
 	s.log = logView{Lineage: l, since: s.now, inherited: inherited && l.Host != s.cfg.Self}
@@ -75,15 +74,14 @@ func (s *step) revoked(c Observed) bool {
 func (s *step) haltedByLostCommand(g replicated.Guest, c Observed) bool {
 	_, aborted := s.abortedMove(g)
 	return c.Status == Paused && g.SurvivedRecovery() && !aborted &&
-		s.local.starting[g.Name].epoch != c.Epoch
+		s.local.guests.get(g.Name).starting.epoch != c.Epoch
 }
 
 // forgetForeignEpochs forgets the epochs of g that only another log has allocated, because this log may allocate them
 // again. The host's cluster state must be up to date.
 func (s *step) forgetForeignEpochs(g replicated.Guest) {
-	if s.local.used[g.Name] > g.Epoch {
-		s.local.used[g.Name] = g.Epoch
-		delete(s.local.ran, g.Name)
+	if l := s.local.guests.edit(g.Name); l.used > g.Epoch {
+		l.used, l.ran = g.Epoch, 0
 	}
 }
 

@@ -31,8 +31,8 @@ const shutdownRepeatInterval = 10 * time.Second
 func (s *step) requestedKillReason(g replicated.Guest, c Observed) string {
 	why := g.Ended()
 	if why == "" {
-		if _, was := s.local.shutdowns[c.Guest]; was { // the next request gets a new grace period
-			delete(s.local.shutdowns, c.Guest)
+		if asked := &s.local.guests.edit(c.Guest).shutdown; asked.epoch != 0 { // the next request gets a new grace period
+			*asked = shutdown{}
 			delete(s.sent, ShutDownGuest{Guest: c.Guest, Epoch: c.Epoch}.Key())
 		}
 		return ""
@@ -52,10 +52,9 @@ func (s *step) shutDownGracefully(g replicated.Guest, c Observed) bool {
 	if g.GraceMs == 0 || c.Status == Paused || c.Status == Incoming {
 		return false
 	}
-	asked, is := s.local.shutdowns[c.Guest]
-	if !is || asked.epoch != c.Epoch {
-		asked = shutdown{epoch: c.Epoch, since: s.now}
-		s.local.shutdowns[c.Guest] = asked
+	asked := &s.local.guests.edit(c.Guest).shutdown
+	if asked.epoch != c.Epoch {
+		*asked = shutdown{epoch: c.Epoch, since: s.now}
 	}
 	if s.now-asked.since >= time.Duration(g.GraceMs)*time.Millisecond {
 		return false

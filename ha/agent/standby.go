@@ -34,29 +34,29 @@ func (s *step) keepStandby(g replicated.Guest) {
 	if !ok || b.From != s.cfg.Self && b.To != s.cfg.Self {
 		return
 	}
-	switch gt, known := s.local.gateways[b.ID]; {
+	switch gt := s.local.moves.get(b.ID).process; {
 	case gt.ended:
 		s.endStandby(b, "the migration process on host "+s.cfg.Self+" has ended"+because(gt.result.Why))
-	case !known && b.Inherited(s.lease.bootIndex):
+	case !gt.known() && b.Inherited(s.lease.bootIndex):
 		s.endStandby(b, "the daemon on host "+s.cfg.Self+" was restarted")
 	case b.To == s.cfg.Self:
 		s.standbyDestination(g, b)
-	case !known:
+	case !gt.known():
 		s.standbySource(g, b)
 	}
 }
 
 func (s *step) standbySource(g replicated.Guest, b replicated.Move) {
 	if b.Phase == replicated.Ready && s.mayMigrate(g, b) {
-		s.local.gateways[b.ID] = gateway{started: true, standby: true, sends: g.Name}
+		s.local.moves.edit(b.ID).process = gateway{started: true, standby: true, sends: g.Name}
 		s.emit(RunStandby{Move: b, Epoch: g.Instance})
-	} else if limit := s.cfg.Timing.PrepareLimit(); s.now-s.local.standbySeen[b.ID] > limit {
+	} else if limit := s.cfg.Timing.PrepareLimit(); s.now-s.local.moves.get(b.ID).standbySeen.at > limit {
 		s.endStandby(b, "the guest or host "+b.To+" was not ready within "+limit.String())
 	}
 }
 
 func (s *step) standbyDestination(g replicated.Guest, b replicated.Move) {
-	gt, known := s.local.gateways[b.ID]
+	gt := s.local.moves.get(b.ID).process
 	_, there := s.observed(g.Name, b.Epoch)
 	switch {
 	case there:
@@ -66,9 +66,9 @@ func (s *step) standbyDestination(g replicated.Guest, b replicated.Move) {
 		}
 	case s.anyInstance(g.Name):
 		// The standby instance is being created, or an old instance is being killed.
-	case known:
+	case gt.known():
 		s.emitThrottled(AbortMove{Move: b.ID, Why: "the standby instance has exited"})
-	case s.local.used[g.Name] < b.Epoch:
+	case s.local.guests.get(g.Name).used < b.Epoch:
 		s.prepare(g, b)
 	}
 }
@@ -96,7 +96,7 @@ func (s *step) beginStandbys() {
 		if exists && !s.mayReplace(b) || s.state.WantsStandby(g) == "" || s.movesFrom(g.Owner) {
 			continue
 		}
-		tried := s.leader.standbys[name]
+		tried := s.leader.guests.get(name).standbys
 		if !g.LastStandby.Failed || s.now-tried.last > 2*s.cfg.Timing.RetryMax {
 			tried.count = 0
 		}
@@ -107,7 +107,7 @@ func (s *step) beginStandbys() {
 		begin := replicated.BeginStandby{Guest: name, To: to, Epoch: g.Epoch}
 		if to != "" && to != b.To &&
 			s.propose(key("begin-standby", name, g.Epoch), replicated.Command{BeginStandby: &begin}) {
-			s.leader.standbys[name] = attempts{count: tried.count + 1, last: s.now}
+			s.leader.guests.edit(name).standbys = attempts{count: tried.count + 1, last: s.now}
 		}
 	}
 }
@@ -124,23 +124,17 @@ func (s *step) mayReplace(b replicated.Move) bool {
 	return false
 }
 
-// preparation records since when this leader has known a request to prepare a drain.
-type preparation struct {
-	by    replicated.Requester
-	since time.Duration
-}
-
 // expirePreparations runs on the leader. It counts from the leader's election at the earliest, because the time of a
 // request comes from a wall clock.
 func (s *step) expirePreparations() {
 	for _, name := range sortedKeys(s.state.Hosts) {
 		h := s.state.Hosts[name]
-		switch p, known := s.leader.preparations[name]; {
+		switch led := s.leader.hosts.edit(name); {
 		case !h.Prepared:
-			delete(s.leader.preparations, name)
-		case !known || p.by != h.PreparedBy:
-			s.leader.preparations[name] = preparation{h.PreparedBy, s.now}
-		case s.now-p.since >= replicated.PreparationLasts && h.Service == plan.InService:
+			led.prepared = moment{}
+		case !led.prepared.set || led.preparedBy != h.PreparedBy:
+			led.prepared, led.preparedBy = momentAt(s.now), h.PreparedBy
+		case s.now-led.prepared.at >= replicated.PreparationLasts && h.Service == plan.InService:
 			end := replicated.PrepareDrain{Host: name, Reason: "the preparation has expired"}
 			s.propose("end-preparation/"+name, replicated.Command{PrepareDrain: &end})
 		}

@@ -26,7 +26,7 @@ func (b *bench) prepare(atMs int64) {
 func (b *bench) decide(at time.Duration, hosts ...string) {
 	b.step(at, StateChanged{State: b.state})
 	for _, host := range hosts {
-		b.agent.leader.lastGrant[host] = at
+		b.agent.leader.hosts.edit(host).lastGrant = momentAt(at)
 	}
 	for _, p := range find[Propose](b.step(at, Tick{})) {
 		if c := p.Command; c.BeginStandby != nil || c.PrepareDrain != nil {

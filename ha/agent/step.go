@@ -75,37 +75,34 @@ func (s *step) propose(key string, c replicated.Command) bool {
 	return s.emitThrottled(Propose{ProposalKey: key, Command: c})
 }
 
-// forget deletes old entries of sent, and the records of moves that the cluster state no longer tracks.
+// forget deletes old entries of sent, and the moves that the cluster state no longer tracks.
 func (s *step) forget() {
 	for k, at := range s.sent {
 		if s.now-at > time.Minute {
 			delete(s.sent, k)
 		}
 	}
-	for id, g := range s.local.gateways {
-		_, move := s.state.FindMove(id)
-		if _, standby := s.state.FindStandby(id); !move && !standby && g.ended {
-			delete(s.local.gateways, id)
+	for id, l := range s.local.moves {
+		m, move := s.state.FindMove(id)
+		_, standby := s.state.FindStandby(id)
+		if !move || m.Phase == replicated.Finished {
+			l.seen = moment{}
+		}
+		if !standby {
+			l.standbySeen = moment{}
+		}
+		if !move && !standby && !l.process.alive() {
+			delete(s.local.moves, id)
 		}
 	}
-	for id := range s.local.standbySeen {
-		if _, known := s.state.FindStandby(id); !known {
-			delete(s.local.standbySeen, id)
-		}
-	}
-	for guest := range s.leader.standbys {
+	for guest := range s.leader.guests {
 		if _, known := s.state.Guests[guest]; !known {
-			delete(s.leader.standbys, guest)
+			delete(s.leader.guests, guest)
 		}
 	}
-	for guest, l := range s.local.liveness {
-		if !s.anyInstance(guest) && s.now-max(l.calm, l.killedAt) > killMemory {
-			delete(s.local.liveness, guest)
-		}
-	}
-	for id := range s.local.moveSeen {
-		if m, _ := s.state.FindMove(id); m.Phase == "" || m.Phase == replicated.Finished {
-			delete(s.local.moveSeen, id)
+	for guest, g := range s.local.guests {
+		if s.now-max(g.liveness.calm, g.liveness.killedAt) > killMemory && !s.anyInstance(guest) {
+			g.liveness = liveness{}
 		}
 	}
 }
@@ -129,9 +126,8 @@ func (s *step) handle(e Event) {
 	case GuestStarted:
 		s.guestStarted(e)
 	case IncomingReady:
-		if g, ok := s.local.gateways[e.Move]; ok && !g.ended {
-			g.addresses = slices.Clone(e.Addresses)
-			s.local.gateways[e.Move] = g
+		if s.gatewayAlive(e.Move) {
+			s.local.moves.edit(e.Move).process.addresses = slices.Clone(e.Addresses)
 		}
 	case MoveAsksToStop:
 		s.moveAsksToStop(e)
@@ -178,21 +174,17 @@ func (s *step) stateChanged(next replicated.State) {
 	if next.Config.Revision != s.state.Config.Revision { // the timing may have changed, or changed and changed back
 		s.leader.boundUsed, s.leader.settling = s.now, false
 	}
-	for name := range s.leader.healthySince {
+	for name, h := range s.leader.hosts {
 		if next.Hosts[name].ConditionIndex != s.state.Hosts[name].ConditionIndex { // it may have changed and changed back
-			delete(s.leader.healthySince, name)
+			h.healthySince = moment{}
 		}
 	}
 	s.state = next
 	for _, m := range next.Moves {
-		if _, seen := s.local.moveSeen[m.ID]; !seen {
-			s.local.moveSeen[m.ID] = s.now
-		}
+		s.local.moves.edit(m.ID).seen.begin(s.now)
 	}
 	for _, b := range next.Standbys {
-		if _, seen := s.local.standbySeen[b.ID]; !seen {
-			s.local.standbySeen[b.ID] = s.now
-		}
+		s.local.moves.edit(b.ID).standbySeen.begin(s.now)
 	}
 	s.settleGone()
 	s.noteEnds()
@@ -213,41 +205,36 @@ func (s *step) guestsObserved(e GuestsObserved) {
 	}
 	s.noteGone()
 	s.noteUnsaved(e.Unsaved)
-	for guest, st := range s.local.starting {
-		if st.answered && st.at <= e.Asked {
-			delete(s.local.starting, guest)
+	for _, g := range s.local.guests {
+		if st := g.starting; st.answered && st.at <= e.Asked {
+			g.starting = start{}
 		}
 	}
 	for _, c := range e.Instances {
 		s.markEpochUsed(c.Guest, c.Epoch)
-		if c.Status == Running {
-			s.local.ran[c.Guest] = max(s.local.ran[c.Guest], c.Epoch)
+		if g := s.local.guests.edit(c.Guest); c.Status == Running {
+			g.ran = max(g.ran, c.Epoch)
 		}
 	}
 }
 
 func (s *step) guestStarted(e GuestStarted) {
-	st, ok := s.local.starting[e.Guest]
-	if !ok || st.epoch != e.Epoch {
+	g := s.local.guests.edit(e.Guest)
+	st, t := &g.starting, &g.tries
+	if st.epoch == 0 || st.epoch != e.Epoch {
 		return
 	}
-	if e.Err != "" {
-		delete(s.local.starting, e.Guest)
-		t := s.local.tries[e.Guest]
-		t.failed, t.why = t.failed+1, e.Err
-		if !st.alone { // a start without a quorum reuses an epoch
-			t.failedEpoch = e.Epoch
-		}
-		if (e.NeverRan || e.DiskFault != nil) && !st.alone {
-			t.neverRan, t.diskFault = e.Epoch, e.DiskFault
-		}
-		s.local.tries[e.Guest] = t
-		return
-	}
-	if t, tried := s.local.tries[e.Guest]; tried {
+	if e.Err == "" {
 		t.failed, t.failedEpoch = 0, 0
-		s.local.tries[e.Guest] = t
+		st.answered, st.at = true, s.now
+		return
 	}
-	st.answered, st.at = true, s.now
-	s.local.starting[e.Guest] = st
+	t.failed, t.why = t.failed+1, e.Err
+	if !st.alone { // a start without a quorum reuses an epoch
+		t.failedEpoch = e.Epoch
+	}
+	if (e.NeverRan || e.DiskFault != nil) && !st.alone {
+		t.neverRan, t.diskFault = e.Epoch, e.DiskFault
+	}
+	*st = start{}
 }

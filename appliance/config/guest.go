@@ -213,6 +213,14 @@ func (g Guest) FrameLimit() int {
 	return cmp.Or(g.MaxFramesPerS, limit)
 }
 
+// OwnCPUs returns the number of host CPUs that the guest needs for itself alone.
+func (g Guest) OwnCPUs() int {
+	if g.CPUs == CPUsDedicated || g.CPUs == CPUsRealtime {
+		return g.VCPUs
+	}
+	return 0
+}
+
 // Starts reports whether the guest starts automatically when it is added.
 func (g Guest) Starts() bool { return g.Autostart == nil || *g.Autostart }
 

@@ -22,7 +22,7 @@ type Capabilities struct {
 	SwitchoverMs int      `json:"switchover_ms,omitempty"`
 	Machines     []string `json:"machines"`
 	// GuestVersions maps each guest to the version of its running QEMU process, which a package update does not
-	// change. The version is "" if QEMU did not answer. Daemons of earlier releases send nil.
+	// change. The version is "" if QEMU did not answer.
 	GuestVersions map[string]string `json:"guest_versions"`
 	CPUs          CPUs              `json:"cpus"`
 	// FreeMiB is the kernel's estimate of the host's available memory. PromisedMiB is the part of it that is
@@ -148,11 +148,10 @@ func machineVersion(machine string) (family string, version int) {
 	return machine[:at], a*1000 + b
 }
 
-// Version returns the version of the QEMU process that runs the guest on this host. For a daemon of an earlier
-// release, which does not report this, it returns the version of the host's QEMU binary.
+// Version returns the version of the QEMU process that runs the guest on this host, or "" under Xen.
 func (a Capabilities) Version(guest string) (string, error) {
-	if a.GuestVersions == nil {
-		return a.QEMUVersion, nil
+	if a.XenVersion != "" {
+		return "", nil
 	}
 	if v := a.GuestVersions[guest]; v != "" {
 		return v, nil

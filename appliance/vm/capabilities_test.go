@@ -1,12 +1,16 @@
 package vm
 
 import (
+	"bumpless/appliance/config"
 	"strings"
 	"testing"
 )
 
 func TestCheckIncoming(t *testing.T) {
-	spec := Spec{Name: "main1", MemoryMiB: 1024, Machine: "pc-q35-10.0", DeltaCacheMiB: 256}
+	spec := Spec{
+		Guest:         config.Guest{Name: "main1", MemoryMiB: 1024, Machine: "pc-q35-10.0"},
+		DeltaCacheMiB: 256,
+	}
 	here := Capabilities{QEMUVersion: "10.0.2", Machines: []string{"pc-q35-10.0"}, FreeMiB: 1024 + 31 + OverheadMiB}
 	for _, c := range []struct {
 		what   string
@@ -33,7 +37,7 @@ func TestCheckIncoming(t *testing.T) {
 }
 
 func TestCacheFitsFreeMemory(t *testing.T) {
-	spec := Spec{Name: "main1", MemoryMiB: 10_000, DeltaCacheMiB: 5000} // its tables take 300 MiB
+	spec := Spec{Guest: config.Guest{Name: "main1", MemoryMiB: 10_000}, DeltaCacheMiB: 5000} // its tables take 300 MiB
 	for _, c := range []struct {
 		free, promised, guests int
 		standby                bool
@@ -62,7 +66,7 @@ func TestVersionFallsBackToBinary(t *testing.T) {
 func TestUnversionedMachineNeedsTheSameQEMU(t *testing.T) {
 	here := Capabilities{QEMUVersion: "10.0.13", Machines: []string{"q35"}, FreeMiB: OverheadMiB}
 	for from, allowed := range map[string]bool{"": true, "10.0.13": true, "10.0.2": false} {
-		if err := here.CheckIncoming(Spec{Machine: "q35"}, from); (err == nil) != allowed {
+		if err := here.CheckIncoming(Spec{Guest: config.Guest{Machine: "q35"}}, from); (err == nil) != allowed {
 			t.Errorf("CheckIncoming() from %q = %v; want allowed = %v", from, err, allowed)
 		}
 	}

@@ -1,6 +1,7 @@
 package vm
 
 import (
+	"bumpless/appliance/config"
 	"slices"
 	"strings"
 	"testing"
@@ -21,7 +22,7 @@ func TestLostCPUFlags(t *testing.T) {
 		{"QEMU that does not answer", CPUs{Problem: "no answer"}, "no answer"},
 		{"a model that is not known", CPUs{Flags: map[string][]string{}}, `(cpu "max")`},
 	} {
-		lost, err := c.here.Lost(Spec{Name: "main1", CPU: "max"}, source)
+		lost, err := c.here.Lost(Spec{Guest: config.Guest{Name: "main1", CPU: "max"}}, source)
 		got := strings.Join(lost, " ")
 		if err != nil {
 			got = err.Error()
@@ -32,7 +33,7 @@ func TestLostCPUFlags(t *testing.T) {
 	}
 	// The guest's CPU model has been changed in the configuration since the guest started.
 	here := CPUs{Flags: map[string][]string{"max": {"aes", "avx", "sse2"}, "Penryn": {"sse2"}}}
-	if lost, err := here.Lost(Spec{Name: "main1", CPU: "Penryn"}, source); err != nil ||
+	if lost, err := here.Lost(Spec{Guest: config.Guest{Name: "main1", CPU: "Penryn"}}, source); err != nil ||
 		!slices.Equal(lost, []string{"aes", "avx"}) {
 		t.Errorf("Lost() after a change of the configured model = %v, %v; want aes and avx", lost, err)
 	}

@@ -12,67 +12,31 @@ import (
 	"bumpless/appliance/vm/firmware"
 )
 
-// Spec describes a guest's virtual hardware on one host.
+// Spec is a guest's definition, with what one host adds to it. See SpecOf.
 type Spec struct {
-	Name      string
-	MemoryMiB int
+	config.Guest
+
+	// These fields hide those of the definition, and hold them in this host's terms.
 	HugePages hostmem.HugePages
-	VCPUs     int
-	Machine   string // versioned machine type, which both ends of a move must support
-	CPU       string // QEMU's CPU model
-	Accel     string // kvm or tcg
-	Kernel    string // path
-	Initrd    string // path
-	Cmdline   string
-	// Alone is true if the host starts the instance without a quorum. See MarkAlone.
-	Alone bool
-	// Firmware boots a guest that has no Kernel from its first bootable disk.
-	Firmware firmware.Kind
-	TPM      bool
-	StateDir string // directory for the guest's UEFI variables and TPM state on this host
-	Ports    []Port
-	CPUs     []int // host CPUs that the vCPUs may run on; empty means all
-	// Processors sets whether the vCPUs share those host CPUs.
-	Processors Processors
-	Disks      []Disk   // in boot sequence
-	Devices    []string // PCI addresses of passed-through host devices, bound to vfio-pci
-	Display    bool     // adds a screen and a pointer, served by VNC on a unix socket
-	Agent      bool     // adds a port for the guest agent
-	Watchdog   string   // action of the guest's watchdog, WatchdogReset or WatchdogPowerOff; "" for none
-	Windows    bool     // the guest gets Hyper-V's CPU flags
+	Firmware  firmware.Kind
+	Ports     []Port
+	Disks     []Disk   // in boot sequence
+	Devices   []string // PCI addresses of passed-through host devices, bound to vfio-pci
 	// DeviceAddresses maps entries of Devices to their addresses in the guest.
 	DeviceAddresses map[string]PCIAddress
-	// The following fields have the same meaning as in config.Guest.
-	Topology         config.Topology
-	PreferredCPUs    []int
-	RealtimePriority int
-	UUID             string
-	SMBIOS           map[string]string
-	OEMStrings       []string
-	Clock            string
-	Disable          []string
-	SourceMACs       []string
-	MaxFramesPerS    int
+
+	Accel    string // kvm or tcg
+	HostCPUs []int  // host CPUs that the vCPUs may run on; empty means all
+	StateDir string // directory for the guest's UEFI variables and TPM state on this host
+	// Alone is true if the host starts the instance without a quorum. See MarkAlone.
+	Alone bool
 	// DeltaCacheMiB is the largest size of the cache in which a migration process keeps recently transferred pages.
 	// If a cached page must be sent again, only its changes are sent.
 	DeltaCacheMiB int
-	// Heartbeat is true if the guest has a heartbeat port (qemu.HeartbeatPort).
-	Heartbeat bool
 }
 
 // FirmwareFiles returns the files that hold the guest's UEFI variables and TPM state, relative to StateDir.
 func (s Spec) FirmwareFiles() []string { return firmware.Files(s.Firmware, s.TPM) }
-
-// Processors sets how a guest's vCPUs use the host's CPUs.
-type Processors string
-
-// With Shared, the kernel balances the vCPUs over the guest CPUs. With Dedicated, each vCPU has its own CPU. Realtime
-// is like Dedicated, but only the kernel can preempt a vCPU, and the guest's memory is locked in RAM.
-const (
-	Shared    Processors = "shared"
-	Dedicated Processors = "dedicated"
-	Realtime  Processors = "realtime"
-)
 
 // Actions of a guest's own watchdog, an Intel 6300ESB.
 const (
@@ -85,18 +49,12 @@ type Port struct {
 	MAC    string
 	Bridge string // "" omits the port, as tests do
 	VLAN   int    // access VLAN, untagged in the guest; 0 passes whatever the bridge forwards
-	Model  string // VirtioNet, or E1000e for a system without virtio drivers
-	Vhost  bool   // the kernel (vhost-net) forwards a VirtioNet's frames instead of QEMU
+	Model  string // config.ModelVirtio, or config.ModelE1000e for a system without virtio drivers
+	Vhost  bool   // the kernel (vhost-net) forwards a virtio port's frames instead of QEMU
 	// LinkDown keeps the port off its bridge, and shows the guest no link.
 	LinkDown bool
 	Address  PCIAddress
 }
-
-// Models of network cards.
-const (
-	VirtioNet = "virtio"
-	E1000e    = "e1000e"
-)
 
 // AllPorts returns the guest's ports that have a bridge on this host.
 func (s Spec) AllPorts() (list []Port) {
@@ -125,40 +83,17 @@ func (s Spec) PCIAddresses() (list []PCIAddress) {
 // SpecOf converts a guest's definition into the hypervisor's specification for the host self.
 func SpecOf(s config.Site, self config.Host, g config.Guest) Spec {
 	spec := Spec{
-		Name:             g.Name,
-		MemoryMiB:        g.MemoryMiB,
-		HugePages:        hostmem.HugePages(g.HugePages),
-		VCPUs:            g.VCPUs,
-		Machine:          g.Machine,
-		CPU:              g.CPU,
-		Accel:            s.QEMU.Accel,
-		Kernel:           g.Kernel,
-		Initrd:           g.Initrd,
-		Cmdline:          g.Cmdline,
-		CPUs:             self.GuestCPUs,
-		Processors:       Processors(g.CPUs),
-		Firmware:         firmware.Kind(g.Firmware),
-		TPM:              g.TPM,
-		StateDir:         filepath.Join(s.StateDir, "guests", g.Name),
-		Disks:            disksOf(g),
-		DeltaCacheMiB:    g.MemoryMiB / 2, // a busy guest has data in about half of its memory
-		Heartbeat:        g.HeartbeatMs > 0,
-		Display:          g.Display,
-		Agent:            g.Agent,
-		Watchdog:         g.Watchdog,
-		Windows:          g.OS == config.Windows,
-		Topology:         g.Topology,
-		PreferredCPUs:    g.PreferredCPUs,
-		RealtimePriority: g.RealtimePriority,
-		UUID:             g.UUID,
-		SMBIOS:           g.SMBIOS,
-		OEMStrings:       g.OEMStrings,
-		Clock:            g.Clock,
-		Disable:          g.Disable,
-		SourceMACs:       g.SourceMACs,
-		MaxFramesPerS:    g.FrameLimit(),
+		Guest:         g,
+		HugePages:     hostmem.HugePages(g.HugePages),
+		Accel:         s.QEMU.Accel,
+		HostCPUs:      self.GuestCPUs,
+		Firmware:      firmware.Kind(g.Firmware),
+		StateDir:      filepath.Join(s.StateDir, "guests", g.Name),
+		Disks:         disksOf(g),
+		DeltaCacheMiB: g.MemoryMiB / 2, // a busy guest has data in about half of its memory
 	}
-	if spec.Windows && spec.Clock == "" {
+	spec.MaxFramesPerS = g.FrameLimit()
+	if g.OS == config.Windows && spec.Clock == "" {
 		spec.Clock = config.ClockLocal
 	}
 	for device, address := range g.DeviceAddresses {

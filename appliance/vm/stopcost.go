@@ -56,7 +56,7 @@ func (s Spec) pciFunctions() int {
 		}
 	}
 	// Display counts twice: the VGA card, and the USB controller for the pointer
-	for _, has := range []bool{scsi, s.Display, s.Display, s.Agent, s.Heartbeat, s.Watchdog != ""} {
+	for _, has := range []bool{scsi, s.Display, s.Display, s.Agent, s.HeartbeatMs > 0, s.Watchdog != ""} {
 		if has {
 			n++
 		}

@@ -52,7 +52,7 @@ type Host struct {
 	Wakes     bool
 	MemoryMiB int // total memory for guests; 0 means unknown
 	CPUs      int // number of CPUs that are reserved for guests; 0 means none
-	// Hypervisor is the host's hypervisor; "" means QEMU.
+	// Hypervisor is the host's hypervisor: qemu or xen.
 	Hypervisor string
 	Health     Health
 	// WellFor is how long this leader has continuously seen the host in service, reachable and healthy.
@@ -111,7 +111,7 @@ type Guest struct {
 	// Forced is true if an ENGINEER has forced the drain of the guest's host. The guest then moves even if its
 	// redundant partner is down.
 	Forced bool
-	// Hypervisor is the hypervisor that the guest needs; "" means QEMU.
+	// Hypervisor is the hypervisor that the guest needs: qemu or xen.
 	Hypervisor string
 	// Needs lists the devices and networks that a host must offer to start the guest.
 	Needs string
@@ -141,7 +141,7 @@ type Guest struct {
 // HypervisorName returns the display name of a hypervisor.
 func HypervisorName(hypervisor string) string {
 	switch hypervisor {
-	case "":
+	case "qemu":
 		return "QEMU"
 	case "xen":
 		return "Xen"

@@ -8,7 +8,7 @@ import (
 
 // Resources is what a host offers to guests, or what a guest needs.
 type Resources struct {
-	Hypervisor string // "" means QEMU
+	Hypervisor string // qemu or xen
 	MemoryMiB  int    // 0 for a host means unknown
 	CPUs       int    // CPUs that a guest has for itself alone
 	Named      string // devices and networks, separated by spaces

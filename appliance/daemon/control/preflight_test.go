@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/daemon/instances"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/vm"
@@ -36,7 +37,7 @@ func twoHosts() map[string]instances.Capabilities {
 
 func newTestPreflight(hosts map[string]instances.Capabilities) *preflight {
 	spec := func(name string) vm.Spec {
-		return vm.Spec{Name: name, Machine: "q35", CPU: "max", MemoryMiB: 600}
+		return vm.Spec{Guest: config.Guest{Name: name, Machine: "q35", CPU: "max", MemoryMiB: 600}}
 	}
 	return &preflight{
 		specs:    map[string]vm.Spec{"prot1": spec("prot1"), "prot2": spec("prot2")},
@@ -96,7 +97,7 @@ func TestPreflightReportsDestinationRefusals(t *testing.T) {
 			b := h["host-b"]
 			b.QEMUVersion = "10.1.0"
 			h["host-b"] = b
-		}, "runs under QEMU 10.0.2, this host has 10.1.0"},
+		}, "between QEMU 10.0.2 and 10.1.0"},
 		"no answer": {300, func(h map[string]instances.Capabilities) { delete(h, "host-b") },
 			"cannot get the capabilities of destination host host-b: no route"},
 		"no answer here": {300, func(h map[string]instances.Capabilities) { delete(h, "host-a") },
@@ -160,7 +161,7 @@ func TestRefusedListsOnlyLastingRefusals(t *testing.T) {
 	for _, g := range state.Guests {
 		for to := range state.Hosts {
 			l, want := newTestPreflight(hosts).refusal(state, g, to), g.Name == "prot1" && to == "host-b"
-			if (l.From == "host-a") != want || strings.Contains(l.Refusal, "this host has 10.1.0") != want {
+			if (l.From == "host-a") != want || strings.Contains(l.Refusal, "10.0.2 and 10.1.0") != want {
 				t.Errorf("refusal(%s, %s) = %v; want one = %v", g.Name, to, l, want)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
 )
@@ -29,7 +30,9 @@ type fakeGuest struct {
 	clock  time.Duration // offset of the guest's clock from the host's
 }
 
-func (g *fakeGuest) Spec(string) (vm.Spec, bool)       { return vm.Spec{Agent: true}, true }
+func (g *fakeGuest) Spec(string) (vm.Spec, bool) {
+	return vm.Spec{Guest: config.Guest{Agent: true}}, true
+}
 func (g *fakeGuest) AgentSocket(string, uint64) string { return g.socket }
 func (g *fakeGuest) Find() ([]vm.Instance, error) {
 	return []vm.Instance{{Guest: "scada", Epoch: 2, Arrived: true}}, nil

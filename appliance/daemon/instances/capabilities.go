@@ -58,7 +58,7 @@ func (c Capabilities) Accepts(spec vm.Spec, source Capabilities, cpuAdvice func(
 type Capabilities struct {
 	vm.Capabilities
 	// ResumeLatencyMs is the part of each guest's blackout budget that is reserved for the time from its resume on this
-	// host to its first frame. Older releases omit it.
+	// host to its first frame.
 	ResumeLatencyMs map[string]int `json:"resume_latency_ms,omitempty"`
 	// Accels maps each guest to the accelerator of its local instance, or of a new instance if it has none.
 	Accels map[string]string `json:"accels,omitempty"`

@@ -41,7 +41,7 @@ func (c *CPUComparison) Read(ctx context.Context) (list []api.Alarm, err error) 
 		if servers, err := c.ask(ctx); err == nil {
 			specs := maps.Clone(c.host.Hypervisor.AllSpecs())
 			maps.DeleteFunc(specs, func(name string, _ vm.Spec) bool {
-				return c.host.Loop.State().Guests[name].Hypervisor != LogName(config.QEMUHypervisor)
+				return c.host.Loop.State().Guests[name].Hypervisor != config.QEMUHypervisor
 			})
 			c.set(differingCPUs(specs, servers))
 			c.compared, c.of = time.Now(), s

@@ -4,11 +4,12 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 )
 
 func TestDifferingCPUsNamesBlockedMoves(t *testing.T) {
-	specs := map[string]vm.Spec{"any": {Name: "any", CPU: "max"}, "same": {Name: "same", CPU: "Penryn"}}
+	specs := map[string]vm.Spec{"any": {Guest: config.Guest{Name: "any", CPU: "max"}}, "same": {Guest: config.Guest{Name: "same", CPU: "Penryn"}}}
 	server := func(flags ...string) vm.CPUs {
 		return vm.CPUs{
 			Flags:  map[string][]string{"max": flags, "Penryn": {"sse2"}},

@@ -27,9 +27,9 @@ func TestInstanceKeepsItsStartSettings(t *testing.T) {
 	h := newTestHost(t)
 	expect := func(when, guest, accel, bridge string, cpu int) {
 		t.Helper()
-		if s, _ := h.Hypervisor.Spec(guest); s.Accel != accel || s.Ports[0].Bridge != bridge || s.CPUs[0] != cpu {
+		if s, _ := h.Hypervisor.Spec(guest); s.Accel != accel || s.Ports[0].Bridge != bridge || s.HostCPUs[0] != cpu {
 			t.Errorf("%s: Spec(%s) has %s, %s, CPUs %v; want %s, %s, CPU %d", when, guest, s.Accel, s.Ports[0].Bridge,
-				s.CPUs, accel, bridge, cpu)
+				s.HostCPUs, accel, bridge, cpu)
 		}
 	}
 	h.configure("tcg", "br0", 1)
@@ -68,7 +68,7 @@ func TestMoveToOtherAcceleratorIsRefused(t *testing.T) {
 		cpus := vm.CPUs{Flags: map[string][]string{"max": {"sse2"}}, Started: map[string]string{"g": "max"}}
 		return Capabilities{Capabilities: vm.Capabilities{CPUs: cpus}, Accels: map[string]string{"g": accel}}
 	}
-	spec := vm.Spec{Name: "g", CPU: "max"}
+	spec := vm.Spec{Guest: config.Guest{Name: "g", CPU: "max"}}
 	if err := KeepsCPU(spec, with("tcg"), with("tcg"), nil); err != nil {
 		t.Errorf("KeepsCPU(tcg to tcg) = %v; want nil", err)
 	}

@@ -17,7 +17,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 	return replicated.GuestSpec{
 		Name:            g.Name,
 		MemoryMiB:       g.MemoryMiB,
-		OwnCPUs:         ownCPUs(g),
+		OwnCPUs:         g.OwnCPUs(),
 		Group:           g.RedundancyGroup,
 		BudgetMs:        g.BudgetMs,
 		Preferred:       g.PreferredHost,
@@ -28,7 +28,7 @@ func Registration(g config.Guest) replicated.GuestSpec {
 		Failover:        g.Failover,
 		Standby:         standbyPolicy(g),
 		Needs:           needs(g),
-		Hypervisor:      LogName(g.Hypervisor),
+		Hypervisor:      g.Hypervisor,
 	}
 }
 
@@ -40,14 +40,6 @@ func standbyPolicy(g config.Guest) plan.StandbyPolicy {
 		return plan.StandbyWarm
 	}
 	return plan.StandbyAuto
-}
-
-// ownCPUs returns the number of host CPUs that the guest needs for itself alone.
-func ownCPUs(g config.Guest) int {
-	if g.CPUs == config.CPUsDedicated || g.CPUs == config.CPUsRealtime {
-		return g.VCPUs
-	}
-	return 0
 }
 
 // needs returns what guest g requires of a host, in the form of replicated.GuestSpec.Needs.
@@ -80,15 +72,6 @@ func resources(devices, networks []string) string {
 	return strings.Join(slices.Compact(words), " ")
 }
 
-// LogName returns the name of a hypervisor in the Raft log. QEMU has the empty name, for compatibility with logs
-// that predate Xen support.
-func LogName(hypervisor string) string {
-	if hypervisor == config.QEMUHypervisor {
-		return ""
-	}
-	return hypervisor
-}
-
 // HasLocalDisk reports whether the guest has a local disk, which ties its start to the host where it last ran.
 func HasLocalDisk(g config.Guest) bool {
 	return slices.ContainsFunc(g.Disks, func(d config.Disk) bool { return d.Kind == config.DiskLocal })
@@ -109,7 +92,7 @@ func (h *Host) CheckSpec(site config.Site, g config.Guest) (missing []string, ha
 	self, _ := site.Host(h.Self)
 	f := plan.Fit{
 		Server: true, Needs: Registration(g).Resources(),
-		Has: plan.Resources{Hypervisor: LogName(self.Hypervisor), Named: Offers(self)},
+		Has: plan.Resources{Hypervisor: self.Hypervisor, Named: Offers(self)},
 	}
 	for _, reason := range f.Reasons(plan.ByDesign) {
 		missing = append(missing, reason.String())

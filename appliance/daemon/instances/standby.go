@@ -78,7 +78,7 @@ func (h *Host) makeRoom(ctx context.Context, guest string, epoch uint64, notAfte
 	if !dropped() && (fitted || free() || !h.endStandbys(ctx, guest, epoch, "memory")) {
 		return
 	}
-	ownCPUs := spec.Processors == vm.Dedicated || spec.Processors == vm.Realtime
+	ownCPUs := spec.OwnCPUs() > 0
 	// The memory is free only once the standby's migration process has exited too.
 	for (ownCPUs && dropped() || !free()) && clock.Pause(ctx, roomPoll) {
 	}

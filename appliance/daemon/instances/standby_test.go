@@ -61,7 +61,7 @@ func TestAStartEndsTheStandbysThatHoldItsMemory(t *testing.T) {
 		{"a standby lacks memory", "there", 1 << 30, nil},
 	} {
 		h := newTestHost(t)
-		h.Hypervisor.SetSpecs(map[string]vm.Spec{tt.guest: {MemoryMiB: tt.memoryMiB}})
+		h.Hypervisor.SetSpecs(map[string]vm.Spec{tt.guest: {Guest: config.Guest{MemoryMiB: tt.memoryMiB}}})
 		h.Loop.Step(agent.StateChanged{State: replicated.State{Index: 1, Standbys: map[string]replicated.Move{
 			"here":  {ID: "here-2", Guest: "here", To: h.Self, Epoch: 2},
 			"there": {ID: "there-2", Guest: "there", To: "host-b", Epoch: 2},
@@ -79,7 +79,7 @@ func TestAStartEndsTheStandbysThatHoldItsMemory(t *testing.T) {
 }
 
 func TestStandbysGiveWayWheneverAnInstanceWouldNotFit(t *testing.T) {
-	s := vm.Spec{MemoryMiB: 10000}
+	s := vm.Spec{Guest: config.Guest{MemoryMiB: 10000}}
 	for _, tt := range []struct {
 		name           string
 		spare, promise int

@@ -62,7 +62,7 @@ func HostSpec(h config.Host) replicated.HostSpec {
 		Role:       replicated.Role(h.Role),
 		MemoryMiB:  h.MemoryForGuestsMiB,
 		CPUs:       len(h.GuestCPUs),
-		Hypervisor: instances.LogName(h.Hypervisor),
+		Hypervisor: h.Hypervisor,
 		Offers:     instances.Offers(h),
 	}
 }

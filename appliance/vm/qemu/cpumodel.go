@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qmp"
 )
@@ -197,7 +198,7 @@ const hyperV = ",hv-relaxed=on,hv-vapic=on,hv-spinlocks=0x1fff,hv-vpindex=on,hv-
 
 // cpuArgument returns the argument of -cpu: the guest's CPU model, plus the Hyper-V flags for Windows under KVM.
 func cpuArgument(s vm.Spec) string {
-	if s.Windows && s.Accel == "kvm" {
+	if s.OS == config.Windows && s.Accel == "kvm" {
 		return s.CPU + hyperV
 	}
 	return s.CPU

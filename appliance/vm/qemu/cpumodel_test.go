@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qmp"
 	"bumpless/migrate/qmp/qmptest"
@@ -78,7 +79,7 @@ func TestRealQEMUReportsCPUFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := &Runner{
-		Store:  vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Name: "main1", Accel: "tcg", CPU: "max"}}},
+		Store:  vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{Name: "main1", CPU: "max"}, Accel: "tcg"}}},
 		Binary: binary,
 	}
 	c := r.learnCPUs(t.Context(), "10", map[string]vm.Instance{"main1": {Guest: "main1", CPU: "max,-avx"}})
@@ -102,16 +103,18 @@ func TestRealQEMUReportsCPUFlags(t *testing.T) {
 
 func TestWindowsGetsHyperVAndLocalTime(t *testing.T) {
 	s := vm.Spec{
-		Name:      "w",
-		MemoryMiB: 64,
-		VCPUs:     1,
-		Machine:   "pc-q35-10.0",
-		CPU:       "Haswell-noTSX",
-		Accel:     "kvm",
-		Kernel:    "/k",
-		Initrd:    "/i",
-		Windows:   true,
-		Clock:     "localtime",
+		Guest: config.Guest{
+			Name:      "w",
+			MemoryMiB: 64,
+			VCPUs:     1,
+			Machine:   "pc-q35-10.0",
+			CPU:       "Haswell-noTSX",
+			Kernel:    "/k",
+			Initrd:    "/i",
+			OS:        config.Windows,
+			Clock:     "localtime",
+		},
+		Accel: "kvm",
 	}
 	words, err := arguments(s, "/d", false)
 	if line := strings.Join(words, " "); err != nil || !strings.Contains(line, "-cpu Haswell-noTSX,hv-relaxed=on,") ||

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qmp"
 )
@@ -87,7 +88,7 @@ const fifoPriority = 1
 // pin sets the CPU affinity of an instance's vCPUs. If the guest has dedicated CPUs or the guest CPUs are isolated,
 // each vCPU is pinned to one CPU. Otherwise each vCPU may use all free guest CPUs, and the kernel balances them.
 func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
-	if len(s.CPUs) == 0 {
+	if len(s.HostCPUs) == 0 {
 		return nil
 	}
 	text, err := os.ReadFile(isolatedCPUs)
@@ -99,17 +100,17 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		return err
 	}
 	isolated := parseCPUs(string(text))
-	own := s.Processors == vm.Dedicated || s.Processors == vm.Realtime
+	own := s.CPUs == config.CPUsDedicated || s.CPUs == config.CPUsRealtime
 	r.pinning.Lock() // keep the lock until the vCPUs are pinned, so that the next guest sees which CPUs are taken
 	defer r.pinning.Unlock()
 	used, err := r.pinned()
 	if err != nil {
 		return err
 	}
-	if !own && slices.ContainsFunc(s.CPUs, func(c int) bool { return !isolated[c] }) {
-		free := slices.DeleteFunc(slices.Clone(s.CPUs), func(c int) bool { return used[c] > 0 })
+	if !own && slices.ContainsFunc(s.HostCPUs, func(c int) bool { return !isolated[c] }) {
+		free := slices.DeleteFunc(slices.Clone(s.HostCPUs), func(c int) bool { return used[c] > 0 })
 		if len(free) == 0 {
-			free = s.CPUs
+			free = s.HostCPUs
 		}
 		for _, thread := range threads {
 			if err := pinThread(thread, free); err != nil {
@@ -122,7 +123,7 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		cpu := chooseCPU(s, vcpu, used)
 		if own && used[cpu] > 0 {
 			return fmt.Errorf("the guest needs %d CPUs of its own (cpus: %s), but %w: %d of guest_cpus are in use",
-				len(threads), s.Processors, vm.ErrCPUsTaken, len(used))
+				len(threads), s.CPUs, vm.ErrCPUsTaken, len(used))
 		}
 		used[cpu]++
 		if own {
@@ -133,7 +134,7 @@ func (r *Runner) pin(ctx context.Context, dir string, s vm.Spec) error {
 		if err := pinThread(thread, []int{cpu}); err != nil {
 			return err
 		}
-		if s.Processors != vm.Realtime {
+		if s.CPUs != config.CPUsRealtime {
 			continue
 		}
 		fifo := unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: uint32(cmp.Or(s.RealtimePriority, fifoPriority))}
@@ -177,11 +178,11 @@ func pinThread(thread int, cpus []int) error {
 // used one.
 func chooseCPU(s vm.Spec, vcpu int, used map[int]int) int {
 	if vcpu < len(s.PreferredCPUs) {
-		if cpu := s.PreferredCPUs[vcpu]; used[cpu] == 0 && slices.Contains(s.CPUs, cpu) {
+		if cpu := s.PreferredCPUs[vcpu]; used[cpu] == 0 && slices.Contains(s.HostCPUs, cpu) {
 			return cpu
 		}
 	}
-	return leastUsed(s.CPUs, used)
+	return leastUsed(s.HostCPUs, used)
 }
 
 // leastUsed returns the CPU with the fewest pinned threads. On a tie it returns the first.

@@ -61,7 +61,7 @@ const HeartbeatPort = "org.bumpless.heartbeat"
 // heartbeatArguments returns the QEMU arguments for the guest's HeartbeatPort, on a separate virtio-serial bus. The
 // device adds about 2 ms to the blackout of a move.
 func heartbeatArguments(s vm.Spec, dir string) []string {
-	if !s.Heartbeat {
+	if s.HeartbeatMs == 0 {
 		return nil
 	}
 	return []string{"-device", "virtio-serial-pci,id=heartbeats,max_ports=2",

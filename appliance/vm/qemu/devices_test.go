@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
 )
@@ -38,9 +39,25 @@ func TestQEMUAcceptsEveryDevice(t *testing.T) {
 		d.Path, d.Format = image(t, filepath.Join(dir, vm.Node(i))), "raw"
 		disks = append(disks, d)
 	}
-	all := vm.Spec{Name: "all", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
-		Firmware: firmware.UEFI, StateDir: filepath.Join(dir, "all"), TPM: true,
-		Disks: disks, Display: true, Agent: true, Heartbeat: true, Watchdog: vm.WatchdogReset, Windows: true}
+	all := vm.Spec{
+		Guest: config.Guest{
+			Name:        "all",
+			MemoryMiB:   64,
+			VCPUs:       1,
+			Machine:     "pc-q35-10.0",
+			CPU:         "max",
+			TPM:         true,
+			Display:     true,
+			Agent:       true,
+			HeartbeatMs: 1000,
+			Watchdog:    vm.WatchdogReset,
+			OS:          config.Windows,
+		},
+		Accel:    "tcg",
+		Firmware: firmware.UEFI,
+		StateDir: filepath.Join(dir, "all"),
+		Disks:    disks,
+	}
 	secure, old := all, all
 	secure.Name, secure.Firmware, secure.StateDir = "secure", firmware.UEFISecure, filepath.Join(dir, "secure")
 	old.Name, old.Firmware, old.Machine, old.Watchdog, old.TPM = "old", firmware.BIOS, "pc-i440fx-10.0", vm.WatchdogPowerOff, false

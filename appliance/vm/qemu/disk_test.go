@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/rbd"
 	"bumpless/appliance/vm"
 )
@@ -15,10 +16,8 @@ func TestDiskIsLockedAndReportsErrors(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a,b.img") // QEMU must not read the comma as an option separator
 	write(t, path, "")
 	words, err := arguments(vm.Spec{
-		Name:    "g",
-		Machine: "q35",
-		Kernel:  "/k",
-		Disks:   []vm.Disk{{Path: path, Format: "raw"}},
+		Guest: config.Guest{Name: "g", Machine: "q35", Kernel: "/k"},
+		Disks: []vm.Disk{{Path: path, Format: "raw"}},
 	}, "/run/g", false)
 	if err != nil {
 		t.Fatal(err)

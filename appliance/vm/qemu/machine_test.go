@@ -18,9 +18,22 @@ import (
 
 // vm.PortName assumes that exactly one device precedes the ports on the PCI bus.
 func TestOneDevicePrecedesThePorts(t *testing.T) {
-	words, err := arguments(vm.Spec{Name: "g", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", Accel: "tcg",
-		CPU: "max", Kernel: "k", Initrd: "i", Display: true, Agent: true,
-		Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: "br0"}}, Heartbeat: true}, "/run/g", false)
+	words, err := arguments(vm.Spec{
+		Guest: config.Guest{
+			Name:        "g",
+			MemoryMiB:   64,
+			VCPUs:       1,
+			Machine:     "pc-q35-10.0",
+			CPU:         "max",
+			Kernel:      "k",
+			Initrd:      "i",
+			Display:     true,
+			Agent:       true,
+			HeartbeatMs: 1000,
+		},
+		Accel: "tcg",
+		Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: "br0"}},
+	}, "/run/g", false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,16 +70,23 @@ func TestQEMUKeepsImportedHardware(t *testing.T) {
 		"old":  {"pc-i440fx-10.0", firmware.BIOS, []vm.PCIAddress{{Slot: 0x1f}, {Slot: 2}}},
 	} {
 		s := vm.Spec{
-			Name: name, MemoryMiB: 128, VCPUs: 2, Machine: c.machine, Accel: "tcg", Firmware: c.firmware,
+			Guest: config.Guest{
+				Name:      name,
+				MemoryMiB: 128,
+				VCPUs:     2,
+				Machine:   c.machine,
+				CPU: "max,kvm-pv-eoi=on,pmu=off,kvm-hint-dedicated=on,kvm-poll-control=off," +
+					"kvm-pv-ipi=on,kvm-pv-unhalt=on,kvm=off,kvmclock=off",
+				Topology:   config.Topology{Sockets: 2},
+				UUID:       "6c1b5f0e-3b0f-4a38-9f6a-0c2f4b1a2d3e",
+				SMBIOS:     map[string]string{},
+				OEMStrings: []string{"a,b", "c"},
+				Clock:      "utc-12600s",
+				Disable:    []string{config.HPET, config.S3, config.S4, config.VMPort},
+			},
+			Accel:    "tcg",
+			Firmware: c.firmware,
 			StateDir: filepath.Join(dir, name),
-			CPU: "max,kvm-pv-eoi=on,pmu=off,kvm-hint-dedicated=on,kvm-poll-control=off," +
-				"kvm-pv-ipi=on,kvm-pv-unhalt=on,kvm=off,kvmclock=off",
-			Topology:   config.Topology{Sockets: 2},
-			UUID:       "6c1b5f0e-3b0f-4a38-9f6a-0c2f4b1a2d3e",
-			SMBIOS:     map[string]string{},
-			OEMStrings: []string{"a,b", "c"},
-			Clock:      "utc-12600s",
-			Disable:    []string{config.HPET, config.S3, config.S4, config.VMPort},
 		}
 		for _, table := range config.SMBIOSFields {
 			for _, field := range table.Fields {
@@ -142,7 +162,7 @@ func checkHardware(ctx context.Context, t *testing.T, socket string, s vm.Spec, 
 }
 
 func TestPreferredCPUGivesWay(t *testing.T) {
-	s := vm.Spec{CPUs: []int{4, 5, 6}, PreferredCPUs: []int{6, 5, 9}}
+	s := vm.Spec{Guest: config.Guest{PreferredCPUs: []int{6, 5, 9}}, HostCPUs: []int{4, 5, 6}}
 	for vcpu, want := range []int{6, 4, 4} {
 		if got := chooseCPU(s, vcpu, map[int]int{5: 1}); got != want {
 			t.Errorf("chooseCPU(%d) = %d; want %d", vcpu, got, want)

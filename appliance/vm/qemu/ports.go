@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 )
 
@@ -22,7 +23,7 @@ const virtioNet = "virtio-net-pci,guest_announce=off,ctrl_vlan=off"
 const firstTap = 3
 
 func portArguments(i int, p vm.Port) []string {
-	device := map[string]string{"": virtioNet, vm.VirtioNet: virtioNet, vm.E1000e: "e1000e"}[p.Model]
+	device := map[string]string{"": virtioNet, config.ModelVirtio: virtioNet, config.ModelE1000e: "e1000e"}[p.Model]
 	device += addressOption(p.Address)
 	tap := fmt.Sprintf("tap,id=n%d,fd=%d", i, firstTap+i)
 	if p.Vhost {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/bridge"
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
@@ -185,7 +186,7 @@ func (r *Runner) launch(s vm.Spec, dir string, incoming, standby bool) (*exec.Cm
 // unlimitLocked removes the locked-memory limit of a QEMU that locks all guest memory. QEMU locks more memory after
 // it drops root. EPERM is ignored, because QEMU itself then reports what it could not lock.
 func unlimitLocked(pid int, s vm.Spec) error {
-	if s.Processors != vm.Realtime && len(s.Devices) == 0 {
+	if s.CPUs != config.CPUsRealtime && len(s.Devices) == 0 {
 		return nil
 	}
 	all := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
@@ -230,10 +231,10 @@ func arguments(s vm.Spec, dir string, incoming bool) ([]string, error) {
 		"-device", "virtio-rng-pci",
 	}
 	a = slices.Concat(a, userArguments(s, child.CanChangeUser()), identityArguments(s), chipsetArguments(s))
-	if s.Processors == vm.Realtime && incoming {
+	if s.CPUs == config.CPUsRealtime && incoming {
 		// "on" would allocate all memory before the move can begin. The migration process has it allocated meanwhile.
 		a = append(a, "-overcommit", "mem-lock=on-fault")
-	} else if s.Processors == vm.Realtime {
+	} else if s.CPUs == config.CPUsRealtime {
 		a = append(a, "-overcommit", "mem-lock=on")
 	}
 	if s.BareChipset() {

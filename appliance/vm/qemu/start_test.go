@@ -10,14 +10,27 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qmp/qmptest"
 )
 
 func TestInstanceArguments(t *testing.T) {
-	spec := vm.Spec{Name: "main1", MemoryMiB: 512, VCPUs: 2, Machine: "pc-q35-10.0", CPU: "host", Accel: "kvm",
-		Kernel: "/k", Initrd: "/i", Cmdline: "console=ttyS0", Ports: []vm.Port{{MAC: "52:54:00:00:01:01",
-			Bridge: "br-bus"}}}
+	spec := vm.Spec{
+		Guest: config.Guest{
+			Name:      "main1",
+			MemoryMiB: 512,
+			VCPUs:     2,
+			Machine:   "pc-q35-10.0",
+			CPU:       "host",
+			Kernel:    "/k",
+			Initrd:    "/i",
+			Cmdline:   "console=ttyS0",
+		},
+		Accel: "kvm",
+		Ports: []vm.Port{{MAC: "52:54:00:00:01:01",
+			Bridge: "br-bus"}},
+	}
 	words, err := arguments(spec, "/run/x/g/main1.3", false)
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +90,7 @@ func TestFailedStartReportsOutput(t *testing.T) {
 	if err := os.WriteFile(qemu, []byte("#!/bin/sh\necho no such disk >&2\nexit 1\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Name: "main1"}}}, Binary: qemu}
+	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"main1": {Guest: config.Guest{Name: "main1"}}}}, Binary: qemu}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	if err := r.Start(ctx, "main1", 1, false); err == nil || !strings.Contains(err.Error(), "no such disk") {

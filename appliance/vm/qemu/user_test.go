@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/host/child"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/firmware"
@@ -27,13 +28,9 @@ func TestQEMUIsConfined(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	s := vm.Spec{
-		Name:      "a",
-		MemoryMiB: 64,
-		VCPUs:     1,
-		Machine:   "pc-q35-10.0",
-		CPU:       "max",
-		Accel:     "tcg",
-		Firmware:  firmware.BIOS,
+		Guest:    config.Guest{Name: "a", MemoryMiB: 64, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max"},
+		Accel:    "tcg",
+		Firmware: firmware.BIOS,
 	}
 	r := &Runner{Store: vm.Store{RunDir: dir, Specs: map[string]vm.Spec{"a": s}}, Binary: "qemu-system-x86_64"}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

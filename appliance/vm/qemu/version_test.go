@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/migrate/qmp/qmptest"
 )
@@ -53,7 +54,7 @@ func TestVersionComesFromTheProcess(t *testing.T) {
 	if v, err := probe().Version("main1"); v != "10.0.2" {
 		t.Errorf("Version() while the monitor is busy = %q, %v; want the cached version", v, err)
 	}
-	spec := vm.Spec{Name: "main1", Machine: "q35"}
+	spec := vm.Spec{Guest: config.Guest{Name: "main1", Machine: "q35"}}
 	there := vm.Capabilities{QEMUVersion: "10.0.2", Machines: []string{"q35"}, FreeMiB: vm.OverheadMiB}
 	if err := there.CheckIncoming(spec, version); err != nil {
 		t.Errorf("CheckIncoming() by a host that was not updated = %v; want nil", err)

@@ -62,8 +62,8 @@ func configuration(s vm.Spec, domain string, ports []port) (string, error) {
 		text("ramdisk", s.Initrd)
 	}
 	text("extra", s.Cmdline)
-	if len(s.CPUs) > 0 {
-		text("cpus", strings.Trim(strings.ReplaceAll(fmt.Sprint(s.CPUs), " ", ","), "[]"))
+	if len(s.HostCPUs) > 0 {
+		text("cpus", strings.Trim(strings.ReplaceAll(fmt.Sprint(s.HostCPUs), " ", ","), "[]"))
 	}
 	// Make Xen destroy the domain after a shutdown, reboot or crash instead of restarting it, because only the daemon
 	// may restart a guest.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 )
 
@@ -45,12 +46,14 @@ func testRunner(t *testing.T) (r *Runner, dir string) {
 		t.Fatal(err)
 	}
 	specs := map[string]vm.Spec{"g": {
-		Name:      "g",
-		MemoryMiB: 128,
-		VCPUs:     1,
-		Kernel:    "/vmlinuz",
-		Initrd:    "/initrd",
-		Cmdline:   `a="b c"`,
+		Guest: config.Guest{
+			Name:      "g",
+			MemoryMiB: 128,
+			VCPUs:     1,
+			Kernel:    "/vmlinuz",
+			Initrd:    "/initrd",
+			Cmdline:   `a="b c"`,
+		},
 	}}
 	return &Runner{
 		Store:  vm.Store{RunDir: filepath.Join(dir, "run"), Specs: specs},
@@ -153,13 +156,15 @@ func TestUnstartedDomainIsDestroyed(t *testing.T) {
 
 func TestDomainConfiguration(t *testing.T) {
 	s := vm.Spec{
-		Name:      "g",
-		MemoryMiB: 256,
-		VCPUs:     2,
-		Kernel:    "/vmlinuz",
-		Initrd:    "/initrd",
-		Cmdline:   `a="b c"`,
-		CPUs:      []int{2, 3},
+		Guest: config.Guest{
+			Name:      "g",
+			MemoryMiB: 256,
+			VCPUs:     2,
+			Kernel:    "/vmlinuz",
+			Initrd:    "/initrd",
+			Cmdline:   `a="b c"`,
+		},
+		HostCPUs: []int{2, 3},
 	}
 	got, err := configuration(s, "bumpless.g.3", []port{{"52:54:00:00:00:01", "br-bus", "tap1"}})
 	want := `name = "bumpless.g.3"

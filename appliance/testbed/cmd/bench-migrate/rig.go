@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/testbed/protection"
@@ -36,15 +37,17 @@ func (g *rig) close() error { return errors.Join(g.setDelay(0), g.Close()) }
 // spec returns the VM specification of a guest with this load.
 func (l load) spec(cache string, settings protection.Settings) vm.Spec {
 	s := vm.Spec{
-		Name:      guestName,
-		MemoryMiB: l.memoryMiB(),
-		VCPUs:     1,
-		Machine:   "pc-q35-10.0",
-		CPU:       "max",
-		Accel:     "tcg",
-		Kernel:    filepath.Join(cache, "guest-vmlinuz"),
-		Initrd:    filepath.Join(cache, "guest-initrd"),
-		Cmdline:   testbed.BootLine + " " + settings.CommandLine(),
+		Guest: config.Guest{
+			Name:      guestName,
+			MemoryMiB: l.memoryMiB(),
+			VCPUs:     1,
+			Machine:   "pc-q35-10.0",
+			CPU:       "max",
+			Kernel:    filepath.Join(cache, "guest-vmlinuz"),
+			Initrd:    filepath.Join(cache, "guest-initrd"),
+			Cmdline:   testbed.BootLine + " " + settings.CommandLine(),
+		},
+		Accel: "tcg",
 		Ports: []vm.Port{{
 			MAC:    "52:54:00:00:00:01",
 			Bridge: testbed.BusBridge,

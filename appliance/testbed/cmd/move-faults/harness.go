@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/testbed/protection"
@@ -76,15 +77,17 @@ func (h *harness) boot(ctx context.Context) error {
 	settings.VerifyPassMs, settings.DiskMiB = verifyPassMs, diskMiB
 	err := h.Boot(ctx, settings, func(string) vm.Spec {
 		return vm.Spec{
-			Name:      pair.Guest,
-			MemoryMiB: guestMiB,
-			VCPUs:     1,
-			Machine:   "pc-q35-10.0",
-			CPU:       "max",
-			Accel:     "tcg",
-			Kernel:    filepath.Join(h.cache, "guest-vmlinuz"),
-			Initrd:    filepath.Join(h.cache, "guest-initrd"),
-			Cmdline:   testbed.BootLine + " " + settings.CommandLine(),
+			Guest: config.Guest{
+				Name:      pair.Guest,
+				MemoryMiB: guestMiB,
+				VCPUs:     1,
+				Machine:   "pc-q35-10.0",
+				CPU:       "max",
+				Kernel:    filepath.Join(h.cache, "guest-vmlinuz"),
+				Initrd:    filepath.Join(h.cache, "guest-initrd"),
+				Cmdline:   testbed.BootLine + " " + settings.CommandLine(),
+			},
+			Accel: "tcg",
 			Ports: []vm.Port{{
 				MAC:    "52:54:00:00:00:01",
 				Bridge: testbed.BusBridge,

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/config"
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/testbed/protection"
@@ -260,10 +261,18 @@ func bootPair(ctx context.Context, o options, p *pair.Pair, guestMiB int) error 
 	settings := protection.Defaults()
 	err := p.Boot(ctx, settings, func(string) vm.Spec {
 		return vm.Spec{
-			Name: pair.Guest, MemoryMiB: guestMiB, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
-			Kernel: filepath.Join(o.Cache, "guest-vmlinuz"), Initrd: filepath.Join(o.Cache, "guest-initrd"),
-			Cmdline: bootLine + " " + settings.CommandLine(),
-			Ports:   []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: testbed.BusBridge}},
+			Guest: config.Guest{
+				Name:      pair.Guest,
+				MemoryMiB: guestMiB,
+				VCPUs:     1,
+				Machine:   "pc-q35-10.0",
+				CPU:       "max",
+				Kernel:    filepath.Join(o.Cache, "guest-vmlinuz"),
+				Initrd:    filepath.Join(o.Cache, "guest-initrd"),
+				Cmdline:   bootLine + " " + settings.CommandLine(),
+			},
+			Accel: "tcg",
+			Ports: []vm.Port{{MAC: "52:54:00:00:00:01", Bridge: testbed.BusBridge}},
 		}
 	})
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/pki"
 	. "bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/observer"
@@ -48,9 +49,19 @@ const (
 )
 
 func protectionSpec(t *testing.T, s protection.Settings) vm.Spec {
-	return vm.Spec{Name: rigGuest, MemoryMiB: 160, VCPUs: 1, Machine: "pc-q35-10.0", CPU: "max", Accel: "tcg",
-		Kernel: guestFile(t, "guest-vmlinuz"), Initrd: guestFile(t, "guest-initrd"),
-		Cmdline: BootLine + " " + s.CommandLine()}
+	return vm.Spec{
+		Guest: config.Guest{
+			Name:      rigGuest,
+			MemoryMiB: 160,
+			VCPUs:     1,
+			Machine:   "pc-q35-10.0",
+			CPU:       "max",
+			Kernel:    guestFile(t, "guest-vmlinuz"),
+			Initrd:    guestFile(t, "guest-initrd"),
+			Cmdline:   BootLine + " " + s.CommandLine(),
+		},
+		Accel: "tcg",
+	}
 }
 
 func newRig(t *testing.T, verifyPassMs int, dirty ...protection.Region) *rig {

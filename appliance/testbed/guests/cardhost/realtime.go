@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"bumpless/appliance/config"
 	"bumpless/appliance/vm"
 	"bumpless/appliance/vm/qemu"
 )
@@ -18,9 +19,9 @@ import (
 func (h *host) startRealtime() error {
 	spec := relay
 	spec.Devices, spec.Ports = nil, []vm.Port{{MAC: mac, Bridge: bus, VLAN: 9, Vhost: true}}
-	spec.CPUs, spec.Processors, spec.HugePages = []int{1}, vm.Realtime, "2M"
+	spec.HostCPUs, spec.CPUs, spec.HugePages = []int{1}, config.CPUsRealtime, "2M"
 	h.runner.SetSpecs(map[string]vm.Spec{spec.Name: spec})
-	err := errors.Join(qemu.KeepOff(spec.CPUs), ip("link set "+bus+" type bridge vlan_filtering 1"),
+	err := errors.Join(qemu.KeepOff(spec.HostCPUs), ip("link set "+bus+" type bridge vlan_filtering 1"),
 		os.WriteFile("/proc/sys/vm/nr_hugepages", []byte(strconv.Itoa(spec.MemoryMiB/2)), 0))
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"path"
 	"time"
@@ -126,7 +127,7 @@ var (
 		Remedy:      "Read the reason in `bumpless history` before you repeat the move.",
 	})
 	// The cluster state raises this cause by itself.
-	AlarmMoveRolledBack = AlarmMoveFailed.defineCause(string(replicated.RolledBack), PriorityLow, 0)
+	AlarmMoveRolledBack = AlarmMoveFailed.defineCause(string(plan.RolledBack), PriorityLow, 0)
 
 	AlarmMoveOverBudget = defineAlarm(AlarmType{
 		ID:          replicated.AlarmMoveOverBudget,

@@ -2,7 +2,7 @@ package api
 
 import (
 	"bumpless/appliance/audit/trail"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // History summarises past events for monitoring systems. Its counters start at 0 when the daemon starts.
@@ -20,8 +20,8 @@ type History struct {
 // GuestHistory summarises the records of one guest, whichever host has written them.
 type GuestHistory struct {
 	// Moves counts the moves by their outcome. OverBudget counts the moves whose blackout exceeded the budget.
-	Moves      map[replicated.Outcome]uint64 `json:"moves"`
-	OverBudget uint64                        `json:"over_budget"`
+	Moves      map[plan.Outcome]uint64 `json:"moves"`
+	OverBudget uint64                  `json:"over_budget"`
 	// Failovers counts the restarts after the guest's instance was lost.
 	Failovers uint64 `json:"failovers"`
 	// LastMove is the newest move that has stopped the guest, even if it was before the daemon's start.

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bumpless/ha/plan"
-	"bumpless/ha/replicated"
 )
 
 // MaxRecentMoves is the number of finished moves in a View.
@@ -20,9 +19,9 @@ type MoveStatus struct {
 	Reason   string     `json:"reason,omitempty"`
 	// Outcome is "" while the move is in progress. Late is true if the guest's blackout has exceeded its budget, because
 	// the move was in doubt.
-	Outcome       replicated.Outcome `json:"outcome,omitempty"`
-	OutcomeReason string             `json:"outcome_reason,omitempty"`
-	Late          bool               `json:"late,omitempty"`
+	Outcome       plan.Outcome `json:"outcome,omitempty"`
+	OutcomeReason string       `json:"outcome_reason,omitempty"`
+	Late          bool         `json:"late,omitempty"`
 }
 
 // MaintenanceStatus describes a host that is being drained or is out of service.

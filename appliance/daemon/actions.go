@@ -65,8 +65,8 @@ func (d *Daemon) do(a agent.Action) {
 		run(func(ctx context.Context) { d.instances.ShutDownGuest(ctx, a) })
 	case agent.ResumeSource:
 		run(func(ctx context.Context) { d.instances.ResumeSource(ctx, a) })
-	case agent.MarkIsolation:
-		run(func(ctx context.Context) { d.instances.MarkIsolation(ctx, a) })
+	case agent.SetIsolation:
+		run(func(ctx context.Context) { d.instances.SetIsolation(ctx, a) })
 	case agent.PrepareIncoming:
 		run(func(ctx context.Context) { d.moves.PrepareIncoming(ctx, a) })
 	case agent.ExpectMove:

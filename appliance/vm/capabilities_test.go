@@ -57,9 +57,9 @@ func TestCacheFitsFreeMemory(t *testing.T) {
 	}
 }
 
-func TestVersionFallsBackToBinary(t *testing.T) {
-	if v, err := (Capabilities{QEMUVersion: "10.0.2"}).Version("main1"); v != "10.0.2" || err != nil {
-		t.Errorf("Version() = %q, %v; want 10.0.2", v, err)
+func TestAGuestsVersionIsNotTakenFromTheBinary(t *testing.T) {
+	if v, err := (Capabilities{QEMUVersion: "10.0.2"}).Version("main1"); err == nil {
+		t.Errorf("Version() of a guest that has not reported one = %q; want an error", v)
 	}
 }
 

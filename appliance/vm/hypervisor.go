@@ -38,7 +38,7 @@ type Hypervisor interface {
 	Instance(guest string, epoch uint64) Instance
 	LockStart(context.Context) (unlock func(), err error)
 	MarkRan(guest string, epoch uint64) error
-	MarkIsolation(guest string, epoch uint64, run bool) error
+	SetIsolation(guest string, epoch uint64, run bool) error
 	Tap(guest string, epoch uint64, port int) string
 	MoveSocket(guest string, epoch uint64) string
 	HeartbeatSocket(guest string, epoch uint64) string
@@ -55,7 +55,7 @@ type Instance struct {
 	Dir   string
 	// Incoming is true if the instance was created to receive a move and has not run yet.
 	Incoming bool
-	// RunsIsolated is true if the instance may keep running without a lease; see Store.MarkIsolation.
+	// RunsIsolated is true if the instance may keep running without a lease; see Store.SetIsolation.
 	RunsIsolated bool
 	// StartedAlone is true if the host started the instance without a quorum.
 	StartedAlone bool

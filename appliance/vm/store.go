@@ -113,9 +113,9 @@ func (s *Store) MarkRan(guest string, epoch uint64) error {
 	return nil
 }
 
-// MarkIsolation records whether the instance may keep running without a lease. The marker is a file, so that a
+// SetIsolation records whether the instance may keep running without a lease. The marker is a file, so that a
 // restarted daemon knows the setting even if it cannot reach any other host.
-func (s *Store) MarkIsolation(guest string, epoch uint64, run bool) error {
+func (s *Store) SetIsolation(guest string, epoch uint64, run bool) error {
 	path := filepath.Join(s.Dir(guest, epoch), isolatedFlag)
 	var err error
 	if run {

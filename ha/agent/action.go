@@ -92,7 +92,7 @@ type RunMove struct {
 type AllowStop struct{ Move string }
 
 // AbortMove terminates this host's migration process for the move, if there is one. The daemon must wait until that
-// process has exited, and only then check the marker file that shows whether the guest was handed over, because a
+// process has exited, and only then check the commit file that shows whether the guest was handed over, because a
 // running process could still hand it over. The daemon always responds with MoveResult.
 type AbortMove struct {
 	Move string

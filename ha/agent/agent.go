@@ -38,11 +38,11 @@ type Agent struct {
 	startedAt time.Duration
 	state     replicated.State
 
-	log      logView
-	lease    leaseView
-	local    localView
-	leader   leaderView
-	watchdog watchdogView
+	log      logState
+	lease    leaseState
+	local    localState
+	leader   leaderState
+	watchdog watchdogState
 
 	// restore is the set of hosts that this daemon has fenced and must power on again.
 	restore map[string]bool
@@ -54,8 +54,8 @@ type Agent struct {
 	sent map[string]time.Duration
 }
 
-// leaseView is the state of this host's lease, which permits the host to run guests.
-type leaseView struct {
+// leaseState is the state of this host's lease, which permits the host to run guests.
+type leaseState struct {
 	until time.Duration // the lease is valid while now < until
 	// timing and maxWatchdogTimeout are the conditions under which the current lease was granted.
 	timing             Timing
@@ -78,8 +78,8 @@ type leaseView struct {
 	refused string
 }
 
-// localView is the state of the guest instances on this host.
-type localView struct {
+// localState is the state of the guest instances on this host.
+type localState struct {
 	seen      bool // true after the first GuestsObserved event
 	seenAt    time.Duration
 	instances []Observed
@@ -104,7 +104,7 @@ type localGuest struct {
 	givenUp   uint64 // epoch of an instance that another host's Placement no longer allows, or 0
 	tries     tries  // consecutive start attempts
 	isolation isolationChange
-	claimView
+	claimState
 	shutdown shutdown
 	liveness liveness
 	// savingSince is since when the report that the guest has stopped waits for a save. See awaitsSave.
@@ -113,7 +113,7 @@ type localGuest struct {
 
 // localMove is what this host remembers about one move or standby.
 type localMove struct {
-	process gateway
+	process migration
 	// seen and standbySeen are when this daemon first saw it as a move, and as a standby.
 	seen, standbySeen moment
 }
@@ -139,8 +139,8 @@ type tries struct {
 	diskFault *replicated.DiskFault
 }
 
-// gateway is the state of a migration process that this daemon runs, or ran, for a move.
-type gateway struct {
+// migration is the state of a migration process that this daemon runs, or ran, for a move.
+type migration struct {
 	started   bool
 	sends     string // on the source: the guest whose memory the process sends
 	standby   bool   // the process keeps a standby current, and has had no RunMove yet
@@ -154,12 +154,12 @@ type gateway struct {
 }
 
 // known reports whether this daemon has started the process, or has learned that there is none.
-func (p gateway) known() bool { return p.started || p.ended }
+func (p migration) known() bool { return p.started || p.ended }
 
-func (p gateway) alive() bool { return p.started && !p.ended }
+func (p migration) alive() bool { return p.started && !p.ended }
 
-// leaderView is the state that only the leader keeps. It is empty on other hosts.
-type leaderView struct {
+// leaderState is the state that only the leader keeps. It is empty on other hosts.
+type leaderState struct {
 	leads      bool
 	term       uint64
 	since      time.Duration
@@ -167,7 +167,7 @@ type leaderView struct {
 	guests     table[ledGuest]
 	moveEnded  table[moment] // by move ID: when this leader first saw the move as finished
 	levelSince time.Duration // since when all hosts support a higher feature level
-	drill      drillView
+	drill      drillState
 	// boundUsed is the latest time at which a lease may have been granted with an earlier timing that is longer than
 	// the configured one. settling is true if a SettleTiming command was proposed for the current revision.
 	boundUsed time.Duration
@@ -185,7 +185,7 @@ type ledHost struct {
 	off          moment // the power query that found the host off; see knownOff
 	waking       moment // when this leader started to wake the host
 	healthySince moment
-	load         loadView
+	load         loadState
 	// prepared is since when this leader has known the request of preparedBy to prepare a drain.
 	prepared   moment
 	preparedBy replicated.Requester
@@ -203,13 +203,13 @@ func New(cfg Config, now time.Duration) Agent {
 		cfg:       cfg,
 		startedAt: now,
 		state:     replicated.NewState(),
-		lease:     leaseView{timing: cfg.Timing},
-		watchdog: watchdogView{permit: Permit{
+		lease:     leaseState{timing: cfg.Timing},
+		watchdog: watchdogState{permit: Permit{
 			KillAt:      now + cfg.Timing.Grace(),
 			Timeout:     cfg.Timing.WatchdogTimeout,
 			PetInterval: cfg.Timing.PetInterval,
 		}},
-		local:   localView{seen: cfg.Role == replicated.Witness, guests: loadClaims(cfg.Claims)},
+		local:   localState{seen: cfg.Role == replicated.Witness, guests: loadClaims(cfg.Claims)},
 		restore: map[string]bool{},
 		sent:    map[string]time.Duration{},
 	}
@@ -224,8 +224,8 @@ func (a Agent) clone() Agent {
 	return a
 }
 
-// View is the status of an Agent as shown to operators.
-type View struct {
+// Summary is the status of an Agent as shown to operators.
+type Summary struct {
 	Host   string `json:"host"`
 	Leader bool   `json:"leader"`
 	// Leased is true if this host holds a lease to run guests. LeaseLeft is the time until the lease expires.
@@ -250,9 +250,9 @@ type View struct {
 	BootIndex uint64 `json:"-"`
 }
 
-// View returns the agent's status at time now.
-func (a Agent) View(now time.Duration) View {
-	v := View{
+// Summary returns the agent's status at time now.
+func (a Agent) Summary(now time.Duration) Summary {
+	v := Summary{
 		Host:         a.cfg.Self,
 		Leader:       a.leader.leads,
 		Leased:       a.leased(now),
@@ -329,13 +329,13 @@ func (a *Agent) anyInstance(guest string) bool {
 	return false
 }
 
-// gatewayAlive reports whether this daemon started a migration process for the move that has not yet exited.
-func (a *Agent) gatewayAlive(move string) bool {
+// migrationAlive reports whether this daemon started a migration process for the move that has not yet exited.
+func (a *Agent) migrationAlive(move string) bool {
 	return a.local.moves.get(move).process.alive()
 }
 
-// markEpochUsed records that this host must not create another instance of the guest with this or a lower epoch.
-func (a *Agent) markEpochUsed(guest string, epoch uint64) {
+// useEpoch records that this host must not create another instance of the guest with this or a lower epoch.
+func (a *Agent) useEpoch(guest string, epoch uint64) {
 	g := a.local.guests.edit(guest)
 	g.used = max(g.used, epoch)
 }

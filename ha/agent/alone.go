@@ -12,7 +12,7 @@ import (
 
 // StartAlone asks the daemon to start a guest while this host has no quorum. The permission to do so (a Claim) is
 // stored on this host's disk. The daemon starts nothing if the clock has passed NotAfter or another process of the
-// guest exists on this host. The start needs neither a lease nor the watchdog. The daemon must set the markers
+// guest exists on this host. The start needs neither a lease nor the watchdog. The daemon must set the flags
 // Observed.RunsIsolated and Observed.StartedAlone before the process exists, and always responds with GuestStarted.
 type StartAlone struct {
 	Claim    Claim
@@ -227,7 +227,7 @@ func (s *step) startAlone(c Claim, notAfter time.Duration) {
 		t.count = 0
 	}
 	t.count, t.last, t.neverRan = t.count+1, s.now, 0
-	s.markEpochUsed(c.Guest, c.Epoch)
+	s.useEpoch(c.Guest, c.Epoch)
 	s.local.guests.edit(c.Guest).starting = start{epoch: c.Epoch, alone: true}
 	v := s.local.guests.edit(c.Guest)
 	v.actions++

@@ -37,7 +37,7 @@ type Claim struct {
 	// Site and Index identify the cluster state that gave the host permission to start the guest without a quorum.
 	Site  string `json:"site"`
 	Index uint64 `json:"index"`
-	// Boot and Hardware are the boot ID and the MAC addresses of the machine that wrote this record. See
+	// Boot and Hardware are the boot ID and the MAC addresses of the machine that wrote this claim. See
 	// replicated.AdmitBoot.
 	Boot     string   `json:"boot"`
 	Hardware []string `json:"hardware"`
@@ -78,8 +78,8 @@ type ClaimStored struct{ Guest, Err string }
 
 func (ClaimStored) event() {}
 
-// claimView is what this daemon knows about the host's stored permission to start one guest without a quorum.
-type claimView struct {
+// claimState is what this daemon knows about the host's stored permission to start one guest without a quorum.
+type claimState struct {
 	// claim is the permission to start the guest without a quorum, as stored on disk. If unsure is true, the write is
 	// still in progress or has failed.
 	claim   Claim
@@ -106,7 +106,7 @@ type claimView struct {
 // loadClaims returns the guests of the claims that the daemon found on disk at startup.
 func loadClaims(claims []Claim) (guests table[localGuest]) {
 	for _, c := range claims {
-		guests.edit(c.Guest).claimView = claimView{claim: c, unsure: c.Epoch == 0}
+		guests.edit(c.Guest).claimState = claimState{claim: c, unsure: c.Epoch == 0}
 	}
 	return guests
 }
@@ -172,8 +172,8 @@ func (s *step) rightTo(g replicated.Guest) Claim {
 
 // neverCommits reports whether this host, the source of m, has given the move up without handing the guest over.
 func (s *step) neverCommits(m replicated.Move) bool {
-	gt := s.local.moves.get(m.ID).process
-	return gt.ended && !gt.result.Committed && gt.result.Outcome != replicated.Moved
+	p := s.local.moves.get(m.ID).process
+	return p.ended && !p.result.Committed && p.result.Outcome != plan.Moved
 }
 
 // storeClaim writes c, a permission to start a guest without a quorum, unless the disk already holds it. At most one

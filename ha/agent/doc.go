@@ -27,7 +27,7 @@
 //
 // # Guests that need no lease
 //
-// A fenced or pinned guest is the exception. Its instance has a marker on the host and keeps running when the host
+// A fenced or pinned guest is the exception. Its instance has a flag on the host and keeps running when the host
 // loses its lease. In return, the failover delay proves nothing about that guest. The host also keeps a Claim on its
 // disk, from which it starts the guest again without a quorum. See plan.Failover.
 //

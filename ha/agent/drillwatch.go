@@ -6,8 +6,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// drillView records when this leader last saw the host that runs a drill renew its lock on the drill.
-type drillView struct {
+// drillState records when this leader last saw the host that runs a drill renew its lock on the drill.
+type drillState struct {
 	number, renewed uint64
 	at              time.Duration
 }
@@ -20,7 +20,7 @@ func (s *step) watchDrill() {
 		return // if this host is the runner, its restarted daemon finds the drill in the cluster state
 	}
 	if v := s.leader.drill; v.number != d.Number || v.renewed != d.Renewed {
-		s.leader.drill = drillView{d.Number, d.Renewed, s.now}
+		s.leader.drill = drillState{d.Number, d.Renewed, s.now}
 		return
 	}
 	if s.now-s.leader.drill.at >= replicated.DrillSilence {

@@ -73,7 +73,7 @@ type Observed struct {
 	Epoch  uint64 // epoch of the instance, read from its run directory
 	Status Status
 	PID    int
-	// RunsIsolated is true if the instance is marked to keep running without a lease. See MarkIsolation.
+	// RunsIsolated is true if the instance is flagged to keep running without a lease. See SetIsolation.
 	RunsIsolated bool
 	// StartedAlone is true if StartAlone created the instance.
 	StartedAlone bool
@@ -120,8 +120,8 @@ type MoveResult struct {
 	Move string
 	// Outcome is Moved if the destination has resumed the guest, or has confirmed that to the source. Otherwise it is
 	// RolledBack, Refused or Failed.
-	Outcome replicated.Outcome
-	// Committed is true if the marker file exists that the source writes before it hands the guest over. It is set only
+	Outcome plan.Outcome
+	// Committed is true if the commit file exists that the source writes before it hands the guest over. It is set only
 	// on the source.
 	Committed bool
 	Why       string

@@ -180,12 +180,12 @@ func TestPolicyChangeDuringIsolationKillsNoGuest(t *testing.T) {
 	spec := b.state.Guests["scada"].GuestSpec
 	spec.Failover = plan.Auto
 	b.setSpec(spec)
-	if marks := find[MarkIsolation](b.step(61*s, StateChanged{State: b.state})); len(marks) > 0 {
-		t.Errorf("without a lease the host emits %+v; want the guest to keep its marker", marks)
+	if flags := find[SetIsolation](b.step(61*s, StateChanged{State: b.state})); len(flags) > 0 {
+		t.Errorf("without a lease the host emits %+v; want the guest to keep its flag", flags)
 	}
 	b.lease(62 * s)
 	b.step(62*s, Tick{})
-	if _, unmarked := b.agent.sent[MarkIsolation{Guest: "scada", Epoch: 1}.Key()]; !unmarked {
-		t.Error("with a lease the host keeps the marker; want it removed")
+	if _, unmarked := b.agent.sent[SetIsolation{Guest: "scada", Epoch: 1}.Key()]; !unmarked {
+		t.Error("with a lease the host keeps the flag; want it removed")
 	}
 }

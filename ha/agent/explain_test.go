@@ -23,7 +23,7 @@ func leading(t *testing.T, l *log, contact ...string) *bench {
 }
 
 func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
-	refused := func(o replicated.Outcome) *log {
+	refused := func(o plan.Outcome) *log {
 		l := site(t).place("scada", "a").move("scada", "b").ready("scada")
 		l.do(asHost("a"), replicated.Command{
 			FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: o, Reason: "needs 1.4x the link"},
@@ -37,9 +37,9 @@ func TestExplainNamesWhatDelaysAGuest(t *testing.T) {
 		term    string
 		why     string // expected substring of Explanation.Text
 	}{
-		{"a refused move", refused(replicated.Refused), []string{"a", "b"}, "refused",
+		{"a refused move", refused(plan.Refused), []string{"a", "b"}, "refused",
 			"needs 1.4x the link (the move is retried when"},
-		{"a rolled-back move", refused(replicated.RolledBack), []string{"a", "b"}, "back-off",
+		{"a rolled-back move", refused(plan.RolledBack), []string{"a", "b"}, "back-off",
 			"attempt 2 follows after a delay"},
 		{"a move in progress", site(t).place("scada", "a").move("scada", "b"), []string{"a", "b"}, "moving",
 			"the guest is being moved to host b (move scada-2, phase preparing)"},
@@ -77,27 +77,27 @@ func TestExplainUnknownGuestAndFollower(t *testing.T) {
 	}
 }
 
-// The view is what `bumpless status` shows of this host.
-func TestViewShowsLeaseAndWatchdog(t *testing.T) {
+// The summary is what `bumpless status` shows of this host.
+func TestSummaryShowsLeaseAndWatchdog(t *testing.T) {
 	l := site(t).place("scada", "a")
 	b := newBench(t, l, "a")
-	if v := b.agent.View(0); v.Leased || v.Leader || v.LastLeaseAge != nil {
-		t.Errorf("View() = %+v at the start; want no lease", v)
+	if v := b.agent.Summary(0); v.Leased || v.Leader || v.LastLeaseAge != nil {
+		t.Errorf("Summary() = %+v at the start; want no lease", v)
 	}
 	b.step(1*s, GuestsObserved{Asked: 1 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.lease(1 * s)
 	b.step(1*s, LeadershipChanged{Leader: true, Term: 1})
 	b.step(1500*time.Millisecond, LeaseRequested{Host: "b", AskedAt: 9, Verified: true})
-	v := b.agent.View(2 * s)
+	v := b.agent.Summary(2 * s)
 	if !v.Leased || v.LeaseLeft != 2*s || !v.Leader || len(v.Instances) != 1 ||
 		v.Index != l.state.Index || v.NeedIndex != l.state.Index {
-		t.Errorf("View() = %+v; want a lease for 2 s more and one instance", v)
+		t.Errorf("Summary() = %+v; want a lease for 2 s more and one instance", v)
 	}
 	if v.LastLeaseAge["b"] != 500*time.Millisecond || v.LastLeaseAge["c"] != s || len(v.LastLeaseAge) != 3 {
 		t.Errorf("LastLeaseAge = %v; want b for 0.5 s, c for 1 s since the election", v.LastLeaseAge)
 	}
-	if late := b.agent.View(4 * s); late.Leased {
-		t.Errorf("View() = %+v at the lease's end; want none", late)
+	if late := b.agent.Summary(4 * s); late.Leased {
+		t.Errorf("Summary() = %+v at the lease's end; want none", late)
 	}
 }
 

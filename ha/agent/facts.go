@@ -125,7 +125,7 @@ func (a *Agent) moveFacts(m replicated.Move) plan.Move {
 		From:       m.From,
 		To:         m.To,
 		Phase:      string(m.Phase),
-		Outcome:    plan.Outcome(m.Outcome),
+		Outcome:    m.Outcome,
 		Why:        m.OutcomeReason,
 		Cause:      m.Cause,
 		Generation: m.Generation,

@@ -95,8 +95,8 @@ func wander(l *log, r *rand.Rand) {
 				Force: true,
 			})
 		case 5:
-			outcome := []replicated.Outcome{replicated.Moved, replicated.Moved, replicated.RolledBack,
-				replicated.Refused}[r.IntN(4)]
+			outcome := []plan.Outcome{plan.Moved, plan.Moved, plan.RolledBack,
+				plan.Refused}[r.IntN(4)]
 			if m, moving := l.state.Moves[guest]; moving {
 				l.try(asHost(m.From), replicated.Command{
 					FinishMove: &replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: "test"},

@@ -7,32 +7,32 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// MarkIsolation sets or clears the marker that lets an instance keep running without a lease. The daemon stores the
-// marker with the instance, where a restarted daemon finds it. It responds with IsolationMarked, and reports the
-// marker in Observed.RunsIsolated.
-type MarkIsolation struct {
+// SetIsolation sets or clears the flag that lets an instance keep running without a lease. The daemon stores the
+// flag with the instance, where a restarted daemon finds it. It responds with IsolationSet, and reports the
+// flag in Observed.RunsIsolated.
+type SetIsolation struct {
 	Guest string
 	Epoch uint64
 	Run   bool
 }
 
 // Key implements Action.
-func (a MarkIsolation) Key() string { return key("isolation", a.Guest, a.Epoch) }
+func (a SetIsolation) Key() string { return key("isolation", a.Guest, a.Epoch) }
 
-// IsolationMarked reports that a MarkIsolation action has finished, successfully or not, and has no further effect.
-type IsolationMarked struct{ Guest string }
+// IsolationSet reports that a SetIsolation action has finished, successfully or not, and has no further effect.
+type IsolationSet struct{ Guest string }
 
-func (IsolationMarked) event() {}
+func (IsolationSet) event() {}
 
-// isolationChange tracks the MarkIsolation actions of one guest. open is true while an action that sets the marker may still
+// isolationChange tracks the SetIsolation actions of one guest. open is true while an action that sets the flag may still
 // take effect. at is the time of the last response; observations from before that time are stale.
 type isolationChange struct {
 	open bool
 	at   time.Duration
 }
 
-// followPolicy sets or clears the marker that lets an instance run without a lease, as the guest's failover policy
-// demands, and accepts a changed policy. A policy that lets this host do less is accepted only once the marker and the
+// followPolicy sets or clears the flag that lets an instance run without a lease, as the guest's failover policy
+// demands, and accepts a changed policy. A policy that lets this host do less is accepted only once the flag and the
 // stored permission to start the guest without a quorum are known to match that policy. The host must also hold a
 // lease. Without a lease, the failover delay might already have elapsed while the instance is still alive.
 func (s *step) followPolicy(c Observed) {
@@ -46,7 +46,7 @@ func (s *step) followPolicy(c Observed) {
 		return // a host that returns from isolation learns of the change before it has a lease, and would kill the guest
 	}
 	if want != c.RunsIsolated {
-		if s.emitThrottled(MarkIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
+		if s.emitThrottled(SetIsolation{Guest: c.Guest, Epoch: c.Epoch, Run: want}) && want {
 			s.local.guests.edit(c.Guest).isolation = isolationChange{open: true}
 		}
 		return
@@ -59,7 +59,7 @@ func (s *step) followPolicy(c Observed) {
 	}
 }
 
-func (s *step) isolationMarked(e IsolationMarked) {
+func (s *step) isolationSet(e IsolationSet) {
 	s.local.guests.edit(e.Guest).isolation = isolationChange{at: s.now}
 }
 

@@ -24,7 +24,7 @@ func TestAcceptPolicyNeedsLease(t *testing.T) {
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: instances})
 	register(plan.Auto)
 	b.step(60*s, StateChanged{State: l.state})
-	b.step(60*s, IsolationMarked{Guest: "scada"})
+	b.step(60*s, IsolationSet{Guest: "scada"})
 	instances[0].RunsIsolated = false
 	accepts := func(actions []Action) (n int) {
 		for _, p := range find[Propose](actions) {

@@ -16,7 +16,7 @@ func (s *step) leadershipChanged(e LeadershipChanged) {
 	if e.Leader == s.leader.leads && e.Term == s.leader.term {
 		return
 	}
-	s.leader = leaderView{leads: e.Leader, term: e.Term, since: s.now, levelSince: s.now}
+	s.leader = leaderState{leads: e.Leader, term: e.Term, since: s.now, levelSince: s.now}
 	s.leader.boundUsed = s.now // a previous leader may have granted leases under the timing bound
 	s.noteEnds()
 }

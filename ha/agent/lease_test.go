@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -73,17 +74,17 @@ func TestLeaseCoversLateStop(t *testing.T) {
 
 func TestBudgetAboveLeaseRefusesMove(t *testing.T) {
 	b := asksToStop(t, 2500, 1*s, func(*Timing) {})
-	gt := b.agent.local.moves.get("scada-2").process
-	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || gt.started {
-		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, gt.started)
+	p := b.agent.local.moves.get("scada-2").process
+	if _, refused := b.agent.sent["propose/finish/scada-2/refused"]; !refused || p.started {
+		t.Errorf("refused: %v, begun: %v; want it refused and not begun", refused, p.started)
 	}
 	if r := replicated.Check(b.state,
 		replicated.Command{By: asHost("a"), FinishMove: &replicated.FinishMove{ID: "scada-2",
-			Outcome: replicated.Refused, Reason: gt.result.Why}}); !r.OK() {
+			Outcome: plan.Refused, Reason: p.result.Why}}); !r.OK() {
 		t.Errorf("Apply refuses the FinishMove command: %s", r.Text)
 	}
-	if want := "timing.lease_ms to 3100, or budget_ms to at most 2400"; !strings.Contains(gt.result.Why, want) {
-		t.Errorf("%q; want %q in it", gt.result.Why, want)
+	if want := "timing.lease_ms to 3100, or budget_ms to at most 2400"; !strings.Contains(p.result.Why, want) {
+		t.Errorf("%q; want %q in it", p.result.Why, want)
 	}
 }
 

@@ -18,8 +18,8 @@ func (LoadMeasured) event() {}
 // maxLoadAge is the time without a load report after which a host's load counts as unknown.
 const maxLoadAge = time.Minute
 
-// loadView is a host's smoothed load. It is never modified in place.
-type loadView struct {
+// loadState is a host's smoothed load. It is never modified in place.
+type loadState struct {
 	measured  bool
 	since, at time.Duration // times of the first and the latest sample
 	plan.HostLoad
@@ -31,7 +31,7 @@ func (s *step) loadMeasured(e LoadMeasured) {
 	}
 	v := s.leader.hosts.get(e.Host).load
 	if !v.measured || s.now-v.at > maxLoadAge {
-		v = loadView{measured: true, since: s.now, HostLoad: e.Load}
+		v = loadState{measured: true, since: s.now, HostLoad: e.Load}
 	} else {
 		for guest := range e.Load.Guests {
 			if _, there := v.Guests[guest]; !there {

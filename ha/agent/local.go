@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -33,7 +34,7 @@ func (s *step) reconcile() {
 		s.followPolicy(c)
 		s.adopt(c)
 	}
-	s.endStrayGateways()
+	s.endStrayMigrations()
 	for _, name := range sortedKeys(s.state.Guests) {
 		g := s.state.Guests[name]
 		s.forgetForeignEpochs(g)
@@ -134,7 +135,7 @@ func (s *step) start(g replicated.Guest) {
 		t.count = 0 // only failures in quick succession increase the back-off
 	}
 	t.count, t.last, t.failedEpoch = t.count+1, s.now, 0
-	s.markEpochUsed(g.Name, g.Instance)
+	s.useEpoch(g.Name, g.Instance)
 	s.local.guests.edit(g.Name).starting = start{epoch: g.Instance}
 	s.emit(StartGuest{Guest: g.Name, Epoch: g.Instance, NotAfter: s.guardedUntil()})
 }
@@ -199,7 +200,7 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 	// Only from here on is the instance given up for good. While the claim was being withdrawn, the cluster state could
 	// change so that this host starts the instance after all, and that instance needs a claim.
 	s.release(g.Name, tag)
-	s.markEpochUsed(g.Name, tag)
+	s.useEpoch(g.Name, tag)
 	if s.awaitsSave(g.Name) {
 		return
 	}
@@ -213,13 +214,13 @@ func (s *step) reportStopped(g replicated.Guest, c replicated.ReportStopped) {
 // abortedMove returns the guest's last move if that move may have left its instance halted on this host.
 func (s *step) abortedMove(g replicated.Guest) (replicated.Move, bool) {
 	m, ok := s.state.FindMove(g.LastMove)
-	return m, ok && m.From == s.cfg.Self && m.Outcome != replicated.Moved
+	return m, ok && m.From == s.cfg.Self && m.Outcome != plan.Moved
 }
 
 // resumeAfterMove resumes an instance that a finished move left paused on this host. The caller has checked that the
 // cluster state names this instance as the one to run, and that no later move has started a migration process.
 func (s *step) resumeAfterMove(g replicated.Guest, c Observed) {
-	if m, ok := s.abortedMove(g); ok && c.Status == Paused && !s.gatewayAlive(m.ID) && s.mayStart(s.now) {
+	if m, ok := s.abortedMove(g); ok && c.Status == Paused && !s.migrationAlive(m.ID) && s.mayStart(s.now) {
 		s.resume(g, m)
 	}
 }

@@ -3,6 +3,7 @@ package agent
 import (
 	"slices"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -11,35 +12,35 @@ import (
 //
 //	source       preparing: ExpectMove; wait for the destination's replica, and then for at most Timing.PrepareLimit
 //	             ready: RunMove, once, only if this daemon saw the move begin, and only after the claim is withdrawn
-//	             gateway exited, not committed: ResumeSource, FinishMove
-//	             gateway exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
+//	             process exited, not committed: ResumeSource, FinishMove
+//	             process exited, committed, not moved: MoveInDoubt; wait for the cluster to decide
 //	             cancelled, and the stop not yet allowed: AbortMove, FinishMove
 //	destination  preparing: PrepareIncoming, once, when it has the guest's disks; DestinationReady
 //	             instance runs or has run: FinishMove(moved)
-//	             gateway exited, source gone or in doubt, and instance seen not running
+//	             process exited, source gone or in doubt, and instance seen not running
 //	             after that: KillGuest, then ReportStopped
 
 // source advances move m on its source host.
 func (s *step) source(g replicated.Guest, m replicated.Move) {
-	gt := s.local.moves.get(m.ID).process
+	p := s.local.moves.get(m.ID).process
 	_, there := s.observed(g.Name, g.Instance)
 	switch {
-	case gt.ended && gt.result.Outcome == replicated.Moved:
-		s.finish(m, replicated.Moved, gt.result.Why)
-	case !there && !s.anyInstance(g.Name) && !s.gatewayAlive(m.ID):
+	case p.ended && p.result.Outcome == plan.Moved:
+		s.finish(m, plan.Moved, p.result.Why)
+	case !there && !s.anyInstance(g.Name) && !s.migrationAlive(m.ID):
 		s.leave(g, "the source instance has exited")
-	case m.Cancelled != "" && s.gatewayAlive(m.ID) && !gt.allowed:
+	case m.Cancelled != "" && s.migrationAlive(m.ID) && !p.allowed:
 		s.emitThrottled(AbortMove{Move: m.ID, Why: m.Cancelled})
-	case m.Phase == replicated.InDoubt || s.gatewayAlive(m.ID) && !gt.standby || !there:
+	case m.Phase == replicated.InDoubt || s.migrationAlive(m.ID) && !p.standby || !there:
 		// Wait for the result of the migration process, or for a change of the cluster state.
-	case gt.ended:
-		s.sourceEnded(g, m, gt)
+	case p.ended:
+		s.sourceEnded(g, m, p)
 	case m.Inherited(s.lease.bootIndex):
 		// A previous daemon may have started a migration process. Terminate it and find out whether it handed the guest
 		// over.
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the daemon on the source host was restarted"})
 	case m.Cancelled != "":
-		s.abandon(m, replicated.Refused, m.Cancelled)
+		s.abandon(m, plan.Refused, m.Cancelled)
 	default:
 		s.sourceBegin(g, m)
 	}
@@ -48,15 +49,15 @@ func (s *step) source(g replicated.Guest, m replicated.Move) {
 func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 	c, _ := s.observed(g.Name, g.Instance)
 	if err := s.siteTiming().CoversStop(m.BudgetMs); err != nil { // refuse before any memory is transferred
-		s.abandon(m, replicated.Refused, err.Error())
+		s.abandon(m, plan.Refused, err.Error())
 		return
 	}
 	// This move may have begun before the guest has resumed from the previous move.
 	s.resumeAfterMove(g, c)
 	ready := m.Phase == replicated.Ready && !s.Claims(g.Name)
-	warm := s.gatewayAlive(m.ID)
+	warm := s.migrationAlive(m.ID)
 	if ready && s.mayMigrate(g, m) {
-		s.local.moves.edit(m.ID).process = gateway{started: true, sends: g.Name}
+		s.local.moves.edit(m.ID).process = migration{started: true, sends: g.Name}
 		s.emit(RunMove{Move: m, Epoch: g.Instance, TakesOver: warm})
 		return
 	}
@@ -72,7 +73,7 @@ func (s *step) sourceBegin(g replicated.Guest, m replicated.Move) {
 		if s.Claims(g.Name) {
 			why = "host " + m.From + " cannot remove its claim to the guest from its state directory: check its disk"
 		}
-		s.abandon(m, replicated.Failed, why)
+		s.abandon(m, plan.Failed, why)
 	}
 }
 
@@ -96,41 +97,41 @@ func (s *step) sends(guest, except string) bool {
 // abandon ends a move that RunMove has not started on the source. The decision is permanent: the FinishMove command may
 // take effect at any time from now on, and a process that started later could hand the guest over in a move that has
 // already finished.
-func (s *step) abandon(m replicated.Move, outcome replicated.Outcome, why string) {
-	if s.gatewayAlive(m.ID) { // the process of the move's standby, whose exit ends the move
+func (s *step) abandon(m replicated.Move, outcome plan.Outcome, why string) {
+	if s.migrationAlive(m.ID) { // the process of the move's standby, whose exit ends the move
 		s.emitThrottled(AbortMove{Move: m.ID, Why: why})
 		return
 	}
 	result := MoveResult{Move: m.ID, Outcome: outcome, Why: why}
-	s.local.moves.edit(m.ID).process = gateway{ended: true, endedAt: s.now, result: result}
+	s.local.moves.edit(m.ID).process = migration{ended: true, endedAt: s.now, result: result}
 	s.finish(m, outcome, why)
 }
 
-func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, gt gateway) {
-	if gt.result.Committed {
-		doubt := replicated.MoveInDoubt{ID: m.ID, Reason: replicated.Clip(gt.result.Why)}
+func (s *step) sourceEnded(g replicated.Guest, m replicated.Move, p migration) {
+	if p.result.Committed {
+		doubt := replicated.MoveInDoubt{ID: m.ID, Reason: replicated.Clip(p.result.Why)}
 		s.propose("in-doubt/"+m.ID, replicated.Command{MoveInDoubt: &doubt})
 		return
 	}
 	if c, _ := s.observed(g.Name, g.Instance); c.Status == Paused && s.mayContinue(g) {
 		s.resume(g, m)
 	}
-	s.finish(m, gt.result.Outcome, gt.result.Why)
+	s.finish(m, p.result.Outcome, p.result.Why)
 }
 
 // destination advances move m on its destination host.
 func (s *step) destination(g replicated.Guest, m replicated.Move) {
-	gt := s.local.moves.get(m.ID).process
+	p := s.local.moves.get(m.ID).process
 	_, there := s.observed(g.Name, m.Epoch)
 	switch {
-	case s.local.guests.get(g.Name).ran == m.Epoch, gt.ended && gt.result.Outcome == replicated.Moved:
+	case s.local.guests.get(g.Name).ran == m.Epoch, p.ended && p.result.Outcome == plan.Moved:
 		status := map[bool]string{true: " runs the guest", false: " ran the guest until the instance exited"}[there]
-		s.finish(m, replicated.Moved, "host "+m.To+status)
-	case there && s.mustEnd(g, m) && (s.gatewayAlive(m.ID) || !gt.known()):
+		s.finish(m, plan.Moved, "host "+m.To+status)
+	case there && s.mustEnd(g, m) && (s.migrationAlive(m.ID) || !p.known()):
 		s.emitThrottled(AbortMove{Move: m.ID, Why: "the destination instance is no longer needed"})
 	case there:
-		if len(gt.addresses) > 0 && m.Phase == replicated.Preparing && s.mayStart(s.now) && s.state.DisksReady(m) {
-			ready := replicated.DestinationReady{ID: m.ID, Addresses: gt.addresses}
+		if len(p.addresses) > 0 && m.Phase == replicated.Preparing && s.mayStart(s.now) && s.state.DisksReady(m) {
+			ready := replicated.DestinationReady{ID: m.ID, Addresses: p.addresses}
 			s.propose("ready/"+m.ID, replicated.Command{DestinationReady: &ready})
 		}
 	case s.anyInstance(g.Name):
@@ -138,9 +139,9 @@ func (s *step) destination(g replicated.Guest, m replicated.Move) {
 	case m.Phase == replicated.Preparing && !m.Inherited(s.lease.bootIndex) && s.local.guests.get(g.Name).used < m.Epoch &&
 		s.sourceMayRun(g, m):
 		s.prepare(g, m)
-	case !s.gatewayAlive(m.ID):
+	case !s.migrationAlive(m.ID):
 		s.reportStopped(g, replicated.ReportStopped{
-			Reason:   "the destination instance never ran and no longer exists" + because(gt.result.Why),
+			Reason:   "the destination instance never ran and no longer exists" + because(p.result.Why),
 			NeverRan: !m.Inherited(s.lease.bootIndex), // an earlier daemon may have seen it run
 		})
 	default:
@@ -152,16 +153,16 @@ func (s *step) prepare(g replicated.Guest, m replicated.Move) {
 	if !s.mayStart(s.now) || !s.state.DisksReady(m) {
 		return
 	}
-	s.markEpochUsed(g.Name, m.Epoch)
+	s.useEpoch(g.Name, m.Epoch)
 	s.local.guests.edit(g.Name).starting = start{epoch: m.Epoch}
-	s.local.moves.edit(m.ID).process = gateway{started: true}
+	s.local.moves.edit(m.ID).process = migration{started: true}
 	s.emit(PrepareIncoming{Move: m, NotAfter: s.guardedUntil()})
 }
 
 // mustEnd reports whether the incoming instance of m must be discarded, unless it turns out to be running already.
 func (s *step) mustEnd(g replicated.Guest, m replicated.Move) bool {
-	gt := s.local.moves.get(m.ID).process
-	return !gt.known() || gt.ended || m.Phase == replicated.InDoubt || !s.sourceMayRun(g, m)
+	p := s.local.moves.get(m.ID).process
+	return !p.known() || p.ended || m.Phase == replicated.InDoubt || !s.sourceMayRun(g, m)
 }
 
 func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
@@ -173,19 +174,19 @@ func (s *step) sourceMayRun(g replicated.Guest, m replicated.Move) bool {
 // have been observed as not running after its migration process exited, because until then that process could still
 // resume it.
 func (s *step) incomingKillReason(c Observed, g replicated.Guest, m replicated.Move) string {
-	gt := s.local.moves.get(m.ID).process
-	observedAfterExit := gt.ended && gt.endedAt <= s.local.seenAt
-	if !s.mustEnd(g, m) || !observedAfterExit || gt.result.Outcome == replicated.Moved {
+	p := s.local.moves.get(m.ID).process
+	observedAfterExit := p.ended && p.endedAt <= s.local.seenAt
+	if !s.mustEnd(g, m) || !observedAfterExit || p.result.Outcome == plan.Moved {
 		return ""
 	}
 	if c.Status != Incoming && c.Status != Paused {
 		return "" // the instance is running, or its status is unknown
 	}
-	return "the move ended before the destination instance ran" + because(gt.result.Why)
+	return "the move ended before the destination instance ran" + because(p.result.Why)
 }
 
-// liveGateways returns the IDs of the moves whose migration process has not exited, in ascending order.
-func (s *step) liveGateways() (ids []string) {
+// liveMigrations returns the IDs of the moves whose migration process has not exited, in ascending order.
+func (s *step) liveMigrations() (ids []string) {
 	for id, m := range s.local.moves {
 		if m.process.alive() {
 			ids = append(ids, id)
@@ -195,9 +196,9 @@ func (s *step) liveGateways() (ids []string) {
 	return ids
 }
 
-// endStrayGateways terminates the migration processes whose move or standby has ended in the cluster state.
-func (s *step) endStrayGateways() {
-	for _, id := range s.liveGateways() {
+// endStrayMigrations terminates the migration processes whose move or standby has ended in the cluster state.
+func (s *step) endStrayMigrations() {
+	for _, id := range s.liveMigrations() {
 		m, move := s.state.FindMove(id)
 		if _, standby := s.state.FindStandby(id); !move && !standby {
 			s.emitThrottled(AbortMove{Move: id, Why: "the standby has ended"})
@@ -210,14 +211,14 @@ func (s *step) endStrayGateways() {
 // moveResult records the exit of a migration process. If this host is the source and has not handed the guest over, it
 // resumes the guest immediately, because the guest's blackout lasts until then.
 func (s *step) moveResult(e MoveResult) {
-	gt := &s.local.moves.edit(e.Move).process
-	if gt.ended {
+	p := &s.local.moves.edit(e.Move).process
+	if p.ended {
 		return
 	}
-	gt.started, gt.ended, gt.endedAt, gt.result = true, true, s.now, e
+	p.started, p.ended, p.endedAt, p.result = true, true, s.now, e
 	m, ok := s.state.FindMove(e.Move)
 	if !ok || m.Phase == replicated.Finished || m.Phase == replicated.InDoubt || m.From != s.cfg.Self ||
-		e.Committed || e.Outcome == replicated.Moved || e.Outcome == replicated.Refused {
+		e.Committed || e.Outcome == plan.Moved || e.Outcome == plan.Refused {
 		return
 	}
 	if g := s.state.Guests[m.Guest]; s.mayContinue(g) && g.Owner == s.cfg.Self {
@@ -227,21 +228,21 @@ func (s *step) moveResult(e MoveResult) {
 
 // moveAsksToStop records that the source's migration process asks to stop the guest. mayStop responds to it.
 func (s *step) moveAsksToStop(e MoveAsksToStop) {
-	if !s.gatewayAlive(e.Move) {
+	if !s.migrationAlive(e.Move) {
 		s.emit(AbortMove{Move: e.Move, Why: notReady})
 		return
 	}
-	gt := &s.local.moves.edit(e.Move).process
-	gt.asks, gt.asksAt = true, s.now
+	p := &s.local.moves.edit(e.Move).process
+	p.asks, p.asksAt = true, s.now
 }
 
 const notReady = "the move is not in the ready phase"
 
 // answerStops responds to the migration processes that are waiting for permission to stop their guests.
 func (s *step) answerStops() {
-	for _, id := range s.liveGateways() {
-		if gt := &s.local.moves[id].process; gt.asks && s.mayStop(id, gt) {
-			gt.asks = false
+	for _, id := range s.liveMigrations() {
+		if p := &s.local.moves[id].process; p.asks && s.mayStop(id, p) {
+			p.asks = false
 		}
 	}
 }
@@ -250,12 +251,12 @@ func (s *step) answerStops() {
 // responded. The stop is allowed only if the host's lease outlasts the guest's whole blackout budget, so that the lease
 // cannot expire during the switchover. Otherwise mayStop requests a new lease, and the migration process keeps copying
 // memory meanwhile.
-func (s *step) mayStop(id string, gt *gateway) bool {
+func (s *step) mayStop(id string, p *migration) bool {
 	m, ok := s.state.FindMove(id)
 	_, may := s.state.Guests[m.Guest].MayRun[m.To]
 	covered := s.leased(s.now) && s.lease.until-s.now >= s.lease.timing.stopNeeds(m.BudgetMs)
 	switch {
-	case !ok || m.Phase != replicated.Ready || m.From != s.cfg.Self || gt.standby:
+	case !ok || m.Phase != replicated.Ready || m.From != s.cfg.Self || p.standby:
 		s.emit(AbortMove{Move: id, Why: notReady})
 	case !may:
 		s.emit(AbortMove{Move: id, Why: "the destination has abandoned the move"})
@@ -264,12 +265,12 @@ func (s *step) mayStop(id string, gt *gateway) bool {
 	case !s.state.DisksReady(m):
 		s.emit(AbortMove{Move: id, Why: "the replica of the guest's disks on host " + m.To + " is no longer in sync"})
 	case covered && !s.lease.lapsed:
-		gt.allowed = true
+		p.allowed = true
 		s.emit(AllowStop{Move: id})
-	case !s.leased(s.now) || s.lease.lapsed || s.now-gt.asksAt >= s.lease.timing.Lease:
+	case !s.leased(s.now) || s.lease.lapsed || s.now-p.asksAt >= s.lease.timing.Lease:
 		s.emit(AbortMove{Move: id, Why: "the host's last contact with the leader is too old for a switchover"})
 	default:
-		if s.lease.lastAsk < gt.asksAt {
+		if s.lease.lastAsk < p.asksAt {
 			s.askLease(true) // each tick repeats the request until it is answered
 		}
 		return false
@@ -277,7 +278,7 @@ func (s *step) mayStop(id string, gt *gateway) bool {
 	return true
 }
 
-func (s *step) finish(m replicated.Move, outcome replicated.Outcome, why string) {
+func (s *step) finish(m replicated.Move, outcome plan.Outcome, why string) {
 	finish := replicated.FinishMove{ID: m.ID, Outcome: outcome, Reason: replicated.Clip(why)}
 	s.propose("finish/"+m.ID+"/"+string(outcome), replicated.Command{FinishMove: &finish})
 }

@@ -20,8 +20,8 @@ type LogChanged struct{ Log replicated.Lineage }
 
 func (LogChanged) event() {}
 
-// logView is what this daemon knows about the Raft log that its host belongs to.
-type logView struct {
+// logState is what this daemon knows about the Raft log that its host belongs to.
+type logState struct {
 	replicated.Lineage
 	since time.Duration // when this daemon learned of the log
 	// inherited is true if this host may have instances or claims from another log, and has not yet compared them with
@@ -41,9 +41,9 @@ func (s *step) follow(l replicated.Lineage) {
 		v.released = 0 // a report to the earlier log has no effect on l
 	}
 	// The host that recovered the log keeps its instances, because l continues the entries that allowed them.
-	s.log = logView{Lineage: l, since: s.now, inherited: inherited && l.Host != s.cfg.Self}
+	s.log = logState{Lineage: l, since: s.now, inherited: inherited && l.Host != s.cfg.Self}
 	if changed {
-		s.lease = leaseView{timing: s.lease.timing}
+		s.lease = leaseState{timing: s.lease.timing}
 		s.lapse()
 	}
 }

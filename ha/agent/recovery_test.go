@@ -149,7 +149,7 @@ func TestHostWithASupersededLogStopsItsInstances(t *testing.T) {
 		t.Errorf("the host kills %v at once; want the instance that needs a lease", kills)
 	}
 	b.step(3*s, GuestsObserved{Asked: 3 * s, Instances: instances[:1]})
-	if b.lease(4 * s); b.agent.View(4 * s).Leased {
+	if b.lease(4 * s); b.agent.Summary(4 * s).Leased {
 		t.Error("the host accepts a lease under the superseded log")
 	}
 	kills = find[KillGuest](b.step(2*s+DefaultTiming().FailoverDelay(), Tick{}))

@@ -34,21 +34,21 @@ func (s *step) keepStandby(g replicated.Guest) {
 	if !ok || b.From != s.cfg.Self && b.To != s.cfg.Self {
 		return
 	}
-	switch gt := s.local.moves.get(b.ID).process; {
-	case gt.ended:
-		s.endStandby(b, "the migration process on host "+s.cfg.Self+" has ended"+because(gt.result.Why))
-	case !gt.known() && b.Inherited(s.lease.bootIndex):
+	switch p := s.local.moves.get(b.ID).process; {
+	case p.ended:
+		s.endStandby(b, "the migration process on host "+s.cfg.Self+" has ended"+because(p.result.Why))
+	case !p.known() && b.Inherited(s.lease.bootIndex):
 		s.endStandby(b, "the daemon on host "+s.cfg.Self+" was restarted")
 	case b.To == s.cfg.Self:
 		s.standbyDestination(g, b)
-	case !gt.known():
+	case !p.known():
 		s.standbySource(g, b)
 	}
 }
 
 func (s *step) standbySource(g replicated.Guest, b replicated.Move) {
 	if b.Phase == replicated.Ready && s.mayMigrate(g, b) {
-		s.local.moves.edit(b.ID).process = gateway{started: true, standby: true, sends: g.Name}
+		s.local.moves.edit(b.ID).process = migration{started: true, standby: true, sends: g.Name}
 		s.emit(RunStandby{Move: b, Epoch: g.Instance})
 	} else if limit := s.cfg.Timing.PrepareLimit(); s.now-s.local.moves.get(b.ID).standbySeen.at > limit {
 		s.endStandby(b, "the guest or host "+b.To+" was not ready within "+limit.String())
@@ -56,17 +56,17 @@ func (s *step) standbySource(g replicated.Guest, b replicated.Move) {
 }
 
 func (s *step) standbyDestination(g replicated.Guest, b replicated.Move) {
-	gt := s.local.moves.get(b.ID).process
+	p := s.local.moves.get(b.ID).process
 	_, there := s.observed(g.Name, b.Epoch)
 	switch {
 	case there:
-		if len(gt.addresses) > 0 && b.Phase == replicated.Preparing && s.mayStart(s.now) {
-			ready := replicated.DestinationReady{ID: b.ID, Addresses: gt.addresses, Standby: true}
+		if len(p.addresses) > 0 && b.Phase == replicated.Preparing && s.mayStart(s.now) {
+			ready := replicated.DestinationReady{ID: b.ID, Addresses: p.addresses, Standby: true}
 			s.propose("standby-ready/"+b.ID, replicated.Command{DestinationReady: &ready})
 		}
 	case s.anyInstance(g.Name):
 		// The standby instance is being created, or an old instance is being killed.
-	case gt.known():
+	case p.known():
 		s.emitThrottled(AbortMove{Move: b.ID, Why: "the standby instance has exited"})
 	case s.local.guests.get(g.Name).used < b.Epoch:
 		s.prepare(g, b)

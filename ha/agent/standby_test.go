@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -44,7 +45,7 @@ func TestAStandbyFollowsTheBestDestination(t *testing.T) {
 	}
 	b.move("main2", "c").ready("main2")
 	b.do(asHost("c"), replicated.Command{
-		FinishMove: &replicated.FinishMove{ID: b.state.Moves["main2"].ID, Outcome: replicated.Moved},
+		FinishMove: &replicated.FinishMove{ID: b.state.Moves["main2"].ID, Outcome: plan.Moved},
 	})
 	b.decide(20*s, "a", "b", "c")
 	second := b.state.Standbys["main1"]

@@ -126,15 +126,15 @@ func (s *step) handle(e Event) {
 	case GuestStarted:
 		s.guestStarted(e)
 	case IncomingReady:
-		if s.gatewayAlive(e.Move) {
+		if s.migrationAlive(e.Move) {
 			s.local.moves.edit(e.Move).process.addresses = slices.Clone(e.Addresses)
 		}
 	case MoveAsksToStop:
 		s.moveAsksToStop(e)
 	case MoveResult:
 		s.moveResult(e)
-	case IsolationMarked:
-		s.isolationMarked(e)
+	case IsolationSet:
+		s.isolationSet(e)
 	case ClaimStored:
 		s.claimStored(e)
 	case Probed:
@@ -211,7 +211,7 @@ func (s *step) guestsObserved(e GuestsObserved) {
 		}
 	}
 	for _, c := range e.Instances {
-		s.markEpochUsed(c.Guest, c.Epoch)
+		s.useEpoch(c.Guest, c.Epoch)
 		if g := s.local.guests.edit(c.Guest); c.Status == Running {
 			g.ran = max(g.ran, c.Epoch)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -54,20 +55,20 @@ func TestStepDoesNotModifyOldAgent(t *testing.T) {
 	b := newBench(t, site(t).place("scada", "a"), "a")
 	b.lease(1 * s)
 	old := b.agent
-	before := old.View(1 * s)
+	before := old.Summary(1 * s)
 	sent := len(old.sent)
 	b.step(2*s, GuestsObserved{Asked: 2 * s, Instances: []Observed{{Guest: "scada", Epoch: 1, Status: Running}}})
 	b.step(2*s, LeadershipChanged{Leader: true, Term: 2})
 	b.step(2*s, LeaseRequested{Host: "b", AskedAt: 7, Verified: true})
 	b.step(5*s, Tick{})
-	if after := old.View(1 * s); !reflect.DeepEqual(before, after) || len(old.sent) != sent || old.local.seen {
+	if after := old.Summary(1 * s); !reflect.DeepEqual(before, after) || len(old.sent) != sent || old.local.seen {
 		t.Errorf("the old agent changed:\n%+v\n%+v", before, after)
 	}
 }
 
 // A message from a migration process or QEMU may be too long or invalid UTF-8. Apply refuses such text, so the agent
 // must clip it, or the move would never finish.
-func TestGatewayMessagesAreClipped(t *testing.T) {
+func TestMigrationMessagesAreClipped(t *testing.T) {
 	for name, why := range map[string]string{
 		"long": strings.Repeat("x", 5000), "cut inside a rune": strings.Repeat("ä", 5000),
 		"no UTF-8": strings.Repeat("\xff", 5000),
@@ -92,7 +93,7 @@ func TestGatewayMessagesAreClipped(t *testing.T) {
 				}
 				proposals := find[Propose](b.step(1*s, MoveResult{
 					Move:      "scada-2",
-					Outcome:   replicated.Failed,
+					Outcome:   plan.Failed,
 					Committed: side == "doubtful source",
 					Why:       why,
 				}))
@@ -171,11 +172,11 @@ func TestNoMoveDuringPendingResume(t *testing.T) {
 	b.lease(1 * s)
 	l.move("scada", "b").ready("scada")
 	b.step(1*s, StateChanged{State: l.state})
-	resume := find[ResumeSource](b.step(2*s, MoveResult{Move: "scada-2", Outcome: replicated.Failed}))
+	resume := find[ResumeSource](b.step(2*s, MoveResult{Move: "scada-2", Outcome: plan.Failed}))
 	if len(resume) != 1 || resume[0].NotAfter > 3*s {
 		t.Fatalf("ResumeSource = %+v; want one that ends within a second", resume)
 	}
-	l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: replicated.Failed}})
+	l.do(asHost("a"), replicated.Command{FinishMove: &replicated.FinishMove{ID: "scada-2", Outcome: plan.Failed}})
 	l.move("scada", "b").ready("scada")
 	b.step(2100*time.Millisecond, GuestsObserved{Asked: 2100 * time.Millisecond, Instances: running})
 	if run := find[RunMove](b.step(2100*time.Millisecond, StateChanged{State: l.state})); len(run) != 0 {

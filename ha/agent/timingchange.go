@@ -18,7 +18,7 @@ import (
 //     of the bound. All earlier leases have then ended, including their watchdog timeouts and resets.
 //  4. A watchdog may still use an older timeout. Terms.MaxWatchdogTimeout covers a host that reports a longer timeout,
 //     and such a grant restarts the wait of rule 3. No grant covers a pet without a lease, so no guest may rely on the
-//     watchdog until it has been petted under a lease. See watchdogView.guards.
+//     watchdog until it has been petted under a lease. See watchdogState.guards.
 
 // Terms are the conditions of one lease.
 type Terms struct {
@@ -108,8 +108,8 @@ func (s *step) settleTiming() {
 	})
 }
 
-// watchdogView is the last known state of this host's watchdog.
-type watchdogView struct {
+// watchdogState is the last known state of this host's watchdog.
+type watchdogState struct {
 	// timeout is the timeout that the watchdog last reported, or 0 before its first report.
 	timeout time.Duration
 	// guards is the end of the latest lease under which the watchdog was petted. After that time, the process that

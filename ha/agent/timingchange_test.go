@@ -31,7 +31,7 @@ func TestAGrantWithoutValidTermsIsNoLease(t *testing.T) {
 	terms := b.terms()
 	terms.Timing.PetIntervalMs = 0
 	b.step(1*s, Tick{})
-	if b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: terms}); b.agent.View(1 * s).Leased {
+	if b.step(1*s, LeaseReply{AskedAt: 1 * s, Granted: true, Terms: terms}); b.agent.Summary(1 * s).Leased {
 		t.Error("Leased = true; want false")
 	}
 }

@@ -27,14 +27,14 @@ var update = flag.Bool("update", false, "regenerate the transcripts in testdata"
 //	TIME leads TERM | TIME follows
 //	TIME granted ASKED INDEX | TIME denied ASKED
 //	TIME asked HOST ASKED [unverified] [boot=ID] [port=MAC ...]
-//	TIME observed [GUEST/EPOCH:STATUS[,isolated] ...]   isolated: marked to run on without a lease
-//	TIME marked GUEST
+//	TIME observed [GUEST/EPOCH:STATUS[,isolated] ...]   isolated: flagged to run on without a lease
+//	TIME flagged GUEST
 //	TIME silent GUEST/EPOCH QUIET [booting] [never] [at=TIME]   restarted after 2 s, unless never
 //	TIME guest-watchdog GUEST/EPOCH
 //	TIME started GUEST/EPOCH [ERROR]
 //	TIME listens MOVE ADDRESS
 //	TIME asks-to-stop MOVE
-//	TIME gateway MOVE OUTCOME [committed] [WHY]
+//	TIME migration MOVE OUTCOME [committed] [WHY]
 //	TIME failed KEY CODE
 //	TIME fence HOST on|off ASKED [restore]
 //	TIME switched-on HOST
@@ -174,8 +174,8 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 	case "guest-watchdog":
 		guest, epoch := p.instance(args[0])
 		return GuestWatchdogExpired{Guest: guest, Epoch: epoch}
-	case "marked":
-		return IsolationMarked{Guest: args[0]}
+	case "flagged":
+		return IsolationSet{Guest: args[0]}
 	case "observed":
 		return GuestsObserved{Asked: now, Instances: p.instances(args)}
 	case "started":
@@ -185,10 +185,10 @@ func (p *player) event(now time.Duration, kind string, args []string) Event {
 		return IncomingReady{Move: args[0], Addresses: args[1:]}
 	case "asks-to-stop":
 		return MoveAsksToStop{Move: args[0]}
-	case "gateway":
+	case "migration":
 		r := MoveResult{
 			Move:      args[0],
-			Outcome:   replicated.Outcome(args[1]),
+			Outcome:   plan.Outcome(args[1]),
 			Committed: len(args) > 2 && args[2] == "committed",
 		}
 		r.Why = strings.TrimPrefix(strings.TrimPrefix(rest(2), "committed"), " ")
@@ -281,7 +281,7 @@ func (p *player) command(by, kind string, args []string) {
 	case "ready": // MOVE ADDRESS
 		c.DestinationReady = &replicated.DestinationReady{ID: arg(0), Addresses: args[1:]}
 	case "finish": // MOVE OUTCOME
-		c.FinishMove = &replicated.FinishMove{ID: arg(0), Outcome: replicated.Outcome(arg(1))}
+		c.FinishMove = &replicated.FinishMove{ID: arg(0), Outcome: plan.Outcome(arg(1))}
 	case "fault": // GUEST: the fault that the agent has noted
 		c.ReportFault = &replicated.ReportFault{Guest: arg(0), Fault: p.agent.Faults()[arg(0)].Fault}
 	case "doubt": // MOVE
@@ -365,8 +365,8 @@ func (p *player) action(a Action) {
 		p.answer("claim %s/%d: %s", a.Claim.Guest, a.Claim.Epoch, cmp.Or(a.Claim.Policy, "withdrawn"))
 	case StartAlone:
 		p.answer("start %s/%d without a quorum", a.Claim.Guest, a.Claim.Epoch)
-	case MarkIsolation:
-		p.answer("mark %s/%d: runs on without a lease: %v", a.Guest, a.Epoch, a.Run)
+	case SetIsolation:
+		p.answer("flag %s/%d: runs on without a lease: %v", a.Guest, a.Epoch, a.Run)
 	case PrepareIncoming:
 		p.answer("prepare incoming %s/%d for move %s, not after %v", a.Move.Guest, a.Move.Epoch, a.Move.ID, a.NotAfter)
 	case ExpectMove:

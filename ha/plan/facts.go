@@ -164,14 +164,3 @@ type Move struct {
 	Ended   time.Duration
 	EndSeen bool
 }
-
-// Outcome is the result of a finished move.
-type Outcome string
-
-const (
-	Moved      Outcome = "moved"
-	Refused    Outcome = "refused"     // the guest was never stopped
-	RolledBack Outcome = "rolled-back" // the guest was stopped briefly and resumed on the source
-	Failed     Outcome = "failed"
-	Cancelled  Outcome = "cancelled" // a user cancelled the move
-)

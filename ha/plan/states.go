@@ -47,3 +47,14 @@ var Failovers = []Failover{Auto, Fenced, Pinned}
 func (f Failover) Exceeds(other Failover) bool {
 	return slices.Index(Failovers, f) > max(0, slices.Index(Failovers, other))
 }
+
+// Outcome is the result of a finished move.
+type Outcome string
+
+const (
+	Moved      Outcome = "moved"       // the guest runs on the destination
+	RolledBack Outcome = "rolled-back" // the guest was stopped briefly and resumed on the source
+	Refused    Outcome = "refused"     // the guest was never stopped and still runs on the source
+	Failed     Outcome = "failed"      // the guest did not switch over
+	Cancelled  Outcome = "cancelled"   // a user cancelled the move, and the guest still runs on the source
+)

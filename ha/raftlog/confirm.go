@@ -23,14 +23,14 @@ import (
 func (l *Log) Confirm(ctx context.Context) (index uint64, err error) { return l.ConfirmLease(ctx, "") }
 
 // ConfirmLease is Confirm for a lease request of the named host. The voters remember the request. See Silences.
-func (l *Log) ConfirmLease(ctx context.Context, holder string) (index uint64, err error) {
-	l.stream.confirmed.note(holder)
+func (l *Log) ConfirmLease(ctx context.Context, lessee string) (index uint64, err error) {
+	l.stream.confirmed.note(lessee)
 	r := l.running()
 	term, barrier := r.leads()
 	if term == 0 {
 		return 0, l.notLeaderError()
 	}
-	if _, err := r.confirmQuorum(ctx, term, holder); err != nil {
+	if _, err := r.confirmQuorum(ctx, term, lessee); err != nil {
 		return 0, err
 	}
 	if now, _ := r.leads(); now != term || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
@@ -101,7 +101,7 @@ func (s *stream) serveConfirm(called *layer, body string) ([]byte, error) {
 	}
 	b := binary.BigEndian.AppendUint64(nil, term)
 	if question {
-		b = s.confirmed.appendSilences(b, strings.SplitN(hosts, " ", maxHolders))
+		b = s.confirmed.appendSilences(b, strings.SplitN(hosts, " ", maxLessees))
 	}
 	return b, nil
 }

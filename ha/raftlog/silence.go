@@ -15,7 +15,7 @@ import (
 // each host. A new leader asks a majority for those times. The two majorities share a voter, so no earlier leader has
 // granted a lease that was requested after the latest of the times. See "Elections" in ha/DESIGN.md.
 //
-// Both messages are term queries (confirm.go). A confirmation has the name of the lease's holder as its body. A
+// Both messages are term queries (confirm.go). A confirmation has the name of the lessee as its body. A
 // question has silenceQuery and host names, separated by spaces. Its response has, after the term, the time since the
 // last confirmation for each of those hosts (8 bytes each, nanoseconds, big endian).
 const silenceQuery = "?"
@@ -27,24 +27,24 @@ type confirmations struct {
 	last  map[string]time.Time
 }
 
-// maxHolders bounds confirmations.last, whose keys come from other hosts.
-const maxHolders = 64
+// maxLessees bounds confirmations.last, whose keys come from other hosts.
+const maxLessees = 64
 
-// note records a confirmation for the holder, which is "" if the confirmation is not for a lease. A voter must call it
+// note records a confirmation for the lessee, which is "" if the confirmation is not for a lease. A voter must call it
 // before it reads its term.
-func (c *confirmations) note(holder string) {
-	if holder == "" {
+func (c *confirmations) note(lessee string) {
+	if lessee == "" {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.last) >= maxHolders {
+	if len(c.last) >= maxLessees {
 		c.since, c.last = time.Now(), nil
 	}
 	if c.last == nil {
 		c.last = map[string]time.Time{}
 	}
-	c.last[holder[:min(len(holder), replicated.MaxName)]] = time.Now()
+	c.last[lessee[:min(len(lessee), replicated.MaxName)]] = time.Now()
 }
 
 // silence returns for how long this process has certainly confirmed no lease of the host.

@@ -37,7 +37,7 @@ func (s *State) adoptInstance(c AdoptInstance, by Requester) *Refusal {
 	g.Epoch++ // invalidates any restart that the host proposed before it lost the quorum
 	if g.RunsWithLocalDisk() {
 		g.Disks.BeforeStart = nil
-		g.markReplicaStale(s.Index, by)
+		g.outdateReplica(s.Index, by)
 	}
 	s.Guests[c.Guest] = g
 	s.Generation++

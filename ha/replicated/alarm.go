@@ -195,9 +195,9 @@ func (s *State) alarmOn(e Event) {
 		switch {
 		case m.Late:
 			s.latch(AlarmKey{ID: AlarmMoveOverBudget, Guest: e.Guest}, e.By.AtMs, e.Text)
-		case m.Outcome == RolledBack:
-			s.latch(AlarmKey{ID: AlarmMoveFailed, Guest: e.Guest, Component: string(RolledBack)}, e.By.AtMs, e.Text)
-		case m.Outcome == Failed:
+		case m.Outcome == plan.RolledBack:
+			s.latch(AlarmKey{ID: AlarmMoveFailed, Guest: e.Guest, Component: string(plan.RolledBack)}, e.By.AtMs, e.Text)
+		case m.Outcome == plan.Failed:
 			s.latch(AlarmKey{ID: AlarmMoveFailed, Guest: e.Guest}, e.By.AtMs, e.Text)
 		}
 	case EventGuestRemoved:

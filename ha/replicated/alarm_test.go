@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func (l *log) marking(action AlarmAction, key AlarmKey) *HandleAlarms {
 
 func TestOnlyUnplannedEventsLatchAlarms(t *testing.T) {
 	l := site(t).place("scada", "a").move("scada", "b")
-	l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Refused}})
+	l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: plan.Refused}})
 	l.boot("a", "first")
 	l.boot("c", "first")
 	l.do(operator, Command{SetMaintenance: &SetMaintenance{Host: "c", On: true}})
@@ -42,7 +43,7 @@ func TestOnlyUnplannedEventsLatchAlarms(t *testing.T) {
 	l.wantLatched()
 
 	l.move("scada", "b")
-	l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: RolledBack}})
+	l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: plan.RolledBack}})
 	l.place("scada", "a") // a crash
 	l.boot("a", "second")
 	l.place("scada", "a")
@@ -51,7 +52,7 @@ func TestOnlyUnplannedEventsLatchAlarms(t *testing.T) {
 	l.move("scada", "b")
 	id := l.state.Moves["scada"].ID
 	l.do(asHost("a"), Command{MoveInDoubt: &MoveInDoubt{ID: id}})
-	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: id, Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: id, Outcome: plan.Moved}})
 	l.wantLatched("move.failed scada/rolled-back x1", "host.restarted a x1", "guest.restarted scada x2",
 		"move.over-budget scada x1")
 }

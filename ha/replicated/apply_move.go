@@ -245,18 +245,18 @@ func (s *State) finishMove(c FinishMove, by Requester) *Refusal {
 	}
 	source, destination := by.Name == m.From, by.Name == m.To
 	switch c.Outcome {
-	case Moved:
+	case plan.Moved:
 		if !source && !destination {
 			return refuse(NotAllowed, "%s is neither the source nor the destination of move %s", by.Name, c.ID)
 		}
-	case RolledBack, Refused, Failed:
+	case plan.RolledBack, plan.Refused, plan.Failed:
 		if !source {
 			return refuse(NotAllowed, "only the source %s can report move %s as %s", m.From, c.ID, c.Outcome)
 		}
 		if m.Phase == InDoubt {
 			return refuse(Stale, "move %s was committed, so its outcome depends on the destination", c.ID)
 		}
-		// A source host knows from a marker file whether it has handed the guest over (sent the COMMIT message). A
+		// A source host knows from a commit file whether it has handed the guest over (sent the COMMIT message). A
 		// reboot erases that file along with the instance. So accept its report that there was no handover only while
 		// its instance exists.
 		if _, there := s.Guests[m.Guest].MayRun[m.From]; !there {
@@ -293,7 +293,7 @@ func (s *State) moveInDoubt(c MoveInDoubt, by Requester) *Refusal {
 // lostSide finishes the guest's move if the loss of an instance determines the outcome:
 //
 //	source lost, destination lost   -> failed: no instance is left, so the guest is restarted
-//	destination lost, preparing     -> refused: the source gateway never started
+//	destination lost, preparing     -> refused: the source migration process never started
 //	destination lost, in doubt      -> rolled back, late: the source may resume
 //	destination lost, ready         -> the source decides: only it knows whether it sent COMMIT
 //	source lost                     -> the destination decides: only it knows whether it runs
@@ -307,22 +307,22 @@ func (s *State) lostSide(guest, host, why string, by Requester) {
 	_, to := g.MayRun[m.To]
 	switch {
 	case !from && !to:
-		s.endMove(m, Failed, "both instances are gone: "+why, m.Phase == InDoubt, by)
+		s.endMove(m, plan.Failed, "both instances are gone: "+why, m.Phase == InDoubt, by)
 	case from && !to && m.Phase == Preparing:
-		s.endMove(m, Refused, "the destination could not prepare: "+why, false, by)
+		s.endMove(m, plan.Refused, "the destination could not prepare: "+why, false, by)
 	case from && !to && m.Phase == InDoubt:
-		s.endMove(m, RolledBack, "the destination instance is proved stopped: "+why, true, by)
+		s.endMove(m, plan.RolledBack, "the destination instance is proved stopped: "+why, true, by)
 	}
 }
 
 // endMove finishes a move and records which of the two instances may run.
-func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Requester) {
+func (s *State) endMove(m Move, outcome plan.Outcome, why string, late bool, by Requester) {
 	g := s.Guests[m.Guest]
 	g.MayRun = maps.Clone(g.MayRun)
-	if _, stays := g.MayRun[m.From]; stays && m.Cancelled != "" && (outcome == Refused || outcome == Failed) {
-		outcome, why = Cancelled, m.Cancelled
+	if _, stays := g.MayRun[m.From]; stays && m.Cancelled != "" && (outcome == plan.Refused || outcome == plan.Failed) {
+		outcome, why = plan.Cancelled, m.Cancelled
 	}
-	if outcome == Moved {
+	if outcome == plan.Moved {
 		// The source has handed the guest over (sent the COMMIT message), so its instance never resumes on its own.
 		g.Owner, g.Instance, g.InstanceIndex = m.To, m.Epoch, m.Index
 		g.disksAfterMove(m, s.Index, by)
@@ -337,7 +337,7 @@ func (s *State) endMove(m Move, outcome Outcome, why string, late bool, by Reque
 			g.disksAfterLostMove(m, s.Index, by)
 		}
 	}
-	if outcome == Moved || outcome == Failed {
+	if outcome == plan.Moved || outcome == plan.Failed {
 		s.Generation++
 	}
 	g.LastMove = m.ID

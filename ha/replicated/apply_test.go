@@ -224,7 +224,7 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 			begin("scada", "c", 2), Moving, "wait until that move has ended"},
 		{"a move's id for the second time", func(l *log) {
 			l.place("scada", "a").move("scada", "b")
-			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
+			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Refused}})
 		}, operator, Command{BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 2}}, Stale,
 			"has already been"},
 		{"moving with an old epoch", func(l *log) { l.place("scada", "a") }, operator, begin("scada", "b", 0), Stale,
@@ -265,27 +265,27 @@ func TestRefusalCodesAndTexts(t *testing.T) {
 
 		{"the end of a move from an uninvolved host", func(l *log) { l.place("scada", "a").move("scada", "b") },
 			asHost("c"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}}, NotAllowed,
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Moved}}, NotAllowed,
 			"neither the source nor the destination"},
 		{"a roll-back reported by the destination", func(l *log) { l.place("scada", "a").move("scada", "b") },
 			asHost("b"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, NotAllowed, "only the source a"},
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.RolledBack}}, NotAllowed, "only the source a"},
 		{"a roll-back after COMMIT",
 			func(l *log) { l.place("scada", "a").move("scada", "b").ready("scada").doubt("scada") }, asHost("a"),
-			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: RolledBack}}, Stale,
+			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.RolledBack}}, Stale,
 			"its outcome depends on the destination"},
 		{"a roll-back by a source that has lost its instance", func(l *log) {
 			l.place("scada", "a").move("scada", "b").ready("scada")
 			l.do(asHost("a"), Command{ReportStopped: &ReportStopped{Host: "a", Guest: "scada", Epoch: 1}})
-		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale,
+		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Failed}}, Stale,
 			"the destination decides"},
 		{"an unknown outcome", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("a"),
 			Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: "in-doubt"}}, Malformed,
 			`cannot end in "in-doubt"`},
 		{"the end of a move for the second time", func(l *log) {
 			l.place("scada", "a").move("scada", "b")
-			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Refused}})
-		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Failed}}, Stale, "has ended: refused"},
+			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Refused}})
+		}, asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Failed}}, Stale, "has ended: refused"},
 		{"doubt reported by the destination", func(l *log) { l.place("scada", "a").move("scada", "b") }, asHost("b"),
 			Command{MoveInDoubt: &MoveInDoubt{ID: "scada-2"}}, NotAllowed, "not the source"},
 
@@ -341,7 +341,7 @@ func TestACommandOfAnotherTermIsRefused(t *testing.T) {
 // should run afterwards, and on which hosts an instance may exist.
 func TestMoveOutcomes(t *testing.T) {
 	propose := func(host string, c Command) func(*log) { return func(l *log) { l.do(asHost(host), c) } }
-	finish := func(host string, o Outcome) func(*log) {
+	finish := func(host string, o plan.Outcome) func(*log) {
 		return propose(host, Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: o, Reason: "test"}})
 	}
 	stopped := func(host string, epoch uint64) func(*log) {
@@ -356,40 +356,40 @@ func TestMoveOutcomes(t *testing.T) {
 		name     string
 		steps    []func(*log)
 		phase    Phase
-		outcome  Outcome
+		outcome  plan.Outcome
 		late     bool
 		owner    string
 		instance uint64
 		mayRun   string
 	}{
 		{"it has begun", nil, Preparing, "", false, "a", 1, "map[a:1 b:2]"},
-		{"the source reports moved", []func(*log){ready, finish("a", Moved)}, Finished, Moved, false, "b", 2,
+		{"the source reports moved", []func(*log){ready, finish("a", plan.Moved)}, Finished, plan.Moved, false, "b", 2,
 			"map[b:2]"},
-		{"the destination reports moved", []func(*log){ready, finish("b", Moved)}, Finished, Moved, false, "b", 2,
+		{"the destination reports moved", []func(*log){ready, finish("b", plan.Moved)}, Finished, plan.Moved, false, "b", 2,
 			"map[b:2]"},
-		{"the source reports refused", []func(*log){ready, finish("a", Refused)}, Finished, Refused, false, "a", 1,
+		{"the source reports refused", []func(*log){ready, finish("a", plan.Refused)}, Finished, plan.Refused, false, "a", 1,
 			"map[a:1]"},
-		{"the source rolls back", []func(*log){ready, finish("a", RolledBack)}, Finished, RolledBack, false, "a", 1,
+		{"the source rolls back", []func(*log){ready, finish("a", plan.RolledBack)}, Finished, plan.RolledBack, false, "a", 1,
 			"map[a:1]"},
-		{"the destination dies while preparing", []func(*log){stopped("b", 2)}, Finished, Refused, false, "a", 1,
+		{"the destination dies while preparing", []func(*log){stopped("b", 2)}, Finished, plan.Refused, false, "a", 1,
 			"map[a:1]"},
 		{"the destination dies when ready", []func(*log){ready, stopped("b", 2)}, Ready, "", false, "a", 1, "map[a:1]"},
-		{"and then the source rolls back", []func(*log){ready, stopped("b", 2), finish("a", RolledBack)}, Finished,
-			RolledBack, false, "a", 1, "map[a:1]"},
-		{"and then the source had committed", []func(*log){ready, stopped("b", 2), doubt}, Finished, RolledBack, true,
+		{"and then the source rolls back", []func(*log){ready, stopped("b", 2), finish("a", plan.RolledBack)}, Finished,
+			plan.RolledBack, false, "a", 1, "map[a:1]"},
+		{"and then the source had committed", []func(*log){ready, stopped("b", 2), doubt}, Finished, plan.RolledBack, true,
 			"a", 1, "map[a:1]"},
 		{"in doubt", []func(*log){ready, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
 		{"doubt reported twice", []func(*log){ready, doubt, doubt}, InDoubt, "", false, "a", 1, "map[a:1 b:2]"},
-		{"in doubt, the destination runs", []func(*log){ready, doubt, finish("b", Moved)}, Finished, Moved, true, "b",
+		{"in doubt, the destination runs", []func(*log){ready, doubt, finish("b", plan.Moved)}, Finished, plan.Moved, true, "b",
 			2, "map[b:2]"},
-		{"in doubt, the destination never ran", []func(*log){ready, doubt, stopped("b", 2)}, Finished, RolledBack, true,
+		{"in doubt, the destination never ran", []func(*log){ready, doubt, stopped("b", 2)}, Finished, plan.RolledBack, true,
 			"a", 1, "map[a:1]"},
-		{"in doubt, the destination's host is gone", []func(*log){ready, doubt, gone("b")}, Finished, RolledBack, true,
+		{"in doubt, the destination's host is gone", []func(*log){ready, doubt, gone("b")}, Finished, plan.RolledBack, true,
 			"a", 1, "map[a:1]"},
 		{"the source's host is gone", []func(*log){ready, gone("a")}, Ready, "", false, "a", 1, "map[b:2]"},
-		{"and the destination runs", []func(*log){ready, gone("a"), finish("b", Moved)}, Finished, Moved, false, "b", 2,
+		{"and the destination runs", []func(*log){ready, gone("a"), finish("b", plan.Moved)}, Finished, plan.Moved, false, "b", 2,
 			"map[b:2]"},
-		{"and the destination never ran", []func(*log){ready, gone("a"), stopped("b", 2)}, Finished, Failed, false, "",
+		{"and the destination never ran", []func(*log){ready, gone("a"), stopped("b", 2)}, Finished, plan.Failed, false, "",
 			1, "map[]"},
 	}
 	for _, tt := range tests {
@@ -461,7 +461,7 @@ func TestADrainedHostIsInMaintenanceOnceItIsEmpty(t *testing.T) {
 		t.Error("a second drain request does not make refused moves possible again")
 	}
 	l.move("scada", "b").ready("scada")
-	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Moved}})
 	if s := l.state.Hosts["a"].Service; s != plan.Maintenance {
 		t.Fatalf("service = %s with nothing on it; want maintenance", s)
 	}
@@ -504,7 +504,7 @@ func TestTheStateStaysBounded(t *testing.T) {
 		epoch := l.state.Guests["scada"].Epoch
 		l.move("scada", "b")
 		l.do(asHost("a"), Command{
-			FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: Refused,
+			FinishMove: &FinishMove{ID: MoveID("scada", epoch+1), Outcome: plan.Refused,
 				Reason: strings.Repeat("w", MaxText)},
 		})
 	}
@@ -517,7 +517,7 @@ func TestTheStateStaysBounded(t *testing.T) {
 	}
 	for _, r := range l.state.Events {
 		if len(r.Text) > MaxText {
-			t.Fatalf("a record has %d bytes", len(r.Text))
+			t.Fatalf("an event has %d bytes", len(r.Text))
 		}
 	}
 }

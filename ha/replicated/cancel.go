@@ -26,7 +26,7 @@ func (s *State) cancel(c Cancel, by Requester) *Refusal {
 		return refuse(Malformed, "the command cancels both move %s and the drain of host %.64s", c.Move, c.Host)
 	case !ok:
 		return refuse(NotFound, "no move is named %q", c.Move)
-	case m.Outcome == Moved:
+	case m.Outcome == plan.Moved:
 		return refuse(TooLate, "it is too late to cancel move %s: guest %s runs on host %s; "+
 			"`bumpless guest move %[2]s %[4]s` moves it back", m.ID, m.Guest, m.To, m.From)
 	case m.Phase == Finished:
@@ -66,7 +66,7 @@ func (s *State) cancelMove(m Move, reason string, by Requester) {
 	s.Moves[m.Guest] = m
 	s.note(by, m.event(EventMoveCancelled, fmt.Sprintf("move %s: %s", m.ID, m.Cancelled)))
 	if _, there := s.Guests[m.Guest].MayRun[m.From]; there && m.Phase == Preparing {
-		s.endMove(m, Refused, m.Cancelled, false, by) // the source's migration process has not started yet
+		s.endMove(m, plan.Refused, m.Cancelled, false, by) // the source's migration process has not started yet
 	}
 }
 

@@ -7,23 +7,23 @@ import (
 )
 
 func TestCancelMove(t *testing.T) {
-	finish := func(l *log, outcome Outcome) {
+	finish := func(l *log, outcome plan.Outcome) {
 		l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: outcome}})
 	}
 	for _, tt := range []struct {
 		name    string
 		before  func(*log)
 		code    Code
-		reports Outcome // the outcome that the move's source host reports after the cancellation, if any
-		want    Outcome
+		reports plan.Outcome // the outcome that the move's source host reports after the cancellation, if any
+		want    plan.Outcome
 		owner   string
 	}{
-		{"while the destination prepares", func(*log) {}, "", "", Cancelled, "a"},
+		{"while the destination prepares", func(*log) {}, "", "", plan.Cancelled, "a"},
 		{"the source has not answered yet", func(l *log) { l.ready("scada") }, "", "", "", "a"},
-		{"while memory is sent", func(l *log) { l.ready("scada") }, "", Failed, Cancelled, "a"},
-		{"the source has sent COMMIT", func(l *log) { l.ready("scada") }, "", Moved, Moved, "b"},
+		{"while memory is sent", func(l *log) { l.ready("scada") }, "", plan.Failed, plan.Cancelled, "a"},
+		{"the source has sent COMMIT", func(l *log) { l.ready("scada") }, "", plan.Moved, plan.Moved, "b"},
 		{"in doubt", func(l *log) { l.ready("scada").doubt("scada") }, TooLate, "", "", "a"},
-		{"finished", func(l *log) { finish(l.ready("scada"), Moved) }, TooLate, "", Moved, "b"},
+		{"finished", func(l *log) { finish(l.ready("scada"), plan.Moved) }, TooLate, "", plan.Moved, "b"},
 	} {
 		l := site(t).place("scada", "a").move("scada", "b")
 		tt.before(l)
@@ -52,7 +52,7 @@ func TestCancelDrain(t *testing.T) {
 		BeginMove: &BeginMove{ID: "scada-2", Guest: "scada", To: "b", Epoch: 1, Cause: plan.CauseDrain},
 	})
 	l.do(operator, cancel)
-	if m, _ := l.state.FindMove("scada-2"); m.Outcome != Cancelled || l.state.Hosts["a"].Service != plan.InService {
+	if m, _ := l.state.FindMove("scada-2"); m.Outcome != plan.Cancelled || l.state.Hosts["a"].Service != plan.InService {
 		t.Errorf("outcome %q, service %q; want cancelled and in service", m.Outcome, l.state.Hosts["a"].Service)
 	}
 	if r := l.drain("c").try(operator, Command{Cancel: &Cancel{Host: "c"}}); r.Code != TooLate {

@@ -120,7 +120,7 @@ func TestMoveCauseDependsOnRequester(t *testing.T) {
 
 func TestEventWithoutAReasonEndsWithItsStatement(t *testing.T) {
 	l := site(t).place("scada", "a").move("scada", "b").ready("scada")
-	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: plan.Moved}})
 	for _, e := range l.state.Events {
 		if strings.HasSuffix(e.Text, ": ") {
 			t.Errorf("the event %q ends with a colon", e.Text)

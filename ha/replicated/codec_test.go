@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"bytes"
 	"fmt"
 	"reflect"
@@ -32,11 +33,11 @@ var everyCommand = []Command{
 	{Assign: &Assign{Guest: "g", To: "a", Epoch: 3, Reason: "first start"}},
 	{BeginMove: &BeginMove{ID: "g-4", Guest: "g", To: "b", Epoch: 3, Reason: "drain"}, Force: true},
 	{DestinationReady: &DestinationReady{ID: "g-4", Addresses: []string{"192.0.2.1:7000", "[2001:db8::1]:7000"}}},
-	{FinishMove: &FinishMove{ID: "g-4", Outcome: Moved, Reason: "host b runs it"}},
+	{FinishMove: &FinishMove{ID: "g-4", Outcome: plan.Moved, Reason: "host b runs it"}},
 	{MoveInDoubt: &MoveInDoubt{ID: "g-4", Reason: "no RUNNING"}},
 	{ReportStopped: &ReportStopped{Host: "a", Guest: "g", Epoch: 3, Reason: "killed"}},
 	{RevokeCertificate: &RevokeCertificate{Serial: "7a3b", Name: "olga", Reason: "laptop stolen"}},
-	{RecordCertificate: &RecordCertificate{Host: "a", Serial: "7a3c"}},
+	{RegisterCertificate: &RegisterCertificate{Host: "a", Serial: "7a3c"}},
 	{Term: 7, HostGone: &HostGone{Host: "a", Proof: FencedOff, Instances: map[string]uint64{"g": 3},
 		Detail: "outlet 4 reads off"}},
 }

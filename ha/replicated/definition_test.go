@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"strings"
 	"testing"
 )
@@ -32,7 +33,7 @@ func TestInstanceKeepsItsDefinition(t *testing.T) {
 	}
 	l.move("hmi", "b")
 	l.do(asHost("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
-	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: plan.Moved}})
 	if g := l.state.Guests["hmi"]; g.Runs() != "v1" {
 		t.Errorf("after a move Runs() = %q; want v1", g.Runs())
 	}
@@ -127,7 +128,7 @@ func TestMoveSkipsPendingLocalDisk(t *testing.T) {
 	l.define(with)
 	l.move("hmi", "b")
 	l.do(asHost("b"), Command{DestinationReady: &DestinationReady{ID: "hmi-2", Addresses: []string{"x:1"}}})
-	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "hmi-2", Outcome: plan.Moved}})
 	if got := l.state.Guests["hmi"].DiskHost; got != "a" {
 		t.Errorf("DiskHost = %q after an instance without the disk moved to b; want a", got)
 	}

@@ -33,7 +33,7 @@ type Disks struct {
 	// Faults lists the hosts whose images are unusable, with one entry for each host.
 	Faults []DiskFault `json:"faults,omitempty"`
 	// BeforeStart is set from an Assign command until the start is known to have worked. It is never modified.
-	BeforeStart *Holders `json:"before_start,omitempty"`
+	BeforeStart *DataHosts `json:"before_start,omitempty"`
 }
 
 // Generations is a range of generations that includes From and To. The zero value is empty.
@@ -42,9 +42,9 @@ type Generations struct {
 	To   uint64 `json:"to"`
 }
 
-// Holders records which hosts held a guest's data before a start. If the start fails before the guest has run, they
+// DataHosts records which hosts held a guest's data before a start. If the start fails before the guest has run, they
 // hold it again. See ReportStopped.NeverRan.
-type Holders struct {
+type DataHosts struct {
 	DiskHost   string  `json:"disk_host,omitempty"`
 	Generation uint64  `json:"generation,omitempty"`
 	Replica    Replica `json:"replica,omitzero"`
@@ -276,7 +276,7 @@ func (g *Guest) disksAtStart(host string, index uint64, by Requester) {
 	if !g.LocalDisk {
 		return
 	}
-	g.Disks.BeforeStart = &Holders{DiskHost: g.DiskHost, Generation: g.Disks.Generation, Replica: g.Replica}
+	g.Disks.BeforeStart = &DataHosts{DiskHost: g.DiskHost, Generation: g.Disks.Generation, Replica: g.Replica}
 	if g.Replica.Host == host {
 		former := Replica{Host: g.DiskHost, Consistent: g.Disks.faultOn(g.DiskHost) == nil,
 			Generation: g.Disks.Generation, AtMs: by.AtMs}
@@ -284,7 +284,7 @@ func (g *Guest) disksAtStart(host string, index uint64, by Requester) {
 	}
 	g.DiskHost = host
 	g.Disks.update(func(d *Disk) { d.Unused = false })
-	g.markReplicaStale(index, by)
+	g.outdateReplica(index, by)
 }
 
 // undoStart returns the guest's data to the hosts that held it before a start that failed before the guest ran.
@@ -339,7 +339,7 @@ func (g *Guest) disksAfterLostMove(m Move, index uint64, by Requester) {
 		g.Disks.abandon(0)
 	}
 	if len(g.MayRun) > 0 || !g.Replica.Proved {
-		g.markReplicaStale(index, by)
+		g.outdateReplica(index, by)
 	}
 }
 
@@ -439,7 +439,7 @@ func (s *State) disksAfterRecovery(by Requester) {
 		g.Disks.Issued += lostGenerations
 		g.Disks.abandon(from)
 		g.Disks.BeforeStart = nil
-		g.markReplicaStale(s.Index, by)
+		g.outdateReplica(s.Index, by)
 		s.Guests[name] = g
 	}
 }

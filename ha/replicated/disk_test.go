@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"bumpless/ha/plan"
 	"strings"
 	"testing"
 )
@@ -17,7 +18,7 @@ func (l *log) withDisk(guest string) *log {
 }
 
 func TestDiskHostFollowsWrites(t *testing.T) {
-	finish := func(l *log, o Outcome) *log {
+	finish := func(l *log, o plan.Outcome) *log {
 		m := l.state.Moves["scada"]
 		l.do(asHost(m.From), Command{FinishMove: &FinishMove{ID: m.ID, Outcome: o}})
 		return l
@@ -32,9 +33,9 @@ func TestDiskHostFollowsWrites(t *testing.T) {
 		{"no local disk", site(t).place("scada", "a"), ""},
 		{"a disk that was added while it runs", site(t).place("scada", "b").withDisk("scada"), "b"},
 		{"being moved", site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), "a"},
-		{"moved", finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), Moved), "b"},
+		{"moved", finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), plan.Moved), "b"},
 		{"rolled back",
-			finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), RolledBack), "a"},
+			finish(site(t).withDisk("scada").place("scada", "a").move("scada", "b").ready("scada"), plan.RolledBack), "a"},
 		{"its host lost", site(t).withDisk("scada").place("scada", "a").gone("a"), "a"},
 		{"both hosts lost in a move", site(t).withDisk("scada").place("scada", "a").move("scada",
 			"b").ready("scada").doubt("scada").gone("b").gone("a"), "a"},

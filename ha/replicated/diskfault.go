@@ -98,7 +98,7 @@ func (s *State) setDiskFault(g *Guest, host string, fault *DiskFault, by Request
 	}
 	g.Disks.setFault(host, &f)
 	if host == g.Replica.Host {
-		g.markReplicaStale(s.Index, by)
+		g.outdateReplica(s.Index, by)
 		g.Replica.Consistent, g.Disks.BeforeStart = false, nil
 	}
 	if before == nil || before.Kind != f.Kind || before.Path != f.Path {

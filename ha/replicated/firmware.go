@@ -12,7 +12,7 @@ import (
 // files on its host, and the host saves each change to the cluster state. The witness also stores the cluster state, so
 // the content is encrypted for the public keys of the servers. This package neither encrypts nor parses it.
 //
-// A host stores a FirmwareMark beside the files. State.EvaluateFirmware decides from that mark whether the next
+// A host stores a FirmwareStamp beside the files. State.EvaluateFirmware decides from that stamp whether the next
 // instance starts with those files, or with the content of the cluster state.
 
 // MaxFirmwareBytes is the maximum size of SealedFirmware.Content. OVMF with Microsoft's keys and revocation list needs
@@ -63,8 +63,8 @@ type Firmware struct {
 	Final bool `json:"final,omitempty"`
 }
 
-// FirmwareMark describes the firmware files of a guest on one host. The files are at least as new as the version.
-type FirmwareMark struct {
+// FirmwareStamp describes the firmware files of a guest on one host. The files are at least as new as the version.
+type FirmwareStamp struct {
 	FirmwareVersion
 	// Void is true if the files hold no valid state, as while the host waits for an incoming move.
 	Void bool `json:"void,omitempty"`
@@ -80,9 +80,9 @@ const (
 	FirmwareOrphaned                          // the files belong to a guest that was removed, and must be deleted
 )
 
-// EvaluateFirmware returns what a host must do with the guest's firmware files, which have the mark m. Files
-// without a mark have the zero mark. An outdated s never gives FirmwareOrphaned for the files of an existing guest.
-func (s State) EvaluateFirmware(guest string, m FirmwareMark) FirmwareVerdict {
+// EvaluateFirmware returns what a host must do with the guest's firmware files, which have the stamp m. Files
+// without a stamp have the zero stamp. An outdated s never gives FirmwareOrphaned for the files of an existing guest.
+func (s State) EvaluateFirmware(guest string, m FirmwareStamp) FirmwareVerdict {
 	g, known := s.Guests[guest]
 	saved := g.Firmware
 	// A recovery may have dropped the end of the Raft log, and with it the command that added the guest.
@@ -111,9 +111,9 @@ func (s State) EvaluateFirmware(guest string, m FirmwareMark) FirmwareVerdict {
 	return FirmwareSuperseded
 }
 
-// NextFirmware returns the version that the files with the mark m get when the instance with the given epoch may change
+// NextFirmware returns the version that the files with the stamp m get when the instance with the given epoch may change
 // them, or has changed them. It is newer than both m and the saved version.
-func (s State) NextFirmware(guest string, epoch uint64, m FirmwareMark) FirmwareVersion {
+func (s State) NextFirmware(guest string, epoch uint64, m FirmwareStamp) FirmwareVersion {
 	saved := s.Guests[guest].Firmware
 	return FirmwareVersion{saved.Birth, s.Site.ID, epoch, max(saved.Generation, m.Generation) + 1}
 }

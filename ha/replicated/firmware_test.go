@@ -6,7 +6,7 @@ func sealed(size int) SealedFirmware { return SealedFirmware{make([]byte, size),
 
 func TestOnlyTheNewestInstanceSavesFirmware(t *testing.T) {
 	l := defined(t).place("hmi", "a")
-	first := l.state.NextFirmware("hmi", 1, FirmwareMark{})
+	first := l.state.NextFirmware("hmi", 1, FirmwareStamp{})
 	save := func(change func(*SaveFirmware)) Command {
 		c := SaveFirmware{Guest: "hmi", FirmwareVersion: first, SealedFirmware: sealed(9)}
 		change(&c)
@@ -52,7 +52,7 @@ func TestSetFirmwareNeedsAnEngineerAndAStoppedGuest(t *testing.T) {
 		t.Errorf("SetFirmware by an operator = %q; want %q", r.Code, NotAllowed)
 	}
 	l.do(engineer, set)
-	late := SaveFirmware{Guest: "hmi", FirmwareVersion: l.state.NextFirmware("hmi", 1, FirmwareMark{})}
+	late := SaveFirmware{Guest: "hmi", FirmwareVersion: l.state.NextFirmware("hmi", 1, FirmwareStamp{})}
 	if r := l.try(asHost("a"), Command{SaveFirmware: &late}); r.Code != Stale {
 		t.Errorf("a late save of the previous instance = %q; want %q", r.Code, Stale)
 	}
@@ -67,7 +67,7 @@ func TestEvaluateFirmware(t *testing.T) {
 		final, void  bool
 		want         FirmwareVerdict
 	}{
-		{name: "no mark", saved: FirmwareVersion{7, "new", 2, 5}},
+		{name: "no stamp", saved: FirmwareVersion{7, "new", 2, 5}},
 		{"saved from here", FirmwareVersion{7, "new", 2, 5}, FirmwareVersion{7, "new", 2, 5}, false, false,
 			FirmwareCurrent},
 		{"saved after the end", FirmwareVersion{7, "new", 2, 5}, FirmwareVersion{7, "new", 2, 5}, true, false,
@@ -93,7 +93,7 @@ func TestEvaluateFirmware(t *testing.T) {
 			FirmwareSuperseded},
 	} {
 		s.Guests["g"] = Guest{Firmware: Firmware{FirmwareVersion: c.saved, SealedFirmware: sealed(9), Final: c.final}}
-		if got := s.EvaluateFirmware("g", FirmwareMark{c.local, c.void}); got != c.want {
+		if got := s.EvaluateFirmware("g", FirmwareStamp{c.local, c.void}); got != c.want {
 			t.Errorf("%s: EvaluateFirmware() = %d; want %d", c.name, got, c.want)
 		}
 	}

@@ -23,7 +23,7 @@ func (s *State) giveUpDisks(host string, confirmed bool, by Requester) *Refusal 
 			if g.Replica.Consistent && !s.keepsImages(g, g.DiskHost) {
 				only = append(only, name)
 			}
-			g.markReplicaStale(s.Index, by)
+			g.outdateReplica(s.Index, by)
 			g.Replica.Consistent, g.Disks.BeforeStart = false, nil
 		case g.Disks.BeforeStart != nil && g.Disks.BeforeStart.DiskHost == host:
 			g.Disks.BeforeStart = nil

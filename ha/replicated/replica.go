@@ -67,7 +67,7 @@ type UseReplica struct {
 type Writer struct {
 	Host, Guest string
 	Epoch       uint64 // epoch of the instance
-	// RunsIsolated is true if the instance is marked to keep running without a lease. It must have been observed after
+	// RunsIsolated is true if the instance is flagged to keep running without a lease. It must have been observed after
 	// the host's last report that the replica is in sync.
 	RunsIsolated bool
 	// Waited is true if the host has tried for as long as a write may wait to report the replica as out of sync.
@@ -196,11 +196,11 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 	if !ok {
 		return UnknownGuest(c.Guest)
 	}
-	holder := g.Owner
+	source := g.Owner
 	if c.Stopped {
-		holder = g.DiskHost
+		source = g.DiskHost
 	}
-	if holder != c.Host || c.Epoch != g.Epoch || c.PrevIndex != g.Replica.Index || c.Stopped != (len(g.MayRun) == 0) {
+	if source != c.Host || c.Epoch != g.Epoch || c.PrevIndex != g.Replica.Index || c.Stopped != (len(g.MayRun) == 0) {
 		return refuse(Stale, "guest %s or its disk replica has changed since host %s made its report", c.Guest, c.Host)
 	}
 	if h := s.Hosts[c.To]; h.Role != Server || c.To == c.Host {
@@ -226,7 +226,7 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 		if before.Host != c.To {
 			g.Replica = Replica{Host: c.To}
 		}
-		g.markReplicaStale(s.Index, by)
+		g.outdateReplica(s.Index, by)
 	}
 	s.Guests[c.Guest] = g
 	if before.Differs != g.Replica.Differs {
@@ -243,9 +243,9 @@ func (s *State) reportReplica(c ReportReplica, by Requester) *Refusal {
 	return nil
 }
 
-// markReplicaStale marks the replica as out of sync, because the guest's writes no longer reach it. It voids pending
+// outdateReplica marks the replica as out of sync, because the guest's writes no longer reach it. It voids pending
 // reports, and issues a generation that the replica does not have.
-func (g *Guest) markReplicaStale(index uint64, by Requester) {
+func (g *Guest) outdateReplica(index uint64, by Requester) {
 	if g.Replica.InSync {
 		g.Replica.InSync, g.Replica.Proved, g.Replica.AtMs = false, false, by.AtMs
 	}
@@ -282,7 +282,7 @@ func (s *State) useReplica(c UseReplica, by Requester) *Refusal {
 	return nil
 }
 
-// promoteReplica makes the replica the only holder of the current data of a guest that has no instance.
+// promoteReplica makes the replica the only copy of the current data of a guest that has no instance.
 func (g *Guest) promoteReplica(index uint64) {
 	g.DiskHost, g.Disks.Generation, g.Disks.BeforeStart = g.Replica.Host, g.Replica.Generation, nil
 	g.Replica = Replica{Index: index}

@@ -69,7 +69,7 @@ func TestFailoverNeedsInSyncReplica(t *testing.T) {
 			l.synced()
 			late := l.replicaReport("b", true)
 			l.move("scada", "b").ready("scada")
-			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: Failed}})
+			l.do(asHost("a"), Command{FinishMove: &FinishMove{ID: l.state.Moves["scada"].ID, Outcome: plan.Failed}})
 			if r := l.try(asHost("a"), late); r.Code != Stale {
 				t.Errorf("a report from before the move = %+v; want it refused as stale", r)
 			}
@@ -183,7 +183,7 @@ func TestMoveToAReplicaThatDiffersNeedsForce(t *testing.T) {
 	}
 	move.Force = true
 	l.do(Requester{Name: "eve", Role: roleMayForce}, move)
-	l.ready("scada").do(asHost("b"), Command{FinishMove: &FinishMove{ID: move.BeginMove.ID, Outcome: Moved}})
+	l.ready("scada").do(asHost("b"), Command{FinishMove: &FinishMove{ID: move.BeginMove.ID, Outcome: plan.Moved}})
 	if g := l.state.Guests["scada"]; g.Owner != "b" || !l.state.ReplicaDiffers(g) || g.Replica.Proved {
 		t.Errorf("after the move, the replica is %+v; want it to differ still", g.Replica)
 	}

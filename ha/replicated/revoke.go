@@ -19,9 +19,9 @@ type RevokeCertificate struct {
 	RetiredAtMs int64 `json:"retired_at_ms,omitempty"`
 }
 
-// RecordCertificate adds a certificate to Host.Certificates. Only the leader proposes it, for a certificate that it has
+// RegisterCertificate adds a certificate to Host.Certificates. Only the leader proposes it, for a certificate that it has
 // verified itself, so that a host can neither hide its own certificate nor name another.
-type RecordCertificate struct {
+type RegisterCertificate struct {
 	Host   string `json:"host"`
 	Serial string `json:"serial"`
 }
@@ -82,7 +82,7 @@ func (s State) Revoked(serial string) bool {
 	return found
 }
 
-func (s *State) recordCertificate(c RecordCertificate, _ Requester) *Refusal {
+func (s *State) registerCertificate(c RegisterCertificate, _ Requester) *Refusal {
 	h := s.Hosts[c.Host]
 	switch {
 	case !validSerial(c.Serial):

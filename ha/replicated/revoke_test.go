@@ -26,7 +26,7 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 	}
 	if last := s.Events[len(s.Events)-1]; last.Text != "certificate 7a3b of olga revoked (laptop stolen)" ||
 		last.By != by {
-		t.Errorf("the record is %+v", last)
+		t.Errorf("the event is %+v", last)
 	}
 	for _, bad := range []string{"", "7A3B", "07a3", "7a:3b", "kim", strings.Repeat("1", 41)} {
 		if r := revoke(bad); r.Code != Malformed {
@@ -46,7 +46,7 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 func TestReplacingAHostSparesTheMachineThatHasJoined(t *testing.T) {
 	l := site(t)
 	for _, serial := range []string{"c1", "c2", "c3", "c4"} {
-		l.do(asHost("a"), Command{RecordCertificate: &RecordCertificate{"c", serial}})
+		l.do(asHost("a"), Command{RegisterCertificate: &RegisterCertificate{"c", serial}})
 	}
 	replace := func(first, boot string) Command {
 		m := &Successor{Certificate: first, Boot: boot}
@@ -74,8 +74,8 @@ func TestRemovingOrReplacingAHostRevokesItsCertificates(t *testing.T) {
 	by := Requester{Name: "kim", Role: "ENGINEER", AtMs: 1000}
 	for _, c := range []Command{{RemoveHost: &RemoveHost{Host: "c"}}, {ReplaceHost: &ReplaceHost{Host: "c"}}} {
 		l := site(t)
-		for _, r := range []RecordCertificate{{"c", "c1"}, {"c", "c2"}, {"c", "c2"}, {"b", "b1"}} {
-			l.do(asHost("a"), Command{RecordCertificate: &r})
+		for _, r := range []RegisterCertificate{{"c", "c1"}, {"c", "c2"}, {"c", "c2"}, {"b", "b1"}} {
+			l.do(asHost("a"), Command{RegisterCertificate: &r})
 		}
 		l.do(by, c)
 		list := l.state.Revocations
@@ -91,7 +91,7 @@ func TestRemovingOrReplacingAHostRevokesItsCertificates(t *testing.T) {
 			t.Errorf("after `pki revoke`, the list is %v; want all signatures of c1 void", l.state.Revocations)
 		}
 	}
-	if MayForward(site(t).state, "a", Command{By: asHost("a"), RecordCertificate: &RecordCertificate{"a", "b1"}}) {
-		t.Error("MayForward() of RecordCertificate = true; want false")
+	if MayForward(site(t).state, "a", Command{By: asHost("a"), RegisterCertificate: &RegisterCertificate{"a", "b1"}}) {
+		t.Error("MayForward() of RegisterCertificate = true; want false")
 	}
 }

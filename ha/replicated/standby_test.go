@@ -112,7 +112,7 @@ func TestAMoveFromAStandbyIsDatedToItsOwnCommand(t *testing.T) {
 	if m := l.state.Moves["scada"]; m.Index < l.state.Hosts["a"].ServiceIndex {
 		t.Errorf("the move has index %d; want it after its drain, which would otherwise ignore a cancellation", m.Index)
 	}
-	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: Moved}})
+	l.do(asHost("b"), Command{FinishMove: &FinishMove{ID: "scada-2", Outcome: plan.Moved}})
 	if seen.of(l.state.Guests["scada"]).Obstacle == "" {
 		t.Error("an observation from before the move shows that the moved guest is able to trip; want an obstacle")
 	}

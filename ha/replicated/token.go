@@ -186,7 +186,7 @@ func (s *State) useToken(c UseToken, by Requester) *Refusal {
 		return refused
 	}
 	// Record the certificate now, so that removing or replacing the host revokes it even if the machine never starts.
-	if refused := s.recordCertificate(RecordCertificate{Host: c.Name, Serial: c.Serial}, by); refused != nil {
+	if refused := s.registerCertificate(RegisterCertificate{Host: c.Name, Serial: c.Serial}, by); refused != nil {
 		return refused
 	}
 	h := s.Hosts[c.Name]

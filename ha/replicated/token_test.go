@@ -50,7 +50,7 @@ func TestATokenAdmitsOneMachineWithItsRole(t *testing.T) {
 
 func TestAReplacementNeedsAVacantHost(t *testing.T) {
 	l := site(t).place("scada", "a")
-	l.do(asHost("b"), Command{RecordCertificate: &RecordCertificate{Host: "b", Serial: "b0"}})
+	l.do(asHost("b"), Command{RegisterCertificate: &RegisterCertificate{Host: "b", Serial: "b0"}})
 	wantCode(t, "a host with a guest", l.addToken(1, Server, "a"), MayStillRun)
 	wantCode(t, "a machine that is not retired", l.addToken(1, Server, "b"), Stale)
 	l.do(engineer, Command{ReplaceHost: &ReplaceHost{Host: "b"}})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -65,14 +66,14 @@ func (d *daemon) do(a agent.Action) {
 		})
 	case agent.ShutDownGuest:
 		d.job(key, func(end func()) { d.shutDown(a, end) })
-	case agent.MarkIsolation:
-		d.h.w.check.unmarked(d, a)
+	case agent.SetIsolation:
+		d.h.w.check.exemptionEnds(d, a)
 		d.job(key, func(end func()) {
 			if p := d.h.find(a.Guest, a.Epoch); p != nil && d.h.w.chance(0.95) {
-				p.marked, p.markedAt = a.Run, d.h.w.now
+				p.exempt, p.exemptAt = a.Run, d.h.w.now
 			}
 			end()
-			d.post(agent.IsolationMarked{Guest: a.Guest})
+			d.post(agent.IsolationSet{Guest: a.Guest})
 			d.observe(func() {})
 		})
 	case agent.ResumeSource:
@@ -87,9 +88,9 @@ func (d *daemon) do(a agent.Action) {
 	case agent.RunStandby:
 		d.job(key, func(end func()) {
 			if d.agent.State().HasMoveOrStandby(a.Move) {
-				d.runGateway(a.Move, source, a.Epoch).standby = true
+				d.runMigration(a.Move, source, a.Epoch).standby = true
 			} else {
-				d.post(agent.MoveResult{Move: a.Move.ID, Outcome: replicated.Failed, Why: "the standby has ended"})
+				d.post(agent.MoveResult{Move: a.Move.ID, Outcome: plan.Failed, Why: "the standby has ended"})
 			}
 			end()
 		})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -286,24 +287,24 @@ func (c *checker) count(before, after replicated.State, cmd replicated.Command) 
 		// Once the guest has run on a move's destination, its memory on the source is outdated. A destination that has
 		// seen the guest run must therefore not cause a rollback to the source.
 		d := c.w.host(m.To).d
-		if end.Outcome == replicated.RolledBack && cmd.ReportStopped != nil && d != nil &&
+		if end.Outcome == plan.RolledBack && cmd.ReportStopped != nil && d != nil &&
 			d.saw[instanceID{guest, m.Epoch}] {
 			c.fail("move %s was rolled back after a report from %s, where %s/%d has run", m.ID, m.To, guest, m.Epoch)
 		}
 		s := &c.w.Stats
-		*map[replicated.Outcome]*int{replicated.Moved: &s.Moves, replicated.RolledBack: &s.RolledBack,
-			replicated.Refused: &s.Refused, replicated.Failed: &s.Failed,
-			replicated.Cancelled: &s.Cancelled}[end.Outcome]++
-		if end.Cancelled != "" && end.Outcome == replicated.Moved {
+		*map[plan.Outcome]*int{plan.Moved: &s.Moves, plan.RolledBack: &s.RolledBack,
+			plan.Refused: &s.Refused, plan.Failed: &s.Failed,
+			plan.Cancelled: &s.Cancelled}[end.Outcome]++
+		if end.Cancelled != "" && end.Outcome == plan.Moved {
 			s.CancelledTooLate++
 		}
-		if end.Standby && end.Outcome == replicated.Moved {
+		if end.Standby && end.Outcome == plan.Moved {
 			s.WarmMoves++
 		}
 		if end.Late {
 			s.InDoubt++
 		}
-		if end.Outcome != replicated.Moved {
+		if end.Outcome != plan.Moved {
 			c.w.repeatFailedMove(end)
 		}
 	}

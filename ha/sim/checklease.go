@@ -40,11 +40,11 @@ func newLeaseBook() leaseBook {
 const rounding = 10 * time.Microsecond
 
 // free reports whether instance p may exist without a lease. That is true if its guest's failover policy is fenced or
-// pinned. It is also true for an instance that is marked to run without a lease, if its guest was moved away without
+// pinned. It is also true for an instance that is flagged to run without a lease, if its guest was moved away without
 // its host's knowledge. checker.runs verifies that such an instance never runs again.
 func (c *checker) free(p *proc) bool {
 	g := c.w.log.state().Guests[p.guest]
-	return g.OutlivesWaiting() || p.marked && g.MayRun[p.h.name] != p.epoch
+	return g.OutlivesWaiting() || p.exempt && g.MayRun[p.h.name] != p.epoch
 }
 
 // bound returns an instance on the host that must not outlive the lease, or nil.
@@ -201,7 +201,7 @@ func (c *checker) killed(p *proc) {
 	// Allow for changes that the daemon could not know yet. Also allow it to undo a start that was in progress when
 	// the lease was lost.
 	recent := c.w.now - c.longest(c.w.Timing.Lease)
-	ranOn := p.marked && p.markKnown > 0 && c.w.now > p.markKnown+longestJob &&
+	ranOn := p.exempt && p.exemptKnown > 0 && c.w.now > p.exemptKnown+longestJob &&
 		c.w.now > p.h.edge+c.w.longestTiming().Lease && c.w.now > p.h.d.holds
 	if (c.held(p.h) || ranOn) && c.leasedSince[p.h.machine] < p.born-2*time.Second && c.wanted[p.guest] < recent &&
 		c.wanted[p.guest] < p.born {
@@ -226,7 +226,7 @@ func (c *checker) sample(h *host) {
 	// such a daemon replaces a failed watchdog holder process before the watchdog expires
 	attended := h.up() && h.d.slow == 0 && h.d.hasDevice && !unleased
 	slow := h.dog.timeout != c.terms[h.machine].WatchdogTimeout && (h.dog.stubborn || c.w.Break == KeepsTimeout)
-	stuck := h.forks > 0 || slices.ContainsFunc(h.procs, func(p *proc) bool { return p.stuck && !p.marked })
+	stuck := h.forks > 0 || slices.ContainsFunc(h.procs, func(p *proc) bool { return p.stuck && !p.exempt })
 	if !h.holder.works() && !attended || c.w.now < h.asleep || h.onEdge() || h.dog.broken || slow ||
 		stuck && (unleased || h.holder.works() && h.clock() > h.holder.state.Permit.Until) {
 		c.excuse(h)
@@ -234,7 +234,7 @@ func (c *checker) sample(h *host) {
 }
 
 // killedByHolder checks that the process that pets the watchdog was allowed to kill a guest instance. That process must
-// not kill an instance that is marked to run without a lease. Nor may it kill any instance until the lease and the
+// not kill an instance that is flagged to run without a lease. Nor may it kill any instance until the lease and the
 // grace period after the lease have ended.
 func (c *checker) killedByHolder(p *proc) {
 	h := p.h
@@ -244,7 +244,7 @@ func (c *checker) killedByHolder(p *proc) {
 	// The holder keeps the lease that ends last, with its grace period, even if a later daemon has another timing.
 	ends := min(c.graceEnds[h.machine], c.lease[h.machine]+h.trueTime(c.terms[h.machine].Grace()))
 	grace := c.holder[h.machine] == h.d && c.w.now < ends-rounding
-	if p.marked && p.markedAt < h.holder.scannedAt ||
+	if p.exempt && p.exemptAt < h.holder.scannedAt ||
 		renews && (c.held(h) || grace) && c.leasedSince[h.machine] < p.born-2*time.Second {
 		c.fail("the holder of %s kills %s, which may run there", h.name, p)
 	}

@@ -124,7 +124,7 @@ func (d *daemon) startAlone(a agent.StartAlone, end func()) {
 			w.pids++
 			p := &proc{h: h, guest: c.Guest, epoch: c.Epoch, status: agent.Incoming, born: w.now}
 			void = void || h.claims[c.Guest].void || p.disowned()
-			p.loaded, p.marked, p.alone, p.void, p.pid = true, true, true, void, w.pids
+			p.loaded, p.exempt, p.alone, p.void, p.pid = true, true, true, void, w.pids
 			h.procs = append(h.procs, p)
 			w.check.createdAlone(p, c)
 			w.Stats.Starts++

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -53,7 +54,7 @@ func runAll(list *[]func()) {
 
 // progress delivers a progress line from the destination's migration process to its daemon. The line is lost if the
 // process exits before the daemon reads it.
-func (d *daemon) progress(g *gateway, p phase) {
+func (d *daemon) progress(g *migration, p phase) {
 	a := d.arrivals[g.move.ID]
 	if a == nil {
 		return
@@ -73,7 +74,7 @@ func (d *daemon) progress(g *gateway, p phase) {
 
 // decide determines, after the destination's migration process has exited, whether the guest runs there. It resumes the
 // guest if the source has handed it over (the COMMIT message has arrived).
-func (d *daemon) decide(g *gateway, moved bool, then func(runs bool)) {
+func (d *daemon) decide(g *migration, moved bool, then func(runs bool)) {
 	a := d.arrivals[g.move.ID]
 	end := func(ran bool) {
 		a.ran = a.ran || moved || ran
@@ -107,8 +108,8 @@ func (d *daemon) decide(g *gateway, moved bool, then func(runs bool)) {
 }
 
 // runIncoming resumes the destination instance of a move after its migration process has exited.
-func (d *daemon) runIncoming(g *gateway, end func(bool)) {
-	if d.agent.View(d.h.clock()).LeaseLeft <= 0 {
+func (d *daemon) runIncoming(g *migration, end func(bool)) {
+	if d.agent.Summary(d.h.clock()).LeaseLeft <= 0 {
 		end(false)
 		return
 	}
@@ -121,7 +122,7 @@ func (d *daemon) runIncoming(g *gateway, end func(bool)) {
 			return
 		}
 		if p.status != agent.Running {
-			w.logf(d.h.name, "the daemon resumes %s after its gateway exited", p)
+			w.logf(d.h.name, "the daemon resumes %s after its migration process exited", p)
 			w.Stats.SecondCommits++
 		}
 		p.run()
@@ -163,9 +164,9 @@ func (d *daemon) commitAgain(from string, move string, answer func(runs bool)) {
 
 func (d *daemon) hasRun(m replicated.Move) bool {
 	if m.Phase == replicated.Finished {
-		return m.Outcome == replicated.Moved
+		return m.Outcome == plan.Moved
 	}
-	return slices.ContainsFunc(d.agent.View(d.h.clock()).Instances, func(c agent.Observed) bool {
+	return slices.ContainsFunc(d.agent.Summary(d.h.clock()).Instances, func(c agent.Observed) bool {
 		return c.Guest == m.Guest && c.Epoch == m.Epoch && c.Status == agent.Running
 	})
 }
@@ -210,7 +211,7 @@ func (d *daemon) askDestination(m replicated.Move, r *retry) {
 			runAll(&r.waiting)
 		}
 	}
-	if !d.h.marks[m.ID] { // COMMIT may be repeated only if the commit marker exists
+	if !d.h.commits[m.ID] { // COMMIT may be repeated only if the commit file exists
 		done(false)
 		return
 	}
@@ -221,7 +222,7 @@ func (d *daemon) askDestination(m replicated.Move, r *retry) {
 }
 
 // superviseCommit resends the source's COMMIT message if the destination does not confirm in time that the guest runs.
-func (d *daemon) superviseCommit(g *gateway) {
+func (d *daemon) superviseCommit(g *migration) {
 	d.after(margin, func() {
 		if !g.alive || g.phase != committed {
 			return
@@ -232,7 +233,7 @@ func (d *daemon) superviseCommit(g *gateway) {
 			case runs:
 				g.later(time.Millisecond, func() {
 					if g.phase == committed {
-						g.finish(replicated.Moved,
+						g.finish(plan.Moved,
 							"RUNNING did not arrive, but the destination reports that the guest runs")
 					}
 				})

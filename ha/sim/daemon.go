@@ -206,10 +206,10 @@ func (d *daemon) learn(e agent.Event) {
 				continue
 			}
 			p.reported = c.Status
-			if c.RunsIsolated && p.markKnown == 0 {
-				p.markKnown = d.h.w.now
+			if c.RunsIsolated && p.exemptKnown == 0 {
+				p.exemptKnown = d.h.w.now
 			} else if !c.RunsIsolated {
-				p.markKnown = 0
+				p.exemptKnown = 0
 			}
 		}
 	}
@@ -243,7 +243,7 @@ func (d *daemon) observe(then func()) {
 					Status:       p.queryStatus(),
 					PID:          p.pid,
 					StartedAlone: p.alone,
-					RunsIsolated: p.marked,
+					RunsIsolated: p.exempt,
 				})
 			}
 			d.post(agent.GuestsObserved{Asked: asked, Instances: instances})

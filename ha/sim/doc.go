@@ -1,6 +1,6 @@
 // Package sim is a deterministic simulator that runs a cluster of agent.Agents on one goroutine, driven by a seed.
 //
-//	agent.Agent <--events--  daemon  <--delays-- processes, gateways, holder, watchdog, power
+//	agent.Agent <--events--  daemon  <--delays-- processes, migrations, holder, watchdog, power
 //	    |                      ^
 //	    +------actions---------+---- network (delay, loss, replay, one-way cuts) ---- log
 //
@@ -27,5 +27,5 @@
 //
 // The simulator is one large package because its parts call each other in both directions. The checkers use 85 names
 // from the rest, and the rest uses 28 of theirs. For the Raft log and the network the figures are 54 and 43, and for
-// the gateways 42 and 13. Separate packages would export all those names and need interfaces, but would hide nothing.
+// the migrations 42 and 13. Separate packages would export all those names and need interfaces, but would hide nothing.
 package sim

@@ -137,7 +137,7 @@ func (c *checker) inGrace(h *host) bool {
 // withGuests returns h, unless only another host has a guest that keeps running without a lease.
 func (w *World) withGuests(h *host) *host {
 	for _, o := range append([]*host{h}, w.hosts...) {
-		if slices.ContainsFunc(o.procs, func(p *proc) bool { return p.marked }) {
+		if slices.ContainsFunc(o.procs, func(p *proc) bool { return p.exempt }) {
 			return o
 		}
 	}

@@ -13,7 +13,7 @@ type fault func(*World, *host)
 var kinds = [][]fault{
 	{powerCut, powerCut}, {daemonCrash, daemonCrash}, {freeze, freeze}, {slowDaemon}, {haltCPUs},
 	{oneWay, oneWay, cutPair}, {isolate, isolate}, {loss}, {delayMessages}, {election}, {staleLeader, staleLeader},
-	{gatewayKill, gatewayKill, gatewayKill}, {stuckGuest}, {guestCrash}, {guestFails}, {hungMonitor},
+	{migrationKill, migrationKill, migrationKill}, {stuckGuest}, {guestCrash}, {guestFails}, {hungMonitor},
 	{onEdge, onEdge}, {lastMoment, lastMoment, lastMoment}, {diskLost}, {takeOut},
 	{holderKill, holderStall}, {daemonStaysDown}, {brokenWatchdog}, {spareOn}, {confirmOff},
 	{blackout}, {returnsIsolated}, {crashesIsolated}, {busDown, forgeFrames}, {readOnlyDisk}, {changesWhileIsolated},
@@ -22,7 +22,7 @@ var kinds = [][]fault{
 
 // moveFaults lists the faults for seeds that move guests continuously. They are injected at the steps of the moves.
 var moveFaults = []fault{
-	gatewayKill, gatewayKill, gatewayKill, guestCrash, hungMonitor, hungMonitor, daemonCrash, daemonCrash,
+	migrationKill, migrationKill, migrationKill, guestCrash, hungMonitor, hungMonitor, daemonCrash, daemonCrash,
 	freeze, slowDaemon, onEdge, oneWay, cutPair, election, guestFails, readOnlyDisk,
 }
 
@@ -274,7 +274,7 @@ func lastMoment(w *World, h *host) {
 }
 
 func (w *World) hangAtLeaseEnd(h *host, d *daemon, t time.Duration) {
-	left := h.trueTime(d.agent.View(h.clock()).LeaseLeft)
+	left := h.trueTime(d.agent.Summary(h.clock()).LeaseLeft)
 	switch {
 	case h.d != d || w.faultsEnded || w.now > h.edge:
 	case left > time.Millisecond:
@@ -296,8 +296,8 @@ func brokenWatchdog(w *World, h *host) {
 	}
 }
 
-func gatewayKill(w *World, h *host) {
-	for _, g := range slices.Clone(h.gateways) {
+func migrationKill(w *World, h *host) {
+	for _, g := range slices.Clone(h.migrations) {
 		g.vanish()
 	}
 }

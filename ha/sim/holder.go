@@ -102,7 +102,7 @@ func (k *holder) scan() {
 		k.scannedAt = w.now
 		for _, p := range h.procs {
 			if !p.hidden {
-				s.Instances = append(s.Instances, agent.Observed{Guest: p.guest, Epoch: p.epoch, RunsIsolated: p.marked})
+				s.Instances = append(s.Instances, agent.Observed{Guest: p.guest, Epoch: p.epoch, RunsIsolated: p.exempt})
 			}
 		}
 		pause := w.often(2*time.Millisecond, 50*time.Millisecond)

@@ -51,13 +51,13 @@ type host struct {
 	// the term whose leader has received an irrefutable, wrong confirmation that this host is off, or 0
 	wronglyConfirmedIn uint64
 
-	procs    []*proc
-	gateways []*gateway
-	marks    map[string]bool // by move ID: the files that record that this host has handed a guest over; lost on reboot
-	dog      dog
-	d        *daemon // nil while none runs
-	holder   *holder // nil while none runs
-	forks    int     // child processes that have inherited the start lock and are not yet instances
+	procs      []*proc
+	migrations []*migration
+	commits    map[string]bool // by move ID: the files that record that this host has handed a guest over; lost on reboot
+	dog        dog
+	d          *daemon // nil while none runs
+	holder     *holder // nil while none runs
+	forks      int     // child processes that have inherited the start lock and are not yet instances
 
 	claims map[string]storedClaim // on disk, by guest
 	images map[string]*image      // on disk, by guest
@@ -102,7 +102,7 @@ func (h *host) powerOn() {
 		return
 	}
 	p := float64(h.w.Timing.DriftPPM) / 1e6
-	h.on, h.booted, h.marks, h.dog, h.slept, h.asleep = true, h.w.now, map[string]bool{}, dog{}, 0, 0
+	h.on, h.booted, h.commits, h.dog, h.slept, h.asleep = true, h.w.now, map[string]bool{}, dog{}, 0, 0
 	h.rate = 1 + p*[]float64{-1, 1, -1, 1, 2*h.w.rng.Float64() - 1}[h.w.rng.IntN(5)]
 	h.boots++
 	h.w.logf(h.name, "power on")
@@ -125,7 +125,7 @@ func (h *host) powerOff(why string) {
 	for _, p := range slices.Clone(h.procs) {
 		h.remove(p)
 	}
-	for _, g := range slices.Clone(h.gateways) {
+	for _, g := range slices.Clone(h.migrations) {
 		g.vanish()
 	}
 }
@@ -162,7 +162,7 @@ func (h *host) endDaemon() {
 	}
 	h.raft.leads = 0
 	h.log().drop(h)
-	for _, g := range h.gateways {
+	for _, g := range h.migrations {
 		g.later(h.w.often(20*time.Millisecond, 3*time.Second), func() { g.abort("the daemon is gone") })
 	}
 }

@@ -106,7 +106,7 @@ func (c *checker) compareFate(fate plan.Fate, lost string, asked uint64) {
 	case plan.Covered, plan.StaysDown:
 		// A later move, for example to separate partners, may make room for the guest.
 		madeRoom := slices.ContainsFunc(state.PastMoves, func(m replicated.Move) bool {
-			return m.Index > asked && m.Outcome == replicated.Moved && m.From == startedOn
+			return m.Index > asked && m.Outcome == plan.Moved && m.From == startedOn
 		})
 		ok = !runs && startedOn == "" || madeRoom && state.Guests[fate.Guest].LocalDisk
 	}

@@ -98,9 +98,9 @@ func (p *proc) write() {
 func (p *proc) mayWriteAlone() bool {
 	d, waited := p.h.d, p.mirror.pending != nil && p.h.w.now-p.mirror.since > writeLimit
 	if !p.h.up() {
-		return p.marked && waited
+		return p.exempt && waited
 	}
-	view := d.agent.View(p.h.clock())
+	summary := d.agent.Summary(p.h.clock())
 	reportedAt, reported := d.reportedAt[p]
 	if !reported && p.born < d.born {
 		reportedAt = d.caughtUpAt
@@ -109,7 +109,7 @@ func (p *proc) mayWriteAlone() bool {
 		Host:  p.h.name,
 		Guest: p.guest,
 		Epoch: p.epoch,
-		RunsIsolated: slices.ContainsFunc(view.Instances, func(c agent.Observed) bool {
+		RunsIsolated: slices.ContainsFunc(summary.Instances, func(c agent.Observed) bool {
 			return c.Guest == p.guest && c.Epoch == p.epoch && c.RunsIsolated
 		}),
 		Waited:     waited,
@@ -128,7 +128,7 @@ func (p *proc) reaches(to *host) bool {
 	theirs := to.d.agent.State()
 	g := theirs.Guests[p.guest]
 	return theirs.Index >= p.h.d.agent.State().Index && g.Owner == p.h.name && g.Instance == p.epoch &&
-		!theirs.MayHaveArrived(p.guest, to.name, to.d.agent.View(to.clock()).BootIndex) &&
+		!theirs.MayHaveArrived(p.guest, to.name, to.d.agent.Summary(to.clock()).BootIndex) &&
 		!slices.ContainsFunc(to.procs, func(o *proc) bool { return o.guest == p.guest && o.loaded })
 }
 
@@ -139,9 +139,9 @@ func (p *proc) treatment(to *host) replicated.Treatment {
 // keepDisks is the loop of the daemon's services that keep marks and replicas.
 func (d *daemon) keepDisks() {
 	d.after(d.h.w.often(200*time.Millisecond, 2*time.Second), d.keepDisks)
-	view, s := d.agent.View(d.h.clock()), d.agent.State()
-	if d.caughtUpAt == 0 && view.Leased && view.Index >= view.NeedIndex {
-		d.caughtUpAt = view.Index
+	summary, s := d.agent.Summary(d.h.clock()), d.agent.State()
+	if d.caughtUpAt == 0 && summary.Leased && summary.Index >= summary.NeedIndex {
+		d.caughtUpAt = summary.Index
 	}
 	if d.caughtUpAt == 0 {
 		return
@@ -151,7 +151,7 @@ func (d *daemon) keepDisks() {
 		if !g.LocalDisk {
 			continue
 		}
-		d.keepMarks(g, view.Instances)
+		d.keepMarks(g, summary.Instances)
 		if p := d.h.find(name, g.Instance); p != nil && g.Owner == d.h.name && !p.void {
 			d.last[name] = p
 			d.keepReplica(s, g, p)
@@ -261,13 +261,13 @@ func (d *daemon) expectMove(m replicated.Move) {
 	case !waits:
 		d.copies[m.ID] = d.h.w.now
 	case d.h.w.now-since > copyLimit:
-		d.post(agent.MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: "the disks were not copied"})
+		d.post(agent.MoveResult{Move: m.ID, Outcome: plan.Failed, Why: "the disks were not copied"})
 	}
 }
 
 // reverseMirror runs at the switchover, with the guest stopped on the source. It reports whether the destination has
 // every write, and if so makes the destination's instance mirror its writes back.
-func (g *gateway) reverseMirror() bool {
+func (g *migration) reverseMirror() bool {
 	from, to := g.instance(), g.peer.instance()
 	if _, local := g.h.w.disks[g.move.Guest]; !local {
 		return true

@@ -5,21 +5,22 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
 // moves holds a daemon's state of the moves in progress. It models appliance/daemon/moves.
 type moves struct {
-	gates    map[string]*gateway // by move ID: the migration processes that this daemon started
-	ended    map[*gateway]bool
+	gates    map[string]*migration // by move ID: the migration processes that this daemon started
+	ended    map[*migration]bool
 	arrivals map[string]*arrival // at the destination
 	retries  map[string]*retry   // at the source
 }
 
 func newMoves() moves {
 	return moves{
-		gates:    map[string]*gateway{},
-		ended:    map[*gateway]bool{},
+		gates:    map[string]*migration{},
+		ended:    map[*migration]bool{},
 		arrivals: map[string]*arrival{},
 		retries:  map[string]*retry{},
 	}
@@ -28,7 +29,7 @@ func newMoves() moves {
 func (d *daemon) prepare(a agent.PrepareIncoming, end func()) {
 	m, w := a.Move, d.h.w
 	refuse := func(why string) {
-		d.post(agent.MoveResult{Move: m.ID, Outcome: replicated.Refused, Why: why})
+		d.post(agent.MoveResult{Move: m.ID, Outcome: plan.Refused, Why: why})
 		end()
 	}
 	if !w.faultsEnded && w.chance(0.05) {
@@ -43,10 +44,10 @@ func (d *daemon) prepare(a agent.PrepareIncoming, end func()) {
 		}
 		d.observe(func() {
 			if !w.faultsEnded && w.chance(0.03) {
-				refuse("no gateway")
+				refuse("no migration process")
 				return
 			}
-			d.runGateway(m, destination, m.Epoch)
+			d.runMigration(m, destination, m.Epoch)
 			end()
 		})
 	})
@@ -56,20 +57,20 @@ func (d *daemon) runMove(a agent.RunMove, end func()) {
 	if a.TakesOver {
 		d.takeOver(a.Move)
 	} else {
-		d.runGateway(a.Move, source, a.Epoch)
+		d.runMigration(a.Move, source, a.Epoch)
 	}
 	end()
 }
 
-func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) *gateway {
-	g := &gateway{h: d.h, d: d, move: m, role: role, epoch: epoch, alive: true}
+func (d *daemon) runMigration(m replicated.Move, role string, epoch uint64) *migration {
+	g := &migration{h: d.h, d: d, move: m, role: role, epoch: epoch, alive: true}
 	if w := d.h.w; !w.faultsEnded && w.chance(0.15) {
 		g.dieAt = pick(w, phases)
 		if w.chance(0.5) {
 			g.dieAt = pick(w, phases[3:]) // prefer the phases in which the guest is stopped
 		}
 	}
-	d.h.gateways = append(d.h.gateways, g)
+	d.h.migrations = append(d.h.migrations, g)
 	d.gates[m.ID] = g
 	if role == destination {
 		d.arrivals[m.ID] = &arrival{}
@@ -78,16 +79,16 @@ func (d *daemon) runGateway(m replicated.Move, role string, epoch uint64) *gatew
 	return g
 }
 
-// gatewayEnded models the real daemon's followGateway. After the migration process has exited, it checks the marker
+// migrationEnded models the real daemon. After the migration process has exited, it checks the flag
 // file that shows whether the guest was handed over. It delivers a list of the host's processes to the agent before the
 // MoveResult.
-func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
+func (d *daemon) migrationEnded(g *migration, r agent.MoveResult) {
 	d.ended[g] = true
 	r.Move = g.move.ID
-	r.Committed = g.role == source && r.Outcome != replicated.Moved && d.h.marks[g.move.ID]
+	r.Committed = g.role == source && r.Outcome != plan.Moved && d.h.commits[g.move.ID]
 	report := func(runs bool) {
 		if runs {
-			r.Outcome, r.Committed = replicated.Moved, false
+			r.Outcome, r.Committed = plan.Moved, false
 		}
 		if d.gates[g.move.ID] == g {
 			delete(d.gates, g.move.ID)
@@ -99,7 +100,7 @@ func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
 	}
 	switch {
 	case g.role == destination:
-		d.decide(g, r.Outcome == replicated.Moved, report)
+		d.decide(g, r.Outcome == plan.Moved, report)
 	case r.Committed:
 		d.retryCommit(g.move, reportWait, report)
 	default:
@@ -107,7 +108,7 @@ func (d *daemon) gatewayEnded(g *gateway, r agent.MoveResult) {
 	}
 }
 
-// abort terminates this host's migration process for the move. Only then does it check the marker file that shows
+// abort terminates this host's migration process for the move. Only then does it check the commit file that shows
 // whether the guest was handed over.
 func (d *daemon) abort(a agent.AbortMove, end func()) {
 	if g := d.gates[a.Move]; g != nil {
@@ -118,19 +119,19 @@ func (d *daemon) abort(a agent.AbortMove, end func()) {
 		g.abort(a.Why)
 		d.after(time.Second, func() {
 			if g.alive {
-				g.vanish() // gatewayEnded reports the exit
+				g.vanish() // migrationEnded reports the exit
 			}
 			end()
 		})
 		return
 	}
-	for _, g := range slices.Clone(d.h.gateways) {
+	for _, g := range slices.Clone(d.h.migrations) {
 		if g.move.ID == a.Move {
 			g.vanish()
 		}
 	}
 	d.observe(func() {
-		d.post(agent.MoveResult{Move: a.Move, Outcome: replicated.Failed, Committed: d.h.marks[a.Move], Why: a.Why})
+		d.post(agent.MoveResult{Move: a.Move, Outcome: plan.Failed, Committed: d.h.commits[a.Move], Why: a.Why})
 		d.observe(func() {})
 		end()
 	})

@@ -248,7 +248,7 @@ func (w *World) heal() {
 		for _, p := range h.procs {
 			p.stuck, p.hidden, p.hungUntil, p.freed = false, false, min(p.hungUntil, w.now), w.now
 		}
-		for _, g := range h.gateways {
+		for _, g := range h.migrations {
 			g.dieAt = ""
 		}
 		if h.d != nil {

@@ -22,9 +22,9 @@ func changesWhileIsolated(w *World, h *host) {
 	})
 }
 
-// unmarked checks that a daemon does not make a guest depend on a lease that its host has lost. It would have to kill
+// exemptionEnds checks that a daemon does not make a guest depend on a lease that its host has lost. It would have to kill
 // the guest, although no other host may start it yet.
-func (c *checker) unmarked(d *daemon, a agent.MarkIsolation) {
+func (c *checker) exemptionEnds(d *daemon, a agent.SetIsolation) {
 	g := d.agent.State().Guests[a.Guest]
 	if !a.Run && g.OutlivesWaiting() && c.w.now > c.lease[d.h.machine]+rounding {
 		c.fail("%s makes %s guest %s depend on a lease, but has none", d.h.name, g.Policy, a.Guest)

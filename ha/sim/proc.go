@@ -23,8 +23,8 @@ type proc struct {
 	lapsed       time.Duration // true end of a lease that the host lost while the process existed, or 0
 	lapsedExpiry time.Duration // latest watchdog expiry that the lost lease allowed
 	lapsedBy     *daemon       // the daemon that lost that lease
-	marked       bool          // may keep running without a lease; see agent.MarkIsolation
-	markedAt     time.Duration // simulated time at which the field marked last changed
+	exempt       bool          // may keep running without a lease; see agent.SetIsolation
+	exemptAt     time.Duration // simulated time at which the field exempt last changed
 	alone        bool          // was started without a quorum
 	// was started without a quorum although the host had lost that right, and the cluster has not accepted it since
 	void    bool
@@ -33,14 +33,14 @@ type proc struct {
 	excused bool          // may run twice, because a superseded log allowed it; see checker.recovered
 	ranOn   bool          // counted in Stats.RanIsolated
 	// simulated time since which the daemon has known that the guest may run without a lease, or 0
-	markKnown time.Duration
-	arrived   bool          // the process was created for a move
-	hung      bool          // the guest has hung or panicked
-	doomed    bool          // a daemon has decided to kill the process because of a fault
-	lastSign  time.Duration // when the guest was last seen working
-	loaded    bool          // the process has all of the guest's memory
-	shutDown  bool          // the guest has shut down gracefully
-	mirror    mirror
+	exemptKnown time.Duration
+	arrived     bool          // the process was created for a move
+	hung        bool          // the guest has hung or panicked
+	doomed      bool          // a daemon has decided to kill the process because of a fault
+	lastSign    time.Duration // when the guest was last seen working
+	loaded      bool          // the process has all of the guest's memory
+	shutDown    bool          // the guest has shut down gracefully
+	mirror      mirror
 	// simulated time since which the frames of this disowned process alternate with the frames of its successor, or 0
 	twiceSince time.Duration
 }

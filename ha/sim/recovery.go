@@ -24,7 +24,7 @@ type recovery struct {
 
 // recoveryFaults lists the faults of a run with a recovery. None of them keeps a daemon from killing an instance.
 var recoveryFaults = []fault{
-	powerCut, daemonCrash, oneWay, cutPair, isolate, loss, delayMessages, election, guestCrash, gatewayKill,
+	powerCut, daemonCrash, oneWay, cutPair, isolate, loss, delayMessages, election, guestCrash, migrationKill,
 }
 
 // log returns the Raft log that the host belongs to. A host without a log can join only the newest log.
@@ -170,7 +170,7 @@ func (h *host) dependsOnOldLog() bool {
 	}
 	return h.raft.lineage != state.Site.Lineage || slices.ContainsFunc(h.procs, func(p *proc) bool {
 		g := state.Guests[p.guest]
-		return g.MayRun[h.name] != p.epoch && !state.IsStandby(p.guest, p.epoch) || p.marked && !g.OutlivesWaiting()
+		return g.MayRun[h.name] != p.epoch && !state.IsStandby(p.guest, p.epoch) || p.exempt && !g.OutlivesWaiting()
 	})
 }
 
@@ -224,7 +224,7 @@ func (c *checker) recovered() {
 			if inherited && h.raft.superseded && len(running) > 1 {
 				c.w.Stats.RanUnderOldLog++
 			}
-			if p.excused = p.excused || inherited && (p.marked || h.absent); !p.excused {
+			if p.excused = p.excused || inherited && (p.exempt || h.absent); !p.excused {
 				if current != nil {
 					c.report("two instances run after a recovery: %s on %s and %s on %s",
 						p, h.name, current, current.h.name)
@@ -234,8 +234,8 @@ func (c *checker) recovered() {
 			if !inherited || h.d == nil || h.d.gaveUpLog == 0 {
 				continue
 			}
-			since := c.w.now - max(h.d.gaveUpLog, p.born, p.markedAt)
-			if !p.marked && p.markedAt < h.d.gaveUpLog && since > 2*killsWithin ||
+			since := c.w.now - max(h.d.gaveUpLog, p.born, p.exemptAt)
+			if !p.exempt && p.exemptAt < h.d.gaveUpLog && since > 2*killsWithin ||
 				len(running) > 1 && since > c.inheritedLimit() {
 				c.report("%s still runs on %s, which gave up the log of that instance %v ago", p, h.name, since)
 			}

@@ -61,7 +61,7 @@ func TestCheckersDetectBrokenRules(t *testing.T) {
 		script func(*World) // nil to use the random faults of up to 300 seeds
 	}{
 		{SlowWatchdog, nil}, {SelfResume, nil}, {PetsAlways, nil},
-		{LiesAboutDead, nil}, {ForgetsMarker, nil}, {KillsUnresponsive, nil},
+		{LiesAboutDead, nil}, {ForgetsCommitFile, nil}, {KillsUnresponsive, nil},
 		{KeepsTimeout, nil},
 		{OpeningPets, aDaemonCrashesInALoop}, {NoQuorumLease, aLeaderIsCutOff},
 	}

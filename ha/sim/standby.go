@@ -38,12 +38,12 @@ func (w *World) chooseStandbys() {
 }
 
 // keepWarm is the source's migration process between the first copy and the move.
-func (g *gateway) keepWarm() {
+func (g *migration) keepWarm() {
 	g.later(standbyPoll, func() {
 		switch p := g.instance(); {
 		case !g.standby:
 		case p == nil || p.status != agent.Running:
-			g.finish(replicated.Failed, "the guest does not run")
+			g.finish(plan.Failed, "the guest does not run")
 		case !g.h.w.net.linked(g.h, g.peer.h):
 			g.linkBroke()
 		default:
@@ -56,7 +56,7 @@ func (g *gateway) keepWarm() {
 func (d *daemon) takeOver(m replicated.Move) {
 	g := d.gates[m.ID]
 	if g == nil {
-		d.post(agent.MoveResult{Move: m.ID, Outcome: replicated.Failed, Why: "the standby has no migration process"})
+		d.post(agent.MoveResult{Move: m.ID, Outcome: plan.Failed, Why: "the standby has no migration process"})
 		return
 	}
 	g.later(time.Millisecond, func() {
@@ -70,7 +70,7 @@ func (d *daemon) takeOver(m replicated.Move) {
 
 // standbyCommits checks that the destination of a move knows of that move when the source may stop the guest. It would
 // otherwise take the running guest for a standby, and kill it.
-func (c *checker) standbyCommits(g *gateway) {
+func (c *checker) standbyCommits(g *migration) {
 	if d := g.peer.d; d == g.peer.h.d && d.agent.State().IsStandby(g.move.Guest, g.move.Epoch) {
 		c.fail("move %s stops the guest, but host %s knows only its standby", g.move.ID, g.move.To)
 	}
@@ -91,8 +91,8 @@ func (c *checker) notWarm() string {
 	s := c.w.log.state()
 	for _, name := range guests(s) {
 		g, b := s.Guests[name], s.Standbys[name]
-		warms := func(o *gateway) bool { return o.move.ID == b.ID && o.phase == streaming }
-		if s.WantsStandby(g) != "" && s.NoStandby(g) == "" && !slices.ContainsFunc(c.w.host(g.Owner).gateways, warms) {
+		warms := func(o *migration) bool { return o.move.ID == b.ID && o.phase == streaming }
+		if s.WantsStandby(g) != "" && s.NoStandby(g) == "" && !slices.ContainsFunc(c.w.host(g.Owner).migrations, warms) {
 			return fmt.Sprintf("guest %s has no standby; the last one: %+v", name, g.LastStandby)
 		}
 	}

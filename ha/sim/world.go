@@ -61,7 +61,7 @@ const (
 	SelfResume        Breakage = "a restarted daemon resumes every paused guest"
 	PetsAlways        Breakage = "the holder pets the watchdog regardless of its verdict"
 	LiesAboutDead     Breakage = "an instance that survives a kill disappears from the process scan"
-	ForgetsMarker     Breakage = "the commit marker is not created"
+	ForgetsCommitFile Breakage = "the commit file is not created"
 	OpeningPets       Breakage = "a daemon pets the watchdog by closing and opening it"
 	NoQuorumLease     Breakage = "leases are granted without asking a quorum"
 	KeepsTimeout      Breakage = "a watchdog keeps its first timeout, but reports the requested timeout"

@@ -5,7 +5,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/ha/plan"
-	"bumpless/ha/replicated"
 	"bumpless/watchdog/health"
 )
 
@@ -62,7 +61,7 @@ func View() api.View {
 	v.History = api.History{
 		Guests: map[string]api.GuestHistory{
 			"main1": {
-				Moves:    map[replicated.Outcome]uint64{replicated.Moved: 2},
+				Moves:    map[plan.Outcome]uint64{plan.Moved: 2},
 				LastMove: &api.PastMove{EndedMs: 1.8e12, BlackoutMs: new(42.5), BudgetMs: 300},
 			},
 			"main2": {LastMove: &api.PastMove{EndedMs: 1.8e12, BudgetMs: 250}},

@@ -133,7 +133,7 @@ func (m *Member) Lease(ctx context.Context, host string, r api.LeaseRequest) (ap
 func (m *Member) awaitLeader(ctx context.Context) string {
 	m.Loop.AwaitWithin(ctx, m.timing().Election, func(replicated.State) bool {
 		leader := m.Raft.Leader()
-		return leader != "" && (leader != m.Self || m.Loop.View().Leader)
+		return leader != "" && (leader != m.Self || m.Loop.Summary().Leader)
 	})
 	return m.Raft.Leader()
 }

@@ -37,7 +37,7 @@ func (b *Backend) refreshAlarms() {
 		b.Alarms.Latch(api.NewAlarm(api.AlarmRaftSetAside, api.Subject{}, health.SetAside))
 	}
 	b.Alarms.Set("cluster state", slices.Concat(
-		leaseAlarms(a.View(clock.Now())),
+		leaseAlarms(a.Summary(clock.Now())),
 		raftAlarms(health, b.Raft.Leader()),
 		stateAlarms(a.State(), b.Config.Current().Timing.Agent()),
 		incompleteAlarm(a.State()),
@@ -53,7 +53,7 @@ func hostAlarm(id api.AlarmKind, prefix, text string) []api.Alarm {
 	return []api.Alarm{api.NewAlarm(id, api.Subject{}, prefix+text)}
 }
 
-func leaseAlarms(view agent.View) []api.Alarm {
+func leaseAlarms(view agent.Summary) []api.Alarm {
 	if view.Leased {
 		return nil
 	}

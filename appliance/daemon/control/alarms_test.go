@@ -36,8 +36,8 @@ func TestAlarmsReflectLeaseRaftAndClusterState(t *testing.T) {
 		alarms []api.Alarm
 		want   []string
 	}{
-		{"lease held", leaseAlarms(agent.View{Leased: true, LeaseRefused: "earlier"}), nil},
-		{"lease refused", leaseAlarms(agent.View{LeaseRefused: "removed"}), []string{"urgent host.blocked "}},
+		{"lease held", leaseAlarms(agent.Summary{Leased: true, LeaseRefused: "earlier"}), nil},
+		{"lease refused", leaseAlarms(agent.Summary{LeaseRefused: "removed"}), []string{"urgent host.blocked "}},
 		{"healthy log", raftAlarms(raftlog.Health{}, "a"), nil},
 		{"no leader", raftAlarms(raftlog.Health{Waiting: "x"}, ""),
 			[]string{"urgent site.no-leader ", "high raft.waiting "}},

@@ -36,7 +36,7 @@ func (b *Backend) ReportLacks(ctx context.Context, submit func(context.Context, 
 	for wait := b.Loop.NewWait(); wait(ctx, missingInterval/5); {
 		s, current := b.Loop.State(), b.Config.Current()
 		if current == site && s.Generation == generation && time.Since(checked) < missingInterval ||
-			!b.Loop.View().CaughtUp {
+			!b.Loop.Summary().CaughtUp {
 			continue
 		}
 		site, generation, checked = current, s.Generation, time.Now()

@@ -17,7 +17,7 @@ import (
 func (b *Backend) refreshMaintenanceAlarms() {
 	a := b.Loop.Snapshot()
 	alarms := slices.Concat(sharingAlarms(a.Facts(clock.Now())), overdueAlarms(a.State(), time.Now()))
-	if a.View(clock.Now()).Leader {
+	if a.Summary(clock.Now()).Leader {
 		f := b.facts(a)
 		var cold []api.Alarm
 		cold, b.coldStandbys = b.coldStandbys.alarms(b.standbys(a.State(), f), clock.Now())

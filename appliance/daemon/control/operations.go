@@ -125,14 +125,14 @@ func moveOperation(m replicated.Move) api.Operation {
 	return o
 }
 
-// stateAfter returns the state of a move that has ended with the given replicated.Outcome.
+// stateAfter returns the state of a move that has ended with the given plan.Outcome.
 func stateAfter(outcome string) api.OperationState {
-	switch replicated.Outcome(outcome) {
-	case replicated.Moved:
+	switch plan.Outcome(outcome) {
+	case plan.Moved:
 		return api.OperationSucceeded
-	case replicated.Refused:
+	case plan.Refused:
 		return api.OperationRefused
-	case replicated.Cancelled:
+	case plan.Cancelled:
 		return api.OperationCancelled
 	}
 	return api.OperationFailed
@@ -252,7 +252,7 @@ func endOf(s replicated.State, o api.Operation, final api.Progress) api.Operatio
 	switch o.Result = final.Text; {
 	case final.Phase == api.PhasePrepared || final.Phase == string(plan.Maintenance):
 		o.State = api.OperationSucceeded
-	case final.Outcome == string(replicated.Refused):
+	case final.Outcome == string(plan.Refused):
 		o.State = api.OperationStalled
 	case o.State == api.OperationRunning: // otherwise it had ended before the watch
 		o.State = api.OperationCancelled

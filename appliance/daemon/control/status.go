@@ -34,7 +34,7 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 // status returns the status, and the hidden and shelved alarms that it leaves out. It sends no request.
 func (b *Backend) status() (api.Status, []api.Alarm) {
 	agent, leader := b.Loop.Snapshot(), b.Raft.Leader()
-	view, state := agent.View(clock.Now()), agent.State()
+	view, state := agent.Summary(clock.Now()), agent.State()
 	hosts, guests := statusLists(state, view, b.Cluster.LastContacts(leader))
 	evidence := b.Supervisor.Evidence()
 	evidence.State = state
@@ -92,7 +92,7 @@ func (b *Backend) status() (api.Status, []api.Alarm) {
 
 // statusLists returns the hosts and guests sorted by name. The slices are never nil, so they never encode as JSON null.
 func statusLists(
-	state replicated.State, view agent.View, lastContacts map[string]float64,
+	state replicated.State, view agent.Summary, lastContacts map[string]float64,
 ) ([]api.HostStatus, []api.Guest) {
 	hosts, guests := []api.HostStatus{}, []api.Guest{}
 	for _, h := range state.Hosts {
@@ -122,7 +122,7 @@ func statusLists(
 	return hosts, guests
 }
 
-func guestLine(state replicated.State, view agent.View, g replicated.Guest) api.Guest {
+func guestLine(state replicated.State, view agent.Summary, g replicated.Guest) api.Guest {
 	line := api.Guest{
 		Name:        g.Name,
 		WantRunning: g.WantRunning,
@@ -248,7 +248,7 @@ func (b *Backend) Advise(ctx context.Context) (api.Advice, error) {
 	a := plan.AdviceFor(b.Loop.Snapshot().Facts(clock.Now()))
 	detail, err := json.Marshal(a)
 	advice := api.Advice{Situation: string(a.Situation), Text: a.Lines(), Detail: detail}
-	if !b.Loop.View().Leader {
+	if !b.Loop.Summary().Leader {
 		advice.WithoutLeader = true
 		advice.Text = append(advice.Text,
 			"host "+b.Self+" is not the leader, so this advice ignores which hosts are reachable and how busy they are")

@@ -20,7 +20,7 @@ func stateOf(hosts ...string) replicated.State {
 }
 
 func TestStatusListsAreNeverNull(t *testing.T) {
-	hosts, guests := statusLists(replicated.NewState(), agent.View{}, nil)
+	hosts, guests := statusLists(replicated.NewState(), agent.Summary{}, nil)
 	b, err := json.Marshal(api.Status{Hosts: hosts, Guests: guests})
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestStatusListsAreNeverNull(t *testing.T) {
 
 func TestStatusShowsLeadersLastContacts(t *testing.T) {
 	s := stateOf("host-a", "host-b")
-	hosts, _ := statusLists(s, agent.View{}, map[string]float64{"host-a": 42})
+	hosts, _ := statusLists(s, agent.Summary{}, map[string]float64{"host-a": 42})
 	if hosts[0].LastContactS == nil || *hosts[0].LastContactS != 42 || hosts[1].LastContactS != nil {
 		t.Errorf("hosts = %+v; want a last contact of 42 s for host-a, and none for host-b", hosts)
 	}

@@ -161,7 +161,7 @@ func (b *Backend) cancelToken(ctx context.Context, by api.Caller, r api.CancelTo
 
 // incompleteAlarm returns the alarm of a site that has too few hosts for a failover.
 func incompleteAlarm(s replicated.State) []api.Alarm {
-	hosts, _ := statusLists(replicated.State{Hosts: s.Hosts}, agent.View{}, nil)
+	hosts, _ := statusLists(replicated.State{Hosts: s.Hosts}, agent.Summary{}, nil)
 	lack, remedy := api.Incomplete(hosts)
 	if remedy == "" { // the site is complete, or this host does not have the Raft log yet
 		return nil

@@ -43,7 +43,7 @@ func (s *Service) Run(ctx context.Context) {
 	checks := map[string]lastCheck{}
 	for wait, pause := s.Loop.NewWait(), pollInterval; wait(ctx, pause); {
 		pause = checkInterval
-		view, specs := s.Loop.View(), s.Hypervisor.AllSpecs()
+		view, specs := s.Loop.Summary(), s.Hypervisor.AllSpecs()
 		for name, spec := range specs {
 			in := inputs{view.Index, caughtUp(view), hasInstance(view, name)}
 			last, known := checks[name]
@@ -82,9 +82,9 @@ func isClosed(c chan struct{}) bool {
 
 // caughtUp reports whether the host's cluster state is current. While a daemon replays the Raft log, the state may ask
 // it to accept an image that has since been replaced.
-func caughtUp(v agent.View) bool { return v.Leased && v.Index >= v.NeedIndex }
+func caughtUp(v agent.Summary) bool { return v.Leased && v.Index >= v.NeedIndex }
 
-func hasInstance(v agent.View, guest string) bool {
+func hasInstance(v agent.Summary, guest string) bool {
 	return slices.ContainsFunc(v.Instances, func(c agent.Observed) bool { return c.Guest == guest })
 }
 
@@ -98,7 +98,7 @@ func (s *Service) check(ctx context.Context, name string) {
 func (s *Service) checkLocked(ctx context.Context, name string) (commands []replicated.Command) {
 	defer s.lock(name)()
 	now := s.Loop.Snapshot()
-	view := now.View(clock.Now())
+	view := now.Summary(clock.Now())
 	spec, _ := s.Hypervisor.Spec(name) // a removed guest has no disks
 	if !hasInstance(view, name) {
 		if err := s.seal(spec); err != nil {

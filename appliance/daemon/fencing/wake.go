@@ -120,7 +120,7 @@ func (fs *Fences) Sleep() error {
 
 // maySleep checks locally that this host may be switched off, instead of relying on the leader's request.
 func (fs *Fences) maySleep() error {
-	state, view := fs.Loop.State(), fs.Loop.View()
+	state, view := fs.Loop.State(), fs.Loop.Summary()
 	switch h := state.Hosts[fs.Self]; {
 	case h.Sleep != plan.Emptying && h.Sleep != plan.Asleep: // the local state may lag behind the leader's
 		return errors.New("the leader has not selected it for power saving")

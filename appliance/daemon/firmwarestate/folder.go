@@ -25,7 +25,7 @@ const (
 // mark is the content of markFile.
 type mark struct {
 	Version int `json:"version"`
-	replicated.FirmwareMark
+	replicated.FirmwareStamp
 	// Kept is the digest of the files when they were last equal to the cluster state.
 	Kept string `json:"kept,omitempty"`
 }

@@ -14,6 +14,7 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -123,7 +124,7 @@ func (g *guest) plan() (*replicated.SaveFirmware, error) {
 }
 
 // ended reports whether no process can change the files any more.
-func (g *guest) ended(view agent.View) bool {
+func (g *guest) ended(view agent.Summary) bool {
 	if !view.Listed || slices.ContainsFunc(view.Instances, func(c agent.Observed) bool { return c.Guest == g.name }) {
 		return false
 	}
@@ -141,7 +142,7 @@ func (g *guest) ended(view agent.View) bool {
 func (g *guest) readMark(s replicated.State) (mark, error) {
 	m, err := g.folder.readMark()
 	arrived := func(move replicated.Move) bool {
-		return move.Guest == g.name && move.Epoch == g.incoming && move.Outcome == replicated.Moved
+		return move.Guest == g.name && move.Epoch == g.incoming && move.Outcome == plan.Moved
 	}
 	if err != nil || !m.Void || g.incoming == 0 || !slices.ContainsFunc(s.PastMoves, arrived) {
 		return m, err
@@ -149,7 +150,7 @@ func (g *guest) readMark(s replicated.State) (mark, error) {
 	if _, err := firmware.SyncState(string(g.folder)); err != nil {
 		return m, err
 	}
-	m.FirmwareMark = replicated.FirmwareMark{FirmwareVersion: s.NextFirmware(g.name, g.incoming, m.FirmwareMark)}
+	m.FirmwareStamp = replicated.FirmwareStamp{FirmwareVersion: s.NextFirmware(g.name, g.incoming, m.FirmwareStamp)}
 	if err = g.folder.writeMark(m); err == nil {
 		g.incoming = 0
 	}
@@ -162,7 +163,7 @@ func (g *guest) compare(s replicated.State, in inputs) (*replicated.SaveFirmware
 	if err != nil {
 		return nil, err
 	}
-	verdict := s.EvaluateFirmware(g.name, m.FirmwareMark)
+	verdict := s.EvaluateFirmware(g.name, m.FirmwareStamp)
 	if verdict == replicated.FirmwareOrphaned && in.ended {
 		g.k.Log.Info("deleting the UEFI variables and TPM state of a removed guest", "guest", g.name)
 		return nil, g.folder.remove()
@@ -199,10 +200,10 @@ func (g *guest) save(
 	equal := unreadable == nil && merged.Digest() == content.Digest()
 	// An instance that runs saves at least once, which supersedes the files of earlier instances on all hosts.
 	begins := in.runs && (saved.Site != s.Site.ID || saved.Epoch != state.Instance || saved.Final)
-	current := s.EvaluateFirmware(g.name, m.FirmwareMark) == replicated.FirmwareCurrent
+	current := s.EvaluateFirmware(g.name, m.FirmwareStamp) == replicated.FirmwareCurrent
 	if equal && !begins && (m.Kept != files.Digest() || !current) {
 		if m.Kept = files.Digest(); !current { // the mark was lost, or could not be written
-			m.FirmwareMark = replicated.FirmwareMark{FirmwareVersion: saved.FirmwareVersion}
+			m.FirmwareStamp = replicated.FirmwareStamp{FirmwareVersion: saved.FirmwareVersion}
 		}
 		if err := g.folder.writeMark(m); err != nil {
 			return nil, err
@@ -227,8 +228,8 @@ func (g *guest) save(
 	case !c.Final && !g.pay(len(c.Content)):
 		return nil, errPaced
 	}
-	c.FirmwareVersion = s.NextFirmware(g.name, state.Instance, m.FirmwareMark)
-	m.FirmwareMark = replicated.FirmwareMark{FirmwareVersion: c.FirmwareVersion}
+	c.FirmwareVersion = s.NextFirmware(g.name, state.Instance, m.FirmwareStamp)
+	m.FirmwareStamp = replicated.FirmwareStamp{FirmwareVersion: c.FirmwareVersion}
 	if err := g.folder.writeMark(m); err != nil {
 		// The save is still worth more than the mark: with an old mark, the next start restores this state.
 		g.k.Log.Warn("cannot write the mark of the guest's firmware state", "guest", g.name, "error", err)
@@ -266,7 +267,7 @@ func (g *guest) giveUp(s replicated.State, m mark, files firmware.State) error {
 	}
 	content, unreadable := g.k.read(saved)
 	movedAway := slices.ContainsFunc(s.PastMoves, func(move replicated.Move) bool { // and took its state along
-		return move.Guest == g.name && move.From == g.k.Self && move.Outcome == replicated.Moved &&
+		return move.Guest == g.name && move.From == g.k.Self && move.Outcome == plan.Moved &&
 			move.Epoch > m.Epoch
 	})
 	equal := unreadable == nil && overlay(content, files).Digest() == content.Digest()
@@ -288,6 +289,6 @@ func (g *guest) giveUp(s replicated.State, m mark, files firmware.State) error {
 
 // void marks the files as belonging to the guest, but not to be used. m is their present mark.
 func (g *guest) void(s replicated.State, m mark) error {
-	version := s.NextFirmware(g.name, m.Epoch, m.FirmwareMark)
-	return g.folder.writeMark(mark{FirmwareMark: replicated.FirmwareMark{FirmwareVersion: version, Void: true}})
+	version := s.NextFirmware(g.name, m.Epoch, m.FirmwareStamp)
+	return g.folder.writeMark(mark{FirmwareStamp: replicated.FirmwareStamp{FirmwareVersion: version, Void: true}})
 }

@@ -38,7 +38,7 @@ type Deps struct {
 	Alarms   *alarm.Registry
 	// State and View return the cluster state and the agent's view of this host.
 	State func() replicated.State
-	View  func() agent.View
+	View  func() agent.Summary
 	// Wait waits for a change of State or View.
 	Wait loop.Wait
 	// Alive scans the processes of this host, and returns the guests that have one.

@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/appliance/vm/firmware"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -110,8 +111,8 @@ func (h *host) boot(name, dir string) {
 	h.Keeper = New(Deps{
 		Log: log, Self: name, StateDir: dir, Alarms: alarm.NewRegistry(name, log),
 		State: func() replicated.State { return h.s.state },
-		View: func() agent.View {
-			return agent.View{Leased: !h.cutOff, CaughtUp: !h.cutOff, Listed: true, Instances: h.instances}
+		View: func() agent.Summary {
+			return agent.Summary{Leased: !h.cutOff, CaughtUp: !h.cutOff, Listed: true, Instances: h.instances}
 		},
 		Wait:  clock.Tick,
 		Alive: func() ([]string, error) { return nil, nil },
@@ -196,7 +197,7 @@ func (h *host) stop() {
 }
 
 // move moves the guest from h to the other host. A move that fails leaves a part of the state there.
-func (h *host) move(to *host, outcome replicated.Outcome) {
+func (h *host) move(to *host, outcome plan.Outcome) {
 	s := h.s
 	id := replicated.MoveID("g", s.guest().Epoch+1)
 	s.do("", replicated.Command{BeginMove: &replicated.BeginMove{ID: id, Guest: "g", To: to.Self, Epoch: s.guest().Epoch}})
@@ -207,7 +208,7 @@ func (h *host) move(to *host, outcome replicated.Outcome) {
 	})
 	to.write("half of the state")
 	_ = to.guest("g").keep(s.t.Context())
-	if outcome == replicated.Moved {
+	if outcome == plan.Moved {
 		to.write(h.tpm())
 		h, to = to, h
 	}
@@ -288,7 +289,7 @@ func TestStateThatATakeoverMissedIsSetAsideAndCanBeUsed(t *testing.T) {
 // A site that has lost its whole Raft log gets its configuration back, but no firmware state.
 func TestFilesOutliveALostLog(t *testing.T) {
 	old := running(t)
-	old.a.move(old.b, replicated.Moved)
+	old.a.move(old.b, plan.Moved)
 	old.b.write("newest")
 	old.b.stop()
 	old.settle()
@@ -365,7 +366,7 @@ func TestOnlyMemberServersCanReadTheClusterState(t *testing.T) {
 
 func TestStateIsDeletedWithTheGuest(t *testing.T) {
 	s := running(t)
-	s.a.move(s.b, replicated.Moved)
+	s.a.move(s.b, plan.Moved)
 	s.b.stop()
 	away := s.a.Keeper
 	s.a.Keeper = s.b.Keeper // host a does nothing
@@ -448,11 +449,11 @@ func TestRandomHistoriesLoseNoState(t *testing.T) {
 				on.instances = nil // a crash
 				on.start(last)
 			case 2:
-				on.move(other, replicated.Moved)
+				on.move(other, plan.Moved)
 				on, other = other, on
 				_ = on.guest("g").keep(t.Context())
 			case 3:
-				on.move(other, replicated.Refused)
+				on.move(other, plan.Refused)
 			case 4:
 				on.powerCut()
 				on.start(last)

@@ -77,7 +77,7 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 		return err
 	}
 	g.incoming = 0
-	verdict := s.EvaluateFirmware(g.name, m.FirmwareMark)
+	verdict := s.EvaluateFirmware(g.name, m.FirmwareStamp)
 	if verdict == replicated.FirmwareOrphaned {
 		if err := g.folder.remove(); err != nil {
 			return err
@@ -90,7 +90,7 @@ func (g *guest) prepare(epoch uint64, incoming bool) error {
 	}
 	content, unreadable := g.k.read(s.Guests[g.name].Firmware)
 	next := mark{Kept: m.Kept}
-	next.FirmwareVersion = s.NextFirmware(g.name, epoch, m.FirmwareMark)
+	next.FirmwareVersion = s.NextFirmware(g.name, epoch, m.FirmwareStamp)
 	switch current := verdict == replicated.FirmwareCurrent && len(files) > 0; {
 	case incoming: // the move brings the state, and overwrites the files even if it fails
 		if err := g.giveUp(s, m, files); err != nil {

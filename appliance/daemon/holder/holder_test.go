@@ -143,7 +143,7 @@ func noted(text string) func(Status) bool {
 func TestHolderPetsOnlyAfterProof(t *testing.T) {
 	b := newBench(t)
 	must(t, errors.Join(os.MkdirAll(b.Dir("scada", 1), 0o700), os.MkdirAll(b.Dir("main1", 1), 0o700),
-		b.MarkIsolation("main1", 1, true),
+		b.SetIsolation("main1", 1, true),
 		os.WriteFile(b.RunDir+"/blind", nil, 0o600), os.WriteFile(b.RunDir+"/stuck", nil, 0o600)))
 	b.await(permit(0), "a failed scan", noted("cannot list the guests"))
 	must(t, os.Remove(b.RunDir+"/blind"))

@@ -42,7 +42,7 @@ func (h *Host) FilterPorts(ctx context.Context, alarms *alarm.Registry) error {
 	tick := time.NewTicker(filterInterval)
 	defer tick.Stop()
 	swept := -1 // the number of instances at the last sweep
-	for instances := h.Loop.View().Instances; ; {
+	for instances := h.Loop.Summary().Instances; ; {
 		var interfaces []net.Interface
 		if len(instances) > 0 || swept != 0 {
 			var err error
@@ -61,9 +61,9 @@ func (h *Host) FilterPorts(ctx context.Context, alarms *alarm.Registry) error {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			instances = h.Loop.View().Instances
+			instances = h.Loop.Summary().Instances
 		case c := <-h.unfiltered:
-			instances = append(slices.Clone(h.Loop.View().Instances), c)
+			instances = append(slices.Clone(h.Loop.Summary().Instances), c)
 		}
 	}
 }

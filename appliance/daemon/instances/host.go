@@ -64,7 +64,7 @@ func New(d Deps) *Host {
 // Processes returns the process of each running instance on this host, by guest name.
 func (h *Host) Processes() map[string]vm.GuestProcess {
 	list := map[string]vm.GuestProcess{}
-	for _, c := range h.Loop.View().Instances {
+	for _, c := range h.Loop.Summary().Instances {
 		if c.Status == agent.Running {
 			list[c.Guest] = vm.GuestProcess{PID: c.PID, Tap: h.Hypervisor.Tap(c.Guest, c.Epoch, 0)}
 		}
@@ -76,7 +76,7 @@ func (h *Host) Processes() map[string]vm.GuestProcess {
 // for an incoming move. Under Xen it omits instances that are not running, because xl attaches their ports itself
 // and fails if they are already attached.
 func (h *Host) OnBridge(name string) (list []bridge.Guest) {
-	for _, c := range h.Loop.View().Instances {
+	for _, c := range h.Loop.Summary().Instances {
 		if domain, _ := h.Hypervisor.Domain(c.Guest, c.Epoch); domain != "" && c.Status != agent.Running {
 			continue
 		}

@@ -269,12 +269,12 @@ func (h *Host) DropQueuedFrames(name string, epoch uint64) (err error) {
 	return err
 }
 
-// MarkIsolation records whether an instance may keep running without a lease.
-func (h *Host) MarkIsolation(ctx context.Context, a agent.MarkIsolation) {
-	if err := h.Hypervisor.MarkIsolation(a.Guest, a.Epoch, a.Run); err != nil {
+// SetIsolation records whether an instance may keep running without a lease.
+func (h *Host) SetIsolation(ctx context.Context, a agent.SetIsolation) {
+	if err := h.Hypervisor.SetIsolation(a.Guest, a.Epoch, a.Run); err != nil {
 		h.Log.Error("cannot record whether the guest may run without a lease", "error", err)
 	}
-	h.Loop.Post(ctx, agent.IsolationMarked{Guest: a.Guest})
+	h.Loop.Post(ctx, agent.IsolationSet{Guest: a.Guest})
 	h.Observe(ctx)
 }
 

@@ -49,7 +49,7 @@ func (h *Host) StandbyCheck(m replicated.Move) func(context.Context) error {
 func (h *Host) withoutStandbys(c Capabilities) Capabilities {
 	s := h.Loop.State()
 	c.FreeMiB += h.Seeds.MiB()
-	for _, in := range h.Loop.View().Instances {
+	for _, in := range h.Loop.Summary().Instances {
 		if !s.IsStandby(in.Guest, in.Epoch) {
 			continue
 		}
@@ -74,7 +74,7 @@ func (h *Host) makeRoom(ctx context.Context, guest string, epoch uint64, notAfte
 	fitted := h.yieldSeeds(spec, incoming)
 	ctx, cancel := context.WithTimeout(ctx, (notAfter-clock.Now())/2)
 	defer cancel()
-	dropped := func() bool { return hasDropped(h.Loop.State(), h.Self, h.Loop.View().Instances) }
+	dropped := func() bool { return hasDropped(h.Loop.State(), h.Self, h.Loop.Summary().Instances) }
 	if !dropped() && (fitted || free() || !h.endStandbys(ctx, guest, epoch, "memory")) {
 		return
 	}

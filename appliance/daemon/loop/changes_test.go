@@ -16,14 +16,14 @@ func TestWaitMissesNoChangeAndIgnoresRepeats(t *testing.T) {
 		wait := l.NewWait()
 		running := []agent.Observed{{Guest: "prot1", Status: agent.Running}}
 		for _, tt := range []struct {
-			view agent.View
+			view agent.Summary
 			want time.Duration
 		}{
-			{agent.View{Index: 1}, 0},
-			{agent.View{Index: 1, LeaseLeft: time.Second}, time.Second},
-			{agent.View{Index: 1, Instances: running}, 0},
-			{agent.View{Index: 1, Instances: running, Leased: true}, 0},
-			{agent.View{Index: 1, Instances: running, Leased: true}, time.Second},
+			{agent.Summary{Index: 1}, 0},
+			{agent.Summary{Index: 1, LeaseLeft: time.Second}, time.Second},
+			{agent.Summary{Index: 1, Instances: running}, 0},
+			{agent.Summary{Index: 1, Instances: running, Leased: true}, 0},
+			{agent.Summary{Index: 1, Instances: running, Leased: true}, time.Second},
 		} {
 			l.announce(tt.view)
 			began := time.Now()

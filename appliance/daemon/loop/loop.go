@@ -22,7 +22,7 @@ type Loop struct {
 	mu        sync.Mutex // guards the fields below, for readers
 	agent     agent.Agent
 	changed   chan struct{} // closed and replaced by wake
-	announced agent.View
+	announced agent.Summary
 	steppedAt time.Duration // by clock.Now
 }
 
@@ -78,14 +78,14 @@ func (l *Loop) Snapshot() agent.Agent {
 // State returns the cluster state as of the last event.
 func (l *Loop) State() replicated.State { return l.Snapshot().State() }
 
-// View returns the agent's current view of this host, such as its lease and its instances.
-func (l *Loop) View() agent.View { return l.Snapshot().View(clock.Now()) }
+// Summary returns the agent's current view of this host, such as its lease and its instances.
+func (l *Loop) Summary() agent.Summary { return l.Snapshot().Summary(clock.Now()) }
 
 // Guests returns the instances on this host without the standbys. A standby holds memory, ports and files, but it is
 // no guest to supervise or to show until a move takes it over.
 func (l *Loop) Guests() []agent.Observed {
 	a := l.Snapshot()
-	return slices.DeleteFunc(slices.Clone(a.View(clock.Now()).Instances), func(c agent.Observed) bool {
+	return slices.DeleteFunc(slices.Clone(a.Summary(clock.Now()).Instances), func(c agent.Observed) bool {
 		return c.Status != agent.Running && a.State().IsStandby(c.Guest, c.Epoch)
 	})
 }
@@ -103,7 +103,7 @@ func (l *Loop) Step(e agent.Event) []agent.Action {
 	defer l.mu.Unlock()
 	next, actions := agent.Step(l.agent, clock.Now(), e)
 	l.agent, l.steppedAt = next, clock.Now()
-	l.announce(next.View(clock.Now()))
+	l.announce(next.Summary(clock.Now()))
 	return actions
 }
 

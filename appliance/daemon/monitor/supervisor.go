@@ -84,7 +84,7 @@ func (s *Supervisor) Run(ctx context.Context) error {
 // its instances.
 func (s *Supervisor) report() *api.GuestsReport {
 	a := s.Loop.Snapshot()
-	view := a.View(clock.Now())
+	view := a.Summary(clock.Now())
 	if s.Config.Host(s.Self).Role != config.Server || !view.Listed {
 		return nil
 	}

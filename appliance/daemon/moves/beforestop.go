@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -33,9 +34,9 @@ func (h *Host) askBeforeStop(ctx context.Context, m replicated.Move) {
 // blocked returns the outcome of a move that is temporarily blocked by the guest's redundant partner or by a protection
 // event. For an automatic move the outcome is "failed" rather than "refused", because a failed move is retried after a
 // delay. A refused move is retried only after a new request or a change of a host or guest.
-func blockedOutcome(m replicated.Move) replicated.Outcome {
+func blockedOutcome(m replicated.Move) plan.Outcome {
 	if m.By.Role == replicated.RoleHost {
-		return replicated.Failed
+		return plan.Failed
 	}
-	return replicated.Refused
+	return plan.Refused
 }

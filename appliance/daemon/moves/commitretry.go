@@ -11,6 +11,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/qemu"
@@ -83,9 +84,9 @@ func (h *Host) Commit(ctx context.Context, host string, r api.CommitRequest) (ap
 // ran reports whether the guest has run on this destination, according to the cluster state or a local observation.
 func (h *Host) ran(m replicated.Move) bool {
 	if m.Phase == replicated.Finished {
-		return m.Outcome == replicated.Moved
+		return m.Outcome == plan.Moved
 	}
-	return slices.ContainsFunc(h.Loop.View().Instances, func(c agent.Observed) bool {
+	return slices.ContainsFunc(h.Loop.Summary().Instances, func(c agent.Observed) bool {
 		return c.Guest == m.Guest && c.Epoch == m.Epoch && c.Status == agent.Running
 	})
 }
@@ -93,7 +94,7 @@ func (h *Host) ran(m replicated.Move) bool {
 // runIncoming resumes the destination instance of a move, which the migration process normally does. It checks the
 // lease again right before that, because this process may have been descheduled for a long time.
 func (h *Host) runIncoming(ctx context.Context, m replicated.Move) error {
-	if h.Loop.View().LeaseLeft <= 0 {
+	if h.Loop.Summary().LeaseLeft <= 0 {
 		return fmt.Errorf("host %s is not in contact with the leader", h.Self)
 	}
 	if h.underXen(m) {

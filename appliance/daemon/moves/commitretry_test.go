@@ -15,6 +15,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/vm/qemu"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 	"bumpless/migrate/qmp/qmptest"
@@ -161,7 +162,7 @@ func TestResentCommitReplacesHungGateway(t *testing.T) {
 	if took := time.Since(began); took > time.Second {
 		t.Errorf("Commit() took %v; want much less than a gateway is given to end by itself", took)
 	}
-	if r := a.result(t); r.Outcome != replicated.Moved {
+	if r := a.result(t); r.Outcome != plan.Moved {
 		t.Errorf("the agent received %+v; want moved, or it kills a running instance", r)
 	}
 }
@@ -173,14 +174,14 @@ func TestResentCommitResumesAfterGatewayDied(t *testing.T) {
 	if err != nil || !answer.Running || a.instance.is() != "running" {
 		t.Errorf("Commit() = %+v, %v, the instance is %s; want it to run", answer, err, a.instance.is())
 	}
-	if r := a.result(t); r.Outcome != replicated.Moved {
+	if r := a.result(t); r.Outcome != plan.Moved {
 		t.Errorf("the agent received %+v; want moved", r)
 	}
 }
 
 func TestLateCommitChangesNothing(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenDies)
-	if r := a.result(t); r.Outcome != replicated.Failed {
+	if r := a.result(t); r.Outcome != plan.Failed {
 		t.Fatalf("the agent received %+v; want failed", r)
 	}
 	answer, err := a.Commit(context.Background(), "host-b", api.CommitRequest{Move: "g-2"})
@@ -195,7 +196,7 @@ func TestInDoubtMoveResumesLoadedDestination(t *testing.T) {
 	a.loaded(t)
 	began := time.Now()
 	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
-	if r := a.result(t); r.Outcome != replicated.Moved || a.instance.is() != "running" ||
+	if r := a.result(t); r.Outcome != plan.Moved || a.instance.is() != "running" ||
 		time.Since(began) > abortGrace {
 		t.Errorf("the agent received %+v after %v, the instance is %s; want moved, running, and no grace", r,
 			time.Since(began), a.instance.is())
@@ -212,7 +213,7 @@ func TestMovedInstanceIsNoLongerIncoming(t *testing.T) {
 	}
 	a.loaded(t)
 	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "the destination's instance is no longer wanted"})
-	if r := a.result(t); r.Outcome != replicated.Moved || store.Instance("g", 2).Incoming {
+	if r := a.result(t); r.Outcome != plan.Moved || store.Instance("g", 2).Incoming {
 		t.Errorf("the agent received %+v, and the instance counts as incoming: %v; want moved and false", r,
 			store.Instance("g", 2).Incoming)
 	}
@@ -222,7 +223,7 @@ func TestAbortBeforeCommitDoesNotResume(t *testing.T) {
 	a := newArriving(t, replicated.Ready, readyThenObeys)
 	a.loaded(t)
 	a.AbortMove(t.Context(), agent.AbortMove{Move: "g-2", Why: "enough"})
-	if r := a.result(t); r.Outcome != replicated.Failed || a.instance.is() != "paused" {
+	if r := a.result(t); r.Outcome != plan.Failed || a.instance.is() != "paused" {
 		t.Errorf("the agent received %+v, the instance is %s; want failed, and paused", r, a.instance.is())
 	}
 }
@@ -257,7 +258,7 @@ func TestFailedResumeIsNotReportedAsMoved(t *testing.T) {
 	if err != nil || answer.Running || !strings.Contains(answer.Reason, "lock") {
 		t.Errorf("Commit() = %+v, %v; want QEMU's refusal", answer, err)
 	}
-	if r := a.result(t); r.Outcome != replicated.Failed {
+	if r := a.result(t); r.Outcome != plan.Failed {
 		t.Errorf("the agent received %+v; want failed", r)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
@@ -21,7 +22,7 @@ func retryOverOtherLAN(s replicated.State, m replicated.Move, r gatewayapi.Resul
 	}
 	g, ended := s.Guests[m.Guest], false
 	if past, known := s.FindMove(m.ID); known {
-		ended = past.Phase == replicated.Finished && past.Outcome == replicated.Failed && past.Cancelled == ""
+		ended = past.Phase == replicated.Finished && past.Outcome == plan.Failed && past.Cancelled == ""
 	}
 	c := replicated.Command{
 		Version: replicated.CommandVersion,

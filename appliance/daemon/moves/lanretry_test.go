@@ -3,6 +3,7 @@ package moves
 import (
 	"testing"
 
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
@@ -46,7 +47,7 @@ func TestMoveIsRetriedOnceAfterLANFailure(t *testing.T) {
 			result: gatewayapi.Result{Outcome: gatewayapi.Failed, LinkBroke: true},
 		}
 		ended := a.move
-		ended.Phase, ended.Outcome = replicated.Finished, replicated.Failed
+		ended.Phase, ended.Outcome = replicated.Finished, plan.Failed
 		g := replicated.Guest{Owner: "host-a", Epoch: 4, LastMove: "g-4", WantRunning: true}
 		g.Name = "g"
 		a.state = replicated.State{Guests: map[string]replicated.Guest{"g": g}, PastMoves: []replicated.Move{ended}}

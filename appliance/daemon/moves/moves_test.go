@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
@@ -39,7 +40,7 @@ func TestHungGatewayIsKilledWithinBudget(t *testing.T) {
 	for e := h.Loop.Next(ctx, nil); e != nil; e = h.Loop.Next(ctx, nil) {
 		if r, ok := e.(agent.MoveResult); ok {
 			took := time.Since(began)
-			if r.Outcome != replicated.Failed || r.Committed || took < 800*time.Millisecond {
+			if r.Outcome != plan.Failed || r.Committed || took < 800*time.Millisecond {
 				t.Errorf("result = %+v after %v; want failed, not committed, and not before the gateway's own deadline",
 					r, took)
 			}
@@ -87,9 +88,9 @@ func TestStoppedGuestDoesNotWaitForOtherMonitors(t *testing.T) {
 // While the guest's redundant partner is down, the guest must not move. A drain retries its move when the partner is
 // back. A user's move is refused with the reason and not retried.
 func TestPartnerBlockRetriesOnlyAutomaticMoves(t *testing.T) {
-	for role, want := range map[string]replicated.Outcome{
-		replicated.RoleHost: replicated.Failed,
-		"ENGINEER":          replicated.Refused,
+	for role, want := range map[string]plan.Outcome{
+		replicated.RoleHost: plan.Failed,
+		"ENGINEER":          plan.Refused,
 	} {
 		h := newTestHost(t)
 		h.MayStop = func(context.Context, replicated.Move) error { return errors.New("its partner main2 is in test") }

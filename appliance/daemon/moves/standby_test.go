@@ -9,6 +9,7 @@ import (
 	"bumpless/appliance/api"
 	"bumpless/appliance/vm"
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
@@ -70,7 +71,7 @@ func TestAStandbyThatEndsIsAFailureAndNoMove(t *testing.T) {
 		t.Errorf("report = %+v; want the warm standby g-2", r)
 	}
 	h.AbortMove(t.Context(), agent.AbortMove{Move: "g-2"})
-	if r := posted[agent.MoveResult](t, h); r.Outcome != replicated.Failed || r.Committed {
+	if r := posted[agent.MoveResult](t, h); r.Outcome != plan.Failed || r.Committed {
 		t.Errorf("result = %+v; want failed", r)
 	}
 	lines, _, stop := h.Progress.watch("g-2")
@@ -96,7 +97,7 @@ func TestAMoveTakesTheProcessOfItsStandbyOver(t *testing.T) {
 func TestAMoveFailsIfItsStandbyHasNoProcess(t *testing.T) {
 	h := newTestHost(t)
 	h.RunMove(t.Context(), agent.RunMove{Move: testStandby, Epoch: 1, TakesOver: true})
-	if r := posted[agent.MoveResult](t, h); r.Outcome != replicated.Failed || h.gateways.get("g-2") != nil {
+	if r := posted[agent.MoveResult](t, h); r.Outcome != plan.Failed || h.gateways.get("g-2") != nil {
 		t.Errorf("result = %+v; want failed, without a new process", r)
 	}
 	if h.setMove(testStandby); h.ConfirmDestination(t.Context(), "g-2") {

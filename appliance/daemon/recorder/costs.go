@@ -11,7 +11,6 @@ import (
 	"bumpless/appliance/host/clock"
 	"bumpless/ha/agent"
 	"bumpless/ha/plan"
-	"bumpless/ha/replicated"
 )
 
 const (
@@ -55,7 +54,7 @@ func costs(list []audit.Record, load func(id string) (audit.Record, error)) map[
 	pauses, sizes := map[string][]int{}, map[string][]int{}
 	list = slices.SortedFunc(slices.Values(list), func(a, b audit.Record) int { return int(b.BeganMs - a.BeganMs) })
 	for _, head := range list {
-		if head.Outcome != string(replicated.Moved) || len(head.Limits) == 0 ||
+		if head.Outcome != string(plan.Moved) || len(head.Limits) == 0 ||
 			len(pauses[head.Limits[0].Guest]) == movesPerCost {
 			continue
 		}

@@ -153,11 +153,11 @@ func (w *watch) endMove(e event, m replicated.Move) event {
 	if m.Cause == plan.CauseEvacuation {
 		e.kind = audit.Evacuation
 	}
-	if m.Outcome == replicated.Moved {
+	if m.Outcome == plan.Moved {
 		w.hostOf[m.Guest] = m.To
 	}
 	for _, drain := range w.drains {
-		if m.Outcome != replicated.Refused && slices.Contains(drain.guests, m.Guest) {
+		if m.Outcome != plan.Refused && slices.Contains(drain.guests, m.Guest) {
 			drain.moves, drain.override = append(drain.moves, m), cmp.Or(drain.override, m.Override)
 		}
 	}

@@ -48,7 +48,7 @@ func moved(cause plan.Cause) func(*replicated.State) {
 				To:      "b",
 				Index:   5,
 				Phase:   replicated.Finished,
-				Outcome: replicated.Moved,
+				Outcome: plan.Moved,
 				Cause:   cause,
 			},
 		}

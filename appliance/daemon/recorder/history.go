@@ -7,7 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // maxNames bounds the guests and the kinds of drill in a history, because other hosts supply the names.
@@ -61,9 +61,9 @@ func (h *history) with(g api.GuestHistory, r audit.Record, blackout audit.Limit)
 	case audit.Failover:
 		g.Failovers++
 	case audit.Move, audit.Evacuation:
-		moves := map[replicated.Outcome]uint64{}
+		moves := map[plan.Outcome]uint64{}
 		maps.Copy(moves, g.Moves)
-		moves[replicated.Outcome(r.Outcome)]++
+		moves[plan.Outcome(r.Outcome)]++
 		if g.Moves = moves; movedGuest(r) && blackout.Verdict == audit.Failed {
 			g.OverBudget++
 		}
@@ -74,7 +74,7 @@ func (h *history) with(g api.GuestHistory, r audit.Record, blackout audit.Limit)
 // movedGuest reports whether r describes a move that has stopped its guest and resumed it on one of the two hosts.
 func movedGuest(r audit.Record) bool {
 	return (r.Kind == audit.Move || r.Kind == audit.Evacuation) &&
-		(r.Outcome == string(replicated.Moved) || r.Outcome == string(replicated.RolledBack))
+		(r.Outcome == string(plan.Moved) || r.Outcome == string(plan.RolledBack))
 }
 
 // History returns the fields of an api.History that come from the records. It lists only the given guests.

@@ -6,7 +6,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 func TestHistoryCountsOnlyRecordsSinceTheStart(t *testing.T) {
@@ -37,7 +37,7 @@ func TestHistoryCountsOnlyRecordsSinceTheStart(t *testing.T) {
 	want := api.History{
 		Guests: map[string]api.GuestHistory{
 			"main1": {
-				Moves: map[replicated.Outcome]uint64{"moved": 2, "refused": 1}, OverBudget: 1, Failovers: 1,
+				Moves: map[plan.Outcome]uint64{"moved": 2, "refused": 1}, OverBudget: 1, Failovers: 1,
 				LastMove: &api.PastMove{EndedMs: 3000, BlackoutMs: new(40.0), BudgetMs: 300},
 			},
 			"main2": {LastMove: &api.PastMove{EndedMs: 500, BlackoutMs: new(400.0), BudgetMs: 300}},

@@ -31,7 +31,7 @@ type PartnerDeps struct {
 	Hypervisor Hypervisor
 	State      func() replicated.State
 	Await      loop.AwaitFunc
-	BootIndex  func() uint64 // see agent.View.BootIndex
+	BootIndex  func() uint64 // see agent.Summary.BootIndex
 }
 
 // Partner stores the disk replicas of guests that run on other hosts.

@@ -100,7 +100,7 @@ func (s *Service) signs(ctx context.Context, r api.SignsRequest) (signs agent.Si
 		f.During = f.Age < took
 		signs.Frames[guest] = f
 	}
-	for _, c := range s.Loop.View().Instances {
+	for _, c := range s.Loop.Summary().Instances {
 		if c.Status == agent.Running && slices.Contains(r.Guests, c.Guest) {
 			signs.Runs = append(signs.Runs, c.Guest)
 		}

@@ -114,7 +114,7 @@ func (s *Store) Record(ctx context.Context, raft Raft) error {
 			if a.revoke {
 				a.serial = c.RevokeCertificate.Serial
 			} else {
-				a.serial = c.RecordCertificate.Serial
+				a.serial = c.RegisterCertificate.Serial
 			}
 			if term == 0 || tried[a] {
 				continue
@@ -148,8 +148,8 @@ func (s *Store) missing(state replicated.State, ownSerial string) (commands []re
 		for _, serial := range serials {
 			if _, found := revoked.Find(serial); !found && state.IsMember(host) &&
 				!slices.Contains(state.Hosts[host].Certificates, serial) {
-				c := replicated.RecordCertificate{Host: host, Serial: serial}
-				commands = append(commands, replicated.Command{RecordCertificate: &c})
+				c := replicated.RegisterCertificate{Host: host, Serial: serial}
+				commands = append(commands, replicated.Command{RegisterCertificate: &c})
 			}
 		}
 	}

@@ -334,8 +334,8 @@ var guestMetrics = []Metric{
 		perStream(func(s api.StreamStatus) float64 { return float64(s.Late) })),
 }
 
-var outcomes = []replicated.Outcome{
-	replicated.Moved, replicated.RolledBack, replicated.Refused, replicated.Failed, replicated.Cancelled,
+var outcomes = []plan.Outcome{
+	plan.Moved, plan.RolledBack, plan.Refused, plan.Failed, plan.Cancelled,
 }
 
 func lastMove(value func(api.PastMove) float64) func(source, emit) {

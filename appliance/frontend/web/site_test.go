@@ -13,7 +13,6 @@ import (
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/frontend"
 	"bumpless/ha/plan"
-	"bumpless/ha/replicated"
 )
 
 func TestTheHeadlineAnswersWhetherAServerMayBeLost(t *testing.T) {
@@ -170,7 +169,7 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 		lines <- p
 	}
 	b.awaitText(next, "31 ms of a budget").want(http.StatusOK, "Measured stop", "23 ms after the handover")
-	v.RecentMoves = []api.MoveStatus{{ID: "main1-4", Guest: "main1", To: "host-b", Outcome: replicated.RolledBack}}
+	v.RecentMoves = []api.MoveStatus{{ID: "main1-4", Guest: "main1", To: "host-b", Outcome: plan.RolledBack}}
 	h.setView(v)
 	b.awaitText(next, "main1 has not moved to host-b").want(http.StatusOK, "Rolled back")
 	b.post("/moves/main1-4/cancel").want(http.StatusNotFound, "no longer in progress")

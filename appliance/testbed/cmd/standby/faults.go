@@ -13,7 +13,7 @@ import (
 
 	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/rows"
-	"bumpless/ha/replicated"
+	"bumpless/ha/plan"
 )
 
 // The phases of a round in which a fault can begin.
@@ -181,7 +181,7 @@ func (s *site) round(r *Round, t trial, delay time.Duration, last bool) (err err
 		return err
 	}
 	r.Outcome, r.Reason, r.StopMs = end.Outcome, end.Reason, result.StopMs
-	moved := r.Outcome == string(replicated.Moved)
+	moved := r.Outcome == string(plan.Moved)
 	if moved {
 		err = s.awaitOn(other(from))
 	} else {

@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/testbed/pair"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/vm"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 	"bumpless/migrate/gatewayapi"
 )
@@ -184,7 +185,7 @@ func (s *site) complete(m *Move, id, from string, began time.Time) (*Move, error
 	if err != nil {
 		return nil, err
 	}
-	if end.Outcome != string(replicated.Moved) || result.StopMs == 0 {
+	if end.Outcome != string(plan.Moved) || result.StopMs == 0 {
 		return nil, fmt.Errorf("move %s has ended as %q with the figures %s: %s", id, end.Outcome, end.Result, end.Reason)
 	}
 	if err := errors.Join(s.awaitOn(other(from)), s.await("the guest to check itself", s.verifies())); err != nil {

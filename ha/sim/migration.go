@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"bumpless/ha/agent"
+	"bumpless/ha/plan"
 	"bumpless/ha/replicated"
 )
 
@@ -24,13 +25,13 @@ const (
 	draining   phase = "drain"
 	loading    phase = "load"
 	atReady    phase = "ready"
-	marked     phase = "marked" // the source has recorded the handover in a file, but not yet sent its COMMIT message
+	decided    phase = "decided" // the source has recorded the handover in a file, but not yet sent its COMMIT message
 	committed  phase = "commit"
 	running    phase = "running"
 	rollback   phase = "rollback"
 )
 
-var phases = []phase{connecting, streaming, asking, stopped, draining, loading, atReady, marked, committed, running,
+var phases = []phase{connecting, streaming, asking, stopped, draining, loading, atReady, decided, committed, running,
 	rollback}
 
 // Timeouts of a move. In the product, moveTimeout comes from the configuration and the others from migrate/move.
@@ -40,9 +41,9 @@ const (
 	margin      = 20 * time.Millisecond
 )
 
-// gateway simulates one migration process. It lives until it finishes, is killed, or its host is powered off. It may
+// migration simulates one migration process. It lives until it finishes, is killed, or its host is powered off. It may
 // outlive the daemon that started it.
-type gateway struct {
+type migration struct {
 	h     *host
 	d     *daemon // the daemon that supervises this migration process
 	move  replicated.Move
@@ -54,14 +55,14 @@ type gateway struct {
 
 	standby  bool // on the source: the process keeps a standby current, and does not ask to stop the guest
 	listens  bool
-	peer     *gateway
+	peer     *migration
 	broken   bool // this side knows that the connection is broken
 	deadline time.Duration
 }
 
 // later calls do after d, unless the migration process has exited by then. If the host's CPUs are halted, it waits
 // until they run again.
-func (g *gateway) later(d time.Duration, do func()) {
+func (g *migration) later(d time.Duration, do func()) {
 	g.h.w.after(d, func() {
 		switch {
 		case !g.alive:
@@ -74,9 +75,9 @@ func (g *gateway) later(d time.Duration, do func()) {
 }
 
 // enter records a new phase and reports whether the migration process is still alive.
-func (g *gateway) enter(p phase) bool {
+func (g *migration) enter(p phase) bool {
 	g.phase = p
-	g.h.w.logf(g.h.name, "%s gateway of %s: %s", g.role, g.move.ID, p)
+	g.h.w.logf(g.h.name, "%s process of %s: %s", g.role, g.move.ID, p)
 	g.h.w.maybeInjectFault(1, g.h.w.host(g.move.From), g.h.w.host(g.move.To))
 	if !g.alive {
 		return false
@@ -89,35 +90,35 @@ func (g *gateway) enter(p phase) bool {
 }
 
 // vanish terminates the migration process abruptly, as SIGKILL or a power loss does.
-func (g *gateway) vanish() {
+func (g *migration) vanish() {
 	if g.alive {
-		g.h.w.logf(g.h.name, "%s gateway of %s is killed in %s", g.role, g.move.ID, g.phase)
-		g.exit(agent.MoveResult{Outcome: replicated.Failed, Why: "the migration process exited unexpectedly"})
+		g.h.w.logf(g.h.name, "%s process of %s is killed in %s", g.role, g.move.ID, g.phase)
+		g.exit(agent.MoveResult{Outcome: plan.Failed, Why: "the migration process exited unexpectedly"})
 	}
 }
 
-func (g *gateway) finish(o replicated.Outcome, why string) {
-	g.h.w.logf(g.h.name, "%s gateway of %s: %s %s", g.role, g.move.ID, o, why)
+func (g *migration) finish(o plan.Outcome, why string) {
+	g.h.w.logf(g.h.name, "%s process of %s: %s %s", g.role, g.move.ID, o, why)
 	g.exit(agent.MoveResult{Outcome: o, Why: why})
 }
 
-func (g *gateway) exit(r agent.MoveResult) {
+func (g *migration) exit(r agent.MoveResult) {
 	g.alive = false
-	g.h.gateways = slices.DeleteFunc(g.h.gateways, func(o *gateway) bool { return o == g })
+	g.h.migrations = slices.DeleteFunc(g.h.migrations, func(o *migration) bool { return o == g })
 	if g.peer != nil {
 		g.peer.later(g.h.w.often(20*time.Millisecond, 3*time.Second), g.peer.linkBroke)
 	}
-	if w := g.h.w; w.faulty() && g.role == source && r.Outcome != replicated.Moved && w.chance(0.1) {
+	if w := g.h.w; w.faulty() && g.role == source && r.Outcome != plan.Moved && w.chance(0.1) {
 		g.h.edge = w.now + 6*time.Second // delay the cleanup so that it overlaps with the next move
 	}
-	g.d.after(g.h.w.often(2*time.Millisecond, 200*time.Millisecond), func() { g.d.gatewayEnded(g, r) })
+	g.d.after(g.h.w.often(2*time.Millisecond, 200*time.Millisecond), func() { g.d.migrationEnded(g, r) })
 }
 
-func (g *gateway) instance() *proc { return g.h.find(g.move.Guest, g.epoch) }
+func (g *migration) instance() *proc { return g.h.find(g.move.Guest, g.epoch) }
 
 // send sends a frame to the peer. TCP retransmits while the link is cut, even after the sender has exited. The
 // receiver may still process data that arrived before the connection broke.
-func (g *gateway) send(do func()) {
+func (g *migration) send(do func()) {
 	w, p, from, boot := g.h.w, g.peer, g.h, g.h.boots
 	if p == nil {
 		return
@@ -140,7 +141,7 @@ func (g *gateway) send(do func()) {
 	fly(w.often(4*time.Millisecond, 2*time.Second))
 }
 
-func (g *gateway) begin() {
+func (g *migration) begin() {
 	if g.role == destination {
 		g.listen()
 	} else {
@@ -150,25 +151,25 @@ func (g *gateway) begin() {
 
 // abort simulates an abort request on the migration process's standard input, or the closing of that input. It has no
 // effect once the guest has been handed over to the destination.
-func (g *gateway) abort(why string) {
+func (g *migration) abort(why string) {
 	switch {
-	case !g.alive || g.phase == marked || g.phase == committed || g.phase == running || g.phase == rollback:
+	case !g.alive || g.phase == decided || g.phase == committed || g.phase == running || g.phase == rollback:
 	case g.role == destination:
-		g.finish(replicated.Failed, why)
+		g.finish(plan.Failed, why)
 	default:
-		g.giveUp(replicated.Failed, why)
+		g.giveUp(plan.Failed, why)
 	}
 }
 
-func (g *gateway) linkBroke() {
+func (g *migration) linkBroke() {
 	if !g.alive || g.broken {
 		return
 	}
 	g.broken = true
 	switch {
-	case g.phase == marked || g.phase == running || g.phase == rollback:
+	case g.phase == decided || g.phase == running || g.phase == rollback:
 	case g.phase == committed && g.role == source:
-		g.finish(replicated.Failed, "COMMIT was sent, RUNNING did not come: the link broke")
+		g.finish(plan.Failed, "COMMIT was sent, RUNNING did not come: the link broke")
 	case g.phase == committed:
 	default:
 		g.abort("the link broke")
@@ -176,7 +177,7 @@ func (g *gateway) linkBroke() {
 }
 
 // giveUp ends a move before the guest is handed over, and resumes the guest on the source if it was stopped.
-func (g *gateway) giveUp(o replicated.Outcome, why string) {
+func (g *migration) giveUp(o plan.Outcome, why string) {
 	if g.phase != stopped && g.phase != draining && g.phase != atReady {
 		g.finish(o, why)
 		return
@@ -187,16 +188,16 @@ func (g *gateway) giveUp(o replicated.Outcome, why string) {
 	g.later(g.h.w.often(10*time.Millisecond, 10*time.Second), func() {
 		p := g.instance()
 		if p == nil || !g.h.w.faultsEnded && g.h.w.chance(0.05) {
-			g.finish(replicated.Failed, why+"; the guest could not be resumed")
+			g.finish(plan.Failed, why+"; the guest could not be resumed")
 			return
 		}
 		p.run()
-		g.finish(replicated.RolledBack, why)
+		g.finish(plan.RolledBack, why)
 	})
 }
 
 // listen starts the migration process on the destination.
-func (g *gateway) listen() {
+func (g *migration) listen() {
 	if !g.enter(connecting) {
 		return
 	}
@@ -205,7 +206,7 @@ func (g *gateway) listen() {
 	}
 	g.later(g.h.w.often(10*time.Millisecond, time.Second), func() {
 		if g.instance() == nil {
-			g.finish(replicated.Failed, "no QEMU")
+			g.finish(plan.Failed, "no QEMU")
 			return
 		}
 		g.listens = true
@@ -216,7 +217,7 @@ func (g *gateway) listen() {
 }
 
 // connect starts the migration process on the source.
-func (g *gateway) connect() {
+func (g *migration) connect() {
 	w := g.h.w
 	if !g.enter(connecting) {
 		return
@@ -227,21 +228,21 @@ func (g *gateway) connect() {
 	g.later(w.often(20*time.Millisecond, 2*time.Second), func() {
 		p := g.instance()
 		if p == nil || p.status != agent.Running {
-			g.finish(replicated.Failed, "the guest does not run")
+			g.finish(plan.Failed, "the guest does not run")
 			return
 		}
-		if slices.ContainsFunc(g.h.gateways, func(o *gateway) bool {
+		if slices.ContainsFunc(g.h.migrations, func(o *migration) bool {
 			return o != g && o.d == g.d && o.role == source && o.instance() == p && o.phase == streaming
 		}) && w.faultsEnded {
 			w.check.fail("two migration processes of one daemon send %s", p)
 		}
-		for _, o := range w.host(g.move.To).gateways {
+		for _, o := range w.host(g.move.To).migrations {
 			if o.move.ID == g.move.ID && o.role == destination && o.listens && o.peer == nil && w.net.linked(g.h, o.h) {
 				g.peer, o.peer = o, g
 			}
 		}
 		if g.peer == nil {
-			g.finish(replicated.Failed, "the destination does not respond")
+			g.finish(plan.Failed, "the destination does not respond")
 			return
 		}
 		g.peer.phase = streaming
@@ -249,7 +250,7 @@ func (g *gateway) connect() {
 	})
 }
 
-func (g *gateway) stream() {
+func (g *migration) stream() {
 	w := g.h.w
 	if !g.enter(streaming) {
 		return
@@ -262,18 +263,18 @@ func (g *gateway) stream() {
 }
 
 // ask asks the daemon for permission to stop the guest.
-func (g *gateway) ask() {
+func (g *migration) ask() {
 	switch w := g.h.w; {
 	case g.phase != streaming:
 	case !w.faultsEnded && w.chance(0.1):
-		g.finish(replicated.Refused, "needs 1.4x the link")
+		g.finish(plan.Refused, "needs 1.4x the link")
 	case g.enter(asking):
 		g.d.after(time.Millisecond, func() { g.d.post(agent.MoveAsksToStop{Move: g.move.ID}) })
 	}
 }
 
 // stop stops the guest for the switchover. It is called when the daemon gives its permission.
-func (g *gateway) stop() {
+func (g *migration) stop() {
 	w := g.h.w
 	if g.phase != asking || !g.enter(stopped) {
 		return
@@ -282,7 +283,7 @@ func (g *gateway) stop() {
 	g.deadline = w.now + time.Duration(g.move.BudgetMs)*time.Millisecond - margin
 	g.later(g.deadline-w.now, func() {
 		if g.phase == stopped || g.phase == draining || g.phase == atReady {
-			g.giveUp(replicated.RolledBack, "the deadline passed")
+			g.giveUp(plan.RolledBack, "the deadline passed")
 		}
 	})
 	g.later(w.often(5*time.Millisecond, 100*time.Millisecond), func() {
@@ -291,7 +292,7 @@ func (g *gateway) stop() {
 			return
 		}
 		if p == nil {
-			g.giveUp(replicated.Failed, "QEMU is gone")
+			g.giveUp(plan.Failed, "QEMU is gone")
 			return
 		}
 		p.pause()
@@ -302,14 +303,14 @@ func (g *gateway) stop() {
 }
 
 // load runs on the destination when it has received all of the guest's memory and state.
-func (g *gateway) load() {
+func (g *migration) load() {
 	if g.phase != streaming || !g.enter(loading) {
 		return
 	}
 	g.later(g.h.w.often(20*time.Millisecond, 400*time.Millisecond), func() {
 		p := g.instance()
 		if p == nil {
-			g.finish(replicated.Failed, "QEMU is gone")
+			g.finish(plan.Failed, "QEMU is gone")
 			return
 		}
 		if g.phase != loading {
@@ -324,8 +325,8 @@ func (g *gateway) load() {
 }
 
 // ready runs on the source when the destination's READY message reports that it has the whole guest. It records the
-// handover in a marker file, and then sends the COMMIT message, which lets the destination run the guest.
-func (g *gateway) ready() {
+// handover in a commit file, and then sends the COMMIT message, which lets the destination run the guest.
+func (g *migration) ready() {
 	w := g.h.w
 	if g.phase != draining {
 		return
@@ -334,17 +335,17 @@ func (g *gateway) ready() {
 		return
 	}
 	if w.now >= g.deadline {
-		g.giveUp(replicated.RolledBack, "READY came after the deadline")
+		g.giveUp(plan.RolledBack, "READY came after the deadline")
 		return
 	}
 	if !g.reverseMirror() {
-		g.giveUp(replicated.RolledBack, "the destination lacks a write")
+		g.giveUp(plan.RolledBack, "the destination lacks a write")
 		return
 	}
-	if w.Break != ForgetsMarker {
-		g.h.marks[g.move.ID] = true
+	if w.Break != ForgetsCommitFile {
+		g.h.commits[g.move.ID] = true
 	}
-	if !g.enter(marked) {
+	if !g.enter(decided) {
 		return
 	}
 	g.later(w.often(time.Millisecond, 3*time.Second), func() {
@@ -357,19 +358,19 @@ func (g *gateway) ready() {
 			return
 		}
 		if g.broken {
-			g.finish(replicated.Failed, "COMMIT could not be sent")
+			g.finish(plan.Failed, "COMMIT could not be sent")
 			return
 		}
 		g.later(runningWait, func() {
 			if g.phase == committed {
-				g.finish(replicated.Failed, "COMMIT was sent, RUNNING did not come")
+				g.finish(plan.Failed, "COMMIT was sent, RUNNING did not come")
 			}
 		})
 	})
 }
 
 // commit runs on the destination when the source's COMMIT message, which lets it run the guest, arrives.
-func (g *gateway) commit() {
+func (g *migration) commit() {
 	w := g.h.w
 	if g.phase != atReady || !g.enter(committed) {
 		return
@@ -378,7 +379,7 @@ func (g *gateway) commit() {
 	g.later(w.often(3*time.Millisecond, 5*time.Second), func() {
 		p := g.instance()
 		if p == nil {
-			g.finish(replicated.Failed, "QEMU is gone")
+			g.finish(plan.Failed, "QEMU is gone")
 			return
 		}
 		p.run()
@@ -389,17 +390,17 @@ func (g *gateway) commit() {
 		g.send(g.peer.confirmed)
 		g.later(w.often(10*time.Millisecond, time.Second), func() {
 			if !w.faultsEnded && w.chance(0.05) {
-				g.finish(replicated.Failed, "wait for the guest to run: timed out") // the guest runs anyway
+				g.finish(plan.Failed, "wait for the guest to run: timed out") // the guest runs anyway
 				return
 			}
-			g.finish(replicated.Moved, "")
+			g.finish(plan.Moved, "")
 		})
 	})
 }
 
 // confirmed runs on the source when the destination's RUNNING message confirms that the guest runs there.
-func (g *gateway) confirmed() {
+func (g *migration) confirmed() {
 	if g.phase == committed && g.enter(running) {
-		g.later(g.h.w.often(10*time.Millisecond, 2*time.Second), func() { g.finish(replicated.Moved, "") })
+		g.later(g.h.w.often(10*time.Millisecond, 2*time.Second), func() { g.finish(plan.Moved, "") })
 	}
 }

@@ -1,10 +1,11 @@
 package api
 
 import (
-	"bumpless/ha/plan"
-	"bumpless/ha/replicated"
 	"path"
 	"time"
+
+	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 // AlarmCause is one of several conditions that share an alarm id, because they have one remedy. Its name ends the
@@ -246,7 +247,7 @@ var (
 		Title: "The last backup or verification at the site's target has failed, or no backup was completed within" +
 			" twice the scheduled interval.",
 		Consequence: "A restore would bring back older data, or none.",
-		Remedy: "Remove the cause that the alarm's text gives. Then run `bumpless backup` and `bumpless backup " +
+		Remedy: "Remove the cause that the alarm's text gives. Then run `bumpless backup create` and `bumpless backup " +
 			"verify`.",
 	})
 	AlarmBackupUnverified = AlarmBackupFailed.defineCause("verification", PriorityHigh, 0)

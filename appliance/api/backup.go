@@ -1,30 +1,36 @@
 package api
 
 import (
-	"bumpless/appliance/audit"
+	"cmp"
+	"strings"
+	"time"
 )
 
-// Endpoints for backups. Only a server handles them. An operation ends when its caller disconnects.
+// Endpoints for backups. Only a server handles them.
 var (
-	CreateBackup = watch[BackupRequest, BackupLine](Route{
+	CreateBackup = work[BackupRequest]("backup", Route{
 		Name: "backup/create", Effect: EffectOperate,
-		Summary: "back up the configuration, the records and the guests' data",
+		Summary: "back up the site, or keep a local backup of one guest on the servers",
 	})
-	ListBackups = watch[BackupRequest, BackupLine](Route{
+	ListCopies = watch[BackupRequest, Copy](Route{
 		Name: "backup/list", Effect: EffectRead, Hosts: hosts,
-		Summary: "list the backups",
+		Summary: "list the backups, or all copies from which one guest can be restored",
 	})
-	VerifyBackup = watch[BackupRequest, BackupLine](Route{
+	VerifyBackup = work[BackupRequest]("verify", Route{
 		Name: "backup/verify", Effect: EffectOperate,
-		Summary: "read a backup, and check its signature and its hashes",
+		Summary: "check the signature and the hashes of a backup; with the key, restore it into scratch files",
 	})
-	DrillRestore = watch[BackupRequest, BackupLine](Route{
-		Name: "backup/drill", Effect: EffectHostFiles,
-		Summary: "restore a backup into scratch files, and check them",
+	DeleteBackup = work[BackupRequest]("delete-backup", Route{
+		Name: "backup/delete", Effect: EffectDiscard,
+		Summary: "delete a backup, and the data that no other backup shares",
 	})
-	RestoreBackup = watch[BackupRequest, BackupLine](Route{
+	Restore = work[BackupRequest]("restore", Route{
 		Name: "backup/restore", Effect: EffectGuestSystem, Gated: true,
-		Summary: "restore a guest or the whole site from a backup",
+		Summary: "return a guest to a copy of its data, or the whole site to a backup",
+	})
+	PeerOpenBackups = stream[Nothing](Route{
+		Name: "peer/open-backups", Effect: EffectInternal, Hosts: servers,
+		Summary: "serve this host's local backups by SFTP",
 	})
 	LendDirectory = stream[LendRequest](Route{
 		Name: "backup/lend-directory", Effect: EffectOperate,
@@ -48,9 +54,11 @@ var (
 type BackupRequest struct {
 	// Lent is the Token of a directory that the caller serves. If it is "", backup.target is used.
 	Lent string `json:"lent,omitempty"`
-	// ID is the ID or the number of a backup. If it is "", the newest suitable backup is used.
-	ID string `json:"id,omitempty"`
-	// Guest is the guest to restore. All restores the whole site instead.
+	// Copy selects what to verify, delete or restore. The default is the newest suitable backup of the site.
+	Copy CopyName `json:"copy,omitempty"`
+	// Disk is the path of the disk that an uploaded image replaces. It may be "" if the guest has one writable disk.
+	Disk string `json:"disk,omitempty"`
+	// Guest is the guest to back up locally, to list the copies of, or to restore. All restores the whole site.
 	Guest string `json:"guest,omitempty"`
 	All   bool   `json:"all,omitempty"`
 	// Key is the text of the private key's file. The server neither stores nor logs it.
@@ -67,30 +75,44 @@ type BackupRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
-// BackupLine reports a step of an operation on backups, or the progress within a step.
-type BackupLine struct {
-	Text string `json:"text,omitempty"`
-	// Bytes and Total are set in a report of progress.
-	Bytes int64 `json:"bytes,omitempty"`
-	Total int64 `json:"total,omitempty"`
-	// Backup is set in each line of a list.
-	Backup *Backup `json:"backup,omitempty"`
-	// Final marks the last line of an operation that has left a record. Record is the record's ID.
-	Final   bool               `json:"final,omitempty"`
-	Record  string             `json:"record,omitempty"`
-	Verdict audit.Verdict      `json:"verdict,omitempty"`
-	Facts   *audit.BackupFacts `json:"facts,omitempty"`
+// CopyName names a copy of guests' data. It is a kind, which may be followed by a colon and a selector.
+type CopyName string
+
+// The kinds of copies. ID is the ID or the number of a backup; without it, the name means the newest one.
+const (
+	FromBackup  = "backup"  // backup:ID, a backup of the site
+	FromLocal   = "local"   // local:ID, a local backup of one guest
+	FromReplica = "replica" // the replica of the guest's disks, although it is outdated
+	FromDisks   = "disks"   // disks:HOST, the images on a server; disks:HOST:FILE first puts back a file that was set aside
+	FromImage   = "image"   // image:HOST:IMAGE, like disks:HOST, but it first creates a disk from an uploaded image
+)
+
+// NewCopyName returns the name with the given kind and parts of the selector.
+func NewCopyName(parts ...string) CopyName { return CopyName(strings.Join(parts, ":")) }
+
+// Split returns the kind and the selector. The empty name has the kind FromBackup.
+func (n CopyName) Split() (kind, selector string) {
+	kind, selector, _ = strings.Cut(cmp.Or(string(n), FromBackup), ":")
+	return kind, selector
 }
 
-// Backup describes a stored backup.
-type Backup struct {
-	ID     string   `json:"id"`
-	AtMs   int64    `json:"at_ms"` // since 1970
+// Kind returns the name's kind.
+func (n CopyName) Kind() string {
+	kind, _ := n.Split()
+	return kind
+}
+
+// Copy describes a backup, or other data from which a guest can be restored.
+type Copy struct {
+	Name   CopyName `json:"name"`
+	AtMs   int64    `json:"at_ms"` // the time of its data, since 1970; 0 if it is unknown
 	Guests []string `json:"guests"`
-	Lacks  []string `json:"lacks,omitempty"` // the guests that could not be read
-	// Bytes is the stored size, including the data that the backup shares with others.
+	Lacks  []string `json:"lacks,omitempty"` // the guests that a backup could not read
+	// Hosts lists the servers that have it and that answer. It is empty for a backup of the site.
+	Hosts []string `json:"hosts,omitempty"`
+	// Bytes is the stored size, including the data that a backup shares with others. It is 0 for a replica.
 	Bytes int64 `json:"bytes"`
-	// Problem is set if the backup's index is damaged or not signed by this site.
+	// Problem is set if a backup's index is damaged or not signed by this site.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -131,3 +153,13 @@ type RestoreFileRequest struct {
 	// Drill only writes and checks a scratch file.
 	Drill bool `json:"drill,omitempty"`
 }
+
+// AlarmRestoreUnfinished is raised by the host of the restore, or by the others if that host does not answer.
+var AlarmRestoreUnfinished = defineAlarm(AlarmType{
+	ID:          "restore.unfinished",
+	Priority:    PriorityHigh,
+	On:          5 * time.Second,
+	Title:       "A restore has stopped the guest, and has not finished.",
+	Consequence: "The guest stays off. Only a part of its data may be restored.",
+	Remedy:      "Repeat `bumpless restore`. To leave the guest off, run `bumpless guest stop GUEST`.",
+})

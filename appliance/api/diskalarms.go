@@ -17,6 +17,6 @@ var (
 		Priority:    PriorityLow,
 		Title:       "An image that may have unique data was set aside.",
 		Consequence: "The guest lacks that data, and the file takes up space.",
-		Remedy:      "Put the file back with `bumpless disk adopt`, or delete it with `bumpless disk delete`.",
+		Remedy:      "Put the file back with `bumpless restore`, or delete it with `bumpless disk delete`.",
 	})
 )

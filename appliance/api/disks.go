@@ -13,15 +13,15 @@ var (
 		Name: "peer/open-replica", Effect: EffectInternal, Hosts: servers,
 		Summary: "connect to this host's replica of a guest's disks",
 	})
-	ScrubReplica = watch[GuestNameRequest, ScrubLine](Route{
+	ScrubReplica = work[GuestNameRequest]("scrub", Route{
 		Name: "disk/scrub", Effect: EffectOperate,
 		Summary: "compare a running guest's disks with their replica",
 	})
-	RepairReplica = watch[GuestNameRequest, ScrubLine](Route{
+	RepairReplica = work[GuestNameRequest]("repair", Route{
 		Name: "disk/repair", Effect: EffectDiscard,
 		Summary: "compare a running guest's disks with their replica, and overwrite the replica where it differs",
 	})
-	PeerScrub = watch[PeerScrubRequest, ScrubLine](Route{
+	PeerScrub = watch[PeerScrubRequest, Progress](Route{
 		Name: "peer/scrub", Effect: EffectInternal, Hosts: servers,
 		Summary: "perform disk/scrub or disk/repair for a guest that runs on this host",
 	})
@@ -60,14 +60,6 @@ var (
 type PeerScrubRequest struct {
 	Guest  string `json:"guest"`
 	Repair bool   `json:"repair,omitempty"`
-}
-
-// ScrubLine is the progress of a scrub. If Final is true, Progress.LastScrub is its result.
-type ScrubLine struct {
-	Host     string          `json:"host"`    // the guest's host
-	Replica  string          `json:"replica"` // the replica's host
-	Progress ReplicaProgress `json:"progress"`
-	Final    bool            `json:"final,omitempty"`
 }
 
 // ScrubResult is the result of a comparison of a guest's disks with their replica.

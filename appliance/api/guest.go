@@ -28,10 +28,6 @@ var (
 		Name: "guest/remove", Effect: EffectDiscard,
 		Summary: "remove a stopped guest from the site; its disks are kept until `disk delete`",
 	})
-	UseReplica = endpoint[GuestActionRequest, Accepted](Route{
-		Name: "guest/use-replica", Effect: EffectDiscard,
-		Summary: "start a guest from an outdated replica; later writes are lost",
-	})
 	SetFirmware = endpoint[FirmwareRequest, Accepted](Route{
 		Name: "guest/set-firmware", Effect: EffectGuestSystem,
 		Summary: "replace the UEFI variables and TPM state of a stopped guest",
@@ -158,6 +154,8 @@ const DefaultShutdownTimeout = 3 * time.Minute
 // PowerRequest starts, stops or restarts a guest.
 type PowerRequest struct {
 	Guest string `json:"guest"`
+	// RestoreHost is the server whose restore stops the guest, and will start it again.
+	RestoreHost string `json:"restore_host,omitempty"`
 	// GraceMs is how long a stop or restart waits for the guest to shut down, in milliseconds. 0 kills the guest
 	// immediately.
 	GraceMs int `json:"grace_ms,omitempty"`

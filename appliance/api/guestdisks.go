@@ -6,21 +6,17 @@ var (
 		Name: "disk/list", Effect: EffectRead, Hosts: hosts,
 		Summary: "list the images of the guests' disks on every server, and the data that was set aside",
 	})
-	AdoptDisks = watch[DiskActionRequest, ImageLine](Route{
-		Name: "disk/adopt", Effect: EffectDiscard,
-		Summary: "declare the images on one server to be a stopped guest's current disks",
-	})
-	SetDisksAside = endpoint[DiskActionRequest, Accepted](Route{
-		Name: "disk/set-aside", Effect: EffectHostFiles,
-		Summary: "rename the files without a mark that are in the way of a guest's disks on one server",
-	})
-	DeleteDisk = endpoint[DiskActionRequest, Accepted](Route{
+	DeleteDisk = endpoint[DeleteDiskRequest, Accepted](Route{
 		Name: "disk/delete", Effect: EffectDiscard,
-		Summary: "delete a file that was set aside, or an image of a removed guest",
+		Summary: "delete data that was given up, or set aside a file that is in the way of a replica",
 	})
-	PeerChangeDisks = watch[ChangeDisksRequest, ImageLine](Route{
-		Name: "peer/change-disks", Effect: EffectInternal, Hosts: servers,
-		Summary: "perform this host's part of disk/adopt, disk/set-aside or disk/delete",
+	PeerDeleteDisk = endpoint[PeerDiskRequest, Accepted](Route{
+		Name: "peer/delete-disk", Effect: EffectInternal, Hosts: servers,
+		Summary: "perform disk/delete for a file of this host",
+	})
+	PeerAdoptDisks = watch[PeerDiskRequest, Progress](Route{
+		Name: "peer/adopt-disks", Effect: EffectInternal, Hosts: servers,
+		Summary: "prepare this host's images to become a stopped guest's current disks",
 	})
 	PeerProbeDisks = endpoint[ProbeRequest, Nothing](Route{
 		Name: "peer/probe-disks", Effect: EffectInternal, Hosts: hosts,
@@ -49,6 +45,8 @@ type DiskImage struct {
 	Generation uint64 `json:"generation,omitempty"`
 	// Bytes is the space that the file takes up.
 	Bytes int64 `json:"bytes,omitempty"`
+	// ModifiedMs is when the file was last written, in milliseconds since 1970, or 0.
+	ModifiedMs int64 `json:"modified_ms,omitempty"`
 	// SetAsideMs is when the file was set aside, in milliseconds since 1970, or 0.
 	SetAsideMs int64 `json:"set_aside_ms,omitempty"`
 	// Detail explains the state to operators.
@@ -74,25 +72,23 @@ const (
 	DiskUnknown    DiskState = "unknown"   // the host or its storage does not answer
 )
 
-// DiskActionRequest names images on one host.
-type DiskActionRequest struct {
-	Guest string `json:"guest,omitempty"` // not for DeleteDisk
-	Host  string `json:"host"`
-	// File is a file that was set aside. DeleteDisk deletes it, and AdoptDisks first puts it back.
-	File string `json:"file,omitempty"`
-	// Image names an uploaded image from which AdoptDisks first recreates a disk. Disk is the path of that disk. It may
-	// be "" if the guest has only one writable disk.
-	Image  string `json:"image,omitempty"`
-	Disk   string `json:"disk,omitempty"`
-	Reason string `json:"reason,omitempty"`
+// DeleteDiskRequest names a file on a server.
+type DeleteDiskRequest struct {
+	Host   string `json:"host"`
+	File   string `json:"file"`
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// ChangeDisksRequest forwards a user's request to the host that has the images.
-type ChangeDisksRequest struct {
-	DiskActionRequest
-	Route string `json:"route"` // name of the user's endpoint
+// PeerDiskRequest forwards a user's request to the host that has the images.
+type PeerDiskRequest struct {
 	User  string `json:"user"`
+	Guest string `json:"guest,omitempty"` // not for PeerDeleteDisk
+	// File is the file that PeerDeleteDisk deletes, or that PeerAdoptDisks first puts back.
+	File string `json:"file,omitempty"`
+	// Image names an uploaded image from which PeerAdoptDisks first creates a disk. Disk is as in BackupRequest.
+	Image  string `json:"image,omitempty"`
+	Disk   string `json:"disk,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
 }
 
 // ProbeRequest asks a server to compare a guest's disks with the other servers' disks.

@@ -10,19 +10,15 @@ var (
 		Name: "image/upload", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "upload a disk image to this host",
 	})
-	CopyImage = watch[ImageRequest, ImageLine](Route{
+	CopyImage = work[ImageRequest]("copy-image", Route{
 		Name: "image/copy", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "copy a disk image to the servers that lack it",
 	})
-	VerifyImage = watch[ImageRequest, ImageLine](Route{
-		Name: "image/verify", Effect: EffectHostFiles, Hosts: servers,
-		Summary: "check the hash of a disk image on every server",
-	})
-	RemoveImage = watch[ImageRequest, ImageLine](Route{
+	RemoveImage = endpoint[ImageRequest, Accepted](Route{
 		Name: "image/remove", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "delete a disk image on every server",
 	})
-	CreateDisks = watch[ImageRequest, ImageLine](Route{
+	CreateDisks = work[ImageRequest]("create-disks", Route{
 		Name: "image/create-disks", Effect: EffectHostFiles, Hosts: servers,
 		Summary: "create a new guest's disks from images",
 	})
@@ -49,33 +45,8 @@ type ImageRequest struct {
 	Image string `json:"image,omitempty"` // name of the image
 	// Definition is the YAML definition of the guest whose disks CreateDisks creates.
 	Definition string `json:"definition,omitempty"`
-	// To restricts CopyImage to one server.
-	To string `json:"to,omitempty"`
 	// Replace lets CreateDisks set aside an existing disk in the site's disk directory.
 	Replace bool `json:"replace,omitempty"`
 	Local   bool `json:"local,omitempty"` // act only on the called host
 	DryRun  bool `json:"dry_run,omitempty"`
-}
-
-// ImageLine reports the progress of an operation on an image. The last line has Final set.
-type ImageLine struct {
-	Host string `json:"host,omitempty"`
-	// Phase is copy, verify, remove, make or done.
-	Phase string `json:"phase"`
-	Bytes int64  `json:"bytes,omitempty"` // bytes processed so far
-	Total int64  `json:"total,omitempty"`
-	Final bool   `json:"final,omitempty"`
-	// Text is the result of AdoptDisks, in the last line.
-	Text string `json:"text,omitempty"`
-}
-
-// Describe returns the step that the line reports, without its progress.
-func (l ImageLine) Describe(dryRun bool) string {
-	switch {
-	case !dryRun:
-		return l.Host + ": " + l.Phase
-	case l.Phase == "make":
-		return l.Host + ": would create a disk from an image of " + Size(l.Total)
-	}
-	return l.Host + ": would " + l.Phase
 }

@@ -27,7 +27,7 @@ func sessionMux(users ...config.User) *Mux {
 	})
 	Handle(mux, WriteConsole, func(context.Context, Caller, TypeRequest) (Nothing, error) { return Nothing{}, nil })
 	Handle(mux, WatchOperation, silent[OperationRequest, Progress])
-	Handle(mux, CreateBackup, silent[BackupRequest, BackupLine])
+	Handle(mux, CreateBackup, silent[BackupRequest, Progress])
 	Handle(mux, OpenScreen, sink[GuestNameRequest])
 	Handle(mux, LendDirectory, sink[LendRequest])
 	return mux
@@ -120,10 +120,11 @@ func TestOnlyTheUsersInputKeepsAScreenOpen(t *testing.T) {
 func TestASilentOperationIsNotIdleButCanBeEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mux := sessionMux()
+		go mux.Operations().Run(t.Context())
 		if _, err := LendDirectory.Open(t.Context(), mux.As(olga), LendRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		backup := begin(t, CreateBackup, mux.As(olga), BackupRequest{})
+		backup := begin(t, CreateBackup.Watch, mux.As(olga), BackupRequest{})
 		progress := begin(t, WatchOperation, mux.As(Caller{Name: "vic", Role: Viewer}), OperationRequest{})
 		wantOpen(t, mux, 10*idleLimit, "backup/create backup/lend-directory")
 		wantEnded(t, progress, "idle")

@@ -33,7 +33,7 @@ var effectsOfRole = map[string]string{
 // files, whatever effect they declare.
 var engineersOnly = []string{
 	"cluster/recover", "host/confirm-off", "drill/run-disruptive", "backup/restore", "guest/add",
-	"guest/remove", "guest/set-firmware", "guest/use-replica", "image/upload", "image/create-disks", "disk/adopt",
+	"guest/remove", "guest/set-firmware", "image/upload", "image/create-disks", "backup/delete",
 	"disk/delete", "console/command", "pki/issue",
 }
 

@@ -227,7 +227,7 @@ func TestServedDirectoryExposesOnlyBackups(t *testing.T) {
 	s, content := newSite(t), disk()
 	must(t, os.WriteFile(s.dir+"/backup.key", []byte("secret"), 0o600))
 	here, there := net.Pipe()
-	go Serve(there, s.store.(directory).Root)
+	go Serve(there, s.store.(directory).Root, nil)
 	remote, err := Connect(t.Context(), here)
 	must(t, err)
 	local := s.store

@@ -11,4 +11,7 @@
 // The site has only public keys (age-encryption.org/v1). It can write, verify and delete backups, but not read them.
 // The index is written last, so an interrupted backup does not exist. The programs age, gzip and jq suffice to read a
 // backup; see docs/explanation/backups.md.
+//
+// A local backup has one guest, and stays on the servers, in a Mirror. Its blobs are not encrypted, because the servers
+// have the guest's disks anyway.
 package backup

@@ -171,21 +171,30 @@ func (t Trust) Check(b *Backup) error {
 	return err
 }
 
-// Summary describes a backup in a list. If the backup is unusable, only ID and Problem are set.
+// Summary describes a backup in a list. If the backup is unusable, only ID, Hosts and Problem are set.
 type Summary struct {
 	ID      string
 	AtMs    int64
 	Guests  []string // never nil
 	Lacks   []string
+	Hosts   []string // the hosts of a Mirror that have it
 	Bytes   int64
 	Problem string
 }
 
 // List describes the backups in s, oldest first.
 func List(s Store, t Trust) (list []Summary, _ error) {
+	hosts := map[string][]string{} // by ID
+	mirror, _ := s.(Mirror)
+	for _, host := range mirror.Hosts() {
+		ids, _ := IDs(mirror[host]) // the list of all IDs reports the error
+		for _, id := range ids {
+			hosts[id] = append(hosts[id], host)
+		}
+	}
 	ids, err := IDs(s)
 	for _, id := range slices.Backward(ids) {
-		line := Summary{ID: id, Guests: []string{}}
+		line := Summary{ID: id, Guests: []string{}, Hosts: hosts[id]}
 		b, err := Open(s, id)
 		if err == nil {
 			err = t.Check(b)
@@ -200,20 +209,38 @@ func List(s Store, t Trust) (list []Summary, _ error) {
 	return list, err
 }
 
-// ErrNotFound is wrapped by the error of Find if no backup fits.
+// ErrNotFound is wrapped by the errors of Find and Resolve if no backup fits.
 var ErrNotFound = errors.New("there is no")
+
+// Resolve returns the ID of the backup with the given ID or number. Two backups have the same number if the hosts of a
+// Mirror have written them without each other.
+func Resolve(s Store, id string) (string, error) {
+	ids, err := IDs(s)
+	if err != nil {
+		return "", err
+	}
+	ids = slices.DeleteFunc(ids, func(one string) bool { return id != one && id != strconv.Itoa(number(one)) })
+	switch len(ids) {
+	case 0:
+		return "", fmt.Errorf("%w backup %.80q: see `bumpless backup list`", ErrNotFound, id)
+	case 1:
+		return ids[0], nil
+	}
+	return "", fmt.Errorf("%w single backup %s: want %s", ErrNotFound, id, strings.Join(ids, " or "))
+}
 
 // Find returns the backup with the given ID or number. If id is "", it returns the newest backup of the site that
 // lacks no guest; if guest is set, the newest that contains that guest. Find never passes over a damaged backup.
 func Find(s Store, t Trust, id, guest string) (*Backup, error) {
 	ids, err := IDs(s)
+	if id != "" {
+		id, err = Resolve(s, id)
+		ids = []string{id}
+	}
 	if err != nil {
 		return nil, err
 	}
 	for _, one := range ids {
-		if id != "" && id != one && id != strconv.Itoa(number(one)) {
-			continue
-		}
 		b, err := Open(s, one)
 		if err != nil {
 			return nil, err
@@ -224,9 +251,7 @@ func Find(s Store, t Trust, id, guest string) (*Backup, error) {
 		}
 	}
 	what := "complete backup of the site"
-	if id != "" {
-		what = fmt.Sprintf("backup %.80q", id)
-	} else if guest != "" {
+	if guest != "" {
 		what = fmt.Sprintf("backup of guest %.80q", guest)
 	}
 	return nil, fmt.Errorf("%w %s: see `bumpless backup list`", ErrNotFound, what)

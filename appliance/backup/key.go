@@ -18,7 +18,7 @@ func NewKey() (file, public string, err error) {
 	return fmt.Sprintf("# public key: %s\n%s\n", public, key), public, nil
 }
 
-// Key holds the private keys that decrypt backups.
+// Key holds the private keys that decrypt backups. The zero Key reads local backups.
 type Key struct{ identities []age.Identity }
 
 // MaxKeyBytes is the maximum size of a key file.

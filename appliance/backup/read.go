@@ -96,7 +96,10 @@ func (b *Backup) decrypt(key Key, name string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := age.Decrypt(bytes.NewReader(sealed), key.identities...)
+	var r io.Reader = bytes.NewReader(sealed)
+	if key.identities != nil {
+		r, err = age.Decrypt(r, key.identities...)
+	}
 	if wrong := (*age.NoIdentityMatchError)(nil); errors.As(err, &wrong) {
 		return nil, fmt.Errorf("backup %s is encrypted for another key: pass the file of the key that was in "+
 			"backup.public_keys at that time", b.ID)

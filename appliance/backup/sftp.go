@@ -95,7 +95,7 @@ func Connect(ctx context.Context, conn io.ReadWriteCloser) (Store, error) {
 	defer time.AfterFunc(dialTimeout, func() { conn.Close() }).Stop()
 	client, err := sftp.NewClientPipe(conn, conn, sftp.UseConcurrentWrites(true))
 	if err != nil {
-		return nil, fmt.Errorf("open the caller's backup directory: %w", err)
+		return nil, fmt.Errorf("open the backup directory: %w", err)
 	}
 	return newRemote(ctx, client, conn, "/"), nil
 }
@@ -174,15 +174,19 @@ func (r remote) Close() error {
 }
 
 // Serve gives the other end of conn access to the backups in dir, and to no other file, until conn is closed.
-func Serve(conn io.ReadWriteCloser, dir *os.Root) {
-	h := served{directory{dir}}
+// If checkSpace is not nil, a blob is written only if it returns nil.
+func Serve(conn io.ReadWriteCloser, dir *os.Root, checkSpace func() error) {
+	h := served{directory{dir}, checkSpace}
 	server := sftp.NewRequestServer(conn, sftp.Handlers{FileGet: h, FilePut: h, FileCmd: h, FileList: h})
 	_ = server.Serve() // the client reports a lost connection
 	server.Close()
 }
 
 // served handles the requests of SFTP.
-type served struct{ dir directory }
+type served struct {
+	dir        directory
+	checkSpace func() error
+}
 
 var servedName = regexp.MustCompile(`^/((backups|data|damaged|locks)(/[0-9A-Za-z][0-9A-Za-z.-]*){0,2})$`)
 
@@ -197,6 +201,11 @@ func local(file string) string {
 func (s served) Fileread(r *sftp.Request) (io.ReaderAt, error) { return s.dir.Open(local(r.Filepath)) }
 
 func (s served) Filewrite(r *sftp.Request) (io.WriterAt, error) {
+	if s.checkSpace != nil && strings.HasPrefix(r.Filepath, "/data/") {
+		if err := s.checkSpace(); err != nil {
+			return nil, err
+		}
+	}
 	f, err := s.dir.OpenFile(local(r.Filepath), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	return syncedFile{f}, err
 }

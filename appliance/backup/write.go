@@ -36,17 +36,21 @@ type Writer struct {
 }
 
 // Begin starts a backup that is encrypted for the public keys. host names the caller in the lock.
-func Begin(s Store, t Trust, host string, public []string) (_ *Writer, err error) {
-	w := &Writer{
-		store:   s,
-		trust:   t,
-		hashKey: []byte(strings.Join(slices.Sorted(slices.Values(public)), " ")),
-		known:   map[string]Blob{},
-		blobs:   map[string]Blob{},
-	}
-	if w.recipients, err = parseRecipients(public); err != nil {
+func Begin(s Store, t Trust, host string, public []string) (*Writer, error) {
+	recipients, err := parseRecipients(public)
+	if err != nil {
 		return nil, err
 	}
+	w, err := BeginLocal(s, t, host)
+	if err == nil {
+		w.recipients, w.hashKey = recipients, []byte(strings.Join(slices.Sorted(slices.Values(public)), " "))
+	}
+	return w, err
+}
+
+// BeginLocal is like Begin, for a backup that is not encrypted.
+func BeginLocal(s Store, t Trust, host string) (_ *Writer, err error) {
+	w := &Writer{store: s, trust: t, known: map[string]Blob{}, blobs: map[string]Blob{}}
 	if w.lock, err = takeLock(s, t.Site+" "+host); err != nil {
 		return nil, err
 	}
@@ -134,23 +138,34 @@ func (w *Writer) putBlob(sum string, content []byte) (Blob, error) {
 	if blob, known := w.known[id]; known {
 		return blob, nil
 	}
-	var sealed bytes.Buffer
-	encrypt, err := age.Encrypt(&sealed, w.recipients...)
+	sealed, err := w.seal(content)
 	if err != nil {
 		return Blob{}, err
 	}
-	compress, _ := gzip.NewWriterLevel(encrypt, gzip.BestSpeed) // the level is valid
-	_, err = compress.Write(content)
-	if err := errors.Join(err, compress.Close(), encrypt.Close()); err != nil {
-		return Blob{}, err
-	}
-	blob := Blob{Name: hash(sealed.Bytes()), Bytes: int64(sealed.Len()), Content: id}
-	if err := w.store.Write(blobFile(blob.Name), sealed.Bytes()); err != nil {
+	blob := Blob{Name: hash(sealed), Bytes: int64(len(sealed)), Content: id}
+	if err := w.store.Write(blobFile(blob.Name), sealed); err != nil {
 		return Blob{}, err
 	}
 	w.known[id], w.blobs[blob.Name] = blob, blob
 	w.NewBytes += blob.Bytes
 	return blob, nil
+}
+
+// seal compresses content, and encrypts it unless the backup is local.
+func (w *Writer) seal(content []byte) ([]byte, error) {
+	var packed, sealed bytes.Buffer
+	compress, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // the level is valid
+	_, err := compress.Write(content)
+	if err := errors.Join(err, compress.Close()); err != nil || w.recipients == nil {
+		return packed.Bytes(), err
+	}
+	encrypt, err := age.Encrypt(&sealed, w.recipients...)
+	if err != nil {
+		return nil, err
+	}
+	_, err = packed.WriteTo(encrypt)
+	err = errors.Join(err, encrypt.Close())
+	return sealed.Bytes(), err
 }
 
 // Add adds files whose chunks Put has stored.
@@ -241,7 +256,7 @@ func (w *Writer) Prune(keep int) (deleted []string, err error) {
 	for _, id := range ids {
 		b, err := Open(w.store, id)
 		if err != nil {
-			return nil, fmt.Errorf("%w: delete that file, or restore it from a copy", err)
+			return nil, fmt.Errorf("%w: restore that file, or run `bumpless backup delete`", err)
 		}
 		if complete := len(b.Lacks) == 0; w.trust.Check(b) == nil {
 			if count[complete]++; keep > 0 && count[complete] > keep {
@@ -272,3 +287,17 @@ func (w *Writer) Prune(keep int) (deleted []string, err error) {
 
 // Close releases the lock.
 func (w *Writer) Close() { w.lock.release() }
+
+// Delete deletes the index of a backup. Sweep then frees its space.
+func Delete(s Store, id string) error { return s.Remove(indexFile(id)) }
+
+// Sweep deletes the blobs that no backup lists. host names the caller in the lock.
+func Sweep(s Store, t Trust, host string) (err error) {
+	w := &Writer{store: s, trust: t}
+	if w.lock, err = takeLock(s, t.Site+" "+host); err != nil {
+		return err
+	}
+	defer w.Close()
+	_, err = w.Prune(0)
+	return err
+}

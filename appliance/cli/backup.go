@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,74 +20,35 @@ import (
 	"bumpless/appliance/cli/commands"
 )
 
-const keyUsage = "the `file` with the private key, from `backup keygen`; required"
+const keyUsage = "the `file` with the private key, from `backup keygen`"
 
 // backupCommand returns `backup` with the flags and subcommands that use local files.
 func (v *localCommands) backupCommand(t *target) *cobra.Command {
-	var r api.BackupRequest
-	drill := v.BackupOperation(api.DrillRestore, &r, v.backupFiles(t), "drill [GUEST]",
-		"restore a backup into scratch files, check them, and keep a signed record (role ENGINEER)")
-	drill.Long = "The drill takes the steps of `restore` up to the first change. It starts and stops no guest."
-	v.takeGuest(drill, &r)
 	c := v.BackupCommand(v.backupFiles(t))
-	c.AddCommand(drill, v.keygenCommand(), v.extractCommand(t))
-	return c
-}
-
-// takeGuest makes c accept the name of a guest as its argument.
-func (v *localCommands) takeGuest(c *cobra.Command, r *api.BackupRequest) {
-	c.Args, c.ValidArgsFunction = commands.AtMost("GUEST"), v.Complete(commands.GuestNames)
-	c.PreRun = func(_ *cobra.Command, args []string) { r.Guest = strings.Join(args, "") }
-}
-
-func (v *localCommands) restoreCommand(t *target) *cobra.Command {
-	var r api.BackupRequest
-	c := v.BackupOperation(api.RestoreBackup, &r, v.backupFiles(t), "restore GUEST|--all",
-		"restore a guest or the whole site from a backup (role ENGINEER)")
-	c.Long = "Nothing is changed until all data is transferred and checked. The guest is then stopped, its\n" +
-		"files are set aside, and it starts with the definition, disks and firmware state of the backup.\n" +
-		"--all also restores the settings, users, revocations and records. Repeat an interrupted restore."
-	v.takeGuest(c, &r)
-	grace := time.Minute
-	c.Flags().BoolVar(&r.All, "all", false, "restore the whole site")
-	c.Flags().BoolVar(&r.Off, "off", false, "leave the restored guests stopped")
-	c.Flags().BoolVar(&r.Force, "force", false,
-		"stop a guest even if its partner is not able to trip; with --all, stop running guests")
-	c.Flags().DurationVar(&grace, "timeout", grace,
-		"how long a running guest may take to shut down before it is killed")
-	send := c.RunE
-	c.RunE = func(c *cobra.Command, args []string) error {
-		if r.All == (r.Guest != "") {
-			return commands.Misuse("restore: name one guest, or pass --all; see `%sbackup list`", v.Prefix)
-		}
-		r.GraceMs = int(grace.Milliseconds())
-		return send(c, args)
-	}
+	c.AddCommand(v.keygenCommand(), v.extractCommand(t))
 	return c
 }
 
 // backupFlags are the flags of an operation on backups that name local files.
 type backupFlags struct {
 	dir, keyFile, signedBy string
-	needsKey               bool
 }
 
 // backupFiles returns the implementation of commands.BackupFiles.
 func (v *localCommands) backupFiles(t *target) commands.BackupFiles {
-	return func(
-		c *cobra.Command, e commands.BackupEndpoint,
-	) func(context.Context, *api.BackupRequest) (api.Conn, error) {
-		f := &backupFlags{needsKey: e == api.RestoreBackup || e == api.DrillRestore}
+	return func(c *cobra.Command, route *api.Route) commands.BackupOpener {
+		f := &backupFlags{}
 		c.Flags().StringVar(&f.dir, "dir", "", "use this `directory` of your machine instead of backup.target")
-		if f.needsKey {
+		if route == api.Restore.Route || route == api.VerifyBackup.Route {
 			c.Flags().StringVar(&f.keyFile, "backup-key", "", keyUsage)
 		}
-		if e != api.CreateBackup {
+		if route != api.CreateBackup.Route && route != api.DeleteBackup.Route {
 			c.Flags().StringVar(&f.signedBy, "signed-by", "",
 				"accept backups that are signed under the CA in this `file`, even with a revoked certificate")
 		}
 		return func(ctx context.Context, r *api.BackupRequest) (api.Conn, error) {
-			if f.dir != "" && (e == api.ListBackups || e == api.VerifyBackup) && !t.hasDaemon() {
+			onlyReads := route == api.ListCopies.Route || route == api.VerifyBackup.Route && f.keyFile == ""
+			if f.dir != "" && onlyReads && !t.hasDaemon() {
 				return openBackupDir(ctx, f.dir, cmp.Or(f.signedBy, t.caFile()))
 			}
 			b, err := v.Open()
@@ -104,7 +64,7 @@ func (v *localCommands) backupFiles(t *target) commands.BackupFiles {
 func (f *backupFlags) complete(ctx context.Context, b api.Conn, r *api.BackupRequest) (err error) {
 	opening, cancel := context.WithTimeout(ctx, commands.CallTimeout)
 	defer cancel()
-	if f.needsKey {
+	if f.keyFile != "" {
 		if r.Key, _, err = readKey(f.keyFile); err != nil {
 			return err
 		}
@@ -133,7 +93,7 @@ func (f *backupFlags) complete(ctx context.Context, b api.Conn, r *api.BackupReq
 		return err
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
-	go backup.Serve(conn, root)
+	go backup.Serve(conn, root, nil)
 	return nil
 }
 
@@ -221,7 +181,8 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 			return err
 		}
 		defer store.Close()
-		b, err := backup.Find(store, backup.Trust{Authority: authority}, id, guest)
+		b, err := backup.Find(store, backup.Trust{Authority: authority}, strings.TrimPrefix(id, api.FromBackup+":"),
+			guest)
 		if err != nil {
 			return err
 		}
@@ -272,7 +233,7 @@ func (v *localCommands) extract(ctx context.Context, r *backup.Reader, f backup.
 	defer os.Remove(out.Name())
 	err = r.Read(ctx, f, func(offset int64, chunk []byte) error {
 		if offset > 0 {
-			v.ShowTransfer(f.Name, "", offset, f.Bytes)
+			v.ShowTransfer(f.Name, offset, f.Bytes)
 		}
 		_, err := out.WriteAt(chunk, offset)
 		return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/audit"
@@ -19,7 +20,7 @@ type backupDir struct {
 	trust backup.Trust
 }
 
-// openBackupDir returns a connection that serves api.ListBackups and api.VerifyBackup from dir, until ctx ends.
+// openBackupDir returns a connection that serves api.ListCopies and api.VerifyBackup from dir, until ctx ends.
 func openBackupDir(ctx context.Context, dir, caFile string) (api.Conn, error) {
 	if caFile == "" {
 		return nil, commands.Misuse("pass the site's ca.crt with --ca FILE, which checks the backups' signatures")
@@ -34,42 +35,37 @@ func openBackupDir(ctx context.Context, dir, caFile string) (api.Conn, error) {
 	}
 	context.AfterFunc(ctx, func() { store.Close() })
 	d, mux := backupDir{store, backup.Trust{Authority: authority}}, api.NewMux(slog.New(slog.DiscardHandler))
-	api.Handle(mux, api.ListBackups, d.list)
+	api.Handle(mux, api.ListCopies, d.list)
 	api.Handle(mux, api.VerifyBackup, d.verify)
 	return mux.As(api.Caller{Role: api.Engineer}), nil
 }
 
-func (d backupDir) list(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
+func (d backupDir) list(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.Copy)) error {
 	list, err := backup.List(d.store, d.trust)
 	for _, b := range list {
-		send(api.BackupLine{Backup: new(api.Backup(b))})
+		send(api.Copy{Name: api.NewCopyName(api.FromBackup, b.ID), AtMs: b.AtMs, Guests: b.Guests, Lacks: b.Lacks,
+			Bytes: b.Bytes, Problem: b.Problem})
 	}
 	return err
 }
 
-func (d backupDir) verify(ctx context.Context, _ api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
-	b, err := backup.Find(d.store, d.trust, r.ID, "")
+func (d backupDir) verify(ctx context.Context, _ api.Caller, r api.BackupRequest, send func(api.Progress)) error {
+	b, err := backup.Find(d.store, d.trust, strings.TrimPrefix(string(r.Copy), api.FromBackup+":"), "")
 	if err != nil {
 		return err
 	}
 	total := b.Bytes()
 	if r.DryRun {
-		send(api.BackupLine{Text: fmt.Sprintf("would read %s of backup %s", api.Size(total), b.ID)})
+		send(api.Progress{Text: fmt.Sprintf("would read %s of backup %s", api.Size(total), b.ID)})
 		return nil
 	}
-	facts := audit.BackupFacts{ID: b.ID, Index: b.Envelope.Digest()}
-	err = b.Verify(ctx, func(blob backup.Blob, damaged bool) {
-		if facts.CheckedBlobs++; damaged {
-			facts.DamagedBlobs++
-			return
-		}
-		facts.ReadBytes += blob.Bytes
-		send(api.BackupLine{Text: "verify", Bytes: facts.ReadBytes, Total: total})
+	line := api.Progress{Text: "verify", Total: total}
+	err = b.Verify(ctx, func(blob backup.Blob, _ bool) {
+		line.Bytes += blob.Bytes
+		send(line)
 	})
-	last := api.BackupLine{Text: "verification of backup " + b.ID, Final: true, Verdict: audit.Passed, Facts: &facts}
-	if err = errors.Join(err, b.Complete()); err != nil {
-		last.Verdict = audit.Failed
+	if err = errors.Join(err, b.Complete()); err == nil {
+		send(api.Progress{Text: "verification of backup " + b.ID + ": passed; no record is kept without a site", Final: true})
 	}
-	send(last)
 	return err
 }

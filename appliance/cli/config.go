@@ -122,7 +122,12 @@ func (v *localCommands) makeDisksOfNewGuests(ctx context.Context, site config.Si
 		if _, known := old.Guest(g.Name); known || !g.HasImages() {
 			continue
 		}
-		if err := v.FollowImage(ctx, api.CreateDisks, api.ImageRequest{Definition: string(g.YAML())}); err != nil {
+		conn, err := v.Open()
+		if err != nil {
+			return err
+		}
+		r := api.ImageRequest{Definition: string(g.YAML())}
+		if err := commands.Perform(ctx, v.Runner, conn, "disk", api.CreateDisks, r); err != nil {
 			return err
 		}
 	}

@@ -15,10 +15,8 @@ import (
 // Any other command belongs in package commands.
 var localOnly = map[string]string{
 	"config check":        "reads a site file",
-	"backup drill":        "reads the backup key",
 	"backup extract":      "writes files",
 	"backup keygen":       "writes the backup key",
-	"restore":             "reads the backup key",
 	"site export":         "writes a file for another system",
 	"site commission":     "writes the report",
 	"site support-bundle": "writes the bundle",
@@ -32,7 +30,7 @@ var localOnly = map[string]string{
 	"guest add":           "reads a definition file",
 	"guest edit":          "runs an editor or reads a file",
 	"guest import":        "reads a libvirt file",
-	"image add":           "reads an image file",
+	"disk upload":         "reads an image file",
 	"pki log-receiver":    "needs the CA's key",
 	"pki revocations":     "serves `history verify`, which needs files",
 	"pki host":            "needs the CA's key",

@@ -7,6 +7,7 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
+	"bumpless/appliance/cli/output"
 	"bumpless/appliance/guestadd"
 	"bumpless/appliance/vm/importer"
 )
@@ -69,7 +70,7 @@ func (v *localCommands) addGuests(ctx context.Context, guests []importer.Importe
 	a.Options = o
 	kept, err := a.Add(ctx, guests)
 	if kept && !v.JSON {
-		v.Screen.Printf("the uploaded data is kept (`%simage list`): repeat the command to continue\n", v.Prefix)
+		v.Screen.Printf("the uploaded data is kept (`%sdisk list`): repeat the command to continue\n", v.Prefix)
 	}
 	return err
 }
@@ -100,12 +101,8 @@ func (v *localCommands) adder() (guestadd.Adder, error) {
 	conn, err := v.Open()
 	return guestadd.Adder{
 		Conn:       conn,
-		OnTransfer: v.showUpload,
-		OnImage:    v.ShowImageLine,
+		OnTransfer: v.ShowTransfer,
+		OnProgress: output.NewFollower(v.Screen, v.JSON, "disk").Update,
 		OnAccepted: func(a api.Accepted) error { return v.ShowAccepted("guest", a) },
 	}, err
-}
-
-func (v *localCommands) showUpload(what string, bytes, total int64) {
-	v.ShowTransfer(what, "", bytes, total)
 }

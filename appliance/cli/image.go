@@ -8,31 +8,31 @@ import (
 	"bumpless/appliance/guestadd"
 )
 
-// imageCommand returns the image commands that read local files.
-func (v *localCommands) imageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "image"}
-	c.AddCommand(v.addImageCommand())
+// diskCommand returns the disk command that reads local files.
+func (v *localCommands) diskCommand() *cobra.Command {
+	c := &cobra.Command{Use: "disk"}
+	c.AddCommand(commands.Needs(api.UploadImage.Route, v.uploadCommand()))
 	return c
 }
 
-func (v *localCommands) addImageCommand() *cobra.Command {
+func (v *localCommands) uploadCommand() *cobra.Command {
 	name, dryRun := "", false
 	c := &cobra.Command{
-		Use:   "add FILE",
+		Use:   "upload FILE",
 		Short: "upload a disk image and copy it to every server",
 		Args:  commands.AtMost("FILE"),
 		Long: "FILE is a raw or qcow2 image. It is identified by the hash of its content. The transfer leaves\n" +
 			"each LAN's reserved bandwidth free. Run the command again to resume an interrupted transfer.",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return commands.Misuse("image add: FILE is missing; run `%simage add FILE`", v.Prefix)
+				return commands.Misuse("disk upload: FILE is missing; run `%sdisk upload FILE`", v.Prefix)
 			}
-			i, err := guestadd.Adder{OnTransfer: v.showUpload}.DescribeImage(args[0], name)
+			i, err := guestadd.Adder{OnTransfer: v.ShowTransfer}.DescribeImage(args[0], name)
 			if err != nil {
 				return err
 			}
 			if dryRun {
-				return v.Answer("image", "accepted", api.Accepted{Text: "would add image " + i.Name}, func() {
+				return v.Answer("disk", "accepted", api.Accepted{Text: "would add image " + i.Name}, func() {
 					v.Screen.Printf("would add image %s, %s, SHA-256 %s\n", i.Name, api.Size(i.Bytes), i.SHA256)
 				})
 			}
@@ -43,7 +43,7 @@ func (v *localCommands) addImageCommand() *cobra.Command {
 			if err := a.SendImage(c.Context(), i, args[0]); err != nil {
 				return err
 			}
-			return v.FollowImage(c.Context(), api.CopyImage, api.ImageRequest{Image: i.Name})
+			return commands.Perform(c.Context(), v.Runner, a.Conn, "disk", api.CopyImage, api.ImageRequest{Image: i.Name})
 		},
 	}
 	c.Flags().StringVar(&name, "name", "", "name of the image; default: the file name without its extension")

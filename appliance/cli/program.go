@@ -84,7 +84,7 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Under("guest", v.screenCommand()),
 		commands.Under("history", v.verifyCommand(t)),
 		p.doctorCommand(v, t),
-		v.backupCommand(t), v.restoreCommand(t), v.imageCommand(),
+		v.backupCommand(t), v.RestoreCommand(v.backupFiles(t)), v.diskCommand(),
 		commands.Under("config", v.applyConfigCommand(t), v.editConfigCommand(), p.checkCommand(v, t)),
 		commands.Under("site", p.updateCommand(v, t), v.commissionCommand(t), p.supportCommand(v, t),
 			p.exportCommand(v, t)),

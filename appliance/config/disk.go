@@ -37,7 +37,7 @@ type Disk struct {
 	// without losing data. Each write waits until both servers have it. The value applies to all local disks of the
 	// guest. With true, a missing replica raises an alarm. Default: a replica is kept if another server has room.
 	Replicate *bool `yaml:"replicate"`
-	// Image names an uploaded image (see `bumpless image list`) from which the disk is created when the guest is
+	// Image names an uploaded image (see `bumpless disk list`) from which the disk is created when the guest is
 	// added. A read-only disk or cd is created on every server. Not allowed for Ceph or under Xen. Default none: the
 	// file at path must already exist.
 	Image string `yaml:"image"`

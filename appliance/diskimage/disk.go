@@ -25,7 +25,7 @@ import (
 // will first start. That is the guest's preferred host, or otherwise this host. It creates read-only disks on every
 // server.
 func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequest,
-	progress func(api.ImageLine)) error {
+	progress func(api.Progress)) error {
 	site := s.Config.Current()
 	g, err := site.ParseGuest("definition", []byte(r.Definition), nil)
 	if err != nil {
@@ -49,18 +49,20 @@ func (s *Service) createDisks(ctx context.Context, _ api.Caller, r api.ImageRequ
 				}
 			}
 		case !r.Local:
+			for _, d := range disks {
+				if i, err := s.Get(d.Image); err == nil { // otherwise only that host may have the image
+					if err := s.supply(ctx, host, i, r.DryRun, progress); err != nil {
+						return err
+					}
+				}
+			}
 			there := r
 			there.Definition, there.Local = string(g.YAML()), true
-			if err := api.CreateDisks.Call(ctx, s.Peer(host), there, func(l api.ImageLine) {
-				if !l.Final {
-					progress(l)
-				}
-			}); err != nil {
+			if err := api.CreateDisks.Call(ctx, s.Peer(host), there, progress); err != nil {
 				return err
 			}
 		}
 	}
-	progress(api.ImageLine{Phase: "done", Final: true})
 	return nil
 }
 
@@ -82,7 +84,7 @@ func (s *Service) isCopyOf(ctx context.Context, d config.Disk, i api.Image) bool
 
 // makeDisk creates a disk of a new guest from its image.
 func (s *Service) makeDisk(ctx context.Context, guest string, d config.Disk, r api.ImageRequest,
-	progress func(api.ImageLine)) error {
+	progress func(api.Progress)) error {
 	if err := s.Config.Current().CheckDiskPath(d.Path); err != nil {
 		return api.Refusef("not-allowed", "host %s: disk %v", s.Self, err)
 	}
@@ -126,7 +128,7 @@ func (s *Service) imageOf(d config.Disk, sizeMiB int) diskmark.Image {
 // Recreate creates the disk d as a full copy of d.Image, without a backing file. It sets aside any file at d.Path; see
 // diskmark.Image.SetAside for guest and reason.
 func (s *Service) Recreate(
-	ctx context.Context, d config.Disk, guest, reason string, dryRun bool, progress func(api.ImageLine),
+	ctx context.Context, d config.Disk, guest, reason string, dryRun bool, progress func(api.Progress),
 ) error {
 	i, err := s.Get(d.Image)
 	if err != nil {
@@ -139,10 +141,15 @@ func (s *Service) Recreate(
 	if err := image.Fits(); err != nil {
 		return api.Refusef("limit-exceeded", "disk %s on host %s: %v", d.Path, s.Self, err)
 	}
-	line := api.ImageLine{Host: s.Self, Phase: "make", Total: i.Bytes}
-	if progress(line); dryRun {
+	if dryRun {
+		progress(api.Progress{Host: s.Self, Text: "would create a disk from an image of " + api.Size(i.Bytes)})
 		return nil
 	}
+	if err := s.verify(i, progress); err != nil {
+		return err
+	}
+	line := api.Progress{Host: s.Self, Text: "create the disk", Total: i.Bytes}
+	progress(line)
 	fresh, err := image.Scratch()
 	if err != nil {
 		return fmt.Errorf("create disk %s: %w", d.Path, err)

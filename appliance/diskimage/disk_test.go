@@ -27,7 +27,7 @@ func newDiskService(t *testing.T, guests func(disk string) []config.Guest) (*Ser
 
 func replace(t *testing.T, s *Service, path string) error {
 	d := config.Disk{Path: path, Format: "raw", Image: "new"}
-	return s.makeDisk(t.Context(), "main1", d, api.ImageRequest{Replace: true}, func(api.ImageLine) {})
+	return s.makeDisk(t.Context(), "main1", d, api.ImageRequest{Replace: true}, func(api.Progress) {})
 }
 
 func TestReplaceKeepsEveryOldDisk(t *testing.T) {
@@ -52,7 +52,7 @@ func TestOnlyTheOwnerCanReadADiskOrAnImage(t *testing.T) {
 	must(t, os.WriteFile(disk, []byte("old"), 0o644))
 	for _, format := range []string{"raw", "qcow2"} {
 		d := config.Disk{Path: disk, Format: format, Image: "new", SizeMiB: 1}
-		must(t, s.makeDisk(t.Context(), "main1", d, api.ImageRequest{Replace: true}, func(api.ImageLine) {}))
+		must(t, s.makeDisk(t.Context(), "main1", d, api.ImageRequest{Replace: true}, func(api.Progress) {}))
 	}
 	must(t, filepath.Walk(s.Config.Current().StateDir, func(path string, info os.FileInfo, err error) error {
 		if err == nil && !info.IsDir() && info.Mode() != 0o600 {
@@ -72,5 +72,15 @@ func TestReplaceSparesTheDiskOfAGuest(t *testing.T) {
 		if got, _ := os.ReadFile(disk); err == nil || string(got) != "in use" {
 			t.Errorf("makeDisk(%s) = %v, and the disk has %.10q; want a refusal and an unchanged disk", path, err, got)
 		}
+	}
+}
+
+func TestDamagedImageMakesNoDisk(t *testing.T) {
+	s, disk := newDiskService(t, func(string) []config.Guest { return nil })
+	i, err := s.Get("new")
+	must(t, err)
+	must(t, os.WriteFile(s.Path(i), make([]byte, i.Bytes), 0o600))
+	if err := replace(t, s, disk); err == nil || exists(disk) {
+		t.Errorf("makeDisk() = %v, and the disk exists: %v; want an error and no disk", err, exists(disk))
 	}
 }

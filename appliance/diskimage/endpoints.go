@@ -11,7 +11,6 @@ func (s *Service) Register(mux *api.Mux) {
 	api.Handle(mux, api.ListImages, api.IgnoreCaller(s.Images))
 	api.Handle(mux, api.UploadImage, s.TakeImage)
 	api.Handle(mux, api.CopyImage, s.copyToServers)
-	api.Handle(mux, api.VerifyImage, s.onEachServer(api.VerifyImage, "verify", s.verify))
-	api.Handle(mux, api.RemoveImage, s.onEachServer(api.RemoveImage, "remove", s.remove))
+	api.Handle(mux, api.RemoveImage, api.IgnoreCaller(s.remove))
 	api.Handle(mux, api.CreateDisks, s.createDisks)
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"bumpless/appliance/api"
@@ -83,61 +84,8 @@ func (s *Service) TakeImage(_ context.Context, _ api.Caller, i api.Image) (func(
 	return s.Take(i)
 }
 
-// imageStep performs this host's part of an image request.
-type imageStep = func(context.Context, api.ImageRequest, func(api.ImageLine)) error
-
-// onEachServer returns a handler for e that calls the function here on this host, and forwards e to the other servers
-// that have the image. A failure on one server does not stop the others. phase names the step in a dry run.
-func (s *Service) onEachServer(
-	e api.Watch[api.ImageRequest, api.ImageLine], phase string, here imageStep,
-) func(context.Context, api.Caller, api.ImageRequest, func(api.ImageLine)) error {
-	return func(ctx context.Context, _ api.Caller, r api.ImageRequest, progress func(api.ImageLine)) error {
-		if r.Local {
-			err := here(ctx, r, progress)
-			if err == nil {
-				progress(api.ImageLine{Phase: "done", Final: true})
-			}
-			return err
-		}
-		all, err := s.Images(ctx, api.ImagesRequest{})
-		if err != nil {
-			return err
-		}
-		n := slices.IndexFunc(all, func(i api.Image) bool { return i.Name == r.Image })
-		if n < 0 {
-			return api.Refusef("not-found", "no server has an image %.80q: see `bumpless image list`", r.Image)
-		}
-		var errs []error
-		for _, host := range all[n].Hosts {
-			if r.DryRun {
-				progress(api.ImageLine{Host: host, Phase: phase})
-				continue
-			}
-			there := r
-			there.Local = true
-			if host == s.Self {
-				err = here(ctx, there, progress)
-			} else {
-				err = e.Call(ctx, s.Peer(host), there, func(l api.ImageLine) {
-					if !l.Final {
-						progress(l)
-					}
-				})
-			}
-			if err != nil {
-				errs = append(errs, fmt.Errorf("host %s: %w", host, err))
-			}
-		}
-		if err := errors.Join(errs...); err != nil {
-			return err
-		}
-		progress(api.ImageLine{Phase: "done", Final: true})
-		return nil
-	}
-}
-
 // everySecond returns a byte-count callback that reports progress at most once a second, and at the end of the file.
-func everySecond(l api.ImageLine, progress func(api.ImageLine)) func(int64) {
+func everySecond(l api.Progress, progress func(api.Progress)) func(int64) {
 	var last time.Time
 	return func(bytes int64) {
 		if time.Since(last) >= time.Second || bytes == l.Total {
@@ -147,66 +95,81 @@ func everySecond(l api.ImageLine, progress func(api.ImageLine)) func(int64) {
 	}
 }
 
-func (s *Service) verify(_ context.Context, r api.ImageRequest, progress func(api.ImageLine)) error {
-	i, err := s.Get(r.Image)
-	if err != nil {
-		return err
-	}
-	got, err := Hash(s.Path(i), everySecond(api.ImageLine{Host: s.Self, Phase: "verify", Total: i.Bytes}, progress))
+// verify returns an error unless the image's file still has its hash.
+func (s *Service) verify(i api.Image, progress func(api.Progress)) error {
+	got, err := Hash(s.Path(i), everySecond(api.Progress{Host: s.Self, Text: "verify the image", Total: i.Bytes}, progress))
 	if err == nil && got != i.SHA256 {
-		err = fmt.Errorf(
-			"image %s is damaged on host %s: its file has the hash %s, want %s; remove it and add it again", i.Name,
-			s.Self, got, i.SHA256)
+		err = fmt.Errorf("image %s is damaged on host %s: run `bumpless disk delete %[1]s`, and upload it again", i.Name,
+			s.Self)
 	}
 	return err
 }
 
-func (s *Service) remove(_ context.Context, r api.ImageRequest, progress func(api.ImageLine)) error {
+// remove handles api.RemoveImage. A failure on one server does not stop the others.
+func (s *Service) remove(ctx context.Context, r api.ImageRequest) (api.Accepted, error) {
+	all, err := s.Images(ctx, api.ImagesRequest{Local: r.Local})
+	if err != nil {
+		return api.Accepted{}, err
+	}
+	n := slices.IndexFunc(all, func(i api.Image) bool { return i.Name == r.Image })
+	if n < 0 {
+		return api.Accepted{}, api.Refusef("not-found",
+			"no server has an image %.80q: see `bumpless disk list`", r.Image)
+	}
+	text := fmt.Sprintf("image %s is deleted on %s", r.Image, strings.Join(all[n].Hosts, " and "))
 	if r.DryRun {
-		progress(api.ImageLine{Host: s.Self, Phase: "remove"})
-		return nil
+		return api.Accepted{Text: api.DryRunText(text)}, nil
 	}
-	err := s.Remove(r.Image)
-	if err == nil {
-		progress(api.ImageLine{Host: s.Self, Phase: "remove"})
+	var errs []error
+	for _, host := range all[n].Hosts {
+		if host == s.Self {
+			err = s.Remove(r.Image)
+		} else {
+			_, err = api.RemoveImage.Call(ctx, s.Peer(host), api.ImageRequest{Image: r.Image, Local: true})
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("host %s: %w", host, err))
+		}
 	}
-	return err
+	return api.Accepted{Text: text}, errors.Join(errs...)
 }
 
 // copyToServers handles api.CopyImage. It copies an image to each server that lacks it, one server at a time.
 func (s *Service) copyToServers(ctx context.Context, _ api.Caller, r api.ImageRequest,
-	progress func(api.ImageLine)) error {
+	progress func(api.Progress)) error {
 	i, err := s.Get(r.Image)
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, host := range s.Config.Current().Servers() {
-		if host == s.Self || r.To != "" && host != r.To {
-			continue
-		}
-		theirs, err := s.listOf(ctx, host)
-		has := slices.ContainsFunc(theirs, func(o api.Image) bool { return o.Name == i.Name && o.SHA256 == i.SHA256 })
-		if err == nil && !has && r.DryRun {
-			progress(api.ImageLine{Host: host, Phase: "copy", Total: i.Bytes})
-		} else if err == nil && !has {
-			err = s.copyTo(ctx, host, i, progress)
-		}
-		if err != nil {
-			errs = append(errs,
-				fmt.Errorf("host %s has no image %s yet: %w; run `bumpless image copy %s` to resume the transfer", host,
-					i.Name, err, i.Name))
-		}
+		errs = append(errs, s.supply(ctx, host, i, r.DryRun, progress))
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
+	return errors.Join(errs...)
+}
+
+// supply copies an image of this host to a server that lacks it.
+func (s *Service) supply(ctx context.Context, host string, i api.Image, dryRun bool, progress func(api.Progress)) error {
+	if host == s.Self {
+		return nil
 	}
-	progress(api.ImageLine{Phase: "done", Final: true})
+	theirs, err := s.listOf(ctx, host)
+	switch {
+	case err != nil:
+	case slices.ContainsFunc(theirs, func(o api.Image) bool { return o.Name == i.Name && o.SHA256 == i.SHA256 }):
+	case dryRun:
+		progress(api.Progress{Host: host, Text: "would receive image " + i.Name})
+	default:
+		err = s.copyTo(ctx, host, i, progress)
+	}
+	if err != nil {
+		return fmt.Errorf("host %s has no image %s yet: %w; repeat the command to resume the transfer", host, i.Name, err)
+	}
 	return nil
 }
 
 // copyTo sends an image to a host, using only the LAN's spare bandwidth.
-func (s *Service) copyTo(ctx context.Context, host string, i api.Image, progress func(api.ImageLine)) error {
+func (s *Service) copyTo(ctx context.Context, host string, i api.Image, progress func(api.Progress)) error {
 	at, known := s.Config.Current().Host(host)
 	if !known {
 		return fmt.Errorf("the destination is not in this host's configuration")
@@ -216,8 +179,8 @@ func (s *Service) copyTo(ctx context.Context, host string, i api.Image, progress
 		return err
 	}
 	defer to.Close()
-	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // abort the transfer if the client disconnects
+	defer context.AfterFunc(ctx, func() { _ = to.Close() })()
 	pacer := rpc.Pace(to.Socket, at, s.Config.Current().Links)
 	defer pacer.Close()
-	return Send(to, i, s.Path(i), everySecond(api.ImageLine{Host: host, Phase: "copy", Total: i.Bytes}, progress))
+	return Send(to, i, s.Path(i), everySecond(api.Progress{Host: host, Text: "receive the image", Total: i.Bytes}, progress))
 }

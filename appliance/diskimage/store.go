@@ -91,7 +91,7 @@ func (s *Store) Get(name string) (api.Image, error) {
 		}
 	}
 	if err == nil {
-		err = api.Refusef("not-found", "this host has no image %.80q: see `bumpless image list`", name)
+		err = api.Refusef("not-found", "this host has no image %.80q: see `bumpless disk list`", name)
 	}
 	return api.Image{}, err
 }
@@ -104,7 +104,7 @@ func (s *Store) Take(i api.Image) (func(io.ReadWriteCloser), error) {
 	}
 	if had, err := s.Get(i.Name); err == nil && had.SHA256 != i.SHA256 {
 		return nil, api.Refusef("already-exists",
-			"another image is named %s: remove it (`bumpless image remove %s`), or give this one another --name",
+			"another image is named %s: remove it (`bumpless disk delete %s`), or give this one another --name",
 			i.Name, i.Name)
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {

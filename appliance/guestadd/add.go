@@ -31,8 +31,8 @@ type Adder struct {
 	Files input.Files
 	// OnTransfer reports the progress of reading or sending a file.
 	OnTransfer func(what string, bytes, total int64)
-	// OnImage reports a line of the response to a request about an image.
-	OnImage func(api.ImageRequest, api.ImageLine)
+	// OnProgress reports a line of the operation that creates a guest's disks.
+	OnProgress func(api.Progress)
 	// OnAccepted reports the response to the request that has added the guests.
 	OnAccepted func(api.Accepted) error
 }
@@ -106,18 +106,9 @@ func (a Adder) createDisks(ctx context.Context, guests []importer.Imported) (upl
 			if !slices.Contains(uploaded, d.Image) {
 				uploaded = append(uploaded, d.Image)
 			}
-			r := api.ImageRequest{Image: d.Image, To: m.Guest.PreferredHost}
-			if d.ReadOnly() {
-				r.To = ""
-			} else if r.To == "" {
-				continue // the server that has received the image creates the disk
-			}
-			if err := a.watch(ctx, api.CopyImage, r); err != nil {
-				return uploaded, err
-			}
 		}
 		r := api.ImageRequest{Definition: string(m.Guest.YAML()), Replace: a.ReplaceDisks, DryRun: a.DryRun}
-		if err := a.watch(ctx, api.CreateDisks, r); err != nil {
+		if err := api.CreateDisks.Call(ctx, a.Conn, r, a.OnProgress); err != nil {
 			return uploaded, err
 		}
 		for _, c := range m.Copies {
@@ -125,10 +116,6 @@ func (a Adder) createDisks(ctx context.Context, guests []importer.Imported) (upl
 		}
 	}
 	return uploaded, nil
-}
-
-func (a Adder) watch(ctx context.Context, e api.Watch[api.ImageRequest, api.ImageLine], r api.ImageRequest) error {
-	return e.Call(ctx, a.Conn, r, func(l api.ImageLine) { a.OnImage(r, l) })
 }
 
 // uploadDisk uploads a file as a temporary image, and returns its name. The name comes from the content, so that a
@@ -146,11 +133,11 @@ func (a Adder) uploadDisk(ctx context.Context, path string) (string, error) {
 func (a Adder) dropImages(ctx context.Context, names []string) (err error) {
 	for _, name := range names {
 		ctx, cancel := context.WithTimeout(ctx, api.CallTimeout)
-		failed := api.RemoveImage.Call(ctx, a.Conn, api.ImageRequest{Image: name}, func(api.ImageLine) {})
+		_, failed := api.RemoveImage.Call(ctx, a.Conn, api.ImageRequest{Image: name})
 		cancel()
 		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("the guests were added, but the temporary image %s remains: %w; "+
-				"run `bumpless image remove %[1]s`", name, failed))
+				"run `bumpless disk delete %[1]s`", name, failed))
 		}
 	}
 	return err
@@ -160,11 +147,11 @@ func (a Adder) dropImages(ctx context.Context, names []string) (err error) {
 // file's name without its extension.
 func (a Adder) DescribeImage(path, name string) (api.Image, error) {
 	if _, regular := a.Files.Exists(path); !regular {
-		return api.Image{}, api.Misuse("image add: %s is not a readable file", path)
+		return api.Image{}, api.Misuse("%s is not a readable file", path)
 	}
 	f, err := a.Files.Open(path)
 	if err != nil {
-		return api.Image{}, api.Misuse("image add: %v", err)
+		return api.Image{}, api.Misuse("%v", err)
 	}
 	defer f.Close()
 	i := api.Image{
@@ -172,7 +159,7 @@ func (a Adder) DescribeImage(path, name string) (api.Image, error) {
 		Name:  cmp.Or(name, strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))),
 	}
 	if i.Format, err = importer.FormatOf(f); err != nil {
-		return i, api.Misuse("image add: %v", err)
+		return i, api.Misuse("%v", err)
 	}
 	i.SHA256, err = diskimage.HashOf(f, func(bytes int64) { a.OnTransfer("read "+filepath.Base(path), bytes, i.Bytes) })
 	return i, err

@@ -54,7 +54,7 @@ func (p pair) diskElsewhere() Reason {
 			" may have written newer data without a quorum"
 		data = "the replica"
 	}
-	r.Help += fmt.Sprintf("%s, run `bumpless guest use-replica %s` to use %s", lost, p.g.Name, data)
+	r.Help += fmt.Sprintf("%s, run `bumpless restore %s replica` to use %s", lost, p.g.Name, data)
 	return r
 }
 

@@ -152,7 +152,7 @@ func (f *Facts) failOver(i int, lost *Host) Fate {
 	confirm := "`bumpless host confirm-off " + lost.Name + "`"
 	if g.Unproved && g.Failover != Auto {
 		g.ReplicaHost = g.StaleReplicaHost
-		confirm += " and `bumpless guest use-replica " + g.Name + "`"
+		confirm += " and `bumpless restore " + g.Name + " replica`"
 	}
 	switch {
 	case !slices.ContainsFunc(f.Hosts, func(h Host) bool {

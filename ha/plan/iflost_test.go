@@ -36,7 +36,7 @@ func TestIfLost(t *testing.T) {
 		{"a healthy site", reference(), "a", "", covered + "scada restarts on b within 13 s"},
 		{"a fenced guest with a replica", reference(fenced, scada(unproved)), "a", "design",
 			covered + "scada stays down, because its host may write without its replica, so it starts elsewhere " +
-				"only after `bumpless host confirm-off a` and `bumpless guest use-replica scada`"},
+				"only after `bumpless host confirm-off a` and `bumpless restore scada replica`"},
 		{"a replica that is not proved yet", reference(scada(unproved)), "a", "replica",
 			covered + "scada stays down, because the replica of its disks is not in sync"},
 		{"the other server", reference(), "b", "", "main2 stops, but its partner main1 is able to trip"},

@@ -12,6 +12,8 @@ type SetPower struct {
 	// GraceMs is how long the guest may take to shut itself down before it is killed; 0
 	// kills it at once.
 	GraceMs int `json:"grace_ms,omitempty"`
+	// RestoreHost is the server whose restore requests PowerOff, and will start the guest again.
+	RestoreHost string `json:"restore_host,omitempty"`
 }
 
 // Power is the requested power state of a guest.
@@ -40,6 +42,9 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		return refuse(Moving, "guest %s is being moved to %s (move %s): try again when the move has ended",
 			c.Guest, m.To, m.ID)
 	}
+	if c.RestoreHost != "" && (c.To != PowerOff || !s.IsMember(c.RestoreHost)) {
+		return refuse(Malformed, "only a stop of guest %s can be for a restore, by a host of the site", c.Guest)
+	}
 	var kind EventKind
 	what := ""
 	switch c.To {
@@ -50,7 +55,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 		g.WantRunning, g.StartFailedOn, kind, what = true, nil, EventStartRequested, "start"
 		g.Disks.Faults = nil
 	case PowerOff:
-		if !g.WantRunning && g.GraceMs == c.GraceMs {
+		if !g.WantRunning && g.GraceMs == c.GraceMs && g.RestoreHost == c.RestoreHost {
 			return nil
 		}
 		g.WantRunning, kind, what = false, EventStopRequested, "stop"
@@ -66,7 +71,7 @@ func (s *State) setPower(c SetPower, by Requester) *Refusal {
 	default:
 		return refuse(Malformed, "invalid power state for guest %s: got %q, want on, off or restart", c.Guest, c.To)
 	}
-	g.GraceMs = c.GraceMs
+	g.GraceMs, g.RestoreHost = c.GraceMs, c.RestoreHost
 	s.Guests[c.Guest] = g
 	s.Generation++
 	s.note(by, Event{Kind: kind, Guest: c.Guest, Text: fmt.Sprintf("%s of guest %s requested", what, c.Guest)})

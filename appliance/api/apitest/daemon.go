@@ -55,7 +55,12 @@ func (f *Daemon) Register(mux *api.Mux) {
 		func(_ context.Context, by api.Caller, r api.AlarmsRequest) (api.AlarmList, error) {
 			return api.AlarmList{Alarms: []api.Alarm{}}, f.note("alarms", by, r)
 		})
-	accepts(f, mux, "", api.RemoveGuest, api.UseReplica)
+	accepts(f, mux, "", api.RemoveGuest)
+	for _, w := range []api.Work[api.BackupRequest]{api.CreateBackup, api.DeleteBackup, api.Restore} {
+		api.Handle(mux, w, func(_ context.Context, by api.Caller, r api.BackupRequest, _ func(api.Progress)) error {
+			return f.note(w.Name, by, r)
+		})
+	}
 	accepts(f, mux, "", api.StartGuest, api.StopGuest, api.RestartGuest)
 	accepts(f, mux, "", api.SetFirmware)
 	accepts(f, mux, "", api.Init, api.Recover)

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -9,100 +10,187 @@ import (
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/cli/output"
 )
 
-// BackupEndpoint is the endpoint of an operation on backups.
-type BackupEndpoint = api.Watch[api.BackupRequest, api.BackupLine]
+// BackupOpener completes a request, and returns the connection that serves it. The request may use the files of the
+// user's machine until ctx ends.
+type BackupOpener func(ctx context.Context, r *api.BackupRequest) (api.Conn, error)
 
-// BackupFiles adds to c the flags that name files of the user's machine. It returns a function that completes a request
-// from those flags, and returns the connection that serves the request. The request may use the files until ctx ends.
-type BackupFiles func(c *cobra.Command, e BackupEndpoint) func(context.Context, *api.BackupRequest) (api.Conn, error)
+// BackupFiles adds to c, which sends requests to route, the flags that name files of the user's machine. It is nil at
+// the serial console.
+type BackupFiles func(c *cobra.Command, route *api.Route) BackupOpener
 
-// BackupCommand returns the command `backup`. files is nil at the serial console.
+// backupRequest is the request of a command about backups.
+type backupRequest struct {
+	api.BackupRequest
+	v    *Runner
+	open BackupOpener
+}
+
+// newBackupRequest adds the flags to c that all commands about backups have.
+func (v *Runner) newBackupRequest(c *cobra.Command, route *api.Route, files BackupFiles) *backupRequest {
+	r := &backupRequest{v: v, open: func(context.Context, *api.BackupRequest) (api.Conn, error) { return v.Open() }}
+	if files != nil {
+		r.open = files(c, route)
+	}
+	if Needs(route, c); route != api.ListCopies.Route {
+		c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request and show the steps, but change nothing")
+	}
+	return r
+}
+
+// perform begins the operation, and prints its progress.
+func (r *backupRequest) perform(ctx context.Context, command string, w api.Work[api.BackupRequest]) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	b, err := r.open(ctx, &r.BackupRequest)
+	if err != nil {
+		return err
+	}
+	if err = Perform(ctx, r.v, b, command, w, r.BackupRequest); err != nil && ctx.Err() != nil && r.Lent != "" {
+		return fmt.Errorf("%w\nthe operation fails if it still needs the directory of --dir", err)
+	}
+	return err
+}
+
+// list prints the copies. It also prints those that it has received before an error.
+func (r *backupRequest) list(ctx context.Context, command string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	b, err := r.open(ctx, &r.BackupRequest)
+	if err != nil {
+		return err
+	}
+	v, list := r.v, []api.Copy{}
+	query := api.BackupRequest{Lent: r.Lent, Guest: r.Guest, SignedBy: r.SignedBy}
+	err = api.ListCopies.Call(ctx, b, query, func(c api.Copy) { list = append(list, c) })
+	switch {
+	case len(list) > 0:
+	case err != nil:
+		return err
+	case r.Guest != "":
+		return api.Refusef("not-found",
+			"there is no copy of a guest named %.80q: see `%sbackup list`", r.Guest, v.Prefix)
+	}
+	return cmp.Or(err, v.Answer(command, "copies", list, func() {
+		if len(list) == 0 {
+			v.Screen.Printf("there is no backup: `%sbackup create` writes one\n", v.Prefix)
+		} else if output.PrintCopies(v.Screen, list); r.Guest != "" {
+			v.Screen.Printf("nothing was restored: `%srestore %s COPY` takes one of these\n", v.Prefix, r.Guest)
+		}
+	}))
+}
+
+// BackupCommand returns the command `backup`.
 func (v *Runner) BackupCommand(files BackupFiles) *cobra.Command {
-	var create, list, verify api.BackupRequest
-	c := v.BackupOperation(api.CreateBackup, &create, files, "backup",
-		"back up the running site: configuration, records and the guests' data")
-	c.Long = "The backup is encrypted for backup.public_keys, and stores only what has changed.\n" +
-		"Guests keep running. All disks of a guest are saved as they were at one instant, as after a power cut."
-	c.Flags().BoolVar(&create.Force, "force", false, "read a guest"+forceUsage)
-	c.AddCommand(
-		v.BackupOperation(api.ListBackups, &list, files, "list", "list the backups, oldest first"),
-		v.BackupOperation(api.VerifyBackup, &verify, files, "verify",
-			"read a backup, check its signature and its hashes, and keep a signed record; needs no key"),
+	c := &cobra.Command{
+		Use:   "backup",
+		Short: "back up the site or one guest, and list, verify or delete backups",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  v.Family,
+	}
+	list := &cobra.Command{Use: "list", Short: "list the local backups and those of the site", Args: NoArgs}
+	r := v.newBackupRequest(list, api.ListCopies.Route, files)
+	list.RunE = func(c *cobra.Command, _ []string) error { return r.list(c.Context(), "backup") }
+	c.AddCommand(v.createBackupCommand(files), list, v.verifyBackupCommand(files), v.deleteBackupCommand(files),
 		v.backupLoginsCommand())
 	return c
 }
 
-// BackupOperation returns a command that sends the request r, and prints its progress.
-func (v *Runner) BackupOperation(
-	e BackupEndpoint, r *api.BackupRequest, files BackupFiles, use, short string,
-) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Args: NoArgs}
-	if e != api.ListBackups {
-		c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request and show the steps, but change nothing")
+func (v *Runner) createBackupCommand(files BackupFiles) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "create [GUEST]",
+		Short: "back up the whole site, or keep a local backup of one guest",
+		Long: "Guests keep running. A backup has their definitions, disks, UEFI variables and TPM state, and stores\n" +
+			"only what has changed. That of the site is encrypted for backup.public_keys, and goes to backup.target.\n" +
+			"That of one GUEST stays on the servers until you delete it, and needs neither a key nor a target.",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
 	}
-	if e != api.ListBackups && e != api.CreateBackup {
-		c.Flags().StringVar(&r.ID, "backup", "", "the backup's `ID` or number; default: the newest complete one")
-	}
-	open := func(context.Context, *api.BackupRequest) (api.Conn, error) { return v.Open() }
-	if files != nil {
-		open = files(c, e)
-	}
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		ctx, cancel := context.WithCancel(c.Context())
-		defer cancel()
-		b, err := open(ctx, r)
-		if err != nil {
-			return err
-		}
-		if e == api.ListBackups {
-			return v.listBackups(ctx, b, *r)
-		}
-		command := map[bool]string{false: "backup", true: "restore"}[e == api.RestoreBackup]
-		return e.Call(ctx, b, *r, func(l api.BackupLine) {
-			switch {
-			case v.JSON:
-				_ = v.Screen.Emit(command, "progress", l) // the exit status reports the outcome
-			case l.Final && l.Record == "":
-				v.Screen.Printf("%s: %s; no record is kept without a site\n", l.Text, l.Verdict)
-			case l.Final:
-				v.Screen.Printf("%s: %s; see record %s\n", l.Text, l.Verdict, l.Record)
-			case l.Total > 0:
-				v.ShowTransfer(l.Text, "", l.Bytes, l.Total)
-			default:
-				v.Screen.Printf("%s\n", l.Text)
-			}
-		})
+	r := v.newBackupRequest(c, api.CreateBackup.Route, files)
+	c.Flags().BoolVar(&r.Force, "force", false, "read a guest"+forceUsage)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		r.Guest = strings.Join(args, "")
+		return r.perform(c.Context(), "backup", api.CreateBackup)
 	}
 	return c
 }
 
-func (v *Runner) listBackups(ctx context.Context, b api.Conn, r api.BackupRequest) error {
-	list := []api.Backup{}
-	if err := api.ListBackups.Call(ctx, b, r, func(l api.BackupLine) {
-		if l.Backup != nil {
-			list = append(list, *l.Backup)
-		}
-	}); err != nil {
-		return err
+func (v *Runner) verifyBackupCommand(files BackupFiles) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "verify [COPY]",
+		Short: "read a backup, check it, and keep a signed record",
+		Long: "COPY is a name from `backup list`; the default is the newest complete backup of the site.\n" +
+			"Without the private key, the signature and the hashes are checked. With it, the backup is restored\n" +
+			"into scratch files, which needs the role ENGINEER. No guest is started or stopped.",
+		Args: AtMost("COPY"),
 	}
-	return v.Answer("backup", "backups", list, func() {
-		if len(list) == 0 {
-			v.Screen.Printf("there is no backup: `%sbackup` writes one\n", v.Prefix)
+	r := v.newBackupRequest(c, api.VerifyBackup.Route, files)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		r.Copy = api.NewCopyName(args...)
+		return r.perform(c.Context(), "backup", api.VerifyBackup)
+	}
+	return c
+}
+
+func (v *Runner) deleteBackupCommand(files BackupFiles) *cobra.Command {
+	c := &cobra.Command{Use: "delete COPY", Short: "delete a backup, and free its space (role ENGINEER)", Args: AtMost("COPY")}
+	r := v.newBackupRequest(c, api.DeleteBackup.Route, files)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		r.Copy = api.NewCopyName(args...)
+		if _, id := r.Copy.Split(); id == "" {
+			return Misuse("backup delete: name one backup, such as local:3; see `%sbackup list`", v.Prefix)
 		}
-		for _, b := range list {
-			text := fmt.Sprintf("%s  %s  %s", time.UnixMilli(b.AtMs).Format(time.DateTime), api.Size(b.Bytes),
-				strings.Join(b.Guests, ", "))
-			if len(b.Lacks) > 0 {
-				text += "; LACKS " + strings.Join(b.Lacks, ", ")
+		return r.perform(c.Context(), "backup", api.DeleteBackup)
+	}
+	return c
+}
+
+const restoreHelp = `Without COPY, the command lists the guest's copies with their age, and changes nothing.
+The guest loses every write that COPY lacks. Its present images are set aside.
+
+  local:ID          a local backup; ID may be its number alone, and "local" is the newest
+  backup:ID         likewise, a backup of the site; it needs the private key
+  replica           the replica of its disks, after its server is lost
+  disks:HOST        the images that HOST has, as after a repair by hand
+  disks:HOST:FILE   the same, with a FILE that was set aside
+  image:HOST:IMAGE  the same, with a disk created from an uploaded IMAGE
+
+A backup also has the definition and the firmware state. When all of it is transferred and checked, the
+guest is stopped, changed and started. For any other copy, the guest must not be running.
+--all restores every guest, and the settings, users, revocations and records, from a backup of the site.`
+
+// RestoreCommand returns the command `restore`.
+func (v *Runner) RestoreCommand(files BackupFiles) *cobra.Command {
+	c := &cobra.Command{
+		Use:               "restore GUEST|--all [COPY]",
+		Short:             "return a guest or the whole site to older data (role ENGINEER)",
+		Long:              restoreHelp,
+		Args:              AtMost("GUEST", "COPY"),
+		ValidArgsFunction: v.Complete(GuestNames),
+	}
+	r, grace := v.newBackupRequest(c, api.Restore.Route, files), time.Minute
+	c.Flags().BoolVar(&r.All, "all", false, "restore the whole site; the default COPY is its newest complete backup")
+	c.Flags().BoolVar(&r.Off, "off", false, "leave the restored guests stopped")
+	c.Flags().StringVar(&r.Disk, "disk", "", "the `PATH` of the disk that IMAGE replaces, if the guest has several")
+	c.Flags().BoolVar(&r.Force, "force", false,
+		"stop a guest even if its partner is not able to trip; with --all, stop running guests")
+	c.Flags().DurationVar(&grace, "timeout", grace, "how long a running guest may take to shut down before it is killed")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if !r.All {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
+				return err
 			}
-			if b.Problem != "" {
-				text = "UNUSABLE: " + b.Problem
-			}
-			v.Screen.Printf("%s  %s\n", b.ID, text)
+			r.Guest, args = args[0], args[1:]
 		}
-	})
+		r.Copy, r.GraceMs = api.NewCopyName(args...), int(grace.Milliseconds())
+		if !r.All && r.Copy == "" {
+			return r.list(c.Context(), "restore")
+		}
+		return r.perform(c.Context(), "restore", api.Restore)
+	}
+	return c
 }
 
 func (v *Runner) backupLoginsCommand() *cobra.Command {

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -12,19 +13,19 @@ import (
 func (v *Runner) diskCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "disk",
-		Short: "inspect, scrub and restore the images of guests' disks",
+		Short: "list, upload, scrub and delete the images of guests' disks",
 		Args:  cobra.ArbitraryArgs,
 		RunE:  v.Family,
 	}
-	c.AddCommand(v.listDisksCommand(), v.adoptDisksCommand(), v.setDisksAsideCommand(), v.deleteDiskCommand(),
-		v.scrubCommand())
+	c.AddCommand(v.listDisksCommand(), Needs(api.DeleteDisk.Route, v.deleteDiskCommand()),
+		Needs(api.ScrubReplica.Route, v.scrubCommand()))
 	return c
 }
 
 func (v *Runner) listDisksCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "list [GUEST]",
-		Short:             "list the images on every server, and the data that was set aside",
+		Short:             "list the guests' images on every server, the data that was set aside, and the uploads",
 		Args:              AtMost("GUEST"),
 		ValidArgsFunction: v.Complete(GuestNames),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -33,85 +34,37 @@ func (v *Runner) listDisksCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.Answer("disk", "disks", list, func() { output.PrintDisks(v.Screen, list) })
-			})
-		},
-	}
-}
-
-func (v *Runner) adoptDisksCommand() *cobra.Command {
-	var r api.DiskActionRequest
-	c := &cobra.Command{
-		Use:               "adopt GUEST HOST",
-		Short:             "make the images on HOST a stopped guest's current disks (role ENGINEER)",
-		Args:              AtMost("GUEST", "HOST"),
-		ValidArgsFunction: v.Complete(GuestNames, ServerNames),
-		Long: "Run this command after you have restored or repaired an image by hand. The guest loses every write\n" +
-			"that the adopted images lack. All other images are set aside before they are replaced.",
-		Example: "  bumpless disk adopt scada host-a --image scada-monday",
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.RequireArgs(c, args, AGuest, AServer); err != nil {
-				return err
-			}
-			r.Guest, r.Host = args[0], args[1]
-			b, err := v.Open()
-			if err != nil {
-				return err
-			}
-			return api.AdoptDisks.Call(c.Context(), b, r, func(l api.ImageLine) {
-				switch {
-				case v.JSON:
-					_ = v.Screen.Emit("disk", "progress", l) // the exit status reports the outcome
-				case l.Final:
-					v.Screen.Printf("%s\n", l.Text)
-				case !r.DryRun:
-					v.ShowTransfer(l.Phase, l.Host, l.Bytes, l.Total)
+				err = v.Answer("disk", "disks", list, func() { output.PrintDisks(v.Screen, list) })
+				if err != nil || len(args) > 0 {
+					return err
 				}
+				images, err := api.ListImages.Call(ctx, b, api.ImagesRequest{})
+				if err != nil || len(images) == 0 {
+					return err
+				}
+				return v.Answer("disk", "images", images, func() { output.PrintImages(v.Screen, images) })
 			})
 		},
 	}
-	c.Flags().StringVar(&r.Image, "image", "", "first recreate a disk from this uploaded `IMAGE`")
-	c.Flags().StringVar(&r.Disk, "disk", "", "the `PATH` of the disk that --image replaces, if the guest has several")
-	c.Flags().StringVar(&r.File, "from", "", "first put back this `FILE`, which was set aside")
-	c.Flags().StringVar(&r.Reason, "reason", "", "the reason, for the event")
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the images, but change nothing")
-	return c
-}
-
-func (v *Runner) setDisksAsideCommand() *cobra.Command {
-	dryRun := false
-	c := &cobra.Command{
-		Use:               "set-aside GUEST HOST",
-		Short:             "rename the unmarked files that keep HOST from receiving a guest's disks (role ENGINEER)",
-		Args:              AtMost("GUEST", "HOST"),
-		ValidArgsFunction: v.Complete(GuestNames, ServerNames),
-		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.RequireArgs(c, args, AGuest, AServer); err != nil {
-				return err
-			}
-			r := api.DiskActionRequest{Guest: args[0], Host: args[1], DryRun: dryRun}
-			return Submit(c.Context(), v, "disk", api.SetDisksAside, r)
-		},
-	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the files, but change nothing")
-	return c
 }
 
 func (v *Runner) deleteDiskCommand() *cobra.Command {
 	dryRun, yes := false, false
 	c := &cobra.Command{
-		Use:               "delete HOST FILE",
-		Short:             "delete a file that was set aside, or an image of a removed guest (role ENGINEER)",
+		Use:   "delete HOST FILE | IMAGE",
+		Short: "delete data that was given up, or an uploaded image (role ENGINEER)",
+		Long: "FILE was set aside, or belonged to a removed guest. An unknown file that is in the way of a replica\n" +
+			"is only set aside. An uploaded IMAGE is deleted on every server; disks created from it are kept.",
 		Args:              AtMost("HOST", "FILE"),
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := v.RequireArgs(c, args, AServer); err != nil {
-				return err
+			switch len(args) {
+			case 0:
+				return Misuse("disk delete: name a HOST and its FILE, or an IMAGE; see `%sdisk list`", v.Prefix)
+			case 1:
+				return Submit(c.Context(), v, "disk", api.RemoveImage, api.ImageRequest{Image: args[0], DryRun: dryRun})
 			}
-			if len(args) < 2 {
-				return Misuse("disk delete: FILE is missing; see `%sdisk list`", v.Prefix)
-			}
-			r := api.DiskActionRequest{Host: args[0], File: args[1], DryRun: dryRun}
+			r := api.DeleteDiskRequest{Host: args[0], File: args[1], DryRun: dryRun}
 			if !yes && !dryRun {
 				if err := v.confirmDelete(c.Context(), r); err != nil {
 					return err
@@ -126,11 +79,48 @@ func (v *Runner) deleteDiskCommand() *cobra.Command {
 }
 
 // confirmDelete shows what would be deleted and asks the user to confirm. It fails if the session is not interactive.
-func (v *Runner) confirmDelete(ctx context.Context, r api.DiskActionRequest) error {
+func (v *Runner) confirmDelete(ctx context.Context, r api.DeleteDiskRequest) error {
 	if v.Ask == nil || v.JSON {
 		return Misuse("disk delete needs confirmation: pass --yes to delete %s on host %s for good", r.File, r.Host)
 	}
 	r.DryRun = true
 	return v.confirmByName(ctx, "disk delete", "Delete this data on host "+r.Host+" for good?", r.Host,
 		func(ctx context.Context, b api.Conn) (api.Accepted, error) { return api.DeleteDisk.Call(ctx, b, r) })
+}
+
+func (v *Runner) scrubCommand() *cobra.Command {
+	repair := false
+	c := &cobra.Command{
+		Use:               "scrub GUEST",
+		Short:             "compare a running guest's disks with their replica",
+		Args:              AtMost("GUEST"),
+		ValidArgsFunction: v.Complete(GuestNames),
+		Long: "The replica stays in sync during the scrub. Blocks that the replica's host cannot read are rewritten.\n" +
+			"Other differences are only reported, unless you pass --repair.",
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := v.RequireArgs(c, args, AGuest); err != nil {
+				return err
+			}
+			b, err := v.Open()
+			if err != nil {
+				return err
+			}
+			scrub := api.ScrubReplica
+			if repair {
+				scrub = api.RepairReplica
+			}
+			return Perform(c.Context(), v, b, "disk", scrub, api.GuestNameRequest{Guest: args[0]})
+		},
+	}
+	c.Flags().BoolVar(&repair, "repair", false,
+		"overwrite the replica's differing blocks with the running guest's data (role ENGINEER)")
+	return c
+}
+
+// ShowTransfer updates the progress line of a file that this machine reads or writes.
+func (v *Runner) ShowTransfer(what string, bytes, total int64) {
+	if !v.JSON {
+		// A separate key keeps the rate limit from dropping the last line.
+		v.Screen.Live(fmt.Sprint(what, bytes == total), "", api.Progress{Text: what, Bytes: bytes, Total: total}.Describe())
+	}
 }

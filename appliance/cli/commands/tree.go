@@ -1,9 +1,10 @@
 package commands
 
 import (
-	"bumpless/appliance/api"
 	"cmp"
 	"slices"
+
+	"bumpless/appliance/api"
 
 	"github.com/spf13/cobra"
 )
@@ -20,7 +21,7 @@ var groups = []group{
 	{"Operate the site", "status alarm guest host balance operation", true},
 	{"Check the site and keep evidence", "history drill doctor backup", true},
 	{"Set up and reach the site", "site user", true},
-	{"Engineering", "config disk restore pki image token join init setup", false},
+	{"Engineering", "config disk restore pki token join init setup", false},
 	{"Other tools", "relay run version completion", false},
 }
 
@@ -64,7 +65,7 @@ func (v *Runner) commands() []*cobra.Command {
 		v.balanceCommand(),
 		v.historyCommand(),
 		v.drillCommand(),
-		v.BackupCommand(nil), v.imageCommand(), v.diskCommand(),
+		v.BackupCommand(nil), v.RestoreCommand(nil), v.diskCommand(),
 		Under("config", v.rollbackConfigCommand()),
 		v.initCommand(), v.tokenCommand(), v.pkiCommand(),
 		Under("user", v.listUsersCommand(), v.disconnectCommand()),

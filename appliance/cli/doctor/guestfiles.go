@@ -121,7 +121,7 @@ func evaluateImage(i image) []Finding {
 			Summary:  name + " does not exist",
 			Impact:   "the guest starts on this host only after its disk was moved or replicated here",
 			Remedy: fmt.Sprintf("run `bumpless disk list %s`; if no server has the disk, upload the guest's image, "+
-				"and run `bumpless disk adopt %[1]s HOST --image IMAGE`", i.guest),
+				"and run `bumpless restore %[1]s image:HOST:IMAGE`", i.guest),
 		}}
 	case errors.Is(i.err, fs.ErrNotExist):
 		return nil // evaluateMissing reports it

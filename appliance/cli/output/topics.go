@@ -40,9 +40,8 @@ KIND depends on the command:
   move, drain        accepted, progress (many), result; only accepted with --dry-run or --no-wait
   other changes      accepted
   guest              definition (import, export), notes (add), groups (add)
-  image              images, progress (many)
-  disk               disks, progress (many), accepted
-  backup, restore    progress (many), backups (list), logins, public_key (keygen), files (extract)
+  disk               disks and images (list), progress (many), accepted
+  backup, restore    progress (many), copies (lists), logins, public_key (keygen), files (extract)
   console            line (many)
   screen             address
   config             config, history or result

@@ -37,16 +37,22 @@ type logInfo struct {
 // settleTimeout is how long a backup waits until a guest has been moved, and its partner is able to trip.
 const settleTimeout = 15 * time.Second
 
-// create writes a backup. A guest that cannot be read fails the operation, but the backup of the rest is kept.
-func (o *operation) create(ctx context.Context) error {
+// create handles api.CreateBackup.
+func (s *Service) create(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.Progress)) error {
+	run := (*operation).createSite
+	if r.Copy = api.FromBackup; r.Guest != "" {
+		r.Copy, run = api.FromLocal, (*operation).createLocal
+	}
+	return s.handler(audit.Backup, run)(ctx, by, r, send)
+}
+
+// createSite backs up the site. A guest that cannot be read fails the operation, but the backup of the rest is kept.
+func (o *operation) createSite(ctx context.Context) error {
 	settings := o.Config.Current().Backup
 	if len(settings.PublicKeys) == 0 {
 		return api.Refusef("missing-prerequisite",
 			"the site has no key for backups: run `bumpless backup keygen FILE`, "+
 				"and add its output with `bumpless config edit`")
-	}
-	if o.Recorder.Signer == nil {
-		return errors.New("this host has no key to sign a backup with")
 	}
 	state, err := o.Cluster.StateForRequest(ctx)
 	if err != nil {
@@ -58,7 +64,7 @@ func (o *operation) create(ctx context.Context) error {
 	if o.DryRun {
 		o.step("would back up configuration revision %d and the records to %s", state.Config.Revision, o.facts.Target)
 		for _, name := range names {
-			o.step("would read guest %s on host %s", name, o.holder(state.Guests[name]))
+			o.step("would read guest %s on host %s", name, o.dataHost(state.Guests[name]))
 		}
 		_, err := backup.IDs(o.store)
 		return err
@@ -87,13 +93,9 @@ func (o *operation) create(ctx context.Context) error {
 		}
 		guests = append(guests, name)
 	}
-	b, err := w.Commit(o.Recorder.Signer, guests, lacks)
-	if err != nil {
+	if err := o.commit(w, guests, lacks); err != nil {
 		return err
 	}
-	o.found(b)
-	o.facts.Guests = guests
-	o.step("wrote backup %s: %s, of which %s are new", b.ID, size(b.Bytes()), size(w.NewBytes))
 	if o.Lent != "" {
 		settings.Keep = 0 // the setting is for the site's target
 	}
@@ -105,6 +107,21 @@ func (o *operation) create(ctx context.Context) error {
 		failures = append(failures, fmt.Errorf("the backup is written, but old data cannot be deleted: %w", err))
 	}
 	return errors.Join(failures...)
+}
+
+// commit completes a backup. guests and lacks are as in backup.Index.
+func (o *operation) commit(w *backup.Writer, guests, lacks []string) error {
+	if o.Recorder.Signer == nil {
+		return errors.New("this host has no key to sign a backup with")
+	}
+	b, err := w.Commit(o.Recorder.Signer, guests, lacks)
+	if err != nil {
+		return err
+	}
+	o.found(b)
+	o.facts.Guests, o.facts.StoredBytes = guests, w.NewBytes
+	o.step("wrote %s: %s, of which %s are new", api.NewCopyName(o.Copy.Kind(), b.ID), size(b.Bytes()), size(w.NewBytes))
+	return nil
 }
 
 // storeError is an error of the target, which ends a backup.
@@ -167,8 +184,8 @@ func (o *operation) addSite(w *backup.Writer, state replicated.State) error {
 	return nil
 }
 
-// holder returns the host that has the guest's current data.
-func (s *Service) holder(g replicated.Guest) string {
+// dataHost returns the host that has the guest's current data.
+func (s *Service) dataHost(g replicated.Guest) string {
 	if _, runs := g.MayRun[g.Owner]; runs {
 		return g.Owner
 	}
@@ -178,23 +195,31 @@ func (s *Service) holder(g replicated.Guest) string {
 	return s.Self
 }
 
-// settled waits until the guest may be read, and returns its state. Inserting the filter makes QEMU wait for the
-// guest's pending disk requests, so it counts as a brief interruption.
+// readable returns the guest's state, or a refusal if the guest may not be read now. Freezing its file systems and
+// inserting the filter make the guest's disk requests wait, so a backup counts as a brief interruption.
+func (o *operation) readable(ctx context.Context, name string) (replicated.Guest, error) {
+	state, err := o.Cluster.StateForRequest(ctx)
+	g, known := state.Guests[name]
+	_, moving := state.Moves[name]
+	switch reason := o.Unprotected(name); {
+	case err != nil:
+	case !known:
+		err = api.Refusef(replicated.NotFound, "%s", replicated.UnknownGuest(name).Text)
+	case moving:
+		err = api.Refusef(replicated.Moving, "guest %s is being moved: try again when the move has ended", name)
+	case reason == "" || len(g.MayRun) == 0:
+	case !o.Force:
+		err = api.Refusef(replicated.PartnerDown, "cannot back up %s: %s; an ENGINEER may pass --force", name, reason)
+	default:
+		o.record.Override = &audit.Override{By: o.record.RequestedBy, Text: reason}
+	}
+	return g, err
+}
+
+// settled waits until the guest is readable, and returns its state.
 func (o *operation) settled(ctx context.Context, name string) (replicated.Guest, error) {
 	for end := time.Now().Add(settleTimeout); ; {
-		state, err := o.Cluster.StateForRequest(ctx)
-		g := state.Guests[name]
-		_, moving := state.Moves[name]
-		switch reason := o.Unprotected(name); {
-		case err != nil:
-		case moving:
-			err = errors.New("it is being moved")
-		case reason != "" && !o.Force:
-			err = fmt.Errorf("%s; an ENGINEER may pass --force", reason)
-		case reason != "":
-			o.record.Override = &audit.Override{By: o.record.RequestedBy, Text: reason}
-		}
-		if err == nil || time.Now().After(end) || !clock.Pause(ctx, time.Second/4) {
+		if g, err := o.readable(ctx, name); err == nil || time.Now().After(end) || !clock.Pause(ctx, time.Second/4) {
 			return g, err
 		}
 	}
@@ -205,14 +230,16 @@ func (o *operation) addGuest(ctx context.Context, w *backup.Writer, name string)
 	if err != nil {
 		return err
 	}
-	info := guestInfo{Host: o.holder(g), Running: g.WantRunning, AtMs: time.Now().UnixMilli()}
+	info := guestInfo{Host: o.dataHost(g), Running: g.WantRunning, AtMs: time.Now().UnixMilli()}
 	firmware, err := o.Firmware(name)
 	if err != nil {
 		return err
 	}
 	before := o.facts.ReadBytes
 	files, err := o.receiveGuest(ctx, w, info.Host, api.ReadGuestRequest{Guest: name, Definition: g.Runs()})
-	if err != nil {
+	if errors.As(err, new(storeError)) {
+		return err
+	} else if err != nil {
 		return fmt.Errorf("host %s: %w", info.Host, err)
 	}
 	w.Add(files...)
@@ -260,6 +287,9 @@ func (o *operation) receiveGuest(
 		}
 		files = append(files, file)
 	}
-	_, err = conn.ReceiveResult()
+	note, err := conn.ReceiveResult()
+	if note != "" {
+		o.step("guest %s: %s", r.Guest, note)
+	}
 	return files, err
 }

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,7 +46,12 @@ type savedGuest struct {
 // plan reads and checks the small files of the requested backup.
 func (o *operation) plan(ctx context.Context) (*plan, error) {
 	key, err := backup.ParseKey(o.Key)
-	if err != nil {
+	switch {
+	case o.Copy.Kind() == api.FromLocal: // it needs no key
+	case o.Key == "":
+		return nil, api.Refusef(replicated.Malformed,
+			"a backup of the site needs its private key: pass --backup-key FILE")
+	case err != nil:
 		return nil, api.Refusef(replicated.Malformed, "%v", err)
 	}
 	state, err := o.Cluster.StateForRequest(ctx)
@@ -218,14 +224,24 @@ func (o *operation) readFile(ctx context.Context, p *plan, f backup.File, write 
 	})
 }
 
-// restore restores one guest or the whole site.
-func (o *operation) restore(ctx context.Context) error {
-	if o.All == (o.Guest != "") {
+// restore handles api.Restore.
+func (s *Service) restore(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.Progress)) error {
+	switch kind := r.Copy.Kind(); {
+	case r.All == (r.Guest != ""):
 		return api.Refusef(replicated.Malformed, "name one guest, or pass --all")
+	case r.Disk != "" && kind != api.FromImage:
+		return api.Refusef(replicated.Malformed, "--disk is only for an uploaded image")
+	case r.All:
+		return s.handler(audit.SiteRestore, (*operation).restoreBackup)(ctx, by, r, send)
+	case kind == api.FromBackup, kind == api.FromLocal:
+		return s.handler(audit.Restore, (*operation).restoreBackup)(ctx, by, r, send)
 	}
-	if o.All {
-		o.record.Kind = audit.SiteRestore
-	}
+	return s.Disks.Restore(ctx, by, r, send)
+}
+
+// restoreBackup restores one guest or the whole site. If it fails or is cancelled before it has replaced a file, it
+// starts the guests again that it has stopped. After that it cannot be cancelled, and a failure raises an alarm.
+func (o *operation) restoreBackup(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx) // closes the streams, which deletes the scratch files
 	defer cancel()
 	p, err := o.plan(ctx)
@@ -244,7 +260,25 @@ func (o *operation) restore(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("%w; nothing was changed", err)
 	}
-	if err := o.apply(ctx, p, staged); err != nil {
+	initial := o.Cluster.NewestState(ctx)
+	for _, g := range p.guests {
+		o.restoring.Store(g.Name, true)
+		defer o.restoring.Delete(g.Name)
+		if err == nil {
+			err = o.stop(ctx, g.Name, awaitsStart(initial.Guests[g.Name]))
+		}
+	}
+	if err == nil {
+		err = api.ForbidCancel(ctx, "it has begun to replace the data")
+	}
+	if err != nil {
+		undoing, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.CallTimeout)
+		defer cancel()
+		failed := o.start(undoing, p, func(g savedGuest) bool { return initial.Guests[g.Name].WantRunning })
+		return cmp.Or(failed, fmt.Errorf("%w; no data was changed", cmp.Or(ctx.Err(), err)))
+	}
+	starts := func(g savedGuest) bool { return !o.Off && (g.info.Running || awaitsStart(initial.Guests[g.Name])) }
+	if err := o.apply(ctx, p, staged, starts); err != nil {
 		return fmt.Errorf("%v; the restore is incomplete: repeat the command", err)
 	}
 	return nil
@@ -330,14 +364,11 @@ func (o *operation) stageAll(ctx context.Context, p *plan) (staged []*stagedFile
 	return staged, nil
 }
 
-// apply makes the changes. It starts the guests last, so that an interrupted restore can be repeated.
-func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile) error {
-	before := o.Cluster.NewestState(ctx)
-	for _, g := range p.guests {
-		if err := o.stop(ctx, g.Name); err != nil {
-			return err
-		}
-	}
+// awaitsStart reports whether the guest is meant to run, or is off only because of an unfinished restore.
+func awaitsStart(g replicated.Guest) bool { return g.WantRunning || g.RestoreHost != "" }
+
+// apply changes the stopped guests. Its last step starts the selected ones, so that a failed restore can be repeated.
+func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile, selected func(savedGuest) bool) error {
 	for _, f := range staged {
 		note, err := f.conn.Confirm()
 		if err != nil {
@@ -353,6 +384,11 @@ func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile) er
 	if err := o.restoreConfiguration(ctx, p); err != nil {
 		return err
 	}
+	for _, g := range p.guests { // also those that the restore has added
+		if err := o.stop(ctx, g.Name, selected(g)); err != nil {
+			return err
+		}
+	}
 	for _, g := range p.guests {
 		if err := o.restoreGuest(ctx, p, g); err != nil {
 			return fmt.Errorf("guest %s: %w", g.Name, err)
@@ -364,34 +400,55 @@ func (o *operation) apply(ctx context.Context, p *plan, staged []*stagedFile) er
 			return err
 		}
 	}
+	return o.start(ctx, p, selected)
+}
+
+// start requests the start of the selected guests.
+func (o *operation) start(ctx context.Context, p *plan, selected func(savedGuest) bool) (failures error) {
 	for _, g := range p.guests {
-		if !o.Off && (g.info.Running || before.Guests[g.Name].WantRunning) {
-			if _, err := api.StartGuest.Call(ctx, o.mux.As(o.by), api.PowerRequest{Guest: g.Name}); err != nil {
-				return err
-			}
+		if !selected(g) {
+			continue
+		}
+		if _, err := api.StartGuest.Call(ctx, o.mux.As(o.by), api.PowerRequest{Guest: g.Name}); err != nil {
+			failures = errors.Join(failures, fmt.Errorf("start guest %s: %v", g.Name, err))
+		} else {
 			o.step("requested the start of guest %s", g.Name)
 		}
 	}
-	return nil
+	return failures
 }
 
 // stopTimeout is how long a restore waits for a guest to stop, in addition to the guest's time to shut down.
 const stopTimeout = time.Minute
 
-// stop stops the guest if it exists, and waits until it runs nowhere.
-func (o *operation) stop(ctx context.Context, name string) error {
-	stopped := func(s replicated.State) bool { return !s.Guests[name].WantRunning && len(s.Guests[name].MayRun) == 0 }
-	if stopped(o.Cluster.NewestState(ctx)) {
+// stop stops the guest if it exists, and waits until it runs nowhere. If temporary is true, the cluster state shows
+// that this host has to start the guest again; see api.AlarmRestoreUnfinished.
+func (o *operation) stop(ctx context.Context, name string, temporary bool) error {
+	r := api.PowerRequest{Guest: name, Force: o.Force, GraceMs: o.GraceMs}
+	if temporary {
+		r.RestoreHost = o.Self
+	}
+	stopped := func(s replicated.State) bool {
+		g, exists := s.Guests[name]
+		return !exists || !g.WantRunning && len(g.MayRun) == 0 && g.RestoreHost == r.RestoreHost
+	}
+	state := o.Cluster.NewestState(ctx)
+	if stopped(state) {
 		return nil
 	}
-	r := api.PowerRequest{Guest: name, Force: o.Force, GraceMs: o.GraceMs}
-	if _, err := api.StopGuest.Call(ctx, o.mux.As(o.by), r); err != nil {
+	// A cancelled request could take effect after the start that is meant to undo it.
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.CallTimeout)
+	defer cancel()
+	accepted, err := api.StopGuest.Call(stopping, o.mux.As(o.by), r)
+	if err != nil {
 		return err
+	}
+	if len(state.Guests[name].MayRun) > 0 {
+		o.step("%s", accepted.Text)
 	}
 	if !o.await(ctx, stopTimeout+config.Ms(o.GraceMs), stopped) {
 		return fmt.Errorf("guest %s may still run: see `bumpless guest show %[1]s`", name)
 	}
-	o.step("stopped guest %s", name)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/config"
 	"bumpless/appliance/host/clock"
-	"bumpless/ha/replicated"
 )
 
 const (
@@ -95,18 +95,30 @@ func alarmsOf(b config.Backup, records []audit.Record, now time.Time) (list []ap
 func (s *Service) Name() string { return "backups" }
 
 // Read implements alarm.Source.
-func (s *Service) Read(context.Context) ([]api.Alarm, error) {
-	settings := s.Config.Current().Backup
-	if settings.Target == "" {
-		return nil, nil
+func (s *Service) Read(ctx context.Context) (list []api.Alarm, _ error) {
+	if settings := s.Config.Current().Backup; settings.Target != "" {
+		list = alarmsOf(settings, s.Recorder.Store.List(), time.Now())
 	}
-	return alarmsOf(settings, s.Recorder.Store.List(), time.Now()), nil
+	for name, g := range s.State().Guests {
+		host := g.RestoreHost
+		if host == "" || g.WantRunning {
+			continue
+		}
+		_, inProgress := s.restoring.Load(name)
+		if host == s.Self && !inProgress || host != s.Self && !s.Cluster.Reachable(ctx, host) {
+			list = append(list, api.NewAlarm(api.AlarmRestoreUnfinished, api.Subject{Guest: name},
+				fmt.Sprintf("guest %s stays off, because its restore on host %s has not finished", name, host)))
+		}
+	}
+	return list, nil
 }
 
 // RunSchedule runs the scheduled backups while this host is the first reachable server, until ctx ends.
 func (s *Service) RunSchedule(ctx context.Context) {
-	self := api.Caller{Name: s.Self, Role: replicated.RoleHost}
-	ignore := func(api.BackupLine) {} // the record has the steps
+	run := func(w api.Work[api.BackupRequest]) error {
+		o, err := w.RunScheduled(ctx, s.mux, api.BackupRequest{})
+		return cmp.Or(err, o.Err())
+	}
 	for pause := scheduleInterval; clock.Pause(ctx, pause); {
 		pause = scheduleInterval
 		site := s.Config.Current()
@@ -122,9 +134,9 @@ func (s *Service) RunSchedule(ctx context.Context) {
 		if state, err := s.Cluster.StateForRequest(ctx); err != nil || len(state.Guests) == 0 {
 			continue
 		}
-		err := s.handler(audit.Backup, (*operation).create)(ctx, self, api.BackupRequest{}, ignore)
+		err := run(api.CreateBackup)
 		if err == nil && verificationDue(site.Backup, s.Recorder.Store.List(), time.Now()) {
-			err = s.handler(audit.Verification, (*operation).verify)(ctx, self, api.BackupRequest{}, ignore)
+			err = run(api.VerifyBackup)
 		}
 		if err != nil {
 			s.Log.Warn("a scheduled backup has failed", "error", err)

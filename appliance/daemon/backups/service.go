@@ -17,6 +17,7 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/guestagent"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/service"
 	"bumpless/appliance/host/atomicfile"
@@ -42,6 +43,12 @@ type Cluster interface {
 	Peer(host string) *rpc.Client
 }
 
+// Disks is the part of disks.Service that restores a guest from a copy that is no backup.
+type Disks interface {
+	Copies(ctx context.Context, guest string) ([]api.Copy, error)
+	Restore(context.Context, api.Caller, api.BackupRequest, func(api.Progress)) error
+}
+
 // Deps are the dependencies of a Service.
 type Deps struct {
 	Log        *slog.Logger
@@ -49,6 +56,8 @@ type Deps struct {
 	Config     *config.Live
 	Hypervisor Hypervisor
 	Cluster    Cluster
+	Disks      Disks
+	Agents     *guestagent.Service
 	Recorder   *recorder.Recorder
 	// Newest returns the configuration of a state, if a server has signed it.
 	Newest func(replicated.State) (config.Site, error)
@@ -58,6 +67,7 @@ type Deps struct {
 	// AdoptCAs makes the signatures of a former site's CAs verifiable. It may be nil.
 	AdoptCAs  func(text []byte) error `dep:"optional"`
 	Instances func() []agent.Observed // returns the instances on this host
+	State     func() replicated.State // returns the cluster state that this host has applied
 	SpecOf    func(config.Guest) vm.Spec
 	// Release stops all replication into this host's replicas of a guest's disks.
 	Release func(ctx context.Context, guest string) error
@@ -71,9 +81,10 @@ type Deps struct {
 type Service struct {
 	Deps
 
-	mux     *api.Mux
-	busy    sync.Mutex // held during an operation
-	staging sync.Map   // has the path of each scratch file that is being written
+	mux       *api.Mux
+	busy      sync.Mutex // held during an operation
+	restoring sync.Map   // has the name of each guest that a restore is stopping or changing
+	staging   sync.Map   // has the path of each scratch file that is being written
 
 	mu       sync.Mutex
 	readings map[string]reading // by guest
@@ -88,11 +99,12 @@ func New(d Deps) *Service {
 // Register adds the handlers of backups to mux.
 func (s *Service) Register(mux *api.Mux) {
 	s.mux = mux
-	api.Handle(mux, api.CreateBackup, s.handler(audit.Backup, (*operation).create))
+	api.Handle(mux, api.CreateBackup, s.create)
 	api.Handle(mux, api.VerifyBackup, s.handler(audit.Verification, (*operation).verify))
-	api.Handle(mux, api.DrillRestore, s.handler(audit.RestoreDrill, (*operation).drill))
-	api.Handle(mux, api.RestoreBackup, s.handler(audit.Restore, (*operation).restore))
-	api.Handle(mux, api.ListBackups, s.list)
+	api.Handle(mux, api.DeleteBackup, s.handler("", (*operation).delete))
+	api.Handle(mux, api.Restore, s.restore)
+	api.Handle(mux, api.ListCopies, s.list)
+	api.Handle(mux, api.PeerOpenBackups, s.serveLocal)
 	api.Handle(mux, api.LendDirectory, s.lend)
 	api.Handle(mux, api.GetBackupLogin, api.IgnoreCaller(s.getLogin))
 	api.Handle(mux, api.PeerReadGuest, s.readGuest)
@@ -198,6 +210,15 @@ func (s *Service) target(
 	if err := s.checkServer(); err != nil {
 		return "", nil, err
 	}
+	switch kind := r.Copy.Kind(); {
+	case kind == api.FromLocal && (r.Lent != "" || r.Key != "" || r.All):
+		return "", nil, api.Refusef(replicated.Malformed,
+			"a local backup has one guest and stays on the servers: leave out --dir, --backup-key and --all")
+	case kind == api.FromLocal:
+		return "the servers", s.openLocal, nil
+	case kind != api.FromBackup:
+		return "", nil, api.Refusef(replicated.Malformed, "%.200q names no backup: see `bumpless backup list`", r.Copy)
+	}
 	if r.Lent != "" {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -246,8 +267,28 @@ func (s *Service) trust(ctx context.Context, r api.BackupRequest) (backup.Trust,
 	return t, nil
 }
 
-// list handles api.ListBackups.
-func (s *Service) list(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
+// list handles api.ListCopies. It lists the site's target last, so that the other copies are known if that fails.
+func (s *Service) list(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.Copy)) (err error) {
+	if r.Guest != "" {
+		var copies []api.Copy
+		copies, err = s.Disks.Copies(ctx, r.Guest)
+		for _, c := range copies {
+			send(c)
+		}
+	}
+	if err := s.checkServer(); err != nil {
+		return err
+	}
+	local := api.BackupRequest{Copy: api.FromLocal, Guest: r.Guest}
+	err = errors.Join(err, s.listBackups(ctx, by, local, send))
+	if r.Copy = api.FromBackup; r.Lent != "" || s.Config.Current().Backup.Target != "" {
+		err = errors.Join(err, s.listBackups(ctx, by, r, send))
+	}
+	return err
+}
+
+// listBackups sends the backups of the kind r.Copy that may have r.Guest, oldest first.
+func (s *Service) listBackups(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.Copy)) error {
 	_, open, err := s.target(by, r)
 	if err != nil {
 		return err
@@ -263,7 +304,10 @@ func (s *Service) list(ctx context.Context, by api.Caller, r api.BackupRequest, 
 	}
 	list, err := backup.List(store, trust)
 	for _, b := range list {
-		send(api.BackupLine{Backup: new(api.Backup(b))})
+		if r.Guest == "" || b.Problem != "" || slices.Contains(b.Guests, r.Guest) {
+			send(api.Copy{Name: api.NewCopyName(r.Copy.Kind(), b.ID), AtMs: b.AtMs, Guests: b.Guests, Lacks: b.Lacks,
+				Hosts: b.Hosts, Bytes: b.Bytes, Problem: b.Problem})
+		}
 	}
 	return err
 }
@@ -273,7 +317,7 @@ type operation struct {
 	*Service
 	api.BackupRequest
 	by     api.Caller
-	send   func(api.BackupLine)
+	send   func(api.Progress)
 	store  backup.Store
 	trust  backup.Trust
 	record audit.Record
@@ -289,12 +333,12 @@ const (
 	outcomeCancelled = "cancelled"
 )
 
-type handler = func(context.Context, api.Caller, api.BackupRequest, func(api.BackupLine)) error
+type handler = func(context.Context, api.Caller, api.BackupRequest, func(api.Progress)) error
 
 // handler returns the handler that runs an operation and writes its record. A dry run and a refusal, which changes
-// nothing, leave no record.
+// nothing, leave no record. Nor does an operation whose kind is "".
 func (s *Service) handler(kind audit.Kind, run func(*operation, context.Context) error) handler {
-	return func(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
+	return func(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.Progress)) error {
 		o := &operation{Service: s, BackupRequest: r, by: by, send: send}
 		// The user may have changed the settings through another host a moment ago.
 		o.await(ctx, settleTimeout, func(newest replicated.State) bool {
@@ -322,7 +366,7 @@ func (s *Service) handler(kind audit.Kind, run func(*operation, context.Context)
 			err = run(o, ctx)
 			o.store.Close()
 		}
-		if _, refused := err.(*api.Refusal); r.DryRun || refused {
+		if _, refused := err.(*api.Refusal); r.DryRun || refused || kind == "" {
 			return err
 		}
 		return o.end(ctx, err)
@@ -342,7 +386,10 @@ func (o *operation) end(ctx context.Context, err error) error {
 	if unwritten != nil {
 		return errors.Join(err, fmt.Errorf("write the record: %w", unwritten))
 	}
-	o.send(api.BackupLine{Text: r.Text, Final: true, Record: written.ID, Verdict: written.Verdict, Facts: &o.facts})
+	o.send(api.Progress{
+		Text: fmt.Sprintf("%s: %s", r.Text, written.Verdict), Final: true, Record: written.ID,
+		Outcome: string(written.Verdict),
+	})
 	return err
 }
 
@@ -356,14 +403,14 @@ func (o *operation) step(format string, args ...any) {
 		o.record.Steps = append(o.record.Steps, audit.Step{AtMs: time.Now().UnixMilli(),
 			Text: fmt.Sprintf("%.400s", text)})
 	}
-	o.send(api.BackupLine{Text: text})
+	o.send(api.Progress{Text: text})
 }
 
 // progress reports the progress of a step, at most once a second.
 func (o *operation) progress(what string, bytes, total int64) {
 	if time.Since(o.lastProgress) >= time.Second {
 		o.lastProgress = time.Now()
-		o.send(api.BackupLine{Text: what, Bytes: bytes, Total: total})
+		o.send(api.Progress{Text: what, Bytes: bytes, Total: total})
 	}
 }
 

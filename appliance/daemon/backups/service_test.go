@@ -21,6 +21,7 @@ import (
 	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/appliance/config"
+	"bumpless/appliance/daemon/guestagent"
 	"bumpless/appliance/daemon/recorder"
 	"bumpless/appliance/daemon/siteconfig"
 	"bumpless/appliance/pki"
@@ -145,6 +146,9 @@ func newBench(t *testing.T, schedule string) *bench {
 		Config:      live,
 		Hypervisor:  struct{ Hypervisor }{}, // the guest never runs
 		Cluster:     b,
+		Disks:       struct{ Disks }{},
+		Agents:      new(guestagent.Service),
+		State:       func() replicated.State { return b.state },
 		Recorder:    r,
 		Newest:      func(s replicated.State) (config.Site, error) { return siteconfig.Read(s, s.Config.Revision) },
 		KeyFile:     dir + "/pki/host-b.key",
@@ -222,7 +226,7 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 		for accepted := range 3 {
 			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, "keep: 2")
-				user, ignore := b.mux.As(api.Caller{Name: "eva", Role: api.Engineer}), func(api.BackupLine) {}
+				user, ignore := b.mux.As(api.Caller{Name: "eva", Role: api.Engineer}), func(api.Progress) {}
 				must(t, api.CreateBackup.Call(t.Context(), user, api.BackupRequest{}, ignore))
 				must(t, os.WriteFile(b.kernel, []byte("new"), 0o600))
 				var dryRuns []bool
@@ -239,7 +243,7 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 						return api.ConfigResult{}, err
 					}))
 				r.Key = b.key
-				err := api.RestoreBackup.Call(t.Context(), user, r, ignore)
+				err := api.Restore.Call(t.Context(), user, r, ignore)
 				synctest.Wait()
 				kernel, _ := os.ReadFile(b.kernel)        // a missing file has the wrong content
 				files, _ := filepath.Glob(b.kernel + "*") // the pattern is valid
@@ -256,4 +260,28 @@ func TestRefusedRestoreChangesNothing(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestGuestThatARestoreLeftOffIsAnAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, "keep: 2")
+		stop := func(restoreHost string) {
+			b.state, _ = replicated.Apply(b.state, replicated.Command{
+				Version:  replicated.CommandVersion,
+				By:       replicated.Requester{Name: "eva", Role: api.Engineer},
+				SetPower: &replicated.SetPower{Guest: "vm", To: replicated.PowerOff, RestoreHost: restoreHost},
+			})
+		}
+		stop("host-a")
+		b.after(0, "", "restore.unfinished vm")
+		b.set(&b.hostAUp, true) // it knows whether its restore still runs
+		b.after(0, "", "")
+		stop("host-b")
+		b.restoring.Store("vm", true)
+		b.after(0, "", "")
+		b.restoring.Delete("vm") // the restore has failed, or the daemon was restarted
+		b.after(0, "", "restore.unfinished vm")
+		stop("")
+		b.after(0, "", "")
+	})
 }

@@ -122,6 +122,8 @@ func (s *Service) MayStop(ctx context.Context, guest string) error {
 	select {
 	case <-r.done:
 		return nil
+	case <-time.After(monitorTimeout):
+		return fmt.Errorf("a backup of guest %s has not released its disks yet", guest)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -153,11 +155,12 @@ func (s *Service) readGuest(
 	return func(conn io.ReadWriteCloser) {
 		defer conn.Close()
 		stream := sparse.Stream{ReadWriteCloser: conn}
-		_ = stream.SendResult("", s.sendGuest(stream, r)) // the peer may be gone
+		_ = stream.SendResult(s.sendGuest(stream, r)) // the peer may be gone
 	}, nil
 }
 
-func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) error {
+// sendGuest sends the guest's items. note is as for capture.
+func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) (note string, _ error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	go func() {
@@ -168,7 +171,7 @@ func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) error {
 	before := state.Guests[r.Guest]
 	g, err := s.Config.Current().ParseGuest(r.Guest, []byte(r.Definition), nil)
 	if _, moving := state.Moves[r.Guest]; err != nil || moving || before.Runs() != r.Definition {
-		return errors.Join(err, errors.New("the guest is being moved or changed"))
+		return "", errors.Join(err, errors.New("the guest is being moved or changed"))
 	}
 	items := itemsOf(g)
 	disks := s.SpecOf(g).Disks
@@ -176,29 +179,29 @@ func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) error {
 	running := len(before.MayRun) > 0
 	if running && slices.ContainsFunc(items, func(i item) bool { return i.disk >= 0 }) {
 		var done <-chan struct{}
-		if ctx, view, done, err = s.openView(ctx, before); err != nil {
-			return err
+		if ctx, view, note, done, err = s.openView(ctx, before); err != nil {
+			return "", err
 		}
 		defer func() { cancel(nil); <-done }()
 	} else if !running {
 		if err := s.checkStopped(before, disks); err != nil {
-			return err
+			return "", err
 		}
 	}
 	for _, i := range items {
 		if err := s.sendItem(ctx, conn, i, disks, view); err != nil {
-			return fmt.Errorf("%s: %w", i.path, err)
+			return "", fmt.Errorf("%s: %w", i.path, err)
 		}
 	}
 	if running {
-		return nil
+		return note, nil
 	}
 	now, err := s.Cluster.StateForRequest(ctx)
 	if after := now.Guests[r.Guest]; err == nil &&
 		(after.Epoch != before.Epoch || after.Disks.Issued != before.Disks.Issued || len(after.MayRun) > 0) {
-		return errors.New("the guest was started or restored while its disks were read")
+		return "", errors.New("the guest was started or restored while its disks were read")
 	}
-	return errors.Join(err, s.checkStopped(before, disks))
+	return "", errors.Join(err, s.checkStopped(before, disks))
 }
 
 // checkStopped returns an error unless this host has the current data of a stopped guest.
@@ -224,27 +227,24 @@ func (s *Service) checkStopped(g replicated.Guest, disks []vm.Disk) error {
 // given up. The view is then removed, whatever its reader is doing, and done is closed.
 func (s *Service) openView(
 	ctx context.Context, g replicated.Guest,
-) (_ context.Context, _ *diskview.View, done <-chan struct{}, err error) {
+) (_ context.Context, _ *diskview.View, note string, done <-chan struct{}, err error) {
 	if g.Hypervisor == config.XenHypervisor {
-		return ctx, nil, nil, errors.New("the disks of a guest that runs under Xen cannot be read: " +
+		return ctx, nil, "", nil, errors.New("the disks of a guest that runs under Xen cannot be read: " +
 			"back them up with the storage's own tools, and list the guest in backup.exclude")
 	}
 	if g.Owner != s.Self || !slices.ContainsFunc(s.Instances(), func(c agent.Observed) bool {
 		return c.Guest == g.Name && c.Epoch == g.Instance
 	}) {
-		return ctx, nil, nil, fmt.Errorf("the guest does not run on host %s", s.Self)
+		return ctx, nil, "", nil, fmt.Errorf("the guest does not run on host %s", s.Self)
 	}
 	ctx, release := s.hold(ctx, g.Name)
 	if release == nil {
-		return ctx, nil, nil, diskview.ErrBusy
+		return ctx, nil, "", nil, diskview.ErrBusy
 	}
-	instance := s.instance(g.Name, g.Instance)
-	opening, stop := context.WithTimeout(ctx, monitorTimeout)
-	defer stop()
-	view, err := instance.Open(opening, s.Config.Current().StateDir)
+	view, note, err := s.capture(ctx, g)
 	if err != nil {
 		release()
-		return ctx, nil, nil, err
+		return ctx, nil, "", nil, err
 	}
 	ctx, giveUp := context.WithCancelCause(ctx)
 	removed := make(chan struct{})
@@ -259,7 +259,28 @@ func (s *Service) openView(
 		giveUp(nil)
 		view.Close()
 	}()
-	return ctx, view, removed, nil
+	return ctx, view, note, removed, nil
+}
+
+// capture fixes the content of a running guest's disks. If the guest has a guest agent, its file systems are frozen
+// meanwhile, for at most its downtime budget. note tells the user whether they were.
+func (s *Service) capture(ctx context.Context, g replicated.Guest) (view *diskview.View, note string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
+	defer cancel()
+	open := func() (err error) {
+		view, err = s.instance(g.Name, g.Instance).Open(ctx, s.Config.Current().StateDir)
+		return err
+	}
+	const unfrozen = "its disks are saved as after a power cut"
+	if spec, _ := s.Hypervisor.Spec(g.Name); !spec.Agent {
+		err = open()
+		return view, unfrozen, err
+	}
+	took, freezeErr, err := s.Agents.WithFrozenFS(ctx, g.Name, g.Instance, config.Ms(g.BudgetMs), open)
+	if freezeErr != nil {
+		return view, fmt.Sprintf("%s, because its file systems were not frozen: %v", unfrozen, freezeErr), err
+	}
+	return view, fmt.Sprintf("its file systems were frozen for %v", took.Round(100*time.Microsecond)), err
 }
 
 func (s *Service) sendItem(

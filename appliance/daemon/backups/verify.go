@@ -6,26 +6,36 @@ import (
 	"time"
 
 	"bumpless/appliance/api"
+	"bumpless/appliance/audit"
 	"bumpless/appliance/backup"
 	"bumpless/ha/replicated"
 )
 
+func refuseIfNotFound(err error) error {
+	if errors.Is(err, backup.ErrNotFound) {
+		return api.Refusef(replicated.NotFound, "%v", err)
+	}
+	return err
+}
+
 // find returns the requested backup, after it has checked its signature.
 func (o *operation) find(ctx context.Context) (*backup.Backup, error) {
-	b, err := backup.Find(o.store, o.trust, o.ID, o.Guest)
-	if errors.Is(err, backup.ErrNotFound) {
-		return nil, api.Refusef(replicated.NotFound, "%v", err)
-	}
+	_, id := o.Copy.Split()
+	b, err := backup.Find(o.store, o.trust, id, o.Guest)
 	if err != nil {
-		return nil, err
+		return nil, refuseIfNotFound(err)
 	}
 	o.found(b)
 	o.step("backup %s of %s is signed by a host of the site", b.ID, time.UnixMilli(b.AtMs).UTC().Format(time.RFC3339))
 	return b, ctx.Err()
 }
 
-// verify reads every blob of a backup. It needs no key.
+// verify reads every blob of a backup. If the request has the key, it runs a restore drill instead.
 func (o *operation) verify(ctx context.Context) error {
+	if o.Key != "" {
+		o.record.Kind = audit.RestoreDrill
+		return o.drill(ctx)
+	}
 	b, err := o.find(ctx)
 	if err != nil {
 		return err

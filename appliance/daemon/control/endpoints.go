@@ -41,7 +41,6 @@ func (b *Backend) Register(mux *api.Mux) {
 	api.Handle(mux, api.EditGuest, b.editGuest)
 	api.Handle(mux, api.ResizeGuest, b.resizeGuest)
 	api.Handle(mux, api.RemoveGuest, b.removeGuest)
-	api.Handle(mux, api.UseReplica, b.useReplica)
 	api.Handle(mux, api.StartGuest, b.setPower(replicated.PowerOn))
 	api.Handle(mux, api.StopGuest, b.setPower(replicated.PowerOff))
 	api.Handle(mux, api.RestartGuest, b.setPower(replicated.PowerRestart))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -17,65 +18,104 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// forward has the request's host perform its part of the named endpoint. It returns that host's summary.
-func (s *Service) forward(
-	ctx context.Context, by api.Caller, route string, r api.DiskActionRequest, progress func(api.ImageLine),
-) (text string, err error) {
-	if servers := s.Config.Current().Servers(); !slices.Contains(servers, r.Host) {
-		return "", api.Refusef(replicated.NotFound, "no server is named %.80q: want %s", r.Host,
-			strings.Join(servers, " or "))
+// checkServer returns a refusal unless host is a server.
+func (s *Service) checkServer(host string) error {
+	if servers := s.Config.Current().Servers(); !slices.Contains(servers, host) {
+		return api.Refusef(replicated.NotFound,
+			"no server is named %.80q: want %s", host, strings.Join(servers, " or "))
 	}
-	change := api.ChangeDisksRequest{DiskActionRequest: r, Route: route, User: by.Name}
-	receive := func(l api.ImageLine) {
-		if text = l.Text; !l.Final {
-			progress(l)
-		}
-	}
-	if r.Host == s.Self {
-		err = s.change(ctx, by, change, receive)
-	} else {
-		err = api.PeerChangeDisks.Call(ctx, s.Cluster.Peer(r.Host), change, receive)
-	}
-	return text, err
+	return nil
 }
 
-// forwarded returns the handler of the named endpoint, which needs only the request's host.
-func (s *Service) forwarded(
-	route string,
-) func(context.Context, api.Caller, api.DiskActionRequest) (api.Accepted, error) {
-	return func(ctx context.Context, by api.Caller, r api.DiskActionRequest) (api.Accepted, error) {
-		text, err := s.forward(ctx, by, route, r, func(api.ImageLine) {})
-		return api.Accepted{Text: result(r, text)}, err
-	}
-}
-
-// result returns the response to r, given the text that describes its effect.
-func result(r api.DiskActionRequest, text string) string {
-	if r.DryRun {
+// result returns the response to a request, given the text that describes its effect.
+func result(dryRun bool, text string) string {
+	if dryRun {
 		return api.DryRunText(text)
 	}
 	return text
 }
 
-// adopt handles api.AdoptDisks.
-func (s *Service) adopt(
-	ctx context.Context, by api.Caller, r api.DiskActionRequest, progress func(api.ImageLine),
-) error {
+// Copies returns the replica and the images from which Restore can restore a guest.
+func (s *Service) Copies(ctx context.Context, guest string) (list []api.Copy, _ error) {
+	g, known := s.Cluster.NewestState(ctx).Guests[guest]
+	if !known {
+		return nil, nil
+	}
+	add := func(host string, atMs, bytes int64, parts ...string) {
+		name := api.NewCopyName(parts...)
+		n := slices.IndexFunc(list, func(c api.Copy) bool { return c.Name == name })
+		if n < 0 {
+			n, list = len(list), append(list, api.Copy{Name: name, Guests: []string{guest}, Hosts: []string{host}})
+		}
+		list[n].AtMs, list[n].Bytes = max(list[n].AtMs, atMs), list[n].Bytes+bytes
+	}
+	if g.Replica.InSync { // AtMs is when it came into sync, and its data is newer
+		add(g.Replica.Host, 0, 0, api.FromReplica)
+	} else if g.Replica.Consistent {
+		add(g.Replica.Host, g.Replica.AtMs, 0, api.FromReplica)
+	}
+	images, err := s.list(ctx, api.ListDisksRequest{Guest: guest})
+	for _, i := range images {
+		switch i.State {
+		case api.DiskSetAside:
+			add(i.Host, i.ModifiedMs, i.Bytes, api.FromDisks, i.Host, i.Path)
+		case api.DiskInSync:
+			add(i.Host, i.ModifiedMs, 0, api.FromReplica)
+		case api.DiskOutdated, api.DiskDiverged, api.DiskChanged, api.DiskUnmarked:
+			if i.State != api.DiskOutdated || !g.Replica.Consistent || i.Host != g.Replica.Host {
+				add(i.Host, i.ModifiedMs, i.Bytes, api.FromDisks, i.Host)
+			}
+		}
+	}
+	return list, err
+}
+
+// Restore handles api.Restore for a copy that is no backup. The guest must have no instance.
+func (s *Service) Restore(ctx context.Context, by api.Caller, r api.BackupRequest, send func(api.Progress)) error {
 	state, err := s.Cluster.StateForRequest(ctx)
 	if err != nil {
 		return err
 	}
-	c := replicated.Command{
-		Version:    replicated.CommandVersion,
-		By:         replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
-		AdoptDisks: &replicated.AdoptDisks{Guest: r.Guest, Host: r.Host, Reason: r.Reason},
-	}
 	g, known := state.Guests[r.Guest]
-	onlyShared := known && !g.LocalDisk
+	c := replicated.Command{
+		Version: replicated.CommandVersion,
+		By:      replicated.Requester{Name: by.Name, Role: by.Role, AtMs: time.Now().UnixMilli()},
+	}
+	kind, selector := r.Copy.Split()
+	host, source, _ := strings.Cut(selector, ":")
+	there := api.PeerDiskRequest{User: by.Name, Guest: r.Guest, Disk: r.Disk, DryRun: r.DryRun}
+	switch adopt := (&replicated.AdoptDisks{Guest: r.Guest, Host: host}); {
+	case r.Copy == api.FromReplica:
+		c.UseReplica = &replicated.UseReplica{Guest: r.Guest}
+	case kind == api.FromDisks && host != "":
+		c.AdoptDisks, there.File = adopt, source
+	case kind == api.FromImage && source != "":
+		c.AdoptDisks, there.Image = adopt, source
+	default:
+		return api.Refusef(replicated.Malformed,
+			"%.200q names no copy: `bumpless restore %.80s` lists them", r.Copy, r.Guest)
+	}
+	if r.Off && g.WantRunning {
+		return api.Refusef(replicated.MayStillRun, "guest %s would start: run `bumpless guest stop %[1]s` first", g.Name)
+	}
+	onlyShared := known && !g.LocalDisk && c.AdoptDisks != nil // the cluster state has nothing about such disks
 	if refused := replicated.Check(state, c).Err(); refused != nil && !onlyShared {
 		return cluster.Refusal(refused)
 	}
-	text, err := s.forward(ctx, by, api.AdoptDisks.Name, r, progress)
+	text := fmt.Sprintf("guest %s continues with the replica on host %s", g.Name, g.Replica.Host)
+	if err := api.ForbidCancel(ctx, "it has begun to replace the data"); err != nil {
+		return err
+	}
+	if c.AdoptDisks != nil {
+		text, err = fmt.Sprintf("guest %s continues with the images on host %s", g.Name, host), s.checkServer(host)
+		if err == nil && host == s.Self {
+			err = s.adoptHere(ctx, by, there, send)
+		} else if err == nil {
+			err = api.PeerAdoptDisks.Call(ctx, s.Cluster.Peer(host), there, send)
+		}
+	} else if !g.Replica.InSync {
+		text += ", which has its disks as they were at " + time.UnixMilli(g.Replica.AtMs).Format(time.DateTime+" MST")
+	}
 	if err == nil && !r.DryRun && !onlyShared {
 		err = s.Cluster.Submit(ctx, c)
 	}
@@ -88,34 +128,22 @@ func (s *Service) adopt(
 	if !g.WantRunning {
 		text += fmt.Sprintf("; `bumpless guest start %s` starts it", g.Name)
 	}
-	progress(api.ImageLine{Phase: "done", Final: true, Text: result(r, text)})
+	send(api.Progress{Text: result(r.DryRun, text), Final: true})
 	return nil
 }
 
-// change handles api.PeerChangeDisks.
-func (s *Service) change(
-	ctx context.Context, by api.Caller, r api.ChangeDisksRequest, progress func(api.ImageLine),
-) error {
-	if by.IsHost() {
-		r.User = fmt.Sprintf("%.64s via %s", r.User, by.Name)
+// userOf returns the name of the user for whom the caller sends r.
+func userOf(caller api.Caller, r api.PeerDiskRequest) string {
+	if caller.IsHost() {
+		return fmt.Sprintf("%.64s via %s", r.User, caller.Name)
 	}
-	var text string
-	var err error
-	switch r.Route {
-	case api.AdoptDisks.Name:
-		text, err = s.prepareAdoption(ctx, r, progress)
-	case api.SetDisksAside.Name:
-		text, err = s.setAside(ctx, r)
-	case api.DeleteDisk.Name:
-		text, err = s.delete(r)
-	default:
-		err = api.Refusef(replicated.Malformed, "%.40q is not a request about disks", r.Route)
-	}
+	return r.User
+}
+
+// refuseIfBusy turns the error about an image that is in use into a refusal.
+func (s *Service) refuseIfBusy(err error) error {
 	if errors.Is(err, diskmark.ErrBusy) {
-		return api.Refusef("busy", "host %s: %v", s.Self, err)
-	}
-	if err == nil {
-		progress(api.ImageLine{Host: s.Self, Phase: "done", Final: true, Text: text})
+		return api.Refusef(replicated.Busy, "host %s: %v", s.Self, err)
 	}
 	return err
 }
@@ -134,31 +162,30 @@ func (s *Service) imageOf(d config.Disk) diskmark.Image {
 	return s.store().Image(vm.Disk{Path: d.Path, Format: d.Format, SizeMiB: d.SizeMiB})
 }
 
-// prepareAdoption checks that this host's files can be the guest's disks, and puts the requested one in place.
-func (s *Service) prepareAdoption(
-	ctx context.Context, r api.ChangeDisksRequest, progress func(api.ImageLine),
-) (string, error) {
+// adoptHere handles api.PeerAdoptDisks. It checks that this host's files can be the guest's disks, and puts the
+// requested one in place.
+func (s *Service) adoptHere(ctx context.Context, by api.Caller, r api.PeerDiskRequest, send func(api.Progress)) error {
 	g, defined, err := s.guest(ctx, r.Guest)
 	if err != nil {
-		return "", err
+		return err
 	}
 	disks := writable(defined)
-	replaced, err := diskToReplace(disks, r.DiskActionRequest, func(d config.Disk) []string {
+	replaced, err := diskToReplace(disks, r, func(d config.Disk) []string {
 		return s.imageOf(d).SetAsideFiles()
 	})
 	if err != nil {
-		return "", err
+		return err
 	}
 	// A guest whose shared image is not marked keeps trying to start here.
 	for host := range g.MayRun {
 		if replaced >= 0 || host != s.Self {
-			return "", api.Refusef(replicated.MayStillRun,
+			return api.Refusef(replicated.MayStillRun,
 				"guest %s may still run on host %s: run `bumpless guest stop %[1]s` first", g.Name, host)
 		}
 	}
 	if !r.DryRun {
 		if err := s.Release(ctx, g.Name); err != nil {
-			return "", err
+			return err
 		}
 	}
 	defer s.lock(g.Name)()
@@ -176,17 +203,17 @@ func (s *Service) prepareAdoption(
 			source = fmt.Sprintf(" (%s until now)", state)
 		}
 		if err := s.checkAdoptable(d, path); err != nil {
-			return "", api.Refusef(replicated.Malformed, "%s on host %s cannot be a disk of guest %s: %v", path, s.Self,
+			return api.Refusef(replicated.Malformed, "%s on host %s cannot be a disk of guest %s: %v", path, s.Self,
 				g.Name, err)
 		}
 		sources = append(sources, d.Path+source)
 	}
-	text := fmt.Sprintf("guest %s continues on host %s with %s", g.Name, s.Self, strings.Join(sources, " and "))
-	reason := r.User + " has replaced it with `disk adopt`"
+	send(api.Progress{Text: fmt.Sprintf("host %s can use %s", s.Self, strings.Join(sources, " and "))})
+	reason := userOf(by, r) + " has restored other data"
 	if replaced >= 0 && r.Image != "" {
 		d := disks[replaced]
 		d.Image = r.Image
-		err = s.Images.Recreate(ctx, d, g.Name, reason, r.DryRun, progress)
+		err = s.Images.Recreate(ctx, d, g.Name, reason, r.DryRun, send)
 	} else if replaced >= 0 && !r.DryRun {
 		err = s.imageOf(disks[replaced]).Replace(r.File, g.Name, reason)
 	}
@@ -195,12 +222,12 @@ func (s *Service) prepareAdoption(
 			err = s.markShared(d.Path, g.Name)
 		}
 	}
-	return text, err
+	return s.refuseIfBusy(err)
 }
 
 // diskToReplace returns the index of the disk that r replaces by an uploaded image or by a file that was set aside, or
 // -1. setAside returns such files of a disk.
-func diskToReplace(disks []config.Disk, r api.DiskActionRequest, setAside func(config.Disk) []string) (int, error) {
+func diskToReplace(disks []config.Disk, r api.PeerDiskRequest, setAside func(config.Disk) []string) (int, error) {
 	var paths []string
 	for n, d := range disks {
 		if r.Image == "" && slices.Contains(setAside(d), r.File) ||
@@ -213,13 +240,13 @@ func diskToReplace(disks []config.Disk, r api.DiskActionRequest, setAside func(c
 	case len(disks) == 0:
 		return -1, api.Refusef(replicated.NotFound, "guest %s has no writable image", r.Guest)
 	case r.Image != "" && r.File != "", r.Image == "" && r.Disk != "":
-		return -1, api.Refusef(replicated.Malformed, "pass either --from, or --image with an optional --disk")
+		return -1, api.Refusef(replicated.Malformed, "--disk is only for an uploaded image")
 	case r.Image != "":
 		return -1, api.Refusef(replicated.Malformed, "name the disk to replace with --disk: want %s",
 			strings.Join(paths, " or "))
 	case r.File != "":
-		return -1, api.Refusef(replicated.NotFound, "%.200q was not set aside from a disk of guest %s on host %s: "+
-			"see `bumpless disk list %[2]s`", r.File, r.Guest, r.Host)
+		return -1, api.Refusef(replicated.NotFound, "%.200q was not set aside from a disk of guest %s on that host: "+
+			"see `bumpless restore %[2]s`", r.File, r.Guest)
 	}
 	return -1, nil
 }
@@ -229,7 +256,7 @@ func (s *Service) checkAdoptable(d config.Disk, path string) error {
 	file := vm.Disk{Path: path, Format: d.Format}
 	size, err := vm.ImageBytes(path, d.Format)
 	if errors.Is(err, os.ErrNotExist) {
-		return errors.New("it does not exist; put the image there, or pass --image or --from")
+		return errors.New("it does not exist; put the image there, or choose another copy")
 	} else if err != nil {
 		return err
 	}
@@ -248,48 +275,56 @@ func (s *Service) checkAdoptable(d config.Disk, path string) error {
 	return nil
 }
 
-// setAside sets aside the files that keep this host from receiving the guest's local disks.
-func (s *Service) setAside(ctx context.Context, r api.ChangeDisksRequest) (string, error) {
-	g, defined, err := s.guest(ctx, r.Guest)
-	if err != nil {
-		return "", err
-	}
-	if g.DiskHost == s.Self || g.DiskHost == "" {
-		return "", api.Refusef(replicated.NotAllowed,
-			"no other host has the current data of a local disk of guest %s, so nothing on host %s is in its way",
-			g.Name, s.Self)
-	}
-	defer s.lock(g.Name)()
-	var texts []string
-	for _, d := range defined.Disks {
-		image := s.imageOf(d)
-		if d.Kind != config.DiskLocal || image.InTheWay(s.want(g)) == nil {
+// setAside sets the file aside if it keeps this host from receiving a guest's local disk. Bumpless does not delete such
+// a file at once, because it does not know its content.
+func (s *Service) setAside(ctx context.Context, r api.PeerDiskRequest) (string, error) {
+	state := s.Cluster.NewestState(ctx)
+	for _, name := range slices.Sorted(maps.Keys(state.Guests)) {
+		g := state.Guests[name]
+		if _, has := g.Disks.Find(r.File); !has || g.DiskHost == s.Self || g.DiskHost == "" {
 			continue
 		}
-		text := fmt.Sprintf("%s on host %s is set aside", d.Path, s.Self)
-		if !r.DryRun {
-			aside, err := image.SetAside(g.Name, "it was in the way, and "+r.User+" has requested that")
-			if err != nil {
-				return "", err
-			}
-			text += " as " + aside.Path
+		defer s.lock(name)()
+		image := s.store().Image(vm.Disk{Path: r.File})
+		if image.InTheWay(s.want(g)) == nil {
+			break
 		}
-		texts = append(texts, text)
+		text := fmt.Sprintf("%s on host %s is in the way of guest %s, and is only set aside", r.File, s.Self, name)
+		if r.DryRun {
+			return text, nil
+		}
+		aside, err := image.SetAside(name, "it was in the way, and "+r.User+" has requested that")
+		return text + " as " + aside.Path, err
 	}
-	if len(texts) == 0 {
-		return fmt.Sprintf("no file is in the way of guest %s on host %s", g.Name, s.Self), nil
-	}
-	return strings.Join(texts, "; "), nil
+	return "", api.Refusef(replicated.NotFound, "%.200q on host %s was neither set aside nor left by a removed guest, "+
+		"and is in no replica's way: see `bumpless disk list`", r.File, s.Self)
 }
 
-// delete deletes a file whose data was given up.
-func (s *Service) delete(r api.ChangeDisksRequest) (string, error) {
+// delete handles api.DeleteDisk.
+func (s *Service) delete(ctx context.Context, by api.Caller, r api.DeleteDiskRequest) (api.Accepted, error) {
+	if err := s.checkServer(r.Host); err != nil {
+		return api.Accepted{}, err
+	}
+	there := api.PeerDiskRequest{User: by.Name, File: r.File, DryRun: r.DryRun}
+	if r.Host == s.Self {
+		return s.deleteHere(ctx, by, there)
+	}
+	return api.PeerDeleteDisk.Call(ctx, s.Cluster.Peer(r.Host), there)
+}
+
+// deleteHere handles api.PeerDeleteDisk.
+func (s *Service) deleteHere(ctx context.Context, by api.Caller, r api.PeerDiskRequest) (api.Accepted, error) {
+	r.User = userOf(by, r)
+	text, err := s.deleteFile(ctx, r)
+	return api.Accepted{Text: result(r.DryRun, text)}, s.refuseIfBusy(err)
+}
+
+// deleteFile deletes a file whose data was given up, or sets aside one that is in the way.
+func (s *Service) deleteFile(ctx context.Context, r api.PeerDiskRequest) (string, error) {
 	list, _ := s.givenUp() // a file whose record cannot be read is not listed
 	n := slices.IndexFunc(list, func(i api.DiskImage) bool { return i.Path == r.File })
 	if n < 0 {
-		return "", api.Refusef(replicated.NotFound,
-			"%.200q on host %s was neither set aside nor left by a removed guest: see `bumpless disk list`", r.File,
-			s.Self)
+		return s.setAside(ctx, r)
 	}
 	text := fmt.Sprintf("%s on host %s, with %d MiB of guest %s's data, is deleted", r.File, s.Self,
 		(list[n].Bytes+1<<20-1)>>20, list[n].Guest)

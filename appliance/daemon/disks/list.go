@@ -91,20 +91,21 @@ func (s *Service) describe(guest string, f diskmark.Finding) api.DiskImage {
 		ID:         f.Mark.Disk,
 		Generation: f.Mark.Generation,
 		Bytes:      st.Blocks * 512,
+		ModifiedMs: st.Mtim.Nano() / 1e6,
 	}
 }
 
 // stateOf returns the state of the image of a local disk, and an explanation or "".
 func stateOf(f diskmark.Finding, w diskmark.Want) (api.DiskState, string) {
 	g, image := w.Guest, f.Image(w.Site)
-	holder := g.DiskHost == w.Host
+	isDiskHost := g.DiskHost == w.Host
 	disk, _ := g.Disks.Find(f.Path)
 	switch {
 	case f.State == diskmark.Missing:
 		return api.DiskMissing, ""
 	case f.State == diskmark.Unreadable:
 		return api.DiskUnknown, "it " + f.Detail
-	case holder && f.Fault(w) == nil:
+	case isDiskHost && f.Fault(w) == nil:
 		return api.DiskCurrent, ""
 	case image.ID == "":
 		return api.DiskUnmarked, "it is never overwritten"
@@ -114,7 +115,7 @@ func stateOf(f diskmark.Finding, w diskmark.Want) (api.DiskState, string) {
 		return api.DiskDiverged, "it is set aside before it is replaced"
 	case image.Incomplete:
 		return api.DiskIncomplete, ""
-	case !holder && g.Replica.Host == w.Host && g.Replica.InSync && image.Generation >= g.Replica.Generation:
+	case !isDiskHost && g.Replica.Host == w.Host && g.Replica.InSync && image.Generation >= g.Replica.Generation:
 		return api.DiskInSync, ""
 	}
 	return api.DiskOutdated, ""

@@ -160,7 +160,7 @@ func (s *Service) checkDevices(ctx context.Context, spec vm.Spec) error {
 			})
 		}
 		if err := checkDevice(site.StateDir, d.Path, *device, peerHas); err != nil {
-			return fmt.Errorf("%w: correct the path, or run `bumpless disk adopt %s %s` if the disk is the right one",
+			return fmt.Errorf("%w: correct the path, or run `bumpless restore %s disks:%s` if the disk is the right one",
 				err, spec.Name, s.Self)
 		}
 	}
@@ -248,7 +248,7 @@ func (s *Service) checkShared(ctx context.Context, spec vm.Spec, first bool) err
 			}
 			if err != nil && !first {
 				return fmt.Errorf("the file %s on host %s is not marked as the guest's shared image, and host %s does "+
-					"not answer: mount the shared storage, or run `bumpless disk adopt %s %[2]s` if the file is the "+
+					"not answer: mount the shared storage, or run `bumpless restore %s disks:%[2]s` if the file is the "+
 					"right one", path, s.Self, host, spec.Name)
 			}
 		}

@@ -51,10 +51,9 @@ func New(d Deps) *Service { return &Service{Deps: service.Require(d)} }
 // Register adds the handlers of guests' disks to mux.
 func (s *Service) Register(mux *api.Mux) {
 	api.Handle(mux, api.ListDisks, api.IgnoreCaller(s.list))
-	api.Handle(mux, api.AdoptDisks, s.adopt)
-	api.Handle(mux, api.SetDisksAside, s.forwarded(api.SetDisksAside.Name))
-	api.Handle(mux, api.DeleteDisk, s.forwarded(api.DeleteDisk.Name))
-	api.Handle(mux, api.PeerChangeDisks, s.change)
+	api.Handle(mux, api.DeleteDisk, s.delete)
+	api.Handle(mux, api.PeerDeleteDisk, s.deleteHere)
+	api.Handle(mux, api.PeerAdoptDisks, s.adoptHere)
 	api.Handle(mux, api.PeerProbeDisks, func(
 		ctx context.Context, by api.Caller, r api.ProbeRequest,
 	) (api.Nothing, error) {

@@ -21,7 +21,7 @@ func (k *Keeper) Register(mux *api.Mux) {
 	api.Handle(mux, api.ScrubReplica, k.scrubOnOwner(false))
 	api.Handle(mux, api.RepairReplica, k.scrubOnOwner(true))
 	api.Handle(mux, api.PeerScrub, func(
-		ctx context.Context, _ api.Caller, r api.PeerScrubRequest, send func(api.ScrubLine),
+		ctx context.Context, _ api.Caller, r api.PeerScrubRequest, send func(api.Progress),
 	) error {
 		return k.Scrub(ctx, r, send)
 	})
@@ -30,8 +30,8 @@ func (k *Keeper) Register(mux *api.Mux) {
 // scrubOnOwner returns a handler that has the guest's host scrub its replica.
 func (k *Keeper) scrubOnOwner(
 	repair bool,
-) func(context.Context, api.Caller, api.GuestNameRequest, func(api.ScrubLine)) error {
-	return func(ctx context.Context, _ api.Caller, r api.GuestNameRequest, send func(api.ScrubLine)) error {
+) func(context.Context, api.Caller, api.GuestNameRequest, func(api.Progress)) error {
+	return func(ctx context.Context, _ api.Caller, r api.GuestNameRequest, send func(api.Progress)) error {
 		request := api.PeerScrubRequest{Guest: r.Guest, Repair: repair}
 		if owner := k.State().Guests[r.Guest].Owner; owner != "" && owner != k.Self {
 			return api.PeerScrub.Call(ctx, k.Peer(owner), request, send)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/api"
@@ -35,6 +36,8 @@ type scrub struct {
 	// repair and done are guarded by the mirror's mutex. done is closed when the mirror has the result.
 	repair bool
 	done   chan struct{}
+	// cancelled is true once the scrub is no longer the mirror's.
+	cancelled atomic.Bool
 }
 
 // repairNeeded is the error with which a scrub ends an attempt, so that the next one rewrites parts of the replica.
@@ -89,8 +92,20 @@ func (m *mirror) endScrub(s *scrub) {
 	m.setResult(s.result)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.scrub = nil
+	if m.scrub == s {
+		m.scrub = nil
+	}
 	close(s.done)
+}
+
+// cancelScrub gives s up. A repair that has begun to rewrite blocks still completes.
+func (m *mirror) cancelScrub(s *scrub) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.scrub == s {
+		m.scrub, s.repair = nil, false
+		s.cancelled.Store(true)
+	}
 }
 
 // scrubDue reports whether a scheduled scrub should begin. A wall clock that was set back also makes it due.
@@ -146,6 +161,9 @@ func (m *mirror) runScrub(ctx context.Context, s *scrub) error {
 	defer m.show("", 0, 0)
 	c := comparison{disks: disks.readers(), replica: requester(m.proxy.send).bulk}
 	for total := sum(m.journal().windows()); len(s.windows) > 0; s.windows = s.windows[1:] {
+		if s.cancelled.Load() {
+			return nil
+		}
 		if !m.mayScrub() {
 			return errUnwanted
 		}
@@ -259,8 +277,8 @@ func (m *mirror) reportErrors(ctx context.Context, r api.ScrubResult) {
 }
 
 // Scrub scrubs the replica of a guest that runs on this host, and calls send with the progress and finally with the
-// result. If ctx ends first, the scrub goes on.
-func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(api.ScrubLine)) error {
+// result. It returns an error if the scrub finds damage. The end of ctx cancels the scrub.
+func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(api.Progress)) error {
 	if _, known := k.State().Guests[r.Guest]; !known {
 		return api.Refusef(replicated.NotFound, "%v", replicated.UnknownGuest(r.Guest).Text)
 	}
@@ -270,13 +288,25 @@ func (k *Keeper) Scrub(ctx context.Context, r api.PeerScrubRequest, send func(ap
 			"only a running guest whose replica is in sync can be scrubbed, and guest %s is not one, or is moving: "+
 				"see `bumpless guest list`", r.Guest)
 	}
-	for s := m.askScrub(r.Repair); clock.Pause(ctx, pingInterval/2); {
+	s := m.askScrub(r.Repair)
+	defer m.cancelScrub(s)
+	for clock.Pause(ctx, pingInterval/2) {
 		// After a repair, the replica is in sync again. The cluster state must have the result before the user does.
 		_, g, _ := m.current()
 		ended := isClosed(s.done) && m.mayScrub() && m.journal().differs(g) == g.Replica.Differs
 		p, _ := m.status()
-		if send(api.ScrubLine{Host: k.Self, Replica: m.journal().Host, Progress: p, Final: ended}); ended {
+		result := fmt.Sprintf("guest %s on host %s, replica on host %s: %v", r.Guest, k.Self, m.journal().Host,
+			p.LastScrub)
+		switch {
+		case ended && !p.LastScrub.Sound():
+			return fmt.Errorf("%s: see `bumpless alarm list`", result)
+		case ended:
+			send(api.Progress{Text: result, Final: true})
 			return nil
+		case s.cancelled.Load():
+			return errors.New("another operation has cancelled the scrub")
+		case p.Activity != "":
+			send(api.Progress{Text: string(p.Activity), Bytes: p.DoneBytes, Total: p.TotalBytes})
 		}
 		if isClosed(m.done) {
 			return fmt.Errorf("the scrub has ended without a result, because guest %s has stopped or moved", r.Guest)

@@ -59,11 +59,11 @@ func addGuests(ctx context.Context, r *request, u *upload) (end uploadEnd, err e
 			Off: u.Fields.Has("off"), ReplaceDisks: u.Fields.Has("replace-disks"), DryRun: u.Fields.Has("dry-run"),
 		},
 		Conn: r.Conn, Files: options.Files, OnTransfer: u.progress,
-		OnImage: func(r api.ImageRequest, l api.ImageLine) {
-			if l.Total > 0 && !r.DryRun {
-				u.progress(l.Describe(false), l.Bytes, l.Total)
-			} else if !l.Final {
-				u.print(l.Describe(r.DryRun))
+		OnProgress: func(p api.Progress) {
+			if p.Total > 0 {
+				u.progress(p.Host+": "+p.Text, p.Bytes, p.Total)
+			} else if p.Text != "" {
+				u.print(p.Describe())
 			}
 		},
 		OnAccepted: func(a api.Accepted) error {

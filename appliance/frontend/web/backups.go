@@ -1,8 +1,8 @@
 package web
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,59 +11,36 @@ import (
 
 func init() {
 	addPage(page{Path: "/backups", Template: "backups", Section: "Backups", Load: loadBackups})
-	addConfirmed("/backups/create", "Back up the site", createBackup)
-	addAction("/backups/verify", func(r *request) (result, error) {
-		return startBackupJob(r, "Verification of a backup", api.VerifyBackup, api.BackupRequest{ID: r.FormValue("id")})
-	})
+	addConfirmed("/backups/create", "Write the backup", backupAction(api.CreateBackup, "Guests keep running."))
+	addConfirmed("/backups/restore", "Restore the guest",
+		backupAction(api.Restore, "The guest is stopped, and loses everything that it has written since the backup."))
+	addConfirmed("/backups/delete", "Delete the backup", backupAction(api.DeleteBackup, "This cannot be undone."))
+	addAction("/backups/verify", func(r *request) (result, error) { return backupAction(api.VerifyBackup, "")(r, false) })
 }
 
 // loadBackups returns the backups, the newest first.
 func loadBackups(r *request) (any, error) {
-	var list fetched[[]api.Backup]
+	var list fetched[[]api.Copy]
 	ctx, cancel := context.WithTimeout(r.Context(), api.CallTimeout)
 	defer cancel()
-	if err := api.ListBackups.Call(ctx, r.Conn, api.BackupRequest{}, func(l api.BackupLine) {
-		if l.Backup != nil {
-			list.Value = append(list.Value, *l.Backup)
-		}
-	}); err != nil {
+	err := api.ListCopies.Call(ctx, r.Conn, api.BackupRequest{}, func(c api.Copy) { list.Value = append(list.Value, c) })
+	if err != nil {
 		list.Problem = problemOf(err).Text
 	}
-	slices.Reverse(list.Value)
+	slices.SortStableFunc(list.Value, func(a, b api.Copy) int { return cmp.Compare(b.AtMs, a.AtMs) })
 	return list, nil
 }
 
-func createBackup(r *request, dryRun bool) (result, error) {
-	in := api.BackupRequest{Force: checked(r, "force"), DryRun: dryRun}
-	if !dryRun {
-		return startBackupJob(r, "Backup of the site", api.CreateBackup, in)
-	}
-	plan := result{Text: "The guests keep running during the backup.", Next: "/backups"}
-	err := api.CreateBackup.Call(r.Context(), r.Conn, in, func(l api.BackupLine) {
-		plan.Lines = append(plan.Lines, l.Text)
-	})
-	return plan, err
-}
-
-func startBackupJob(
-	r *request, title string, e api.Watch[api.BackupRequest, api.BackupLine], in api.BackupRequest,
-) (result, error) {
-	if err := e.Allow(r.User); err != nil {
-		return result{}, err
-	}
-	return r.startJob(title, "/backups", func(ctx context.Context, conn api.Conn, print func(string)) error {
-		var last api.BackupLine
-		var reported time.Time
-		if err := e.Call(ctx, conn, in, func(l api.BackupLine) {
-			if last = l; l.Total == 0 {
-				print(l.Text)
-			} else if time.Since(reported) > 5*time.Second {
-				reported = time.Now()
-				print(fmt.Sprintf("%s: %s of %s", l.Text, api.Size(l.Bytes), api.Size(l.Total)))
-			}
-		}); err != nil {
-			return err
+// backupAction returns the action that begins w. Its confirmation shows consequence.
+func backupAction(w api.Work[api.BackupRequest], consequence string) func(*request, bool) (result, error) {
+	return func(r *request, dryRun bool) (result, error) {
+		res, err := perform(r, w, api.BackupRequest{
+			Guest: r.FormValue("guest"), Copy: api.CopyName(r.FormValue("copy")),
+			GraceMs: int(time.Minute.Milliseconds()), Force: checked(r, "force"), DryRun: dryRun,
+		}, dryRun)
+		if dryRun {
+			res.Text, res.Next = consequence, "/backups"
 		}
-		return verdictError(last.Verdict, last.Record, print)
-	})
+		return res, err
+	}
 }

@@ -79,14 +79,3 @@ func runDrill(r *request, dryRun bool) (result, error) {
 	}
 	return res, err
 }
-
-// verdictError prints the record of a job, and returns an error unless its verdict is that it has passed.
-func verdictError(verdict audit.Verdict, record string, print func(string)) error {
-	if record != "" {
-		print("The record is " + record + ".")
-	}
-	if verdict != audit.Passed {
-		return fmt.Errorf("the verdict is %q", verdict)
-	}
-	return nil
-}

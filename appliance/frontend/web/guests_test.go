@@ -32,12 +32,12 @@ func respondWith[In, Out any](h *harness, e api.Endpoint[In, Out], out Out) {
 	api.Handle(h.mux, e, func(context.Context, api.Caller, In) (Out, error) { return out, nil })
 }
 
-// finishedJob returns the page of a job after the job has ended.
-func finishedJob(b *browser, page response) response {
+// finished returns the page of an operation after it has ended.
+func finished(b *browser, page response) response {
 	b.h.t.Helper()
 	for began := time.Now(); strings.Contains(page.Body, "In progress. It"); page = b.get(page.Path) {
 		if time.Since(began) > time.Minute {
-			b.h.t.Fatalf("the job does not end:\n%s", page.text())
+			b.h.t.Fatalf("the operation does not end:\n%s", page.text())
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -93,10 +93,10 @@ func TestPagesEscapeAllText(t *testing.T) {
 		Page: trail.Page{Entries: []trail.Entry{{
 			User: markup, Action: markup, Error: markup, Changes: []trail.Change{{Field: markup}},
 		}}}}})
-	api.Handle(h.mux, api.ListBackups,
-		func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
-			send(api.BackupLine{Backup: &api.Backup{ID: markup, Problem: markup}})
-			send(api.BackupLine{Backup: &api.Backup{Guests: []string{markup}, Lacks: []string{markup}}})
+	api.Handle(h.mux, api.ListCopies,
+		func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.Copy)) error {
+			send(api.Copy{Name: markup, Problem: markup})
+			send(api.Copy{Name: "local:1", Guests: []string{markup}, Lacks: []string{markup}})
 			return nil
 		})
 	b := h.logIn(api.Engineer)
@@ -166,29 +166,29 @@ func TestInterruptionsShowADryRunFirst(t *testing.T) {
 		if got := daemon.Last(); got != c.request+`,"dry_run":true}` {
 			t.Errorf("%s first sends %s; want a dry run of %s}", c.path, got, c.request)
 		}
-		finishedJob(b, b.post(c.path, append(c.fields, confirmField, "/guests")...))
+		finished(b, b.post(c.path, append(c.fields, confirmField, "/guests")...))
 		if got := strings.Join(daemon.All(), "\n"); !strings.Contains(got, c.request+"}") {
 			t.Errorf("the confirmation of %s does not send %s}:\n%s", c.path, c.request, got)
 		}
 	}
 }
 
-func TestJobsReportTheirVerdict(t *testing.T) {
+func TestOperationsReportTheirVerdict(t *testing.T) {
 	h, _ := withDaemon(t)
 	api.Handle(h.mux, api.VerifyBackup,
-		func(_ context.Context, _ api.Caller, r api.BackupRequest, send func(api.BackupLine)) error {
-			send(api.BackupLine{Text: "verified " + r.ID, Final: true,
-				Record: "host-a-abcd-7", Verdict: audit.Verdict(r.ID)})
+		func(_ context.Context, _ api.Caller, r api.BackupRequest, send func(api.Progress)) error {
+			send(api.Progress{Text: "verified", Final: true,
+				Record: "host-a-abcd-7", Outcome: string(r.Copy)})
 			return nil
 		})
 	b := h.logIn(api.Operator)
 	drill := func(guest string) response {
-		return finishedJob(b, b.post("/drills/run", "kind", "move", "target", guest, confirmField, "/"))
+		return finished(b, b.post("/drills/run", "kind", "move", "target", guest, confirmField, "/"))
 	}
 	drill("main1").want(http.StatusOK, "Finished.", "guest main1 moves", "host-a-abcd-1")
 	drill("main2").want(http.StatusOK, `verdict is "failed"`).lacks("Finished.")
-	finishedJob(b, b.post("/backups/verify", "id", "passed")).want(http.StatusOK, "Finished.", "host-a-abcd-7")
-	finishedJob(b, b.post("/backups/verify", "id", "failed")).lacks("Finished.")
+	finished(b, b.post("/backups/verify", "copy", "passed")).want(http.StatusOK, "Finished.", "host-a-abcd-7")
+	finished(b, b.post("/backups/verify", "copy", "failed")).lacks("Finished.")
 }
 
 func TestOldDataIsNotShownAsHealthy(t *testing.T) {

@@ -51,13 +51,12 @@ type server struct {
 	views    *frontend.Views
 	conn     func(token, origin string) api.Conn
 	log      *slog.Logger
-	// ctx ends with the server. Jobs run under it.
+	// ctx ends with the server.
 	ctx context.Context
 
 	connections connections
 	streams     streams
 	limits      limits
-	jobs        jobs
 
 	uploads, downloads, largeReads slots
 	// passwordTurns bounds the logins that wait in the daemon, which checks one password at a time. Otherwise strangers

@@ -209,12 +209,10 @@ func TestAddGuestUploadsItsDisk(t *testing.T) {
 				stream.SendResult("", err)
 			}, nil
 		})
-	for _, e := range []api.Watch[api.ImageRequest, api.ImageLine]{api.CopyImage, api.CreateDisks, api.RemoveImage} {
-		api.Handle(h.mux, e, func(context.Context, api.Caller, api.ImageRequest,
-			func(api.ImageLine)) error {
-			return nil
-		})
-	}
+	api.Handle(h.mux, api.CreateDisks, func(context.Context, api.Caller, api.ImageRequest, func(api.Progress)) error {
+		return nil
+	})
+	respondWith(h, api.RemoveImage, api.Accepted{})
 	b := h.logIn(api.Engineer)
 	b.get("/add-guest").want(http.StatusOK, `data-socket="/add-guest/socket"`)
 	xml, image := chosenFile{"definitions", "new.xml", []byte(uploadedDomain)}, chosenFile{"files", "passwd", disk}

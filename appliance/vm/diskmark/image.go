@@ -279,7 +279,7 @@ func (i Image) treatment(a *access, f Finding, w Want) (replicated.Treatment, er
 			"if its data is not needed, erase it with `blkdiscard --zeroout`", i.Path, w.Host)
 	case t == replicated.KeepUnmarked:
 		return t, fmt.Errorf("the file %s on host %s is not an image of this site, and is never overwritten: "+
-			"remove it, or run `bumpless disk set-aside %s %s`", i.Path, w.Host, w.Guest.Name, w.Host)
+			"remove it, or run `bumpless disk delete %[2]s %[1]s`, which sets it aside", i.Path, w.Host)
 	default:
 		return t, nil
 	}

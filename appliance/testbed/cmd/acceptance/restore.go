@@ -41,9 +41,9 @@ func (s *story) restore() error {
 	from := []string{"--dir", "backups", "--backup-key", "backup.key"}
 	began, written := time.Now(), s.last(refsite.Gateway).Report.DiskWritten
 	if err := inSequence(
-		s.command("backup", "--dir", "backups"),
+		s.command("backup", "create", "--dir", "backups"),
 		s.command("backup", "verify", "--dir", "backups"),
-		s.command(append([]string{"backup", "drill"}, from...)...),
+		s.command(append([]string{"backup", "verify"}, from...)...),
 		func() error { return s.fault("after the backup", 2) },
 		func() error { return s.capture().check(period{began, time.Now()}, allowance{}) },
 	); err != nil {

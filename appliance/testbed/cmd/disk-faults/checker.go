@@ -56,7 +56,7 @@ type checker struct {
 	last         testbed.Sighting
 	acknowledged uint64    // number of writes that the disk must have
 	wrote        time.Time // of the last acknowledged write of this boot; zero before the first
-	// restored has, by boot, the writes of the snapshot that was restored after that boot.
+	// restored has, by boot, the writes of the backup that was restored after that boot.
 	restored map[uint32]uint64
 }
 

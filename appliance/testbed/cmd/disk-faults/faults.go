@@ -95,12 +95,12 @@ var faults = []fault{
 	{name: "drill", effect: restarts, inject: func(s *site) error {
 		return mayRefuse(s.do("drill", "failover", guest, "--force"))
 	}},
-	{name: "snapshot", inject: func(s *site) error {
-		return inSequence(s.command("guest", "snapshot", guest, "short"), s.sleep(0.5, 2),
-			s.command("guest", "remove-snapshot", guest, "short"))
+	{name: "backup", inject: func(s *site) error {
+		return inSequence(s.command("backup", "create", guest), s.sleep(0.5, 2),
+			s.command("backup", "delete", "local:1"))
 	}},
-	{name: "snapshot-move-restore", effect: restarts, inject: restoreAfter((*site).move)},
-	{name: "snapshot-takeover-restore", effect: restarts, inject: restoreAfter((*site).takeover)},
+	{name: "backup-move-restore", effect: restarts, inject: restoreAfter((*site).move)},
+	{name: "backup-takeover-restore", effect: restarts, inject: restoreAfter((*site).takeover)},
 
 	{name: "restart-guest", effect: restarts, inject: (*site).restart},
 	{name: "kill-qemu", effect: restarts, inject: kill(primary, "qemu-system")},
@@ -310,11 +310,11 @@ func (s *site) restart() error {
 	return inSequence(s.command("guest", "restart", guest, "--now"), func() error { return s.awaitBoot(boot) })
 }
 
-// restoreAfter takes a snapshot, lets the guest change its server, and restores the snapshot there.
+// restoreAfter takes a backup, lets the guest change its server, and restores the backup there.
 func restoreAfter(change func(*site) error) func(*site) error {
 	return func(s *site) error {
 		least := s.last().Report.DiskWritten
-		if err := s.do("guest", "snapshot", guest, "kept"); err != nil {
+		if err := s.do("backup", "create", guest); err != nil {
 			return err
 		}
 		var most uint64
@@ -328,7 +328,7 @@ func restoreAfter(change func(*site) error) func(*site) error {
 			func() error { return change(s) },
 			s.settle,
 			s.command("guest", "stop", guest, "--now"),
-			s.command("guest", "restore", guest, "kept"),
+			s.command("restore", guest, "local", "--off"),
 			func() error {
 				boot = s.last().Report.BootID
 				s.checker.restored = map[uint32]uint64{boot: least}
@@ -337,12 +337,12 @@ func restoreAfter(change func(*site) error) func(*site) error {
 			func() error { return s.awaitBoot(boot) },
 			func() error {
 				if found := s.last().Report.DiskWritten; found > most+100 {
-					return fmt.Errorf("the disk has %d writes, but the snapshot had at most %d", found, most)
+					return fmt.Errorf("the disk has %d writes, but the backup had at most %d", found, most)
 				}
 				return s.settle()
 			},
 		)
-		removed := s.do("guest", "remove-snapshot", guest, "kept")
+		removed := s.do("backup", "delete", "local:1")
 		if removed != nil {
 			return errors.New(errors.Join(err, removed).Error()) // not a refusal
 		}

@@ -25,7 +25,7 @@ const (
 	imageName = "vm.img"
 	// The guest overwrites its disk every 82 s, so a block stays unchanged through several faults.
 	diskMiB, writesPerS = 32, 100
-	// mediumMiB is the size of the hosts' disks. It leaves room for snapshots and for images that are set aside.
+	// mediumMiB is the size of the hosts' disks. It leaves room for backups and for images that are set aside.
 	mediumMiB = 2048
 	// patience is how long the site may take for anything.
 	patience = 60 * time.Second

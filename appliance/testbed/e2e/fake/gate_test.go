@@ -62,7 +62,7 @@ func TestE2ELastProtectionIsInterruptedOnlyByForce(t *testing.T) {
 	for _, route := range api.Routes() {
 		// Revoking a certificate that is in use always needs --force, so it is tested separately below. A restore needs
 		// a backup, so TestE2EGuestIsBackedUpWhileItWritesAndIsRestored tests its refusal.
-		if !route.Gated || route == api.Revoke.Route || route == api.RestoreBackup.Route {
+		if !route.Gated || route == api.Revoke.Route || route == api.Restore.Route {
 			continue
 		}
 		if requests[route] == nil {

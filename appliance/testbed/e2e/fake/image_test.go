@@ -27,12 +27,11 @@ func TestE2EGuestDiskIsCreatedFromImage(t *testing.T) {
 		}
 		return string(out)
 	}
-	run(hostA, "image", "add", DiskDir+"/small.img")
-	if list := run(hostB, "image", "list"); !strings.Contains(list, "small") ||
+	run(hostA, "disk", "upload", DiskDir+"/small.img")
+	if list := run(hostB, "disk", "list"); !strings.Contains(list, "small") ||
 		!strings.Contains(list, "host-b, host-a") {
-		t.Errorf("image list = %s; want the image on both servers", list)
+		t.Errorf("disk list = %s; want the image on both servers", list)
 	}
-	run(hostB, "image", "verify", "small")
 
 	definition := definitionOf(2) + "preferred_host: host-a\ndisks: [{path: " + DiskDir +
 		"/prot2.img, kind: local, size_mib: 4, image: small}]\n"
@@ -45,8 +44,8 @@ func TestE2EGuestDiskIsCreatedFromImage(t *testing.T) {
 		t.Errorf("the guest's disk has %d bytes; want 4 MiB that start with the image", len(disk))
 	}
 
-	run(hostB, "image", "remove", "small")
-	if list := run(hostA, "image", "list"); strings.Contains(list, "small") {
-		t.Errorf("after its removal image list = %s", list)
+	run(hostB, "disk", "delete", "small")
+	if list := run(hostA, "disk", "list"); strings.Contains(list, "small") {
+		t.Errorf("after its removal disk list = %s", list)
 	}
 }

@@ -46,10 +46,11 @@ func TestE2ETheLogNamesTheUserOfEachRequestWithAnEffect(t *testing.T) {
 		{"writes-a-file-of-the-host", func(to *rpc.Client) error {
 			return api.CreateDisks.Call(within(t), to, api.ImageRequest{
 				Definition: "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\ndisks: [{path: " +
-					DiskDir + "/x, kind: shared, image: x}]\n"}, func(api.ImageLine) {})
+					DiskDir + "/x, kind: shared, image: x}]\n"}, func(api.Progress) {})
 		}},
 		{"removes-an-image", func(to *rpc.Client) error {
-			return api.RemoveImage.Call(within(t), to, api.ImageRequest{Image: "x"}, func(api.ImageLine) {})
+			_, err := api.RemoveImage.Call(within(t), to, api.ImageRequest{Image: "x"})
+			return err
 		}},
 	} {
 		c.issue(tt.user, api.Engineer)

@@ -199,7 +199,7 @@ func (c *fakeCluster) serverWritesOnlyBelowDiskDirs() {
 		definition := "name: x\nmemory_mib: 16\nbudget_ms: 500\nmac: 52:54:00:00:09:09\n" +
 			"disks: [{path: " + path + ", kind: shared, image: x}]\n"
 		create := api.CreateDisks.Call(within(t), thief, api.ImageRequest{Local: true, Definition: definition},
-			func(api.ImageLine) {})
+			func(api.Progress) {})
 		_, probe := api.PeerProbeDisks.Call(within(t), thief, api.ProbeRequest{Definition: definition})
 		stream, err := rpc.OpenOverLAN(within(t), thief, api.PeerRestoreFile, api.RestoreFileRequest{Path: path}, 1)
 		must(t, err)

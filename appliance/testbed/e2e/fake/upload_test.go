@@ -80,7 +80,7 @@ func TestE2EPartnersAreAddedWithTheirDisksFromALaptop(t *testing.T) {
 		tpm, _ := os.ReadFile(filepath.Join(c.Options().Dir, hostB, "state/guests/prot3/tpm/tpm2-00.permall"))
 		return string(tpm) == "the disk's key"
 	})
-	if images := c.expect("", hostB, "image", "list"); strings.Contains(images, "upload") {
-		t.Errorf("image list = %s; want no temporary image", images)
+	if images := c.expect("", hostB, "disk", "list"); strings.Contains(images, "upload") {
+		t.Errorf("disk list = %s; want no temporary image", images)
 	}
 }

@@ -156,8 +156,8 @@ func TestE2EAStandbyBlocksNoCommand(t *testing.T) {
 		}
 	}
 
-	c.mustRun(hostB, "guest", "snapshot", guest1, "before")
-	standby = c.warm(hostA, standby)
+	c.mustRun(hostB, "backup", "create", guest1)
+	standby = c.warm(hostA, "")
 
 	before := c.verified(hostA)
 	c.mustRun(hostA, "guest", "restart", guest1, "--now")

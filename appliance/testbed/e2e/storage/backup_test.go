@@ -86,25 +86,29 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	l := newBackupLab(t)
 	first := l.replicated(32, 12)
 	l.configure(func(s *config.Site) { s.Backup.Target, s.Backup.RateMbitPerS = l.dir, 40 })
-	l.fails(WitnessHost, "is a witness", "backup")
+	l.fails(WitnessHost, "is a witness", "backup", "create")
 
 	// The guest overwrites a block that the backup has not read yet.
 	const late = 11 << 20
 	wrote, facts := false, audit.BackupFacts{}
-	must(t, api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.BackupLine) {
+	must(t, api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.Progress) {
 		if line.Total > 0 && !wrote {
 			wrote = l.write(hostA, "vm", late, 0x22, writeLimit)
 		}
-		if line.Final {
-			facts = *line.Facts
-		}
 	}))
+	envelopes, err := api.ListRecords.Call(t.Context(), l.Client(hostB), api.RecordsRequest{})
+	must(t, err)
+	for _, e := range envelopes {
+		if r, err := e.Record(); err == nil && r.Backup != nil {
+			facts = *r.Backup
+		}
+	}
 	if !wrote || l.holds(hostB, labDisk, late) != 0x22 || facts.ReadBytes != 12<<20 {
 		t.Fatalf("the write during the backup: acknowledged = %v, replica = %#x; the backup has read %d bytes; "+
 			"want true, 0x22 and 12 MiB", wrote, l.holds(hostB, labDisk, late), facts.ReadBytes)
 	}
 	l.configure(func(s *config.Site) { s.Backup.RateMbitPerS = 1000 })
-	l.do(hostB, "backup", "drill", "--backup-key", l.key)
+	l.do(hostB, "backup", "verify", "--backup-key", l.key)
 
 	// A truncated blob raises an alarm, and a restore leaves the guest alone.
 	blobs, _ := filepath.Glob(l.dir + "/data/*/*")
@@ -115,16 +119,17 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	must(t, os.Truncate(largest, 100))
 	l.fails(hostB, "truncated", "backup", "verify")
 	l.awaitAlarm(api.AlarmBackupUnverified, true)
-	l.fails(hostB, "nothing was changed", "restore", "vm", "--backup-key", l.key, "--force")
+	l.fails(hostB, "nothing was changed", "restore", "vm", "backup", "--backup-key", l.key, "--force")
 	must(t, os.WriteFile(largest, intact, 0o600))
 	l.configure(func(s *config.Site) { s.Guests[0].RedundancyGroup = "bay" })
-	l.fails(hostB, "no partner", "restore", "vm", "--backup-key", l.key)
+	l.fails(hostB, "no partner", "backup", "create", "vm")
+	l.fails(hostB, "no partner", "restore", "vm", "backup", "--backup-key", l.key)
 	if g := l.await(hostA, "vm", "still runs", labRuns); g.Epoch != first.Epoch || !l.reads(hostA, "vm", late, 0x22) {
 		t.Fatalf("the guest has epoch %d after a drill and two rejected restores; want %d, with its data",
 			g.Epoch, first.Epoch)
 	}
 
-	l.do(hostB, "restore", "vm", "--backup-key", l.key, "--force", "--timeout", "0s")
+	l.do(hostB, "restore", "vm", "backup", "--backup-key", l.key, "--force", "--timeout", "0s")
 	l.await(hostA, "vm", "runs with its old definition and a replica", func(g api.Guest) bool {
 		return labRuns(g) && g.Epoch > first.Epoch && g.Group == "" && labInSync(g)
 	})
@@ -140,7 +145,7 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	l.do(hostA, "guest", "stop", "vm", "--now")
 	l.await(hostA, "vm", "is stopped", labOff)
 	l.do(hostA, "guest", "remove", "vm")
-	l.do(hostB, "restore", "vm", "--backup-key", l.key)
+	l.do(hostB, "restore", "vm", "backup", "--backup-key", l.key)
 	if g := l.await(hostA, "vm", "runs again", labRuns); !l.reads(g.Owner, "vm", late, 0x11) {
 		t.Error("the guest that was added again does not have the data of the backup")
 	}
@@ -149,7 +154,7 @@ func TestE2EGuestIsBackedUpWhileItWritesAndIsRestored(t *testing.T) {
 	l.configure(func(s *config.Site) { s.Backup.Target, s.Backup.IntervalHours = l.dir+"/missing", 24 })
 	l.awaitAlarm(api.AlarmBackupFailed, true)
 	must(t, os.Mkdir(l.dir+"/missing", 0o700))
-	l.do(hostB, "backup")
+	l.do(hostB, "backup", "create")
 	l.awaitAlarm(api.AlarmBackupFailed, false)
 	want := []string{"backup passed", "restore-drill passed", "backup-verification failed", "restore failed",
 		"restore passed", "restore passed", "backup failed", "backup passed"}
@@ -182,8 +187,8 @@ func TestE2ESiteIsRestoredOntoBlankMachines(t *testing.T) {
 	})
 	_, err = api.Revoke.Call(t.Context(), l.Client(hostA), api.RevokeRequest{Serial: "abcdef"})
 	must(t, err)
-	l.do(hostA, "backup", "--dir", l.dir)
-	l.do(hostA, "backup", "--dir", l.dir)
+	l.do(hostA, "backup", "create", "--dir", l.dir)
+	l.do(hostA, "backup", "create", "--dir", l.dir)
 	before := l.config()
 
 	l.blackout()
@@ -217,7 +222,7 @@ func TestE2ESiteIsRestoredOntoBlankMachines(t *testing.T) {
 	if got := l.verdicts(hostA); !slices.Equal(got, want) {
 		t.Errorf("the records are %q; want %q", got, want)
 	}
-	l.do(hostA, "backup", "--dir", l.dir)
+	l.do(hostA, "backup", "create", "--dir", l.dir)
 	extract := func(number, guest, file string) []byte {
 		to := filepath.Join(l.Options().Dir, "extracted-"+number+file)
 		words := []string{"backup", "extract", "--dir", l.dir, "--backup-key", l.key, "--backup", number,

@@ -138,9 +138,9 @@ func TestE2EGuestWaitsIfItsOnlyImageIsNotCurrent(t *testing.T) {
 	l.blackout()
 	l.tool("qemu-img", "create", "-q", "-f", "raw", l.on(hostA, labDisk), "16M")
 	l.powerOn(hostA)
-	l.alarmed(hostA, api.AlarmDiskUnusable, "bumpless disk adopt vm host-a")
+	l.alarmed(hostA, api.AlarmDiskUnusable, "bumpless restore vm disks:host-a")
 	l.powerOn(hostB, WitnessHost)
-	l.alarmed(hostB, api.AlarmDiskUnusable, "bumpless disk adopt vm host-a")
+	l.alarmed(hostB, api.AlarmDiskUnusable, "bumpless restore vm disks:host-a")
 	g := l.await(hostA, "vm", "is given up", func(g api.Guest) bool { return len(g.MayRun) == 0 })
 	if g.LocalState == "running" {
 		t.Fatal("the guest runs on the empty image")
@@ -149,8 +149,8 @@ func TestE2EGuestWaitsIfItsOnlyImageIsNotCurrent(t *testing.T) {
 	// An appliance has no shell, so the image is uploaded.
 	backup := filepath.Join(l.Options().Dir, "monday.raw")
 	l.image(hostA, backup, 16, 16, 0x33)
-	l.do(hostA, "image", "add", backup, "--name", "monday")
-	l.do(hostB, "disk", "adopt", "vm", hostA, "--image", "monday")
+	l.do(hostA, "disk", "upload", backup, "--name", "monday")
+	l.do(hostB, "restore", "vm", "image:host-a:monday")
 	l.mustRead(hostA, 0, 0x33)
 }
 
@@ -178,14 +178,14 @@ func TestE2EImageIsRestoredByHandAndNothingIsLost(t *testing.T) {
 	l := newDiskLab(t, nil)
 	l.replicated(16, 16)
 	l.wrote(hostA, "vm", 0, 0x22)
-	l.refuses("bumpless guest stop vm", hostA, "disk", "adopt", "vm", hostA)
+	l.refuses("bumpless guest stop vm", hostA, "restore", "vm", "disks:host-a")
 	l.stopped(hostA)
 	l.image(hostA, labDisk, 16, 16, 0x33) // as from a backup
-	l.alarmed(hostB, api.AlarmDiskUnusable, "bumpless disk adopt vm host-a")
+	l.alarmed(hostB, api.AlarmDiskUnusable, "bumpless restore vm disks:host-a")
 	l.do(hostA, "guest", "edit", "vm", l.file(labGuest("vm", labLocal(16, true), "preferred_host: host-b")))
-	l.do(hostB, "disk", "adopt", "vm", hostA, "--dry-run")
+	l.do(hostB, "restore", "vm", "disks:host-a", "--dry-run")
 	l.listed(hostA, api.DiskChanged)
-	l.do(hostB, "disk", "adopt", "vm", hostA)
+	l.do(hostB, "restore", "vm", "disks:host-a")
 	l.do(hostA, "guest", "start", "vm")
 	running := func(g api.Guest) bool { return g.Owner != "" && labInSync(g) }
 	l.mustRead(l.await(hostA, "vm", "has a replica in sync", running).Owner, 0, 0x33)
@@ -194,8 +194,9 @@ func TestE2EImageIsRestoredByHandAndNothingIsLost(t *testing.T) {
 	l.alarmed(hostA, api.AlarmDiskSetAside, "bumpless disk delete host-b "+aside)
 
 	// The restore was a mistake.
+	l.prints("disks:host-b:"+aside, hostA, "restore", "vm")
 	l.stopped(hostA)
-	l.do(hostA, "disk", "adopt", "vm", hostB, "--from", aside)
+	l.do(hostA, "restore", "vm", "disks:host-b:"+aside)
 	l.do(hostA, "guest", "start", "vm")
 	l.mustRead(hostB, 0, 0x22)
 	l.await(hostB, "vm", "has a replica in sync", running)
@@ -230,7 +231,7 @@ func TestE2EWritesThatUseReplicaGivesUpAreSetAside(t *testing.T) {
 	l.powerOn(hostB)
 	l.eventually("the replica to be used", func(context.Context) bool {
 		_, _ = l.try(hostB, "host", "confirm-off", hostA, "--yes") // refused until the host has been silent for long enough
-		_, err := l.try(hostB, "guest", "use-replica", "vm")
+		_, err := l.try(hostB, "restore", "vm", "replica")
 		return err == nil
 	})
 	l.mustRead(hostB, 0, 0x11)
@@ -248,7 +249,7 @@ func TestE2EFileWithoutAMarkIsNeverOverwritten(t *testing.T) {
 		l.image(hostB, path, 1, 1, 0x77)
 	}
 	l.image(hostA, labDisk, 16, 16, 0x11)
-	const remedy = "bumpless disk set-aside vm host-b"
+	const remedy = "bumpless disk delete host-b " + labDisk
 	if out := l.do(hostA, "guest", "add",
 		l.file(labGuest("vm", labLocal(16, true), "preferred_host: host-a"))); !strings.Contains(out, remedy) {
 		t.Errorf("guest add = %s; want it to name the file on host-b", out)
@@ -258,8 +259,8 @@ func TestE2EFileWithoutAMarkIsNeverOverwritten(t *testing.T) {
 	for _, path := range theirs {
 		l.mustHold(hostB, path, 0, 0x77)
 	}
-	l.refuses("nothing on host host-a is in its way", hostA, "disk", "set-aside", "vm", hostA)
-	l.do(hostA, "disk", "set-aside", "vm", hostB)
+	l.refuses("is in no replica's way", hostA, "disk", "delete", hostA, labDisk, "--yes")
+	l.do(hostA, "disk", "delete", hostB, labDisk, "--yes")
 	l.await(hostA, "vm", "has a replica in sync", labInSync)
 	l.mustHold(hostB, l.listed(hostB, api.DiskSetAside).Path, 0, 0x77)
 	l.mustHold(hostB, theirs[1], 0, 0x77)

@@ -36,7 +36,8 @@ func TestE2EStaleReplicaIsNotStartedAndStaysConsistent(t *testing.T) {
 	})
 	must(t, l.Bed.PowerCut(hostA))
 	l.confirmOff(hostA, hostB)
-	l.do(hostB, "guest", "use-replica", "vm")
+	l.prints("\nreplica ", hostB, "restore", "vm")
+	l.do(hostB, "restore", "vm", "replica")
 	l.await(hostB, "vm", "runs", labRuns)
 	if !l.reads(hostB, "vm", 0, 0x11) || !l.reads(hostB, "vm", 1<<20, 0x11) || !l.reads(hostB, "vm", 63<<20, 0x21) {
 		t.Error("the stale replica is not a consistent point-in-time image")
@@ -56,8 +57,8 @@ func TestE2EIncompleteReplicaIsNeverStarted(t *testing.T) {
 	})
 	must(t, l.Bed.PowerCut(hostA))
 	l.confirmOff(hostA, hostB)
-	if _, err := l.try(hostB, "guest", "use-replica", "vm"); err == nil {
-		t.Fatal("use-replica accepted a partial replica")
+	if _, err := l.try(hostB, "restore", "vm", "replica"); err == nil {
+		t.Fatal("restore accepted a partial replica")
 	}
 	for _, lan := range []string{LANA, LANB} {
 		must(t, l.Bed.SetLink(hostB, lan, 1_000_000_000))

@@ -61,7 +61,7 @@ func TestE2ELongStandbyKeepsFirmwareStateThatIsWrittenLater(t *testing.T) {
 	}
 }
 
-func TestE2ELongStandbyDuringBackupsAndASnapshot(t *testing.T) {
+func TestE2ELongStandbyDuringBackups(t *testing.T) {
 	l := newBackupLab(t)
 	l.socket = vm.DaemonSocket
 	l.replicated(32, 12)
@@ -69,14 +69,14 @@ func TestE2ELongStandbyDuringBackupsAndASnapshot(t *testing.T) {
 		s.Backup.Target, s.Backup.RateMbitPerS, s.Guests[0].Standby = l.dir, 40, config.StandbyWarm
 	})
 	standby := l.warm(hostA)
-	l.do(hostB, "backup")
+	l.do(hostB, "backup", "create")
 	if now := l.warm(hostA); now != standby {
 		t.Errorf("after a backup, the guest has standby %s; want %s", now, standby)
 	}
 
 	l.wrote(hostA, "vm", 0, 0x22)
 	moved := false
-	must(t, api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.BackupLine) {
+	must(t, api.CreateBackup.Call(t.Context(), l.Client(hostB), api.BackupRequest{}, func(line api.Progress) {
 		if line.Total > 0 && !moved {
 			moved = true
 			l.movedFrom(standby, hostB)
@@ -87,9 +87,11 @@ func TestE2ELongStandbyDuringBackupsAndASnapshot(t *testing.T) {
 	}
 
 	l.warm(hostB)
-	l.do(hostA, "backup")
+	l.do(hostA, "backup", "create")
+	l.do(hostB, "backup", "create", "vm")
 	l.wrote(hostB, "vm", 0, 0x33)
 	l.movedFrom(l.warm(hostB), hostA)
 	l.mustRead(hostA, 0, 0x33)
 	l.warm(hostA)
+	l.restored(hostA, "local", 0x22)
 }

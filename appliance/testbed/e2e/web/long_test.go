@@ -45,13 +45,13 @@ func TestE2ELongPagesWithFaultsAndFormsAreAccessible(t *testing.T) {
 	link, _ := serve(t, b, &view, func(mux *api.Mux) {
 		daemon.Register(mux)
 		respond(mux, api.GetVersions, api.Versions{Running: "1.1", Good: "1.1", Previous: "1.0", UpdatingTo: "1.2"})
-		api.Handle(mux, api.ListBackups,
-			func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.BackupLine)) error {
-				send(api.BackupLine{Backup: &api.Backup{ID: "000001-20260301T020000Z", Problem: "its index is damaged"}})
-				send(api.BackupLine{Backup: &api.Backup{
-					ID: "000002-20260302T020000Z", AtMs: v.AtMs, Bytes: 9e9, Guests: []string{"hmi"},
+		api.Handle(mux, api.ListCopies,
+			func(_ context.Context, _ api.Caller, _ api.BackupRequest, send func(api.Copy)) error {
+				send(api.Copy{Name: "000001-20260301T020000Z", Problem: "its index is damaged"})
+				send(api.Copy{
+					Name: "000002-20260302T020000Z", AtMs: v.AtMs, Bytes: 9e9, Guests: []string{"hmi"},
 					Lacks: []string{"gateway"},
-				}})
+				})
 				return nil
 			})
 		api.Handle(mux, api.OpenScreen,

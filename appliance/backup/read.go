@@ -75,7 +75,7 @@ func (b *Backup) Verify(ctx context.Context, checked func(blob Blob, damaged boo
 			return errors.Join(first, err, ctx.Err())
 		}
 		if err != nil {
-			b.markDamaged(blob.Name)
+			b.noteDamaged(blob.Name)
 		}
 		if checked(blob, err != nil); first == nil {
 			first = err
@@ -84,14 +84,14 @@ func (b *Backup) Verify(ctx context.Context, checked func(blob Blob, damaged boo
 	return first
 }
 
-// markDamaged ignores an error, because a read-only Store gets no later backups.
-func (b *Backup) markDamaged(name string) { _ = b.store.Write("damaged/"+name, nil) }
+// noteDamaged ignores an error, because a read-only Store gets no later backups.
+func (b *Backup) noteDamaged(name string) { _ = b.store.Write("damaged/"+name, nil) }
 
 // decrypt returns the content of a blob, which has at most limit bytes.
 func (b *Backup) decrypt(key Key, name string, limit int64) ([]byte, error) {
 	sealed, err := b.readBlob(name, limit+ChunkBytes) // incompressible content grows a little
 	if errors.Is(err, ErrDamaged) {
-		b.markDamaged(name)
+		b.noteDamaged(name)
 	}
 	if err != nil {
 		return nil, err

@@ -73,8 +73,8 @@ type Daemon struct {
 	firmware   *firmwarestate.Keeper
 	moves      *moves.Host
 	agents     *guestagent.Service
-	replicas   *replication.Keeper  // replicates the disks of this host's guests
-	partner    *replication.Partner // holds the replicas of other hosts' guests
+	replicas   *replication.Keeper   // replicates the disks of this host's guests
+	receiver   *replication.Receiver // holds the replicas of other hosts' guests
 	images     *diskimage.Service
 	disks      *disks.Service
 

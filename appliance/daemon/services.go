@@ -149,7 +149,7 @@ func (d *Daemon) guestServices() []service.Service {
 		{Name: "disk-space", Run: d.poll(replication.DiskSpace{Keeper: d.replicas}, storage)},
 		{Name: "guest-agents", Run: d.agents.Run},
 		{Name: "backup-schedule", Run: infallible(d.backups.RunSchedule)},
-		{Name: "backup-views", Run: infallible(d.backups.RemoveViews)},
+		{Name: "backup-captures", Run: infallible(d.backups.RemoveCaptures)},
 		{Name: "backup-alarms", Run: d.poll(d.backups, alarm.Schedule{Interval: time.Second, Timeout: time.Minute})},
 		{Name: "bridges", Run: bridges.Keep},
 		{Name: "port-filters", Run: func(ctx context.Context) error { return d.instances.FilterPorts(ctx, d.alarms) }},

@@ -84,14 +84,14 @@ type reading struct {
 }
 
 const (
-	// monitorTimeout limits the creation and the removal of a view.
+	// monitorTimeout limits the creation and the removal of a capture.
 	monitorTimeout = 20 * time.Second
-	// spaceInterval is the time between two checks of the space for a view's scratch files.
+	// spaceInterval is the time between two checks of the space for a capture's scratch files.
 	spaceInterval = 100 * time.Millisecond
 	cleanInterval = 2 * time.Second
 )
 
-// hold reserves the guest's view. It returns a nil function if the view is in use.
+// hold reserves the guest's capture. It returns a nil function if the capture is in use.
 func (s *Service) hold(ctx context.Context, guest string) (_ context.Context, release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +110,7 @@ func (s *Service) hold(ctx context.Context, guest string) (_ context.Context, re
 	}
 }
 
-// MayStop ends the backup of a guest that a move is about to stop, and waits until its view is removed.
+// MayStop ends the backup of a guest that a move is about to stop, and waits until its capture is removed.
 func (s *Service) MayStop(ctx context.Context, guest string) error {
 	s.mu.Lock()
 	r, held := s.readings[guest]
@@ -134,13 +134,13 @@ func (s *Service) instance(guest string, epoch uint64) diskview.Instance {
 	return diskview.Instance{Monitor: s.Hypervisor.DaemonSocket(guest, epoch), Disks: spec.Disks}
 }
 
-// RemoveViews removes the views that a failure or an earlier daemon has left in guests' QEMUs, until ctx ends.
-func (s *Service) RemoveViews(ctx context.Context) {
+// RemoveCaptures removes the captures that a failure or an earlier daemon has left in guests' QEMUs, until ctx ends.
+func (s *Service) RemoveCaptures(ctx context.Context) {
 	for clock.Tick(ctx, cleanInterval) {
 		for _, c := range s.Instances() {
 			removing, cancel := context.WithTimeout(ctx, monitorTimeout)
 			if err := s.instance(c.Guest, c.Epoch).Remove(removing); err != nil {
-				s.Log.Warn("cannot remove a view of the guest's disks; retrying", "guest", c.Guest, "error", err)
+				s.Log.Warn("cannot remove a capture of the guest's disks; retrying", "guest", c.Guest, "error", err)
 			}
 			cancel()
 		}
@@ -159,7 +159,7 @@ func (s *Service) readGuest(
 	}, nil
 }
 
-// sendGuest sends the guest's items. note is as for capture.
+// sendGuest sends the guest's items. note is as for freezeAndOpen.
 func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) (note string, _ error) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
@@ -175,11 +175,11 @@ func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) (note st
 	}
 	items := itemsOf(g)
 	disks := s.SpecOf(g).Disks
-	var view *diskview.View
+	var capture *diskview.Capture
 	running := len(before.MayRun) > 0
 	if running && slices.ContainsFunc(items, func(i item) bool { return i.disk >= 0 }) {
 		var done <-chan struct{}
-		if ctx, view, note, done, err = s.openView(ctx, before); err != nil {
+		if ctx, capture, note, done, err = s.openCapture(ctx, before); err != nil {
 			return "", err
 		}
 		defer func() { cancel(nil); <-done }()
@@ -189,7 +189,7 @@ func (s *Service) sendGuest(conn sparse.Stream, r api.ReadGuestRequest) (note st
 		}
 	}
 	for _, i := range items {
-		if err := s.sendItem(ctx, conn, i, disks, view); err != nil {
+		if err := s.sendItem(ctx, conn, i, disks, capture); err != nil {
 			return "", fmt.Errorf("%s: %w", i.path, err)
 		}
 	}
@@ -223,11 +223,11 @@ func (s *Service) checkStopped(g replicated.Guest, disks []vm.Disk) error {
 	return nil
 }
 
-// openView creates a view of a running guest's disks. The returned context ends with ctx, and when the view has to be
-// given up. The view is then removed, whatever its reader is doing, and done is closed.
-func (s *Service) openView(
+// openCapture creates a capture of a running guest's disks. The returned context ends with ctx, and when the capture has to be
+// given up. The capture is then removed, whatever its reader is doing, and done is closed.
+func (s *Service) openCapture(
 	ctx context.Context, g replicated.Guest,
-) (_ context.Context, _ *diskview.View, note string, done <-chan struct{}, err error) {
+) (_ context.Context, _ *diskview.Capture, note string, done <-chan struct{}, err error) {
 	if g.Hypervisor == config.XenHypervisor {
 		return ctx, nil, "", nil, errors.New("the disks of a guest that runs under Xen cannot be read: " +
 			"back them up with the storage's own tools, and list the guest in backup.exclude")
@@ -241,7 +241,7 @@ func (s *Service) openView(
 	if release == nil {
 		return ctx, nil, "", nil, diskview.ErrBusy
 	}
-	view, note, err := s.capture(ctx, g)
+	capture, note, err := s.freezeAndOpen(ctx, g)
 	if err != nil {
 		release()
 		return ctx, nil, "", nil, err
@@ -252,43 +252,43 @@ func (s *Service) openView(
 		defer close(removed)
 		defer release()
 		for clock.Pause(ctx, spaceInterval) {
-			if err := view.CheckSpace(); err != nil {
+			if err := capture.CheckSpace(); err != nil {
 				giveUp(err)
 			}
 		}
 		giveUp(nil)
-		view.Close()
+		capture.Close()
 	}()
-	return ctx, view, note, removed, nil
+	return ctx, capture, note, removed, nil
 }
 
-// capture fixes the content of a running guest's disks. If the guest has a guest agent, its file systems are frozen
+// freezeAndOpen fixes the content of a running guest's disks. If the guest has a guest agent, its file systems are frozen
 // meanwhile, for at most its downtime budget. note tells the user whether they were.
-func (s *Service) capture(ctx context.Context, g replicated.Guest) (view *diskview.View, note string, err error) {
+func (s *Service) freezeAndOpen(ctx context.Context, g replicated.Guest) (capture *diskview.Capture, note string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, monitorTimeout)
 	defer cancel()
 	open := func() (err error) {
-		view, err = s.instance(g.Name, g.Instance).Open(ctx, s.Config.Current().StateDir)
+		capture, err = s.instance(g.Name, g.Instance).Open(ctx, s.Config.Current().StateDir)
 		return err
 	}
 	const unfrozen = "its disks are saved as after a power cut"
 	if spec, _ := s.Hypervisor.Spec(g.Name); !spec.Agent {
 		err = open()
-		return view, unfrozen, err
+		return capture, unfrozen, err
 	}
 	took, freezeErr, err := s.Agents.WithFrozenFS(ctx, g.Name, g.Instance, config.Ms(g.BudgetMs), open)
 	if freezeErr != nil {
-		return view, fmt.Sprintf("%s, because its file systems were not frozen: %v", unfrozen, freezeErr), err
+		return capture, fmt.Sprintf("%s, because its file systems were not frozen: %v", unfrozen, freezeErr), err
 	}
-	return view, fmt.Sprintf("its file systems were frozen for %v", took.Round(100*time.Microsecond)), err
+	return capture, fmt.Sprintf("its file systems were frozen for %v", took.Round(100*time.Microsecond)), err
 }
 
 func (s *Service) sendItem(
-	ctx context.Context, conn sparse.Stream, i item, disks []vm.Disk, view *diskview.View,
+	ctx context.Context, conn sparse.Stream, i item, disks []vm.Disk, capture *diskview.Capture,
 ) error {
 	var c content
-	if i.disk >= 0 && view != nil {
-		d := view.Disks[i.disk]
+	if i.disk >= 0 && capture != nil {
+		d := capture.Disks[i.disk]
 		if d == nil {
 			return errors.New("the guest's instance does not have this disk")
 		}

@@ -321,7 +321,7 @@ func (s *Service) deleteHere(ctx context.Context, by api.Caller, r api.PeerDiskR
 
 // deleteFile deletes a file whose data was given up, or sets aside one that is in the way.
 func (s *Service) deleteFile(ctx context.Context, r api.PeerDiskRequest) (string, error) {
-	list, _ := s.givenUp() // a file whose record cannot be read is not listed
+	list, _ := s.givenUp() // a file whose entry cannot be read is not listed
 	n := slices.IndexFunc(list, func(i api.DiskImage) bool { return i.Path == r.File })
 	if n < 0 {
 		return s.setAside(ctx, r)

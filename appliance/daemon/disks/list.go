@@ -123,7 +123,7 @@ func stateOf(f diskmark.Finding, w diskmark.Want) (api.DiskState, string) {
 
 // givenUp returns the files on this host that were set aside, and the images that no guest has any more.
 func (s *Service) givenUp() (list []api.DiskImage, err error) {
-	records, err := s.store().Records()
+	entries, err := s.store().Entries()
 	site, used := s.Config.Current(), map[string]bool{}
 	for _, g := range slices.Concat(site.Guests, site.Instances()) {
 		for _, d := range g.Disks {
@@ -132,13 +132,13 @@ func (s *Service) givenUp() (list []api.DiskImage, err error) {
 				continue
 			}
 			for _, path := range s.store().Image(vm.Disk{Path: d.Path}).SetAsideFiles() {
-				if !slices.ContainsFunc(records, func(r diskmark.Record) bool { return r.Path == path }) {
-					records = append(records, diskmark.Record{Path: path, Guest: g.Name, Reason: "of an unknown cause"})
+				if !slices.ContainsFunc(entries, func(r diskmark.Entry) bool { return r.Path == path }) {
+					entries = append(entries, diskmark.Entry{Path: path, Guest: g.Name, Reason: "of an unknown cause"})
 				}
 			}
 		}
 	}
-	for _, r := range records {
+	for _, r := range entries {
 		if used[filepath.Clean(r.Path)] {
 			continue
 		}

@@ -269,8 +269,8 @@ func (SetAside) Name() string { return "data that was set aside" }
 
 // Read implements alarm.Source.
 func (a SetAside) Read(context.Context) (alarms []api.Alarm, err error) {
-	records, err := a.Service.store().Records()
-	for _, r := range records {
+	entries, err := a.Service.store().Entries()
+	for _, r := range entries {
 		if r.Reason == "" {
 			continue
 		}

@@ -2,7 +2,7 @@
 // or move to that server.
 //
 //	guest -> QEMU -> its disk
-//	           `-> mirror job =NBD= proxy (Keeper) =link, TLS= session (Partner) =NBD= qemu-nbd -> the replica
+//	           `-> mirror job =NBD= proxy (Keeper) =link, TLS= session (Receiver) =NBD= qemu-nbd -> the replica
 //
 // # The guest's host
 //

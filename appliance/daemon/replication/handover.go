@@ -80,9 +80,9 @@ func (k *Keeper) TakeOver(ctx context.Context, move replicated.Move) error {
 	if !known {
 		return vm.ErrUnknownGuest
 	}
-	slot := k.Partner.slot(move.Guest)
+	slot := k.Receiver.slot(move.Guest)
 	slot.taken.Store(move.Epoch)
-	if err := k.Partner.Release(ctx, move.Guest); err != nil {
+	if err := k.Receiver.Release(ctx, move.Guest); err != nil {
 		return err
 	}
 	inherited := slot.inherited.Swap(nil)
@@ -106,8 +106,8 @@ func (k *Keeper) TakeOver(ctx context.Context, move replicated.Move) error {
 // jobPoll is the interval at which a new job is checked while the guest is stopped.
 const jobPoll = 200 * time.Microsecond
 
-// reverse is the first step of the mirror of an instance that has received a move. r is the record of its images.
-func (m *mirror) reverse(ctx context.Context, nodes []string, r *record) error {
+// reverse is the first step of the mirror of an instance that has received a move. r is the receipt of its images.
+func (m *mirror) reverse(ctx context.Context, nodes []string, r *receipt) error {
 	if err := m.adopt(ctx); err != nil {
 		return err
 	}

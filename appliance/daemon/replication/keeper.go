@@ -40,7 +40,7 @@ type KeeperDeps struct {
 	Config     *config.Live
 	Self       string // name of this host
 	Hypervisor Hypervisor
-	Partner    *Partner
+	Receiver   *Receiver
 	State      func() replicated.State
 	Instances  func() []agent.Observed // returns the instances on this host
 	Wait       loop.Wait
@@ -76,7 +76,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 				continue
 			}
 			pause = idlePoll
-			if last := k.Partner.slot(c.Guest).mirror.Load(); last != nil && last.gonePID.Load() == int64(c.PID) {
+			if last := k.Receiver.slot(c.Guest).mirror.Load(); last != nil && last.gonePID.Load() == int64(c.PID) {
 				continue
 			}
 			if k.mirror(c.Guest) == nil && (k.hasJobs(c) || k.needsReplica(c)) {
@@ -142,7 +142,7 @@ func (k *Keeper) stillWanted(guest, host string, nodes []string) bool {
 
 // mirror returns the guest's mirror, or nil if it has none or that has ended.
 func (k *Keeper) mirror(guest string) *mirror {
-	if m := k.Partner.slot(guest).mirror.Load(); m != nil && !isClosed(m.done) {
+	if m := k.Receiver.slot(guest).mirror.Load(); m != nil && !isClosed(m.done) {
 		return m
 	}
 	return nil
@@ -177,7 +177,7 @@ func (k *Keeper) start(guest string, epoch uint64, begin func(context.Context, *
 		resyncFrom: -1,
 	}
 	m.proxy.impatient = m.impatient
-	k.Partner.slot(guest).mirror.Store(m)
+	k.Receiver.slot(guest).mirror.Store(m)
 	k.tasks.Go(func(daemon context.Context) {
 		ctx, end := context.WithCancelCause(daemon)
 		defer end(nil)

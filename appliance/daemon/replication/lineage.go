@@ -26,8 +26,8 @@ type lineage struct {
 	Session uint64 `json:"session"`
 }
 
-// record is a host's note that its images of a guest have a lineage.
-type record struct {
+// receipt is a host's note that its images of a guest have a lineage.
+type receipt struct {
 	Lineage lineage `json:"lineage"`
 	// Peer is the host that has the other images.
 	Peer string `json:"peer"`
@@ -40,7 +40,7 @@ type record struct {
 
 // continues reports whether the images that r describes are those that a peer knows by the lineage l. A replica's
 // session can be ahead, because the reply that announced it may have been lost.
-func (r *record) continues(l lineage) bool {
+func (r *receipt) continues(l lineage) bool {
 	return r != nil && r.Lineage.ID == l.ID &&
 		(r.Lineage.Session == l.Session || r.Lineage.Session > l.Session && !r.Final)
 }
@@ -66,7 +66,7 @@ func stampOf(path string) (stamp, error) {
 }
 
 // stamped returns r with the current stamps of the images at paths, or nil if an image is missing.
-func (r record) stamped(paths []string) *record {
+func (r receipt) stamped(paths []string) *receipt {
 	r.Stamps = nil
 	for _, path := range paths {
 		s, err := stampOf(path)
@@ -79,8 +79,8 @@ func (r record) stamped(paths []string) *record {
 }
 
 // valid returns r if its images have not changed since it was made, and otherwise nil. A block device shows no changes,
-// so only an open record is valid for it.
-func (r *record) valid() *record {
+// so only an open receipt is valid for it.
+func (r *receipt) valid() *receipt {
 	if r == nil || slices.ContainsFunc(r.Stamps, func(was stamp) bool {
 		now, err := stampOf(was.Path)
 		return err != nil || now.Inode != was.Inode || !r.Open && (now != was || now.Inode == 0)
@@ -91,20 +91,20 @@ func (r *record) valid() *record {
 }
 
 // covers reports whether r describes exactly the images at paths.
-func (r *record) covers(paths []string) bool {
+func (r *receipt) covers(paths []string) bool {
 	return r != nil && slices.EqualFunc(r.Stamps, paths, func(s stamp, path string) bool { return s.Path == path })
 }
 
-// closedRecordPath returns the path of the record of images that no program writes to. It is removed before the next
+// closedReceiptPath returns the path of the receipt of images that no program writes to. It is removed before the next
 // write, because a power cut can reset a file's times.
-func closedRecordPath(s vm.Spec) string { return filepath.Join(s.StateDir, "replica-lineage.json") }
+func closedReceiptPath(s vm.Spec) string { return filepath.Join(s.StateDir, "replica-lineage.json") }
 
-// storeClosed stores the record of images that no program writes to.
-func storeClosed(s vm.Spec, r *record) error {
+// storeClosed stores the receipt of images that no program writes to.
+func storeClosed(s vm.Spec, r *receipt) error {
 	if err := os.MkdirAll(s.StateDir, 0o700); err != nil {
 		return err
 	}
-	return store(closedRecordPath(s), r)
+	return store(closedReceiptPath(s), r)
 }
 
 // maxFile is the maximum size in bytes of this package's JSON files.

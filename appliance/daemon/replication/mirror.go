@@ -240,7 +240,7 @@ func (m *mirror) fail(host string, err error, answered bool) (failures int) {
 // replica must be out of sync.
 func (m *mirror) prepare(ctx context.Context, host string, nodes []string) error {
 	j := m.journal()
-	inherited := m.keeper.Partner.slot(m.guest).inherited.Swap(nil)
+	inherited := m.keeper.Receiver.slot(m.guest).inherited.Swap(nil)
 	if len(j.Nodes) > 0 {
 		if host == "" && len(nodes) > 0 {
 			return nil
@@ -323,7 +323,7 @@ func (j journal) paths() (paths []string) {
 }
 
 // inherit continues the lineage of r, which may be nil. The jobs must have seen every write since r was valid.
-func (m *mirror) inherit(r *record) error {
+func (m *mirror) inherit(r *receipt) error {
 	if !r.covers(m.journal().paths()) {
 		return nil
 	}
@@ -337,7 +337,7 @@ func (m *mirror) reserve() {
 		if !slices.Contains(m.journal().paths(), d.Path) {
 			continue
 		}
-		if err := reserveOpen(m.keeper.Partner.image(d)); err != nil {
+		if err := reserveOpen(m.keeper.Receiver.image(d)); err != nil {
 			m.keeper.Log.Warn("cannot reserve the space of a guest's disk; its writes fail if the file system fills up",
 				"guest", m.guest, "error", err)
 		}
@@ -345,8 +345,8 @@ func (m *mirror) reserve() {
 }
 
 // finish releases the mirror's resources. If the instance has ended with the replica equal to its disks, it records
-// that for the next instance or for the mirror in the other direction. It returns the record of a guest that has stopped.
-func (m *mirror) finish(cause error) *record {
+// that for the next instance or for the mirror in the other direction. It returns the receipt of a guest that has stopped.
+func (m *mirror) finish(cause error) *receipt {
 	defer close(m.done)
 	// An ended QEMU may have left its notice of disconnection in the sockets.
 	for end := time.Now().Add(idlePoll); errors.Is(cause, errGuestGone) && m.serving.Load() > 0 &&
@@ -368,14 +368,14 @@ func (m *mirror) finish(cause error) *record {
 		m.connected.Load() > 0 && !moved {
 		return nil
 	}
-	r := record{Lineage: j.Lineage, Peer: j.Host, Final: true}.stamped(j.paths())
+	r := receipt{Lineage: j.Lineage, Peer: j.Host, Final: true}.stamped(j.paths())
 	if moved {
-		m.keeper.Partner.slot(m.guest).left.Store(r) // the guest's writes wait, so no file is written
+		m.keeper.Receiver.slot(m.guest).left.Store(r) // the guest's writes wait, so no file is written
 		return nil
 	}
 	if r != nil {
 		if err := storeClosed(spec, r); err != nil {
-			m.keeper.Log.Warn("cannot record that a guest's replica equals its disks; they will be compared",
+			m.keeper.Log.Warn("cannot note that a guest's replica equals its disks; they will be compared",
 				"guest", m.guest, "error", err)
 		}
 	}

@@ -101,8 +101,8 @@ func (m *mirror) giveUp(ctx context.Context) {
 const stoppedWait = 10 * time.Second
 
 // reportStopped proves the replica of a guest that has stopped in order, so that it can start on either host whatever
-// its failover policy is. r is the record of its images.
-func (m *mirror) reportStopped(ctx context.Context, r *record) {
+// its failover policy is. r is the receipt of its images.
+func (m *mirror) reportStopped(ctx context.Context, r *receipt) {
 	ctx, cancel := context.WithTimeout(ctx, stoppedWait)
 	defer cancel()
 	was := m.keeper.State().Guests[m.guest]

@@ -51,7 +51,7 @@ func TestReplicaLeavesRoomForTheHostsOwnGuests(t *testing.T) {
 		h.disks[name] = []vm.Disk{{Path: path, Local: true, SizeMiB: mib}}
 	}
 	s := replicated.State{Guests: map[string]replicated.Guest{"own": {DiskHost: "a"}, "other": {DiskHost: "b"}}}
-	p := &Partner{PartnerDeps: PartnerDeps{Self: "a", Hypervisor: h, State: func() replicated.State { return s }}}
+	p := &Receiver{ReceiverDeps: ReceiverDeps{Self: "a", Hypervisor: h, State: func() replicated.State { return s }}}
 	replica := filepath.Join(dir, "other")
 	if err := reserve(replica, p.keptFree("other", dir)); !errors.As(err, new(vm.NoRoomError)) {
 		t.Errorf("reserve() beside a sparse image that can fill the file system = %v; want no room", err)

@@ -21,13 +21,13 @@ import (
 
 // session serves one link on the replica's host.
 type session struct {
-	partner *Partner
-	slot    *slot
-	spec    vm.Spec
-	host    string // the guest's host
-	request api.ReplicaRequest
-	images  []*image
-	link    io.Closer
+	receiver *Receiver
+	slot     *slot
+	spec     vm.Spec
+	host     string // the guest's host
+	request  api.ReplicaRequest
+	images   []*image
+	link     io.Closer
 
 	// use is held for reading during a request that needs the images, and for writing while they are closed.
 	use     sync.RWMutex
@@ -89,12 +89,12 @@ func (s *session) serve(link io.ReadWriteCloser) {
 		return
 	}
 	r := s.close()
-	err := remove(s.partner.openRecordPath(s.spec.Name))
+	err := remove(s.receiver.openReceiptPath(s.spec.Name))
 	if err == nil && r != nil {
 		err = storeClosed(s.spec, r)
 	}
 	if err != nil {
-		s.partner.Log.Warn("cannot record the state of a guest's replica; it will be compared with the guest's disks",
+		s.receiver.Log.Warn("cannot store the state of a guest's replica; it will be compared with the guest's disks",
 			"guest", s.spec.Name, "error", err)
 	}
 }
@@ -102,7 +102,7 @@ func (s *session) serve(link io.ReadWriteCloser) {
 func (s *session) handle(ctx context.Context, r nbd.Request) ([]byte, error) {
 	encode := func(a answer, err error) ([]byte, error) {
 		if err != nil {
-			a = answer{Error: fmt.Sprintf("host %s: %v", s.partner.Self, err), NoRoom: errors.As(err, new(vm.NoRoomError))}
+			a = answer{Error: fmt.Sprintf("host %s: %v", s.receiver.Self, err), NoRoom: errors.As(err, new(vm.NoRoomError))}
 		}
 		return json.Marshal(a)
 	}
@@ -148,7 +148,7 @@ func (s *session) paths() (paths []string) {
 
 // want returns what the cluster state expects of the images, once it is as new as index.
 func (s *session) want(ctx context.Context, index uint64) (diskmark.Want, error) {
-	p := s.partner
+	p := s.receiver
 	state, err := p.admit(ctx, s.host, s.spec.Name, s.request.Epoch, index)
 	return diskmark.Want{Site: p.Config.Current().Site.Site, Host: p.Self, Guest: state.Guests[s.spec.Name]}, err
 }
@@ -157,12 +157,12 @@ func (s *session) want(ctx context.Context, index uint64) (diskmark.Want, error)
 // names. It leaves them closed if the request claims that they are complete, but they have another lineage. The slot
 // must be locked.
 func (s *session) open(ctx context.Context) (known bool, err error) {
-	p := s.partner
+	p := s.receiver
 	want, err := s.want(ctx, s.request.Index)
 	if err != nil {
 		return false, err
 	}
-	was, err := p.takeRecord(s.slot, s.spec)
+	was, err := p.takeReceipt(s.slot, s.spec)
 	if err != nil {
 		return false, err
 	}
@@ -188,8 +188,8 @@ func (s *session) open(ctx context.Context) (known bool, err error) {
 	} else {
 		err = s.beginUndo()
 	}
-	if r := (record{Lineage: s.lineage, Peer: s.host, Open: true}).stamped(s.paths()); err == nil && r != nil {
-		err = store(p.openRecordPath(s.spec.Name), r)
+	if r := (receipt{Lineage: s.lineage, Peer: s.host, Open: true}).stamped(s.paths()); err == nil && r != nil {
+		err = store(p.openReceiptPath(s.spec.Name), r)
 	}
 	s.ready.Store(err == nil)
 	return known, err
@@ -198,7 +198,7 @@ func (s *session) open(ctx context.Context) (known bool, err error) {
 // openImage creates or opens an image, reserves its space and starts its server. kept is false if the image is new or
 // had another size.
 func (s *session) openImage(ctx context.Context, i *image, want diskmark.Want) (kept bool, err error) {
-	tool, size := vm.ImageTool(s.partner.Config.Current().QEMU.Binary), int64(i.SizeMiB)<<20
+	tool, size := vm.ImageTool(s.receiver.Config.Current().QEMU.Binary), int64(i.SizeMiB)<<20
 	var created bool
 	if i.release, created, err = i.Receive(ctx, want, tool); err != nil {
 		return false, err
@@ -208,7 +208,7 @@ func (s *session) openImage(ctx context.Context, i *image, want diskmark.Want) (
 		err = vm.Grow(ctx, i.Disk, tool)
 	}
 	if err == nil {
-		err = reserve(i.Path, s.partner.keptFree(s.spec.Name, filepath.Dir(i.Path)))
+		err = reserve(i.Path, s.receiver.keptFree(s.spec.Name, filepath.Dir(i.Path)))
 	}
 	if err == nil {
 		i.server, err = serveImage(ctx, i.socket, i.Disk)
@@ -227,7 +227,7 @@ func (s *session) openImage(ctx context.Context, i *image, want diskmark.Want) (
 
 // beginUndo opens the undoLog if an image is consistent.
 func (s *session) beginUndo() error {
-	path := s.partner.existingUndo(s.spec)
+	path := s.receiver.existingUndo(s.spec)
 	for _, i := range s.images {
 		if path == "" && i.consistent {
 			path = i.UndoPath()
@@ -243,7 +243,7 @@ func (s *session) beginUndo() error {
 
 // endUndo removes the undoLog, which commits the resynchronisation.
 func (s *session) endUndo() error {
-	if path := s.partner.existingUndo(s.spec); path != "" {
+	if path := s.receiver.existingUndo(s.spec); path != "" {
 		if err := remove(path); err != nil {
 			return err
 		}
@@ -254,9 +254,9 @@ func (s *session) endUndo() error {
 	return nil
 }
 
-// close ends the link and closes the images. It returns their record, or nil if they have no lineage. The slot must be
+// close ends the link and closes the images. It returns their receipt, or nil if they have no lineage. The slot must be
 // locked.
-func (s *session) close() *record {
+func (s *session) close() *receipt {
 	wasReady := s.ready.Swap(false)
 	if wasReady {
 		go s.link.Close() // Close of a TLS connection can block
@@ -274,7 +274,7 @@ func (s *session) close() *record {
 	if s.slot.session = nil; !valid {
 		return nil
 	}
-	return record{Lineage: s.lineage, Peer: s.host}.stamped(s.paths())
+	return receipt{Lineage: s.lineage, Peer: s.host}.stamped(s.paths())
 }
 
 func (s *session) ping() error {

@@ -188,9 +188,9 @@ func TestReceiveOverwritesOnlyEarlierData(t *testing.T) {
 					t.Errorf("Fault() = %v after the copy; want nil", f)
 				}
 				kept = i.SetAsideFiles()
-				records, err := i.store.Records()
-				if must(t, err); len(records) != 1+len(kept) || (len(kept) == 1) != c.aside {
-					t.Fatalf("set aside: %v, records %+v; want a file set aside: %v", kept, records, c.aside)
+				entries, err := i.store.Entries()
+				if must(t, err); len(entries) != 1+len(kept) || (len(kept) == 1) != c.aside {
+					t.Fatalf("set aside: %v, entries %+v; want a file set aside: %v", kept, entries, c.aside)
 				}
 			}
 			for _, path := range kept {

@@ -6,7 +6,7 @@
 //	PATH.bumpless-undo       its previous blocks, while a replica is resynchronised
 //	PATH.bumpless-new        a file under construction
 //	PATH.bumpless-aside-TIME data that was given up, and that only a user deletes
-//	STATE_DIR/marks/         a record of each such file, and the marks of block devices
+//	STATE_DIR/marks/         an entry of each such file, and the marks of block devices
 //
 // A mark is open while Bumpless or a guest may write to the image, and sealed otherwise. A sealed mark has the
 // image's size and modification time, so any later change is noticed.

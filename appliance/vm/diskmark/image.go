@@ -107,7 +107,7 @@ func (i Image) open(m Mark) error {
 	if m.File, err = i.guard(f); err != nil {
 		return err
 	}
-	_ = i.store.remember(Record{Path: i.Path, Guest: m.Guest}) // a full state directory must not stop a guest
+	_ = i.store.remember(Entry{Path: i.Path, Guest: m.Guest}) // a full state directory must not stop a guest
 	return i.write(m)
 }
 

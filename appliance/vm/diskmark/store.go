@@ -18,7 +18,7 @@ import (
 	"bumpless/appliance/vm"
 )
 
-// Store has the records of the files with guests' data on this host.
+// Store has the entries of the files with guests' data on this host.
 type Store struct {
 	dir string
 	// mayWrite returns an error unless this host may write an image at path.
@@ -33,8 +33,8 @@ func In(site config.Site) Store {
 // Image returns the image of a disk.
 func (s Store) Image(d vm.Disk) Image { return Image{d, s} }
 
-// Record describes an image that was marked or set aside.
-type Record struct {
+// Entry describes an image that was marked or set aside.
+type Entry struct {
 	Path  string `json:"path"`
 	Guest string `json:"guest"`
 	// Reason is why the file was set aside, and AtMs is when, as Unix time in milliseconds. Both are zero for an image
@@ -48,7 +48,7 @@ func (s Store) file(path string) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%.12x", sha256.Sum256([]byte(filepath.Clean(path)))))
 }
 
-func (s Store) remember(r Record) error {
+func (s Store) remember(r Entry) error {
 	b, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -63,17 +63,17 @@ func (s Store) remember(r Record) error {
 	return atomicfile.Write(path, b, mode)
 }
 
-// Records returns all records, sorted by path. It reads only the state directory, so a file may no longer exist.
-func (s Store) Records() (list []Record, err error) {
-	entries, err := os.ReadDir(s.dir)
+// Entries returns all entries, sorted by path. It reads only the state directory, so a file may no longer exist.
+func (s Store) Entries() (list []Entry, err error) {
+	files, err := os.ReadDir(s.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	for _, e := range entries {
+	for _, e := range files {
 		if filepath.Ext(e.Name()) != ".json" {
 			continue
 		}
-		var r Record
+		var r Entry
 		b, failed := os.ReadFile(filepath.Join(s.dir, e.Name()))
 		if failed == nil {
 			failed = json.Unmarshal(b, &r)
@@ -81,10 +81,10 @@ func (s Store) Records() (list []Record, err error) {
 		if failed == nil {
 			list = append(list, r)
 		} else if !errors.Is(failed, fs.ErrNotExist) {
-			err = errors.Join(err, fmt.Errorf("read record %s: %w", e.Name(), failed))
+			err = errors.Join(err, fmt.Errorf("read entry %s: %w", e.Name(), failed))
 		}
 	}
-	slices.SortFunc(list, func(a, b Record) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(list, func(a, b Entry) int { return cmp.Compare(a.Path, b.Path) })
 	return list, err
 }
 
@@ -92,7 +92,7 @@ const asideInfix = ".bumpless-aside-"
 
 var globSpecial = regexp.MustCompile(`[*?[\\]`)
 
-// SetAsideFiles returns the files that were set aside from the image's path. Unlike Store.Records, it also finds them
+// SetAsideFiles returns the files that were set aside from the image's path. Unlike Store.Entries, it also finds them
 // after the loss of the state directory.
 func (i Image) SetAsideFiles() []string {
 	pattern := globSpecial.ReplaceAllString(i.Path, `\$0`) + asideInfix + "*[0-9Z]"
@@ -100,30 +100,30 @@ func (i Image) SetAsideFiles() []string {
 	return list
 }
 
-// SetAside renames the file at the image's path and its mark, and returns the file's record. reason completes the
+// SetAside renames the file at the image's path and its mark, and returns the file's entry. reason completes the
 // sentence "The file was set aside because". The error wraps ErrBusy if the image is in use.
-func (i Image) SetAside(guest, reason string) (Record, error) {
+func (i Image) SetAside(guest, reason string) (Entry, error) {
 	a := i.lock()
 	defer a.Unlock()
 	return i.setAside(a, guest, reason)
 }
 
-func (i Image) setAside(a *access, guest, reason string) (Record, error) {
+func (i Image) setAside(a *access, guest, reason string) (Entry, error) {
 	if err := i.store.mayWrite(i.Path); err != nil {
-		return Record{}, err
+		return Entry{}, err
 	}
 	if device, err := vm.IsDevice(i.Path); err != nil {
-		return Record{}, err
+		return Entry{}, err
 	} else if device {
-		return Record{}, fmt.Errorf("block device %s cannot be set aside: copy its data elsewhere, "+
+		return Entry{}, fmt.Errorf("block device %s cannot be set aside: copy its data elsewhere, "+
 			"then erase it with `blkdiscard --zeroout`", i.Path)
 	}
 	if err := i.idle(a); err != nil {
-		return Record{}, err
+		return Entry{}, err
 	}
 	now := time.Now().UTC()
 	name := i.Path + asideInfix + now.Format("20060102T150405Z")
-	r := Record{Path: name, Guest: guest, Reason: reason, AtMs: now.UnixMilli()}
+	r := Entry{Path: name, Guest: guest, Reason: reason, AtMs: now.UnixMilli()}
 	for n := 2; ; n++ {
 		if _, err := os.Lstat(r.Path); err != nil { // the rename reports any error other than a missing file
 			break
@@ -135,7 +135,7 @@ func (i Image) setAside(a *access, guest, reason string) (Record, error) {
 		err = rename(i.Path, r.Path)
 	}
 	if err != nil {
-		return Record{}, fmt.Errorf("set aside %s: %w", i.Path, err)
+		return Entry{}, fmt.Errorf("set aside %s: %w", i.Path, err)
 	}
 	aside := i.store.Image(vm.Disk{Path: r.Path})
 	for from, to := range map[string]string{i.mark(): aside.mark(), i.UndoPath(): aside.UndoPath()} {
@@ -155,12 +155,12 @@ func (i Image) Unmark() error {
 	return i.forget()
 }
 
-// forget removes the mark, the undo file and the record of an image.
+// forget removes the mark, the undo file and the entry of an image.
 func (i Image) forget() error {
 	return errors.Join(remove(i.mark()), remove(i.UndoPath()), remove(i.store.file(i.Path)+".json"))
 }
 
-// Delete deletes the file at the image's path, its mark and its record. It does not erase a block device. The caller
+// Delete deletes the file at the image's path, its mark and its entry. It does not erase a block device. The caller
 // must have a user's confirmation. The error wraps ErrBusy if the image is in use.
 func (i Image) Delete() error {
 	if err := i.store.mayWrite(i.Path); err != nil {

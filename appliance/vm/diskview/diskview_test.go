@@ -36,7 +36,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	dir, err := os.MkdirTemp("", "view") // the path of a socket must be short
+	dir, err := os.MkdirTemp("", "capture") // the path of a socket must be short
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	r := &rig{Instance: Instance{Monitor: filepath.Join(dir, "qmp")}, t: t}
@@ -100,14 +100,14 @@ func (r *rig) checkRemoved() {
 	r.t.Helper()
 	nodes, err := nodeSizes(r.t.Context(), r.test)
 	must(r.t, err)
-	for _, part := range []string{"view", "filter", "scratch"} {
+	for _, part := range []string{"capture", "filter", "scratch"} {
 		if _, left := nodes[node(part, 1)]; left {
 			r.t.Errorf("QEMU still has the node %s", node(part, 1))
 		}
 	}
 }
 
-func TestViewKeepsContentWhileGuestWritesAndMirrorStarts(t *testing.T) {
+func TestCaptureKeepsContentWhileGuestWritesAndMirrorStarts(t *testing.T) {
 	r := newRig(t)
 	r.write(1)
 	v, err := r.Open(t.Context(), "")
@@ -129,7 +129,7 @@ func TestViewKeepsContentWhileGuestWritesAndMirrorStarts(t *testing.T) {
 	r.checkImages(2)
 }
 
-func TestFailingScratchFileBreaksTheViewButNoWrite(t *testing.T) {
+func TestFailingScratchFileBreaksTheCaptureButNoWrite(t *testing.T) {
 	r := newRig(t)
 	first := `qemu-io -d disk1/virtio-backend "write -f -P 1 6M 64k"`
 	must(t, r.test.Execute(t.Context(), "human-monitor-command", map[string]string{"command-line": first}, nil))
@@ -142,7 +142,7 @@ func TestFailingScratchFileBreaksTheViewButNoWrite(t *testing.T) {
 	must(t, r.test.Execute(t.Context(), "human-monitor-command", map[string]string{"command-line": line}, nil))
 	b := make([]byte, 4096)
 	if _, err := v.Disks[1].ReadAt(b, 6<<20); err == nil {
-		t.Error("ReadAt() of a broken view has succeeded; want an error")
+		t.Error("ReadAt() of a broken capture has succeeded; want an error")
 	}
 	d, err := OpenImage(t.Context(), r.Disks[1], filepath.Dir(r.Monitor))
 	must(t, err)
@@ -152,7 +152,7 @@ func TestFailingScratchFileBreaksTheViewButNoWrite(t *testing.T) {
 	}
 }
 
-func TestRemoveClearsTheViewOfAnEndedProcess(t *testing.T) {
+func TestRemoveClearsTheCaptureOfAnEndedProcess(t *testing.T) {
 	r := newRig(t)
 	_, err := r.Open(t.Context(), "")
 	must(t, err)

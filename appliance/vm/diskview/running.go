@@ -4,10 +4,10 @@
 //
 //	device -> [mirror] -> d0 -> backup-filter-0 -> d0-data
 //	                              ^        \
-//	     NBD export -> backup-view-0        backup-scratch-0
+//	     NBD export -> backup-capture-0     backup-scratch-0
 //
 // Before the guest overwrites a block for the first time, the filter copies it to a local scratch file. If that fails
-// or takes more than a second, QEMU gives up the view and lets the write pass. So the reader's speed does not affect
+// or takes more than a second, QEMU gives up the capture and lets the write pass. So the reader's speed does not affect
 // the guest, and no fault of a backup fails a write. The filter is no block job, so mirrors can start and end above it.
 package diskview
 
@@ -43,22 +43,22 @@ type Instance struct {
 	Disks   []vm.Disk
 }
 
-// flag returns the path of a file that exists for as long as QEMU may have a part of a view.
-func (c Instance) flag() string { return filepath.Join(filepath.Dir(c.Monitor), "view") }
+// flag returns the path of a file that exists for as long as QEMU may have a part of a capture.
+func (c Instance) flag() string { return filepath.Join(filepath.Dir(c.Monitor), "capture") }
 
-// inUse has the Monitor of each Instance whose view this process is creating, reading or removing.
+// inUse has the Monitor of each Instance whose capture this process is creating, reading or removing.
 var inUse sync.Map
 
-// ErrBusy is the error of Open if the instance has an open View.
+// ErrBusy is the error of Open if the instance has an open Capture.
 var ErrBusy = errors.New("another backup is reading the guest's disks: try again later")
 
-// removeTimeout limits the removal of a view by Close.
+// removeTimeout limits the removal of a capture by Close.
 const removeTimeout = 20 * time.Second
 
 func node(part string, i int) string { return fmt.Sprintf("backup-%s-%d", part, i) }
 
-// View is the content of an instance's writable disks at one instant.
-type View struct {
+// Capture is the content of an instance's writable disks at one instant.
+type Capture struct {
 	// Disks holds the disks by their index in the guest's definition.
 	Disks map[int]*Disk
 
@@ -67,13 +67,13 @@ type View struct {
 	closed  sync.Once
 }
 
-// Open creates a View, which the caller must close. A disk's scratch file has no name, and is on the file system of its
+// Open creates a Capture, which the caller must close. A disk's scratch file has no name, and is on the file system of its
 // image, or of scratchDir if the disk is no file.
-func (c Instance) Open(ctx context.Context, scratchDir string) (_ *View, err error) {
+func (c Instance) Open(ctx context.Context, scratchDir string) (_ *Capture, err error) {
 	if _, busy := inUse.LoadOrStore(c.Monitor, true); busy {
 		return nil, ErrBusy
 	}
-	v := &View{Disks: map[int]*Disk{}, of: c}
+	v := &Capture{Disks: map[int]*Disk{}, of: c}
 	defer func() {
 		if err != nil {
 			v.Close()
@@ -122,7 +122,7 @@ func (c Instance) Open(ctx context.Context, scratchDir string) (_ *View, err err
 }
 
 // addFilter creates a disk's scratch file and filter. The guest's requests do not pass through the filter yet.
-func (v *View) addFilter(ctx context.Context, q *qmp.Client, i int, d vm.Disk, size int64, dir string) error {
+func (v *Capture) addFilter(ctx context.Context, q *qmp.Client, i int, d vm.Disk, size int64, dir string) error {
 	if info, err := os.Stat(d.Path); err == nil && info.Mode().IsRegular() {
 		dir = filepath.Dir(d.Path)
 	}
@@ -159,8 +159,8 @@ func (v *View) addFilter(ctx context.Context, q *qmp.Client, i int, d vm.Disk, s
 	}, nil)
 }
 
-func (v *View) export(ctx context.Context, q *qmp.Client, i int, socket string) error {
-	name := node("view", i)
+func (v *Capture) export(ctx context.Context, q *qmp.Client, i int, socket string) error {
+	name := node("capture", i)
 	access := map[string]any{"driver": "snapshot-access", "node-name": name, "file": node("filter", i)}
 	if err := q.Execute(ctx, "blockdev-add", access, nil); err != nil {
 		return err
@@ -176,8 +176,8 @@ func (v *View) export(ctx context.Context, q *qmp.Client, i int, socket string) 
 	return err
 }
 
-// CheckSpace returns an error if the file system of a scratch file is nearly full. The view must then be removed.
-func (v *View) CheckSpace() error {
+// CheckSpace returns an error if the file system of a scratch file is nearly full. The capture must then be removed.
+func (v *Capture) CheckSpace() error {
 	for _, f := range v.scratch {
 		free, size, err := diskspace.Of(filepath.Dir(f.Name()))
 		if err != nil {
@@ -191,8 +191,8 @@ func (v *View) CheckSpace() error {
 	return nil
 }
 
-// Close ends pending reads, and removes the view from QEMU. If that fails, a later Remove or Open does it.
-func (v *View) Close() {
+// Close ends pending reads, and removes the capture from QEMU. If that fails, a later Remove or Open does it.
+func (v *Capture) Close() {
 	v.closed.Do(func() {
 		defer inUse.Delete(v.of.Monitor)
 		for _, d := range v.Disks {
@@ -207,7 +207,7 @@ func (v *View) Close() {
 	})
 }
 
-// Remove removes what a failed Close or an earlier process has left of a view. It leaves an open View alone, and
+// Remove removes what a failed Close or an earlier process has left of a capture. It leaves an open Capture alone, and
 // contacts QEMU only if there is something to remove.
 func (c Instance) Remove(ctx context.Context) error {
 	if _, err := os.Lstat(c.flag()); err != nil {
@@ -220,7 +220,7 @@ func (c Instance) Remove(ctx context.Context) error {
 	return c.remove(ctx)
 }
 
-// removeExports deletes the view's NBD exports, and waits until QEMU has finished that.
+// removeExports deletes the capture's NBD exports, and waits until QEMU has finished that.
 func removeExports(ctx context.Context, q *qmp.Client) error {
 	for ; ; clock.Pause(ctx, 2*time.Millisecond) {
 		var exports []struct {
@@ -232,7 +232,7 @@ func removeExports(ctx context.Context, q *qmp.Client) error {
 		}
 		left := false
 		for _, e := range exports {
-			ours := strings.HasPrefix(e.ID, "backup-view-")
+			ours := strings.HasPrefix(e.ID, "backup-capture-")
 			if left = left || ours; ours && !e.Ending {
 				export := map[string]string{"id": e.ID, "mode": "hard"}
 				if err := q.Execute(ctx, "block-export-del", export, nil); err != nil {
@@ -269,8 +269,8 @@ func (c Instance) remove(ctx context.Context) error {
 		return q.Execute(ctx, "blockdev-del", map[string]string{"node-name": name}, nil)
 	}
 	for i, d := range c.Disks {
-		// The view goes first, because a filter that has a reader lets no write bypass it.
-		err := remove(node("view", i))
+		// The capture goes first, because a filter that has a reader lets no write bypass it.
+		err := remove(node("capture", i))
 		if _, filtered := nodes[node("filter", i)]; filtered && err == nil {
 			top := []map[string]any{d.TopNode(i, vm.DataNode(i))}
 			err = q.Execute(ctx, "blockdev-reopen", map[string]any{"options": top}, nil)

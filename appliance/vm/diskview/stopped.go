@@ -29,7 +29,7 @@ func OpenImage(ctx context.Context, d vm.Disk, runDir string) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp(runDir, "view")
+	dir, err := os.MkdirTemp(runDir, "capture")
 	if err != nil {
 		return nil, err
 	}

@@ -23,8 +23,8 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// PartnerDeps are the dependencies of a Partner.
-type PartnerDeps struct {
+// ReceiverDeps are the dependencies of a Receiver.
+type ReceiverDeps struct {
 	Log        *slog.Logger
 	Self       string
 	Config     *config.Live
@@ -34,14 +34,14 @@ type PartnerDeps struct {
 	BootIndex  func() uint64 // see agent.Summary.BootIndex
 }
 
-// Partner stores the disk replicas of guests that run on other hosts.
-type Partner struct {
-	PartnerDeps
+// Receiver stores the disk replicas of guests that run on other hosts.
+type Receiver struct {
+	ReceiverDeps
 	slots sync.Map // guest's name -> *slot
 }
 
-// NewPartner returns a Partner. It panics if a dependency is missing.
-func NewPartner(d PartnerDeps) *Partner { return &Partner{PartnerDeps: service.Require(d)} }
+// NewReceiver returns a Receiver. It panics if a dependency is missing.
+func NewReceiver(d ReceiverDeps) *Receiver { return &Receiver{ReceiverDeps: service.Require(d)} }
 
 // slot is the state of one guest's images on this host. Work on one guest never waits for another guest's slot.
 type slot struct {
@@ -49,17 +49,17 @@ type slot struct {
 	taken atomic.Uint64
 	// mirror is the last mirror of the guest on this host.
 	mirror atomic.Pointer[mirror]
-	// inherited is the record that Release has found for the next instance. The instance's mirror removes it.
-	inherited atomic.Pointer[record]
-	// left is a record that has no file. Release leaves one, which stays valid if the instance never writes. So does
+	// inherited is the receipt that Release has found for the next instance. The instance's mirror removes it.
+	inherited atomic.Pointer[receipt]
+	// left is a receipt that has no file. Release leaves one, which stays valid if the instance never writes. So does
 	// the mirror of a guest that has moved.
-	left atomic.Pointer[record]
+	left atomic.Pointer[receipt]
 
 	turn    chan struct{} // locks session, and is held during I/O
 	session *session      // the open images, or nil
 }
 
-func (p *Partner) slot(guest string) *slot {
+func (p *Receiver) slot(guest string) *slot {
 	s, _ := p.slots.LoadOrStore(guest, &slot{turn: make(chan struct{}, 1)})
 	return s.(*slot)
 }
@@ -102,7 +102,7 @@ const (
 
 // admit returns the cluster state once it is as new as index and lets host write to the replica. That host must run
 // the guest's instance with the given epoch. This host may have an instance only if it waits for a move.
-func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index uint64) (replicated.State, error) {
+func (p *Receiver) admit(ctx context.Context, host, guest string, epoch, index uint64) (replicated.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
 	var s replicated.State
@@ -133,7 +133,7 @@ func (p *Partner) admit(ctx context.Context, host, guest string, epoch, index ui
 }
 
 // Open handles api.PeerOpenReplica. It returns the function that serves the link.
-func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (func(io.ReadWriteCloser), error) {
+func (p *Receiver) Open(ctx context.Context, host string, r api.ReplicaRequest) (func(io.ReadWriteCloser), error) {
 	spec, known := p.Hypervisor.Spec(r.Guest)
 	if !known || len(r.Disks) == 0 || len(r.Disks) > replicated.MaxDisks {
 		return nil, api.Refusef(replicated.NotFound, "host %s knows no guest %s with %d local disks", p.Self, r.Guest,
@@ -142,7 +142,7 @@ func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (
 	if _, err := p.admit(ctx, host, r.Guest, r.Epoch, r.Index); err != nil {
 		return nil, err
 	}
-	s := &session{partner: p, slot: p.slot(r.Guest), spec: spec, host: host, request: r}
+	s := &session{receiver: p, slot: p.slot(r.Guest), spec: spec, host: host, request: r}
 	for _, asked := range r.Disks {
 		i := slices.IndexFunc(spec.Disks, func(d vm.Disk) bool { return d.Local && d.Path == asked.Path })
 		if i < 0 || asked.Bytes == 0 || asked.Bytes >= 1<<diskShift || asked.Bytes%(1<<20) != 0 {
@@ -156,38 +156,38 @@ func (p *Partner) Open(ctx context.Context, host string, r api.ReplicaRequest) (
 	return s.serve, nil
 }
 
-func (p *Partner) image(d vm.Disk) diskmark.Image {
+func (p *Receiver) image(d vm.Disk) diskmark.Image {
 	return diskmark.In(p.Config.Current().Site).Image(d)
 }
 
 // socket returns the path of the socket of the qemu-nbd that serves a guest's i-th disk.
-func (p *Partner) socket(guest string, i int) string {
+func (p *Receiver) socket(guest string, i int) string {
 	return filepath.Join(p.Config.Current().RunDir, guest+"-"+vm.Node(i)+".nbd")
 }
 
-// openRecordPath returns the path of the record of a guest's open images. It survives the daemon but not a reboot,
+// openReceiptPath returns the path of the receipt of a guest's open images. It survives the daemon but not a reboot,
 // because nothing shows what has happened to open images while the host was off.
-func (p *Partner) openRecordPath(guest string) string {
+func (p *Receiver) openReceiptPath(guest string) string {
 	return filepath.Join(p.Config.Current().RunDir, guest+".lineage")
 }
 
-// takeRecord closes the guest's images if they are open, and returns their valid record or nil. It removes the record's
+// takeReceipt closes the guest's images if they are open, and returns their valid receipt or nil. It removes the receipt's
 // files. The slot must be locked.
-func (p *Partner) takeRecord(s *slot, spec vm.Spec) (*record, error) {
-	r, open := s.left.Swap(nil), p.openRecordPath(spec.Name)
+func (p *Receiver) takeReceipt(s *slot, spec vm.Spec) (*receipt, error) {
+	r, open := s.left.Swap(nil), p.openReceiptPath(spec.Name)
 	if s.session != nil {
 		r = s.session.close()
-	} else if stored := load[record](open); stored != nil {
+	} else if stored := load[receipt](open); stored != nil {
 		r = stored
-	} else if stored := load[record](closedRecordPath(spec)); stored != nil {
+	} else if stored := load[receipt](closedReceiptPath(spec)); stored != nil {
 		r = stored
 	}
-	return r.valid(), errors.Join(remove(open), remove(closedRecordPath(spec)))
+	return r.valid(), errors.Join(remove(open), remove(closedReceiptPath(spec)))
 }
 
 // Release ends the replication into the guest's images on this host, and undoes an unfinished resynchronisation. Call
 // it before any instance of the guest can write to them.
-func (p *Partner) Release(ctx context.Context, guest string) error {
+func (p *Receiver) Release(ctx context.Context, guest string) error {
 	spec, _ := p.Hypervisor.Spec(guest) // an unknown guest has no disks
 	if len(spec.LocalNodes()) == 0 {
 		return nil
@@ -195,7 +195,7 @@ func (p *Partner) Release(ctx context.Context, guest string) error {
 	s := p.slot(guest)
 	s.inherited.Store(nil)
 	err := s.do(ctx, func() error {
-		r, err := p.takeRecord(s, spec)
+		r, err := p.takeReceipt(s, spec)
 		if err != nil {
 			return err
 		}
@@ -215,7 +215,7 @@ func (p *Partner) Release(ctx context.Context, guest string) error {
 }
 
 // existingUndo returns the path of the guest's undoLog, or "" if there is none.
-func (p *Partner) existingUndo(spec vm.Spec) string {
+func (p *Receiver) existingUndo(spec vm.Spec) string {
 	for _, d := range spec.Disks {
 		if !d.Local {
 			continue
@@ -229,7 +229,7 @@ func (p *Partner) existingUndo(spec vm.Spec) string {
 }
 
 // undo returns the guest's images to the consistent state that they had before an unfinished resynchronisation.
-func (p *Partner) undo(ctx context.Context, spec vm.Spec, path string) error {
+func (p *Receiver) undo(ctx context.Context, spec vm.Spec, path string) error {
 	p.Log.Warn("undoing the unfinished resynchronisation of a guest's replica", "guest", spec.Name)
 	opened := map[uint32]*image{}
 	defer func() {

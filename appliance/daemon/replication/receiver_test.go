@@ -13,7 +13,7 @@ import (
 
 func TestGuestWhoseStorageHangsBlocksNoOtherGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, thaw := &Partner{}, make(chan struct{})
+		p, thaw := &Receiver{}, make(chan struct{})
 		defer close(thaw)
 		do := func(guest string, work func()) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -56,7 +56,7 @@ func TestAdmit(t *testing.T) {
 			if c.moving {
 				s.Moves = map[string]replicated.Move{"g": {To: "b", Epoch: 2, Index: 4, Phase: replicated.Ready}}
 			}
-			p := &Partner{PartnerDeps: PartnerDeps{Self: "b",
+			p := &Receiver{ReceiverDeps: ReceiverDeps{Self: "b",
 				Await:     func(_ context.Context, done func(replicated.State) bool) bool { return done(s) },
 				BootIndex: func() uint64 { return 1 + c.boot }}}
 			if c.taken {
@@ -72,11 +72,11 @@ func TestAdmit(t *testing.T) {
 func TestLineageEndsWithAnyChangeOfTheImage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "image")
 	must(t, os.WriteFile(path, []byte("data"), 0o600))
-	closed := record{Lineage: lineage{"x", 5}}.stamped([]string{path})
+	closed := receipt{Lineage: lineage{"x", 5}}.stamped([]string{path})
 	open, final := *closed, *closed
 	open.Open, final.Final = true, true
 	for _, c := range []struct {
-		r    *record
+		r    *receipt
 		l    lineage
 		want bool
 	}{
@@ -90,12 +90,12 @@ func TestLineageEndsWithAnyChangeOfTheImage(t *testing.T) {
 	}
 	must(t, os.Chtimes(path, time.Time{}, time.Unix(1, 0)))
 	if closed.valid() != nil || open.valid() == nil {
-		t.Error("a write must end the record of a closed image, and only that")
+		t.Error("a write must end the receipt of a closed image, and only that")
 	}
 	must(t, os.WriteFile(path+"2", []byte("data"), 0o600))
 	must(t, os.Rename(path+"2", path))
 	if open.valid() != nil {
-		t.Error("the record of an open image is valid after the image was replaced")
+		t.Error("the receipt of an open image is valid after the image was replaced")
 	}
 }
 

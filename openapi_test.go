@@ -24,7 +24,7 @@ import (
 type object = map[string]any
 
 const apiIntroduction = "Every request is a POST with a JSON body, sent to `api_port` of any host over mutual TLS 1.3. " +
-	"The client certificate names the user and the role; `bumpless pki operator` creates one. " +
+	"The client certificate names the user and the role; `bumpless pki issue` creates one. " +
 	"A request with an unknown field is refused. A later release may add fields and enumerated values to a " +
 	"response.\n\n" +
 	"`x-effect` is the effect of every request to an endpoint, and `x-roles` lists the roles that have this effect. " +

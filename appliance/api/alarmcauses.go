@@ -59,7 +59,7 @@ var (
 		HiddenBy:    []AlarmID{"hardware.lan_link"},
 		Title:       "A host has been cut off from one LAN for 10 s, or the LAN blocks UDP between two hosts.",
 		Consequence: "The hosts depend on the other LAN.",
-		Remedy:      "Check the host's cable and its port on the switch. Firewalls must pass UDP on `raft_port`.",
+		Remedy:      "Check the host's cable and its port on the switch. Firewalls must pass UDP on port 7001.",
 	})
 	AlarmLANBlocksUDP = AlarmLANPathLost.defineCause("udp", PriorityHigh, 0)
 
@@ -236,7 +236,7 @@ var (
 		FromState:   true,
 		Title:       "The site has fewer than three hosts, only one server, or an even number of hosts.",
 		Consequence: "No guest fails over if the only server or half of the hosts are lost.",
-		Remedy:      "Add a host: run `bumpless token` on a server, and `bumpless join` on the next machine.",
+		Remedy:      "Add a host: run `bumpless host token` on a server, and `bumpless site join` on the next machine.",
 	})
 	AlarmSiteEven = AlarmSiteIncomplete.defineCause("even", PriorityLow, 0)
 

@@ -47,8 +47,7 @@ func TestContentAddsEffects(t *testing.T) {
 		{StopGuest.Route, `{"FORCE":true}`, []Effect{EffectInterrupt, EffectUnprotect}},
 		{StopGuest.Route, `{"force":false,"force":true}`, []Effect{EffectInterrupt, EffectUnprotect}},
 		{Init.Route, `{}`, []Effect{EffectMembership}},
-		{Init.Route, `{"absent":["b"]}`, []Effect{EffectMembership, EffectSplitBrain}},
-		{ReplaceHost.Route, `{"discard_disks":true}`, []Effect{EffectMembership, EffectDiscard}},
+		{RemoveHost.Route, `{"discard_disks":true}`, []Effect{EffectMembership, EffectDiscard}},
 	} {
 		if got := tt.route.Effects([]byte(tt.request)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s %s: Effects() = %v; want %v", tt.route.Name, tt.request, got, tt.want)

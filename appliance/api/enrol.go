@@ -41,7 +41,7 @@ var EnrolmentRoutes = []*Route{GetOffer.Route, GetRelease.Route, Join.Route, Get
 type TokenRequest struct {
 	// Witness makes the token valid for a witness instead of a server.
 	Witness bool `json:"witness,omitempty"`
-	// Host is the host whose machine is replaced, or "". That machine is retired at once, as by ReplaceHost.
+	// Host is the host whose machine is replaced, or "". That machine is retired at once.
 	Host string `json:"host,omitempty"`
 	// DiscardDisks is as in MemberRequest.
 	DiscardDisks bool `json:"discard_disks,omitempty"`
@@ -67,16 +67,16 @@ type Token struct {
 // NewToken is a token with its secret.
 type NewToken struct {
 	Token
-	// Text is the argument of `bumpless join`, or "" after a dry run. It must not be logged.
+	// Text is the argument of `bumpless site join`, or "" after a dry run. It must not be logged.
 	Text string `json:"text"`
 }
 
 // JoinCommand returns the command that uses the token.
 func (t NewToken) JoinCommand() string {
 	if t.Role == config.Witness {
-		return "join " + t.Text + " --witness"
+		return "site join " + t.Text + " --witness"
 	}
-	return "join " + t.Text
+	return "site join " + t.Text
 }
 
 // CancelTokenRequest names a token by Token.ID.

@@ -38,8 +38,6 @@ type MachineIdentity struct {
 	// UUID and Serial are the system's UUID and serial number from its SMBIOS tables, or "".
 	UUID   string `json:"uuid,omitempty"`
 	Serial string `json:"serial,omitempty"`
-	// FirstCertificate is the serial number of the certificate with which the machine has joined the site.
-	FirstCertificate string `json:"first_certificate,omitempty"`
 }
 
 // Fence is the state of one host's fence device (a BMC or a power strip), as read by the answering host.

@@ -118,7 +118,7 @@ func AssessRedundancy(s Status, lease time.Duration) Redundancy {
 // Incomplete describes what a site with these hosts lacks for a failover, and how to add the next host. Both results
 // are "" if the site has enough hosts.
 func Incomplete(hosts []HostStatus) (lack, remedy string) {
-	const addServer = "run `bumpless token` on a server, and `bumpless join TOKEN` on the second server"
+	const addServer = "run `bumpless host token` on a server, and `bumpless site join TOKEN` on the second server"
 	var members, servers int
 	for _, h := range hosts {
 		if h.Service != plan.Removed {
@@ -134,7 +134,7 @@ func Incomplete(hosts []HostStatus) (lack, remedy string) {
 	case members < 3 && servers < 2:
 		return tooFew, addServer
 	case members < 3:
-		return tooFew, "run `bumpless token --witness` on a server, and `bumpless join TOKEN --witness` on the witness"
+		return tooFew, "run `bumpless host token --witness` on a server, and `bumpless site join TOKEN --witness` on the witness"
 	case servers < 2:
 		return "the site has " + Count(servers, "server") + ", and needs 2 servers for a failover", addServer
 	}

@@ -26,26 +26,18 @@ var (
 		Name: "move/reset-estimates", Effect: EffectOperate,
 		Summary: "discard the measurements from which a guest's moves are estimated",
 	})
-	Init = endpoint[InitRequest, Accepted](Route{
+	Init = endpoint[Nothing, Accepted](Route{
 		Name: "cluster/init", Effect: EffectMembership,
-		Summary: "bootstrap the Raft log on this host",
+		Summary: "create the Raft log of a new site; `site create` sends this request",
 	})
-	Recover = endpoint[InitRequest, Accepted](Route{
+	Recover = endpoint[RecoverRequest, Accepted](Route{
 		Name: "cluster/recover", Effect: EffectSplitBrain,
 		Summary: "continue with this host's Raft log after a loss of quorum; " +
 			"an absent host that still runs causes split brain",
 	})
-	AddHost = endpoint[MemberRequest, Accepted](Route{
-		Name: "host/add", Effect: EffectMembership,
-		Summary: "let a host join the cluster, for the first time or again",
-	})
 	RemoveHost = endpoint[MemberRequest, Accepted](Route{
 		Name: "host/remove", Effect: EffectMembership,
-		Summary: "remove a host from the cluster until it is added again",
-	})
-	ReplaceHost = endpoint[MemberRequest, Accepted](Route{
-		Name: "host/replace", Effect: EffectMembership,
-		Summary: "retire a host's machine, so that a new machine can take its name",
+		Summary: "remove a host from the cluster, and revoke its certificate",
 	})
 	Revoke = endpoint[RevokeRequest, Accepted](Route{
 		Name: "certificate/revoke", Effect: EffectAdminister, Gated: true,
@@ -83,23 +75,21 @@ type ResetEstimatesRequest struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 }
 
-// InitRequest bootstraps or recovers the Raft log on one host.
-type InitRequest struct {
+// RecoverRequest recovers the Raft log on one host.
+type RecoverRequest struct {
 	// Absent lists hosts that do not answer. The caller guarantees that none of them has the site's Raft log or runs
 	// guests.
 	Absent []string `json:"absent,omitempty"`
 	DryRun bool     `json:"dry_run,omitempty"`
 }
 
-// MemberRequest changes which hosts belong to the site.
+// MemberRequest removes a host from the site.
 type MemberRequest struct {
 	Host   string `json:"host"`
 	Reason string `json:"reason,omitempty"`
-	// DiscardDisks removes or replaces the host even if it has the only current copy of a guest's local disks.
+	// DiscardDisks removes the host even if it has the only current copy of a guest's local disks.
 	DiscardDisks bool `json:"discard_disks,omitempty"`
-	// Vacate refuses a replacement while any machine answers as the host, also a new machine.
-	Vacate bool `json:"vacate,omitempty"`
-	DryRun bool `json:"dry_run,omitempty"`
+	DryRun       bool `json:"dry_run,omitempty"`
 }
 
 // RevokeRequest makes every daemon reject a certificate from now on.

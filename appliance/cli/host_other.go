@@ -42,6 +42,6 @@ func (Program) relayCommand(*localCommands, *target) *cobra.Command  { return on
 func (Program) runCommand(*target) *cobra.Command                    { return onlyOnLinux("run") }
 func (Program) gatewayCommand() *cobra.Command                       { return onlyOnLinux("gateway") }
 
-func (Program) siteCommands(*localCommands, *target) []*cobra.Command {
-	return []*cobra.Command{commands.Under("site", onlyOnLinux("create")), onlyOnLinux("join")}
+func (Program) siteCommand(*localCommands, *target) *cobra.Command {
+	return commands.Under("site", onlyOnLinux("create"), onlyOnLinux("join"))
 }

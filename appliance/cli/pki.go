@@ -7,159 +7,89 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/terminal"
 	"bumpless/appliance/config"
 	"bumpless/appliance/pki"
 )
 
-func (p Program) pkiCommand(v *localCommands, t *target) *cobra.Command {
-	made := func(dir, name string) error {
-		file := dir + "/" + name + ".crt"
-		return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s and its key\n", file) })
-	}
-	c := &cobra.Command{
-		Use:   "pki",
-		Short: "manage the site's certificates; a command with DIR uses an offline CA",
-		Args:  cobra.ArbitraryArgs,
-		RunE:  v.Family,
-	}
-	c.AddCommand(
-		&cobra.Command{
-			Use:   "init DIR SITE",
-			Short: "create an offline CA; keep its key in a safe",
-			Args:  between(2, 2),
-			RunE: func(_ *cobra.Command, args []string) error {
-				if _, err := pki.Init(args[0], args[1]); err != nil {
-					return err
-				}
-				return made(args[0], "ca")
-			},
-		},
-		&cobra.Command{
-			Use:   "host DIR NAME [IP..]",
-			Short: "create a host's certificate",
-			Args:  between(2, 18),
-			RunE: func(_ *cobra.Command, args []string) error {
-				addresses, err := parseIPs(args[2:])
-				if err != nil {
-					return err
-				}
-				a, err := pki.Open(args[0])
-				if err != nil {
-					return err
-				}
-				if err := a.Host(args[1], addresses...); err != nil {
-					return err
-				}
-				return made(args[0], args[1])
-			},
-		},
-		&cobra.Command{
-			Use:   "log-receiver DIR NAME IP..",
-			Short: "create the certificate of a syslog server; it gives no access to the site",
-			Args:  between(3, 18),
-			RunE: func(_ *cobra.Command, args []string) error {
-				addresses, err := parseIPs(args[2:])
-				if err != nil {
-					return err
-				}
-				a, err := pki.Open(args[0])
-				if err != nil {
-					return err
-				}
-				if err := a.LogReceiver(args[1], addresses...); err != nil {
-					return err
-				}
-				return made(args[0], args[1])
-			},
-		},
-		&cobra.Command{
-			Use:   "sign DIR FILE",
-			Short: "sign the certificate request that an appliance printed at its console",
-			Args:  between(2, 2),
-			RunE: func(_ *cobra.Command, args []string) error {
-				request, err := os.ReadFile(args[1])
-				if err != nil {
-					return err
-				}
-				a, err := pki.Open(args[0])
-				if err != nil {
-					return err
-				}
-				file, err := a.Sign(request)
-				if err != nil {
-					return err
-				}
-				return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s\n", file) })
-			},
-		},
-		&cobra.Command{
-			Use:   "pair DIR HERE THERE",
-			Short: "create a CA and certificates for two relays; HERE and THERE are names or addresses",
-			Args:  between(3, 3),
-			RunE: func(_ *cobra.Command, args []string) error {
-				files, err := pki.Pair(args[0], [2]string(args[1:]))
-				if err != nil {
-					return err
-				}
-				for _, file := range files {
-					err = errors.Join(err, made(args[0], strings.TrimSuffix(filepath.Base(file), ".crt")))
-				}
+// pkiCommand returns the `pki` commands that need files.
+func (v *localCommands) pkiCommand(t *target) *cobra.Command {
+	return commands.Under("pki", v.issueCommand(), v.revokeCommand(t), &cobra.Command{
+		Use:   "init DIR NAME",
+		Short: "create an offline CA for a site or for a pair of relays; keep its key in a safe",
+		Args:  between(2, 2),
+		RunE: func(_ *cobra.Command, args []string) error {
+			if _, err := pki.Init(args[0], args[1]); err != nil {
 				return err
-			},
+			}
+			return v.made(filepath.Join(args[0], "ca.crt"))
 		},
-		&cobra.Command{
-			Use:   "renew-relay DIR HOST",
-			Short: "create a new certificate and key for a relay, and revoke its old certificates",
-			Args:  between(2, 2),
-			RunE: func(_ *cobra.Command, args []string) error {
-				a, err := pki.Open(args[0])
-				if err != nil {
-					return err
-				}
-				list, err := a.ReplaceRelay(args[1])
-				if err != nil {
-					return err
-				}
-				return errors.Join(made(args[0], strings.ReplaceAll(args[1], ":", ".")), v.revocations(list))
-			},
+	}, &cobra.Command{
+		Use:   "sign DIR FILE",
+		Short: "sign a host's certificate request with the offline CA in DIR",
+		Args:  between(2, 2),
+		RunE: func(_ *cobra.Command, args []string) error {
+			request, err := os.ReadFile(args[1])
+			if err != nil {
+				return err
+			}
+			a, err := pki.Open(args[0])
+			if err != nil {
+				return err
+			}
+			file, err := a.Sign(request)
+			if err != nil {
+				return err
+			}
+			return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s\n", file) })
 		},
-		&cobra.Command{
-			Use:   "operator DIR NAME ROLE",
-			Short: "create a user's certificate; ROLE is one of " + strings.Join(pki.Roles, ", "),
-			Args:  between(3, 3),
-			RunE: func(_ *cobra.Command, args []string) error {
-				a, err := pki.Open(args[0])
-				if err != nil {
-					return err
-				}
-				if err := a.Operator(args[1], args[2]); err != nil {
-					return err
-				}
-				return made(args[0], args[1])
-			},
-		},
-		v.issueCommand(),
-		p.passwordCommand(v),
-		v.revokeCommand(t),
-		v.revocationsCommand())
-	return c
+	})
+}
+
+// made prints the path of a new certificate, which has its key beside it.
+func (v *localCommands) made(file string) error {
+	return v.Answer("pki", "certificate", file, func() { v.Screen.Printf("made %s and its key\n", file) })
+}
+
+// issueOffline issues a certificate and its key from the offline CA in dir.
+func (v *localCommands) issueOffline(dir, name, role string, addresses []string) error {
+	ips, err := parseIPs(addresses)
+	if err != nil {
+		return err
+	}
+	a, err := pki.Open(dir)
+	if err != nil {
+		return err
+	}
+	file, err := a.Issue(name, role, ips)
+	if err != nil {
+		return err
+	}
+	return v.made(file)
 }
 
 func (v *localCommands) issueCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "issue NAME ROLE",
-		Short: "get a certificate for a program from the servers' CA; it writes NAME.crt, NAME.key and NAME-ca.crt",
-		Args:  between(2, 2),
+	var dir string
+	c := &cobra.Command{
+		Use:   "issue NAME ROLE [IP..]",
+		Short: "create a certificate and its key, such as for a program",
+		Long: "The servers' CA issues a user's role, and writes NAME.crt, NAME.key and NAME-ca.crt.\n" +
+			"An offline CA writes into its folder. It also issues HOST for a renewal, LOG for a syslog server\n" +
+			"with the addresses IP, and RELAY for the relay whose address is NAME.",
+		Args: between(2, 18),
 		RunE: func(c *cobra.Command, args []string) error {
 			name := args[0]
+			if dir != "" {
+				return v.issueOffline(dir, name, args[1], args[2:])
+			}
+			if len(args) > 2 {
+				return commands.Misuse("pki issue: only an offline CA (--ca-dir) certifies addresses")
+			}
 			if err := config.HostName(name); err != nil { // user names follow the rules for host names
 				return commands.Misuse("pki issue: name %v", err)
 			}
@@ -181,42 +111,12 @@ func (v *localCommands) issueCommand() *cobra.Command {
 					os.WriteFile(name+".key", key, 0o600)); err != nil {
 					return err
 				}
-				return v.Answer("pki", "certificate", name+".crt", func() {
-					v.Screen.Printf("made %s.crt and its key\n", name)
-				})
+				return v.made(name + ".crt")
 			})
 		},
 	}
-}
-
-func (p Program) passwordCommand(v *localCommands) *cobra.Command {
-	return &cobra.Command{
-		Use:   "password NAME ROLE",
-		Short: "ask for a password, and print a user entry for the web page and the serial consoles",
-		Args:  between(2, 2),
-		RunE: func(c *cobra.Command, args []string) error {
-			name, role := args[0], args[1]
-			if err := config.HostName(name); err != nil { // user names follow the rules for host names
-				return commands.Misuse("pki password: name %v", err)
-			}
-			if !slices.Contains(pki.Roles, role) {
-				return commands.Misuse("pki password: %.60q is not a role, want one of %s", role,
-					strings.Join(pki.Roles, ", "))
-			}
-			password, err := terminal.Password(c.Context(), p.In, p.Err)
-			if err != nil {
-				return err
-			}
-			hash, err := config.HashPassword(password)
-			if err != nil {
-				return err
-			}
-			person := map[string]string{"name": name, "role": role, "password": hash}
-			return v.Answer("pki", "person", person, func() {
-				v.Screen.Printf("users:\n  - name: %s\n    role: %s\n    password: %s\n", name, role, hash)
-			})
-		},
-	}
+	c.Flags().StringVar(&dir, "ca-dir", "", "the `folder` of an offline CA; default: the servers' CA")
+	return c
 }
 
 func between(low, high int) cobra.PositionalArgs {

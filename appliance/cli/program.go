@@ -79,7 +79,8 @@ func screenOn(w io.Writer) *output.Screen {
 
 // commands returns the commands that need local files or processes, which the serial console cannot offer.
 func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
-	return append(p.siteCommands(v, t),
+	return []*cobra.Command{
+		p.siteCommand(v, t),
 		v.guestCommand(t),
 		commands.Under("guest", v.screenCommand()),
 		commands.Under("history", v.verifyCommand(t)),
@@ -88,12 +89,12 @@ func (p Program) commands(v *localCommands, t *target) []*cobra.Command {
 		commands.Under("config", v.applyConfigCommand(t), v.editConfigCommand(), p.checkCommand(v, t)),
 		commands.Under("site", p.updateCommand(v, t), v.commissionCommand(t), p.supportCommand(v, t),
 			p.exportCommand(v, t)),
-		p.setupCommand(v, t), p.pkiCommand(v, t),
+		v.pkiCommand(t),
 		p.userCommand(v, t),
 		commands.Under("user", p.loginCommand(v, t), v.logoutCommand(t)),
 		p.relayCommand(v, t), p.runCommand(t), p.versionCommand(v), p.completionCommand(), p.manCommand(),
 		p.gatewayCommand(),
-	)
+	}
 }
 
 func (p Program) checkCommand(v *localCommands, t *target) *cobra.Command {

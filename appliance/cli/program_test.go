@@ -283,7 +283,7 @@ func TestRunPassesOptions(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"run":                                   "pass --host NAME",
-		"run --site $D/site.yaml --host host-a": "run `bumpless setup ",
+		"run --site $D/site.yaml --host host-a": "run `bumpless site create ",
 		"run --host-file h.yaml --host host-a --log-level loud": "want debug, info, warn or error",
 		"run --host-file h.yaml --host host-a --log-format xml": "want text or json",
 	} {
@@ -348,9 +348,10 @@ guests: [{name: x, memory_mib: 100, mac: "52:54:00:00:00:02", budget_ms: 100, hy
 
 func TestPKIMakesCertificatesThatWork(t *testing.T) {
 	i := install(t)
-	for _, line := range []string{"pki init $D/new south", "pki host $D/new host-c 10.0.0.1 10.0.0.2",
-		"pki operator $D/new ann ENGINEER",
-		"pki pair $D/relays 10.0.1.2 10.0.2.2", "pki renew-relay $D/relays 10.0.2.2", "pki revoke --relays " +
+	for _, line := range []string{"pki init $D/new south", "pki issue --ca-dir $D/new host-c HOST 10.0.0.1 10.0.0.2",
+		"pki issue --ca-dir $D/new ann ENGINEER",
+		"pki issue logs LOG 10.0.0.9 --ca-dir $D/new", "pki init $D/relays relays",
+		"pki issue 10.0.1.2 RELAY --ca-dir $D/relays", "pki revoke --relays " +
 			"$D/relays 10.0.1.2"} {
 		if out, errs, status := i.enter(line); status != commands.Done || !strings.Contains(out, "made ") {
 			t.Errorf("%q = %d %q %q; want done", line, status, out, errs)
@@ -374,25 +375,24 @@ func TestPKIMakesCertificatesThatWork(t *testing.T) {
 				"use another folder\n",
 			commands.Failed},
 		{"pki init $D/next " + strings.Repeat("s", 65), "want a name of 1 to 64 bytes", commands.Failed},
-		{"pki host $D/none host-d", "no such file or directory: run `bumpless pki init $D/none SITE` first\n",
+		{"pki issue --ca-dir $D/none host-d HOST", "no such file or directory: run `bumpless pki init $D/none NAME` first\n",
 			commands.Failed},
-		{"pki host $D/new Host_D", `"Host_D": want 1 to 32 of a-z, 0-9 and -, with no - at the start or end`,
+		{"pki issue --ca-dir $D/new Host_D HOST", `"Host_D": want 1 to 32 of a-z, 0-9 and -, with no - at the start or end`,
 			commands.Failed},
-		{"pki host $D/new host-c", "is not replaced", commands.Failed},
+		{"pki issue --ca-dir $D/new host-c HOST", "is not replaced", commands.Failed},
 		{"pki revoke --relays $D/relays 10.0.9.9", "10.0.9.9.crt: no such file", commands.Failed},
 		{"pki revoke --relays $D/relays $D/new/ann.crt", "was not issued by the CA", commands.Failed},
 		{"pki foo",
-			"no command \"foo\"; there are host, init, issue, log-receiver, operator, pair, password, renew, " +
-				"renew-relay, revocations, revoke, rotate-ca, sign, status (see `bumpless help pki`)",
+			"no command \"foo\"; there are init, issue, renew, revoke, rotate-ca, sign, status (see `bumpless help pki`)",
 			commands.Misused},
 		{"help pki foo",
-			"there are host, init, issue, log-receiver, operator, pair, password, renew, renew-relay, " +
-				"revocations, revoke, rotate-ca, sign, status (see `bumpless help pki`)",
+			"there are init, issue, renew, revoke, rotate-ca, sign, status (see `bumpless help pki`)",
 			commands.Misused},
-		{"pki operator $D/new bob BOSS", `no role "BOSS"`, commands.Failed},
-		{"pki host $D/new host-d 10.0.0.256", "not an IP address", commands.Misused},
-		{"pki host $D/new", "usage: `bumpless pki host DIR NAME [IP..]`", commands.Misused},
-		{"pki hots $D/new x", "did you mean host", commands.Misused},
+		{"pki issue --ca-dir $D/new bob BOSS", `no role "BOSS"`, commands.Failed},
+		{"pki issue --ca-dir $D/new host-d HOST 10.0.0.256", "not an IP address", commands.Misused},
+		{"pki issue log2 LOG --ca-dir $D/new", "needs IP addresses", commands.Failed},
+		{"pki issue ann", "usage: `bumpless pki issue NAME ROLE [IP..]`", commands.Misused},
+		{"pki sing $D/new x", "did you mean sign", commands.Misused},
 	} {
 		want := strings.ReplaceAll(c.want, "$D", i.dir)
 		if _, errs, status := i.enter(c.line); status != c.status || !strings.Contains(errs, want) {

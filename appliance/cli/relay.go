@@ -108,15 +108,15 @@ func (p Program) relayCommand(v *localCommands, t *target) *cobra.Command {
 		Short: "speed up libvirt, QEMU and Proxmox live migrations to another site; works standalone",
 		Args:  commands.NoArgs,
 		Long: `Run one relay at each site, with the other relay as its --peer. Hypervisors and guests need no
-changes. ` + "`bumpless pki pair DIR HERE THERE`" + ` creates the two certificates. --cert names this
+changes. ` + "`bumpless pki issue ADDRESS RELAY --ca-dir DIR`" + ` creates a certificate. --cert names this
 host's certificate; its key and ca.crt must be in the same folder.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := r.load(c); err != nil {
 				return err
 			}
 			if t.cert == "" {
-				return commands.Misuse("relay: pass --cert FILE, this host's certificate (`bumpless pki pair DIR " +
-					"HERE THERE` creates one for each relay)")
+				return commands.Misuse("relay: pass --cert FILE, this host's certificate (`bumpless pki issue " +
+					"ADDRESS RELAY --ca-dir DIR` creates one for each relay)")
 			}
 			handler, err := p.logTo(level, format)
 			if err != nil {

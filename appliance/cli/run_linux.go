@@ -19,7 +19,7 @@ func (p Program) runCommand(t *target) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			if t.site != "" {
 				return commands.Misuse("run: a daemon does not read a site file; "+
-					"run `bumpless setup %s` once, and omit --site", t.site)
+					"omit --site; on a new machine, run `bumpless site create NAME --defaults %s`", t.site)
 			}
 			if t.host == "" {
 				return commands.Misuse("run: pass --host NAME, the name of this machine in the site")

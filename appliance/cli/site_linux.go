@@ -12,11 +12,11 @@ import (
 	"bumpless/appliance/setup"
 )
 
-func (p Program) siteCommands(v *localCommands, t *target) []*cobra.Command {
-	return v.SiteCommands(func() setup.Setup { return p.newSetup(t) })
+func (p Program) siteCommand(v *localCommands, t *target) *cobra.Command {
+	return v.SiteCommand(func() setup.Setup { return p.newSetup(t) })
 }
 
-// newSetup returns what `site create` and `join` need on a host with the package.
+// newSetup returns what `site create` and `site join` need on a host with the package.
 func (p Program) newSetup(t *target) setup.Setup {
 	return setup.Setup{
 		Machine: setup.Debian{}, HostFile: t.hostFilePath(), Release: p.Version,

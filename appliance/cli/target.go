@@ -185,7 +185,7 @@ func (t *target) at(host string) (api.Conn, error) {
 	}
 	if t.cert == "" {
 		return nil, commands.Misuse("host %s needs your certificate: run `bumpless user login HOST`, or pass "+
-			"--cert FILE (`bumpless pki operator` creates one)", h.Name)
+			"--cert FILE (`bumpless pki issue` creates one)", h.Name)
 	}
 	if strings.HasSuffix(t.cert, ".key") {
 		return nil, commands.Misuse("--cert %s: pass the .crt file; its key is read from the same folder, "+

@@ -40,7 +40,7 @@ func (v *localCommands) verifyCommand(t *target) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&page, "html", "", "also write an HTML report for an auditor to this `file`")
-	c.Flags().StringVar(&revoked, "revoked", "", "read the output of pki revocations --json from this `file`")
+	c.Flags().StringVar(&revoked, "revoked", "", "read the output of pki status --json from this `file`")
 	return c
 }
 
@@ -67,28 +67,13 @@ func (v *localCommands) voids(t *target, file string) (audit.Voids, error) {
 	}
 	defer f.Close()
 	var answer struct{ Revoked replicated.Revocations }
-	if err := json.NewDecoder(io.LimitReader(f, maxRevokedBytes)).Decode(&answer); err != nil || answer.Revoked == nil {
-		return nil, errors.Join(fmt.Errorf("%s is not the output of `%spki revocations --json`", file, v.Prefix), err)
+	for lines := json.NewDecoder(io.LimitReader(f, maxRevokedBytes)); err == nil && answer.Revoked == nil; {
+		err = lines.Decode(&answer)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s is not the output of `%spki status --json`", file, v.Prefix), err)
 	}
 	return answer.Revoked.Voids, nil
-}
-
-// revocationsCommand returns `pki revocations`.
-func (v *localCommands) revocationsCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "revocations",
-		Short: "list the revoked certificates",
-		Args:  commands.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return v.Call(c.Context(), func(ctx context.Context, conn api.Conn) error {
-				list, err := api.ListRevocations.Call(ctx, conn, api.Nothing{})
-				if err != nil {
-					return err
-				}
-				return v.Answer("pki", "revoked", list, func() { output.PrintRevocations(v.Screen, list) })
-			})
-		},
-	}
 }
 
 func (v *localCommands) verify(t *target, files []string, page, revoked string) error {

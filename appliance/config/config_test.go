@@ -151,8 +151,8 @@ func TestUTF16IsRejected(t *testing.T) {
 func TestMissingHostFileGivesAdvice(t *testing.T) {
 	_, _, err := LoadLocal("none.yaml")
 	if err == nil || !strings.HasSuffix(err.Error(),
-		"no such file or directory: on a new host, run `bumpless site create NAME` or `bumpless join TOKEN`; "+
-			"on a host with a site file, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE") {
+		"no such file or directory: on a new host, run `bumpless site create NAME` or `bumpless site join TOKEN`; "+
+			"elsewhere, pass --site FILE") {
 		t.Errorf("Load() = %v; want an error with advice", err)
 	}
 }

@@ -1,4 +1,4 @@
-# A substation with two servers and a witness. Pass it to `bumpless setup`, later to `bumpless config apply`.
+# A substation with two servers and a witness. Pass it to `bumpless config apply`.
 version: 1
 site: north-substation
 

@@ -12,7 +12,7 @@ import (
 const DefaultHostFile = "/etc/bumpless/host.yaml"
 
 // Local is the host file: what a host needs to reach the cluster, and nothing else. All other settings
-// are in the Raft log. `bumpless setup` writes the file.
+// are in the Raft log. `bumpless site create` and `bumpless site join` write the file.
 type Local struct {
 	// Version is the version of the file format and must be 1. Required.
 	Version int `yaml:"version"`
@@ -94,7 +94,7 @@ func ParseLocal(name string, b []byte) (Local, error) {
 		if _, siteErr := Parse(name, b); siteErr == nil {
 			err = &Error{
 				File:    name,
-				Problem: "this is a site file; run `bumpless setup` with it to create the host file",
+				Problem: "this is a site file; `bumpless site create` and `bumpless site join` write the host file",
 			}
 		}
 		return Local{}, withKind("host file", err)

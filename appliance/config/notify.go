@@ -12,7 +12,7 @@ type Syslog struct {
 	// Server is the ADDRESS:PORT or NAME:PORT of the server, such as 10.1.0.9:6514. Default none: nothing is sent.
 	Server string `yaml:"server"`
 	// CAFile is the absolute path of a file with the certificates of the CAs that may sign the server's certificate.
-	// Default: the server needs a certificate from `bumpless pki log-receiver` that is not revoked.
+	// Default: the server needs a certificate from `bumpless pki issue NAME LOG` that is not revoked.
 	CAFile string `yaml:"ca_file"`
 	// ServerName is the DNS name or the address that the server's certificate must contain. Default: the address or
 	// name in server.

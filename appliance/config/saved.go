@@ -30,8 +30,8 @@ func LoadLocal(path string) (l Local, problem, err error) {
 		return l, problem, nil
 	}
 	if errors.Is(problem, fs.ErrNotExist) {
-		problem = fmt.Errorf("%w: on a new host, run `bumpless site create NAME` or `bumpless join TOKEN`; "+
-			"on a host with a site file, run `bumpless setup SITE-FILE`; elsewhere, pass --site FILE", problem)
+		problem = fmt.Errorf("%w: on a new host, run `bumpless site create NAME` or `bumpless site join TOKEN`; "+
+			"elsewhere, pass --site FILE", problem)
 	}
 	return Local{}, nil, problem
 }
@@ -72,7 +72,7 @@ func (l Local) KeepAsLastGood(path string) error {
 
 // Saved is the last configuration that a host applied. With it the daemon starts without a quorum.
 type Saved struct {
-	// Site is the configuration. Its Revision is 0 if it came from `bumpless setup`.
+	// Site is the configuration. Its Revision is 0 until the host has applied the cluster's configuration.
 	Site Site
 	// LogID identifies the Raft log that the configuration came from. ReplacedLogs identifies the earlier Raft logs
 	// that were discarded when the cluster was recovered after a loss of quorum. Revision numbers from different logs
@@ -146,17 +146,14 @@ func parseSaved(name string, b []byte) (Saved, error) {
 // ErrAlreadyMember is returned by Setup for a host that has applied a configuration from the cluster.
 var ErrAlreadyMember = errors.New("this host already has the cluster's configuration")
 
-// Setup prepares a host for its first start: it writes the host file at path, and saves site as the
+// Setup prepares a host for its first start: it writes the host file at path, and saves s as the
 // initial configuration. The first leader of a new cluster commits its initial configuration as
-// revision 1; every other host replaces its own by the cluster's. Unless force is set, Setup changes
+// revision 1; every other host replaces its own by the cluster's. Setup changes
 // nothing on a host that has the cluster's configuration, and returns ErrAlreadyMember.
-func Setup(path string, site Site, force bool) error { return Saved{Site: site}.Setup(path, force) }
-
-// Setup is like the function Setup, and also saves s.Verified.
-func (s Saved) Setup(path string, force bool) error {
+func (s Saved) Setup(path string) error {
 	site := s.Site
 	l := site.Local()
-	if old, err := l.Saved(); err == nil && old.Site.Revision > 0 && !force {
+	if old, err := l.Saved(); err == nil && old.Site.Revision > 0 {
 		return fmt.Errorf("%w (revision %d)", ErrAlreadyMember, old.Site.Revision)
 	}
 	site.Revision = 0

@@ -20,7 +20,7 @@ func installed(t *testing.T) (hostFile string, site Site) {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	site = edited(t).On(Local{StateDir: dir + "/state", RunDir: dir + "/run", PKIDir: dir + "/pki"})
-	if err := Setup(dir+"/etc/host.yaml", site, false); err != nil {
+	if err := (Saved{Site: site}).Setup(dir + "/etc/host.yaml"); err != nil {
 		t.Fatal(err)
 	}
 	return dir + "/etc/host.yaml", site
@@ -52,7 +52,7 @@ func TestBrokenHostFileUsesLastGood(t *testing.T) {
 
 func TestAHostFileHasNoSiteSettings(t *testing.T) {
 	for text, want := range map[string]string{
-		string(Example): "run `bumpless setup`",
+		string(Example): "this is a site file",
 		string(edited(t).Local().YAML()) + "timing: {lease_ms: 1}\n": `unknown field "timing"`,
 		"version: 1\nsite: s\n": "$.peers",
 	} {
@@ -82,15 +82,8 @@ func TestSetupKeepsTheClustersConfiguration(t *testing.T) {
 	if err := site.Local().Save(Saved{Site: site, LogID: "log"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := Setup(path, site, false); !errors.Is(err, ErrAlreadyMember) {
+	if err := (Saved{Site: site}).Setup(path); !errors.Is(err, ErrAlreadyMember) {
 		t.Errorf("Setup() on a member = %v; want ErrAlreadyMember", err)
-	}
-	if err := Setup(path, site, true); err != nil {
-		t.Fatal(err)
-	}
-	if saved, err := site.Local().Saved(); err != nil || saved.Site.Revision != 0 || saved.LogID != "" {
-		t.Errorf("Saved() after a forced Setup() = revision %d of %q, %v; want an initial configuration",
-			saved.Site.Revision, saved.LogID, err)
 	}
 }
 
@@ -111,7 +104,7 @@ func TestSetupRejectsUnreadableSite(t *testing.T) {
 	path, site := installed(t)
 	// A large SCL file can expand to more streams than the limit allows.
 	site.Guests[0].Streams = slices.Repeat([]Stream{{GOOSE: "ref", RatePerS: 4000}}, maxStreams+1)
-	if err := Setup(path, site, true); err == nil || !strings.Contains(err.Error(), "65 streams") {
+	if err := (Saved{Site: site}).Setup(path); err == nil || !strings.Contains(err.Error(), "65 streams") {
 		t.Errorf("Setup() = %v; want an error that names the field", err)
 	}
 }

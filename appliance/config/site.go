@@ -46,7 +46,7 @@ type Site struct {
 	// change after installation. Default /etc/bumpless/pki.
 	PKIDir string `yaml:"pki_dir"`
 	// DiskDirs lists at most 16 directories below which a server may write guests' disks, beside state_dir/disks. For
-	// block devices, list a device or a directory in /dev. `bumpless setup` copies the list to the host file, and only
+	// block devices, list a device or a directory in /dev. A new host copies the list to its host file, and only
 	// that copy counts, so that no request can extend it. Default /guests, /srv/guests and
 	// /var/lib/libvirt/images.
 	DiskDirs []string `yaml:"disk_dirs"`

@@ -61,7 +61,7 @@ func RebootAdvice(host string) string {
 // at a time.
 func (s Site) CheckChange(old Site, isMember func(host string) bool) error {
 	var errs []error
-	old.DiskDirs = s.DiskDirs // it may change, because it is only the default for the next `bumpless setup`
+	old.DiskDirs = s.DiskDirs // it may change, because it is only the default for a new host
 	for _, c := range Diff(Site{Site: old.Site}.On(old.Local()), Site{Site: s.Site}.On(s.Local())) {
 		errs = append(errs,
 			fmt.Errorf("%s cannot change from %s to %s: it is set when the site is installed", c.Field, c.Old, c.New))

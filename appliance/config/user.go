@@ -19,7 +19,7 @@ type User struct {
 	Name string `yaml:"name"`
 	// Role is the user's IEC 62351-8 role: VIEWER, OPERATOR, ENGINEER, INSTALLER, SECADM, SECAUD or RBACMNT. Required.
 	Role string `yaml:"role"`
-	// Password is the salted password hash that `bumpless pki password` prints. Required.
+	// Password is the salted password hash that `bumpless user` writes. Required.
 	Password string `yaml:"password"`
 	// Signature is the CA's signature of the other fields, which `bumpless user` adds. An account without a valid
 	// signature works at the consoles and the web page, but not for `bumpless user login`. Default none.
@@ -65,7 +65,7 @@ const (
 )
 
 func parseHash(text string) (h passwordHash, err error) {
-	wrong := fmt.Errorf("want the line that `bumpless pki password` prints")
+	wrong := fmt.Errorf("want a hash that `bumpless user add` has written")
 	parts := strings.Split(text, ":")
 	if len(text) > 256 || len(parts) != 4 || parts[0] != hashScheme {
 		return h, wrong

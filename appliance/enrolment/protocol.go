@@ -165,7 +165,7 @@ func certificates(text []byte) (list []*x509.Certificate) {
 // ErrUnknownToken is the refusal of a request that no token of the site has signed.
 var ErrUnknownToken = api.Refusef("unknown-token",
 	"the site does not know this token: it was cancelled, or belongs to another site; "+
-		"run `bumpless token` on a server for a new token")
+		"run `bumpless host token` on a server for a new token")
 
 // Used returns the refusal of a token that another machine has used to join as the named host.
 func Used(host string) error {

@@ -120,7 +120,7 @@ func ParseToken(text string) (Token, error) {
 }
 
 func (t Token) key() ed25519.PrivateKey {
-	seed := sha256.Sum256(slices.Concat([]byte("bumpless join token"), t.secret[:], t.pin[:]))
+	seed := sha256.Sum256(slices.Concat([]byte("bumpless site join token"), t.secret[:], t.pin[:]))
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 

@@ -94,7 +94,7 @@ func Init(dir, site string) (*Authority, error) {
 func Open(dir string) (*Authority, error) {
 	certPEM, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("open the site's CA: %w: run `bumpless pki init %s SITE` first", err, dir)
+		return nil, fmt.Errorf("open the site's CA: %w: run `bumpless pki init %s NAME` first", err, dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the site's CA: %w", err)
@@ -143,6 +143,24 @@ func Private(path string) error {
 // validName matches names that are valid both as a file name and as a common name, which has at most 64 characters
 // (RFC 5280, ub-common-name).
 var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,63}$`)
+
+// Issue issues a certificate and its key for any role, and returns the certificate's path. A log receiver needs
+// addresses, a host may have them, and no other role has any.
+func (a *Authority) Issue(name, role string, addresses []net.IP) (path string, err error) {
+	switch {
+	case role == HostRole:
+		err = a.Host(name, addresses...)
+	case (role == LogReceiverRole) != (len(addresses) > 0):
+		err = fmt.Errorf("issue the certificate of %s: the role LOG needs IP addresses; users and relays have none", name)
+	case role == LogReceiverRole:
+		err = a.LogReceiver(name, addresses...)
+	case role == relayRole:
+		name, err = relayFile(name), a.Relay(name)
+	default:
+		err = a.Operator(name, role)
+	}
+	return filepath.Join(a.dir, name+".crt"), err
+}
 
 // Host issues a host's certificate and key, valid for both TLS client and server authentication.
 func (a *Authority) Host(name string, addresses ...net.IP) error {

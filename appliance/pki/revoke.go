@@ -57,20 +57,3 @@ func (a *Authority) Revoke(certificate *x509.Certificate) (string, error) {
 	}
 	return path, nil
 }
-
-// ReplaceRelay revokes a relay's certificate and issues a new certificate and key. It returns the path of the
-// revocation list.
-func (a *Authority) ReplaceRelay(address string) (revoked string, err error) {
-	base := filepath.Join(a.dir, relayFile(address))
-	old, err := Load(base + ".crt")
-	if err != nil {
-		return "", fmt.Errorf("replace a relay's certificate: %w", err)
-	}
-	if revoked, err = a.Revoke(old); err != nil {
-		return "", err
-	}
-	if err := errors.Join(os.Remove(base+".crt"), os.Remove(base+".key")); err != nil {
-		return "", fmt.Errorf("replace the certificate of %s: %w", address, err)
-	}
-	return revoked, a.Relay(address)
-}

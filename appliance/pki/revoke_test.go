@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +17,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestReplaceRelayRevokesOnlyOldCertificate(t *testing.T) {
+func TestRevocationSparesTheNewCertificateOfARelay(t *testing.T) {
 	dir := t.TempDir()
 	a, err := Init(dir, "relays")
 	must(t, err)
@@ -29,9 +30,15 @@ func TestReplaceRelayRevokesOnlyOldCertificate(t *testing.T) {
 		serial, err := SerialOf(file)
 		must(t, err)
 		if list.Has(serial) {
-			t.Errorf("%s is revoked before ReplaceRelay was called", relay)
+			t.Errorf("%s is revoked before Revoke was called", relay)
 		}
-		_, err = a.ReplaceRelay(relay)
+		base := filepath.Join(a.dir, relayFile(relay))
+		first, err := Load(base + ".crt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = a.Revoke(first)
+		err = errors.Join(err, os.Remove(base+".crt"), os.Remove(base+".key"), a.Relay(relay))
 		must(t, err)
 		old = append(old, serial)
 		if serial, err = SerialOf(file); err != nil || list.Has(serial) {

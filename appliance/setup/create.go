@@ -151,7 +151,7 @@ func bootstrap(ctx context.Context, daemon api.Conn) (tokens []api.NewToken, err
 	err = await(ctx, func(ctx context.Context) error {
 		status, err := api.GetStatus.Call(ctx, daemon, api.Nothing{})
 		if err == nil && status.Leader == "" {
-			_, err = api.Init.Call(ctx, daemon, api.InitRequest{})
+			_, err = api.Init.Call(ctx, daemon, api.Nothing{})
 		}
 		for len(tokens) < 2 && err == nil {
 			var t api.NewToken

@@ -24,13 +24,13 @@ func (s Setup) Join(ctx context.Context, text string) (Result, error) {
 	token, err := enrolment.ParseToken(text)
 	switch {
 	case err != nil:
-		return Result{}, api.Misuse("join: %v", err)
+		return Result{}, api.Misuse("site join: %v", err)
 	case token.Witness && !s.Witness:
 		return Result{}, api.Refusef("not-allowed", "this token is for a witness: add --witness, "+
-			"or get a server's token from `bumpless token`")
+			"or get a server's token from `bumpless host token`")
 	case !token.Witness && s.Witness:
 		return Result{}, api.Refusef("not-allowed", "this token is for a server: omit --witness, "+
-			"or get a witness's token from `bumpless token --witness`")
+			"or get a witness's token from `bumpless host token --witness`")
 	}
 	i, err := s.load()
 	switch {
@@ -152,7 +152,7 @@ func (s Setup) hostFor(
 		return host, discover.Proposal{}, enrolment.Used(host.Name) // the pattern is valid
 	}
 	if s.Name != "" && s.Name != host.Name {
-		return host, discover.Proposal{}, api.Misuse("join: the token is for host %s: omit --name", host.Name)
+		return host, discover.Proposal{}, api.Misuse("site join: the token is for host %s: omit --name", host.Name)
 	}
 	ports, err := s.portsFor(ctx, host, peersOf(offer.Hosts))
 	return host, ports, err

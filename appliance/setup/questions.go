@@ -76,7 +76,7 @@ func (s Setup) chooseHost(
 	err = s.question(ctx, "Name of this host", "--name", s.Name, p.Name, func(answer string) error {
 		if slices.Contains(taken, answer) {
 			return fmt.Errorf("the site already has a host %[1]s; to replace it, get a token from "+
-				"`bumpless token --replace %[1]s`", answer)
+				"`bumpless host token --replace %[1]s`", answer)
 		}
 		h.Name, p.Name = answer, answer
 		return config.HostName(answer)

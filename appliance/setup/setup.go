@@ -107,6 +107,8 @@ type Result struct {
 	// Address is where users log in. Fingerprint identifies the site's CA to them.
 	Address     string `json:"address"`
 	Fingerprint string `json:"fingerprint,omitempty"`
+	// OfflineCA is true if no host has the key of the CA. A laptop then needs a certificate instead of a login.
+	OfflineCA bool `json:"offline_ca,omitempty"`
 	// Tokens has the tokens of a new site, for the second server and for the witness.
 	Tokens []api.NewToken `json:"tokens,omitempty"`
 }
@@ -153,6 +155,8 @@ func (i installed) result(o Outcome) Result {
 	}
 	if o != Planned {
 		r.Fingerprint = pki.Fingerprint(i.trust.Newest())
+		own, err := pki.Load(filepath.Join(i.site.PKIDir, i.host.Name+".crt"))
+		r.OfflineCA = err == nil && !pki.Renews(own)
 	}
 	return r
 }
@@ -169,7 +173,7 @@ func (s Setup) install(
 		err = s.Machine.Prepare(ctx, host, ports)
 	}
 	if err == nil {
-		err = first.Setup(s.HostFile, false)
+		err = first.Setup(s.HostFile)
 	}
 	return &installed{site, host, trust}, err
 }

@@ -93,7 +93,7 @@ func TestNoSecretReachesTheBundle(t *testing.T) {
 	leaked := []string{
 		"-----BEGIN EC PRIVATE KEY-----\n" + marker + "\n-----END EC PRIVATE KEY-----",
 		"pbkdf2-sha256:1000:" + marker + ":" + marker, "AGE-SECRET-KEY-1" + marker, "Authorization: Bearer " + marker,
-		"bumpless join " + strings.Repeat(marker+"-", 7),
+		"bumpless site join " + strings.Repeat(marker+"-", 7),
 	}
 	// This list repeats the classes, so that a wrong class fails the test.
 	texts := regexp.MustCompile(`^(password|cmdline|smbios|oem_strings|url)$`)

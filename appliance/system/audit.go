@@ -22,7 +22,7 @@ const (
 
 // publicArguments lists the console commands whose arguments and errors are entered. Others take keys or codes.
 var publicArguments = []string{
-	"name", "lan-a", "lan-b", "management", "bus", "install", "start", "reboot", "poweroff", "rescue",
+	"lan-a", "lan-b", "management", "bus", "install", "start", "reboot", "poweroff", "rescue",
 }
 
 // setupUser is the user of the console of a machine that belongs to no site.

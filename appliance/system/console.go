@@ -86,7 +86,7 @@ func (m *machine) serveConsole(ctx context.Context, p *consolePort) {
 			return m.withDataWarning(console.Appliance{
 				Prompt: "setup",
 				Greeting: "Bumpless: this host belongs to no site yet. " +
-					"Run `site create NAME` or `join TOKEN`; `help` lists all commands." + hint,
+					"Run `site create NAME` or `site join TOKEN`; `help` lists all commands." + hint,
 				Commands: m.thenLogIn(m.audited(setupUser, p, m.setupCommands(p, setupUser))),
 			})
 		}, m.log)
@@ -179,11 +179,10 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 		{
 			Use:      "site create NAME",
 			Short:    "make this machine the first server of a new site; --help lists the flags",
-			Converse: m.converse("site"),
+			Converse: m.converse,
 		},
-		{Use: "join TOKEN", Short: "make this machine a host of a site, or replace a host", Converse: m.converse("join")},
+		{Use: "site join TOKEN", Short: "make this machine a host of a site, or replace a host", Converse: m.converse},
 		{Use: "ports", Short: "list the network ports with their MAC address and link state", Run: listPorts},
-		{Use: "name NAME", Short: "set this host's name, as it appears in the site file", Run: setName},
 		{
 			Use:   "lan-a PORT ADDRESS/LENGTH",
 			Short: "set the port and address for LAN A, such as eth0 10.1.0.1/24",
@@ -204,13 +203,7 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Short: "set the station bus port (two for PRP) and the site file's bus_bridge",
 			Run:   setBus,
 		},
-		{
-			Use:   "site [force]",
-			Short: "paste the site file as this host's initial configuration",
-			Text:  true,
-			Run:   setSite,
-		},
-		{Use: "ca", Short: "paste the site's ca.crt", Text: true, Run: setPEM("ca")},
+		{Use: "ca", Short: "paste a new ca.crt of an offline CA", Text: true, Run: setPEM("ca")},
 		{
 			Use:   "file NAME",
 			Short: "paste a certificate or a secret that the configuration names as " + filesDir + "/NAME",
@@ -218,8 +211,8 @@ func (m *machine) setupCommands(p *consolePort, who api.Caller) []console.Comman
 			Run:   setFile(filesDir),
 		},
 		{Use: "csr", Short: "print this host's certificate request for `bumpless pki sign`", Run: makeRequest},
-		{Use: "certificate", Short: "paste this host's signed certificate", Text: true, Run: setPEM("")},
-		{Use: "start", Short: "check the setup and start the daemon", Run: m.finish},
+		{Use: "certificate", Short: "paste this host's renewed certificate", Text: true, Run: setPEM("")},
+		{Use: "start", Short: "apply changed ports, and restart the daemon", Run: m.finish},
 		{
 			Use:   "factory-reset yes",
 			Short: "erase this host's configuration, keys, logs and data, and reboot",

@@ -82,7 +82,7 @@ func firewallRules(site config.Site, host config.Host) string {
 
 	if host.Name == "" {
 		accept(lans)   // the ports are not known, and the daemon must be able to fetch the configuration
-		accept(answer) // `join` calls a server before the ports have their names
+		accept(answer) // `site join` calls a server before the ports have their names
 	} else {
 		accept("%s meta l4proto { icmp, icmpv6 }", lans) // keywords, because the image has no /etc/protocols
 		accept("%s %s", lans, answer)

@@ -23,19 +23,17 @@ import (
 	"bumpless/image/bundle"
 )
 
-// converse returns the console command `site create` or `join`. first is its first word.
-func (m *machine) converse(first string) func(context.Context, console.Dialogue, []string) error {
-	return func(ctx context.Context, d console.Dialogue, args []string) error {
-		return m.setUp(ctx, &newHost{out: d, words: append([]string{first}, args...), ask: d.Ask, askSecret: d.AskSecret})
-	}
+// converse runs the console command `site create` or `site join`.
+func (m *machine) converse(ctx context.Context, d console.Dialogue, args []string) error {
+	return m.setUp(ctx, &newHost{out: d, words: append([]string{"site"}, args...), ask: d.Ask, askSecret: d.AskSecret})
 }
 
-// thenLogIn returns the commands of a machine without a site. Once `site create` or `join` has made the machine a host,
+// thenLogIn returns the commands of a machine without a site. Once `site create` or `site join` has made the machine a host,
 // the consoles start again and ask for a login. That discards unsent output, so it must follow the audit entry, which
 // can take longer than responseDelay.
 func (m *machine) thenLogIn(commands []console.Command) []console.Command {
 	for i, c := range commands {
-		if !strings.HasPrefix(c.Use, "site create") && !strings.HasPrefix(c.Use, "join") {
+		if !strings.HasPrefix(c.Use, "site ") {
 			continue
 		}
 		commands[i] = c.Around(func(_ []string, run func() error) error {
@@ -113,18 +111,18 @@ func (n *newHost) password(ctx context.Context) (string, error) {
 // pendingFile holds a pendingJoin while the machine reboots into the site's release.
 const pendingFile = configDir + "/join.json"
 
-// pendingJoin is a `join` command with the user's answers. Its reader is another release, so only add fields.
+// pendingJoin is a `site join` command with the user's answers. Its reader is another release, so only add fields.
 type pendingJoin struct {
 	Words   []string          `json:"words"`
 	Answers map[string]string `json:"answers"`
 }
 
-// InstallRelease implements setup.Machine. It asks the questions of `join` first, so that no user is needed after the
+// InstallRelease implements setup.Machine. It asks the questions of `site join` first, so that no user is needed after the
 // reboot.
 func (n *newHost) InstallRelease(ctx context.Context, token enrolment.Token, offer enrolment.Offer) error {
 	differs := fmt.Sprintf("site %s runs release %s, and this machine runs %s", offer.Local.Site, offer.Release, n.release)
 	if n.askSecret == nil || n.flags.DryRun || n.release != n.m.release {
-		return fmt.Errorf("%s; `join` installs the site's release first", differs)
+		return fmt.Errorf("%s; `site join` installs the site's release first", differs)
 	}
 	version, _, _ := strings.Cut(offer.Release, " ") // the commit follows
 	if version == runningVersion() {
@@ -184,7 +182,7 @@ func (m *machine) resumeJoin(ctx context.Context) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	m.setupHint.Store(new("\nThis machine is completing `join`; `log` shows the progress."))
+	m.setupHint.Store(new("\nThis machine is completing `site join`; `log` shows the progress."))
 	go func() {
 		if err == nil {
 			err = json.Unmarshal(text, &pending)
@@ -194,14 +192,14 @@ func (m *machine) resumeJoin(ctx context.Context) {
 		}
 		m.log.Info("the join has ended", "error", errors.Join(err, os.Remove(pendingFile)))
 		if m.setupHint.Store(nil); err != nil {
-			m.setupHint.Store(new(fmt.Sprintf("\n`join` has failed after the reboot: %v", err)))
+			m.setupHint.Store(new(fmt.Sprintf("\n`site join` has failed after the reboot: %v", err)))
 		}
 		m.endSessions()
 	}()
 }
 
 func (m *machine) joinUnattended(ctx context.Context, pending pendingJoin) (err error) {
-	e := trail.Entry{Category: trail.Configuration, Action: "console/join", Result: trail.Done, Origin: "after a reboot"}
+	e := trail.Entry{Category: trail.Configuration, Action: "console/site", Result: trail.Done, Origin: "after a reboot"}
 	changes := watchSettings(false)
 	recall := func(_ context.Context, question string) (string, error) {
 		return pending.Answers[topicOf(question)], nil

@@ -85,7 +85,7 @@ type machine struct {
 	ports    []*consolePort
 	rescuing sync.Mutex // held while a port waits for the power button
 
-	settingUp    sync.Mutex             // held while `site create` or `join` runs
+	settingUp    sync.Mutex             // held while `site create` or `site join` runs
 	setupHint    atomic.Pointer[string] // extends the greeting of a machine without a site
 	daemonWanted atomic.Bool            // the machine is set up, and keeps its daemon running
 }

@@ -17,7 +17,7 @@ import (
 	"bumpless/appliance/setup"
 )
 
-// newHost is the setup.Machine of an appliance, for one run of `site create` or `join`.
+// newHost is the setup.Machine of an appliance, for one run of `site create` or `site join`.
 type newHost struct {
 	m     *machine
 	out   io.Writer

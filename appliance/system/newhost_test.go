@@ -48,11 +48,11 @@ func TestTheChosenPortsBecomeTheMachineFile(t *testing.T) {
 
 func TestTheConsoleNamesNoOtherFilesForTheSetup(t *testing.T) {
 	for line, want := range map[string]string{
-		"site create north --defaults /etc/passwd": "want the NAME",
-		"join TOKEN --host-cert ../pki/host-a.key": "want the NAME",
-		"site create north --password-file x":      "has no --password-file",
-		"join TOKEN --no-start":                    "has no --no-start",
-		"join TOKEN --downgrade --defaults x":      "typing error",
+		"site create north --defaults /etc/passwd":      "want the NAME",
+		"site join TOKEN --host-cert ../pki/host-a.key": "want the NAME",
+		"site create north --password-file x":           "has no --password-file",
+		"site join TOKEN --no-start":                    "has no --no-start",
+		"site join TOKEN --downgrade --defaults x":      "typing error",
 	} {
 		n := &newHost{out: io.Discard, words: strings.Fields(line)}
 		if err := n.execute(context.Background()); err == nil || !strings.Contains(err.Error(), want) {

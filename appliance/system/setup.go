@@ -40,18 +40,6 @@ func listPorts(out io.Writer, _ []string) error {
 	return nil
 }
 
-func setName(out io.Writer, args []string) error {
-	if len(args) != 1 {
-		return errors.New("usage: `name NAME`")
-	}
-	if err := config.HostName(args[0]); err != nil {
-		return err
-	}
-	c := draft()
-	c.Name = args[0]
-	return writeConfig(configFile, c)
-}
-
 func setLAN(of func(*machineConfig) *port) func(io.Writer, []string) error {
 	return func(out io.Writer, args []string) error {
 		if len(args) != 2 {
@@ -162,7 +150,7 @@ func requestFor(c machineConfig) (string, error) {
 		}
 	}
 	if c.Name == "" || len(addresses) == 0 {
-		return "", errors.New("set the name and LAN A first, because the certificate contains them")
+		return "", errors.New("this machine is not a host yet: `site create` and `site join` print its first request")
 	}
 	return pki.Request(configDir+"/pki", c.Name, addresses...)
 }

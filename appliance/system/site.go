@@ -2,7 +2,6 @@ package system
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -41,24 +40,6 @@ func loadSite() (site config.Site, host config.Host, err error) {
 		return site, host, fmt.Errorf("the site's configuration has no host %s", c.Name)
 	}
 	return saved.Site, host, nil
-}
-
-// setSite saves a pasted site file as the initial configuration. If the host already belongs to a cluster, it needs
-// the argument "force".
-func setSite(out io.Writer, args []string) error {
-	force := len(args) == 2 && args[0] == "force"
-	site, err := config.Parse("site.yaml", []byte(args[len(args)-1]))
-	if err != nil {
-		return err
-	}
-	if err := config.Setup(config.DefaultHostFile, site, force); errors.Is(err, config.ErrAlreadyMember) {
-		return fmt.Errorf("%w: change it with `apply-config`; `site force` replaces it on this host only", err)
-	} else if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "site %s: %s, %s\n", site.Site, api.Count(len(site.Hosts), "host"),
-		api.Count(len(site.Guests), "guest"))
-	return nil
 }
 
 // applyConfig returns a console command that submits a pasted site file, as `bumpless config apply` does.

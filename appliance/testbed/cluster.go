@@ -162,13 +162,13 @@ func (c *Cluster) build() error {
 	return c.Bootstrap()
 }
 
-// Bootstrap bootstraps the Raft cluster on the first host, as an operator does once for a new site.
+// Bootstrap bootstraps the Raft cluster on the first host.
 // The daemons of all hosts must be running or starting.
 func (c *Cluster) Bootstrap() error {
 	var err error
 	for end := time.Now().Add(daemonTimeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
-		_, err = api.Init.Call(ctx, c.Client(c.options.Hosts[0]), api.InitRequest{})
+		_, err = api.Init.Call(ctx, c.Client(c.options.Hosts[0]), api.Nothing{})
 		cancel()
 		if err == nil {
 			return nil
@@ -224,12 +224,9 @@ const daemonTimeout = 20 * time.Second
 // HostFile is the path of the host file on every host.
 const HostFile = DiskDir + "/host.yaml"
 
-// SetUp runs `bumpless setup` with the site file on a host, as an installer does.
+// SetUp provisions a host with the site file.
 func (c *Cluster) SetUp(host string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), daemonTimeout)
-	defer cancel()
-	_, err := c.Bed.Host(host).Exec(ctx, c.options.Binary, "setup", "--force", "--host-file", HostFile, c.SiteFile())
-	return err
+	return Provision(fmt.Sprintf("/proc/%d/root", c.Bed.Host(host).PID()), HostFile, c.SiteFile())
 }
 
 // StartDaemon starts a host's daemon.

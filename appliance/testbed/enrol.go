@@ -15,7 +15,7 @@ import (
 // The first user of a site that Cluster.CreateSite creates.
 const FirstUser, FirstPassword = "anna", "correct horse battery"
 
-// RunSetup runs `bumpless site create` or `bumpless join` on a blank host, with the host's settings from the site file.
+// RunSetup runs `bumpless site create` or `bumpless site join` on a blank host, with the host's settings from the site file.
 // It does not start the daemon. If the command fails, the error has its output.
 func (c *Cluster) RunSetup(host string, args ...string) (setup.Result, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
@@ -51,9 +51,9 @@ func (c *Cluster) CreateSite(args ...string) (r setup.Result, err error) {
 	return r, fmt.Errorf("the daemon of %s has not started%s", host, c.Logs())
 }
 
-// Join runs `bumpless join` on a blank host, and starts its daemon. args are further flags.
+// Join runs `bumpless site join` on a blank host, and starts its daemon. args are further flags.
 func (c *Cluster) Join(host, token string, args ...string) error {
-	if args = append([]string{"join", token}, args...); isWitness(host) {
+	if args = append([]string{"site", "join", token}, args...); isWitness(host) {
 		args = append(args, "--witness")
 	}
 	if _, err := c.RunSetup(host, args...); err != nil {

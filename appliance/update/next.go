@@ -108,7 +108,7 @@ func Next(s Site) Step {
 			return Step{Action: Done}
 		}
 		return Step{Action: Stop, Reason: "the site has two hosts, and only the first host votes, so its restart would " +
-			"cost the other host its quorum: add the third host with `bumpless token`, then run the update again"}
+			"cost the other host its quorum: add the third host with `bumpless host token`, then run the update again"}
 	}
 	// Waiting adds no host, and a machine with a newer release can join only after the update.
 	if r := s.Redundancy.Ignoring(api.RedundancyIncomplete); !r.Redundant {

@@ -6,7 +6,7 @@ import (
 	"bumpless/ha/replicated"
 )
 
-// A recovery (`init --recover`) or a restore from a backup gives the site a new Raft log. Hosts that were absent still
+// A recovery (`site recover`) or a restore from a backup gives the site a new Raft log. Hosts that were absent still
 // have the superseded log, and may even form a quorum of it. These rules make the new log win:
 //
 //   - A lease is valid only between hosts of one log. A host whose log changes loses its lease at once.

@@ -65,12 +65,12 @@ const changeTimeout = time.Second
 func (l *Log) admit(r *replica, m store.Member, q query) (joined, refused string) {
 	state := l.State()
 	if state.Hosts[m.Name()].Service == plan.Removed {
-		return "", fmt.Sprintf("host %s was removed from the site; run `bumpless host add %s` to add it again",
-			m.Name(), m.Name())
+		return "", fmt.Sprintf("host %s was removed from the site; wipe it, and join it with a token from "+
+			"`bumpless host token`", m.Name())
 	}
 	if _, member := state.Hosts[m.Name()]; !member && state.Config.Revision > 0 {
-		return "", fmt.Sprintf("host %s is not a member of the site: add it to the configuration, "+
-			"then run `bumpless host add %s`", m.Name(), m.Name())
+		return "", fmt.Sprintf("host %s is not a member of the site: wipe it, and join it with a token from "+
+			"`bumpless host token`", m.Name())
 	}
 	if h := state.Hosts[m.Name()]; h.Sleep == plan.Asleep && !h.HasVote() {
 		return "", fmt.Sprintf("host %s is being powered off to save energy; "+

@@ -117,7 +117,7 @@ func (l *Log) checkPeerForBootstrap(a reply, absent []string) error {
 		return refusal("host %s has a Raft log already, and this host will join it automatically. "+
 			"Run `bumpless status` to see the progress", a.host)
 	case a.Bootstrapping && a.host < l.cfg.ID: // if two hosts bootstrap at once, the lower name wins
-		return refusal("host %s is already bootstrapping the site; run `bumpless init` on one host only", a.host)
+		return refusal("host %s is already bootstrapping the site; run the command on one host only", a.host)
 	case len(a.Guests) > 0:
 		return refusal("host %s runs guests (%s) that a new Raft log would not know about. Stop them first, "+
 			"or restore the Raft log that they belong to", a.host, strings.Join(a.Guests, ", "))
@@ -176,6 +176,9 @@ func (l *Log) newSite(r *replica) replicated.BeginSite {
 	}
 	return c
 }
+
+// HasLog reports whether this host has a Raft log.
+func (l *Log) HasLog() bool { return len(l.running().servers()) > 0 }
 
 // Recover makes this host the only voter of its Raft log, after a quorum of voters was lost permanently. Entries that
 // only the lost voters had are lost. The log gets a new lineage, which supersedes the old log on every host.

@@ -114,9 +114,9 @@ func (l *Log) joinStatus(r *replica, replies []reply) string {
 		case errors.As(a.err, &refusal):
 			return refusal.reason
 		case rejectsCertificate(a.err):
-			return fmt.Sprintf("host %s rejects this host's certificate: this machine was retired by `bumpless host "+
-				"replace`, or removed, or its certificate was revoked. Switch it off, or give it a new certificate "+
-				"and run `bumpless host add %s`", a.host, l.cfg.ID)
+			return fmt.Sprintf("host %s rejects this host's certificate: this machine was retired "+
+				"or removed, or its certificate was revoked. Switch it off, or wipe it "+
+				"and join it with a token from `bumpless host token`", a.host)
 		case a.Refused != "":
 			return a.Refused
 		case a.Leader == l.cfg.ID && suffrage(r.servers(), r.self) == absent:
@@ -139,14 +139,14 @@ func (l *Log) joinStatus(r *replica, replies []reply) string {
 			voters(r.servers())/2+1, voters(r.servers()))
 		if len(logs) < len(replies)-len(unreachable) {
 			text += "; hosts that lost their Raft log cannot vote. If no other voter will return, " +
-				"run `bumpless init --recover` on the host with the newest Raft log"
+				"run `bumpless site recover` on the host with the newest Raft log"
 		}
 	case len(logs) > 0:
 		text = "this host has no Raft log and is waiting for a leader; the site's Raft log is on " +
 			strings.Join(logs, " and ")
 	default:
 		text = "neither this host nor any reachable host has a Raft log; if the site is new, " +
-			"run `bumpless init` on one host"
+			"repeat `bumpless site create`; if all logs are lost, run `bumpless site recover` on a server"
 	}
 	if len(unreachable) > 0 {
 		text += "; no answer from " + strings.Join(unreachable, " and ")

@@ -24,8 +24,8 @@ func TestNoAutomaticBootstrap(t *testing.T) {
 		if l.Leader() != "" || l.State().Index != 0 {
 			t.Errorf("%s knows the leader %q at index %d; want none", id, l.Leader(), l.State().Index)
 		}
-		if got := l.Health().Waiting; !strings.Contains(got, "`bumpless init`") {
-			t.Errorf("%s waits for %q; want `bumpless init` named", id, got)
+		if got := l.Health().Waiting; !strings.Contains(got, "`bumpless site recover`") {
+			t.Errorf("%s waits for %q; want `bumpless site recover` named", id, got)
 		}
 	}
 }

@@ -72,7 +72,7 @@ type SetConfig struct {
 	// Hosts lists every host that Settings configures. A configured host belongs to the cluster only once it is a
 	// member, which means that it has an entry in State.Hosts. In the first revision, all listed hosts become members.
 	// A later revision must list every existing member, and updates their settings. A host that it newly lists becomes
-	// a member only through a separate AddHost command.
+	// a member only when it joins with a token.
 	Hosts []HostSpec `json:"hosts,omitempty"`
 	// Define adds or changes guests. Guests that are named neither here nor in Remove stay as they are.
 	Define []DefineGuest `json:"define,omitempty"`

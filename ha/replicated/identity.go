@@ -67,7 +67,7 @@ func (s State) Retired(host string, sender Identity) bool {
 
 // RetiredText returns the message for the operator of a replaced machine.
 func RetiredText(host string) string {
-	return "this machine was retired by `bumpless host replace`; another machine is now host " + host
+	return "this machine was retired by `bumpless host token --replace`; another machine is now host " + host
 }
 
 // SameMachine reports whether two lists of permanent MAC addresses belong to one machine. More than half of the

@@ -64,27 +64,12 @@ type ReplaceHost struct {
 	Reason  string   `json:"reason,omitempty"`
 	// DiscardDisks is as in RemoveHost.
 	DiscardDisks bool `json:"discard_disks,omitempty"`
-	// Successor is the new machine, if it has joined already. Only the machines before it are then retired.
-	Successor *Successor `json:"successor,omitempty"`
 }
-
-// Successor identifies a running machine that has taken over a host's name.
-type Successor struct {
-	// Certificate is the serial number of the first certificate that the machine has used.
-	Certificate string `json:"certificate"`
-	Boot        string `json:"boot"`
-}
-
-// Succeeds reports whether another machine has had the name of h before m.
-func (m Successor) Succeeds(h Host) bool { return slices.Index(h.Certificates, m.Certificate) > 0 }
 
 // maxRetiredIDs is the maximum length of Host.RetiredIDs. The oldest ID is dropped first.
 const maxRetiredIDs = 32
 
 func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
-	if c.Successor != nil {
-		return s.retirePredecessors(c, by)
-	}
 	h, refused := s.emptyHost(c.Host)
 	if refused != nil {
 		return refused
@@ -105,32 +90,6 @@ func (s *State) replaceHost(c ReplaceHost, by Requester) *Refusal {
 		h.Service, h.By = plan.InService, by
 	}
 	text := "the machine of host " + c.Host + " is retired; a replacement may join under the same name"
-	s.changeHost(h, EventHostReplaced, text, c.Reason, by)
-	return nil
-}
-
-// retirePredecessors revokes the certificates that a host has used before c.Successor joined.
-func (s *State) retirePredecessors(c ReplaceHost, by Requester) *Refusal {
-	h, refused := s.emptyHost(c.Host)
-	switch {
-	case !c.Successor.Succeeds(h):
-		return refuse(Stale, "the running machine of host %s has no predecessor that is not retired yet", c.Host)
-	case refused == nil:
-		refused = s.giveUpDisks(c.Host, c.DiscardDisks, by)
-	case h.Boot == c.Successor.Boot:
-		refused = nil // its admission has proved the old instances stopped, so the guests and their disks are its own
-	}
-	if refused != nil {
-		return refused
-	}
-	first := slices.Index(h.Certificates, c.Successor.Certificate)
-	kept := slices.Clone(h.Certificates[first:])
-	h.Certificates = h.Certificates[:first]
-	if refused := s.retireCertificates(&h, by); refused != nil {
-		return refused
-	}
-	h.Certificates = kept
-	text := "the former machine of host " + c.Host + " is retired; its replacement has joined already"
 	s.changeHost(h, EventHostReplaced, text, c.Reason, by)
 	return nil
 }

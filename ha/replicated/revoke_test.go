@@ -43,33 +43,6 @@ func TestARevokedCertificateStaysRevoked(t *testing.T) {
 	}
 }
 
-func TestReplacingAHostSparesTheMachineThatHasJoined(t *testing.T) {
-	l := site(t)
-	for _, serial := range []string{"c1", "c2", "c3", "c4"} {
-		l.do(asHost("a"), Command{RegisterCertificate: &RegisterCertificate{"c", serial}})
-	}
-	replace := func(first, boot string) Command {
-		m := &Successor{Certificate: first, Boot: boot}
-		return Command{Version: CommandVersion, By: operator, ReplaceHost: &ReplaceHost{Host: "c", Successor: m}}
-	}
-	for _, first := range []string{"c1", "ff"} {
-		if r := Check(l.state, replace(first, "new")); r.Code != Stale {
-			t.Errorf("with the first certificate %s: %+v; want %s", first, r, Stale)
-		}
-	}
-	l.do(asHost("a"), Command{AdmitBoot: &AdmitBoot{Host: "c", Boot: "old", PrevIndex: l.state.Hosts["c"].BootIndex}})
-	l.state.Guests["lost"] = Guest{MayRun: map[string]uint64{"c": 1}}
-	if r := Check(l.state, replace("c3", "new")); r.Code != MayStillRun {
-		t.Errorf("while the old machine may run a guest: %+v; want %s", r, MayStillRun)
-	}
-	l.do(asHost("a"), Command{AdmitBoot: &AdmitBoot{Host: "c", Boot: "new", PrevIndex: l.state.Hosts["c"].BootIndex}})
-	l.do(operator, replace("c3", "new"))
-	if s := l.state; len(s.Revocations) != 2 || !s.Revoked("c1") || !s.Revoked("c2") ||
-		len(s.Hosts["c"].Certificates) != 2 || s.Retired("c", Identity{Boot: "new"}) {
-		t.Errorf("revoked are %v, and the host is %+v; want only c1 and c2 revoked", s.Revocations, s.Hosts["c"])
-	}
-}
-
 func TestRemovingOrReplacingAHostRevokesItsCertificates(t *testing.T) {
 	by := Requester{Name: "kim", Role: "ENGINEER", AtMs: 1000}
 	for _, c := range []Command{{RemoveHost: &RemoveHost{Host: "c"}}, {ReplaceHost: &ReplaceHost{Host: "c"}}} {

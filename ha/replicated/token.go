@@ -89,7 +89,7 @@ func (s State) CheckToken(t Token, atMs int64) *Refusal {
 		return TokenUsed(t.UsedBy)
 	case t.Expired(atMs):
 		return refuse(Stale, "the token has expired, or the server's clock has changed: "+
-			"run `bumpless token` on a server for a new token")
+			"run `bumpless host token` on a server for a new token")
 	case t.Replaces != "":
 		return s.checkVacant(t.Replaces, t.Role)
 	}
@@ -98,7 +98,7 @@ func (s State) CheckToken(t Token, atMs int64) *Refusal {
 
 // TokenUsed returns the refusal of a token that another machine has used to join as the named host.
 func TokenUsed(host string) *Refusal {
-	return refuse(NotAllowed, "another machine has used this token to join as host %[1]s: run `bumpless token` on a "+
+	return refuse(NotAllowed, "another machine has used this token to join as host %[1]s: run `bumpless host token` on a "+
 		"server for a new token; if you do not know that machine, run `bumpless host remove %[1]s`", host)
 }
 
@@ -107,7 +107,7 @@ func (s State) checkVacant(host string, role Role) *Refusal {
 	h, refused := s.emptyHost(host)
 	if refused == nil && (h.Service == plan.Removed || h.Role != role || len(h.Certificates) > 0) {
 		return refuse(Stale, "host %[1]s is no longer waiting for a new machine: "+
-			"to replace it, run `bumpless token --replace %[1]s`", host)
+			"to replace it, run `bumpless host token --replace %[1]s`", host)
 	}
 	return refused
 }
@@ -132,7 +132,7 @@ func (s *State) addToken(c AddToken, by Requester) *Refusal {
 	if len(tokens) >= MaxTokens {
 		spent := slices.IndexFunc(tokens, func(t Token) bool { return t.UsedBy != "" || t.Expired(by.AtMs) })
 		if spent < 0 {
-			return refuse(LimitExceeded, "the site has %d unused tokens: run `bumpless token cancel ID` first", MaxTokens)
+			return refuse(LimitExceeded, "the site has %d unused tokens: run `bumpless host token cancel ID` first", MaxTokens)
 		}
 		tokens = slices.Delete(tokens, spent, spent+1)
 	}
@@ -144,7 +144,7 @@ func (s *State) addToken(c AddToken, by Requester) *Refusal {
 func (s *State) cancelToken(c CancelToken, by Requester) *Refusal {
 	rest := slices.DeleteFunc(slices.Clone(s.Tokens), func(t Token) bool { return t.ID() == c.ID })
 	if len(rest) == len(s.Tokens) {
-		return refuse(NotFound, "no token has this ID: `bumpless token list` shows the IDs")
+		return refuse(NotFound, "no token has this ID: `bumpless host token list` shows the IDs")
 	}
 	s.Tokens = rest
 	s.note(by, Event{Kind: EventTokenChanged, Text: "join token " + c.ID + " cancelled"})
@@ -154,7 +154,7 @@ func (s *State) cancelToken(c CancelToken, by Requester) *Refusal {
 // NameTaken returns the refusal of a new machine that asks for the name of a member.
 func NameTaken(host string) *Refusal {
 	return refuse(AlreadyExists, "the site already has a host %[1]s: choose another name with --name, "+
-		"or get a token from `bumpless token --replace %[1]s`", host)
+		"or get a token from `bumpless host token --replace %[1]s`", host)
 }
 
 func (s *State) useToken(c UseToken, by Requester) *Refusal {

@@ -128,7 +128,7 @@ type Stats struct {
 	ShutDowns, Removed                          int // guests that shut down gracefully, and removed guests
 	HangRestarts, PanicRestarts                 int // instances that were killed because they had failed
 	Evacuations, Restores                       int // moves caused by a host's health
-	Replaced                                    int // machines that `host replace` retired
+	Replaced                                    int // machines that `host token --replace` retired
 	Recoveries, LogsGivenUp                     int
 	RanUnderOldLog                              int // samples in which a guest ran twice because of a superseded log
 	// how often a redundant pair was placed on one host, and how often it was moved apart

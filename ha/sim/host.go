@@ -18,7 +18,7 @@ type host struct {
 	// machine identifies the hardware. A different machine may have the same host name and disk contents.
 	machine string
 	spare   bool // see spares.go
-	retired bool // `host replace` has retired this machine; see replace.go
+	retired bool // `host token --replace` has retired this machine; see replace.go
 	absent  bool // was switched off during the recovery; see recovery.go
 	dead    bool // cannot be powered on, not even by its fence device
 	release int  // highest feature level that the installed release supports

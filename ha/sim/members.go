@@ -120,7 +120,7 @@ func (l *raftLog) exclude(name string) {
 }
 
 // loseLog replaces the disk of a host that is off. It does nothing if too few voters would keep their Raft log,
-// because that case needs an operator (`bumpless init`).
+// because that case needs an operator (`bumpless site recover`).
 func (l *raftLog) loseLog(h *host) {
 	left := 0
 	for _, o := range l.w.hosts {

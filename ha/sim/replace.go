@@ -10,7 +10,7 @@ import (
 // ports returns the MAC addresses of the machine. All machines have a virtual port to the BMC with the same address.
 func (h *host) ports() []string { return []string{h.machine, h.machine + "-b", "usb"} }
 
-// replaceMachine simulates an operator who runs `host replace` for a server that has failed.
+// replaceMachine simulates an operator who runs `host token --replace` for a server that has failed.
 func replaceMachine(w *World, h *host) {
 	if h.role != replicated.Server || len(w.hosts) > 3 || w.Disks {
 		return

@@ -63,8 +63,9 @@ func (f *Daemon) Register(mux *api.Mux) {
 	}
 	accepts(f, mux, "", api.StartGuest, api.StopGuest, api.RestartGuest)
 	accepts(f, mux, "", api.SetFirmware)
-	accepts(f, mux, "", api.Init, api.Recover)
-	accepts(f, mux, "", api.AddHost, api.RemoveHost, api.ReplaceHost)
+	accepts(f, mux, "", api.Init)
+	accepts(f, mux, "", api.Recover)
+	accepts(f, mux, "", api.RemoveHost)
 	api.Handle(mux, api.WatchConsole, f.Console)
 	api.Handle(mux, api.WriteConsole, f.Type)
 	api.Handle(mux, api.ApplyConfig,

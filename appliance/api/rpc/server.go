@@ -182,7 +182,7 @@ func (s *Server) checkDates(c api.Caller, leaf *x509.Certificate) error {
 	case now.After(leaf.NotAfter):
 		return api.Refusef("invalid-certificate",
 			"the certificate of %s expired on %s, and %s: run `bumpless user login`, "+
-				"issue a new certificate (`bumpless pki operator`), or correct the clock", c.Name,
+				"issue a new certificate (`bumpless pki issue`), or correct the clock", c.Name,
 			leaf.NotAfter.UTC().Format(day), clock)
 	case now.Before(leaf.NotBefore):
 		return api.Refusef("invalid-certificate",

@@ -30,7 +30,7 @@ func TestTheSerialConsoleSendsRequestsAsItsUser(t *testing.T) {
 		{api.Operator, "guest reset-firmware main1", "", Refused},
 		{api.Operator, "backup delete local:2", "", Refused},
 		{api.Operator, "disk delete debian", "", Refused},
-		{api.Operator, "init --recover", "", Refused},
+		{api.Operator, "site recover", "", Refused},
 		{api.Operator, "drill hang host-a", "", Refused},
 		{api.Viewer, "host latency host-a", "", Refused},
 		{api.Viewer, "host latency --local", "", Misused},

@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -17,14 +18,20 @@ func (v *Runner) pkiCommand() *cobra.Command {
 		return api.RevokeRequest{Serial: serial}, nil
 	}), v.renewCommand(), v.rotateCommand(), &cobra.Command{
 		Use:   "status",
-		Short: "show the fingerprints of the site's CAs, and the hosts' certificates",
+		Short: "show the fingerprints of the site's CAs, the hosts' certificates, and the revoked certificates",
 		Args:  NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			status, err := v.certificates(c.Context())
 			if err != nil {
 				return err
 			}
-			return v.Answer("pki", "certificates", status, func() { output.PrintCertificates(v.Screen, status) })
+			revoked, err := Get(c.Context(), v, api.ListRevocations, api.Nothing{})
+			if err != nil {
+				return err
+			}
+			return errors.Join(
+				v.Answer("pki", "certificates", status, func() { output.PrintCertificates(v.Screen, status) }),
+				v.Answer("pki", "revoked", revoked, func() { output.PrintRevocations(v.Screen, revoked) }))
 		},
 	})
 	return c

@@ -129,11 +129,6 @@ func Run(ctx context.Context, backend api.Conn, out io.Writer, words []string) i
 		&output.Screen{Out: out, Now: time.Now})
 }
 
-// Exists reports whether the serial console has a top-level command with that name.
-func Exists(name string) bool {
-	return slices.ContainsFunc(new(Runner).commands(), func(c *cobra.Command) bool { return c.Name() == name })
-}
-
 // untilCancelled is a writer that discards everything once ctx has ended.
 type untilCancelled struct {
 	ctx context.Context

@@ -10,18 +10,17 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
 	"bumpless/appliance/setup"
 )
 
-// SiteCommands returns `site` and `join`. base returns the Machine, the HostFile, the Release and the Password prompt.
-// The flags that name files exist only if v.Machine is set.
-func (v *Runner) SiteCommands(base func() setup.Setup) []*cobra.Command {
-	site := &cobra.Command{Use: "site", Short: "create a new site", Args: cobra.ArbitraryArgs, RunE: v.Family}
-	site.AddCommand(v.createSiteCommand(base))
-	return []*cobra.Command{site, v.joinCommand(base)}
+// SiteCommand returns `site` with its subcommands for a blank machine. base returns the Machine, the HostFile, the
+// Release and the Password prompt. The flags that name files exist only if v.Machine is set.
+func (v *Runner) SiteCommand(base func() setup.Setup) *cobra.Command {
+	return Under("site", Needs(api.Init.Route, v.createSiteCommand(base)), Needs(api.Init.Route, v.joinCommand(base)))
 }
 
-// setupFlags are the flags of `site create` and `join`.
+// setupFlags are the flags of `site create` and `site join`.
 type setupFlags struct {
 	setup.Options
 	yes          bool
@@ -98,7 +97,7 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join TOKEN",
 		Short: "make this machine a host of a site",
-		Long: "TOKEN comes from `bumpless site create` or `bumpless token`. Its case and its dashes do not matter.\n" +
+		Long: "TOKEN comes from `bumpless site create` or `bumpless host token`. Its case and its dashes do not matter.\n" +
 			"The command asks for this host's settings, unless it replaces a host. Repeat it after a failure.",
 		Args: cobra.ArbitraryArgs, // a user may type spaces between the groups
 	}
@@ -106,18 +105,18 @@ func (v *Runner) joinCommand(base func() setup.Setup) *cobra.Command {
 	c.Flags().BoolVar(&o.Witness, "witness", false, "join as a witness, which votes but runs no guests")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return Misuse("join: TOKEN is missing; run `%stoken` on a server of the site", v.Prefix)
+			return Misuse("site join: TOKEN is missing; run `%shost token` on a server of the site", v.Prefix)
 		}
 		r, err := v.newSetup(base(), o).Join(c.Context(), strings.Join(args, ""))
 		if err != nil {
 			return setupError(c.Context(), err)
 		}
-		return v.Answer("join", "setup", r, func() { v.printSetup(r, "start the daemon") })
+		return v.Answer("site", "setup", r, func() { v.printSetup(r, "start the daemon") })
 	}
 	return c
 }
 
-// setupError returns the error of `site create` or `join`. After Ctrl-C, the error of the interrupted step would blame
+// setupError returns the error of `site create` or `site join`. After Ctrl-C, the error of the interrupted step would blame
 // the network or the daemon.
 func setupError(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.Canceled) || errors.Is(err, context.Canceled) {
@@ -126,7 +125,7 @@ func setupError(ctx context.Context, err error) error {
 	return err
 }
 
-// printSetup shows the result of `site create` or `join`. afterPrepared is the next step if the daemon is not started.
+// printSetup shows the result of `site create` or `site join`. afterPrepared is the next step if the daemon is not started.
 func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 	printf, host := v.Screen.Printf, "host "+r.Host+", a "+r.Role+" of site "+r.Site
 	switch r.Outcome {
@@ -145,10 +144,10 @@ func (v *Runner) printSetup(r setup.Result, afterPrepared string) {
 		v.printToken(t)
 	}
 	if r.Hosts < 3 && len(r.Tokens) == 0 {
-		printf("A failover needs 3 hosts. Join the next machine. If you have no token for it, run `%stoken` on a server, "+
+		printf("A failover needs 3 hosts. Join the next machine. If you have no token for it, run `%shost token` on a server, "+
 			"with --witness for a witness.\n", v.Prefix)
 	}
-	if r.Role == "server" {
+	if r.Role == "server" && !r.OfflineCA {
 		printf("\nOn your laptop, run this command, and compare the CA's fingerprint:\n    bumpless user login %s\n    %s\n",
 			r.Address, r.Fingerprint)
 	}

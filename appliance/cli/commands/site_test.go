@@ -29,9 +29,9 @@ func TestAnInterruptedSetupAsksForARepetition(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	v := &Runner{Screen: &output.Screen{Out: io.Discard}}
-	root := v.Root("", v.SiteCommands(func() setup.Setup {
+	root := v.Root("", v.SiteCommand(func() setup.Setup {
 		return setup.Setup{Machine: interruptedMachine{interrupt: cancel}, HostFile: t.TempDir() + "/host.yaml"}
-	})...)
+	}))
 	var errs strings.Builder
 	status := v.Execute(ctx, root, []string{"site", "create", "north"}, &output.Screen{Out: &errs})
 	if status != Failed || !strings.HasPrefix(errs.String(), "interrupted: repeat") {

@@ -48,6 +48,15 @@ func simpleCommands() []simple {
 			"withdraw": "make the finding count again",
 		},
 	}, {
+		use:   "host remove HOST",
+		short: "remove a host from the site, and revoke its certificate",
+		long: "Drain the host first. Also remove a witness that will be away for a long repair.\n" +
+			"To add the machine again, wipe it and join it with a new token.",
+		call: submits(api.RemoveHost),
+		flags: map[string]string{
+			"discard-disks": "continue even if the host has the only current copy of a guest's local disks (role ENGINEER)",
+		},
+	}, {
 		use:   "drill approve ID",
 		short: "approve another user's drill (required if drill_approval_s is set)",
 		long:  "The drill prints its ID for the requester, and `status` shows it on the same host.",

@@ -9,7 +9,7 @@ import (
 	"bumpless/appliance/api"
 )
 
-// tokenCommand returns `token`, which manages the tokens for `join`.
+// tokenCommand returns `host token`, which manages the tokens for `site join`.
 func (v *Runner) tokenCommand() *cobra.Command {
 	var r api.TokenRequest
 	var valid time.Duration
@@ -18,18 +18,18 @@ func (v *Runner) tokenCommand() *cobra.Command {
 		Short: "create a token with which a machine joins the site or replaces a host",
 		Long: "One machine can use the token, and only through the server that has created it. Keep it secret:\n" +
 			"a server's token equals root on all servers. Needs the role ENGINEER.\n" +
-			"--replace retires the host's old machine at once, under the rules of `host replace`.",
+			"--replace retires the host's old machine at once and revokes its certificate; switch it off first.",
 		Args: NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.ValidS = int(valid.Seconds()); r.ValidS < 1 {
-				return Misuse("token: --valid must be at least 1s")
+				return Misuse("host token: --valid must be at least 1s")
 			}
 			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
 				t, err := api.CreateToken.Call(ctx, b, r)
 				if err != nil {
 					return err
 				}
-				return v.Answer("token", "token", t, func() { v.printNewToken(t, r.DryRun) })
+				return v.Answer("host", "token", t, func() { v.printNewToken(t, r.DryRun) })
 			})
 		},
 	}
@@ -40,7 +40,7 @@ func (v *Runner) tokenCommand() *cobra.Command {
 	c.Flags().DurationVar(&valid, "valid", 24*time.Hour, "the `time` until the token expires, at most 168h")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")
 	c.AddCommand(v.listTokensCommand(), v.cancelTokenCommand())
-	return c
+	return Needs(api.CreateToken.Route, c)
 }
 
 func (v *Runner) printNewToken(t api.NewToken, dryRun bool) {
@@ -54,6 +54,10 @@ func (v *Runner) printNewToken(t api.NewToken, dryRun bool) {
 	}
 	v.Screen.Printf("%s\n", text)
 	v.printToken(t)
+	if t.Replaces != "" && t.Role == "server" {
+		v.Screen.Printf("\nUnless the CA is offline, the old machine has its key: wipe it, or run `%spki rotate-ca`.\n",
+			v.Prefix)
+	}
 }
 
 func (v *Runner) listTokensCommand() *cobra.Command {
@@ -67,7 +71,7 @@ func (v *Runner) listTokensCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return v.Answer("token", "tokens", tokens, func() { v.printTokens(tokens) })
+				return v.Answer("host", "tokens", tokens, func() { v.printTokens(tokens) })
 			})
 		},
 	}
@@ -100,10 +104,10 @@ func (v *Runner) cancelTokenCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			// A longer argument may be the token itself, which must not reach the audit trail.
 			if len(args) == 0 || len(args[0]) > 8 {
-				return Misuse("token cancel: pass an ID from `%stoken list`", v.Prefix)
+				return Misuse("host token cancel: pass an ID from `%shost token list`", v.Prefix)
 			}
 			r.ID = args[0]
-			return Submit(c.Context(), v, "token", api.CancelToken, r)
+			return Submit(c.Context(), v, "host", api.CancelToken, r)
 		},
 	}
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "check the request, but change nothing")

@@ -21,7 +21,7 @@ var groups = []group{
 	{"Operate the site", "status alarm guest host balance operation", true},
 	{"Check the site and keep evidence", "history drill doctor backup", true},
 	{"Set up and reach the site", "site user", true},
-	{"Engineering", "config disk restore pki token join init setup", false},
+	{"Engineering", "config disk restore pki", false},
 	{"Other tools", "relay run version completion", false},
 }
 
@@ -31,7 +31,7 @@ var nouns = map[string]string{
 	"guest":  "show, start, stop, move and define guests",
 	"host":   "show a host's hardware, drain it for maintenance, and return it to service",
 	"config": "show or change the site's settings, hosts, users and guests",
-	"site":   "create, commission and update the site, and open its web page",
+	"site":   "create, join, commission and update the site, and open its web page",
 	"user":   "manage logins, passwords and accounts",
 }
 
@@ -59,15 +59,15 @@ func (v *Runner) commands() []*cobra.Command {
 		v.guestCommand(),
 		Under("guest", v.listGuestsCommand(), v.showGuestCommand(), v.startCommand(), v.stopCommand(),
 			v.restartCommand(), v.moveCommand(), v.consoleCommand()),
-		v.hostCommand(),
-		Under("host", v.showHostCommand(), v.drainCommand(), v.latencyCommand()),
+		Under("host", v.showHostCommand(), v.drainCommand(), v.latencyCommand(), v.tokenCommand()),
 		v.operationCommand(),
 		v.balanceCommand(),
 		v.historyCommand(),
 		v.drillCommand(),
 		v.BackupCommand(nil), v.RestoreCommand(nil), v.diskCommand(),
 		Under("config", v.rollbackConfigCommand()),
-		v.initCommand(), v.tokenCommand(), v.pkiCommand(),
+		Under("site", v.recoverCommand()),
+		v.pkiCommand(),
 		Under("user", v.listUsersCommand(), v.disconnectCommand()),
 	}
 	for _, s := range simpleCommands() {

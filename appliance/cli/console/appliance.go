@@ -119,18 +119,14 @@ func ServeAppliance(
 	})
 }
 
-// find returns the command for a command line. A command may have a second word, such as `site create` beside `site`.
+// find returns the command for a command line. The commands below `site` have a second word, because the daemon has
+// other commands below it.
 func (a Appliance) find(words []string) (Command, bool) {
-	i := slices.IndexFunc(a.Commands, func(c Command) bool {
-		return len(words) > 1 && strings.HasPrefix(c.Use, words[0]+" "+words[1]+" ")
-	})
-	if i < 0 {
-		for j, c := range a.Commands { // the last command of a name has no second word
-			if c.name() == words[0] {
-				i = j
-			}
-		}
+	prefix := words[0]
+	if prefix == "site" && len(words) > 1 {
+		prefix += " " + words[1]
 	}
+	i := slices.IndexFunc(a.Commands, func(c Command) bool { return strings.HasPrefix(c.Use+" ", prefix+" ") })
 	if i < 0 {
 		return Command{}, false
 	}
@@ -139,11 +135,6 @@ func (a Appliance) find(words []string) (Command, bool) {
 
 func (a Appliance) run(ctx context.Context, out Dialogue, words []string) int {
 	c, ok := a.find(words)
-	// If the user has typed arguments that the appliance's own command does not take, run the site's command of the
-	// same name. For example, `start` and `guest start GUEST` are different commands.
-	if ok && c.Use == c.name() && !c.Text && len(words) > 1 && a.Backend != nil && commands.Exists(words[0]) {
-		ok = false
-	}
 	switch {
 	case ok:
 		if err := c.Call(ctx, out, words[1:]); err != nil {

@@ -17,7 +17,7 @@ import (
 	"bumpless/appliance/setup"
 )
 
-// Setup runs `site create` and `join` at an appliance's console.
+// Setup runs `site create` and `site join` at an appliance's console.
 type Setup struct {
 	// Base has the Machine, the HostFile, the Release and the prompts.
 	Base setup.Setup
@@ -34,15 +34,13 @@ type SetupFlags struct{ Witness, DryRun, Downgrade bool }
 func (s Setup) Run(ctx context.Context, out io.Writer, words []string) error {
 	v := &commands.Runner{Screen: &output.Screen{Out: out, Now: time.Now}, Machine: true, Ask: s.Base.Ask}
 	s.Base.Ask = nil // the command sets it unless it has --yes
-	both := v.SiteCommands(func() setup.Setup { return s.Base })
-	for _, c := range both {
-		for _, c := range append(slices.Clone(c.Commands()), c) {
-			s.adapt(c)
-		}
+	site := v.SiteCommand(func() setup.Setup { return s.Base })
+	for _, c := range site.Commands() {
+		s.adapt(c)
 	}
 	v.Machine = false
 	var problem strings.Builder
-	if v.Execute(ctx, v.Root("", both...), words, &output.Screen{Out: &problem, Now: time.Now}) != commands.Done {
+	if v.Execute(ctx, v.Root("", site), words, &output.Screen{Out: &problem, Now: time.Now}) != commands.Done {
 		return errors.New(strings.TrimSpace(problem.String()))
 	}
 	return nil

@@ -8,15 +8,15 @@ import (
 	"bumpless/appliance/api/apitest"
 )
 
-func TestMachineStartAndGuestStart(t *testing.T) {
-	f, setups := &apitest.Daemon{}, 0
+func TestMachineAndDaemonShareTheNounSite(t *testing.T) {
+	f, joins := &apitest.Daemon{}, 0
 	a := Appliance{
 		Backend:  f.Conn(),
-		Commands: []Command{{Use: "start", Run: func(io.Writer, []string) error { setups++; return nil }}},
+		Commands: []Command{{Use: "site join TOKEN", Run: func(io.Writer, []string) error { joins++; return nil }}},
 	}
-	a.run(t.Context(), Dialogue{Writer: io.Discard}, []string{"start"})
-	a.run(t.Context(), Dialogue{Writer: io.Discard}, []string{"guest", "start", "main1"})
-	if want := `guest/start {"guest":"main1"}`; setups != 1 || !slices.Contains(f.All(), want) {
-		t.Errorf("the machine started %d times, and the daemon got %q; want once, and %s", setups, f.All(), want)
+	a.run(t.Context(), Dialogue{Writer: io.Discard}, []string{"site", "join", "X"})
+	a.run(t.Context(), Dialogue{Writer: io.Discard}, []string{"site", "recover"})
+	if want := "cluster/recover {}"; joins != 1 || !slices.Contains(f.All(), want) {
+		t.Errorf("the machine joined %d times, and the daemon got %q; want once, and %s", joins, f.All(), want)
 	}
 }

@@ -46,7 +46,7 @@ func evaluateStatus(role string, s api.Status) (found []Finding) {
 			Summary:  "the hosts have no leader",
 			Impact:   "no guest is started or moved, and guests whose failover policy is auto stop",
 			Remedy: "start the other hosts: more than half of all hosts must reach each other; " +
-				"on a new site, run `bumpless init` once on one host",
+				"on a new site, repeat `bumpless site create`",
 		})
 	}
 	if role == config.Server && s.LeaseLeftS <= 0 {

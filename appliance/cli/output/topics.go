@@ -45,13 +45,12 @@ KIND depends on the command:
   console            line (many)
   screen             address
   config             config, history or result
-  setup              host_file
-  site, join         setup
-  token              token, tokens (list), accepted (cancel)
+  site create, join  setup
+  host token         token, tokens (list), accepted (cancel)
   doctor             report
   drill              progress (many), report (verify)
   records            records, record
-  pki                certificate, certificates, revocations, revoked, person
+  pki                certificate, certificates, revocations, revoked
   user               users (list)
   login, logout      login
   update             hosts, step (many), updated

@@ -50,11 +50,9 @@ func (b *Backend) Register(mux *api.Mux) {
 
 	b.registerSessions(mux)
 	b.registerConfig(mux)
-	api.Handle(mux, api.Init, b.initCluster(false))
-	api.Handle(mux, api.Recover, b.initCluster(true))
-	api.Handle(mux, api.AddHost, b.addHost)
+	api.Handle(mux, api.Init, api.IgnoreRequest(b.initCluster))
+	api.Handle(mux, api.Recover, api.IgnoreCaller(b.recoverCluster))
 	api.Handle(mux, api.RemoveHost, b.removeHost)
-	api.Handle(mux, api.ReplaceHost, b.replaceHost)
 	api.Handle(mux, api.CreateToken, b.createToken)
 	api.Handle(mux, api.ListTokens, api.IgnoreRequest(b.listTokens))
 	api.Handle(mux, api.CancelToken, b.cancelToken)

@@ -133,7 +133,7 @@ func (b *Backend) admit(ctx context.Context, j joining) (string, error) {
 		if j.state.Revoked(link.SerialOf(c)) {
 			return "", api.Refusef(replicated.NotAllowed,
 				"this machine has joined with the token, but its certificate was revoked since: "+
-					"run `bumpless token` on a server for a new token")
+					"run `bumpless host token` on a server for a new token")
 		}
 		return j.token.Certificate, nil
 	}

@@ -52,7 +52,7 @@ func (b *Backend) createToken(ctx context.Context, by api.Caller, r api.TokenReq
 		return api.NewToken{}, err
 	}
 	if r.Host != "" {
-		vacate := api.MemberRequest{Host: r.Host, DiscardDisks: r.DiscardDisks, Vacate: true, DryRun: r.DryRun}
+		vacate := api.MemberRequest{Host: r.Host, DiscardDisks: r.DiscardDisks, DryRun: r.DryRun}
 		if _, err := b.replaceHost(ctx, by, vacate); err != nil {
 			return api.NewToken{}, err
 		}
@@ -90,7 +90,7 @@ func mayReplaceByToken(site config.Site, self, host string) error {
 	switch {
 	case slices.Equal(servers, []string{host}):
 		return api.Refusef(replicated.NotAllowed,
-			"host %[1]s is the only server, and a token needs a server that keeps running: with `bumpless token`, "+
+			"host %[1]s is the only server, and a token needs a server that keeps running: with `bumpless host token`, "+
 				"add a second server, and a witness if there is none, and then replace %[1]s from the second server; "+
 				"if the only server is dead, restore the site from a backup", host)
 	case host == self && slices.Contains(servers, host):
@@ -128,7 +128,7 @@ func checkCreator(site config.Site, t replicated.Token) error {
 	}
 	return api.Refusef(replicated.NotAllowed,
 		"the token has ended, because the account that has created it was removed or changed: "+
-			"run `bumpless token` on a server for a new token")
+			"run `bumpless host token` on a server for a new token")
 }
 
 func describeToken(t replicated.Token) api.Token {

@@ -208,7 +208,7 @@ func TestAServerReplacesAnOutdatedSeal(t *testing.T) {
 				if alarm || after.Index != state.Index+1 || after.Config.Revision != 2 {
 					t.Fatalf("alarm: %v, %d commands; want only one new seal", alarm, after.Index-state.Index)
 				}
-				must(t, config.Setup(h.options.HostFile, h.site, true))
+				must(t, h.site.Local().Save(config.Saved{Site: h.site}))
 				fresh := h.start()
 				if fresh.Follow(after); fresh.Current().Move.MarginMs != 40 {
 					t.Errorf("a new host: %v", fresh.evaluation().problem())
@@ -239,7 +239,8 @@ func TestAHostThatHasJoinedAcceptsNothingOlder(t *testing.T) {
 	now := h.edit(old, "margin_ms: 66", "margin_ms: 40")
 	server := h.start()
 	server.Follow(now)
-	must(t, config.Saved{Site: server.Applied(), Verified: []byte(server.Verified())}.Setup(h.options.HostFile, true))
+	must(t, h.site.Local().Save(config.Saved{Site: h.site})) // the machine is not a member yet
+	must(t, config.Saved{Site: server.Applied(), Verified: []byte(server.Verified())}.Setup(h.options.HostFile))
 	s := h.start()
 	for _, state := range []replicated.State{old, now} {
 		if s.Follow(state); s.Current().Move.MarginMs != 40 {

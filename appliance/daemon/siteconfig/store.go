@@ -97,8 +97,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	s.started = s.applied.Site
 	if _, ok := s.started.Host(o.Self); !ok {
-		return nil, fmt.Errorf("the configuration of site %s has no host %q: pass --host with one of %s, or run "+
-			"`bumpless setup --force` with a site file that has this host", s.started.Site, o.Self,
+		return nil, fmt.Errorf("the configuration of site %s has no host %q: pass --host with one of %s",
+			s.started.Site, o.Self,
 			strings.Join(s.started.HostNames(), ", "))
 	}
 	s.Live = config.NewLive(s.started)
@@ -122,11 +122,11 @@ func (s *Store) fetch(ctx context.Context) (config.Saved, error) {
 		}
 		if len(errs) == 0 {
 			return config.Saved{}, errors.New("this host has no configuration and no other server to ask: " +
-				"run `bumpless setup SITE-FILE`")
+				"create the site again, and restore it from a backup")
 		}
 		if attempt%60 == 0 {
-			s.o.Log.Warn("no server sends the configuration; if none is left, or in a new site, run "+
-				"`bumpless setup SITE-FILE`", "error", errors.Join(errs...))
+			s.o.Log.Warn("no server sends the configuration; if none is left, create the site again, "+
+				"and restore it from a backup", "error", errors.Join(errs...))
 		}
 		if !clock.Pause(ctx, retryInterval) {
 			return config.Saved{}, ctx.Err()

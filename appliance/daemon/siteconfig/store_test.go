@@ -34,7 +34,7 @@ func newHost(t *testing.T) *host {
 	site, err := config.Parse("example", config.Example)
 	must(t, err)
 	site = site.On(config.Local{StateDir: dir + "/state", RunDir: dir + "/run", PKIDir: dir + "/pki"})
-	must(t, config.Setup(dir+"/host.yaml", site, false))
+	must(t, config.Saved{Site: site}.Setup(dir+"/host.yaml"))
 	h := &host{t, site, Options{HostFile: dir + "/host.yaml", Self: "host-a", Log: slog.New(slog.DiscardHandler)}, nil}
 	h.newCA(site.PKIDir)
 	return h

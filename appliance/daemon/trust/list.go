@@ -35,8 +35,6 @@ type list struct {
 	Index   uint64                     `json:"index"`
 	Members map[string]replicated.Role `json:"members"`
 	Revoked replicated.Revocations     `json:"revoked"`
-	// FirstCertificate is the serial number of this host's certificate when the file was first written.
-	FirstCertificate string `json:"first_certificate,omitempty"`
 	// Renewals has the newest renewal that this host has seen of each certificate, by serial number.
 	Renewals map[string]uint64 `json:"renewals,omitempty"`
 }

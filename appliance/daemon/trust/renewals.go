@@ -66,7 +66,7 @@ func (s *Store) CheckRenewal(c *x509.Certificate) error {
 	defer s.mu.Unlock()
 	s.settleRenewals()
 	if err := link.Superseded(c, s.list.Renewals); err != nil {
-		return rejected("%v: if the host's disk was restored from an image, run `bumpless token --replace %s`", err,
+		return rejected("%v: if the host's disk was restored from an image, run `bumpless host token --replace %s`", err,
 			c.Subject.CommonName)
 	}
 	if count > s.list.Renewals[serial] && count > s.sighted[serial].count {

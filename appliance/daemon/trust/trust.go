@@ -89,9 +89,6 @@ func Open(site config.Site, self string, alarms *alarm.Registry, log *slog.Logge
 		s.alarm("this host does not know which certificates are revoked, and refuses users over the network "+
 			"until it has reached a quorum: %v", s.damage)
 	}
-	if s.list.FirstCertificate == "" {
-		s.list.FirstCertificate, _ = pki.SerialOf(s.Files.Cert) // HostConfig reports an unreadable certificate
-	}
 	if len(s.list.Members) == 0 {
 		s.list.Members = map[string]replicated.Role{}
 		for _, h := range site.Hosts {
@@ -136,10 +133,6 @@ func (s *Store) current() list {
 // Revocations returns the revoked certificates.
 func (s *Store) Revocations() replicated.Revocations { return s.current().Revoked }
 
-// FirstCertificate returns the serial number of the certificate with which this machine has joined the site. Earlier
-// certificates of this host belong to other machines.
-func (s *Store) FirstCertificate() string { return s.current().FirstCertificate }
-
 // ForGateway returns the TLS files for a migration process (gateway). It includes the revocations and the renewals,
 // because that process cannot ask the Store.
 func (s *Store) ForGateway() link.Files {
@@ -157,8 +150,8 @@ func (s *Store) Caller(host string) (api.Caller, error) {
 	role, member := s.current().Members[host]
 	if !member {
 		return api.Caller{Name: host, Role: pki.HostRole}, api.Refusef(api.NotAMember,
-			"host %[1]s is not a member of the site: to let it join, add it to the configuration, "+
-				"and run `bumpless host add %[1]s`", host)
+			"host %[1]s is not a member of the site: wipe it, and join it with a token from "+
+				"`bumpless host token`", host)
 	}
 	return api.HostCaller(host, role), nil
 }
@@ -209,7 +202,7 @@ func (s *Store) checkRevoked(name, serial string) error {
 		remedy = ": if this machine was not replaced, give it a new certificate"
 	} else if r.RetiredAtMs != 0 {
 		remedy = ": if the host was removed and is to join again, " +
-			"give it a new certificate, and run `bumpless host add " + name + "`"
+			"wipe it, and get a token from `bumpless host token`"
 	}
 	return rejected("the certificate of %s with the serial number %s is revoked%s", name, r.Serial, remedy)
 }

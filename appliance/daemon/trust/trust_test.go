@@ -133,7 +133,7 @@ func TestARestartedHostRemembersAndIgnoresOlderStates(t *testing.T) {
 		}
 	}
 	if store.Follow(stateAt(10, "")); s.role(store, "w") != api.WitnessRole || s.role(store, "eva") != "" {
-		t.Error("after `host add`, want the witness accepted and the user still refused")
+		t.Error("after a new join, want the witness accepted and the user still refused")
 	}
 }
 
@@ -254,18 +254,5 @@ func TestUnknownHostIsNotRefusedAsRevoked(t *testing.T) {
 		if _, err = store.Identify(c); api.RejectedCertificate(err) == "" || (api.RevokedHost(err) != "") != revoked {
 			t.Errorf("Identify(%s) = %#v; want a refusal, with revoked = %v", host, err, revoked)
 		}
-	}
-}
-
-func TestFirstCertificateOutlastsARenewal(t *testing.T) {
-	s := newSite(t)
-	first := s.serial("a")
-	must(t, s.open().write())
-	ca, err := pki.Open(s.PKIDir)
-	must(t, err)
-	files := FilesOf(s.Site, "a")
-	must(t, errors.Join(os.Remove(files.Cert), os.Remove(files.Key), ca.Host("a")))
-	if got := s.open().FirstCertificate(); got != first || got == s.serial("a") {
-		t.Errorf("FirstCertificate() = %s; want %s", got, first)
 	}
 }

@@ -78,7 +78,7 @@ func (s System) dropIn(name, text string) error {
 		return err
 	}
 	return atomicfile.Write(filepath.Join(dir, "50-"+name+".conf"),
-		[]byte("# Written by `bumpless site create` or `bumpless join`.\n"+text), 0o644)
+		[]byte("# Written by `bumpless site create` or `bumpless site join`.\n"+text), 0o644)
 }
 
 func (s System) command(cmd *exec.Cmd) error {

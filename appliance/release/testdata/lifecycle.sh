@@ -50,22 +50,20 @@ qemu: {accel: tcg}
 timing: {lease_ms: 20000, election_ms: 2000, watchdog_timeout_ms: 30000}
 hosts:
   - {name: debian, role: server, lan_a: 10.77.1.1, memory_for_guests_mib: 64, bus_bridge: br-bus, watchdog: {kind: device}}
-guests:
-  - name: trial
-    memory_mib: 16
-    kernel: /srv/guests/kernel
-    initrd: /srv/guests/initrd
-    mac: "52:54:00:00:01:01"
-    budget_ms: 300
-    failover: pinned
-    preferred_host: debian
 SITE
-bumpless pki init pki test
-bumpless pki host pki debian 10.77.1.1
-cp pki/ca.crt pki/debian.* /etc/bumpless/pki/
-bumpless setup site.yaml
-systemctl enable --now bumpless
-await bumpless init
+cat >trial.yaml <<GUEST
+name: trial
+memory_mib: 16
+kernel: /srv/guests/kernel
+initrd: /srv/guests/initrd
+mac: "52:54:00:00:01:01"
+budget_ms: 300
+failover: pinned
+preferred_host: debian
+GUEST
+echo 'correct horse battery' >password
+bumpless site create test --name debian --defaults site.yaml --user anna --password-file password
+await bumpless guest add trial.yaml
 await shows running bumpless guest list
 await guest
 before="$(daemon) $(guest)"

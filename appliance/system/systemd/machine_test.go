@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"bumpless/appliance/pki"
+	"bumpless/appliance/testbed"
 )
 
 // machine is a simulated host that runs systemd in its own namespaces and control group.
@@ -34,8 +35,7 @@ mount -t sysfs sysfs /sys
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 mount --bind "$INSTALLED/usr/local" /usr/local
 mkdir -p /run/systemd/system/bumpless.service.d
-printf '[Service]\nEnvironment=BUMPLESS_HOST_FILE=%s\nStandardError=append:%s/daemon.log\n' "$DIR/host.yaml" "$DIR" >/run/systemd/system/bumpless.service.d/site.conf
-/usr/local/bin/bumpless setup --force --host-file "$DIR/host.yaml" "$DIR/site.yaml"
+printf '[Service]\nEnvironment=HOST_FILE=%s\nStandardError=append:%s/daemon.log\n' "$DIR/host.yaml" "$DIR" >/run/systemd/system/bumpless.service.d/site.conf
 ip link set lo up
 ip addr add 10.77.1.1/32 dev lo
 ip link add br-bus type bridge
@@ -170,6 +170,9 @@ guests:
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if err := testbed.Provision("/", dir+"/host.yaml", dir+"/site.yaml"); err != nil {
+		t.Fatal(err)
 	}
 	return dir, plugIn(t, filepath.Join(dir, "outlet"))
 }

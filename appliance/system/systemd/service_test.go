@@ -13,7 +13,7 @@ func TestE2EGuestsOutliveTheDaemonAndTheDaemonIsStartedAgainForEver(t *testing.T
 	dir, outlet := site(t)
 	m := start(t, install(t), dir)
 	m.until("the site is bootstrapped", time.Minute, func() bool {
-		_, err := m.run("bumpless", "init", "--site", m.dir+"/site.yaml")
+		_, err := m.run("bumpless", "site", "recover", "--site", m.dir+"/site.yaml")
 		return err == nil
 	})
 	m.until("the guest runs", time.Minute, m.guestRuns)

@@ -35,7 +35,7 @@ func (a *Appliances) settings() []string { return nil }
 
 func (a *Appliances) filesDir() string { return "/etc/bumpless/files" }
 
-// hostSettings only makes the site file valid. The machines take their own settings from `site create` and `join`.
+// hostSettings only makes the site file valid. The machines take their own settings from `site create` and `site join`.
 func (a *Appliances) hostSettings(host string) []string {
 	if host == Witness {
 		return nil
@@ -92,7 +92,7 @@ var (
 	fingerprint = regexp.MustCompile(`SHA256:\S+`)
 )
 
-// form runs `site create` and `join` at the consoles, and logs the laptop in. Only the first server gets its ports
+// form runs `site create` and `site join` at the consoles, and logs the laptop in. Only the first server gets its ports
 // and addresses as flags. The other machines find theirs.
 func (a *Appliances) form(ctx context.Context) error {
 	s := a.site
@@ -121,14 +121,14 @@ func (a *Appliances) form(ctx context.Context) error {
 	for i, join := range []struct{ host, flags string }{{HostB, memory}, {Witness, " --witness"}} {
 		s.Secrets = append(s.Secrets, tokens[i][1])
 		s.announce("%s> join TOKEN%s", join.host, join.flags)
-		if _, err := a.setUp(join.host, "join "+tokens[i][1]+join.flags); err != nil {
+		if _, err := a.setUp(join.host, "site join "+tokens[i][1]+join.flags); err != nil {
 			return err
 		}
 	}
 	return s.logIn(ctx, fingerprint.FindString(output))
 }
 
-// setUp runs `site create` or `join`, accepts all proposals, enters the engineer's password, and returns the output.
+// setUp runs `site create` or `site join`, accepts all proposals, enters the engineer's password, and returns the output.
 func (a *Appliances) setUp(host, command string) (output string, err error) {
 	const asksPassword = "assword: " // also in "Repeat password: "
 	m := a.machine(host)

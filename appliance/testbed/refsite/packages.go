@@ -55,7 +55,7 @@ func (p *Packages) program(host string) string {
 	return filepath.Join(p.site.Dir, "bin", host, "bumpless")
 }
 
-// install forms the site with `site create` and `join`. The laptop's site file supplies the settings that real
+// install forms the site with `site create` and `site join`. The laptop's site file supplies the settings that real
 // machines would not need, such as the test bed's watchdog.
 func (p *Packages) install(ctx context.Context) error {
 	s := p.site
@@ -77,8 +77,8 @@ func (p *Packages) install(ctx context.Context) error {
 	for i, join := range [][]string{{HostB}, {Witness, "--witness"}} {
 		host, flags := join[0], join[1:]
 		s.Secrets = append(s.Secrets, site.Tokens[i].Text)
-		s.announce("%s# bumpless join %s", host, strings.Join(append([]string{"TOKEN"}, flags...), " "))
-		if _, err := p.setUp(ctx, host, append([]string{"join", site.Tokens[i].Text}, flags...)...); err != nil {
+		s.announce("%s# bumpless site join %s", host, strings.Join(append([]string{"TOKEN"}, flags...), " "))
+		if _, err := p.setUp(ctx, host, append([]string{"site", "join", site.Tokens[i].Text}, flags...)...); err != nil {
 			return err
 		}
 		if err := p.booted(host); err != nil {
@@ -107,7 +107,7 @@ func (p *Packages) create(ctx context.Context) (setup.Result, error) {
 	return r, err
 }
 
-// setUp runs `site create` or `join` on a host.
+// setUp runs `site create` or `site join` on a host.
 func (p *Packages) setUp(ctx context.Context, host string, args ...string) (setup.Result, error) {
 	out, err := p.site.Bed.Host(host).Exec(ctx, slices.Concat([]string{p.program(host)}, args, []string{
 		"--host-file", testbed.HostFile, "--name", host, "--defaults", p.site.Laptop("site.yaml"), "--no-start", "--json",

@@ -169,7 +169,10 @@ func TestE2ELongAttackerBetweenRelaysReadsAndChangesNothing(t *testing.T) {
 	near, far, laptop := Address(1, LANA), Address(2, LANA), Address(200, LANA)
 	pair, forged := filepath.Join(c.Options().Dir, "pair"), filepath.Join(c.Options().Dir, "forged")
 	for _, dir := range []string{pair, forged} {
-		c.shell(hostA, strings.Join([]string{c.Options().Binary, "pki pair", dir, near, far}, " "))
+		c.shell(hostA, c.Options().Binary+" pki init "+dir+" relays")
+		for _, address := range []string{near, far} {
+			c.shell(hostA, c.Options().Binary+" pki issue "+address+" RELAY --ca-dir "+dir)
+		}
 	}
 	var strays atomic.Int32
 	for port, handle := range map[string]func(net.Conn){

@@ -114,7 +114,7 @@ func TestE2EAReplacedMachineGetsNoLeaseAndNoGuest(t *testing.T) {
 	c.status(hostA, "three votes", func(s api.Status) bool { return votes(s) == 3 })
 	must(t, e2e.BothLANs(hostB, c.Bed.Stall))
 	c.awaitFrame(hostA, 1)
-	_, err := api.ReplaceHost.Call(within(t), c.Client(hostA), api.MemberRequest{Host: hostB})
+	_, err := api.CreateToken.Call(within(t), c.Client(hostA), api.TokenRequest{Host: hostB})
 	must(t, err)
 	must(t, e2e.BothLANs(hostB, c.Bed.Heal))
 	retired := func() {

@@ -2,7 +2,6 @@ package fake
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -54,7 +53,7 @@ func TestE2ELongInterruptedJoinsCanBeRepeatedAndDisturbNoGuest(t *testing.T) {
 	for _, missing := range [][]string{
 		{hostFile}, {hostFile, saved}, {hostFile, saved, "pki/host-b.crt"}, {hostFile, saved, "pki/*.crt"},
 	} {
-		r, err := c.RunSetup(hostB, "join", created.Tokens[0].Text)
+		r, err := c.RunSetup(hostB, "site", "join", created.Tokens[0].Text)
 		if err != nil || r.Outcome != setup.Prepared {
 			t.Fatalf("join before erasing %v = %+v, %v; want it prepared", missing, r, err)
 		}
@@ -64,7 +63,7 @@ func TestE2ELongInterruptedJoinsCanBeRepeatedAndDisturbNoGuest(t *testing.T) {
 	c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 })
 
 	// The witness uses its token, but does not start. Then host-b dies. Only a single voter survives that.
-	_, err = c.RunSetup(testbed.WitnessHost, "join", created.Tokens[1].Text, "--witness")
+	_, err = c.RunSetup(testbed.WitnessHost, "site", "join", created.Tokens[1].Text, "--witness")
 	must(t, err)
 	time.Sleep(c.Options().Timing.Lease) // a wrong promotion needs time to happen
 	must(t, c.Bed.PowerCut(hostB))
@@ -80,7 +79,7 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 	c := blankCluster(t)
 	created, err := c.CreateSite()
 	must(t, err)
-	join := func(token string) error { _, err := c.RunSetup(hostB, "join", token); return err }
+	join := func(token string) error { _, err := c.RunSetup(hostB, "site", "join", token); return err }
 
 	brief, err := api.CreateToken.Call(within(t), c.Client(hostA), api.TokenRequest{ValidS: 1})
 	must(t, err)
@@ -94,7 +93,7 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 		return err
 	}
 	wantFailure(t, "a download with an expired token", download(brief.Text), "the token has expired")
-	_, err = c.bumpless(hostA, "token", "cancel", brief.ID)
+	_, err = c.bumpless(hostA, "host", "token", "cancel", brief.ID)
 	must(t, err)
 	wantFailure(t, "a cancelled token", join(brief.Text), "does not know this token")
 	wantFailure(t, "a download with a cancelled token", download(brief.Text), "does not know this token")
@@ -138,7 +137,7 @@ func TestE2ELongOnlyAValidTokenLetsAMachineJoin(t *testing.T) {
 		"another machine has used this token")
 
 	// The site file has no entry with this name, so the command finds the ports by itself.
-	out, err := c.bumpless(testbed.WitnessHost, "join", created.Tokens[1].Text, "--witness", "--name", "third",
+	out, err := c.bumpless(testbed.WitnessHost, "site", "join", created.Tokens[1].Text, "--witness", "--name", "third",
 		"--defaults", c.SiteFile(), "--no-start")
 	must(t, err)
 	t.Log(out)
@@ -158,7 +157,7 @@ func TestE2ELongATokenReplacesADeadServerAndADeadWitness(t *testing.T) {
 	c.awaitMembers()
 	c.addFirstGuest()
 	from := time.Now()
-	_, err = c.bumpless(hostA, "token", "--replace", hostB)
+	_, err = c.bumpless(hostA, "host", "token", "--replace", hostB)
 	wantFailure(t, "replacing a running host", err, "the machine of host host-b answers")
 
 	for i, host := range []string{hostB, testbed.WitnessHost} {
@@ -180,19 +179,21 @@ func TestE2ELongATokenReplacesADeadServerAndADeadWitness(t *testing.T) {
 	c.undisturbed(1, from)
 }
 
-func TestE2ELongASiteWithAnOfflineCAJoinsAfterManualSigning(t *testing.T) {
+func TestE2EASiteWithAnOfflineCAIsFormedByTokens(t *testing.T) {
 	c := blankCluster(t)
 	dir := filepath.Join(c.Options().Dir, "offline")
-	ca, err := pki.Init(dir, "utility")
-	must(t, err)
-	sign := func(host string) string {
-		request, err := os.ReadFile(filepath.Join(c.Bed.Host(host).Dir, "pki", host+".csr"))
+	pc := func(args ...string) string {
+		t.Helper()
+		out, err := c.Bed.Host(hostA).Exec(within(t), append([]string{c.Options().Binary}, args...)...)
 		must(t, err)
-		path, err := ca.Sign(request)
-		must(t, err)
-		return path
+		return string(out)
 	}
-	_, err = c.CreateSite("--ca-cert", dir+"/ca.crt")
+	pc("pki", "init", dir, "utility")
+	sign := func(host string) string {
+		pc("pki", "sign", dir, filepath.Join(c.Bed.Host(host).Dir, "pki", host+".csr"))
+		return filepath.Join(dir, host+".crt")
+	}
+	_, err := c.CreateSite("--ca-cert", dir+"/ca.crt")
 	wantFailure(t, "site create", err, "--host-cert")
 	created, err := c.CreateSite("--ca-cert", dir+"/ca.crt", "--host-cert", sign(hostA))
 	must(t, err)
@@ -204,4 +205,10 @@ func TestE2ELongASiteWithAnOfflineCAJoinsAfterManualSigning(t *testing.T) {
 		must(t, c.Join(host, token, "--host-cert", sign(host)))
 	}
 	c.awaitMembers()
+	if keys, _ := filepath.Glob(c.Options().Dir + "/*/pki/*.ca-key"); len(keys) > 0 || !created.OfflineCA {
+		t.Errorf("the hosts have the CA's keys %q, and OfflineCA = %v; want an offline CA", keys, created.OfflineCA)
+	}
+	pc("pki", "issue", "anna", api.Engineer, "--ca-dir", dir)
+	site := c.file("shown.yaml", pc("config", "show", "--host-file", testbed.HostFile))
+	pc("status", "--site", site, "--host", hostB, "--cert", dir+"/anna.crt", "--ca", dir+"/ca.crt")
 }

@@ -42,13 +42,13 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 		t.Error("a site of one host is redundant")
 	}
 
-	_, err = c.RunSetup(hostB, "join", witness)
+	_, err = c.RunSetup(hostB, "site", "join", witness)
 	wantFailure(t, "a witness's token on a server", err, "add --witness")
 	must(t, c.Join(hostB, strings.ToLower(server)))
 	if s := c.status(hostB, "a lease", func(s api.Status) bool { return s.LeaseLeftS > 0 }); votes(s) != 1 {
 		t.Errorf("a site of two hosts has %d voters; want 1", votes(s))
 	}
-	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "join", server, "--host-file",
+	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "site", "join", server, "--host-file",
 		testbed.HostFile, "--defaults", c.SiteFile(), "--name", hostB, "--no-start")
 	wantFailure(t, "a used token", err, "another machine has used this token")
 
@@ -70,12 +70,12 @@ func TestE2EThreeBlankMachinesBecomeARedundantSite(t *testing.T) {
 	c.awaitMembers()
 	c.status(hostA, "redundancy", func(s api.Status) bool { return s.Redundancy.Redundant && !isIncomplete(s) })
 
-	for host, args := range map[string][]string{hostA: {"site", "create", "test-bed"}, hostB: {"join", server}} {
+	for host, args := range map[string][]string{hostA: {"site", "create", "test-bed"}, hostB: {"site", "join", server}} {
 		if r, err := c.RunSetup(host, args...); err != nil || r.Outcome != setup.Unchanged || r.Host != host {
 			t.Errorf("%s again on %s = %+v, %v; want it unchanged", args[0], host, r, err)
 		}
 	}
-	_, err = c.RunSetup(hostA, "join", server)
+	_, err = c.RunSetup(hostA, "site", "join", server)
 	wantFailure(t, "a token on a host that has not used it", err, "has not used the token")
 	wantOnNoDisk(t, c, server, witness, testbed.FirstPassword)
 }
@@ -89,7 +89,7 @@ func wantATokenToEndWithItsCreatorsPassword(t *testing.T, c *fakeCluster) {
 	must(t, err)
 	base := filepath.Join(c.Options().Dir, testbed.FirstUser)
 	must(t, errors.Join(os.WriteFile(base+".crt", cert, 0o600), os.WriteFile(base+".key", key, 0o600)))
-	out, err := c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "token", "--json", "--site",
+	out, err := c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "host", "token", "--json", "--site",
 		c.SiteFile(), "--host", hostA, "--cert", base+".crt", "--ca", filepath.Join(ca.Dir, pki.TrustFile))
 	must(t, err)
 	var created struct{ Token api.NewToken }
@@ -97,7 +97,7 @@ func wantATokenToEndWithItsCreatorsPassword(t *testing.T, c *fakeCluster) {
 	_, err = api.SetPassword.Call(within(t), c.Client(hostA),
 		api.AccountRequest{User: testbed.FirstUser, Password: "the laptop was stolen"})
 	must(t, err)
-	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "join", created.Token.Text, "--host-file",
+	_, err = c.Bed.Host(testbed.WitnessHost).Exec(within(t), c.Options().Binary, "site", "join", created.Token.Text, "--host-file",
 		testbed.HostFile, "--defaults", c.SiteFile(), "--name", hostB, "--no-start")
 	wantFailure(t, "a token from before the change of a password", err, "the account that has created it")
 }

@@ -76,12 +76,12 @@ func TestE2ELostRaftLogsCauseNoSecondInstance(t *testing.T) {
 	}
 	c.status(hostB, "to wait for a leader", warned("the site's Raft log is on"))
 	var refused *api.Refusal
-	if _, err := api.Init.Call(within(t), c.Client(hostB), api.InitRequest{}); !errors.As(err, &refused) ||
+	if _, err := api.Recover.Call(within(t), c.Client(hostB), api.RecoverRequest{}); !errors.As(err, &refused) ||
 		!strings.Contains(refused.Text, "host-a has a Raft log") {
-		t.Errorf("init on host-b beside host-a's log = %v; want it refused", err)
+		t.Errorf("recovery on host-b beside host-a's log = %v; want it refused", err)
 	}
 	time.Sleep(15 * time.Second) // longer than the failover delay
-	_, err := api.Recover.Call(within(t), c.Client(hostA), api.InitRequest{})
+	_, err := api.Recover.Call(within(t), c.Client(hostA), api.RecoverRequest{})
 	must(t, err)
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.awaitFrame(hostA, 1)
@@ -166,34 +166,31 @@ func TestE2EAServerIsReplacedAndAWitnessRemovedWhileTheGuestRuns(t *testing.T) {
 	c := newFakeCluster(t)
 	c.awaitFrame(hostA, 1)
 	from := time.Now()
-	member := func(host string, change api.Endpoint[api.MemberRequest, api.Accepted]) error {
-		_, err := change.Call(within(t), c.Client(hostA), api.MemberRequest{Host: host})
+	remove := func(host string) error {
+		_, err := api.RemoveHost.Call(within(t), c.Client(hostA), api.MemberRequest{Host: host})
 		return err
 	}
-	if err := member(hostB, api.ReplaceHost); err == nil || !strings.Contains(err.Error(), "answers") {
-		t.Errorf("host replace of a server that runs = %v; want it refused", err)
+	if _, err := c.bumpless(hostA, "host", "token", "--replace", hostB); err == nil ||
+		!strings.Contains(err.Error(), "answers") {
+		t.Errorf("replacing a server that runs = %v; want it refused", err)
 	}
 	must(t, c.Bed.PowerCut(hostB))
-	if err := member(WitnessHost, api.RemoveHost); err == nil ||
+	if err := remove(WitnessHost); err == nil ||
 		!strings.Contains(err.Error(), "bring another host back") {
 		t.Errorf("host remove of the witness while host-b is off = %v; want it refused", err)
 	}
-	must(t, member(hostB, api.ReplaceHost))
+	token := c.tokenOf(hostA, api.TokenRequest{Host: hostB})
 	c.status(hostA, "the old machine to have no vote", func(s api.Status) bool { return votes(s) == 2 })
 
-	// The new machine has an empty disk and a certificate of its own.
-	must(t, os.RemoveAll(filepath.Join(c.Options().Dir, hostB, "state")))
-	must(t, c.RenewCertificate(hostB))
-	must(t, c.PowerOn(hostB))
+	c.joinAsNewMachine(hostB, token)
 	c.status(hostB, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 
-	must(t, member(WitnessHost, api.RemoveHost))
+	must(t, remove(WitnessHost))
 	c.status(hostA, "the witness to have no vote", func(s api.Status) bool { return votes(s) == 2 })
 	c.restart(WitnessHost)
-	c.status(WitnessHost, "an alarm that it was removed", warned("bumpless host add witness"))
-	must(t, member(WitnessHost, api.AddHost))
-	must(t, c.RenewCertificate(WitnessHost))
-	c.restart(WitnessHost)
+	c.status(WitnessHost, "an alarm that it was removed", warned("bumpless host token"))
+	must(t, c.Bed.PowerCut(WitnessHost))
+	c.joinAsNewMachine(WitnessHost, c.tokenOf(hostA, api.TokenRequest{Witness: true}))
 	c.status(WitnessHost, "three hosts to vote", func(s api.Status) bool { return votes(s) == 3 })
 	c.undisturbed(1, from)
 }
@@ -216,18 +213,9 @@ func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 	must(t, c.Bootstrap())
 	c.awaitFrame(hostA, 1)
 	from := time.Now()
-	add := func(host string) error {
-		_, err := api.AddHost.Call(within(t), c.Client(hostB), api.MemberRequest{Host: host})
-		return err
-	}
-	if err := add(hostC); err == nil || !strings.Contains(err.Error(), "`bumpless config edit` first") {
-		t.Errorf("host add of a host that is not in the configuration = %v; want it refused", err)
-	}
-	c.changeSiteFile(func(string) string { return c.SiteText() })
+	must(t, os.WriteFile(c.SiteFile(), []byte(c.SiteText()), 0o600)) // for the settings of the new machines
 	for _, host := range []string{hostC, hostD} {
-		must(t, add(host))
-		must(t, c.SetUp(host))
-		must(t, c.StartDaemon(host))
+		c.joinAsNewMachine(host, c.tokenOf(hostB, api.TokenRequest{}))
 	}
 	c.status(hostC, "five hosts to vote", func(s api.Status) bool { return votes(s) == 5 })
 	for _, host := range []string{hostC, hostD} {
@@ -237,4 +225,23 @@ func TestE2ETwoServersAreAddedWithoutARestartOfTheOthers(t *testing.T) {
 		}
 	}
 	c.undisturbed(1, from)
+}
+
+// tokenOf returns a new token of the server.
+func (c *fakeCluster) tokenOf(server string, r api.TokenRequest) string {
+	c.t.Helper()
+	token, err := api.CreateToken.Call(within(c.t), c.Client(server), r)
+	must(c.t, err)
+	return token.Text
+}
+
+// joinAsNewMachine wipes a host whose daemon does not run, and joins it with a new certificate of the offline CA.
+func (c *fakeCluster) joinAsNewMachine(host, token string) {
+	c.t.Helper()
+	if !c.Bed.Host(host).On() {
+		must(c.t, c.Bed.Boot(host))
+	}
+	c.erase(host, "host.yaml*", "state")
+	must(c.t, c.RenewCertificate(host))
+	must(c.t, c.Join(host, token, "--host-cert", filepath.Join(c.PKIDir(), host+".crt")))
 }

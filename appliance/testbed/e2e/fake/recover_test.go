@@ -11,7 +11,7 @@ import (
 	"bumpless/appliance/testbed/e2e"
 )
 
-// With `init --recover --absent HOST`, as with `host confirm-off`, the operator asserts that the host is off. If that is
+// With `site recover --absent HOST`, as with `host confirm-off`, the operator asserts that the host is off. If that is
 // false, a guest can run twice, so both commands need the role ENGINEER.
 func TestE2EAnOperatorCannotRecoverAnIsolatedHost(t *testing.T) {
 	c := newFakeCluster(t)
@@ -20,19 +20,19 @@ func TestE2EAnOperatorCannotRecoverAnIsolatedHost(t *testing.T) {
 	must(t, c.Bed.Stall(hostB, LANA))
 	must(t, c.Bed.Stall(hostB, LANB))
 	c.status(hostB, "no leader", func(s api.Status) bool { return s.Leader == "" })
-	out, err := c.Bed.Host(hostB).Exec(within(t), c.Options().Binary, "init", "--recover", "--absent", hostA,
+	out, err := c.Bed.Host(hostB).Exec(within(t), c.Options().Binary, "site", "recover", "--absent", hostA,
 		"--absent", WitnessHost,
 		"--site", c.SiteFile(), "--host", hostB, "--cert", filepath.Join(c.PKIDir(), "olga.crt"))
 	if want := "cluster/recover needs one of [ENGINEER]"; err == nil ||
 		!strings.Contains(string(out)+err.Error(), want) {
-		t.Errorf("init --recover as OPERATOR = %s, %v; want it refused with %q", out, err, want)
+		t.Errorf("site recover as OPERATOR = %s, %v; want it refused with %q", out, err, want)
 	}
 	if len(c.trail("caller=olga")) == 0 {
 		t.Error("no log names the user who tried it")
 	}
 }
 
-// host-a continues alone with `init --recover` while the other two hosts are off. They then boot with their old
+// host-a continues alone with `site recover` while the other two hosts are off. They then boot with their old
 // Raft log, and start the guest again before they reach host-a.
 func TestE2EHostsThatReturnWithAReplacedLogLeaveOneCopy(t *testing.T) {
 	c := newFakeCluster(t, func(o *ClusterOptions) { o.Guests = []GuestOptions{FakeGuest(1, hostB)} })
@@ -41,7 +41,7 @@ func TestE2EHostsThatReturnWithAReplacedLogLeaveOneCopy(t *testing.T) {
 	must(t, c.Bed.PowerCut(hostB))
 	must(t, c.Bed.PowerCut(WitnessHost))
 	c.status(hostA, "no leader", warned("the site has no leader"))
-	_, err := api.Recover.Call(within(t), c.Client(hostA), api.InitRequest{Absent: []string{hostB, WitnessHost}})
+	_, err := api.Recover.Call(within(t), c.Client(hostA), api.RecoverRequest{Absent: []string{hostB, WitnessHost}})
 	must(t, err)
 	c.awaitFrame(hostA, 1)
 

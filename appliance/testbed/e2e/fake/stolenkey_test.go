@@ -73,7 +73,7 @@ func TestE2EStolenKeysAreLimitedAndStayRevoked(t *testing.T) {
 		c.refuses(host, "eva")
 	}
 	c.undisturbed(1, from)
-	c.expect("witness  retired on", hostA, "pki", "revocations")
+	c.expect("witness  retired on", hostA, "pki", "status")
 
 	// After a total power failure, one server boots before the others.
 	for _, host := range c.Options().Hosts {

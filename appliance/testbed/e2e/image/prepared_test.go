@@ -36,13 +36,13 @@ func prepared(t *testing.T) *Machine {
 		}
 	}
 	program(t, "pki", "init", pki, "alone")
-	program(t, "pki", "host", pki, "host-a", "10.77.1.1", "10.77.2.1")
+	program(t, "pki", "issue", "--ca-dir", pki, "host-a", "HOST", "10.77.1.1", "10.77.2.1")
 	const machine = `{"version":1,"name":"host-a","lan_a":{"mac":"%[1]s1","address":"10.77.1.1/24"},"lan_b":{"mac":"%[1]s2","address":"10.77.2.1/24"},"bus":{"mac":"%[1]s3","bridge":"br-bus"}}`
 	configure(t, files, fmt.Sprintf(machine, firstMAC[:len(firstMAC)-1]), alone)
 	fillData(t, o, files)
 	m := switchOn(t, dir)
 	awaitConsole(t, m, alonePrompt)
-	eventually(t, m, "init", "cluster is bootstrapped")
+	eventually(t, m, "site recover", "a new Raft log begins")
 	return m
 }
 

@@ -102,18 +102,18 @@ func TestE2EATokenReplacesALostServer(t *testing.T) {
 	awaitConsole(t, witness, "witness> ")
 	awaitConsole(t, newcomer, Prompt)
 	passed("host-b, the witness and a new machine run")
-	eventuallyAt(t, partner, prompt, "init --absent host-a", "already belongs to a site")
+	eventuallyAt(t, partner, prompt, "site recover --absent host-a", "needs no recovery")
 	eventuallyAt(t, partner, prompt, "status", "s left") // host-b has a lease, whichever host leads
 	passed("the cluster is bootstrapped without host-a")
 
-	if output, err := partner.Command(prompt, "token --replace witness", patience); !strings.Contains(output, "answers") {
-		t.Errorf("token --replace witness = %s, %v; want a refusal, because the witness answers", output, err)
+	if output, err := partner.Command(prompt, "host token --replace witness", patience); !strings.Contains(output, "answers") {
+		t.Errorf("host token --replace witness = %s, %v; want a refusal, because the witness answers", output, err)
 	}
-	output, err := partner.Command(prompt, "token --replace host-a", patience)
+	output, err := partner.Command(prompt, "host token --replace host-a", patience)
 	must(t, err)
 	token := tokenIn(t, output)
-	eventuallyAt(t, newcomer, Prompt, "join "+token[:len(token)-1], "typing error")
-	output = converse(t, newcomer, "join "+strings.ToLower(token)+" --yes", "host-a> ")
+	eventuallyAt(t, newcomer, Prompt, "site join "+token[:len(token)-1], "typing error")
+	output = converse(t, newcomer, "site join "+strings.ToLower(token)+" --yes", "host-a> ")
 	for _, want := range []string{"eth2=10.77.1.1/24", "eth1=10.77.2.1/24", "station bus: eth0"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("join = %s; want %q", output, want)

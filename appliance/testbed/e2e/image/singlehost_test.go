@@ -2,9 +2,7 @@ package image
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -34,37 +32,18 @@ const alonePrompt = "host-a> "
 // setUpAlone sets up a new machine through its serial port and bootstraps its cluster.
 func setUpAlone(t *testing.T, m *Machine) {
 	t.Helper()
-	for _, line := range []string{"name host-a", "lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24",
+	for _, line := range []string{"lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24",
 		"bus eth2 br-bus"} {
 		if got, err := m.Command(Prompt, line, patience); err != nil || strings.Contains(got, "not done") {
 			t.Fatalf("%s: %s, %v", line, got, err)
 		}
 	}
-	pki := filepath.Join(m.Dir, "pki")
-	program(t, "pki", "init", pki, "alone")
-	request, err := m.Command(Prompt, "csr", patience)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(m.Path("host-a.request"), []byte(request), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	program(t, "pki", "sign", pki, m.Path("host-a.request"))
-	for _, p := range [][2]string{{"ca", "ca.crt"}, {"certificate", "host-a.crt"}} {
-		text, err := os.ReadFile(filepath.Join(pki, p[1]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		paste(t, m, p[0], string(text))
-	}
-	paste(t, m, "site", alone)
-	if err := m.Type("start"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Expect(alonePrompt, patience); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, m, "init", "cluster is bootstrapped")
+	paste(t, m, "file site.yaml", alone)
+	converse(t, m, "site create alone --name host-a --defaults site.yaml --user anna",
+		"Password: ", password, "Repeat password: ", password, "host-a login: ", "anna", "Password: ", password, alonePrompt)
+	// Without accounts, the console starts again and needs no login.
+	converse(t, m, "user remove anna --force", "You act as ENGINEER")
+	awaitConsole(t, m, alonePrompt)
 }
 
 func paste(t *testing.T, m *Machine, command, text string) {
@@ -86,9 +65,6 @@ func TestE2EApplianceAppliesPastedConfiguration(t *testing.T) {
 	t.Parallel()
 	m := prepared(t)
 	eventually(t, m, "config history", "initial configuration")
-	if out, err := m.Paste(alonePrompt, "site", alone, patience); !strings.Contains(out, "apply-config") {
-		t.Fatalf("site = %s, %v; want a refusal that names apply-config", out, err)
-	}
 	hash, err := config.HashPassword("correct horse")
 	if err != nil {
 		t.Fatal(err)

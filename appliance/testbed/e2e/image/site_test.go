@@ -73,7 +73,7 @@ func TestE2ESiteIsFormedAtTheConsoles(t *testing.T) {
 	})
 	awaitConsole(t, a, Prompt)
 	for _, line := range []string{
-		"name host-a", "lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24", "bus eth2 br-bus",
+		"lan-a eth0 10.77.1.1/24", "lan-b eth1 10.77.2.1/24", "bus eth2 br-bus",
 		"management eth3 10.77.4.1/24",
 	} {
 		if got, err := a.Command(Prompt, line, patience); err != nil || strings.Contains(got, "not done") {
@@ -104,7 +104,7 @@ func TestE2ESiteIsFormedAtTheConsoles(t *testing.T) {
 	passed("host-a serves the management network")
 
 	awaitConsole(t, b, Prompt)
-	converse(t, b, "join "+token, "[host-b]: ", "second", "LAN A [eth2=10.77.1.2/24]: ", "",
+	converse(t, b, "site join "+token, "[host-b]: ", "second", "LAN A [eth2=10.77.1.2/24]: ", "",
 		"LAN B [eth1=10.77.2.2/24]: ", "10.77.2.9", "[eth3=10.77.4.2/24]: ", "", "[eth0]: ", "", "]: ", "64",
 		"[/dev/watchdog]: ", "", "joins by itself")
 	passed("the second machine has found its ports, and has installed the site's release")

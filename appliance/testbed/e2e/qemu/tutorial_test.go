@@ -81,7 +81,7 @@ type tutorialReader struct {
 	created         setup.Result // what `site create` has printed
 }
 
-// onHost runs `site create` or `join`, and starts the daemon.
+// onHost runs `site create` or `site join`, and starts the daemon.
 func (r *tutorialReader) onHost(host, command string) {
 	if tokens := r.created.Tokens; len(tokens) == 2 {
 		command = strings.NewReplacer("TOKEN2", tokens[1].Text, "TOKEN", tokens[0].Text).Replace(command)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"bumpless/appliance/pki"
+	"bumpless/appliance/testbed"
 	"bumpless/appliance/testbed/emulator"
 	"bumpless/appliance/testbed/protection"
 	"bumpless/appliance/testbed/xen"
@@ -163,9 +164,9 @@ func (s *Site) startDaemons(ctx context.Context) error {
 	}
 	defer log.Close()
 	hostFile := s.file("witness-host.yaml")
-	setup := exec.CommandContext(ctx, s.binary, "setup", "--force", "--host-file", hostFile, s.file("witness.yaml"))
-	if out, err := setup.CombinedOutput(); err != nil {
-		return fmt.Errorf("set up the witness: %w: %s", err, out)
+	if err := errors.Join(testbed.Provision("/", hostFile, s.file("witness.yaml")),
+		testbed.Provision(s.file("server"), "host.yaml", s.file("site.yaml"))); err != nil {
+		return fmt.Errorf("provision the hosts: %w", err)
 	}
 	s.witness = s.lans[0].Operator(s.binary, "run", "--host-file", hostFile, "--host", witness)
 	s.witness.Stdout, s.witness.Stderr = log, log
@@ -177,6 +178,8 @@ func (s *Site) startDaemons(ctx context.Context) error {
 		h := s.Hosts[name]
 		for to, from := range map[string]string{
 			"/bin/bumpless":                      "bumpless",
+			"/etc/bumpless/host.yaml":            "server/host.yaml",
+			"/etc/bumpless/config.json":          "server/var/lib/bumpless/config.json",
 			"/etc/bumpless/site.yaml":            "site.yaml",
 			"/etc/bumpless/pki/ca.crt":           "pki/ca.crt",
 			"/etc/bumpless/pki/" + name + ".crt": "pki/" + name + ".crt",
@@ -200,17 +203,17 @@ mkdir -p /var/lib/bumpless
 mount -t tmpfs -o size=1g,mode=0700 tmpfs /var/lib/bumpless # a host with a full disk takes no guests
 chmod 700 /bin/bumpless /etc/bumpless/pki
 chmod 600 /etc/bumpless/pki/*.key
-bumpless setup --force /etc/bumpless/site.yaml
+mv /etc/bumpless/config.json /var/lib/bumpless/
 setsid bumpless run --host %s >%s 2>&1 </dev/null &`, i+1, i+1, name, DaemonLog))
 		return err
 	})
 }
 
-// bootstrap runs `bumpless init` until it succeeds. The command fails until the other hosts confirm that they have
+// bootstrap runs `bumpless site recover` until it succeeds. The command fails until the other hosts confirm that they have
 // no Raft log yet.
 func (s *Site) bootstrap(ctx context.Context) error {
 	for {
-		_, err := s.Hosts[Servers[0]].Run(ctx, Bumpless+"init")
+		_, err := s.Hosts[Servers[0]].Run(ctx, Bumpless+"site recover")
 		if err == nil {
 			return nil
 		}

@@ -92,7 +92,7 @@ func (o *Outbox) batch(s Subscription, joined uint64, from feed.Position) feed.B
 			b.Gaps = append(b.Gaps, feed.Gap{Stream: stream, First: after + 1, Last: before - 1})
 		}
 	}
-	// The standing alarms stand in for the changes that were deleted, or that are older than the receiver.
+	// The standing alarms replace the changes that were deleted, or that are older than the receiver.
 	standing, newest := o.standingChanges()
 	kept := changesIn(o.Alarms.After(max(from.Alarm, joined)))
 	standing = slices.DeleteFunc(standing, func(c feed.Change) bool { return len(kept) > 0 && c.Number >= kept[0].Number })

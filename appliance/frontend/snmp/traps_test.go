@@ -169,7 +169,7 @@ func TestEachChangeAndEachGapIsATrap(t *testing.T) {
 		b := changes(21, feed.Raised, feed.Acknowledged, feed.Cleared)
 		b.Gaps, b.Alarms[0].Alarm.ID = []feed.Gap{{First: 11, Last: 20}}, api.AlarmTest
 		s.send(b)
-		s.expect(0, "ChangesLost 20", "AlarmRaised 21", "AlarmMarked 22", "AlarmCleared 23")
+		s.expect(0, "ChangesLost 20", "AlarmRaised 21", "AlarmHandled 22", "AlarmCleared 23")
 		s.expectState(23, false)
 		s.locked(func() {
 			if len(s.tests) == 0 || s.tests[0].State != api.ChannelSent {

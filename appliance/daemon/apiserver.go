@@ -57,7 +57,7 @@ func (s *apiServer) serve(ctx context.Context, l net.Listener, config *tls.Confi
 }
 
 // serveManagement serves the API on the management address, and follows changes of that address, until ctx ends.
-func (d *Daemon) serveManagement(ctx context.Context, s *apiServer, mux *api.Mux) error {
+func (d *Daemon) serveManagement(ctx context.Context, s *apiServer) error {
 	log := d.log.With("part", "api")
 	address, stop := "", func() {}
 	defer func() { stop() }()
@@ -74,8 +74,7 @@ func (d *Daemon) serveManagement(ctx context.Context, s *apiServer, mux *api.Mux
 		if err != nil {
 			return fmt.Errorf("listen for the control API: %w", err)
 		}
-		server := rpc.NewServer(d.self.Name, mux, log)
-		server.SetIdentify(d.trust.Identify)
+		server := s.server.Sibling(log)
 		s.management.Store(server)
 		stop = func() {
 			server.Close()

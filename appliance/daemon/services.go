@@ -34,7 +34,7 @@ func (d *Daemon) services(server *apiServer, mux *api.Mux, o Options) []service.
 			return d.config.Bootstrap(ctx, d.raft, d.loop.Await)
 		}},
 		{Name: "config-seal", Run: infallible(func(ctx context.Context) { d.config.KeepSealed(ctx, d.raft, d.submit) })},
-		{Name: "api-management", Run: func(ctx context.Context) error { return d.serveManagement(ctx, server, mux) }},
+		{Name: "api-management", Run: func(ctx context.Context) error { return d.serveManagement(ctx, server) }},
 		{Name: "authority", Run: d.authority.Run},
 		{Name: "trust-file", Run: d.trust.Save},
 		{Name: "trust-connections", Run: d.enforceTrust(server)},

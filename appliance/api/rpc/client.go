@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"bumpless/appliance/api"
@@ -24,6 +25,14 @@ type Client struct {
 	// These paths appear in error messages. socket is "" for a remote host. cert and ca are the caller's certificate
 	// and the CA certificate, and may be "".
 	socket, cert, ca string
+
+	ticket atomic.Pointer[ticket] // from the last response, or nil
+}
+
+// ticket is a ticket of the daemon's responseCache.
+type ticket struct {
+	text     string
+	received time.Time
 }
 
 const (
@@ -33,6 +42,10 @@ const (
 	// attemptsPerPath limits how often one request is sent over the same network path. Repeats help on flapping links:
 	// TCP backs off its retransmissions, but a new connection starts immediately.
 	attemptsPerPath = 4
+	// ticketLifetime is how long a client uses a ticket. It is far below responseCacheTTL, so few tickets are stale.
+	ticketLifetime = 5 * time.Second
+	// maxTickets limits how often a request is sent again with a new ticket.
+	maxTickets = 3
 )
 
 // NewClient returns a client for the named host. addresses lists the host's IP addresses, LAN A first.
@@ -180,8 +193,10 @@ func (c *Client) Ping(ctx context.Context) (api.Pong, error) {
 
 // roundTrip sends a request over the best path, and sends duplicates over the other paths if the response is late. It
 // returns the first response and drops the connections that did not respond. The server handles the duplicates only
-// once (see responseCache).
-func (c *Client) roundTrip(ctx context.Context, route *api.Route, body []byte) (answer, error) {
+// once (see responseCache). unanswered counts the copies that may have reached the daemon, but have no response.
+func (c *Client) roundTrip(
+	ctx context.Context, route *api.Route, id string, body []byte,
+) (_ answer, unanswered int, _ error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
@@ -189,14 +204,14 @@ func (c *Client) roundTrip(ctx context.Context, route *api.Route, body []byte) (
 		err  error
 		path int
 	}
-	paths, id, most := c.preferredPaths(), rand.Text(), 1
+	paths, most := c.preferredPaths(), 1
 	if c.socket == "" {
 		most = attemptsPerPath * len(c.paths)
 	}
 	outcomes, sent, open := make(chan outcome, most), 0, 0
 	send := func() {
 		i := sent % len(paths)
-		sent, open = sent+1, open+1
+		sent, open, unanswered = sent+1, open+1, unanswered+1
 		go func() {
 			a, err := paths[i].exchange(ctx, route, id, body)
 			outcomes <- outcome{a, err, i}
@@ -210,7 +225,11 @@ func (c *Client) roundTrip(ctx context.Context, route *api.Route, body []byte) (
 		select {
 		case o := <-outcomes:
 			if o.err == nil {
-				return o.answer, nil
+				c.ticket.Store(&ticket{o.ticket, time.Now()})
+				return o.answer, unanswered - 1, nil
+			}
+			if failed, ok := errors.AsType[*net.OpError](o.err); ok && failed.Op == "dial" {
+				unanswered--
 			}
 			open--
 			if errs[o.path] == nil {
@@ -219,7 +238,7 @@ func (c *Client) roundTrip(ctx context.Context, route *api.Route, body []byte) (
 			if sent < len(paths) {
 				send()
 			} else if open == 0 {
-				return answer{}, errors.Join(errs...)
+				return answer{}, unanswered, errors.Join(errs...)
 			}
 		case <-hedge.C:
 			if sent < most {
@@ -246,14 +265,37 @@ func (c *Client) responseError(route *api.Route, a answer) error {
 
 var _ api.Conn = (*Client)(nil)
 
-// Call implements api.Conn.
+// newID returns the ID for a request. needsTicket is true if the daemon will not handle it, but only issue a ticket.
+func (c *Client) newID(route *api.Route) (id string, needsTicket bool) {
+	if c.socket != "" || route.Repeatable() { // a request over a socket is sent once
+		return rand.Text(), false
+	}
+	if t := c.ticket.Load(); t != nil && time.Since(t.received) < ticketLifetime {
+		return t.text + "/" + rand.Text(), false
+	}
+	return "/" + rand.Text(), true
+}
+
+// Call implements api.Conn. The daemon handles the request at most once, unless its route is Repeatable.
 func (c *Client) Call(ctx context.Context, route *api.Route, request []byte) ([]byte, error) {
-	a, err := c.roundTrip(ctx, route, request)
-	if err != nil {
-		return nil, c.connectionError(route, err)
+	for tickets := 1; ; tickets++ {
+		id, needsTicket := c.newID(route)
+		a, unanswered, err := c.roundTrip(ctx, route, id, request)
+		inDoubt := unanswered > 0 && !needsTicket && !route.Repeatable()
+		if a.status == http.StatusPreconditionRequired {
+			if err = errStaleTicket; !inDoubt && tickets < maxTickets {
+				continue
+			}
+		}
+		switch {
+		case err != nil && inDoubt && route.Effect != api.EffectInternal && c.socket == "" && c.certificateError(err) == nil:
+			return nil, fmt.Errorf("the request may have been carried out, so check `bumpless status` before you "+
+				"repeat it: %w", c.connectionError(route, err))
+		case err != nil:
+			return nil, c.connectionError(route, err)
+		case a.status != http.StatusOK:
+			return nil, c.responseError(route, a)
+		}
+		return a.body, nil
 	}
-	if err := c.responseError(route, a); err != nil {
-		return nil, err
-	}
-	return a.body, nil
 }

@@ -6,7 +6,8 @@
 //
 // A client reaches a host over each of its LANs. It sends a request over a LAN whose last exchange completed, and over
 // the next one too if no response arrives within 200 ms. All duplicates of a request have one id, and the server
-// handles them once. Watches and streams use one LAN.
+// handles a request with an effect at most once, also across its addresses and across a restart; see responseCache. A
+// watch is sent once, over one LAN. A stream carries data over one LAN.
 //
 // Requests and responses are bounded in size.
 package rpc

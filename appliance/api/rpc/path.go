@@ -47,6 +47,7 @@ type answer struct {
 	status int
 	text   string // the status line, such as "200 OK"
 	body   []byte
+	ticket string // see responseCache
 	serial string // of the daemon's certificate; "" over a unix socket
 }
 
@@ -164,7 +165,7 @@ func (p *path) readResponse(ctx context.Context, route *api.Route, id string, bo
 		return answer{}, err
 	}
 	defer response.Body.Close()
-	a := answer{status: response.StatusCode, text: response.Status}
+	a := answer{status: response.StatusCode, text: response.Status, ticket: response.Header.Get(ticketHeader)}
 	if response.TLS != nil && len(response.TLS.PeerCertificates) > 0 {
 		a.serial = link.SerialOf(response.TLS.PeerCertificates[0])
 	}

@@ -79,7 +79,7 @@ type callerKey struct{}
 // NewServer returns a server that authenticates callers and passes their requests to mux. log receives the errors
 // of connections; mux logs the requests.
 func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
-	s := &Server{host: host, mux: mux, responses: new(responseCache), callerFor: bySubject, now: time.Now}
+	s := &Server{host: host, mux: mux, responses: newResponseCache(), callerFor: bySubject, now: time.Now}
 	s.sender = func(r *http.Request, _ *api.Route) (api.Caller, string, error) {
 		c, err := s.callerOf(r)
 		return c, originOf(r), err
@@ -100,6 +100,14 @@ func NewServer(host string, mux *api.Mux, log *slog.Logger) *Server {
 		ErrorLog:          stdlog.New(httpErrorLog{log}, "", 0),
 	}
 	return s
+}
+
+// Sibling returns a server for a further address of the same daemon. It has its own limits and connections, but answers
+// the duplicate of a request that s has handled.
+func (s *Server) Sibling(log *slog.Logger) *Server {
+	sibling := NewServer(s.host, s.mux, log)
+	sibling.responses, sibling.callerFor = s.responses, s.callerFor
+	return sibling
 }
 
 // Serve accepts connections on l until Close is called. It uses TLS with config, or expects a unix socket if config is
@@ -223,7 +231,11 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 	}
 	switch kind {
 	case api.KindEndpoint:
-		response, err := s.responses.once(duplicateKey(caller, route, r), func() ([]byte, error) {
+		id := r.Header.Get(requestID)
+		if route.LargeResponse {
+			id = ""
+		}
+		response, err := s.responses.once(caller.Role+" "+caller.Name+" "+route.Name, id, func() ([]byte, error) {
 			// Do not cancel the handler if this connection closes. The same request may have arrived over the other LAN
 			// too, and be waiting for the same response.
 			ctx := context.WithoutCancel(r.Context())
@@ -232,7 +244,11 @@ func (s *Server) serveRequest(w http.ResponseWriter, r *http.Request) {
 			}
 			return session.Call(ctx, route, request)
 		})
-		if s.answered(w, r); err != nil {
+		w.Header().Set(ticketHeader, s.responses.ticket())
+		if s.answered(w, r); err == errStaleTicket {
+			w.WriteHeader(http.StatusPreconditionRequired)
+			return
+		} else if err != nil {
 			fail(w, err)
 			return
 		}
@@ -267,16 +283,6 @@ func readRequest(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 		return nil, api.Refusef("malformed", "invalid request: %v", err)
 	}
 	return request, nil
-}
-
-// duplicateKey returns the key under which the response is cached in case the same request arrives again, or "" if the
-// response is not cached.
-func duplicateKey(c api.Caller, route *api.Route, r *http.Request) string {
-	id := r.Header.Get(requestID)
-	if id == "" || route.LargeResponse {
-		return ""
-	}
-	return c.Role + " " + c.Name + " " + route.Name + " " + id
 }
 
 // failedCode is the error code on the wire for a failure, as opposed to a refusal.

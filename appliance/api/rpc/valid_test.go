@@ -58,12 +58,12 @@ func TestRevocationHitsOpenConnection(t *testing.T) {
 
 // A slow LAN can deliver a request after its duplicate has arrived over the other LAN.
 func TestDuplicatesAreHandledOnce(t *testing.T) {
-	var r responseCache
+	r := newResponseCache()
 	var done atomic.Int32
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			out, err := r.once("OPERATOR kim 1", func() ([]byte, error) {
+			out, err := r.once("kim", "1", func() ([]byte, error) {
 				time.Sleep(20 * time.Millisecond)
 				return []byte{byte(done.Add(1))}, nil
 			})
@@ -73,8 +73,8 @@ func TestDuplicatesAreHandledOnce(t *testing.T) {
 		})
 	}
 	all.Wait()
-	for _, key := range []string{"", "", "OPERATOR eva 1"} {
-		if _, err := r.once(key, func() ([]byte, error) { done.Add(1); return nil, nil }); err != nil {
+	for _, key := range []string{"", "", "1"} {
+		if _, err := r.once("eva", key, func() ([]byte, error) { done.Add(1); return nil, nil }); err != nil {
 			t.Error(err)
 		}
 	}
@@ -82,7 +82,7 @@ func TestDuplicatesAreHandledOnce(t *testing.T) {
 		t.Errorf("%d requests were carried out; want 4", done.Load())
 	}
 	for i := range 2 * maxCachedResponses {
-		if _, err := r.once(strings.Repeat("x", i+1), func() ([]byte, error) { return nil, nil }); err != nil {
+		if _, err := r.once("kim", strings.Repeat("x", i+1), func() ([]byte, error) { return nil, nil }); err != nil {
 			t.Error(err)
 		}
 	}

@@ -1,5 +1,3 @@
-//go:build knownbugs
-
 package fake
 
 import (

@@ -1,12 +1,8 @@
 package api
 
-import (
-	"bumpless/appliance/host/latency"
-)
-
 // Endpoints that observe a host or a guest.
 var (
-	MeasureLatency = watch[LatencyRequest, LatencyLine](Route{
+	MeasureLatency = work[LatencyRequest]("latency", Route{
 		Name: "host/latency", Effect: EffectOperate, Hosts: servers,
 		Summary: "measure wake-up latency; wakes each of the guests' CPUs 1000 times a second",
 	})
@@ -24,11 +20,3 @@ type LatencyRequest struct {
 
 // MaxLatencySeconds is the maximum duration of a latency measurement.
 const MaxLatencySeconds = 3600
-
-// LatencyLine reports the progress of a latency measurement. The last line has Final set and holds the result.
-type LatencyLine struct {
-	// Phase is measure or done.
-	Phase string        `json:"phase"`
-	CPUs  []latency.CPU `json:"cpus,omitempty"`
-	Final bool          `json:"final,omitempty"`
-}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -41,7 +42,10 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 					v.Screen.Printf("next: %s\n", step)
 				})
 			}
-			if err := run.All(c.Context()); err != nil {
+			if err := run.All(c.Context()); err != nil && c.Context().Err() != nil {
+				return errors.New("the update is interrupted, and a host may be out of service: repeat the command to " +
+					"continue; `bumpless operation list` shows a drain that goes on")
+			} else if err != nil {
 				return err
 			}
 			return v.Answer("site", "updated", run.Version, func() {

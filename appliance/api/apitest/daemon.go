@@ -43,7 +43,16 @@ func (f *Daemon) Register(mux *api.Mux) {
 	api.Handle(mux, api.Move, f.Move)
 	api.Handle(mux, api.Drain, f.Drain)
 	api.Handle(mux, api.Resume, f.Resume)
-	api.Handle(mux, api.WatchOperation, f.Progress)
+	api.Handle(mux, api.WatchOperation,
+		func(ctx context.Context, by api.Caller, r api.OperationRequest, send func(api.Progress)) error {
+			if slices.ContainsFunc(mux.Operations().List(), func(o api.Operation) bool { return o.ID == r.ID }) {
+				return mux.Operations().Watch(ctx, r.ID, send)
+			}
+			return f.Progress(ctx, by, r, send)
+		})
+	api.Handle(mux, api.ListOperations, api.IgnoreRequest(func(context.Context) (api.OperationList, error) {
+		return api.OperationList{Operations: mux.Operations().List()}, nil
+	}))
 	api.Handle(mux, api.GetDefinition, api.IgnoreCaller(f.Definition))
 	accepts(f, mux, "host-a can run it", api.AddGuest, api.EditGuest)
 	accepts(f, mux, "", api.ResizeGuest)

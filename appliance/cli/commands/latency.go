@@ -36,13 +36,15 @@ func (v *Runner) latencyCommand() *cobra.Command {
 				return err
 			}
 			var list []latency.CPU
-			err = api.MeasureLatency.Call(c.Context(), client, api.LatencyRequest{Host: args[0], Seconds: seconds},
-				func(l api.LatencyLine) {
-					if list = l.CPUs; !l.Final && !v.JSON {
-						v.Screen.Printf("measuring %s for %d s\n", args[0], seconds)
+			r := api.LatencyRequest{Host: args[0], Seconds: seconds}
+			err = v.Follow("latency", func(onLine func(api.Progress)) error {
+				return api.MeasureLatency.Call(c.Context(), client, r, func(p api.Progress) {
+					if list = p.CPUs; !p.Final && !v.JSON {
+						onLine(p)
 					}
 				})
-			if err != nil {
+			})
+			if len(list) == 0 { // otherwise the list has the errors
 				return err
 			}
 			return v.showLatency(list)

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,7 +17,7 @@ import (
 )
 
 // Latency handles api.MeasureLatency. It forwards the request to the host whose CPUs are to be measured.
-func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, send func(api.LatencyLine)) error {
+func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyRequest, send func(api.Progress)) error {
 	if r.Seconds < 1 || r.Seconds > api.MaxLatencySeconds {
 		return api.Refusef(replicated.Malformed,
 			"the duration of %d seconds is out of range: it must be 1 to %d", r.Seconds, api.MaxLatencySeconds)
@@ -28,12 +29,19 @@ func (b *Backend) Latency(ctx context.Context, by api.Caller, r api.LatencyReque
 		return api.MeasureLatency.Call(ctx, b.Cluster.Peer(r.Host), r, send)
 	}
 	b.Log.Info("latency", "seconds", r.Seconds, "by", by.Name, "role", by.Role)
-	send(api.LatencyLine{Phase: "measure"})
+	send(api.Progress{Text: fmt.Sprintf("measuring %s for %d s", r.Host, r.Seconds)})
 	self, _ := b.Config.Current().Host(b.Self) // this host is always in its own configuration
 	cpus, err := b.measureLatency(ctx, self.GuestCPUs, r.Seconds)
-	if err == nil {
-		send(api.LatencyLine{Phase: "done", CPUs: cpus, Final: true})
+	if err != nil {
+		return cmp.Or(ctx.Err(), err)
 	}
+	worst := slices.MaxFunc(cpus, func(a, b latency.CPU) int { return cmp.Compare(a.MaxUs, b.MaxUs) })
+	text := fmt.Sprintf("the highest latency was %v us", worst.MaxUs)
+	if i := slices.IndexFunc(cpus, func(c latency.CPU) bool { return c.Error != "" }); i >= 0 {
+		text = "a CPU was not measured: " + cpus[i].Error
+		err = errors.New(text)
+	}
+	send(api.Progress{Text: text, CPUs: cpus, Final: true})
 	return err
 }
 

@@ -35,7 +35,7 @@ func respondWith[In, Out any](h *harness, e api.Endpoint[In, Out], out Out) {
 // finished returns the page of an operation after it has ended.
 func finished(b *browser, page response) response {
 	b.h.t.Helper()
-	for began := time.Now(); strings.Contains(page.Body, "In progress. It"); page = b.get(page.Path) {
+	for began := time.Now(); strings.Contains(page.Body, "It continues if you leave"); page = b.get(page.Path) {
 		if time.Since(began) > time.Minute {
 			b.h.t.Fatalf("the operation does not end:\n%s", page.text())
 		}
@@ -185,8 +185,10 @@ func TestOperationsReportTheirVerdict(t *testing.T) {
 	drill := func(guest string) response {
 		return finished(b, b.post("/drills/run", "kind", "move", "target", guest, confirmField, "/"))
 	}
-	drill("main1").want(http.StatusOK, "Finished.", "guest main1 moves", "host-a-abcd-1")
-	drill("main2").want(http.StatusOK, `verdict is "failed"`).lacks("Finished.")
+	passed := drill("main1").want(http.StatusOK, "Finished.", "host-a-abcd-1")
+	b.awaitText(b.events(passed.Path), "guest main1 moves")
+	drill("main2").want(http.StatusOK, "The drill failed").lacks("Finished.")
+	b.get("/operations").want(http.StatusOK, "Drill move main1", "Failed")
 	finished(b, b.post("/backups/verify", "copy", "passed")).want(http.StatusOK, "Finished.", "host-a-abcd-7")
 	finished(b, b.post("/backups/verify", "copy", "failed")).lacks("Finished.")
 }

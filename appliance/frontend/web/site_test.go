@@ -139,6 +139,9 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 		requests <- r
 		return api.Accepted{Operation: "main1-4", Text: "would move it"}, nil
 	})
+	api.Handle(h.mux, api.CancelOperation, func(_ context.Context, _ api.Caller, r api.CancelRequest) (api.Accepted, error) {
+		return api.Accepted{}, api.Refusef(replicated.TooLate, "move %s has already ended", r.ID)
+	})
 	api.Handle(h.mux, api.WatchOperation,
 		func(ctx context.Context, _ api.Caller, _ api.OperationRequest, send func(api.Progress)) error {
 			for {
@@ -172,7 +175,7 @@ func TestAMoveIsConfirmedAndFollowed(t *testing.T) {
 	v.RecentMoves = []api.MoveStatus{{ID: "main1-4", Guest: "main1", To: "host-b", Outcome: plan.RolledBack}}
 	h.setView(v)
 	b.awaitText(next, "main1 has not moved to host-b").want(http.StatusOK, "Rolled back")
-	b.post("/moves/main1-4/cancel").want(http.StatusNotFound, "no longer in progress")
+	b.post("/operations/main1-4/cancel").want(http.StatusConflict, "main1-4 has already ended")
 }
 
 func TestThePlanOfAMaintenanceIsADryRun(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"encoding/json"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -48,6 +49,25 @@ func TestReleasedFormatOfRaftCommandsAndSnapshots(t *testing.T) {
 		commands, snapshot := ReadFile(t, dir, "commands.json"), ReadFile(t, dir, "snapshot.json")
 		Kept(t, "command", commands, get(replicated.DecodeCommand(commands))(t))
 		Kept(t, "snapshot", snapshot, get(replicated.DecodeState(snapshot))(t))
+	})
+}
+
+func TestReleasedFormatOfOperations(t *testing.T) {
+	open := func(t *testing.T, dir string) *api.Mux {
+		mux := api.NewMux(slog.New(slog.DiscardHandler))
+		Must(t, mux.Operations().Open("host-a", filepath.Join(dir, "operations.json")))
+		return mux
+	}
+	Check(t, "operations", func(t *testing.T, dir string) {
+		mux := open(t, dir)
+		api.Handle(mux, api.RunDrill, func(context.Context, api.Caller, api.DrillRequest, func(api.Progress)) error {
+			return nil
+		})
+		get(api.RunDrill.RunScheduled(t.Context(), mux, api.DrillRequest{Kind: "move", Target: "main1"}))(t)
+	}, func(t *testing.T, dir string) {
+		if l := open(t, dir).Operations().List(); len(l) != 1 || l[0].Title() != "drill move main1" || l[0].Err() != nil {
+			t.Errorf("the operations are %+v; want a move drill that has succeeded", l)
+		}
 	})
 }
 

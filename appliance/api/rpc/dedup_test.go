@@ -19,7 +19,7 @@ func TestLargeResponsesAreNotCached(t *testing.T) {
 	s := NewServer("host-a", new(fake).mux(discard), discard)
 	ask := func(name, role, body string) {
 		r := httptest.NewRequest(http.MethodPost, "/v1/"+name, strings.NewReader(body))
-		r.Header.Set(requestID, name)
+		r.Header.Set(requestID, "1")
 		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, api.Caller{Name: "x", Role: role}))
 		w := httptest.NewRecorder()
 		if s.http.Handler.ServeHTTP(w, r); w.Code != http.StatusOK {
@@ -70,7 +70,7 @@ func TestRequestWithAnEffectIsHandledAtMostOnce(t *testing.T) {
 			return s
 		}, true, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		run := func(t *testing.T) {
 			handled, mux := 0, api.NewMux(discard)
 			api.Handle(mux, api.Resume, func(context.Context, api.Caller, api.HostRequest) (api.Accepted, error) {
 				handled++
@@ -101,6 +101,7 @@ func TestRequestWithAnEffectIsHandledAtMostOnce(t *testing.T) {
 				t.Errorf("%s: Call() = %v, and was handled %d times; want once, and success = %v", tt.name, err, handled,
 					tt.succeeds)
 			}
-		})
+		}
+		t.Run(tt.name, func(t *testing.T) { synctest.Test(t, run) })
 	}
 }

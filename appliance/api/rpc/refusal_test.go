@@ -64,7 +64,7 @@ func TestRefusalIsLoggedOnce(t *testing.T) {
 		{"a watch that is refused", &s.log, func() error {
 			return api.WatchOperation.Call(ctx, s.client("operator"), api.OperationRequest{ID: "none at once"},
 				func(api.Progress) {})
-		}, []string{"request refused", "endpoint=progress", "caller=operator"}},
+		}, []string{"request refused", "endpoint=operation/watch", "caller=operator"}},
 		{"a move that the backend refuses, at the serial port", &console, func() error {
 			_, err := api.Move.Call(ctx, port, api.MoveRequest{Guest: "none"})
 			return err

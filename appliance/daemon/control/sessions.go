@@ -38,7 +38,7 @@ func (b *Backend) registerSessions(mux *api.Mux) {
 
 // sessions lists or ends the selected sessions on every host.
 func (b *Backend) sessions(ctx context.Context, mux *api.Mux, r api.EndSessionsRequest) (api.SessionList, error) {
-	if b.Config.Host(b.Self).Role == config.Witness { // a witness must not be able to cancel a restore on a server
+	if b.Config.Host(b.Self).Role == config.Witness { // a witness must not be able to end a session on a server
 		return api.SessionList{}, api.Refusef("wrong-host",
 			"host %s is a witness: send the request to a server", b.Self)
 	}

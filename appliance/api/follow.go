@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Work is a request that begins an operation on the called host, and then reports as WatchOperation does. The context of
-// its handler ends only if the operation is cancelled or the daemon stops. The handler may send one line with Final set,
-// whose Text, Outcome and Record become the result.
+// Work is a request that begins an operation on the called host, and then reports as WatchOperation does. The context
+// of its handler ends only if the operation is cancelled or the daemon stops. The handler may send one line with Final
+// set, whose Text, Outcome and Record become the result.
 //
 // A dry run, a host's request and a request from within an operation begin no operation. They end with their caller.
 type Work[In any] struct{ Watch[In, Progress] }

@@ -117,7 +117,7 @@ func TestOperationResults(t *testing.T) {
 		{func(func(Progress)) error { return nil }, OperationSucceeded},
 		{func(func(Progress)) error { return refusal }, OperationRefused},
 		{func(func(Progress)) error { return fmt.Errorf("second step: %w", refusal) }, OperationFailed},
-		{func(send func(Progress)) error { send(Progress{Final: true, Outcome: "not measured"}); return nil }, OperationFailed},
+		{func(send func(Progress)) error { send(Progress{Final: true, Outcome: "failed"}); return nil }, OperationFailed},
 		{func(send func(Progress)) error { send(Progress{Final: true, Outcome: "passed"}); return io.EOF }, OperationFailed},
 		{func(func(Progress)) error { panic("a bug") }, OperationFailed},
 	} {
@@ -207,7 +207,8 @@ func TestOperationsAreBounded(t *testing.T) {
 		for range maxRunning - 1 {
 			beginDrill(t, mux)
 		}
-		if _, err := RunDisruptiveDrill.Begin(t.Context(), mux.As(anEngineer), DrillRequest{}); refusalText(err, "busy") == "" {
+		_, err := RunDisruptiveDrill.Begin(t.Context(), mux.As(anEngineer), DrillRequest{})
+		if refusalText(err, "busy") == "" {
 			t.Errorf("Begin() = %v with %d operations in progress; want busy", err, maxRunning)
 		}
 	})

@@ -80,7 +80,8 @@ type operationsFile struct {
 }
 
 // Open names this host, and makes the table keep its results in the file at path. Operations that were running when the
-// file was last written are now interrupted. Call Open before the first request. After an error, the table starts empty.
+// file was last written are now interrupted. Call Open before the first request. After an error, the table starts
+// empty.
 func (t *OperationTable) Open(host, path string) error {
 	t.host, t.path = host, path
 	f, err := os.Open(path)
@@ -116,8 +117,8 @@ func (t *OperationTable) interruptedText() string {
 		"check `bumpless status` before you repeat it"
 }
 
-// update sets the Operation of o, after it has saved the change. So no client sees a result that a restart takes back. A
-// full disk must not prevent an operation, so an error is only logged.
+// update sets the Operation of o, after it has saved the change. So no client sees a result that a restart takes back.
+// A full disk must not prevent an operation, so an error is only logged.
 func (t *OperationTable) update(o *operation, next Operation) {
 	t.saving.Lock()
 	defer t.saving.Unlock()

@@ -214,6 +214,7 @@ func (v *localCommands) extractCommand(t *target) *cobra.Command {
 
 // extract writes a file of a backup to a new file at path.
 func (v *localCommands) extract(ctx context.Context, r *backup.Reader, f backup.File, path string, dryRun bool) error {
+	show := v.Progress()
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or(err, fmt.Errorf("%s exists and is not replaced: choose another DESTINATION", path))
 	}
@@ -233,7 +234,7 @@ func (v *localCommands) extract(ctx context.Context, r *backup.Reader, f backup.
 	defer os.Remove(out.Name())
 	err = r.Read(ctx, f, func(offset int64, chunk []byte) error {
 		if offset > 0 {
-			v.ShowTransfer(f.Name, offset, f.Bytes)
+			show(api.Progress{Text: f.Name, Bytes: offset, Total: f.Bytes})
 		}
 		_, err := out.WriteAt(chunk, offset)
 		return err

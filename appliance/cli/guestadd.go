@@ -7,7 +7,6 @@ import (
 
 	"bumpless/appliance/api"
 	"bumpless/appliance/cli/commands"
-	"bumpless/appliance/cli/output"
 	"bumpless/appliance/guestadd"
 	"bumpless/appliance/vm/importer"
 )
@@ -81,11 +80,7 @@ func (v *localCommands) awaitProtection(ctx context.Context, guests []importer.I
 	if err != nil {
 		return err
 	}
-	groups, err := guestadd.AwaitProtection(ctx, conn, guests, func(text string) {
-		if !v.JSON {
-			v.Screen.Live("wait", "", "waiting: "+text)
-		}
-	})
+	groups, err := guestadd.AwaitProtection(ctx, conn, guests, v.Progress())
 	if err != nil || len(groups) == 0 {
 		return err
 	}
@@ -101,8 +96,7 @@ func (v *localCommands) adder() (guestadd.Adder, error) {
 	conn, err := v.Open()
 	return guestadd.Adder{
 		Conn:       conn,
-		OnTransfer: v.ShowTransfer,
-		OnProgress: output.NewFollower(v.Screen, v.JSON, "disk").Update,
+		OnProgress: v.Progress(),
 		OnAccepted: func(a api.Accepted) error { return v.ShowAccepted("guest", a) },
 	}, err
 }

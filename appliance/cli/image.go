@@ -27,7 +27,7 @@ func (v *localCommands) uploadCommand() *cobra.Command {
 			if len(args) == 0 {
 				return commands.Misuse("disk upload: FILE is missing; run `%sdisk upload FILE`", v.Prefix)
 			}
-			i, err := guestadd.Adder{OnTransfer: v.ShowTransfer}.DescribeImage(args[0], name)
+			i, err := guestadd.Adder{OnProgress: v.Progress()}.DescribeImage(args[0], name)
 			if err != nil {
 				return err
 			}

@@ -29,9 +29,7 @@ type Adder struct {
 	Options
 	Conn  api.Conn
 	Files input.Files
-	// OnTransfer reports the progress of reading or sending a file.
-	OnTransfer func(what string, bytes, total int64)
-	// OnProgress reports a line of the operation that creates a guest's disks.
+	// OnProgress reports the reading and sending of files, and the lines of the operations on images.
 	OnProgress func(api.Progress)
 	// OnAccepted reports the response to the request that has added the guests.
 	OnAccepted func(api.Accepted) error
@@ -161,7 +159,7 @@ func (a Adder) DescribeImage(path, name string) (api.Image, error) {
 	if i.Format, err = importer.FormatOf(f); err != nil {
 		return i, api.Misuse("%v", err)
 	}
-	i.SHA256, err = diskimage.HashOf(f, func(bytes int64) { a.OnTransfer("read "+filepath.Base(path), bytes, i.Bytes) })
+	i.SHA256, err = diskimage.HashOf(f, a.transfer("read", path, i))
 	return i, err
 }
 
@@ -180,5 +178,12 @@ func (a Adder) SendImage(ctx context.Context, i api.Image, path string) error {
 	}
 	defer to.Close()
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })() // aborts the upload
-	return diskimage.SendFrom(to, i, f, func(bytes int64) { a.OnTransfer("send "+filepath.Base(path), bytes, i.Bytes) })
+	return diskimage.SendFrom(to, i, f, a.transfer("send", path, i))
+}
+
+// transfer returns a function that reports how many bytes of the image at path are done. verb names the step.
+func (a Adder) transfer(verb, path string, i api.Image) func(bytes int64) {
+	return func(bytes int64) {
+		a.OnProgress(api.Progress{Text: verb + " " + filepath.Base(path), Bytes: bytes, Total: i.Bytes})
+	}
 }

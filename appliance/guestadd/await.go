@@ -19,7 +19,7 @@ const (
 // AwaitProtection waits until each of the started guests that is a supervised member of a group is able to trip, and
 // returns the state of their groups. It calls onWait for each poll before that.
 func AwaitProtection(
-	ctx context.Context, conn api.Conn, guests []importer.Imported, onWait func(text string),
+	ctx context.Context, conn api.Conn, guests []importer.Imported, onWait func(api.Progress),
 ) ([]api.GroupStatus, error) {
 	var names []string
 	var limit time.Duration
@@ -36,7 +36,7 @@ func AwaitProtection(
 		if missing == "" {
 			return groups, nil
 		}
-		onWait(missing)
+		onWait(api.Progress{Phase: api.PhaseWait, Text: missing})
 		select {
 		case <-time.After(pollInterval):
 			continue

@@ -2,7 +2,6 @@ package commands
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -115,12 +114,4 @@ func (v *Runner) scrubCommand() *cobra.Command {
 	c.Flags().BoolVar(&repair, "repair", false,
 		"overwrite the replica's differing blocks with the running guest's data (role ENGINEER)")
 	return c
-}
-
-// ShowTransfer updates the progress line of a file that this machine reads or writes.
-func (v *Runner) ShowTransfer(what string, bytes, total int64) {
-	if !v.JSON {
-		// A separate key keeps the rate limit from dropping the last line.
-		v.Screen.Live(fmt.Sprint(what, bytes == total), "", api.Progress{Text: what, Bytes: bytes, Total: total}.Describe())
-	}
 }

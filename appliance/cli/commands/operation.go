@@ -97,3 +97,11 @@ func (v *Runner) Follow(command string, run func(onLine func(api.Progress)) erro
 	}
 	return cmp.Or(err, printErr)
 }
+
+// Progress returns a function that prints the steps of work that this machine directs. It prints no JSON.
+func (v *Runner) Progress() func(api.Progress) {
+	if v.JSON {
+		return func(api.Progress) {}
+	}
+	return output.NewFollower(v.Screen, false, "").Update
+}

@@ -141,7 +141,8 @@ func (f *Follower) End() error {
 
 // ShowedFailure reports whether the last operation has not succeeded, and its final line has stated why.
 func (f *Follower) ShowedFailure() bool {
-	return f.final.Operation != nil && f.operation.Err() != nil && (f.final.Move != "" || f.final.Text == f.operation.Result)
+	return f.final.Operation != nil && f.operation.Err() != nil &&
+		(f.final.Move != "" || f.final.Text == f.operation.Result)
 }
 
 // Record returns the ID of the signed record that the last operation has written, or "".

@@ -52,7 +52,8 @@ func (s *Screen) Write(p []byte) (int, error) {
 }
 
 // Live prints a progress line that the next line with the same key overwrites. If Out is not a terminal, it prints
-// ordinary lines, at most one each plainInterval, and no text twice in a row. prefix precedes text, and is not compared.
+// ordinary lines, at most one each plainInterval, and no text twice in a row. prefix precedes text, and is not
+// compared.
 func (s *Screen) Live(key, prefix, text string) {
 	every := plainInterval
 	if s.Rewrite {

@@ -167,8 +167,8 @@ func drainOperation(s replicated.State, host string) (o api.Operation, drained b
 	return o, drained
 }
 
-// find returns the operation that id selects; see api.OperationRequest. It asks other hosts only if it has to, so that a
-// dead host does not delay the cancellation of a move.
+// find returns the operation that id selects; see api.OperationRequest. It asks other hosts only if it has to, so that
+// a dead host does not delay the cancellation of a move.
 func (s operations) find(ctx context.Context, id string) (api.Operation, error) {
 	var known []api.Operation
 	hosts := append(s.Cluster.Others(), s.Self)

@@ -40,7 +40,8 @@ func TestStateOfTheLatestDrain(t *testing.T) {
 		{replicated.Host{Service: plan.InService}, []replicated.Event{began, emptied}, api.OperationSucceeded},
 		{replicated.Host{Service: plan.InService}, []replicated.Event{began, emptied, began}, api.OperationCancelled},
 	} {
-		o, drained := drainOperation(replicated.State{Hosts: map[string]replicated.Host{"a": tt.host}, Events: tt.events}, "a")
+		s := replicated.State{Hosts: map[string]replicated.Host{"a": tt.host}, Events: tt.events}
+		o, drained := drainOperation(s, "a")
 		if drained != (tt.want != "") || drained && o.State != tt.want {
 			t.Errorf("drainOperation(%s, %v) = %s, %v; want %q", tt.host.Service, tt.events, o.State, drained, tt.want)
 		}

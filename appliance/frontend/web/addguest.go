@@ -58,14 +58,7 @@ func addGuests(ctx context.Context, r *request, u *upload) (end uploadEnd, err e
 		Options: guestadd.Options{
 			Off: u.Fields.Has("off"), ReplaceDisks: u.Fields.Has("replace-disks"), DryRun: u.Fields.Has("dry-run"),
 		},
-		Conn: r.Conn, Files: options.Files, OnTransfer: u.progress,
-		OnProgress: func(p api.Progress) {
-			if p.Total > 0 {
-				u.progress(p.Host+": "+p.Text, p.Bytes, p.Total)
-			} else if p.Text != "" {
-				u.print(p.Describe())
-			}
-		},
+		Conn: r.Conn, Files: options.Files, OnProgress: u.progress,
 		OnAccepted: func(a api.Accepted) error {
 			end.Text = strings.Join(append([]string{a.Text}, a.Plan...), "\n")
 			return nil

@@ -23,7 +23,8 @@ func init() {
 	addFuncs(template.FuncMap{"operationPath": operationPath, "operationMark": operationMark})
 }
 
-// perform begins an operation, and returns a result that leads to its page. If in is a dry run, the result has its lines.
+// perform begins an operation, and returns a result that leads to its page. If in is a dry run, the result has its
+// lines.
 func perform[In any](r *request, w api.Work[In], in In, dryRun bool) (res result, err error) {
 	if dryRun {
 		err = w.Call(r.Context(), r.Conn, in, func(p api.Progress) {
@@ -37,7 +38,8 @@ func perform[In any](r *request, w api.Work[In], in In, dryRun bool) (res result
 	return result{Next: operationPath(api.Operation{ID: id})}, err
 }
 
-// follow returns the Follow function of a page whose path has the ID of an operation. with adds a line to the page's data.
+// follow returns the Follow function of a page whose path has the ID of an operation. with adds a line to the page's
+// data.
 func follow[T any](with func(T, api.Progress) T) func(*request, func(any)) {
 	return func(r *request, publish func(any)) {
 		for ended := false; !ended && r.Context().Err() == nil; wait(r.Context(), 2*time.Second, nil) {

@@ -13,6 +13,7 @@ import (
 	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/frontend"
 	"bumpless/ha/plan"
+	"bumpless/ha/replicated"
 )
 
 func TestTheHeadlineAnswersWhetherAServerMayBeLost(t *testing.T) {

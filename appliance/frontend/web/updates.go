@@ -138,6 +138,6 @@ type reportedFile struct {
 
 func (f reportedFile) ReadAt(b []byte, offset int64) (int, error) {
 	n, err := f.file.ReadAt(b, offset)
-	f.upload.progress("send "+f.file.Name, offset+int64(n), f.file.Size())
+	f.upload.progress(api.Progress{Text: "send " + f.file.Name, Bytes: offset + int64(n), Total: f.file.Size()})
 	return n, err
 }

@@ -62,21 +62,16 @@ type uploadForm struct {
 
 // uploadMessage has exactly one field set.
 type uploadMessage struct {
-	Read     *uploadRead     `json:"read,omitempty"`
-	Line     string          `json:"line,omitempty"`
-	Progress *uploadProgress `json:"progress,omitempty"`
-	End      *uploadEnd      `json:"end,omitempty"`
+	Read     *uploadRead   `json:"read,omitempty"`
+	Line     string        `json:"line,omitempty"`
+	Progress *api.Progress `json:"progress,omitempty"`
+	End      *uploadEnd    `json:"end,omitempty"`
 }
 
 type uploadRead struct {
 	File   int   `json:"file"` // index into uploadForm.Files
 	Offset int64 `json:"offset"`
 	Length int64 `json:"length"`
-}
-
-type uploadProgress struct {
-	Text string  `json:"text"`
-	Part float64 `json:"part"` // 0 to 1
 }
 
 // uploadEnd is the result of the form. Link, if set, is where the user continues.
@@ -213,14 +208,14 @@ func (u *upload) print(line string) {
 	_ = u.send(uploadMessage{Line: line}) // a lost socket ends the context
 }
 
-// progress shows the progress of a transfer.
-func (u *upload) progress(what string, bytes, total int64) {
-	if total <= 0 || bytes < total && time.Since(u.reported) < progressInterval {
-		return
+// progress shows a step as a line, or a transfer as a bar.
+func (u *upload) progress(p api.Progress) {
+	if p.Text = p.Describe(); p.Total == 0 && p.Text != "" {
+		u.print(p.Text)
+	} else if p.Total > 0 && (p.Bytes >= p.Total || time.Since(u.reported) >= progressInterval) {
+		u.reported = time.Now()
+		_ = u.send(uploadMessage{Progress: &p}) // as in print
 	}
-	u.reported = time.Now()
-	text := fmt.Sprintf("%s: %s of %s", what, api.Size(bytes), api.Size(total))
-	_ = u.send(uploadMessage{Progress: &uploadProgress{text, float64(bytes) / float64(total)}}) // as in print
 }
 
 // browserFile reads one file of an upload. All files of the upload share one cached part.

@@ -134,7 +134,7 @@ func Drill(t *testing.T, k *rpc.Client, r api.DrillRequest) (last api.Progress) 
 		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), l.Text)
 		last = l
 	})
-	if last.Record == "" { // otherwise the caller judges the verdict
+	if last.Record == "" { // otherwise the caller checks the verdict
 		Must(t, err)
 	}
 	return last

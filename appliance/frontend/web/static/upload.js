@@ -50,7 +50,7 @@ form?.addEventListener("submit", (event) => {
     } else if (m.progress) {
       progress.hidden = false;
       progress.querySelector("span").textContent = m.progress.text;
-      progress.querySelector("progress").value = m.progress.part;
+      progress.querySelector("progress").value = (m.progress.bytes || 0) / m.progress.total;
     } else if (m.end) {
       ended = true;
       finish(m.end);

@@ -56,7 +56,7 @@ func (v *localCommands) commissionCommand(t *target) *cobra.Command {
 	f.StringVar(&m.Reason, "reason", "", "a `text` for the records, such as the number of a work permit")
 	f.DurationVar(&m.Wait, "wait", commission.DefaultWait,
 		"longest `time` to wait for a guest to boot or for a replica; a longer time also extends the other waits")
-	return c
+	return commands.Needs(api.WriteAcceptance.Route, c)
 }
 
 func (m *commissioning) run(ctx context.Context) (err error) {

@@ -39,7 +39,7 @@ func (v *localCommands) applyConfigCommand(t *target) *cobra.Command {
 		},
 	}
 	f.Add(c)
-	return c
+	return commands.Needs(api.ApplyConfig.Route, c)
 }
 
 func (v *localCommands) editConfigCommand() *cobra.Command {
@@ -72,7 +72,7 @@ func (v *localCommands) editConfigCommand() *cobra.Command {
 		},
 	}
 	f.Add(c)
-	return c
+	return commands.Needs(api.ApplyConfig.Route, c)
 }
 
 // mayApplyConfig returns the daemon's refusal if the user's role cannot change the configuration, so that the user

@@ -2,12 +2,15 @@ package cli
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"bumpless/appliance/api"
+	"bumpless/appliance/api/apitest"
 	"bumpless/appliance/cli/commands"
 )
 
@@ -29,7 +32,6 @@ var localOnly = map[string]string{
 	"man":                 "writes files",
 	"guest add":           "reads a definition file",
 	"guest edit":          "runs an editor or reads a file",
-	"guest import":        "reads a libvirt file",
 	"disk upload":         "reads an image file",
 	"pki init":            "writes the CA's key",
 	"pki issue":           "writes files",
@@ -81,5 +83,29 @@ func TestHelpListsEveryTopLevelCommand(t *testing.T) {
 		if !c.Hidden && !strings.Contains(help.String(), "\n  "+c.Name()+" ") {
 			t.Errorf("help lacks the command %s: add it to a group", c.Name())
 		}
+	}
+}
+
+func TestAnOperatorsHelpIsShort(t *testing.T) {
+	help := func(words ...string) string {
+		var out strings.Builder
+		v := &localCommands{&commands.Runner{
+			Screen: screenOn(&out), Machine: true, Role: func() string { return api.Operator },
+		}}
+		v.Execute(t.Context(), v.Root("test", Program{}.commands(v, &target{})...), words, v.Screen)
+		return out.String()
+	}
+	entry := regexp.MustCompile(`(?m)^  [a-z]`)
+	var console strings.Builder
+	commands.Run(t.Context(), new(apitest.Daemon).Mux().As(api.Caller{Role: api.Operator}), &console, []string{"help"})
+	for where, text := range map[string]string{"on the command line": help("help"), "at the console": console.String()} {
+		n := len(entry.FindAllString(text, -1))
+		if t.Logf("%d commands in an OPERATOR's help %s", n, where); n > 12 || !strings.Contains(text, "config, ") {
+			t.Errorf("help %s = %s; want at most 12 commands, and the names of the others", where, text)
+		}
+	}
+	described, named, _ := strings.Cut(help("help", "host"), "For other roles:")
+	if !strings.Contains(described, "drain HOST") || !strings.Contains(named, "confirm-off") {
+		t.Errorf("help host describes %s and names %s; want drain described and confirm-off named", described, named)
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 
@@ -18,9 +17,7 @@ import (
 
 // guestCommand returns the guest commands that read local files or run an editor.
 func (v *localCommands) guestCommand(t *target) *cobra.Command {
-	c := &cobra.Command{Use: "guest", Short: "add, change or remove a guest, or import it from libvirt"}
-	c.AddCommand(v.addGuestCommand(t), v.editGuestCommand(), v.importGuestCommand(t))
-	return c
+	return commands.Under("guest", v.addGuestCommand(t), v.editGuestCommand())
 }
 
 // importFlags holds the flags that control the import of a libvirt file.
@@ -92,45 +89,10 @@ func (f importFlags) readAll(t *target, site config.Site, paths []string) ([]imp
 	return f.Read(site, sources)
 }
 
-func (v *localCommands) importGuestCommand(t *target) *cobra.Command {
-	var f importFlags
-	c := &cobra.Command{
-		Use:   "import FILE...",
-		Short: "convert libvirt files to guest definitions, validate and print them",
-		Long:  aboutFiles,
-		RunE: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return commands.Misuse("guest import: FILE is missing; run `%sguest import FILE`", v.Prefix)
-			}
-			site, err := t.load()
-			if err != nil {
-				return err
-			}
-			list, err := f.readAll(t, site, args)
-			if err != nil {
-				return err
-			}
-			for i, one := range list {
-				text := string(one.Guest.YAML())
-				d := map[string]any{"text": text, "notes": append([]importer.Note{}, one.Notes...)}
-				err := v.Answer("guest", "definition", d, func() {
-					if i > 0 {
-						v.Screen.Print("---\n")
-					}
-					for _, n := range one.Notes {
-						v.Screen.Printf("# %s\n", n)
-					}
-					v.Screen.Print(text)
-				})
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		},
-	}
-	f.add(c)
-	return c
+// printDefinition prints the definition that a guest would get.
+func (v *localCommands) printDefinition(g config.Guest) error {
+	d := api.GuestDefinition{Guest: g.Name, Text: string(g.YAML())}
+	return v.Answer("guest", "definition", d, func() { v.Screen.Printf("---\n%s\n", d.Text) })
 }
 
 func (v *localCommands) editGuestCommand() *cobra.Command {
@@ -146,11 +108,7 @@ func (v *localCommands) editGuestCommand() *cobra.Command {
 			if err := v.RequireArgs(c, args, commands.AGuest); err != nil {
 				return err
 			}
-			var was api.GuestDefinition
-			err := v.Call(c.Context(), func(ctx context.Context, b api.Conn) (err error) {
-				was, err = api.GetDefinition.Call(ctx, b, api.GuestNameRequest{Guest: args[0]})
-				return err
-			})
+			was, err := commands.Get(c.Context(), v.Runner, api.GetDefinition, api.GuestNameRequest{Guest: args[0]})
 			if err != nil {
 				return err
 			}
@@ -190,5 +148,5 @@ func (v *localCommands) editGuestCommand() *cobra.Command {
 		},
 	}
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check the request, but change nothing")
-	return c
+	return commands.Needs(api.EditGuest.Route, c)
 }

@@ -35,6 +35,13 @@ func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if o.DryRun { // before any check of the servers, which may refuse the guests
+				for _, g := range guests {
+					if err := v.printDefinition(g.Guest); err != nil {
+						return err
+					}
+				}
+			}
 			if err := v.Call(ctx, func(ctx context.Context, b api.Conn) error {
 				return guestadd.ChooseServers(ctx, b, site, guests, f.PreferredHost, t.onHost())
 			}); err != nil {
@@ -56,8 +63,9 @@ func (v *localCommands) addGuestCommand(t *target) *cobra.Command {
 	c.Flags().BoolVar(&noWait, "no-wait", false, "do not wait until the guests are able to trip")
 	c.Flags().BoolVar(&o.ReplaceDisks, "replace-disks", false,
 		"set aside the uploaded disks that a removed guest of the same name has left")
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "check that the servers could run the guests, but change nothing")
-	return c
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false,
+		"print the definitions and check that the servers could run the guests, but change nothing")
+	return commands.Needs(api.AddGuest.Route, c)
 }
 
 // addGuests adds the guests, and prints the progress.

@@ -34,7 +34,7 @@ func (v *localCommands) screenCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&listen, "listen", listen, "`address` to listen on for the viewer; port 0 picks a free port")
-	return c
+	return commands.Needs(api.OpenScreen.Route, c)
 }
 
 // serveScreen accepts VNC viewers at address and connects them to the guest's screen until ctx ends.

@@ -58,7 +58,7 @@ func (p Program) updateCommand(v *localCommands, t *target) *cobra.Command {
 		"update even if a guest's partner is not able to trip, which is recorded, or if a replica keeps failing")
 	c.Flags().BoolVar(&again, "retry", false, "also install on hosts that have rolled this version back before")
 	c.Flags().BoolVar(&downgrade, "downgrade", false, "allow a version that is older than a host's present version")
-	return c
+	return commands.Needs(api.InstallBundle.Route, c)
 }
 
 // update prepares an update with the bundle file in args. Without a bundle, the result can only read the hosts'

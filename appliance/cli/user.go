@@ -52,6 +52,7 @@ func (p Program) userCommand(v *localCommands, t *target) *cobra.Command {
 		},
 	}
 	add.Flags().BoolVar(&r.Force, "force", false, "allow a first account that is not an ENGINEER")
+	commands.Needs(api.AddUser.Route, add)
 	passwd := &cobra.Command{
 		Use:   "passwd [NAME]",
 		Short: "change a password, and end the account's logins; the default is your own account",

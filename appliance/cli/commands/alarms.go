@@ -87,7 +87,7 @@ func (v *Runner) handleAlarmCommand(
 			return Submit(c.Context(), v, "alarm", e, *r)
 		},
 	}
-	c.Flags().StringVar(&r.Reason, "reason", "", "reason for the event list: a `text` of at most 200 bytes")
+	c.Flags().StringVar(&r.Reason, "reason", "", "reason for the history: a `text` of at most 200 bytes")
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, but change nothing")
 	return Needs(e.Route, c)
 }

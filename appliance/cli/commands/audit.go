@@ -65,7 +65,7 @@ func (v *Runner) auditCommand() *cobra.Command {
 	f.StringVar(&since, "since", "", "only from this `time` on: an age such as 2h or 30d, a UTC date, or RFC 3339")
 	f.StringVar(&until, "until", "", "only up to this `time`")
 	f.IntVar(&r.Limit, "limit", 100, "maximum number of entries; 0 means all")
-	return c
+	return Needs(api.ListAudit.Route, c)
 }
 
 // parseMoment returns the value of a flag in milliseconds since 1970, or 0 if it is empty.

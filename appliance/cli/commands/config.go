@@ -38,7 +38,7 @@ func (v *Runner) rollbackConfigCommand() *cobra.Command {
 		},
 	}
 	f.Add(c)
-	return c
+	return Needs(api.RollbackConfig.Route, c)
 }
 
 // ConfigFlags are the flags of the commands that change the configuration.
@@ -52,7 +52,7 @@ func (f *ConfigFlags) Add(c *cobra.Command) {
 	c.Flags().BoolVar(&f.DryRun, "dry-run", false, "validate the change and show the differences, but change nothing")
 	c.Flags().BoolVar(&f.Prune, "prune", false, "allow the change to remove stopped guests")
 	c.Flags().BoolVar(&f.Yes, "yes", false, "do not ask for confirmation at a terminal")
-	c.Flags().StringVar(&f.Comment, "comment", "", "`text` for the configuration's history")
+	c.Flags().StringVar(&f.Comment, "reason", "", "reason for the configuration's history: a `text`")
 }
 
 // ChangeConfig shows what a configuration change would do, asks for confirmation at a terminal, and then commits

@@ -48,5 +48,5 @@ func (v *Runner) drillKind(k api.DrillKind) *cobra.Command {
 		fmt.Sprintf("reason for the audit record: a `text` of at most %d bytes", replicated.MaxText))
 	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show the steps and the limits, but change nothing")
 	c.Flags().BoolVar(&r.Force, "force", false, "run the drill"+forceUsage)
-	return c
+	return Needs(r.Endpoint().Route, c)
 }

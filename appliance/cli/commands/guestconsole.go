@@ -51,7 +51,7 @@ func (v *Runner) consoleCommand() *cobra.Command {
 	if v.In == nil {
 		c.Short, c.Long = "print the recent output of a guest's serial line, 64 KiB at most", ""
 	}
-	return c
+	return Needs(api.WatchConsole.Route, c)
 }
 
 // attachConsole connects in and the screen to the guest's console until the user disconnects or the input ends.

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -26,7 +24,6 @@ var healthStatus = map[health.State]int{
 
 func (v *Runner) showHostCommand() *cobra.Command {
 	var all, local bool
-	root := ""
 	c := &cobra.Command{
 		Use:   "show [HOST]",
 		Short: "show the hardware health and the fence devices of the hosts",
@@ -43,18 +40,11 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 		ValidArgsFunction: v.Complete(ServerNames),
 		RunE: func(c *cobra.Command, args []string) error {
 			r := api.HealthRequest{Host: strings.Join(args, "")}
-			if local || root != "" {
+			if local {
 				if r.Host != "" {
 					return Misuse("host show: pass HOST or --local, not both")
 				}
-				if !slices.ContainsFunc([]string{"sys", "proc", "dev"}, func(name string) bool {
-					_, err := os.Stat(filepath.Join(cmp.Or(root, "/"), name))
-					return err == nil
-				}) {
-					return Misuse("host show: %s contains none of sys, proc and dev: "+
-						"pass the folder that they were copied to with --root FOLDER", root)
-				}
-				return v.showHealth([]api.HostHealth{localHealth(c.Context(), root)}, all, true)
+				return v.showHealth([]api.HostHealth{localHealth(c.Context())}, all, true)
 			}
 			list, err := Get(c.Context(), v, api.GetHealth, r)
 			if err != nil {
@@ -71,8 +61,6 @@ Exit status: 0 ok; 1 a host is failing; 4 a host is degraded or unknown.`,
 	if v.Machine {
 		c.Flags().BoolVar(&local, "local", false,
 			"read this machine's sensors now; needs no daemon and no configuration")
-		c.Flags().StringVar(&root, "root", "",
-			"like --local, but read a copy of a machine's /sys, /proc and /dev in this `folder`")
 	}
 	return c
 }

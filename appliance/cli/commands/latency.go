@@ -55,7 +55,7 @@ func (v *Runner) latencyCommand() *cobra.Command {
 		c.Flags().BoolVar(&local, "local", false, "measure this machine, without a daemon; needs root")
 		c.Flags().IntSliceVar(&cpus, "cpu", nil, "with --local: measure this `CPU`; can be repeated")
 	}
-	return c
+	return Needs(api.MeasureLatency.Route, c)
 }
 
 func (v *Runner) showLatency(list []latency.CPU) error {

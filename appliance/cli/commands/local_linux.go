@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -30,11 +29,11 @@ func (v *Runner) localLatency(ctx context.Context, cpus []int, long time.Duratio
 	return v.showLatency(latency.Measure(ctx, cpus, long))
 }
 
-// localHealth reads this machine's sensors, or the copied files under root if root is set.
-func localHealth(ctx context.Context, root string) api.HostHealth {
+// localHealth reads this machine's sensors.
+func localHealth(ctx context.Context) api.HostHealth {
 	name, err := os.Hostname()
-	if root != "" || err != nil {
-		name = cmp.Or(root, "this machine")
+	if err != nil {
+		name = "this machine"
 	}
-	return api.HostHealth{Host: name, Report: sensors.CheckOnce(ctx, sensors.Options{Root: root})}
+	return api.HostHealth{Host: name, Report: sensors.CheckOnce(ctx, sensors.Options{})}
 }

@@ -53,7 +53,7 @@ func (v *Runner) powerCommand(use, short string, to powerEndpoint) *cobra.Comman
 			"time for the guest to shut down after its power button is pressed, at most 1h; then it is killed")
 		c.Flags().BoolVar(&now, "now", false, "kill the guest immediately; unsaved data is lost")
 	}
-	return c
+	return Needs(to.Route, c)
 }
 
 // power sends a power request and waits until the guest has reached the requested state.

@@ -90,13 +90,7 @@ func (v *Runner) noteCommand() *cobra.Command {
 			if len(args) < 2 {
 				return Misuse("history note: run `%shistory note ID TEXT`; `%shistory records` lists the IDs", v.Prefix, v.Prefix)
 			}
-			return v.Call(c.Context(), func(ctx context.Context, b api.Conn) error {
-				a, err := api.AddNote.Call(ctx, b, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
-				if err != nil {
-					return err
-				}
-				return v.Answer("history", "accepted", a, func() { v.Screen.Printf("%s\n", a.Text) })
-			})
+			return Submit(c.Context(), v, "history", api.AddNote, api.NoteRequest{ID: args[0], Text: strings.Join(args[1:], " ")})
 		},
 	}
 }

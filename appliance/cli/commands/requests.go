@@ -20,9 +20,8 @@ type RequestFlags struct {
 
 // Add declares the flags on c. If follows is true, the command prints progress and also gets --no-wait.
 func (o *RequestFlags) Add(c *cobra.Command, follows bool) {
-	c.Flags().StringVar(&o.Reason, "reason", "",
-		fmt.Sprintf("reason for the event list: a `text` of at most %d bytes", replicated.MaxText))
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "show what would happen, but change nothing")
+	c.Flags().StringVar(&o.Reason, "reason", "", commonFlags["reason"])
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, commonFlags["dry-run"])
 	if follows {
 		c.Flags().BoolVar(&o.noWait, "no-wait", false, "return as soon as the request is accepted")
 	}
@@ -46,7 +45,7 @@ func (v *Runner) moveCommand() *cobra.Command {
 	}
 	o.Add(c, true)
 	c.Flags().BoolVar(&force, "force", false, "move"+forceUsage)
-	return c
+	return Needs(api.Move.Route, c)
 }
 
 func (v *Runner) drainCommand() *cobra.Command {
@@ -77,7 +76,7 @@ func (v *Runner) drainCommand() *cobra.Command {
 	c.Flags().BoolVar(&force, "force", false,
 		"drain even if a guest's partner is not able to trip, or no quorum stays in service (role ENGINEER)")
 	c.Flags().BoolVar(&prepare, "prepare", false, "only copy the guests' memory to other servers, and keep it current")
-	return c
+	return Needs(api.Drain.Route, c)
 }
 
 // SubmitAndWatch sends a request and prints the response. If the request has begun an operation, it then prints the

@@ -13,7 +13,7 @@ import (
 
 // PrintRevisions prints a table of the configuration's revisions.
 func PrintRevisions(w io.Writer, list []api.ConfigRevision) {
-	rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "COMMENT"}}
+	rows := [][]string{{"REVISION", "TIME", "USER", "CHANGE", "REASON"}}
 	for _, r := range list {
 		at := time.UnixMilli(r.AtMs).UTC().Format(time.RFC3339)
 		user := r.By.Name + " (" + r.By.Role + ")" + audit.Via(r.By.Name, r.By.Via)
